@@ -6,18 +6,20 @@ import (
 	"millrace/engine/model"
 )
 
-// Ended transactions are ordered by their markers, so a reader searches beyond its range for those that began inside it, up to
-// the end of the last one that was open there. Inside a long transaction each read would go through all that ended meanwhile.
-// The first one therefore leaves a summary of each block that gave it nothing, by which the next ones skip that block.
+// Completed transactions are ordered by marker offset. To find those that began inside its range, a reader must search past the
+// range, up to the end of the last transaction that was open there. Inside a long transaction, every read would thus scan all
+// transactions that completed in the meantime. To avoid that, the first read records a summary of each block in which it found
+// nothing, and later reads use the summary to skip the block.
 
-// abortedPerRead bounds the aborted transactions that end in the range of one read.
+// abortedPerRead limits the number of aborted transactions that end within the range of one read.
 const abortedPerRead = 256
 
-// blockSummary describes a block of ended transactions, in memory or in the archive. It holds until the log is cut.
+// blockSummary describes a block of completed transactions, in memory or in the archive. It is valid until the log is
+// truncated.
 type blockSummary struct {
 	end          int64 // the offset after the last marker
-	stableAfter  int64 // of the last transaction
-	firstAborted int64 // no aborted one begins below it
+	stableAfter  int64 // the last stable offset after the block's last transaction
+	firstAborted int64 // the lowest first offset of an aborted transaction in the block
 }
 
 func summarize(block []transaction) blockSummary {
@@ -34,13 +36,13 @@ func summarize(block []transaction) blockSummary {
 // abortedQuery collects the aborted transactions that overlap a range of offsets.
 type abortedQuery struct {
 	found []model.Aborted
-	next  int64 // transactions with markers below it are dealt with
+	next  int64 // transactions with markers below this offset have been processed
 	upTo  int64
-	room  int  // for transactions that end in the range; the one that finds none shortens it
-	done  bool // no later one begins in the range
+	room  int  // how many more transactions may end in the range; at 0, upTo is lowered instead
+	done  bool // no later transaction begins in the range
 }
 
-// take goes through a list that is ordered by marker.
+// take processes a list of transactions that is ordered by marker offset.
 func (q *abortedQuery) take(list []transaction) {
 	for _, x := range list[fromMarker(list, q.next):] {
 		if q.done {
@@ -58,10 +60,10 @@ func (q *abortedQuery) take(list []transaction) {
 	}
 }
 
-// AppendAborted adds the aborted transactions that overlap the offsets [from, upTo) to dst, in the order of their markers. upTo must
-// not be above the last stable offset. Where more than abortedPerRead end in the range, it is shortened to [from, end), which is
-// not empty; a reader must not go beyond. Without block it may fail with ErrNeedsLoad, and allocates only to grow dst and for the
-// first summary of a block.
+// AppendAborted appends to dst the aborted transactions that overlap the offsets [from, upTo), in marker order. upTo must not
+// exceed the last stable offset. If more than abortedPerRead transactions end in the range, it is shortened to [from, end),
+// which is never empty, and the caller must not read past end. If block is false, AppendAborted may fail with ErrNeedsLoad, and
+// allocates only to grow dst and to summarize a block for the first time.
 func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
 	return sh.transactions.aborted(dst, from, upTo, abortedPerRead, block)
 }
@@ -93,8 +95,8 @@ func (l *transactionLog) aborted(dst []model.Aborted, from, upTo int64, most int
 	}
 }
 
-// searchEndedLocked gives q the ended transactions, block by block. It releases mu while it reads the archive, and stops if that
-// has changed meanwhile.
+// searchEndedLocked feeds the completed transactions to q, block by block. It releases mu while reading the archive, and stops
+// if the archive changed in the meantime.
 func (l *transactionLog) searchEndedLocked(q *abortedQuery) (err error) {
 	archive, from, size := l.archive, q.next, l.shard.store.opts.archiveBlock
 	var block []transaction
@@ -104,7 +106,7 @@ func (l *transactionLog) searchEndedLocked(q *abortedQuery) (err error) {
 			continue
 		}
 		start, found := q.next, len(q.found)
-		if archive.holdsFrom(start) { // these blocks come first, so the buffer is never a part of ended
+		if archive.holdsFrom(start) { // archived blocks come first, so block never aliases l.ended here
 			l.mu.Unlock()
 			block, err = l.readArchive(block[:0], archive, start, 1)
 			l.mu.Lock()
@@ -113,7 +115,7 @@ func (l *transactionLog) searchEndedLocked(q *abortedQuery) (err error) {
 			}
 			q.next = max(start, archive.start)
 		} else if i := fromMarker(l.ended, start); i < len(l.ended) {
-			block = l.ended[i:min(i-i%size+size, len(l.ended))] // as a checkpoint will divide them
+			block = l.ended[i:min(i-i%size+size, len(l.ended))] // the same block boundaries that a checkpoint will use
 		} else {
 			return nil
 		}

@@ -9,10 +9,10 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// storedOffsetsMax bounds the offsets that one AppendStored may skip, and with that the empty appends that cover them.
+// storedOffsetsMax limits the offset gap that one AppendStored may skip, and thus the number of empty appends that fill it.
 const storedOffsetsMax = 1 << 44
 
-var errLeads = errors.New("the shard leads and takes no appends from another replica")
+var errLeads = errors.New("the shard is the leader and does not accept appends from another replica")
 
 // Completion receives the result of AppendStored.
 type Completion interface {
@@ -23,11 +23,11 @@ type Completion interface {
 // AppendStored appends to a follower what ReadStored returned on the leader for the follower's log end. Unless it returns
 // an error, done is called once, when the appends are published. stored is not copied and must stay unchanged until then.
 //
-// Offsets that the leader's compaction removed are covered with empty appends, so the log stays contiguous. A gap cannot
-// be told from skipped input: after any error, discard what was read ahead and continue from Tail.
+// Offsets that the leader's compaction removed are filled with empty appends, so the log stays contiguous. Such a gap is
+// indistinguishable from skipped input, so after any error the caller must discard prefetched data and continue from Tail.
 //
-// Errors: ErrCorrupt for bad bytes, ErrDiverged if they do not continue the log, and Submit's errors of storage and
-// backpressure. Calls for one shard must not overlap. It blocks only if the first append straddles the log start.
+// Errors: ErrCorrupt for invalid bytes, ErrDiverged if they do not continue the log, and the storage and backpressure errors of
+// Submit. Calls for one shard must not overlap. AppendStored blocks only if the first append straddles the log start.
 func (sh *Shard) AppendStored(stored []byte, done Completion) error {
 	if err := sh.store.refusal(); err != nil {
 		return err
@@ -37,7 +37,8 @@ func (sh *Shard) AppendStored(stored []byte, done Completion) error {
 		return fmt.Errorf("appends for shard %s: %w: %w", sh.id, ErrCorrupt, err)
 	}
 	if start := sh.logStart.Load(); run.straddles(start) && !sh.Leads() && sh.list.Load().active() != nil {
-		// The append needs a segment that begins below the leftovers of the empty log.
+		// The append begins below the log start, so it needs a segment with a lower base offset than those left in the empty
+		// log.
 		if end, _, settled := sh.Tail(); end == start && settled {
 			if err := sh.Reset(start); err != nil {
 				return err
@@ -60,7 +61,7 @@ type storedRun struct {
 	epoch    int32 // of the first append with records
 }
 
-// straddles tells whether the first append has records and offset lies inside it.
+// straddles reports whether the first append has records and offset lies inside it.
 func (r *storedRun) straddles(offset int64) bool {
 	return r.first.Kind != model.KindEmpty && r.first.BaseOffset < offset && offset <= r.first.LastOffset
 }
@@ -77,7 +78,8 @@ func verifyStored(b []byte, identity uint32) (run storedRun, err error) {
 			return run, err
 		}
 		if h.BaseOffset < next || h.LeaderEpoch < epoch && h.Kind != model.KindEmpty {
-			return run, fmt.Errorf("%w: offset %d in epoch %d after offset %d in epoch %d", model.ErrOrder, h.BaseOffset, h.LeaderEpoch, next-1, epoch)
+			return run, fmt.Errorf("%w: offset %d in epoch %d after offset %d in epoch %d",
+				model.ErrOrder, h.BaseOffset, h.LeaderEpoch, next-1, epoch)
 		}
 		if next == 0 {
 			run.first = h
@@ -115,7 +117,7 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 		_ = h.Parse(stored[position:], sh.identity) // verified before
 		epoch := max(h.LeaderEpoch, epochs.latest())
 		if h.Kind == model.KindEmpty && (h.BaseOffset < sh.next || h.LeaderEpoch < epoch) {
-			// It covers a gap of the leader's log, part of which this replica still has.
+			// This empty append fills a gap in the leader's log, but this replica still has some of those offsets.
 			sh.coverLocked(c, h.LastOffset+1, epoch)
 			continue
 		}
@@ -131,7 +133,7 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 	sh.leaderEpoch.Store(max(sh.leaderEpoch.Load(), epochs.latest()))
 }
 
-// coverLocked gathers empty appends up to end.
+// coverLocked adds empty appends to c that fill the offsets up to end.
 func (sh *Shard) coverLocked(c *chunk, end int64, epoch int32) {
 	for sh.next < end {
 		c.header = ondisk.GapHeader(sh.identity, epoch, sh.next, end)

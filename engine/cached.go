@@ -5,10 +5,12 @@ import (
 	"millrace/perf"
 )
 
-// ConsumerCache holds the newest batches as consumers get them. The protocol fills it, and the shard invalidates it.
+// ConsumerCache returns the cache of the newest batches in wire format. The protocol layer fills it, and the shard invalidates
+// it.
 func (sh *Shard) ConsumerCache() *tailcache.Log { return &sh.consumerCache }
 
-// FollowerCache holds the newest appends as they are stored, in the zero Form. The shard fills it while it is wanted.
+// FollowerCache returns the cache of the newest appends in stored format (the zero Form). The shard fills it while it has
+// readers.
 func (sh *Shard) FollowerCache() *tailcache.Log { return &sh.followerCache }
 
 // invalidateCaches must follow every change of the log other than an append or a higher log start.

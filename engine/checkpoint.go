@@ -10,14 +10,14 @@ import (
 // checkpointBatch is how many shards share one commit to the index store.
 const checkpointBatch = 256
 
-// checkpointState is what a shard's checkpoints need to know.
+// checkpointState tracks the changes to a shard since its last checkpoint.
 type checkpointState struct {
-	bytes   atomic.Int64 // published since the last
-	queued  atomic.Bool  // in the checkpointer's list
-	version atomic.Int64 // of the list of segments; changed under the store's catalogue lock
+	bytes   atomic.Int64 // bytes published since the last checkpoint
+	queued  atomic.Bool  // the shard is in the checkpointer's list
+	version atomic.Int64 // version of the segment list; changed under the store's catalogue lock
 }
 
-// noteChanged makes sure that a checkpoint of the shard will come.
+// noteChanged schedules a checkpoint of the shard and counts bytes toward CheckpointBytes.
 func (sh *Shard) noteChanged(bytes int64) {
 	total := sh.checkpoint.bytes.Add(bytes)
 	if !sh.checkpoint.queued.Load() && !sh.checkpoint.queued.Swap(true) {
@@ -51,7 +51,8 @@ func (sh *Shard) capture() (c captured, ok bool) {
 	}
 	c.shard, c.version, c.bytes = sh, sh.checkpoint.version.Load(), sh.checkpoint.bytes.Load()
 	c.value = ondisk.CheckpointValue{
-		// Not the log end: where a power cut took what was below the log start, the segment ends below both.
+		// Next is the segment's end, not the log end: if a power cut lost data below the log start, the segment ends below
+		// both.
 		Segment: active.number, Position: active.published.Load(), Next: active.next.Load(),
 		HighWatermark: sh.highWatermark.Load(),
 	}
@@ -75,7 +76,7 @@ func (c *captured) write(b *indexstore.Batch) {
 	writeStates(b, id, c.states)
 }
 
-// committed tells the states that asked for it.
+// committed runs the callbacks of the states that asked to be notified of the commit.
 func (c *captured) committed() {
 	for _, state := range c.states {
 		if state.committed != nil {
@@ -101,7 +102,7 @@ func (c *captured) giveBack() {
 	sh.noteChanged(0)
 }
 
-// checkpointAll makes the shards' published bytes durable and then says so in the index store.
+// checkpointAll fsyncs the shards' published bytes and then records their recovery points in the index store.
 func (k *checkpointer) checkpointAll(shards []*Shard) error {
 	for len(shards) > 0 {
 		n := min(len(shards), checkpointBatch)
@@ -139,7 +140,8 @@ func (k *checkpointer) checkpointSome(shards []*Shard) error {
 	return err
 }
 
-// commit writes the checkpoints whose shards have not been truncated or cut since they were taken.
+// commit writes the captured checkpoints, skipping shards that were deleted or whose segment list has changed since the
+// capture.
 func (k *checkpointer) commit(taken []captured) error {
 	s := k.store
 	s.catalogue.Lock()
@@ -183,7 +185,7 @@ func (k *checkpointer) commit(taken []captured) error {
 	return nil
 }
 
-// meta describes the segment as it is published.
+// meta returns the metadata of the segment's published part.
 func (s *segment) meta() ondisk.SegmentMeta {
 	return ondisk.SegmentMeta{
 		Number: s.number, Generation: s.generation, Sealed: s.sealed.Load(), Base: s.base, End: s.next.Load(),

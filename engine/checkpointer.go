@@ -16,7 +16,7 @@ type checkpointer struct {
 	mu    sync.Mutex
 	dirty []dirtyShard // changed since their last checkpoint
 
-	// one checkpoint of a shard at a time: an older one must not be committed behind a newer
+	// checkpoints serializes checkpoints, so that an older one is never committed after a newer one.
 	checkpoints sync.Mutex
 }
 
@@ -33,7 +33,7 @@ func (k *checkpointer) kick() {
 	signal(k.wake)
 }
 
-// changed takes note of a shard that needs a checkpoint.
+// changed queues a shard for a checkpoint.
 func (k *checkpointer) changed(sh *Shard) {
 	k.mu.Lock()
 	k.dirty = append(k.dirty, dirtyShard{sh, time.Now()})
@@ -58,7 +58,7 @@ func (k *checkpointer) run() {
 	}
 }
 
-// checkpointDue takes the checkpoints whose time, or number of bytes, has come.
+// checkpointDue checkpoints the shards that have reached CheckpointInterval or CheckpointBytes.
 func (k *checkpointer) checkpointDue(now time.Time) {
 	var due []*Shard
 	k.mu.Lock()
@@ -82,7 +82,7 @@ func (k *checkpointer) checkpointDue(now time.Time) {
 	}
 }
 
-// syncEarly fsyncs the oldest dirty files when they crowd the cache of open files, so that writers need not.
+// syncEarly fsyncs the oldest dirty files when they fill too much of the open-file cache, so that writers do not have to.
 func (k *checkpointer) syncEarly() {
 	handles := &k.store.handles
 	if !handles.crowded.Swap(false) {

@@ -8,8 +8,8 @@ import (
 	"millrace/perf"
 )
 
-// Sizes of the buffers that a shard gathers into. The first fits the append, so that 10,000 shards with a
-// small append each cost little; each further one doubles, so that a busy shard is written in large pieces.
+// gatherBufferMax limits the growth of a chunk's buffers. The first buffer just fits its append, so that 10,000 shards with one
+// small append each use little memory. Each further buffer is twice as large, so that a busy shard is written in large pieces.
 const (
 	gatherBufferMax = 1 << 20
 )
@@ -17,7 +17,7 @@ const (
 // entry is one append in a chunk. A duplicate has no bytes.
 type entry struct {
 	append       *Append // nil on a follower, and once holdLocked has taken it
-	at           int64   // the shard's next offset before it
+	at           int64   // the shard's next offset before this entry was added
 	base, last   int64
 	maxTimestamp int64
 	records      int32
@@ -29,13 +29,13 @@ type entry struct {
 // part is the run of a chunk's entries that goes into one segment.
 type part struct {
 	segment  *segment
-	from, to int   // entries
-	position int64 // where it begins
-	end      int64 // and ends
+	from, to int   // range of indexes in chunk.entries
+	position int64 // start position in the segment
+	end      int64 // end position in the segment
 	op       int   // index of its write in chunk.ops
 	handle   *handle
 	err      error // why it could not be written
-	made     bool  // the segment was made for it
+	made     bool  // the segment was created for this part
 }
 
 // chunk holds the appends of one shard that are written and published together.
@@ -46,17 +46,17 @@ type chunk struct {
 	parts   []part
 	bytes   int64
 	records int64
-	durable bool // an append asks for it
+	durable bool // at least one append requires an fsync
 
 	ops  []diskio.WriteOp // one for each part
-	bufs [][]byte         // of the ops
+	bufs [][]byte         // backing array for the Bufs of ops
 
 	borrowed []borrowed
 	header   model.AppendHeader // scratch space of AppendStored; a local would escape to the heap
 
-	good    int   // entries[:good] are written; the writer's
-	err     error // why the others are not
-	syncing bool  // counted in the shard's syncing
+	good    int   // entries[:good] were written; owned by the writer
+	err     error // why the remaining entries failed
+	syncing bool  // counted in Shard.syncing
 }
 
 // borrowed is the input of one AppendStored, which is written without a copy.
@@ -65,7 +65,7 @@ type borrowed struct {
 	done  Completion
 }
 
-// borrow returns the index under which buffer finds the bytes.
+// borrow adds the caller's bytes to the chunk without copying them, and returns their index for chunk.buffer.
 func (c *chunk) borrow(bytes []byte, done Completion) int32 {
 	c.borrowed = append(c.borrowed, borrowed{bytes, done})
 	return ^int32(len(c.borrowed) - 1)
@@ -131,7 +131,7 @@ func (p *chunkPool) get(sh *Shard) *chunk {
 	return c
 }
 
-// put takes a chunk back whose entries are delivered.
+// put returns a chunk to the pool. Its entries must have been delivered.
 func (p *chunkPool) put(c *chunk) {
 	c.releaseBuffers()
 	clear(c.entries)
@@ -139,10 +139,13 @@ func (p *chunkPool) put(c *chunk) {
 	clear(c.ops)
 	clear(c.bufs)
 	clear(c.borrowed)
-	// One burst must not hold its memory for ever.
+	// Drop oversized chunks, so that one burst does not pin memory forever.
 	if cap(c.entries) > 1<<14 {
 		return
 	}
-	*c = chunk{buffers: c.buffers, entries: c.entries[:0], parts: c.parts[:0], ops: c.ops[:0], bufs: c.bufs[:0], borrowed: c.borrowed[:0]}
+	*c = chunk{
+		buffers: c.buffers, entries: c.entries[:0], parts: c.parts[:0],
+		ops: c.ops[:0], bufs: c.bufs[:0], borrowed: c.borrowed[:0],
+	}
 	p.free.Put(c)
 }

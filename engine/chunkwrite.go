@@ -13,7 +13,7 @@ import (
 // position, rolling where due; write or a ring carries the writes out; settle undoes and fails everything from the first
 // failed write on; finish publishes the rest, or hands it to a groupCommitter where the flush policy wants an fsync first.
 
-// write carries out the planned writes by plain calls.
+// write performs the planned writes with ordinary system calls, without io_uring.
 func (c *chunk) write() {
 	if len(c.ops) == 0 {
 		return
@@ -24,7 +24,7 @@ func (c *chunk) write() {
 	s.space.wrote(c.bytes)
 }
 
-// planInto is plan for a chunk that fits into the active segment, whose file is open and pinned. It does not block.
+// planInto is a non-blocking version of plan for a chunk that fits into the active segment, whose file must be open and pinned.
 func (c *chunk) planInto(h *handle) {
 	s := h.segment
 	c.good, c.err = len(c.entries), nil
@@ -38,8 +38,8 @@ func (c *chunk) planInto(h *handle) {
 	c.addOp(&c.parts[0])
 }
 
-// plan decides which segments a chunk goes to, making new ones where it must, and lists its
-// writes. Entries that cannot be placed are left out: c.good and c.err tell.
+// plan assigns the chunk's entries to segments, rolling new ones as needed, and builds its list of writes. Entries that cannot
+// be placed are left out, as recorded in c.good and c.err.
 func (c *chunk) plan(now int64) {
 	sh := c.shard
 	c.good, c.err = len(c.entries), nil
@@ -49,7 +49,7 @@ func (c *chunk) plan(now int64) {
 			continue
 		}
 		made := false
-		// An empty segment has another base if the write of an append that straddled the log start failed.
+		// An empty segment can have the wrong base offset, if the write of an append that straddled the log start failed.
 		if sh.rollDue(int64(e.length), now) || sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base {
 			if err := sh.roll(e.base, now); err != nil {
 				c.good, c.err = i, err
@@ -70,7 +70,7 @@ func (c *chunk) plan(now int64) {
 		c.parts[n-1].end = s.tail
 	}
 	if n := len(c.parts); n > 0 {
-		c.parts[0].from = 0 // duplicates before the first append go with it
+		c.parts[0].from = 0 // duplicates before the first append belong to the first part
 		c.parts[n-1].to = c.good
 	}
 	for i := range c.parts {
@@ -109,8 +109,8 @@ func (c *chunk) addOp(p *part) {
 	})
 }
 
-// settle looks at what became of a chunk's writes and publishes it, hands it to the groupCommitter, or fails it.
-// Parts behind a failed one are undone: nothing may follow a hole.
+// settle checks the results of a chunk's writes and then publishes the chunk, hands it to the groupCommitter, or fails it.
+// Parts after a failed one are undone too, because no data may follow a hole.
 func (c *chunk) settle(d *deliverer, now int64) {
 	sh := c.shard
 	written := len(c.parts)
@@ -158,8 +158,8 @@ func (c *chunk) settle(d *deliverer, now int64) {
 	c.finish(d)
 }
 
-// undoPart takes back where a part that is not written was to go. A segment that was made for a part behind
-// it has a base offset that will not come and is removed.
+// undoPart releases the segment space reserved for a part that was not written. If remove is set, a segment that was created
+// for the part is removed too, because the log will not reach its base offset.
 func (sh *Shard) undoPart(p *part, remove bool) {
 	p.segment.tail = p.position
 	if !remove || !p.made {

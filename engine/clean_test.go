@@ -337,7 +337,7 @@ func TestCleanMeetsDamage(t *testing.T) {
 	if err := disk.FlipBit(segmentPath(1, 1), ondisk.SegmentHeaderSize+model.HeaderSize+model.BlockHeaderSize+30, 1, false); err != nil {
 		t.Fatal(err)
 	}
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	if !sh.cleaned.damaged.Load() || s.metrics.UncleanableShards.Load() != 1 {
 		t.Error("it goes on")
 	}

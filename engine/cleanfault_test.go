@@ -33,7 +33,7 @@ func TestCleanFails(t *testing.T) {
 				}
 				before := keyedLog(t, sh)
 				disk.Inject(disktest.Fault{Kind: kind, Path: ondisk.UnfinishedSuffix, Err: cause})
-				s.compaction.look(now, now)
+				s.compaction.compactDue(now, now)
 				wantLog(t, sh, before)
 				if s.metrics.CleanErrors.Load() != 1 || s.Failed() != nil || sh.cleaned.damaged.Load() {
 					t.Errorf("%d compactions failed, store %v", s.metrics.CleanErrors.Load(), s.Failed())
@@ -43,7 +43,7 @@ func TestCleanFails(t *testing.T) {
 					t.Errorf("files %v, %v", names, err)
 				}
 				disk.ClearFaults()
-				s.compaction.look(now, now)
+				s.compaction.compactDue(now, now)
 				wantLog(t, sh, "2:a=2 3:b=2")
 				again, _ := crashed(t, s, disk, disktest.CrashDrop)
 				wantLog(t, again.shard(1, compacting), "2:a=2 3:b=2")
@@ -61,7 +61,7 @@ func TestCleanWantsSpace(t *testing.T) {
 	put(t, s, sh, -1, 0, "a=1", "a=2")
 	roll(sh)
 	disk.SetCapacity(1 << 20)
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	wantLog(t, sh, "0:a=1 1:a=2")
 	if s.metrics.CleanErrors.Load() != 1 {
 		t.Error("it was not counted")
@@ -97,7 +97,7 @@ func TestCleanIsDue(t *testing.T) {
 	due(false, "another policy")
 	config.CleanupCompact = true
 	sh.SetConfig(withDefaults(config))
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	due(false, "compacted")
 	for range 3 {
 		put(t, s, sh, -1, 0, "c="+strings.Repeat("x", 40))
@@ -115,7 +115,7 @@ func TestCleanIsDue(t *testing.T) {
 	now = now.Add(2 * time.Minute)
 	due(true, "after the largest lag")
 	for range clockHold + 2 {
-		s.compaction.look(now, time.Now()) // the clock was moved by hand: it is believed after some looks
+		s.compaction.compactDue(now, time.Now()) // the clock was moved by hand: it is believed after some looks
 	}
 	if got := keyedLog(t, sh); !strings.HasPrefix(got, "1:b=1 4:c=") || !strings.HasSuffix(got, " 5:a=2") {
 		t.Errorf("log %s: the active segment should have been sealed and compacted", got)
@@ -171,7 +171,7 @@ func TestCleanInPasses(t *testing.T) {
 		}
 	}
 	roll(sh)
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	wantLog(t, sh, strings.Join(want, " "))
 	if full := s.metrics.CleanMapFull.Load(); full < 4 {
 		t.Errorf("the memory was full %d times", full)
@@ -226,14 +226,14 @@ func TestCleanMeetsDamageLate(t *testing.T) {
 	roll(sh)
 	put(t, s, sh, -1, 0, "c=1", "d=1")
 	roll(sh)
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	put(t, s, sh, -1, 0, "a=2", "e=1")
 	roll(sh)
 	second := sh.list.Load().segments[1]
 	if err := disk.FlipBit(second.path, second.published.Load()-3, 1, false); err != nil {
 		t.Fatal(err)
 	}
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	if first := sh.list.Load().segments[0]; first.generation != 2 || !sh.cleaned.damaged.Load() || s.metrics.CleanErrors.Load() != 1 {
 		t.Errorf("generation %d, damaged %t, %d errors", first.generation, sh.cleaned.damaged.Load(), s.metrics.CleanErrors.Load())
 	}

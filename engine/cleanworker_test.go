@@ -62,7 +62,7 @@ func TestCleanInAProcess(t *testing.T) {
 	put(t, s, sh, -1, 0, "b=2")
 	roll(sh)
 	now := time.Now()
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	wantLog(t, sh, "0:a=1 1:b=1 2:a=2 3:b=2")
 	if n := s.metrics.CleanErrors.Load(); n != 1 || !strings.Contains(log.String(), "exit status 3") {
 		t.Errorf("%d compactions failed, log:\n%s", n, log)
@@ -72,7 +72,7 @@ func TestCleanInAProcess(t *testing.T) {
 		t.Errorf("files %v, %v", names, err)
 	}
 	how = "yes"
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	wantLog(t, sh, "2:a=2 3:b=2")
 	if s.metrics.CleanReadBytes.Load() == 0 || s.metrics.CleanWrittenBytes.Load() == 0 || s.metrics.CleanedRecords.Load() != 2 {
 		t.Errorf("metrics: %d bytes read, %d written, %d records removed", s.metrics.CleanReadBytes.Load(),
@@ -84,7 +84,7 @@ func TestCleanInAProcess(t *testing.T) {
 	how = "missing"
 	put(t, s, sh, -1, 0, "a=3", "b=3")
 	roll(sh)
-	s.compaction.look(now, now)
+	s.compaction.compactDue(now, now)
 	wantLog(t, sh, "4:a=3 5:b=3")
 	if !strings.Contains(log.String(), "within the broker") {
 		t.Errorf("nothing is said of a process that cannot be started; log:\n%s", log)

@@ -13,17 +13,17 @@ import (
 	"millrace/internal/throttle"
 )
 
-// errCleanStopped ends a compaction that is not wanted any more: the store closes, or the shard was dropped,
-// truncated, or lost the segments to retention.
+// errCleanStopped aborts a compaction that has become obsolete: the store is closing, or the shard was dropped, was truncated,
+// or lost the segments to retention.
 var errCleanStopped = errors.New("compaction stopped")
 
-// cleanState is how far compaction came in a shard.
+// cleanState records the progress of compaction in a shard.
 type cleanState struct {
-	upTo    atomic.Int64 // every record below was taken into account
-	horizon atomic.Int64 // the earliest at which a tombstone below may go, milliseconds; 0: there is none
+	upTo    atomic.Int64 // all records below this offset have been compacted
+	horizon atomic.Int64 // earliest time (ms) at which a tombstone below upTo may be removed, or 0 if there is none
 	held    atomic.Int64 // see compact.Result
-	cuts    atomic.Int64 // truncations, which may end the log below what was looked at
-	damaged atomic.Bool  // it met damage: not again before the next start
+	cuts    atomic.Int64 // counts truncations, which may move the log end below the compacted range
+	damaged atomic.Bool  // compaction found corrupt data, and skips the shard until the next start
 
 	rewrites atomic.Int64 // segments swapped in since the start
 }
@@ -34,13 +34,13 @@ type cleanState struct {
 type compactionScheduler struct {
 	store *Store
 	stop  chan struct{}
-	// reconfigured: the settings of Upkeep changed.
+	// reconfigured is signalled when the Upkeep settings change.
 	reconfigured chan struct{}
 
-	clock    ClockWatch
-	throttle ioThrottle
-	worker   *compactionWorker // nil while there is nothing to do
-	within   bool              // the fallback to compacting in this process was logged
+	clock     ClockWatch
+	throttle  ioThrottle
+	worker    *compactionWorker // nil while there is nothing to do
+	inProcess bool              // the fallback to compacting in this process was logged
 }
 
 func newCompactionScheduler(s *Store) *compactionScheduler {
@@ -59,14 +59,14 @@ func (c *compactionScheduler) run() {
 			return
 		case <-c.reconfigured:
 		case <-timer.C:
-			c.look(c.store.opts.Now(), time.Now())
+			c.compactDue(c.store.opts.Now(), time.Now())
 		}
 	}
 }
 
-// look compacts what is due. Where the clock jumped, nothing is done until it can be believed: it decides about
-// tombstones.
-func (c *compactionScheduler) look(wall, mono time.Time) {
+// compactDue compacts the shards that are due. After a jump of the wall clock it does nothing until the clock is trusted
+// again, because the clock decides when tombstones are removed.
+func (c *compactionScheduler) compactDue(wall, mono time.Time) {
 	if !c.clock.Trusted(wall, mono) || c.store.held() {
 		return
 	}
@@ -83,18 +83,17 @@ func (c *compactionScheduler) look(wall, mono time.Time) {
 			failed[plan.shard] = true
 			c.failed(plan.shard, err)
 		} else if !plan.moved {
-			failed[plan.shard] = true // nothing to gain at the moment
+			failed[plan.shard] = true // no progress; skip the shard for the rest of this round
 		}
 	}
 }
 
-// usable tells whether compaction may go on.
+// usable reports whether compaction may continue.
 func (c *compactionScheduler) usable() bool {
 	return !c.store.closing.Load() && c.store.Failed() == nil
 }
 
-// rollIdle seals active segments that hold back for too long what is to be compacted, and get no appends that
-// would do it.
+// rollIdle seals active segments that are older than max.compaction.lag.ms and receive no append that would roll them.
 func (c *compactionScheduler) rollIdle(now int64) {
 	for _, sh := range c.store.all() {
 		config := sh.config.Load()
@@ -108,7 +107,7 @@ func (c *compactionScheduler) rollIdle(now int64) {
 	}
 }
 
-// pick returns the plan of the dirtiest of the shards that are due, nil where none is.
+// pick returns the plan of the dirtiest shard that is due and not in but, or nil if there is none.
 func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *compactionPlan {
 	var best *compactionPlan
 	dirtiest := 0.0
@@ -126,8 +125,8 @@ func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *compactionPl
 	return best
 }
 
-// failed tells of a compaction that did not succeed. Damage ends compaction of the shard: what it holds is
-// served as it is.
+// failed logs and counts a failed compaction. Corrupt data disables compaction of the shard, whose records are then served
+// uncompacted.
 func (c *compactionScheduler) failed(sh *Shard, err error) {
 	if errors.Is(err, errCleanStopped) || c.store.closing.Load() {
 		return
@@ -156,8 +155,8 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	}
 	result, err := c.compact(p, job)
 	if err != nil {
-		if !p.stands(job) {
-			return errCleanStopped // files that are not there any more, for one
+		if !p.stillValid(job) {
+			return errCleanStopped // for example, its input files were deleted
 		}
 		if errors.Is(err, ErrCorrupt) {
 			p.shard.noteDamage(job.Segments[len(job.Segments)-1].Meta.End, err)
@@ -180,7 +179,7 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	return nil
 }
 
-// compact has a worker do a job, and puts what it finishes into its place.
+// compact hands a job to the worker and swaps in each segment that the worker finishes.
 func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*compact.Result, error) {
 	w := c.employ()
 	err := w.orders.Encode(job)
@@ -195,7 +194,7 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*com
 		c.store.space.wrote(r.Written)
 		switch {
 		case r.Result != nil:
-			_ = c.throttle.wait(r.Read + r.Written) // for the next; this one is done also where a stop ends the wait
+			_ = c.throttle.wait(r.Read + r.Written) // delays the next job; this one is complete even if a stop interrupts the wait
 			return r.Result, nil
 		case r.Failure != nil:
 			return nil, r.Failure
@@ -210,7 +209,7 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*com
 			err = c.pause(p.shard, r.Read+r.Written)
 		}
 		if err != nil {
-			c.dismiss() // it has to stop in the middle
+			c.dismiss() // interrupt the worker in the middle of its job
 			return nil, err
 		}
 		err = w.orders.Encode(true)
@@ -219,20 +218,21 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*com
 		err = ended
 	}
 	c.sweep(job)
-	return nil, fmt.Errorf("the compacting process broke off: %w", err)
+	return nil, fmt.Errorf("the compaction process exited: %w", err)
 }
 
-// sweep removes what a worker that broke off left behind.
+// sweep removes the temporary files left by a worker that exited unexpectedly.
 func (c *compactionScheduler) sweep(job *compact.Job) {
 	names, _ := c.store.fs.List(job.Dir)
 	for _, name := range names {
 		if strings.HasSuffix(name, job.Unfinished) {
-			_ = c.store.fs.Remove(filepath.Join(job.Dir, name)) // or else the next start does
+			_ = c.store.fs.Remove(filepath.Join(job.Dir, name)) // on failure, the next start removes the file
 		}
 	}
 }
 
-// record makes sure that all segments of a plan are on record as sealed, and so is how far it may remove tombstones.
+// record checkpoints the shard, if necessary, so that the index store lists all segments of the plan as sealed and holds the
+// offset up to which tombstones may be removed.
 func (c *compactionScheduler) record(p *compactionPlan) error {
 	p.shard.RaisePurged(min(p.bound, p.segments[len(p.segments)-1].next.Load()))
 	purged := p.shard.Purged()
@@ -248,10 +248,10 @@ func (c *compactionScheduler) record(p *compactionPlan) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: a segment is not on record yet", errCleanStopped)
+	return fmt.Errorf("%w: a segment is not recorded in the index store yet", errCleanStopped)
 }
 
-// pause waits where compaction is too fast, and stops what is not wanted any more.
+// pause throttles compaction. It returns errCleanStopped if the compaction is no longer wanted.
 func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
 	if !c.usable() || sh.deleted.Load() || !sh.config.Load().CleanupCompact {
 		return errCleanStopped
@@ -261,12 +261,12 @@ func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
 
 // ioThrottle limits the disk traffic of compaction, or of a move between directories, to a rate.
 type ioThrottle struct {
-	perSecond func() int64 // bytes, as it is now; 0: no bound
+	perSecond func() int64 // the current limit in bytes per second, or 0 for no limit
 	stop      <-chan struct{}
 	bucket    throttle.Bucket
 }
 
-// throttleStep is how long a wait goes on at most before the rate is looked at again.
+// throttleStep is the longest that wait sleeps before it reads the rate again.
 const throttleStep = 100 * time.Millisecond
 
 // wait blocks until the earlier bytes are paid for, and then books the given ones. It returns errCleanStopped if stop is closed.

@@ -8,17 +8,17 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// compactionPlan is what one compaction of a shard looks at.
+// compactionPlan describes the input of one compaction of a shard.
 type compactionPlan struct {
 	shard    *Shard
-	segments []*segment // sealed ones that may be compacted, from the log start on
-	from     int64      // records from here on were not taken into account before
-	ratio    float64    // the part of bytes that lies in segments reaching over from
+	segments []*segment // the sealed segments that may be compacted, beginning at the log start
+	from     int64      // the first dirty offset: records from here on have never been compacted
+	ratio    float64    // the dirty ratio: the share of bytes in segments that end above from
 	now      int64      // milliseconds
-	bound    int64      // tombstones and markers from here on stay
-	cuts     int64      // of the shard when it was planned
-	replaced int        // segments that others stand for by now, or that were left as they are
-	moved    bool       // it got on
+	bound    int64      // tombstones and markers at or above this offset are kept
+	cuts     int64      // the shard's truncation count at planning time
+	replaced int        // how many leading segments have been replaced or left unchanged so far
+	moved    bool       // the compaction made progress
 }
 
 // planCompaction returns the segments that may be compacted, and whether that is due: by the dirty ratio, by
@@ -62,7 +62,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	return p, dirty > 0 && (late || p.ratio > config.MinCleanableDirtyRatio) || horizon != 0 && horizon <= now
 }
 
-// job says all that the plan's compaction has to know.
+// job builds the description of the plan that is sent to the worker.
 func (p *compactionPlan) job() (*compact.Job, error) {
 	sh := p.shard
 	store, config := sh.store, sh.config.Load()
@@ -91,21 +91,21 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	return job, err
 }
 
-// stands tells whether what is left to do of a job is part of the log as it was.
-func (p *compactionPlan) stands(job *compact.Job) bool {
+// stillValid reports whether the segments that the job has yet to process are still in the log, unchanged.
+func (p *compactionPlan) stillValid(job *compact.Job) bool {
 	p.shard.maintain.Lock()
 	defer p.shard.maintain.Unlock()
 	return p.replaced == len(p.segments) || p.current(p.segments[p.replaced:], job.Segments[p.replaced:])
 }
 
-// lastAppendsStep is how many producers are looked at in one go: appends wait meanwhile.
+// lastAppendsStep limits how many producers lastAppends visits per lock acquisition, since appends wait for the lock.
 const lastAppendsStep = 256
 
-// lastAppends returns the last append of each producer whose last append ends below an offset. Appends go on meanwhile: a
-// producer whose last one was below and is not any more may be among them or not.
+// lastAppends returns the last append of each producer whose last append ends below the given offset. Appends continue during
+// the scan, so a producer that appends again in the meantime may or may not be included.
 func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 	last := make(map[int64]compact.LastAppend)
-	var at *producerState // looked at last, with its place in the list by when it wrote
+	var at *producerState // the producer visited last; the scan resumes after it unless it has written since
 	seen, done := int64(0), false
 	for !done {
 		sh.mu.Lock()
@@ -117,7 +117,8 @@ func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 		for n := 0; n < lastAppendsStep && next != nil; n++ {
 			at, seen = next, next.seen
 			if n := len(at.batches); n > 0 && at.batches[n-1].lastOffset < below {
-				last[at.id] = compact.LastAppend{Epoch: at.epoch, Sequence: at.batches[n-1].lastSequence, Offset: at.batches[n-1].lastOffset}
+				batch := &at.batches[n-1]
+				last[at.id] = compact.LastAppend{Epoch: at.epoch, Sequence: batch.lastSequence, Offset: batch.lastOffset}
 			}
 			next = at.next
 		}
@@ -127,7 +128,7 @@ func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 	return last
 }
 
-// noteCleaned remembers how far compaction came. It is not synced: what a power cut takes of it is done again.
+// noteCleaned stores the progress of compaction. It does not fsync: if a power cut loses the update, the work is repeated.
 func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	sh := p.shard
 	store := sh.store
@@ -151,7 +152,7 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	return nil
 }
 
-// name returns the topic's name for people.
+// name returns the name of the shard's topic, for messages.
 func (sh *Shard) name() string {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -7,9 +7,9 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// replace puts a finished segment into the place of those that it was made of. The order is such that every crash leaves
-// files that can be judged: the new one, which is durable, gets its name, it counts when the index store says so, and only
-// then do the old ones go.
+// replace swaps a compacted segment for the segments that it was built from. The order of steps lets recovery resolve a crash
+// at any point: the new file, already fsynced, gets its final name; the index store commits the swap; and only then are the old
+// files deleted.
 func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done *compact.Output) error {
 	sh, store := p.shard, c.store
 	old := p.segments[done.First : done.First+done.Count]
@@ -36,19 +36,19 @@ func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done 
 		return err
 	}
 	for _, o := range old {
-		sh.letGo(o)
+		sh.retireSegment(o)
 	}
 	store.metrics.CleanedRecords.Add(done.Removed)
 	return nil
 }
 
-// current tells whether segments are still part of the log as a job has them. The caller holds maintain.
+// current reports whether the segments are still in the log, as the job describes them. The caller holds maintain.
 func (p *compactionPlan) current(segments []*segment, as []compact.Segment) bool {
 	sh := p.shard
 	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, as)
 }
 
-// commitReplaced records, durably, that a segment stands for others, and publishes it.
+// commitReplaced durably records that s replaces the old segments, and publishes it.
 func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	store := sh.store
 	store.catalogue.Lock()
@@ -59,7 +59,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	}
 	meta := s.meta()
 	b.SetSegment(sh.id, &meta)
-	b.DeleteIndex(s.id(), 0) // of an attempt that failed
+	b.DeleteIndex(s.id(), 0) // entries left by a failed earlier attempt
 	sh.checkpoint.version.Add(1)
 	if err := store.index.Commit(b, true); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
@@ -70,7 +70,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	sh.invalidateCaches()
 	sh.mu.Unlock()
 	for _, o := range old {
-		o.removed.Store(true) // no flush brings its index entries back
+		o.removed.Store(true) // keeps the indexer from writing its entries again
 	}
 	store.indexer.enqueue(s)
 	return nil

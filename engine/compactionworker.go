@@ -17,22 +17,22 @@ import (
 type compactionWorker struct {
 	orders  *gob.Encoder
 	reports *gob.Decoder
-	in      io.Closer // of its orders
-	out     io.Reader // of its reports
+	in      io.Closer // closes the pipe of orders
+	out     io.Reader // the pipe of reports
 	ended   func() error
 }
 
-// employ returns the worker, with a new one where there is none.
+// employ returns the worker, starting one if there is none.
 //
-// A process of its own shares no memory with this one: neither Go's scheduler, which a thread that works for long and
-// is stopped in favour of others holds up, nor the collector. Where none can be started compaction runs here.
+// The worker runs in a child process so that it shares neither Go's scheduler nor the garbage collector with the broker: a
+// long-running low-priority thread would stall both. If no process can be started, compaction runs in this one.
 func (c *compactionScheduler) employ() *compactionWorker {
 	if c.worker == nil && c.store.opts.CompactCommand != nil {
 		var err error
 		c.worker, err = startWorker(c.store.opts.CompactCommand(), c.store.lock)
-		if err != nil && !c.within {
-			c.within = true
-			c.store.log.Warn("compaction runs within the broker, and slows others more: no process can be started for it", "err", err)
+		if err != nil && !c.inProcess {
+			c.inProcess = true
+			c.store.log.Warn("compaction runs within the broker, which may raise latency: cannot start a child process", "err", err)
 		}
 	}
 	if c.worker == nil {
@@ -44,7 +44,7 @@ func (c *compactionScheduler) employ() *compactionWorker {
 // startWorker starts a process that runs Compact. The kernel kills it when the broker dies, and it shares the directory's
 // lock, so that the lock is not free before its last write has returned.
 func startWorker(cmd *exec.Cmd, lock io.Closer) (*compactionWorker, error) {
-	// In a group of its own, it does not get the signals that a terminal sends to the broker's.
+	// A separate process group keeps the child from receiving the signals that a terminal sends to the broker.
 	cmd.SysProcAttr, cmd.Stderr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}, os.Stderr
 	diskio.ShareLock(lock, cmd)
 	in, err := cmd.StdinPipe()
@@ -63,8 +63,8 @@ func startWorker(cmd *exec.Cmd, lock io.Closer) (*compactionWorker, error) {
 	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}, nil
 }
 
-// startPinned starts cmd from a thread that is reserved until wait is called. Pdeathsig fires when the parent thread
-// exits, and any other thread may do so early, with a goroutine that was locked to it.
+// startPinned starts cmd from an OS thread that stays reserved until wait is called. Pdeathsig fires when the parent thread
+// exits, and an unreserved thread can exit early, together with a goroutine that was locked to it.
 func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
 	result, waiting := make(chan error), make(chan struct{})
 	go func() {
@@ -90,10 +90,11 @@ func (c *compactionScheduler) workWithin() *compactionWorker {
 		reports.Close()
 		done <- err
 	}()
-	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: func() error { return <-done }}
+	wait := func() error { return <-done }
+	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}
 }
 
-// dismiss ends the worker and waits until it has given up what it was at. Its error is why it ended by itself.
+// dismiss stops the worker and waits until it has abandoned its job. It returns the worker's exit error, if any.
 func (c *compactionScheduler) dismiss() error {
 	w := c.worker
 	if w == nil {
@@ -101,10 +102,10 @@ func (c *compactionScheduler) dismiss() error {
 	}
 	c.worker = nil
 	w.in.Close()
-	_, _ = io.Copy(io.Discard, w.out) // or it could not end for a report that nobody reads
+	_, _ = io.Copy(io.Discard, w.out) // otherwise the worker could block on writing a report
 	return w.ended()
 }
 
-// Compact carries out the compactions that a store requests through in, and reports through out, until in ends.
-// Options.CompactCommand has to run it.
+// Compact runs the compaction jobs that a store sends on in, and reports on out, until in is closed. The process that
+// Options.CompactCommand starts must call it.
 func Compact(fs diskio.FS, in io.Reader, out io.Writer) error { return compact.Serve(fs, in, out) }

@@ -8,8 +8,8 @@ import (
 
 const cursorSlots = 4
 
-// cursorCache remembers where recent reads of a shard ended, so that sequential readers skip index and
-// walk. A cursor is a hint: the read that uses it verifies that an append with that very offset begins there.
+// cursorCache remembers where recent reads of a shard ended, so that sequential readers skip the index lookup and the scan. A
+// cursor is only a hint: a read that uses it verifies that an append with that offset begins there.
 type cursorCache struct {
 	mu    sync.Mutex
 	slots [cursorSlots]cursor
@@ -47,7 +47,7 @@ func (c *cursorCache) note(s *segment, e ondisk.IndexEntry) {
 	c.next = (c.next + 1) % cursorSlots
 }
 
-// forget drops the cursors into a segment that leaves the log.
+// forget drops the cursors that point into a segment being removed from the log.
 func (c *cursorCache) forget(s *segment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

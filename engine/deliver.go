@@ -5,7 +5,7 @@ package engine
 type deliverer struct {
 	store     *Store
 	done      []*Append
-	moved     []*Shard // their watermarks did
+	moved     []*Shard // shards whose watermarks moved
 	observers []Observer
 	stored    []storedResult
 
@@ -46,14 +46,14 @@ func (d *deliverer) absorb(other *deliverer) {
 	d.stored, other.stored = moveAll(d.stored, other.stored)
 }
 
-// logMoved notes that a shard's observer has to be told.
+// logMoved queues a notification for the shard's observer.
 func (d *deliverer) logMoved(sh *Shard) {
 	if o := sh.observer.Load(); o != nil {
 		d.observers = append(d.observers, *o)
 	}
 }
 
-// recycle ends a chunk's life, and with it the loans of AppendStored.
+// recycle returns a chunk to the pool and queues the completions of the AppendStored calls whose bytes it borrowed.
 func (d *deliverer) recycle(c *chunk, err error) {
 	for _, b := range c.borrowed {
 		d.stored = append(d.stored, storedResult{b.done, err})
@@ -61,7 +61,7 @@ func (d *deliverer) recycle(c *chunk, err error) {
 	d.store.chunks.put(c)
 }
 
-// flush tells the observers, completions and sinks.
+// flush delivers the collected results to the observers, completions and sinks.
 func (d *deliverer) flush() {
 	for _, o := range d.observers {
 		o.LogMoved()

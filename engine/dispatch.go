@@ -13,7 +13,7 @@ import "millrace/engine/ondisk"
 // noLoop is the loop of a shard whose appends come from its leader.
 const noLoop = -1
 
-// unlockAndQueue releases mu and, if there is new work, makes sure that the shard is queued.
+// unlockAndQueue releases mu and, if work is true, queues the shard unless it is already queued.
 func (sh *Shard) unlockAndQueue(work bool) {
 	if !work || sh.queued {
 		sh.mu.Unlock()
@@ -42,8 +42,8 @@ func (sh *Shard) unlockAndDispatch() {
 // writerOf returns the writer for a shard that no loop has queued.
 func (s *Store) writerOf(sh *Shard) *writer { return s.writers[sh.identity%uint32(len(s.writers))] }
 
-// release ends the caller's ownership, or queues the shard again if more has gathered. The results of the caller's write
-// must have been delivered, so that they stay in log order.
+// release gives up the caller's ownership of the shard, and queues the shard again if more appends have arrived. The results of
+// the caller's write must already be delivered, so that results stay in log order.
 func (sh *Shard) release() {
 	if sh.Occupied() {
 		sh.store.tasks.Go(sh.releaseWaiting)
@@ -63,8 +63,8 @@ func (sh *Shard) releaseWaiting() {
 	sh.mu.Unlock()
 }
 
-// takeReady returns the gathered chunk, planned, if writing it takes no other I/O. Otherwise it passes the shard on and
-// returns nil. It does not block.
+// takeReady plans and returns the gathered chunk if it needs only a write to an open file. Otherwise it passes the shard to the
+// opener and returns nil. It does not block.
 func (sh *Shard) takeReady(now int64) *chunk {
 	s := sh.store
 	if sh.Occupied() {
@@ -93,7 +93,7 @@ func (sh *Shard) takeReady(now int64) *chunk {
 	return c
 }
 
-// takeLocked moves the gathered chunk, if any, to the pending ones.
+// takeLocked moves the gathered chunk, if any, to the pending list and returns it.
 func (sh *Shard) takeLocked() *chunk {
 	c := sh.gather
 	if c != nil {
@@ -102,7 +102,7 @@ func (sh *Shard) takeLocked() *chunk {
 	return c
 }
 
-// awaitReleased blocks until nobody has the shard queued.
+// awaitReleased blocks until the shard is no longer queued for writing.
 func (sh *Shard) awaitReleased() {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -124,7 +124,7 @@ func (r *writeRound) settle(c *chunk, now int64) {
 	c.settle(&r.deliverer, now)
 }
 
-// absorb takes over what other holds.
+// absorb moves the results of other into r.
 func (r *writeRound) absorb(other *writeRound) {
 	r.deliverer.absorb(&other.deliverer)
 	r.shards, other.shards = moveAll(r.shards, other.shards)
@@ -147,7 +147,7 @@ func (r *writeRound) end() {
 
 func newWriteRound(s *Store) writeRound { return writeRound{deliverer: deliverer{store: s}} }
 
-// moveAll appends from to to, and returns both; from is empty and keeps its capacity.
+// moveAll appends the elements of from to to. It returns the extended slice, and from emptied with its capacity intact.
 func moveAll[T any](to, from []T) (all, emptied []T) {
 	to = append(to, from...)
 	clear(from)

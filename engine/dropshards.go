@@ -11,12 +11,13 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// leaveTogether is how many shards leave a store with the same two syncs.
+// leaveTogether is the number of shards that are dropped in one batch, which costs two fsyncs.
 const leaveTogether = 256
 
-// DropShards deletes shards, ensured or not: what waits in them fails, and their directories are renamed at once and
-// removed after FileDeleteDelay. Readers that hold a Span keep their bytes. A shard that is not there is no error. What could
-// not be deleted is an orphan after the next start. It blocks; after GiveUp it only records the rest for the next start.
+// DropShards deletes shards, whether or not they were ensured. Their pending appends fail, and their directories are renamed at
+// once and removed after FileDeleteDelay. Readers that hold a Span keep their bytes. Unknown shards are ignored. A shard that
+// could not be deleted is an orphan after the next start. DropShards blocks; after GiveUp it only records the remaining shards
+// for the next start to delete.
 func (s *Store) DropShards(ids ...model.ShardID) error {
 	var errs []error
 	for len(ids) > 0 {
@@ -24,7 +25,7 @@ func (s *Store) DropShards(ids ...model.ShardID) error {
 			return errors.Join(append(errs, s.deferDrops(ids))...)
 		}
 		n := min(len(ids), leaveTogether)
-		errs = append(errs, s.letGo(s.detach(ids[:n]), func(*Shard) bool { return false }))
+		errs = append(errs, s.dropDetached(s.detach(ids[:n]), func(*Shard) bool { return false }))
 		ids = ids[n:]
 	}
 	return errors.Join(errs...)
@@ -79,9 +80,9 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 	return s.index.DropShards(ids...)
 }
 
-// asideName returns the name of a directory that leaves the store.
+// asideName returns an unused name to which the directory of a dropped shard can be renamed.
 func (s *Store) asideName(dir, suffix string) string {
-	for millis := s.nowMillis(); ; millis++ { // a shard may leave twice in a millisecond
+	for millis := s.nowMillis(); ; millis++ { // a shard may be dropped twice in one millisecond
 		name := fmt.Sprintf("%s.%d%s", dir, millis, suffix)
 		if _, err := s.fs.Place(name); err != nil {
 			return name
@@ -89,8 +90,9 @@ func (s *Store) asideName(dir, suffix string) string {
 	}
 }
 
-// SetOrphansAside takes shards that were not ensured out of the store. One that has records is kept under another
-// name, for whoever misses it, unless gone says that its topic was deleted; others are deleted. It blocks.
+// SetOrphansAside removes the shards that were not ensured from the store. The directory of a shard that has records is kept
+// under another name, so that an operator can recover it, unless gone reports that its topic was deleted. The others are
+// deleted. It blocks.
 func (s *Store) SetOrphansAside(gone func(model.TopicID) bool) error {
 	keep := func(sh *Shard) bool {
 		return !gone(sh.id.Topic) && (sh.quarantine.Load() != nil || sh.logEnd.Load() > sh.logStart.Load())
@@ -103,19 +105,19 @@ func (s *Store) SetOrphansAside(gone func(model.TopicID) bool) error {
 			config.FileDeleteDelay = 0 // an orphan has no readers to wait for
 			sh.SetConfig(&config)
 		}
-		errs = append(errs, s.letGo(orphans, keep))
+		errs = append(errs, s.dropDetached(orphans, keep))
 	}
 	return errors.Join(errs...)
 }
 
-// leaving is a shard that leaves the store.
+// leaving is a shard that is being removed from the store.
 type leaving struct {
 	*Shard
-	keep  bool   // its directory stays
+	keep  bool   // its directory is renamed but not deleted
 	aside string // the directory's new name
 }
 
-// detach removes shards from the store's look-ups and returns those that were there.
+// detach removes shards from the store's maps and returns those that it found.
 func (s *Store) detach(ids []model.ShardID) (shards []*Shard) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,9 +132,9 @@ func (s *Store) detach(ids []model.ShardID) (shards []*Shard) {
 	return shards
 }
 
-// letGo deletes the index store's entries of detached shards and renames their directories, to be removed or, where
-// keep says so, to stay.
-func (s *Store) letGo(all []*Shard, keep func(*Shard) bool) error {
+// dropDetached deletes detached shards from the index store and renames their directories. A directory is then removed,
+// unless keep returns true for its shard.
+func (s *Store) dropDetached(all []*Shard, keep func(*Shard) bool) error {
 	var group []leaving
 	var shards []*Shard
 	for _, sh := range all {
@@ -143,7 +145,7 @@ func (s *Store) letGo(all []*Shard, keep func(*Shard) bool) error {
 		}
 	}
 	if s.offline || len(group) == 0 {
-		return nil // a directory is an orphan once it can be opened
+		return nil // in an offline store, the shards become orphans when it next opens
 	}
 	if err := s.forgetRecords(shards...); err != nil {
 		return err
@@ -165,7 +167,7 @@ func (s *Store) letGo(all []*Shard, keep func(*Shard) bool) error {
 	return errors.Join(errs...)
 }
 
-// markDeleted fails what waits. It returns false where the shard was dropped before.
+// markDeleted marks the shard as deleted and fails its waiting appends. It returns false if the shard was already dropped.
 func (sh *Shard) markDeleted() bool {
 	if err := sh.enter(); err != nil {
 		return false
@@ -186,7 +188,7 @@ func (sh *Shard) markDeleted() bool {
 	return true
 }
 
-// clearFaults forgets what was wrong with files that the shard no longer has.
+// clearFaults clears the shard's damage and quarantine state once the affected files are gone.
 func (sh *Shard) clearFaults() {
 	sh.damage.Store(nil)
 	sh.gapsEnd.Store(0)
@@ -225,7 +227,7 @@ func (s *Store) setRemains(id model.ShardID, there bool) {
 	}
 }
 
-// remove follows a rename that is durable.
+// remove schedules the deletion of the renamed directory, unless it is to be kept. The rename must already be durable.
 func (l *leaving) remove() {
 	if l.aside == "" {
 		return
@@ -239,7 +241,7 @@ func (l *leaving) remove() {
 	l.store.fileReaper.remove(l.aside, true, l.config.Load().FileDeleteDelay)
 }
 
-// forgetRecords takes deleted shards off the index store, durably, and closes their files.
+// forgetRecords durably removes deleted shards from the index store and closes their files.
 func (s *Store) forgetRecords(shards ...*Shard) error {
 	ids := make([]model.ShardID, len(shards))
 	s.catalogue.Lock()
@@ -250,7 +252,7 @@ func (s *Store) forgetRecords(shards ...*Shard) error {
 	err := s.index.DropShards(ids...)
 	s.catalogue.Unlock()
 	if err != nil {
-		return fmt.Errorf("drop %d shards, %s the first: %w: %w", len(shards), ids[0], ErrStorage, err)
+		return fmt.Errorf("drop %d shards, starting with %s: %w: %w", len(shards), ids[0], ErrStorage, err)
 	}
 	for _, sh := range shards {
 		sh.mu.Lock()

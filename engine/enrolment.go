@@ -6,11 +6,11 @@ import (
 	"millrace/engine/model"
 )
 
-// Ticket lets an append open a transaction. It is drawn before the coordinator is asked whether the shard is part of the
-// transaction, and is void once the producer has a later marker here. So a delayed batch cannot open a transaction that
-// nobody will end.
+// Ticket permits an append to open a transaction. It is obtained before asking the coordinator whether the shard is part of the
+// transaction, and becomes invalid once the shard has a later marker of the producer. This keeps a delayed batch from opening a
+// transaction that no coordinator will end.
 type Ticket struct {
-	// FromZero requires sequence 0 of a producer that the shard does not know, as clients of KIP-890 send it.
+	// FromZero requires an unknown producer to begin with sequence 0, as KIP-890 clients do.
 	FromZero bool
 
 	shard       *Shard
@@ -18,14 +18,14 @@ type Ticket struct {
 	markers     uint64
 }
 
-// Ticket draws a ticket.
+// Ticket returns a ticket for the shard's current state.
 func (sh *Shard) Ticket() Ticket {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	return Ticket{shard: sh, leaderEpoch: sh.leaderEpoch.Load(), markers: sh.producers.markers}
 }
 
-// checkTransactionLocked decides whether a producer's batch fits its transaction.
+// checkTransactionLocked checks a batch against the state of its producer's transaction.
 func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) error {
 	i, open := sh.transactions.find(h.ProducerID)
 	transactional := h.Flags&model.FlagTransactional != 0
@@ -36,7 +36,7 @@ func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) e
 	switch {
 	case h.ProducerEpoch < p.newestEpoch():
 		return fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
-	case transactional && (ticket == nil || ticket.shard != sh || ticket.leaderEpoch != sh.leaderEpoch.Load() || ticket.markers < sh.producers.lastMarker(p)):
+	case transactional && !sh.ticketValidLocked(ticket, p):
 		return ErrNotEnrolled
 	case open:
 		return fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, h.ProducerID, sh.transactions.open[i].first)
@@ -46,30 +46,38 @@ func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) e
 	return nil
 }
 
+// ticketValidLocked reports whether ticket was issued by this shard in its current leader epoch, after p's last marker.
+func (sh *Shard) ticketValidLocked(ticket *Ticket, p *producerState) bool {
+	return ticket != nil && ticket.shard == sh && ticket.leaderEpoch == sh.leaderEpoch.Load() &&
+		ticket.markers >= sh.producers.lastMarker(p)
+}
+
 // Marker ends a producer's transaction in a shard.
 type Marker struct {
 	model.Marker
 	ProducerID    int64
 	ProducerEpoch int16
-	// Raises says that the epoch is one above the transaction's (KIP-890), which identifies the marker.
+	// Raises means that ProducerEpoch is one above the transaction's epoch (KIP-890), which identifies the marker uniquely.
 	Raises bool
-	// Overrides skips the check of the coordinator epoch, for a coordinator that knows itself to be the current one.
+	// Overrides skips the coordinator epoch check. It is for a coordinator that is known to be the current one.
 	Overrides bool
-	// Retried says that the sender repeats the marker until it is acknowledged, and only then ends the producer's next transaction.
+	// Retried means that the sender repeats the marker until it is acknowledged, and ends the producer's next transaction only
+	// after that.
 	Retried   bool
 	Timestamp int64
-	Hanging   *Hanging // nil: whatever is open ends
+	Hanging   *Hanging // if nil, the marker ends whichever transaction is open
 }
 
-// Hanging restricts a marker to the transaction that was found hanging, as long as its producer has not taken it up again.
+// Hanging restricts a marker to the transaction that was found hanging, provided that its producer has not written since.
 type Hanging struct {
-	First    int64 // offset
+	First    int64 // the transaction's first offset
 	IdleFrom int64 // the log end offset before the coordinator was asked
 }
 
-// SubmitMarker is Submit for a marker; it sets a's header, and a completes below the high watermark. A marker is appended even where
-// nothing is open, because it voids tickets. Only the repetition of one that Raises or is Retried completes as a duplicate. Further
-// error: ErrCoordinatorFenced, and for a Hanging that no longer holds ErrOpenTransaction.
+// SubmitMarker is Submit for a marker. It sets a's header, and a completes once the high watermark has passed it. A marker is
+// appended even if no transaction is open, because it invalidates tickets. A repeated marker completes as a duplicate only if
+// Raises or Retried is set. Besides Submit's errors it returns ErrCoordinatorFenced, and ErrOpenTransaction if the transaction
+// in Hanging is no longer hanging.
 func (sh *Shard) SubmitMarker(a *Append, m *Marker) error {
 	a.RequireHighWatermark = true
 	a.Header = m.Header()
@@ -101,13 +109,14 @@ func (sh *Shard) replicatesMarkerLocked(p *producerState, m *Marker) bool {
 	return waits && !open && m.CoordinatorEpoch == p.marker.CoordinatorEpoch
 }
 
-// checkMarkerLocked returns the append that a marker repeats, or why it is refused.
+// checkMarkerLocked returns the earlier append of which m is a duplicate, if any, or the reason to refuse m.
 func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 	p := sh.producers.byID[m.ProducerID]
 	if h := m.Hanging; h != nil {
 		first, open := sh.transactions.firstOf[m.ProducerID]
 		if !open || first != h.First || p != nil && len(p.batches) > 0 && p.batches[len(p.batches)-1].lastOffset >= h.IdleFrom {
-			return nil, fmt.Errorf("%w: that of producer %d from offset %d does not hang", ErrOpenTransaction, m.ProducerID, h.First)
+			return nil, fmt.Errorf("%w: the transaction of producer %d from offset %d is not hanging",
+				ErrOpenTransaction, m.ProducerID, h.First)
 		}
 	}
 	if p != nil && p.marker != nil {

@@ -6,7 +6,7 @@ import (
 	"millrace/engine/model"
 )
 
-// Shard returns a shard that was ensured, nil where there is none. It does not block or allocate.
+// Shard returns an ensured shard, or nil if there is none. It does not block or allocate.
 func (s *Store) Shard(id model.ShardID) *Shard {
 	s.mu.RLock()
 	sh := s.shards[id]
@@ -14,8 +14,9 @@ func (s *Store) Shard(id model.ShardID) *Shard {
 	return sh
 }
 
-// EnsureShard returns the shard, making it where it is not found on disk. That is cheap: the directory is
-// made with the first append. Only the first call sets role and epoch. It must not overlap DropShards of the same shard.
+// EnsureShard returns the shard, creating it if it was not found on disk. Creation is cheap, because the directory is made by
+// the first append. Only the first call sets the role and epoch. It must not run concurrently with DropShards for the same
+// shard.
 func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	if s.closing.Load() {
 		return nil, ErrClosed
@@ -47,11 +48,11 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	named, unsynced := sh.topicName != "", len(sh.unsynced) > 0
 	sh.topicName = spec.TopicName
 	sh.mu.Unlock()
-	if unsynced { // since before the start
+	if unsynced { // recovery left data that has not been fsynced
 		s.flushTimer.note(sh, sh.config.Load().FlushInterval)
 	}
-	if q := sh.quarantine.Load(); q != nil && !named && !s.offline { // thousands of lines would tell nothing new
-		s.log.Error("quarantined shard is one of this topic", "shard", id.String(), "topic", spec.TopicName, "partition", id.Partition,
+	if q := sh.quarantine.Load(); q != nil && !named && !s.offline { // an offline store would log this for each of its shards
+		s.log.Error("shard of this topic is quarantined", "shard", id.String(), "topic", spec.TopicName, "partition", id.Partition,
 			"err", q.err)
 	}
 	if made && spec.Record && !s.offline {

@@ -8,12 +8,12 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// epochList is the history of a shard's leader epochs: both fields rise strictly. It is pure and is guarded
-// by its owner.
+// epochList is the history of a shard's leader epochs. Epochs and start offsets both increase strictly. It has no lock of its
+// own; its owner guards it.
 type epochList []ondisk.EpochEntry
 
-// assign notes that epoch begins at start. Entries that contradict it go: those of no older epoch, and
-// those that begin no earlier (an epoch that wrote nothing).
+// assign records that epoch begins at start, unless the list already has that epoch or a newer one. Entries that begin at or
+// above start are dropped, since those epochs wrote nothing.
 func (l epochList) assign(epoch int32, start int64) epochList {
 	if n := len(l); n > 0 && l[n-1].Epoch >= epoch {
 		return l
@@ -29,7 +29,7 @@ func (l epochList) below(offset int64) epochList {
 	return l
 }
 
-// latest returns the newest epoch, -1 where none is known.
+// latest returns the newest epoch, or -1 if none is known.
 func (l epochList) latest() int32 {
 	if len(l) == 0 {
 		return -1
@@ -37,7 +37,7 @@ func (l epochList) latest() int32 {
 	return l[len(l)-1].Epoch
 }
 
-// at returns the epoch of the record at offset, -1 where none is known.
+// at returns the epoch of the record at offset, or -1 if it is not known.
 func (l epochList) at(offset int64) int32 {
 	i := sort.Search(len(l), func(i int) bool { return l[i].Start > offset })
 	if i == 0 {
@@ -46,7 +46,7 @@ func (l epochList) at(offset int64) int32 {
 	return l[i-1].Epoch
 }
 
-// truncateStart drops what lies below the log start; the epoch that reaches over it begins there.
+// truncateStart drops the epochs that end below the log start, and makes the epoch that spans the log start begin there.
 func (l epochList) truncateStart(logStart int64) epochList {
 	i := sort.Search(len(l), func(i int) bool { return l[i].Start > logStart })
 	if i == 0 {
@@ -57,8 +57,8 @@ func (l epochList) truncateStart(logStart int64) epochList {
 	return out
 }
 
-// truncateEnd drops the epochs that begin at or above the log end, but keeps the newest known epoch: it was
-// announced, even if it wrote nothing that stayed. It also serves after appends that failed.
+// truncateEnd drops the epochs that begin at or above the log end. It keeps the newest epoch even if none of its records
+// remain, because that epoch was already announced. It is also used after failed appends.
 func (l epochList) truncateEnd(logEnd int64) epochList {
 	newest := l.latest()
 	l = l.below(logEnd)
@@ -68,9 +68,9 @@ func (l epochList) truncateEnd(logEnd int64) epochList {
 	return l
 }
 
-// endOffset answers OffsetForLeaderEpoch (KIP-101, KIP-279): the largest known epoch that is not above the
-// asked one, and the offset at which it ended; (-1, -1) where the epoch is negative or newer than all. Below
-// the first known epoch the asked one comes back with the start of the first.
+// endOffset answers OffsetForLeaderEpoch (KIP-101, KIP-279). It returns the largest known epoch that is not above the requested
+// one, and the offset at which that epoch ended. It returns (-1, -1) if the requested epoch is negative or newer than all known
+// ones. For an epoch older than all known ones, it returns the requested epoch and the start of the first.
 func (l epochList) endOffset(epoch int32, logEnd int64) (int32, int64) {
 	if epoch < 0 || len(l) == 0 || epoch > l.latest() {
 		return -1, -1
@@ -101,7 +101,8 @@ func (*epochLog) place(*segment, int64, *entry, []byte) {}
 func (*epochLog) confirm(int64)                         {}
 func (l *epochLog) trim(start int64)                    { l.epochList = l.truncateStart(start) }
 
-// note lets a record overrule an epoch without records, which a checkpoint from a time as leader may hold.
+// note records the epoch of an append. The append overrides any epoch without records, which a checkpoint taken as leader may
+// contain.
 func (l *epochLog) note(a notedAppend) {
 	start := a.header.BaseOffset - a.skipped
 	l.epochList = l.below(start).assign(a.header.LeaderEpoch, start)

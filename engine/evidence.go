@@ -14,25 +14,25 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// Evidence says how much a replica still has of what it confirmed under a broker epoch. More is better.
+// Evidence rates how much a replica still has of the records that it confirmed under a broker epoch. Higher is better.
 type Evidence uint8
 
-// The levels of Evidence. Their values are stored.
+// The levels of Evidence. The values are stored on disk and must not change.
 const (
-	Lost   Evidence = iota // anything may be missing
-	Synced                 // what was fsynced is there
-	Intact                 // everything is there
+	Lost   Evidence = iota // any record may be missing
+	Synced                 // all fsynced records are present
+	Intact                 // all records are present
 )
 
 const (
 	evidenceVersion  = 1
 	evidenceBytesMax = 256 << 20
-	// writtenName is a directory with an empty file for each shard that has files. It reveals the removal of a shard that
-	// no checkpoint has recorded yet, at no fsync.
+	// writtenName is a directory that holds an empty marker file for each shard that has files. Without costing an fsync, it
+	// reveals the removal of a shard that no checkpoint has recorded yet.
 	writtenName = "written"
 )
 
-// evidenceFile is the content of ondisk.EvidenceName. Between two registrations its verdict only gets worse.
+// evidenceFile is the content of ondisk.EvidenceName. Between two registrations of the broker, its Level can only fall.
 type evidenceFile struct {
 	Version     int             `json:"version"`
 	BrokerEpoch int64           `json:"broker_epoch"`
@@ -43,7 +43,7 @@ type evidenceFile struct {
 	Lost        map[string]bool `json:"lost_shards,omitempty"`
 }
 
-// witness keeps a store's evidence. It writes nothing in a directory that was never registered.
+// witness maintains a store's evidence file. It writes nothing to a directory that was never registered with a cluster.
 type witness struct {
 	store  *Store
 	active atomic.Bool // the directory has been registered, in this run or before
@@ -53,11 +53,11 @@ type witness struct {
 	mu         sync.Mutex // held over I/O
 	file       evidenceFile
 	changed    bool
-	registered bool             // in this run
-	traces     []*shardRecovery // wait for clearTraces
+	registered bool             // the directory has been registered in this run
+	traces     []*shardRecovery // recoveries whose clearTraces must wait until the evidence is saved
 }
 
-// Evidence judges a shard, or the directory alone if the shard is not here. It may block.
+// Evidence returns the evidence level of a shard, or of the directory alone if the shard is not in this store. It may block.
 func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
 	if sh := s.Shard(id); s.Failed() != nil || sh != nil && sh.damaged() != nil {
 		return Lost
@@ -71,8 +71,8 @@ func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
 	return w.file.Level
 }
 
-// Registered records that the cluster has acted on the evidence, which starts afresh under brokerEpoch. A failed directory
-// is skipped and stays Lost. It blocks.
+// Registered records that the cluster has acted on the evidence, and resets the evidence to Intact under brokerEpoch. A failed
+// directory is skipped and stays Lost. It blocks.
 func (s *Store) Registered(brokerEpoch int64) error {
 	if s.Failed() != nil {
 		return nil
@@ -84,10 +84,10 @@ func (s *Store) Registered(brokerEpoch int64) error {
 		if sh.damaged() != nil {
 			lost[sh.id.String()] = true
 		} else if sh.config.Load().FlushMessages == 1 {
-			recovered.add(sh) // it confirms only what is fsynced, but after a kill its tail may not be
+			recovered.add(sh) // this shard confirms only fsynced data, but a killed process may have left an unsynced tail
 		}
 	}
-	// With the clean-stop mark, a backup taken from now on would pass for the whole directory.
+	// Remove the clean-stop mark, or a backup taken from now on would look like a complete directory.
 	if err := errors.Join(s.markUnclean(), recovered.sync(s)); err != nil {
 		return err
 	}
@@ -99,14 +99,15 @@ func (s *Store) Registered(brokerEpoch int64) error {
 	return w.saveLocked()
 }
 
-// HasFiles tells whether the shard has a directory.
+// HasFiles reports whether the shard has a directory.
 func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
 
 func (w *witness) path(names ...string) string {
 	return filepath.Join(w.store.opts.Dir, filepath.Join(names...))
 }
 
-// load judges the last stop, before shards are recovered. blind says that recovery cannot tell what is missing.
+// load reads the evidence file and lowers its level according to how the last run ended. It runs before the shards are
+// recovered. blind means that recovery cannot detect missing data.
 func (w *witness) load(blind bool, dirs map[model.ShardID]string) error {
 	s, f := w.store, &w.file
 	b, err := ondisk.ReadFile(s.fs, w.path(ondisk.EvidenceName), evidenceBytesMax)
@@ -136,7 +137,7 @@ func (w *witness) load(blind bool, dirs map[model.ShardID]string) error {
 	return w.findRemoved(dirs)
 }
 
-// findRemoved compares the marks in writtenName with the shards' directories. After a power cut they prove nothing.
+// findRemoved finds shards that have a marker file in writtenName but no directory. After a power cut, that proves nothing.
 func (w *witness) findRemoved(dirs map[model.ShardID]string) error {
 	names, err := w.store.fs.List(w.path(writtenName))
 	if diskio.Short(err) {
@@ -158,7 +159,7 @@ func (w *witness) findRemoved(dirs map[model.ShardID]string) error {
 	return nil
 }
 
-// recovered saves the verdict on all shards at once.
+// recovered ends recovery and saves the evidence of all shards at once.
 func (w *witness) recovered() {
 	w.save()
 	w.open.Store(true)
@@ -168,7 +169,7 @@ func (w *witness) recovered() {
 	w.traces = nil
 }
 
-// mark notes that a shard has files. Failing to do so must not fail its append.
+// mark records that a shard has files. Errors are ignored, because they must not fail the append.
 func (w *witness) mark(id model.ShardID) {
 	if w.active.Load() && w.store.fs.MkdirAll(w.path(writtenName)) == nil {
 		if f, err := w.store.fs.Create(w.path(writtenName, id.String())); err == nil {
@@ -179,7 +180,7 @@ func (w *witness) mark(id model.ShardID) {
 
 func (w *witness) unmark(id model.ShardID) {
 	if w.active.Load() {
-		_ = w.store.fs.Remove(w.path(writtenName, id.String())) // a mark that stays errs towards Lost
+		_ = w.store.fs.Remove(w.path(writtenName, id.String())) // a leftover marker can only lower the evidence, which is safe
 	}
 }
 
@@ -195,7 +196,7 @@ func (w *witness) lose(id model.ShardID) {
 	}
 }
 
-// healed forgets the loss of a shard that was reset or dropped, unless the cluster has yet to hear of it.
+// healed clears the loss of a shard that was reset or dropped, unless the loss has not been reported to the cluster yet.
 func (w *witness) healed(id model.ShardID) {
 	if !w.active.Load() {
 		return
@@ -238,7 +239,7 @@ func (w *witness) saveLocked() error {
 		return nil
 	}
 	if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == w.store.opts.Dir {
-		w.store.fail(err) // the entries of new shards may be lost, and no later fsync would say so
+		w.store.fail(err) // directory entries of new shards may be lost, and no later fsync would report that
 	}
 	w.revoke()
 	return fmt.Errorf("write %s: %w: %w", w.path(ondisk.EvidenceName), ErrStorage, err)

@@ -6,7 +6,7 @@ import "time"
 type expirer struct {
 	store        *Store
 	stop         chan struct{}
-	reconfigured chan struct{} // Upkeep changed
+	reconfigured chan struct{} // signalled when the Upkeep settings change
 	clock        ClockWatch
 }
 
@@ -44,7 +44,7 @@ func (e *expirer) retain() {
 	byAge := e.clock.Trusted(now, time.Now())
 	if !byAge {
 		e.store.metrics.RetentionHeld.Add(1)
-		e.store.log.Warn("clock jumped: retention by age waits", "looks", e.clock.hold)
+		e.store.log.Warn("clock jumped: time-based retention is paused", "looks", e.clock.hold)
 	}
 	for _, sh := range e.store.all() {
 		if e.store.Failed() != nil || e.store.closing.Load() {
@@ -63,7 +63,7 @@ func (e *expirer) expiryInterval() time.Duration {
 	return min(max(e.store.upkeep.Load().ProducerExpiration/16, 100*time.Millisecond), 10*time.Minute)
 }
 
-// expireProducers forgets producers that have been silent too long.
+// expireProducers removes the state of producers that have been idle for too long.
 func (e *expirer) expireProducers() {
 	before := e.store.producerCutoff()
 	for _, sh := range e.store.all() {

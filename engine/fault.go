@@ -8,24 +8,24 @@ import (
 	"millrace/diskio"
 )
 
-// verifyBytes is how much Verify checks: more than one pull of a follower.
+// verifyBytes is the number of bytes that Verify checks. It exceeds the size of one follower pull.
 const verifyBytes = 16 << 20
 
 var errGaps = fmt.Errorf("%w: a repair replaced lost segments by empty ones", ErrCorrupt)
 
-// damage is a part of the log that cannot be read. It stops counting when the log start reaches end.
+// damage is an unreadable part of the log. It no longer matters once the log start reaches end.
 type damage struct {
 	end int64
 	err error
 }
 
-// Fault returns why this replica should leave the ISR, or nil. The error wraps ErrCorrupt if Reset helps: the shard is
-// quarantined, a read met damage, or it follows and lacks records after a repair. Otherwise the directory has failed or is
-// full. Fault does not block.
+// Fault returns the reason why this replica should leave the ISR, or nil. The error wraps ErrCorrupt if Reset would help: the
+// shard is quarantined, a read found corrupt data, or the shard is a follower that lacks records after a repair. Otherwise the
+// directory has failed or is full. Fault does not block.
 func (sh *Shard) Fault() error {
 	sh = sh.Current()
 	if err := sh.store.Failed(); err != nil {
-		if errors.Is(err, ErrCorrupt) { // of the index store, which Reset does not mend
+		if errors.Is(err, ErrCorrupt) { // the index store is corrupt, which Reset does not repair
 			return fmt.Errorf("%w: %v", ErrStorage, err)
 		}
 		return err
@@ -50,7 +50,7 @@ func (sh *Shard) damaged() error {
 	return nil
 }
 
-// noteDamage records a failed read of offsets below end, unless the host was only short of something. It blocks.
+// noteDamage records a failed read of offsets below end, unless the cause was a temporary resource shortage. It blocks.
 func (sh *Shard) noteDamage(end int64, err error) {
 	if diskio.Short(err) || !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrStorage) {
 		return

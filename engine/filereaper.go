@@ -20,7 +20,7 @@ type fileReaper struct {
 	warnings logs.Limiter
 
 	mu       sync.Mutex
-	removals []removal // by time; the next start finds those left at a stop by their names
+	removals []removal // ordered by time; after a stop, the next start recognizes leftovers by their names
 	seals    []*segment
 }
 
@@ -30,7 +30,7 @@ const removalsPerRound = 256
 // removalRetry is the pause after a removal that failed for lack of descriptors, memory or space.
 const removalRetry = time.Second
 
-// removal is a path to be removed at a time.
+// removal is a path that is scheduled for deletion.
 type removal struct {
 	path string
 	tree bool
@@ -46,7 +46,7 @@ func (f *fileReaper) kick() {
 	signal(f.wake)
 }
 
-// sealed takes note of a segment that gets no more appends.
+// sealed queues a newly sealed segment, so that its preallocated tail is released.
 func (f *fileReaper) sealed(s *segment) {
 	f.mu.Lock()
 	f.seals = append(f.seals, s)
@@ -82,7 +82,7 @@ func (f *fileReaper) run() {
 	}
 }
 
-// round does what is due and returns the time to the next removal.
+// round does the work that is due and returns the time until the next removal.
 func (f *fileReaper) round(now time.Time) time.Duration {
 	f.store.handles.closeRetired()
 	f.mu.Lock()
@@ -132,6 +132,6 @@ func (f *fileReaper) giveBack(s *segment) {
 	}
 	defer h.release()
 	if err := h.file.ReleasePreallocated(); err != nil {
-		f.store.log.Debug("preallocated space stays", "segment", s.path, "err", err)
+		f.store.log.Debug("cannot release preallocated space", "segment", s.path, "err", err)
 	}
 }

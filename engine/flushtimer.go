@@ -51,7 +51,7 @@ func (f *flushTimer) run() {
 	}
 }
 
-// round syncs the shards whose time has come and returns the time to the next.
+// round fsyncs the shards that are due and returns the time until the next one is.
 func (f *flushTimer) round(now time.Time) time.Duration {
 	f.group.reset()
 	next := time.Hour

@@ -7,7 +7,8 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// adoptGaps finds the gap segments among those that are shorter than recorded.
+// adoptGaps examines the segments that are shorter than recorded. Each is either a gap segment, which a repair left in place of
+// lost records, or damaged.
 func (r *shardRecovery) adoptGaps() error {
 	for i, s := range r.segments {
 		size, recorded := r.sizes[s.number], s.published.Load()
@@ -20,16 +21,17 @@ func (r *shardRecovery) adoptGaps() error {
 			}
 		}
 		if !s.gap {
-			r.shard.store.log.Error("segment is shorter than it was", "segment", s.path, "bytes", size, "recorded_bytes", recorded)
+			r.shard.store.log.Error("segment is shorter than recorded", "segment", s.path, "bytes", size, "recorded_bytes", recorded)
 			if s.recorded.Load() {
-				r.shard.noteDamage(s.next.Load(), fmt.Errorf("%w: segment %s is shorter than it was", ErrCorrupt, s.path))
+				r.shard.noteDamage(s.next.Load(), fmt.Errorf("%w: segment %s is shorter than recorded", ErrCorrupt, s.path))
 			}
 		}
 	}
 	return nil
 }
 
-// adoptGap marks s if it is a gap segment. It completes a bare segment header, which is what repairs of earlier versions left.
+// adoptGap sets s.gap if s is a gap segment. If the file is a bare segment header, as repairs of earlier versions left it,
+// adoptGap writes the rest.
 func (r *shardRecovery) adoptGap(s *segment, end int64) error {
 	sh, store, m := r.shard, r.shard.store, s.meta()
 	want, size := ondisk.GapSegment(sh.id, &m, end), r.sizes[s.number]

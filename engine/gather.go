@@ -6,12 +6,11 @@ import (
 	"millrace/engine/model"
 )
 
-// Submit gathers an append. It runs on event loops: it encodes under the shard's lock and never waits for
-// the disk. When it returns nil the append belongs to the shard until its Sink gets it; a repetition of one
-// of the producer's last five batches completes that way too, with the offsets that it was given first. An
-// error means that nothing was gathered: ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted,
-// ErrClosed, ErrBackpressure, ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction,
-// ErrDiverged, or the encoder's own.
+// Submit adds an append to the shard's next write. It is called on event loops: it encodes under the shard's lock and never
+// waits for the disk. If it returns nil, the shard owns the append until it is passed to its Sink. A retry of one of the
+// producer's last five batches completes the same way, with the original offsets. An error means that nothing was added:
+// ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted, ErrClosed, ErrBackpressure,
+// ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction, ErrDiverged, or the encoder's error.
 func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if err := sh.store.refusal(); err != nil {
 		return err
@@ -25,17 +24,18 @@ func (sh *Shard) Submit(a *Append, e Encoder) error {
 	return err
 }
 
-// SubmitLong is Submit for an append that takes long to encode, on a worker. Submit waits for it.
+// SubmitLong is Submit for an append that is slow to encode. It is called on a worker, and concurrent Submit calls block until
+// it returns.
 func (sh *Shard) SubmitLong(a *Append, e Encoder) error {
 	sh.occupied.Add(1)
 	defer sh.occupied.Add(-1)
 	return sh.Submit(a, e)
 }
 
-// Occupied tells whether a SubmitLong is under way: nothing for an event loop to wait for.
+// Occupied reports whether a SubmitLong is in progress, in which case an event loop must not take the shard's lock.
 func (sh *Shard) Occupied() bool { return sh.occupied.Load() != 0 }
 
-// refusalLocked returns why nothing can be gathered now.
+// refusalLocked returns the reason why the shard cannot accept appends now, or nil.
 func (sh *Shard) refusalLocked() error {
 	if err := sh.unusable(); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (sh *Shard) refusalLocked() error {
 		return ErrBackpressure
 	}
 	if sh.store.closing.Load() {
-		return ErrClosed // after this look under the lock Close finds what was gathered
+		return ErrClosed // checked under the lock, so that Close sees every accepted append
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	return sh.encodeLocked(a, e, epoch)
 }
 
-// checkProducerLocked returns the batch that a producer's append repeats, or why it is refused.
+// checkProducerLocked returns the earlier batch of which a is a duplicate, if any, or the reason to refuse a.
 func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producerBatch, error) {
 	if m, ok := e.(*Marker); ok {
 		return sh.checkMarkerLocked(m)
@@ -120,7 +120,7 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	return nil
 }
 
-// addLocked makes an entry of the append at a position in one of the chunk's buffers.
+// addLocked adds an entry to c for the append that is encoded at position in the given buffer.
 func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer int32, position int, now int64) {
 	n := entry{
 		append: a, at: sh.next, base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp,
@@ -134,8 +134,8 @@ func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer in
 	sh.store.metrics.GatheredBytes.Add(int64(n.length))
 }
 
-// gatherDuplicateLocked puts a repeated batch behind what it repeats: it completes only when that is
-// published too, and fails with it.
+// gatherDuplicateLocked queues a duplicate batch behind its original, so that it completes only once the original is published,
+// and fails if the original does.
 func (sh *Shard) gatherDuplicateLocked(a *Append, b *producerBatch) {
 	a.Duplicate = true
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.baseOffset, b.lastOffset, b.maxTimestamp
@@ -175,14 +175,14 @@ func (sh *Shard) finishLocked(c *chunk) {
 	sh.signalLocked()
 }
 
-// signalLocked wakes who waits for the shard to have nothing under way.
+// signalLocked wakes the goroutines that wait for the shard to become idle.
 func (sh *Shard) signalLocked() {
 	if !sh.queued {
 		sh.idle.Broadcast()
 	}
 }
 
-// busyLocked tells whether the shard has appends or a roll under way.
+// busyLocked reports whether the shard has appends or a roll in progress.
 func (sh *Shard) busyLocked() bool {
 	return len(sh.pending) > 0 || sh.gather != nil || sh.queued
 }

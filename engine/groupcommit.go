@@ -11,11 +11,11 @@ import (
 	"millrace/diskio"
 )
 
-// groupCommitter is a goroutine that makes chunks durable before they are published: one group commit for all
-// that wait, while the writers go on with other chunks.
+// groupCommitter is a goroutine that fsyncs chunks before they are published. One group commit covers all waiting chunks, while
+// the writers continue with others.
 //
-// A shard always goes to the same one. There are few, because each splits the batches: on two CPUs with 100 partitions
-// and flush.messages=1, one reached 6,600-11,900 requests/s and four 5,600-9,800 (millrace bench run P7).
+// A shard always uses the same committer. There are few of them, because more committers mean smaller batches: on two CPUs with
+// 100 partitions and flush.messages=1, one reached 6,600-11,900 requests/s and four 5,600-9,800 (millrace bench run P7).
 //
 // A round, in order: collect notes how far each dirty segment is written; syncDirs makes new directory entries durable;
 // syncTogether fsyncs the files in one batch and waits for concurrent fsyncs of the same files; noteSynced records the
@@ -36,7 +36,7 @@ func newGroupCommitter(s *Store) *groupCommitter {
 	return &groupCommitter{store: s, deliver: deliverer{store: s}, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
-// enqueue hands a written chunk over. Chunks of a shard come in the order of its log.
+// enqueue queues a written chunk for the next group commit. A shard's chunks must arrive in log order.
 func (y *groupCommitter) enqueue(c *chunk) {
 	y.mu.Lock()
 	y.queue = append(y.queue, c)
@@ -46,7 +46,7 @@ func (y *groupCommitter) enqueue(c *chunk) {
 
 func (y *groupCommitter) run() { runRounds(y.wake, y.stop, y.round) }
 
-// round commits what waits. It returns false when there was nothing.
+// round commits the queued chunks. It returns false if there were none.
 func (y *groupCommitter) round() bool {
 	y.mu.Lock()
 	chunks := y.queue
@@ -73,8 +73,7 @@ func (y *groupCommitter) round() bool {
 	return true
 }
 
-// syncGroup makes all written bytes of some shards durable as one batch. It is used again and again by one
-// goroutine at a time.
+// syncGroup fsyncs all written bytes of a set of shards as one batch. It is reusable, but not safe for concurrent use.
 type syncGroup struct {
 	shards   []*Shard
 	segments []*segment
@@ -99,9 +98,9 @@ func (g *syncGroup) add(sh *Shard) {
 	}
 }
 
-// sync makes durable what the shards have written, new directories and files included. A failure is final:
-// what a failed fsync did to the page cache is unknown, so that no later success vouches for these bytes,
-// and the store takes no more writes.
+// sync makes everything that the shards have written durable, including new files and directories. A failure is permanent and
+// the store accepts no more writes: the state of the page cache after a failed fsync is unknown, so a later successful fsync
+// would prove nothing about these bytes.
 func (g *syncGroup) sync(s *Store) error {
 	if err := s.Failed(); err != nil {
 		return err
@@ -120,7 +119,7 @@ func (g *syncGroup) sync(s *Store) error {
 	return nil
 }
 
-// syncSome syncs the collected segments [from, to), whose files are open together.
+// syncSome fsyncs the collected segments [from, to), holding their files open at the same time.
 func (g *syncGroup) syncSome(s *Store, from, to int) error {
 	g.handles, g.ops = g.handles[:0], g.ops[:0]
 	start := time.Now()
@@ -143,7 +142,7 @@ func (g *syncGroup) syncSome(s *Store, from, to int) error {
 	return nil
 }
 
-// collect takes the shard's segments that may have bytes to sync, and how far they are written now.
+// collect adds the shard's segments that may have unsynced bytes, together with their current written positions.
 func (g *syncGroup) collect(sh *Shard) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -216,13 +215,13 @@ func (s *Store) openLater(err error) bool {
 		return false
 	}
 	if suppressed, ok := s.openWarnings.Allow(time.Now(), logLimitInterval); ok {
-		s.log.Warn("sync waits: no file can be opened", "err", err, "suppressed", suppressed)
+		s.log.Warn("fsync is delayed: no file can be opened", "err", err, "suppressed", suppressed)
 	}
 	time.Sleep(openRetry)
 	return true
 }
 
-// syncDir is SyncDir that waits where no file can be opened.
+// syncDir is like SyncDir, but retries while the process is short of file descriptors or memory.
 func (s *Store) syncDir(dir string) error {
 	err := s.fs.SyncDir(dir)
 	for err != nil && s.openLater(err) {
@@ -266,7 +265,7 @@ func syncDirs(s *Store, segments []*segment) error {
 	return nil
 }
 
-// syncShardDirs makes the directories of some segments durable, side by side.
+// syncShardDirs fsyncs the directories of the given segments in parallel.
 func syncShardDirs(s *Store, fresh []*segment) error {
 	var next atomic.Int64
 	var failed atomic.Pointer[error]
@@ -293,7 +292,7 @@ func syncShardDirs(s *Store, fresh []*segment) error {
 	return nil
 }
 
-// noteSynced tells that a segment is durable up to a position.
+// noteSynced records that a segment is durable up to a position.
 func (sh *Shard) noteSynced(s *segment, upTo int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -303,7 +302,7 @@ func (sh *Shard) noteSynced(s *segment, upTo int64) {
 		return
 	}
 	if s.dirty() {
-		// What is left came after the sync began.
+		// The remaining dirty bytes were written after the fsync began.
 		s.unsyncedOrder.Store(sh.store.handles.order.Add(1))
 		return
 	}

@@ -8,26 +8,26 @@ import (
 	"millrace/diskio"
 )
 
-// handle is an open segment file with its mapping. It is counted: the cache of open segments holds one
-// reference, and so does whoever writes, syncs or reads. The last one to let go hands it to the fileReaper,
-// which unmaps and closes, so that no reader ever loses bytes from under it and no event loop unmaps.
+// handle is a reference-counted open segment file with its memory mapping. The cache of open files holds one reference, and so
+// does each writer, fsync and reader. Releasing the last reference passes the handle to the fileReaper, which unmaps and closes
+// it. So a reader never loses its bytes, and an event loop never calls munmap.
 type handle struct {
 	segment *segment
 	file    diskio.File
 	refs    atomic.Int64
 	slot    int         // index in handleCache.open while it is there; guarded by the cache's mu
-	used    atomic.Bool // since the cache last looked
+	used    atomic.Bool // the reference bit of the cache's clock algorithm
 	ahead   aheadState
 
 	view    atomic.Pointer[view]
 	mu      sync.Mutex
-	retired []diskio.Mapping // too short mappings that readers may still use
+	retired []diskio.Mapping // earlier, shorter mappings that readers may still use
 }
 
 // view is a mapping, boxed to be replaced atomically.
 type view struct{ mapping diskio.Mapping }
 
-// acquire takes a reference where the file is open.
+// acquire returns a new reference to the segment's file, or nil if the file is not open.
 func (s *segment) acquire() *handle {
 	for {
 		h := s.handle.Load()
@@ -59,14 +59,14 @@ func (h *handle) tryRef() bool {
 	}
 }
 
-// release gives a reference back.
+// release drops a reference.
 func (h *handle) release() {
 	if h.refs.Add(-1) == 0 {
 		h.segment.shard.store.handles.retire(h)
 	}
 }
 
-// mapped returns a mapping of at least end bytes, nil where there is none yet.
+// mapped returns a mapping of at least end bytes, or nil if there is none yet.
 func (h *handle) mapped(end int64) diskio.Mapping {
 	if v := h.view.Load(); v != nil && v.mapping.Len() >= end {
 		return v.mapping
@@ -74,8 +74,8 @@ func (h *handle) mapped(end int64) diskio.Mapping {
 	return nil
 }
 
-// mapTo returns a mapping of at least end bytes. A segment is mapped once at its full size: bytes that are
-// appended later show up in it. It may block.
+// mapTo returns a mapping of at least end bytes. An active segment is mapped once at its maximum size, so that later appends
+// appear in the same mapping. It may block.
 func (h *handle) mapTo(end int64) (diskio.Mapping, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -98,7 +98,7 @@ func (h *handle) mapTo(end int64) (diskio.Mapping, error) {
 	return m, nil
 }
 
-// close unmaps and closes. Nobody holds a reference any more.
+// close unmaps and closes the file. No references may remain.
 func (h *handle) close() error {
 	metrics := h.segment.shard.store.metrics
 	mappings := h.retired

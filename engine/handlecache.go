@@ -8,14 +8,13 @@ import (
 	"sync/atomic"
 )
 
-// makeRoomSyncs is how many files the opener syncs at most while its appends wait for room.
+// makeRoomSyncs limits how many files the opener fsyncs while its appends wait for a slot in the cache of open files.
 const makeRoomSyncs = 64
 
-// handleCache bounds the open segment files and mappings. A segment that is written or has bytes to be synced
-// stays open: an error of writeback is reported for certain only to a descriptor that was open when it
-// happened. Where such segments fill the cache, those that have waited longest are synced early, by the checkpointer
-// once they are most of it and by the opener once they are all. The bound is passed by files that are being
-// opened, synced or read.
+// handleCache limits the number of open segment files and mappings. A segment that is being written or has unsynced bytes stays
+// open, because the kernel reliably reports a writeback error only to a descriptor that was open when it happened. If such
+// segments fill the cache, those that have been dirty longest are fsynced early: by the checkpointer once they are the
+// majority, and by the opener once nothing else is left. Files that are being opened, fsynced or read may exceed the limit.
 type handleCache struct {
 	store       *Store
 	max         int // open files
@@ -23,16 +22,16 @@ type handleCache struct {
 
 	mu      sync.Mutex
 	open    []*handle
-	hand    int
+	hand    int       // the clock algorithm's position in open
 	retired []*handle // to be closed by the fileReaper
 
 	makingRoom sync.Mutex // held over the fsyncs of makeRoom
 
-	order   atomic.Int64 // counts segments that came to have unsynced bytes
-	crowded atomic.Bool  // most files wait for a sync: the checkpointer should not wait for the checkpoints
+	order   atomic.Int64 // sequence number that orders segments by when they became dirty
+	crowded atomic.Bool  // most open files are dirty, so the checkpointer should fsync early
 }
 
-// openSegment returns a reference to the segment's open file, opening it where needed. It may block.
+// openSegment returns a reference to the segment's file, opening it if necessary. It may block.
 func (c *handleCache) openSegment(s *segment) (*handle, error) {
 	if h := s.acquire(); h != nil {
 		return h, nil
@@ -46,7 +45,7 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 		return nil, fmt.Errorf("open segment %s: %w", s.path, ErrOffsetOutOfRange)
 	}
 	file, err := c.store.fs.Open(s.path)
-	if err != nil && s.removed.Load() { // between the look before and the call
+	if err != nil && s.removed.Load() { // removed since the check above
 		return nil, fmt.Errorf("open segment %s: %w", s.path, ErrOffsetOutOfRange)
 	}
 	if err != nil {
@@ -58,10 +57,10 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 	return h, nil
 }
 
-// States of segment.pin. A pinned file is not closed between a write and the note that there is something to sync.
+// States of segment.pin. Pinning keeps a file open from the start of a write until the segment is marked as dirty.
 const (
 	unpinned = iota
-	pinned   // by the one who owns the shard's write side
+	pinned   // by the owner of the shard's write side
 	evicting // only while the cache's mu is held
 )
 
@@ -79,7 +78,7 @@ func (s *segment) pinOpen() *handle {
 
 func (s *segment) unpin() { s.pin.Store(unpinned) }
 
-// openToWrite is pinOpen that makes room for the file and opens it where needed.
+// openToWrite is like pinOpen, but opens the file if necessary, after making room for it in the cache.
 func (c *handleCache) openToWrite(s *segment) (h *handle, err error) {
 	h = s.pinOpen()
 	if h != nil {
@@ -98,19 +97,19 @@ func (c *handleCache) openToWrite(s *segment) (h *handle, err error) {
 	return h, err
 }
 
-// syncMax is how many files are open for one batch of syncs: after a crash those with something to sync are
+// syncMax limits the number of files that one batch of fsyncs holds open. It matters after a crash, when the dirty files are
 // not open yet.
 func (c *handleCache) syncMax() int { return max(1, c.max/4) }
 
-// makeRoom closes files until one more may be opened, and syncs those that have waited longest where nothing
-// else can be closed. Files in use may leave no room all the same. It blocks; an error is a failed sync.
+// makeRoom closes files until one more may be opened. If only dirty files are left, it fsyncs those that have been dirty
+// longest. Files in use may still keep the cache full. It blocks, and returns an error only if an fsync failed.
 func (c *handleCache) makeRoom() error {
 	if c.trim() {
 		return nil
 	}
 	c.makingRoom.Lock()
 	defer c.makingRoom.Unlock()
-	if c.trim() { // another has made room
+	if c.trim() { // another goroutine has made room
 		return nil
 	}
 	if err := c.syncOldest(min(c.syncMax(), makeRoomSyncs)); err != nil {
@@ -121,17 +120,17 @@ func (c *handleCache) makeRoom() error {
 	return nil
 }
 
-// trim closes files to leave room for one more and tells whether there is.
+// trim evicts files to make room for one more, and reports whether it succeeded.
 func (c *handleCache) trim() bool {
 	c.mu.Lock()
 	out := c.evictLocked(c.max-1, nil)
 	room := len(c.open) < c.max
 	c.mu.Unlock()
-	c.letGo(out)
+	c.releaseEvicted(out)
 	return room
 }
 
-// syncOldest syncs the n open files whose bytes have waited longest.
+// syncOldest fsyncs the n open files that have been dirty longest.
 func (c *handleCache) syncOldest(n int) error {
 	type waiting struct {
 		shard *Shard
@@ -157,7 +156,7 @@ func (c *handleCache) syncOldest(n int) error {
 	return group.sync(c.store)
 }
 
-// add takes an open file into the cache, which gets a reference of its own.
+// add inserts an open file into the cache, which takes its own reference.
 func (c *handleCache) add(h *handle) {
 	h.refs.Add(1)
 	h.used.Store(true)
@@ -168,10 +167,10 @@ func (c *handleCache) add(h *handle) {
 	c.open = append(c.open, h)
 	out := c.evictLocked(c.max, h)
 	c.mu.Unlock()
-	c.letGo(out)
+	c.releaseEvicted(out)
 }
 
-// evictLocked takes handles out of the cache until at most so many are left, or no more can be.
+// evictLocked removes handles other than keep from the cache until at most most remain, or no more can be evicted.
 func (c *handleCache) evictLocked(most int, keep *handle) (out []*handle) {
 	for len(c.open) > most || c.store.metrics.Mappings.Load() > c.mappingsMax {
 		victim := c.victimLocked(keep)
@@ -186,9 +185,9 @@ func (c *handleCache) evictLocked(most int, keep *handle) (out []*handle) {
 	return out
 }
 
-// letGo drops the cache's reference to what was taken out of it. Where the fileReaper falls behind, or does not
-// run yet as in recovery, it does its work.
-func (c *handleCache) letGo(out []*handle) {
+// releaseEvicted drops the cache's references to evicted handles. If the fileReaper is behind, or is not running yet, as
+// during recovery, it closes the files itself.
+func (c *handleCache) releaseEvicted(out []*handle) {
 	for _, victim := range out {
 		c.store.metrics.SegmentEvictions.Add(1)
 		victim.segment.index.unload()
@@ -205,8 +204,8 @@ func (c *handleCache) letGo(out []*handle) {
 	}
 }
 
-// victimLocked takes the next handle out of the cache that was not used since the last look (clock). It calls
-// the checkpointer where most of what it met waits for a sync.
+// victimLocked removes and returns the next handle that has not been used since the last sweep (the clock algorithm). It wakes
+// the checkpointer if most of the handles that it passed are dirty.
 func (c *handleCache) victimLocked(keep *handle) *handle {
 	held := 0
 	defer func() {
@@ -232,7 +231,7 @@ func (c *handleCache) victimLocked(keep *handle) *handle {
 	return nil
 }
 
-// detach takes the handle from its segment unless a write has come in between. The next one opens the file anew.
+// detach unlinks the handle from its segment, unless a write has intervened. The next write opens the file again.
 func (h *handle) detach() bool {
 	s := h.segment
 	if !s.pin.CompareAndSwap(unpinned, evicting) {
@@ -254,7 +253,7 @@ func (c *handleCache) removeLocked(i int) {
 	c.open = c.open[:last]
 }
 
-// forget drops the cache's reference to a segment that left the log.
+// forget drops the cache's reference to a segment that was removed from the log.
 func (c *handleCache) forget(s *segment) {
 	h := s.handle.Swap(nil)
 	if h == nil {
@@ -271,7 +270,7 @@ func (c *handleCache) forget(s *segment) {
 	}
 }
 
-// retire queues a handle that nobody uses for closing.
+// retire queues an unreferenced handle for closing.
 func (c *handleCache) retire(h *handle) {
 	c.mu.Lock()
 	c.retired = append(c.retired, h)
@@ -279,7 +278,7 @@ func (c *handleCache) retire(h *handle) {
 	c.store.fileReaper.kick()
 }
 
-// closeRetired closes what nobody uses any more.
+// closeRetired closes the unreferenced handles.
 func (c *handleCache) closeRetired() {
 	c.mu.Lock()
 	retired := c.retired
@@ -292,7 +291,7 @@ func (c *handleCache) closeRetired() {
 	}
 }
 
-// closeAll drops the cache's references at the end.
+// closeAll drops all of the cache's references when the store closes.
 func (c *handleCache) closeAll() {
 	c.mu.Lock()
 	open := c.open
@@ -305,10 +304,10 @@ func (c *handleCache) closeAll() {
 	c.closeRetired()
 }
 
-// leasedFilesMax is half of the descriptors that netio leaves for everything but cached segments.
+// leasedFilesMax is half of the file descriptors that netio reserves for uses other than cached segments.
 const leasedFilesMax = 512
 
-// ShortOfFiles tells whether leases keep far more segments open than OpenSegmentsMax. A reader that already holds a Span
+// ShortOfFiles reports whether leases keep far more segments open than OpenSegmentsMax. A reader that already holds a Span
 // should then serve what it has rather than open another file.
 func (s *Store) ShortOfFiles() bool {
 	return s.metrics.SegmentsOpen.Load() > int64(s.handles.max+min(s.handles.max/4, leasedFilesMax))

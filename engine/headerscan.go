@@ -8,13 +8,13 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// headerScan walks all appends of a segment by their headers, from a position to the published end, and
-// notes what the index needs. It blocks; run it under diskio.Guard.
+// headerScan walks the append headers of a segment, from a position to the published end, and builds its index entries. It
+// blocks, and must run under diskio.Guard.
 type headerScan struct {
 	segment    *segment
 	mapping    diskio.Mapping
 	limit      int64
-	position   int64 // of the append that is looked at
+	position   int64 // position of the current append
 	loaded     int64
 	index      segmentIndex
 	latest     int64 // largest timestamp so far
@@ -24,7 +24,7 @@ type headerScan struct {
 	visit      func(h model.AppendHeader, stored []byte) // may be nil
 }
 
-// loadWindow is how much is brought into memory at once by long scans.
+// loadWindow is the number of bytes that long scans bring into memory at a time.
 const loadWindow = 4 << 20
 
 // RunGuarded implements diskio.Guarded.
@@ -80,7 +80,7 @@ func (s *headerScan) load(end int64) error {
 	from := max(s.position, s.loaded)
 	to := min(max(end, from+loadWindow), s.limit)
 	err := s.mapping.Load(from, to)
-	if err != nil && to > end { // what lies behind may be at fault
+	if err != nil && to > end { // the unreadable part may lie beyond end
 		to = end
 		err = s.mapping.Load(from, to)
 	}
@@ -93,7 +93,10 @@ func (s *headerScan) load(end int64) error {
 
 // scanHeaders walks a segment's appends below a position. visit may be nil.
 func (s *segment) scanHeaders(limit int64, visit func(model.AppendHeader, []byte)) (*headerScan, error) {
-	scan := &headerScan{segment: s, limit: limit, position: ondisk.SegmentHeaderSize, latest: ondisk.NoTimestamp, latestBase: -1, next: s.base, visit: visit}
+	scan := &headerScan{
+		segment: s, limit: limit, position: ondisk.SegmentHeaderSize,
+		latest: ondisk.NoTimestamp, latestBase: -1, next: s.base, visit: visit,
+	}
 	if limit == ondisk.SegmentHeaderSize {
 		return scan, nil
 	}

@@ -8,18 +8,19 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// segmentIndex is the sparse index of a segment, or the part of it that is in memory: all entries at and
-// above the position from. Its lock is held for a search or an append in memory only.
+// segmentIndex is the in-memory part of a segment's sparse index: all entries at or above the position from. Its lock is held
+// only for in-memory searches and appends.
 type segmentIndex struct {
 	mu      sync.Mutex
 	entries []ondisk.IndexEntry
 	from    int64
 	flushed int   // entries[:flushed] are in the index store
 	last    int64 // position of the newest entry, in memory or not
-	queued  bool  // waits to be flushed
+	queued  bool  // queued at the indexer
 }
 
-// reset makes the index of a segment of which nothing, or everything from its start on, is in memory.
+// reset empties the in-memory index. If complete is true, the index is being built from the segment's start; otherwise its
+// entries have yet to be loaded.
 func (x *segmentIndex) reset(complete bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -30,8 +31,8 @@ func (x *segmentIndex) reset(complete bool) {
 	}
 }
 
-// add notes an append or block if the last entry is a stride away. It tells whether the segment has to be
-// queued for a flush.
+// add adds an entry for an append or block, if it is at least IndexStride past the previous entry. It reports whether the
+// caller must queue the segment at the indexer.
 func (x *segmentIndex) add(e ondisk.IndexEntry) (queue bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -48,7 +49,7 @@ func (x *segmentIndex) add(e ondisk.IndexEntry) (queue bool) {
 	return queue
 }
 
-// floor returns the last entry at or below offset; ok is false where it may be in the index store only.
+// floor returns the last entry at or below offset. ok is false if that entry may exist only in the index store.
 func (x *segmentIndex) floor(base, offset int64) (e ondisk.IndexEntry, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -81,19 +82,19 @@ func (x *segmentIndex) floorTime(base, ts int64) (e ondisk.IndexEntry, ok bool) 
 	return segmentStart(base), x.from == ondisk.SegmentHeaderSize
 }
 
-// segmentStart is the entry that every segment has without storing it.
+// segmentStart returns the implicit first index entry of a segment.
 func segmentStart(base int64) ondisk.IndexEntry {
 	return ondisk.IndexEntry{Offset: base, Position: ondisk.SegmentHeaderSize, MaxBefore: ondisk.NoTimestamp}
 }
 
-// complete tells whether the whole index is in memory.
+// complete reports whether the whole index is in memory.
 func (x *segmentIndex) complete() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.from == ondisk.SegmentHeaderSize
 }
 
-// loaded puts entries from the index store, or from a scan, below those in memory.
+// loaded prepends entries to those in memory. stored says whether they came from the index store rather than from a scan.
 func (x *segmentIndex) loaded(entries []ondisk.IndexEntry, stored bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -114,7 +115,7 @@ func (x *segmentIndex) loaded(entries []ondisk.IndexEntry, stored bool) {
 	x.entries, x.from = merged, ondisk.SegmentHeaderSize
 }
 
-// unload lets go of the entries if all are in the index store.
+// unload frees the in-memory entries if all of them are in the index store.
 func (x *segmentIndex) unload() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -133,8 +134,7 @@ func (x *segmentIndex) truncate(position int64) {
 	x.flushed = min(x.flushed, n)
 }
 
-// unflushed appends the entries to dst that are not in the index store yet, and counts them as flushed;
-// unflush takes that back.
+// unflushed appends to dst the entries that are not in the index store yet, and marks them as flushed.
 func (x *segmentIndex) unflushed(dst []ondisk.IndexEntry) []ondisk.IndexEntry {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -144,8 +144,8 @@ func (x *segmentIndex) unflushed(dst []ondisk.IndexEntry) []ondisk.IndexEntry {
 	return dst
 }
 
-// replace takes over the entries of a scan of the whole segment up to a position. What was added meanwhile,
-// between there and the end of what is written, is kept.
+// replace installs the entries of a scan that covered the segment up to the position scanned. Entries that were added in the
+// meantime, between scanned and written, are kept.
 func (x *segmentIndex) replace(scan *segmentIndex, scanned, written int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

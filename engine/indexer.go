@@ -10,8 +10,8 @@ import (
 
 const indexFlushInterval = time.Second
 
-// indexer is the goroutine that carries index entries to the index store, in batches and without sync: they
-// can be made again from the segments at any time.
+// indexer is the goroutine that writes index entries to the index store in batches. It does not fsync, because the entries can
+// always be rebuilt from the segments.
 type indexer struct {
 	store *Store
 	stop  chan struct{}
@@ -25,7 +25,7 @@ type indexer struct {
 
 func newIndexer(s *Store) *indexer { return &indexer{store: s, stop: make(chan struct{})} }
 
-// enqueue takes note of a segment with new entries.
+// enqueue queues a segment that has new index entries.
 func (x *indexer) enqueue(s *segment) {
 	x.mu.Lock()
 	x.queue = append(x.queue, s)
@@ -56,7 +56,7 @@ func (x *indexer) flush() {
 	if len(queue) == 0 || x.store.index.Fence.Failed() != nil {
 		return
 	}
-	// What a truncation or deletion removes must not be put back by a flush that began before.
+	// Hold the catalogue lock, so that this flush cannot restore entries that a concurrent truncation or deletion removes.
 	x.store.catalogue.Lock()
 	defer x.store.catalogue.Unlock()
 	b := x.store.index.NewBatch()
@@ -79,8 +79,7 @@ func (x *indexer) flush() {
 	x.store.metrics.IndexEntries.Add(int64(count))
 }
 
-// loadIndex brings a segment's index into memory: from the index store, or, where nothing is there, by a
-// scan. It blocks.
+// loadIndex loads a segment's index from the index store, or rebuilds it by a scan if the store has no entries. It blocks.
 func (s *segment) loadIndex() error {
 	if s.index.complete() {
 		return nil
@@ -97,9 +96,9 @@ func (s *segment) loadIndex() error {
 	return nil
 }
 
-// rebuildIndex makes a segment's index again from its appends' headers. It blocks for as long as reading the
-// segment takes. Behind an append header that is damaged only what the index store knows is kept, behind what the disk does
-// not give all that was known.
+// rebuildIndex rebuilds a segment's index from its append headers, and blocks while it reads the segment. After a corrupt
+// append header, the scan resumes at the next append that the index store knows. After an I/O error, the scan stops and the
+// known entries beyond that point are kept.
 func (s *segment) rebuildIndex() error {
 	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
@@ -126,7 +125,7 @@ func (s *segment) rebuildIndex() error {
 			limit = scan.position
 			break
 		}
-		// Go on where the index store has the next entry.
+		// Resume at the next append that the index store knows.
 		pos = 0
 		for _, e := range stored {
 			if e.Position > scan.position && !e.Block {
@@ -140,7 +139,7 @@ func (s *segment) rebuildIndex() error {
 	}
 	s.index.replace(&scan.index, limit, s.written.Load())
 	s.shard.store.metrics.IndexRebuilds.Add(1)
-	s.shard.store.log.Debug("segment index made again", "segment", s.path, "entries", len(scan.index.entries))
+	s.shard.store.log.Debug("segment index rebuilt", "segment", s.path, "entries", len(scan.index.entries))
 	s.shard.store.indexer.enqueue(s)
 	return nil
 }

@@ -3,7 +3,8 @@ package engine
 import "fmt"
 
 // sparseIndex is the logState of the segments' indexes. Entries point to written bytes, so there is nothing to undo. They
-// bypass checkpoints: the indexer stores them without fsync, readers load them on demand, and they go with their segment.
+// bypass checkpoints: the indexer stores them without fsync, readers load them on demand, and they are deleted with their
+// segment.
 type sparseIndex struct{ shard *Shard }
 
 func openSparseIndex(sh *Shard) logState { return sparseIndex{sh} }

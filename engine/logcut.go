@@ -13,8 +13,8 @@ import (
 type logCut struct {
 	end      int64      // the new log end offset
 	segments []*segment // oldest first; the cut lies in the last
-	position int64      // of the cut in the last segment
-	// recovering: only the state is rewound, and recovery replays the log from end on.
+	position int64      // byte position of the cut in the last segment
+	// recovering means that only the state is rewound, not the log. Recovery then replays the log from end on.
 	recovering bool
 	batch      *indexstore.Batch // committed with the truncation; nil when recovering
 	err        error
@@ -58,8 +58,8 @@ func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 	}, c.err
 }
 
-// rewindStates takes the loaded state back to where recovery begins its scan. resumed says that the checkpoint covers the
-// log below that point.
+// rewindStates rewinds the loaded state to the point where recovery begins its scan. resumed says that the checkpoint covers
+// the log below that point.
 func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bool) error {
 	if !resumed {
 		return r.forgetStates()
@@ -72,7 +72,7 @@ func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bo
 }
 
 // forgetStates discards the derived state before a full scan. Checkpoints are incremental, so entries left in the index
-// store would come back at the next start. The old checkpoint goes with them.
+// store would come back at the next start. The old checkpoint is deleted too.
 func (r *shardRecovery) forgetStates() error {
 	sh, index := r.shard, r.shard.store.index
 	sh.resetStates()

@@ -23,11 +23,11 @@ func stateKinds() []stateKind {
 
 type stateKind struct {
 	name string
-	key  byte                  // kind of the index store keys that checkpoint writes and load gets back; 0: none
+	key  byte                  // key prefix of the state's entries in the index store, or 0 if it has none
 	open func(*Shard) logState // returns the state of an empty log
 }
 
-// logState is one kind of derived state of one shard. An append passes note, then either place and confirm, or undo.
+// logState is one kind of derived state of one shard. For each append, note is called, then either place and confirm, or undo.
 // Recovery calls load, cuts back to where its scan begins, and calls note and place for each append from there on.
 // All methods but place run with Shard.mu held or before the shard is shared. Those on the append path must not allocate
 // in the steady state.
@@ -48,7 +48,7 @@ type logState interface {
 	// checkpoint adds the changes since the last checkpoint, without pending appends. retry, if not nil, is called when
 	// the checkpoint is not committed, and marks those changes as unsaved again.
 	checkpoint(c *stateCheckpoint) (retry func())
-	// load restores what all checkpoints together left. After an error every kind is rebuilt from the whole log.
+	// load restores the state from the accumulated checkpoints. After an error every kind is rebuilt from the whole log.
 	load(c *stateCheckpoint) error
 	// inspect describes the state, one item per line. Equal logs give equal lines.
 	inspect() []string
@@ -59,7 +59,7 @@ type notedAppend struct {
 	header  *model.AppendHeader
 	stored  []byte
 	now     int64 // milliseconds; only set for appends with a producer id
-	skipped int64 // offsets just before the append that compaction removed from its leader epoch
+	skipped int64 // how many offsets of the same leader epoch compaction removed just before the append
 	pending bool  // not written yet, so confirm or undo follows
 }
 
@@ -165,7 +165,7 @@ func (l logStates) load(k *indexstore.ShardRecord) error {
 	return nil
 }
 
-// DescribeState lists the state derived from the log, by kind, for diagnosis. Appends wait meanwhile.
+// DescribeState lists the state derived from the log, by kind, for diagnosis. It blocks appends while it runs.
 func (sh *Shard) DescribeState() map[string][]string {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -7,14 +7,14 @@ import (
 	"path/filepath"
 )
 
-// After a failed sync the kernel may hold bytes in memory that it takes for written and that are on no disk. A new process
-// reads them there, and its syncs, which have nothing to do, go well. So the failure leaves a file, which lasts as long as
-// that memory does at least, and the next start writes again what it finds behind the checkpoints.
+// After a failed fsync, the page cache may hold pages that the kernel considers clean but that never reached the disk. A new
+// process would read them from the cache, and its fsyncs would succeed without writing them. A failed fsync therefore leaves a
+// marker file, which survives at least as long as those pages. A start that finds it rewrites all data after the checkpoints.
 
-// syncFailedName is that file.
+// syncFailedName is the name of the marker file of a failed fsync.
 const syncFailedName = "sync.failed"
 
-// noteSyncFailed leaves it, where the directory is still in its place.
+// noteSyncFailed creates the marker file, unless the data directory has been moved or replaced.
 func (s *Store) noteSyncFailed() {
 	path := filepath.Join(s.opts.Dir, syncFailedName)
 	place, err := s.fs.Place(s.opts.Dir)
@@ -26,29 +26,29 @@ func (s *Store) noteSyncFailed() {
 		err = f.Close()
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		s.log.Warn("mark of a failed sync cannot be made", "path", path, "err", err)
+		s.log.Warn("cannot create the marker file of a failed fsync", "path", path, "err", err)
 	}
 }
 
-// syncFailed tells whether a sync may have failed before the start. Rewriting needlessly does no harm.
+// syncFailed reports whether an fsync may have failed in the previous run. A false positive is harmless.
 func (s *Store) syncFailed() bool {
 	_, err := s.fs.Size(filepath.Join(s.opts.Dir, syncFailedName))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// forgetSyncFailed removes the file when the shards were written again, unless one could not be. Where it stays the next start
-// does so once more.
+// forgetSyncFailed removes the marker file after all shards have been rewritten. If a shard is quarantined the file stays, and
+// the next start rewrites the data again.
 func (s *Store) forgetSyncFailed() {
 	path := filepath.Join(s.opts.Dir, syncFailedName)
 	if !s.unsaved || s.metrics.QuarantinedShards.Load() > 0 {
 		return
 	}
 	if err := s.fs.Remove(path); err != nil {
-		s.log.Warn("mark of a failed sync stays", "path", path, "err", err)
+		s.log.Warn("cannot remove the marker file of a failed fsync", "path", path, "err", err)
 	}
 }
 
-// writeAgain writes the bytes of a segment in their place, so that the next sync has them to write.
+// writeAgain rewrites a range of a segment in place, which marks its pages dirty for the next fsync.
 func (c *handleCache) writeAgain(s *segment, from, to int64) error {
 	h, err := c.openSegment(s)
 	if err != nil {

@@ -10,63 +10,63 @@ import (
 
 // Metrics are the counters and gauges of a store. All may be read at any time.
 type Metrics struct {
-	Appends           perf.Counter // published
-	Records           perf.Counter // published
-	AppendBytes       perf.Counter // published, stored form
-	AppendErrors      atomic.Int64 // appends that failed after they were gathered
+	Appends           perf.Counter // appends published
+	Records           perf.Counter // records published
+	AppendBytes       perf.Counter // bytes published, in stored format
+	AppendErrors      atomic.Int64 // appends that failed after Submit accepted them
 	DuplicateAppends  atomic.Int64
-	Backpressured     atomic.Int64 // appends refused because too much waited to be written
-	GatheredBytes     perf.Gauge   // gauge: wait to be written or synced
-	WriteBatches      perf.Counter // rounds of the writers and rings
-	Writes            perf.Counter // segment writes in them
-	RingBytes         perf.Counter // written through io_uring
-	PlainBytes        perf.Counter // written by plain calls
-	StalledWrites     atomic.Int64 // plain writes that took so long that another goroutine took over
-	DirtyBytes        perf.Gauge   // about those written whose writeback or fsync has not begun
-	WritebackBytes    atomic.Int64 // whose writeback was started early
+	Backpressured     atomic.Int64 // appends refused because too much data was waiting to be written
+	GatheredBytes     perf.Gauge   // gauge: bytes waiting to be written or fsynced
+	WriteBatches      perf.Counter // batches of writes by the writers and rings
+	Writes            perf.Counter // segment writes in those batches
+	RingBytes         perf.Counter // bytes written through io_uring
+	PlainBytes        perf.Counter // bytes written by ordinary system calls
+	StalledWrites     atomic.Int64 // ordinary writes so slow that a new goroutine took over the writer's queue
+	DirtyBytes        perf.Gauge   // gauge: estimated bytes written whose writeback or fsync has not begun
+	WritebackBytes    atomic.Int64 // bytes whose writeback was started early
 	WriteErrors       atomic.Int64
-	WriteBatchBytes   Histogram    // bytes of a round
-	WriteDuration     Histogram    // microseconds of a write
-	Syncs             atomic.Int64 // files made durable
+	WriteBatchBytes   Histogram    // bytes per batch of writes
+	WriteDuration     Histogram    // microseconds per write
+	Syncs             atomic.Int64 // files fsynced
 	SyncErrors        atomic.Int64
-	EarlySyncs        atomic.Int64 // batches of syncs to make room for open files
-	SyncDuration      Histogram    // microseconds of a batch of syncs
-	SpaceLow          atomic.Int64 // 1 while appends are refused for want of space
-	SegmentsOpen      atomic.Int64 // gauge
-	SegmentEvictions  atomic.Int64 // closed to keep the bound
-	Mappings          atomic.Int64 // gauge
+	EarlySyncs        atomic.Int64 // batches of fsyncs that made room in the cache of open files
+	SyncDuration      Histogram    // microseconds per batch of fsyncs
+	SpaceLow          atomic.Int64 // 1 while appends are refused for lack of disk space
+	SegmentsOpen      atomic.Int64 // gauge: open segment files
+	SegmentEvictions  atomic.Int64 // files evicted from the cache of open files
+	Mappings          atomic.Int64 // gauge: memory mappings of segments
 	SegmentsRolled    atomic.Int64
 	SegmentsDeleted   atomic.Int64
-	IndexEntries      atomic.Int64 // written to the index store
+	IndexEntries      atomic.Int64 // entries written to the index store
 	IndexFlushes      atomic.Int64
-	IndexRebuilds     atomic.Int64 // segments whose index was made again by a scan
-	Checkpoints       atomic.Int64 // of shards
-	RetentionHeld     atomic.Int64 // looks that deleted nothing by age because the clock jumped
-	ProducersEvicted  atomic.Int64 // forgotten because of ProducersMax
-	ReadsNotResident  atomic.Int64 // reads that answered ErrNeedsLoad
-	RecoveryNanos     atomic.Int64 // of the last Open
-	RecoveredBytes    atomic.Int64 // scanned by it
+	IndexRebuilds     atomic.Int64 // segments whose index was rebuilt by a scan
+	Checkpoints       atomic.Int64 // shard checkpoints committed
+	RetentionHeld     atomic.Int64 // retention checks held back by a clock jump or by Options.Held
+	ProducersEvicted  atomic.Int64 // producer states evicted because of ProducersMax
+	ReadsNotResident  atomic.Int64 // reads that returned ErrNeedsLoad
+	RecoveryNanos     atomic.Int64 // duration of recovery in Open
+	RecoveredBytes    atomic.Int64 // bytes scanned by recovery
 	QuarantinedShards atomic.Int64 // gauge
-	Cleanings         atomic.Int64 // shards compacted
+	Cleanings         atomic.Int64 // compactions completed
 	CleanErrors       atomic.Int64 // compactions that failed
-	CleanNanos        atomic.Int64 // spent in compactions
+	CleanNanos        atomic.Int64 // time spent in compactions
 	CleanReadBytes    atomic.Int64
 	CleanWrittenBytes atomic.Int64
-	CleanedRecords    atomic.Int64 // removed
-	CleanMapFull      atomic.Int64 // compactions cut short because their keys filled the memory
-	CleanMapBytes     atomic.Int64 // gauge: memory for keys
-	UncleanableShards atomic.Int64 // gauge: not compacted any more, because of damage
-	DirtiestPermille  atomic.Int64 // gauge: largest part that was written since the last compaction, at the last look
+	CleanedRecords    atomic.Int64 // records removed by compaction
+	CleanMapFull      atomic.Int64 // compactions cut short because the key map was full
+	CleanMapBytes     atomic.Int64 // gauge: memory of the key map
+	UncleanableShards atomic.Int64 // gauge: shards excluded from compaction because of corrupt data
+	DirtiestPermille  atomic.Int64 // gauge: the highest dirty ratio of any shard at the last check, in thousandths
 }
 
-// noteWrite counts a chunk's writes, and their bytes for the path that they took.
+// noteWrite counts a chunk's writes, and adds their bytes to path, which is RingBytes or PlainBytes.
 func (m *Metrics) noteWrite(path *perf.Counter, c *chunk, started time.Time) {
 	path.Add(c.bytes)
 	m.Writes.Add(int64(len(c.ops)))
 	m.WriteDuration.observeSince(started)
 }
 
-// Limits are what some of the Metrics are kept below.
+// Limits holds the configured upper limits of the Metrics with the same names.
 type Limits struct {
 	GatheredBytes int64
 	SegmentsOpen  int64
@@ -74,7 +74,7 @@ type Limits struct {
 	CleanMapBytes int64
 }
 
-// Limits returns those that are in force.
+// Limits returns the limits currently in force.
 func (s *Store) Limits() Limits {
 	return Limits{GatheredBytes: s.opts.GatherBytesMax, SegmentsOpen: int64(s.opts.OpenSegmentsMax),
 		Mappings: int64(s.opts.MappingsMax), CleanMapBytes: s.upkeep.Load().CleanMemoryBytes}

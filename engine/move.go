@@ -19,23 +19,27 @@ const (
 	// futureSuffix marks the directory of a shard that is being copied. The next start removes it.
 	futureSuffix   = ".future"
 	moveChunkBytes = 1 << 20
-	// moveRestBytes is how much may be left to copy when appends are kept out for the rest.
+	// moveRestBytes is the most that may remain to be copied when a move blocks appends for its final step.
 	moveRestBytes = 4 << 20
 )
 
-// MoveProgress is how far a move came. It may be read at any time.
+// MoveProgress reports the progress of a move. It may be read at any time.
 type MoveProgress struct {
-	Bytes atomic.Int64 // copied
+	Bytes atomic.Int64 // bytes copied so far
 	Next  atomic.Int64 // offset after the last record copied
-	// Swapping is set before the last look at the context: a cancellation that finds it unset takes effect.
+	// Swapping is set before the context is checked for the last time. A cancellation is certain to take effect if Swapping is
+	// still unset afterwards.
 	Swapping atomic.Bool
 }
 
-// Move copies the shard into another store, catches up, and gives it up here when it is there in full. Readers and
-// writers go on; for the last few megabytes appends are answered ErrBackpressure, and from then on, as after a drop,
-// ErrShardDeleted: who asks for the shard again finds it there. A crash leaves it whole in one store or in both, see
-// SettleMoves. It ends early with ErrShardDeleted when the shard is dropped, and with ctx. rate, which may be nil, says how
-// many bytes may be copied in a second, 0 for any number; it does not hold while producers wait. It blocks.
+// Move copies the shard to another store, catches up with new appends, and then removes it from this store. It blocks.
+//
+// Reads and writes continue during the copy. While the last few megabytes are copied, appends fail with ErrBackpressure.
+// After that they fail with ErrShardDeleted, as after a drop, and a new lookup finds the shard in the other store. A crash
+// leaves a complete shard in one store or in both; see SettleMoves. Move ends early if ctx is cancelled, or with
+// ErrShardDeleted if the shard is dropped.
+//
+// rate returns the limit in bytes per second; nil or 0 means no limit. It does not apply while appends are blocked.
 func (sh *Shard) Move(ctx context.Context, to *Store, rate func() int64, progress *MoveProgress) error {
 	m := shardMove{ctx: ctx, from: sh, to: to, dir: filepath.Join(to.opts.Dir, sh.id.String()+futureSuffix),
 		copied: make(map[string]int64), progress: progress, rate: rate, throttle: ioThrottle{perSecond: rate, stop: ctx.Done()}}
@@ -46,14 +50,14 @@ func (sh *Shard) Move(ctx context.Context, to *Store, rate func() int64, progres
 			left = errors.Join(left, to.fs.RemoveAll(filepath.Join(to.opts.Dir, sh.id.String())))
 		}
 		if left != nil {
-			to.log.Warn("copy of a shard stays until the next start", "dir", m.dir, "err", left)
+			to.log.Warn("cannot remove the partial copy of a shard; the next start will remove it", "dir", m.dir, "err", left)
 		}
 		return fmt.Errorf("move shard %s to %s: %w", sh.id, to.opts.Dir, err)
 	}
 	return err
 }
 
-// shardMove is one move under way.
+// shardMove is the state of one move in progress.
 type shardMove struct {
 	ctx      context.Context
 	from     *Shard
@@ -62,9 +66,9 @@ type shardMove struct {
 	copied   map[string]int64 // bytes by file name
 	buffer   []byte
 	progress *MoveProgress
-	rate     func() int64 // nil: none
+	rate     func() int64 // nil for no limit
 	throttle ioThrottle
-	named    bool // the copy's directory has its name
+	named    bool // the copy's directory has been renamed to its final name
 	done     bool // the shard is in the other store
 }
 
@@ -94,7 +98,7 @@ func (m *shardMove) run() error {
 	}
 }
 
-// catchUp copies what was published since the last time and makes it durable.
+// catchUp copies the bytes published since its last call, and fsyncs them.
 func (m *shardMove) catchUp() (bytes int64, err error) {
 	for _, s := range m.from.list.Load().segments {
 		next, upTo := s.next.Load(), s.published.Load()
@@ -111,7 +115,7 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 		}
 		err := m.copySegment(s, filepath.Join(m.dir, name), at, upTo, begun)
 		if s.removed.Load() && errors.Is(err, ErrOffsetOutOfRange) {
-			continue // it left the log meanwhile
+			continue // the segment was removed from the log in the meantime
 		}
 		if err != nil {
 			return 0, err
@@ -163,19 +167,19 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 	return out.Sync()
 }
 
-// pace waits until more bytes may be copied and returns how many, at most so many.
+// pace waits until the rate allows more bytes to be copied, and returns how many, up to most.
 func (m *shardMove) pace(most int64) (bytes int64, err error) {
 	if m.rate == nil || m.rate() == 0 {
 		return most, nil
 	}
-	bytes = min(most, max(m.rate()/10, 4<<10)) // little, so that it is looked at again soon
+	bytes = min(most, max(m.rate()/10, 4<<10)) // small steps, so that a change of the rate takes effect soon
 	if m.throttle.wait(bytes) != nil {
-		return 0, m.ctx.Err() // which alone stops it
+		return 0, m.ctx.Err() // only the context interrupts the throttle
 	}
 	return bytes, nil
 }
 
-// swap keeps appends out, copies the rest, and lets the other store take over.
+// swap blocks appends, copies the remaining bytes, and hands the shard over to the other store.
 func (m *shardMove) swap() error {
 	sh, store := m.from, m.from.store
 	m.rate = nil
@@ -195,14 +199,15 @@ func (m *shardMove) swap() error {
 	if err := m.dropGone(); err != nil {
 		return err
 	}
-	// What is on record here says everything of the files there.
+	// Bring this index store up to date, so that its entries fully describe the copied files.
 	store.indexer.flush()
 	if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
 		return err
 	}
 	made := sh.dirMade.Load()
 	if made {
-		if err := ondisk.ReplaceFile(m.to.fs, filepath.Join(m.dir, ondisk.ShardFileName), sh.fileContent(sh.logStart.Load()), true); err != nil {
+		path := filepath.Join(m.dir, ondisk.ShardFileName)
+		if err := ondisk.ReplaceFile(m.to.fs, path, sh.fileContent(sh.logStart.Load()), true); err != nil {
 			return err
 		}
 	}
@@ -214,7 +219,8 @@ func (m *shardMove) swap() error {
 	if err != nil {
 		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
-	// From here on the copy takes appends, and what is left here must not be taken for the log where a start finds that alone.
+	// From here on the copy accepts appends. Record the move, so that a start that finds only the old files does not mistake
+	// them for the current log.
 	b := store.index.NewBatch()
 	b.SetMoved(sh.id, m.to.opts.Dir)
 	if err := store.index.Commit(b, true); err != nil {
@@ -231,7 +237,7 @@ func (m *shardMove) swap() error {
 	return sh.leaveMoved()
 }
 
-// dropGone removes copies of segments that left the log.
+// dropGone deletes the copies of segments that have since been removed from the log.
 func (m *shardMove) dropGone() error {
 	kept := make(map[string]bool)
 	for _, s := range m.from.list.Load().segments {
@@ -247,7 +253,7 @@ func (m *shardMove) dropGone() error {
 	return nil
 }
 
-// adopt gives the copy its name and makes a shard of it.
+// adopt renames the copy to its final name and opens it as a shard of the target store.
 func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) {
 	sh := m.from
 	moved := newEmptyShard(m.to, sh.id, k.LogStart)
@@ -271,13 +277,13 @@ func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) 
 	if end := moved.logEnd.Load(); end != sh.logEnd.Load() {
 		return nil, fmt.Errorf("%w: the copy ends at offset %d, not %d", ErrCorrupt, end, sh.logEnd.Load())
 	}
-	moved.config = sh.config // so that no change is lost that comes while it is swapped
+	moved.config = sh.config // shared, so that a config change during the swap is not lost
 	moved.topicName = sh.topicName
 	return moved, nil
 }
 
-// leaveMoved takes the shard out of the store that it was moved from. Its directory goes first: as long as it is there
-// the log is whole in both.
+// leaveMoved removes a moved shard from its old store. The directory is renamed before the index store's entries are deleted,
+// so that the old copy is complete for as long as its directory exists.
 func (sh *Shard) leaveMoved() error {
 	sh.notify()
 	store := sh.store
@@ -291,11 +297,12 @@ func (sh *Shard) leaveMoved() error {
 	return store.forgetRecords(sh)
 }
 
-// SettleMoves drops, of shards that a crash left in two stores, or a disk that did not let go of them, the copy that took no
-// more appends: one that has no directory, or the one that ends first. Where one of two directories cannot be read nobody
-// knows which that is: the shard is out of service, and both stay until a start can read them. So does what is left of one
-// that was moved to a directory that is offline. It is called when the stores were opened and before shards are ensured. It
-// blocks.
+// SettleMoves resolves shards that are in two stores, because of a crash during a move or a failure to remove the old
+// copy. It drops the stale copy: the one without a directory, or else the one that was moved away or whose log ends first.
+//
+// If one of the two directories is unreadable, the stale copy cannot be identified. The shard is then out of service, and
+// both copies are kept until a start can read them. The same holds for the old copy of a shard that was moved to a
+// directory that is offline. SettleMoves must be called after the stores are opened and before shards are ensured. It blocks.
 func SettleMoves(stores []*Store) error {
 	best := make(map[model.ShardID]*Shard)
 	for _, s := range stores {
@@ -314,11 +321,11 @@ func SettleMoves(stores []*Store) error {
 				lose.store.mu.Lock()
 				delete(lose.store.orphans, id)
 				lose.store.mu.Unlock()
-				s.log.Error("shard is in two directories after a move that did not end, and one cannot be read: out of service until a start can read both",
-					"shard", id.String(), "unreadable", keep.dir, "other", lose.dir)
+				s.log.Error("shard is in two directories after an interrupted move, and one cannot be read: "+
+					"out of service until a start can read both", "shard", id.String(), "unreadable", keep.dir, "other", lose.dir)
 				continue
 			}
-			s.log.Info("shard is in two directories after a move that did not end: one is dropped", "shard", id.String(),
+			s.log.Info("shard is in two directories after an interrupted move: one copy is dropped", "shard", id.String(),
 				"kept", keep.dir, "dropped", lose.dir)
 			if err := lose.store.DropShards(id); err != nil {
 				return err
@@ -338,7 +345,7 @@ func SettleMoves(stores []*Store) error {
 				"shard", id.String(), "moved_to", sh.movedTo, "old", sh.dir)
 			continue
 		}
-		b := s.index.NewBatch() // the move did not end, or its copy is given up
+		b := s.index.NewBatch() // the move was interrupted, or its copy has been discarded
 		b.DeleteKind(ondisk.KeyMoved, id)
 		if err := s.index.Commit(b, true); err != nil {
 			return err
@@ -347,7 +354,7 @@ func SettleMoves(stores []*Store) error {
 	return nil
 }
 
-// outlives tells whether this copy of a shard is to be kept rather than another.
+// outlives reports whether this copy of a shard should be kept in preference to other.
 func (sh *Shard) outlives(other *Shard) bool {
 	if here, there := sh.dirMade.Load(), other.dirMade.Load(); here != there {
 		return here
@@ -356,7 +363,7 @@ func (sh *Shard) outlives(other *Shard) bool {
 		return sh.State().Quarantined
 	}
 	if left := other.movedTo != ""; left != (sh.movedTo != "") && !sh.store.lost.Load() && !other.store.lost.Load() {
-		return left // the copy may have been truncated since
+		return left // do not compare log ends: the new copy may have been truncated since the move
 	}
 	end, otherEnd := sh.logEnd.Load(), other.logEnd.Load()
 	return end > otherEnd || end == otherEnd && sh.logStart.Load() > other.logStart.Load()

@@ -2,17 +2,17 @@ package engine
 
 import "millrace/engine/model"
 
-// OpenOffline returns a store in the place of a data directory that cannot be opened. It has no files and runs
-// nothing: shards that are ensured answer ErrStorage with the cause, and so does everything else.
+// OpenOffline returns a placeholder store for a data directory that cannot be opened. It has no files and no goroutines. All
+// operations, including those on its ensured shards, fail with ErrStorage and the cause.
 func OpenOffline(o Options, cause error) *Store {
 	o.EnsureDefaults()
 	s := newStore(o, nil)
-	s.offline, s.clean = true, true // what is on the disk says itself, once it can be opened
+	s.offline, s.clean = true, true // the real state is read from the disk once the directory can be opened
 	s.fail(cause)
 	return s
 }
 
-// Offline tells whether the directory could not be opened.
+// Offline reports whether the directory could not be opened.
 func (s *Store) Offline() bool { return s.offline }
 
 // Dir returns the data directory.
@@ -26,7 +26,7 @@ func (s *Store) Free() (int64, error) {
 	return s.fs.Free(s.opts.Dir)
 }
 
-// Holds tells whether the shard is on record here, ensured or not.
+// Holds reports whether this store knows the shard, whether or not it was ensured.
 func (s *Store) Holds(id model.ShardID) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -48,7 +48,7 @@ func (s *Store) Count() (shards, unwritten int) {
 	return len(s.shards), unwritten
 }
 
-// SyncRecords makes what ShardSpec.Record asked for durable. It blocks.
+// SyncRecords fsyncs the index store entries written for ShardSpec.Record. It blocks.
 func (s *Store) SyncRecords() error {
 	if s.offline {
 		return nil

@@ -5,21 +5,21 @@ import (
 	"sync"
 )
 
-// opener writes the shards that first need a file created or opened, which takes tens of times as long as a write and may
-// have to fsync other files to free a descriptor. Appends to open files therefore never queue behind the first records of
-// many partitions. Its goroutines exist while there is work.
+// opener writes to shards that first need a file created or opened. That takes tens of times as long as a write, and may
+// require fsyncing other files to free a descriptor. Doing it here keeps appends to open files from queueing behind the first
+// records of many new partitions. The opener's goroutines exist only while there is work.
 type opener struct {
 	store *Store
-	most  int // goroutines; each may pin a file beyond the bound of the cache
+	most  int // limit on goroutines; each may pin one file beyond the limit of the open-file cache
 
 	mu      sync.Mutex
 	running int
-	// Requests (Append.Owner) take turns, so one with a single partition does not wait for one with thousands.
+	// Requests (Append.Owner) are served round-robin, so one with a single partition does not wait for one with thousands.
 	turns   []Owner
 	waiting map[Owner][]*Shard
 }
 
-// openersMin leaves goroutines for other shards on a small host while some wait for the disk.
+// openersMin is the lowest goroutine limit, so that on a small host some shards make progress while others wait for the disk.
 const openersMin = 4
 
 func newOpener(s *Store) *opener {
@@ -40,7 +40,7 @@ func (o *opener) enqueue(request Owner, sh *Shard) {
 	}
 }
 
-// next returns a shard of the request whose turn it is. With nil the caller's goroutine has to end.
+// next returns a shard of the next request in round-robin order. If it returns nil, the calling goroutine must exit.
 func (o *opener) next() *Shard {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -68,7 +68,7 @@ func (o *opener) run() {
 	}
 }
 
-// write rolls where that is asked for or due, and writes what has gathered.
+// write rolls the segment if that was requested or is due, and writes the shard's gathered chunk.
 func (o *opener) write(sh *Shard, round *writeRound) {
 	s := o.store
 	refusal := s.Failed()

@@ -10,12 +10,13 @@ import (
 type OpenTransaction struct {
 	ProducerID    int64
 	ProducerEpoch int16
-	First         int64 // offset
-	// Age is by the broker's clock, never by a record's timestamp. After a restart it may count from a later batch than the first.
+	First         int64 // the transaction's first offset
+	// Age is measured by the broker's clock, never by record timestamps. After a restart it may count from a later batch than
+	// the first.
 	Age time.Duration
 }
 
-// OpenTransactions lists the open transactions by first offset. It takes no lock where there are none.
+// OpenTransactions lists the open transactions in order of first offset. It takes no lock if there are none.
 func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
 	if sh.transactions.stable.Load() == math.MaxInt64 {
 		return nil

@@ -18,10 +18,10 @@ import (
 	"millrace/perf"
 )
 
-// Forever switches an age limit off.
+// Forever disables an age limit.
 const Forever = time.Duration(-1)
 
-// Bounds of Options.
+// Defaults and limits of Options.
 const (
 	openSegmentsDefault   = 16384
 	indexCacheDefault     = 16 << 20
@@ -38,85 +38,86 @@ const (
 	cleanMemoryMin        = 1 << 20
 )
 
-// Options configure a Store. EnsureDefaults fills what is zero, Validate reports every fault at once.
+// Options configure a Store. EnsureDefaults fills in zero fields, and Validate reports all invalid ones at once.
 type Options struct {
-	// Dir is the data directory. It is made where it is missing.
+	// Dir is the data directory. It is created if it does not exist.
 	Dir string
-	// FS reaches the segment files. The store does not close it.
+	// FS is the file system of the segment files. The store does not close it.
 	FS diskio.FS
 	// IndexFS is the file system of the index store; nil means the operating system's.
 	IndexFS vfs.FS
 	Pool    *perf.Pool
-	Cache   *tailcache.Cache // shared by all stores; nil: nothing is cached
+	Cache   *tailcache.Cache // shared by all stores; if nil, nothing is cached
 	Logger  *slog.Logger
-	// Watch, if set, gets a function that tells what the index store waits for, since Open itself may wait for space.
+	// Watch, if set, receives a function that reports why the index store is stalled. It is a callback because Open itself may
+	// block waiting for disk space.
 	Watch func(waiting func() error)
-	// Now is the only clock that decides about data: ages of segments and producers, times in files.
+	// Now is the only clock used for decisions about data: the ages of segments and producers, and the times stored in files.
 	Now func() time.Time
-	// Held, if set, reports whether retention and compaction are to wait. It is asked before each round of either.
+	// Held, if set, reports whether retention and compaction are suspended. It is called before each round of either.
 	Held func() bool
-	// BootID changes whenever the page cache is lost. Without one, only a clean stop gives the Evidence Intact.
+	// BootID changes whenever the page cache is lost. If it is empty, the Evidence is Intact only after a clean stop.
 	BootID string
-	// Sinks take finished appends, one for each event loop. SetSinks may give them later.
+	// Sinks receive completed appends, one Sink per event loop. They may also be set later with SetSinks.
 	Sinks []Sink
 
 	// Writers is the number of writers; default GOMAXPROCS.
 	Writers int
 	// IndexCacheBytes is the block cache of the index store; default 16 MiB.
 	IndexCacheBytes int64
-	// OpenSegmentsMax bounds open segment files; default 16,384 or a quarter of the process's limit of open
-	// files. Where so many have bytes that wait for a checkpoint, the oldest are synced early.
+	// OpenSegmentsMax limits the number of open segment files; default 16,384 or a quarter of the process's open-file limit,
+	// whichever is lower. If that many have unsynced bytes, the oldest are fsynced early.
 	OpenSegmentsMax int
-	// MappingsMax bounds mappings of segments; default as OpenSegmentsMax.
+	// MappingsMax limits the number of memory-mapped segments; default OpenSegmentsMax.
 	MappingsMax int
-	// GatherBytesMax bounds the bytes that wait to be written or synced in all shards; beyond it Submit
-	// answers ErrBackpressure. Default 256 MiB.
+	// GatherBytesMax limits the bytes waiting to be written or fsynced across all shards. Above it, Submit returns
+	// ErrBackpressure. Default 256 MiB.
 	GatherBytesMax int64
-	// DirtyBytesMax is the amount of dirty pages from which the store starts their writeback itself. Default 512 MiB.
+	// DirtyBytesMax is the amount of dirty page cache at which the store starts writeback itself. Default 512 MiB.
 	DirtyBytesMax int64
-	// ReserveBytes of free space are left to the index store and others on the file system: below it appends
-	// are refused. Default 16 MiB.
+	// ReserveBytes is the free space left for the index store and other users of the file system. Below it, appends are
+	// refused. Default 16 MiB.
 	ReserveBytes int64
-	// ProducersMax bounds the producers that one shard remembers; beyond it the one that has been silent
-	// longest is forgotten. Default 100,000.
+	// ProducersMax limits the number of producers that one shard tracks. Above it, the one that has been idle longest is
+	// evicted. Default 100,000.
 	ProducersMax int
-	// A checkpoint of a shard is due when so many bytes were written since the last, or so long after the
-	// first of them. Defaults 64 MiB and 1 minute.
+	// A shard is checkpointed once CheckpointBytes have been written since its last checkpoint, or CheckpointInterval after the
+	// first of those writes. Defaults 64 MiB and 1 minute.
 	CheckpointBytes    int64
 	CheckpointInterval time.Duration
 	archiveBlock       int // see archiveBlockDefault
-	// CheckClock has Open refuse with ErrClock where Now is more than a day before the newest append, or more than a year
-	// after it: what goes by age would go by a clock that is wrong.
+	// CheckClock makes Open fail with ErrClock if Now is more than a day before the newest append or more than a year after it.
+	// It keeps time-based retention and expiry from acting on a wrong clock.
 	CheckClock bool
-	// RetentionCheckInterval is the time between two looks for segments to delete; default 5 minutes.
+	// RetentionCheckInterval is the time between checks for segments to delete; default 5 minutes.
 	RetentionCheckInterval time.Duration
-	// CompactCommand makes a command that runs Compact on its standard input and output, for compaction to run in a process
-	// of its own. Without one it runs in this process.
+	// CompactCommand returns a command that runs Compact on its standard input and output, so that compaction runs in a child
+	// process. If it is nil, compaction runs in this process.
 	CompactCommand func() *exec.Cmd
 	Upkeep
 }
 
-// Upkeep are those of the Options that SetUpkeep changes while the store is open.
+// Upkeep holds the options that SetUpkeep can change while the store is open.
 type Upkeep struct {
-	// CleanInterval is the time between two looks for shards to compact; default 15 seconds.
+	// CleanInterval is the time between checks for shards to compact; default 15 seconds.
 	CleanInterval time.Duration
-	// CleanMemoryBytes bounds the memory for keys of one compaction; default 128 MiB, at least 1 MiB. What has
-	// more keys is compacted in several passes.
+	// CleanMemoryBytes limits the memory of one compaction's key map; default 128 MiB, at least 1 MiB. A shard with more keys
+	// is compacted in several passes.
 	CleanMemoryBytes int64
-	// CleanBytesPerSecond bounds what compaction reads and writes; 0 sets no bound.
+	// CleanBytesPerSecond limits the rate at which compaction reads and writes; 0 means no limit.
 	CleanBytesPerSecond int64
-	// ProducerExpiration forgets a producer that has not written for so long; default 24 hours.
+	// ProducerExpiration is how long an idle producer's state is kept; default 24 hours.
 	ProducerExpiration time.Duration
 }
 
-// EnsureDefaults fills what is not set.
+// EnsureDefaults sets zero fields to their defaults.
 func (u *Upkeep) EnsureDefaults() {
 	fill(&u.CleanInterval, cleanIntervalDef)
 	fill(&u.CleanMemoryBytes, cleanMemoryDef)
 	fill(&u.ProducerExpiration, producerExpirationDef)
 }
 
-// EnsureDefaults fills what is not set.
+// EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -154,8 +155,8 @@ func fill[T int | int64 | time.Duration](v *T, value T) {
 	}
 }
 
-// openSegmentsLimit leaves three quarters of the process's descriptors: to sockets, the index store, other files, and
-// what passes the bound for a moment.
+// openSegmentsLimit returns the default of OpenSegmentsMax. It leaves three quarters of the process's file descriptors for
+// sockets, the index store, other files, and segments that briefly exceed the limit.
 func openSegmentsLimit() int {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
@@ -164,7 +165,7 @@ func openSegmentsLimit() int {
 	return int(max(16, min(limit.Cur/4, openSegmentsDefault)))
 }
 
-// Validate reports every fault at once.
+// Validate reports all invalid options at once.
 func (o *Options) Validate() error {
 	var faults []error
 	fault := func(bad bool, format string, args ...any) {
@@ -174,20 +175,20 @@ func (o *Options) Validate() error {
 	}
 	fault(o.Dir == "", "no data directory")
 	fault(o.FS == nil, "no file system")
-	fault(o.Writers < 1, "writers %d", o.Writers)
+	fault(o.Writers < 1, "number of writers %d is below 1", o.Writers)
 	fault(o.IndexCacheBytes < 1<<20, "index cache of %d bytes is below 1 MiB", o.IndexCacheBytes)
-	fault(o.OpenSegmentsMax < 1, "open segments %d", o.OpenSegmentsMax)
-	fault(o.MappingsMax < 1, "mappings %d", o.MappingsMax)
-	fault(o.GatherBytesMax < 1, "gathered bytes %d", o.GatherBytesMax)
-	fault(o.ReserveBytes < 0, "reserve of %d bytes", o.ReserveBytes)
-	fault(o.ProducersMax < 1, "producers %d", o.ProducersMax)
-	fault(o.CheckpointBytes < 1, "checkpoint bytes %d", o.CheckpointBytes)
-	fault(o.CheckpointInterval < 0, "checkpoint interval %s", o.CheckpointInterval)
-	fault(o.RetentionCheckInterval < 0, "retention check interval %s", o.RetentionCheckInterval)
-	fault(o.CleanInterval < 0, "compaction interval %s", o.CleanInterval)
+	fault(o.OpenSegmentsMax < 1, "limit of %d open segments is below 1", o.OpenSegmentsMax)
+	fault(o.MappingsMax < 1, "limit of %d mappings is below 1", o.MappingsMax)
+	fault(o.GatherBytesMax < 1, "limit of %d gathered bytes is below 1", o.GatherBytesMax)
+	fault(o.ReserveBytes < 0, "reserve of %d bytes is negative", o.ReserveBytes)
+	fault(o.ProducersMax < 1, "limit of %d producers is below 1", o.ProducersMax)
+	fault(o.CheckpointBytes < 1, "checkpoint bytes %d is below 1", o.CheckpointBytes)
+	fault(o.CheckpointInterval < 0, "checkpoint interval %s is negative", o.CheckpointInterval)
+	fault(o.RetentionCheckInterval < 0, "retention check interval %s is negative", o.RetentionCheckInterval)
+	fault(o.CleanInterval < 0, "compaction interval %s is negative", o.CleanInterval)
 	fault(o.CleanMemoryBytes < cleanMemoryMin, "memory for compaction of %d bytes is below 1 MiB", o.CleanMemoryBytes)
-	fault(o.CleanBytesPerSecond < 0, "compaction of %d bytes a second", o.CleanBytesPerSecond)
-	fault(o.ProducerExpiration < 0, "producer expiration %s", o.ProducerExpiration)
+	fault(o.CleanBytesPerSecond < 0, "compaction rate of %d bytes a second is negative", o.CleanBytesPerSecond)
+	fault(o.ProducerExpiration < 0, "producer expiration %s is negative", o.ProducerExpiration)
 	return errors.Join(faults...)
 }
 
@@ -203,16 +204,16 @@ var unconfigured = ShardConfig{
 	FileDeleteDelay: time.Minute,
 }
 
-// ShardSpec says what a shard is for.
+// ShardSpec holds the parameters of EnsureShard.
 type ShardSpec struct {
-	// TopicName goes into the shard's directory for people and offline tools.
+	// TopicName is stored in the shard's directory, for operators and offline tools.
 	TopicName string
 	// LeaderEpoch is the epoch that appends are written under.
 	LeaderEpoch int32
 	// Config is passed to Shard.SetConfig.
 	Config *ShardConfig
-	// Record puts a new shard on record, durable after SyncRecords, so that the next start finds it here although
-	// nothing was appended.
+	// Record registers a new shard in the index store, so that the next start finds it in this store even if nothing was
+	// appended. The entry is durable after SyncRecords.
 	Record bool
 	// Replicated starts the shard as after Follow, with the high watermark of its last checkpoint and a tombstone bound of 0.
 	Replicated bool

@@ -6,22 +6,24 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// tailGuard is the number of zero bytes written behind an append while a failed write may have left bytes
-// there, so that what was refused can never be taken for an append after a crash.
+// tailGuard is the number of zero bytes written after an append where a failed write may have left data. It keeps recovery from
+// mistaking the failed write for a valid append.
 const tailGuard = 128
 
-// paddedWriteMin spares partitions with small writes the page cache and the writeback of padding.
+// paddedWriteMin is the smallest write that is padded, so that partitions with small writes do not spend page cache and
+// writeback on padding.
 const paddedWriteMin = 4 << 10
 
 var zeros [ondisk.PaddingBytes]byte
 
-// zerosBehind returns how many zeros to write behind a part.
+// zerosBehind returns the number of zero bytes to write after a part.
 func (p *part) zerosBehind() int64 {
 	return max(min(p.segment.staleEnd-p.end, tailGuard), p.padding())
 }
 
-// padding returns the zeros that align the end of a write. The kernel covers a write with the largest aligned folios that
-// fit, so a ragged end makes several small ones, and as many again in the next write. Copying zeros is cheaper.
+// padding returns the number of zero bytes that align the end of a write. The kernel covers a write with the largest aligned
+// folios that fit, so an unaligned end allocates several small ones, and the next write as many again. Copying zeros is
+// cheaper.
 func (p *part) padding() int64 {
 	aligned := (p.end + ondisk.PaddingBytes - 1) &^ (ondisk.PaddingBytes - 1)
 	config := p.segment.shard.config.Load()

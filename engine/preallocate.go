@@ -6,13 +6,13 @@ const (
 	allocateMax = 32 << 20
 )
 
-// preallocationDue tells whether a segment that is written up to end has used half of its step.
+// preallocationDue reports whether a segment that is written up to end has used half of its last preallocation step.
 func (s *segment) preallocationDue(end int64) bool {
 	allocated := s.allocated.Load()
 	return end >= allocateMin && allocated-end <= min(end, allocateMax)/2 && s.nextAllocation(end)-max(allocated, end) >= allocateMin/4
 }
 
-// nextAllocation returns the end of the next step, which is not beyond the size at which the segment is sealed.
+// nextAllocation returns the end position of the next preallocation step, capped at segment.bytes.
 func (s *segment) nextAllocation(end int64) int64 {
 	return min(end+min(end, allocateMax), s.shard.config.Load().SegmentBytes)
 }
@@ -26,7 +26,7 @@ func (s *segment) preallocate(h *handle) {
 	}
 	if h.file.Preallocate(from, to-from) == nil {
 		s.allocated.Store(to)
-		// The fileReaper may have looked before.
+		// If the segment was sealed in the meantime, the fileReaper may already have released its tail.
 		if s.sealed.Load() {
 			h.file.ReleasePreallocated()
 		}

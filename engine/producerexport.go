@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// exportedProducersMax bounds ProducersBelow to 2 MB, and the time for which it keeps appends waiting.
+// exportedProducersMax limits the result of ProducersBelow to 2 MB, and with it the time for which appends are blocked.
 const exportedProducersMax = 10_000
 
-// ProducersBelow encodes what a log that begins at offset has to know of producers: their last batches below it, as far as the
-// shard still knows them. It takes those that wrote last.
+// ProducersBelow encodes the producer state needed by a log that begins at offset: each producer's last batches below it, as
+// far as the shard still has them. If there are too many producers, it keeps the most recently active.
 func (sh *Shard) ProducersBelow(offset int64) (encoded []byte) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -32,8 +32,8 @@ func (sh *Shard) ProducersBelow(offset int64) (encoded []byte) {
 	return encoded
 }
 
-// Restart is Reset for a log that goes on where another has got to, with the result of that one's ProducersBelow(start). The
-// producers are durable with the first checkpoint after an append.
+// Restart is Reset for a log that continues another log from start. producers is the result of the other's
+// ProducersBelow(start). The producer state becomes durable with the first checkpoint after an append.
 func (sh *Shard) Restart(start int64, producers []byte) error {
 	var states []producerState
 	for b := producers; len(b) > 0; {

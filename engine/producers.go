@@ -7,8 +7,8 @@ import (
 	"millrace/engine/model"
 )
 
-// producerBatchesMax is how many of a producer's last batches are known again when they are sent again; it
-// is the number of requests that an idempotent client may have in flight.
+// producerBatchesMax is the number of recent batches per producer that are recognized as duplicates when retried. It equals the
+// number of requests that an idempotent client may have in flight.
 const producerBatchesMax = 5
 
 // producerBatch is one append of a producer.
@@ -18,24 +18,23 @@ type producerBatch struct {
 	maxTimestamp               int64
 }
 
-// producerState is what a shard knows of a producer. States form a list from the longest silent to the
-// latest.
+// producerState is a shard's state of one producer. The states form a list ordered from least to most recently active.
 type producerState struct {
 	id         int64
 	epoch      int16
 	dirty      bool  // changed since the last checkpoint
 	seen       int64 // when it last wrote, milliseconds
-	opened     int64 // when its latest transaction began, milliseconds; 0: not known, since it is not in checkpoints
+	opened     int64 // when its latest transaction began, milliseconds; 0 if unknown (checkpoints omit it)
 	batches    []producerBatch
-	marker     *lastMarker // nil: it has had none
+	marker     *lastMarker // nil if the producer has had no marker
 	prev, next *producerState
 }
 
-// lastMarker is a producer's last transaction marker. It leaves the producer's epoch and batches as they are, so a
-// truncation that takes only the marker has nothing to restore.
+// lastMarker is a producer's last transaction marker. It does not change the producer's epoch or batches, so a truncation that
+// removes only the marker has nothing to restore.
 type lastMarker struct {
 	model.Marker
-	epoch  int16 // -1: the marker was taken back, and only its coordinator epoch still counts
+	epoch  int16 // -1 if the marker was undone or truncated; only its coordinator epoch still applies
 	offset int64
 	number uint64 // see producerTable.markers
 }
@@ -51,7 +50,7 @@ func (p *producerState) newestEpoch() int16 {
 	return p.epoch
 }
 
-// cutMarker takes the last marker back if it is at or above end, and reports whether it was.
+// cutMarker invalidates the last marker if it is at or above end, and reports whether it did.
 func (p *producerState) cutMarker(end int64) bool {
 	if p.marker == nil || p.marker.offset < end {
 		return false
@@ -64,7 +63,7 @@ func fencedProducer(id int64, epoch, newest int16) error {
 	return fmt.Errorf("%w: producer %d epoch %d, newest %d", ErrInvalidProducerEpoch, id, epoch, newest)
 }
 
-// producerUndo restores a producer to what it was before an append.
+// producerUndo holds a producer's state from before an append, so that the append can be undone.
 type producerUndo struct {
 	offset  int64 // last offset of the append
 	id      int64
@@ -75,21 +74,22 @@ type producerUndo struct {
 	batches [producerBatchesMax]producerBatch
 }
 
-// producerTable holds a shard's producers. It is pure and is guarded by its owner.
+// producerTable holds a shard's producers. It has no lock of its own; its owner guards it.
 type producerTable struct {
 	byID       map[int64]*producerState
 	head, tail *producerState
 	dirty      []int64 // changed since the last checkpoint
-	dropped    []int64 // forgotten since then
+	dropped    []int64 // removed since the last checkpoint
 	max        int
 	evicted    int64
 
-	transactions *transactionTable // a producer with an open one is neither expired nor evicted; may be nil
-	// markers numbers the markers since the table was made, for tickets. Offsets would not do: they repeat after a failed write.
+	transactions *transactionTable // a producer with an open transaction is neither expired nor evicted; may be nil
+	// markers counts the markers since the table was created, and forgottenMarker is the highest number of any removed
+	// producer's marker. Tickets use these numbers instead of offsets, because offsets are reused after a failed write.
 	markers, forgottenMarker uint64
 }
 
-// lastMarker returns the number of p's last marker, or one that is no lower. p may be nil.
+// lastMarker returns the number of p's last marker, or an upper bound on it. p may be nil.
 func (t *producerTable) lastMarker(p *producerState) uint64 {
 	if p != nil && p.marker != nil {
 		return p.marker.number
@@ -105,12 +105,12 @@ func (t *producerTable) pinned(p *producerState) bool {
 	return open
 }
 
-// check decides about an append before it is written (rules of Kafka's ProducerAppendInfo). It returns the
-// batch that the append repeats, or an error: ErrInvalidProducerEpoch, ErrOutOfOrderSequence.
+// check validates an append before it is written, by the rules of Kafka's ProducerAppendInfo. It returns the earlier batch of
+// which the append is a duplicate, if any. Errors: ErrInvalidProducerEpoch, ErrOutOfOrderSequence.
 func (t *producerTable) check(h *model.AppendHeader) (*producerBatch, error) {
 	p := t.byID[h.ProducerID]
 	if p == nil {
-		return nil, nil // also one that has expired may go on, with any sequence
+		return nil, nil // an unknown or expired producer may begin with any sequence
 	}
 	if h.ProducerEpoch < p.newestEpoch() {
 		return nil, fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
@@ -141,7 +141,7 @@ func (t *producerTable) check(h *model.AppendHeader) (*producerBatch, error) {
 // nextSequence adds n to a sequence; 0 follows 2^31-1.
 func nextSequence(sequence, n int32) int32 { return int32(uint32(sequence+n) & math.MaxInt32) }
 
-// apply notes an append that is being written, and says in undo how to take it back.
+// apply updates the producer's state for an append. If undo is not nil, it receives the previous state.
 func (t *producerTable) apply(h *model.AppendHeader, stored []byte, now int64, undo *producerUndo) {
 	p := t.byID[h.ProducerID]
 	if undo != nil {
@@ -196,8 +196,8 @@ func (t *producerTable) applyMarker(p *producerState, h *model.AppendHeader, sto
 	*p.marker = lastMarker{m, h.ProducerEpoch, h.BaseOffset, t.markers}
 }
 
-// push adds the latest batch. Most producers of a crowd write one batch only, so that room for five is made
-// with the second.
+// push adds the latest batch. When there are very many producers, most write only one batch, so the full capacity is allocated
+// only for the second.
 func (p *producerState) push(b producerBatch) {
 	switch n := len(p.batches); {
 	case n == producerBatchesMax:
@@ -214,7 +214,7 @@ func (p *producerState) push(b producerBatch) {
 	p.batches = append(p.batches, b)
 }
 
-// revert takes an append back. Appends are reverted in the reverse order of apply.
+// revert undoes an append. Appends must be reverted in the reverse order of apply.
 func (t *producerTable) revert(u *producerUndo) {
 	p := t.byID[u.id]
 	if !u.existed {
@@ -232,7 +232,7 @@ func (t *producerTable) revert(u *producerUndo) {
 	t.mark(p)
 }
 
-// expire forgets producers that have been silent since before the given time.
+// expire removes the producers that last wrote before the given time.
 func (t *producerTable) expire(before int64) {
 	for p := t.head; p != nil && p.seen < before; {
 		next := p.next
@@ -256,7 +256,7 @@ func (t *producerTable) add(id int64) *producerState {
 	return p
 }
 
-// evict forgets the longest silent producer that is not pinned, if there is one.
+// evict removes the least recently active producer that has no open transaction, if there is one.
 func (t *producerTable) evict() {
 	for p := t.head; p != nil; p = p.next {
 		if !t.pinned(p) {

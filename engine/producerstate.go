@@ -12,10 +12,10 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// keyProducer is the kind of the index store keys of producers. The producer id (u64) follows the shard.
+// keyProducer is the key prefix of producers in the index store. It is followed by the shard id and the producer id (u64).
 const keyProducer = 'p'
 
-// journalKept is the largest undo journal that an idle shard keeps beyond a checkpoint.
+// journalKept is the largest capacity of the undo journal that an idle shard keeps after a checkpoint.
 const journalKept = 8
 
 // producerLog is the logState that keeps the shard's producerTable in step with the log.
@@ -62,8 +62,8 @@ func (l *producerLog) undo(end int64) {
 // trim does nothing: producers outlive their records until they expire (KIP-360).
 func (*producerLog) trim(int64) {}
 
-// cut gives each producer that loses batches its last batches below the cut again. It reads segments newest first, until
-// these are found or would have expired.
+// cut restores the last batches below the cut for each producer that loses batches. It reads segments newest first, until it
+// has found those batches or they would have expired.
 func (l *producerLog) cut(c *logCut) func() {
 	rewound, incomplete := map[int64]*producerState{}, map[int64]*producerState{}
 	for p := l.head; p != nil; p = p.next {
@@ -72,7 +72,7 @@ func (l *producerLog) cut(c *logCut) func() {
 			continue
 		}
 		rewound[p.id] = &producerState{epoch: p.epoch, batches: slices.Clone(p.batches[:n])}
-		// A short history from sequence 0 is the whole epoch.
+		// If the history is not full and begins at sequence 0, it already covers the whole producer epoch.
 		whole := len(p.batches) < producerBatchesMax && p.batches[0].baseSequence == 0
 		if !whole || n == 0 && p.epoch > 0 {
 			incomplete[p.id] = rewound[p.id]
@@ -110,7 +110,8 @@ func (l *producerLog) cut(c *logCut) func() {
 func refillProducers(c *logCut, s *segment, incomplete map[int64]*producerState) bool {
 	var older producerTable
 	ok := c.replay(s, func(h model.AppendHeader, _ []byte) {
-		if p := incomplete[h.ProducerID]; p != nil && h.Kind != model.KindControl && (len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset) {
+		p := incomplete[h.ProducerID]
+		if p != nil && h.Kind != model.KindControl && (len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset) {
 			older.apply(&h, nil, 0, nil)
 		}
 	})
@@ -149,7 +150,7 @@ func (l *producerLog) checkpoint(c *stateCheckpoint) func() {
 		e := indexstore.StateEntry{Key: binary.BigEndian.AppendUint64(nil, uint64(id))}
 		p, marker := l.byID[id], (*lastMarker)(nil)
 		if p != nil {
-			p.dirty, marker = false, p.marker // a pending marker is taken back by the cut of a recovery
+			p.dirty, marker = false, p.marker // if the marker is still pending, recovery undoes it in cut
 		}
 		if u := published[id]; u != nil {
 			if u.existed {

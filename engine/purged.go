@@ -10,7 +10,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// keyPurged is the kind of the index store key that holds a shard's Purged.
+// keyPurged is the key prefix under which the index store holds a shard's Purged offset.
 const keyPurged = 'g'
 
 // Purged returns the offset below which the log may lack tombstones and transaction markers, because compaction removed them here
@@ -27,10 +27,10 @@ func (sh *Shard) RaisePurged(offset int64) {
 	sh.Current().noteChanged(0)
 }
 
-// purgeMark is the logState that keeps Purged.
+// purgeMark is the logState that holds the Purged offset.
 type purgeMark struct {
 	offset atomic.Int64
-	saved  atomic.Int64 // as in the index store
+	saved  atomic.Int64 // the value in the index store
 }
 
 func openPurgeMark(sh *Shard) logState {
@@ -41,7 +41,8 @@ func openPurgeMark(sh *Shard) logState {
 
 func (m *purgeMark) raise(offset int64) { m.offset.Store(max(m.offset.Load(), offset)) }
 
-// note stands in for what no checkpoint has saved. Recovery cannot tell what is missing from an append, so it assumes the worst.
+// note reconstructs the offset during recovery, for appends that no checkpoint covers. Recovery cannot tell which records
+// compaction removed, so it assumes that they included tombstones.
 func (m *purgeMark) note(a notedAppend) {
 	if a.pending {
 		return
@@ -88,5 +89,5 @@ func (m *purgeMark) load(c *stateCheckpoint) error {
 	return nil
 }
 
-// inspect says nothing, since equal logs may have different marks.
+// inspect returns nothing, since equal logs may have different Purged offsets.
 func (*purgeMark) inspect() []string { return nil }

@@ -10,7 +10,7 @@ import (
 // Reader reads the log of one shard: by offset, by time, and as it is stored. It is safe for concurrent use. Unless a
 // comment says otherwise, a method may block.
 type Reader struct {
-	shard   *Shard // for the log's bounds and its damage
+	shard   *Shard // provides the log's bounds and records damage
 	list    *segmentSet
 	cursors cursorCache
 }
@@ -18,10 +18,10 @@ type Reader struct {
 // Behind estimates the bytes between offset and the log end. It does not block.
 func (r *Reader) Behind(offset int64) int64 { return r.list.Load().behind(offset) }
 
-// Read leases the stored bytes from the append or block that holds offset, or, where that was removed, from
-// the next one: at most about maxBytes, rounded to the end of a block, at least one block, and only what is
-// published. Where nothing is published at or above offset, or offset is not below upTo, the span is empty.
-// The bytes may hold records at and above upTo, and below offset: the reader cuts.
+// Read leases stored bytes, beginning at the append or block that holds offset, or at the next one if compaction removed it.
+// The span holds about maxBytes at most, rounded to the end of a block, but at least one block, and only published data. It is
+// empty if nothing is published at or above offset, or if offset is not below upTo. It may include records below offset and at
+// or above upTo, which the caller must skip.
 //
 // Read may be called on event loops: it does not block and does not allocate. Errors: ErrOffsetOutOfRange,
 // ErrNeedsLoad (call ReadBlocking elsewhere), ErrStorage, ErrShardDeleted. sp is released first.
@@ -29,8 +29,8 @@ func (r *Reader) Read(sp *Span, offset, upTo int64, maxBytes int) error {
 	return r.read(sp, offset, upTo, maxBytes, false)
 }
 
-// ReadBlocking is Read that brings into memory what is not there. After it sp.Load loads the bytes
-// themselves. It reports damage as ErrCorrupt.
+// ReadBlocking is like Read, but opens files and loads index entries and headers as needed. Call sp.Load afterwards to load the
+// record bytes. It reports damage as ErrCorrupt.
 func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
 	list := r.list.Load()
 	err := r.read(sp, offset, upTo, maxBytes, true)
@@ -47,8 +47,8 @@ func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error 
 	return err
 }
 
-// ReadLoaded is ReadBlocking with the bytes in memory. Where the disk does not give all of them it takes no more than it must:
-// what stands before a place that cannot be read is good.
+// ReadLoaded is ReadBlocking followed by sp.Load. After an I/O error it retries with the smallest possible read, so that the
+// records before an unreadable sector can still be served.
 func (r *Reader) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
 	err := r.ReadBlocking(sp, offset, upTo, maxBytes)
 	if err == nil {
@@ -86,13 +86,13 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	if i == len(list.segments) {
 		return nil
 	}
-	// A gap that nothing follows is served as an empty batch, which takes consumers to the log end.
+	// Skip gap segments. A gap at the end of the log is served as an empty batch, which moves consumers to the log end.
 	for ; list.segments[i].gap && i+1 < len(list.segments) && list.segments[i+1].base < min(upTo, sp.LogEnd); i++ {
 		sp.Offset = list.segments[i+1].base
 	}
 	err := r.readSegment(sp, list.segments[i], max(maxBytes, 1), blocking)
 	for blocking && err != nil && r.list.replaced(&list, err) {
-		// At most once for each compaction that ends meanwhile.
+		// This repeats at most once for each compaction that finishes during the read.
 		i = list.find(offset)
 		if i == len(list.segments) {
 			return nil
@@ -109,7 +109,7 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 		return ErrNeedsLoad // a blocking read may also find a way around damage
 	}
 	if errors.Is(err, ErrOffsetOutOfRange) && offset >= r.shard.logStart.Load() {
-		// The segment left the log for another reason than the log start: the next look finds its successor.
+		// The segment was removed, but not because the log start passed it. A retry will find its successor.
 		return fmt.Errorf("read offset %d: %w", offset, ErrStorage)
 	}
 	return err
@@ -145,7 +145,7 @@ func (r *Reader) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) 
 
 func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blocking bool) error {
 	w := &sp.walk
-	// next before published: an end remembered with it is then at most too low, which is found out.
+	// Load next before published. A cursor made from the two can then only have too low an offset, which its user detects.
 	next := s.next.Load()
 	limit := s.published.Load()
 	mapping := h.mapped(limit)
@@ -163,9 +163,12 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	hinted := false
 	if sp.resume.segment == s {
 		w.from = sp.resume.entry
-	} else if w.from, hinted = r.cursors.find(s, sp.Offset); !hinted {
-		if err := r.indexFloor(w, blocking); err != nil {
-			return err
+	} else {
+		w.from, hinted = r.cursors.find(s, sp.Offset)
+		if !hinted {
+			if err := r.indexFloor(w, blocking); err != nil {
+				return err
+			}
 		}
 	}
 	err := Guard(w)
@@ -188,7 +191,7 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	return nil
 }
 
-// indexFloor finds the index entry to begin at, from the index store where it is not in memory.
+// indexFloor finds the index entry at which the walk begins, loading the index if it is not in memory.
 func (r *Reader) indexFloor(w *walk, blocking bool) error {
 	var ok bool
 	w.from, ok = w.segment.index.floor(w.segment.base, w.offset)
@@ -205,7 +208,7 @@ func (r *Reader) indexFloor(w *walk, blocking bool) error {
 	return nil
 }
 
-// repairAndRead makes the index of the segment again that holds the offset, and reads once more.
+// repairAndRead rebuilds the index of the segment that holds offset, and retries the read.
 func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause error) error {
 	list := r.list.Load()
 	i := list.find(offset)
@@ -215,12 +218,12 @@ func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause
 	s := list.segments[i]
 	r.shard.store.warnDamage("segment index is wrong", s, "offset", offset, "err", cause)
 	if err := s.rebuildIndex(); err != nil && !errors.Is(err, ErrOffsetOutOfRange) {
-		return err // out of range: it was replaced
+		return err // ErrOffsetOutOfRange means that the segment was replaced
 	}
 	r.cursors.forget(s)
 	err := r.read(sp, offset, upTo, maxBytes, true)
 	if indexWrong(err) {
-		err = fmt.Errorf("%w: segment %s: %w", ErrCorrupt, s.path, err) // the index is right, as far as it can be
+		err = fmt.Errorf("%w: segment %s: %w", ErrCorrupt, s.path, err) // the index was just rebuilt, so the data is at fault
 	}
 	return err
 }

@@ -11,10 +11,10 @@ const (
 	// A read that crosses a multiple of readAheadStep has the next readAheadBytes loaded in the background.
 	readAheadStep  = 2 << 20
 	readAheadBytes = 8 << 20
-	// readAheadPause is the longest time between two such reads of a segment. Slower readers do not wait for the disk much, and
-	// thousands of them would push each other's pages out of the page cache.
+	// readAheadPause is the longest interval between two such reads of a segment that still triggers read-ahead. Slower readers
+	// gain little from it, and thousands of them would evict each other's pages from the page cache.
 	readAheadPause = 500 * time.Millisecond
-	readAheadsMax  = 8 // segments of a store at once
+	readAheadsMax  = 8 // concurrent read-aheads per store
 )
 
 // readAhead keeps the disk busy while sequential readers encode and send. The zero value is ready.
@@ -26,15 +26,15 @@ type readAhead struct {
 	stopped bool
 }
 
-// aheadState is a handle's share of readAhead, guarded by its mu.
+// aheadState is the read-ahead state of one handle. It is guarded by readAhead.mu.
 type aheadState struct {
-	step     int64 // crossed last
+	step     int64 // the last multiple of readAheadStep that a read crossed, as a count of steps
 	crossed  time.Time
 	from, to int64 // positions still to load
 	running  bool
 }
 
-// follow starts or extends the read-ahead behind a leased span. It does not block.
+// follow starts or extends the read-ahead past the end of a leased span. It does not block.
 func (r *readAhead) follow(sp *Span) {
 	step, to := sp.end/readAheadStep, min(sp.end+readAheadBytes, sp.walk.limit)
 	if step == sp.start/readAheadStep || to <= sp.end {
@@ -71,7 +71,7 @@ func (r *readAhead) run(h *handle) {
 	}
 }
 
-// next returns the range to load. An empty one ends the worker.
+// next returns the next range to load. If it is empty, the worker must exit.
 func (r *readAhead) next(a *aheadState) (from, to int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -84,7 +84,7 @@ func (r *readAhead) next(a *aheadState) (from, to int64) {
 	return from, a.from
 }
 
-// stop waits for the reads under way.
+// stop ends read-ahead and waits for the loads in progress.
 func (r *readAhead) stop() {
 	r.mu.Lock()
 	r.stopped = true

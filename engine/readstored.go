@@ -26,12 +26,12 @@ func (s *Stored) Next() int64 { return s.tail.next }
 func (s *Stored) Bytes() []byte {
 	if !s.span.Resident() {
 		_ = s.span.Load() // only read-ahead: touching the bytes reports the failure
-	}
+	} // best effort: accessing the bytes reports any failure
 	return s.span.Bytes()
 }
 
-// File returns where the bytes are, for sendfile. The descriptor is valid until Release. ok is false without a lease or
-// on a simulated disk.
+// File returns the file descriptor and position of the leased bytes, for sendfile. The descriptor is valid until Release. ok is
+// false if there is no lease or the disk is simulated.
 func (s *Stored) File() (fd int, position int64, ok bool) {
 	if s.span.handle != nil {
 		fd, ok = diskio.Descriptor(s.span.handle.file)
@@ -42,9 +42,9 @@ func (s *Stored) File() (fd int, position int64, ok bool) {
 // Release ends the lease, if there is one.
 func (s *Stored) Release() { s.span.Release() }
 
-// ReadStored leases the appends from the one that holds offset, or the next, that begin below upTo: at most maxBytes, but at
-// least one. The lease is empty if offset is the log end or not below upTo. s is released first. It blocks, reads only
-// headers and does not allocate. Errors: ErrOffsetOutOfRange, ErrCorrupt, ErrStorage, ErrShardDeleted.
+// ReadStored leases whole appends that begin below upTo, starting with the one that holds offset, or the next. It leases at
+// most maxBytes, but at least one append. The lease is empty if offset is the log end or not below upTo. s is released first.
+// It blocks, reads only headers and does not allocate. Errors: ErrOffsetOutOfRange, ErrCorrupt, ErrStorage, ErrShardDeleted.
 func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 	for {
 		s.Release()
@@ -71,7 +71,7 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 // extent is a segment with its published end at one moment.
 type extent struct {
 	segment     *segment
-	limit, next int64 // position and offset
+	limit, next int64 // the end as a byte position and as an offset
 }
 
 // extentAt finds the segment that holds offset. There is none at the log end.
@@ -89,7 +89,7 @@ func (r *Reader) extentAt(offset int64) (list *segmentList, in extent, err error
 	return list, in, nil
 }
 
-// changedSince tells whether a failed read may have raced with a truncation, reset, deletion or compaction. Taking the lock
+// changedSince reports whether a failed read may have raced with a truncation, reset, deletion or compaction. Taking the lock
 // waits for one that is half applied.
 func (r *Reader) changedSince(list *segmentList) bool {
 	r.shard.mu.Lock()
@@ -114,7 +114,10 @@ func (s *Stored) lease(in extent, offset, upTo, maxBytes int64) error {
 	}
 	s.tail.next = in.next
 	if in.next > upTo || in.limit-start > maxBytes {
-		sp.walk = walk{segment: in.segment, mapping: sp.mapping, limit: in.limit, blocking: true, start: start, most: maxBytes, offset: upTo}
+		sp.walk = walk{
+			segment: in.segment, mapping: sp.mapping, limit: in.limit, blocking: true,
+			start: start, most: maxBytes, offset: upTo,
+		}
 		s.tail.walk = &sp.walk
 		err = Guard(&s.tail)
 		sp.end, sp.walk = sp.walk.end, walk{}
@@ -131,7 +134,8 @@ func (s *Stored) locate(h *handle, offset int64) (int64, error) {
 	sh := h.segment.shard
 	if at, ok := sh.reader.cursors.find(h.segment, offset); ok && !at.Block {
 		var header model.AppendHeader
-		if _, err := h.file.ReadAt(s.frame[:], at.Position); err == nil && header.Parse(s.frame[:], sh.identity) == nil && header.BaseOffset == offset {
+		_, err := h.file.ReadAt(s.frame[:], at.Position)
+		if err == nil && header.Parse(s.frame[:], sh.identity) == nil && header.BaseOffset == offset {
 			return at.Position, nil
 		}
 	}
@@ -169,7 +173,8 @@ func (t *tailWalk) RunGuarded() error {
 	if floor.Offset >= w.offset {
 		floor, _ = s.index.floor(s.base, w.offset-1)
 	}
-	// Compacted segments are walked, since an append's base offset does not tell where the one before ends.
+	// Compacted segments take no shortcut through the index: an append's base offset does not reveal where the previous one
+	// ends.
 	if floor.Position > w.end && s.generation == 1 {
 		if position, err := w.land(&floor, h); err == nil && position > w.end {
 			w.end, t.next = position, h.BaseOffset

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// recordLost tells whether the index store lost what it had on record of a segment, as where damage took it back
-// to an older state. What was deleted or cut has a successor on record that begins at or below the log start, or
-// where the segment does.
+// recordLost reports whether the index store has lost its entry for a segment, as when corruption rolled it back to an older
+// state. A segment that was deliberately deleted or truncated away is recognized by a recorded successor that begins at or
+// below the log start or the segment's own base offset.
 func (r *shardRecovery) recordLost(number uint64, base int64) bool {
 	for i := range r.known.Segments {
 		if m := &r.known.Segments[i]; m.Number > number && m.Base <= max(base, r.known.LogStart) {
@@ -17,8 +17,8 @@ func (r *shardRecovery) recordLost(number uint64, base int64) bool {
 	return true
 }
 
-// recordBehind tells whether a segment that is on record has no file any more because of a compaction that is not on
-// record, as where damage took the index store back to an older state. Nothing has been removed yet.
+// recordBehind returns errRecordLost if a recorded segment's file is missing because of a compaction that the index store does
+// not know of, as when corruption rolled the store back to an older state. It runs before recovery removes any file.
 func (r *shardRecovery) recordBehind(files map[uint64][]segmentFile) error {
 	for number, m := range r.metas {
 		there := func(f segmentFile) bool { return f.generation == m.Generation }
@@ -29,7 +29,7 @@ func (r *shardRecovery) recordBehind(files map[uint64][]segmentFile) error {
 			for _, f := range generations {
 				recorded := r.metas[later]
 				if later >= number && f.generation > 1 && (recorded == nil || f.generation > recorded.Generation) {
-					return fmt.Errorf("%w: segment %d, which %s may stand for", errRecordLost, number, f.path)
+					return fmt.Errorf("%w: segment %d, which %s may have replaced", errRecordLost, number, f.path)
 				}
 			}
 		}
@@ -37,19 +37,20 @@ func (r *shardRecovery) recordBehind(files map[uint64][]segmentFile) error {
 	return nil
 }
 
-// checkpointsUntilDurable is after how many intervals of checkpoints a sealed segment is taken for durable.
+// checkpointsUntilDurable is the number of checkpoint intervals after which a sealed segment is assumed to be durable.
 const checkpointsUntilDurable = 10
 
-// longDurable tells, where no checkpoint does, whether a hole in a segment that others follow is damage and not what a
-// power cut tore: the next segment is so much older than the newest that checkpoints have passed since, which went with the
-// index store, be it before an earlier start that ended too soon to take new ones.
+// longDurable reports, for a shard without a checkpoint, whether a hole in the sealed segment i is corruption rather than a
+// write torn by a power cut. It assumes so if the next segment is so much older than the newest one that checkpoints must have
+// covered it. Those checkpoints were lost with the index store, possibly before an earlier run that was too short to take new
+// ones.
 func (r *shardRecovery) longDurable(i int) bool {
 	age := r.segments[len(r.segments)-1].created - r.segments[i+1].created
 	return r.known.Checkpoint == nil && age > checkpointsUntilDurable*max(r.shard.store.opts.CheckpointInterval.Milliseconds(), 1)
 }
 
-// bridge keeps what is behind a hole in a segment that was durable: one flipped bit must not cost all that came
-// after. Reads of the offsets between answer ErrCorrupt.
+// bridge keeps the log after a hole in a segment that was durable, because one flipped bit must not cost all later records.
+// Reads from the hole to the end of the segment return ErrCorrupt.
 func (r *shardRecovery) bridge(s *segment, scan *appendScan, limit int64) {
 	size := r.sizes[s.number]
 	r.shard.store.log.Error("segment is damaged: its offsets from there on cannot be read", "segment", s.path,

@@ -7,7 +7,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// judge tells the witness if recovery found less than had been published.
+// judge lowers the shard's evidence to Lost if recovery found less data than had been published.
 func (r *shardRecovery) judge() {
 	sh, c := r.shard, r.known.Checkpoint
 	w := &sh.store.witness
@@ -37,19 +37,19 @@ func (r *shardRecovery) marked() bool {
 	return err == nil
 }
 
-// loseNow saves the loss before recovery removes its traces.
+// loseNow durably marks the shard as Lost, before recovery removes the signs of the loss.
 func (r *shardRecovery) loseNow() {
 	r.shard.store.witness.lose(r.shard.id)
 	r.shard.store.witness.save()
 }
 
-// unpublishedAfter tells whether the segments after the i-th are empty, as after a kill between a roll and its write.
+// unpublishedAfter reports whether the segments after the i-th are empty, as after a kill between a roll and its write.
 func (r *shardRecovery) unpublishedAfter(i int) bool {
 	return !slices.ContainsFunc(r.segments[i+1:], func(s *segment) bool { return r.sizes[s.number] > ondisk.SegmentHeaderSize })
 }
 
-// clearTraces removes what judge went by, once its verdict is saved. Otherwise the torn tail of a power cut would count as
-// damage after every later kill. A failure errs towards Lost.
+// clearTraces removes the signs of loss that judge relied on, once its verdict is saved. Otherwise the torn tail of one power
+// cut would count as damage after every later kill. A failure can only lower the evidence, which is safe.
 func (r *shardRecovery) clearTraces() {
 	sh, store := r.shard, r.shard.store
 	for _, path := range r.headless {
@@ -63,8 +63,8 @@ func (r *shardRecovery) clearTraces() {
 	}
 }
 
-// cutAtLeadingHole empties a replica that lost its first segment before any checkpoint. A broker alone raises the log start
-// instead, but a follower would then never fetch those records again.
+// cutAtLeadingHole empties a replica that lost its first segment before any checkpoint. A standalone broker raises the log
+// start instead, but a follower that did so would never fetch those records again.
 func (r *shardRecovery) cutAtLeadingHole() error {
 	sh, start := r.shard, max(r.known.LogStart, r.fileStart, 0)
 	w := &sh.store.witness
@@ -76,7 +76,7 @@ func (r *shardRecovery) cutAtLeadingHole() error {
 	w.mu.Lock()
 	blind := w.file.Level == Lost || w.file.Lost[sh.id.String()]
 	w.mu.Unlock()
-	if blind { // the log start itself may be what was lost, so the log stays until another replica can replace it
+	if blind { // the stored log start may itself be lost, so keep the log until another replica can replace it
 		sh.noteDamage(r.segments[0].base+1, cause)
 		return nil
 	}

@@ -2,8 +2,8 @@ package engine
 
 import "millrace/engine/ondisk"
 
-// settleCleaned takes over how far compaction came. Where the log ends below it now, offsets come again that it
-// never saw.
+// settleCleaned restores the progress of compaction. If the log now ends below that offset, the progress is lowered, because
+// those offsets will be reused for records that were never compacted.
 func (r *shardRecovery) settleCleaned() error {
 	sh := r.shard
 	v := r.known.Cleaned
@@ -20,7 +20,7 @@ func (r *shardRecovery) settleCleaned() error {
 	return sh.store.index.Commit(b, true)
 }
 
-// settle puts the shard together.
+// settle initializes the shard from the recovered segments.
 func (r *shardRecovery) settle() {
 	sh := r.shard
 	next := sh.logStart.Load()
@@ -31,7 +31,8 @@ func (r *shardRecovery) settle() {
 		sh.active = r.segments[n-1]
 		end := sh.active.next.Load()
 		if end < next {
-			// The tail below the log start was lost; what follows begins at the log start.
+			// The log's tail was lost and it now ends below the log start. The next append begins a new segment at the log
+			// start.
 			sh.active.mustRoll = true
 		}
 		next = max(next, end)
@@ -55,8 +56,8 @@ func (r *shardRecovery) settle() {
 	}
 }
 
-// settleHighWatermark lowers a checkpointed high watermark that lies above the log end, as after a crash in a truncation.
-// After another crash it would cover the uncommitted records that get those offsets.
+// settleHighWatermark lowers a checkpointed high watermark that lies above the log end, as after a crash during a truncation.
+// Otherwise, after another crash, it would cover uncommitted records that reuse those offsets.
 func (r *shardRecovery) settleHighWatermark() error {
 	sh, c := r.shard, r.known.Checkpoint
 	if c == nil || c.HighWatermark <= sh.next {

@@ -17,12 +17,12 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// cutSuffix marks segment files that hold nothing of the log any more, because it was cut before them. They
-// are kept for people.
+// cutSuffix marks segment files that are no longer part of the log, because recovery cut the log before them. They are kept for
+// operators to inspect.
 const cutSuffix = ".cut"
 
-// recoverShard finds one shard's log. What is wrong with its files alone costs the shard (quarantine), not
-// the start, and what the host is short of is waited for; the error is for what ends the start.
+// recoverShard recovers one shard. A problem with the shard's own files quarantines the shard but does not fail the start, and
+// a shortage of host resources is waited out. An error means that the start must be aborted.
 func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (sh *Shard, err error) {
 	err = s.index.Fence.Try(func() error { sh, err = s.findLog(ctx, id, k); return err })
 	if ctx.Err() != nil {
@@ -34,7 +34,7 @@ func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *indexstor
 	return sh, nil
 }
 
-// findLog makes a shard of its files. After an error for which diskio.Short holds it may be called again.
+// findLog builds a shard from its files. It may be retried after an error for which diskio.Short is true.
 func (s *Store) findLog(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (*Shard, error) {
 	sh := newShard(s, id)
 	sh.dirMade.Store(true)
@@ -51,7 +51,7 @@ func (s *Store) findLog(ctx context.Context, id model.ShardID, k *indexstore.Sha
 	return sh, err
 }
 
-// shardRecovery is the recovery of one shard.
+// shardRecovery is the state of one shard's recovery.
 type shardRecovery struct {
 	ctx      context.Context
 	shard    *Shard
@@ -61,19 +61,19 @@ type shardRecovery struct {
 	sizes    map[uint64]int64
 	scanned  int64
 	resumed  bool // the scan relied on the checkpoint
-	// fileStart is the log start in the shard's file.
+	// fileStart is the log start offset stored in the shard file.
 	fileStart   int64
 	fileMissing bool
-	cutAt       int64 // offset at which the log was cut before its files' end, -1: nowhere
+	cutAt       int64 // offset at which recovery cut the log short of its files' end, or -1
 	cause       error
-	garbled     bool     // the files hold what a power cut can leave, but a kill cannot
+	garbled     bool     // the files have damage that a power cut can cause, but killing the process cannot
 	headless    []string // files after the checkpoint without a valid header
 }
 
 func (r *shardRecovery) run() error {
 	sh := r.shard
 	r.cutAt = -1
-	if err := r.readFile(); err != nil { // first, so that whatever is found names the topic
+	if err := r.readFile(); err != nil { // first, so that later messages can name the topic
 		return err
 	}
 	if err := sh.states.load(r.known); err != nil {
@@ -98,7 +98,7 @@ func (r *shardRecovery) run() error {
 		return err
 	}
 	if r.fileMissing && len(r.segments) > 0 {
-		sh.fileStale.Store(true) // somebody removed it
+		sh.fileStale.Store(true) // the shard file was removed externally
 	}
 	if err := r.cutAtLeadingHole(); err != nil {
 		return err
@@ -137,8 +137,8 @@ func (r *shardRecovery) run() error {
 	return nil
 }
 
-// distrust forgets what a full scan finds again. Segments go off the record at once: the next start would miss those that this
-// one does not find.
+// distrust discards what the index store knows of the shard, so that a full scan rebuilds it. The segment entries are deleted
+// at once; otherwise the next start would report as missing any segment that this scan does not find.
 func (r *shardRecovery) distrust() error {
 	r.loseNow()
 	if err := r.forgetStates(); err != nil {
@@ -151,7 +151,7 @@ func (r *shardRecovery) distrust() error {
 	return index.Commit(b, true)
 }
 
-// collect lists the shard's segments by their files, and finds out which that should be there are not.
+// collect lists the shard's segment files, and returns an error if a recorded segment is missing.
 func (r *shardRecovery) collect() error {
 	sh := r.shard
 	store := sh.store
@@ -185,7 +185,8 @@ func (r *shardRecovery) collect() error {
 		}
 	}
 	for number := range r.metas {
-		return fmt.Errorf("segment %s is missing; `millrace inspect --repair` brings the shard back without it", filepath.Join(sh.dir, ondisk.SegmentFileName(number, r.metas[number].Generation)))
+		path := filepath.Join(sh.dir, ondisk.SegmentFileName(number, r.metas[number].Generation))
+		return fmt.Errorf("segment %s is missing; `millrace inspect --repair` brings the shard back without it", path)
 	}
 	slices.SortFunc(r.segments, func(a, b *segment) int {
 		if a.number < b.number {
@@ -196,16 +197,16 @@ func (r *shardRecovery) collect() error {
 	return nil
 }
 
-// segmentFile is a file by its name.
+// segmentFile is a segment's file with the fields parsed from its name.
 type segmentFile struct {
 	number     uint64
 	generation uint32
 	path       string
 }
 
-// choose adopts of a segment's files the one that counts: the generation on record, or, where none is, the
-// highest. A file gets its name only when it is whole and durable, and loses it only when the generation after
-// it is on record, so that either is right. The others are what compaction left.
+// choose adopts the current one of a segment's files: the generation in the index store or, if none is recorded, the highest.
+// Both choices are safe, because a file gets its final name only when it is complete and durable, and loses it only after the
+// next generation is recorded. The other files are leftovers of compaction and are removed.
 func (r *shardRecovery) choose(files []segmentFile) error {
 	slices.SortFunc(files, func(a, b segmentFile) int { return int(b.generation) - int(a.generation) })
 	number := files[0].number
@@ -236,7 +237,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	return nil
 }
 
-// removeLeft removes a file that compaction left and that does not count.
+// removeLeft removes an obsolete file that compaction left behind.
 func (r *shardRecovery) removeLeft(path string) error {
 	r.shard.store.log.Info("segment left by compaction removed", "segment", path)
 	if err := r.shard.store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -245,7 +246,7 @@ func (r *shardRecovery) removeLeft(path string) error {
 	return nil
 }
 
-// compacted tells whether what a file that is not on record holds is in a later segment that compaction made.
+// compacted reports whether the records of an unrecorded file are in a later segment that compaction produced.
 func (r *shardRecovery) compacted(number uint64, base int64) bool {
 	for i := range r.known.Segments {
 		if m := &r.known.Segments[i]; m.Number > number && m.Generation > 1 && m.Base <= base {
@@ -255,7 +256,7 @@ func (r *shardRecovery) compacted(number uint64, base int64) bool {
 	return false
 }
 
-// other looks at a file that is no segment: leftovers of our own go, what is not ours stays.
+// other handles a file that is not a segment. The engine's own leftovers are removed, and unknown files are kept.
 func (r *shardRecovery) other(name, path string) {
 	sh := r.shard
 	first, suffix, _ := strings.Cut(name, ".")
@@ -267,11 +268,12 @@ func (r *shardRecovery) other(name, path string) {
 		return
 	}
 	if name != ondisk.ShardFileName && name != ondisk.ShardFileName+".new" {
-		sh.store.log.Warn("file in a shard's directory is not known and left alone", "path", path)
+		sh.store.log.Warn("ignoring an unknown file in a shard's directory", "path", path)
 	}
 }
 
-// adopt makes a segment of a file, from what is on record of it or from its header.
+// adopt builds a segment for a file, from its entry in the index store or else from its header. It returns nil if the file is
+// not part of the log.
 func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	sh := r.shard
 	store := sh.store
@@ -294,11 +296,11 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 			header.Generation)
 	}
 	if err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, model.ErrVersion) {
-		return nil, err // the disk did not give it: that says nothing of what is in it
+		return nil, err // an I/O error says nothing about the file's contents
 	}
 	if err != nil {
 		if size <= ondisk.SegmentHeaderSize {
-			// Its making was cut short by a crash; nothing was in it.
+			// A crash interrupted the file's creation, so it holds no records.
 			store.log.Info("unfinished segment removed", "segment", path, "bytes", size)
 			return nil, store.fs.Remove(path)
 		}
@@ -316,17 +318,18 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 			return nil, fmt.Errorf("%w: segment %s", errRecordLost, path)
 		}
 		if header.BaseOffset < r.known.LogStart {
-			// A power cut brought it back.
-			store.log.Warn("deleted segment is there again and removed", "segment", path, "base_offset", header.BaseOffset)
+			// A power cut undid its deletion.
+			store.log.Warn("removing a deleted segment that has reappeared", "segment", path, "base_offset", header.BaseOffset)
 			return nil, store.fs.Remove(path)
 		}
-		store.log.Warn("segment file is not on record and left alone", "segment", path, "base_offset", header.BaseOffset)
+		store.log.Warn("ignoring a segment file that is not in the index store", "segment", path, "base_offset", header.BaseOffset)
 		return nil, nil
 	}
 	return newSegment(sh, &header, path), nil
 }
 
-// restore fills a segment from its record. The file and its entry are durable up to there.
+// restore initializes a segment from its entry in the index store. The file and its directory entry are durable up to the
+// recorded size.
 func (s *segment) restore(m *ondisk.SegmentMeta) {
 	s.published.Store(m.Bytes)
 	s.written.Store(m.Bytes)
@@ -341,7 +344,7 @@ func (s *segment) restore(m *ondisk.SegmentMeta) {
 	s.index.reset(false)
 }
 
-// readFile takes the topic's name and the copy of the log start from the shard's file.
+// readFile reads the topic's name and the backup copy of the log start from the shard file.
 func (r *shardRecovery) readFile() error {
 	sh := r.shard
 	content, err := ondisk.ReadShardFile(sh.store.fs, sh.dir, sh.id)
@@ -359,12 +362,13 @@ func (r *shardRecovery) readFile() error {
 	return nil
 }
 
-// findLogStart takes the highest of the index store's, the shard file's copy and the first segment's.
+// findLogStart sets the log start to the highest of the index store's value, the shard file's, and the first segment's base
+// offset.
 func (r *shardRecovery) findLogStart() {
 	sh := r.shard
 	start := max(r.known.LogStart, r.fileStart, 0)
 	if len(r.segments) > 0 {
-		// Not the first by number: what a later one has below does not count.
+		// Use the lowest base offset, not the lowest segment number: a later segment with a lower base supersedes earlier ones.
 		first := int64(math.MaxInt64)
 		for _, s := range r.segments {
 			first = min(first, s.base)
@@ -377,8 +381,8 @@ func (r *shardRecovery) findLogStart() {
 	sh.logStart.Store(start)
 }
 
-// dropSuperseded takes out segments that begin at or above the base of a later one: the log was cut before
-// them and what they hold does not exist, or compaction brought them together in the later one.
+// dropSuperseded removes the segments that begin at or above the base offset of a later one. Either the log was truncated
+// before them, or compaction merged them into the later segment.
 func (r *shardRecovery) dropSuperseded() error {
 	limit, generation := int64(math.MaxInt64), uint32(0)
 	for i := len(r.segments) - 1; i >= 0; i-- {
@@ -395,8 +399,8 @@ func (r *shardRecovery) dropSuperseded() error {
 	return nil
 }
 
-// setAside renames a segment's file so that it is no longer part of the log, or removes one whose records
-// compaction put into a later one.
+// setAside takes a segment out of the log. Its file is renamed, or deleted if compaction merged its records into a later
+// segment.
 func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 	store := r.shard.store
 	if !compacted {
@@ -404,7 +408,7 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 	}
 	s.removed.Store(true)
 	store.handles.forget(s)
-	// Off the record first, or the next start would miss it.
+	// Delete the entry first, or the next start would report the segment as missing.
 	b := store.index.NewBatch()
 	b.DeleteSegment(s.id())
 	if err := store.index.Commit(b, true); err != nil {
@@ -420,8 +424,8 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 	return nil
 }
 
-// scan verifies what was written after the checkpoint, or everything where there is none, and cuts the log
-// where it is not whole.
+// scan verifies what was written after the checkpoint, or the whole log if there is none, and cuts the log at the first
+// incomplete append.
 func (r *shardRecovery) scan() error {
 	sh := r.shard
 	first, position, next, resumed := r.begin()
@@ -477,7 +481,7 @@ func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) 
 			s := r.segments[first]
 			position, next = c.Position, c.Next
 			if s.number != c.Segment || !r.fits(first, c) {
-				// A cut that was not recorded any more, or a file that lost its end.
+				// Either a crash kept a truncation from being recorded, or the file lost its tail.
 				sh.store.log.Warn("segment does not reach its checkpoint: it is scanned whole", "segment", s.path,
 					"bytes", r.sizes[s.number], "checkpoint_segment", c.Segment, "checkpoint_position", c.Position)
 				position, next = ondisk.SegmentHeaderSize, s.base
@@ -496,14 +500,14 @@ func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) 
 	return len(r.segments), 0, 0, false
 }
 
-// fits tells whether a checkpoint lies within its segment as it is now.
+// fits reports whether the checkpoint lies within the current bounds of segment i.
 func (r *shardRecovery) fits(i int, c *ondisk.CheckpointValue) bool {
 	s := r.segments[i]
 	return c.Next >= s.base && r.sizes[s.number] >= c.Position &&
 		(i+1 == len(r.segments) || c.Next <= r.segments[i+1].base)
 }
 
-// trusted tells whether a clean stop left the file just as the checkpoint says, apart from padding.
+// trusted reports whether the file's size matches the checkpoint of a clean stop, apart from padding.
 func (r *shardRecovery) trusted(first int, position int64) bool {
 	if r.known.Checkpoint == nil || first != len(r.segments)-1 {
 		return false
@@ -516,7 +520,7 @@ func (r *shardRecovery) trusted(first int, position int64) bool {
 	return err == nil && !junk
 }
 
-// activate takes a segment as the checkpoint left it.
+// activate sets the segment's end to the checkpoint's, without scanning it.
 func (r *shardRecovery) activate(s *segment, position, next int64) {
 	s.published.Store(position)
 	s.written.Store(position)
@@ -534,7 +538,7 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64) (*appen
 	} else {
 		s.index.reset(false)
 	}
-	// Index entries behind the checkpoint may point to bytes that were lost.
+	// Index entries after the checkpoint may point to bytes that were lost.
 	b := sh.store.index.NewBatch()
 	b.DeleteIndex(s.id(), next)
 	if err := sh.store.index.Commit(b, false); err != nil {
@@ -547,7 +551,7 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64) (*appen
 	}
 	if sh.store.unsaved {
 		if position == ondisk.SegmentHeaderSize {
-			position = 0 // the header is as new
+			position = 0 // the segment header must be rewritten too
 		}
 		if err := sh.store.handles.writeAgain(s, position, scan.position); err != nil {
 			return nil, err
@@ -558,12 +562,12 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64) (*appen
 		s.lastWritten.Store(max(s.lastWritten.Load(), s.created))
 	}
 	sh.noteUnsynced(s)
-	sh.unflushed = math.MaxInt64 / 2 // nobody knows how many records
+	sh.unflushed = math.MaxInt64 / 2 // the number of unsynced records is unknown
 	return scan, nil
 }
 
-// endAt ends the log in its last segment. Where something other than zeros follows, the segment is sealed
-// there: the first append makes a new one rather than write over what is not understood.
+// endAt ends the log in its last segment. If anything but zeros follows the last valid append, the next append rolls a new
+// segment rather than overwrite the unknown bytes.
 func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 	if scan.bad == nil {
 		return nil
@@ -580,8 +584,8 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 	return nil
 }
 
-// cutBehind ends the log in a segment that others follow: what is between was lost, and what is behind a hole
-// is no log.
+// cutBehind ends the log in segment i, which is not the last. Its tail was lost, and a log cannot continue after a hole, so the
+// later segments are set aside.
 func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 	r.cutAt, r.cause = scan.next, scan.bad
 	r.garbled = r.garbled || scan.bad != nil && !errors.Is(scan.bad, model.ErrShort)

@@ -20,7 +20,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// recover finds every shard of the data directory.
+// recover opens the index store and recovers every shard of the data directory.
 func (s *Store) recover(ctx context.Context) error {
 	_, err := s.opts.IndexFS.Stat(filepath.Join(s.opts.Dir, indexstore.DirName))
 	first := errors.Is(err, fs.ErrNotExist)
@@ -31,7 +31,7 @@ func (s *Store) recover(ctx context.Context) error {
 	s.index = x
 	catalogue, err := s.index.Load()
 	if diskio.Short(err) {
-		return err // it is not damaged
+		return err // a resource shortage, not damage
 	}
 	if err != nil {
 		catalogue, err = s.replaceIndexStore(ctx, err)
@@ -40,7 +40,7 @@ func (s *Store) recover(ctx context.Context) error {
 		}
 		fresh = true
 	}
-	defer context.AfterFunc(ctx, s.GiveUp)() // what is found out is recorded, which may wait too
+	defer context.AfterFunc(ctx, s.GiveUp)() // recovery writes to the index store, which may stall too
 	if err := s.checkClock(catalogue); err != nil {
 		return err
 	}
@@ -50,8 +50,8 @@ func (s *Store) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Where nothing was ever written that is as good as a clean stop. That there are no shards does not tell: a
-	// power cut may have taken the only ones, with records that were read.
+	// A directory that was never used counts as stopped cleanly. The absence of shards does not prove that on its own: a power
+	// cut may have lost the only shards, with records that consumers had read.
 	s.clean = s.clean || first && !fresh && len(dirs) == 0
 	if err := s.finishDrops(dirs, catalogue); err != nil {
 		return err
@@ -73,14 +73,14 @@ func (s *Store) recover(ctx context.Context) error {
 	return nil
 }
 
-// How far the clock may be from the newest append. A host that forgot the time begins in another year; a broker that is
-// off for long is no reason to ask.
+// Limits on how far the clock may be from the time of the newest append. A host that has lost its time is usually off by years,
+// while a broker that was merely stopped for months should start without complaint.
 const (
 	clockBehindMax = 24 * time.Hour
 	clockAheadMax  = 366 * 24 * time.Hour
 )
 
-// checkClock compares the clock with the newest append on record, before anything goes by age.
+// checkClock compares the clock with the time of the newest recorded append. It runs before any age-based cleanup.
 func (s *Store) checkClock(catalogue map[model.ShardID]*indexstore.ShardRecord) error {
 	newest := int64(0)
 	for _, k := range catalogue {
@@ -103,9 +103,9 @@ func (s *Store) checkClock(catalogue map[model.ShardID]*indexstore.ShardRecord) 
 func (s *Store) replaceIndexStore(ctx context.Context, cause error) (map[model.ShardID]*indexstore.ShardRecord, error) {
 	s.index.Close()
 	dir := s.index.Dir
-	s.index = nil // or Open closes it again where what follows fails
+	s.index = nil // keeps Open from closing it again if a later step fails
 	aside := fmt.Sprintf("%s.damaged-%d", dir, s.opts.Now().UnixMilli())
-	s.log.Error("index store cannot be read: set aside and made again from the segments", "dir", dir,
+	s.log.Error("index store cannot be read: set aside and rebuilt from the segments", "dir", dir,
 		"aside", aside, "err", cause)
 	if err := s.opts.IndexFS.Rename(dir, aside); err != nil {
 		return nil, fmt.Errorf("set index store %s aside: %w", dir, err)
@@ -118,7 +118,7 @@ func (s *Store) replaceIndexStore(ctx context.Context, cause error) (map[model.S
 	return s.index.Load()
 }
 
-// listShards finds the shards' directories and has those removed that were dropped.
+// listShards returns the shards' directories, and schedules the removal of those left by drops and interrupted moves.
 func (s *Store) listShards() (map[model.ShardID]string, error) {
 	names, err := s.fs.List(s.opts.Dir)
 	if err != nil {
@@ -135,10 +135,10 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 			if _, ok := ondisk.ParseShardName(first); !ok {
 				continue
 			}
-			if strings.HasSuffix(name, futureSuffix) { // under its own name the removal would meet the next move of the shard
+			if strings.HasSuffix(name, futureSuffix) { // rename it first, or its removal could race with the shard's next move
 				left := s.asideName(path, deletedSuffix)
 				if err := s.fs.Rename(path, left); err != nil {
-					return nil, fmt.Errorf("set the rest of a move %s aside: %w", path, err)
+					return nil, fmt.Errorf("set aside %s, left by an interrupted move: %w", path, err)
 				}
 				path = left
 			}
@@ -148,9 +148,9 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 	return dirs, nil
 }
 
-// missingShard deals with a shard that is on record and has no directory. Where segments of it are on record
-// it is kept out of service. Where only a log start is, nothing was appended (see ShardSpec.Record), or a power cut
-// took the directory before any of it was durable: the offsets below were given out and do not come again.
+// missingShard handles a shard that is in the index store but has no directory. If segments of it are recorded, it is
+// quarantined. If only a log start is, then either nothing was appended (see ShardSpec.Record), or a power cut lost the
+// directory before any of it was durable. The shard then starts empty at that offset, since lower offsets must not be reused.
 func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 	if len(k.Segments) == 0 && k.LogStart < 0 {
 		return
@@ -159,7 +159,8 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 	sh.movedTo = k.MovedTo
 	s.orphans[id] = sh
 	if len(k.Segments) > 0 {
-		sh.setQuarantine(fmt.Errorf("directory %s is missing; `millrace inspect --repair` brings the shard back without its records", sh.dir))
+		sh.setQuarantine(fmt.Errorf(
+			"directory %s is missing; `millrace inspect --repair` brings the shard back without its records", sh.dir))
 	}
 }
 
@@ -179,7 +180,9 @@ func newEmptyShard(s *Store, id model.ShardID, start int64) *Shard {
 const recoveryDepth = 32
 
 // recoverShards recovers all shards, in the order of their ids, which keeps a topic's inodes and index keys together.
-func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string, catalogue map[model.ShardID]*indexstore.ShardRecord) error {
+func (s *Store) recoverShards(
+	ctx context.Context, dirs map[model.ShardID]string, catalogue map[model.ShardID]*indexstore.ShardRecord,
+) error {
 	s.progress.begin(s, len(dirs))
 	defer s.progress.end()
 	work := make(chan model.ShardID)
@@ -213,7 +216,7 @@ func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string
 	return errors.Join(faults...)
 }
 
-// progress reports on long recoveries.
+// progress logs the progress of a long recovery.
 type progress struct {
 	store  *Store
 	total  int
@@ -236,7 +239,7 @@ func (p *progress) begin(s *Store, shards int) {
 			case <-p.stop:
 				return
 			case <-ticker.C:
-				s.log.Info("recovery goes on", "shards", p.shards.Load(), "of", p.total, "scanned_bytes", p.bytes.Load())
+				s.log.Info("recovery in progress", "shards", p.shards.Load(), "of", p.total, "scanned_bytes", p.bytes.Load())
 			}
 		}
 	})

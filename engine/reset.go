@@ -55,7 +55,7 @@ func (sh *Shard) reset(start int64, keep bool) error {
 	return nil
 }
 
-// clearLog empties the log in memory, and keeps checkpoints and compactions under way from recording the old one.
+// clearLog empties the log in memory, and keeps checkpoints and compactions in progress from recording the old one.
 func (sh *Shard) clearLog(start int64) {
 	store := sh.store
 	store.catalogue.Lock()
@@ -82,7 +82,7 @@ func (sh *Shard) clearLog(start int64) {
 	sh.cleaned.held.Store(0)
 }
 
-// resetFiles takes the directory away, and then replaces the shard's entries in the index store.
+// resetFiles renames the shard's directory, and then replaces the shard's entries in the index store.
 func (sh *Shard) resetFiles(start int64, damage error, keep bool) error {
 	store := sh.store
 	if sh.dirMade.Load() {
@@ -93,7 +93,7 @@ func (sh *Shard) resetFiles(start int64, damage error, keep bool) error {
 				suffix = divergedSuffix
 			}
 			b := store.index.NewBatch()
-			b.SetDropped(sh.id) // or a start would take the missing directory for damage
+			b.SetDropped(sh.id) // otherwise a restart would treat the missing directory as damage
 			if err := store.index.Commit(b, true); err != nil {
 				return err
 			}
@@ -112,7 +112,8 @@ func (sh *Shard) resetFiles(start int64, damage error, keep bool) error {
 			store.log.Warn("damaged shard is set aside: remove it once the replica is in sync again", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside, "err", damage)
 		case keep:
-			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(), "topic", sh.name(), "dir", aside)
+			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(),
+				"topic", sh.name(), "dir", aside)
 		default:
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}

@@ -2,7 +2,7 @@ package engine
 
 import "millrace/engine/ondisk"
 
-// resumePoint is where reading can go on. It has no segment if nothing intact follows; the offset is then the log end.
+// resumePoint is where reading can continue after damage. If nothing intact follows, segment is nil and offset is the log end.
 type resumePoint struct {
 	offset  int64
 	segment *segment

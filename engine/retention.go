@@ -7,30 +7,30 @@ import (
 	"millrace/perf"
 )
 
-// deletedSuffix marks files and directories that left the log and wait for their removal.
+// deletedSuffix marks files and directories that are no longer part of a log and await deletion.
 const deletedSuffix = ".deleted"
 
-// orphanSuffix marks directories of shards with records whose topic nobody knows. Nothing removes them.
+// orphanSuffix marks the directory of a shard that has records but whose topic is unknown. It is never removed automatically.
 const orphanSuffix = ".orphan"
 
-// clockJump is how much more or less than the time between two looks the clock may have moved; clockHold is
-// the number of looks during which nothing is deleted by age after it moved otherwise. A clock that jumps and
-// is set right soon after thus takes no data; one that stays where it is rules after the hold.
+// The wall clock has jumped if, between two checks, it moved more than clockJump away from the monotonic clock. Nothing is then
+// deleted by age for clockHold checks. A jump that is corrected soon thus costs no data, while a lasting change takes effect
+// after the hold.
 const (
 	clockJump = time.Minute
 	clockHold = 3
 )
 
-// ClockWatch tells jumps of the clock from the passing of time, which it measures by itself.
+// ClockWatch detects jumps of the wall clock by comparing it with the monotonic clock.
 type ClockWatch struct {
-	wall time.Time // the store's clock at the last look
-	mono time.Time // and the monotonic one
+	wall time.Time // the store's wall clock at the last check
+	mono time.Time // the monotonic clock at the last check
 	hold int
 }
 
-// Trusted is called once a look and tells whether ages can be believed.
+// Trusted reports whether ages computed from the wall clock can be trusted. It must be called once per check.
 func (c *ClockWatch) Trusted(wall, mono time.Time) bool {
-	moved := perf.ClockSteps(wall) // before the first look
+	moved := perf.ClockSteps(wall) // for the first check, which has no previous reading
 	if !c.wall.IsZero() {
 		// Round strips the monotonic reading, so that the difference is the wall clock's.
 		moved = wall.Round(0).Sub(c.wall.Round(0)) - mono.Sub(c.mono)
@@ -44,10 +44,10 @@ func (c *ClockWatch) Trusted(wall, mono time.Time) bool {
 	return c.hold == 0
 }
 
-// retain deletes the shard's oldest sealed segments as far as they are too old, too many bytes, or below the
-// log start. An active segment whose newest record is too old, or that lies below the log start, is sealed
-// first, so that retention holds for idle topics too, and so is one of a shard that is to keep nothing. A follower goes by
-// the log start alone, and so does a tiered topic.
+// retain deletes the shard's oldest sealed segments while they exceed retention.ms or retention.bytes, or lie below the log
+// start. It first seals the active segment if its newest record has expired, if it lies below the log start, or if
+// retention.bytes is 0, so that retention also applies to idle topics. Followers and tiered topics delete only by the log
+// start.
 func (sh *Shard) retain(now int64, byAge bool) error {
 	list := sh.list.Load()
 	active := list.active()
@@ -84,7 +84,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	return sh.deleteSegments(n, max(list.segments[n].base, start))
 }
 
-// rollAndWait lets the writer seal the active segment.
+// rollAndWait asks the shard's writer to seal the active segment, and waits for it.
 func (sh *Shard) rollAndWait() {
 	done := make(chan struct{})
 	sh.mu.Lock()
@@ -97,9 +97,8 @@ func (sh *Shard) rollAndWait() {
 	<-done
 }
 
-// DeleteRecords moves the log start up to before, durably, and deletes the segments that lie below it. It
-// returns the log start, which may be higher already. ErrOffsetOutOfRange: before is above the high
-// watermark. It blocks.
+// DeleteRecords durably raises the log start to before, and deletes the segments below it. It returns the log start, which may
+// already be higher. It returns ErrOffsetOutOfRange if before is above the high watermark. It blocks.
 func (sh *Shard) DeleteRecords(before int64) (logStart int64, err error) {
 	if err := sh.unusable(); err != nil {
 		return -1, err
@@ -137,20 +136,20 @@ func (sh *Shard) FollowLogStart(offset int64) error {
 	return sh.retain(0, false)
 }
 
-// deleteSegments moves the log start and takes the first n segments out of the log, with the log start and
-// the list of segments durable before any file goes. The caller holds maintain.
+// deleteSegments raises the log start and removes the first n segments from the log. The log start and the segment list are
+// durable before any file is deleted. The caller holds maintain.
 func (sh *Shard) deleteSegments(n int, start int64) error {
 	store := sh.store
 	if err := store.Failed(); err != nil {
 		return err
 	}
 	if sh.deleted.Load() {
-		return ErrShardDeleted // while maintain was waited for: its directory is not there any more
+		return ErrShardDeleted // dropped while the caller waited for maintain
 	}
 	list := sh.list.Load()
 	if n > 0 {
-		// The header of what stays must be durable before what was before it goes, and so must what only the
-		// deleted records tell of producers.
+		// Before deleting anything, make the first remaining segment's header durable, along with the producer state that could
+		// only be rebuilt from the deleted records.
 		if err := store.checkpointer.checkpointSome([]*Shard{sh}); err != nil {
 			return err
 		}
@@ -170,21 +169,21 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 		sh.discard(s)
 	}
 	if n > 0 {
-		// Or a power cut brings the files back.
+		// Without this fsync, a power cut could bring the files back.
 		if err := store.syncDir(sh.dir); err != nil {
 			return store.fail(err)
 		}
 	}
 	if sh.dirMade.Load() {
 		if err := sh.writeShardFile(start, true); err != nil {
-			store.log.Warn("second copy of the log start is old", "shard", sh.id.String(), "err", err)
+			store.log.Warn("cannot update the copy of the log start in the shard file", "shard", sh.id.String(), "err", err)
 		}
 	}
 	sh.notify()
 	return nil
 }
 
-// commitStart makes the new log start durable, and that some segments are no longer part of the log.
+// commitStart durably records the new log start and the removal of the segments in gone.
 func (sh *Shard) commitStart(gone []*segment, start int64) error {
 	store := sh.store
 	store.catalogue.Lock()
@@ -201,16 +200,17 @@ func (sh *Shard) commitStart(gone []*segment, start int64) error {
 	return nil
 }
 
-// discard lets go of a segment that left the log with its records.
+// discard releases a segment whose records were deleted, and logs and counts the deletion.
 func (sh *Shard) discard(s *segment) {
 	sh.store.metrics.SegmentsDeleted.Add(1)
-	sh.letGo(s)
+	sh.retireSegment(s)
 	sh.store.log.Info("segment deleted", "segment", s.path, "base_offset", s.base, "end_offset", s.next.Load(),
 		"bytes", s.published.Load())
 }
 
-// letGo parts with a segment that left the log. Its file stays for readers and goes after a delay.
-func (sh *Shard) letGo(s *segment) {
+// retireSegment releases a segment that is no longer part of the log. Its file is renamed at once, and deleted after a delay
+// so that readers can finish.
+func (sh *Shard) retireSegment(s *segment) {
 	store := sh.store
 	s.removed.Store(true)
 	sh.dropUnsynced(s)

@@ -8,7 +8,7 @@ import (
 	"millrace/diskio"
 )
 
-// ringRetry is the pause after a ring could not be opened, as when descriptors are short.
+// ringRetry is the pause after a failure to open a ring, for example for lack of file descriptors.
 const ringRetry = time.Minute
 
 // ringWriter submits one event loop's large writes to io_uring and publishes them when they complete. It runs on that loop
@@ -24,11 +24,11 @@ type ringWriter struct {
 	retryAt      time.Time
 	closed       bool
 
-	running sync.Mutex // held by run and close; guards what follows
+	running sync.Mutex // held by run and close; guards the fields below
 	ended   bool
 	taken   []*Shard // swapped with queue
 	writes  []ringWrite
-	free    []int // slots of writes
+	free    []int // unused indexes of writes
 	round   writeRound
 }
 
@@ -37,7 +37,8 @@ type ringWrite struct {
 	started time.Time
 }
 
-// newRingWriter returns nil, which takes no writes, for a sink that is no event loop.
+// newRingWriter returns a ringWriter for the sink's event loop. If the sink is not an EventLoop it returns nil, whose enqueue
+// refuses every shard.
 func newRingWriter(s *Store, sink Sink) *ringWriter {
 	if loop, ok := sink.(EventLoop); ok {
 		return &ringWriter{store: s, loop: loop, round: newWriteRound(s)}
@@ -45,7 +46,8 @@ func newRingWriter(s *Store, sink Sink) *ringWriter {
 	return nil
 }
 
-// enqueue reports whether the ring takes the shard. The loop submits after its current events, so that they are batched.
+// enqueue queues the shard and reports whether the ring accepted it. The loop submits after handling its current events, so
+// that writes are batched.
 func (r *ringWriter) enqueue(sh *Shard) bool {
 	if r == nil {
 		return false
@@ -80,9 +82,9 @@ func (r *ringWriter) openLocked() bool {
 	return false
 }
 
-// run publishes what has completed and submits what is queued.
+// run publishes the completed writes and submits the queued ones.
 func (r *ringWriter) run() {
-	if !r.running.TryLock() { // close has it
+	if !r.running.TryLock() { // held by close
 		return
 	}
 	defer r.running.Unlock()
@@ -94,7 +96,7 @@ func (r *ringWriter) run() {
 	r.mu.Unlock()
 	r.reap(ring, false)
 	if r.submit(ring) {
-		r.reap(ring, false) // some file systems write inside the submission
+		r.reap(ring, false) // some file systems complete the write during submission
 	}
 }
 
@@ -126,7 +128,7 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 	return true
 }
 
-// reap settles the writes that have completed; with wait, all.
+// reap settles the writes that have completed. If wait is true, it waits for all of them.
 func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 	s := r.store
 	for len(r.free) < len(r.writes) {
@@ -150,7 +152,7 @@ func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 	r.round.end()
 }
 
-// settleOffLoop finishes a write of the ring where that may block.
+// settleOffLoop finishes a ring write on a separate goroutine, for the cases in which that may block.
 func (c *chunk) settleOffLoop() {
 	if errors.Is(c.ops[0].Err, diskio.ErrUnfinished) {
 		c.write()
@@ -160,7 +162,8 @@ func (c *chunk) settleOffLoop() {
 	round.end()
 }
 
-// close waits for the writes in flight, and leaves all others to the writers. The end of the loop or of the store calls it.
+// close waits for the writes in flight and passes the queued shards to the writers. It is called when the loop or the store
+// shuts down.
 func (r *ringWriter) close() {
 	if r == nil {
 		return

@@ -42,9 +42,9 @@ func (sh *Shard) changeRole(change func(*Shard, *deliverer)) {
 	sh.store.deliverers.Put(d)
 }
 
-// Lead makes the shard take appends under epoch, sets the replicated end, and returns EpochStart. A call with an epoch
-// below State().LeaderEpoch changes nothing. If the shard leads already, waiting appends keep waiting, since their records
-// stay. Lead does not block, and must not overlap AppendStored, Truncate or Reset.
+// Lead makes the shard a leader that accepts appends under epoch, sets the replicated end, and returns EpochStart. A call with
+// an epoch below State().LeaderEpoch changes nothing. If the shard is already the leader, waiting appends keep waiting, since
+// their records stay in the log. Lead does not block, and must not overlap AppendStored, Truncate or Reset.
 func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
 	sh.changeRole(func(sh *Shard, d *deliverer) {
 		if fence := sh.leaderEpoch.Load(); epoch >= fence {
@@ -63,9 +63,9 @@ func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
 	return epochStart
 }
 
-// Follow ends leadership, raises the fence to epoch and holds the high watermark until SetReplicatedEnd. Appends that are
-// waiting or being written fail with ErrNotLeader, although their records stay. A follower's epoch history comes from its
-// records alone, and it applies no retention of its own. Follow does not block.
+// Follow makes the shard a follower, raises its leader epoch to epoch, and freezes the high watermark until SetReplicatedEnd.
+// Appends that are waiting or being written fail with ErrNotLeader, although their records stay in the log. A follower's epoch
+// history comes from its records alone, and it applies no retention of its own. Follow does not block.
 func (sh *Shard) Follow(epoch int32) {
 	sh.changeRole(func(sh *Shard, d *deliverer) {
 		sh.following.Store(true)
@@ -77,7 +77,7 @@ func (sh *Shard) Follow(epoch int32) {
 	})
 }
 
-// Leads tells whether the shard takes appends from producers. It does not block.
+// Leads reports whether the shard accepts appends from producers. It does not block.
 func (sh *Shard) Leads() bool { return !sh.Current().following.Load() }
 
 // EpochStart returns the log end at which leadership last began. That is above the epoch's first record if the shard
@@ -113,22 +113,23 @@ func (sh *Shard) SetObserver(o Observer) {
 // Cleaned returns the offset below which compaction has removed every superseded record.
 func (sh *Shard) Cleaned() int64 { return max(sh.cleaned.upTo.Load(), sh.logStart.Load()) }
 
-// SetTombstoneBound lets compaction drop tombstones only below offset, the least Cleaned of all replicas. Otherwise a
-// replica that was away would keep the deleted values. Unreplicated lifts the bound.
+// SetTombstoneBound lets compaction drop tombstones only below offset, which is the lowest Cleaned of all replicas. Without it,
+// a replica that was offline would miss the tombstones and keep the deleted values. Unreplicated removes the limit.
 func (sh *Shard) SetTombstoneBound(offset int64) {
-	if sh.Current().tombstoneBound.Load() == offset { // as with nearly every pull
+	if sh.Current().tombstoneBound.Load() == offset { // the common case, on nearly every pull
 		return
 	}
-	if offset != Unreplicated { // at once, so that a compaction that has yet to begin holds no surprise for a follower
+	if offset != Unreplicated { // raise it now, so that followers know of it before compaction removes anything
 		sh.RaisePurged(offset)
 	}
 	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.tombstoneBound.Store(offset) })
 }
 
-// SetBackedUp is SetTombstoneBound for the copy of a tiered topic in the object store. Until the first call all tombstones stay.
+// SetBackedUp is SetTombstoneBound for the copy of a tiered topic in the object store. Until the first call, all tombstones are
+// kept.
 func (sh *Shard) SetBackedUp(offset int64) { sh.backedUp.Store(offset) }
 
-// tombstonesDroppable returns the offset below which expired tombstones may go.
+// tombstonesDroppable returns the offset below which expired tombstones may be removed.
 func (sh *Shard) tombstonesDroppable() int64 {
 	if sh.config.Load().RemoteStorage {
 		return min(sh.tombstoneBound.Load(), sh.backedUp.Load())

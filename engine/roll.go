@@ -11,9 +11,9 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// rollDue tells whether an append of so many bytes opens a new segment: there is none, it would take the
-// active one over its size, or that one is old. A segment thus passes segment.bytes only where a single
-// append does. (The rule of looking every 10,000 offsets at 90 % is weaker on both sides.)
+// rollDue reports whether an append of the given size needs a new segment: there is no active one, the append would make it too
+// large, or it is too old. A segment thus exceeds segment.bytes only if a single append does. Checking only every 10,000
+// offsets, at 90 % full, would both overshoot and undershoot.
 func (sh *Shard) rollDue(bytes, now int64) bool {
 	s := sh.active
 	if s == nil || s.mustRoll {
@@ -26,8 +26,8 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 	return s.tail+bytes > config.SegmentBytes || s.tooOld(sh.identity, config, now)
 }
 
-// tooOld tells whether a segment has passed its age, or holds back for too long what is to be compacted. The
-// jitter spreads segments made together; it is taken from the identity of shard and segment, so that it stays.
+// tooOld reports whether a segment has exceeded segment.ms or, on a compacted topic, max.compaction.lag.ms. The jitter spreads
+// the rolls of segments created together. It is derived from the shard identity and segment number, so it is stable.
 func (s *segment) tooOld(identity uint32, config *ShardConfig, now int64) bool {
 	age := config.SegmentAge
 	if config.SegmentJitter > 0 {
@@ -40,8 +40,8 @@ func (s *segment) tooOld(identity uint32, config *ShardConfig, now int64) bool {
 	return now-s.begun() >= age.Milliseconds()
 }
 
-// begun returns when the segment got its first append, milliseconds; where that was before the start, when it
-// was made.
+// begun returns the time of the segment's first append in milliseconds, or its creation time if it has had none since the
+// broker started.
 func (s *segment) begun() int64 {
 	if first := s.firstWritten.Load(); first != 0 {
 		return first
@@ -49,7 +49,7 @@ func (s *segment) begun() int64 {
 	return s.created
 }
 
-// mix spreads a number over all its bits (the finalizer of SplitMix64).
+// mix hashes x with the finalizer of SplitMix64.
 func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
@@ -69,7 +69,7 @@ func (sh *Shard) roll(base, now int64) error {
 		Shard: sh.id, Generation: 1, BaseOffset: base, LeaderEpoch: sh.leaderEpoch.Load(), Created: now,
 	}
 	if sh.following.Load() {
-		header.LeaderEpoch = sh.EpochAt(base - 1) // the fence may be ahead of the records to come
+		header.LeaderEpoch = sh.EpochAt(base - 1) // the shard's leader epoch may be ahead of the records still to be replicated
 	}
 	store := sh.store
 	if err := store.handles.makeRoom(); err != nil {
@@ -81,7 +81,7 @@ func (sh *Shard) roll(base, now int64) error {
 		s.index.reset(true)
 		file, err := store.fs.Create(s.path)
 		if errors.Is(err, fs.ErrExist) {
-			// Something that is not ours, or was set aside: its number is taken.
+			// An unknown or set-aside file already has this number.
 			sh.nextNumber++
 			continue
 		}
@@ -110,8 +110,8 @@ func (sh *Shard) roll(base, now int64) error {
 	}
 }
 
-// unroll removes a segment that nothing was written to. Where its file stays it would cut the log at its base offset, and so
-// the next append makes a segment that cuts before that.
+// unroll removes a segment to which nothing was written. If its file cannot be removed, recovery would cut the log at its base
+// offset, so the next append is forced to roll a segment that supersedes it.
 func (sh *Shard) unroll(s *segment) {
 	s.removed.Store(true)
 	sh.active = s.previous
@@ -121,12 +121,12 @@ func (sh *Shard) unroll(s *segment) {
 	if err != nil {
 		sh.store.log.Warn("segment remove failed", "segment", s.path, "err", err)
 	}
-	if err != nil || s.mustRoll { // that of one behind it stays
+	if err != nil || s.mustRoll { // s.mustRoll means that a later segment's file could not be removed
 		s.previous.mustRoll = true
 	}
 }
 
-// makeDir makes the shard's directory before its first segment: a shard that nobody writes costs no file.
+// makeDir creates the shard's directory before its first segment, so that a shard that is never written costs no files.
 func (sh *Shard) makeDir() error {
 	if sh.dirMade.Load() {
 		return nil
@@ -148,22 +148,21 @@ func (sh *Shard) rollIdle(now int64) {
 		return
 	}
 	if s.tail != ondisk.SegmentHeaderSize {
-		// Below the log start there may be nothing to follow.
+		// The segment may end below the log start, in which case the new one begins at the log start.
 		if err := sh.roll(max(s.writtenNext, sh.logStart.Load()), now); err != nil {
 			sh.store.log.Warn("segment roll failed", "shard", sh.id.String(), "topic", sh.topicName, "err", err)
 			return
 		}
 	}
 	sh.mu.Lock()
-	// While a chunk of the old segment waits for its sync the new one may not enter the log; retention asks
-	// again.
+	// The new segment must not enter the log while a chunk of the old one waits for its fsync. Retention will ask again.
 	if sh.syncing == 0 {
 		sh.list.enlist(sh.active, sh.store.fileReaper)
 	}
 	sh.mu.Unlock()
 }
 
-// noteWritten tells that a segment's bytes up to end, and its records below next, are written.
+// noteWritten records that a segment is written up to position end and offset next.
 func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	s.inherited.Store(false)
 	grown := end - s.written.Swap(end)

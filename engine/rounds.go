@@ -1,6 +1,6 @@
 package engine
 
-// signal wakes the goroutine that waits on a channel of capacity one. A wake that is already pending serves as well.
+// signal wakes the goroutine that waits on a channel of capacity one. It does nothing if a wake-up is already pending.
 func signal(wake chan<- struct{}) {
 	select {
 	case wake <- struct{}{}:
@@ -8,7 +8,7 @@ func signal(wake chan<- struct{}) {
 	}
 }
 
-// stopped tells whether stop is closed.
+// stopped reports whether stop is closed.
 func stopped(stop <-chan struct{}) bool {
 	select {
 	case <-stop:

@@ -10,16 +10,16 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// appendScan verifies the appends of a segment from a position on, for recovery: headers, blocks, records,
-// offsets without a gap and epochs that do not fall. It stops before the first append that is not whole, or
-// that reaches the limit of offsets. It reads a mapping: run it under diskio.Guard.
+// appendScan verifies the appends of a segment for recovery, from a given position: headers, blocks, records, contiguous
+// offsets and non-decreasing epochs. It stops before the first append that is incomplete or invalid, or that reaches limit. It
+// reads a mapping, so it must run under diskio.Guard.
 type appendScan struct {
 	shard    *Shard
 	segment  *segment
 	file     diskio.File
 	mapping  diskio.Mapping
-	size     int64 // of the file
-	limit    int64 // offsets at and above do not exist, since a later segment begins there
+	size     int64 // size of the file
+	limit    int64 // offsets at and above are not in this segment, since a later one begins there
 	now      int64
 	position int64
 	next     int64
@@ -30,14 +30,15 @@ type appendScan struct {
 	entry  entry
 
 	loaded int64
-	yield  int64 // where to return to the caller, which may report progress
+	yield  int64 // position at which to return to the caller, so that it can report progress
 	done   bool
-	bad    error // why it stopped, nil at the end of the file or at the limit
-	// unreadable: the disk did not give the bytes, or a newer program wrote them. What follows is not known.
+	bad    error // why the scan stopped; nil at the end of the file or at limit
+	// unreadable means that the disk returned an error, or that a newer version wrote the append. The log may continue beyond
+	// this point.
 	unreadable bool
 }
 
-// scanWindow is how far a scan goes between two looks at the caller.
+// scanWindow is the number of bytes scanned between progress reports and checks for cancellation.
 const scanWindow = 64 << 20
 
 // RunGuarded scans up to the yield position.
@@ -88,13 +89,14 @@ func (s *appendScan) step() {
 	s.position += int64(n)
 }
 
-// isNewer tells an append of a newer program from damage: the checksum of its header is right.
+// isNewer reports whether err means that a newer version wrote the append. Unlike with corruption, the header's checksum is
+// valid.
 func isNewer(err error) bool {
 	return errors.Is(err, model.ErrVersion) || errors.Is(err, model.ErrKind) || errors.Is(err, model.ErrFlags) ||
 		errors.Is(err, model.ErrBodyCodec)
 }
 
-// take notes a verified append.
+// take applies a verified append to the shard's derived state.
 func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	s.header, s.entry = h, entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
 	noted := notedAppend{header: &s.header, stored: b, now: s.now}
@@ -120,7 +122,7 @@ func (s *appendScan) load(end int64) error {
 	return nil
 }
 
-// scanSegment verifies a segment from a position on and makes what is whole its published content.
+// scanSegment verifies a segment from the given position on, and publishes its valid appends.
 func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit int64, epoch int32) (*appendScan, error) {
 	h, err := sh.store.handles.openSegment(s)
 	if err != nil {
@@ -153,10 +155,10 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 		sh.store.progress.scanned(scan.position - start)
 	}
 	if scan.unreadable {
-		// No end of the log: a later start, another disk or a newer program may read it.
+		// Do not end the log here: a later start, another disk or a newer version may be able to read the rest.
 		return nil, fmt.Errorf("read segment %s at %d: %w: %w", s.path, scan.position, ErrStorage, scan.bad)
 	}
-	s.recorded.Store(false) // what is on record of it may be older than a cut
+	s.recorded.Store(false) // the recorded metadata may predate a truncation
 	s.published.Store(scan.position)
 	s.written.Store(scan.position)
 	s.tail, s.writtenNext = scan.position, scan.next
@@ -164,7 +166,7 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 	return scan, nil
 }
 
-// junkBehind tells whether the file holds anything but zeros behind a position.
+// junkBehind reports whether the file holds anything but zeros after a position.
 func (c *handleCache) junkBehind(s *segment, position int64) (bool, error) {
 	h, err := c.openSegment(s)
 	if err != nil {

@@ -8,56 +8,56 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// segment is one file of a shard's log. What readers use is atomic; the fields of the writer belong to
-// whoever appends to the shard: its writer, or a holder of its exclusive section.
+// segment is one file of a shard's log. The fields that readers use are atomic. The writer's fields belong to whoever appends
+// to the shard: its writer, or the holder of its exclusive section.
 type segment struct {
 	shard      *Shard
 	number     uint64
 	generation uint32
 	base       int64 // offset of the first record
-	epoch      int32 // leader epoch when it was made
+	epoch      int32 // leader epoch at creation
 	created    int64 // milliseconds
 	path       string
-	gap        bool // stands in for a lost segment; set by recovery
+	gap        bool // replaces a lost segment; set by recovery
 
 	// Readers may see [SegmentHeaderSize, published) and the offsets [base, next). published is stored
 	// before next.
 	published atomic.Int64
 	next      atomic.Int64
-	// maxTimestamp is the largest timestamp of what is published, math.MinInt64 where there is nothing, and
-	// maxTimestampBase the base offset of the first append that has it.
+	// maxTimestamp is the largest published timestamp, or math.MinInt64 if there is none. maxTimestampBase is the base offset
+	// of the first append that has it.
 	maxTimestamp     atomic.Int64
 	maxTimestampBase atomic.Int64
 	lastWritten      atomic.Int64 // time of the last append, milliseconds
-	firstWritten     atomic.Int64 // time of the first append since the file was opened, 0: none
+	firstWritten     atomic.Int64 // time of the first append in this run, or 0
 	sealed           atomic.Bool
 	removed          atomic.Bool // no longer part of the log
 
 	synced      atomic.Int64 // bytes known to be durable
 	anchored    atomic.Bool  // the file's directory entry is durable
-	inherited   atomic.Bool  // what waits for a sync was all written before the start
-	recorded    atomic.Bool  // as sealed in the index store
+	inherited   atomic.Bool  // all unsynced bytes were written by a previous run
+	recorded    atomic.Bool  // the index store lists the segment as sealed
 	allocated   atomic.Int64 // end of the preallocated space
-	allocating  atomic.Bool  // waits for the preallocator
+	allocating  atomic.Bool  // queued at the preallocator
 	dirtyBytes  atomic.Int64 // its part of Metrics.DirtyBytes
 	writtenBack atomic.Int64 // writeback was started up to here
-	writingBack atomic.Bool  // waits for that
+	writingBack atomic.Bool  // queued for writeback
 	handle      atomic.Pointer[handle]
 	pin         atomic.Int32 // unpinned, pinned or evicting
-	syncs       int          // under way; guarded by the store's syncEnded
-	opening     sync.Mutex   // held by who opens the file; never taken on an event loop
+	syncs       int          // fsyncs in progress; guarded by the store's syncEnded
+	opening     sync.Mutex   // held while opening the file; never taken on an event loop
 	index       segmentIndex
 
-	// The writer's.
-	written     atomic.Int64 // end of what is written, published or not
+	// The following fields belong to the writer.
+	written     atomic.Int64 // end position of the written bytes, published or not
 	staleEnd    int64        // a failed write may have left bytes up to here
-	tail        int64        // where the next append goes, written or not
+	tail        int64        // position of the next append, including planned writes
 	writtenNext int64        // offset after the last written record
-	previous    *segment     // the active one before it
-	mustRoll    bool         // nothing may be appended: what follows the end is not understood
-	unsynced    bool         // in the shard's list; guarded by the shard's mu
+	previous    *segment     // the previous active segment
+	mustRoll    bool         // nothing more may be appended, e.g. because unknown bytes follow the end
+	unsynced    bool         // in Shard.unsynced; guarded by the shard's mu
 
-	unsyncedOrder atomic.Int64 // when the oldest bytes that wait for a sync came, counted by the cache
+	unsyncedOrder atomic.Int64 // handleCache.order at the time of the oldest unsynced write
 }
 
 func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
@@ -75,14 +75,14 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 	return s
 }
 
-// empty tells whether nothing is published in the segment.
+// empty reports whether nothing is published in the segment.
 func (s *segment) empty() bool { return s.published.Load() == ondisk.SegmentHeaderSize }
 
-// dirty tells whether written bytes are not known to be durable.
+// dirty reports whether the segment has written bytes that are not known to be durable.
 func (s *segment) dirty() bool { return s.synced.Load() < s.written.Load() || !s.anchored.Load() }
 
-// held tells whether the file has to stay open: what waits for a sync was written through it, so that it is
-// told of a failed writeback. Of what was written before the start no descriptor is left that was.
+// held reports whether the file must stay open. Unsynced bytes were written through its descriptor, and only that descriptor is
+// certain to report a failed writeback. Bytes written by a previous run have no such descriptor.
 func (s *segment) held() bool { return s.dirty() && !s.inherited.Load() }
 
 // noteTimestamp takes an append's largest timestamp into account.
@@ -93,8 +93,8 @@ func (s *segment) noteTimestamp(ts, base int64) {
 	}
 }
 
-// retentionTime is the time by which the segment ages: its largest timestamp, or, where producers gave none
-// that is one, the time of its last append.
+// retentionTime returns the time from which the segment's age is measured: its largest timestamp or, if producers set no valid
+// one, the time of its last append.
 func (s *segment) retentionTime() int64 {
 	if ts := s.maxTimestamp.Load(); ts >= 0 {
 		return ts

@@ -2,7 +2,8 @@ package engine
 
 import "sync/atomic"
 
-// segmentJobsMax bounds the segments that wait for one kind of job. One that finds no room asks again with its next write.
+// segmentJobsMax limits the segments queued for one kind of job. A segment that finds the queue full tries again at its next
+// write.
 const segmentJobsMax = 1024
 
 // segmentJob does optional I/O on growing segments off the append path. Several goroutines may run it.
@@ -14,14 +15,24 @@ type segmentJob struct {
 }
 
 func newPreallocator(stop <-chan struct{}) *segmentJob {
-	return &segmentJob{func(s *segment) *atomic.Bool { return &s.allocating }, (*segment).preallocate, make(chan *segment, segmentJobsMax), stop}
+	return &segmentJob{
+		queued: func(s *segment) *atomic.Bool { return &s.allocating },
+		do:     (*segment).preallocate,
+		queue:  make(chan *segment, segmentJobsMax),
+		stop:   stop,
+	}
 }
 
 func newWriteback(stop <-chan struct{}) *segmentJob {
-	return &segmentJob{func(s *segment) *atomic.Bool { return &s.writingBack }, (*segment).writeBack, make(chan *segment, segmentJobsMax), stop}
+	return &segmentJob{
+		queued: func(s *segment) *atomic.Bool { return &s.writingBack },
+		do:     (*segment).writeBack,
+		queue:  make(chan *segment, segmentJobsMax),
+		stop:   stop,
+	}
 }
 
-// request queues a segment unless it is queued. It does not block.
+// request queues a segment unless it is already queued. It does not block.
 func (j *segmentJob) request(s *segment) {
 	if j.queued(s).Swap(true) {
 		return

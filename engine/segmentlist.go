@@ -14,10 +14,10 @@ import (
 // the shard is not shared yet.
 type segmentSet struct{ list atomic.Pointer[segmentList] }
 
-// Load returns the current snapshot. Every change makes a new one, so pointers tell whether there was any.
+// Load returns the current snapshot. Every change creates a new one, so comparing pointers detects changes.
 func (set *segmentSet) Load() *segmentList { return set.list.Load() }
 
-// reset makes the log consist of the parts, in their order.
+// reset replaces the list with the concatenation of parts.
 func (set *segmentSet) reset(parts ...[]*segment) {
 	set.list.Store(&segmentList{slices.Concat(parts...)})
 }
@@ -25,13 +25,13 @@ func (set *segmentSet) reset(parts ...[]*segment) {
 // add puts a segment at the end.
 func (set *segmentSet) add(s *segment) { set.reset(set.Load().segments, []*segment{s}) }
 
-// enlist is add unless s is the last already. It seals the segment before s.
+// enlist adds s to the end of the list and seals the segment before it. It does nothing if s is already the last.
 func (set *segmentSet) enlist(s *segment, reaper *fileReaper) {
 	last := set.Load().active()
 	if last == s {
 		return
 	}
-	s.previous = nil // or the chain would keep every segment
+	s.previous = nil // otherwise the chain would keep every old segment in memory
 	set.add(s)
 	if last != nil {
 		last.sealed.Store(true)
@@ -39,18 +39,18 @@ func (set *segmentSet) enlist(s *segment, reaper *fileReaper) {
 	}
 }
 
-// dropFirst takes the n oldest segments out.
+// dropFirst removes the n oldest segments.
 func (set *segmentSet) dropFirst(n int) { set.reset(set.Load().segments[n:]) }
 
-// replace puts s in the place of old, which are neighbours.
+// replace substitutes s for the segments in old, which must be adjacent.
 func (set *segmentSet) replace(old []*segment, s *segment) {
 	all := set.Load().segments
 	i := slices.Index(all, old[0])
 	set.reset(all[:i], []*segment{s}, all[i+len(old):])
 }
 
-// replaced tells whether an error is of a segment that left the set since list was taken, and takes the list
-// anew: compaction has put another segment there.
+// replaced reports whether err came from a segment that has been replaced since *list was loaded, as compaction does. If so, it
+// reloads *list.
 func (set *segmentSet) replaced(list **segmentList, err error) bool {
 	now := set.Load()
 	if now == *list || !errors.Is(err, ErrOffsetOutOfRange) {
@@ -60,11 +60,11 @@ func (set *segmentSet) replaced(list **segmentList, err error) bool {
 	return true
 }
 
-// segmentList is a shard's log in order of offsets: an immutable snapshot. The last is the active one.
+// segmentList is an immutable snapshot of a shard's segments, in offset order. The last one is active.
 type segmentList struct{ segments []*segment }
 
-// find returns the position of the segment that holds offset, or of the first above it where it was
-// removed; len where there is none.
+// find returns the index of the segment that holds offset, or of the next segment if the offset was removed. It returns
+// len(l.segments) if there is none.
 func (l *segmentList) find(offset int64) int {
 	lo, hi := 0, len(l.segments)
 	for lo < hi {
@@ -78,7 +78,7 @@ func (l *segmentList) find(offset int64) int {
 	return lo
 }
 
-// active returns the last segment, nil where there is none.
+// active returns the last segment, or nil if there is none.
 func (l *segmentList) active() *segment {
 	if len(l.segments) == 0 {
 		return nil
@@ -86,11 +86,12 @@ func (l *segmentList) active() *segment {
 	return l.segments[len(l.segments)-1]
 }
 
-// holds tells whether segments are in the list, below its active one, and end as a job has them: a truncation changes their ends.
+// holds reports whether the segments are still in the list, are sealed, and have the end offsets given in as. A truncation
+// changes those.
 func (l *segmentList) holds(segments []*segment, as []compact.Segment) bool {
 	at := slices.Index(l.segments, segments[0])
 	if at < 0 || len(l.segments)-at <= len(segments) {
-		return false // retention took some, or one is active
+		return false // retention deleted some, or one is the active segment
 	}
 	for i, s := range segments {
 		if l.segments[at+i] != s || s.next.Load() != as[i].Meta.End {
@@ -123,10 +124,10 @@ func (l *segmentList) behind(offset int64) (bytes int64) {
 // SegmentInfo describes a segment at one moment.
 type SegmentInfo struct {
 	Base, End    int64 // offsets
-	Bytes        int64 // of its appends
-	MaxTimestamp int64 // math.MinInt64: it is empty
-	Time         int64 // by which it ages, milliseconds
-	Written      int64 // when its last append was, milliseconds
+	Bytes        int64 // total size of its appends
+	MaxTimestamp int64 // math.MinInt64 if the segment is empty
+	Time         int64 // the time from which retention measures its age, milliseconds
+	Written      int64 // the time of its last append, milliseconds
 }
 
 // Segments describes the log's segments, of which the last is the active one. It does not block.
@@ -138,7 +139,7 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 	return all
 }
 
-// Size returns the bytes of the log's segments, as far as they are published. It does not block.
+// Size returns the published size of the log's segments in bytes. It does not block.
 func (r *Reader) Size() int64 { return r.list.Load().size() }
 
 // BytesFrom returns the size of the appends from the one that holds offset. Unlike Behind it is exact.
@@ -146,14 +147,14 @@ func (r *Reader) BytesFrom(offset int64) (bytes int64, err error) {
 	return r.BytesBetween(offset, math.MaxInt64)
 }
 
-// BytesBetween is BytesFrom without the appends from the one that holds upTo.
+// BytesBetween is like BytesFrom, but stops before the append that holds upTo.
 func (r *Reader) BytesBetween(offset, upTo int64) (bytes int64, err error) {
 	list := r.list.Load()
 	for _, s := range list.segments[list.find(offset):] {
 		if s.base >= upTo {
 			break
 		}
-		r.shard.mu.Lock() // for an offset and a position that belong together
+		r.shard.mu.Lock() // so that the offset and the position are consistent
 		start, end, next := int64(ondisk.SegmentHeaderSize), s.published.Load(), s.next.Load()
 		r.shard.mu.Unlock()
 		if offset > s.base {

@@ -12,7 +12,7 @@ import (
 	"millrace/engine/tailcache"
 )
 
-// State is what a shard says of its log at one moment: LogStart <= LastStable <= HighWatermark <= LogEnd.
+// State is a snapshot of a shard's watermarks: LogStart <= LastStable <= HighWatermark <= LogEnd.
 type State struct {
 	LogStart      int64
 	HighWatermark int64
@@ -20,7 +20,7 @@ type State struct {
 	LogEnd        int64
 	LeaderEpoch   int32
 	Deleted       bool
-	// Quarantined: the shard's files are damaged or missing. It serves nothing, and the offsets say nothing.
+	// Quarantined means that the shard's files are damaged or missing. It serves nothing, and the offsets are meaningless.
 	Quarantined bool
 }
 
@@ -31,12 +31,12 @@ type Shard struct {
 	identity uint32
 	store    *Store
 	dir      string
-	config   *atomic.Pointer[ShardConfig] // a moved shard's is that of its copy
+	config   *atomic.Pointer[ShardConfig] // after a move, shared with the shard's successor
 
 	logStart      atomic.Int64
 	highWatermark atomic.Int64
 	logEnd        atomic.Int64
-	leaderEpoch   atomic.Int32 // the fence: the newest epoch known, which may have no records
+	leaderEpoch   atomic.Int32 // the newest known epoch, used for fencing; it may have no records
 	deleted       atomic.Bool
 	quarantine    atomic.Pointer[quarantine]
 	damage        atomic.Pointer[damage]
@@ -46,30 +46,30 @@ type Shard struct {
 	reader        Reader
 	consumerCache tailcache.Log
 	followerCache tailcache.Log
-	flushWaits    atomic.Bool  // its flush.ms runs
-	fileStale     atomic.Bool  // shard.json is to be written again
-	occupied      atomic.Int32 // SubmitLong calls under way
+	flushWaits    atomic.Bool  // its flush.ms timer is running
+	fileStale     atomic.Bool  // shard.json must be rewritten
+	occupied      atomic.Int32 // SubmitLong calls in progress
 	cleaned       cleanState
 	purged        purgeMark
-	movedTo       string // where a start finds the log, if a move got that far; "" where none took it away
+	movedTo       string // the data directory to which the index store says the shard was moved, or ""
 	role
 
-	// mu guards what follows. It is held for work in memory only.
+	// mu guards the fields below. It is never held over I/O.
 	mu           sync.Mutex
-	idle         *sync.Cond // inflight came to 0
+	idle         *sync.Cond // signalled when writes finish or the exclusive section ends
 	builder      model.Builder
-	gather       *chunk // not yet taken by the writer
+	gather       *chunk // collects new appends until the writer takes it
 	next         int64  // offset of the next append
 	states       logStates
 	producers    producerTable // maintained by its logState
 	transactions transactionLog
 	pending      []*chunk        // taken by the writer and not finished, oldest first
-	syncing      int             // of them, waiting for the groupCommitter
+	syncing      int             // how many pending chunks wait for the groupCommitter
 	queued       bool            // a writer, a ring or the opener owns its write side
-	loop         int             // of the last append, or noLoop
+	loop         int             // the event loop of the last append, or noLoop
 	exclusive    bool            // a truncation or a drop keeps appends out
-	rollAsked    []chan struct{} // the writer should seal the active segment and close these
-	unsynced     []*segment      // have bytes that may not be durable, oldest first
+	rollAsked    []chan struct{} // requests to seal the active segment; the writer closes each when done
+	unsynced     []*segment      // segments with bytes that may not be durable, oldest first
 	topicName    string
 
 	replicatedEnd int64     // bounds the high watermark, see SetReplicatedEnd
@@ -80,26 +80,26 @@ type Shard struct {
 	maintain   sync.Mutex
 	checkpoint checkpointState
 
-	// The writer's, or of a holder of the exclusive section.
+	// The following fields belong to the writer, or to the holder of the exclusive section.
 	active     *segment
 	nextNumber uint64
 	dirMade    atomic.Bool // the directory exists
-	anchored   atomic.Bool // and its entry is durable
-	unflushed  int64       // records written since the last sync
+	anchored   atomic.Bool // the directory's entry in its parent is durable
+	unflushed  int64       // records written since the last fsync
 }
 
-// quarantine says why a shard serves nothing.
+// quarantine holds the reason why a shard is out of service.
 type quarantine struct{ err error }
 
-// ID names the shard.
+// ID returns the shard's id.
 func (sh *Shard) ID() model.ShardID { return sh.id }
 
-// Identity seeds the checksums of the shard's bytes.
+// Identity returns the value that seeds the checksums of the shard's appends.
 func (sh *Shard) Identity() uint32 { return sh.identity }
 
 // State reads the watermarks. It does not block or allocate.
 func (sh *Shard) State() State {
-	// In this order each is at most what is read after it, unless a truncation or reset comes between.
+	// Reading in this order keeps each value at or below the next, unless a truncation or reset intervenes.
 	st := State{LogStart: sh.logStart.Load()}
 	st.HighWatermark = sh.highWatermark.Load()
 	st.LogStart = min(st.LogStart, st.HighWatermark)
@@ -111,7 +111,7 @@ func (sh *Shard) State() State {
 	return st
 }
 
-// Gone tells whether the shard was dropped or moved. It does not block or allocate.
+// Gone reports whether the shard was dropped or moved. It does not block or allocate.
 func (sh *Shard) Gone() bool { return sh.deleted.Load() }
 
 // SetConfig replaces the settings. c is shared and must not change afterwards; with nil the shard keeps all records.
@@ -120,7 +120,7 @@ func (sh *Shard) SetConfig(c *ShardConfig) { sh.config.Store(cmp.Or(c, &unconfig
 // Config returns the settings.
 func (sh *Shard) Config() ShardConfig { return *sh.config.Load() }
 
-// notify tells the watchers and the observer outside of an append.
+// notify wakes the shard's watchers and observer after a change other than an append.
 func (sh *Shard) notify() {
 	d := deliverer{store: sh.store}
 	d.advanced(sh)
@@ -128,9 +128,9 @@ func (sh *Shard) notify() {
 	d.flush()
 }
 
-// EndOffsetForEpoch answers where a leader epoch ended: the largest known epoch at or below the asked one
-// and the offset after its last record; (-1, -1) where the asked one is negative or newer than all. Below
-// the first known epoch the asked one comes back with the start of the first (KIP-101, KIP-279).
+// EndOffsetForEpoch returns the largest known leader epoch at or below the requested one, and the offset after its last record
+// (KIP-101, KIP-279). It returns (-1, -1) if the requested epoch is negative or newer than all known ones. For an epoch older
+// than all known ones, it returns the requested epoch and the start of the first.
 func (sh *Shard) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -144,7 +144,7 @@ func (sh *Shard) NextOffset() int64 {
 	return sh.next
 }
 
-// EpochAt returns the leader epoch of the record at offset, -1 where it is not known.
+// EpochAt returns the leader epoch of the record at offset, or -1 if it is not known.
 func (sh *Shard) EpochAt(offset int64) int32 {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -154,19 +154,19 @@ func (sh *Shard) EpochAt(offset int64) int32 {
 // Reader returns the reading side of the shard.
 func (sh *Shard) Reader() *Reader { return &sh.reader }
 
-// ProducerState is what DescribeProducers tells of a producer.
+// ProducerState describes a producer for DescribeProducers. A field is -1 if it does not apply.
 type ProducerState struct {
 	ID            int64
 	Epoch         int16
-	LastSequence  int32 // -1: none
-	LastTimestamp int64 // of its last batch in this epoch or else its marker, milliseconds; -1: none
-	LastOffset    int64 // -1: none
+	LastSequence  int32
+	LastTimestamp int64 // of its last batch in this epoch, or else of its marker, in milliseconds
+	LastOffset    int64
 
-	CoordinatorEpoch int32 // of its last marker; -1: none
-	TransactionStart int64 // first offset of its open transaction; -1: none
+	CoordinatorEpoch int32 // from its last marker
+	TransactionStart int64 // first offset of its open transaction
 }
 
-// Producers lists the producers that the shard remembers, the longest silent first.
+// Producers lists the producers that the shard tracks, least recently active first.
 func (sh *Shard) Producers() []ProducerState {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -189,7 +189,7 @@ func (sh *Shard) Producers() []ProducerState {
 	return out
 }
 
-// unusable returns why the shard serves nothing, nil where it does.
+// unusable returns the reason why the shard is out of service, or nil.
 func (sh *Shard) unusable() error {
 	if sh.deleted.Load() {
 		return ErrShardDeleted
@@ -200,8 +200,7 @@ func (sh *Shard) unusable() error {
 	return nil
 }
 
-// setQuarantine takes the shard out of service. What it answers from then on is ErrStorage, whatever the
-// cause was.
+// setQuarantine takes the shard out of service. From then on it returns ErrStorage, whatever the cause was.
 func (sh *Shard) setQuarantine(err error) {
 	if sh.quarantine.Swap(&quarantine{fmt.Errorf("shard %s is quarantined: %w: %v", sh.id, ErrStorage, err)}) == nil {
 		sh.store.metrics.QuarantinedShards.Add(1)
@@ -210,7 +209,7 @@ func (sh *Shard) setQuarantine(err error) {
 	sh.store.witness.lose(sh.id)
 	sh.store.witness.saveIfOpen()
 	if sh.topicName == "" {
-		// EnsureShard says which topic it is.
+		// EnsureShard logs the topic's name later.
 		sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "partition", sh.id.Partition, "err", err)
 		return
 	}
@@ -236,8 +235,8 @@ func newShard(s *Store, id model.ShardID) *Shard {
 	return sh
 }
 
-// perShardLevel is the level of routine log lines about a shard: a topic's first partitions stand for the rest, whose
-// lines would crowd out the warnings.
+// perShardLevel returns the level of routine log lines about a shard. Only a topic's first partitions log at info, because the
+// rest would drown out warnings.
 func perShardLevel(id model.ShardID) slog.Level {
 	if id.Partition < 4 {
 		return slog.LevelInfo

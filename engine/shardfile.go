@@ -10,10 +10,13 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// fileContent returns what the shard's file says.
+// fileContent returns the encoded contents of the shard file.
 func (sh *Shard) fileContent(logStart int64) []byte {
 	sh.mu.Lock()
-	content := ondisk.ShardFile{Version: 1, TopicID: sh.id.Topic.String(), Topic: sh.topicName, Partition: sh.id.Partition, Identity: sh.identity, LogStart: logStart}
+	content := ondisk.ShardFile{
+		Version: 1, TopicID: sh.id.Topic.String(), Topic: sh.topicName, Partition: sh.id.Partition,
+		Identity: sh.identity, LogStart: logStart,
+	}
 	sh.mu.Unlock()
 	b, err := json.MarshalIndent(content, "", "  ")
 	if err != nil {
@@ -22,7 +25,7 @@ func (sh *Shard) fileContent(logStart int64) []byte {
 	return append(b, '\n')
 }
 
-// makeShardFile writes the file of a new directory.
+// makeShardFile writes the shard file into a new directory.
 func (sh *Shard) makeShardFile() error {
 	path := filepath.Join(sh.dir, ondisk.ShardFileName)
 	f, err := sh.store.fs.Create(path)
@@ -44,12 +47,12 @@ func (sh *Shard) makeShardFile() error {
 	return nil
 }
 
-// writeShardFile replaces the shard's file; durably where that is asked for.
+// writeShardFile replaces the shard file, with an fsync if durable is set.
 func (sh *Shard) writeShardFile(logStart int64, durable bool) error {
 	path := filepath.Join(sh.dir, ondisk.ShardFileName)
 	if err := ondisk.ReplaceFile(sh.store.fs, path, sh.fileContent(logStart), durable); err != nil {
 		if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == sh.dir {
-			return sh.store.fail(err) // the entries of new segments may be lost, and no later fsync would say so
+			return sh.store.fail(err) // directory entries of new segments may be lost, and no later fsync would report that
 		}
 		return fmt.Errorf("write %s: %w: %w", path, ErrStorage, err)
 	}

@@ -8,20 +8,20 @@ import (
 	"millrace/perf"
 )
 
-// errSpaceLow is what Submit answers while the file system has less free space than the reserve.
+// errSpaceLow is returned by Submit while the file system has less free space than the reserve.
 var errSpaceLow = fmt.Errorf("%w: the disk is full", ErrStorage)
 
 // spaceMonitor is the goroutine that refuses appends while free space is below the reserve. The index store and the
 // cluster state need the reserve to keep running and to delete data.
 type spaceMonitor struct {
 	store   *Store
-	written perf.Gauge   // bytes
-	due     atomic.Int64 // the value of written at which to look again
+	written perf.Gauge   // total bytes written
+	due     atomic.Int64 // the value of written at which to check again
 	wake    chan struct{}
 	stop    chan struct{}
 }
 
-// Bytes and times between looks at the free space.
+// Intervals between checks of the free space, in bytes written and in time.
 const (
 	spaceLookBytesMin = 1 << 20
 	spaceLookBytesMax = 64 << 20
@@ -36,7 +36,7 @@ func newSpaceMonitor(s *Store) *spaceMonitor {
 // wrote counts written bytes and checks the free space when that is due.
 func (p *spaceMonitor) wrote(bytes int64) {
 	if p.count(bytes) {
-		p.look()
+		p.check()
 	}
 }
 
@@ -47,7 +47,7 @@ func (p *spaceMonitor) wroteOnLoop(bytes int64) {
 	}
 }
 
-// count reports to one caller that a check is due.
+// count adds to the bytes written. When a check is due, it returns true to exactly one caller.
 func (p *spaceMonitor) count(bytes int64) bool {
 	p.written.Add(bytes)
 	due := p.due.Load()
@@ -59,8 +59,8 @@ func (p *spaceMonitor) step(free int64) int64 {
 	return max(p.store.opts.ReserveBytes/4, spaceLookBytesMin, min(free/1024, spaceLookBytesMax))
 }
 
-// look compares the free space with the reserve, where the directory is still there.
-func (p *spaceMonitor) look() {
+// check compares the free space with the reserve, provided that the directory is still in place.
+func (p *spaceMonitor) check() {
 	if p.store.checkPlace() != nil {
 		return
 	}
@@ -80,7 +80,7 @@ func (p *spaceMonitor) look() {
 		}
 	}
 	if !low && metrics.SpaceLow.CompareAndSwap(1, 0) {
-		p.store.log.Info("disk has space again: appends are taken", "dir", p.store.opts.Dir, "free_bytes", free)
+		p.store.log.Info("disk has space again: appends are accepted", "dir", p.store.opts.Dir, "free_bytes", free)
 	}
 }
 
@@ -94,7 +94,7 @@ func (p *spaceMonitor) run() {
 		case <-p.wake:
 		case <-timer.C:
 		}
-		p.look()
+		p.check()
 		next := spaceLookIdle
 		if p.store.metrics.SpaceLow.Load() != 0 {
 			next = spaceLookFull

@@ -7,23 +7,23 @@ import (
 	"millrace/engine/model"
 )
 
-// Lease is a claim on stored bytes that are in memory and in no segment.
+// Lease is a claim on stored bytes that are held in memory rather than in a segment file.
 type Lease interface {
-	// Place names where the bytes came from.
+	// Place describes the origin of the bytes, for errors and logs.
 	Place() string
 	Release()
 }
 
-// Span is a lease on stored bytes, given by Reader.Read or Borrow: whole appends and blocks, of which
-// the first may stand inside its append. Its owner uses it again and again; Release ends the lease. A Span
-// belongs to one goroutine at a time.
+// Span is a lease on stored bytes, obtained from Reader.Read or Borrow. It holds whole appends and blocks, and may begin at a
+// block in the middle of an append. Release ends the lease, after which the Span can be reused. It is not safe for concurrent
+// use.
 type Span struct {
 	// Header is the header of the append that the first byte belongs to.
 	Header model.AppendHeader
-	// AtBlock: the bytes begin with a block header (a continuation), not with an append header.
+	// AtBlock means that the bytes begin with a block header, in the middle of an append, rather than with an append header.
 	AtBlock bool
-	// Offset is the offset that was asked for, or, where that was removed, the next one there is. Records
-	// below it at the beginning of the bytes are not wanted.
+	// Offset is the requested offset or, if that was removed, the next existing one. The caller must skip any leading records
+	// below it.
 	Offset int64
 	// LogEnd is the shard's log end when the bytes were chosen.
 	LogEnd int64
@@ -31,19 +31,20 @@ type Span struct {
 	handle     *handle
 	mapping    diskio.Mapping
 	start, end int64       // positions
-	resident   bool        // known to be
-	walk       walk        // of the read
-	resume     resumePoint // replaces the index for a read behind damage
+	resident   bool        // the bytes are known to be in memory
+	walk       walk        // state of the read's search, kept here to avoid an allocation
+	resume     resumePoint // used instead of the index for a read past damage
 	lease      Lease
 	borrowed   []byte
 }
 
-// Borrow makes b[start:end] the bytes of a released span, until Release passes to the lease. The caller sets the exported fields.
+// Borrow makes a released span refer to b[start:end], which lease owns. Releasing the span releases the lease. The caller sets
+// the exported fields.
 func (sp *Span) Borrow(lease Lease, b []byte, start, end int) {
 	sp.lease, sp.borrowed, sp.start, sp.end = lease, b[start:end], int64(start), int64(end)
 }
 
-// Borrowed reports whether the bytes are in no segment.
+// Borrowed reports whether the bytes came from Borrow rather than from a segment.
 func (sp *Span) Borrowed() bool { return sp.lease != nil }
 
 // SegmentEndsBelow reports whether the bytes are from a sealed segment that ends below offset. A span never goes beyond its segment.
@@ -51,8 +52,8 @@ func (sp *Span) SegmentEndsBelow(offset int64) bool {
 	return sp.handle != nil && sp.handle.segment.sealed.Load() && sp.handle.segment.next.Load() < offset
 }
 
-// Bytes returns the leased bytes, none where the log ends at the offset. They may be touched only while
-// Resident, or after Load, and under diskio.Guard; they are not verified.
+// Bytes returns the leased bytes, which are not verified, and are empty at the log end. They may be accessed only under
+// diskio.Guard, and only if Resident is true or after Load.
 func (sp *Span) Bytes() []byte {
 	if sp.handle == nil {
 		return sp.borrowed
@@ -63,7 +64,7 @@ func (sp *Span) Bytes() []byte {
 // Len returns the number of leased bytes.
 func (sp *Span) Len() int { return int(sp.end - sp.start) }
 
-// Resident tells whether all bytes are in memory. It does not block.
+// Resident reports whether all bytes are in memory. It does not block.
 func (sp *Span) Resident() bool {
 	if sp.handle != nil && !sp.resident {
 		sp.resident = sp.mapping.Resident(sp.start, sp.end)
@@ -82,7 +83,7 @@ func (sp *Span) Load() error {
 	return nil
 }
 
-// Place names segment and position of the first byte, for errors and logs.
+// Place describes the segment and position of the first byte, for errors and logs.
 func (sp *Span) Place() string {
 	segment, position := sp.PlaceOf(0)
 	if segment == "" {
@@ -91,8 +92,7 @@ func (sp *Span) Place() string {
 	return fmt.Sprintf("%s at %d", segment, position)
 }
 
-// PlaceOf returns the segment's file and the position in it of the i-th of the bytes; "" and -1 of a span
-// without bytes.
+// PlaceOf returns the segment file and the position of the span's i-th byte. For an empty span it returns "" and -1.
 func (sp *Span) PlaceOf(i int) (segment string, position int64) {
 	if sp.lease != nil {
 		return sp.lease.Place(), sp.start + int64(i)
@@ -103,7 +103,7 @@ func (sp *Span) PlaceOf(i int) (segment string, position int64) {
 	return sp.handle.segment.path, sp.start + int64(i)
 }
 
-// Release ends the lease. A Span without one may be released.
+// Release ends the lease. It does nothing if there is none.
 func (sp *Span) Release() {
 	if h := sp.handle; h != nil {
 		sp.handle, sp.mapping, sp.start, sp.end, sp.resident = nil, nil, 0, 0, false

@@ -20,10 +20,10 @@ import (
 	"millrace/perf"
 )
 
-// Store is a data directory: its shards, the index store and the goroutines that write, sync and tidy.
+// Store manages one data directory: its shards, its index store, and the goroutines that write, fsync and clean up.
 type Store struct {
 	opts    Options
-	clock   perf.SteadyClock // steadies opts.Now
+	clock   perf.SteadyClock // filters jumps out of opts.Now
 	fs      diskio.FS
 	pool    *perf.Pool
 	log     *slog.Logger
@@ -31,7 +31,7 @@ type Store struct {
 	upkeep  atomic.Pointer[Upkeep]
 
 	lock      io.Closer
-	place     diskio.Place // of the directory
+	place     diskio.Place // device and inode of the directory
 	index     *indexstore.Store
 	handles   handleCache
 	readAhead readAhead
@@ -43,11 +43,11 @@ type Store struct {
 
 	writers      []*writer
 	writersStop  chan struct{}
-	stalled      atomic.Int64 // goroutines in a write that their writer has left behind
+	stalled      atomic.Int64 // goroutines stuck in a write, whose writer has continued on a new goroutine
 	ringBytesMin int64
 	opener       *opener
 	committers   []*groupCommitter
-	syncEnded    *sync.Cond // a group's syncs did; its lock guards segment.syncs
+	syncEnded    *sync.Cond // signalled when a batch of fsyncs ends; its lock guards segment.syncs
 	flushTimer   *flushTimer
 	fileReaper   *fileReaper
 	indexer      *indexer
@@ -59,27 +59,27 @@ type Store struct {
 	compaction   *compactionScheduler
 	space        *spaceMonitor
 	progress     progress
-	deliverers   sync.Pool      // for callers that own none
+	deliverers   sync.Pool      // for callers without a deliverer of their own
 	tasks        sync.WaitGroup // the goroutines that write
-	helpers      sync.WaitGroup // all others
+	helpers      sync.WaitGroup // all other goroutines
 
 	appendWarnings logs.Limiter
 	openWarnings   logs.Limiter
 	damageWarnings logs.Limiter
 
-	failed  atomic.Pointer[error] // a fsync failed: no more writes
-	refused atomic.Pointer[error] // the last write of log bytes, for want of what there may be again
+	failed  atomic.Pointer[error] // set once a write or fsync has failed permanently
+	refused atomic.Pointer[error] // set while the last segment write failed for a temporary shortage
 	closing atomic.Bool
-	// stopping: GiveUp was called, and long work is left to the next start.
+	// stopping is set by GiveUp. Long-running work is then left to the next start.
 	stopping atomic.Bool
-	// cleanMark: the clean-stop mark is on the disk and must go before anything is written.
+	// cleanMark means that the clean-stop mark is on disk. It must be removed before anything is written.
 	cleanMark atomic.Bool
 	markMu    sync.Mutex
 	lost      atomic.Bool // a shard ends earlier than its last checkpoint says
-	unsaved   bool        // a sync failed before the start, see noteSyncFailed
+	unsaved   bool        // an fsync failed in the previous run; see noteSyncFailed
 
-	// catalogue is held over a commit of what a shard's log consists of, so that no checkpoint brings back
-	// what a truncation or deletion removed.
+	// catalogue is held while committing a change to a shard's segment list, so that no checkpoint restores what a truncation
+	// or deletion removed.
 	catalogue sync.Mutex
 
 	mu      sync.RWMutex
@@ -88,7 +88,7 @@ type Store struct {
 	remains map[model.ShardID]bool   // dropped, but the directory is still in place
 }
 
-// loopEntry is where the appends of one event loop go.
+// loopEntry holds the sink and the ring writer of one event loop.
 type loopEntry struct {
 	sink Sink
 	ring *ringWriter
@@ -130,7 +130,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		lock.Close()
 		return nil, err
 	}
-	s.space.look()
+	s.space.check()
 	s.metrics.RecoveryNanos.Store(int64(time.Since(start)))
 	s.start()
 	return s, nil
@@ -178,7 +178,8 @@ type backgroundTask struct {
 	stop chan struct{}
 }
 
-// backgroundTasks lists the store's goroutines except the writers, which have to stop first, and those of jobsStop.
+// backgroundTasks lists the store's goroutines, except the writers, which must stop first, and the segment jobs, which jobsStop
+// stops.
 func (s *Store) backgroundTasks() []backgroundTask {
 	tasks := []backgroundTask{
 		{s.flushTimer.run, s.flushTimer.stop},
@@ -195,16 +196,15 @@ func (s *Store) backgroundTasks() []backgroundTask {
 	return tasks
 }
 
-// Clean tells whether the last stop was clean. After one that was not, the caller raises the leader epochs
-// before it makes shards leaders: records that a power cut took may have been read. A log that lost its end in another
-// way since the stop is as bad: its offsets are given out again.
+// Clean reports whether the last stop was clean and no log has lost its tail since. If not, the caller must raise the leader
+// epochs before making shards leaders, because consumers may have read lost records whose offsets will be reused.
 func (s *Store) Clean() bool { return s.clean && !s.lost.Load() }
 
 // Metrics returns the counters.
 func (s *Store) Metrics() *Metrics { return s.metrics }
 
-// SetSinks sets where finished appends go, one sink for each event loop. Appends of loops without one are
-// dropped when they finish. Calls must not overlap.
+// SetSinks sets the sinks that receive completed appends, one per event loop. The results for a loop without a sink are
+// discarded. Calls must not overlap.
 func (s *Store) SetSinks(sinks []Sink) {
 	var before []loopEntry
 	if p := s.loops.Load(); p != nil {
@@ -226,7 +226,7 @@ func (s *Store) SetSinks(sinks []Sink) {
 	}
 }
 
-// SetUpkeep changes the settings of what goes on in the background. A compaction under way follows the rate at once.
+// SetUpkeep changes the settings of background work. A running compaction adopts the new rate limit at once.
 func (s *Store) SetUpkeep(u Upkeep) {
 	u.EnsureDefaults()
 	s.upkeep.Store(&u)
@@ -239,12 +239,12 @@ func (s *Store) loopList() []loopEntry { return *s.loops.Load() }
 
 func (s *Store) nowMillis() int64 { return s.clock.Millis(s.opts.Now()) }
 
-// AppendTime converts a result of time.Now to the timestamp that the broker gives records. It does not follow a clock that is set
-// back at once, since retention would take those records for old ones if the clock was wrong.
+// AppendTime converts a result of time.Now to the timestamp that the broker assigns to records. It does not immediately follow
+// a clock that is set back, because if that clock were wrong, retention would treat those records as old.
 func (s *Store) AppendTime(now time.Time) int64 { return s.clock.Latest(now) }
 
-// Failed returns why the directory takes no more writes: a write or fsync failed, and what of the written bytes is on
-// the disk is unknown. Reads go on. It is nil otherwise.
+// Failed returns the reason why the directory accepts no more writes, or nil. After a failed write or fsync it is unknown which
+// bytes reached the disk. Reads continue.
 func (s *Store) Failed() error {
 	if p := s.failed.Load(); p != nil {
 		return *p
@@ -252,11 +252,13 @@ func (s *Store) Failed() error {
 	return nil
 }
 
-// fail stops all writes for good and returns what later appends are answered.
+// fail stops all writes permanently, and returns the error that later appends get.
 func (s *Store) fail(err error) error {
-	wrapped := fmt.Errorf("%w: writes to %s have stopped until a restart, also where its disk is back before: %w", ErrStorage, s.opts.Dir, err)
+	wrapped := fmt.Errorf("%w: writes to %s have stopped until a restart, even if its disk recovers first: %w",
+		ErrStorage, s.opts.Dir, err)
 	if s.failed.CompareAndSwap(nil, &wrapped) {
-		s.log.Error("data directory takes no more writes: mend its disk, or mount it, and restart the broker", "dir", s.opts.Dir, "err", err)
+		s.log.Error("data directory takes no more writes: repair or mount its disk, and restart the broker",
+			"dir", s.opts.Dir, "err", err)
 		if !diskio.Short(err) {
 			s.witness.revoke()
 		}
@@ -264,39 +266,39 @@ func (s *Store) fail(err error) error {
 	return s.Failed()
 }
 
-// checkPlace stops all writes where the directory is gone from its path, or another stands there: files would be made in
-// a place where the next start does not look, as under a mount that is gone.
+// checkPlace stops all writes if the directory has vanished from its path or been replaced, as after an unmount. New files
+// would otherwise be created where the next start does not find them.
 func (s *Store) checkPlace() error {
 	place, err := s.fs.Place(s.opts.Dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return s.fail(err)
 	case err == nil && place != s.place:
-		return s.fail(errors.New("another directory stands in its place"))
+		return s.fail(errors.New("it was replaced by another directory"))
 	}
 	return nil
 }
 
-// writeFailed is fail for a write of log bytes, unless it failed for want of what there may be again.
+// writeFailed handles a failed segment write. It fails the store, unless the cause is a temporary shortage such as a full disk.
 func (s *Store) writeFailed(err error) {
 	if !diskio.Short(err) {
 		s.fail(err)
 		return
 	}
 	refused := fmt.Errorf("%s: the last write was refused, and each append tries again: %w", s.opts.Dir, err)
-	s.refused.Store(&refused) // each append that fails is logged, within bounds
-	s.space.look()
+	s.refused.Store(&refused) // not logged here: warnAppend logs the failed appends
+	s.space.check()
 }
 
-// writeTaken notes that log bytes were written.
+// writeTaken records a successful segment write, which clears refused.
 func (s *Store) writeTaken() {
 	if s.refused.Load() != nil {
 		s.refused.Store(nil)
 	}
 }
 
-// Waiting returns why appends are refused, or changes wait, until there is room again or whatever else the host is short
-// of; nil where nothing waits. It does not block.
+// Waiting returns the temporary shortage, such as a full disk, for which appends are refused or index store changes are
+// stalled, or nil if there is none. It does not block.
 func (s *Store) Waiting() error {
 	if s.offline {
 		return nil
@@ -312,7 +314,7 @@ func (s *Store) Waiting() error {
 	return errors.Join(full, refused, s.index.Fence.Waiting())
 }
 
-// refusal returns why no append is taken now.
+// refusal returns the reason why the store cannot accept appends now, or nil.
 func (s *Store) refusal() error {
 	if p := s.failed.Load(); p != nil {
 		return *p
@@ -330,13 +332,13 @@ func (s *Store) refusal() error {
 	return nil
 }
 
-// shortage returns what appends have to wait for. It clears without a write being tried.
+// shortage returns the resource shortage that blocks appends, or nil. It clears by itself, without a write being attempted.
 func (s *Store) shortage() error {
 	if s.metrics.SpaceLow.Load() != 0 {
 		return errSpaceLow
 	}
 	if err := s.index.Fence.Waiting(); err != nil {
-		return fmt.Errorf("%w: the index store waits: %w", ErrStorage, err)
+		return fmt.Errorf("%w: the index store is stalled: %w", ErrStorage, err)
 	}
 	return nil
 }
@@ -358,8 +360,8 @@ func (s *Store) markUnclean() error {
 	return nil
 }
 
-// GiveUp ends what waits until there is room again, at the price of a stop that is not clean, and cuts DropShards
-// short. A stop begins with it.
+// GiveUp aborts operations that are waiting for disk space, which makes the stop unclean, and cuts DropShards short. It is the
+// first step of a shutdown.
 func (s *Store) GiveUp() {
 	s.stopping.Store(true)
 	if !s.offline {
@@ -367,8 +369,8 @@ func (s *Store) GiveUp() {
 	}
 }
 
-// Close writes what has gathered, makes everything durable, takes a checkpoint of every shard and leaves
-// the clean-stop mark. Submit answers ErrClosed from then on. It blocks.
+// Close writes and fsyncs all accepted appends, checkpoints every shard, and sets the clean-stop mark. From then on Submit
+// returns ErrClosed. It blocks.
 func (s *Store) Close() error {
 	if s.closing.Swap(true) {
 		return ErrClosed
@@ -392,7 +394,7 @@ func (s *Store) Close() error {
 	return errors.Join(err, s.index.Close(), s.lock.Close())
 }
 
-// stopWriting waits until what has gathered is written. Nothing new gathers once closing is set.
+// stopWriting waits until all accepted appends are written. No new ones are accepted once closing is set.
 func (s *Store) stopWriting() {
 	for _, l := range s.loopList() {
 		l.ring.close()
@@ -404,7 +406,7 @@ func (s *Store) stopWriting() {
 	s.tasks.Wait()
 }
 
-// closeClean leaves the mark by which the next start trusts everything.
+// closeClean sets the clean-stop mark, which lets the next start skip the recovery scan.
 func (s *Store) closeClean() error {
 	if err := s.Failed(); err != nil {
 		return err

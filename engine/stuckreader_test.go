@@ -48,7 +48,7 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 			if _, _, _, found, err := sh.Reader().OffsetForTimestamp(0); !found || err != nil {
 				t.Errorf("search by time: found %v, %v", found, err)
 			}
-			s.compaction.look(time.Now(), time.Now())
+			s.compaction.compactDue(time.Now(), time.Now())
 			wantLog(t, sh, compacted)
 		})
 	}

@@ -10,8 +10,8 @@ import (
 	"millrace/packed"
 )
 
-// OffsetForTimestamp finds the first record, in order of offsets, that is not older than ts, in
-// [log start, high watermark). found is false where there is none. It blocks.
+// OffsetForTimestamp finds the first record in [log start, high watermark) whose timestamp is at least ts. found is false if
+// there is none. It blocks.
 func (r *Reader) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch int32, found bool, err error) {
 	if err := r.shard.unusable(); err != nil {
 		return -1, -1, -1, false, err
@@ -38,8 +38,8 @@ func (r *Reader) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch in
 	return -1, -1, -1, false, nil
 }
 
-// MaxTimestamp finds the first record that has the largest timestamp of all in [log start, high watermark).
-// found is false where no record has a time. It blocks.
+// MaxTimestamp finds the first record with the largest timestamp in [log start, high watermark). found is false if no record
+// has a timestamp. It blocks.
 func (r *Reader) MaxTimestamp() (offset, timestamp int64, epoch int32, found bool, err error) {
 	if err := r.shard.unusable(); err != nil {
 		return -1, -1, -1, false, err
@@ -53,7 +53,7 @@ func (r *Reader) MaxTimestamp() (offset, timestamp int64, epoch int32, found boo
 		}
 		search := timeSearch{from: start, below: end, ts: s.maxTimestamp.Load()}
 		if s.maxTimestampBase.Load() < start {
-			// The append that had it may lie below the log start: look at all.
+			// The segment's largest timestamp may lie below the log start, so scan all appends.
 			search.ts, search.largest = math.MinInt64, true
 		}
 		err := s.search(&search)
@@ -72,13 +72,13 @@ func (r *Reader) MaxTimestamp() (offset, timestamp int64, epoch int32, found boo
 		}
 	}
 	if !best.found || best.timestamp < 0 {
-		return -1, -1, -1, false, nil // -1 is no time
+		return -1, -1, -1, false, nil // a timestamp of -1 means none
 	}
 	return best.offset, best.timestamp, best.epoch, true, nil
 }
 
-// timeSearch looks through a segment for a record by time, skipping appends by their headers. It reads a
-// mapping: run it under diskio.Guard.
+// timeSearch searches a segment for a record by timestamp, using append headers to skip ahead. It reads a mapping, so it must
+// run under diskio.Guard.
 type timeSearch struct {
 	from, below int64 // offsets
 	ts          int64
@@ -96,7 +96,7 @@ type timeSearch struct {
 	epoch             int32
 }
 
-// search runs a search from the index entry before which every record is older.
+// search runs t on the segment, starting at the last index entry before which all records are too old.
 func (s *segment) search(t *timeSearch) error {
 	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *segment) search(t *timeSearch) error {
 	}
 	err = Guard(t)
 	if err != nil && t.position == entry.Position && entry.Position != ondisk.SegmentHeaderSize {
-		// The entry was wrong.
+		// The index entry was wrong; retry from the start of the segment.
 		t.position, t.loaded = ondisk.SegmentHeaderSize, 0
 		err = Guard(t)
 	}
@@ -188,7 +188,7 @@ func (t *timeSearch) RunGuarded() error {
 	return nil
 }
 
-// scanAppend looks at the records of an append, whose blocks it verifies.
+// scanAppend verifies an append's blocks and searches its records for a timestamp of at least least.
 func (t *timeSearch) scanAppend(h *model.AppendHeader, least int64) error {
 	end := t.position + int64(h.Length)
 	if err := t.load(t.position, end); err != nil {

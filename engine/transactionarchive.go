@@ -12,16 +12,17 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// A shard keeps its newest ended transactions in memory. Checkpoints move older ones to the index store in blocks, from where readers
-// that are far behind get them.
+// A shard keeps its newest completed transactions in memory. Checkpoints move older ones to the index store in blocks, where
+// lagging readers load them.
 
 // archiveBlockDefault is the number of transactions in a block. After a checkpoint memory holds fewer than twice as many.
 const archiveBlockDefault = 512
 
-// archive says which ended transactions are only in the index store: those with markers in [start, end). Its blocks may have others.
+// archive describes the completed transactions that exist only in the index store: those with markers in [start, end). The
+// stored blocks may also contain others.
 type archive struct {
 	start, end int64
-	cuts       int // so far; a block that was read or written across one may be void
+	cuts       int // counts truncations; a block that was read or written across one may be invalid
 }
 
 func (a archive) holdsFrom(offset int64) bool { return max(a.start, offset) < a.end }
@@ -30,7 +31,8 @@ func markerKey(marker int64) []byte { return binary.BigEndian.AppendUint64(nil, 
 
 var errEnoughBlocks = errors.New("enough blocks are read")
 
-// readArchive appends to list the archived transactions from the block that holds offset on, at most so many blocks. It blocks.
+// readArchive appends archived transactions to list, starting with the block that holds offset and reading at most the given
+// number of blocks. It blocks.
 func (l *transactionLog) readArchive(list []transaction, a archive, offset int64, blocks int) (_ []transaction, err error) {
 	sh := l.shard
 	err = sh.store.index.ScanState(ondisk.KeyArchive, sh.id, markerKey(max(a.start, offset)), markerKey(a.end), func(value []byte) error {
@@ -41,7 +43,7 @@ func (l *transactionLog) readArchive(list []transaction, a archive, offset int64
 		for b := range slices.Chunk(value[1:], transactionSize) {
 			list = append(list, parseTransaction(b))
 		}
-		if list[len(list)-1].marker < max(a.start, offset) { // it is not the block that its key names, and a reader would get no further
+		if list[len(list)-1].marker < max(a.start, offset) { // the block does not match its key, and a reader would loop
 			return ErrCorrupt
 		}
 		blocks--
@@ -51,7 +53,7 @@ func (l *transactionLog) readArchive(list []transaction, a archive, offset int64
 		return nil
 	})
 	if err == nil && (len(list) == 0 || list[len(list)-1].marker+1 != a.end) {
-		err = ErrCorrupt // to go on would show aborted records
+		err = ErrCorrupt // continuing would expose aborted records
 	}
 	if err != nil && err != errEnoughBlocks {
 		return nil, fmt.Errorf("%w: aborted transactions of %s from offset %d: %w", ErrStorage, sh.id, offset, err)
@@ -59,7 +61,8 @@ func (l *transactionLog) readArchive(list []transaction, a archive, offset int64
 	return list, nil
 }
 
-// archiveOldest adds to a checkpoint the blocks that are due. It returns the archive that results, and how many transactions enter it.
+// archiveOldest adds the blocks that are due for archiving to a checkpoint. It returns the resulting archive and the number of
+// transactions moved into it.
 func (l *transactionLog) archiveOldest(c *stateCheckpoint) (after archive, moved int) {
 	after = l.archive
 	if l.staleBlocks {
@@ -79,7 +82,8 @@ func (l *transactionLog) archiveOldest(c *stateCheckpoint) (after archive, moved
 	return after, moved
 }
 
-// archived frees the memory of what a committed checkpoint has moved, and reports whether that still counts.
+// archived frees the transactions that a committed checkpoint moved to the archive. It returns false if a truncation has
+// invalidated the move.
 func (l *transactionLog) archived(after archive) bool {
 	if after.cuts != l.archive.cuts {
 		return false
@@ -91,8 +95,8 @@ func (l *transactionLog) archived(after archive) bool {
 	return true
 }
 
-// unarchive prepares a truncation at end. If that reaches into the archive, as one far below the high watermark may, all of it
-// returns to memory until the next checkpoint. It releases Shard.mu while it reads.
+// unarchive prepares a truncation at end. If that reaches into the archive, as a truncation far below the high watermark may,
+// the whole archive is loaded back into memory until the next checkpoint. It releases Shard.mu while it reads.
 func (l *transactionLog) unarchive(end int64) (err error) {
 	l.mu.Lock()
 	l.archive.cuts++

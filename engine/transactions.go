@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// endingMax bounds the transactions that wait for the high watermark. Only a scan of the whole log gets there.
+	// endingMax limits the transactions whose markers wait for the high watermark. Only a scan of the whole log reaches the
+	// limit.
 	endingMax = 1 << 16
-	// anchorOffsets is the distance between the committed transactions that are kept, from which a truncation replays the log.
+	// anchorOffsets is the minimum distance between anchors: committed transactions that are kept only as points from which a
+	// truncation can replay the log.
 	anchorOffsets = 1 << 16
 )
 
@@ -19,19 +21,19 @@ const (
 type transaction struct {
 	producer int64
 	first    int64
-	marker   int64 // this and the next are 0 while it is open
+	marker   int64 // the marker's offset; marker and stableAfter are 0 while the transaction is open
 	// stableAfter is the first offset of the oldest transaction that was open after the marker, or else the next offset.
 	stableAfter int64
 	epoch       int16
 	aborted     bool
 }
 
-// transactionTable holds a shard's transactions. It is pure and is guarded by its owner.
+// transactionTable holds a shard's transactions. It has no lock of its own; its owner guards it.
 type transactionTable struct {
-	open    []transaction   // by first offset
-	firstOf map[int64]int64 // of each open one, by producer
-	ending  []transaction   // by marker, which is not yet below the high watermark
-	ended   []transaction   // by marker: aborted ones and anchors, as far as they are not archived
+	open    []transaction   // ordered by first offset
+	firstOf map[int64]int64 // the first offset of each open transaction, by producer id
+	ending  []transaction   // those whose marker is not yet below the high watermark, in marker order
+	ended   []transaction   // aborted transactions and anchors that are not archived, in marker order
 
 	// forgottenEnd is the offset after the last marker of a transaction that is in none of the lists.
 	forgottenEnd int64
@@ -57,7 +59,8 @@ func (t *transactionTable) find(producer int64) (int, bool) {
 	return 0, false
 }
 
-// apply notes an append. One that compaction has emptied opens nothing, since its marker may be gone.
+// apply updates the table for an append. An append that compaction has emptied opens no transaction, since its marker may have
+// been removed.
 func (t *transactionTable) apply(h *model.AppendHeader, stored []byte) {
 	switch i, open := t.find(h.ProducerID); {
 	case h.Flags&model.FlagTransactional == 0:
@@ -70,7 +73,7 @@ func (t *transactionTable) apply(h *model.AppendHeader, stored []byte) {
 	}
 }
 
-// reopen makes x its producer's open transaction, unless an older one is.
+// reopen makes x its producer's open transaction, unless an older one is already open.
 func (t *transactionTable) reopen(x transaction) {
 	if i, ok := t.find(x.producer); ok {
 		if t.open[i].first <= x.first {
@@ -100,7 +103,7 @@ func (t *transactionTable) end(i int, marker int64, aborted bool) {
 	}
 }
 
-// settle takes a new high watermark.
+// settle completes the ending transactions whose markers are below the new high watermark.
 func (t *transactionTable) settle(high int64) {
 	n := fromMarker(t.ending, high)
 	for _, x := range t.ending[:n] {
@@ -125,8 +128,8 @@ func (t *transactionTable) firstUnstable() int64 {
 	return math.MaxInt64
 }
 
-// rewind takes back the appends from end on: transactions that begin there go, and those that only end there are open again.
-// It returns what it took out of ended. Forgotten ones are the caller's to reopen.
+// rewind undoes the appends from end on. Transactions that begin there are removed, and those that only end there are open
+// again. It returns the entries that it removed from ended. The caller must reopen transactions that the table has forgotten.
 func (t *transactionTable) rewind(end int64) (removed []transaction) {
 	i, _ := slices.BinarySearchFunc(t.open, end, byFirst)
 	for _, x := range t.open[i:] {
@@ -145,7 +148,7 @@ func (t *transactionTable) rewind(end int64) (removed []transaction) {
 	return removed
 }
 
-// replayStart returns an offset below which no transaction began that was open at end.
+// replayStart returns a lower bound on the first offset of any transaction that was open at end.
 func (t *transactionTable) replayStart(end int64) int64 {
 	if i := fromMarker(t.ended, end); i > 0 {
 		return t.ended[i-1].stableAfter

@@ -13,25 +13,25 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// keyTransaction is the kind of the index store keys of transactions. After the shard comes the marker's offset (u64) of an
-// ended one, or nothing for the entry that holds the open and ending ones and the bounds of the archive.
+// keyTransaction is the key prefix of transactions in the index store. For a completed transaction, the shard id is followed by
+// the marker's offset (u64). The key without an offset holds the open and ending transactions and the bounds of the archive.
 const keyTransaction = 't'
 
 // transactionLog is the logState that keeps a transactionTable in step with the log. Its checkpoints include pending appends,
-// which the cut of a recovery takes back.
+// which recovery undoes in cut.
 type transactionLog struct {
-	// stable bounds the last stable offset. It falls before the high watermark can pass a new transaction.
+	// stable is an upper bound on the last stable offset. It is lowered before the high watermark can pass a new transaction.
 	stable atomic.Int64
 
-	// mu lets readers at the table without Shard.mu, which is held while records are encoded. Changes need both.
+	// mu lets readers access the table without Shard.mu, which is held while records are encoded. Changes need both locks.
 	mu sync.Mutex
 	transactionTable
 	archive archive
 
 	shard   *Shard
 	changed bool    // since the last checkpoint
-	saved   int     // of ended, at least the first so many are in the index store
-	deleted []int64 // markers of those that must leave it
+	saved   int     // at least ended[:saved] is in the index store
+	deleted []int64 // marker offsets of the transactions to delete from the index store
 
 	staleBlocks bool // the index store has blocks outside the archive
 	cutting     bool // a truncation is prepared, so nothing is archived
@@ -90,7 +90,7 @@ func (l *transactionLog) delete(list []transaction) {
 	}
 }
 
-// cut reads the log only if it takes markers from below the high watermark, as after an unclean election.
+// cut replays the log only if the truncation removes markers below the high watermark, as after an unclean election.
 func (l *transactionLog) cut(c *logCut) func() {
 	l.cutting = true
 	if err := l.unarchive(c.end); err != nil {

@@ -8,7 +8,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// enter keeps appends out and waits until nothing is under way. leave lets them in again.
+// enter begins the shard's exclusive section: it refuses new appends and waits for those in progress. leave ends it.
 func (sh *Shard) enter() error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -83,10 +83,10 @@ func (sh *Shard) truncateTo(offset int64) error {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
 	if s.generation > 1 {
-		// Between two appends there may be nothing: the log ends with the one below.
+		// A compacted segment may have a gap between appends. The log then ends with the append below the gap.
 		cut = min(cut, below.next)
 	}
-	// An append that reaches over the log start is cut whole, but no offset below the log start comes again.
+	// An append that spans the log start is removed whole, but offsets below the log start are never reused.
 	cut = max(cut, sh.logStart.Load())
 	c := &logCut{end: cut, segments: list.segments[:i+1], position: position, batch: sh.store.index.NewBatch()}
 	cutStatesLocked, err := sh.prepareCut(c)
@@ -99,7 +99,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	var group syncGroup
 	group.add(sh)
 	if err := group.sync(sh.store); err != nil {
-		return err // for good
+		return err // the store has failed permanently
 	}
 	kept, gone := list.segments[:i+1], list.segments[i+1:]
 	if position == ondisk.SegmentHeaderSize {

@@ -8,12 +8,12 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// Bounds of a walk over mapped bytes.
+// Limits of a walk over mapped bytes.
 const (
-	// residencyStep is how much is asked for at once whether it is resident; one question costs 0.4 us.
+	// residencyStep is the range covered by one check of page cache residency. A check costs 0.4 us.
 	residencyStep = 256 << 10
-	// walkMax is the distance after which a walk gives up on a thin index; entries stand a stride apart, and
-	// an append or block beyond that is stepped over whatever its size.
+	// A walk concludes that index entries are missing once it has covered more than walkMax bytes and stepsMin appends. Entries
+	// are normally IndexStride apart, but a single append or block may be of any size.
 	walkMax  = 4 * ondisk.IndexStride
 	stepsMin = 4
 )
@@ -28,10 +28,10 @@ type walk struct {
 
 	from   ondisk.IndexEntry // where to begin
 	offset int64             // what to find
-	most   int64             // bytes wished
-	ending int64             // position wished for the end
+	most   int64             // the requested number of bytes
+	ending int64             // the requested end position
 	floor  ondisk.IndexEntry // an entry at or below ending
-	floors bool              // there is one
+	floors bool              // floor is valid
 
 	resident       int64 // [residentFrom, resident) is known to be in memory
 	residentFrom   int64
@@ -42,7 +42,7 @@ type walk struct {
 	nextHeader     model.AppendHeader
 }
 
-// RunGuarded carries the walk out. Errors: ErrNeedsLoad, errBadLanding, errThinIndex, ErrCorrupt.
+// RunGuarded performs the walk. Errors: ErrNeedsLoad, errBadLanding, errThinIndex, ErrCorrupt.
 func (w *walk) RunGuarded() error {
 	if err := w.seek(); err != nil {
 		return err
@@ -56,8 +56,8 @@ func (w *walk) RunGuarded() error {
 	return nil
 }
 
-// widen adds the block after the first where that is all there is and its append goes on: compaction may have removed
-// the offset and all behind it from the first, and a reader would find nothing to go on with.
+// widen extends a result of one block by the next block of the same append. Compaction may have removed the requested offset
+// and all later ones from the first block, and the reader would then make no progress.
 func (w *walk) widen() error {
 	first, err := w.unitEnd(w.start, w.headerPosition, &w.header)
 	if err != nil || w.end > first || first >= w.headerPosition+int64(w.header.Length) {
@@ -67,8 +67,8 @@ func (w *walk) widen() error {
 	return err
 }
 
-// bytes returns [pos, pos+n) after making sure that touching it does not stall, nil with ok where the
-// segment ends before.
+// bytes returns the range [pos, pos+n) after making sure that accessing it will not wait for the disk. A range past the
+// published end is ErrCorrupt.
 func (w *walk) bytes(pos, n int64) ([]byte, error) {
 	end := pos + n
 	if end > w.limit {
@@ -134,7 +134,7 @@ func (w *walk) land(e *ondisk.IndexEntry, h *model.AppendHeader) (position int64
 	if err := w.parseHeader(position, h); err != nil {
 		return 0, err
 	}
-	// Of a segment's first appends compaction may have removed some.
+	// Compaction may have removed the first appends of a segment.
 	before := e.Offset < h.BaseOffset && position != ondisk.SegmentHeaderSize
 	if before || e.Offset > h.LastOffset || e.Position >= position+int64(h.Length) {
 		return 0, fmt.Errorf("%w: %s at %d: append of offsets %d to %d instead of %d", ErrCorrupt,
@@ -179,8 +179,8 @@ func (w *walk) seek() error {
 	return w.seekBlock(first)
 }
 
-// seekBlock steps over the blocks of the append that end before the offset. What a block begins with is not
-// verified here; the reader verifies the block that it serves, and a wrong choice cannot pass that.
+// seekBlock skips the append's blocks that end before the offset. It does not verify their checksums: the reader verifies the
+// block that it serves, which would expose a wrong choice.
 func (w *walk) seekBlock(pos int64) error {
 	first := w.headerPosition + model.HeaderSize
 	for {
@@ -211,8 +211,7 @@ func (w *walk) seekBlock(pos int64) error {
 	return nil
 }
 
-// measure finds the end: the last border of a block that is not behind the wished one, but at least one
-// block.
+// measure finds the end of the bytes to serve: the last block boundary at or before the requested end, but at least one block.
 func (w *walk) measure() error {
 	w.ending = w.start + min(w.most, w.limit-w.start)
 	if w.ending >= w.limit {
@@ -239,7 +238,7 @@ func (w *walk) measure() error {
 		end, err := w.unitEnd(pos, headerPosition, header)
 		if err != nil {
 			if w.end > w.start {
-				return nil // what there is up to here can be served
+				return nil // serve what was found so far
 			}
 			return err
 		}
@@ -260,8 +259,7 @@ func (w *walk) measure() error {
 	return nil
 }
 
-// unitEnd returns the end of the block at a position, together with the header frame where that stands
-// there.
+// unitEnd returns the end of the block at pos. If pos is an append header, it returns the end of the append's first block.
 func (w *walk) unitEnd(pos, headerPosition int64, header *model.AppendHeader) (int64, error) {
 	if pos == headerPosition {
 		if header.BlockCount < 2 {

@@ -32,19 +32,21 @@ func (w *watchers) all(yield func(loop int) bool) {
 	}
 }
 
-// Watch asks that the loop's Sink be told when the shard's high watermark, log start, epoch or existence changes.
+// Watch registers the loop's Sink for a notification whenever the shard's high watermark, log start, epoch or existence
+// changes.
 func (sh *Shard) Watch(loop int) {
 	word, bit := sh.watchers.find(loop)
 	word.Or(bit)
 }
 
-// Unwatch takes Watch back.
+// Unwatch cancels Watch.
 func (sh *Shard) Unwatch(loop int) {
 	word, bit := sh.watchers.find(loop)
 	word.And(^bit)
 }
 
-// Wake tells the watchers that something which they wait for is there, although the shard is unchanged. It does not block.
+// Wake notifies the watchers even though the shard is unchanged, because something else that they wait for is ready. It does
+// not block.
 func (sh *Shard) Wake() {
 	d := deliverer{store: sh.store}
 	d.advanced(sh)

@@ -24,9 +24,10 @@ func (sh *Shard) setReplicatedEndLocked(d *deliverer, end int64) {
 	}
 }
 
-// FailWaiting completes appends that wait for the high watermark with err: those that match, or all if match is nil. It
-// serves timeouts and a shrunken ISR. The records stay in the log, and appends that are still being written are not
-// affected. match runs under the shard's lock. FailWaiting does not block, and calls the sinks before it returns.
+// FailWaiting completes with err the appends that wait for the high watermark: those for which match returns true, or all if
+// match is nil. It is used for timeouts and when the ISR shrinks. The records stay in the log, and appends that are still being
+// written are not affected. match runs under the shard's lock. FailWaiting does not block, and calls the sinks before it
+// returns.
 func (sh *Shard) FailWaiting(err error, match func(*Append) bool) {
 	sh.changeRole(func(sh *Shard, d *deliverer) { sh.failWaitingLocked(d, err, match) })
 }
@@ -57,7 +58,8 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 	return true
 }
 
-// holdLocked takes those appends out of a published chunk that still need replication, and queues them in offset order.
+// holdLocked moves the appends of a published chunk that still need replication to sh.waiting, in offset order. On a follower
+// it fails them instead.
 func (sh *Shard) holdLocked(d *deliverer, c *chunk) {
 	high, deposed := sh.highWatermark.Load(), sh.following.Load()
 	if high == sh.logEnd.Load() && !deposed {
@@ -70,7 +72,7 @@ func (sh *Shard) holdLocked(d *deliverer, c *chunk) {
 		}
 		if deposed {
 			d.complete(sh, e.append, ErrNotLeader)
-		} else { // at the end, unless it is a duplicate
+		} else { // inserted at the end, unless it is a duplicate
 			at := sort.Search(len(sh.waiting), func(i int) bool { return sh.waiting[i].LastOffset > e.last })
 			sh.waiting = slices.Insert(sh.waiting, at, e.append)
 		}
@@ -78,7 +80,8 @@ func (sh *Shard) holdLocked(d *deliverer, c *chunk) {
 	}
 }
 
-// cutHighWatermarkLocked follows a truncation. Offsets from end on will be reused, so confirmations of them no longer count.
+// cutHighWatermarkLocked adjusts the replication state after a truncation. Offsets from end on will be reused, so earlier
+// confirmations of them no longer count.
 func (sh *Shard) cutHighWatermarkLocked(d *deliverer, end int64) {
 	sh.highWatermark.Store(min(sh.highWatermark.Load(), end))
 	sh.epochStart.Store(min(sh.epochStart.Load(), end))

@@ -2,9 +2,9 @@ package engine
 
 import "millrace/engine/ondisk"
 
-// Once a store has more than Options.DirtyBytesMax of dirty pages, a segment's writeback starts whenever it has its share of
-// that. They so stay far from the kernel's limit, at which it throttles every writer of the disk. Below the bound nothing is
-// started, because writeback slows appends to the same file.
+// Once a store has more than Options.DirtyBytesMax of dirty pages, it starts the writeback of each segment that holds its share
+// of them. That keeps dirty pages well below the kernel's limit, at which every writer to the disk is throttled. Below
+// DirtyBytesMax no writeback is started, because it slows appends to the same file.
 const (
 	writebackStepMin = 256 << 10
 	writebackStepMax = 16 << 20
@@ -19,7 +19,8 @@ func (s *segment) noteDirty(bytes int64) bool {
 		(dirty >= writebackStepMax || dirty*metrics.SegmentsOpen.Load() >= most)
 }
 
-// forgetDirty follows a writeback, an fsync or the file's close. What was written meanwhile goes uncounted.
+// forgetDirty resets the segment's dirty byte count after a writeback, fsync or close. Bytes written in the meantime go
+// uncounted.
 func (s *segment) forgetDirty() { s.shard.store.metrics.DirtyBytes.Add(-s.dirtyBytes.Swap(0)) }
 
 // writeBack starts the writeback of what is written, except the last folio, which the next append dirties again. It does

@@ -11,24 +11,27 @@ import (
 )
 
 const (
-	// writeOverhead is the fixed cost of a write, in bytes that take as long to copy.
+	// writeOverhead is the fixed cost of a write, expressed as the number of bytes that could be copied in the same time.
 	writeOverhead = 16 << 10
-	// roundCostMax ends a round, after about 0.3 ms: producers get their acknowledgements while the writer goes on.
+	// roundCostMax limits a round of writes to about 0.3 ms, so that producers get their acknowledgements while the writer
+	// continues.
 	roundCostMax = 1 << 20
-	// sharedCostMin is the least backlog that pays for waking another writer.
+	// sharedCostMin is the smallest backlog that is worth waking another writer for.
 	sharedCostMin = 512 << 10
 
-	// stallAfter is how long others wait behind one write before another goroutine takes over, at most twice over.
+	// stallAfter is how long other shards wait behind one write before a new goroutine takes over. Detection may take up to
+	// twice as long.
 	stallAfter = 5 * time.Millisecond
-	// stalledMax bounds the threads of a store that hang in such writes. That many mean that the whole disk stalls.
+	// stalledMax limits the threads of a store that are stuck in such writes. Reaching it means that the whole disk has
+	// stalled.
 	stalledMax = 256
 )
 
-// writer writes shards by plain calls. There is one for each P. An event loop always queues at the same one, so a light
-// load wakes one goroutine and is acknowledged in one batch; a writer with a backlog gives half of it to an idle one.
+// writer writes to shards with ordinary system calls. There is one per P. An event loop always queues at the same writer, so a
+// light load wakes one goroutine and is acknowledged in one batch. A writer with a backlog gives half of it to an idle one.
 //
-// A writer is not tied to its goroutine: when a write stalls, a new goroutine goes on with the queue and the round, and the
-// old one ends after its write.
+// A writer is not tied to its goroutine: when a write stalls, a new goroutine takes over the queue and the round, and the
+// old one exits after its write.
 type writer struct {
 	store *Store
 	index int
@@ -37,15 +40,15 @@ type writer struct {
 	busy  atomic.Bool // its goroutine is awake; changed under mu
 
 	mu       sync.Mutex
-	queue    []*Shard // from head on
+	queue    []*Shard // the queued shards are queue[head:]
 	head     int
 	round    writeRound
 	running  bool  // it has a goroutine
-	shift    int64 // which goroutine that is
+	shift    int64 // identifies the current goroutine; a replaced one sees a higher value
 	writing  bool
 	turn     int64 // counts the writes
-	watched  int64 // the turn at which stall was set; 0: it is not
-	lastCost int64 // of the previous write, as an estimate for those queued
+	watched  int64 // the value of turn when the stall timer was armed, or 0 if it is not armed
+	lastCost int64 // cost of the previous write, used as an estimate for queued ones
 	_        perf.Padding
 }
 
@@ -56,7 +59,7 @@ func newWriter(s *Store, index int) *writer {
 	return w
 }
 
-// enqueue does not block.
+// enqueue queues a shard for writing. It does not block.
 func (w *writer) enqueue(sh *Shard) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -64,7 +67,7 @@ func (w *writer) enqueue(sh *Shard) {
 	w.rouseLocked()
 }
 
-// rouseLocked makes sure that the queue is worked on.
+// rouseLocked wakes or starts the writer's goroutine. If that is already busy, it arms the stall timer.
 func (w *writer) rouseLocked() {
 	if w.busy.Load() {
 		w.watchLocked()
@@ -141,7 +144,7 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 	return true
 }
 
-// sleepLocked waits for work. It returns false if there is none and the store closes.
+// sleepLocked waits for work. It returns false if there is none and the store is closing.
 func (w *writer) sleepLocked() bool {
 	w.busy.Store(false)
 	w.mu.Unlock()
@@ -161,7 +164,7 @@ func (w *writer) shareLocked() {
 		return
 	}
 	for i := 1; i < len(writers); i++ {
-		// TryLock, because the other may be sharing too.
+		// Use TryLock to avoid a deadlock, because the other writer may be sharing too.
 		if other := writers[(w.index+i)%len(writers)]; !other.busy.Load() && other.mu.TryLock() {
 			keep := w.head + backlog/2
 			other.queue, _ = moveAll(other.queue, w.queue[keep:])

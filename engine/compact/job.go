@@ -16,26 +16,27 @@ import (
 type Job struct {
 	Shard    model.ShardID
 	Dir      string
-	Segments []Segment // sealed ones that may be compacted, from the log start on
-	From     int64     // records from here on were not taken into account before
+	Segments []Segment // the sealed segments that may be compacted, beginning at the log start
+	From     int64     // the first dirty offset: records from here on have never been compacted
 	Now      int64     // milliseconds
 
 	DeleteRetention int64 // milliseconds
 	SegmentBytes    int64
-	MemoryBytes     int64 // for keys
-	ReserveBytes    int64 // of free space, which are left
-	// Last has the last append of each producer that has one in the segments: it stays, without records if need be, so that
-	// its repetition is known again.
+	MemoryBytes     int64 // limit of the key map
+	ReserveBytes    int64 // free disk space that must remain
+	// Last holds the last append of each producer whose last append is in the segments. That append is kept, without its
+	// records if necessary, so that a retry of it is still recognized as a duplicate.
 	Last map[int64]LastAppend
-	// EpochStarts are the sorted offsets at which leader epochs begin. The append before each stays in the same way, so that
+	// EpochStarts are the sorted offsets at which leader epochs begin. The append before each is kept in the same way, so that
 	// a replica that copies the log learns where each epoch ended.
 	EpochStarts []int64
-	// Aborted are the aborted transactions that begin in the segments, by their markers. No other is open there.
+	// Aborted lists the aborted transactions that begin in the segments, in marker order. All other transactions there are
+	// committed.
 	Aborted []model.Aborted
-	// TombstoneBound is the offset from which tombstones and markers stay even when they have expired.
+	// TombstoneBound is the offset from which tombstones and markers are kept even when they have expired.
 	TombstoneBound int64
-	// Unfinished ends the names of files under way. No two compactors ever share one: what a killed one left may
-	// still await removal when the next begins.
+	// Unfinished is the suffix of temporary files. It is unique to the job, because the files of a killed compactor may still
+	// await removal when the next one begins.
 	Unfinished string
 }
 
@@ -45,7 +46,7 @@ type Segment struct {
 	Meta ondisk.SegmentMeta
 }
 
-// empty tells whether nothing is in the segment.
+// empty reports whether the segment has no appends.
 func (s *Segment) empty() bool { return s.Meta.Bytes == ondisk.SegmentHeaderSize }
 
 // LastAppend identifies a producer's last append.
@@ -59,7 +60,7 @@ type LastAppend struct {
 // waits for the store to send true.
 type Report struct {
 	Read, Written int64 // bytes since the last report
-	MapBytes      int64 // in use for keys
+	MapBytes      int64 // memory of the key map
 	Segment       *Output
 	Result        *Result
 	Failure       *Failure
@@ -68,22 +69,22 @@ type Report struct {
 // Output is a durable file, still under its temporary name, that replaces Count of the job's segments from First on.
 type Output struct {
 	First, Count int
-	Path         string // without the unfinished ending
+	Path         string // the final path, without the Unfinished suffix
 	Meta         ondisk.SegmentMeta
 	Index        []ondisk.IndexEntry
-	Removed      int64 // records
+	Removed      int64 // number of records removed
 }
 
 // Result is the outcome of a successful job.
 type Result struct {
-	End     int64 // every record below was taken into account
-	Horizon int64 // the earliest at which a tombstone below may go, milliseconds; 0: there is none
-	Held    int64 // the least TombstoneBound that would let another expired tombstone go; 0: there is none
+	End     int64 // all records below this offset have been compacted
+	Horizon int64 // earliest time (ms) at which a tombstone below End may be removed, or 0 if there is none
+	Held    int64 // the lowest TombstoneBound that would release another expired tombstone, or 0
 	Keys    int
-	Full    bool // the keys filled the memory
+	Full    bool // the key map filled up before the end of the segments
 }
 
-// Failure is an error that went through a pipe.
+// Failure is an error in a form that can be sent through a pipe.
 type Failure struct {
 	Text    string
 	Corrupt bool // ErrCorrupt, or else ErrStorage
@@ -106,19 +107,19 @@ type compactor struct {
 	fs     diskio.FS
 	orders *gob.Decoder
 	out    *gob.Encoder
-	report Report // what is to be told next
+	report Report // the next report, being accumulated
 
 	job          *Job
 	keys         *keyMap
 	transactions transactions
-	end          int64 // records from here on are not judged
+	end          int64 // records from this offset on are all kept
 	held         int64 // see Result
 	reader       appendReader
 	output       segmentOutput
 	repacker     repacker
 
-	records []judgedRecord // of an append
-	kept    []bool         // of them, which stay
+	records []judgedRecord // the records of the current append
+	kept    []bool         // for each of records, whether it is kept
 	touched int64          // see keyMap.touch
 }
 
@@ -131,7 +132,7 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer) error {
 		if err := c.orders.Decode(job); err == io.EOF {
 			return nil
 		} else if err != nil {
-			return fmt.Errorf("read what is to be compacted: %w", err)
+			return fmt.Errorf("read compaction job: %w", err)
 		}
 		result, err := c.compact(job)
 		if err != nil {
@@ -196,7 +197,7 @@ func (c *compactor) pace(read, written int) error {
 	return c.ask()
 }
 
-// ask reports in the middle of a job and waits until the store says to go on.
+// ask sends an interim report and waits for the store's permission to continue.
 func (c *compactor) ask() error {
 	c.report.MapBytes = c.keys.bytes()
 	if err := c.tell(); err != nil {

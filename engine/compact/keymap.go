@@ -5,32 +5,32 @@ import (
 	"math/bits"
 )
 
-// keyMap remembers the last offset of each key. Of a key it keeps 128 bits of hash, under two seeds that are
-// drawn anew for each map: nobody can prepare keys that collide, and of n keys two collide with a chance of
-// n^2/2^129, for 2.5 million keys less than one in 10^25. Of two that did, the older record would be lost.
+// keyMap maps each key to its last offset. It stores only a 128-bit hash of the key, under two seeds that are chosen at random
+// for each map, so colliding keys cannot be crafted. Among n keys, two collide with probability n^2/2^129: for 2.5 million
+// keys, less than one in 10^25. A collision would lose the older record.
 type keyMap struct {
 	high, low maphash.Seed
 	slots     []keySlot
 	count     int
 	bytesMax  int64
-	// last has a bit for each of the settled records from settled on: it is the last of its key.
+	// last is a bitmap of the offsets [settled, end). A bit is set if that record is the last of its key.
 	last         []uint64
 	settled, end int64
 }
 
-// keyHash is what the map knows of a key.
+// keyHash is the 128-bit hash that stands for a key.
 type keyHash struct{ high, low uint64 }
 
 type keySlot struct {
 	high, low uint64
-	next      int64 // offset and one; 0 in a free slot
+	next      int64 // the offset plus one; 0 in a free slot
 }
 
 const (
 	KeySlotSize   = int64(3 * 8)
 	KeySlotsMin   = 4
 	keySlotsFirst = 1 << 10
-	keyLoadParts  = 8 // of ten slots in use at most
+	keyLoadParts  = 8 // maximum load factor, in tenths
 )
 
 // newKeyMap returns a map that stays within bytesMax, even while it grows.
@@ -54,12 +54,12 @@ func (m *keyMap) touch(records []judgedRecord) (sum int64) {
 	for i := range records {
 		at, _ := bits.Mul64(records[i].hash.high, n)
 		slot := &m.slots[at]
-		sum += int64(slot.high) + slot.next // a slot may lie in two lines
+		sum += int64(slot.high) + slot.next // a slot may span two cache lines
 	}
 	return sum
 }
 
-// put notes that offset is the last of a key. It returns false where the map has no room for a new key.
+// put records offset as the last of a key. It returns false if the key is new and the map is full.
 func (m *keyMap) put(key keyHash, offset int64) bool {
 	high, low := key.high, key.low
 	slot := m.find(high, low)
@@ -77,7 +77,7 @@ func (m *keyMap) put(key keyHash, offset int64) bool {
 	return true
 }
 
-// get returns the last offset of a key, -1 where it is not known.
+// get returns the last offset of a key, or -1 if it is not in the map.
 func (m *keyMap) get(key keyHash) int64 { return m.find(key.high, key.low).next - 1 }
 
 // settle builds, if memory allows, a bitmap of the offsets in [from, end) that are the last of their key. The copy pass
@@ -97,13 +97,13 @@ func (m *keyMap) settle(from, end int64) {
 	}
 }
 
-// replaced tells whether a record is settled and not the last of its key.
+// replaced reports whether the bitmap covers offset and shows that a later record has the same key.
 func (m *keyMap) replaced(offset int64) bool {
 	at := uint64(offset - m.settled)
 	return at < uint64(m.end-m.settled) && m.last[at/64]>>(at%64)&1 == 0
 }
 
-// find returns the slot of a key, or the free one that it would take.
+// find returns the slot of a key, or the free slot where it would be inserted.
 func (m *keyMap) find(high, low uint64) *keySlot {
 	at, _ := bits.Mul64(high, uint64(len(m.slots)))
 	for {

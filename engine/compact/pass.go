@@ -12,10 +12,10 @@ import (
 type cleanPass struct {
 	*compactor
 	group []Segment
-	// earliest is the earliest delete horizon of what stays, 0 where there is none.
+	// earliest is the earliest delete horizon among the kept appends, or 0 if there is none.
 	earliest int64
 	removed  int64
-	writing  bool // something changed: the output is open and has everything before
+	writing  bool // an append has changed, so the output is open and holds everything before it
 }
 
 // cleanGroup writes the retained records of a group of segments to a new file and hands it to the store. A single segment
@@ -39,7 +39,7 @@ func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
 	return pass.earliest, nil
 }
 
-// run reads the group and writes what stays.
+// run reads the group and writes the records that are kept.
 func (p *cleanPass) run() error {
 	if len(p.group) > 1 {
 		if err := p.begin(); err != nil {
@@ -90,12 +90,12 @@ func (p *cleanPass) change(position int64) error {
 // verdict summarises the retained records of an append.
 type verdict struct {
 	kept       int
-	tombstones bool  // of what stays and was looked at
-	latest     int64 // largest timestamp delta of what stays
+	tombstones bool  // a kept record in the compacted range is a tombstone
+	latest     int64 // largest timestamp delta of the kept records
 }
 
-// append copies, changes or drops an append, whose bytes are b. The last of a group stays in any case, so that
-// the segment's end is known from its bytes.
+// append copies, rewrites or drops an append, whose bytes are b. The last append of a group is always kept, at least as an
+// empty one, so that the segment's end offset can be read from the file.
 func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last bool) error {
 	if h.Kind == model.KindEmpty {
 		if last || p.job.keepsHeader(h) {
@@ -153,8 +153,8 @@ func (p *cleanPass) copy(h *model.AppendHeader, b []byte) error {
 	return p.output.add(h, b)
 }
 
-// judge decides about each record of an append, in p.kept: it stays if it is the last of its key and no
-// tombstone whose time is over (KIP-58, KIP-534).
+// judge decides which records of an append to keep, and stores the result in p.kept. A record is kept if it is the last of its
+// key and not an expired tombstone (KIP-58, KIP-534).
 func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error) {
 	if h.Kind == model.KindControl {
 		return p.judgeMarker(h), nil
@@ -199,12 +199,12 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 	return v, nil
 }
 
-// expired reports whether an append's tombstones, or its marker, may go.
+// expired reports whether an append's tombstones, or its marker, may be removed.
 func (j *Job) expired(h *model.AppendHeader) bool {
 	return h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= j.Now && h.LastOffset < j.TombstoneBound
 }
 
-// keepsHeader tells whether an append is the last of a producer or of a leader epoch.
+// keepsHeader reports whether an append is the last of a producer or of a leader epoch.
 func (j *Job) keepsHeader(h *model.AppendHeader) bool {
 	last, ok := j.Last[h.ProducerID]
 	_, endsEpoch := slices.BinarySearch(j.EpochStarts, h.LastOffset+1)

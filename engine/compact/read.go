@@ -15,20 +15,20 @@ import (
 // cleanReadBytes is how much compaction reads at once.
 const cleanReadBytes = 128 << 10
 
-// appendReader reads a segment's appends one after the other and verifies them. It reads into a buffer of its
-// own: a mapping would stall on cold pages, which stops more than the goroutine.
+// appendReader reads and verifies a segment's appends in order. It reads into its own buffer, because a page fault on a mapping
+// would stall the whole thread rather than just the goroutine.
 type appendReader struct {
 	compactor *compactor
-	segment   *Segment // nil: not open
+	segment   *Segment // nil if no segment is open
 	file      diskio.File
 	buffer    []byte
-	window    []byte // of buffer, begins at position
+	window    []byte // the unread part of buffer, beginning at position
 	position  int64  // of the next append
 	limit     int64
-	next      int64 // offset that it has at least
+	next      int64 // the lowest valid base offset of the next append
 }
 
-// open begins with a segment. It is closed by the next open and by close.
+// open starts reading a segment. The file is closed by the next open or by close.
 func (r *appendReader) open(s *Segment) error {
 	r.close()
 	file, err := r.compactor.fs.OpenReadOnly(s.Path)
@@ -50,7 +50,7 @@ func (r *appendReader) close() {
 	r.segment, r.file, r.window = nil, nil, nil
 }
 
-// more tells whether another append follows.
+// more reports whether another append follows.
 func (r *appendReader) more() bool { return r.position < r.limit }
 
 // read returns the next append with its checksums verified; its bytes are valid until the next call.
@@ -78,7 +78,7 @@ func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
 	return b, nil
 }
 
-// fill makes the window n bytes long at least.
+// fill reads until the window holds at least n bytes.
 func (r *appendReader) fill(n int) error {
 	have := len(r.window)
 	if have >= n {
@@ -110,7 +110,7 @@ func (r *appendReader) damage(err error) error {
 	return fmt.Errorf("%w: segment %s at %d: %w", ondisk.ErrCorrupt, r.segment.Path, r.position, err)
 }
 
-// recordSize returns the bytes of the record at the start of b, which was parsed before.
+// recordSize returns the size of the record at the start of b, which must already be validated.
 func recordSize(b []byte) int { return 12 + int(binary.BigEndian.Uint32(b[8:])) }
 
 // fill maps each key in the dirty range to its last offset. It returns the end of the job's segments, or the offset at
@@ -155,7 +155,7 @@ type judgedRecord struct {
 	timestampDelta int64
 	keyed          bool
 	tombstone      bool
-	replaced       bool // by a later record of its key; nothing else is known then
+	replaced       bool // superseded by a later record of its key; only offset is then set
 }
 
 // judgeBatch is how many slots of the key map are prefetched together. Without prefetching, each look-up among a million
@@ -208,8 +208,8 @@ func (c *compactor) judged(r *model.Record, from, to int64) judgedRecord {
 	return j
 }
 
-// noteKeys notes the keys of an append's records from an offset on. It returns the offset of the record whose
-// key has no room, or -1.
+// noteKeys adds the keys of an append's records, from the given offset on, to the key map. It returns the offset of the first
+// record whose key does not fit, or -1.
 func (c *compactor) noteKeys(h *model.AppendHeader, b []byte, from int64) (full int64, err error) {
 	if err := c.parse(h, b, from, math.MaxInt64); err != nil {
 		return -1, err

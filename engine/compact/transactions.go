@@ -7,7 +7,7 @@ import (
 	"millrace/engine/model"
 )
 
-// transactions is what a job knows of the transactions in its segments. It is carried from group to group.
+// transactions is a job's state of the transactions in its segments. It is carried from group to group.
 type transactions struct {
 	aborted  map[int64][]model.Aborted // by producer, in log order
 	retained map[int64]bool            // producers with a retained record since their last marker
@@ -21,7 +21,8 @@ func newTransactions(aborted []model.Aborted) transactions {
 	return t
 }
 
-// isAborted reports whether an append's records belong to an aborted transaction. They go at once, and supersede nothing.
+// isAborted reports whether an append's records belong to an aborted transaction. Such records are removed at once, and
+// supersede nothing.
 func (t *transactions) isAborted(h *model.AppendHeader) bool {
 	if h.Flags&model.FlagTransactional == 0 {
 		return false
@@ -31,9 +32,9 @@ func (t *transactions) isAborted(h *model.AppendHeader) bool {
 	return i < len(list) && list[i].First <= h.LastOffset
 }
 
-// judgeMarker keeps a marker while its transaction has records, or is listed as aborted: a client that is told of an aborted range
-// skips the producer's records until it meets the marker. After that it is treated like a tombstone, so that a reader or a replica
-// that has the records still learns how they ended.
+// judgeMarker keeps a marker while its transaction has records or is listed as aborted, because a client that is told of an
+// aborted range skips the producer's records until it sees the marker. After that the marker is treated like a tombstone, so
+// that a reader or replica that already has the records still learns the outcome.
 func (p *cleanPass) judgeMarker(h *model.AppendHeader) verdict {
 	needed := p.transactions.retained[h.ProducerID] || p.transactions.isAborted(h) || h.LastOffset >= p.end
 	delete(p.transactions.retained, h.ProducerID)

@@ -15,20 +15,20 @@ const (
 	cleanWriteBackBytes = 8 << 20
 )
 
-// errCleanSpace: compaction needs space for what it writes beside the old segments.
+// errCleanSpace means that there is no room for the output of compaction next to the old segments.
 var errCleanSpace = fmt.Errorf("%w: too little free space to compact", ondisk.ErrStorage)
 
-// segmentOutput writes the segment that takes the place of a group.
+// segmentOutput writes the segment that replaces a group of segments.
 type segmentOutput struct {
 	compactor *compactor
-	segment   *Output // nil: not open
+	segment   *Output // nil if no output is open
 	indexed   int64   // position of the last index entry
 	file      diskio.File
 	buffer    []byte
-	position  int64 // in the file of what buffer begins with
-	waited    int64 // what stands before it is on the disk, though not durable
+	position  int64 // file position of the start of buffer
+	waited    int64 // writeback has completed below this position, though without an fsync
 	next      int64 // offset after the last append
-	end       int64 // which it has to reach
+	end       int64 // the offset that next must have reached at the end
 	builder   model.Builder
 }
 
@@ -57,7 +57,7 @@ func (o *segmentOutput) open(group []Segment) error {
 		Number: header.Number, Generation: header.Generation, Sealed: true, Base: first.Base, Epoch: first.Epoch,
 		Created: first.Created, MaxTimestamp: ondisk.NoTimestamp, MaxTimestampBase: -1, LastWritten: last.LastWritten,
 	}}
-	_ = file.Preallocate(0, bytes) // where it fails blocks are found one by one
+	_ = file.Preallocate(0, bytes) // only an optimization, so errors are ignored
 	o.position, o.waited, o.next, o.end = 0, 0, header.BaseOffset, last.End
 	if cap(o.buffer) < cleanWriteBytes {
 		o.buffer = make([]byte, 0, 2*cleanWriteBytes)
@@ -67,14 +67,14 @@ func (o *segmentOutput) open(group []Segment) error {
 	return nil
 }
 
-// add writes an append as it is.
+// add writes an append unchanged.
 func (o *segmentOutput) add(h *model.AppendHeader, b []byte) error {
 	start := len(o.buffer)
 	o.buffer = append(o.buffer, b...)
 	return o.added(h, start)
 }
 
-// addHeader writes an append under another header.
+// addHeader writes an append with its header replaced by h.
 func (o *segmentOutput) addHeader(h *model.AppendHeader, b []byte) error {
 	start := len(o.buffer)
 	o.buffer = append(o.buffer, b...)
@@ -82,9 +82,9 @@ func (o *segmentOutput) addHeader(h *model.AppendHeader, b []byte) error {
 	return o.added(h, start)
 }
 
-// addEmpty writes an append without records for the offsets and the producer's facts of h.
+// addEmpty writes an append without records that keeps the offsets and producer fields of h.
 func (o *segmentOutput) addEmpty(h *model.AppendHeader) error {
-	if h.Kind == model.KindControl { // or it would count as a batch of its producer
+	if h.Kind == model.KindControl { // otherwise it would count as a batch of its producer
 		h.Flags, h.ProducerID, h.ProducerEpoch = 0, -1, -1
 	}
 	h.Kind, h.BaseTimestamp, h.MaxTimestamp = model.KindEmpty, -1, -1
@@ -94,7 +94,7 @@ func (o *segmentOutput) addEmpty(h *model.AppendHeader) error {
 	return o.added(h, start)
 }
 
-// addKept writes an append with some of its records, the largest of whose timestamps is given as a delta.
+// addKept writes an append with only the kept records. latest is their largest timestamp delta.
 func (o *segmentOutput) addKept(h *model.AppendHeader, b []byte, kept []bool, latest int64) error {
 	start := len(o.buffer)
 	if h.Flags&model.FlagLogAppendTime == 0 {
@@ -107,7 +107,7 @@ func (o *segmentOutput) addKept(h *model.AppendHeader, b []byte, kept []bool, la
 	}
 	o.buffer = o.builder.Finish(h)
 	if h.LastOffset != last {
-		return fmt.Errorf("%w: append at offset %d has a record at %d behind its last", ondisk.ErrCorrupt, h.BaseOffset, h.LastOffset)
+		return fmt.Errorf("%w: append at offset %d has a record at %d, past its last offset", ondisk.ErrCorrupt, h.BaseOffset, h.LastOffset)
 	}
 	return o.added(h, start)
 }
@@ -154,7 +154,7 @@ func (o *segmentOutput) added(h *model.AppendHeader, start int) error {
 	return o.flush()
 }
 
-// copyPrefix takes over a segment's appends below a position, which all stay.
+// copyPrefix copies a segment's appends below a position unchanged.
 func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 	reader := appendReader{compactor: o.compactor}
 	if err := reader.open(s); err != nil {
@@ -201,7 +201,7 @@ func (o *segmentOutput) writeBack(n int64) error {
 	return nil
 }
 
-// finish makes the file whole and durable under its unfinished name.
+// finish completes and fsyncs the file, still under its temporary name.
 func (o *segmentOutput) finish() (*Output, error) {
 	s := o.segment
 	if o.next != o.end {
@@ -212,7 +212,7 @@ func (o *segmentOutput) finish() (*Output, error) {
 	}
 	err := o.file.ReleasePreallocated()
 	if err == nil {
-		// Where this fails the file is given up: nothing else depends on what the disk has of it.
+		// If the fsync fails, the file is simply discarded: nothing depends on it yet.
 		err = o.file.Sync()
 	}
 	if err == nil {
@@ -226,7 +226,7 @@ func (o *segmentOutput) finish() (*Output, error) {
 	return s, nil
 }
 
-// handedOver is called when the file has its place in the log.
+// handedOver is called once the store has swapped the file into the log.
 func (o *segmentOutput) handedOver() { o.segment = nil }
 
 // abandon deletes the output file, if there is one that was not handed over.
@@ -240,5 +240,5 @@ func (o *segmentOutput) abandon() {
 		o.file.Close()
 	}
 	o.segment, o.file = nil, nil
-	_ = o.compactor.fs.Remove(s.Path + o.compactor.job.Unfinished) // or else the next start does
+	_ = o.compactor.fs.Remove(s.Path + o.compactor.job.Unfinished) // on failure, the next start removes the file
 }

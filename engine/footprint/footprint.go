@@ -1,5 +1,6 @@
-// Package footprint estimates how large logs are against their content, and how small packing would make them. It samples
-// segment files, so it costs the data path nothing and works whether or not a broker is running.
+// Package footprint estimates the size of logs on disk compared with their uncompressed content, and how small keeping batches
+// compressed would make them. It samples segment files, so it costs the data path nothing and works whether or not a broker is
+// running.
 package footprint
 
 import (
@@ -14,7 +15,7 @@ import (
 	"millrace/engine/topicconfig"
 )
 
-// Each log is sampled at 2 to 16 places, fewer the more logs there are.
+// Each log is sampled at 2 to 16 positions; the more logs there are, the fewer.
 const (
 	probesMin = 2
 	probesMax = 16
@@ -48,7 +49,7 @@ type Log struct {
 	Topic   string
 	// Config is nil if unknown. The topic then counts as packed if its newest samples are.
 	Config *topicconfig.Topic
-	Stored int64 // the bytes without padding; if 0, the sizes of the files count
+	Stored int64 // size without padding; if 0, the file sizes are used
 	Size   Size  // the result
 
 	segments []segment

@@ -11,19 +11,19 @@ import (
 	"millrace/perf"
 )
 
-// Bounds of one probe.
+// Limits of one probe.
 const (
-	probeBytes   = 64 << 10 // sampled
+	probeBytes   = 64 << 10 // bytes sampled
 	probeAppends = 32
-	reachBytes   = 8 << 20 // searched for a header
-	readBytes    = 2 << 20 // of one append
+	reachBytes   = 8 << 20 // how far back to search for an append header
+	readBytes    = 2 << 20 // bytes read of one append
 )
 
-// sampler measures the appends at one place after another.
+// sampler measures the appends at sampled positions. It is reused from probe to probe.
 type sampler struct {
 	identity   uint32
 	config     *topicconfig.Topic
-	lastPacked bool // of the last compressed batch seen
+	lastPacked bool // the last compressed batch seen was stored packed
 
 	file                  *os.File
 	buffer, content, body []byte
@@ -31,8 +31,8 @@ type sampler struct {
 	packer                packed.Packer
 }
 
-// probe measures the bytes [from, to) of a file. Each append counts by its share of them, or small appends behind a large
-// one would stand for it. Errors only shorten the sample.
+// probe measures the bytes [from, to) of a file. Each append is weighted by its share of that range; otherwise the small
+// appends after a large one would be overrepresented. Errors only shorten the sample.
 func (s *sampler) probe(path string, from, to int64) (sum Size) {
 	perf.GiveWay()
 	var err error
@@ -52,7 +52,7 @@ func (s *sampler) probe(path string, from, to int64) (sum Size) {
 	return sum
 }
 
-// findHeader returns the position of the append that holds a byte, if that is within reach.
+// findHeader returns the position of the append that contains the given byte, if its header is within reachBytes.
 func (s *sampler) findHeader(position int64) int64 {
 	var h model.AppendHeader
 	for last := position; last > max(position-reachBytes, 0); last -= probeBytes {
@@ -67,7 +67,7 @@ func (s *sampler) findHeader(position int64) int64 {
 	return max(position, ondisk.SegmentHeaderSize)
 }
 
-// measure extrapolates a decoded append from its first records.
+// measure returns the sizes of an append. For one stored uncompressed, it extrapolates from the first records.
 func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 	size := Size{int64(h.Length), int64(h.ContentLength), int64(h.Length)}
 	if h.Packed() || h.Codec != model.CodecNone {
@@ -99,6 +99,6 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 
 func (s *sampler) read(position int64, n int) []byte {
 	s.buffer = slices.Grow(s.buffer[:0], n)[:n]
-	n, _ = s.file.ReadAt(s.buffer, position) // what is missing does not verify
+	n, _ = s.file.ReadAt(s.buffer, position) // a short read fails verification later
 	return s.buffer[:n]
 }

@@ -42,7 +42,7 @@ func (x *Store) Sync() error {
 	return x.Commit(b, true)
 }
 
-// set keeps key and value as scratch space, since Pebble copies them.
+// set adds a key and value to the batch, and reuses their slices as scratch space, since Pebble copies them.
 func (b *Batch) set(key, value []byte) {
 	b.raw.Set(key, value, nil)
 	b.key, b.value = key[:0], value[:0]
@@ -50,7 +50,8 @@ func (b *Batch) set(key, value []byte) {
 
 // SetLogStart stores the log start offset.
 func (b *Batch) SetLogStart(id model.ShardID, offset int64) {
-	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyStart, id), binary.BigEndian.AppendUint64(append(b.value, ondisk.ValueVersion), uint64(offset)))
+	value := binary.BigEndian.AppendUint64(append(b.value, ondisk.ValueVersion), uint64(offset))
+	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyStart, id), value)
 }
 
 // SetCheckpoint stores where recovery begins.

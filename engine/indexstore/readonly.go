@@ -33,7 +33,7 @@ func ReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error)
 func tryReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error) {
 	silent := slog.New(slog.DiscardHandler)
 	defer func() {
-		// Damage shows up as a panic in places.
+		// Pebble reports some kinds of corruption by panicking.
 		if r := recover(); r != nil {
 			err = fmt.Errorf("index store %s: %v", dir, r)
 		}
@@ -41,7 +41,7 @@ func tryReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err err
 	db, err := lsm.Open(dir, lsm.Options{
 		Fence:             lsm.NewFence(readOnlyFS{vfs.Default}, silent, "index store", func(error) {}),
 		ReadOnly:          true,
-		OnDamage:          func(pebble.DataCorruptionInfo) {}, // the read returns it
+		OnDamage:          func(pebble.DataCorruptionInfo) {}, // the failing read returns the error
 		OnCompactionError: func(error) {},
 	})
 	if err != nil {
@@ -52,7 +52,7 @@ func tryReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err err
 	return records, errors.Join(err, db.Close())
 }
 
-// readOnlyFS is a file system that cannot be changed, and needs no lock for it.
+// readOnlyFS is a file system that refuses all changes, and therefore takes no lock.
 type readOnlyFS struct{ vfs.FS }
 
 // Lock implements vfs.FS.

@@ -11,7 +11,7 @@ import (
 
 // ShardRecord is everything that the store holds about one shard, except its index entries.
 type ShardRecord struct {
-	LogStart   int64 // -1: nothing
+	LogStart   int64 // -1 if none is stored
 	Checkpoint *ondisk.CheckpointValue
 	Segments   []ondisk.SegmentMeta  // by number
 	States     map[byte][]StateEntry // derived state, by kind of key
@@ -23,10 +23,11 @@ type ShardRecord struct {
 
 // Load reads the records of all shards. An undecodable value marks its shard as damaged and is not an error.
 func (x *Store) Load() (map[model.ShardID]*ShardRecord, error) {
-	return x.catalogue(slices.DeleteFunc(slices.Clone(x.kinds), func(kind byte) bool { return kind == ondisk.KeyIndex || kind == ondisk.KeyArchive })...)
+	loadedOnDemand := func(kind byte) bool { return kind == ondisk.KeyIndex || kind == ondisk.KeyArchive }
+	return x.catalogue(slices.DeleteFunc(slices.Clone(x.kinds), loadedOnDemand)...)
 }
 
-// catalogue reads the keys of some kinds.
+// catalogue reads all keys of the given kinds and groups them by shard.
 func (x *Store) catalogue(kinds ...byte) (map[model.ShardID]*ShardRecord, error) {
 	shards := make(map[model.ShardID]*ShardRecord)
 	of := func(id model.ShardID) *ShardRecord {
@@ -104,7 +105,7 @@ type StateEntry struct {
 	Key   []byte // the part after the shard
 	Value []byte // nil deletes the key
 	UpTo  []byte // if not nil, the keys in [Key, UpTo) are deleted
-	Kind  byte   // of the key, if that is not its owner's usual one
+	Kind  byte   // the key's kind, or 0 for its owner's usual kind
 }
 
 // ScanState visits the values of a shard's keys of one kind in [from, upTo).

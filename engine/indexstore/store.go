@@ -21,13 +21,13 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// memTableBytes is small, since what is written is a few hundred bytes for each 64 KiB of data; the block
-// cache must be a multiple of it, for memtables count against it.
+// memTableBytes is small because the store receives only a few hundred bytes per 64 KiB of data. Memtables count against the
+// block cache, which must therefore be several times as large.
 const memTableBytes = 2 << 20
 
 const (
 	DirName = "index"
-	// DamagedName is a file that tells the next start not to trust the index store.
+	// DamagedName is a marker file that tells the next start to rebuild the index store.
 	DamagedName = "index.damaged"
 )
 
@@ -40,18 +40,18 @@ type Options struct {
 	Logger     *slog.Logger
 	Now        func() time.Time
 	Watch      func(waiting func() error) // receives a probe that says why writes are waiting
-	OnFail     func(error)                // called when a write has failed for good
+	OnFail     func(error)                // called when a write has failed permanently
 }
 
-// Store is the data directory's one Pebble: sparse indexes, checkpoints, segments, log starts and
+// Store is the Pebble database of a data directory. It holds the sparse indexes, checkpoints, segment lists, log starts and
 // producers of all shards.
 type Store struct {
 	DB      *lsm.DB
 	Fence   *lsm.Fence
 	Dir     string
-	kinds   []byte // of the keys that belong to shards
+	kinds   []byte // all kinds of keys that belong to shards
 	log     *slog.Logger
-	Damaged atomic.Bool // Pebble met damage
+	Damaged atomic.Bool // Pebble has reported corruption
 }
 
 // Open opens the store. A damaged one is renamed and replaced by an empty one, which fresh reports: the caller
@@ -61,13 +61,17 @@ func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
 	marker := filepath.Join(o.Dir, DamagedName)
 	if _, statErr := o.FS.Stat(marker); statErr == nil {
 		err = fmt.Errorf("%w: found damaged while it was in use", ondisk.ErrCorrupt)
-	} else if x, err = tryOpen(ctx, o, dir); err == nil {
-		return x, false, nil
-	} else if ctx.Err() != nil || diskio.Short(err) || errors.Is(err, syscall.EAGAIN) {
-		return nil, false, err // it is not damaged: the start was ended while it waited, or another process has it
+	} else {
+		x, err = tryOpen(ctx, o, dir)
+		if err == nil {
+			return x, false, nil
+		}
+		if ctx.Err() != nil || diskio.Short(err) || errors.Is(err, syscall.EAGAIN) {
+			return nil, false, err // not damage: the start was cancelled, resources are short, or another process holds the lock
+		}
 	}
 	aside := fmt.Sprintf("%s.damaged-%d", dir, o.Now().UnixMilli())
-	o.Logger.Error("index store cannot be opened: set aside and made again from the segments", "dir", dir,
+	o.Logger.Error("index store cannot be opened: set aside and rebuilt from the segments", "dir", dir,
 		"aside", aside, "err", err)
 	if err := o.FS.Rename(dir, aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, false, fmt.Errorf("set index store %s aside: %w", dir, err)
@@ -77,7 +81,7 @@ func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
 		return nil, true, err
 	}
 	if err := o.FS.Remove(marker); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		o.Logger.Warn("mark of a damaged index store cannot be removed", "path", marker, "err", err)
+		o.Logger.Warn("cannot remove the marker file of a damaged index store", "path", marker, "err", err)
 	}
 	return x, true, nil
 }
@@ -113,14 +117,14 @@ func (x *Store) corrupt(o *Options) func(pebble.DataCorruptionInfo) {
 		if x.Damaged.Swap(true) {
 			return
 		}
-		o.Logger.Error("index store is damaged: the next start makes it again from the segments", "dir", x.Dir,
+		o.Logger.Error("index store is damaged: the next start rebuilds it from the segments", "dir", x.Dir,
 			"path", info.Path, "err", info.Details)
 		f, err := o.FS.Create(filepath.Join(o.Dir, DamagedName), vfs.WriteCategoryUnspecified)
 		if err == nil {
 			err = f.Close()
 		}
 		if err != nil {
-			o.Logger.Warn("mark of a damaged index store cannot be made", "err", err)
+			o.Logger.Warn("cannot create the marker file of a damaged index store", "err", err)
 		}
 	}
 }
@@ -147,7 +151,7 @@ func (x *Store) scan(lower, upper []byte, visit func(key, value []byte) error) e
 	return nil
 }
 
-// Clean tells whether the clean-stop mark is there.
+// Clean reports whether the clean-stop mark is set.
 func (x *Store) Clean() bool {
 	_, closer, err := x.DB.Get([]byte{ondisk.KeyClean})
 	if err != nil {
@@ -168,8 +172,8 @@ func (x *Store) SetClean(clean bool) error {
 	return x.Commit(b, true)
 }
 
-// DropShards removes everything of shards, durably. Consecutive partitions of a topic share their range deletions,
-// which are costly for Pebble.
+// DropShards durably deletes all entries of the shards. Consecutive partitions of a topic share their range deletions, which
+// are costly for Pebble.
 func (x *Store) DropShards(ids ...model.ShardID) error {
 	ids = slices.SortedFunc(slices.Values(ids), ondisk.CompareShardIDs)
 	b := x.NewBatch()
@@ -186,7 +190,7 @@ func (x *Store) DropShards(ids ...model.ShardID) error {
 	return x.Commit(b, true)
 }
 
-// ResetShard replaces everything of a shard by a log start offset, atomically and durably.
+// ResetShard replaces all entries of a shard with a log start offset, atomically and durably.
 func (x *Store) ResetShard(id model.ShardID, logStart int64) error {
 	b := x.NewBatch()
 	for _, kind := range x.kinds {
@@ -204,7 +208,7 @@ func (x *Store) SegmentIndex(s SegmentID, limit int64) (entries []ondisk.IndexEn
 	err = x.scan(lower, upper, func(key, value []byte) error {
 		e, ok := ondisk.ParseIndexEntry(key, value)
 		if n := len(entries); !ok || e.Position >= limit || n > 0 && e.Position <= entries[n-1].Position {
-			return nil // not usable; a seek begins at the one before
+			return nil // skip an invalid entry; a seek then begins at the previous one
 		}
 		entries = append(entries, e)
 		return nil

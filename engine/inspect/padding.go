@@ -6,7 +6,8 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// A running broker overwrites padding while it is read, so bytes there are damaged only if they stay wrong.
+// A running broker may overwrite padding while it is being read, so invalid bytes there count as damage only if they are still
+// invalid after a few retries.
 const (
 	rereadsMax  = 3
 	rereadPause = 10 * time.Millisecond

@@ -17,13 +17,13 @@ type inspection struct {
 	dir     string
 	fs      diskio.FS
 	visitor *Visitor
-	// records is what the index store had on record at the beginning.
+	// records is the index store's content at the start of the inspection.
 	records map[model.ShardID]*indexstore.ShardRecord
-	// again is the same, read after a segment was found missing; nil: not read yet.
+	// again is a second reading of the index store, made after a segment was found missing. It is nil until then.
 	again map[model.ShardID]*indexstore.ShardRecord
 }
 
-// readRecords reads what the index store has on record.
+// readRecords loads the shards' entries from the index store.
 func (in *inspection) readRecords(names []string) (err error) {
 	if !slices.ContainsFunc(names, func(name string) bool { return name == indexstore.DirName }) {
 		if slices.ContainsFunc(names, func(name string) bool { _, ok := ondisk.ParseShardName(name); return ok }) {
@@ -45,8 +45,8 @@ func (in *inspection) note(text string) error {
 	return in.visitor.Note(text)
 }
 
-// stillRecorded tells whether a segment that has no file is on record now. A running broker deletes segments:
-// it takes them off the record before their files go.
+// stillRecorded reports whether a segment without a file is still in the index store. The check is needed because a running
+// broker may have deleted the segment; it removes the entry before the file.
 func (in *inspection) stillRecorded(id model.ShardID, number uint64) bool {
 	if in.again == nil {
 		var err error
@@ -59,7 +59,7 @@ func (in *inspection) stillRecorded(id model.ShardID, number uint64) bool {
 	return k != nil && slices.ContainsFunc(k.Segments, func(m ondisk.SegmentMeta) bool { return m.Number == number })
 }
 
-// missingShards reports the shards of which segments are on record and that have no directory.
+// missingShards reports the shards that have segments in the index store but no directory.
 func (in *inspection) missingShards(seen map[model.ShardID]bool) error {
 	var missing []model.ShardID
 	for id, k := range in.records {
@@ -85,7 +85,7 @@ func (in *inspection) missingShards(seen map[model.ShardID]bool) error {
 	return nil
 }
 
-// findMissing finds the segments that are on record and have no file.
+// findMissing finds the segments that are in the index store but have no file.
 func (d *shardInspection) findMissing() {
 	if d.record == nil {
 		return
@@ -100,7 +100,7 @@ func (d *shardInspection) findMissing() {
 	}
 }
 
-// recordedBytes returns the length that a segment is known to have had, 0 where nothing is.
+// recordedBytes returns the size that the index store records for a segment, or 0 if it records none.
 func (d *shardInspection) recordedBytes(number uint64) (bytes int64) {
 	if d.record == nil || d.record.Damaged {
 		return 0
@@ -126,8 +126,8 @@ func (d *shardInspection) recordedEnd(s *SegmentInfo) int64 {
 	return 0
 }
 
-// recordedHeader returns a segment's header as the index store has it. A broker serves the segment by that, whatever
-// became of the header in the file.
+// recordedHeader rebuilds a segment's header from the index store. A broker serves the segment from that entry, even if the
+// header in the file is damaged.
 func (d *shardInspection) recordedHeader(number uint64) (ondisk.SegmentHeader, bool) {
 	if d.record != nil && !d.record.Damaged {
 		for _, m := range d.record.Segments {

@@ -50,7 +50,7 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 	for i := range k.Segments {
 		m := &k.Segments[i]
 		if there[m.Number] || k.Damaged {
-			continue // where only its generation is another the start looks at what compaction did
+			continue // a file of another generation is left for recovery to resolve
 		}
 		path := filepath.Join(dir, ondisk.SegmentFileName(m.Number, m.Generation))
 		end := successorBase(dir, fsys, names, k, m)
@@ -65,7 +65,8 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 		}
 		if newest && apply { // reusing the lost offsets would hide new records from groups that had committed them
 			next := ondisk.SegmentMeta{Number: m.Number + 1, Generation: 1, Base: end, Epoch: m.Epoch, Created: m.Created}
-			if err := writeSegment(fsys, filepath.Join(dir, ondisk.SegmentFileName(next.Number, 1)), ondisk.GapSegment(id, &next, end)); err != nil {
+			nextPath := filepath.Join(dir, ondisk.SegmentFileName(next.Number, 1))
+			if err := writeSegment(fsys, nextPath, ondisk.GapSegment(id, &next, end)); err != nil {
 				return fmt.Errorf("make the segment after %s: %w", path, err)
 			}
 		}
@@ -81,7 +82,8 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 		if end == m.Base {
 			held = "no known records"
 		}
-		report(fmt.Sprintf("%s is missing, with %s: an empty one %s made in its place, and consumers go on at offset %d", path, held, verb, end))
+		report(fmt.Sprintf("%s is missing, with %s: an empty one %s made in its place, and consumers go on at offset %d",
+			path, held, verb, end))
 	}
 	return nil
 }

@@ -20,8 +20,8 @@ import (
 type ShardInfo struct {
 	ID       model.ShardID
 	Dir      string
-	Topic    string // "" where its file does not tell
-	LogStart int64  // as its file tells; the index store may know a higher one
+	Topic    string // "" if the shard file is missing or unreadable
+	LogStart int64  // the higher of the shard file's and the index store's
 	Segments int
 }
 
@@ -39,17 +39,17 @@ type SegmentInfo struct {
 	FileBytes   int64
 	LeaderEpoch int32
 	Created     int64 // milliseconds
-	// Limit is the base offset of the next segment, at which this one ends whatever it holds; 2^63-1 in the
-	// last one.
+	// Limit is the base offset of the next segment, where this one ends even if it holds more records. It is math.MaxInt64 for
+	// the last segment.
 	Limit int64
 }
 
-// Damage is the first place of a segment that does not verify.
+// Damage describes the first position in a segment that fails verification.
 type Damage struct {
 	Path     string
 	Position int64
-	Offset   int64 // expected there, -1 where it is not known
-	NextGood int64 // first offset behind the damage at which reading can go on; 0: none is known
+	Offset   int64 // the offset expected at Position, or -1 if it is not known
+	NextGood int64 // first offset after the damage at which reading can resume, or 0 if none is known
 	Err      error
 }
 
@@ -65,9 +65,9 @@ func (d *Damage) Error() string {
 // Unwrap returns the cause.
 func (d *Damage) Unwrap() error { return d.Err }
 
-// Visitor is told what Walk finds, in order of directories, segments and positions. Fields may be nil. An
-// error that one returns ends the inspection; ErrSkipShard and ErrSkipSegment go on with the next. Slices in
-// headers and records are valid during the call only.
+// Visitor receives the findings of Walk, in order of directories, segments and positions. Any callback may be nil. An error
+// returned by a callback ends the inspection, except for ErrSkipShard and ErrSkipSegment. Slices in headers and records are
+// valid only during the call.
 type Visitor struct {
 	Shard   func(*ShardInfo) error
 	Segment func(*SegmentInfo) error
@@ -79,15 +79,15 @@ type Visitor struct {
 	ShardEnd func(*ShardInfo) error
 	// End is called after a segment has been walked.
 	End func(*SegmentInfo) error
-	// Damage is called at the first damage of each segment; the rest of it is not read. An append that the
-	// last segment does not hold whole is no damage where nothing tells that it once did: it was being written.
-	// It is also called for shards and segments that are on record and missing, and for shards' files.
+	// Damage is called at the first damage in each segment, the rest of which is not read. An incomplete append at the end of
+	// the last segment counts as a write in progress, unless the index store shows that it was once complete. Damage is also
+	// called for recorded shards and segments that are missing, and for unreadable shard files.
 	Damage func(*Damage) error
-	// Note is told what limits the inspection.
+	// Note receives remarks, such as on checks that could not be made.
 	Note func(text string) error
 }
 
-// What a Visitor may return to go on.
+// A Visitor callback returns these errors to skip ahead without ending the inspection.
 var (
 	ErrSkipShard   = errors.New("skip this shard")
 	ErrSkipSegment = errors.New("skip this segment")
@@ -159,7 +159,7 @@ func (in *inspection) shard(dir string, id model.ShardID) error {
 type shardInspection struct {
 	*inspection
 	info     ShardInfo
-	record   *indexstore.ShardRecord // nil: nothing is on record
+	record   *indexstore.ShardRecord // nil if the index store has no entry for the shard
 	files    map[uint64]bool
 	segments []*SegmentInfo
 	damages  []Damage // found before any segment is walked
@@ -219,7 +219,7 @@ func (d *shardInspection) counting(names []string) map[uint64]string {
 	return out
 }
 
-// readFile reads the shard's file. It is made before the first segment.
+// readFile reads the shard file. It is created before the first segment, so it must exist if any segment does.
 func (d *shardInspection) readFile() {
 	content, err := ondisk.ReadShardFile(d.fs, d.info.Dir, d.info.ID)
 	if err == nil {
@@ -259,7 +259,7 @@ func (v *Visitor) damage(d *Damage) error {
 	return v.Damage(d)
 }
 
-// walk reads one segment by plain reads.
+// walk verifies one segment, using ordinary reads rather than a mapping.
 func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	v := d.visitor
 	f, err := d.fs.OpenReadOnly(s.Path)
@@ -306,24 +306,24 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	return nil
 }
 
-// segmentWalk reads one append after the other.
+// segmentWalk reads a segment's appends in order.
 type segmentWalk struct {
 	reader  packed.Reader
 	info    *SegmentInfo
 	file    diskio.File
 	last    bool
-	start   int64 // log start: below it a hole matters to nobody
+	start   int64 // the log start; holes below it are harmless
 	visitor *Visitor
 	epoch   int32
 	buffer  []byte
 	done    bool
 	damaged bool
-	// recorded is the length that the segment is known to have had, 0 where nothing is.
+	// recorded is the size that the index store records for the segment, or 0 if it records none.
 	recorded     int64
 	behind       int64 // offset after the segment, 0 if it is not known
 	checkpointed bool  // a checkpoint lies in a later segment, so recovery does not scan this one
-	records      bool  // the segment has some
-	rereads      int   // of the current append
+	records      bool  // the segment has at least one record
+	rereads      int   // how often the current append has been read again
 }
 
 // compare reports a segment that is shorter than recorded.
@@ -356,13 +356,13 @@ func (w *segmentWalk) step() error {
 		return w.end(err)
 	}
 	if h.LastOffset >= s.Limit {
-		w.done = true // cut there
+		w.done = true // the log was truncated here
 		return nil
 	}
 	if s.Bytes+int64(h.Length) > s.FileBytes {
 		w.done = true
 		if w.last {
-			return nil // it was being written
+			return nil // a write in progress
 		}
 		return w.broken(model.ErrShort)
 	}
@@ -385,7 +385,7 @@ func (w *segmentWalk) step() error {
 	return nil
 }
 
-// end decides whether bytes that are no append header are the end of the log or damage.
+// end decides whether bytes that are not an append header are the end of the log or damage.
 func (w *segmentWalk) end(cause error) error {
 	if !w.last {
 		return w.broken(cause)
@@ -412,7 +412,7 @@ func (w *segmentWalk) broken(err error) error {
 	return w.visitor.damage(&Damage{Path: w.info.Path, Position: w.info.Bytes, Offset: w.info.EndOffset, NextGood: w.nextGood(), Err: err})
 }
 
-// nextGood returns the base offset of the first intact append behind the damage, or else the offset after the segment.
+// nextGood returns the base offset of the first intact append after the damage, or else the offset after the segment.
 func (w *segmentWalk) nextGood() int64 {
 	s := w.info
 	r := ondisk.Resync{File: w.file, Identity: s.Shard.Identity(), Size: s.FileBytes, End: s.Limit, Position: s.Bytes, Buffer: w.buffer}

@@ -11,9 +11,9 @@ import (
 const (
 	// HeaderSize is the size of an append's header frame in bytes.
 	HeaderSize = 104
-	// Magic stands at byte 4 of every append header.
+	// Magic is stored at byte 4 of every append header.
 	Magic = 0x4D52
-	// Version is the version that is written.
+	// Version is the append format version that this program writes.
 	Version = 1
 )
 
@@ -21,26 +21,26 @@ const (
 type AppendHeader struct {
 	Kind  Kind
 	Flags Flags
-	Codec Codec // of the producer's batch
+	Codec Codec // the compression of the producer's original batch
 	// BodyCodec is the compression of a packed append's body, and CodecNone for an append of blocks.
 	BodyCodec Codec
-	// Identity is the shard's; it also seeds every checksum of the append.
+	// Identity is the ShardID.Identity of the append's shard. It also seeds the append's checksums.
 	Identity uint32
-	// Length is the bytes of the whole append, this header and all blocks included.
+	// Length is the size of the whole append in bytes, including this header and all blocks.
 	Length      uint32
 	RecordCount uint32
 	BlockCount  uint32
 	LeaderEpoch int32
-	// BaseOffset and LastOffset are the range that the append was given, both inclusive. They stay when
-	// compaction removes records.
+	// BaseOffset and LastOffset are the inclusive range of offsets assigned to the append. They do not change when compaction
+	// removes records.
 	BaseOffset int64
 	LastOffset int64
 	// Timestamps are milliseconds since the epoch. A record's is BaseTimestamp plus its delta.
 	BaseTimestamp int64
 	MaxTimestamp  int64
-	ProducerID    int64 // -1: none
+	ProducerID    int64 // -1 if the producer is not idempotent
 	ProducerEpoch int16
-	BaseSequence  int32 // -1: none
+	BaseSequence  int32 // -1 if the append has no sequence numbers
 	LastSequence  int32
 	DeleteHorizon int64 // 0 unless FlagDeleteHorizon
 	// BodyCRC is the unseeded checksum of a packed body and ContentLength its decompressed size. Both are 0 otherwise.
@@ -79,9 +79,9 @@ func (h *AppendHeader) Put(dst []byte) {
 	be.PutUint32(d, perf.UpdateCRC32C(h.Identity, d[4:]))
 }
 
-// Parse reads the header frame at the start of b and verifies it for the shard with that identity. Of the
-// append's blocks nothing need be in b. Errors: ErrShort, ErrNotAppend, ErrForeign, ErrChecksum,
-// ErrVersion, ErrKind, ErrFlags, ErrBodyCodec, ErrMalformed; h is then undefined.
+// Parse reads the header frame at the start of b and verifies it for the shard with the given identity. b need not contain the
+// append's blocks. Errors: ErrShort, ErrNotAppend, ErrForeign, ErrChecksum, ErrVersion, ErrKind, ErrFlags, ErrBodyCodec,
+// ErrMalformed. After an error, h is undefined.
 func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 	be := binary.BigEndian
 	if len(b) < HeaderSize {
@@ -129,7 +129,7 @@ func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 	return h.check()
 }
 
-// check refuses what a right checksum cannot excuse.
+// check rejects a header whose checksum is valid but whose fields contradict each other.
 func (h *AppendHeader) check() error {
 	switch h.Kind {
 	case KindData, KindControl:
@@ -167,10 +167,10 @@ func (h *AppendHeader) check() error {
 	return nil
 }
 
-// IsHeader tells whether b may begin with an append header. It looks at the magic only: Parse verifies.
+// IsHeader reports whether b may begin with an append header. It checks only the magic number; Parse verifies the rest.
 func IsHeader(b []byte) bool { return len(b) >= HeaderSize && binary.BigEndian.Uint16(b[4:]) == Magic }
 
-// PeekAppend returns the length and the last offset of the append at the start of b, which was verified before.
+// PeekAppend returns the length and the last offset of the append at the start of b, which must already be verified.
 func PeekAppend(b []byte) (length int, lastOffset int64) {
 	return int(binary.BigEndian.Uint32(b[16:])), int64(binary.BigEndian.Uint64(b[40:]))
 }

@@ -14,8 +14,8 @@ const (
 	BlockHeaderSize = 20
 	// BlockSumStart is the first byte of a block that its checksum covers.
 	BlockSumStart = 4
-	// BlockPayloadTarget is the bytes of records that a block holds at most, unless its only record is
-	// larger. It fits the second-level cache twice, so that the checksum is taken while the bytes are hot.
+	// BlockPayloadTarget is the maximum size of a block's records in bytes, unless its only record is larger. It is half the
+	// size of the L2 cache or less, so that the checksum is computed while the bytes are still cached.
 	BlockPayloadTarget = 128 << 10
 )
 
@@ -24,18 +24,18 @@ const (
 	blockLast  = 1 << 1
 )
 
-// BlockHeader stands before the records of a block.
+// BlockHeader precedes the records of a block.
 type BlockHeader struct {
-	// Length is the bytes of records after the header.
+	// Length is the size in bytes of the records that follow the header.
 	Length uint32
 	// Back is the distance from the first byte of the append's header frame to the block's first byte.
 	Back uint32
 	// Count is the number of records.
 	Count       uint32
-	First, Last bool // block of its append
+	First, Last bool // whether this is the first or the last block of its append
 }
 
-// Size returns the bytes of the whole block.
+// Size returns the size of the whole block in bytes.
 func (h *BlockHeader) Size() int { return BlockHeaderSize + int(h.Length) }
 
 // Parse reads the block header at the start of b. It does not verify the checksum and does not need the
@@ -73,11 +73,11 @@ func (h *BlockHeader) Verify(b []byte, identity uint32) error {
 	if err := h.CheckSum(b, perf.UpdateFarCRC32C(identity, b[BlockSumStart:h.Size()])); err != nil {
 		return err
 	}
-	return err // flags of a newer version, where they are not just any bytes
+	return err // ErrFlags with a valid checksum means a newer version, not corruption
 }
 
-// CheckSum ends the verification of the block b by a reader that took the checksum on its way: that of
-// b[BlockSumStart:h.Size()], seeded with the shard's identity. Error: ErrChecksum.
+// CheckSum completes the verification of block b for a reader that computed the checksum itself. sum must be the CRC of
+// b[BlockSumStart:h.Size()], seeded with the shard's identity. A mismatch returns ErrChecksum.
 func (h *BlockHeader) CheckSum(b []byte, sum uint32) error {
 	if binary.BigEndian.Uint32(b) != sum {
 		return fmt.Errorf("block of %d records: %w", h.Count, ErrChecksum)

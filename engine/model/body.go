@@ -22,7 +22,7 @@ func (h *AppendHeader) Body(b []byte) ([]byte, error) {
 	return body, nil
 }
 
-// CopyBody is Body that copies to dst while it verifies. After an error dst holds anything.
+// CopyBody is like Body, but copies the body to dst while verifying it. After an error the contents of dst are undefined.
 func (h *AppendHeader) CopyBody(dst, b []byte) error {
 	if uint64(h.Length) > uint64(len(b)) {
 		return ErrShort
@@ -46,8 +46,8 @@ func (h *AppendHeader) checkPacked() error {
 	return nil
 }
 
-// AddPacked makes the append a packed one, instead of any Add. The parts of body are copied; together they decompress
-// to a list of so many records in contentLength bytes.
+// AddPacked makes this a packed append and must not be combined with the other Add methods. It copies the parts of body, which
+// together must decompress to contentLength bytes holding the given number of records.
 func (b *Builder) AddPacked(codec Codec, records, contentLength int, body ...[]byte) {
 	h := &b.Header
 	h.BodyCodec, h.RecordCount, h.ContentLength = codec, uint32(records), uint32(contentLength)
@@ -58,5 +58,5 @@ func (b *Builder) AddPacked(codec Codec, records, contentLength int, body ...[]b
 	}
 }
 
-// IsPacked is Packed for a stored append whose header was verified.
+// IsPacked reports whether a stored append is packed. Its header must already be verified.
 func IsPacked(stored []byte) bool { return Codec(stored[11]) != CodecNone }

@@ -6,35 +6,35 @@ import (
 	"millrace/perf"
 )
 
-// Builder writes one append. It is reused: Begin, Add for each record in order of offsets, Finish. An
-// append that is given up halfway costs nothing: forget it and Begin again.
+// Builder encodes one append at a time: call Begin, then Add for each record in offset order, then Finish. It can be reused. An
+// unfinished append needs no cleanup; call Begin again.
 type Builder struct {
-	// Header is the append's header. Between Begin and Finish what fills the records may set kind, flags,
-	// codec, timestamps, producer and sequences; Finish sets counts, length and identity.
+	// Header is the append's header. Between Begin and Finish the caller may set its kind, flags, codec, timestamps, producer
+	// and sequences. Finish sets the counts, length and identity.
 	Header AppendHeader
 
-	buf   []byte // at its full capacity
-	start int    // of the append
+	buf   []byte // the output buffer, resliced to its full capacity
+	start int    // position of the append in buf
 	pos   int    // next free byte
 	block int    // position of the open block's header, 0 when none is open
-	room  int    // bytes that the open block and the buffer can still take
+	room  int    // bytes that still fit in both the open block and the buffer
 	count uint32 // records in the open block
 	last  int64  // offset of the last record
 }
 
-// SizeBound returns the bytes that an append takes at most that holds so many records, whose values, keys
-// with their lengths, timestamps, headers and other fields of the metadata take payloadBytes together. The
-// fixed bytes of records, their metadata's first byte, blocks and header are added.
+// SizeBound returns an upper bound on the encoded size of an append with the given number of records. payloadBytes is the total
+// size of their values, keys with length prefixes, timestamps, headers and other metadata fields. SizeBound adds the fixed
+// overhead of each record, the metadata flag bytes, and the block and append headers.
 func SizeBound(records, payloadBytes int) int {
 	stored := payloadBytes + records*(RecordOverhead+1)
-	// Two neighbouring blocks hold more than the target together.
+	// Any two adjacent blocks together hold more than BlockPayloadTarget.
 	blocks := min(records, 2*(stored/BlockPayloadTarget)+2)
 	return HeaderSize + blocks*BlockHeaderSize + stored
 }
 
-// Begin starts an append after dst, whose capacity should have SizeBound bytes to spare: where it has not,
-// the bytes move to a larger buffer. The header's range of offsets is moved so that it begins at
-// baseOffset: set LastOffset-BaseOffset before. The header's leader epoch is taken as it is.
+// Begin starts an append at the end of dst. dst should have SizeBound bytes of spare capacity; otherwise it is copied to a
+// larger buffer. The offset range of h is shifted to begin at baseOffset, so LastOffset-BaseOffset must already be set. The
+// leader epoch is copied unchanged.
 func (b *Builder) Begin(dst []byte, identity uint32, h *AppendHeader, baseOffset int64) {
 	b.Header = *h
 	b.Header.Identity = identity
@@ -55,7 +55,7 @@ func (b *Builder) Add(r *Record) {
 	flags, metadata := r.layout()
 	size := RecordOverhead + metadata + len(r.ProtocolData) + len(r.Value)
 	if size > b.room {
-		b.turn(size)
+		b.makeRoom(size)
 	}
 	end := b.pos + size
 	r.put(b.buf[b.pos:end:end], flags, metadata)
@@ -65,8 +65,8 @@ func (b *Builder) Add(r *Record) {
 	b.last = r.Offset
 }
 
-// AddValue writes a record that has nothing but an offset, a time and a value that is not null. It is Add
-// for the most frequent kind of record, with everything in registers.
+// AddValue writes a record that has only an offset, a timestamp and a non-null value. It is a fast path of Add for the most
+// common kind of record, and keeps all its arguments in registers.
 func (b *Builder) AddValue(offset, timestampDelta int64, value []byte) {
 	be := binary.BigEndian
 	u, metadata := zigzag(timestampDelta), 0
@@ -79,7 +79,7 @@ func (b *Builder) AddValue(offset, timestampDelta int64, value []byte) {
 	}
 	size := RecordOverhead + metadata + len(value)
 	if size > b.room {
-		b.turn(size)
+		b.makeRoom(size)
 	}
 	pos := b.pos
 	d := b.buf[pos : pos+size : pos+size]
@@ -100,11 +100,11 @@ func (b *Builder) AddValue(offset, timestampDelta int64, value []byte) {
 	b.last = offset
 }
 
-// AddStored writes a record as it is stored in another append with the same base timestamp: raw are all its
-// bytes and offset is its offset. The bytes are copied.
+// AddStored copies an encoded record from another append with the same base timestamp. raw is the whole record, and offset is
+// its offset.
 func (b *Builder) AddStored(offset int64, raw []byte) {
 	if len(raw) > b.room {
-		b.turn(len(raw))
+		b.makeRoom(len(raw))
 	}
 	copy(b.buf[b.pos:], raw)
 	b.pos += len(raw)
@@ -113,11 +113,11 @@ func (b *Builder) AddStored(offset int64, raw []byte) {
 	b.last = offset
 }
 
-// Room returns what is left of the open block, for a caller that writes records in their stored form itself and then
-// calls Added. It is empty before the first record.
+// Room returns the free space of the open block, for a caller that encodes records itself and then calls Added. It is empty
+// before the first record.
 func (b *Builder) Room() []byte { return b.buf[b.pos : b.pos+b.room] }
 
-// Added takes so many bytes and records at the start of Room. last is the offset of the last one.
+// Added accounts for records that the caller wrote at the start of Room. last is the offset of the last one.
 func (b *Builder) Added(bytes, records int, last int64) {
 	b.pos += bytes
 	b.room -= bytes
@@ -125,8 +125,8 @@ func (b *Builder) Added(bytes, records int, last int64) {
 	b.last = last
 }
 
-// Finish closes the last block, completes the header, copies it to h where that is not nil, and returns dst
-// of Begin with the append behind it. The buffer is the caller's again.
+// Finish closes the last block, completes the header and copies it to h, unless h is nil. It returns the dst passed to Begin,
+// extended by the append. The Builder keeps no reference to the buffer.
 func (b *Builder) Finish(h *AppendHeader) []byte {
 	if b.block != 0 {
 		b.closeBlock(blockLast)
@@ -142,8 +142,8 @@ func (b *Builder) Finish(h *AppendHeader) []byte {
 	return out
 }
 
-// turn makes room for a record of size bytes: in the open block, or in a new one.
-func (b *Builder) turn(size int) {
+// makeRoom makes room for a record of size bytes, in the open block or in a new one.
+func (b *Builder) makeRoom(size int) {
 	if b.block != 0 && b.pos-b.block-BlockHeaderSize+size > BlockPayloadTarget {
 		b.closeBlock(0)
 	}
@@ -168,7 +168,7 @@ func (b *Builder) closeBlock(flags byte) {
 	b.block, b.count, b.room = 0, 0, 0
 }
 
-// reserve makes sure that n bytes fit behind pos.
+// reserve grows the buffer, if necessary, so that n bytes fit after pos.
 func (b *Builder) reserve(n int) {
 	if len(b.buf)-b.pos >= n {
 		return

@@ -1,8 +1,8 @@
-// Package model is the protocol-neutral form of what a log holds: topic ids, appends, blocks and records,
-// and their bytes on disk (docs/reference/format.md). It is pure: no files, no goroutines, no clock.
+// Package model defines the protocol-neutral contents of a log: topic ids, appends, blocks and records, and their encoding on
+// disk (docs/reference/format.md). It is pure: no files, no goroutines, no clock.
 //
-// An append is what one producer batch brought. On disk it is a header frame with a checksum of its own
-// (AppendHeader), followed by blocks, each with its own checksum over whole records (BlockHeader):
+// An append is the stored form of one producer batch. On disk it is a header frame with its own checksum (AppendHeader),
+// followed by blocks, each with a checksum over whole records (BlockHeader):
 //
 //	append  = header frame | { block }
 //	block   = block header | record { record }
@@ -14,7 +14,7 @@
 // Integers of fixed width are big-endian. Checksums are CRC-32C seeded with the shard's identity, so that
 // bytes of another shard never verify.
 //
-// Builder writes an append, ScanAppend checks a whole one, and AppendHeader.Parse, BlockHeader.Parse,
-// VerifyBlock and ParseRecord are the steps of a reader. Parsers take any bytes, never read past the end
-// of what they are given and never allocate, except for the text of an error.
+// Builder writes an append and ScanAppend checks a whole one. AppendHeader.Parse, BlockHeader.Parse, VerifyBlock and
+// ParseRecord read one step by step. The parsers accept arbitrary input, never read past its end, and allocate only for error
+// messages.
 package model

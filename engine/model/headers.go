@@ -7,13 +7,13 @@ type HeaderReader struct {
 	bad  bool
 }
 
-// Header is one header of a record. Name is bytes as they came, not always UTF-8.
+// Header is one header of a record. Name holds the bytes as received and may not be valid UTF-8.
 type Header struct {
 	Name  []byte
-	Value []byte // nil: null, which differs from empty
+	Value []byte // nil means null, which differs from empty
 }
 
-// ReadHeaders returns a reader of raw headers; nil and empty hold none.
+// ReadHeaders returns a reader for raw headers. A nil or empty slice holds no headers.
 func ReadHeaders(raw []byte) HeaderReader {
 	r := HeaderReader{rest: raw}
 	if len(raw) == 0 {
@@ -21,7 +21,7 @@ func ReadHeaders(raw []byte) HeaderReader {
 	}
 	count, n := uvarint(raw)
 	r.left = unzigzag(count)
-	// A header takes two bytes or more, so that a count can be held against the bytes that are there.
+	// Each header takes at least two bytes, so the remaining length limits the count.
 	if n == 0 || r.left < 0 || r.left > int64(len(raw)-n)/2 {
 		return HeaderReader{bad: true}
 	}
@@ -29,10 +29,10 @@ func ReadHeaders(raw []byte) HeaderReader {
 	return r
 }
 
-// Count returns how many headers are still to come.
+// Count returns the number of unread headers.
 func (r *HeaderReader) Count() int { return int(r.left) }
 
-// Next reads the next header into h and tells whether there was one; Err tells whether the end was good.
+// Next reads the next header into h and reports whether there was one. Check Err after it returns false.
 func (r *HeaderReader) Next(h *Header) bool {
 	if r.bad || r.left == 0 {
 		return false
@@ -52,8 +52,8 @@ func (r *HeaderReader) Next(h *Header) bool {
 	return true
 }
 
-// Err returns ErrMalformed where the bytes were not exactly the announced headers. Call it after Next
-// returned false.
+// Err returns ErrMalformed unless the input held exactly the announced number of headers. Call it after Next has returned
+// false.
 func (r *HeaderReader) Err() error {
 	if r.bad || r.left != 0 || len(r.rest) != 0 {
 		return ErrMalformed
@@ -61,7 +61,7 @@ func (r *HeaderReader) Err() error {
 	return nil
 }
 
-// bytes reads a length and that many bytes; nil for length -1.
+// bytes reads a length-prefixed byte string. A length of -1 yields nil.
 func (r *HeaderReader) bytes() ([]byte, bool) {
 	u, n := uvarint(r.rest)
 	length := unzigzag(u)
@@ -78,7 +78,7 @@ func (r *HeaderReader) bytes() ([]byte, bool) {
 	return b, true
 }
 
-// CheckHeaders walks raw headers and returns ErrMalformed where they are not exactly what they announce.
+// CheckHeaders returns ErrMalformed unless raw is a well-formed list of headers with no trailing bytes.
 func CheckHeaders(raw []byte) error {
 	r := ReadHeaders(raw)
 	var h Header

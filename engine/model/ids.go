@@ -14,7 +14,7 @@ type TopicID [16]byte
 // String returns 32 hexadecimal digits.
 func (t TopicID) String() string { return hex.EncodeToString(t[:]) }
 
-// IsZero tells whether no topic is named.
+// IsZero reports whether t is the zero id, which names no topic.
 func (t TopicID) IsZero() bool { return t == TopicID{} }
 
 // ShardID names one partition's log.
@@ -26,8 +26,8 @@ type ShardID struct {
 // String returns the name of the shard's directory: topic id in hexadecimal, a dash, the partition.
 func (s ShardID) String() string { return fmt.Sprintf("%s-%d", s.Topic, s.Partition) }
 
-// Identity is the number that stands in every append of the shard and seeds its checksums. It is equal on
-// all replicas, so that followers store what they are sent.
+// Identity returns a hash of the shard id, which is stored in each of the shard's appends and seeds their checksums. It is the
+// same on all replicas, so followers can store the leader's bytes unchanged.
 func (s ShardID) Identity() uint32 {
 	var b [20]byte
 	copy(b[:], s.Topic[:])

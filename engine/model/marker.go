@@ -11,11 +11,11 @@ type Marker struct {
 	CoordinatorEpoch int32
 }
 
-// The key is a version and a type, the value a version and the coordinator epoch, as Kafka's clients read them.
+// A marker's key holds a version and a type, and its value a version and the coordinator epoch, as Kafka clients expect.
 const (
 	markerKeyBytes   = 4
 	markerValueBytes = 6
-	// MarkerPayloadBytes is a marker's share of SizeBound.
+	// MarkerPayloadBytes is the payloadBytes argument of SizeBound for a marker.
 	MarkerPayloadBytes = 1 + markerKeyBytes + markerValueBytes
 )
 
@@ -37,7 +37,7 @@ func ParseMarker(stored []byte) (Marker, error) {
 		return Marker{}, err
 	}
 	if len(r.Key) < markerKeyBytes || len(r.Value) < markerValueBytes || binary.BigEndian.Uint16(r.Key[2:]) > 1 {
-		return Marker{}, fmt.Errorf("%w: control record is no transaction marker", ErrMalformed)
+		return Marker{}, fmt.Errorf("%w: control record is not a transaction marker", ErrMalformed)
 	}
 	return Marker{Commit: Commits(r.Key), CoordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}, nil
 }

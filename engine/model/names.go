@@ -10,11 +10,11 @@ const (
 	KindData Kind = 1
 	// KindControl holds a marker: commit, abort or coordinator epoch.
 	KindControl Kind = 2
-	// KindEmpty holds no records: what is left of a producer's last batch after compaction.
+	// KindEmpty holds no records. It is the remainder of a producer's last batch after compaction.
 	KindEmpty Kind = 3
 )
 
-// String names the kind for people.
+// String returns the name of the kind.
 func (k Kind) String() string {
 	switch k {
 	case KindData:
@@ -27,23 +27,23 @@ func (k Kind) String() string {
 	return "kind-" + strconv.Itoa(int(k))
 }
 
-// Flags are the marks of an append.
+// Flags is the set of attribute bits of an append.
 type Flags uint16
 
 const (
-	// FlagLogAppendTime: the broker set the timestamps; every record has the append's max timestamp.
+	// FlagLogAppendTime means that the broker set the timestamps: every record has the append's MaxTimestamp.
 	FlagLogAppendTime Flags = 1 << 0
-	// FlagTransactional: the records belong to a transaction.
+	// FlagTransactional means that the records belong to a transaction.
 	FlagTransactional Flags = 1 << 1
-	// FlagControl: the records are markers that no reader of data sees.
+	// FlagControl means that the records are transaction markers, which applications do not see.
 	FlagControl Flags = 1 << 2
-	// FlagDeleteHorizon: DeleteHorizon is set.
+	// FlagDeleteHorizon means that DeleteHorizon is set.
 	FlagDeleteHorizon Flags = 1 << 3
 
 	flagsKnown = FlagLogAppendTime | FlagTransactional | FlagControl | FlagDeleteHorizon
 )
 
-// String lists the set flags, joined by "+"; "none" where none is.
+// String returns the names of the set flags joined by "+", or "none".
 func (f Flags) String() string {
 	names := [...]string{"log-append-time", "transactional", "control", "delete-horizon"}
 	s := ""
@@ -81,7 +81,7 @@ const (
 	CodecMax          = CodecZstd
 )
 
-// String names the codec as settings do.
+// String returns the name of the codec as it is spelled in settings.
 func (c Codec) String() string {
 	switch c {
 	case CodecNone:

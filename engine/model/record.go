@@ -7,10 +7,11 @@ import (
 	"millrace/perf"
 )
 
-// RecordOverhead is the fixed bytes of a record: offset and four lengths.
+// RecordOverhead is the size of a record's fixed fields in bytes: the offset and four lengths.
 const RecordOverhead = 24
 
-// Marks of a record's metadata; each announces a field, in this order, except MetaNullValue.
+// Flags in the first byte of a record's metadata. Each one except MetaNullValue announces a field; the fields follow in this
+// order.
 const (
 	MetaTimestamp = 1 << 0 // zigzag varint
 	MetaKey       = 1 << 1 // uvarint length, bytes
@@ -23,18 +24,18 @@ const (
 // Record is one record. Slices share the bytes they were parsed from.
 type Record struct {
 	Offset         int64
-	TimestampDelta int64  // milliseconds to the append's base timestamp
-	Key            []byte // nil: null, which differs from empty
-	Value          []byte // nil: null, which differs from empty
+	TimestampDelta int64  // milliseconds relative to the append's base timestamp
+	Key            []byte // nil means null, which differs from empty
+	Value          []byte // nil means null, which differs from empty
 	// Headers are the raw headers, nil for none: a zigzag varint count, then for each a zigzag varint
 	// length and the name, a zigzag varint length (-1: null) and the value. See HeaderReader.
 	Headers []byte
-	Expiry  int64 // milliseconds since the epoch, 0: never
-	// ProtocolData belongs to one protocol, whose tag is its first byte; nil for none. Skip unknown tags.
+	Expiry  int64 // milliseconds since the epoch, or 0 if the record never expires
+	// ProtocolData is protocol-specific data, or nil. Its first byte identifies the protocol; readers must skip unknown ones.
 	ProtocolData []byte
 }
 
-// layout returns what the metadata of r announces and its length, 0 where everything has its default.
+// layout returns the flags and the length of r's metadata. The length is 0 if all fields have their default values.
 func (r *Record) layout() (flags byte, length int) {
 	if r.TimestampDelta != 0 {
 		flags |= MetaTimestamp
@@ -61,7 +62,7 @@ func (r *Record) layout() (flags byte, length int) {
 	return flags, length
 }
 
-// put writes r into d, whose length is the record's size, with the layout that layout returned.
+// put encodes r into d, whose length must be the record's size. flags and metadata are the results of layout.
 func (r *Record) put(d []byte, flags byte, metadata int) {
 	be := binary.BigEndian
 	be.PutUint64(d, uint64(r.Offset))
@@ -93,9 +94,9 @@ func (r *Record) put(d []byte, flags byte, metadata int) {
 	perf.Copy(d[i+4:], r.Value)
 }
 
-// ParseRecord reads the record at the start of b into r and returns its size. The raw headers are not
-// walked: that was done before they were stored, and ScanAppend does it. Errors: ErrShort, ErrFlags for
-// marks of a newer version, ErrMalformed.
+// ParseRecord reads the record at the start of b into r and returns its size. It does not validate the raw headers, which were
+// checked before they were stored; ScanAppend does. Errors: ErrShort, ErrMalformed, and ErrFlags for metadata flags of a newer
+// version.
 func ParseRecord(b []byte, r *Record) (n int, err error) {
 	be := binary.BigEndian
 	if len(b) < RecordOverhead {
@@ -135,8 +136,8 @@ func ParseRecord(b []byte, r *Record) (n int, err error) {
 	return int(12 + total), nil
 }
 
-// ParseValue is ParseRecord for a record that AddValue wrote with a timestamp delta of at most two bytes. n
-// is 0 for any other record and for damage: ParseRecord then tells which.
+// ParseValue is a fast path of ParseRecord for a record that AddValue wrote with a timestamp delta of at most two bytes. It
+// returns n == 0 for any other record and for corrupt input; the caller then falls back to ParseRecord.
 func ParseValue(b []byte) (offset, timestampDelta int64, value []byte, n int) {
 	be := binary.BigEndian
 	if len(b) < RecordOverhead {
@@ -145,7 +146,7 @@ func ParseValue(b []byte) (offset, timestampDelta int64, value []byte, n int) {
 	lengths := be.Uint64(b[8:])
 	at := int(uint32(lengths)) // bytes of metadata
 	if at != 0 {
-		// Flags, then one byte, or two of which the first is marked.
+		// The metadata must be the flags byte followed by a varint of one or two bytes.
 		if at != 2 && at != 3 || len(b) < RecordOverhead+at || b[16] != MetaTimestamp || b[15+at] >= 0x80 {
 			return 0, 0, nil, 0
 		}
@@ -159,7 +160,7 @@ func ParseValue(b []byte) (offset, timestampDelta int64, value []byte, n int) {
 		timestampDelta = unzigzag(u)
 	}
 	at += RecordOverhead
-	size := be.Uint64(b[at-8:]) // no protocol data: its length, the upper half, is 0
+	size := be.Uint64(b[at-8:]) // the upper half is the length of the protocol data, which must be 0
 	n = int(12 + lengths>>32)
 	if size > uint64(len(b)-at) || at+int(size) != n {
 		return 0, 0, nil, 0

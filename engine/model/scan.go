@@ -2,14 +2,14 @@ package model
 
 import "fmt"
 
-// ScanAppend checks the append at the start of b whole: header, every block's checksum, every record's
-// structure and headers, counts, and offsets that rise within the append's range. It is what recovery and
-// inspection trust. The base offset must be expectOffset (any where that is negative; where compaction
-// leaves gaps, pass -1 and compare) and the leader epoch at least minEpoch. n is the append's length. A packed
-// body is verified by its checksum alone.
+// ScanAppend fully validates the append at the start of b: the header, every block's checksum, every record's structure and
+// headers, the counts, and that offsets increase within the append's range. Recovery and inspection rely on it. A packed body
+// is verified only by its checksum. The leader epoch must be at least minEpoch, and the base offset must equal expectOffset
+// unless that is negative; for a compacted log, which has gaps, pass -1 and check the offset afterwards. n is the append's
+// length.
 //
-// Errors: those of AppendHeader.Parse, BlockHeader.Verify and ParseRecord; ErrShort where b ends inside
-// the append; ErrOrder. Where the header itself was good, h is filled although err is set.
+// Errors: those of AppendHeader.Parse, BlockHeader.Verify and ParseRecord; ErrShort if b ends inside the append; ErrOrder. If
+// the header itself is valid, h is filled in even when err is set.
 func ScanAppend(b []byte, identity uint32, expectOffset int64, minEpoch int32) (h AppendHeader, n int, err error) {
 	if err := h.Parse(b, identity); err != nil {
 		return AppendHeader{}, 0, err
@@ -56,7 +56,7 @@ func scanBlocks(b []byte, h *AppendHeader, parseRecords bool) error {
 			return fmt.Errorf("block %d at %d: %w", i, pos, err)
 		}
 		if int64(block.Back) != int64(pos) || block.First != (i == 0) || block.Last != (i == h.BlockCount-1) {
-			return fmt.Errorf("block %d at %d: %w: not this append's", i, pos, ErrMalformed)
+			return fmt.Errorf("block %d at %d: %w: the block does not belong to this append", i, pos, ErrMalformed)
 		}
 		var err error
 		if parseRecords {

@@ -6,10 +6,10 @@ import "math/bits"
 func zigzag(v int64) uint64   { return uint64(v<<1) ^ uint64(v>>63) }
 func unzigzag(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
 
-// uvarintLen returns the bytes that putUvarint writes.
+// uvarintLen returns the number of bytes that putUvarint writes for v.
 func uvarintLen(v uint64) int { return (9*bits.Len64(v|1) + 64) / 64 }
 
-// putUvarint writes v at dst[0:] and returns the bytes written. dst has room.
+// putUvarint writes v at the start of dst, which must be large enough, and returns the number of bytes written.
 func putUvarint(dst []byte, v uint64) int {
 	i := 0
 	for v >= 0x80 {
@@ -21,7 +21,7 @@ func putUvarint(dst []byte, v uint64) int {
 	return i + 1
 }
 
-// uvarint reads a number at b[0:]; n is 0 where b ends too early or the number does not fit 64 bits.
+// uvarint decodes a varint at the start of b. n is 0 if b is too short or the value overflows 64 bits.
 func uvarint(b []byte) (v uint64, n int) {
 	if len(b) > 0 && b[0] < 0x80 {
 		return uint64(b[0]), 1

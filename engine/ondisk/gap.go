@@ -6,14 +6,16 @@ import (
 	"millrace/engine/model"
 )
 
-// A gap segment stands in for a lost one. It covers the lost offsets with empty appends, like those that compaction leaves,
-// so recovery, compaction and moves see a whole log. The index store keeps describing the lost file, which can therefore
+// A gap segment replaces a lost segment. It covers the lost offsets with empty appends, like those that compaction leaves, so
+// recovery, compaction and moves see a contiguous log. The index store keeps describing the lost file, which can therefore
 // still be restored from a backup.
 
 // GapSegment returns the file that covers the offsets from the segment's base up to end.
 func GapSegment(id model.ShardID, m *SegmentMeta, end int64) []byte {
 	b := make([]byte, SegmentHeaderSize)
-	header := SegmentHeader{Shard: id, Number: m.Number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created}
+	header := SegmentHeader{
+		Shard: id, Number: m.Number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created,
+	}
 	header.Put(b)
 	for base := m.Base; base < end; {
 		h := GapHeader(id.Identity(), m.Epoch, base, end)

@@ -6,8 +6,8 @@ import (
 	"millrace/engine/model"
 )
 
-// IndexStride is the distance of index entries in bytes. A floor seek is followed by a walk of at most so
-// much and one append or block.
+// IndexStride is the minimum distance between index entries in bytes. After an index lookup, a reader scans at most this many
+// bytes plus one append or block.
 const IndexStride = 64 << 10
 
 // NoTimestamp is below every timestamp of a record.
@@ -22,8 +22,8 @@ type IndexEntry struct {
 	Block     bool
 }
 
-// IndexCandidates visits the places of a stored append that an index entry may point to: first, which is its header, and
-// the later blocks of a large append. The caller keeps those that are a stride apart.
+// IndexCandidates visits the positions in a stored append that an index entry may point to: first, which is the append's
+// header, and the later blocks of a large append. The caller keeps those that are IndexStride apart.
 func IndexCandidates(first IndexEntry, stored []byte, maxTimestamp int64, visit func(IndexEntry)) {
 	visit(first)
 	if len(stored) <= IndexStride || model.IsPacked(stored) {
@@ -35,8 +35,8 @@ func IndexCandidates(first IndexEntry, stored []byte, maxTimestamp int64, visit 
 	}
 }
 
-// nextBlock returns the position in the append b of the block after the one at pos, 0 after the last. With
-// pos 0 it begins after the first block, which the append's own header stands for.
+// nextBlock returns the position in the append b of the block after the one at pos, or 0 after the last. For pos 0 it returns
+// the second block, since the append's header serves as the index entry of the first.
 func nextBlock(b []byte, pos int) int {
 	if pos == 0 {
 		pos = model.HeaderSize

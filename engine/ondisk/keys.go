@@ -10,9 +10,9 @@ import (
 	"millrace/engine/model"
 )
 
-// Kinds of keys in the index store. A key is its kind, and for all but KeyClean the topic id (16 bytes) and
-// the partition (u32), so that a shard's keys of one kind are adjacent. Integers are
-// big-endian; docs/reference/format.md lists keys and values.
+// Kinds of keys in the index store. A key begins with its kind. For all but KeyClean, the topic id (16 bytes) and the partition
+// (u32) follow, so that a shard's keys of one kind are adjacent. Integers are big-endian; docs/reference/format.md lists the
+// keys and values.
 const (
 	KeyClean      = 'c' // the last stop was clean
 	KeyStart      = 'l' // log start
@@ -20,7 +20,7 @@ const (
 	KeySegment    = 's' // + number u64: a segment whose file is durable
 	KeyIndex      = 'i' // + number u64, generation u32, offset u64
 	KeyArchive    = 'a' // + offset u64 of the last marker: a block of ended transactions
-	KeyCleaned    = 'd' // how far compaction came
+	KeyCleaned    = 'd' // progress of compaction
 	KeyMoved      = 'm' // the directory that the shard was moved to
 	KeyDropped    = 'x' // deleted just before a stop: the next start removes the files and the other keys
 )
@@ -33,7 +33,7 @@ func ShardKinds(stateKeys []byte) []byte {
 // ShardKeySize is the length of a key's kind and shard.
 const ShardKeySize = 1 + 16 + 4
 
-// ValueVersion stands first in every value.
+// ValueVersion is the first byte of every value.
 const ValueVersion = 1
 
 // AppendShardKey appends the part of a key that names the shard.
@@ -48,7 +48,7 @@ func ShardKeyEnd(kind byte, id model.ShardID) []byte {
 	return prefixEnd(AppendShardKey(nil, kind, id))
 }
 
-// prefixEnd returns the first key after all that begin with prefix, which is changed.
+// prefixEnd returns the smallest key above all keys with the given prefix. It modifies prefix.
 func prefixEnd(prefix []byte) []byte {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		prefix[i]++
@@ -190,7 +190,7 @@ func (m *SegmentMeta) UnmarshalBinary(b []byte) error {
 	return m.Parse(b[:min(8, len(b))], b[min(8, len(b)):])
 }
 
-// CheckpointValue says how far a shard's log is known to be durable and whole: recovery scans what follows.
+// CheckpointValue records how far a shard's log is known to be durable and valid. Recovery scans the rest.
 type CheckpointValue struct {
 	Segment       uint64
 	Position      int64
@@ -235,8 +235,8 @@ func (c *CheckpointValue) Parse(value []byte) error {
 
 // CleanedValue records the progress of compaction.
 type CleanedValue struct {
-	UpTo    int64 // every record below was taken into account
-	Horizon int64 // the earliest at which a tombstone below may go, milliseconds; 0: there is none
+	UpTo    int64 // all records below this offset have been compacted
+	Horizon int64 // earliest time (ms) at which a tombstone below UpTo may be removed, or 0 if there is none
 }
 
 const cleanedValueSize = 1 + 2*8

@@ -18,10 +18,10 @@ const (
 	UnfinishedSuffix = ".new"
 )
 
-// SegmentName returns the name of a segment's first file.
+// SegmentName returns the file name of a segment's first generation.
 func SegmentName(number uint64) string { return SegmentFileName(number, 1) }
 
-// SegmentFileName returns the name of a segment's file of a generation.
+// SegmentFileName returns the file name of the given generation of a segment.
 func SegmentFileName(number uint64, generation uint32) string {
 	if generation == 1 {
 		return fmt.Sprintf("%020d%s", number, SegmentSuffix)
@@ -51,7 +51,7 @@ func ParseSegmentName(name string) (number uint64, generation uint32, ok bool) {
 	return number, generation, err == nil && generation > 1 && SegmentFileName(number, generation) == name
 }
 
-// ParseShardName reads a shard's identity from the name of its directory.
+// ParseShardName parses a shard id from the name of its directory.
 func ParseShardName(name string) (id model.ShardID, ok bool) {
 	topic, partition, ok := strings.Cut(name, "-")
 	if !ok || len(topic) != 2*len(id.Topic) {

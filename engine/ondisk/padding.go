@@ -12,16 +12,16 @@ const (
 	PaddingFrom  = 1 << 20
 )
 
-// pageBytes divides every position at which a kill interrupts a write.
+// pageBytes is the page size. A kill can interrupt a write only at a multiple of it.
 const pageBytes = 4 << 10
 
-// MayBePadding tells whether padding can have covered a segment file of the given size from position on.
+// MayBePadding reports whether, in a segment file of the given size, the bytes from position on could be padding.
 func MayBePadding(position, size int64) bool {
 	return size > PaddingFrom && size%pageBytes == 0 && position < size && size-position <= PaddingBytes
 }
 
-// EndsInPadding tells whether the bytes [position, end), which do not verify, are a write that stopped short inside
-// padding: nothing but zeros follows from their last page on. Without padding the file would have ended there.
+// EndsInPadding reports whether the invalid bytes [position, end) are a write that was interrupted inside padding, meaning that
+// only zeros follow from their last page on. Without padding, the file would have ended there.
 func EndsInPadding(f io.ReaderAt, position, end, size int64) bool {
 	from := max(position, (end-1)&^(pageBytes-1))
 	if !MayBePadding(from, size) {
@@ -31,7 +31,7 @@ func EndsInPadding(f io.ReaderAt, position, end, size int64) bool {
 	return zero
 }
 
-// AllZero tells whether a file holds only zeros in [position, end).
+// AllZero reports whether a file holds only zeros in [position, end).
 func AllZero(f io.ReaderAt, position, end int64) (bool, error) {
 	buffer := make([]byte, min(max(end-position, 0), 1<<20))
 	for position < end {

@@ -10,7 +10,8 @@ import (
 	"millrace/engine/model"
 )
 
-// ScanAppend verifies an append. Offsets have gaps only where compaction made them.
+// ScanAppend is model.ScanAppend for an append in a segment of the given generation. It allows a gap before the append only in
+// a compacted segment.
 func ScanAppend(b []byte, generation, identity uint32, next int64, epoch int32) (h model.AppendHeader, n int, err error) {
 	expect := next
 	if generation > 1 {
@@ -26,16 +27,16 @@ func ScanAppend(b []byte, generation, identity uint32, next int64, epoch int32) 
 // resyncWindow is how much is read at once in the search for an append header.
 const resyncWindow = 64 << 10
 
-// Resync finds intact appends behind damage in a segment file. It blocks.
+// Resync finds intact appends after damage in a segment file. It blocks.
 type Resync struct {
 	File     diskio.File
 	Identity uint32
-	Size     int64 // bytes to search
-	End      int64 // offsets from here on are not the segment's
+	Size     int64 // position at which the search ends
+	End      int64 // the segment's end offset; appends that reach it are ignored
 
-	Position int64 // where the search begins, and then the append that was found
+	Position int64 // where the search begins; after Find, the position of the append found
 	Header   model.AppendHeader
-	Damaged  bool // the bytes just before position do not verify
+	Damaged  bool // the bytes just before Position are invalid
 	Buffer   []byte
 }
 

@@ -18,7 +18,7 @@ const (
 	segmentHeaderVersion = 1
 )
 
-// SegmentHeader is what a segment file says of itself.
+// SegmentHeader is the header at the start of a segment file.
 type SegmentHeader struct {
 	Shard       model.ShardID
 	Number      uint64

@@ -11,8 +11,8 @@ import (
 	"millrace/engine/model"
 )
 
-// ShardFile names the topic of a shard's directory for people and offline tools, and keeps a second copy of
-// the log start, which nothing in the segments tells, for the case that the index store is lost.
+// ShardFile is the content of shard.json. It names the shard's topic for operators and offline tools. It also keeps a second
+// copy of the log start, which cannot be derived from the segments, in case the index store is lost.
 type ShardFile struct {
 	Version   int    `json:"version"`
 	TopicID   string `json:"topic_id"`

@@ -10,23 +10,24 @@ import (
 )
 
 const (
-	entryBytes = 128  // an entry and its place in a log
-	sweepStep  = 1024 // evictions under one hold of a lock
+	entryBytes = 128  // memory overhead of an entry and its slot in a log
+	sweepStep  = 1024 // evictions per lock acquisition
 	// stripesPerP makes it rare that two CPUs want the same stripe.
 	stripesPerP = 2
 )
 
-// Cache is the budget that logs share. It evicts in order of arrival. Logs are spread over stripes, each with its own lock.
+// Cache is the memory budget that all logs share. It evicts in FIFO order. Logs are spread over stripes, each with its own
+// lock.
 type Cache struct {
 	// Bytes is the memory held: the buffers' capacity and the index.
 	Bytes perf.Gauge
-	// Consumers and Followers are counted by those who send the bytes.
+	// Consumers and Followers are updated by the code that sends the bytes.
 	Consumers, Followers Traffic
 
 	limit   int64
 	started time.Time
 	stripes []stripe
-	logs    atomic.Uint32 // that were given a stripe
+	logs    atomic.Uint32 // counts logs, to assign stripes round-robin
 }
 
 // Traffic counts the bytes sent from the cache and from segment files.
@@ -34,10 +35,10 @@ type Traffic struct{ HitBytes, MissBytes perf.Counter }
 
 type stripe struct {
 	cache  *Cache
-	oldest atomic.Int64 // arrival of ring.newer
+	oldest atomic.Int64 // arrival time of the oldest entry, ring.newer
 
 	mu     sync.Mutex
-	ring   entry  // sentinel, which arrives never: ring.newer is the oldest entry
+	ring   entry  // sentinel with arrival == never; ring.newer is the oldest entry
 	free   *entry // linked by newer
 	sweeps int64
 	_      perf.Padding
@@ -50,7 +51,7 @@ type entry struct {
 	log          *Log
 	older, newer *entry
 	cost         int64
-	sweeps       int64 // of the stripe on arrival
+	sweeps       int64 // the stripe's sweep count when the entry arrived
 	arrival      int64 // nanoseconds since the cache's start
 }
 
@@ -68,7 +69,7 @@ func New(limit int64) *Cache {
 // Limit returns the budget in bytes.
 func (c *Cache) Limit() int64 { return c.limit }
 
-// Sweep evicts what was already there at the previous Sweep. Called periodically, it empties an idle cache.
+// Sweep evicts the batches that were already cached at the previous Sweep. Called periodically, it empties an idle cache.
 func (c *Cache) Sweep() {
 	for i := range c.stripes {
 		for c.stripes[i].sweepSome() {

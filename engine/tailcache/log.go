@@ -13,7 +13,7 @@ const (
 	bufferBytesMax = 3 << 20
 	// passedBytesKept is the size up to which the cache also keeps batches that no known reader needs.
 	passedBytesKept = 4 << 20
-	// reorderMax is how many batches from the end a late one is still inserted.
+	// reorderMax is how far from the end, in batches, an out-of-order batch may still be inserted.
 	reorderMax = 256
 	// readBatchesMax bounds the list that Read appends to, and with it the time under the lock.
 	readBatchesMax = 8192
@@ -21,14 +21,14 @@ const (
 	indexKept = 64
 )
 
-// Batch is the answer to a read at Offset; the next read is at Next.
+// Batch holds the bytes that answer a read at Offset. The following read is at Next.
 type Batch struct {
 	perf.Piece
 	Offset, Next int64
 	Records      int
 }
 
-// Release gives back the batches from Read and returns the emptied slice.
+// Release releases the batches returned by Read and returns the emptied slice.
 func Release(batches []Batch) []Batch {
 	for i := range batches {
 		batches[i].Buffer.Release()
@@ -37,7 +37,7 @@ func Release(batches []Batch) []Batch {
 	return batches[:0]
 }
 
-// Form is what cached bytes depend on besides the records. A log holds one form at a time.
+// Form holds the parameters, besides the records, on which the cached bytes depend. A log caches one form at a time.
 type Form struct{ LeaderEpoch, Codec, Level int32 }
 
 // Log is the cached part of one log. Call Init first.
@@ -52,8 +52,8 @@ type Log struct {
 	entries []*entry // entries[head:] are ordered by offset, with gaps but without overlaps
 	head    int
 	readTo  int64 // the furthest offset that a reader has reached
-	spread  int64 // how many offsets behind readTo readers were seen; halved at each sweep
-	sweeps  int64 // of the stripe, when spread was updated
+	spread  int64 // how far behind readTo readers have been seen, in offsets; halved at each sweep
+	sweeps  int64 // the stripe's sweep count when spread was updated
 }
 
 // Init ties l to its cache.
@@ -64,11 +64,11 @@ func (l *Log) Init(c *Cache) {
 // Cache returns the cache that l belongs to.
 func (l *Log) Cache() *Cache { return l.cache }
 
-// Wanted reports whether a reader keeps up, so that writers should put their batches. That begins with Want or a hit, and ends
-// when a batch is evicted that no reader has reached.
+// Wanted reports whether a reader is keeping up, in which case writers should Put their batches. It becomes true with Want or a
+// cache hit, and false when a batch that no reader has reached is evicted.
 func (l *Log) Wanted() bool { return l.wanted.Load() }
 
-// Want notes that a reader has reached offset, which is near the end, without the cache.
+// Want records that a reader has reached offset, near the end of the log, without the cache.
 func (l *Log) Want(offset int64) {
 	l.stripe.mu.Lock()
 	defer l.stripe.mu.Unlock()
@@ -80,7 +80,8 @@ func (l *Log) wantLocked(offset int64) {
 	l.wanted.Store(l.cache.limit > 0)
 }
 
-// Invalidate drops all batches and voids all views. Call it after the records have changed, and before an offset is reused.
+// Invalidate drops all batches and invalidates all views. Call it after the records have changed, and before an offset is
+// reused.
 func (l *Log) Invalidate() {
 	l.stripe.mu.Lock()
 	defer l.stripe.mu.Unlock()
@@ -137,8 +138,8 @@ func (l *Log) searchLocked(offset int64) int {
 	return l.head + sort.Search(len(live), func(i int) bool { return live[i].Next > offset })
 }
 
-// View is access to a log until its next Invalidate. Take it before looking at the log's watermarks or records, or appending:
-// whatever raced with a change is then neither stored nor served. The zero View is void.
+// View gives access to a log until its next Invalidate. Obtain it before reading the log's watermarks or records, or appending,
+// so that data that raced with a change is neither stored nor served. The zero View is always invalid.
 type View struct {
 	Form       Form
 	log        *Log
@@ -148,12 +149,12 @@ type View struct {
 // View returns a view with the zero Form.
 func (l *Log) View() View { return View{log: l, generation: l.generation.Load()} }
 
-// Admits reports whether Put could take batches from a buffer of this size.
+// Admits reports whether Put could accept batches from a buffer of this size.
 func (v *View) Admits(size int) bool {
 	return v.log != nil && size <= bufferBytesMax && int64(size)+entryBytes <= v.log.cache.limit
 }
 
-// Put offers a batch. The cache takes its own share of the buffer.
+// Put offers a batch to the cache, which takes its own reference to the buffer if it keeps the batch.
 func (v *View) Put(b Batch) {
 	if !v.Admits(cap(b.Buffer.B)) {
 		return
@@ -180,7 +181,7 @@ func (v *View) tryPut(b Batch) bool {
 		return true
 	}
 	added := entryBytes + int64(cap(b.Buffer.B))
-	common := i > l.head && l.entries[i-1].Buffer == b.Buffer // the last batch to leave pays for the buffer
+	common := i > l.head && l.entries[i-1].Buffer == b.Buffer // a shared buffer is charged to its last batch
 	if common {
 		added -= l.entries[i-1].cost - entryBytes
 	}

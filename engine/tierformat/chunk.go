@@ -9,16 +9,17 @@ import (
 	"millrace/engine/model"
 )
 
-// ChunkBytes bounds the appends of a chunk, unless it has only one.
+// ChunkBytes limits the total size of a chunk's appends, unless it has only one.
 const ChunkBytes = 1 << 20
 
-// Chunk is a run of whole appends, and the unit of reading. The first may begin below Base, and compaction leaves gaps.
+// Chunk is a run of whole appends, and the unit of reading. The first append may begin below Base, and compaction may have left
+// gaps.
 type Chunk struct {
 	Base, End      int64 // offsets
-	Position, Size int64 // in the object
-	Bytes          int64 // of the appends
-	MaxTimestamp   int64 // math.MinInt64: there is no record
-	Compressed     bool  // as one zstd frame
+	Position, Size int64 // byte range in the object
+	Bytes          int64 // uncompressed size of the appends
+	MaxTimestamp   int64 // math.MinInt64 if there are no records
+	Compressed     bool  // stored as one zstd frame
 }
 
 // Decoder restores the appends of chunks. It is safe for concurrent use.
@@ -48,21 +49,21 @@ func (d Decoder) Decode(dst, src []byte, c Chunk, identity uint32) (_ []byte, er
 		err = fmt.Errorf("%d bytes up to offset %d: %w", len(dst), h.LastOffset, model.ErrMalformed)
 	}
 	if err != nil {
-		// Not wrapped: to a client, the errors of package model mean a corrupt message, which it does not retry.
+		// err is not wrapped, because errors of package model reach clients as a corrupt message, which they do not retry.
 		return nil, fmt.Errorf("%w: chunk at %d with offsets %d to %d: %v", ErrDamaged, c.Position, c.Base, c.End-1, err)
 	}
 	return dst, nil
 }
 
-// Part is some whole appends and blocks of a decoded chunk.
+// Part is a range of whole appends and blocks in a decoded chunk.
 type Part struct {
 	Header     model.AppendHeader // of the append that the first byte belongs to
-	AtBlock    bool               // the first byte is a block's
+	AtBlock    bool               // the part begins with a block header, in the middle of an append
 	Start, End int                // positions
 }
 
-// Seek finds the part of a decoded chunk that begins with the block that holds offset, or the next, and has at most
-// maxBytes but at least a block. offset is below the chunk's end. It does not allocate.
+// Seek finds the part of a decoded chunk that begins with the block that holds offset, or the next block. The part has at most
+// maxBytes, but at least one block. offset must be below the chunk's end. It does not allocate.
 func Seek(appends []byte, identity uint32, offset int64, maxBytes int) (p Part) {
 	at := 0
 	length, last := model.PeekAppend(appends)
@@ -98,7 +99,7 @@ func (p *Part) seekBlock(b []byte, offset int64, maxBytes int) {
 	for p.End < len(b) && int64(binary.BigEndian.Uint64(b[p.End+model.BlockHeaderSize:])) <= offset {
 		p.Start, p.End, p.AtBlock = p.End, after(p.End), true
 	}
-	// Compaction may have removed the offset and all behind it from the first block.
+	// Compaction may have removed the offset and all later ones from the first block, so include the next.
 	if h := &p.Header; p.End < len(b) && int64(h.RecordCount) <= h.LastOffset-h.BaseOffset {
 		p.End = after(p.End)
 	}

@@ -4,12 +4,12 @@
 // the aborted transactions that overlap the range, and ends in a manifest of the partition's earlier objects. So the newest
 // object, the head, leads to every offset.
 //
-// Parsers take any bytes.
+// The parsers accept arbitrary input.
 package tierformat
 
 import "errors"
 
-// Why an object cannot be read.
+// Errors for objects that cannot be read.
 var (
 	ErrDamaged = errors.New("object is damaged")
 	ErrVersion = errors.New("object was written by a newer release")

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// TrailerSize is the bytes at an object's end that tell the size of its footer.
+	// TrailerSize is the size of the trailer at the end of an object, which holds the size of the footer.
 	TrailerSize = 16
 	version     = 1
 	magic       = "MRTO"
@@ -22,15 +22,15 @@ const (
 type Footer struct {
 	Shard model.ShardID
 	Ref
-	End       int64 // offset
+	End       int64 // the offset after the object's last record
 	LastEpoch int32 // leader epoch of offset End-1
 	Start     int64 // the log start offset at the upload
 	Uploaded  int64 // milliseconds
-	// Partial marks an object of a new chain that has not caught up with the one that it is to replace.
+	// Partial marks an object of a new chain that has not yet caught up with the chain that it will replace.
 	Partial bool
 
 	Chunks    []Chunk
-	Aborted   []model.Aborted // by marker
+	Aborted   []model.Aborted // in marker order
 	Producers Section
 	// Manifest ends with the object's own entry, which is not stored.
 	Manifest Manifest
@@ -65,7 +65,7 @@ func AppendAborted(dst, all []model.Aborted, from, upTo int64) []model.Aborted {
 	return dst
 }
 
-// ownEntry sums the object up.
+// ownEntry returns the manifest entry that summarizes this object.
 func (f *Footer) ownEntry() Entry {
 	e := Entry{Ref: f.Ref, From: f.Base, End: f.End, ObjectBytes: f.Size, MaxTimestamp: math.MinInt64}
 	for _, c := range f.Chunks {
@@ -91,7 +91,7 @@ func appendID(dst []byte, id ID) []byte {
 
 func readID(r *fields.Reader) ID { return ID{r.Varint(), r.Int32(), r.Varint(), uint64(r.Varint())} }
 
-// append adds the footer and the trailer. The manifest does not have the own entry yet.
+// append encodes the footer and the trailer. The manifest must not include the object's own entry yet.
 func (f *Footer) append(dst []byte) []byte {
 	begin := len(dst)
 	dst = appendID(appendInts(append(dst, f.Shard.Topic[:]...), int64(f.Shard.Partition)), f.ID)
@@ -114,7 +114,7 @@ func (f *Footer) append(dst []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, version), magic...)
 }
 
-// FooterSize returns the bytes of the footer, with its trailer, given the last bytes of an object of the given size.
+// FooterSize returns the size of an object's footer, including the trailer. tail is the end of the object, and size its length.
 func FooterSize(tail []byte, size int64) (int64, error) {
 	if len(tail) < TrailerSize || string(tail[len(tail)-len(magic):]) != magic {
 		return 0, fmt.Errorf("%w: no trailer", ErrDamaged)
@@ -130,7 +130,8 @@ func FooterSize(tail []byte, size int64) (int64, error) {
 	return n, nil
 }
 
-// ParseFooter reads the last ref.FooterSize bytes of an object, and checks that it is the one named. It keeps nothing of b.
+// ParseFooter parses b, the last ref.FooterSize bytes of an object, and checks that the object is the one that shard and ref
+// name. It does not retain b.
 func ParseFooter(b []byte, shard model.ShardID, ref Ref) (*Footer, error) {
 	n, err := FooterSize(b, ref.Size)
 	if err != nil {
@@ -158,14 +159,15 @@ func ParseFooter(b []byte, shard model.ShardID, ref Ref) (*Footer, error) {
 	return f, nil
 }
 
-// readChunks also finds the places of the chunks and the producers, which follow one another.
+// readChunks reads the chunk index and computes the positions of the chunks and the producer section, which are contiguous.
 func (f *Footer) readChunks(r *fields.Reader) {
 	f.Chunks, f.End = make([]Chunk, r.Count(5)), f.Base
 	var position int64
 	for i := range f.Chunks {
 		c := Chunk{Base: f.End, End: f.End + r.Varint(), Position: position, Size: r.Varint(), Bytes: r.Varint(),
 			MaxTimestamp: r.Varint(), Compressed: r.Bool()}
-		if c.Base < 0 || c.End <= c.Base || c.Size < 1 || c.Size > c.Bytes || c.Bytes > math.MaxInt32 || !c.Compressed && c.Size != c.Bytes {
+		badSize := c.Size < 1 || c.Size > c.Bytes || c.Bytes > math.MaxInt32 || !c.Compressed && c.Size != c.Bytes
+		if c.Base < 0 || c.End <= c.Base || badSize {
 			r.Fail(fmt.Errorf("chunk %d: %w", i, model.ErrMalformed))
 		}
 		f.Chunks[i], f.End, position = c, c.End, position+c.Size

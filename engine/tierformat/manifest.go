@@ -6,22 +6,22 @@ import (
 	"sort"
 )
 
-// RunObjects is the number of objects that one entry of a manifest comes to stand for.
+// RunObjects is the number of objects that are merged into one manifest entry, called a run.
 const RunObjects = 256
 
-// Entry describes an object or, with Run, all those of a run.
+// Entry describes one object or, if Run is set, a run of objects.
 type Entry struct {
-	Ref          // of a run: its last object, whose footer lists the others
+	Ref          // for a run, its last object, whose footer lists the others
 	Run          bool
 	From, End    int64 // offsets
 	Bytes        int64 // of the appends, before compression
 	ObjectBytes  int64
-	MaxTimestamp int64 // math.MinInt64: there is no record
-	// Time is what retention goes by: the largest timestamp or, of an object without any, when it was uploaded.
+	MaxTimestamp int64 // math.MinInt64 if there are no records
+	// Time is the time that retention uses: the largest timestamp or, for an object without any, the upload time.
 	Time int64
 }
 
-// Manifest lists adjacent ranges of offsets in their order: runs, then objects.
+// Manifest lists adjacent offset ranges in order: first the runs, then single objects.
 type Manifest []Entry
 
 // From returns the entries that end above offset.
@@ -29,12 +29,12 @@ func (m Manifest) From(offset int64) Manifest {
 	return m[sort.Search(len(m), func(i int) bool { return m[i].End > offset }):]
 }
 
-// Objects returns the entries that are no runs.
+// Objects returns the entries that are not runs.
 func (m Manifest) Objects() Manifest {
 	return m[sort.Search(len(m), func(i int) bool { return !m[i].Run }):]
 }
 
-// Sum returns one entry for all.
+// Sum merges all entries into one run.
 func (m Manifest) Sum() Entry {
 	sum := Entry{Run: true, MaxTimestamp: math.MinInt64}
 	for _, e := range m {
@@ -45,7 +45,7 @@ func (m Manifest) Sum() Entry {
 	return sum
 }
 
-// Next returns what the next object lists of a head's manifest, given the log start offset.
+// Next returns the entries of the head's manifest that the next object must list, given the log start offset.
 func (m Manifest) Next(start int64) Manifest {
 	m = m.From(start)
 	if objects := m.Objects(); len(objects) >= RunObjects {

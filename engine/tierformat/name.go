@@ -7,7 +7,7 @@ import (
 	"millrace/engine/model"
 )
 
-// ID names an object of a partition. Random keeps two attempts apart, so that nothing is ever overwritten.
+// ID identifies an object of a partition. Random distinguishes upload attempts, so that no object is ever overwritten.
 type ID struct {
 	Sequence    int64
 	LeaderEpoch int32 // of the uploader
@@ -15,7 +15,7 @@ type ID struct {
 	Random      uint64
 }
 
-// Ref is what it takes to read an object's footer with one request.
+// Ref holds what is needed to read an object's footer with one request.
 type Ref struct {
 	ID
 	Size, FooterSize int64 // bytes
@@ -23,10 +23,10 @@ type Ref struct {
 
 const nameFormat = "%020d-%010d-%020d-%016x"
 
-// TopicPrefix returns what the names of a topic's objects begin with.
+// TopicPrefix returns the common prefix of the names of a topic's objects.
 func TopicPrefix(topic model.TopicID) string { return "topics/" + topic.String() + "/" }
 
-// Prefix returns what the names of a partition's objects begin with.
+// Prefix returns the common prefix of the names of a partition's objects.
 func Prefix(shard model.ShardID) string {
 	return fmt.Sprintf("%s%d/", TopicPrefix(shard.Topic), shard.Partition)
 }

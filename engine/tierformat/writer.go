@@ -22,13 +22,14 @@ type Writer struct {
 	zstd     *zstd.Encoder
 }
 
-// Begin starts an object. Of the footer, the caller sets Shard, ID, Start, Uploaded and the Manifest of earlier objects.
+// Begin starts an object. In f, the caller sets Shard, ID, Start, Uploaded and the Manifest of earlier objects.
 func (w *Writer) Begin(f Footer, compress bool) {
 	w.footer, w.object, w.bytes, w.compress = f, w.object[:0], 0, compress
 	w.footer.End = f.Base
 	if compress && w.zstd == nil {
-		// The appends have checksums. Only options can fail.
-		w.zstd, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
+		// The appends have their own checksums, so the frame needs none. NewWriter fails only for invalid options.
+		w.zstd, _ = zstd.NewWriter(nil,
+			zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
 	}
 }
 
@@ -38,22 +39,23 @@ func (w *Writer) End() int64 { return w.footer.End }
 // Bytes returns the size of the appends so far, before compression.
 func (w *Writer) Bytes() int64 { return w.bytes }
 
-// AddAborted adds those of a list of aborted transactions that the object does not have yet.
+// AddAborted adds the aborted transactions in list that the object does not have yet.
 func (w *Writer) AddAborted(list []model.Aborted) {
+	byMarker := func(a model.Aborted, last int64) int { return cmp.Compare(a.Last, last) }
 	for _, a := range list {
 		all := w.footer.Aborted
-		if i, found := slices.BinarySearchFunc(all, a.Last, func(a model.Aborted, last int64) int { return cmp.Compare(a.Last, last) }); !found {
+		if i, found := slices.BinarySearchFunc(all, a.Last, byMarker); !found {
 			w.footer.Aborted = slices.Insert(all, i, a)
 		}
 	}
 }
 
-// AddChunk verifies stored appends that continue the object, and adds those that begin below upTo as a chunk that ends there
-// at the latest. Errors are those of package model; the appends before a bad one are added all the same.
+// AddChunk verifies stored appends that continue the object, and adds those that begin below upTo as one chunk, which ends at
+// upTo at the latest. It returns the errors of package model; the appends before an invalid one are still added.
 func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	f := &w.footer
 	c := Chunk{Base: f.End, End: f.End, Position: int64(len(w.object)), MaxTimestamp: math.MinInt64}
-	decoded := false // packed appends do not shrink
+	decoded := false // whether any append is uncompressed; packed ones would not shrink
 	for h := (model.AppendHeader{}); c.Bytes < int64(len(appends)); c.Bytes += int64(h.Length) {
 		err = h.Verify(appends[c.Bytes:], f.Shard.Identity())
 		if err != nil || h.BaseOffset >= upTo {
@@ -83,7 +85,7 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	return err
 }
 
-// addFrame compresses as a stream, which can give way after each block: a whole chunk would keep the CPU for milliseconds.
+// addFrame compresses as a stream, so that it can yield after each block. A whole chunk would occupy the CPU for milliseconds.
 func (w *Writer) addFrame(appends []byte) {
 	out := bytes.NewBuffer(w.object)
 	w.zstd.ResetContentSize(perf.YieldingWriter{Writer: out}, int64(len(appends)))
@@ -92,7 +94,7 @@ func (w *Writer) addFrame(appends []byte) {
 	w.object = out.Bytes()
 }
 
-// Finish ends an object that has a chunk. Its bytes are valid until the next Begin.
+// Finish completes an object, which must have at least one chunk. The returned bytes are valid until the next Begin.
 func (w *Writer) Finish(producers []byte, lastEpoch int32, partial bool) ([]byte, *Footer) {
 	f := w.footer
 	f.LastEpoch, f.Partial, f.Aborted = lastEpoch, partial, AppendAborted([]model.Aborted{}, f.Aborted, f.Base, f.End)

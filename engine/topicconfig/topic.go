@@ -20,32 +20,32 @@ type Topic struct {
 
 	LogAppendTime        bool  // the broker sets timestamps
 	TimestampBeforeMaxMS int64 // how far a producer's timestamp may be behind the broker's clock
-	TimestampAfterMaxMS  int64 // and how far ahead
+	TimestampAfterMaxMS  int64 // how far it may be ahead of the broker's clock
 
 	SegmentBytes  int64         // a segment exceeds this by at most one append
 	SegmentAge    time.Duration // from a segment's first append until it is sealed
-	SegmentJitter time.Duration // the most that is taken off SegmentAge; differs by segment
+	SegmentJitter time.Duration // the most that is subtracted from SegmentAge; varies by segment
 
-	FlushMessages int64         // unsynced records that force an fsync before the acknowledgement; math.MaxInt64: never
-	FlushInterval time.Duration // from a write until its fsync; math.MaxInt64: never
+	FlushMessages int64         // fsync before the acknowledgement once this many records are unsynced; math.MaxInt64 for never
+	FlushInterval time.Duration // the longest time from a write to its fsync; math.MaxInt64 for no limit
 
 	CleanupDelete   bool          // enables RetentionAge and RetentionBytes
-	RetentionAge    time.Duration // by a segment's largest timestamp; negative: no limit
-	RetentionBytes  int64         // of a partition; 0 deletes the active segment too; negative: no limit
+	RetentionAge    time.Duration // measured from a segment's largest timestamp; negative for no limit
+	RetentionBytes  int64         // per partition; 0 deletes the active segment too; negative for no limit
 	FileDeleteDelay time.Duration // from a segment's removal from the log until its file is deleted
 
 	RemoteStorage       bool          // records go to the object store; node/tier applies retention, not the engine
-	RemoteCopyDisabled  bool          // no more are uploaded
-	LocalRetentionAge   time.Duration // of uploaded segments; negative: no limit
-	LocalRetentionBytes int64         // of the local log, as far as it is uploaded; negative: no limit
+	RemoteCopyDisabled  bool          // uploads are stopped
+	LocalRetentionAge   time.Duration // how long uploaded segments are kept locally; negative for no limit
+	LocalRetentionBytes int64         // limit on the local log, of which only uploaded segments are deleted; negative for no limit
 
 	CleanupCompact         bool          // keeps the last record of each key in sealed segments
-	DeleteRetention        time.Duration // of a tombstone, from the first compaction that met it
+	DeleteRetention        time.Duration // how long a tombstone is kept after the first compaction that sees it
 	MinCleanableDirtyRatio float64       // compaction waits until more than this share of the log is dirty
 	MinCompactionLag       time.Duration // a segment whose largest timestamp is younger is not compacted
 	MaxCompactionLag       time.Duration // older records are sealed and compacted whatever the dirty ratio
 
-	TakesDeadLetters bool // share groups may write theirs here
+	TakesDeadLetters bool // share groups may write dead letters to this topic
 
 	MinInsyncReplicas     int         // as configured; a partition with fewer replicas needs all of them
 	UncleanLeaderElection bool        // an out-of-sync replica may lead when no other is left
@@ -53,7 +53,7 @@ type Topic struct {
 	FollowerThrottled     *ReplicaSet // replicas that pull at a limited rate while out of sync
 }
 
-// Compression is what compression.type names.
+// Compression is a value of compression.type.
 type Compression uint8
 
 // The codecs. CompressionProducer keeps the producer's codec with KeepCompressed, and otherwise fetches uncompressed.
