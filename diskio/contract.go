@@ -2,45 +2,43 @@ package diskio
 
 import "io"
 
-// FS is a directory tree on one file system together with the backend that batches I/O on it. All methods
-// may block and may be called from several goroutines at once; only those that say so may be called from an event loop. Paths
-// are those of the process, absolute or relative to its working directory. Errors of paths and files are
-// *fs.PathError or *os.LinkError around the system's error, so that errors.Is finds fs.ErrExist,
-// fs.ErrNotExist, syscall.ENOSPC and syscall.EIO.
+// FS is a directory tree on one file system, together with the backend that batches I/O on it. All methods may block and are
+// safe for concurrent use; only those that say so may be called from an event loop. Paths are absolute or relative to the
+// process's working directory. Errors are a *fs.PathError or *os.LinkError that wraps the system's error, so errors.Is finds
+// fs.ErrExist, fs.ErrNotExist, syscall.ENOSPC and syscall.EIO.
 type FS interface {
-	// MkdirAll creates path and what leads to it. The directory entry is durable after SyncDir of the parent.
+	// MkdirAll creates path and any missing parents. The directory entry is durable after SyncDir of the parent.
 	MkdirAll(path string) error
-	// Create makes a new file for reading and writing and fails with fs.ErrExist where there is one.
+	// Create creates a file for reading and writing. It fails with fs.ErrExist if the file exists.
 	Create(path string) (File, error)
 	// Open opens an existing file for reading and writing.
 	Open(path string) (File, error)
 	// OpenReadOnly opens an existing file for reading.
 	OpenReadOnly(path string) (File, error)
-	// Remove deletes a file or an empty directory; RemoveAll a tree, and is content where there is none.
+	// Remove deletes a file or an empty directory. RemoveAll deletes a tree, and succeeds if it does not exist.
 	Remove(path string) error
 	RemoveAll(path string) error
-	// Rename replaces to where there is such a file. Durable after SyncDir of both parents.
+	// Rename renames a file or directory, replacing an existing file at to. It is durable after SyncDir of both parents.
 	Rename(from, to string) error
 	// List returns the names in a directory, sorted.
 	List(path string) ([]string, error)
-	// Size returns a file's size, and fs.ErrNotExist where there is none.
+	// Size returns a file's size, or fs.ErrNotExist.
 	Size(path string) (int64, error)
 	// SyncDir makes the entries of a directory durable.
 	SyncDir(path string) error
-	// Lock takes an exclusive advisory lock on a file that it creates, and fails at once with ErrLocked
-	// where another process holds it. Closing gives it back; so does the end of the process. If only a
-	// child of a dead owner still holds it (ShareLock), Lock waits up to a minute for that child to exit.
+	// Lock takes an exclusive advisory lock on a file, which it creates if necessary. It fails at once with ErrLocked if
+	// another process holds the lock. Closing the result releases the lock, as does the exit of the process. If only a child of
+	// a dead owner still holds it (ShareLock), Lock waits up to a minute for that child to exit.
 	Lock(path string) (io.Closer, error)
 	// Free returns the bytes that an unprivileged process can still write.
 	Free(path string) (int64, error)
-	// Place tells what a path leads to: it is another one where something else stands there, and fs.ErrNotExist where
-	// nothing does.
+	// Place returns the identity of the file or directory at path, or fs.ErrNotExist. The result changes if the path is
+	// replaced by another file or directory.
 	Place(path string) (Place, error)
 
-	// Write carries out every op and sets its Err. An op is done whole or fails: short writes are continued
-	// inside. Ops of one file take effect in the order given, and once one of them failed the later ones of
-	// that file are not tried and carry the same error, so that no write lands behind a hole. It uses plain
-	// calls and does not allocate in the steady state.
+	// Write performs every op and sets its Err. An op either completes or fails; short writes are continued internally. Ops on
+	// one file take effect in the given order. Once one has failed, the later ones on that file are skipped and get the same
+	// error, so that no write lands after a hole. Write uses ordinary system calls and does not allocate in the steady state.
 	Write(ops []WriteOp)
 	// OpenRing returns a new Ring. An event loop may call it.
 	OpenRing() (Ring, error)
@@ -48,38 +46,38 @@ type FS interface {
 	RingBytesMin() int64
 	// Sync makes the data of every file durable (fdatasync) as one batch and sets each Err.
 	Sync(ops []SyncOp)
-	// LargeFolios tells whether the page cache takes an aligned write of many pages as one unit. It does not block.
+	// LargeFolios reports whether the page cache stores an aligned multi-page write in a single large folio. It does not block.
 	LargeFolios() bool
-	// Backend names the chosen backend, "ring", "posix" or "simulated", and why it was chosen.
+	// Backend returns the name of the backend ("ring", "posix" or "simulated") and the reason why it was chosen.
 	Backend() (name, reason string)
-	// Close releases the backend. Files must be closed before.
+	// Close releases the backend. All files must already be closed.
 	Close() error
 }
 
-// RingSlots is how many writes a Ring has in flight at most.
+// RingSlots is the maximum number of writes that a Ring has in flight.
 const RingSlots = 256
 
-// Ring carries out writes while its owner, an event loop, goes on. One goroutine at a time uses it. Writes in flight take
-// effect in any order.
+// Ring performs writes asynchronously for its owner, an event loop. It is not safe for concurrent use. Writes in flight may
+// take effect in any order.
 type Ring interface {
 	// FD returns a descriptor that becomes readable when a write completes.
 	FD() int
 	// Start prepares op in a free slot below RingSlots. op belongs to the ring until Reap returns the slot.
 	Start(slot int, op *WriteOp)
-	// Submit hands over what was started. Call Reap next: what was refused does not make FD readable.
+	// Submit passes the started writes to the kernel. Call Reap next, because a write that the kernel refused does not make FD
+	// readable.
 	Submit()
-	// Reap returns the slot of a completed write, whose Err is set. After ErrUnfinished, FS.Write has to repeat it. With
-	// wait Reap blocks until there is one; nothing else in a Ring blocks.
+	// Reap returns the slot of a completed write and sets its Err. If that is ErrUnfinished, the caller must repeat the write
+	// with FS.Write. If wait is true, Reap blocks until a write completes; nothing else in a Ring blocks.
 	Reap(wait bool) (slot int, ok bool)
 	// Close releases the ring. No write may be in flight.
 	Close()
 }
 
-// Place is a directory or file of a host, wherever it is moved.
+// Place identifies a file or directory on the host, regardless of its path.
 type Place struct{ Device, Inode uint64 }
 
-// WriteOp is one positioned write of the bytes of Bufs in turn. Neither Bufs nor their bytes may change
-// until it is done.
+// WriteOp is one vectored write of Bufs at position Pos. Neither Bufs nor their bytes may change until it completes.
 type WriteOp struct {
 	File File
 	Pos  int64
@@ -98,23 +96,21 @@ type File interface {
 	Name() string
 	// WriteAt writes all of b at pos.
 	WriteAt(b []byte, pos int64) (int, error)
-	// ReadAt fills b from pos; io.EOF where the file ends before.
+	// ReadAt fills b from pos. It returns io.EOF if the file ends first.
 	ReadAt(b []byte, pos int64) (int, error)
 	// Sync makes the data durable (fdatasync). A failed sync is never retried by the caller.
 	Sync() error
-	// WriteBack has the device take what the page cache holds of [pos, pos+size), and with wait blocks until it has.
-	// Nothing is durable by it: Sync then has less to do, and writers elsewhere wait less for the device.
-	// Treat an error as a failed Sync: a later Sync does not report it again.
+	// WriteBack starts writing the dirty pages of [pos, pos+size) to the device, and if wait is true blocks until that is done.
+	// It makes nothing durable, but leaves less for Sync to do, so other writers wait less for the device. Treat an error as a
+	// failed Sync: a later Sync does not report it again.
 	WriteBack(pos, size int64, wait bool) error
 	// Preallocate reserves blocks for [pos, pos+size) without changing the size. Failure is harmless.
 	Preallocate(pos, size int64) error
-	// ReleasePreallocated gives back the blocks reserved beyond the file's size. It must not run while the
-	// file is being written.
+	// ReleasePreallocated frees the blocks reserved beyond the file's size. It must not run while the file is being written.
 	ReleasePreallocated() error
 	Size() (int64, error)
-	// Map maps [0, size) for reading; size may lie beyond the end of the file: bytes appended later show up
-	// in the mapping, and reading beyond the end of the file is the caller's mistake. The mapping stays
-	// usable after Close of the file, until its own Unmap.
+	// Map maps [0, size) for reading. size may exceed the file's size: bytes appended later appear in the mapping, but the
+	// caller must not read beyond the end of the file. The mapping remains valid after the file is closed, until Unmap.
 	Map(size int64) (Mapping, error)
 	Close() error
 }
@@ -122,15 +118,14 @@ type File interface {
 // Mapping is a read-only view of a file's bytes. Slices of it are valid until Unmap, which must not run
 // while one is in use.
 type Mapping interface {
-	// Slice returns the bytes [pos, end), not copied. Touching a page that is not resident stalls the
-	// goroutine and its thread: ask Resident first. A page that cannot be read raises SIGBUS; readers run
-	// under Guard.
+	// Slice returns the bytes [pos, end) without copying. Accessing a page that is not resident stalls the goroutine and its
+	// thread, so check Resident first. A page that cannot be read raises SIGBUS, so readers must run under Guard.
 	Slice(pos, end int64) []byte
-	// Resident tells whether all of [pos, end) is in the page cache. It does not block. Bytes beyond the
-	// page in which the file ends are not resident; after somebody else cut the file they may seem to be.
+	// Resident reports whether all of [pos, end) is in the page cache. It does not block. Bytes beyond the file's last page are
+	// not resident, though they may appear to be after another process has truncated the file.
 	Resident(pos, end int64) bool
-	// Load brings [pos, end) into the page cache and blocks until it is there or could not be read
-	// (ErrFault). Where the file ends before end it loads what there is and returns an error that is io.EOF. It never faults.
+	// Load brings [pos, end) into the page cache and blocks until that is done. It returns ErrFault if the bytes cannot be
+	// read. If the file ends before end, it loads what exists and returns an error that wraps io.EOF. It never raises SIGBUS.
 	Load(pos, end int64) error
 	// Len returns the mapped length.
 	Len() int64

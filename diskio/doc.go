@@ -1,7 +1,7 @@
-// Package diskio reaches files for the engine: writes and batches of syncs over io_uring or plain system
-// calls, mappings for reads, and the host's answers about what is resident and what the file system can
-// do. It knows files, rings, mappings and bytes, and nothing of records, offsets or topics.
+// Package diskio provides file I/O for the engine: writes and batched fsyncs through io_uring or ordinary system calls, memory
+// mappings for reads, and probes of page cache residency and of what the file system supports. It knows nothing of records,
+// offsets or topics.
 //
-// One contract, FS, stands in front of two backends (ring and posix) and of the simulated disk of
-// diskio/disktest. unsafe, io_uring and mmap stay behind it.
+// One interface, FS, covers two backends (ring and posix) and the simulated disk of diskio/disktest. All uses of unsafe,
+// io_uring and mmap stay behind it.
 package diskio

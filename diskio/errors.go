@@ -6,36 +6,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrLocked says that another process holds the lock.
+// ErrLocked means that another process holds the lock.
 var ErrLocked = errors.New("locked by another process")
 
-// ErrFault says that mapped bytes could not be read: the file was cut by somebody else or the disk failed.
+// ErrFault means that mapped bytes could not be read: another process truncated the file, or the disk failed.
 var ErrFault = errors.New("mapped bytes cannot be read")
 
-// ErrForeignFile says that an op names a file that another FS opened, or none. It is the caller's mistake.
+// ErrForeignFile means that an op has no file, or one that another FS opened. It indicates a bug in the caller.
 var ErrForeignFile = errors.New("file was not opened by this file system")
 
-// ErrRingRefused says that the ring backend was asked for where the host does not allow io_uring.
+// ErrRingRefused means that the ring backend was requested but the host does not allow io_uring.
 var ErrRingRefused = errors.New("io_uring is not available")
 
-// Short tells whether an error is of something that a host runs short of and may have again: room, files that may be open,
-// memory, a file system that may be written. What failed with it, unless it was a sync, did nothing, and may be tried again.
+// Short reports whether err is caused by a resource shortage that may pass: disk space, file descriptors, memory, or a file
+// system that is mounted read-only. An operation that failed this way had no effect and may be retried, unless it was an fsync.
 func Short(err error) bool { return ShortOf(err) != "" }
 
-// ShortOf names what an error is of for which Short holds, and is empty for others.
+// ShortOf names the resource whose shortage caused err, or returns "" if Short is false for it.
 func ShortOf(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		return "room"
 	case errors.Is(err, unix.EROFS):
-		return "a file system that may be written"
+		return "a writable file system"
 	case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE):
-		return "files that may be open"
+		return "file descriptors"
 	case errors.Is(err, unix.ENOMEM):
 		return "memory"
 	}
 	return ""
 }
 
-// ErrUnfinished says that a Ring wrote only a part of an op, or nothing, without a definite error.
+// ErrUnfinished means that a Ring wrote only part of an op, or nothing, without a definite error.
 var ErrUnfinished = errors.New("the ring did not finish the write")

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// descriptor is a file descriptor that mappings may look at while their file is being closed.
+// descriptor is a file descriptor that mappings may read while their file is being closed concurrently.
 type descriptor struct{ value atomic.Int32 }
 
-// closedDescriptor stands where there is no open file any more.
+// closedDescriptor is the value of a descriptor whose file has been closed.
 const closedDescriptor = -1
 
 func newDescriptor(fd int) *descriptor {
@@ -23,10 +23,10 @@ func newDescriptor(fd int) *descriptor {
 
 func (d *descriptor) get() int { return int(d.value.Load()) }
 
-// take returns the descriptor and leaves it closed.
+// take returns the descriptor and marks it as closed.
 func (d *descriptor) take() int { return int(d.value.Swap(closedDescriptor)) }
 
-// file is an open file of the host.
+// file is an open file of the operating system.
 type file struct {
 	fd   *descriptor
 	name string
@@ -38,7 +38,7 @@ type file struct {
 	uninterruptible bool // see syncOnce
 }
 
-// Descriptor returns the descriptor of a file of the host, valid until Close. ok is false for any other File.
+// Descriptor returns the descriptor of an operating system file, valid until Close. ok is false for any other File.
 func Descriptor(f File) (fd int, ok bool) {
 	if host, ok := f.(*file); ok {
 		return host.fd.get(), true
@@ -55,7 +55,7 @@ func (f *file) Close() error {
 	if fd == closedDescriptor {
 		return f.fail("close", fs.ErrClosed)
 	}
-	// Not repeated on EINTR: Linux has freed the descriptor by then, and another goroutine may own the number.
+	// Do not retry on EINTR: Linux has already freed the descriptor, and another goroutine may have reused the number.
 	if err := unix.Close(fd); err != nil && err != unix.EINTR {
 		return f.fail("close", err)
 	}
@@ -108,7 +108,7 @@ func (f *file) Sync() error {
 	return nil
 }
 
-// WriteBack implements File. It leaves the file system's journal alone, unlike Sync.
+// WriteBack implements File. Unlike Sync, it does not commit the file system's journal.
 func (f *file) WriteBack(pos, size int64, wait bool) error {
 	flags := unix.SYNC_FILE_RANGE_WRITE
 	if wait {
@@ -134,8 +134,8 @@ func (f *file) Preallocate(pos, size int64) error {
 	return nil
 }
 
-// ReleasePreallocated implements File. ext4 and XFS free blocks beyond the end when a file is cut to the size
-// it has; punching a hole there does nothing on ext4.
+// ReleasePreallocated implements File. ext4 and XFS free the blocks beyond the end when a file is truncated to its current
+// size. Punching a hole there has no effect on ext4.
 func (f *file) ReleasePreallocated() error {
 	size, err := f.Size()
 	if err != nil {
@@ -168,7 +168,7 @@ func (d *descriptor) size() (int64, error) {
 	}
 }
 
-// fail names what was tried and on which file. A closed file is told by the error that callers know.
+// fail wraps err with the operation and the file name. EBADF on a closed file becomes fs.ErrClosed.
 func (f *file) fail(op string, err error) error {
 	if err == unix.EBADF && f.fd.get() == closedDescriptor {
 		err = fs.ErrClosed

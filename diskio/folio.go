@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probeLargeFolios answers FS.LargeFolios for a mount. An unprivileged process cannot see the size of a folio, so it goes
-// by the kernel's version. A wrong answer only costs CPU.
+// probeLargeFolios determines FS.LargeFolios for a mount. An unprivileged process cannot see the size of a folio, so it relies
+// on the kernel version. A wrong answer only costs CPU.
 func probeLargeFolios(m Mount) bool {
 	// Large folios need a kernel built with transparent huge pages, whether or not those are enabled.
 	_, err := os.Stat("/sys/kernel/mm/transparent_hugepage")

@@ -8,9 +8,9 @@ import (
 // Guarded is work that reads mapped bytes.
 type Guarded interface{ RunGuarded() error }
 
-// Guard runs work that reads mapped bytes and turns a fault on them (SIGBUS: the file was cut by another
-// process, or the disk cannot give the page) into ErrFault instead of the end of the process. Panics of
-// other kinds go through. It does not allocate unless it faults.
+// Guard runs work that reads mapped bytes, and turns a memory fault into ErrFault instead of a crash. Such a fault (SIGBUS)
+// occurs if another process truncated the file or the disk cannot read the page. Other panics propagate. Guard does not
+// allocate unless there is a fault.
 func Guard(work Guarded) (err error) {
 	old := debug.SetPanicOnFault(true)
 	defer func() {

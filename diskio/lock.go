@@ -30,7 +30,7 @@ const (
 	lockPoll     = 5 * time.Millisecond
 )
 
-// fileLock is a held lock: two open descriptions of one file.
+// fileLock is a held lock. It consists of two open file descriptions of the same file.
 type fileLock struct{ shared, owner *os.File }
 
 // Lock implements FS.

@@ -6,18 +6,18 @@ import (
 	"path/filepath"
 )
 
-// Maker is what MakeDir needs of a file system; an FS has it.
+// Maker is the part of FS that MakeDir needs.
 type Maker interface {
-	// Size returns fs.ErrNotExist where there is nothing.
+	// Size returns fs.ErrNotExist if the path does not exist.
 	Size(path string) (int64, error)
 	MkdirAll(path string) error
 	SyncDir(path string) error
 }
 
-// MakeDir makes a directory with those above it, and syncs the parent of each that was missing: what is acknowledged in
-// it later must not go with its name. It blocks.
+// MakeDir creates a directory and its missing parents, and fsyncs the parent of each one that it created. Otherwise a power cut
+// could lose the directory entry, and with it data that was acknowledged later. It blocks.
 func MakeDir(fsys Maker, dir string) error {
-	var parents []string // of what is missing
+	var parents []string // parents of the missing directories
 	for at := filepath.Clean(dir); filepath.Dir(at) != at; at = filepath.Dir(at) {
 		if _, err := fsys.Size(at); !errors.Is(err, fs.ErrNotExist) {
 			break
@@ -35,5 +35,5 @@ func MakeDir(fsys Maker, dir string) error {
 	return nil
 }
 
-// MakeHostDir is MakeDir where no FS is open yet.
+// MakeHostDir is MakeDir on the operating system's file system, for use before an FS is open.
 func MakeHostDir(dir string) error { return MakeDir(tree{}, dir) }

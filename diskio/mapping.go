@@ -13,29 +13,29 @@ import (
 
 // mapping is a view of a file in the process's address space.
 //
-// It is advised as random: the kernel then reads nothing ahead on a fault, and with the explicit reads of
-// Load being the only ones, a page in the cache is a page that has been read. Fault-around, which maps up to
-// 16 cached pages on a first touch, works the same under every advice.
+// It is advised as MADV_RANDOM, so the kernel does no read-ahead on a fault. Load is then the only source of reads, and outside
+// of Load any page in the cache has been read completely. Fault-around, which maps up to 16 cached pages on first access, works
+// the same under every advice.
 type mapping struct {
 	b    []byte
 	f    *file
-	host *pageHost // that of f
+	host *pageHost // the same as f.host
 
-	prefetches atomic.Int32 // under way
+	prefetches atomic.Int32 // Prefetch calls in progress
 }
 
-// pageHost holds what the kernel offers for asking about pages. The files of a backend share one.
+// pageHost records which page cache system calls the kernel supports. The files of a backend share one.
 type pageHost struct {
 	pageBytes int64
 	cachestat bool
 	populate  bool
 }
 
-// probePages asks the kernel, at the cost of two calls.
+// probePages detects the supported calls by making two of them.
 func probePages() *pageHost {
 	host := &pageHost{pageBytes: int64(os.Getpagesize())}
 	host.cachestat = probeCachestat() == unix.EBADF
-	// Linux before 5.14 does not know the advice, and says so for an empty range too.
+	// Linux before 5.14 rejects this advice, even for an empty range.
 	_, _, errno := unix.Syscall(unix.SYS_MADVISE, 0, 0, unix.MADV_POPULATE_READ)
 	host.populate = errno == 0
 	return host
@@ -79,11 +79,13 @@ func (m *mapping) Unmap() error {
 	return nil
 }
 
-// Resident implements Mapping. cachestat is the cheaper question (0.7 us against 2.5 to 33 us for 1 MiB), but
-// it counts pages that are still being read. Those come from Load alone (see mapping), so while one runs on
-// the file, mincore is asked, which knows them apart. The file may be closed by another goroutine between
-// the look at the descriptor and the call: the answer may then be about another file and costs one stall.
-// So may a read that jumps to just behind a finished Prefetch, where the kernel is still reading ahead.
+// Resident implements Mapping. cachestat is cheaper than mincore (0.7 us against 2.5 to 33 us for 1 MiB), but it also counts
+// pages that are still being read. Only Load causes such pages (see mapping), so mincore, which excludes them, is used while
+// a Load runs on the file.
+//
+// Two races can give a wrong answer, which costs one stall. Another goroutine may close the file just before the call, so
+// that the descriptor refers to another file. Or a read may land just after the range of a finished Prefetch, where the
+// kernel is still reading ahead.
 func (m *mapping) Resident(pos, end int64) bool {
 	pos, end = m.pages(pos, end)
 	if pos >= end {
@@ -100,7 +102,7 @@ func (m *mapping) Resident(pos, end int64) bool {
 	return m.mincore(pos, end)
 }
 
-// mincore asks page by page; pos and end lie on page borders.
+// mincore checks residency page by page. pos and end must be page-aligned.
 func (m *mapping) mincore(pos, end int64) bool {
 	var seen [1024]byte
 	step := int64(len(seen)) * m.host.pageBytes
@@ -126,9 +128,9 @@ func (m *mapping) mincore(pos, end int64) bool {
 	return true
 }
 
-// Load implements Mapping. WILLNEED starts the reads of the whole range at once; POPULATE_READ then waits for
-// each page and puts it into the page table, which saves the reader the first-touch faults. Both answer with
-// an error where a touch would have raised SIGBUS.
+// Load implements Mapping. MADV_WILLNEED starts reading the whole range at once. MADV_POPULATE_READ then waits for each page
+// and adds it to the page table, which saves the reader its page faults. Both return an error where an access would have raised
+// SIGBUS.
 func (m *mapping) Load(pos, end int64) error {
 	if pos < 0 || end > int64(len(m.b)) || pos > end {
 		return m.f.fail("load", fmt.Errorf("range %d to %d of a mapping of %d: %w", pos, end, len(m.b), fs.ErrInvalid))

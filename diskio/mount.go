@@ -9,17 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mount tells of the file system that a directory lies on.
+// Mount describes the file system that holds a directory.
 type Mount struct {
 	// FileSystem is its type as the kernel names it: ext4, xfs, btrfs, tmpfs and so on.
 	FileSystem string
-	// Point is where it is mounted, Source the device or what stands for it.
+	// Point is the mount point, and Source the device or other source that is mounted.
 	Point, Source string
 	// Options are those of the mount and of the file system, joined by commas.
 	Options string
 }
 
-// findMount looks dir up in /proc/self/mountinfo, and asks statfs for the type where that has no answer.
+// findMount looks up dir in /proc/self/mountinfo. If that fails, it gets the file system type from statfs.
 func findMount(dir string) Mount {
 	path, err := filepath.Abs(dir)
 	if err == nil {
@@ -39,8 +39,8 @@ func findMount(dir string) Mount {
 	return Mount{FileSystem: fileSystemName(int64(stat.Type))}
 }
 
-// parseMountInfo finds the mount that path lies on: the longest mount point that leads to it, and the last of
-// equals, which covers the others. Format: proc(5), "36 35 98:0 /root /point opts optional - type source super".
+// parseMountInfo finds the mount that holds path: the longest mount point that is a prefix of it, and among equal ones the
+// last, which hides the others. Format: proc(5), "36 35 98:0 /root /point opts optional - type source super".
 func parseMountInfo(table, path string) (best Mount, found bool) {
 	for line := range strings.Lines(table) {
 		front, back, ok := strings.Cut(strings.TrimSuffix(line, "\n"), " - ")
@@ -61,7 +61,7 @@ func parseMountInfo(table, path string) (best Mount, found bool) {
 	return best, found
 }
 
-// leadsTo tells whether path is dir or lies below it.
+// leadsTo reports whether path is dir or lies below it.
 func leadsTo(dir, path string) bool {
 	return dir == "/" || path == dir || strings.HasPrefix(path, dir+"/")
 }
@@ -82,7 +82,7 @@ func unescapeMount(s string) string {
 	return out.String()
 }
 
-// fileSystemName names the magic number that statfs answers.
+// fileSystemName returns the name of the file system with the given statfs magic number.
 func fileSystemName(magic int64) string {
 	switch magic {
 	case unix.EXT4_SUPER_MAGIC:

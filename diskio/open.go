@@ -5,9 +5,8 @@ import (
 	"math"
 )
 
-// Open probes dir, which must exist, and returns the FS for the tree below it. It logs one line that says
-// which backend it took and why. Where Options force the ring and the host refuses io_uring, the error wraps
-// ErrRingRefused and names the remedy.
+// Open probes dir, which must exist, and returns the FS for the tree below it. It logs which backend it chose and why. If
+// Options force the ring backend and the host refuses io_uring, the error wraps ErrRingRefused and names the remedy.
 func Open(dir string, o Options) (FS, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -34,7 +33,7 @@ func Open(dir string, o Options) (FS, error) {
 	return chosen, nil
 }
 
-// DescribeAppends says which way appends take, given FS.RingBytesMin.
+// DescribeAppends describes how appends are written, given FS.RingBytesMin.
 func DescribeAppends(ringBytesMin int64) string {
 	switch {
 	case ringBytesMin == math.MaxInt64:
@@ -46,16 +45,16 @@ func DescribeAppends(ringBytesMin int64) string {
 	}
 }
 
-// Plain returns an FS of plain system calls, which probes nothing and so writes nothing by itself.
+// Plain returns an FS that uses ordinary system calls. It does not probe the directory, so it writes nothing on its own.
 func Plain() FS { return newPosixFS("for tools") }
 
-// backend is an FS of the host.
+// backend is an FS on the operating system's files.
 type backend interface {
 	FS
 	setMount(Mount)
 }
 
-// choose picks the backend. It takes over the ring, or closes it.
+// choose picks the backend. It takes ownership of the ring first, and closes it if it is not used.
 func choose(report *Report, first *ring, o *Options) (backend, error) {
 	if first != nil && (report.Err != nil || o.Backend == BackendPosix) {
 		first.close()

@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// Names of the backends, as Options takes them and FS.Backend answers.
+// Names of the backends, as used in Options and returned by FS.Backend.
 const (
 	// BackendAuto lets the probe choose.
 	BackendAuto = "auto"
-	// BackendRing uses io_uring for batches of syncs and for large writes. Forced, it does for all sizes.
+	// BackendRing uses io_uring for batches of fsyncs and for large writes. If it is forced in Options, it does so for all
+	// sizes.
 	BackendRing = "ring"
 	// BackendPosix uses plain system calls.
 	BackendPosix = "posix"
 )
 
-// Bounds of Options.RingEntries. 256 ops in flight keep any one device busy; the kernel refuses more than
-// 32,768.
+// Default and limit of Options.RingEntries. 256 ops in flight keep any one device busy; the kernel refuses more than 32,768.
 const (
 	ringEntriesDefault = 256
 	ringEntriesMax     = 4096
@@ -27,21 +27,21 @@ const (
 // RingBytesMinDefault is the size from which the hand-off to a kernel worker adds little to a write.
 const RingBytesMinDefault = 64 << 10
 
-// Options tell Open how to reach files.
+// Options configure Open.
 type Options struct {
-	// Backend is auto, ring or posix; empty means auto. It can be forced because a host may allow io_uring
-	// and yet not want it, and to compare the two.
+	// Backend is auto, ring or posix; empty means auto. It can be forced because an operator may not want io_uring even where
+	// the host allows it, and in order to compare the two.
 	Backend string
-	// RingEntries is the number of syncs that one ring has in flight, 2 to 4,096; 0 means 256. Larger batches
-	// are carried out in turns. It is rounded up to a power of two.
+	// RingEntries is the number of fsyncs that one ring has in flight, 2 to 4,096; 0 means 256. It is rounded up to a power of
+	// two. Larger batches are submitted in several steps.
 	RingEntries int
 	// RingBytesMin is FS.RingBytesMin for the backend auto; 0 means RingBytesMinDefault.
 	RingBytesMin int64
-	// Logger takes the line that tells the choice. nil discards it.
+	// Logger receives the line that reports the chosen backend. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// EnsureDefaults fills what is not set.
+// EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.Backend == "" {
 		o.Backend = BackendAuto
@@ -57,7 +57,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports every fault at once.
+// Validate reports all invalid options at once.
 func (o *Options) Validate() error {
 	var faults []error
 	switch o.Backend {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PageCacheID returns a value that changes whenever unsynced writes below dir may have been dropped: by a reboot, or because
-// the file system was mounted anew, as it is after a failure of its device. It is "" if the host cannot tell.
+// PageCacheID returns a value that changes whenever unsynced writes below dir may have been dropped: by a reboot, or by a
+// remount of the file system, as after a device failure. It is "" if that cannot be determined.
 func PageCacheID(dir string) string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if mount := mountInstance(dir); err == nil && mount != "" {
@@ -19,8 +19,9 @@ func PageCacheID(dir string) string {
 	return ""
 }
 
-// mountInstance prefers the file system's directory in sysfs, which gets a new inode number when the device is mounted anew.
-// The mount id is safe too, but also changes with the mount namespace: at each start of a container or a sandboxed service.
+// mountInstance returns an identifier of the current mount of dir. It prefers the file system's directory in sysfs, which gets
+// a new inode number at each mount. The mount id is safe too, but also changes with the mount namespace, that is, at each start
+// of a container or sandboxed service.
 func mountInstance(dir string) string {
 	var fs unix.Statfs_t
 	var stat unix.Statx_t
@@ -28,7 +29,7 @@ func mountInstance(dir string) string {
 		return ""
 	}
 	if fs.Type == unix.TMPFS_MAGIC {
-		return "tmpfs" // has no files without its cache
+		return "tmpfs" // its files cannot outlive its page cache
 	}
 	if device, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", stat.Dev_major, stat.Dev_minor)); err == nil {
 		for _, kind := range []string{"ext4", "xfs"} {

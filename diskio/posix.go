@@ -7,17 +7,17 @@ import (
 	"sync/atomic"
 )
 
-// syncHelpersMax bounds the goroutines that sync beside the callers, over all calls of one backend. Each
-// holds a thread while the disk works; 16 requests keep a device's queue busy.
+// syncHelpersMax limits the helper goroutines that fsync in parallel with the callers, across all calls of one backend. Each
+// occupies a thread while it waits for the disk; 16 requests keep a device's queue busy.
 const syncHelpersMax = 16
 
-// posixFS carries out ops by plain system calls of the calling goroutine.
+// posixFS performs ops with ordinary system calls on the calling goroutine.
 type posixFS struct {
 	tree
 	reason  string
 	vectors vectorPool
 	call    pwritevFunc
-	helpers chan struct{} // a token for each sync helper that runs
+	helpers chan struct{} // semaphore with one token per running fsync helper
 
 	largeFolios bool
 }
@@ -48,7 +48,7 @@ func (p *posixFS) RingBytesMin() int64 { return math.MaxInt64 }
 // Close implements FS.
 func (p *posixFS) Close() error { return nil }
 
-// Write implements FS: one vectored call an op, in order.
+// Write implements FS. It makes one vectored call per op, in order.
 func (p *posixFS) Write(ops []WriteOp) {
 	v := p.vectors.get()
 	failed := false
@@ -78,8 +78,8 @@ func (p *posixFS) writeOne(v *vector, op *WriteOp) error {
 	return nil
 }
 
-// earlierError returns the error of an earlier op on the same file. Only batches that have failed come here,
-// so that a walk is good enough.
+// earlierError returns the error of an earlier op on the same file. It runs only after a failure, so a linear search is good
+// enough.
 func earlierError(done []WriteOp, f File) error {
 	for i := range done {
 		if done[i].Err != nil && done[i].File == f {
@@ -89,7 +89,7 @@ func earlierError(done []WriteOp, f File) error {
 	return nil
 }
 
-// Sync implements FS: the caller and a bounded number of helpers take files in turn.
+// Sync implements FS. The caller and a limited number of helpers share the files.
 func (p *posixFS) Sync(ops []SyncOp) {
 	if len(ops) == 1 {
 		ops[0].Err = syncOne(ops[0].File)
@@ -116,7 +116,7 @@ func (p *posixFS) Sync(ops []SyncOp) {
 				work()
 			})
 			continue
-		default: // all helpers are out: the caller works alone
+		default: // no helper is free, so continue with those already started
 		}
 		break
 	}

@@ -19,8 +19,8 @@ func (m *mapping) Prefetch(pos, end int64) {
 	_ = m.Load(pos, end)
 }
 
-// stream reads a range through the kernel's sequential read-ahead without copying it, and reports whether it could. That
-// allocates large folios, where WILLNEED allocates single pages: 0.08 against 0.42 CPU-s/GB on ext4.
+// stream reads a range through the kernel's sequential read-ahead without copying it, and reports whether it succeeded.
+// Read-ahead allocates large folios, whereas MADV_WILLNEED allocates single pages: 0.08 against 0.42 CPU-s/GB on ext4.
 func (m *mapping) stream(pos, end int64) bool {
 	null, err := unix.Open(os.DevNull, unix.O_WRONLY|unix.O_CLOEXEC, 0)
 	if err != nil {

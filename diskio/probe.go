@@ -11,23 +11,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Report is what the probe of a directory found.
+// Report is the result of probing a directory.
 type Report struct {
 	Dir string
 	Mount
-	// Uring tells whether this process may use io_uring; if not, UringReason says why and UringRemedy what
-	// to do about it.
+	// Uring reports whether this process may use io_uring. If not, UringReason says why and UringRemedy how to enable it.
 	Uring       bool
 	UringReason string
 	UringRemedy string
-	// NowaitWrites tells whether the file system takes buffered writes without blocking (RWF_NOWAIT);
-	// where it does not, io_uring hands each write to a worker thread. NowaitReason says why not.
+	// NowaitWrites reports whether the file system supports non-blocking buffered writes (RWF_NOWAIT). Without them, io_uring
+	// hands each write to a kernel worker. NowaitReason says why they are not supported.
 	NowaitWrites bool
 	NowaitReason string
-	// RingWrites tells whether large writes go through io_uring unless the settings say otherwise.
+	// RingWrites reports whether large writes go through io_uring unless the settings say otherwise.
 	RingWrites bool
-	// Cachestat and PopulateRead tell whether the kernel has these calls (Linux 6.5 and 5.14); without them
-	// mincore and reads stand in.
+	// Cachestat and PopulateRead report whether the kernel has these calls (Linux 6.5 and 5.14). Without them, mincore and
+	// ordinary reads are used.
 	Cachestat    bool
 	PopulateRead bool
 	// MincoreRefused and CachestatRefused say that the call is forbidden, as by a seccomp filter.
@@ -35,12 +34,12 @@ type Report struct {
 	// Backend is the recommended one, BackendRing or BackendPosix, and Reason says why.
 	Backend string
 	Reason  string
-	// Err says that the directory could not be probed: it is missing, not writable or full.
+	// Err is set if the directory could not be probed, for example because it is missing or not writable.
 	Err error
 }
 
-// Probe finds out what the host and the file system of dir can do, by trying. It writes 64 KiB into a file
-// without a name in dir, and leaves nothing behind.
+// Probe tests what the host and the file system of dir support. It writes 64 KiB to an unnamed file in dir, and leaves nothing
+// behind.
 func Probe(dir string) Report {
 	report, first := probe(dir, ringEntriesDefault)
 	if first != nil {
@@ -49,7 +48,7 @@ func Probe(dir string) Report {
 	return report
 }
 
-// probe is Probe; it also returns the ring that it made, nil where there is none.
+// probe implements Probe. It also returns the ring that it opened, or nil.
 func probe(dir string, entries int) (Report, *ring) {
 	report := Report{Dir: dir, Mount: findMount(dir)}
 	pages := probePages()
@@ -57,7 +56,7 @@ func probe(dir string, entries int) (Report, *ring) {
 	report.probeResidency()
 	report.NowaitReason, report.Err = probeNowait(dir)
 	if Short(report.Err) {
-		report.NowaitReason, report.Err = report.Err.Error(), nil // it can be read, and may be written later
+		report.NowaitReason, report.Err = report.Err.Error(), nil // the directory is readable, and may become writable later
 	}
 	if report.Err == nil {
 		report.NowaitWrites = report.NowaitReason == ""
@@ -100,19 +99,19 @@ func (r *Report) recommend() {
 	}
 }
 
-// localFileSystems get writes through io_uring by default. A completion interrupts the thread that submitted, whatever that
-// does by then, and on FUSE and network file systems this could fail an fsync.
+// localFileSystems lists the file systems on which writes use io_uring by default. A completion interrupts the submitting
+// thread, whatever it is doing by then, and on FUSE and network file systems that could fail an fsync.
 var localFileSystems = [...]string{"ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "bcachefs", "tmpfs", "overlay"}
 
-// probeWriteBytes is the size of the probe's file; probeWrites of its pages are written without waiting, of
-// which most must go through: one may meet a lock by chance.
+// probeWriteBytes is the size of the probe's file, and probeWrites the number of non-blocking writes to it. Only a majority
+// must succeed, since one may hit a lock by chance.
 const (
 	probeWriteBytes = 64 << 10
 	probeWrites     = 8
 )
 
-// probeNowait overwrites written and preallocated bytes of a file without waiting. The reason is empty where
-// that works.
+// probeNowait tries non-blocking writes over preallocated and already written bytes of a file. The reason is empty if they
+// work.
 func probeNowait(dir string) (reason string, err error) {
 	fd, err := openProbe(dir)
 	if err != nil {
@@ -147,7 +146,7 @@ func probeNowait(dir string) (reason string, err error) {
 	return reason, nil
 }
 
-// openProbe opens a file in dir that goes away with its descriptor.
+// openProbe opens a temporary file in dir that is deleted when its descriptor is closed.
 func openProbe(dir string) (int, error) {
 	fd, err := openRetry(dir, unix.O_TMPFILE|unix.O_RDWR)
 	if err != unix.EOPNOTSUPP && err != unix.EISDIR && err != unix.EINVAL {
@@ -164,7 +163,7 @@ func openProbe(dir string) (int, error) {
 	return unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 }
 
-// uringSysctl returns kernel.io_uring_disabled, empty where the kernel has no such switch.
+// uringSysctl returns the value of kernel.io_uring_disabled, or "" if the kernel has no such setting.
 func uringSysctl() string {
 	value, err := os.ReadFile("/proc/sys/kernel/io_uring_disabled")
 	if err != nil {
@@ -178,12 +177,14 @@ func explainRefusal(err error, sysctl string) (reason, remedy string) {
 	switch {
 	case errors.Is(err, unix.ENOSYS):
 		return "io_uring is refused (ENOSYS): the kernel is built without it, or a container policy hides it",
-			"use Linux 5.10 or later with CONFIG_IO_URING, or allow io_uring_setup, io_uring_enter and io_uring_register in the container's seccomp profile"
+			"use Linux 5.10 or later with CONFIG_IO_URING, " +
+				"or allow io_uring_setup, io_uring_enter and io_uring_register in the container's seccomp profile"
 	case errors.Is(err, unix.EPERM) && sysctl == "2":
 		return "io_uring is refused (EPERM): kernel.io_uring_disabled is 2",
 			"sysctl -w kernel.io_uring_disabled=0"
 	case errors.Is(err, unix.EPERM) && sysctl == "1":
-		return "io_uring is refused (EPERM): kernel.io_uring_disabled is 1, which allows only CAP_SYS_ADMIN and members of kernel.io_uring_group",
+		return "io_uring is refused (EPERM): kernel.io_uring_disabled is 1, " +
+				"which allows only CAP_SYS_ADMIN and members of kernel.io_uring_group",
 			"sysctl -w kernel.io_uring_disabled=0, or put the user into the group of kernel.io_uring_group"
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
 		return "io_uring is refused (" + errnoName(err) + "): a seccomp profile or security module forbids it",

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// lanesMin is the least bound on the rings for syncs: batches at once beyond it wait. A lane of 256 ops takes 36 KiB in the
-// kernel.
+// lanesMin is the lowest limit on the number of lanes, the rings used for fsyncs. Further concurrent batches wait. A lane of
+// 256 ops uses 36 KiB in the kernel.
 const lanesMin = 4
 
 // ringFS batches syncs through io_uring, and opens rings for writes.
@@ -14,13 +14,16 @@ type ringFS struct {
 	*posixFS
 	ringBytesMin int64
 	inlineMax    int64 // see inlineBytesMax
-	syncOpsMin   int   // a smaller batch costs the same by plain calls
+	syncOpsMin   int   // smaller batches use ordinary calls, which cost the same
 	syncers      *lanePool
 }
 
-// newRingFS takes a ring that proved that the host allows them.
+// newRingFS returns a ringFS. It takes ownership of first, the ring that the probe opened.
 func newRingFS(first *ring, report *Report, o *Options) *ringFS {
-	r := &ringFS{posixFS: newPosixFS(report.Reason), ringBytesMin: report.RingBytesMin(*o), syncOpsMin: 2, syncers: newLanePool(o.RingEntries)}
+	r := &ringFS{
+		posixFS: newPosixFS(report.Reason), ringBytesMin: report.RingBytesMin(*o),
+		syncOpsMin: 2, syncers: newLanePool(o.RingEntries),
+	}
 	if o.Backend == BackendRing {
 		r.reason, r.syncOpsMin = "forced by the settings", 1
 	}
@@ -76,21 +79,21 @@ func (r *ringFS) Close() error {
 	return nil
 }
 
-// lanePool lends lanes, a bounded number at once, and makes them when they are first needed.
+// lanePool lends out a limited number of lanes, and creates them on demand.
 type lanePool struct {
 	entries int
-	turns   chan struct{} // one token for each lane that is out
+	turns   chan struct{} // semaphore with one token per lane in use
 	mu      sync.Mutex
 	closed  bool
-	idle    []*lane // the last one used is the first to be used again: its memory is warm
+	idle    []*lane // a stack, since the lane used last is the most likely to be in the CPU cache
 }
 
 func newLanePool(entries int) *lanePool {
 	return &lanePool{entries: entries, turns: make(chan struct{}, max(lanesMin, runtime.GOMAXPROCS(0)/2))}
 }
 
-// take waits for a lane. It returns nil, and nothing to give back, where a new ring cannot be had just now
-// (descriptors or memory are short, or the backend is closed): plain calls are always right.
+// take waits for a lane. It returns nil if no ring can be opened now, because descriptors or memory are short or the backend is
+// closed. The caller then uses ordinary calls and must not call giveBack.
 func (p *lanePool) take() *lane {
 	p.turns <- struct{}{}
 	l, closed := p.takeIdle()
@@ -129,7 +132,7 @@ func (p *lanePool) giveBack(l *lane) {
 	<-p.turns
 }
 
-// close waits for the lanes that are out and closes all. From then on take has none.
+// close waits for the lanes in use and closes all lanes. From then on take returns nil.
 func (p *lanePool) close() {
 	for range cap(p.turns) {
 		p.turns <- struct{}{}

@@ -22,7 +22,8 @@ func syncOnce(call func() error) error {
 	return call()
 }
 
-// syncOnce leaves the signal mask alone on file systems whose fsync no handled signal interrupts. The first call finds out.
+// syncOnce is like the function syncOnce, but skips blocking signals on file systems whose fsync cannot be interrupted by a
+// handled signal. The first call detects the file system.
 func (f *file) syncOnce(call func() error) error {
 	f.probe.Do(func() {
 		var stat unix.Statfs_t

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Modes of what is created: the owner writes, the group reads, others see nothing. The umask applies.
+// Permissions of new directories and files: the owner may write, the group may read, and others have no access. The umask
+// applies.
 const (
 	dirMode  = 0o750
 	fileMode = 0o640
@@ -101,7 +102,7 @@ func (t tree) openFile(path string, flags int) (File, error) {
 	return &file{fd: newDescriptor(fd), name: path, host: t.host}, nil
 }
 
-// openRetry opens path with O_CLOEXEC, again where a signal interrupted it.
+// openRetry opens path with O_CLOEXEC, and retries on EINTR.
 func openRetry(path string, flags int) (int, error) {
 	for {
 		fd, err := unix.Open(path, flags|unix.O_CLOEXEC, fileMode)
@@ -111,8 +112,8 @@ func openRetry(path string, flags int) (int, error) {
 	}
 }
 
-// retry calls f until a signal does not interrupt it. The Go runtime preempts goroutines with signals, so
-// EINTR is ordinary.
+// retry calls f until it returns something other than EINTR. The Go runtime preempts goroutines with signals, so EINTR is
+// common.
 func retry(f func() error) error {
 	for {
 		if err := f(); err != unix.EINTR {

@@ -1,7 +1,7 @@
 package diskio
 
-// What this package uses of the kernel's io_uring interface (include/uapi/linux/io_uring.h). Layouts are
-// those of 64-bit kernels; a test pins their sizes.
+// This file declares the parts of the kernel's io_uring interface that the package uses (include/uapi/linux/io_uring.h). The
+// layouts are those of 64-bit kernels; a test pins their sizes.
 
 // Opcodes.
 const (
@@ -10,12 +10,12 @@ const (
 )
 
 const (
-	sqeAsync = 1 << 4 // sqe.flags: straight to a worker
+	sqeAsync = 1 << 4 // sqe.flags: skip the inline attempt and use a kernel worker
 
 	fsyncDatasync = 1 << 0 // sqe.opFlags of opFsync
 
 	setupCqSize = 1 << 3 // params.cqEntries is given
-	setupClamp  = 1 << 4 // too many entries are cut to what the kernel allows
+	setupClamp  = 1 << 4 // clamp the number of entries to the kernel's limit
 
 	featSingleMmap = 1 << 0 // both queues lie in one mapping (Linux 5.4)
 	featNoDrop     = 1 << 1 // completions are never dropped (Linux 5.5)
@@ -30,7 +30,7 @@ const (
 	mmapEntries = 0x10000000
 )
 
-// sqe is one submission.
+// sqe is a submission queue entry.
 type sqe struct {
 	opcode   uint8
 	flags    uint8
@@ -44,14 +44,14 @@ type sqe struct {
 	_        [3]uint64 // buffer, personality and fields of other opcodes
 }
 
-// cqe is one completion.
+// cqe is a completion queue entry.
 type cqe struct {
 	userData uint64
 	res      int32
 	flags    uint32
 }
 
-// ringParams goes to io_uring_setup and comes back filled.
+// ringParams is the argument of io_uring_setup, which the kernel fills in.
 type ringParams struct {
 	sqEntries    uint32
 	cqEntries    uint32
@@ -65,13 +65,13 @@ type ringParams struct {
 	cq           completionOffsets
 }
 
-// queueOffsets tells where the words of the submission queue lie in the mapping.
+// queueOffsets holds the offsets of the submission queue's fields in the mapping.
 type queueOffsets struct {
 	head, tail, mask, entries, flags, dropped, array, _ uint32
 	_                                                   uint64
 }
 
-// completionOffsets tells where the words of the completion queue lie in the mapping.
+// completionOffsets holds the offsets of the completion queue's fields in the mapping.
 type completionOffsets struct {
 	head, tail, mask, entries, overflow, cqes, flags, _ uint32
 	_                                                   uint64

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// enterTriesMax bounds how often the kernel may refuse a submission for want of resources in a row.
+	// enterTriesMax limits how many times in a row the kernel may refuse a submission for lack of resources.
 	enterTriesMax = 64
-	// brokenPoll is how often completions are looked for once waiting for them in the kernel fails.
+	// brokenPoll is the interval at which completions are polled if waiting for them in the kernel fails.
 	brokenPoll = time.Millisecond
 )
 
-// lane carries one batch of syncs at a time through a ring of its own. The batch's number and an op's index are the user
-// data of its submission, so that a completion finds its op.
+// lane runs one batch of fsyncs at a time on its own ring. A submission's user data holds the batch number and the op's index,
+// which match a completion to its op.
 type lane struct {
 	ring     *ring
 	ops      []SyncOp
@@ -36,7 +36,7 @@ func (l *lane) sync(ops []SyncOp) {
 			l.start(started)
 		}
 		wait := l.inFlight
-		if started < len(ops) { // more wait for room
+		if started < len(ops) { // more ops are waiting for a free entry
 			wait = (wait + 1) / 2
 		}
 		switch err := l.ring.submit(uint32(wait)); err {
@@ -44,7 +44,7 @@ func (l *lane) sync(ops []SyncOp) {
 			refused = 0
 		case unix.EINTR:
 		case unix.EAGAIN, unix.EBUSY:
-			// The kernel is short of memory, or of room for completions: take those and try again.
+			// The kernel is short of memory or of room for completions. Reap completions and try again.
 			refused++
 			l.broken = refused > enterTriesMax
 			runtime.Gosched()
@@ -71,15 +71,15 @@ func (l *lane) start(op int) {
 	l.inFlight++
 }
 
-// reap takes every completion that is there.
+// reap processes all available completions.
 func (l *lane) reap() {
 	for done, ok := l.ring.reap(); ok; done, ok = l.ring.reap() {
 		l.complete(done.userData, unix.Errno(-done.res))
 	}
 }
 
-// complete sets an op's error. A failed sync is not repeated: the kernel reports a failed writeback once, and block devices
-// use EAGAIN, EINVAL and EOPNOTSUPP for it too. Only ECANCELED says that it never ran.
+// complete sets an op's error. A failed fsync is not retried: the kernel reports a failed writeback only once, and block
+// devices also use EAGAIN, EINVAL and EOPNOTSUPP for it. Only ECANCELED means that the fsync never ran.
 func (l *lane) complete(userData uint64, errno unix.Errno) {
 	if uint32(userData>>32) != l.batch || int(uint32(userData)) >= len(l.ops) {
 		panic("diskio: completion of an op that is not in flight")
@@ -95,7 +95,8 @@ func (l *lane) complete(userData uint64, errno unix.Errno) {
 	}
 }
 
-// finishBroken ends a batch whose ring failed: what the kernel has taken is waited for, and the rest goes by plain calls.
+// finishBroken completes a batch whose ring has failed. It waits for the ops that the kernel accepted, and runs the rest with
+// ordinary calls.
 func (l *lane) finishBroken(unstarted []SyncOp) {
 	for userData, ok := l.ring.retract(); ok; userData, ok = l.ring.retract() {
 		l.complete(userData, unix.ECANCELED)

@@ -10,18 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ring is one io_uring. It belongs to one goroutine at a time; who hands it on synchronises with the next
-// owner (lanes go over a channel).
+// ring is one io_uring instance. It belongs to one goroutine at a time, and passing it to another requires synchronisation.
 //
-// Set-up flags: none that ties the ring to a thread (SINGLE_ISSUER, DEFER_TASKRUN), since goroutines change
-// threads between calls; not COOP_TASKRUN, which leaves completions of the submitting thread undone while
-// that thread runs Go code and the goroutine waits on another; no SQPOLL, which costs a core. Registered
-// files and buffers are left out: they save a reference count an op, which is far below what a write or a
-// sync costs, and tie buffers to a ring.
+// Setup flags: SINGLE_ISSUER and DEFER_TASKRUN are not used because they tie the ring to a thread, and goroutines change
+// threads between calls. COOP_TASKRUN would delay completions while the submitting thread runs Go code and the goroutine
+// waits on another thread. SQPOLL would cost a core. Registered files and buffers are not used either: they save one
+// reference count per op, which is negligible next to a write or fsync, and they tie buffers to a ring.
 //
-// Memory ordering: the kernel shares four words. The owner writes sqTail and cqHead and the kernel sqHead and
-// cqTail, each with release and acquire on the other side. Go's atomics are sequentially consistent, which
-// includes that. All else in the queues is plain memory that these words publish.
+// Memory ordering: four words are shared with the kernel. The owner writes sqTail and cqHead, and the kernel writes sqHead and
+// cqTail. Each needs a release store and an acquire load, which Go's sequentially consistent atomics provide. Everything
+// else in the queues is ordinary memory that these words publish.
 type ring struct {
 	fd      int
 	queues  []byte // mapping of both queues
@@ -31,24 +29,24 @@ type ring struct {
 	sqTail *uint32
 	sqMask uint32
 	sqes   []sqe
-	tail   uint32 // what sqTail holds after publish
+	tail   uint32 // the local tail, which submit publishes to sqTail
 
 	cqHead *uint32
 	cqTail *uint32
 	cqMask uint32
 	cqes   []cqe
 
-	// enter submits up to submit entries and, where all went in, waits for wait completions. A seam: tests
-	// play the kernel.
+	// enter submits up to submit entries and, if all were accepted, waits for wait completions. Tests replace it to simulate
+	// the kernel.
 	enter func(submit, wait uint32) (uint32, error)
 }
 
-// ringWorkersMax is how many of the kernel's workers serve one submitting thread. The kernel's own bound is four
-// a CPU, which on two CPUs makes a batch of 100 syncs slower than 17 plain threads are (14.3 against 10.9 ms);
-// with 32 it is faster in most pairs of runs (11.6 against 13.3 ms) and costs a tenth less CPU. Idle ones end.
+// ringWorkersMax is the number of kernel workers that may serve one submitting thread. The kernel's default is four per CPU,
+// which on two CPUs makes a batch of 100 fsyncs slower than with 17 ordinary threads (14.3 against 10.9 ms). With 32 it is
+// faster in most pairs of runs (11.6 against 13.3 ms) and uses a tenth less CPU. Idle workers exit.
 const ringWorkersMax = 32
 
-// errRingTooOld says that the kernel's io_uring lacks what this package uses.
+// errRingTooOld means that the kernel's io_uring lacks what this package uses.
 var errRingTooOld = errors.New("io_uring of this kernel is too old")
 
 // openRing makes a ring for size ops in flight (the kernel rounds up to a power of two). The completion queue
@@ -66,7 +64,7 @@ func openRing(size int) (*ring, error) {
 		r.close()
 		return nil, err
 	}
-	// Older kernels refuse, and are slower.
+	// Older kernels reject this call, which only costs speed.
 	workers := [2]uint32{ringWorkersMax, 0}
 	_, _, _ = unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerWorkers,
 		uintptr(unsafe.Pointer(&workers)), 2, 0, 0)
@@ -89,14 +87,14 @@ func (r *ring) attach(params *ringParams) error {
 	if err != nil {
 		return fmt.Errorf("map the entries of io_uring: %w", err)
 	}
-	// Sound: the mappings are page aligned, outlive every use (close is the last call), and the offsets and
-	// counts come from the kernel that made them.
+	// This use of unsafe is sound: the mappings are page-aligned and outlive every use (close is the last call), and the
+	// offsets and counts come from the kernel that created them.
 	word := func(offset uint32) *uint32 { return (*uint32)(unsafe.Pointer(&r.queues[offset])) }
 	r.sqHead, r.sqTail, r.sqMask = word(params.sq.head), word(params.sq.tail), *word(params.sq.mask)
 	r.cqHead, r.cqTail, r.cqMask = word(params.cq.head), word(params.cq.tail), *word(params.cq.mask)
 	r.sqes = unsafe.Slice((*sqe)(unsafe.Pointer(&r.entries[0])), params.sqEntries)
 	r.cqes = unsafe.Slice((*cqe)(unsafe.Pointer(&r.queues[params.cq.cqes])), params.cqEntries)
-	// Entry i of the queue is always submission i: the indirection of the kernel is not used.
+	// Fill the kernel's indirection array with the identity, so that queue entry i is always sqes[i].
 	array := unsafe.Slice(word(params.sq.array), params.sqEntries)
 	for i := range array {
 		array[i] = uint32(i)
@@ -105,7 +103,7 @@ func (r *ring) attach(params *ringParams) error {
 	return nil
 }
 
-// supports asks the kernel for opcodes; Linux before 5.6 cannot answer.
+// supports reports whether the kernel supports the opcodes. It returns false before Linux 5.6, which has no probe.
 func (r *ring) supports(opcodes ...uint8) bool {
 	var probe opProbe
 	_, _, errno := unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerProbe,
@@ -121,7 +119,7 @@ func (r *ring) supports(opcodes ...uint8) bool {
 	return true
 }
 
-// close gives the ring back to the kernel. No op may be in flight.
+// close releases the ring. No op may be in flight.
 func (r *ring) close() {
 	for _, mapped := range [][]byte{r.queues, r.entries} {
 		if mapped != nil {
@@ -131,7 +129,8 @@ func (r *ring) close() {
 	_ = unix.Close(r.fd)
 }
 
-// enterKernel keeps its P unless it waits, and then another thread takes that over.
+// enterKernel calls io_uring_enter. A call that does not wait is a raw system call and keeps its P; one that waits lets the
+// scheduler hand the P to another thread.
 func (r *ring) enterKernel(submit, wait uint32) (uint32, error) {
 	call := unix.Syscall6
 	if wait == 0 {
@@ -144,7 +143,7 @@ func (r *ring) enterKernel(submit, wait uint32) (uint32, error) {
 	return uint32(n), nil
 }
 
-// push returns the next submission entry, cleared. The owner must have room: no more entries than size.
+// push returns the next submission entry, cleared. It panics if the queue is full.
 func (r *ring) push() *sqe {
 	if r.unsubmitted() >= uint32(len(r.sqes)) {
 		panic("diskio: submission queue is full")
@@ -165,15 +164,15 @@ func (r *ring) submit(wait uint32) error {
 	return err
 }
 
-// await waits for a completion, or for a moment if the kernel refuses to.
+// await waits for a completion. If the kernel refuses the call, it sleeps briefly instead.
 func (r *ring) await() {
 	if err := r.submit(1); err != nil && err != unix.EINTR {
 		time.Sleep(brokenPoll)
 	}
 }
 
-// retract takes back the last entry that the kernel has not taken and returns its user data. The kernel looks
-// at the queue only inside enter, so that the owner may do so between calls.
+// retract removes the last entry that the kernel has not consumed, and returns its user data. That is safe between calls,
+// because the kernel reads the queue only inside enter.
 func (r *ring) retract() (userData uint64, ok bool) {
 	if r.unsubmitted() == 0 {
 		return 0, false
@@ -183,7 +182,7 @@ func (r *ring) retract() (userData uint64, ok bool) {
 	return r.sqes[r.tail&r.sqMask].userData, true
 }
 
-// reap takes the next completion where there is one.
+// reap returns the next completion, if there is one.
 func (r *ring) reap() (done cqe, ok bool) {
 	head := *r.cqHead // only the owner writes it
 	if head == atomic.LoadUint32(r.cqTail) {

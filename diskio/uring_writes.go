@@ -7,23 +7,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inlineBytesMax is the most that the submitting thread copies itself, on file systems that take buffered writes without
-// blocking: about 0.2 ms.
+// inlineBytesMax is the largest write that the submitting thread copies itself, on file systems with non-blocking buffered
+// writes. Copying that much takes about 0.2 ms.
 const inlineBytesMax = 1 << 20
 
-// writeRing is the Ring of the host. A slot's number is the user data of its submission.
+// writeRing implements Ring with io_uring. A submission's user data is its slot number.
 //
-// The kernel reads the bytes, and for vectored writes the slot's array of buffers, until the write completes. They stay where
-// they are: they are heap objects that the slot keeps reachable, and Go does not move those.
+// The kernel reads the bytes, and for vectored writes the slot's iovec array, until the write completes. That is safe because
+// they are heap objects that the slot keeps reachable, and Go does not move heap objects.
 type writeRing struct {
 	ring      *ring
 	inlineMax int64
 	slots     [RingSlots]*writeSlot
-	refused   []int // slots whose write the kernel did not take
+	refused   []int // slots whose write the kernel did not accept
 }
 
 type writeSlot struct {
-	op  *WriteOp // nil: free
+	op  *WriteOp // nil if the slot is free
 	vec vector
 }
 
@@ -60,7 +60,7 @@ func (w *writeRing) Submit() {
 	if w.ring.unsubmitted() == 0 {
 		return
 	}
-	_ = w.ring.submit(0) // what it did not take, for whatever reason, is taken back
+	_ = w.ring.submit(0) // on any error, the entries that the kernel did not accept are retracted below
 	for slot, ok := w.ring.retract(); ok; slot, ok = w.ring.retract() {
 		w.refused = append(w.refused, int(slot))
 	}

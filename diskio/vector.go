@@ -11,18 +11,18 @@ import (
 // vectorEntriesMax is the kernel's limit of buffers in one vectored call (UIO_MAXIOV).
 const vectorEntriesMax = 1024
 
-// vector walks the bytes of one WriteOp and shows what is left as the array that vectored calls take.
+// vector tracks the unwritten bytes of one WriteOp and presents them as the iovec array that vectored calls take.
 //
-// The array holds Go pointers in a Go type, so the collector sees the buffers for as long as the vector is
-// reachable. Buffers and array are on the heap, where objects do not move: a pointer that is stored in a
-// heap object cannot be to a stack.
+// The array holds Go pointers in a Go type, so the garbage collector keeps the buffers alive as long as the vector is
+// reachable. Neither the array nor the buffers can move: both are on the heap, because a pointer stored in a heap object never
+// points to a stack.
 type vector struct {
 	iov  []unix.Iovec
 	bufs [][]byte
 	next int // first buffer with bytes left
-	skip int // bytes of it that are written
+	skip int // bytes of that buffer already written
 	left int64
-	pos  int64 // where the next byte goes
+	pos  int64 // file position of the next byte
 }
 
 // begin sets the vector to the whole of op.
@@ -33,13 +33,13 @@ func (v *vector) begin(op *WriteOp) {
 	}
 }
 
-// end lets go of the buffers.
+// end drops the references to the buffers.
 func (v *vector) end() {
 	clear(v.iov[:cap(v.iov)])
 	v.iov, v.bufs = v.iov[:0], nil
 }
 
-// fill returns the first buffers that are left, at most vectorEntriesMax.
+// fill returns the next unwritten buffers, at most vectorEntriesMax of them.
 func (v *vector) fill() []unix.Iovec {
 	v.iov = v.iov[:0]
 	skip := v.skip
@@ -58,7 +58,7 @@ func (v *vector) fill() []unix.Iovec {
 	return v.iov
 }
 
-// advance takes n bytes as written. It panics where there are fewer: no call writes more than it was given.
+// advance marks n bytes as written. It panics if fewer remain, since no call writes more than it was given.
 func (v *vector) advance(n int64) {
 	if n < 0 || n > v.left {
 		panic("diskio: more bytes written than given")
@@ -76,10 +76,10 @@ func (v *vector) advance(n int64) {
 	}
 }
 
-// pwritevFunc is the system call pwritev: a seam for tests that make it fail or write less.
+// pwritevFunc is the signature of pwritev. Tests substitute one that fails or writes less.
 type pwritevFunc func(fd int, iov []unix.Iovec, pos int64) (int64, error)
 
-// pwritev writes iov at pos. The 64-bit kernel takes the position whole in the fourth argument.
+// pwritev writes iov at pos. A 64-bit kernel takes the whole position in the fourth argument.
 func pwritev(fd int, iov []unix.Iovec, pos int64) (int64, error) {
 	n, _, errno := unix.Syscall6(unix.SYS_PWRITEV, uintptr(fd),
 		uintptr(unsafe.Pointer(unsafe.SliceData(iov))), uintptr(len(iov)), uintptr(pos), 0, 0)
@@ -89,7 +89,7 @@ func pwritev(fd int, iov []unix.Iovec, pos int64) (int64, error) {
 	return int64(n), nil
 }
 
-// writeRest writes what is left of v by plain calls.
+// writeRest writes the remaining bytes of v with ordinary system calls.
 func (v *vector) writeRest(fd int, call pwritevFunc) error {
 	for v.left > 0 {
 		n, err := call(fd, v.fill(), v.pos)
@@ -107,7 +107,7 @@ func (v *vector) writeRest(fd int, call pwritevFunc) error {
 	return nil
 }
 
-// vectorPool lends vectors.
+// vectorPool keeps vectors for reuse.
 type vectorPool struct{ free sync.Pool }
 
 func (p *vectorPool) get() *vector {

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// CrashMode says what a power cut leaves of what was not durable.
+// CrashMode determines what a simulated power cut does to data that is not durable.
 type CrashMode int
 
 const (
@@ -15,14 +15,14 @@ const (
 	CrashDrop CrashMode = iota
 	// CrashKeep leaves everything, as after the end of the process.
 	CrashKeep
-	// CrashTear keeps or drops each sector that was written and not synced by chance, ends each file
-	// somewhere between its durable and its last size, and keeps the first so many changes of each
-	// directory. Sectors that were dropped beyond the durable size read as zero.
+	// CrashTear keeps or drops each unsynced sector at random, truncates each file to a size between its durable and its
+	// current size, and keeps a random prefix of each directory's changes. Dropped sectors beyond the durable size read as
+	// zero.
 	CrashTear
-	// CrashStale is CrashTear, but dropped sectors beyond the durable size hold old bytes: those of the file
-	// itself at another place, or noise.
+	// CrashStale is like CrashTear, but dropped sectors beyond the durable size hold stale data: bytes from elsewhere in the
+	// same file, or noise.
 	CrashStale
-	// CrashMix draws one of the modes above for each file and each directory.
+	// CrashMix picks one of the modes above at random for each file and each directory.
 	CrashMix
 )
 
@@ -49,9 +49,9 @@ func (m CrashMode) String() string {
 	}
 }
 
-// Crash returns the disk as a machine may find it after a power cut at this moment. Everything on it is
-// durable; it has no faults, locks or counts, and the same capacity. The disk itself stays as it is, so that
-// several outcomes of one moment can be tried; a test that is to end what still runs calls Cut before.
+// Crash returns a copy of the disk as a machine might find it after a power cut at this moment. Everything on the copy is
+// durable; it has the same capacity, and no faults, locks or counts. The original is unchanged, so that a test can try several
+// outcomes of one moment. To stop code that is still using the original, call Cut first.
 func (d *Disk) Crash(mode CrashMode) *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -67,7 +67,7 @@ type crash struct {
 	mode   CrashMode
 	random *rand.Rand
 	after  *Disk
-	made   map[*node]*node // copies by what they were made of: a file may have several names
+	made   map[*node]*node // maps each original to its copy, since a file may have several names
 }
 
 func (c *crash) draw() CrashMode {
@@ -89,7 +89,7 @@ func (c *crash) copy(n *node) *node {
 	made := newDirectory()
 	c.made[n] = made
 	entries := c.entries(n)
-	// In order, so that the seed decides the outcome.
+	// Iterate in sorted order, so that the seed alone determines the outcome.
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		child := c.copy(entries[name])
 		child.links++
@@ -132,7 +132,7 @@ func (c *crash) copyFile(n *node) *node {
 	return made
 }
 
-// tear builds a file out of sectors of the durable and of the last bytes.
+// tear builds a file from a random mix of durable and current sectors.
 func (c *crash) tear(n *node, stale bool) []byte {
 	low, high := min(len(n.synced), len(n.data)), max(len(n.synced), len(n.data))
 	size := low + c.random.IntN(high-low+1)
@@ -141,14 +141,14 @@ func (c *crash) tear(n *node, stale bool) []byte {
 	for pos := 0; pos < size; pos += SectorBytes {
 		end := min(pos+SectorBytes, size)
 		if !n.dirty.overlaps(int64(pos), int64(end)) && !n.lost.overlaps(int64(pos), int64(end)) {
-			continue // size may lie beyond data that was cut: synced stands
+			continue // keep the durable bytes, even beyond the end of a truncated file
 		}
 		sector := out[pos:end]
 		if c.random.IntN(2) == 0 {
 			copy(sector, n.data[min(pos, len(n.data)):])
 			continue
 		}
-		// The rest of the sector with the durable end is zero: it was written with it.
+		// The sector that holds the durable end was written whole, so its remainder is zero rather than stale.
 		if stale && pos >= len(n.synced) {
 			c.stale(sector, n)
 		}

@@ -8,26 +8,27 @@ import (
 	"millrace/diskio"
 )
 
-// SectorBytes is the unit that a disk writes whole: a torn write is torn between sectors.
+// SectorBytes is the unit that a disk writes atomically. A torn write is torn between sectors.
 const SectorBytes = 512
 
 const (
 	pageBytes = 4096
 	// fileBytesMax bounds one simulated file.
+	// capacityDefault is the size of a disk on which no capacity was set.
 	fileBytesMax = 4 << 30
 	// capacityDefault is the size of a disk without a limit of its own.
 	capacityDefault = 1 << 40
 )
 
-// ErrCut is what every operation answers after the power was cut.
+// ErrCut is returned by every operation after the power was cut.
 var ErrCut = errors.New("power is cut")
 
-// Disk is a simulated disk: a tree of files in memory that knows what of it is durable. It is safe for use by
-// several goroutines. Paths are cleaned; relative ones start at the root, which exists.
+// Disk is a simulated disk: an in-memory tree of files that tracks which changes are durable. It is safe for concurrent use.
+// Paths are cleaned, and relative ones start at the root, which always exists.
 //
-// The rules are the strictest that POSIX allows. Bytes are durable after Sync of the file, names after SyncDir
-// of the directory that holds them (that of a new directory in its parent included). A failed sync leaves
-// what it was to write not durable for ever, although later syncs succeed.
+// Durability is the weakest that POSIX allows. Bytes are durable after Sync of the file. Names, including those of new
+// directories, are durable after SyncDir of the directory that holds them. The data of a failed Sync never becomes durable,
+// even though later calls succeed.
 type Disk struct {
 	mu       sync.Mutex
 	random   *rand.Rand
@@ -38,13 +39,13 @@ type Disk struct {
 
 	counts  [kinds]int64
 	faults  []*Fault
-	cutLeft int64 // changing operations until the power is cut; negative for never
+	cutLeft int64 // mutating operations left until the power is cut; negative for never
 	cut     bool
 }
 
 var _ diskio.FS = (*Disk)(nil)
 
-// New returns an empty disk. The seed decides what Crash leaves behind: print it where a test fails.
+// New returns an empty disk. The seed determines the results of Crash, so a failing test should print it.
 func New(seed uint64) *Disk {
 	return &Disk{
 		random:   rand.New(rand.NewPCG(seed, 0x6d696c6c72616365)),
@@ -55,8 +56,8 @@ func New(seed uint64) *Disk {
 	}
 }
 
-// SetCapacity limits the bytes of all files together, preallocated blocks included; 0 takes the limit away.
-// Writes beyond it end with ENOSPC after what still went in.
+// SetCapacity limits the total size of all files, including preallocated blocks; 0 removes the limit. A write that exceeds it
+// stores what fits and fails with ENOSPC.
 func (d *Disk) SetCapacity(size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -73,8 +74,7 @@ func (d *Disk) Used() int64 {
 	return d.used
 }
 
-// Evict takes the bytes of a file out of the simulated page cache: mappings of it are not resident until
-// they are loaded.
+// Evict removes a file from the simulated page cache. Its mappings are not resident until they are loaded.
 func (d *Disk) Evict(path string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -89,9 +89,8 @@ func (d *Disk) Evict(path string) error {
 	return nil
 }
 
-// FlipBit turns over one bit of the byte at pos as readers see it, by ReadAt and by mappings: at the next
-// read of it, or, where once is false, at every read until the byte is written again. Slices that were taken
-// before do not change.
+// FlipBit inverts one bit of the byte at pos, as seen through ReadAt and mappings. If once is true it affects only the next
+// read, and otherwise every read until the byte is written again. Slices obtained earlier do not change.
 func (d *Disk) FlipBit(path string, pos int64, bit uint, once bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -104,7 +103,7 @@ func (d *Disk) FlipBit(path string, pos int64, bit uint, once bool) error {
 	return nil
 }
 
-// ClearFlips turns every flipped bit back.
+// ClearFlips undoes all calls of FlipBit.
 func (d *Disk) ClearFlips() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,7 +1,7 @@
-// Package disktest holds a simulated disk behind the contract of diskio, and the test suite that every
-// implementation of that contract passes.
+// Package disktest provides a simulated disk that implements diskio.FS, and the test suite that every implementation of that
+// interface must pass.
 //
-// Disk keeps files in memory and keeps apart what is durable from what is not, so that a test can cut the
-// power at any operation and look at what a machine might find afterwards. It fails operations on demand,
-// fills up, and flips bits. Disk.PebbleFS gives Pebble the same disk.
+// Disk keeps files in memory and tracks what is durable, so that a test can cut the power at any operation and examine what a
+// machine might find afterwards. It can also fail operations on demand, fill up, and flip bits. Disk.PebbleFS exposes the same
+// disk to Pebble.
 package disktest

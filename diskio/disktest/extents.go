@@ -8,7 +8,7 @@ type extent struct{ pos, end int64 }
 // extents is a sorted set of extents that neither touch nor overlap.
 type extents []extent
 
-// add joins [pos, end) to the set.
+// add merges [pos, end) into the set.
 func (s *extents) add(pos, end int64) {
 	if pos >= end {
 		return
@@ -41,10 +41,10 @@ func (s *extents) remove(pos, end int64) {
 	*s = kept
 }
 
-// cut takes all from size on out of the set.
+// cut removes everything at or after size from the set.
 func (s *extents) cut(size int64) { s.remove(size, fileBytesMax+1) }
 
-// overlaps tells whether a byte of [pos, end) is in the set.
+// overlaps reports whether any byte of [pos, end) is in the set.
 func (s extents) overlaps(pos, end int64) bool {
 	for _, e := range s {
 		if e.pos < end && pos < e.end {

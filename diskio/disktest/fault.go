@@ -9,11 +9,11 @@ import (
 // Kind is a kind of operation that is counted and can be made to fail.
 type Kind int
 
-// Kinds of operations, of both faces of the disk.
+// Kinds of operations, through either diskio.FS or PebbleFS.
 const (
 	KindOpen        Kind = iota // Open, OpenReadOnly, Lock
 	KindCreate                  // Create
-	KindMkdir                   // MkdirAll that makes something
+	KindMkdir                   // MkdirAll, if it creates a directory
 	KindRemove                  // Remove, RemoveAll
 	KindRename                  // Rename
 	KindLink                    // Pebble's Link
@@ -28,7 +28,7 @@ const (
 	kinds
 )
 
-// changing tells whether operations of this kind change what a crash leaves behind.
+// changing reports whether operations of this kind can affect what a crash leaves behind.
 func (k Kind) changing() bool {
 	switch k {
 	case KindCreate, KindMkdir, KindRemove, KindRename, KindLink, KindWrite, KindSync, KindSyncDir, KindPreallocate:
@@ -41,17 +41,17 @@ func (k Kind) changing() bool {
 // Fault makes operations fail, or be slow.
 type Fault struct {
 	Kind Kind
-	// Path, where set, is part of the path of the files meant.
+	// Path, if set, restricts the fault to paths that contain it.
 	Path string
-	// After is how many operations that match go well before.
+	// After is the number of matching operations that succeed first.
 	After int64
-	// Times is how many then fail: 0 means one, a negative number all.
+	// Times is the number of operations that then fail: 0 means one, and a negative number all.
 	Times int64
-	// Err is what they fail with; nil means EIO. For KindTouch it says nothing: the reader gets a fault.
+	// Err is the error to fail with; nil means EIO. It is ignored for KindTouch, where the reader gets a memory fault.
 	Err error
-	// WrittenBytes is how much of a failing write reaches the file all the same.
+	// WrittenBytes is the number of bytes of a failing write that still reach the file.
 	WrittenBytes int64
-	// Until, where set, is what the operations wait for before they go well.
+	// Until, if set, makes the operations block until it is closed and then succeed, instead of failing.
 	Until <-chan struct{}
 }
 
@@ -68,7 +68,7 @@ func (d *Disk) Inject(f Fault) {
 	d.faults = append(d.faults, &f)
 }
 
-// ClearFaults takes all faults away.
+// ClearFaults removes all faults.
 func (d *Disk) ClearFaults() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -82,8 +82,8 @@ func (d *Disk) Count(k Kind) int64 {
 	return d.counts[k]
 }
 
-// Changes returns how many operations there were that change what a crash leaves behind. A test that wants to
-// cut the power at each of them counts them in a first run.
+// Changes returns the number of operations so far that can affect what a crash leaves behind. A test that cuts the power at
+// each of them counts them in a first run.
 func (d *Disk) Changes() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -96,22 +96,22 @@ func (d *Disk) Changes() int64 {
 	return sum
 }
 
-// Cut takes the power away: from now on every operation fails with ErrCut and nothing changes any more.
-// Mappings stay readable, so that readers of the process that is about to die do not fault.
+// Cut cuts the power: from now on every operation fails with ErrCut and nothing changes. Mappings stay readable, so that
+// readers in the simulated dying process do not fault.
 func (d *Disk) Cut() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.cut = true
 }
 
-// CutAfter takes the power away after n more operations that change something (see Changes).
+// CutAfter cuts the power after n more mutating operations (see Changes).
 func (d *Disk) CutAfter(n int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.cutLeft = n
 }
 
-// IsCut tells whether the power is cut.
+// IsCut reports whether the power is cut.
 func (d *Disk) IsCut() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -158,7 +158,7 @@ func (d *Disk) admitLocked(k Kind, path string) *Fault {
 	return nil
 }
 
-// admitErrorLocked is admitLocked for operations that fail or go well and nothing between.
+// admitErrorLocked is admitLocked for operations that cannot succeed partially.
 func (d *Disk) admitErrorLocked(k Kind, path string) error {
 	if f := d.admitLocked(k, path); f != nil {
 		return f.Err

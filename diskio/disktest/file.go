@@ -8,7 +8,7 @@ import (
 	"millrace/diskio"
 )
 
-// file is an open handle of the diskio contract.
+// file implements diskio.File.
 type file struct {
 	disk     *Disk
 	node     *node
@@ -32,7 +32,7 @@ func (f *file) Close() error {
 	return nil
 }
 
-// usableLocked fails where the handle is closed, or is to be written and may not.
+// usableLocked fails if the handle is closed, or if write is set and the handle is read-only.
 func (f *file) usableLocked(write bool) error {
 	if f.closed {
 		return fs.ErrClosed
@@ -114,7 +114,7 @@ func (f *file) ReadAt(b []byte, pos int64) (int, error) {
 	return n, err
 }
 
-// readLocked fills b from pos, and answers io.EOF where the file ends before.
+// readLocked fills b from pos. It returns io.EOF if the file ends first.
 func (d *Disk) readLocked(n *node, name string, b []byte, pos int64) (int, error) {
 	if err := d.admitErrorLocked(KindRead, name); err != nil {
 		return 0, err
@@ -155,7 +155,7 @@ func (f *file) syncLocked() error {
 	return nil
 }
 
-// syncFileLocked makes the bytes of n durable, or fails and never will.
+// syncFileLocked makes the bytes of n durable. If it fails, they never become durable.
 func (d *Disk) syncFileLocked(n *node, name string) error {
 	err := d.admitErrorLocked(KindSync, name)
 	if err != ErrCut {
@@ -171,7 +171,7 @@ func (f *file) Sync() error {
 	return f.syncLocked()
 }
 
-// WriteBack implements diskio.File. What was not synced may be on the disk or not, as before.
+// WriteBack implements diskio.File. It does nothing, since unsynced data may already survive a crash or not.
 func (f *file) WriteBack(int64, int64, bool) error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
@@ -181,7 +181,7 @@ func (f *file) WriteBack(int64, int64, bool) error {
 	return nil
 }
 
-// aliveLocked tells what stands against a change of the file that cannot be made to fail by itself.
+// aliveLocked checks that the file is writable and the power is on. It is for operations that have no Kind of their own.
 func (f *file) aliveLocked() error {
 	if err := f.usableLocked(true); err != nil {
 		return err

@@ -11,16 +11,15 @@ import (
 	"millrace/diskio"
 )
 
-// mapping is a view of a simulated file. It has an array of its own, into which every write to the file is
-// copied, so that slices of it are live whatever becomes of the file's bytes, and so that the race detector
-// sees who reads what an appender writes.
+// mapping is a view of a simulated file. It has its own array, into which every write to the file is copied. Its slices thus
+// stay current when the file's buffer is reallocated, and the race detector sees conflicts between readers and writers.
 type mapping struct {
 	disk *Disk
 	node *node
 	name string
 	mem  []byte
-	// system says that mem comes from the system: pages that nobody touches cost nothing then, which large
-	// mappings of small files need. The race detector does not look there.
+	// system means that mem is an anonymous mmap, whose untouched pages cost nothing. Large mappings of small files need that.
+	// The race detector does not watch such memory.
 	system bool
 	poison []byte // memory that faults, for KindTouch
 	gone   bool
@@ -57,7 +56,7 @@ func (f *file) Map(size int64) (diskio.Mapping, error) {
 	return m, nil
 }
 
-// put copies what was written to the file; clear does the same for what was cut off.
+// put mirrors a write to the file, and clear mirrors a truncation.
 func (m *mapping) put(b []byte, pos int64) {
 	if pos < int64(len(m.mem)) {
 		copy(m.mem[pos:], b)
@@ -70,7 +69,7 @@ func (m *mapping) clear(from int64) {
 	}
 }
 
-// Slice implements diskio.Mapping. Where a bit is flipped in the range, the slice is a copy and not live.
+// Slice implements diskio.Mapping. If the range has a flipped bit, the slice is a copy that does not reflect later writes.
 func (m *mapping) Slice(pos, end int64) []byte {
 	b := m.mem[pos:end:end]
 	d := m.disk
@@ -86,11 +85,11 @@ func (m *mapping) Slice(pos, end int64) []byte {
 	return b
 }
 
-// poisonLocked returns memory that may not be read: a reader under diskio.Guard gets ErrFault, as for a page
-// that the disk could not give.
+// poisonLocked returns unreadable memory, so that a reader under diskio.Guard gets ErrFault, as for a page that the disk cannot
+// read.
 func (m *mapping) poisonLocked(size int64) []byte {
 	if int64(len(m.poison)) < size {
-		// A smaller one stays until the process ends: slices of it may be in use.
+		// A smaller, earlier region is leaked on purpose: slices of it may still be in use.
 		b, err := unix.Mmap(-1, 0, int(size), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 		if err != nil {
 			panic(fmt.Sprintf("disktest: memory that faults: %v", err))

@@ -8,8 +8,8 @@ import (
 
 // node is a file or a directory.
 type node struct {
-	// entries are the names of a directory; nil for a file. durable is what SyncDir made of them, pending
-	// what happened since, in order.
+	// entries holds the names in a directory, and is nil for a file. durable is their state at the last SyncDir, and pending
+	// lists the changes since then, in order.
 	entries map[string]*node
 	durable map[string]*node
 	pending []entryChange
@@ -17,11 +17,11 @@ type node struct {
 	data   []byte // what a file holds now
 	synced []byte // what it held at its last sync
 	dirty  extents
-	lost   extents // what a failed sync was to write
+	lost   extents // the ranges that a failed sync should have written
 
-	links    int   // names
+	links    int   // number of hard links
 	opens    int   // open handles and mappings
-	reserved int64 // end of what is preallocated
+	reserved int64 // end of the preallocated space
 	charged  int64 // bytes counted in Disk.used
 
 	views   map[*mapping]struct{}
@@ -30,8 +30,7 @@ type node struct {
 	flipped atomic.Bool // there are flips
 }
 
-// entryChange is one change of a directory: names that went and names that came, which a journal keeps
-// together.
+// entryChange is one atomic change of a directory. A rename both removes and adds a name, and a journal keeps the two together.
 type entryChange struct {
 	remove string
 	add    string
@@ -47,7 +46,7 @@ func (c *entryChange) apply(entries map[string]*node) {
 	}
 }
 
-// flip is a bit that readers see turned over.
+// flip is a bit that readers see inverted.
 type flip struct {
 	pos  int64
 	mask byte
@@ -73,7 +72,7 @@ func (n *node) syncEntries() {
 	n.pending = nil
 }
 
-// put writes b at pos as far as the disk has room, and returns how much went in.
+// put writes as much of b at pos as the disk has room for, and returns the number of bytes written.
 func (n *node) put(d *Disk, b []byte, pos int64) (int64, error) {
 	if pos < 0 || pos+int64(len(b)) > fileBytesMax {
 		return 0, syscall.EFBIG
@@ -83,7 +82,7 @@ func (n *node) put(d *Disk, b []byte, pos int64) (int64, error) {
 	}
 	end := pos + int64(len(b))
 	var err error
-	// What lies within the blocks that the file has needs no more room.
+	// Bytes within the file's allocated blocks need no further space.
 	if room := n.charged + d.capacity - d.used; end > n.charged && end > room {
 		end, err = max(pos, room), syscall.ENOSPC
 	}
@@ -105,7 +104,7 @@ func (n *node) put(d *Disk, b []byte, pos int64) (int64, error) {
 	return int64(len(b)), err
 }
 
-// grow makes the file reach size. Bytes between count as written: they are zero on every file system.
+// grow extends the file to size. The new bytes count as written, since they read as zero on every file system.
 func (n *node) grow(size int64) {
 	old := int64(len(n.data))
 	if size <= old {
@@ -133,7 +132,7 @@ func (n *node) truncate(d *Disk, size int64) {
 	n.charge(d)
 }
 
-// sync makes the bytes durable; where the disk fails they never will be.
+// sync makes the dirty bytes durable or, if failed is set, marks them as never becoming durable.
 func (n *node) sync(failed bool) {
 	if failed {
 		for _, e := range n.dirty {
@@ -155,7 +154,7 @@ func (n *node) sync(failed bool) {
 	n.dirty = n.dirty[:0]
 }
 
-// charge counts what the file takes of the disk.
+// charge updates Disk.used for the file's current size.
 func (n *node) charge(d *Disk) {
 	takes := int64(0)
 	if n.links > 0 || n.opens > 0 {
@@ -165,7 +164,7 @@ func (n *node) charge(d *Disk) {
 	n.charged = takes
 }
 
-// heal takes away the flips of bytes that were written again.
+// heal removes the bit flips in a range that was written again.
 func (n *node) heal(pos, end int64) {
 	if len(n.flips) == 0 {
 		return
@@ -180,7 +179,7 @@ func (n *node) heal(pos, end int64) {
 	n.flipped.Store(len(kept) > 0)
 }
 
-// flipsIn tells whether a read of [pos, end) meets a flip.
+// flipsIn reports whether [pos, end) contains a flipped bit.
 func (n *node) flipsIn(pos, end int64) bool {
 	for _, f := range n.flips {
 		if f.pos >= pos && f.pos < end {
@@ -190,7 +189,7 @@ func (n *node) flipsIn(pos, end int64) bool {
 	return false
 }
 
-// flipInto turns over bits of b, which was read at pos.
+// flipInto applies the bit flips to b, which was read at pos.
 func (n *node) flipInto(b []byte, pos int64) {
 	kept := n.flips[:0]
 	for _, f := range n.flips {

@@ -11,13 +11,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// PebbleFS returns the disk as Pebble takes it: the same files, faults, counts and power.
+// PebbleFS returns the disk as a Pebble file system. It shares the disk's files, faults, counts and power.
 func (d *Disk) PebbleFS() vfs.FS { return pebbleFS{d} }
 
-// pebbleFS is the disk with Pebble's methods.
+// pebbleFS adapts a Disk to vfs.FS.
 type pebbleFS struct{ disk *Disk }
 
-// Create implements vfs.FS: an existing file gives way to a new one.
+// Create implements vfs.FS. It replaces an existing file.
 func (p pebbleFS) Create(name string, _ vfs.DiskWriteCategory) (vfs.File, error) {
 	d := p.disk
 	d.mu.Lock()
@@ -102,7 +102,7 @@ func (p pebbleFS) openLocked(name string, find func(string) (*node, error)) (*pe
 	return p.handleLocked(n, name, false), nil
 }
 
-// OpenReadWrite implements vfs.FS: a missing file is made.
+// OpenReadWrite implements vfs.FS. It creates the file if it does not exist.
 func (p pebbleFS) OpenReadWrite(name string, _ vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	p.disk.mu.Lock()
 	f, err := p.openLocked(name, p.disk.findFile)
@@ -144,7 +144,7 @@ func (p pebbleFS) RemoveAll(name string) error { return p.disk.RemoveAll(name) }
 // Rename implements vfs.FS.
 func (p pebbleFS) Rename(oldname, newname string) error { return p.disk.Rename(oldname, newname) }
 
-// ReuseForWrite implements vfs.FS: the file is renamed and written from its start, its old bytes in place.
+// ReuseForWrite implements vfs.FS. The file is renamed and opened for writing at its start, without being truncated.
 func (p pebbleFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := p.Rename(oldname, newname); err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (p pebbleFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteC
 // MkdirAll implements vfs.FS.
 func (p pebbleFS) MkdirAll(dir string, _ os.FileMode) error { return p.disk.MkdirAll(dir) }
 
-// Lock implements vfs.FS. The file is cut to nothing.
+// Lock implements vfs.FS. It truncates the file.
 func (p pebbleFS) Lock(name string) (io.Closer, error) {
 	held, err := p.disk.Lock(name)
 	if err != nil {
@@ -219,10 +219,10 @@ type pebbleFile struct {
 	name     string
 	writable bool
 	closed   bool
-	pos      int64 // of the next Read or Write, which share it as in the kernel
+	pos      int64 // position of the next Read or Write, shared by both as in the kernel
 }
 
-// usableLocked fails where the handle is closed or is not what the operation needs.
+// usableLocked fails if the handle is closed or is a directory, or if write is set and the handle is read-only.
 func (f *pebbleFile) usableLocked(write bool) error {
 	switch {
 	case f.closed:
@@ -367,7 +367,7 @@ func (f *pebbleFile) Prefetch(int64, int64) error { return nil }
 // Fd implements vfs.File.
 func (f *pebbleFile) Fd() uintptr { return vfs.InvalidFd }
 
-// fileInfo tells of a file. The disk keeps no times.
+// fileInfo implements vfs.FileInfo. The disk keeps no timestamps.
 type fileInfo struct {
 	name string
 	size int64

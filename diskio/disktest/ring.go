@@ -12,7 +12,7 @@ const ringBytesMin = 512
 // RingBytesMin implements diskio.FS.
 func (d *Disk) RingBytesMin() int64 { return ringBytesMin }
 
-// OpenRing implements diskio.FS. Each write runs on a goroutine of its own, and meets the faults of KindWrite.
+// OpenRing implements diskio.FS. Each write runs on its own goroutine and is subject to faults of KindWrite.
 func (d *Disk) OpenRing() (diskio.Ring, error) {
 	fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
 	if err != nil {
@@ -35,7 +35,7 @@ func (r *ring) Start(slot int, op *diskio.WriteOp) {
 		ops := []diskio.WriteOp{*op}
 		r.disk.Write(ops)
 		op.Err = ops[0].Err
-		r.disk.mu.Lock() // keeps Close from the descriptor
+		r.disk.mu.Lock() // keeps Close from closing the descriptor in the meantime
 		defer r.disk.mu.Unlock()
 		r.done <- slot
 		signal(r.fd)
@@ -63,7 +63,7 @@ func (r *ring) Close() {
 	_ = unix.Close(r.fd)
 }
 
-// EventLoop stands in for the loop that drives a ring. Embedded in a sink of a test, it makes that an engine.EventLoop.
+// EventLoop simulates the loop that drives a ring. Embedding it in a test's sink makes the sink an engine.EventLoop.
 type EventLoop struct{}
 
 // Attach calls run on a goroutine of its own after each wake and while fd is readable, until detach.
@@ -78,7 +78,11 @@ func (EventLoop) Attach(fd int, run, _ func()) (wake, detach func(), err error) 
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		polled := []unix.PollFd{{Fd: int32(events[1]), Events: unix.POLLIN}, {Fd: int32(events[0]), Events: unix.POLLIN}, {Fd: int32(fd), Events: unix.POLLIN}}
+		polled := []unix.PollFd{
+			{Fd: int32(events[1]), Events: unix.POLLIN},
+			{Fd: int32(events[0]), Events: unix.POLLIN},
+			{Fd: int32(fd), Events: unix.POLLIN},
+		}
 		for polled[0].Revents == 0 {
 			_, _ = unix.Poll(polled, -1)
 			drain(events[0])

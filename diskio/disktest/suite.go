@@ -17,11 +17,10 @@ import (
 	"millrace/diskio"
 )
 
-// OpenFunc returns a file system and a directory in it that is empty. It closes the file system when the
-// test ends.
+// OpenFunc returns a file system and an empty directory in it. It must close the file system when the test ends.
 type OpenFunc func(t *testing.T) (disk diskio.FS, dir string)
 
-// RunSuite checks that the file systems of open keep the contract of diskio.
+// RunSuite checks that the file systems returned by open follow the contract of diskio.FS.
 func RunSuite(t *testing.T, open OpenFunc) {
 	cases := []struct {
 		name string
@@ -51,7 +50,7 @@ func RunSuite(t *testing.T, open OpenFunc) {
 	}
 }
 
-// suiteRing fills all slots of a ring, and finds the completions by its descriptor alone.
+// suiteRing fills all slots of a ring, and waits for the completions by polling only its descriptor.
 func suiteRing(t *testing.T, disk diskio.FS, dir string) {
 	ring, err := disk.OpenRing()
 	if errors.Is(err, errors.ErrUnsupported) && disk.RingBytesMin() == math.MaxInt64 {
@@ -253,7 +252,7 @@ func suiteWriteOrder(t *testing.T, disk diskio.FS, dir string) {
 	wantContent(t, f, want[:299])
 }
 
-// foreign is a file of no file system.
+// foreign is a File that no FS opened.
 type foreign struct{ diskio.File }
 
 func suiteWriteErrors(t *testing.T, disk diskio.FS, dir string) {
@@ -323,7 +322,7 @@ func suiteManyBuffers(t *testing.T, disk diskio.FS, dir string) {
 	defer func() { noError(t, f.Close()) }()
 	var bufs [][]byte
 	var want []byte
-	for range 3000 { // more than one vectored call takes
+	for range 3000 { // more buffers than one vectored call accepts
 		b := pattern(random, random.IntN(40))
 		bufs, want = append(bufs, b), append(want, b...)
 	}
@@ -476,7 +475,7 @@ func suiteMappingGrows(t *testing.T, disk diskio.FS, dir string) {
 	m, err := f.Map(1 << 20)
 	noError(t, err)
 	defer func() { noError(t, m.Unmap()) }()
-	// A reader of what is published goes on while the appender writes beyond it.
+	// A reader checks the published bytes while the writer appends beyond them.
 	const rounds, chunk = 50, 777
 	published := make(chan int64, rounds)
 	var wait sync.WaitGroup

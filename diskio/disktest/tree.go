@@ -13,13 +13,13 @@ import (
 	"millrace/diskio"
 )
 
-// fail names what was tried and on which path.
+// fail wraps err with the operation and the path.
 func fail(op, path string, err error) error { return &fs.PathError{Op: op, Path: path, Err: err} }
 
-// clean returns the path from the root on.
+// clean returns the cleaned absolute form of path.
 func clean(path string) string { return filepath.Clean("/" + path) }
 
-// find returns what path names.
+// find returns the node at path.
 func (d *Disk) find(path string) (*node, error) {
 	n := d.root
 	for part := range strings.SplitSeq(clean(path), "/") {
@@ -63,7 +63,7 @@ func (d *Disk) parent(path string) (*node, string, error) {
 	return dir, filepath.Base(path), err
 }
 
-// unlink takes a name away.
+// unlink removes a name from a directory.
 func (d *Disk) unlink(dir *node, name string) {
 	n := dir.entries[name]
 	dir.change(entryChange{remove: name})
@@ -107,7 +107,7 @@ func (d *Disk) mkdirAllLocked(path string) error {
 	return d.aliveLocked()
 }
 
-// aliveLocked fails where the power is cut.
+// aliveLocked fails if the power is cut.
 func (d *Disk) aliveLocked() error {
 	if d.cut {
 		return ErrCut
@@ -133,7 +133,7 @@ func (d *Disk) createLocked(path string) (*node, error) {
 	return d.makeFile(path)
 }
 
-// makeFile puts an empty file where there is nothing.
+// makeFile creates an empty file. It fails if the path exists.
 func (d *Disk) makeFile(path string) (*node, error) {
 	dir, name, err := d.parent(path)
 	if err != nil {
@@ -153,7 +153,7 @@ func (d *Disk) openLocked(n *node, path string, writable bool) *file {
 	return &file{disk: d, node: n, name: path, writable: writable}
 }
 
-// closeLocked gives back an open handle or mapping of n.
+// closeLocked releases an open handle or mapping of n.
 func (d *Disk) closeLocked(n *node) {
 	n.opens--
 	n.charge(d)
@@ -235,8 +235,8 @@ func (d *Disk) removeTree(dir *node, name string) {
 	d.unlink(dir, name)
 }
 
-// Rename implements diskio.FS. Within one directory it happens whole or not at all; between two it may leave
-// both names or none until both are synced.
+// Rename implements diskio.FS. Within one directory it is atomic. Between two, a crash may leave both names or neither until
+// both directories are synced.
 func (d *Disk) Rename(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -348,7 +348,7 @@ func (d *Disk) Place(path string) (diskio.Place, error) {
 	if _, err := d.find(path); err != nil {
 		return diskio.Place{}, fail("stat", path, err)
 	}
-	return diskio.Place{}, nil // nothing else ever stands there
+	return diskio.Place{}, nil // the simulated disk does not model a replaced directory
 }
 
 // Free implements diskio.FS.
@@ -361,7 +361,7 @@ func (d *Disk) Free(path string) (int64, error) {
 	return max(0, d.capacity-d.used), nil
 }
 
-// Lock implements diskio.FS. Pebble's locks are the same ones.
+// Lock implements diskio.FS. PebbleFS uses the same locks.
 func (d *Disk) Lock(path string) (io.Closer, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -388,7 +388,7 @@ type lock struct {
 	node *node
 }
 
-// Close gives the lock back.
+// Close releases the lock.
 func (l *lock) Close() error {
 	l.disk.mu.Lock()
 	defer l.disk.mu.Unlock()

@@ -10,25 +10,25 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Format is Pebble's format major version of every store. Opening a store raises it to this one and there is no way down, so it
-// must not follow updates of Pebble: the previous release could no longer open the data.
+// Format is Pebble's format major version for every store. Opening a store upgrades it to this version irreversibly, so Format
+// must not be raised along with Pebble: the previous release could no longer open the data.
 const Format = pebble.FormatValueSeparation
 
-// Options are what differs between stores. Fence and the two callbacks are required.
+// Options hold the settings that differ between stores. Fence and the two callbacks are required.
 type Options struct {
-	Name     string // the message of Pebble's log lines
+	Name     string // used as the message of Pebble's log lines
 	Fence    *Fence
-	FS       vfs.FS       // a layer over Fence
+	FS       vfs.FS       // optional wrapper around Fence
 	Lock     *pebble.Lock // the directory's lock, if the caller holds it
 	ReadOnly bool
 
 	CacheBytes    int64
 	MemTableBytes uint64
-	MemTablesMax  int // commits stall while so many wait for a flush
+	MemTablesMax  int // commits stall while this many memtables wait for a flush
 	OpenFilesMax  int
 
-	// OnDamage and OnCompactionError are called from any goroutine. They are not called once the fence is frozen, when
-	// Pebble misses the tables that were discarded.
+	// OnDamage and OnCompactionError may be called from any goroutine. They are not called once the fence is frozen, because
+	// Pebble then reports the discarded tables as missing.
 	OnDamage          func(pebble.DataCorruptionInfo)
 	OnCompactionError func(error)
 }
@@ -53,7 +53,7 @@ func Open(dir string, o Options) (*DB, error) {
 		MemTableStopWritesThreshold: o.MemTablesMax,
 		MaxOpenFiles:                o.OpenFilesMax,
 		L0StopWritesThreshold:       math.MaxInt, // a commit must not wait for a compaction that cannot succeed
-		DisableTableStats:           true,        // Pebble retries those of a damaged table without end
+		DisableTableStats:           true,        // Pebble would retry loading a damaged table's stats forever
 		FormatMajorVersion:          Format,
 		Logger:                      logger{o.Fence.log, o.Name},
 		EventListener: &pebble.EventListener{
@@ -88,7 +88,7 @@ func Open(dir string, o Options) (*DB, error) {
 	return db, nil
 }
 
-// openPebble returns as errors the panics that some damaged files cause.
+// openPebble calls pebble.Open, and converts the panics that some damaged files cause into errors.
 func openPebble(dir string, options *pebble.Options) (db *pebble.DB, err error) {
 	defer func() {
 		switch fault := recover().(type) {

@@ -9,9 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Fence is the file system of one Pebble. Pebble answers a failed write with a panic or with endless retries, so the fence
-// never reports one. It freezes instead: all later changes are discarded, and the next start finds what a crash at that
-// moment would have left. A failed fsync is thus never retried. Reads go on.
+// Fence is the file system of one Pebble instance. Pebble reacts to a failed write with a panic or with endless retries, so the
+// fence never reports one. It freezes instead: all later changes are discarded, and the next start finds what a crash at that
+// moment would have left. A failed fsync is thus never retried. Reads continue.
 type Fence struct {
 	*WaitFS
 	onFreeze func(error)
@@ -40,7 +40,7 @@ func (f *Fence) Failed() error {
 	return nil
 }
 
-// run calls op unless the fence is frozen, and freezes it if op fails. It returns what Pebble is told: always nil.
+// run calls op unless the fence is frozen, and freezes it if op fails. It always returns nil, as the result for Pebble.
 func (f *Fence) run(op func() error) error {
 	if f.Failed() == nil {
 		if err := op(); err != nil {

@@ -7,34 +7,34 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// gate is a compaction scheduler that has Pebble compact one thing at a time, and nothing before its Open has
-// returned: an Open that fails, as on a disk that fails, closes what a compaction that a flush of the replayed log
-// began is still using, and the process ends in a panic of that goroutine (Pebble 2.1.7). Its own scheduler also
-// leaves a goroutine behind then. After a compaction that failed the gate can be made to rest.
+// gate is a Pebble compaction scheduler that runs one compaction at a time, and none until pebble.Open has returned. Without
+// it, replaying the write-ahead log can start a compaction during Open. If Open then fails, as on a failing disk, it closes
+// resources that the compaction still uses, and that goroutine panics (Pebble 2.1.7). Pebble's own scheduler also leaks a
+// goroutine in that case. The gate can also pause compactions after one has failed.
 type gate struct {
 	db pebble.DBForCompaction // set before all other calls
 
 	mu       sync.Mutex
-	idle     *sync.Cond // granting came to an end
+	idle     *sync.Cond // signalled when granting becomes false
 	open     bool
 	gone     bool
 	busy     bool        // a compaction runs, or is about to
-	granting bool        // the DB is being asked
-	missed   bool        // somebody wanted to meanwhile
-	resting  *time.Timer // nil: not
+	granting bool        // grant is asking the DB for a compaction
+	missed   bool        // a compaction was refused or has finished since grant last asked
+	resting  *time.Timer // ends the pause; nil if compactions are not paused
 }
 
-// restTime is for how long a gate rests.
+// restTime is how long Rest pauses compactions.
 const restTime = time.Minute
 
-// newGate returns a gate that is closed, for the Options of one Pebble.
+// newGate returns a closed gate, for the Options of one Pebble instance.
 func newGate() *gate {
 	g := &gate{}
 	g.idle = sync.NewCond(&g.mu)
 	return g
 }
 
-// Open lets compactions begin. It is to be called when Pebble's Open has succeeded.
+// Open allows compactions to start. Call it after pebble.Open has succeeded.
 func (g *gate) Open() {
 	g.mu.Lock()
 	g.open = true
@@ -42,8 +42,8 @@ func (g *gate) Open() {
 	g.grant()
 }
 
-// Rest lets no compaction begin for a minute. It is to be called when one failed: Pebble tries the same again at once,
-// and on a damaged table without end.
+// Rest keeps compactions from starting for restTime. Call it after one has failed: Pebble would retry at once, and on a damaged
+// table forever.
 func (g *gate) Rest() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -59,7 +59,7 @@ func (g *gate) rested() {
 	g.grant()
 }
 
-// freeLocked tells whether a compaction may begin.
+// freeLocked reports whether a compaction may begin.
 func (g *gate) freeLocked() bool { return g.open && !g.gone && !g.busy && g.resting == nil }
 
 // Register implements pebble.CompactionScheduler.
@@ -78,7 +78,7 @@ func (g *gate) Unregister() {
 	}
 }
 
-// TrySchedule implements pebble.CompactionScheduler. What is refused waits in the DB for a grant.
+// TrySchedule implements pebble.CompactionScheduler. A refused compaction waits in the DB until grant schedules it.
 func (g *gate) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -90,7 +90,7 @@ func (g *gate) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	return true, g
 }
 
-// UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. One is allowed, whatever happens.
+// UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. The limit is always one, so it does nothing.
 func (g *gate) UpdateGetAllowedWithoutPermission() {}
 
 // Started implements pebble.CompactionGrantHandle.
@@ -111,12 +111,13 @@ func (g *gate) Done() {
 	g.grant()
 }
 
-// grant lets the DB run what it waits for. The DB is asked without the lock, which it takes before its own.
+// grant lets the DB start a waiting compaction. It calls the DB without holding mu, because the DB calls the gate under its own
+// lock.
 func (g *gate) grant() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.granting {
-		return // who asks looks again
+		return // the goroutine that is granting will check again
 	}
 	for again := true; again && g.freeLocked(); again = g.missed {
 		g.granting, g.busy, g.missed = true, true, false

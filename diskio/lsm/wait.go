@@ -12,9 +12,9 @@ import (
 	"millrace/diskio"
 )
 
-// WaitFS is a file system on which what fails for want of something (diskio.Short) waits and is tried again. Pebble takes
-// a write that fails for the end of all, and a broker must not end because a disk is full for a while. Other errors pass,
-// and so does each one of a sync, which says nothing about what is on the disk, also not when it is tried again.
+// WaitFS is a file system that retries operations that fail for a resource shortage (diskio.Short). Pebble treats a failed
+// write as fatal, but a broker must survive a disk that is full for a while. Other errors are returned, and so is every error
+// of an fsync, since a retried fsync would prove nothing about what is on the disk.
 type WaitFS struct {
 	vfs.FS
 	log   *slog.Logger
@@ -24,18 +24,18 @@ type WaitFS struct {
 
 	mu    sync.Mutex
 	waits int
-	cause atomic.Pointer[error] // of the oldest wait; nil: there is none
+	cause atomic.Pointer[error] // the cause of the oldest wait, or nil
 }
 
-// waitRetry is the time between two tries.
+// waitRetry is the pause between attempts.
 const waitRetry = 50 * time.Millisecond
 
-// NewWaitFS returns a file system over another. what is written on it, for the log.
+// NewWaitFS wraps fs. what names the store on it, for log lines and errors.
 func NewWaitFS(fs vfs.FS, log *slog.Logger, what string) *WaitFS {
 	return &WaitFS{FS: fs, log: log, what: what, given: make(chan struct{})}
 }
 
-// Waiting returns what is waited for, where and since when, nil where nothing is.
+// Waiting returns an error that says which resource the store is waiting for and since when, or nil if it is not waiting.
 func (w *WaitFS) Waiting() error {
 	if cause := w.cause.Load(); cause != nil {
 		return *cause
@@ -62,10 +62,10 @@ func (w *WaitFS) end() {
 	}
 }
 
-// GiveUp ends all waits, now and later, with their errors.
+// GiveUp makes all current and future waits return their errors.
 func (w *WaitFS) GiveUp() { w.once.Do(func() { close(w.given) }) }
 
-// Try carries out op, again and again while it fails for want of something.
+// Try runs op, and retries it for as long as it fails for a resource shortage.
 func (w *WaitFS) Try(op func() error) error {
 	err := op()
 	if !diskio.Short(err) {
@@ -109,7 +109,7 @@ func (w *WaitFS) ReuseForWrite(old, name string, category vfs.DiskWriteCategory)
 	if err := w.Rename(old, name); err != nil {
 		return nil, err
 	}
-	return w.OpenReadWrite(name, category) // apart, since only what failed can be tried again
+	return w.OpenReadWrite(name, category) // a separate step, so that a retry does not repeat the rename
 }
 
 // OpenReadWrite implements vfs.FS.
@@ -130,13 +130,13 @@ func (w *WaitFS) Link(from, to string) error {
 // Unwrap implements vfs.FS.
 func (w *WaitFS) Unwrap() vfs.FS { return w.FS }
 
-// waitFile is an open file.
+// waitFile is an open file whose writes wait out resource shortages.
 type waitFile struct {
 	vfs.File
 	fs *WaitFS
 }
 
-// Write implements io.Writer. Where room ends within it the rest is written when there is some.
+// Write implements io.Writer. If the disk fills up partway, the rest is written once there is space.
 func (f waitFile) Write(b []byte) (int, error) {
 	done := 0
 	err := f.fs.Try(func() error {
@@ -153,7 +153,7 @@ func (f waitFile) WriteAt(b []byte, at int64) (n int, err error) {
 	return n, err
 }
 
-// Preallocate implements vfs.File. Want of room for it is harmless.
+// Preallocate implements vfs.File. It is only a hint, so a lack of space is ignored.
 func (f waitFile) Preallocate(offset, length int64) error {
 	if err := f.File.Preallocate(offset, length); err != nil && !diskio.Short(err) {
 		return err
@@ -161,5 +161,5 @@ func (f waitFile) Preallocate(offset, length int64) error {
 	return nil
 }
 
-// Fd hides the descriptor, so that no write goes around the file.
+// Fd hides the descriptor, so that no write bypasses this wrapper.
 func (f waitFile) Fd() uintptr { return vfs.InvalidFd }
