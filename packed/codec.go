@@ -15,10 +15,22 @@ type codec struct {
 }
 
 var codecs = [model.CodecMax + 1]codec{
-	model.CodecGzip:   {topicconfig.CompressionGzip, unpackGzip, newGzipWriter, -1, func(t *topicconfig.Topic) int { return t.CompressionGzipLevel }},
-	model.CodecSnappy: {topicconfig.CompressionSnappy, unpackSnappy, newSnappyWriter, 0, func(*topicconfig.Topic) int { return 0 }},
-	model.CodecLZ4:    {topicconfig.CompressionLZ4, unpackLZ4, newLZ4Writer, lz4LevelDefault, func(t *topicconfig.Topic) int { return t.CompressionLZ4Level }},
-	model.CodecZstd:   {topicconfig.CompressionZstd, unpackZstd, newZstdWriter, 3, func(t *topicconfig.Topic) int { return t.CompressionZstdLevel }},
+	model.CodecGzip: {
+		setting: topicconfig.CompressionGzip, unpack: unpackGzip, newWriter: newGzipWriter, defaultLevel: -1,
+		level: func(t *topicconfig.Topic) int { return t.CompressionGzipLevel },
+	},
+	model.CodecSnappy: {
+		setting: topicconfig.CompressionSnappy, unpack: unpackSnappy, newWriter: newSnappyWriter,
+		level: func(*topicconfig.Topic) int { return 0 },
+	},
+	model.CodecLZ4: {
+		setting: topicconfig.CompressionLZ4, unpack: unpackLZ4, newWriter: newLZ4Writer, defaultLevel: lz4LevelDefault,
+		level: func(t *topicconfig.Topic) int { return t.CompressionLZ4Level },
+	},
+	model.CodecZstd: {
+		setting: topicconfig.CompressionZstd, unpack: unpackZstd, newWriter: newZstdWriter, defaultLevel: 3,
+		level: func(t *topicconfig.Topic) int { return t.CompressionZstdLevel },
+	},
 }
 
 func known(c model.Codec) bool { return c != model.CodecNone && c <= model.CodecMax }
@@ -37,7 +49,8 @@ func Default(c model.Codec) Method {
 	return Method{c, codecs[c].defaultLevel}
 }
 
-// Configured returns what a topic's compression.type names: no compression for "producer" and "uncompressed".
+// Configured returns the method that a topic's compression.type selects. For "producer" and "uncompressed" that is no
+// compression.
 func Configured(t *topicconfig.Topic) Method {
 	for c := model.CodecNone + 1; c <= model.CodecMax; c++ {
 		if codecs[c].setting == t.Compression {

@@ -2,7 +2,7 @@ package packed
 
 import "errors"
 
-// Errors that callers tell apart. Any other error of Unpack means that the stream is invalid.
+// These are the errors that callers need to distinguish. Any other error from Unpack means that the stream is invalid.
 var (
 	// ErrCodec means that there is no such codec.
 	ErrCodec = errors.New("unknown compression codec")

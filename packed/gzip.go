@@ -2,7 +2,7 @@ package packed
 
 import "github.com/klauspost/compress/gzip"
 
-// unpackGzip decompresses one or more members. Bytes behind a member that do not begin another are ignored, as in Java.
+// unpackGzip decompresses one or more gzip members. Trailing bytes that do not begin another member are ignored, as in Java.
 func unpackGzip(u *Unpacker, src []byte) error {
 	if u.gzip == nil {
 		u.gzip = new(gzip.Reader)

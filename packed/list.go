@@ -58,7 +58,7 @@ func ParseRecord(list []byte, r *model.Record) (offsetDelta int64, size int) {
 	return offsetDelta, size
 }
 
-// headersFit tells whether b[i:] is exactly a count and that many headers.
+// headersFit reports whether b[i:] is exactly a count and that many headers.
 func headersFit(b []byte, i int) bool {
 	count, i := varint(b, i)
 	// A header takes two bytes or more.
@@ -80,13 +80,13 @@ func headersFit(b []byte, i int) bool {
 	return i == len(b)
 }
 
-// zeroHeaders tells whether b[i:] announces no headers, be it in more bytes than needed.
+// zeroHeaders reports whether the header count at b[i:] is zero, even if it is encoded in more bytes than necessary.
 func zeroHeaders(b []byte, i int) bool {
 	count, _ := varint(b, i)
 	return count == 0
 }
 
-// AppendRecord appends r to a list. Expiry and protocol data have no place there.
+// AppendRecord appends r to a list. The format has no fields for expiry and protocol data, so those are dropped.
 func AppendRecord(list []byte, r *model.Record, offsetDelta int64) []byte {
 	start := len(list)
 	list = binary.AppendVarint(binary.AppendVarint(append(list, 0), r.TimestampDelta), offsetDelta)

@@ -8,14 +8,13 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// LZ4 frames ("LZ4 Frame Format" 1.6). The frame is read here and only blocks are left to the library: its
-// stream reader keeps the window of one stream for the next, so that a crafted frame could read what
-// another client sent, and it copies.
+// Constants of the "LZ4 Frame Format" 1.6. Frames are parsed here, and only blocks are left to the library. Its stream reader
+// makes an extra copy, and keeps one stream's window for the next, so a crafted frame could read what another client sent.
 const (
 	lz4Magic          = 0x184D2204
-	lz4SkippableMagic = 0x184D2A50 // the last four bits are free
+	lz4SkippableMagic = 0x184D2A50 // the low four bits may have any value
 	lz4Window         = 64 << 10
-	lz4FactorMax      = 255 // a block cannot grow by more
+	lz4FactorMax      = 255 // the highest possible compression ratio of a block
 
 	lz4FlagDictionary      = 1 << 0
 	lz4FlagReserved        = 1 << 1
@@ -23,14 +22,14 @@ const (
 	lz4FlagContentSize     = 1 << 3
 	lz4FlagBlockChecksum   = 1 << 4
 	lz4FlagIndependent     = 1 << 5
-	lz4Stored              = 1 << 31 // of a block's length: not compressed
+	lz4Stored              = 1 << 31 // flag in a block's length: the block is not compressed
 )
 
 var (
 	errLZ4Short    = errors.New("the frame ends too early")
-	errLZ4Frame    = errors.New("no frame that is supported")
+	errLZ4Frame    = errors.New("the frame header is invalid or not supported")
 	errLZ4Checksum = errors.New("a checksum of the frame does not match")
-	errLZ4Size     = errors.New("a size of the frame is wrong")
+	errLZ4Size     = errors.New("a size field in the frame is invalid")
 )
 
 // unpackLZ4 decompresses one or more frames.
@@ -68,8 +67,8 @@ type lz4Frame struct {
 	flags       byte
 	blockMax    int
 	legacy      bool   // the header checksum includes the magic
-	contentSize uint64 // 0 where it is not announced
-	start       int    // of the frame's content in the scratch
+	contentSize uint64 // 0 if the frame does not state it
+	start       int    // position of the frame's content in the scratch buffer
 }
 
 // parseLZ4Frame reads the frame's header.
@@ -160,7 +159,7 @@ func decodeLZ4Frame(src []byte, u *Unpacker) (rest []byte, err error) {
 	return src[4:], nil
 }
 
-// block decompresses one block behind the data.
+// block decompresses one block and appends it to the data.
 func (f *lz4Frame) block(src []byte, stored bool, u *Unpacker) error {
 	size := len(src)
 	if !stored {
@@ -196,7 +195,7 @@ func (f *lz4Frame) block(src []byte, stored bool, u *Unpacker) error {
 }
 
 // lz4EndsProperly reports whether a block obeys the end-of-block rules of the "LZ4 Block Format", which the C and Java
-// decoders rely on and the Go decoder does not check. Sequences can only be told apart from the start of the block.
+// decoders rely on and the Go decoder does not check. Sequences can only be found by parsing from the start of the block.
 func lz4EndsProperly(block []byte) bool {
 	const offsetSize, matchMin, lastLiteralsMin, lastMatchToEndMin = 2, 4, 5, 12
 	var literals, match int
@@ -239,9 +238,9 @@ func newLZ4Writer(level int) (writer, error) {
 
 func (w lz4Writer) begin(out *appender, _ int) { w.Reset(out) }
 
-// lz4Level maps Kafka's levels so that a higher one never compresses worse: up to the default the fast
-// compressor, above it ever longer searches. Every default compresses fast, also one that was set by hand,
-// since the two cannot be told apart.
+// lz4Level maps Kafka's levels so that a higher one never compresses worse. Levels up to the default use the fast compressor,
+// and higher ones search increasingly deep. The default level is fast even if it was set explicitly, since the two cases cannot
+// be distinguished.
 func lz4Level(level int) lz4.CompressionLevel {
 	switch {
 	case level <= lz4LevelDefault:
@@ -266,7 +265,7 @@ func xxh32(b []byte) uint32 {
 	le := binary.LittleEndian
 	h, length := xxPrime5, uint32(len(b))
 	if len(b) >= 16 {
-		// The first and last sums wrap, which constants may not.
+		// The first and last sums overflow, which Go does not allow for constants.
 		one, zero := xxPrime1, uint32(0)
 		v1, v2, v3, v4 := one+xxPrime2, xxPrime2, zero, zero-one
 		for len(b) >= 16 {

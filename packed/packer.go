@@ -9,7 +9,7 @@ import (
 	"millrace/perf"
 )
 
-// packStepBytes is how much is compressed between two yields.
+// packStepBytes is the number of bytes compressed between two yields of the CPU.
 const packStepBytes = 128 << 10
 
 // writer compresses one stream after another.

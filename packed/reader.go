@@ -16,7 +16,7 @@ type Source struct {
 	Identity uint32
 	// From and UpTo select the offsets [From, UpTo).
 	From, UpTo int64
-	// UnpackBytesMax, if positive, bounds the bytes decompressed in all; see ErrBudget.
+	// UnpackBytesMax, if positive, limits the total number of bytes decompressed; see ErrBudget.
 	UnpackBytesMax int64
 }
 
@@ -49,7 +49,7 @@ func (r *Reader) Reset(s Source) {
 	r.records, r.left, r.unpacked, r.err = nil, 0, 0, nil
 }
 
-// Close frees the memory of unpacking. The Reader may be Reset afterwards.
+// Close frees the decompression buffer. The Reader may be Reset afterwards.
 func (r *Reader) Close() {
 	r.unpacker.Release()
 	r.source.Bytes, r.records, r.left, r.raw, r.Record = nil, nil, 0, nil, model.Record{}
@@ -58,7 +58,7 @@ func (r *Reader) Close() {
 // Err returns why Next stopped early: ErrBudget, or an error of package model for damage.
 func (r *Reader) Err() error { return r.err }
 
-// NextOffset returns the offset to continue at. It passes offsets that compaction removed.
+// NextOffset returns the offset at which to continue. It skips offsets that compaction removed.
 func (r *Reader) NextOffset() int64 { return min(r.source.From, r.source.UpTo) }
 
 // Timestamp returns the current record's time in Unix milliseconds.
@@ -111,8 +111,11 @@ func (r *Reader) parse() (err error) {
 		if h.Flags&model.FlagLogAppendTime != 0 {
 			record.TimestampDelta = 0
 		}
-	} else if n, err = model.ParseRecord(r.records, record); err != nil {
-		return err
+	} else {
+		n, err = model.ParseRecord(r.records, record)
+		if err != nil {
+			return err
+		}
 	}
 	r.raw, r.records, r.left = r.records[:n], r.records[n:], r.left-1
 	if record.Offset < r.least || record.Offset > h.LastOffset || r.left == 0 && len(r.records) > 0 {

@@ -6,12 +6,12 @@ import (
 	"millrace/perf"
 )
 
-// scratchStepMin is the least bytes that decompression begins with; scratchGuessMax bounds what it begins
-// with on the strength of what earlier batches of a codec took.
+// scratchStepMin is the smallest initial buffer for decompression. scratchGuessMax limits the initial size that is estimated
+// from a codec's earlier batches.
 const (
 	scratchStepMin  = 64 << 10
 	scratchGuessMax = 4 << 20
-	// scratchLeapBytes is a step on the way to a limit that is far above it.
+	// scratchLeapBytes is an intermediate buffer size, used if the limit is far above it.
 	scratchLeapBytes = 64 << 20
 	copyBytes        = 256 << 10
 )
@@ -19,7 +19,8 @@ const (
 // Memory says where an Unpacker gets its buffer. All fields are optional.
 type Memory struct {
 	Pool *perf.Pool
-	// Charge is asked before memory is taken and may refuse it. It gets a negative number when memory is returned.
+	// Charge is called before memory is allocated, and may refuse it. It is called with a negative number when memory is
+	// released.
 	Charge func(bytes int64) bool
 	// Yields lets other threads run during decompression.
 	Yields bool
@@ -50,7 +51,7 @@ func (s *scratch) data() []byte {
 	return s.buffer.B
 }
 
-// extend makes the data n bytes longer by bytes that the caller has written into room.
+// extend adds to the data the first n bytes that the caller has written into room.
 func (s *scratch) extend(n int) {
 	s.buffer.B = s.buffer.B[:len(s.buffer.B)+n]
 	if s.Yields {
@@ -58,7 +59,7 @@ func (s *scratch) extend(n int) {
 	}
 }
 
-// room returns free memory behind the data: n bytes, or fewer where the limit is nearer.
+// room returns n bytes of free space after the data, or fewer if the limit does not allow that many.
 func (s *scratch) room(n int) ([]byte, error) {
 	used := len(s.data())
 	n = int(min(int64(n), s.max-int64(used)))
@@ -68,7 +69,7 @@ func (s *scratch) room(n int) ([]byte, error) {
 	return s.buffer.B[used : used+n : used+n], nil
 }
 
-// spare is room of whatever is there already, and of twice the memory where nothing is.
+// spare returns all free space in the buffer, after doubling the buffer if it is full.
 func (s *scratch) spare() ([]byte, error) {
 	used, size := len(s.data()), 0
 	if s.buffer != nil {
@@ -80,8 +81,8 @@ func (s *scratch) spare() ([]byte, error) {
 	return s.room(size - used)
 }
 
-// stretch grows to size or, from scratchGuessMax on, to the most that a batch may take: every step on the way
-// there would leave as much behind, and a batch that large is mostly one that is too large.
+// stretch grows the buffer to size or, above scratchGuessMax, straight to the limit. Intermediate steps would each leave a
+// large buffer behind, and a batch this large usually turns out to exceed the limit anyway.
 func (s *scratch) stretch(size int) error {
 	if s.buffer != nil && cap(s.buffer.B) >= size {
 		return nil
@@ -96,12 +97,12 @@ func (s *scratch) stretch(size int) error {
 	return s.grow(int(min(int64(size), s.max)))
 }
 
-// grow makes the memory size bytes large or larger and keeps the data.
+// grow enlarges the buffer to at least size bytes, keeping the data.
 func (s *scratch) grow(size int) error {
 	if s.buffer != nil && cap(s.buffer.B) >= size {
 		return nil
 	}
-	// The pool's classes are powers of two: what is charged is what is taken.
+	// The pool's size classes are powers of two, so round up to charge what is actually allocated.
 	taken := int64(512)
 	for taken < int64(size) {
 		taken *= 2
@@ -115,7 +116,7 @@ func (s *scratch) grow(size int) error {
 	} else {
 		bigger = &perf.Buffer{B: make([]byte, 0, taken)}
 	}
-	for rest := s.data(); len(rest) > 0; { // by parts: nothing stops a copy, and when the world is to stop, all wait for it
+	for rest := s.data(); len(rest) > 0; { // in steps, since a copy cannot be preempted and would delay a GC pause
 		n := min(len(rest), copyBytes)
 		bigger.B = append(bigger.B, rest[:n]...)
 		rest = rest[n:]
@@ -125,7 +126,7 @@ func (s *scratch) grow(size int) error {
 	return nil
 }
 
-// Release gives the memory back.
+// Release frees the buffer.
 func (s *scratch) Release() {
 	if s.buffer == nil {
 		return
@@ -146,7 +147,7 @@ func (s *scratch) readAll(r io.Reader) error {
 		if err != nil {
 			return err
 		}
-		full := len(room) == 0 // the limit is reached: only the end may follow
+		full := len(room) == 0 // at the limit, only EOF may follow
 		if full {
 			room = probe[:]
 		}

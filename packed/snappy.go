@@ -10,8 +10,8 @@ import (
 	"github.com/klauspost/compress/snappy"
 )
 
-// The framing of snappy-java, which the Java client writes: a header of 16 bytes, then chunks of a
-// big-endian length and a snappy block. Others write one bare block.
+// The Java client uses the framing of snappy-java (xerial): a 16-byte header, then chunks that each consist of a big-endian
+// length and a snappy block. Other clients write one bare block.
 const (
 	xerialMagic      = "\x82SNAPPY\x00"
 	xerialHeader     = xerialMagic + "\x00\x00\x00\x01\x00\x00\x00\x01" // version and least compatible version
@@ -19,13 +19,13 @@ const (
 	xerialChunkSize  = 32 << 10 // before compression, as in the Java client
 )
 
-// snappyFactorMax is more than a snappy block can grow by: its longest copy makes 64 bytes of 3.
+// snappyFactorMax is an upper bound on the compression ratio of a snappy block: its longest copy expands 3 bytes to 64.
 const snappyFactorMax = 64
 
-var errSnappyLength = errors.New("a length is wrong")
+var errSnappyLength = errors.New("a block length is invalid")
 
-// unpackSnappy decompresses a bare block or framed chunks. The versions of the framing are not looked at:
-// clients exist that write 0 or the wrong byte order.
+// unpackSnappy decompresses a bare block or framed chunks. It accepts any version in the framing, because some clients write 0
+// or use the wrong byte order.
 func unpackSnappy(u *Unpacker, src []byte) error {
 	if !isXerial(src) {
 		u.markIf(true, Bare)
@@ -33,7 +33,7 @@ func unpackSnappy(u *Unpacker, src []byte) error {
 	}
 	u.markIf(string(src[:xerialHeaderSize]) != xerialHeader, Unusual)
 	for src = src[xerialHeaderSize:]; len(src) > 0; {
-		if isXerial(src) { // streams may follow one another
+		if isXerial(src) { // concatenated streams
 			src, u.form = src[xerialHeaderSize:], Unusual
 			continue
 		}
@@ -60,8 +60,8 @@ func isXerial(src []byte) bool {
 	return len(src) >= xerialHeaderSize && strings.HasPrefix(string(src[:len(xerialMagic)]), xerialMagic)
 }
 
-// decodeSnappyBlock decompresses one block. It announces its length, which is believed only as far as the
-// bytes that are there can grow.
+// decodeSnappyBlock decompresses one block. The length that the block announces is trusted only up to what its compressed size
+// could expand to.
 func decodeSnappyBlock(src []byte, u *Unpacker) error {
 	size, err := snappy.DecodedLen(src)
 	if err != nil {
@@ -93,7 +93,7 @@ func decodeSnappyBlock(src []byte, u *Unpacker) error {
 	return nil
 }
 
-// AppendFraming appends the bytes that must precede a Bare stream to make it a usual one.
+// AppendFraming appends the prefix that turns a Bare stream into a Usual one.
 func AppendFraming(dst, bare []byte) []byte {
 	return binary.BigEndian.AppendUint32(append(dst, xerialHeader...), uint32(len(bare)))
 }

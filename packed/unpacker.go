@@ -17,7 +17,7 @@ type Form uint8
 const (
 	// Usual streams are readable by every client.
 	Usual Form = iota
-	// Bare is a snappy block that becomes usual behind AppendFraming.
+	// Bare is a snappy block without framing. It becomes Usual when prefixed by AppendFraming.
 	Bare
 	// Unusual streams must be compressed again.
 	Unusual
@@ -25,13 +25,14 @@ const (
 	Legacy
 )
 
-// storedSlack lets the decoders use their wide copies up to the end of content whose size is known.
+// storedSlack is extra buffer space that lets the decoders use wide copies up to the very end of content of known size.
 const storedSlack = 64
 
 // Unpacker decompresses untrusted bytes. The zero value is ready. It keeps its decompressors, and holds a buffer from
 // Unpack until Release.
 type Unpacker struct {
-	// ContentOnly says that streams are not passed on. Unpack then skips costly checks, and reports Unusual at best.
+	// ContentOnly means that streams are not forwarded to consumers. Unpack then skips costly checks, and never reports a form
+	// better than Unusual.
 	ContentOnly bool
 
 	scratch
@@ -48,7 +49,7 @@ func (u *Unpacker) Unpack(c model.Codec, src []byte, bytesMax int64) ([]byte, Fo
 	if !known(c) {
 		return nil, Usual, fmt.Errorf("%w: %s", ErrCodec, c)
 	}
-	// The margin saves zstd, which starts over when the buffer ends, from batches that compress a little better.
+	// zstd starts over if the buffer is too small, so leave a margin for batches that compress slightly better than the last.
 	if err := u.unpack(c, src, u.ContentOnly, len(src)*(u.factor[c]+2), bytesMax); err != nil {
 		return nil, Usual, err
 	}

@@ -1,8 +1,8 @@
 package packed
 
-// Numbers of a record are zigzag varints. Readers take the position and return the next one; a position of
-// -1 means that the bytes ended or the number was too long, and stays -1, so that one check at the end of
-// a record's head is enough.
+// The numbers in a record are zigzag varints. The functions below take a position and return the next one. A position of -1
+// means that the input ended or a number was too long. It propagates through later calls, so one check after a record's leading
+// fields is enough.
 
 // varint reads a number of at most 32 bits (five bytes).
 func varint(b []byte, i int) (v int64, next int) {

@@ -6,19 +6,18 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// zstdWindowMax is the largest window of a frame; it is no memory, since frames are decompressed in one
-// piece, and is what the JVM's binding takes.
+// zstdWindowMax is the largest window accepted in a frame, the same as in the JVM's binding. It costs no memory, since frames
+// are decompressed in one piece.
 const zstdWindowMax = 128 << 20
 
 // zstdBlockRoom is the memory that the decoder needs for a block of the largest size, with slack.
 const zstdBlockRoom = 128<<10 + 1<<10
 
-// zstdSteps is by how much the memory for an unsized frame grows when it ends.
+// zstdSteps is the factor by which the buffer grows when a frame of unknown size does not fit.
 const zstdSteps = 8
 
-// unpackZstd decompresses one or more frames. The decoder decompresses into the memory that is there and stops
-// where that ends; it is then given much more and begins again: what it did is done again, what it was given
-// stays in the pool.
+// unpackZstd decompresses one or more frames. The decoder writes into the current buffer and stops when that is full. It then
+// starts over with a much larger buffer, and the old one returns to the pool.
 func unpackZstd(u *Unpacker, src []byte) error {
 	u.markIf(!oneZstdFrame(src), Unusual)
 	if u.zstd == nil {
@@ -35,8 +34,8 @@ func unpackZstd(u *Unpacker, src []byte) error {
 		if err != nil {
 			return err
 		}
-		// Where a block ends just where the memory does, the decoder copies all to larger memory before it notices.
-		// Blocks are mostly of 128 KiB: with a byte more or less that does not come about.
+		// If a block ends exactly at the end of the buffer, the decoder copies everything to a larger allocation before it
+		// notices the limit. Blocks are usually 128 KiB, so a limit that is one byte off avoids that.
 		limit := len(room) - 1
 		if int64(len(room)) >= u.max {
 			limit = min(len(room)+1, cap(u.buffer.B))
@@ -44,13 +43,13 @@ func unpackZstd(u *Unpacker, src []byte) error {
 		out, err := u.zstd.DecodeAll(src, u.buffer.B[:0:limit])
 		if err == nil && len(out) <= len(room) {
 			if len(out) > 0 && &out[0] != &room[0] {
-				return errors.New("decompressed elsewhere")
+				return errors.New("the decoder did not use the given buffer")
 			}
 			u.extend(len(out))
 			return nil
 		}
-		// The decoder has more than one error for memory that ends; it cannot be that where another block
-		// would have fitted behind what came out.
+		// The decoder reports a full buffer with several different errors. If another whole block would have fitted, the error
+		// has a different cause.
 		if err != nil && !errors.Is(err, zstd.ErrDecoderSizeExceeded) && limit-len(out) >= zstdBlockRoom {
 			return err
 		}

@@ -16,7 +16,7 @@ var (
 	readers = sync.Pool{New: func() any { return new(packed.Reader) }}
 )
 
-// Mixed picks a codec by a running number: two appends in three are decoded.
+// Mixed picks a codec from a sequence number, such that two appends in three are uncompressed.
 func Mixed(n int64) model.Codec {
 	if n%3 != 0 {
 		return model.CodecNone
