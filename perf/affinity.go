@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// affinityPasses bounds how often SetProcessAffinity looks for threads that were started meanwhile.
+// affinityPasses limits how many times SetProcessAffinity rescans for newly started threads.
 const affinityPasses = 100
 
-// AllowedCPUs returns the processors that the calling thread may run on, in ascending order.
+// AllowedCPUs returns the CPUs that the calling thread may run on, in ascending order.
 func AllowedCPUs() ([]int, error) {
 	var set unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &set); err != nil {
-		return nil, fmt.Errorf("read the processors of this thread: %w", err)
+		return nil, fmt.Errorf("read the CPU affinity of this thread: %w", err)
 	}
 	var cpus []int
 	for cpu := range len(set) * 64 {
@@ -27,12 +27,11 @@ func AllowedCPUs() ([]int, error) {
 	return cpus, nil
 }
 
-// SetThreadAffinity lets the calling thread run on the given processors only. Processes that it starts inherit
-// that. The caller has locked its goroutine to the thread.
+// SetThreadAffinity restricts the calling thread, and the processes that it starts, to the given CPUs. The caller must have
+// locked its goroutine to the thread.
 func SetThreadAffinity(cpus []int) error { return setAffinity(0, cpus) }
 
-// SetProcessAffinity lets all threads of this process run on the given processors only, those that it starts
-// later included.
+// SetProcessAffinity restricts all threads of this process to the given CPUs, including threads started later.
 func SetProcessAffinity(cpus []int) error {
 	var done []int
 	for range affinityPasses {
@@ -47,16 +46,17 @@ func SetProcessAffinity(cpus []int) error {
 				continue
 			}
 			if err := setAffinity(thread, cpus); err != nil && err != unix.ESRCH {
-				return fmt.Errorf("let thread %d run on processors %v: %w", thread, cpus, err)
+				return fmt.Errorf("pin thread %d to CPUs %v: %w", thread, cpus, err)
 			}
 			fresh, done = true, append(done, thread)
 		}
-		// A thread inherits from the one that started it, which may not have been changed yet.
+		// Repeat until no new thread appears: a thread inherits its affinity from its creator, which may not have been updated
+		// yet.
 		if !fresh {
 			return nil
 		}
 	}
-	return fmt.Errorf("processors %v: threads are started faster than they can be told", cpus)
+	return fmt.Errorf("pin the process to CPUs %v: new threads keep appearing", cpus)
 }
 
 func setAffinity(thread int, cpus []int) error {

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Counter is a sum that many CPUs add to. It is one word until two of them collide, and has a stripe for each P from then
-// on. The zero value is ready to use.
+// Counter is a sum that many CPUs can add to without contention. It is a single word until two additions collide, and from then
+// on has one stripe per P. The zero value is ready to use.
 type Counter struct {
 	base    atomic.Int64
 	stripes atomic.Pointer[[]stripe]
@@ -14,14 +14,14 @@ type Counter struct {
 
 type stripe struct {
 	sum      atomic.Int64
-	reported atomic.Int64 // of sum, to Gauge.reported
+	reported atomic.Int64 // the part of sum that has been added to Gauge.reported
 	_        [len(Padding{}) - 16]byte
 }
 
 // Add adds n.
 func (c *Counter) Add(n int64) { c.add(n) }
 
-// add returns the stripe that took n, or nil for the base.
+// add adds n and returns the stripe that it used, or nil if it used base.
 func (c *Counter) add(n int64) *stripe {
 	stripes := c.stripes.Load()
 	if stripes == nil {
@@ -51,7 +51,8 @@ func (c *Counter) Load() int64 {
 	return sum
 }
 
-// gaugeDrift is how far a stripe of a Gauge moves before it reports. A read buffer that comes and goes stays below it.
+// gaugeDrift is how far a Gauge's stripe may change before it updates the shared estimate. Acquiring and releasing a read
+// buffer stays below it.
 const gaugeDrift = 256 << 10
 
 // Gauge is a Counter of bytes that is compared with a limit. Far from the limit the comparison reads no stripe.
@@ -74,10 +75,10 @@ func (g *Gauge) Add(n int64) {
 	}
 }
 
-// Load returns the sum, which is exact while nobody adds.
+// Load returns the sum, which is exact if there are no concurrent additions.
 func (g *Gauge) Load() int64 { return g.sum.Load() }
 
-// Estimate returns the sum within 256 KiB for each stripe.
+// Estimate returns the sum with an error of at most 256 KiB per stripe.
 func (g *Gauge) Estimate() int64 { return g.sum.base.Load() + g.reported.Load() }
 
 // FarBelow reports whether the sum is certainly at most limit, without reading the stripes.
@@ -91,7 +92,8 @@ func (g *Gauge) FarBelow(limit int64) bool {
 // Exceeds reports whether the sum is above limit.
 func (g *Gauge) Exceeds(limit int64) bool { return !g.FarBelow(limit) && g.Load() > limit }
 
-// TryAdd adds n unless the sum would exceed limit. Callers that race with many MiB each may all be refused.
+// TryAdd adds n unless the sum would exceed limit, and reports whether it did. Concurrent callers that each add many MiB may
+// all be refused.
 func (g *Gauge) TryAdd(n, limit int64) bool {
 	if !g.FarBelow(limit - n - stripesMax*gaugeDrift) {
 		g.near.Lock()

@@ -4,14 +4,15 @@ import "golang.org/x/sys/cpu"
 
 var vectorKernels = cpu.X86.HasAVX2 && cpu.X86.HasBMI2 && cpu.X86.HasSSE42 && cpu.X86.HasPCLMULQDQ && hasOtherFeatures()
 
-// hasOtherFeatures asks for MOVBE, which package cpu does not report, and VPCLMULQDQ, which it reports only beside AVX-512.
+// hasOtherFeatures checks for MOVBE, which package cpu does not report, and VPCLMULQDQ, which it reports only together with
+// AVX-512.
 func hasOtherFeatures() bool { return cpuidECX(1)&(1<<22) != 0 && cpuidECX(7)&(1<<10) != 0 }
 
-// crcFactors are the powers of x by which the kernels move a remainder over the bytes behind it.
+// crcFactors holds the powers of x by which the kernels multiply a CRC remainder to advance it over the bytes that follow.
 type crcFactors struct {
-	// Of the two halves of a 128-bit lane, by so many bytes.
+	// These advance the two halves of a 128-bit lane by the number of bytes in the name.
 	fold128, fold96, fold64, fold32 [2]uint64
-	// Of a 32-bit remainder, by vectorBytes times the index.
+	// shifts[i] advances a 32-bit remainder by i*vectorBytes bytes.
 	shifts [copyBytesMax/vectorBytes + 1]uint32
 }
 
@@ -19,7 +20,8 @@ type crcFactors struct {
 var factors = newCRCFactors()
 
 func newCRCFactors() (f crcFactors) {
-	// A carry-less product of reflected operands has a factor x too many, and the CRC32 instruction adds x^32.
+	// The exponents are lowered by 33: a carry-less product of reflected operands has an extra factor x, and the CRC32
+	// instruction adds x^32.
 	fold := func(bytes int) [2]uint64 {
 		return [2]uint64{uint64(crcPower(8*bytes + 64 - 33)), uint64(crcPower(8*bytes - 33))}
 	}
@@ -31,20 +33,21 @@ func newCRCFactors() (f crcFactors) {
 	return f
 }
 
-// The kernels touch no byte outside their arguments, and keep no frame: a fault on mapped bytes panics as it does in Go.
+// The kernels access no byte outside their arguments and have no stack frame, so a fault on mapped bytes panics as it does in
+// Go code.
 
 // crcVector adds b to an inverted checksum.
 //
 //go:noescape
 func crcVector(crc uint32, b []byte) uint32
 
-// copyVector adds dstGap and srcGap to the checksums of c, and copies the n bytes behind srcGap to behind dstGap. Of those
-// it adds the whole vectors to both checksums. n lies in [CopyBytesMin, copyBytesMax].
+// copyVector adds dstGap and srcGap to the checksums of c, and copies the n bytes that follow srcGap to the position after
+// dstGap. It adds the whole vectors among those n bytes to both checksums. n must be in [CopyBytesMin, copyBytesMax].
 //
 //go:noescape
 func copyVector(c *Copier, dstGap, srcGap []byte, n int)
 
-// multiplyVector is crcMultiply.
+// multiplyVector is the assembly version of crcMultiply.
 func multiplyVector(a, b uint32) uint32
 
 func cpuidECX(leaf uint32) uint32

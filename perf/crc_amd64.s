@@ -64,7 +64,7 @@
 	XORL   crc, crc; \
 	CRC32Q DX, crc
 
-// SCALAR adds the n bytes at p to crc and moves p behind them. The other arguments are labels.
+// SCALAR adds the n bytes at p to crc and advances p past them. The other arguments are labels.
 #define SCALAR(p, n, crc, words, four, two, one, done) \
 	SUBQ   $8, n; \
 	JB     four; \

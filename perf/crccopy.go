@@ -1,9 +1,10 @@
 package perf
 
 const (
-	// CopyBytesMin is the size from which a Copier reads bytes once. Shorter runs are cheaper to checksum together.
+	// CopyBytesMin is the shortest run that a Copier checksums while copying it. Shorter runs are cheaper to checksum later,
+	// together with their neighbours.
 	CopyBytesMin = 256
-	// copyBytesMax is the most that one call of copyVector takes, and so the reach of its table of shifts.
+	// copyBytesMax is the most that one call of copyVector handles, and thus the range of its table of shifts.
 	copyBytesMax = 16 << 10
 	vectorBytes  = 32
 )
@@ -13,7 +14,7 @@ const (
 // The bytes between runs are checksummed separately. Without vector kernels it copies, and Sums reads both sides.
 type Copier struct {
 	dst, src     uint32 // the checksums so far, inverted
-	dstAt, srcAt int    // how far they reach
+	dstAt, srcAt int    // the positions up to which they have been computed
 }
 
 // Reset begins checksums at dst[dstAt:] and src[srcAt:], with the given seeds.
@@ -21,7 +22,8 @@ func (c *Copier) Reset(dstSeed uint32, dstAt int, srcSeed uint32, srcAt int) {
 	*c = Copier{dst: ^dstSeed, src: ^srcSeed, dstAt: dstAt, srcAt: srcAt}
 }
 
-// Copy copies src[from:from+n] to dst[to:], which must not overlap. Runs come in order, and dst[:to] is final.
+// Copy copies src[from:from+n] to dst[to:], which must not overlap. Runs must be copied in order, and dst[:to] must not change
+// afterwards.
 func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
 	for ; n > copyBytesMax; to, from, n = to+copyBytesMax, from+copyBytesMax, n-copyBytesMax {
 		c.Copy(dst, to, src, from, copyBytesMax) // a Go call, so a preemption point

@@ -1,3 +1,4 @@
-// Package perf is the leaf that every layer may use: pooled byte buffers, checksums with their vector kernels, a steady
-// clock, and facts about the host. It knows nothing of a broker and imports only the standard library and x/sys.
+// Package perf holds low-level helpers that every layer may use: pooled byte buffers, striped counters, checksums with their
+// vector kernels, a steady clock, and facts about the host. It knows nothing of a broker and imports only the standard library
+// and x/sys.
 package perf

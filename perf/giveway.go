@@ -7,21 +7,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GiveWay yields to goroutines that wait for the caller's P and to threads that wait for its CPU. Long work calls it about
-// every 0.1 ms: the kernel would let a woken thread wait for the rest of the time slice (see docs/reference/performance.md).
+// GiveWay yields to goroutines that wait for the caller's P and to threads that wait for its CPU. Long-running work should call
+// it about every 0.1 ms, since the kernel would otherwise make a woken thread wait for the rest of the time slice (see
+// docs/reference/performance.md).
 func GiveWay() {
 	runtime.Gosched()
 	_, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0)
 }
 
-// GiveWayAt gives way after every 512 elements of a loop.
+// GiveWayAt calls GiveWay once every 512 iterations of a loop, given the loop index.
 func GiveWayAt(element int) {
 	if element%512 == 511 {
 		GiveWay()
 	}
 }
 
-// YieldingWriter gives way after each write, for long work that a library does in pieces.
+// YieldingWriter calls GiveWay after each write. It is for long-running library code that writes its output in pieces.
 type YieldingWriter struct{ io.Writer }
 
 // Write implements io.Writer.
@@ -31,14 +32,16 @@ func (w YieldingWriter) Write(p []byte) (int, error) {
 }
 
 const (
-	// longBytes is more than an event loop handles of one request: work on so many bytes is a worker's, and gives way.
+	// longBytes is more than an event loop ever handles for one request. Work on that many bytes runs on a worker, and must
+	// yield.
 	longBytes = 4 << 20
 	// longStepBytes takes about 0.1 ms to copy to fresh pages.
 	longStepBytes = 128 << 10
 )
 
-// Copy is copy for bytes of any length that do not overlap. The builtin cannot be preempted, so a record of 100 MB would
-// keep its P, and with a collection due all others, for as long.
+// Copy is like the builtin copy for non-overlapping slices, but yields during very long copies. The builtin cannot be
+// preempted, so copying a 100 MB record would block its P for the whole time, and all other Ps too if a garbage collection were
+// due.
 func Copy(dst, src []byte) int {
 	if len(src) <= longBytes {
 		return copy(dst, src)

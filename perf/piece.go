@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Share adds a holder, who must call Release too. The bytes of a shared buffer must not change.
+// Share adds a reference to the buffer, which needs its own call of Release. The bytes of a shared buffer must not change.
 func (b *Buffer) Share() { b.shares.Add(1) }
 
 // Piece is a range of a buffer's bytes.
@@ -21,8 +21,8 @@ func (p Piece) Bytes() []byte { return p.Buffer.B[p.From:p.To] }
 // Len returns the size of the range.
 func (p Piece) Len() int { return p.To - p.From }
 
-// Splice is a piece of another buffer that logically stands before B[At]. One without a buffer is a hole: so many
-// bytes are made while the others are sent.
+// Splice is a piece of another buffer that is logically inserted before B[At]. A Splice without a Buffer is a hole, whose bytes
+// are produced later, while the preceding ones are being sent.
 type Splice struct {
 	At int
 	Piece
@@ -37,7 +37,7 @@ func (b *Buffer) Len() int {
 	return n
 }
 
-// vectorMax is the most slices in one writev.
+// vectorMax is the maximum number of slices in one writev.
 const vectorMax = 256
 
 // Vector is a reusable list of slices for writev.
@@ -86,8 +86,8 @@ func (v *Vector) Reset() {
 
 // Write calls writev once. Unlike unix.Writev it does not allocate. The iovecs hold typed pointers, so the bytes stay alive.
 //
-// fd must not block, and the bytes should be a megabyte at most: the call keeps its P. Announced to the scheduler, a copy that
-// long loses the P to another thread and keeps the runtime's monitor polling.
+// fd must be non-blocking, and the bytes should not exceed a megabyte, because the call is a raw system call that keeps its P.
+// As an ordinary system call, a copy that long would lose the P to another thread and keep the runtime's sysmon polling.
 func (v *Vector) Write(fd int) (int, error) {
 	v.iovecs = v.iovecs[:0]
 	for _, p := range v.Slices {
@@ -95,7 +95,8 @@ func (v *Vector) Write(fd int) (int, error) {
 		iovec.SetLen(len(p))
 		v.iovecs = append(v.iovecs, iovec)
 	}
-	n, _, errno := unix.RawSyscall(unix.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(v.iovecs))), uintptr(len(v.iovecs)))
+	n, _, errno := unix.RawSyscall(unix.SYS_WRITEV,
+		uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(v.iovecs))), uintptr(len(v.iovecs)))
 	clear(v.iovecs)
 	if errno != 0 {
 		return 0, errno

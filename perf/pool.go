@@ -13,31 +13,31 @@ const (
 	classes      = maxClassBits - minClassBits + 1
 )
 
-// A large buffer has a page more than its class: a decoder that must see one byte beyond what it may fill to know
-// that there is more would otherwise take the next class, twice the memory.
+// Large buffers have one page more than their size class. Otherwise a decoder that needs one byte beyond its limit to detect an
+// overflow would need the next class, and twice the memory.
 const (
 	tailClassBits = 20 // 1 MiB
 	tailBytes     = 4096
 )
 
-// Buffer is a byte buffer on lease from a Pool. B starts with length 0 and may be appended to and
-// re-sliced; growth beyond its capacity by append is allowed and merely leaves the pool. The holder owns
-// the bytes until Release; after that neither the Buffer nor a slice of B may be touched.
+// Buffer is a byte buffer leased from a Pool. B starts with length 0 and may be appended to and resliced. It may also grow
+// beyond its capacity, in which case the larger array is not pooled. The holder owns the bytes until Release; after that,
+// neither the Buffer nor any slice of B may be used.
 type Buffer struct {
 	B    []byte
-	full []byte // what the pool gave, whatever becomes of B
+	full []byte // the array from the pool, even if B is reallocated
 	pool *Pool
-	home *freeList // where Release puts it; nil: too large for a class, never kept
+	home *freeList // the list that Release returns it to; nil if it is too large to pool
 
-	// Splices, ordered by position, make a reply of several buffers. Each holds a share, which Release gives back.
+	// Splices, ordered by position, compose a reply from several buffers. Each holds a reference, which Release drops.
 	Splices []Splice
-	shares  atomic.Int32 // holders besides the first
+	shares  atomic.Int32 // references in addition to the first
 
 	mapped    bool // see Reserve
 	discarded int  // leading bytes of a mapping whose pages were freed
 }
 
-// Release gives the buffer back, once all who share it have done so. A nil buffer is allowed.
+// Release drops a reference, and returns the buffer to its pool after the last one. It does nothing for a nil buffer.
 func (b *Buffer) Release() {
 	if b == nil || b.pool == nil || b.shares.Add(-1) >= 0 {
 		return
@@ -71,7 +71,7 @@ type freeList struct {
 	stocked atomic.Bool // free is not empty
 	mu      sync.Mutex
 	free    []*Buffer
-	least   int // of free since the last Trim
+	least   int // the lowest length of free since the last Trim
 }
 
 // NewPool returns a pool that keeps at most retainBytes of idle buffers.
@@ -148,7 +148,7 @@ func (p *Pool) put(b *Buffer) {
 	b.home.push(b)
 }
 
-// Trim lets go of the buffers that nobody needed since the last Trim, and returns their bytes.
+// Trim frees the buffers that have been unused since the last Trim, and returns their total size.
 func (p *Pool) Trim() (bytes int64) {
 	for i := range p.stripes {
 		for class := range classes {
@@ -163,7 +163,7 @@ func (l *freeList) trim() (buffers int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	buffers = l.least
-	l.free = slices.Delete(l.free, 0, buffers) // those that wait longest stand first
+	l.free = slices.Delete(l.free, 0, buffers) // the longest idle buffers are at the front
 	l.least = len(l.free)
 	l.stocked.Store(len(l.free) > 0)
 	return buffers

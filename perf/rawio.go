@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Read is unix.Read for a descriptor that does not block, and for about a megabyte at most. Like Vector.Write it keeps its P.
+// Read is unix.Read for a non-blocking descriptor and at most about a megabyte. Like Vector.Write, it keeps its P.
 func Read(fd int, p []byte) (int, error) { return rawIO(unix.SYS_READ, fd, p) }
 
-// Write is the same for unix.Write.
+// Write is unix.Write with the same restrictions as Read.
 func Write(fd int, p []byte) (int, error) { return rawIO(unix.SYS_WRITE, fd, p) }
 
 func rawIO(call uintptr, fd int, p []byte) (int, error) {

@@ -4,8 +4,8 @@ package perf
 
 import "golang.org/x/sys/unix"
 
-// Read tells the race detector of the bytes and of the order that I/O makes, which a raw call does not.
+// Read calls unix.Read, which unlike a raw system call reports its memory accesses and ordering to the race detector.
 func Read(fd int, p []byte) (int, error) { return unix.Read(fd, p) }
 
-// Write does likewise.
+// Write calls unix.Write, for the same reason.
 func Write(fd int, p []byte) (int, error) { return unix.Write(fd, p) }

@@ -7,31 +7,33 @@ import (
 )
 
 const (
-	// stepMin is the least change of the wall clock against the monotonic one that counts as a step. NTP's slewing moves both.
+	// stepMin is the smallest change of the wall clock relative to the monotonic clock that counts as a step. NTP slewing moves
+	// both clocks, so it does not count.
 	stepMin = time.Second
-	// stepProbation is how long the wall clock has to keep to a new time before that is believed.
+	// stepProbation is how long the wall clock must keep a new time before SteadyClock accepts it.
 	stepProbation = 10 * time.Minute
 )
 
-// processStart has a reading of both clocks.
+// processStart holds both a wall clock and a monotonic reading.
 var processStart = time.Now()
 
-// ClockSteps returns how far the wall clock was stepped, in sum, between the start of the process and a result of time.Now. A
-// suspended host looks like a step forward. For a time without a monotonic reading it is 0.
+// ClockSteps returns the net amount by which the wall clock was stepped between the start of the process and now, a result of
+// time.Now. Suspending the host looks like a step forward. For a time without a monotonic reading it returns 0.
 func ClockSteps(now time.Time) time.Duration {
 	return now.Round(0).Sub(processStart.Round(0)) - now.Sub(processStart)
 }
 
-// SteadyClock is the wall clock for whatever expires by it. After a step it goes on from the old time, until the new one has held
-// for ten minutes, so a clock that jumps and is set right again makes nothing expire: neither at once, nor later through a time
-// that was noted meanwhile. The zero value believes the clock as it was at the start of the process. It is safe for concurrent use.
+// SteadyClock is a wall clock for expiry decisions that ignores short-lived jumps. After a step it continues from the old time
+// until the new one has held for ten minutes. A clock that jumps and is corrected therefore expires nothing, neither at once
+// nor later through a timestamp recorded in between. The zero value trusts the clock as it was at the start of the process. It
+// is safe for concurrent use.
 type SteadyClock struct {
-	believed atomic.Int64 // the ClockSteps that count, as a time.Duration
+	believed atomic.Int64 // the accepted ClockSteps, as a time.Duration
 	doubting atomic.Bool
 
 	mu      sync.Mutex
 	doubted time.Duration // the ClockSteps on probation
-	since   time.Duration // after the start of the process
+	since   time.Duration // when the probation began, relative to processStart
 }
 
 // Millis converts a result of time.Now to steady Unix milliseconds. It does not allocate.
@@ -39,13 +41,13 @@ func (c *SteadyClock) Millis(now time.Time) int64 {
 	return now.Add(-c.unbelieved(ClockSteps(now), now.Sub(processStart))).UnixMilli()
 }
 
-// Earliest is the lesser of Millis and the wall clock. What has expired by it has expired whichever of the two is right.
+// Earliest returns the lesser of Millis and the wall clock. Anything that has expired by this time has expired by both.
 func (c *SteadyClock) Earliest(now time.Time) int64 { return min(c.Millis(now), now.UnixMilli()) }
 
-// Latest is the greater of the two. What is stamped with it expires no earlier than it should.
+// Latest returns the greater of Millis and the wall clock. Anything stamped with this time does not expire early by either.
 func (c *SteadyClock) Latest(now time.Time) int64 { return max(c.Millis(now), now.UnixMilli()) }
 
-// unbelieved returns the part of steps that does not count yet.
+// unbelieved returns the part of steps that has not been accepted yet.
 func (c *SteadyClock) unbelieved(steps, elapsed time.Duration) time.Duration {
 	excess := steps - time.Duration(c.believed.Load())
 	if excess.Abs() < stepMin {

@@ -9,10 +9,10 @@ import (
 // stripesMax bounds the memory of a striped value and the time to sum it. Beyond it a few Ps share a stripe.
 const stripesMax = 32
 
-// Padding keeps the fields around it in different cache lines, also where the CPU prefetches lines in pairs.
+// Padding keeps the fields around it in different cache lines, even on CPUs that prefetch lines in pairs.
 type Padding [128]byte
 
-// Stripes returns into how many parts state that all CPUs write should be split: a power of two.
+// Stripes returns the number of stripes into which state written by all CPUs should be split. It is a power of two.
 func Stripes() int { return min(1<<bits.Len(uint(runtime.GOMAXPROCS(0)-1)), stripesMax) }
 
 // stripeOf returns which of n stripes belongs to the caller's P. The goroutine may move at any time, so it is only a hint.
@@ -22,7 +22,7 @@ func stripeOf(n int) int {
 	return p & (n - 1)
 }
 
-// Go has no public way to the current P. The runtime keeps these two linkable (go.dev/issue/67401).
+// Go has no public API for the current P. The runtime keeps these two functions linkable (go.dev/issue/67401).
 //
 //go:linkname procPin runtime.procPin
 func procPin() int

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Fenced returns at least n bytes, whole pages, between two pages that fault on any access. Input at either end of them
-// shows whether assembly stays within its arguments.
+// Fenced returns at least n bytes, in whole pages, between two guard pages that fault on any access. Placing input at either
+// end shows whether assembly code stays within its arguments.
 func Fenced(t testing.TB, n int) []byte {
 	page := os.Getpagesize()
 	n = (n + page - 1) / page * page

@@ -21,7 +21,7 @@ type Thread struct {
 	CPU  time.Duration
 }
 
-// Threads returns the threads of a process by id, without those that end meanwhile.
+// Threads returns the threads of a process by id. Threads that exit during the call are omitted.
 func Threads(pid int) map[string]Thread {
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	all := map[string]Thread{}
@@ -36,7 +36,7 @@ func Threads(pid int) map[string]Thread {
 	return all
 }
 
-// IdleTime returns how long the CPUs together have had nothing to run.
+// IdleTime returns the total idle time of the given CPUs.
 func IdleTime(cpus []int) time.Duration {
 	raw, _ := os.ReadFile("/proc/stat")
 	return idleTime(string(raw), cpus)
@@ -55,7 +55,7 @@ func idleTime(stat string, cpus []int) (idle time.Duration) {
 	return idle
 }
 
-// DiskTime returns how long the device below a directory has had requests in flight. It is 0 for a file system
+// DiskTime returns how long the device that holds a directory has had requests in flight. It is 0 for a file system
 // without a block device of its own, such as tmpfs, btrfs or an overlay.
 func DiskTime(dir string) time.Duration {
 	var stat unix.Stat_t

@@ -1,4 +1,3 @@
-// Package proc reads what a process of this host has used: processor time, memory and bytes of disk, from
-// /proc. It needs no right beyond that of the process's own user; input and output are left out where the
-// kernel refuses them.
+// Package proc reads the CPU time, memory and disk I/O of a local process from /proc. It needs no privileges beyond those of
+// the process's own user. I/O figures are omitted if the kernel does not expose them.
 package proc

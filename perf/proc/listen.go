@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// listening is the state of such a socket in /proc/PID/net/tcp.
+// listening is the state of a listening socket in /proc/PID/net/tcp.
 const listening = "0A"
 
-// Listens tells whether the process accepts connections to a TCP port of this host. It says yes where that cannot be
-// known: the process belongs to somebody else, or has a network of its own.
+// Listens reports whether the process listens on a TCP port of this host. It also returns true if that cannot be determined,
+// because the process belongs to another user or has its own network namespace.
 func (p *Process) Listens(port int) bool {
 	own, err1 := os.Readlink(filepath.Join(p.root, "self/ns/net"))
 	network, err2 := os.Readlink(p.file("ns/net"))

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// ErrGone tells that the process has ended.
+// ErrGone means that the process has exited.
 var ErrGone = errors.New("the process has ended")
 
-// Process is a process that was seen to run. Its number going to another process is noticed.
+// Process refers to a process that was running when it was opened. Reuse of its pid by another process is detected.
 type Process struct {
 	PID   int
 	root  string // "/proc"
@@ -25,16 +25,16 @@ type Process struct {
 // Usage is what a process has used since its start.
 type Usage struct {
 	CPU time.Duration // user and system time of all threads, those of io_uring included
-	// ReadBytes and WrittenBytes went through to the storage; HasIO tells that the kernel shows them.
+	// ReadBytes and WrittenBytes count I/O that reached the storage device. They are valid only if HasIO is set.
 	ReadBytes, WrittenBytes int64
 	HasIO                   bool
 }
 
-// Memory is the resident memory of a process in bytes: its own, and mapped pages of files apart, which are
-// the page cache's.
+// Memory is the resident memory of a process in bytes. Own is anonymous and shared memory. MappedFile is the mapped pages of
+// files, which belong to the page cache.
 type Memory struct{ Own, MappedFile int64 }
 
-// Open finds the process. The error says what is wrong where there is none.
+// Open returns the running process with the given pid. The error wraps ErrGone if there is none.
 func Open(pid int) (*Process, error) { return open("/proc", pid) }
 
 func open(root string, pid int) (*Process, error) {
@@ -66,7 +66,7 @@ func (p *Process) Usage() (Usage, error) {
 	return u, nil
 }
 
-// Memory reads the resident memory of now.
+// Memory reads the process's current resident memory.
 func (p *Process) Memory() (Memory, error) {
 	v, err := p.values("status")
 	if err != nil {
@@ -75,7 +75,7 @@ func (p *Process) Memory() (Memory, error) {
 	return Memory{Own: (v["RssAnon"] + v["RssShmem"]) << 10, MappedFile: v["RssFile"] << 10}, nil
 }
 
-// CPUs returns the processors that the process may run on, as the kernel writes them: "0-1".
+// CPUs returns the CPUs that the process may run on, as the kernel writes them: "0-1".
 func (p *Process) CPUs() string {
 	raw, err := os.ReadFile(p.file("status"))
 	if err != nil {
@@ -101,7 +101,7 @@ func (p *Process) checked() ([]string, error) {
 	return fields, nil
 }
 
-// stat returns the fields of /proc/PID/stat after the name, which may hold anything: the state is first.
+// stat returns the fields of /proc/PID/stat that follow the name, which may contain any character. The first is the state.
 func (p *Process) stat() ([]string, error) {
 	raw, err := os.ReadFile(p.file("stat"))
 	if err != nil {
