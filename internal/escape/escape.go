@@ -49,7 +49,7 @@ func Text(s string) string {
 	return replace(s, func(r rune, _ string) bool { return isControl(r) && r != '\n' && r != '\t' })
 }
 
-// Word returns s as Line does, quoted where a shell would not take it as one word.
+// Word is like Line, but quotes the result if a shell would not read it as one word.
 func Word(s string) string {
 	plain := func(r rune) bool {
 		return r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("._-:,/@+", r))
@@ -61,8 +61,8 @@ func Word(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// isControl reports whether r commands a terminal, reorders text or is invisible. Joiners are part of ordinary words and
-// emoji.
+// isControl reports whether r controls a terminal, reorders text or is invisible. Joiners do not count, since they occur in
+// ordinary words and emoji.
 func isControl(r rune) bool {
 	if r < utf8.RuneSelf {
 		return unicode.IsControl(r)
@@ -92,8 +92,8 @@ func replace(s string, match func(r rune, rest string) bool) string {
 	return string(out) + s[copied:]
 }
 
-// leadingEscape decodes the escape that s begins with; n is 0 if there is none. Only escapes of what this package
-// escapes count, so that ids like CORP\nick and my\x2dunit keep their spelling.
+// leadingEscape decodes the escape sequence at the start of s; n is 0 if there is none. It recognizes only sequences that this
+// package could have produced, so that ids like CORP\nick and my\x2dunit keep their spelling.
 func leadingEscape(s string) (value string, n int) {
 	if len(s) < 2 || s[0] != '\\' || !strings.Contains("xuU", s[1:2]) {
 		return "", 0

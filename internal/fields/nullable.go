@@ -2,7 +2,7 @@ package fields
 
 import "encoding/binary"
 
-// AppendNullable appends b after four bytes, the lowest first, that hold its length plus one, or 0 for nil.
+// AppendNullable appends b with a 4-byte little-endian prefix that holds its length plus one, or 0 for nil.
 func AppendNullable(dst, b []byte) []byte {
 	if b == nil {
 		return append(dst, 0, 0, 0, 0)

@@ -1,5 +1,5 @@
-// Package fields reads and writes the fields that replicated state is made of: integers are varints, strings and lists
-// begin with their length.
+// Package fields encodes and decodes the primitive fields of replicated state: integers are varints, and strings and lists are
+// prefixed with their length.
 package fields
 
 import (
@@ -8,7 +8,7 @@ import (
 	"fmt"
 )
 
-// ErrTruncated says that the bytes end before what they announce.
+// ErrTruncated means that the input ends in the middle of a field.
 var ErrTruncated = errors.New("bytes end too early")
 
 // AppendText appends a string with its length.
@@ -16,26 +16,26 @@ func AppendText(dst []byte, s string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }
 
-// Reader reads fields one after the other. It goes bad once: after that every field is zero, and Err says what the
-// first fault was. Nothing that it returns but Take's bytes shares memory with what it reads.
+// Reader reads fields in sequence. Errors are sticky: after the first one every field reads as zero, and Err returns that
+// error. Only Take and Rest return slices that alias the input.
 type Reader struct {
 	src []byte
 	err error
 }
 
-// New is a reader of src, which it does not change.
+// New returns a reader of src, which it does not modify.
 func New(src []byte) Reader { return Reader{src: src} }
 
-// Rest is what was not read yet.
+// Rest returns the unread bytes.
 func (r *Reader) Rest() []byte { return r.src }
 
-// Skip leaves out n bytes of the rest.
+// Skip discards the next n bytes.
 func (r *Reader) Skip(n int) { r.Take(n) }
 
-// Err is the first fault.
+// Err returns the first error, if any.
 func (r *Reader) Err() error { return r.err }
 
-// End is the fault of the whole, also when bytes are left over.
+// End is like Err, but also fails if unread bytes remain.
 func (r *Reader) End() error {
 	if r.err == nil && len(r.src) > 0 {
 		r.err = fmt.Errorf("%d bytes are left over", len(r.src))
@@ -43,7 +43,7 @@ func (r *Reader) End() error {
 	return r.err
 }
 
-// Fail makes the reader bad.
+// Fail records err, unless there is an earlier error, and discards the rest of the input.
 func (r *Reader) Fail(err error) {
 	if r.err == nil {
 		r.err = err
@@ -51,7 +51,7 @@ func (r *Reader) Fail(err error) {
 	r.src = nil
 }
 
-// Take returns the next n bytes, within what is read.
+// Take returns the next n bytes without copying them.
 func (r *Reader) Take(n int) []byte {
 	if n < 0 || n > len(r.src) {
 		r.Fail(ErrTruncated)
@@ -70,7 +70,7 @@ func (r *Reader) Byte() byte {
 	return 0
 }
 
-// Uint64 reads eight bytes, the highest first.
+// Uint64 reads a big-endian 64-bit integer.
 func (r *Reader) Uint64() uint64 {
 	if b := r.Take(8); b != nil {
 		return binary.BigEndian.Uint64(b)
@@ -84,7 +84,7 @@ func (r *Reader) ID() (id [16]byte) {
 	return id
 }
 
-// Uvarint reads a number that is not negative.
+// Uvarint reads an unsigned varint.
 func (r *Reader) Uvarint() uint64 {
 	v, n := binary.Uvarint(r.src)
 	if n <= 0 {
@@ -95,7 +95,7 @@ func (r *Reader) Uvarint() uint64 {
 	return v
 }
 
-// Varint reads a number.
+// Varint reads a signed varint.
 func (r *Reader) Varint() int64 {
 	v, n := binary.Varint(r.src)
 	if n <= 0 {
@@ -106,7 +106,7 @@ func (r *Reader) Varint() int64 {
 	return v
 }
 
-// Int32 reads a number of 32 bits.
+// Int32 reads a signed varint that must fit in 32 bits.
 func (r *Reader) Int32() int32 {
 	v := r.Varint()
 	if int64(int32(v)) != v {
@@ -116,8 +116,8 @@ func (r *Reader) Int32() int32 {
 	return int32(v)
 }
 
-// Count reads the length of a list whose elements take at least elementBytes each, so that no list claims more memory
-// than a multiple of the bytes that are really there.
+// Count reads the length of a list whose elements each take at least elementBytes. It fails if the remaining input is too short
+// for that many, so that a corrupt length cannot cause a huge allocation.
 func (r *Reader) Count(elementBytes int) int {
 	n := r.Uvarint()
 	if n > uint64(len(r.src)/elementBytes) {

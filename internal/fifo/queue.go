@@ -1,4 +1,4 @@
-// Package fifo has a queue that does not allocate in the steady state.
+// Package fifo provides a queue that does not allocate in the steady state.
 package fifo
 
 // Queue keeps its items in one slice. The zero Queue is empty. It is not safe for concurrent use.
@@ -35,7 +35,7 @@ func (q *Queue[T]) Take(i int) T {
 	return item
 }
 
-// Extend adds what fill appends to the slice that it is given.
+// Extend adds the items that fill appends to the slice passed to it.
 func (q *Queue[T]) Extend(fill func([]T) []T) { q.items = fill(q.items) }
 
 // Truncate keeps the first n items.

@@ -1,4 +1,5 @@
-// Package logs is the broker's log: a level per component that can change at run time, and an output that never blocks.
+// Package logs provides the broker's logging: a level per component that can change at run time, and an output that never
+// blocks.
 package logs
 
 import (
@@ -18,15 +19,15 @@ func (l Levels) Of(component string) slog.Level {
 	return l[""]
 }
 
-// handler lets through what its component logs.
+// handler filters records by the level of its component.
 type handler struct {
 	slog.Handler
-	plain     slog.Handler // without attributes of a component
+	plain     slog.Handler // the underlying handler, without the component attribute
 	levels    *atomic.Pointer[Levels]
 	component string
 }
 
-// New returns the logger of a component. h must let everything through.
+// New returns the logger of a component. h must accept records of every level.
 func New(h slog.Handler, levels Levels, component string) *slog.Logger {
 	all := &atomic.Pointer[Levels]{}
 	all.Store(&levels)
@@ -38,8 +39,8 @@ func loggerOf(h slog.Handler, levels *atomic.Pointer[Levels], component string) 
 	return slog.New(&handler{Handler: named, plain: h, levels: levels, component: component})
 }
 
-// For returns the logger of another component with the levels of log. A logger that New did not make is returned as it
-// is.
+// For returns a logger for another component that shares the levels of log. If log does not come from New, For returns it
+// unchanged.
 func For(log *slog.Logger, component string) *slog.Logger {
 	if h, ok := log.Handler().(*handler); ok {
 		return loggerOf(h.plain, h.levels, component)
@@ -47,8 +48,8 @@ func For(log *slog.Logger, component string) *slog.Logger {
 	return log
 }
 
-// LevelsOf returns where the levels of log and of all that For made of it are. They may be changed at any time. For a logger
-// that New did not make that is without effect.
+// LevelsOf returns the levels that log shares with all loggers derived from it by For. They may be replaced at any time. If log
+// does not come from New, changing them has no effect.
 func LevelsOf(log *slog.Logger) *atomic.Pointer[Levels] {
 	if h, ok := log.Handler().(*handler); ok {
 		return h.levels

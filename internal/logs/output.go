@@ -15,8 +15,8 @@ import (
 // flushTimeout is how long a stalled reader can delay the end of the process.
 const flushTimeout = 2 * time.Second
 
-// Output is a slog.Handler that never waits for the log's reader: event loops log, too. Lines that the reader does not
-// take are dropped, and a warning gives their number when it reads again. It is safe for concurrent use.
+// Output is a slog.Handler that never waits for the log's reader, because event loops log too. If the reader falls behind,
+// lines are dropped, and a warning reports how many once it reads again. It is safe for concurrent use.
 type Output struct {
 	slog.Handler
 	queue queue
@@ -32,13 +32,14 @@ func NewOutput(w io.Writer, text bool) *Output {
 }
 
 func (o *Output) format(w io.Writer) slog.Handler {
-	if o.text { // quotes what is not printable
+	if o.text { // the text handler already quotes unprintable characters
 		return slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug})
 	}
 	return slog.NewJSONHandler(escape.JSON(w), &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: escapeIDs})
 }
 
-// escapeIDs keeps ids apart whose invalid bytes JSON would all turn into U+FFFD.
+// escapeIDs escapes invalid UTF-8 in string values. JSON would turn every invalid byte into U+FFFD, making different ids look
+// the same.
 func escapeIDs(_ []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindString {
 		a.Value = slog.StringValue(escape.ID(a.Value.String()))
@@ -80,7 +81,7 @@ func (o *Output) DumpGoroutines() {
 	}
 }
 
-// Dropped returns how many lines were dropped by the Output that New made log of, and 0 for any other logger.
+// Dropped returns the number of lines dropped by the Output behind log. It returns 0 unless log was built by New on an Output.
 func Dropped(log *slog.Logger) int64 {
 	if h, ok := log.Handler().(*handler); ok {
 		if o, ok := h.plain.(*Output); ok {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// queueBytesMax bounds the lines that wait for the log's reader. Lines beyond it are dropped.
+// queueBytesMax limits the total size of the lines that wait for the log's reader. Further lines are dropped.
 const queueBytesMax = 1 << 20
 
 // queue is a writer that never blocks or fails. Each Write is one line, which is passed on in order or dropped and counted.
@@ -18,12 +18,12 @@ type queue struct {
 	dropped atomic.Int64
 
 	// Only the goroutine in drain uses these.
-	reported int64 // of dropped
+	reported int64 // how many dropped lines a notice has reported
 	torn     bool  // a failed write left part of a line
 
 	mu    sync.Mutex
 	lines [][]byte
-	bytes int           // of lines and of those being written
+	bytes int           // total size of the queued lines and those being written
 	idle  chan struct{} // closed when drain returns; nil while it does not run
 }
 

@@ -52,7 +52,7 @@ func (r *reader) Read(p []byte) (int, error) {
 }
 
 func (r *reader) detect() {
-	head, _ := r.raw.Peek(max(4, r.raw.Buffered())) // the next read meets the error again
+	head, _ := r.raw.Peek(max(4, r.raw.Buffered())) // on an error, the next read reports it
 	utf16 := bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff"))
 	switch {
 	case bytes.HasPrefix(head, []byte("\ufeff")):

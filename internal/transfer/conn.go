@@ -9,14 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pollInterval is how often the kernel is asked about a connection on which a read or a write waits.
+// pollInterval is how often the kernel's traffic counters are read while a deadline is set.
 const pollInterval = 200 * time.Millisecond
 
-// Watch returns a connection on which a deadline that lies some time ahead passes only once no byte has moved for that long. A
-// deadline in the past takes effect at once, which is how callers interrupt. Transfers that take a while are noted in m.
+// Watch wraps c so that its deadlines act as idle timeouts: a deadline that is d in the future expires only once no byte has
+// been transferred for d. A deadline in the past takes effect at once, which is how callers interrupt I/O. Long transfers are
+// recorded in m as progress.
 //
-// It goes by the kernel's counters, because a write returns long before its bytes have crossed a slow link. So it applies to TCP,
-// also under TLS, and returns any other connection as it is.
+// Progress is read from the kernel's TCP counters, because a write returns long before its bytes have crossed a slow link.
+// Watch therefore works for TCP, with or without TLS, and returns any other connection unchanged.
 func (m *Meter) Watch(c net.Conn) net.Conn {
 	socket := c
 	if secured, ok := c.(*tls.Conn); ok {
@@ -52,8 +53,8 @@ func (c *conn) SetDeadline(t time.Time) error {
 	return c.write.set(t)
 }
 
-// deadline is that of one direction of a connection. Bytes that move in either direction put it off, since a response cannot come
-// before its request has arrived.
+// deadline is the deadline of one direction of a connection. Traffic in either direction extends it, since a response cannot
+// arrive before its request has been sent.
 type deadline struct {
 	meter  *Meter
 	socket *net.TCPConn
@@ -61,10 +62,10 @@ type deadline struct {
 
 	mu      sync.Mutex
 	timer   *time.Timer
-	timeout time.Duration // 0: there is nothing to watch
+	timeout time.Duration // 0 if no future deadline is set
 	due     time.Time
 	seen    traffic
-	moved   bool // since it was set
+	moved   bool // there has been progress since the deadline was set
 }
 
 func (d *deadline) set(t time.Time) error {
@@ -94,9 +95,10 @@ func (d *deadline) poll() {
 		_ = d.apply(d.due) // fails only if the socket is closed
 		return
 	}
-	// A request that is acknowledged at once proves only that the other host runs, so sending counts while there is more to send.
+	// An ACK for a small request proves only that the peer's host is up, so sending counts as progress only while more remains
+	// to be sent.
 	if now.received > d.seen.received || now.acknowledged > d.seen.acknowledged && now.sending {
-		if d.moved { // the first time, it may be a small response that is about to be read
+		if d.moved { // the first progress may be only a small response that is about to be read
 			d.meter.Note()
 		}
 		d.due, d.moved = time.Now().Add(d.timeout), true
@@ -109,10 +111,10 @@ func (d *deadline) poll() {
 	_ = d.apply(d.due) // fails only if the socket is closed
 }
 
-// traffic is what has crossed a socket so far.
+// traffic holds a socket's TCP counters.
 type traffic struct {
 	received, acknowledged uint64 // bytes
-	sending                bool   // some that were written are not acknowledged yet
+	sending                bool   // some written bytes are not acknowledged yet
 }
 
 func trafficOf(socket *net.TCPConn) (t traffic, err error) {

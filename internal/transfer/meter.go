@@ -1,5 +1,5 @@
-// Package transfer makes the timeouts of a network client measure progress, so that a slow link is only slow. A timeout then runs
-// from the last moment at which a transfer moved, or from the end of a pause that the server has asked for.
+// Package transfer turns the timeouts of a network client into idle timeouts, so that a slow link does not cause failures. A
+// timeout runs from the last progress of a transfer, or from the end of a pause that the server requested.
 package transfer
 
 import (
@@ -14,10 +14,10 @@ type Meter struct {
 	last time.Time // in the future during a pause
 }
 
-// Note records that a transfer has moved.
+// Note records that a transfer has made progress.
 func (m *Meter) Note() { m.Pause(0) }
 
-// Pause counts the coming time as progress, because the server has said that the client is to wait.
+// Pause counts the next d as progress, because the server has told the client to wait.
 func (m *Meter) Pause(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -26,7 +26,7 @@ func (m *Meter) Pause(d time.Duration) {
 	}
 }
 
-// Idle returns how much of the time since began has passed after the last progress.
+// Idle returns the time since began or since the last progress, whichever is later.
 func (m *Meter) Idle(began time.Time) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -53,7 +53,8 @@ func (m *Meter) WithTimeout(parent context.Context, timeout time.Duration) (cont
 	return ctx, cancel
 }
 
-// idleContext exists because the contexts of the standard library can only report context.Canceled when they are ended by hand.
+// idleContext is a context that can end with context.DeadlineExceeded on demand. Standard contexts report context.Canceled
+// whenever they are cancelled explicitly.
 type idleContext struct {
 	context.Context
 	done chan struct{}
