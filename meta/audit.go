@@ -7,12 +7,12 @@ import (
 	"millrace/perf"
 )
 
-// audit compares the nodes' states. The leader appends an entry at which every node hashes its snapshot, and the voters send their
-// hashes to everybody.
+// audit detects nodes whose states have diverged. The leader appends an entry at which every node hashes its snapshot, and the
+// voters send their hashes to all members.
 type audit struct {
-	lastAt int64 // tick
+	lastAt int64 // Tick of the last audit.
 	own    stateHash
-	others map[uint64]stateHash // the newest, by member
+	others map[uint64]stateHash // The latest hash from each member.
 }
 
 type stateHash struct{ index, sum uint64 }
@@ -27,7 +27,7 @@ func (l *loop) startAudit() {
 
 func (l *loop) hashState() error {
 	if !l.serving || l.applied+entriesKept < l.hard.GetCommit() {
-		return nil // the others are long past this entry
+		return nil // The other nodes are long past this entry.
 	}
 	state, err := l.state()
 	if err != nil {
@@ -45,7 +45,8 @@ func (l *loop) hashState() error {
 	return nil
 }
 
-// noteHash fails the node if a majority of several voters agrees on another state.
+// noteHash records another voter's hash. It fails this node if a majority of the voters, and at least two, agree on a different
+// state.
 func (l *loop) noteHash(from uint64, h stateHash) {
 	n, sender := l.node, l.roster.find(from)
 	l.audit.others[from] = h

@@ -6,8 +6,8 @@ import (
 	"errors"
 )
 
-// Backup returns the state of the machines, without the members, as of the last applied entry, and that entry's index. It
-// holds the group up while the state is encoded.
+// Backup returns the state of the machines as of the last applied entry, and that entry's index. The state excludes the roster.
+// The Raft loop is blocked while the state is encoded.
 func (n *Node) Backup(ctx context.Context) (index uint64, state []byte, err error) {
 	type backup struct {
 		index uint64
@@ -30,8 +30,9 @@ func LoadBackup(state []byte, machines map[uint8]Machine) error {
 	return restoreSnapshot(state, machines)
 }
 
-// Create makes o.Dir, which must not exist, the directory of a broker alone whose machines are as they are in o. The recovery
-// epoch keeps nodes of the former cluster out once it grows. commit is called when only a rename is left; its error leaves nothing.
+// Create creates o.Dir, which must not exist, as the directory of a standalone broker with the current state of o.Machines. The
+// recovery epoch keeps nodes of the former cluster out if the broker later grows into a cluster. commit is called just before
+// the final rename; if it fails, nothing is left behind.
 func Create(o Options, recovery uint64, commit func() error) error {
 	o.EnsureDefaults()
 	state, err := appendSnapshot(nil, o.Machines)
@@ -40,7 +41,8 @@ func Create(o Options, recovery uint64, commit func() error) error {
 	}
 	made := o
 	made.Dir, made.Sync = o.Dir+".new", true
-	err = restoreCopy(&made, &stateCopy{id: identity{nodeID: o.NodeID, clusterID: o.ClusterID, recovery: recovery}, index: 1, term: 1, state: state})
+	id := identity{nodeID: o.NodeID, clusterID: o.ClusterID, recovery: recovery}
+	err = restoreCopy(&made, &stateCopy{id: id, index: 1, term: 1, state: state})
 	if err == nil {
 		err = commit()
 	}

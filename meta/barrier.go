@@ -6,17 +6,17 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// barrier is a call of Barrier on its way.
+// barrier is a pending call of Barrier.
 type barrier struct {
 	ctx     context.Context
 	passed  chan struct{}
-	askedIn uint64 // term
-	retryAt int64  // tick
-	index   uint64 // to be applied; 0 until the leader has answered
+	askedIn uint64 // Term in which the leader was last asked.
+	retryAt int64  // Tick at which to ask again.
+	index   uint64 // Index that must be applied; 0 until the leader has answered.
 }
 
-// Barrier returns when a quorum has confirmed the leader after the call, and everything committed by then is applied here.
-// It writes nothing, and waits for a leader until ctx ends.
+// Barrier makes a following read linearizable. It returns once a quorum has confirmed the leader after the call began and this
+// node has applied everything committed by then. It writes nothing, and waits for a leader until ctx is done.
 func (n *Node) Barrier(ctx context.Context) error {
 	b := &barrier{ctx: ctx, passed: make(chan struct{})}
 	if err := n.post(ctx, func(l *loop) { l.barriers[l.nextID()] = b }); err != nil {
@@ -26,7 +26,8 @@ func (n *Node) Barrier(ctx context.Context) error {
 	return err
 }
 
-// advanceBarriers releases the barriers that are reached, and asks the leader about those without an index.
+// advanceBarriers releases the barriers whose index has been applied, and sends a ReadIndex request for those that have no
+// index yet.
 func (l *loop) advanceBarriers() {
 	if len(l.barriers) == 0 {
 		return
@@ -48,7 +49,8 @@ func (l *loop) advanceBarriers() {
 	}
 }
 
-// unsureOfCommit covers a gap in the library: a single voter answers ReadIndex before it has committed an entry of its term.
+// unsureOfCommit works around a gap in the Raft library: a single voter answers ReadIndex before it has committed an entry of
+// its term.
 func (l *loop) unsureOfCommit() bool { return l.soleVoter() && !l.leading() }
 
 func (l *loop) confirmBarriers(states []raft.ReadState) {

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// request is something that only the leader can answer. Each may be repeated.
+// request is a query or membership change that only the leader can handle. All requests are idempotent.
 type request struct {
 	ID     uint64
 	Quorum bool
@@ -21,7 +21,7 @@ type request struct {
 
 type reply struct {
 	ID      uint64
-	Done    bool // false: ask again
+	Done    bool // If false, the caller must retry.
 	Refusal string
 	Quorum  Quorum
 	Member  Member
@@ -38,7 +38,7 @@ const (
 	callPause   = 10 * time.Millisecond
 )
 
-// ask repeats a request until the leader has carried it out or refused it.
+// ask retries a request until the leader has carried it out or refused it.
 func (n *Node) ask(ctx context.Context, r request) (reply, error) {
 	for {
 		switch got := n.attempt(ctx, r); {

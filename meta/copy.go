@@ -14,8 +14,8 @@ import (
 	"millrace/perf"
 )
 
-// stateCopy is the state of the machines in a plain file beside the directory, for the case that this is damaged. It is
-// written at snapshots and clean stops, and at a start that finds more than it has.
+// stateCopy is a copy of the machines' state in a plain file next to the directory, for use if the directory is damaged. It is
+// written after each snapshot, on a clean stop, and at startup if the log is ahead of it.
 //
 //	crc u32 of what follows, version u8, index u64, term u64, length of the identity u8, identity, state
 type stateCopy struct {
@@ -62,8 +62,8 @@ func parseCopy(b []byte) (c *stateCopy, err error) {
 	return c, nil
 }
 
-// readCopy returns the copy of a directory, nil where there is none or it is no good, which is only logged: it is a
-// second source.
+// readCopy returns the directory's state copy, or nil if it is missing or unreadable. An unreadable copy is only logged,
+// because the copy is just a fallback.
 func readCopy(o *Options) *stateCopy {
 	c, err := loadCopy(o)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -84,7 +84,8 @@ func loadCopy(o *Options) (c *stateCopy, err error) {
 	return c, nil
 }
 
-// check refuses a copy of which the directory cannot be made again, and returns up to which change this promised to have all.
+// check returns an error if the directory cannot be rebuilt from this copy. Otherwise it returns the highest index that the
+// directory had recorded as durable.
 func (c *stateCopy) check(o *Options) (promised uint64, err error) {
 	path := o.FS.PathJoin(o.Dir, durableName)
 	b, err := readFile(o.FS, path)
@@ -93,7 +94,9 @@ func (c *stateCopy) check(o *Options) (promised uint64, err error) {
 	}
 	promised, ok := parseDurable(b, c.id.clusterID)
 	if !ok {
-		return 0, fmt.Errorf("%s is of another cluster, %s, or %s is damaged too: if the copy is the right one, rename the latter file and repair again", o.Dir+copySuffix, c.id.clusterID, path)
+		return 0, fmt.Errorf("%s is of another cluster, %s, or %s is damaged too: if the copy is the right one, rename the "+
+			"latter file and repair again",
+			o.Dir+copySuffix, c.id.clusterID, path)
 	}
 	if err := restoreSnapshot(c.state, o.Machines); err != nil {
 		return 0, fmt.Errorf("%s: %w", o.Dir+copySuffix, err)
@@ -110,7 +113,7 @@ func readFile(fsys vfs.FS, path string) ([]byte, error) {
 	return io.ReadAll(f)
 }
 
-// write replaces the copy, durably.
+// write atomically and durably replaces the copy.
 func (c *stateCopy) write(o *Options) error {
 	path := o.Dir + copySuffix
 	f, err := createPrivate(o.FS, path+".new")
@@ -136,7 +139,7 @@ func createPrivate(fsys vfs.FS, path string) (vfs.File, error) {
 	if fsys != vfs.Default {
 		return fsys.Create(path, vfs.WriteCategoryUnspecified)
 	}
-	_ = os.Remove(path) // O_EXCL reports a leftover that stays
+	_ = os.Remove(path) // If this fails, O_EXCL reports the leftover file.
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
 	if err != nil {
 		return nil, err
@@ -153,10 +156,10 @@ func syncDir(fsys vfs.FS, dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// foreign tells whether a copy, which may be nil, is of another cluster.
+// foreign reports whether a copy, which may be nil, belongs to another cluster.
 func (l *loop) foreign(c *stateCopy) bool { return c != nil && c.id.clusterID != l.node.id.clusterID }
 
-// saveCopy writes the copy as of what is applied. A failure costs the copy only.
+// saveCopy writes the applied state to the copy. A failure is logged and does not fail the node.
 func (l *loop) saveCopy() {
 	o := &l.node.options
 	if l.applied == 0 {
@@ -166,14 +169,14 @@ func (l *loop) saveCopy() {
 	state, err := l.state()
 	saved := readCopy(o)
 	if err == nil && (saved == nil || l.foreign(saved)) {
-		_, err = o.FS.Stat(o.Dir) // it may have been moved away, and another directory stand in its place
+		_, err = o.FS.Stat(o.Dir) // The directory may have been moved away.
 	}
 	if err == nil && l.serving && l.foreign(saved) {
-		err = errors.New("that of another cluster stands in its place")
+		err = errors.New("the existing copy belongs to another cluster")
 	}
 	if err == nil {
 		c := stateCopy{id: l.node.id, index: l.applied, term: l.appliedTerm, state: state}
-		if !c.equal(saved) { // an idle node stops without the two fsyncs
+		if !c.equal(saved) { // Saves an idle node two fsyncs when it stops.
 			err = c.write(o)
 		}
 	}

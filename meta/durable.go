@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// durableName is the file that says up to which entry the log was synced: crc u32, index u64. It is written after
-	// each sync of the log and synced itself only when it is lowered, so that what is found of it was true at some time, whatever a power
-	// cut left; what the log has less than that was lost to damage.
+	// durableName is the file that records the index up to which the log has been fsynced: crc u32, index u64. It is written
+	// after each fsync of the log, but is itself fsynced only when the index is lowered. After a power failure it may therefore
+	// be too low but never too high, and a log that ends before it has lost entries to damage.
 	durableName  = "durable"
 	durableBytes = 4 + 8
 )
 
-// durable is that file, open. The checksum is seeded with the cluster's id, so that another directory's is no promise.
+// durable is the open durableName file. Its checksum is seeded with the cluster ID, so another cluster's file is not trusted.
 type durable struct {
 	file vfs.File
 	seed uint32
 	log  *slog.Logger
 }
 
-// openDurable opens the file of a directory and returns what it promises, 0 where that is nothing.
+// openDurable opens a directory's durableName file and returns the index recorded in it, or 0 if there is none.
 func openDurable(o *Options, clusterID string) (*durable, uint64, error) {
 	path := o.FS.PathJoin(o.Dir, durableName)
 	f, err := o.FS.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
@@ -50,10 +50,10 @@ func openDurable(o *Options, clusterID string) (*durable, uint64, error) {
 	return d, promised, nil
 }
 
-// parseDurable returns what the file promises. It is not ok where that is another cluster's promise, or a damaged one.
+// parseDurable returns the recorded index. ok is false if the file is damaged or belongs to another cluster.
 func parseDurable(b []byte, clusterID string) (promised uint64, ok bool) {
 	if len(b) < durableBytes || [durableBytes]byte(b) == [durableBytes]byte{} {
-		return 0, true // nothing was written, or a power cut took it
+		return 0, true // Never written, or lost in a power failure.
 	}
 	if binary.BigEndian.Uint32(b) != perf.UpdateCRC32C(perf.UpdateCRC32C(0, []byte(clusterID)), b[4:durableBytes]) {
 		return 0, false
@@ -61,8 +61,9 @@ func parseDurable(b []byte, clusterID string) (promised uint64, ok bool) {
 	return binary.BigEndian.Uint64(b[4:]), true
 }
 
-// set promises the entries up to index. Where it fails an older promise stays, which is as true. Only EIO is returned:
-// an fsync that races with the shutdown of ext4 can succeed and lose its data, and this write is the first to tell.
+// set records that the entries up to index are durable. If the write fails, the previous index remains, which is still correct,
+// so only EIO is returned: an fsync that races with an ext4 shutdown can succeed and lose its data, and this write is the first
+// operation to reveal that.
 func (d *durable) set(index uint64) error {
 	if d == nil || d.file == nil {
 		return nil
@@ -73,12 +74,12 @@ func (d *durable) set(index uint64) error {
 	if _, err := d.file.WriteAt(b[:], 0); errors.Is(err, syscall.EIO) {
 		return err
 	} else if err != nil {
-		d.log.Warn("what the meta log has cannot be noted", "err", errors.Join(err, d.close()))
+		d.log.Warn("durable index of the meta log cannot be recorded", "err", errors.Join(err, d.close()))
 	}
 	return nil
 }
 
-// lower takes back the promise of entries after index, durably, before they are removed.
+// lower durably reduces the recorded index. It must be called before the entries after index are removed.
 func (d *durable) lower(index uint64) error {
 	if err := d.set(index); err != nil || d == nil || d.file == nil {
 		return err
@@ -116,7 +117,7 @@ func checkEnd(o *Options, last, promised uint64) error {
 	return fmt.Errorf("%w: changes %d to %d were acknowledged and are gone from %s: %s", ErrDamaged, last+1, promised, o.Dir, place)
 }
 
-// checkNew refuses to begin anew what has been in use.
+// checkNew refuses to initialize an empty directory if there is evidence that it was in use before.
 func checkNew(o *Options) error {
 	path := o.FS.PathJoin(o.Dir, durableName)
 	if info, err := o.FS.Stat(path); err != nil || info.Size() == 0 {
@@ -127,10 +128,11 @@ func checkNew(o *Options) error {
 			return saved.id.check(o)
 		}
 	}
-	return fmt.Errorf("%w: nothing is left in %s, which %s says was in use (a new cluster needs another data directory)", ErrDamaged, o.Dir, path)
+	return fmt.Errorf("%w: nothing is left in %s, which %s says was in use (a new cluster needs another data directory)",
+		ErrDamaged, o.Dir, path)
 }
 
-// logFault finds where a write-ahead log cannot be read on, nil where it ends well.
+// logFault returns the position and error at which a write-ahead log becomes unreadable. err is nil if the log ends cleanly.
 func logFault(fsys vfs.FS, path string) (position int64, err error) {
 	digits, ok := strings.CutSuffix(fsys.PathBase(path), ".log")
 	number, err := strconv.ParseUint(digits, 10, 64)
@@ -161,7 +163,7 @@ func logFault(fsys vfs.FS, path string) (position int64, err error) {
 	}
 }
 
-// newLogReader calls record.NewReader, whose type of numbers has no name outside of Pebble.
+// newLogReader calls record.NewReader, whose file number type is internal to Pebble and cannot be named here.
 func newLogReader[N ~uint64](make func(io.Reader, N) *record.Reader, r io.Reader, number uint64) *record.Reader {
 	return make(r, N(number))
 }

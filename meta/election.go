@@ -12,16 +12,16 @@ import (
 const (
 	electionTicks  = 10
 	heartbeatTicks = 2
-	// campaignStagger separates the early campaigns of voters, and the attempts of each.
+	// campaignStagger is the delay between the early campaigns of different voters, which avoids split votes.
 	campaignStagger = 15 * time.Millisecond
 )
 
 // election is the state of an election that began early, because the leader's process is known to be gone.
 type election struct {
-	due   <-chan time.Time     // of the next campaign; nil if there is no such election
-	term  uint64               // of the lost leader
-	until time.Time            // then the ticks take over
-	down  map[uint64]time.Time // when a member was last found gone
+	due   <-chan time.Time     // Fires for the next campaign; nil if there is no early election.
+	term  uint64               // Term of the lost leader.
+	until time.Time            // After this time, only the regular election timeout applies.
+	down  map[uint64]time.Time // When each member was last reported down.
 }
 
 // MemberDown reports that a member's process is gone, for example because its port refuses connections. If it was the leader, an
@@ -44,12 +44,13 @@ func (n *Node) MemberDown(ctx context.Context, id uint64) {
 	})
 }
 
-// MajorityDown reports whether so many voters were reported down, and not heard since, that the others are no majority.
+// MajorityDown reports whether so many voters were reported down, and not heard from since, that the rest cannot form a
+// majority.
 func (n *Node) MajorityDown() bool { return n.majorityDown.Load() }
 
 func (l *loop) countDown() {
 	up := slices.DeleteFunc(slices.Clone(l.conf.Voters), l.down)
-	// Followers do not hear from each other, so their reports may be old. A leader that is heard has a majority.
+	// Followers do not hear from each other, so their reports may be stale. Hearing from a leader proves that a majority is up.
 	lead := l.raft.BasicStatus().Lead
 	led := lead != raft.None && lead != l.self() && !l.down(lead)
 	l.node.majorityDown.Store(len(up) <= len(l.conf.Voters)/2 && !led)
@@ -57,8 +58,8 @@ func (l *loop) countDown() {
 
 func (l *loop) down(id uint64) bool { return l.election.down[id].After(l.heard[id]) }
 
-// campaignEarly repeats the pre-vote, which voters ignore until they too have noticed the loss. It ends when the term rises, so as
-// not to disturb a vote that waits for a disk.
+// campaignEarly repeats the pre-vote, which voters ignore until they too have noticed that the leader is gone. It stops once
+// the term rises, so that it does not disrupt a vote that is waiting for a disk write.
 func (l *loop) campaignEarly() {
 	status := l.raft.BasicStatus()
 	l.election.due = nil
@@ -74,8 +75,8 @@ func (l *loop) outranks(other uint64, preVote *raftpb.Message) bool {
 	return l.election.due != nil && l.self() < other && preVote.GetIndex() == l.lastIndex() && preVote.GetLogTerm() == term
 }
 
-// SilenceBeforeElection returns for how long, at least, the previous leader had no quorum when another is elected. That does not
-// hold if it handed over, or was reported down.
+// SilenceBeforeElection returns the minimum time that the previous leader was without a quorum before another is elected. It
+// does not apply if that leader transferred leadership or was reported down.
 func (n *Node) SilenceBeforeElection() time.Duration {
 	return (electionTicks - 1) * n.options.Cluster.Tick
 }
@@ -90,7 +91,7 @@ func (l *loop) silence(id uint64) time.Duration {
 	return time.Since(l.heard[id])
 }
 
-// alive reports whether a member answered within the election timeout and was not found gone since.
+// alive reports whether a member answered within the election timeout and has not been reported down since.
 func (l *loop) alive(id uint64) bool {
 	return l.silence(id) < l.electionTimeout() && !l.down(id)
 }

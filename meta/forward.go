@@ -10,19 +10,19 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A proposal is sent for one term, and only that term's leader appends it, at most once. So it can be repeated freely within the
-// term, and it is certainly lost if an entry of a later term is applied first.
+// A forwarded proposal is tagged with a term, and only that term's leader appends it, at most once. It can therefore be retried
+// freely within the term, and it is known to be lost if an entry of a later term is applied first.
 
-// retryTicks is how long a request to the leader waits before it is repeated.
+// retryTicks is how long to wait before a request to the leader is retried.
 const retryTicks = 3
 
-// origin is what a leader has appended for one process.
+// origin records which proposals the leader has appended for one forwarding process, so that retries are deduplicated.
 type origin struct {
-	floor    uint64 // that process waits for no lower id
+	floor    uint64 // The process no longer waits for IDs below this one.
 	appended map[uint64]struct{}
 }
 
-// take accepts a proposal and those that are queued behind it, up to a round's limits.
+// take accepts p and the proposals queued behind it, up to the limits of one round.
 func (l *loop) take(p *proposal) {
 	for count, bytes := 1, 0; ; count++ {
 		p.id = l.nextID()
@@ -44,10 +44,10 @@ func (l *loop) answer(p *proposal, a answer) {
 
 func errNotLeaderIn(term uint64) error { return fmt.Errorf("%w in term %d", ErrNotLeader, term) }
 
-// submit appends or forwards the unsent proposals, if there is a leader that takes them.
+// submit appends or forwards the unsent proposals, if there is a leader to accept them.
 //
-// A leader's Step appends at once and in the current term. Checking a proposal's term here therefore makes it the term of its
-// entry, and no other node ever sees a late command.
+// On a leader, Step appends immediately and in the current term. The term checked here is therefore the term of the entry, and
+// no other node ever sees a command from an outdated term.
 func (l *loop) submit() {
 	if len(l.unsent) == 0 {
 		return
@@ -91,7 +91,7 @@ func (l *loop) forward(proposals []*proposal) {
 	l.node.metrics.Forwarded.Add(int64(len(proposals)))
 }
 
-// retryProposals forgets the proposals that nobody waits for, and repeats those that may have been dropped.
+// retryProposals drops proposals whose caller has given up, and forwards again those that may have been lost.
 func (l *loop) retryProposals() {
 	status := l.raft.BasicStatus()
 	var due []*proposal
@@ -107,7 +107,7 @@ func (l *loop) retryProposals() {
 	}
 }
 
-// resubmitBefore queues the proposals again that were lost with the terms before the given one.
+// resubmitBefore requeues the pending proposals that were sent in an earlier term, which are now known to be lost.
 func (l *loop) resubmitBefore(term uint64) {
 	for _, p := range l.waiting {
 		if p.sentIn != 0 && p.sentIn < term {
@@ -124,7 +124,8 @@ func parseForward(from uint64, body []byte) (func(*loop), error) {
 	machine, id, _, err := parsePayload(payload)
 	return func(l *loop) {
 		status := l.raft.BasicStatus()
-		if status.RaftState != raft.StateLeader || status.GetTerm() != term || l.roster.find(from) == nil || l.node.options.Machines[machine] == nil {
+		isLeader := status.RaftState == raft.StateLeader && status.GetTerm() == term
+		if !isLeader || l.roster.find(from) == nil || l.node.options.Machines[machine] == nil {
 			return
 		}
 		origins := l.inOffice().origins

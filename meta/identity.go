@@ -8,7 +8,7 @@ import (
 	"fmt"
 )
 
-// Identity says whose a directory is.
+// Identity identifies the cluster and the node that a directory belongs to.
 type Identity struct {
 	ClusterID string // empty for a new directory
 	Recovery  uint64 // the recovery epoch; 0 until Recover or Create
@@ -20,7 +20,7 @@ type Identity struct {
 type identity struct {
 	nodeID    int32
 	clusterID string
-	member    uint64 // 0 for a broker alone
+	member    uint64 // 0 for a standalone broker
 	recovery  uint64
 }
 
@@ -62,14 +62,16 @@ func parseIdentity(src []byte) (identity, error) {
 	return id, nil
 }
 
-// check compares what the directory holds with what the options ask for.
+// check returns ErrIdentity if the stored identity does not match the options.
 func (id identity) check(o *Options) error {
 	if id.member != 0 && o.Cluster == nil && !o.anyNode {
-		return fmt.Errorf("%w: %s belongs to node %d of cluster %s, which cannot run alone; start with --cluster and the addresses of its nodes",
+		return fmt.Errorf("%w: %s belongs to node %d of cluster %s, which cannot run alone; "+
+			"start with --cluster and the addresses of its nodes",
 			ErrIdentity, o.Dir, id.nodeID, id.clusterID)
 	}
 	if id.nodeID != o.NodeID {
-		return fmt.Errorf("%w: %s belongs to node %d of cluster %s, not to node %d; start with node.id=%d, or give node %d a directory of its own",
+		return fmt.Errorf("%w: %s belongs to node %d of cluster %s, not to node %d; "+
+			"start with node.id=%d, or give node %d a directory of its own",
 			ErrIdentity, o.Dir, id.nodeID, id.clusterID, o.NodeID, id.nodeID, o.NodeID)
 	}
 	if o.ClusterID != "" && id.clusterID != o.ClusterID {

@@ -10,28 +10,28 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// leadership is who leads, as this node knows it.
+// leadership is this node's knowledge of who the leader is.
 type leadership struct {
 	known     bool
 	leader    int32
 	leadingIn uint64 // the term, if this node leads and has applied an entry of it
 }
 
-// view is a published leadership.
+// view is a published leadership, with a channel that is closed when it is replaced.
 type view struct {
 	leadership
 	changed chan struct{}
 }
 
-// office is what a leader keeps for the length of its term.
+// office is the state that a leader keeps for the duration of its term.
 type office struct {
 	term     uint64
-	origins  map[uint64]*origin   // by session
-	since    map[uint64]time.Time // when this leader began to expect messages, by member
-	mark     uint64               // applied at the last tick; a member that has it is caught up
-	changing bool                 // a change of membership is in the log and not applied
-	ticked   bool                 // this round includes a tick
-	heir     uint64               // the member that the leadership was last offered to
+	origins  map[uint64]*origin   // Keyed by the forwarding process's session.
+	since    map[uint64]time.Time // When this leader began to expect messages from each member.
+	mark     uint64               // Applied index at the last tick; a member that has it is caught up.
+	changing bool                 // A membership change is in the log but not yet applied.
+	ticked   bool                 // The current round includes a tick.
+	heir     uint64               // The target of the last leadership transfer.
 }
 
 // Leader returns the node id of the leader; ok is false while none is known.
@@ -49,7 +49,8 @@ func (n *Node) Leading() (term uint64, ok bool) {
 // IsLeader is Leading without the term.
 func (n *Node) IsLeader() bool { return n.view.Load().leadingIn != 0 }
 
-// LeadershipChanged returns a channel that is closed at the next change of Leader or Leading. Take it before looking at them.
+// LeadershipChanged returns a channel that is closed at the next change of Leader or Leading. Call it before calling those, so
+// that no change is missed.
 func (n *Node) LeadershipChanged() <-chan struct{} { return n.view.Load().changed }
 
 func (n *Node) publish(now leadership) {
@@ -93,7 +94,7 @@ func (l *loop) leading() bool {
 	return status.RaftState == raft.StateLeader && l.appliedTerm == status.GetTerm() && l.appliedTerm != l.node.resigned.Load()
 }
 
-// inOffice returns the state of the current term.
+// inOffice returns the leader's state for the current term, and resets it if the term has changed.
 func (l *loop) inOffice() *office {
 	if status := l.raft.BasicStatus(); l.office.term != status.GetTerm() {
 		l.office = office{term: status.GetTerm(), origins: map[uint64]*origin{}, since: map[uint64]time.Time{}, mark: l.applied}
@@ -101,7 +102,7 @@ func (l *loop) inOffice() *office {
 	return &l.office
 }
 
-// govern is the leader's work at each tick.
+// govern does the leader's work for one tick.
 func (l *loop) govern() {
 	o := l.inOffice()
 	o.ticked = true
@@ -127,7 +128,8 @@ func (l *loop) stepDown() {
 	_ = l.raft.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(l.self()), Term: new(l.office.term + 1)})
 }
 
-// watchDisk makes a leader resign if a write hangs for so long that the others have elected another. The caller ends the watch.
+// watchDisk makes a leader resign if a write hangs long enough for the others to have elected a new leader. The caller must
+// call the returned function when the write completes.
 func (l *loop) watchDisk() (end func() bool) {
 	n := l.node
 	term, leads := n.Leading()
@@ -141,7 +143,7 @@ func (l *loop) watchDisk() (end func() bool) {
 	}).Stop
 }
 
-// handOver starts a transfer of the leadership, and reports whether one is under way.
+// handOver starts a leadership transfer and reports whether one is in progress.
 func (l *loop) handOver() bool {
 	if status := l.raft.BasicStatus(); status.RaftState != raft.StateLeader || status.LeadTransferee != raft.None {
 		return status.LeadTransferee != raft.None

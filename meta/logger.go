@@ -5,8 +5,8 @@ import (
 	"log/slog"
 )
 
-// raftLogger brings the lines of the Raft library to slog. What it calls information is about every
-// election and is debugging to an operator.
+// raftLogger forwards the Raft library's log to slog. Its info messages cover every step of an election, so they are logged at
+// debug level.
 type raftLogger struct{ logger *slog.Logger }
 
 func (l raftLogger) Debug(v ...any) { l.logger.Debug("raft", "detail", fmt.Sprint(v...)) }

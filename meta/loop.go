@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// What one round of the loop takes from the queue at most.
+// The most that one round of the loop takes from the proposal queue.
 const (
 	roundProposals = 1024
 	roundBytes     = 4 << 20
@@ -23,21 +23,21 @@ type loop struct {
 	node     *Node
 	store    *store
 	raft     *raft.RawNode
-	memory   *raft.MemoryStorage // the log after the snapshot, which the store holds too
-	hard     *raftpb.HardState   // newest, with a commit index that the store may not have yet
+	memory   *raft.MemoryStorage // The log after the snapshot, which is also in the store.
+	hard     *raftpb.HardState   // The latest; the store may not have its commit index yet.
 	conf     *raftpb.ConfState   // nil while a change is being applied
 	roster   roster
 	enrolled Enrollment
 
-	waiting  map[uint64]*proposal // by id, until answered
-	unsent   []*proposal          // those of them that wait for a leader
-	session  uint64               // random; the ids of proposals, barriers and calls count up from it
+	waiting  map[uint64]*proposal // Unanswered proposals, by ID.
+	unsent   []*proposal          // The subset of waiting that has not been sent to a leader.
+	session  uint64               // Random; the IDs of proposals, barriers and calls count up from it.
 	lastID   uint64
 	barriers map[uint64]*barrier
 	calls    map[uint64]*call
 
 	ticks    int64
-	heard    map[uint64]time.Time // last message, by member
+	heard    map[uint64]time.Time // When each member's last message arrived.
 	office   office
 	election election
 	audit    audit
@@ -47,9 +47,9 @@ type loop struct {
 	snapshotIndex uint64
 	snapshotBytes int64
 	logBytes      int64
-	copied        bool // the copy has what the start found
-	fresh         bool // the directory is new, and nothing was proposed so far
-	serving       bool // the start is over
+	copied        bool // The state copy is as recent as the log was at startup.
+	fresh         bool // The directory is new and nothing has been proposed yet.
+	serving       bool // Startup has finished.
 }
 
 // run opens the store, serves proposals and closes the store.
@@ -79,7 +79,7 @@ func (n *Node) run(opened chan<- error) {
 	}
 }
 
-// abandon answers everyone who waits.
+// abandon fails all pending proposals.
 func (l *loop) abandon() {
 	err := ErrClosed
 	if failure := l.node.Failed(); failure != nil {
@@ -90,7 +90,7 @@ func (l *loop) abandon() {
 	}
 }
 
-// serve works until Close or a failure. For a broker alone no clock ticks.
+// serve runs the loop until Close or a failure. A standalone broker has no ticker.
 func (l *loop) serve() error {
 	n := l.node
 	var ticks <-chan time.Time
@@ -120,7 +120,7 @@ func (l *loop) serve() error {
 	}
 }
 
-// round handles everything that waits by now, so that it shares one write and one fsync.
+// round handles all pending events and proposals together, so that they share one write and one fsync.
 func (l *loop) round() error {
 	for range len(l.node.events) {
 		(<-l.node.events)(l)
@@ -139,7 +139,7 @@ func (l *loop) round() error {
 	l.office.ticked = false
 	if l.fresh && l.node.metrics.Proposals.Load() > 0 {
 		l.fresh = false
-		l.saveCopy() // the copy of the start is empty, and would be taken for a new cluster state
+		l.saveCopy() // The copy written at startup is empty and would be mistaken for a new cluster state.
 	}
 	return l.compact()
 }
@@ -159,11 +159,12 @@ func (l *loop) tick() {
 	}
 }
 
-// drive does what Raft has ready until nothing is left: it writes the log, sends messages and applies what is committed.
+// drive processes Raft's Ready until there is none left: it writes the log, sends messages and applies committed entries.
 func (l *loop) drive() error {
 	for l.raft.HasReady() {
 		ready := l.raft.Ready()
-		// An established leader writes in parallel with its followers. Anybody else's messages vouch for what is on disk.
+		// An established leader writes in parallel with its followers. Any other node must write first, because its messages
+		// assert what is on its disk.
 		early := l.leading()
 		if early {
 			l.sendRaft(ready.Messages)
@@ -188,8 +189,8 @@ func (l *loop) drive() error {
 	return nil
 }
 
-// persist writes snapshot, entries and hard state. A hard state that only moved the commit index waits for the next write,
-// unless it commits a change of membership: a restart must not bring back the old voters.
+// persist writes the snapshot, entries and hard state. A hard state that only advances the commit index is deferred to the next
+// write, unless it commits a membership change, because a restart must not bring back the old voters.
 func (l *loop) persist(ready *raft.Ready) error {
 	if ready.HardState != nil {
 		l.hard = ready.HardState
@@ -209,7 +210,7 @@ func (l *loop) persist(ready *raft.Ready) error {
 		return fmt.Errorf("write %d entries: %w", len(ready.Entries), err)
 	}
 	if err := l.store.removed(); err != nil {
-		l.saveCopy() // what was acknowledged is nowhere else any more
+		l.saveCopy() // The acknowledged changes no longer exist anywhere else.
 		return err
 	}
 	for _, e := range ready.Entries {
@@ -246,7 +247,7 @@ func (l *loop) apply(e *raftpb.Entry) error {
 	}
 	machine := l.node.options.Machines[number]
 	if machine == nil {
-		return fmt.Errorf("machine %d, which this program does not have", number)
+		return fmt.Errorf("unknown state machine %d", number)
 	}
 	result, err := applyCommand(machine, command)
 	if err != nil {

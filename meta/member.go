@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Member is a node's place in the Raft group. A node whose cluster state was wiped keeps its node id but becomes a new member.
+// Member describes a node in the Raft group. A node whose cluster state was wiped keeps its node ID but becomes a new member.
 type Member struct {
 	ID      uint64 `json:"id"` // Raft's id
 	NodeID  int32  `json:"node_id"`
-	Address string `json:"address"` // of the peer port; empty for a broker alone
+	Address string `json:"address"` // The peer address; empty for a standalone broker.
 	Rack    string `json:"rack,omitempty"`
-	Voter   bool   `json:"voter,omitempty"` // false: a learner
-	// VotersWanted is the node's setting; the highest among the members counts.
+	Voter   bool   `json:"voter,omitempty"` // False for a learner.
+	// VotersWanted is the node's millrace.meta.voters. The highest value among the members applies.
 	VotersWanted int `json:"voters_wanted"`
 }
 
@@ -23,27 +23,27 @@ type Quorum struct {
 	Leader  int32 // node id; -1 if none is known
 	Term    uint64
 	Commit  uint64
-	Members []MemberProgress // by node id
+	Members []MemberProgress // Sorted by node ID.
 }
 
-// MemberProgress is how far a member's log reaches.
+// MemberProgress describes how far a member has replicated the log.
 type MemberProgress struct {
 	Member
 	Match  uint64        // last index known to be in its log; 0 if unknown
-	Silent time.Duration // since its last message; negative if none has arrived
+	Silent time.Duration // Time since its last message; negative if none has arrived.
 }
 
-// Membership is an immutable view of the members, as of what this node has applied.
+// Membership is an immutable view of the members, as of the last entry that this node applied.
 type Membership struct {
-	Members  []Member // by node id; empty until a new member has its first snapshot
+	Members  []Member // Sorted by node ID; empty until a new member has its first snapshot.
 	Former   []uint64 // ids of members that were removed or replaced
 	Founding bool     // the cluster was founded for three voters and has not had them yet
-	Settled  bool     // no change of voters is under way or due
+	Settled  bool     // no change of voters is in progress or needed
 
 	changed chan struct{}
 }
 
-// Changed is closed when there is a newer view.
+// Changed returns a channel that is closed when there is a newer view.
 func (m *Membership) Changed() <-chan struct{} { return m.changed }
 
 // Membership returns the newest view. It does not block.
@@ -58,15 +58,15 @@ func (n *Node) Quorum(ctx context.Context) (Quorum, error) {
 	return r.Quorum, err
 }
 
-// Admission asks for a place in the cluster.
+// Admission is a node's request to join the cluster.
 type Admission struct {
-	Member   Member  // with a new random ID; a negative NodeID lets the cluster choose
+	Member   Member  // Has a new random ID. A negative NodeID lets the cluster choose.
 	Prefer   int32   // the node id to choose if it was never used
 	Avoid    []int32 // node ids not to choose
-	Replaces uint64  // the member that has this node id now, which the caller found to be gone
+	Replaces uint64  // The member that currently has this node ID, which the caller found to be down.
 }
 
-// Admit adds a learner and returns it with its node id. It may be repeated. ErrRefused says that the node id is taken.
+// Admit adds a learner and returns it with its node ID. It is idempotent. ErrRefused means that the node ID is taken.
 func (n *Node) Admit(ctx context.Context, a Admission) (Member, error) {
 	r, err := n.ask(ctx, request{Admit: &a})
 	return r.Member, err
@@ -78,9 +78,9 @@ func (n *Node) UpdateMember(ctx context.Context, m Member) error {
 	return err
 }
 
-// RemoveMember takes a node out of the group for good. A learner takes a voter's place; without one the voters go from three
-// to one, or five to three. A removal that has begun goes on after ctx has ended. It does nothing for a node that is not a member,
-// and returns ErrRefused for the last one.
+// RemoveMember permanently removes a node from the group. A learner replaces a removed voter; if there is none, the voters
+// shrink from three to one, or from five to three. A removal that has begun continues after ctx is done. RemoveMember does
+// nothing for a node that is not a member, and returns ErrRefused for the last running member.
 func (n *Node) RemoveMember(ctx context.Context, nodeID int32) error {
 	_, err := n.ask(ctx, request{Remove: &nodeID})
 	switch own := nodeID == n.NodeID(); {
@@ -93,8 +93,8 @@ func (n *Node) RemoveMember(ctx context.Context, nodeID int32) error {
 	return n.Barrier(ctx)
 }
 
-// Removed is closed when this node learns that it is no longer a member.
+// Removed returns a channel that is closed when this node learns that it is no longer a member.
 func (n *Node) Removed() <-chan struct{} { return n.removed }
 
-// Dismiss tells the node that it is no longer a member, which its own log may never show.
+// Dismiss notifies the node that it is no longer a member. Its own log may never receive the entry that says so.
 func (n *Node) Dismiss() { n.removeOnce.Do(func() { close(n.removed) }) }

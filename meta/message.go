@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Transport carries messages to the Deliver of other members. It may drop, repeat and reorder them. Its methods must not block,
-// and take over the message.
+// Transport carries messages to Deliver on other members. It may drop, duplicate and reorder them. Its methods must not block,
+// and they take ownership of the message.
 type Transport interface {
 	// Send reports whether the message was queued.
 	Send(to uint64, message []byte) bool
@@ -32,8 +32,8 @@ const (
 	kindHash    = 5
 )
 
-// Deliver takes over a message from another member. It blocks while the node is busy. An error means that the message is malformed
-// or that the node or ctx has ended.
+// Deliver takes ownership of a message from another member. It blocks while the node is busy. An error means that the message
+// is malformed, the node has stopped, or ctx is done.
 func (n *Node) Deliver(ctx context.Context, from uint64, message []byte) error {
 	event, err := parseMessage(from, message)
 	if err != nil {
@@ -71,10 +71,10 @@ func parseMessage(from uint64, message []byte) (func(*loop), error) {
 		}
 		return func(l *loop) { l.noteHash(from, h) }, nil
 	}
-	return func(*loop) {}, nil // of a newer version
+	return func(*loop) {}, nil // Ignore kinds added by a newer version.
 }
 
-// step gives Raft a message, except those that must not reach it.
+// step passes a message to Raft, unless it is one that must be dropped.
 func (l *loop) step(from uint64, m *raftpb.Message) {
 	drop := false
 	if m.GetTo() != l.self() {
@@ -99,7 +99,7 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 		}
 	}
 	if !drop {
-		_ = l.raft.Step(m) // refuses only what is not from a member
+		_ = l.raft.Step(m) // Fails only for messages that are not from a member.
 	}
 }
 
@@ -110,7 +110,7 @@ func (l *loop) sendRaft(messages []*raftpb.Message) {
 	for _, m := range messages {
 		to := m.GetTo()
 		if m.GetType() == raftpb.MsgHeartbeat && !l.office.ticked && slices.Contains(l.conf.Learners, to) {
-			continue // every barrier of every node makes a round of heartbeats, which only voters need
+			continue // Every barrier triggers a round of heartbeats, which only voters need.
 		}
 		message, err := proto.MarshalOptions{}.MarshalAppend([]byte{kindRaft}, m)
 		if err != nil {
@@ -161,7 +161,7 @@ func appendWords(dst []byte, words ...uint64) []byte {
 	return dst
 }
 
-// cutWords reads what appendWords wrote and returns what follows.
+// cutWords reads the integers that appendWords wrote and returns the remaining bytes.
 func cutWords(src []byte, words ...*uint64) (rest []byte, ok bool) {
 	if len(src) < 8*len(words) {
 		return nil, false

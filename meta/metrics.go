@@ -2,22 +2,22 @@ package meta
 
 import "sync/atomic"
 
-// Metrics count what the node does. All are safe to read at any time.
+// Metrics holds the node's counters and gauges. All are safe to read at any time.
 type Metrics struct {
-	Proposals      atomic.Int64 // taken
+	Proposals      atomic.Int64 // proposals accepted
 	ProposalsBytes atomic.Int64
 	Applied        atomic.Int64 // index of the last applied entry
-	Writes         atomic.Int64 // of the log; synced where Options.Sync asks for it
-	Snapshots      atomic.Int64 // taken since the start
-	SnapshotBytes  atomic.Int64 // of the last one
-	LogEntries     atomic.Int64 // since the last snapshot
+	Writes         atomic.Int64 // log writes, each fsynced if Options.Sync is set
+	Snapshots      atomic.Int64 // snapshots taken since startup
+	SnapshotBytes  atomic.Int64 // size of the last snapshot
+	LogEntries     atomic.Int64 // entries since the last snapshot
 	LogBytes       atomic.Int64
 	Waiting        atomic.Int64 // proposals without an answer, at most the queue and one batch
 
 	Term              atomic.Int64
 	Commit            atomic.Int64 // index of the last entry known to be committed
-	LeaderChanges     atomic.Int64 // leaders seen since the start
-	Forwarded         atomic.Int64 // proposals sent to the leader, repeats included
+	LeaderChanges     atomic.Int64 // leaders seen since startup
+	Forwarded         atomic.Int64 // proposals sent to the leader, including retries
 	MessagesSent      atomic.Int64
 	MessagesDropped   atomic.Int64 // because the queue to a member was full
 	SnapshotsSent     atomic.Int64

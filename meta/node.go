@@ -14,18 +14,19 @@ import (
 )
 
 const (
-	// proposalsQueued bounds the proposals that wait for the loop; further ones block in Propose.
+	// proposalsQueued limits the proposals queued for the loop; further ones block in Propose.
 	proposalsQueued = 4096
-	// eventsQueued bounds the messages and requests that wait for the loop.
+	// eventsQueued limits the messages and requests queued for the loop.
 	eventsQueued = 256
-	// reserveBytes of room are kept for what was taken already: what is on its way cannot be refused any more, and waits.
+	// reserveBytes is the free disk space below which new proposals are refused. It is kept for proposals already accepted,
+	// which can no longer be refused and would have to wait.
 	reserveBytes = 1 << 20
 )
 
 // Node is this process's member of the group. All methods are safe for concurrent use.
 type Node struct {
 	options    Options
-	fence      *lsm.Fence // under the store; frozen exactly when the node has failed
+	fence      *lsm.Fence // Wraps the store's files; frozen exactly when the node has failed.
 	id         identity
 	events     chan func(*loop) // run by the loop
 	proposals  chan *proposal
@@ -36,30 +37,30 @@ type Node struct {
 	members    atomic.Pointer[Membership]
 	removed    chan struct{}
 	removeOnce sync.Once
-	term       atomic.Uint64 // of the last applied entry
+	term       atomic.Uint64 // term of the last applied entry
 	metrics    Metrics
-	found      uint64 // last entry that the start found
+	found      uint64 // index of the last entry in the log at startup
 	foundTerm  uint64
 	closeErr   error // written before done is closed
 
 	view     atomic.Pointer[view]
-	viewMu   sync.Mutex    // orders its writers
+	viewMu   sync.Mutex    // serializes writers of view
 	resigned atomic.Uint64 // a term in which this node no longer acts as leader
 
 	majorityDown atomic.Bool
 }
 
-// proposal is one command on its way; answer has room for the one answer.
+// proposal is a command in flight. Its answer channel is buffered for the single answer.
 type proposal struct {
 	machine uint8
 	command []byte
-	fenced  bool // valid only in term
+	fenced  bool // The command is valid only in the term below.
 	term    uint64
 	answer  chan answer
 	ctx     context.Context
 
 	id      uint64
-	sentIn  uint64 // the only term in which it can enter the log; 0: not sent
+	sentIn  uint64 // the only term in which it can enter the log; 0 if not sent yet
 	retryAt int64  // tick at which it is forwarded again
 }
 
@@ -68,9 +69,9 @@ type answer struct {
 	err    error
 }
 
-// Open opens or makes the directory, restores the machines from snapshot and log, and returns. A single voter
-// then leads and has applied its whole log. ErrInUse, ErrIdentity and ErrDamaged tell apart
-// what an operator can repair.
+// Open opens or creates the directory and restores the machines from the snapshot and the log. When it returns, a single voter
+// is the leader and has applied its whole log. ErrInUse, ErrIdentity and ErrDamaged identify the failures that an operator can
+// fix.
 func Open(ctx context.Context, o Options) (*Node, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -121,24 +122,25 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	return nil, fmt.Errorf("open meta node: %w", err)
 }
 
-// Propose replicates a command and returns the machine's result. It blocks until the command is applied
-// here and, with Options.Sync, on disk. A follower forwards it, and waits for a leader if need be; it is never applied twice.
-// Errors: ErrTooLarge and ErrShort; the cause of ctx, ErrUnknownOutcome, ErrClosed and ErrFailed,
-// after which the command may or may not have been applied. command must not be changed before Propose
-// returns, nor after an error.
+// Propose replicates a command and returns the machine's result. It blocks until the command is applied on this node and,
+// with Options.Sync, is on disk. A follower forwards the command, waiting for a leader if necessary. A command is never
+// applied twice.
+//
+// After ErrTooLarge or ErrShort, the command was not applied. After ErrUnknownOutcome, ErrClosed, ErrFailed or the cause
+// of ctx, it may or may not have been. command must not be modified before Propose returns, nor after an error.
 func (n *Node) Propose(ctx context.Context, machine uint8, command []byte) ([]byte, error) {
 	return n.propose(ctx, &proposal{machine: machine, command: command})
 }
 
-// ProposeIn is Propose for a role that belongs to the leader, such as a coordinator, whose commands follow from state that it
-// loaded in a term (see Term). The command enters the log in that term or not at all; in any other term the error is
-// ErrNotLeader, even if this node leads again.
+// ProposeIn is like Propose, for a component that runs only on the leader, such as a coordinator, and whose commands depend on
+// state that it loaded in a given term (see Term). The command enters the log in that term or not at all. In any other term the
+// error is ErrNotLeader, even if this node is the leader again.
 func (n *Node) ProposeIn(ctx context.Context, term uint64, machine uint8, command []byte) ([]byte, error) {
 	return n.propose(ctx, &proposal{machine: machine, command: command, fenced: true, term: term})
 }
 
-// Term returns the term of the last applied entry, so the machines hold everything from earlier terms. A role reads it before
-// it loads its state.
+// Term returns the term of the last applied entry, so the machines reflect everything from earlier terms. A caller of ProposeIn
+// reads it before loading its state.
 func (n *Node) Term() uint64 { return n.term.Load() }
 
 func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
@@ -190,14 +192,14 @@ func (n *Node) await(ctx context.Context, p *proposal) (result []byte, err error
 		}
 	}
 	select {
-	case a := <-p.answer: // it came just before the end
+	case a := <-p.answer: // The answer arrived just before the error.
 		return a.result, a.err
 	default:
 		return nil, err
 	}
 }
 
-// post hands the loop something to do.
+// post queues event to run on the loop.
 func (n *Node) post(ctx context.Context, event func(*loop)) error {
 	select {
 	case n.events <- event:
@@ -211,7 +213,7 @@ func (n *Node) post(ctx context.Context, event func(*loop)) error {
 	}
 }
 
-// receive waits for a value, the end of the node or that of ctx.
+// receive waits for a value from the channel, and gives up if the node stops or fails or ctx is done.
 func receive[T any](ctx context.Context, n *Node, from <-chan T) (value T, err error) {
 	select {
 	case value = <-from:
@@ -225,7 +227,8 @@ func receive[T any](ctx context.Context, n *Node, from <-chan T) (value T, err e
 	return value, err
 }
 
-// admits is Waiting, except that one of several nodes may use its reserve: it needs commands to hand its partitions over.
+// admits is like Waiting, except that a node in a cluster may use its disk reserve, because it needs to propose commands to
+// hand its partitions over.
 func (n *Node) admits() error {
 	if len(n.Members()) > 1 && n.fence.Waiting() == nil {
 		return nil
@@ -233,8 +236,8 @@ func (n *Node) admits() error {
 	return n.Waiting()
 }
 
-// Waiting returns an ErrShort that says why no proposal is taken for now, nil where they are: the log waits for something
-// that the host is short of, or would soon. It does not block.
+// Waiting returns nil if proposals are being accepted, and otherwise an ErrShort with the reason: the log is blocked on a
+// resource that the host is short of, or the disk is nearly full. It does not block.
 func (n *Node) Waiting() error {
 	if err := n.fence.Waiting(); err != nil {
 		return fmt.Errorf("%w: %w", ErrShort, err)
@@ -245,7 +248,7 @@ func (n *Node) Waiting() error {
 	return nil
 }
 
-// ended returns why no proposal is taken any more, nil if they are.
+// ended returns ErrFailed or ErrClosed if the node has permanently stopped accepting proposals, and otherwise nil.
 func (n *Node) ended() error {
 	if err := n.Failed(); err != nil {
 		return fmt.Errorf("%w: %w", ErrFailed, err)
@@ -261,22 +264,22 @@ func (n *Node) ended() error {
 // ClusterID returns the cluster's id, a uuid in 22 characters of base64.
 func (n *Node) ClusterID() string { return n.id.clusterID }
 
-// Identity returns whose the directory is.
+// Identity returns the cluster and node that the directory belongs to.
 func (n *Node) Identity() Identity { return n.id.public() }
 
 // NodeID returns this node's id.
 func (n *Node) NodeID() int32 { return n.options.NodeID }
 
-// Failed returns what made the node stop taking proposals, nil if nothing did.
+// Failed returns the error that failed the node, or nil.
 func (n *Node) Failed() error { return n.fence.Failed() }
 
-// FailedSignal is closed when the node fails; see Failed.
+// FailedSignal returns a channel that is closed when the node fails; see Failed.
 func (n *Node) FailedSignal() <-chan struct{} { return n.failed }
 
 // Metrics returns the node's counters.
 func (n *Node) Metrics() *Metrics { return &n.metrics }
 
-// GiveUp ends what waits until there is room again, as a failure of the node. A stop begins with it.
+// GiveUp makes writes that are waiting for disk space fail, which fails the node. It is the first step of a shutdown.
 func (n *Node) GiveUp() { n.fence.GiveUp() }
 
 // Close answers pending proposals with ErrClosed, closes the store and returns its error. A node that has failed is closed

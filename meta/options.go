@@ -14,70 +14,71 @@ import (
 // in the same order give the same state and the same results on every node and on every replay. All calls
 // come from one goroutine.
 type Machine interface {
-	// Apply applies one command and returns what its proposer gets. It does not keep the slice. A refusal is
-	// a result. An error is only for a command that cannot be read, and stops the node, as a panic does: going
-	// on would let this node's state differ from that of others.
+	// Apply applies one command and returns the result for its proposer. It must not retain the slice. A refused command is
+	// reported in the result. An error is only for a command that cannot be decoded. Like a panic it fails the node, because
+	// continuing would let this node's state diverge from the others.
 	Apply(command []byte) (result []byte, err error)
 	// Snapshot appends the whole state to dst.
 	Snapshot(dst []byte) ([]byte, error)
-	// Restore replaces the state by that of a snapshot. It does not keep the slice.
+	// Restore replaces the state with that of a snapshot. It must not retain the slice.
 	Restore(snapshot []byte) error
 }
 
-// CommandBytesMax bounds one command.
+// CommandBytesMax is the maximum size of one command.
 const CommandBytesMax = 64 << 20
 
-// Options configure a Node. EnsureDefaults fills what is zero, Validate reports every fault at once.
+// Options configure a Node. EnsureDefaults fills in the fields that are zero.
 type Options struct {
-	Dir       string // of the group's log and state; made if missing
-	FS        vfs.FS // default: the operating system's
-	NodeID    int32  // 0 or more; the directory remembers it
-	ClusterID string // empty: that of the directory, a new one for a new directory
+	Dir       string // Holds the log and the state; created if missing.
+	FS        vfs.FS // Defaults to the operating system's file system.
+	NodeID    int32  // 0 or more; stored in the directory.
+	ClusterID string // If empty, the directory's ID is used, or a new one is generated.
 	Machines  map[uint8]Machine
-	Sync      bool // sync the log before a proposal is answered
+	Sync      bool // Whether the log is fsynced before a proposal is answered.
 	Logger    *slog.Logger
-	// Watch, where set, is given Node.Waiting early: Open waits too.
+	// Watch, if set, receives Node.Waiting before the store is opened, because Open itself may wait for disk space.
 	Watch func(waiting func() error)
 
-	// SnapshotEntries and SnapshotBytes are how long the log gets before a snapshot of the machines
-	// replaces it; default 10,000 entries and 4 MiB. A log shorter than the last snapshot is kept in any
-	// case, so that large states are not written again and again.
+	// SnapshotEntries and SnapshotBytes are the log length at which a snapshot of the machines replaces the log. They default
+	// to 10,000 entries and 4 MiB. A log that is smaller than the last snapshot is always kept, so that a large state is not
+	// rewritten too often.
 	SnapshotEntries int
 	SnapshotBytes   int64
 
-	// Cluster is nil for a broker alone. With it, Enroll decides NodeID and ClusterID.
+	// Cluster is nil for a standalone broker. If it is set, Enroll determines NodeID and ClusterID.
 	Cluster *ClusterOptions
-	// Member tells RepairDir that the directory is a cluster member's, even if what would show that is damaged.
+	// Member tells RepairDir that the directory belongs to a cluster member, even if the files that would show this are
+	// damaged.
 	Member bool
 
 	recovery   uint64 // become the only voter, under this recovery epoch
 	onRecovery func()
-	anyNode    bool // take the node id of the directory
+	anyNode    bool // use the node ID stored in the directory
 	wholeLog   bool // also apply the entries beyond the stored commit index, which lags on a member
-	used       bool // the directory is no new one
+	used       bool // the directory is known not to be new
 }
 
-// ClusterOptions make a node one of several.
+// ClusterOptions configure a Node as a member of a cluster.
 type ClusterOptions struct {
 	Transport Transport
-	// Enroll is called once by Open with what the directory holds, and returns who the node is. It may block.
+	// Enroll is called once by Open with the identity stored in the directory, and returns the node's enrollment. It may block.
 	Enroll func(stored Identity) (Enrollment, error)
 
-	Tick          time.Duration // default 100 ms; an election begins after 10 to 20
-	SilenceMax    time.Duration // after which a learner replaces a voter; default 5 minutes
-	AuditInterval time.Duration // between comparisons of the nodes' states; default 1 minute
+	Tick          time.Duration // Default 100 ms. An election begins after 10 to 20 ticks.
+	SilenceMax    time.Duration // How long a voter may be silent before a learner replaces it; default 5 minutes.
+	AuditInterval time.Duration // Time between comparisons of the nodes' states; default 1 minute.
 }
 
-// Enrollment is a node's place in its cluster. For a new directory it is what Admit returned or, to found a cluster, one without
-// ClusterID and Member.ID.
+// Enrollment identifies a node within its cluster. For a new directory it holds the result of Admit or, to found a cluster,
+// leaves ClusterID and Member.ID unset.
 type Enrollment struct {
 	ClusterID string
 	Recovery  uint64
 	Member    Member
-	Founding  bool // of a founder: the cluster is incomplete until it has three voters
+	Founding  bool // Set by a founder whose cluster is incomplete until it has three voters.
 }
 
-// EnsureDefaults fills what is zero.
+// EnsureDefaults sets the fields that are zero to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -98,7 +99,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports every fault at once.
+// Validate reports all invalid options in one error.
 func (o *Options) Validate() error {
 	var faults []error
 	if o.Dir == "" {
@@ -114,7 +115,8 @@ func (o *Options) Validate() error {
 		faults = append(faults, fmt.Errorf("machine number %d is reserved", rosterMachine))
 	}
 	if o.Cluster != nil && !o.Sync {
-		faults = append(faults, errors.New("millrace.meta.fsync=false is not allowed in a cluster, where a forgotten vote can elect two leaders: remove the setting"))
+		faults = append(faults, errors.New("millrace.meta.fsync=false is not allowed in a cluster, where a forgotten vote "+
+			"can elect two leaders: remove the setting"))
 	}
 	if o.SnapshotEntries < 0 || o.SnapshotBytes < 0 {
 		faults = append(faults, errors.New("snapshot limits are negative"))

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// An entry of the log holds one proposal: version, number of the machine, id of the proposal, command. The
-// id lets the node that proposed find who waits.
+// A log entry holds one proposal: version, machine number, proposal ID and command. The ID lets the proposing node find the
+// waiting caller.
 const (
 	payloadVersion     = 1
 	payloadHeaderBytes = 10
@@ -25,13 +25,14 @@ func parsePayload(src []byte) (machine uint8, id uint64, command []byte, err err
 		return 0, 0, nil, fmt.Errorf("entry of %d bytes is too short", len(src))
 	}
 	if src[0] != payloadVersion {
-		return 0, 0, nil, fmt.Errorf("entry version %d is unknown (this program knows %d): a newer program wrote it", src[0], payloadVersion)
+		return 0, 0, nil, fmt.Errorf("entry version %d is unknown (this program knows %d): a newer program wrote it",
+			src[0], payloadVersion)
 	}
 	return src[1], binary.BigEndian.Uint64(src[2:]), src[payloadHeaderBytes:], nil
 }
 
-// snapshotVersion is the version of a snapshot: version, then for each machine its number, the length of
-// its state u64, and the state.
+// snapshotVersion is the format version of a snapshot. A snapshot consists of the version and then, for each machine, its
+// number, the length of its state (u64) and the state.
 const snapshotVersion = 1
 
 func appendSnapshot(dst []byte, machines map[uint8]Machine) ([]byte, error) {
@@ -50,8 +51,7 @@ func appendSnapshot(dst []byte, machines map[uint8]Machine) ([]byte, error) {
 	return dst, nil
 }
 
-// restoreSnapshot gives each machine its state. A machine that the snapshot does not know, since it was
-// added later, keeps its empty state.
+// restoreSnapshot restores each machine's state. A machine that was added after the snapshot was written keeps its empty state.
 func restoreSnapshot(src []byte, machines map[uint8]Machine) error {
 	if len(src) == 0 || src[0] != snapshotVersion {
 		return fmt.Errorf("snapshot begins with %x, not with version %d: it is damaged or was written by a newer program",

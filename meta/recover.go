@@ -10,9 +10,9 @@ import (
 // Survivor describes the cluster state of a stopped member, or of a single broker, which has no Members.
 type Survivor struct {
 	Identity
-	Term, Index uint64 // of its last entry; the survivor with the highest pair has lost least
+	Term, Index uint64 // Of its last entry. The survivor with the highest pair has lost the least.
 	Members     []Member
-	FromCopy    bool // its log is gone, and only the older copy is left
+	FromCopy    bool // The log is gone and only the older state copy is left.
 }
 
 // ReadSurvivor reads a directory that is not in use, and changes nothing. Options are used as by RepairDir.
@@ -44,8 +44,9 @@ func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
 	return nil, fmt.Errorf("%s holds no cluster state: name the data directory of a node that has run", o.Dir)
 }
 
-// Recover makes the survivor the only voter of its cluster, with everything in its log; a single broker stays one. amend may change the machines before they
-// are saved. The new recovery epoch is taken from the clock, so that two recoveries of one cluster never accept each other's nodes.
+// Recover makes the survivor the only voter of its cluster and commits everything in its log. A standalone broker stays
+// standalone. amend may change the machines before they are saved. The new recovery epoch is taken from the clock, so that two
+// recoveries of one cluster never accept each other's nodes.
 func Recover(ctx context.Context, o Options, s *Survivor, amend func()) error {
 	o.onRecovery = amend
 	o.EnsureDefaults()

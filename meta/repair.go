@@ -1,3 +1,4 @@
+// Repair describes the repair that was, or would be, applied to a directory.
 package meta
 
 import (
@@ -18,20 +19,21 @@ import (
 )
 
 // Repair says what became, or would become, of a directory.
-type Repair struct {
-	Damage error  // why Open refuses it; nil: it does not, and nothing is to be done
-	From   string // what the directory is made of again
-	Aside  string // where the damaged files are kept
+type Repair struct { // Why Open refuses the directory; nil if no repair is needed.
+	Damage error  // Describes the source that the directory is rebuilt from.
+	From   string // Where the damaged files are kept.
+	// Rejoin means that nothing is rebuilt, because the node is a member and gets the state from its cluster.
+	Aside string
 
-	Rejoin bool // nothing is made again: the node is a member, and gets the state from its cluster
+	Rejoin bool // Index of the entry to drop, or 0.
 
 	skip uint64 // index of the entry to drop; 0: none
 }
 
-// RepairDir finds out whether Open would refuse the directory as damaged and, where apply is set, makes it of the
-// newest state that can still be had: what Pebble reads of it, or the copy beside it. NodeID and ClusterID of the
-// options are not looked at, the machines are used up. Errors: ErrInUse; whatever else Open refuses the directory for;
-// that nothing can be had.
+// RepairDir checks whether Open would refuse the directory as damaged. If so and apply is set, it rebuilds the directory from
+// the newest state available: either what Pebble can still read, or the state copy. It ignores o.NodeID and o.ClusterID, and
+// leaves o.Machines unfit for further use. It fails with ErrInUse, with any error of Open other than damage, or if no state can
+// be recovered.
 func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	o.EnsureDefaults()
 	o.Sync, o.anyNode, o.ClusterID = true, true, ""
@@ -55,7 +57,8 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	read, err := openClone(ctx, o, nil, needless)
 	r.Rejoin = o.Member || saved != nil && saved.id.member != 0 || err == nil && read.id.member != 0
 	if r.Rejoin {
-		// A member that forgot entries or a vote must not count as that member again. The copy stays, for Recover.
+		// A member that has lost entries or a vote must not rejoin under the same member ID. The state copy is kept for
+		// Recover.
 		if !apply {
 			return r, nil
 		}
@@ -85,8 +88,8 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	return r, r.apply(&o, saved)
 }
 
-// Peek fills the machines of the options from a directory, which it neither locks nor changes. It may fail while a broker
-// writes there.
+// Peek loads the state in a directory into o.Machines without locking or changing the directory. It may fail while a broker is
+// writing there.
 func Peek(ctx context.Context, o Options) error {
 	o.EnsureDefaults()
 	o.Sync, o.anyNode, o.used, o.wholeLog = true, true, true, true
@@ -96,14 +99,14 @@ func Peek(ctx context.Context, o Options) error {
 
 func asideName(dir string) string { return fmt.Sprintf("%s.damaged-%d", dir, time.Now().UnixMilli()) }
 
-// needless tells the files that a repaired directory does without: the lock, what was promised, and the settings that Pebble
-// compares with its own.
+// needless reports whether a repaired directory omits this file: the lock, the durable index, and Pebble's OPTIONS files, which
+// Pebble would compare with its own options.
 func needless(name string) bool {
 	return name == "LOCK" || name == durableName || strings.HasPrefix(name, "OPTIONS-")
 }
 
-// openClone opens a copy of the directory without some of its files in memory, beside the saved copy, which may be nil, and
-// returns the node, closed.
+// openClone opens and closes a node on an in-memory clone of the directory, and returns the closed node. The clone omits the
+// files that without matches, and has saved, which may be nil, as its state copy.
 func openClone(ctx context.Context, o Options, saved *stateCopy, without func(name string) bool) (*Node, error) {
 	memory := vfs.NewMem()
 	real := o.FS
@@ -127,7 +130,7 @@ func openClone(ctx context.Context, o Options, saved *stateCopy, without func(na
 	return n, n.Close()
 }
 
-// apply builds the new directory beside the old one and puts it into its place.
+// apply builds the new directory next to the old one and then swaps it in.
 func (r *Repair) apply(o *Options, saved *stateCopy) error {
 	made := *o
 	made.Dir = o.Dir + ".new"
@@ -161,7 +164,7 @@ func (r *Repair) apply(o *Options, saved *stateCopy) error {
 		return fmt.Errorf("put %s into place: %w", made.Dir, err)
 	}
 	if saved == nil {
-		// Last, so that a crash between the two names does not look like a directory that was never used.
+		// Remove the copy last, so that a crash between the two renames does not look like a directory that was never used.
 		if err := o.FS.Remove(o.Dir + copySuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -169,7 +172,7 @@ func (r *Repair) apply(o *Options, saved *stateCopy) error {
 	return syncDir(o.FS, o.FS.PathDir(o.Dir))
 }
 
-// restoreCopy makes a new directory of a copy.
+// restoreCopy creates a new directory from a state copy.
 func restoreCopy(o *Options, c *stateCopy) error {
 	return editStore(o, func(s *store) error {
 		return s.bootstrap(c.id, &raftpb.SnapshotMetadata{Index: &c.index, Term: &c.term,

@@ -11,11 +11,11 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// rosterMachine is the roster's number in a snapshot. A broker alone has none.
+// rosterMachine is the roster's machine number in a snapshot. A standalone broker has no roster.
 const rosterMachine = 0
 
-// roster is the replicated list of members. Every change of Raft's configuration carries the whole new roster; who votes is
-// recorded by Raft alone.
+// roster is the replicated list of members. Every Raft configuration change carries the whole new roster. Which members vote is
+// recorded only in Raft's configuration.
 type roster struct {
 	Members  []seat           `json:"members"`
 	Former   map[uint64]int32 `json:"former,omitempty"` // node ids by member id
@@ -90,7 +90,7 @@ func change(kind raftpb.ConfChangeType, id uint64) *raftpb.ConfChangeSingle {
 	return &raftpb.ConfChangeSingle{Type: kind.Enum(), NodeId: &id}
 }
 
-// changeMembers proposes a change unless another is under way, so each roster is derived from the one before.
+// changeMembers proposes a membership change unless another is in progress, so that each roster derives from the previous one.
 func (l *loop) changeMembers(next roster, changes ...*raftpb.ConfChangeSingle) {
 	if o := l.inOffice(); !o.changing && !l.joint() {
 		o.changing = l.raft.ProposeConfChange(&raftpb.ConfChangeV2{Changes: changes, Context: appendJSON(nil, next)}) == nil
@@ -104,7 +104,7 @@ func (l *loop) applyMembers(e *raftpb.Entry) error {
 	if e.GetType() != raftpb.EntryConfChangeV2 || len(l.roster.Members) == 0 || proto.Unmarshal(e.Data, c) != nil {
 		return errors.New("a change of membership that this program cannot read")
 	}
-	if len(c.Context) > 0 { // the end of a joint change has none
+	if len(c.Context) > 0 { // The entry that leaves a joint configuration has no roster.
 		if err := l.roster.Restore(c.Context); err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// entryError says that an entry of the log is intact on disk but cannot be applied.
+// entryError means that a log entry is intact on disk but cannot be applied.
 type entryError struct {
 	index     uint64
 	soleVoter bool // no other voter has applied it, so it may be skipped
@@ -24,10 +24,12 @@ func (e *entryError) Unwrap() error { return e.err }
 
 func (e *entryError) advice(dataDir string) string {
 	if !e.soleVoter {
-		return "the entry cannot be skipped because this node is not the only voter or has learners: run the version of millrace that wrote it"
+		return "the entry cannot be skipped because this node is not the only voter or has learners: " +
+			"run the version of millrace that wrote it"
 	}
 	return fmt.Sprintf("if a newer version of millrace wrote the entry, run that version; otherwise "+
-		"`millrace inspect --repair --skip-entry %d --data-dir %s` with --dry-run=false drops the entry and keeps all others", e.index, dataDir)
+		"`millrace inspect --repair --skip-entry %d --data-dir %s` with --dry-run=false drops the entry and keeps all others",
+		e.index, dataDir)
 }
 
 // SkipEntry drops the entry at which Open fails; without apply it only checks that it could. The caller must name the entry,
@@ -52,14 +54,15 @@ func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repai
 	case !errors.As(err, &entry) || entry.index != index || !entry.soleVoter:
 		return nil, fmt.Errorf("entry %d is not skipped: %w", index, err)
 	}
-	r := &Repair{Damage: entry, From: fmt.Sprintf("its log without entry %d, whose change is lost", index), Aside: asideName(o.Dir), skip: index}
+	from := fmt.Sprintf("its log without entry %d, whose change is lost", index)
+	r := &Repair{Damage: entry, From: from, Aside: asideName(o.Dir), skip: index}
 	if !apply {
 		return r, nil
 	}
 	return r, r.apply(&o, nil)
 }
 
-// blank replaces an entry by an empty one, like a new leader's first, so that indexes and terms stay as they are.
+// blank replaces an entry with an empty one, like a new leader's first entry, so that indexes and terms are unchanged.
 func (s *store) blank(index uint64) error {
 	stored, err := s.load()
 	if err != nil {

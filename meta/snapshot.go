@@ -8,7 +8,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// entriesKept stay in memory after a snapshot, so that a follower that is slightly behind does not need one.
+// entriesKept is how many entries stay in memory after a snapshot, so that a follower that is slightly behind needs no
+// snapshot.
 const entriesKept = 1000
 
 // compact replaces the log by a snapshot when it is long enough.
@@ -98,7 +99,7 @@ type storage struct {
 	loop *loop
 }
 
-// Snapshot implements raft.Storage. It makes a new one, since a member ignores a snapshot from before it joined.
+// Snapshot implements raft.Storage. It always takes a new snapshot, since a member ignores one from before it joined.
 func (s storage) Snapshot() (*raftpb.Snapshot, error) {
 	l := s.loop
 	if l.conf == nil {

@@ -10,11 +10,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// replayTarget is how long a start may take before it ends with a snapshot.
+// replayTarget is the startup time above which a snapshot is taken, to speed up the next startup.
 const replayTarget = 100 * time.Millisecond
 
-// open brings the machines to the last entry that is known to be committed. A single voter needs nobody's consent: it campaigns
-// at once, and so applies its whole log.
+// open replays the log into the machines up to the last entry known to be committed. A single voter needs no other votes, so it
+// campaigns immediately and applies its whole log.
 func (l *loop) open() error {
 	n, began := l.node, time.Now()
 	var err error
@@ -39,7 +39,7 @@ func (l *loop) open() error {
 			return err
 		}
 	}
-	if n.options.recovery != 0 && n.id.member == 0 { // a single broker stays one
+	if n.options.recovery != 0 && n.id.member == 0 { // A standalone broker stays standalone.
 		n.id.recovery = n.options.recovery
 		n.options.onRecovery()
 		return cmp.Or(l.snapshot(), n.Failed())
@@ -47,8 +47,8 @@ func (l *loop) open() error {
 	if n.options.recovery != 0 || l.clustered() && n.id.member == 0 {
 		return l.found()
 	}
-	// Few entries can be much work, such as new leader epochs for every partition after each kill; what
-	// took long once need not be done again at the next start.
+	// A few entries can be expensive, such as new leader epochs for every partition after each crash. Take a snapshot after a
+	// slow replay so that the next startup does not repeat it.
 	if time.Since(began) > replayTarget {
 		if err := l.snapshot(); err != nil {
 			return err
@@ -67,12 +67,12 @@ func (l *loop) leadAlone() error {
 		return err
 	}
 	if l.soleVoter() && l.applied != l.lastIndex() {
-		return fmt.Errorf("not leader of the own group: applied %d of %d", l.applied, l.lastIndex())
+		return fmt.Errorf("the only voter did not become leader: applied %d of %d entries", l.applied, l.lastIndex())
 	}
 	return nil
 }
 
-// identify makes a new directory this node's, and refuses that of another.
+// identify writes this node's identity to a new directory, and refuses a directory that belongs to another node.
 func (l *loop) identify() error {
 	o := &l.node.options
 	id, err := l.store.identity()
@@ -109,7 +109,7 @@ func (l *loop) identify() error {
 	return id.check(o)
 }
 
-// enroll asks the cluster who this node is. It returns the member id, 0 for a founder.
+// enroll obtains this node's identity from the cluster. It returns the member ID, which is 0 for a founder.
 func (l *loop) enroll(id *identity) (member uint64, err error) {
 	o := &l.node.options
 	var stored Identity
@@ -141,8 +141,8 @@ func (l *loop) bootstrap(id identity) error {
 	return l.store.bootstrap(id, first, state)
 }
 
-// found makes this node the only voter of a cluster that has its state: at a founding, when a broker that was alone grows, and at
-// a recovery. Nobody shares its log, so one write does it.
+// found makes this node the only voter of a cluster that starts from its state. That happens when a cluster is founded, when a
+// standalone broker becomes a cluster, and on recovery. No other node shares the log yet, so a single local write suffices.
 func (l *loop) found() error {
 	n := l.node
 	n.id.member, n.id.recovery = n.id.raftID(), cmp.Or(n.options.recovery, n.id.recovery)
@@ -164,15 +164,15 @@ func (l *loop) found() error {
 	return cmp.Or(l.snapshot(), n.Failed())
 }
 
-// firstSnapshot is that of a new group of one voter, which stands for the membership.
+// firstSnapshot returns the initial snapshot metadata of a new group, which makes the node its only voter.
 func firstSnapshot(nodeID int32) *raftpb.SnapshotMetadata {
 	return &raftpb.SnapshotMetadata{
 		Index: new(uint64(1)), Term: new(uint64(1)), ConfState: &raftpb.ConfState{Voters: []uint64{raftID(nodeID)}},
 	}
 }
 
-// verify refuses a directory that lost changes. Where the log is not synced a power cut takes some, and nothing is
-// promised.
+// verify refuses a directory that has lost acknowledged changes. Without Options.Sync the check is skipped, since a power
+// failure is then expected to lose some.
 func (l *loop) verify() error {
 	o := &l.node.options
 	last, err := l.memory.LastIndex()
@@ -183,11 +183,12 @@ func (l *loop) verify() error {
 	l.node.foundTerm, _ = l.memory.Term(last)
 	saved := readCopy(o)
 	if l.foreign(saved) {
-		o.Logger.Warn("copy of the cluster state is of another cluster, and replaced", "path", o.Dir+copySuffix, "cluster", saved.id.clusterID)
+		o.Logger.Warn("copy of the cluster state is of another cluster, and replaced",
+			"path", o.Dir+copySuffix, "cluster", saved.id.clusterID)
 		saved = nil
 	}
 	if saved != nil && saved.id.raftID() != l.node.id.raftID() {
-		saved = nil // of an earlier member, so it promises nothing about this log
+		saved = nil // It is from an earlier member, so it says nothing about this log.
 	}
 	if o.Sync {
 		var promised uint64
@@ -245,7 +246,7 @@ func (l *loop) load() error {
 		PreVote:                   true,
 		CheckQuorum:               true,
 		StepDownOnRemoval:         true,
-		DisableProposalForwarding: true, // Raft's own may lose or double a command; see forward.go
+		DisableProposalForwarding: true, // Raft's own may lose or duplicate a command; see forward.go.
 		Logger:                    raftLogger{o.Logger},
 	})
 	if err != nil {
@@ -254,5 +255,5 @@ func (l *loop) load() error {
 	return nil
 }
 
-// raftID is the member id of a broker alone, and of a founder. It is never zero, which Raft keeps for "none".
+// raftID returns the member ID of a standalone broker or a founder. It is never zero, which Raft reserves for "none".
 func raftID(nodeID int32) uint64 { return uint64(nodeID) + 1 }

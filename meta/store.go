@@ -20,7 +20,7 @@ import (
 
 // The keys of the store: one letter, and for entries their index.
 //
-//	i              whose directory this is
+//	i              the identity of the directory
 //	h              Raft's hard state
 //	s              the snapshot: length of its metadata u32, metadata, state of the machines
 //	e index u64    a log entry after the snapshot
@@ -33,11 +33,11 @@ const (
 
 const (
 	memTableBytes = 1 << 20
-	// Far more than three memtables, below which Pebble's cache gives its room to them.
+	// The cache must be far larger than three memtables, because Pebble charges memtables against it.
 	cacheBytes = 8 << 20
 )
 
-// lockFile is what pebble.LockDirectory makes.
+// lockFile is the file that pebble.LockDirectory creates.
 const lockFile = "LOCK"
 
 // store keeps the log, the hard state and the snapshot in Pebble. It belongs to the node's goroutine.
@@ -47,10 +47,10 @@ type store struct {
 	scratch []byte
 	metrics *Metrics
 	held    *heldLogs
-	durable *durable // nil: nothing is promised
+	durable *durable // nil unless Options.Sync is set
 
 	fs   vfs.FS
-	path string // of a file that is there as long as the directory is
+	path string // A file that exists as long as the directory does.
 }
 
 // openStore opens or creates the store. Damage and failed compactions freeze the fence, as failed writes do.
@@ -81,8 +81,8 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 		})
 	}
 	if err != nil {
-		// What is not the system's refusal is damage, for which Pebble has errors of its own in places only; that a file is not
-		// there is too, since another one names it.
+		// Pebble marks only some corruption as such, so treat every error that is not an errno as damage. A missing file is
+		// damage too, since another file refers to it.
 		var refused syscall.Errno
 		if errors.Is(err, fs.ErrNotExist) || !errors.As(err, &refused) && !errors.Is(err, errNewer) {
 			err = fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -92,8 +92,8 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 	return s, nil
 }
 
-// removed returns an error where somebody removed the directory, or what is in it, under the store. What is written goes
-// on to succeed then, and the next start finds none of it.
+// removed returns an error if the directory or its contents were deleted while the store was open. Writes would keep succeeding
+// in that case, but the next startup would find none of them.
 func (s *store) removed() error {
 	if _, err := s.fs.Stat(s.path); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the cluster state was removed while it was in use: %w", err)
@@ -101,7 +101,7 @@ func (s *store) removed() error {
 	return nil
 }
 
-// dirs are the directories of a file system of Pebble's, as diskio makes them.
+// dirs adapts a Pebble file system to diskio.Maker.
 type dirs struct{ fs vfs.FS }
 
 // Size implements diskio.Maker.
@@ -119,12 +119,12 @@ func (d dirs) MkdirAll(path string) error { return d.fs.MkdirAll(path, 0o750) }
 // SyncDir implements diskio.Maker.
 func (d dirs) SyncDir(path string) error { return syncDir(d.fs, path) }
 
-// errNewer says that a later version of millrace wrote the store.
+// errNewer means that a later version of millrace wrote the store.
 var errNewer = errors.New("the cluster state is of a later version")
 
-// markFormat marks a new directory as one of lsm.Format, and refuses one of a later format. Pebble alone begins at its
-// oldest format and climbs with a new file and two syncs for each step, most of what a first start
-// took (20 of 27 ms).
+// markFormat marks a new directory as having lsm.Format, and refuses a directory with a later format. Left to itself, Pebble
+// starts at its oldest format and upgrades with a new file and two fsyncs per step, which took most of a first startup (20 of
+// 27 ms).
 func markFormat(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -134,7 +134,7 @@ func markFormat(fs vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	if len(names) <= 1 { // the lock
+	if len(names) <= 1 { // The directory holds only the lock file.
 		err = marker.Move(lsm.Format.String())
 	} else if format, _ := strconv.Atoi(value); format > int(lsm.Format) {
 		err = fmt.Errorf("%w: format %s, known up to %s", errNewer, value, lsm.Format)
@@ -168,7 +168,7 @@ func (s *store) identity() (*identity, error) {
 	return &id, err
 }
 
-// bootstrap makes a new directory the log of a group at a snapshot, which stands for the membership.
+// bootstrap initializes a new directory with an identity and a first snapshot, whose metadata defines the membership.
 func (s *store) bootstrap(id identity, metadata *raftpb.SnapshotMetadata, state []byte) error {
 	b := s.db.NewBatch()
 	if err := s.putSnapshot(b, metadata, state); err != nil {
@@ -225,8 +225,8 @@ func (s *store) cut(b *pebble.Batch, end, last uint64) error {
 	return b.DeleteRange(entryKey(end+1), entryKey(last+1), nil)
 }
 
-// snapshot replaces the identity, the snapshot and the entries up to last. The hard state goes with it, since its
-// commit index must lie neither before the snapshot nor after the log.
+// snapshot writes the identity and a new snapshot, and deletes the entries up to last. The hard state is written in the same
+// batch, since its commit index must be neither before the snapshot nor past the end of the log.
 func (s *store) snapshot(id identity, hard *raftpb.HardState, metadata *raftpb.SnapshotMetadata, state []byte, last uint64) error {
 	b := s.db.NewBatch()
 	hard = &raftpb.HardState{Term: hard.Term, Vote: hard.Vote, Commit: metadata.Index}
@@ -269,13 +269,13 @@ func (s *store) commit(b *pebble.Batch) error {
 	return s.db.Commit(b, true)
 }
 
-// loaded is what a store held when it was opened.
+// loaded holds the contents of a store when it was opened.
 type loaded struct {
 	hard     *raftpb.HardState
 	metadata *raftpb.SnapshotMetadata
 	state    []byte // of the machines
 	entries  []*raftpb.Entry
-	bytes    int64 // of entries
+	bytes    int64 // total size of entries
 }
 
 func (s *store) load() (*loaded, error) {
@@ -319,7 +319,7 @@ func (s *store) loadEntries(l *loaded) (err error) {
 			return fmt.Errorf("decode entry %d: %w: %w", next, ErrDamaged, err)
 		}
 		if e.GetIndex() != next {
-			return fmt.Errorf("%w: log has entry %d where %d is due", ErrDamaged, e.GetIndex(), next)
+			return fmt.Errorf("%w: log has entry %d where %d was expected", ErrDamaged, e.GetIndex(), next)
 		}
 		next++
 		l.entries = append(l.entries, e)

@@ -12,18 +12,17 @@ import (
 
 // storeFS is the file system as Pebble sees it.
 //
-// Where logs need no sync, syncs of the write-ahead log succeed at once. Pebble keeps writes that ask for
-// no sync in its own memory, where a kill loses them; asking for a sync that does nothing brings each write
-// to the system before it is answered, so that only a power cut loses anything. All other files are synced
-// as ever, so that what is left is a state from the past and never a mixture.
+// If syncLogs is false, fsyncs of the write-ahead log are no-ops. Pebble buffers unsynced writes in its own memory, where
+// killing the process loses them. Requesting a no-op fsync instead hands each write to the kernel before it is acknowledged, so
+// only a power failure loses data. All other files are fsynced as usual, so a crash leaves a consistent earlier state.
 type storeFS struct {
 	*lsm.Fence
 	syncLogs bool
 	held     *heldLogs
 }
 
-// heldLogs keeps write-ahead logs that Pebble has done with until it is known that nothing of them is missing: a start
-// that is refused leaves them as they are.
+// heldLogs defers the deletion of write-ahead logs that Pebble no longer needs until startup has verified that no entries are
+// missing. A refused startup thus leaves them untouched.
 type heldLogs struct {
 	fs       vfs.FS
 	mu       sync.Mutex
@@ -31,7 +30,7 @@ type heldLogs struct {
 	paths    []string
 }
 
-// hold tells whether a log is to stay for now.
+// hold reports whether deleting a log must be deferred, and remembers the log if so.
 func (h *heldLogs) hold(path string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -41,7 +40,7 @@ func (h *heldLogs) hold(path string) bool {
 	return !h.released
 }
 
-// release removes what was held back, and holds nothing any more.
+// release deletes the deferred logs and lets later deletions proceed.
 func (h *heldLogs) release() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -55,7 +54,7 @@ func (h *heldLogs) release() error {
 
 func (fs storeFS) relaxed(name string) bool { return !fs.syncLogs && strings.HasSuffix(name, ".log") }
 
-// Create implements vfs.Fence.
+// Create implements vfs.FS.
 func (fs storeFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.Fence.Create(name, category)
 	if err != nil || !fs.relaxed(name) {
@@ -64,7 +63,7 @@ func (fs storeFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File,
 	return noSyncFile{f}, nil
 }
 
-// ReuseForWrite implements vfs.Fence.
+// ReuseForWrite implements vfs.FS.
 func (fs storeFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.Fence.ReuseForWrite(oldname, newname, category)
 	if err != nil || !fs.relaxed(newname) {
@@ -73,7 +72,7 @@ func (fs storeFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteC
 	return noSyncFile{f}, nil
 }
 
-// Remove implements vfs.Fence.
+// Remove implements vfs.FS.
 func (fs storeFS) Remove(name string) error {
 	if strings.HasSuffix(name, ".log") && fs.held.hold(name) {
 		return nil
@@ -81,7 +80,7 @@ func (fs storeFS) Remove(name string) error {
 	return fs.Fence.Remove(name)
 }
 
-// Open implements vfs.FS. It waits for a file descriptor, because a failed read would fail the node.
+// Open implements vfs.FS. If file descriptors run out it waits for one, because a failed read would fail the node.
 func (fs storeFS) Open(name string, opts ...vfs.OpenOption) (f vfs.File, err error) {
 	err = fs.Try(func() (err error) { f, err = fs.Fence.Open(name, opts...); return err })
 	return f, err

@@ -37,8 +37,8 @@ func (l *loop) candidates() []candidate {
 	return list
 }
 
-// adjustMembers takes the next step towards the wanted voters. A member that leaves is demoted first and removed afterwards, so it
-// is still there to vote for those who have not seen the end of the joint change.
+// adjustMembers takes the next step towards the desired set of voters. A leaving member is demoted first and removed
+// afterwards, so that it can still vote for nodes that have not seen the end of the joint configuration.
 func (l *loop) adjustMembers() {
 	candidates := l.candidates()
 	voters := chooseVoters(candidates, l.roster.votersWanted())
@@ -80,7 +80,10 @@ func chooseVoters(candidates []candidate, wanted int) (voters []uint64) {
 	}
 	racks, fit := map[string]int{}, 0
 	cost := func(c candidate) []int {
-		return []int{count(!c.leader), count(c.lost), count(size < current && !c.fit), racks[c.Rack], count(!c.Voter), count(!c.fit), int(c.NodeID)}
+		return []int{
+			count(!c.leader), count(c.lost), count(size < current && !c.fit), racks[c.Rack],
+			count(!c.Voter), count(!c.fit), int(c.NodeID),
+		}
 	}
 	for range size {
 		best := slices.MinFunc(pool, func(a, b candidate) int { return slices.Compare(cost(a), cost(b)) })

@@ -11,7 +11,7 @@ import (
 	"millrace/internal/fields"
 )
 
-// ACLsMax bounds the ACLs of a cluster.
+// ACLsMax is the maximum number of ACLs in a cluster.
 const ACLsMax = 100_000
 
 // AlterACLs adds or removes rules in one step; each has an outcome of its own, in the same order. Adding a rule that exists,
@@ -42,7 +42,8 @@ func (c AlterACLs) apply(t *transaction) []byte {
 			return Outcome{}
 		}
 		if !c.Remove && len(rest)+len(changed) >= ACLsMax {
-			return Outcome{ErrInvalidRequest, fmt.Sprintf("there are %d ACLs, which is the limit: replace some with prefixed ones", ACLsMax)}
+			return Outcome{ErrInvalidRequest,
+				fmt.Sprintf("there are %d ACLs, which is the limit: replace some with prefixed ones", ACLsMax)}
 		}
 		changed[rule] = true
 		return Outcome{}
@@ -78,8 +79,11 @@ func appendRule(dst []byte, r acl.Rule) []byte {
 
 func (r *reader) rules() []acl.Rule {
 	return readList(r, 7, func() acl.Rule {
-		return acl.Rule{Principal: r.Text(), Host: r.Text(), Name: r.Text(), Resource: acl.Resource(r.Byte()), Pattern: acl.Pattern(r.Byte()),
-			Operation: acl.Operation(r.Byte()), Permission: acl.Permission(r.Byte())}
+		return acl.Rule{
+			Principal: r.Text(), Host: r.Text(), Name: r.Text(),
+			Resource: acl.Resource(r.Byte()), Pattern: acl.Pattern(r.Byte()),
+			Operation: acl.Operation(r.Byte()), Permission: acl.Permission(r.Byte()),
+		}
 	})
 }
 

@@ -58,13 +58,17 @@ func (c RegisterBroker) apply(t *transaction) []byte {
 
 func (c RegisterBroker) register(t *transaction) (*Broker, Outcome) {
 	if t.next.ClusterID != "" && t.next.ClusterID != c.ClusterID {
-		return nil, Outcome{ErrClusterMismatch, fmt.Sprintf("broker %d belongs to cluster %q, this is cluster %q", c.NodeID, c.ClusterID, t.next.ClusterID)}
+		return nil, Outcome{ErrClusterMismatch,
+			fmt.Sprintf("broker %d belongs to cluster %q, this is cluster %q", c.NodeID, c.ClusterID, t.next.ClusterID)}
 	}
 	if c.NodeID < 0 || c.ClusterID == "" {
 		return nil, Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d of cluster %q: both must be set", c.NodeID, c.ClusterID)}
 	}
 	t.next.ClusterID = c.ClusterID
-	b := &Broker{NodeID: c.NodeID, Rack: c.Rack, Incarnation: c.Incarnation, Epoch: int64(t.next.Version), Endpoints: c.Endpoints, Registered: c.Time}
+	b := &Broker{
+		NodeID: c.NodeID, Rack: c.Rack, Incarnation: c.Incarnation,
+		Epoch: int64(t.next.Version), Endpoints: c.Endpoints, Registered: c.Time,
+	}
 	t.putBroker(b)
 	return b, Outcome{}
 }

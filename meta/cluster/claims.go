@@ -6,7 +6,7 @@ import (
 	"millrace/meta/config"
 )
 
-// checkClaims refuses configs that claim an MQTT topic filter which another topic has.
+// checkClaims refuses configs that claim an MQTT topic filter that another topic already claims.
 func (t *transaction) checkClaims(topic string, configs map[string]string) Outcome {
 	if _, set := configs[config.MQTTTopics]; !set {
 		return Outcome{}
@@ -19,7 +19,8 @@ func (t *transaction) checkClaims(topic string, configs map[string]string) Outco
 	for _, other, ok := topics.Next(); ok; _, other, ok = topics.Next() {
 		for filter := range config.MQTTClaims(other.Configs) {
 			if claimed[filter] && other.Name != topic {
-				return Outcome{ErrInvalidConfig, fmt.Sprintf("topic %q already claims %s; remove it from that topic's %s, or claim a more specific filter",
+				return Outcome{ErrInvalidConfig, fmt.Sprintf(
+					"topic %q already claims %s; remove it from that topic's %s, or claim a more specific filter",
 					other.Name, filter, config.MQTTTopics)}
 			}
 		}

@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// Proposer replicates commands; *meta.Node is one.
+// Proposer replicates commands. *meta.Node implements it.
 type Proposer interface {
 	Propose(ctx context.Context, machine uint8, command []byte) (result []byte, err error)
 }
 
-// Client proposes commands and reads their results. Its methods block until the command is applied, and
-// then Image shows it. An error means that it is not known whether the command was or will be applied;
-// what the cluster state refuses comes back in the outcomes. It is safe for concurrent use.
+// Client proposes commands and decodes their results. Its methods block until the command is applied and visible in Image. An
+// error means that it is unknown whether the command was or will be applied; refusals are reported in the outcomes instead. A
+// Client is safe for concurrent use.
 type Client struct {
 	proposer Proposer
 	machine  uint8
@@ -24,7 +24,7 @@ func NewClient(proposer Proposer, machine uint8, state *Machine) *Client {
 	return &Client{proposer: proposer, machine: machine, state: state}
 }
 
-// Through returns a client of the same machine that proposes in another way.
+// Through returns a client for the same machine that uses a different proposer.
 func (c *Client) Through(proposer Proposer) *Client { return NewClient(proposer, c.machine, c.state) }
 
 // Image returns the newest image of this node.
@@ -39,13 +39,13 @@ func (c *Client) propose(ctx context.Context, command Command) ([]byte, error) {
 	return result, nil
 }
 
-// RegisterBroker makes a broker known.
+// RegisterBroker registers a standalone broker.
 func (c *Client) RegisterBroker(ctx context.Context, command RegisterBroker) (RegisterBrokerResult, error) {
 	o, epoch, err := c.number(ctx, command)
 	return RegisterBrokerResult{Outcome: o, Epoch: epoch}, err
 }
 
-// CreateTopics makes topics.
+// CreateTopics creates topics.
 func (c *Client) CreateTopics(ctx context.Context, command CreateTopics) ([]CreateTopicResult, error) {
 	b, err := c.propose(ctx, command)
 	if err != nil {
@@ -74,7 +74,7 @@ func (c *Client) AlterQuotas(ctx context.Context, command AlterQuotas) ([]Outcom
 	return c.outcomes(ctx, command)
 }
 
-// AllocateProducerIDs takes a block of producer ids; see ProducerIDs for single ones.
+// AllocateProducerIDs reserves a block of producer IDs. Use ProducerIDs to get single IDs.
 func (c *Client) AllocateProducerIDs(ctx context.Context, command AllocateProducerIDs) (AllocateProducerIDsResult, error) {
 	o, first, err := c.number(ctx, command)
 	return AllocateProducerIDsResult{Outcome: o, First: first}, err
@@ -86,7 +86,7 @@ func (c *Client) RaiseLeaderEpochs(ctx context.Context, command RaiseLeaderEpoch
 	return RaiseLeaderEpochsResult{Outcome: o, Partitions: partitions}, err
 }
 
-// RegisterMember makes a broker of a cluster known.
+// RegisterMember registers a broker that is a member of a cluster.
 func (c *Client) RegisterMember(ctx context.Context, command RegisterMember) (RegisterBrokerResult, error) {
 	o, epoch, err := c.number(ctx, command)
 	return RegisterBrokerResult{Outcome: o, Epoch: epoch}, err
@@ -101,8 +101,8 @@ func (c *Client) RaiseLevel(ctx context.Context, command RaiseLevel) ([]Outcome,
 	return c.outcomes(ctx, command)
 }
 
-// Operate applies any other command of LevelCluster and returns an outcome per item, or one if it has no list. A single
-// broker has nothing that they could change, and keeps them out of its log.
+// Operate applies a LevelCluster command that has no method of its own. It returns one outcome per item, or a single outcome if
+// the command has no list. On a standalone broker these commands cannot change anything, so they are kept out of its log.
 func (c *Client) Operate(ctx context.Context, command Command) ([]Outcome, error) {
 	if image := c.Image(); !image.clustered {
 		return image.Check(command)
@@ -110,7 +110,7 @@ func (c *Client) Operate(ctx context.Context, command Command) ([]Outcome, error
 	return c.outcomes(ctx, command)
 }
 
-// Check tells what Client.Operate would answer for the image.
+// Check returns the outcomes that Client.Operate would return for this image, without changing anything.
 func (i *Image) Check(command Command) ([]Outcome, error) {
 	return parseOutcomes(command.apply(newTransaction(i)))
 }

@@ -9,8 +9,8 @@ import (
 	"millrace/internal/fields"
 )
 
-// The bytes of commands, results and snapshots: integers are varints, strings and lists begin with their
-// length, maps are written in the order of their keys.
+// In encoded commands, results and snapshots, integers are varints, strings and lists are prefixed with their length, and maps
+// are written in key order.
 
 func appendInts(dst []byte, list []int32) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(list)))
@@ -56,7 +56,7 @@ func (r *reader) ints() []int32 {
 	return list
 }
 
-// intsLike returns likely itself if the list equals it.
+// intsLike reads a list. If it equals likely, it returns likely itself, so that the two share memory.
 func (r *reader) intsLike(likely []int32) []int32 {
 	if encoded := appendInts(make([]byte, 0, 32), likely); bytes.HasPrefix(r.Rest(), encoded) {
 		r.Take(len(encoded))

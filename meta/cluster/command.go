@@ -6,9 +6,9 @@ import (
 	"millrace/engine/model"
 )
 
-// RegisterBroker makes a broker known or renews what is known of it. The first one also names the cluster.
+// RegisterBroker registers a broker or updates its registration. The first registration also sets the cluster ID.
 type RegisterBroker struct {
-	ClusterID   string // must be the cluster's, once that is set
+	ClusterID   string // Must match the cluster's ID once that is set.
 	NodeID      int32
 	Rack        string
 	Incarnation [16]byte
@@ -16,37 +16,37 @@ type RegisterBroker struct {
 	Time        time.Time
 }
 
-// RegisterBrokerResult answers RegisterBroker.
+// RegisterBrokerResult is the result of RegisterBroker.
 type RegisterBrokerResult struct {
 	Outcome
 	Epoch int64
 }
 
-// NewTopic is a topic to be made. Defaults are resolved by the caller: Partitions and ReplicationFactor
-// are the real numbers, unless Assignments says everything (then both are -1).
+// NewTopic is a topic to create. The caller resolves defaults, so Partitions and ReplicationFactor are the actual numbers. If
+// Assignments is given, both must be -1.
 type NewTopic struct {
 	Name              string
-	ID                model.TopicID // random, from the caller
+	ID                model.TopicID // random, chosen by the caller
 	Partitions        int32
 	ReplicationFactor int16
-	Assignments       [][]int32 // replicas of partition 0, 1, ...; nil: placed here
+	Assignments       [][]int32 // Replicas of partition 0, 1, ...; nil for automatic placement.
 	Configs           map[string]string
 }
 
-// CreateTopics makes topics; each has a result of its own, in the same order.
+// CreateTopics creates topics. There is one result per topic, in the same order.
 type CreateTopics struct {
 	Time   time.Time
 	Topics []NewTopic
 }
 
-// CreateTopicResult answers one NewTopic.
+// CreateTopicResult is the result for one NewTopic.
 type CreateTopicResult struct {
 	Outcome
-	Topic *Topic // what was (or, from Image.CheckCreateTopics, would be) made; nil where it failed
+	Topic *Topic // The topic that was created (or would be, for Image.CheckCreateTopics); nil on failure.
 }
 
-// DeleteTopics deletes topics by id; each has a result of its own, in the same order. Callers look names
-// up first: a topic that was re-created in between is not deleted by mistake.
+// DeleteTopics deletes topics by ID. There is one result per topic, in the same order. Callers resolve names to IDs first, so
+// that a topic re-created in the meantime is not deleted by mistake.
 type DeleteTopics struct {
 	IDs []model.TopicID
 }
@@ -54,8 +54,8 @@ type DeleteTopics struct {
 // NewPartitions asks for more partitions of one topic.
 type NewPartitions struct {
 	Topic       string
-	Count       int32     // of partitions afterwards
-	Assignments [][]int32 // replicas of the added ones; nil: placed here
+	Count       int32     // The new total number of partitions.
+	Assignments [][]int32 // Replicas of the added partitions; nil for automatic placement.
 }
 
 // CreatePartitions adds partitions; each topic has a result of its own, in the same order.
@@ -63,7 +63,7 @@ type CreatePartitions struct {
 	Topics []NewPartitions
 }
 
-// ResourceKind tells what configs belong to.
+// ResourceKind is the kind of resource that configs belong to.
 type ResourceKind uint8
 
 // The kinds.
@@ -73,12 +73,12 @@ const (
 	GroupResource
 )
 
-// ResourceConfigs replaces all configs of one resource. The caller computes them from what it read, with
-// the version it read; ErrConflict says that they changed meanwhile.
+// ResourceConfigs replaces all configs of one resource. Version is the version that the caller based the new configs on; the
+// outcome is ErrConflict if they have changed since.
 type ResourceConfigs struct {
 	Kind    ResourceKind
-	Name    string // of the topic or group
-	Broker  int32  // for BrokerResource; AllBrokers: the defaults of all
+	Name    string // The topic or group name.
+	Broker  int32  // For BrokerResource: a broker ID, or AllBrokers for the cluster-wide defaults.
 	Version uint64
 	Configs map[string]string
 }
@@ -88,12 +88,12 @@ type AlterConfigs struct {
 	Resources []ResourceConfigs
 }
 
-// AllocateProducerIDs takes a block of producer ids that nobody ever gets again.
+// AllocateProducerIDs reserves a block of producer IDs, which are never handed out again.
 type AllocateProducerIDs struct {
 	Count int32
 }
 
-// AllocateProducerIDsResult answers AllocateProducerIDs: [First, First+Count).
+// AllocateProducerIDsResult is the result of AllocateProducerIDs. The block is [First, First+Count).
 type AllocateProducerIDsResult struct {
 	Outcome
 	First int64
@@ -104,7 +104,7 @@ type RaiseLeaderEpochs struct {
 	NodeID int32
 }
 
-// RaiseLeaderEpochsResult answers RaiseLeaderEpochs.
+// RaiseLeaderEpochsResult is the result of RaiseLeaderEpochs.
 type RaiseLeaderEpochsResult struct {
 	Outcome
 	Partitions int64

@@ -66,7 +66,7 @@ func (t *transaction) alterBroker(r *ResourceConfigs) Outcome {
 	case maps.Equal(current.Configs, r.Configs):
 		return Outcome{}
 	}
-	// An emptied resource stays, since its version must not begin anew.
+	// Keep the resource even if it is now empty, since its version must not start over.
 	all := maps.Clone(t.next.brokerConfigs)
 	if all == nil {
 		all = map[int32]*ConfigResource{}
@@ -77,14 +77,14 @@ func (t *transaction) alterBroker(r *ResourceConfigs) Outcome {
 	return Outcome{}
 }
 
-// groupConfigsMax bounds the groups that have configs: anybody can name one.
+// groupConfigsMax limits the number of groups with configs, since a client can set configs for any group name.
 const groupConfigsMax = 100_000
 
 func (t *transaction) alterGroup(r *ResourceConfigs) Outcome {
 	current := t.next.GroupConfigs(r.Name)
 	switch {
 	case r.Name == "":
-		return Outcome{ErrInvalidRequest, "a group with configs has a name"}
+		return Outcome{ErrInvalidRequest, "the group name must not be empty"}
 	case current.Version != r.Version:
 		return Outcome{ErrConflict, fmt.Sprintf("configs of group %q changed meanwhile", r.Name)}
 	case maps.Equal(current.Configs, r.Configs):
@@ -99,7 +99,7 @@ func (t *transaction) alterGroup(r *ResourceConfigs) Outcome {
 	if len(r.Configs) == 0 {
 		delete(all, r.Name)
 	} else {
-		// The version of the image never comes again, so that neither does that of a group that had none meanwhile.
+		// Use the image's version, which never repeats, even if the group's configs are deleted and set again.
 		all[r.Name] = &ConfigResource{Configs: r.Configs, Version: t.next.Version}
 	}
 	t.next.groupConfigs = all

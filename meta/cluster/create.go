@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// CheckCreateTopics tells what CreateTopics would answer for the image, without making anything.
+// CheckCreateTopics returns the results that CreateTopics would have for this image, without creating anything.
 func (i *Image) CheckCreateTopics(c CreateTopics) []CreateTopicResult {
 	t := newTransaction(i)
 	t.dry = true
@@ -17,8 +17,8 @@ func (c CreateTopics) apply(t *transaction) []byte {
 	return appendCreateTopicResults(nil, c.run(t))
 }
 
-// run makes what can be made; each topic is judged alone. A request for too many partitions is refused as
-// a whole, so that its outcome does not depend on the order of its topics.
+// run validates and creates each topic independently. A request for too many partitions is refused as a whole, so that its
+// outcome does not depend on the order of its topics.
 func (c CreateTopics) run(t *transaction) []CreateTopicResult {
 	results := make([]CreateTopicResult, len(c.Topics))
 	var total int64
@@ -34,7 +34,7 @@ func (c CreateTopics) run(t *transaction) []CreateTopicResult {
 			results[i].Outcome = Outcome{ErrTooManyPartitions,
 				fmt.Sprintf("%d partitions in one request are more than %d", total, PartitionsPerRequestMax)}
 		case names[topic.Name] > 1:
-			results[i].Outcome = Outcome{ErrInvalidRequest, fmt.Sprintf("topic %q stands in the request more than once", topic.Name)}
+			results[i].Outcome = Outcome{ErrInvalidRequest, fmt.Sprintf("topic %q appears in the request more than once", topic.Name)}
 		default:
 			results[i] = t.createTopic(topic, c)
 		}
@@ -62,8 +62,8 @@ func (t *transaction) createTopic(n *NewTopic, c CreateTopics) CreateTopicResult
 	return CreateTopicResult{Topic: topic}
 }
 
-// checkNewName judges names before anything else: that a topic exists wins over every other fault.
-// Collisions are sought among the topics from before the command, as Kafka does it.
+// checkNewName is the first check of a new topic, so that "already exists" takes precedence over other errors. As in Kafka,
+// collisions are checked only against topics that existed before the command.
 func (t *transaction) checkNewName(n *NewTopic) Outcome {
 	if err := CheckTopicName(n.Name); err != nil {
 		return Outcome{ErrInvalidName, err.Error()}
@@ -100,7 +100,8 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 	case n.Partitions <= 0:
 		return nil, Outcome{ErrInvalidPartitions, fmt.Sprintf("number of partitions must be larger than 0, not %d", n.Partitions)}
 	case n.ReplicationFactor <= 0:
-		return nil, Outcome{ErrInvalidReplicationFactor, fmt.Sprintf("replication factor must be larger than 0, not %d", n.ReplicationFactor)}
+		return nil, Outcome{ErrInvalidReplicationFactor,
+			fmt.Sprintf("replication factor must be larger than 0, not %d", n.ReplicationFactor)}
 	}
 	start := binary.BigEndian.Uint32(n.ID[:])
 	return t.placed(int(n.Partitions), int(n.ReplicationFactor), start)
@@ -108,7 +109,7 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 
 func (t *transaction) checkRoom(count int) Outcome {
 	if t.next.partitionCount+count > PartitionsMax {
-		return Outcome{ErrTooManyPartitions, fmt.Sprintf("the cluster has %d partitions; %d more would pass its limit of %d",
+		return Outcome{ErrTooManyPartitions, fmt.Sprintf("the cluster has %d partitions; %d more would exceed its limit of %d",
 			t.next.partitionCount, count, PartitionsMax)}
 	}
 	return Outcome{}

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// CheckCreatePartitions tells what CreatePartitions would answer for the image, without adding anything.
+// CheckCreatePartitions returns the outcomes that CreatePartitions would have for this image, without adding anything.
 func (i *Image) CheckCreatePartitions(c CreatePartitions) []Outcome {
 	return c.run(newTransaction(i))
 }
@@ -20,7 +20,8 @@ func (c CreatePartitions) run(t *transaction) []Outcome {
 	var added int64
 	for i := range c.Topics {
 		if topic := t.topicByName(c.Topics[i].Topic); topic != nil && topic.Mirroring() {
-			outcomes[i] = mirrorRefusal("mirror topic %q has the source's partitions: add them there, or first run `millrace mirror promote %[1]s`", topic.Name)
+			outcomes[i] = mirrorRefusal(
+				"mirror topic %q has the source's partitions: add them there, or first run `millrace mirror promote %[1]s`", topic.Name)
 		} else {
 			outcomes[i] = t.addPartitions(&c.Topics[i], &added)
 		}
@@ -28,7 +29,7 @@ func (c CreatePartitions) run(t *transaction) []Outcome {
 	return outcomes
 }
 
-// addPartitions adds to one topic. added counts what the command has added so far.
+// addPartitions adds partitions to one topic. added counts the partitions that the command has added so far.
 func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	topic := t.topicByName(n.Topic)
 	if topic == nil {
@@ -40,11 +41,13 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	case count == 0:
 		return Outcome{ErrInvalidPartitions, fmt.Sprintf("topic %q already has %d partition(s)", n.Topic, have)}
 	case count < 0:
-		return Outcome{ErrInvalidPartitions, fmt.Sprintf("topic %q has %d partition(s); %d would not be an increase", n.Topic, have, n.Count)}
+		return Outcome{ErrInvalidPartitions,
+			fmt.Sprintf("topic %q has %d partition(s); %d would not be an increase", n.Topic, have, n.Count)}
 	case n.Assignments != nil && int64(len(n.Assignments)) != count:
 		return Outcome{ErrInvalidAssignment, fmt.Sprintf("%d partition(s) to add, but %d assignment(s)", count, len(n.Assignments))}
 	case *added+count > PartitionsPerRequestMax:
-		return Outcome{ErrTooManyPartitions, fmt.Sprintf("%d more partitions in one request are more than %d", *added+count, PartitionsPerRequestMax)}
+		return Outcome{ErrTooManyPartitions,
+			fmt.Sprintf("%d more partitions in one request are more than %d", *added+count, PartitionsPerRequestMax)}
 	}
 	factor := len(topic.Partitions[0].Target())
 	var more []Partition

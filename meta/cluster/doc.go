@@ -2,12 +2,12 @@
 // and blocks of producer ids. It is pure: commands come in, results and deltas go out; time and random
 // ids are fields of commands, so that applying the same commands gives the same image everywhere.
 //
-// Applying a command also elects leaders and maintains ISR and ELR (see draft.go), so every node computes the same.
+// Applying a command also elects leaders and maintains the ISR and ELR (see draft.go), so every node computes the same result.
 //
 // The hot path reads an Image, which is immutable and published through an atomic pointer. Topics live in
 // persistent maps, hash tries for look-ups and a radix tree for their order, so that a change costs the
 // depth of the trees, not the number of topics.
 //
-// Everything that only needs the request (legal names, legal config values, defaults) is the caller's
-// business; what needs the state (existing names, collisions, partition counts, brokers) is judged here.
+// The caller does the validation that needs only the request: legal names, legal config values and defaults. This package does
+// the validation that needs the state: existing names, collisions, partition counts and brokers.
 package cluster

@@ -7,10 +7,11 @@ import (
 	"millrace/engine/model"
 )
 
-// draft is a partition while a command changes it. The command edits ISR, ELR or replicas; settle draws the consequences,
-// the election among them. Every node computes the same leaders, so fencing a broker is a few bytes of log.
+// draft is a mutable copy of a partition while a command changes it. The command edits the ISR, ELR or replicas, and settle
+// then derives the consequences, including a leader election. Every node computes the same leaders, so fencing a broker needs
+// only a few bytes of log.
 type draft struct {
-	Partition // whose transition is the draft's own, never nil
+	Partition // Its transition is private to the draft and never nil.
 	id        model.ShardID
 	image     *Image
 	minISR    int
@@ -18,14 +19,15 @@ type draft struct {
 	touched   bool // raise the partition epoch even if nothing changes
 }
 
-// setISR keeps those who leave in the ELR, until settle finds that the high watermark can move without them.
+// setISR replaces the ISR. Replicas that leave it move to the ELR, and stay there until settle finds that the high watermark
+// can advance without them.
 func (d *draft) setISR(isr []int32) {
 	d.transition.elr = without(union(d.transition.elr, d.ISR), isr...)
 	d.transition.lastKnown = without(d.transition.lastKnown, isr...)
 	d.ISR = isr
 }
 
-// disqualify takes out a replica that may have lost committed records.
+// disqualify removes a replica that may have lost committed records from the ISR and the ELR.
 func (d *draft) disqualify(id int32) {
 	if d.Eligible(id) {
 		d.transition.lastKnown = union(d.transition.lastKnown, []int32{id})
@@ -33,8 +35,8 @@ func (d *draft) disqualify(id int32) {
 	d.ISR, d.transition.elr = without(d.ISR, id), without(d.transition.elr, id)
 }
 
-// elect picks the first in-sync replica, else the first live eligible one. Where there is neither, the controller has to
-// compare logs (see ElectLeaders), unless there is only one.
+// elect picks the first in-sync replica, or else the first live eligible one. If there is neither, the controller must compare
+// logs (see ElectLeaders), unless the partition has only one replica.
 func (d *draft) elect() {
 	candidates := within(d.Replicas, d.ISR)
 	if len(candidates) == 0 {
@@ -69,7 +71,7 @@ func (d *draft) equal(p *Partition) bool {
 		slices.Equal(a.lastKnown, b.lastKnown) && slices.Equal(a.from, b.from) && slices.Equal(a.to, b.to)
 }
 
-// edit changes one partition; change leaves the draft alone if it refuses.
+// edit applies change to a draft of one partition and stores the result. change must leave the draft unmodified if it refuses.
 func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcome {
 	topic, old := t.next.Partition(id)
 	if old == nil {
@@ -94,7 +96,7 @@ func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcom
 	return outcome
 }
 
-// editAll changes and settles the partitions that match.
+// editAll applies change to every partition that matches, and settles it.
 func (t *transaction) editAll(match func(*Partition) bool, change func(*draft)) {
 	t.before.Topics(func(topic *Topic) bool {
 		for i := range topic.Partitions {
@@ -109,7 +111,8 @@ func (t *transaction) editAll(match func(*Partition) bool, change func(*draft)) 
 	})
 }
 
-// settleAll follows a change that settle depends on: a broker that became live, or another min.insync.replicas.
+// settleAll settles the partitions again after a change that settle depends on, such as a broker becoming live or a new
+// min.insync.replicas.
 func (t *transaction) settleAll() {
 	if t.next.clustered {
 		t.editAll(func(p *Partition) bool { return p.transition != nil || p.Leader == NoLeader }, func(*draft) {})

@@ -16,7 +16,7 @@ type Command interface {
 	apply(t *transaction) []byte
 }
 
-// The kinds of commands as they stand in the log. They are never renumbered.
+// The command kinds as stored in the log. They must never be renumbered.
 const (
 	kindRegisterBroker byte = iota + 1
 	kindCreateTopics
@@ -103,13 +103,18 @@ func (c RegisterBroker) AppendCommand(dst []byte) []byte {
 
 func (c RegisterBroker) appendFields(dst []byte) []byte {
 	dst = fields.AppendText(dst, c.ClusterID)
-	return appendBroker(dst, &Broker{NodeID: c.NodeID, Rack: c.Rack, Incarnation: c.Incarnation, Endpoints: c.Endpoints, Registered: c.Time})
+	return appendBroker(dst, &Broker{
+		NodeID: c.NodeID, Rack: c.Rack, Incarnation: c.Incarnation, Endpoints: c.Endpoints, Registered: c.Time,
+	})
 }
 
 func parseRegisterBroker(r *reader) RegisterBroker {
 	clusterID := r.Text()
 	b := r.broker()
-	return RegisterBroker{ClusterID: clusterID, NodeID: b.NodeID, Rack: b.Rack, Incarnation: b.Incarnation, Endpoints: b.Endpoints, Time: b.Registered}
+	return RegisterBroker{
+		ClusterID: clusterID, NodeID: b.NodeID, Rack: b.Rack,
+		Incarnation: b.Incarnation, Endpoints: b.Endpoints, Time: b.Registered,
+	}
 }
 
 func appendAssignments(dst []byte, assignments [][]int32) []byte {
@@ -249,8 +254,8 @@ func (c RaiseLeaderEpochs) AppendCommand(dst []byte) []byte {
 
 func parseRaiseLeaderEpochs(r *reader) RaiseLeaderEpochs { return RaiseLeaderEpochs{r.Int32()} }
 
-// ParseCommand reads one encoded command. It keeps nothing of src. Any bytes may come in; what is not a
-// command, or is of a kind or version that this program does not know, is an error that names it.
+// ParseCommand decodes one command and does not retain src. It accepts arbitrary input, and returns a descriptive error for a
+// malformed command or an unknown kind or version.
 func ParseCommand(src []byte) (Command, error) {
 	r := &reader{fields.New(src)}
 	kind, version := r.Byte(), r.Byte()

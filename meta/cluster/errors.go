@@ -2,7 +2,7 @@ package cluster
 
 import "errors"
 
-// Code is the outcome of one item of a command. It travels in results; new codes go to the end.
+// Code is the outcome of one item of a command. It is encoded in results, so new codes must be added at the end.
 type Code uint8
 
 // The codes.
@@ -31,16 +31,16 @@ const (
 	ErrInvalidCredential
 	ErrUnknownCredential
 	ErrInvalidConfig
-	ErrMirror // the mirror, or that the topic is a mirror topic, stands against it
+	ErrMirror // refused because of the mirror, or because the topic is a mirror topic
 )
 
-// Outcome is a code with what there is to say about it. OK has no message.
+// Outcome is a Code with an explanatory message. OK has no message.
 type Outcome struct {
 	Code    Code
 	Message string
 }
 
-// Failed tells whether the item was refused.
+// Failed reports whether the item was refused.
 func (o Outcome) Failed() bool { return o.Code != OK }
 
 // Err returns the outcome as an error, nil for OK.

@@ -8,7 +8,8 @@ import (
 	"millrace/internal/fields"
 )
 
-// Session names one run of a broker. What an earlier run said or confirmed does not count for a later one (KIP-903).
+// Session identifies one run of a broker. Requests and acknowledgements from an earlier run are not valid for a later one
+// (KIP-903).
 type Session struct {
 	NodeID int32
 	Epoch  int64
@@ -49,8 +50,8 @@ func (t *transaction) editBroker(s Session, change func(*Broker)) Outcome {
 	return Outcome{}
 }
 
-// FenceBrokers takes brokers out of every ISR and elects other leaders. They go at once, so that none is elected in place
-// of another, and all stay eligible if too few remain.
+// FenceBrokers removes brokers from every ISR and elects new leaders. They are fenced together, so that none is elected to
+// replace another, and all of them stay eligible if too few replicas remain.
 type FenceBrokers struct {
 	Brokers []Session
 	Stopped bool // a clean stop: the sessions cannot be unfenced

@@ -13,7 +13,7 @@ import (
 	"millrace/meta/config"
 )
 
-// Endpoint is an address that a broker is reached at.
+// Endpoint is an address at which clients reach a broker.
 type Endpoint struct {
 	Listener string // name of the listener
 	Host     string
@@ -23,7 +23,7 @@ type Endpoint struct {
 // Broker is a registered broker.
 type Broker struct {
 	NodeID      int32
-	Rack        string // empty: none
+	Rack        string // Empty if not set.
 	Incarnation [16]byte
 	Epoch       int64 // rises with each registration
 	Endpoints   []Endpoint
@@ -32,8 +32,8 @@ type Broker struct {
 	// Set by members of a cluster only.
 	Traits
 	LevelMax Level
-	Fenced   bool // it is down or cut off: it leads nothing, is in no ISR, and clients are not told of it
-	Stopped  bool // it fenced itself for a clean stop
+	Fenced   bool // Down or unreachable: it leads nothing, is in no ISR, and is hidden from clients.
+	Stopped  bool // It fenced itself for a clean shutdown.
 
 	// Set by DeclareProtection.
 	Declared         bool
@@ -58,7 +58,7 @@ type Topic struct {
 	Partitions    []Partition
 	Configs       map[string]string // overrides
 	ConfigVersion uint64            // rises with each change of Configs; see AlterConfigs
-	Mirror        *TopicMirror      // nil: it was never a mirror topic
+	Mirror        *TopicMirror      // nil if it was never a mirror topic
 }
 
 // Partition returns a partition, nil if there is none of this number.
@@ -85,31 +85,31 @@ type Image struct {
 	// Version is the number of commands applied.
 	Version uint64
 	Level   Level
-	// Enforced is what no member may start without; see DeclareProtection.
+	// Enforced holds the protections that every member must have in order to start; see DeclareProtection.
 	Enforced config.Protection
 	Store    StoreClaim
-	// Mirror is nil until one is started.
+	// Mirror is nil until a mirror is started.
 	Mirror *Mirror
 
 	clustered      bool      // a member has registered
-	brokers        []*Broker // by node id
+	brokers        []*Broker // sorted by node ID
 	brokerConfigs  map[int32]*ConfigResource
 	groupConfigs   map[string]*ConfigResource
 	quotas         map[QuotaEntity]Quotas
-	users          []*User // by name
+	users          []*User // sorted by name
 	decoySecret    string
 	acls           []acl.Rule
-	seed           maphash.Seed // of the hashes of the three tries
+	seed           maphash.Seed // hash seed of the three tries
 	byName         trie[*Topic]
 	byID           trie[*Topic]
 	byCollision    trie[[]string]       // names with dots as underscores -> names
 	ordered        *iradix.Tree[*Topic] // by name, for iteration
 	partitionCount int
 	nextProducerID int64
-	deleted        []model.TopicID // see Deleted; images that follow one another share the array
+	deleted        []model.TopicID // see Deleted; successive images share the array
 
 	producerIDFloor int64
-	tiers           *iradix.Tree[Tier] // by tierKey; apart from the topics, so that an upload copies no partitions
+	tiers           *iradix.Tree[Tier] // by tierKey; separate from the topics, so that an upload copies no partitions
 	deletedTiers    []model.TopicID
 }
 
@@ -145,8 +145,7 @@ func (i *Image) Topics(f func(*Topic) bool) {
 	i.TopicsFrom("", f)
 }
 
-// TopicsFrom calls f in the order of names for every topic whose name is first or comes after it, until f
-// returns false.
+// TopicsFrom calls f, in name order, for every topic whose name is greater than or equal to first, until f returns false.
 func (i *Image) TopicsFrom(first string, f func(*Topic) bool) {
 	it := i.ordered.Root().Iterator()
 	if first != "" {
@@ -165,8 +164,8 @@ func (i *Image) TopicCount() int { return i.byName.len }
 // PartitionCount returns the number of partitions of all topics.
 func (i *Image) PartitionCount() int { return i.partitionCount }
 
-// Deleted returns the topics that were deleted last, deletedTopicsMax of them at most, the oldest first: what is left of
-// them on a disk may go, while that of a topic which is unknown and not among them may be all there is of it. The slice must
+// Deleted returns the IDs of the most recently deleted topics, oldest first and at most deletedTopicsMax. Their files may
+// safely be removed from disk, whereas the files of an unknown topic that is not listed may be its only copy. The slice must
 // not be changed.
 func (i *Image) Deleted() []model.TopicID { return i.deleted }
 

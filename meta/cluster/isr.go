@@ -8,8 +8,8 @@ import (
 	"millrace/engine/model"
 )
 
-// ISRChange is a leader's proposal for one partition. If PartitionEpoch is current it rises, even on a refusal, so a
-// leader knows from the image alone that its proposal can no longer take effect.
+// ISRChange is a leader's proposal for one partition. If PartitionEpoch is current, the epoch is incremented even if the change
+// is refused, so a leader can see from the image alone that its proposal can no longer take effect.
 type ISRChange struct {
 	ID             model.ShardID
 	PartitionEpoch int32
@@ -52,7 +52,7 @@ func (c ISRChange) apply(d *draft) Outcome {
 			return staleSession(s)
 		}
 		if !d.image.Live(s.NodeID) || !slices.Contains(d.Replicas, s.NodeID) {
-			return Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d is fenced or no replica", s.NodeID)}
+			return Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d is fenced or not a replica", s.NodeID)}
 		}
 		isr = union(isr, []int32{s.NodeID})
 	}
@@ -67,8 +67,8 @@ func (c ISRChange) apply(d *draft) Outcome {
 	return Outcome{}
 }
 
-// ResignReplicas takes a running broker's damaged or unwritable replicas out of ISR and ELR. The leader epoch rises, which
-// voids all that they confirmed. It is refused where no other replica can lead.
+// ResignReplicas removes a running broker's damaged or unwritable replicas from the ISR and the ELR. It increments the leader
+// epoch, which invalidates everything that they acknowledged. It is refused for a partition that no other replica can lead.
 type ResignReplicas struct {
 	Broker Session
 	IDs    []model.ShardID

@@ -16,7 +16,7 @@ const (
 	LevelPacked       Level = 3 // packed appends
 	LevelMQTT         Level = 4
 	LevelSecurity     Level = 5             // users, ACLs, TLS between brokers
-	LevelEnforced     Level = 6             // what the members enforce; credentials in the order of their changes; queues of MQTT sessions
+	LevelEnforced     Level = 6             // what the members enforce; credentials in order of change; MQTT offline queues
 	LevelRPC                = LevelEnforced // typed calls between nodes, on one link per peer
 	LevelTransactions       = LevelEnforced
 	LevelOffsetsTopic       = LevelEnforced
@@ -32,7 +32,7 @@ const (
 // ErrLevel is wrapped by the errors of Image.Require.
 var ErrLevel = errors.New("run `millrace cluster upgrade` once every node runs this release")
 
-// Require returns an error that names the feature and the way out, unless the level is reached.
+// Require returns nil if the level is reached, and otherwise an error that names the feature and says how to upgrade.
 func (i *Image) Require(level Level, feature string) error {
 	if i.Level >= level {
 		return nil
@@ -63,7 +63,9 @@ func (c RaiseLevel) run(t *transaction) Outcome {
 	}
 	for _, b := range t.next.brokers {
 		if t.next.clustered && b.LevelMax < c.Level {
-			return Outcome{ErrUnsupportedLevel, fmt.Sprintf("broker %d supports feature levels up to %d, not %d: upgrade or remove it first", b.NodeID, b.LevelMax, c.Level)}
+			return Outcome{ErrUnsupportedLevel,
+				fmt.Sprintf("broker %d supports feature levels up to %d, not %d: upgrade or remove it first",
+					b.NodeID, b.LevelMax, c.Level)}
 		}
 	}
 	t.next.Level = c.Level

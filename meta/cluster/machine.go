@@ -10,14 +10,14 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// TopicChange is what became of one topic. Old is nil for a new topic, New for a deleted one.
+// TopicChange describes the change to one topic. Old is nil for a new topic, and New is nil for a deleted one.
 type TopicChange struct {
 	Old, New *Topic
 }
 
-// Delta is what one command changed.
+// Delta describes the changes that one command made.
 type Delta struct {
-	Image         *Image // with the change
+	Image         *Image // The image after the change.
 	Topics        []TopicChange
 	Brokers       bool
 	BrokerConfigs bool
@@ -27,8 +27,8 @@ type Delta struct {
 	ACLs          bool
 }
 
-// Machine is the replicated state machine. Image may be called from anywhere; Apply, Snapshot and Restore
-// belong to one goroutine.
+// Machine is the replicated state machine. Image is safe for concurrent use; Apply, Snapshot and Restore must be called from a
+// single goroutine.
 type Machine struct {
 	image atomic.Pointer[Image]
 
@@ -50,9 +50,9 @@ func emptyImage() *Image {
 // Image returns the newest image. It is never nil and costs one atomic load.
 func (m *Machine) Image() *Image { return m.image.Load() }
 
-// OnChange registers f, which is called once before OnChange returns, with everything that exists as
-// created, and then for each change on the applying goroutine, after the image is published and before the
-// proposer is answered. f must not block for long and must not call OnChange.
+// OnChange registers a listener. f is called once before OnChange returns, with a Delta that reports all existing state as new.
+// It is then called for each change, on the applying goroutine, after the image is published and before the proposer is
+// answered. f must not block for long and must not call OnChange.
 func (m *Machine) OnChange(f func(Delta)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -61,8 +61,8 @@ func (m *Machine) OnChange(f func(Delta)) {
 	m.listeners = append(m.listeners, f)
 }
 
-// Between calls f with the newest image between two changes: listeners are done with all before. f must not block for
-// long and must not call OnChange.
+// Between calls f with the latest image while no change is being published, so all listeners have processed that image. f must
+// not block for long and must not call OnChange.
 func (m *Machine) Between(f func(*Image)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -94,7 +94,7 @@ func (m *Machine) Apply(command []byte) ([]byte, error) {
 // Snapshot appends the whole state to dst.
 func (m *Machine) Snapshot(dst []byte) ([]byte, error) { return appendImage(dst, m.Image()), nil }
 
-// Restore replaces the state. Listeners are told the difference.
+// Restore replaces the state and notifies the listeners of the difference.
 func (m *Machine) Restore(snapshot []byte) error {
 	i, err := parseImage(snapshot)
 	if err != nil {

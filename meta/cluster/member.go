@@ -14,7 +14,7 @@ import (
 // Traits are the settings of a broker that the state machine's rules depend on.
 type Traits struct {
 	MinISR   int32 // its default of min.insync.replicas
-	Cordoned bool  // it takes no new partitions
+	Cordoned bool  // it accepts no new partitions
 	Fsyncs   bool  // its default of flush.messages is 1
 }
 
@@ -26,8 +26,8 @@ func (r *reader) traits() Traits {
 	return Traits{MinISR: r.Int32(), Cordoned: r.Bool(), Fsyncs: r.Bool()}
 }
 
-// MinISR returns a topic's min.insync.replicas. Leaders and elections must agree on it, so where the brokers' own defaults
-// differ the largest counts.
+// MinISR returns a topic's min.insync.replicas. Leaders and elections must agree on it, so if the brokers' own defaults differ,
+// the largest applies.
 func (i *Image) MinISR(t *Topic) int {
 	for _, configs := range [...]map[string]string{t.Configs, i.BrokerConfigs(AllBrokers).Configs} {
 		if text, ok := configs["min.insync.replicas"]; ok {
@@ -42,8 +42,8 @@ func (i *Image) MinISR(t *Topic) int {
 	return int(n)
 }
 
-// AlwaysFsynced reports whether a topic is known to have had flush.messages=1 throughout a broker's session. The value of
-// today proves nothing: it may have been set after the power cut.
+// AlwaysFsynced reports whether a topic is known to have had flush.messages=1 throughout a broker's session. The current value
+// alone proves nothing, since it may have been set after a power failure.
 func (i *Image) AlwaysFsynced(t *Topic, b *Broker) bool {
 	if text, ok := t.Configs["flush.messages"]; ok {
 		return strings.TrimSpace(text) == "1" && t.ConfigVersion < uint64(b.Epoch)
@@ -51,18 +51,19 @@ func (i *Image) AlwaysFsynced(t *Topic, b *Broker) bool {
 	return b.Fsyncs && max(t.ConfigVersion, i.BrokerConfigs(AllBrokers).Version, i.BrokerConfigs(b.NodeID).Version) < uint64(b.Epoch)
 }
 
-// RegisterMember is RegisterBroker in a cluster, where a start also decides what the broker may still lead.
+// RegisterMember is RegisterBroker for a cluster member. It also decides which partitions the restarted broker may still lead.
 type RegisterMember struct {
 	RegisterBroker
 	Traits
 	LevelMax Level
 	// PreviousEpoch is the registration that this one replaces, 0 if there is none.
 	PreviousEpoch int64
-	// Intact says whether the broker's logs have all that it confirmed under PreviousEpoch. For Except the opposite holds.
+	// Intact reports whether the broker's logs have everything that it acknowledged under PreviousEpoch. For the partitions in
+	// Except, the opposite is true.
 	Intact bool
 	Except []model.ShardID
-	// Blank says that the broker has none of its logs. They may be on a disk that is not mounted, so where they were the last
-	// eligible ones, only an unclean election gives them up.
+	// Blank means that the broker has none of its logs. They may be on a disk that is not mounted, so if they were the last
+	// eligible replicas, only an unclean election abandons them.
 	Blank bool
 }
 
@@ -86,10 +87,12 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	case previous != nil && previous.Incarnation == c.Incarnation: // a retry
 		return RegisterBrokerResult{Epoch: previous.Epoch}
 	case previous != nil && previous.Epoch != c.PreviousEpoch:
-		return RegisterBrokerResult{Outcome: Outcome{ErrStaleBroker, fmt.Sprintf("another process registered as broker %d meanwhile", c.NodeID)}}
+		message := fmt.Sprintf("another process registered as broker %d meanwhile", c.NodeID)
+		return RegisterBrokerResult{Outcome: Outcome{ErrStaleBroker, message}}
 	case c.LevelMax < max(t.next.Level, LevelCluster):
 		return RegisterBrokerResult{Outcome: Outcome{ErrUnsupportedLevel, fmt.Sprintf(
-			"the cluster is at feature level %d and this program supports up to %d: install the release that the other nodes run", t.next.Level, c.LevelMax)}}
+			"the cluster is at feature level %d and this program supports up to %d: install the release that the other nodes run",
+			t.next.Level, c.LevelMax)}}
 	}
 	b, outcome := c.register(t)
 	if outcome.Failed() {
@@ -100,10 +103,11 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 		t.next.Level = c.LevelMax
 	}
 	b.Traits, b.LevelMax = c.Traits, c.LevelMax
-	if previous != nil { // until the new run has opened its listeners
+	if previous != nil { // Keep these until the new run has opened its listeners.
 		b.Declared, b.Enforces, b.Waived = previous.Declared, previous.Enforces, previous.Waived
 	}
-	// An intact broker that is back before it was fenced stays in its ISRs: after a restart of all, the others may not return.
+	// An intact broker that returns before it was fenced stays in its ISRs, because after a restart of the whole cluster the
+	// other brokers may not return.
 	b.Fenced = previous == nil || previous.Fenced
 	except := make(map[model.ShardID]bool, len(c.Except))
 	for _, id := range c.Except {
@@ -141,7 +145,7 @@ func (c UpdateBroker) apply(t *transaction) []byte {
 	return appendOutcomes(nil, []Outcome{outcome})
 }
 
-// UnregisterBroker forgets a broker that has stopped for good.
+// UnregisterBroker removes a broker that has stopped permanently.
 type UnregisterBroker struct {
 	NodeID int32
 }
@@ -166,7 +170,8 @@ func (c UnregisterBroker) run(t *transaction) Outcome {
 	}
 	for topic := range t.before.Topics {
 		for i := range topic.Partitions {
-			if p := &topic.Partitions[i]; p.Leader == NoLeader && slices.Contains(p.Replicas, c.NodeID) && len(without(p.ELR(), c.NodeID)) == 0 {
+			p := &topic.Partitions[i]
+			if p.Leader == NoLeader && slices.Contains(p.Replicas, c.NodeID) && len(without(p.ELR(), c.NodeID)) == 0 {
 				return Outcome{ErrInvalidRequest, fmt.Sprintf("%s-%d has no clean replica without broker %d: start that broker, "+
 					"run `millrace topic elect --unclean`, or delete the topic", topic.Name, i, c.NodeID)}
 			}

@@ -13,23 +13,23 @@ import (
 	"millrace/meta/config"
 )
 
-// MirrorSource says where a mirror copies from. It holds no secret.
+// MirrorSource describes the cluster that a mirror copies from. It contains no secrets.
 type MirrorSource struct {
 	ClusterID       string
 	Addresses       []string
-	ConfigFile      string // of client properties, on every node; empty: plaintext without a login
-	Topics, Exclude string // regular expressions; empty: all, and none
-	BytesPerSecond  int64  // 0: no limit
+	ConfigFile      string // Client properties file, present on every node. Empty means plaintext without a login.
+	Topics, Exclude string // Regular expressions. An empty Topics matches all topics, an empty Exclude none.
+	BytesPerSecond  int64  // 0 means unlimited.
 }
 
 // Mirror is the cluster's link to its source. It is immutable.
 type Mirror struct {
 	MirrorSource
 	Started time.Time
-	Ended   bool             // nothing more is copied; it is kept to watch the promoted topics
+	Ended   bool             // Copying has stopped; the Mirror remains so that promoted topics are still watched.
 	Fences  map[string]Fence // by topic name
 
-	// What it has copied, and may therefore take away again.
+	// The ACLs and quotas that the mirror has copied, and may therefore remove again.
 	acls   []acl.Rule
 	quotas map[QuotaEntity]Quotas
 }
@@ -37,10 +37,10 @@ type Mirror struct {
 // Active reports whether there is a mirror that has not ended. m may be nil.
 func (m *Mirror) Active() bool { return m != nil && !m.Ended }
 
-// Fence is how a promotion has stopped the writes to a topic of the source.
+// Fence records how a promotion blocked writes to a topic on the source.
 type Fence struct {
-	ACL      bool   // by a rule that denies WRITE; otherwise by max.message.bytes=0
-	Previous string // max.message.bytes as it was set on the topic; empty: it was not
+	ACL      bool   // Blocked by an ACL that denies WRITE; otherwise by max.message.bytes=0.
+	Previous string // The topic's earlier max.message.bytes, or empty if it had none.
 }
 
 // MirrorState is a stage in the life of a mirror topic. The numbers are stored.
@@ -49,8 +49,8 @@ type MirrorState uint8
 // The states.
 const (
 	MirrorFollowing MirrorState = iota + 1
-	MirrorStopped               // for good: only a forced promotion or a deletion follows
-	MirrorSealed                // a promotion checks the source a last time
+	MirrorStopped               // permanently; only a forced promotion or a deletion can follow
+	MirrorSealed                // a promotion is doing its final check of the source
 	MirrorPromoted
 )
 
@@ -66,29 +66,30 @@ type OffsetRange struct {
 	To        int64 `json:"to"`
 }
 
-// TopicMirror is what a topic has that is or was a mirror topic. It is immutable.
+// TopicMirror is the mirror state of a topic that is or was a mirror topic. It is immutable.
 type TopicMirror struct {
 	SourceID model.TopicID
 	State    MirrorState
-	Reason   string    // of MirrorStopped, or of a MirrorPromoted that was not checked
-	Version  uint64    // of the image in which State was set
-	Changed  time.Time // when that was
+	Reason   string    // Why it is MirrorStopped, or was promoted without a check.
+	Version  uint64    // Version of the image in which State was set.
+	Changed  time.Time // When State was set.
 
-	// EpochFloor is the first leader epoch here. Lower ones are the source's.
+	// EpochFloor is the first leader epoch of this cluster. Lower epochs are the source's.
 	EpochFloor int32
 	// EndEpoch is the first leader epoch in which nothing is copied; 0 while the topic follows.
 	EndEpoch int32
 
-	Copied  []string      // names of the configs that are the source's, in order
-	Current time.Time     // a compacted topic had all that the source had then, at least
-	Missed  []OffsetRange // deleted on the source before they were copied; the last missedRangesMax
-	Ends    []int64       // of the mirrored records by partition, once promoted
-	Strays  []OffsetRange // on the source beyond Ends
-	// Acknowledged has, by partition, the offset below which the operator has accepted Missed and Strays. It may be short.
+	Copied  []string      // Sorted names of the configs copied from the source.
+	Current time.Time     // A compacted topic has caught up with the source at least to this time.
+	Missed  []OffsetRange // Deleted on the source before they were copied; the last missedRangesMax.
+	Ends    []int64       // End offset of the mirrored records per partition, once promoted.
+	Strays  []OffsetRange // Records on the source beyond Ends.
+	// Acknowledged holds, per partition, the offset below which the operator has accepted Missed and Strays. It may have fewer
+	// elements than there are partitions.
 	Acknowledged []int64
 }
 
-// Unacknowledged returns what is left of m.Missed or m.Strays above m.Acknowledged.
+// Unacknowledged returns the parts of ranges, which is m.Missed or m.Strays, that lie above m.Acknowledged.
 func (m *TopicMirror) Unacknowledged(ranges []OffsetRange) (left []OffsetRange) {
 	for _, r := range ranges {
 		if int(r.Partition) < len(m.Acknowledged) {
@@ -109,7 +110,7 @@ func (t *Topic) Mirroring() bool { return t.Mirror != nil && t.Mirror.State != M
 // Following reports whether records are copied into the topic.
 func (t *Topic) Following() bool { return t.Mirror != nil && t.Mirror.State == MirrorFollowing }
 
-// ProducerIDFloor returns the least producer id that may still be handed out. A mirror's source may have used lower ones.
+// ProducerIDFloor returns the lowest producer ID that may still be handed out. A mirror's source may have used lower ones.
 func (i *Image) ProducerIDFloor() int64 { return i.producerIDFloor }
 
 // HasProducerIDs reports whether a producer id was ever handed out.
@@ -131,7 +132,8 @@ func mirrorRefusal(format string, values ...any) Outcome {
 type StartMirror struct {
 	MirrorSource
 	Time time.Time
-	// ProducerIDGap is how many producer ids a new mirror skips: random, and more than a source has used.
+	// ProducerIDGap is how many producer IDs a new mirror skips. It is random, and larger than any number that a source has
+	// used.
 	ProducerIDGap int64
 }
 
@@ -145,7 +147,8 @@ func (c StartMirror) run(t *transaction) Outcome {
 	case c.ClusterID == t.next.ClusterID:
 		return mirrorRefusal("the source is this cluster itself (%s)", c.ClusterID)
 	case old.Active() && old.ClusterID != c.ClusterID:
-		return mirrorRefusal("this cluster mirrors cluster %s, and %s would be a second source: end the first with `millrace mirror promote --all`",
+		return mirrorRefusal("this cluster mirrors cluster %s, and %s would be a second source: "+
+			"end the first with `millrace mirror promote --all`",
 			old.ClusterID, c.ClusterID)
 	case old.Active():
 		t.editMirror().MirrorSource = c.MirrorSource
@@ -155,7 +158,7 @@ func (c StartMirror) run(t *transaction) Outcome {
 	}
 	t.next.Mirror = &Mirror{MirrorSource: c.MirrorSource, Started: c.Time}
 	if old != nil && old.ClusterID == c.ClusterID {
-		t.next.Mirror.Fences = old.Fences // they may still stand, and must not be copied
+		t.next.Mirror.Fences = old.Fences // They may still be in force on the source, and must not be copied.
 	}
 	t.next.nextProducerID += c.ProducerIDGap
 	t.next.producerIDFloor = t.next.nextProducerID
@@ -168,7 +171,7 @@ func (t *transaction) editMirror() *Mirror {
 	return t.next.Mirror
 }
 
-// checkSource refuses a command that was made for a mirror which is no more.
+// checkSource refuses a command that was proposed for a mirror that has since ended or been replaced.
 func (t *transaction) checkSource(clusterID string) Outcome {
 	if m := t.next.Mirror; !m.Active() || m.ClusterID != clusterID {
 		return mirrorRefusal("cluster %s is not mirrored here", clusterID)
@@ -176,7 +179,8 @@ func (t *transaction) checkSource(clusterID string) Outcome {
 	return Outcome{}
 }
 
-// SourceTopic is a topic of the source. Its ID is taken only if this cluster has had SourceID.
+// SourceTopic is a topic of the source. The new topic gets SourceID as its ID, unless this cluster has already used that ID;
+// only then is NewTopic.ID used.
 type SourceTopic struct {
 	NewTopic
 	SourceID   model.TopicID
@@ -205,7 +209,8 @@ func (c SyncMirrorTopics) apply(t *transaction) []byte {
 }
 
 func (t *transaction) createMirrorTopic(s SourceTopic, now time.Time) Outcome {
-	// Running clients know a topic by its id. But what is left on the disks under an id that was here is of another log.
+	// Keep the source's ID, because running clients know a topic by it. But do not reuse an ID that this cluster has had: files
+	// left on disk under it belong to a different log.
 	if t.topicByID(s.SourceID) == nil && !slices.Contains(t.next.deleted, s.SourceID) {
 		s.ID = s.SourceID
 	}
@@ -223,7 +228,7 @@ func (t *transaction) createMirrorTopic(s SourceTopic, now time.Time) Outcome {
 	return Outcome{}
 }
 
-// beginEpochs gives new partitions leader epochs that are not taken for the source's. m may be nil.
+// beginEpochs gives new partitions leader epochs that cannot be mistaken for the source's. m may be nil.
 func (m *TopicMirror) beginEpochs(partitions []Partition) {
 	for i := 0; m != nil && i < len(partitions); i++ {
 		partitions[i].LeaderEpoch = max(m.EpochFloor, m.EndEpoch)
@@ -246,12 +251,12 @@ func (t *transaction) updateMirrorTopic(topic *Topic, s SourceTopic) Outcome {
 	return t.addPartitions(&NewPartitions{Topic: s.Name, Count: s.Partitions}, new(int64))
 }
 
-// HasCopied reports whether exactly these configs of a mirror topic are the source's.
+// HasCopied reports whether configs equals the set of configs that the mirror topic has copied from the source.
 func (t *Topic) HasCopied(configs map[string]string) bool {
 	return len(configs) == len(t.Mirror.Copied) && t.keepsCopied(configs) == ""
 }
 
-// keepsCopied returns the name of a copied config that has another value in configs, or "".
+// keepsCopied returns the name of a copied config that configs changes or removes, or "" if there is none.
 func (t *Topic) keepsCopied(configs map[string]string) string {
 	for _, name := range t.Mirror.Copied {
 		if value, set := configs[name]; !set || value != t.Configs[name] {
@@ -261,7 +266,7 @@ func (t *Topic) keepsCopied(configs map[string]string) string {
 	return ""
 }
 
-// editMirrorTopic returns copies of a topic and its TopicMirror, to be changed and put.
+// editMirrorTopic returns copies of a topic and its TopicMirror, for the caller to modify and pass to put.
 func (*transaction) editMirrorTopic(topic *Topic) (*Topic, *TopicMirror) {
 	changed := *topic
 	changed.Mirror = new(*topic.Mirror)
@@ -274,7 +279,8 @@ func (t *Topic) CheckMirrorConfigs(configs map[string]string) Outcome {
 		return Outcome{}
 	}
 	if name := t.keepsCopied(configs); name != "" {
-		return mirrorRefusal("%s of mirror topic %q is the source's: change it there, or first run `millrace mirror promote %[2]s`", name, t.Name)
+		return mirrorRefusal("%s of mirror topic %q is the source's: change it there, or first run `millrace mirror promote %[2]s`",
+			name, t.Name)
 	}
 	if config.Tiered(configs) {
 		return mirrorRefusal("mirror topic %q cannot be tiered: set %s after `millrace mirror promote %[1]s`", t.Name, config.RemoteStorage)
@@ -282,7 +288,7 @@ func (t *Topic) CheckMirrorConfigs(configs map[string]string) Outcome {
 	return Outcome{}
 }
 
-// MirrorTopicRef names a mirror topic in the state in which the proposer saw it.
+// MirrorTopicRef identifies a mirror topic and the version of its state that the proposer saw.
 type MirrorTopicRef struct {
 	ID      model.TopicID
 	Version uint64  // TopicMirror.Version
@@ -295,7 +301,7 @@ type SetMirrorState struct {
 	Reason string
 	Time   time.Time
 	Topics []MirrorTopicRef
-	End    bool // the mirror ends too, so no mirror topic may be left
+	End    bool // Also end the mirror, which requires that no mirror topic is left.
 }
 
 func (c SetMirrorState) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
@@ -345,7 +351,7 @@ func (s MirrorState) leadsTo(next MirrorState) bool {
 	return s == MirrorStopped && next == MirrorPromoted
 }
 
-// raiseEpochs gives all partitions of a private copy one new leader epoch, which fences the copying under way.
+// raiseEpochs moves all partitions to one new leader epoch, which fences any copying in progress. t must be a private copy.
 func (t *Topic) raiseEpochs() (epoch int32) {
 	for _, p := range t.Partitions {
 		epoch = max(epoch, p.LeaderEpoch+1)
@@ -358,7 +364,7 @@ func (t *Topic) raiseEpochs() (epoch int32) {
 	return epoch
 }
 
-// haltMirror keeps a drill of a restore from copying the source again.
+// haltMirror stops the mirror, so that a cluster restored for a drill does not resume copying from the source.
 func (t *transaction) haltMirror() {
 	stop := SetMirrorState{State: MirrorStopped, Reason: "this cluster is a drill of a restore"}
 	for topic := range t.before.Topics {
@@ -370,7 +376,7 @@ func (t *transaction) haltMirror() {
 	t.editMirror().Ended = true
 }
 
-// endEmptyMirror follows the deletion of a mirror topic.
+// endEmptyMirror ends the mirror if its last mirror topic has been deleted.
 func (t *transaction) endEmptyMirror() {
 	for topic := range t.before.Topics {
 		if topic.Mirroring() && t.topicByID(topic.ID) != nil {
@@ -380,17 +386,17 @@ func (t *transaction) endEmptyMirror() {
 	t.editMirror().Ended = true
 }
 
-// MirrorNote is news of one topic; see TopicMirror.
+// MirrorNote is an update to the TopicMirror of one topic.
 type MirrorNote struct {
 	ID      model.TopicID
-	Current time.Time     // counts if it is later
-	Missed  []OffsetRange // are added
-	Strays  []OffsetRange // replace the known ones, unless there are none
-	// Acknowledged raises the offsets of its partitions.
+	Current time.Time     // Applied only if it is later than the stored time.
+	Missed  []OffsetRange // Added to the stored ranges.
+	Strays  []OffsetRange // Replaces the stored ranges, unless it is empty.
+	// Acknowledged raises the stored offset of each partition; it never lowers one.
 	Acknowledged []int64
 }
 
-// NoteMirror records what must outlast the node that found it out. It has no outcomes.
+// NoteMirror records findings that must survive the failure of the node that made them. It has no outcomes.
 type NoteMirror struct {
 	Topics   []MirrorNote
 	Fenced   map[string]Fence

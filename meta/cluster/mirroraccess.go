@@ -7,13 +7,13 @@ import (
 	"millrace/access/acl"
 )
 
-// SyncMirrorAccess carries all ACLs and quotas of the source. Those that are missing here are added, and those that the mirror
-// added and the source no longer has are removed. What was made or changed here stays. It has one outcome.
+// SyncMirrorAccess carries all ACLs and quotas of the source. Missing ones are added, and those that the mirror added earlier
+// and the source no longer has are removed. Ones that were created or changed on this cluster are kept. It has one outcome.
 type SyncMirrorAccess struct {
 	ClusterID string // of the source
 	ACLs      []acl.Rule
 	Quotas    map[QuotaEntity]Quotas
-	// KeepACLs and KeepQuotas say that the source's could not be read.
+	// KeepACLs and KeepQuotas mean that the source's ACLs or quotas could not be read, so the local ones stay unchanged.
 	KeepACLs, KeepQuotas bool
 }
 

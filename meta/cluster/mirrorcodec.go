@@ -106,8 +106,8 @@ func (c SyncMirrorTopics) AppendCommand(dst []byte) []byte {
 
 func parseSyncMirrorTopics(r *reader) SyncMirrorTopics {
 	return SyncMirrorTopics{r.Text(), r.time(), readList(r, 2*topicIDBytes, func() SourceTopic {
-		return SourceTopic{NewTopic{Name: r.Text(), ID: r.ID(), Partitions: r.Int32(), ReplicationFactor: int16(r.Int32()), Configs: r.strings()},
-			r.ID(), r.Int32()}
+		topic := NewTopic{Name: r.Text(), ID: r.ID(), Partitions: r.Int32(), ReplicationFactor: int16(r.Int32()), Configs: r.strings()}
+		return SourceTopic{topic, r.ID(), r.Int32()}
 	})}
 }
 

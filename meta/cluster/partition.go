@@ -15,16 +15,16 @@ type Partition struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32 // rises with every change
 	Replicas       []int32
-	ISR            []int32 // never has a fenced broker
+	ISR            []int32 // Never contains a fenced broker.
 
 	transition *transition // nil in the steady state
 }
 
-// transition is what a partition has only during a failure or a move.
+// transition is the state that a partition has only during a failure, a reassignment or a preferred leader election.
 type transition struct {
 	elr, lastKnown []int32
 	from, to       []int32 // the replicas before and after a reassignment
-	prefer         bool    // the first replica is to take over
+	prefer         bool    // leadership is to move to the first replica
 }
 
 func (t *transition) empty() bool { return len(t.elr)+len(t.lastKnown)+len(t.to) == 0 && !t.prefer }
@@ -62,7 +62,7 @@ func (p *Partition) Target() []int32 {
 // Adding returns the replicas that a reassignment adds.
 func (p *Partition) Adding() []int32 { return without(p.pending().to, p.pending().from...) }
 
-// Incoming reports whether a replica came with the reassignment under way, even if a later target has dropped it again.
+// Incoming reports whether a replica was added by the current reassignment, even if a later target has dropped it again.
 func (p *Partition) Incoming(id int32) bool {
 	return p.Reassigning() && !slices.Contains(p.transition.from, id)
 }
@@ -75,7 +75,7 @@ func (p *Partition) Removing() []int32 {
 	return without(p.Replicas, p.transition.to...)
 }
 
-// ReplicationFactor does not count the replicas that a reassignment is still adding.
+// ReplicationFactor returns the number of replicas, not counting those that a reassignment is still adding.
 func (p *Partition) ReplicationFactor() int {
 	if p.Reassigning() {
 		return len(p.transition.from)
@@ -83,18 +83,19 @@ func (p *Partition) ReplicationFactor() int {
 	return len(p.Replicas)
 }
 
-// UnderMinISR reports whether acks=all is refused and the high watermark stands still. minISR is Image.MinISR.
+// UnderMinISR reports whether the ISR is too small, in which case acks=all is refused and the high watermark does not advance.
+// minISR is the result of Image.MinISR.
 func (p *Partition) UnderMinISR(minISR int) bool {
 	return len(p.ISR) < min(minISR, p.ReplicationFactor())
 }
 
-// Successor returns the in-sync replica to which the leader is to hand over by AlterISR, or NoLeader. Planned moves go
-// through the leader, since it alone can make sure that no acks=1 record is lost.
+// Successor returns the in-sync replica to which the leader should hand over with AlterISR, or NoLeader. Planned leader changes
+// go through the leader, since only it can ensure that no acks=1 record is lost.
 func (p *Partition) Successor(minISR int) int32 {
 	if p.pending().prefer {
 		return p.Replicas[0]
 	}
-	if p.Leader != NoLeader && p.targetReady(minISR) { // only the leader's own removal holds the reassignment up
+	if p.Leader != NoLeader && p.targetReady(minISR) { // Only the leader's own removal is left to do.
 		return within(p.Target(), p.ISR)[0]
 	}
 	return NoLeader
@@ -120,7 +121,7 @@ func within(list, ids []int32) []int32 {
 
 func union(a, b []int32) []int32 { return append(slices.Clip(a), without(b, a...)...) }
 
-// filter shares list if it keeps everything.
+// filter returns the elements for which keep is true. If that is all of them, it returns list itself.
 func filter(list []int32, keep func(int32) bool) (kept []int32) {
 	if !slices.ContainsFunc(list, func(id int32) bool { return !keep(id) }) {
 		return list

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// placed spreads partitions over the brokers: leaders in turn, followers in other racks first. Fenced brokers get replicas
-// only where the live ones are too few.
+// placed assigns new partitions to brokers: leaders round-robin, and followers preferably in other racks. Fenced brokers get
+// replicas only if there are too few live ones.
 func (t *transaction) placed(count, factor int, start uint32) ([]Partition, Outcome) {
 	var live, fenced []*Broker
 	for _, b := range t.next.brokers {
@@ -24,14 +24,15 @@ func (t *transaction) placed(count, factor int, start uint32) ([]Partition, Outc
 		return nil, Outcome{ErrInvalidReplicationFactor,
 			fmt.Sprintf("replication factor %d is larger than the number of brokers, %d", factor, len(t.next.brokers))}
 	case factor > len(live)+len(fenced) || len(live) == 0:
-		return nil, Outcome{ErrInvalidReplicationFactor, fmt.Sprintf("replication factor %d cannot be met: of %d brokers %d are down and %d have all directories in cordoned.log.dirs",
-			factor, len(t.next.brokers), len(fenced), len(t.next.brokers)-len(live)-len(fenced))}
+		return nil, Outcome{ErrInvalidReplicationFactor,
+			fmt.Sprintf("replication factor %d cannot be met: of %d brokers %d are down and %d have all directories in cordoned.log.dirs",
+				factor, len(t.next.brokers), len(fenced), len(t.next.brokers)-len(live)-len(fenced))}
 	}
 	if o := t.checkRoom(count); o.Failed() {
 		return nil, o
 	}
 	alternateRacks(live)
-	// Each round of leaders has other followers, so that a failed broker's load goes to all the others.
+	// Each round of leaders gets different followers, so that a failed broker's load is spread over all the others.
 	n := uint64(len(live))
 	period := n * max(n-1, 1)
 	partitions := make([]Partition, count)
@@ -70,7 +71,7 @@ func alternateRacks(brokers []*Broker) {
 	})
 }
 
-// spread fills chosen up to factor, each time with the first candidate in a least used rack. It consumes candidates.
+// spread extends chosen to factor brokers, each time picking the first candidate in a least used rack. It modifies candidates.
 func spread(chosen, candidates []*Broker, factor int) []*Broker {
 	for len(chosen) < factor && len(candidates) > 0 {
 		best, least := 0, len(chosen)
@@ -91,28 +92,32 @@ func spread(chosen, candidates []*Broker, factor int) []*Broker {
 	return chosen
 }
 
-// newPartition needs one live replica.
+// newPartition returns a partition led by its first live replica. At least one replica must be live.
 func (t *transaction) newPartition(replicas []int32) Partition {
 	isr := filter(replicas, t.next.Live)
 	return Partition{Leader: isr[0], Replicas: replicas, ISR: isr}
 }
 
-// checkReplicas judges a manual assignment of a partition that is on the current brokers.
+// checkReplicas validates a manual assignment of one partition. current lists the brokers that hold it now.
 func (i *Image) checkReplicas(replicas, current []int32) Outcome {
 	for at, id := range replicas {
 		switch b := i.Broker(id); {
 		case b == nil:
-			return Outcome{ErrInvalidAssignment, fmt.Sprintf("the manual partition assignment includes broker %d, which is not registered", id)}
+			return Outcome{ErrInvalidAssignment,
+				fmt.Sprintf("the manual partition assignment includes broker %d, which is not registered", id)}
 		case slices.Contains(replicas[:at], id):
-			return Outcome{ErrInvalidAssignment, fmt.Sprintf("the manual partition assignment includes broker %d more than once in one partition", id)}
+			return Outcome{ErrInvalidAssignment,
+				fmt.Sprintf("the manual partition assignment includes broker %d more than once in one partition", id)}
 		case b.Cordoned && !slices.Contains(current, id):
-			return Outcome{ErrInvalidAssignment, fmt.Sprintf("the manual partition assignment includes broker %d, which has all directories in cordoned.log.dirs", id)}
+			return Outcome{ErrInvalidAssignment,
+				fmt.Sprintf("the manual partition assignment includes broker %d, which has all directories in cordoned.log.dirs", id)}
 		}
 	}
 	return Outcome{}
 }
 
-// assigned follows a manual assignment. factor is what earlier partitions have, 0 for a new topic.
+// assigned creates partitions from a manual assignment. factor is the replication factor of the existing partitions, or 0 for a
+// new topic.
 func (t *transaction) assigned(assignments [][]int32, factor int) ([]Partition, Outcome) {
 	if len(assignments) == 0 {
 		return nil, Outcome{ErrInvalidPartitions, "a manual partition assignment names no partition"}
@@ -136,7 +141,8 @@ func (t *transaction) assigned(assignments [][]int32, factor int) ([]Partition, 
 			return nil, o
 		}
 		if !slices.ContainsFunc(replicas, t.next.Live) {
-			return nil, Outcome{ErrInvalidAssignment, fmt.Sprintf("the manual partition assignment includes a partition whose brokers %v are all down", replicas)}
+			return nil, Outcome{ErrInvalidAssignment,
+				fmt.Sprintf("the manual partition assignment includes a partition whose brokers %v are all down", replicas)}
 		}
 		partitions[i] = t.newPartition(slices.Clone(replicas))
 	}

@@ -7,17 +7,17 @@ import (
 	"sync"
 )
 
-// ProducerIDBlock is how many producer ids ProducerIDs takes at once. A stop loses the rest of a block,
-// which 63 bits can afford.
+// ProducerIDBlock is how many producer IDs ProducerIDs reserves at once. A shutdown wastes the rest of a block, which is
+// harmless with 63 bits.
 const ProducerIDBlock = 1000
 
-const producerIDsMax = 1_000_000 // of one AllocateProducerIDs
+const producerIDsMax = 1_000_000 // per AllocateProducerIDs command
 
 func (c AllocateProducerIDs) apply(t *transaction) []byte {
 	switch {
 	case c.Count <= 0 || c.Count > producerIDsMax:
 		return AllocateProducerIDsResult{Outcome: Outcome{ErrInvalidRequest,
-			fmt.Sprintf("%d producer ids were asked for, 1 to %d can be", c.Count, producerIDsMax)}}.append(nil)
+			fmt.Sprintf("%d producer ids were requested, but the count must be 1 to %d", c.Count, producerIDsMax)}}.append(nil)
 	case t.next.nextProducerID > math.MaxInt64-int64(c.Count):
 		return AllocateProducerIDsResult{Outcome: Outcome{ErrInvalidRequest, "producer ids are used up"}}.append(nil)
 	}
@@ -33,7 +33,7 @@ func (i *Image) NextProducerID() int64 { return i.nextProducerID }
 // proposal. It is safe for concurrent use.
 type ProducerIDs struct {
 	client *Client
-	refill chan struct{} // holds one token: who has it fetches the next block
+	refill chan struct{} // Holds one token, whose holder fetches the next block.
 
 	mu        sync.Mutex
 	next, end int64
@@ -41,22 +41,22 @@ type ProducerIDs struct {
 	skip int64 // guarded by the token of refill
 }
 
-// NewProducerIDs returns an allocator that takes its blocks through the client.
+// NewProducerIDs returns an allocator that reserves its blocks through client.
 func NewProducerIDs(client *Client) *ProducerIDs {
 	p := &ProducerIDs{client: client, refill: make(chan struct{}, 1)}
 	p.refill <- struct{}{}
 	return p
 }
 
-// Skip leaves so many ids unused before the next block.
+// Skip leaves count IDs unused before the next block.
 func (p *ProducerIDs) Skip(count int64) {
 	<-p.refill
 	p.skip += count
 	p.refill <- struct{}{}
 }
 
-// Next returns an id that nobody else ever gets. It blocks for a proposal when its block is used up; the
-// errors are those of the proposal and of ctx.
+// Next returns an ID that is unique in the cluster. When the current block is used up, it blocks on a proposal and may return
+// that proposal's error or that of ctx.
 func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	if id, ok := p.take(); ok {
 		return id, nil
@@ -81,7 +81,8 @@ func (p *ProducerIDs) take() (int64, bool) {
 	return p.next - 1, true
 }
 
-// takeFromNewBlock runs with the refill token; somebody may have refilled while it was waited for.
+// takeFromNewBlock must be called with the refill token held. Another goroutine may have refilled while the caller waited for
+// it.
 func (p *ProducerIDs) takeFromNewBlock(ctx context.Context) (int64, error) {
 	if id, ok := p.take(); ok {
 		return id, nil
@@ -102,7 +103,7 @@ func (p *ProducerIDs) takeFromNewBlock(ctx context.Context) (int64, error) {
 	}
 }
 
-// beginBlock takes the first id of a new block.
+// beginBlock installs a new block and returns its first ID.
 func (p *ProducerIDs) beginBlock(first int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

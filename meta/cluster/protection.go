@@ -5,12 +5,12 @@ import (
 	"millrace/meta/config"
 )
 
-// DeclareProtection says what a running member enforces on its clients. The cluster enforces whatever a majority of its brokers
-// have declared, until none of them does any more.
+// DeclareProtection records the protections that a running member enforces on its clients. A protection becomes required
+// cluster-wide once a majority of the brokers declare it, and stays required until none of them does.
 type DeclareProtection struct {
 	Broker   Session
 	Enforces config.Protection
-	Waived   config.Protection // what an operator lets it serve without
+	Waived   config.Protection // Required protections that an operator lets this broker run without.
 }
 
 // AppendCommand implements Command.
@@ -33,7 +33,7 @@ func (c DeclareProtection) apply(t *transaction) []byte {
 	return appendOutcomes(nil, []Outcome{outcome})
 }
 
-// settleProtection also ends the waivers that are no longer needed, so that none outlives its reason.
+// settleProtection recomputes Image.Enforced and drops the waivers that are no longer needed.
 func (t *transaction) settleProtection() {
 	for p := config.Protection(1); p < config.BeingClosed; p <<= 1 {
 		enforcing := 0
@@ -55,7 +55,8 @@ func (t *transaction) settleProtection() {
 	}
 }
 
-// Missing returns what the cluster enforces and a broker that starts with these settings would not, unless it was waived.
+// Missing returns the protections that the cluster requires and that a broker lacks, if it starts with enforces. Waived
+// protections are not included.
 func (i *Image) Missing(nodeID int32, enforces config.Protection) config.Protection {
 	if b := i.Broker(nodeID); b != nil {
 		enforces |= b.Waived
@@ -63,7 +64,8 @@ func (i *Image) Missing(nodeID int32, enforces config.Protection) config.Protect
 	return i.Enforced &^ enforces
 }
 
-// Gaps returns for each node what another one enforces and it does not. While any is being closed, an open listener is a gap too.
+// Gaps returns, for each node, the protections that another node enforces and it does not. While any node is in the state
+// config.BeingClosed, an open listener also counts as a gap.
 func Gaps(nodes map[int32]config.Protection) map[int32]config.Protection {
 	var wanted config.Protection
 	for _, p := range nodes {

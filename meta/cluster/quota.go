@@ -14,16 +14,16 @@ import (
 
 // Limits of quotas.
 const (
-	// QuotaEntitiesMax bounds the entities that have quotas: anybody can name one.
+	// QuotaEntitiesMax limits the number of entities with quotas, since a client can set quotas for any name.
 	QuotaEntitiesMax = 10_000
-	// QuotaNameBytesMax bounds the name of a user or client id that has quotas of its own.
+	// QuotaNameBytesMax is the maximum length of a user name or client ID in a quota entity.
 	QuotaNameBytesMax = 256
 )
 
 // QuotaKey is a kind of quota.
 type QuotaKey uint8
 
-// The keys as they stand in the log and in snapshots. They are never renumbered.
+// The keys as stored in the log and in snapshots. They must never be renumbered.
 const (
 	ProducerByteRate QuotaKey = iota
 	ConsumerByteRate
@@ -35,17 +35,19 @@ const (
 
 // String returns the name of the key in the protocol.
 func (k QuotaKey) String() string {
-	names := [quotaKeys]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
+	names := [quotaKeys]string{
+		"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate",
+	}
 	if k >= quotaKeys {
 		return ""
 	}
 	return names[k]
 }
 
-// Quotas are the quotas of one entity by key; 0: there is none.
+// Quotas holds the quotas of one entity, indexed by QuotaKey. 0 means that the quota is not set.
 type Quotas [quotaKeys]float64
 
-// Kinds of parts of an entity: places in QuotaEntity.
+// The kinds of entity parts, which are indexes into a QuotaEntity.
 const (
 	QuotaUser = iota
 	QuotaClientID
@@ -56,23 +58,23 @@ const (
 // QuotaPartName returns the name of a kind of part in the protocol.
 func QuotaPartName(kind int) string { return [quotaParts]string{"user", "client-id", "ip"}[kind] }
 
-// QuotaPart says which users, client ids or addresses an entity is.
+// QuotaPart selects the users, client IDs or IP addresses that an entity applies to.
 type QuotaPart struct {
 	Match QuotaMatch
 	Name  string // for QuotaNamed
 }
 
-// QuotaMatch tells how much a part of an entity stands for.
+// QuotaMatch says how a QuotaPart matches.
 type QuotaMatch uint8
 
 // The matches.
 const (
 	QuotaAny     QuotaMatch = iota // the entity has no such part
-	QuotaDefault                   // each that has no quota by its name
+	QuotaDefault                   // matches every name that has no quota of its own
 	QuotaNamed
 )
 
-// QuotaEntity is whom quotas are for.
+// QuotaEntity identifies the clients that a set of quotas applies to.
 type QuotaEntity [quotaParts]QuotaPart
 
 func compareQuotaEntities(a, b QuotaEntity) int {
@@ -90,7 +92,7 @@ type QuotaSetting struct {
 	Value float64
 }
 
-// QuotaChange changes the quotas of one entity, all or none.
+// QuotaChange atomically changes the quotas of one entity.
 type QuotaChange struct {
 	Entity QuotaEntity
 	Set    []QuotaSetting
@@ -101,15 +103,15 @@ type AlterQuotas struct {
 	Changes []QuotaChange
 }
 
-// QuotaEntities returns who has quotas, in order.
+// QuotaEntities returns the entities that have quotas, sorted.
 func (i *Image) QuotaEntities() []QuotaEntity {
 	return slices.SortedFunc(maps.Keys(i.quotas), compareQuotaEntities)
 }
 
-// Quotas returns the quotas that were set for just this entity.
+// Quotas returns the quotas set for exactly this entity, without falling back to defaults.
 func (i *Image) Quotas(entity QuotaEntity) Quotas { return i.quotas[entity] }
 
-// CheckAlterQuotas tells what AlterQuotas would answer for the image, without changing anything.
+// CheckAlterQuotas returns the outcomes that AlterQuotas would have for this image, without changing anything.
 func (i *Image) CheckAlterQuotas(c AlterQuotas) []Outcome { return c.run(newTransaction(i)) }
 
 func (c AlterQuotas) apply(t *transaction) []byte { return appendOutcomes(nil, c.run(t)) }
@@ -153,22 +155,22 @@ func (t *transaction) alterQuotas(c *QuotaChange) Outcome {
 	return Outcome{}
 }
 
-// fault says what is wrong with a change in itself, empty where nothing is.
+// fault validates a change without looking at the state. It returns the problem, or "" if there is none.
 func (c *QuotaChange) fault() string {
 	if c.Entity == (QuotaEntity{}) {
-		return "a quota is for a user, a client id, both, or an address"
+		return "a quota must be for a user, a client id, both, or an address"
 	}
 	for kind, part := range c.Entity {
 		if part.Match > QuotaNamed || (part.Match == QuotaNamed) != (part.Name != "") || len(part.Name) > QuotaNameBytesMax {
-			return fmt.Sprintf("the name of a quota's %s has 1 to %d bytes", QuotaPartName(kind), QuotaNameBytesMax)
+			return fmt.Sprintf("the name of a quota's %s must have 1 to %d bytes", QuotaPartName(kind), QuotaNameBytesMax)
 		}
 	}
 	if ip := c.Entity[QuotaIP]; ip.Match != QuotaAny {
 		if c.Entity[QuotaUser].Match != QuotaAny || c.Entity[QuotaClientID].Match != QuotaAny {
-			return "a quota of an address is of no user or client id"
+			return "a quota for an address cannot also name a user or client id"
 		}
 		if _, err := netip.ParseAddr(ip.Name); ip.Match == QuotaNamed && err != nil {
-			return fmt.Sprintf("%q is not an address (names of hosts are not looked up)", ip.Name)
+			return fmt.Sprintf("%q is not an address (host names are not resolved)", ip.Name)
 		}
 	}
 	for _, s := range c.Set {
@@ -190,10 +192,10 @@ func (s QuotaSetting) fault(ofAddress bool) string {
 	switch {
 	case s.Key >= quotaKeys:
 		return fmt.Sprintf("quota %d is unknown", s.Key)
-	case s.Value == 0: // it is removed, whether it can be there or not
+	case s.Value == 0: // Removal is allowed even if the key does not apply to the entity.
 		return ""
 	case ofAddress != (s.Key == ConnectionCreationRate):
-		return fmt.Sprintf("%s is no quota of such an entity", s.Key)
+		return fmt.Sprintf("%s does not apply to this kind of entity", s.Key)
 	case !(s.Value > 0 && s.Value <= most):
 		return fmt.Sprintf("%s must be greater than 0 and at most %g", s.Key, most)
 	case whole && s.Value != math.Trunc(s.Value):
@@ -264,7 +266,7 @@ func appendQuotaTable(dst []byte, quotas map[QuotaEntity]Quotas) []byte {
 	})
 }
 
-// settings lists what is set.
+// settings returns the quotas that are set.
 func (q Quotas) settings() (list []QuotaSetting) {
 	for key, value := range q {
 		if value != 0 {

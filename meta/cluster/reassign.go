@@ -8,14 +8,14 @@ import (
 	"millrace/internal/fields"
 )
 
-// Reassignment gives a partition other replicas. Without any it cancels the reassignment under way.
+// Reassignment gives a partition new replicas. If Replicas is empty, it cancels the reassignment in progress.
 type Reassignment struct {
 	ID       model.ShardID
 	Replicas []int32
 }
 
-// ReassignPartitions starts, redirects or cancels reassignments (KIP-455). Each ends with the command that brings its new
-// replicas into the ISR, so there is no further step that a failing controller could lose.
+// ReassignPartitions starts, redirects or cancels reassignments (KIP-455). A reassignment completes within the command that
+// brings its new replicas into the ISR, so there is no further step that a controller failure could lose.
 type ReassignPartitions struct {
 	Reassignments []Reassignment
 	KeepFactor    bool // refuse a change of the replication factor
@@ -49,7 +49,8 @@ func (d *draft) reassign(to []int32, keepFactor bool) Outcome {
 	case len(to) == 0:
 		to = d.transition.from
 	case keepFactor && len(to) != d.ReplicationFactor():
-		return Outcome{ErrInvalidReplicationFactor, fmt.Sprintf("the replication factor would change from %d to %d", d.ReplicationFactor(), len(to))}
+		return Outcome{ErrInvalidReplicationFactor,
+			fmt.Sprintf("the replication factor would change from %d to %d", d.ReplicationFactor(), len(to))}
 	case !d.Reassigning():
 		d.transition.from = d.Replicas
 	}
@@ -57,7 +58,7 @@ func (d *draft) reassign(to []int32, keepFactor bool) Outcome {
 	return Outcome{}
 }
 
-// targetReady reports whether the new replicas are in sync, and enough remain without those that go.
+// targetReady reports whether the added replicas are in sync and enough in-sync replicas remain without the removed ones.
 func (p *Partition) targetReady(minISR int) bool {
 	if !p.Reassigning() || len(without(p.Adding(), p.ISR...)) > 0 {
 		return false

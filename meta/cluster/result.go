@@ -28,7 +28,7 @@ func parseOutcomes(src []byte) ([]Outcome, error) {
 	return outcomes, r.End()
 }
 
-// A topic goes back whole, since it may be gone from the image by the time its maker looks.
+// appendCreateTopicResults includes each whole topic, since it may be gone from the image by the time the proposer looks.
 func appendCreateTopicResults(dst []byte, results []CreateTopicResult) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(results)))
 	for _, result := range results {

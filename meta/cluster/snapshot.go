@@ -104,7 +104,7 @@ func parseImage(src []byte) (*Image, error) {
 			break
 		}
 		if t.topicByName(topic.Name) != nil {
-			return nil, fmt.Errorf("topic %q stands twice in the snapshot", topic.Name)
+			return nil, fmt.Errorf("topic %q appears twice in the snapshot", topic.Name)
 		}
 		t.put(topic)
 	}

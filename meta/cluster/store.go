@@ -10,10 +10,10 @@ import (
 
 const kindClaimStore byte = 29
 
-// StoreClaim is the cluster's standing in its object store; node/backup compares it with the owner objects there.
+// StoreClaim is the cluster's claim on its object store. node/backup compares it with the owner objects in the store.
 type StoreClaim struct {
-	Epoch uint64 // of its owner object; 0: it has not used a store
-	Drill bool   // it was restored for a drill, and never writes there
+	Epoch uint64 // Epoch of the cluster's owner object; 0 if it has never used a store.
+	Drill bool   // The cluster was restored for a drill and never writes to the store.
 }
 
 // ClaimStore raises the epoch under which the cluster writes to its object store.

@@ -11,30 +11,31 @@ import (
 	"millrace/meta/config"
 )
 
-// sequenceLeap takes a partition's sequence past every upload that can be under way.
+// sequenceLeap advances a partition's sequence past any upload that may be in progress.
 const sequenceLeap = 1 << 20
 
-// Tier is what the object store holds of a partition. The zero value is nothing.
+// Tier describes the part of a partition that is in the object store. The zero value means that the store has none of it.
 type Tier struct {
 	Revision int64 // rises with each change
 	// The store holds the offsets [Start, End). Start is the log start offset, unless the range is empty and the local log
 	// begins higher.
 	Start, End int64
-	// Sequence never falls. Of the objects up to it, those that Head does not lead to are garbage.
+	// Sequence never decreases. Objects numbered up to it that are not reachable from Head are garbage.
 	Sequence  int64
 	Head      tierformat.Ref // the newest object
-	LastEpoch int32          // of offset End-1
+	LastEpoch int32          // leader epoch of offset End-1
 
-	// Sums over the objects, which spare retention and look-ups a read. They are upper bounds while OldestTime is 0.
+	// Aggregates over the objects, which save retention and lookups a read from the store. They are only upper bounds while
+	// OldestTime is 0.
 	Bytes, ObjectBytes     int64 // before and after compression
-	OldestTime, NewestTime int64 // as tierformat.Entry.Time: that of the first object, and the largest
+	OldestTime, NewestTime int64 // tierformat.Entry.Time of the first object, and the largest of all
 	MaxTimestamp           int64
 
 	// Replicas may have evicted the offsets below Evicted, none of which has a timestamp above EvictedTimestamp.
 	Evicted, EvictedTimestamp int64
-	// Behind says that the store may have later objects. The leader looks for them before it serves.
+	// Behind means that the store may have newer objects than Head. The leader looks for them before it serves the partition.
 	Behind bool
-	// CatchingUp says that the leader's log may end below End, so that only the tier knows which offsets are taken.
+	// CatchingUp means that the leader's log may end below End, so only the tier knows which offsets have been assigned.
 	CatchingUp bool
 }
 
@@ -63,7 +64,7 @@ func tierKey(id model.ShardID) (key [len(model.TopicID{}) + 4]byte) {
 	return key
 }
 
-// Tier returns what the store holds of a partition. It does not allocate.
+// Tier returns the state of a partition in the object store. It does not allocate.
 func (i *Image) Tier(id model.ShardID) Tier {
 	key := tierKey(id)
 	t, _ := i.tiers.Get(key[:])
@@ -100,28 +101,33 @@ func (t *transaction) editTiers(topic *Topic, edit func(*Tier)) {
 	}
 }
 
-// alterTiering refuses configs of a topic that would lose records in the store, and carries out the end of tiering.
+// alterTiering refuses config changes that would lose records in the store, and resets the tiers if tiering is turned off.
 func (t *transaction) alterTiering(topic *Topic, configs map[string]string) Outcome {
 	switch {
 	case t.next.Level < LevelTiering || !config.Tiered(topic.Configs):
 	case !config.Tiered(configs) && !config.DeletesOnDisable(configs):
-		return Outcome{ErrInvalidConfig, fmt.Sprintf("switching %s off deletes the records in the object store: set %s=true to confirm that, "+
-			"or keep them readable and stop uploads with %s=true", config.RemoteStorage, config.RemoteDeleteOnDisable, config.RemoteCopyDisable)}
+		return Outcome{ErrInvalidConfig, fmt.Sprintf(
+			"switching %s off deletes the records in the object store: set %s=true to confirm that, "+
+				"or keep them readable and stop uploads with %s=true",
+			config.RemoteStorage, config.RemoteDeleteOnDisable, config.RemoteCopyDisable)}
 	case !config.Tiered(configs):
 		for p := range topic.Partitions {
-			// By the old configs, so that a download which the consent lets go on can finish first.
-			if tier := t.next.Tier(model.ShardID{Topic: topic.ID, Partition: int32(p)}); (tier.Behind || tier.CatchingUp) && !config.AcceptsLoss(topic.Configs) {
-				return Outcome{ErrInvalidConfig, fmt.Sprintf("partition %d is still being restored from the object store, and without %s it would give "+
-					"offsets out again: wait until it is served (`millrace cluster status` says what holds it up), or first accept the loss with "+
-					"unclean.leader.election.enable=true", p, config.RemoteStorage)}
+			// Check the old configs, so that a download that is unblocked by accepting the loss can finish first.
+			tier := t.next.Tier(model.ShardID{Topic: topic.ID, Partition: int32(p)})
+			if (tier.Behind || tier.CatchingUp) && !config.AcceptsLoss(topic.Configs) {
+				return Outcome{ErrInvalidConfig, fmt.Sprintf(
+					"partition %d is still being restored from the object store, and without %s it would give offsets out again: "+
+						"wait until it is served (`millrace cluster status` says what holds it up), "+
+						"or first accept the loss with unclean.leader.election.enable=true", p, config.RemoteStorage)}
 			}
 		}
 		t.editTiers(topic, func(tier *Tier) { *tier = Tier{Revision: tier.Revision, Sequence: tier.Sequence + sequenceLeap} })
 	case config.Compacts(configs) && !config.Compacts(topic.Configs):
 		for p := range topic.Partitions {
 			if tier := t.next.Tier(model.ShardID{Topic: topic.ID, Partition: int32(p)}); tier.HasEvicted() {
-				return Outcome{ErrInvalidConfig, fmt.Sprintf("cleanup.policy cannot have compact, since partition %d has the offsets below %d "+
-					"only in the object store: delete those records, or copy the topic to a compacted one", p, tier.Evicted)}
+				return Outcome{ErrInvalidConfig, fmt.Sprintf(
+					"cleanup.policy cannot have compact, since partition %d has the offsets below %d only in the object store: "+
+						"delete those records, or copy the topic to a compacted one", p, tier.Evicted)}
 			}
 		}
 	}
@@ -136,7 +142,7 @@ func (t *transaction) removeTiers(topic *Topic) {
 	}
 }
 
-// markTiersBehind follows the loss of the last changes of the state.
+// markTiersBehind sets Behind on all tiered partitions. It is called when the latest changes to the state have been lost.
 func (t *transaction) markTiersBehind() {
 	for topic := range t.before.Topics {
 		if t.next.Level >= LevelTiering && config.Tiered(topic.Configs) {
@@ -145,8 +151,8 @@ func (t *transaction) markTiersBehind() {
 	}
 }
 
-// CommitTier replaces a partition's Tier. Only its leader can, and only if Tier.Revision is still that of the state;
-// otherwise the outcome is ErrConflict.
+// CommitTier replaces a partition's Tier. It is accepted only in the current leader epoch, and only if Tier.Revision equals the
+// stored revision; a different revision yields ErrConflict.
 type CommitTier struct {
 	ID          model.ShardID
 	LeaderEpoch int32
@@ -186,7 +192,7 @@ func (c CommitTier) run(t *transaction) Outcome {
 	return Outcome{}
 }
 
-// CommitTier proposes the command. Unlike Operate it is for a single broker too.
+// CommitTier proposes the command. Unlike Operate, it also does so on a standalone broker.
 func (c *Client) CommitTier(ctx context.Context, command CommitTier) (Outcome, error) {
 	outcomes, err := c.outcomes(ctx, command)
 	if err != nil {
@@ -218,8 +224,11 @@ func (c *Client) ForgetTier(ctx context.Context, command ForgetTier) error {
 
 func appendTier(dst []byte, t Tier) []byte {
 	h := t.Head
-	for _, v := range [...]int64{t.Revision, t.Start, t.End, t.Sequence, h.Sequence, int64(h.LeaderEpoch), h.Base, int64(h.Random), h.Size,
-		h.FooterSize, int64(t.LastEpoch), t.Bytes, t.ObjectBytes, t.OldestTime, t.NewestTime, t.MaxTimestamp, t.Evicted, t.EvictedTimestamp} {
+	for _, v := range [...]int64{
+		t.Revision, t.Start, t.End, t.Sequence,
+		h.Sequence, int64(h.LeaderEpoch), h.Base, int64(h.Random), h.Size, h.FooterSize,
+		int64(t.LastEpoch), t.Bytes, t.ObjectBytes, t.OldestTime, t.NewestTime, t.MaxTimestamp, t.Evicted, t.EvictedTimestamp,
+	} {
 		dst = binary.AppendVarint(dst, v)
 	}
 	var flags byte
@@ -235,7 +244,10 @@ func appendTier(dst []byte, t Tier) []byte {
 func (r *reader) tier() Tier {
 	n := r.Varint
 	t := Tier{Revision: n(), Start: n(), End: n(), Sequence: n(),
-		Head:      tierformat.Ref{ID: tierformat.ID{Sequence: n(), LeaderEpoch: r.Int32(), Base: n(), Random: uint64(n())}, Size: n(), FooterSize: n()},
+		Head: tierformat.Ref{
+			ID:   tierformat.ID{Sequence: n(), LeaderEpoch: r.Int32(), Base: n(), Random: uint64(n())},
+			Size: n(), FooterSize: n(),
+		},
 		LastEpoch: r.Int32(), Bytes: n(), ObjectBytes: n(), OldestTime: n(), NewestTime: n(), MaxTimestamp: n(),
 		Evicted: n(), EvictedTimestamp: n()}
 	flags := r.Byte()

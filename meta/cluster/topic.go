@@ -10,21 +10,21 @@ import (
 	"millrace/internal/fields"
 )
 
-// Limits of what a cluster holds. They bound what one request and one snapshot can cost.
+// These limits cap the cost of one request and of one snapshot.
 const (
-	// PartitionsPerRequestMax bounds the partitions that one CreateTopics or CreatePartitions adds.
+	// PartitionsPerRequestMax is the most partitions that one CreateTopics or CreatePartitions may add.
 	PartitionsPerRequestMax = 100_000
-	// PartitionsMax bounds the partitions of all topics.
+	// PartitionsMax is the most partitions that all topics together may have.
 	PartitionsMax = 1_000_000
-	// TopicNameBytesMax bounds a topic's name.
+	// TopicNameBytesMax is the maximum length of a topic name.
 	TopicNameBytesMax = 249
-	// deletedTopicsMax is how many deleted topics are remembered: more than a broker has yet to take off its disks when it is
-	// killed, and half a megabyte of a snapshot.
+	// deletedTopicsMax is how many deleted topic IDs are remembered. It exceeds the number of topics that a broker can still
+	// have to remove from disk when it is killed, and costs half a megabyte per snapshot.
 	deletedTopicsMax = 1 << 15
 )
 
-// CheckTopicName tells what is wrong with a name for a new topic: Kafka's rules, 1 to 249 characters of
-// a-z, A-Z, 0-9, dot, underscore and hyphen, and neither "." nor "..".
+// CheckTopicName validates the name of a new topic by Kafka's rules: 1 to 249 characters from a-z, A-Z, 0-9, dot, underscore
+// and hyphen, and neither "." nor "..".
 func CheckTopicName(name string) error {
 	switch {
 	case name == "":
@@ -40,7 +40,7 @@ func CheckTopicName(name string) error {
 	return nil
 }
 
-// LegalTopicName tells whether CheckTopicName takes a name. It does not allocate.
+// LegalTopicName reports whether CheckTopicName accepts a name. It does not allocate.
 func LegalTopicName[T string | []byte](name T) bool {
 	if len(name) == 0 || len(name) > TopicNameBytesMax || string(name) == "." || string(name) == ".." {
 		return false
@@ -54,8 +54,8 @@ func LegalTopicName[T string | []byte](name T) bool {
 	return true
 }
 
-// collisionKey returns the name with dots as underscores, under which metric systems would confuse it
-// with others; ok is false for a name that has neither and can meet no other.
+// collisionKey returns the name with dots replaced by underscores. Names with the same key collide in metric systems. ok is
+// false if the name has neither character and so cannot collide.
 func collisionKey(name string) (key string, ok bool) {
 	if !strings.ContainsAny(name, "._") {
 		return "", false
@@ -68,7 +68,7 @@ func equalPartitions(a, b *Partition) bool {
 		slices.Equal(a.Replicas, b.Replicas) && slices.Equal(a.ISR, b.ISR)
 }
 
-// appendPartitions writes runs of equal partitions once: on a small cluster a topic is one run.
+// appendPartitions run-length encodes equal partitions. On a small cluster, a topic is a single run.
 func appendPartitions(dst []byte, partitions []Partition) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(partitions)))
 	for from := 0; from < len(partitions); {
@@ -91,7 +91,7 @@ func appendPartitions(dst []byte, partitions []Partition) []byte {
 func (r *reader) partitions(max int) []Partition {
 	n := r.Uvarint()
 	if n == 0 || n > uint64(max) {
-		r.Fail(fmt.Errorf("topic of %d partitions, 1 to %d can be", n, max))
+		r.Fail(fmt.Errorf("topic has %d partitions, expected 1 to %d", n, max))
 		return nil
 	}
 	var list []Partition

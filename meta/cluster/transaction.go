@@ -16,7 +16,7 @@ type transaction struct {
 	delta   Delta
 	ordered *iradix.Txn[*Topic]
 	owned   map[*Topic]bool // see own
-	dry     bool            // new topics are only counted: indexing them is most of the work
+	dry     bool            // Only count new topics, because indexing them is most of the work.
 }
 
 func newTransaction(before *Image) *transaction {
@@ -25,8 +25,8 @@ func newTransaction(before *Image) *transaction {
 	return t
 }
 
-// commit returns what changed. The image is memory of its own: within the transaction it would keep the one before, and
-// that the one before it.
+// commit returns the changes. It copies the new image out of the transaction, because a pointer into the transaction would keep
+// the previous image alive, and through it all earlier ones.
 func (t *transaction) commit() Delta {
 	next := t.next
 	next.ordered = t.ordered.Commit()
@@ -75,7 +75,7 @@ func (t *transaction) setCollisions(key string, names []string) {
 	}
 }
 
-// collisions returns the names that are key with dots as underscores.
+// collisions returns the topic names whose collisionKey is key.
 func (i *Image) collisions(key string) []string {
 	names, _ := i.byCollision.get(maphash.String(i.seed, key), []byte(key))
 	return names

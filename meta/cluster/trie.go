@@ -14,7 +14,7 @@ type trie[V any] struct {
 	len  int
 }
 
-// trieNode has a slot for each of 32 values of five bits of the hash that occurs below it.
+// trieNode branches on five bits of the hash. It stores a slot only for those of the 32 values that are in use.
 type trieNode[V any] struct {
 	bitmap uint32
 	slots  []trieSlot[V]
@@ -35,7 +35,7 @@ type trieLeaf[V any] struct {
 
 const trieBits = 5
 
-// find returns the bit of the hash at this depth, its slot's place, and whether that is taken.
+// find returns the bitmap bit for hash at this depth, the index of its slot, and whether the slot is occupied.
 func (n *trieNode[V]) find(hash uint64, shift uint) (bit uint32, at int, taken bool) {
 	bit = 1 << (hash >> shift & (1<<trieBits - 1))
 	return bit, bits.OnesCount32(n.bitmap & (bit - 1)), n.bitmap&bit != 0
@@ -85,7 +85,7 @@ func (n *trieNode[V]) with(leaf *trieLeaf[V], shift uint) *trieNode[V] {
 	case s.leaf.hash == leaf.hash:
 		leaf.next = s.leaf.without(leaf.key)
 		s.leaf = leaf
-	default: // two hashes that are alike so far: both move down
+	default: // The hashes agree so far, so both move down a level.
 		old := s.leaf
 		s.leaf = nil
 		s.node = (*trieNode[V])(nil).with(old, shift+trieBits).with(leaf, shift+trieBits)
@@ -123,7 +123,7 @@ func (n *trieNode[V]) without(hash uint64, key string, shift uint) *trieNode[V] 
 	return &trieNode[V]{bitmap: n.bitmap &^ bit, slots: slices.Delete(slices.Clone(n.slots), at, at+1)}
 }
 
-// without copies the chain but for one key; chains are one leaf long nearly always.
+// without returns the chain without key. Chains nearly always have one leaf.
 func (l *trieLeaf[V]) without(key string) *trieLeaf[V] {
 	switch {
 	case l == nil:

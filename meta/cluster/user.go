@@ -12,14 +12,16 @@ import (
 	"millrace/internal/fields"
 )
 
-// UsersMax bounds the users of a cluster.
+// UsersMax is the maximum number of users in a cluster.
 const UsersMax = 10_000
 
-// User is somebody who logs in with a password. It is immutable.
+// User is an account that logs in with a password. It is immutable.
 type User struct {
-	Name        string
-	Created     uint64             // version of the image; tells a user from a deleted one of the same name
-	Credentials []scram.Credential // at least one; the last one set comes first, and below LevelEnforced the lowest mechanism
+	Name    string
+	Created uint64 // Image version at creation; distinguishes the user from a deleted one of the same name.
+	// Credentials has at least one element. The most recently set comes first; below LevelEnforced they are sorted by
+	// mechanism.
+	Credentials []scram.Credential
 }
 
 // ByMechanism returns the user's credentials ordered by mechanism.
@@ -27,7 +29,7 @@ func (u *User) ByMechanism() []scram.Credential {
 	return slices.SortedFunc(slices.Values(u.Credentials), func(a, b scram.Credential) int { return cmp.Compare(a.Mechanism, b.Mechanism) })
 }
 
-// UserChange changes the credentials of one user, all or none. A user without credentials is deleted.
+// UserChange atomically changes the credentials of one user. A user left without credentials is deleted.
 type UserChange struct {
 	Name   string
 	Delete []scram.Mechanism
@@ -36,8 +38,8 @@ type UserChange struct {
 
 // AlterUsers changes users; each change has an outcome of its own, in the same order.
 type AlterUsers struct {
-	Secret    string // random, from the caller; the first one becomes Image.DecoySecret
-	Bootstrap bool   // nothing changes if there is any user
+	Secret    string // Random, chosen by the caller. The first one becomes Image.DecoySecret.
+	Bootstrap bool   // Apply the changes only if there are no users yet.
 	Changes   []UserChange
 }
 
@@ -109,7 +111,7 @@ func (t *transaction) alterUser(c UserChange, created uint64) Outcome {
 			user.Credentials = append(user.Credentials, credential)
 		}
 	}
-	if t.next.Level < LevelEnforced { // programs of those levels sort them, and snapshots must be equal on all nodes
+	if t.next.Level < LevelEnforced { // Older releases sort them, and snapshots must be identical on all nodes.
 		user.Credentials = user.ByMechanism()
 	}
 	switch {
@@ -118,7 +120,8 @@ func (t *transaction) alterUser(c UserChange, created uint64) Outcome {
 	case found:
 		t.next.users[at] = user
 	case len(t.next.users) >= UsersMax:
-		return Outcome{ErrInvalidRequest, fmt.Sprintf("there are %d users, which is the limit: delete some, or use certificates or tokens", UsersMax)}
+		return Outcome{ErrInvalidRequest,
+			fmt.Sprintf("there are %d users, which is the limit: delete some, or use certificates or tokens", UsersMax)}
 	case len(user.Credentials) > 0:
 		t.next.users = slices.Insert(t.next.users, at, user)
 	}
@@ -133,7 +136,8 @@ func indexOfMechanism(list []scram.Credential, m scram.Mechanism) int {
 func (c AlterUsers) AppendCommand(dst []byte) []byte {
 	dst = fields.AppendBool(fields.AppendText(append(dst, kindAlterUsers, commandVersion), c.Secret), c.Bootstrap)
 	return appendList(dst, c.Changes, func(dst []byte, change UserChange) []byte {
-		dst = appendList(fields.AppendText(dst, change.Name), change.Delete, func(dst []byte, m scram.Mechanism) []byte { return append(dst, byte(m)) })
+		dst = fields.AppendText(dst, change.Name)
+		dst = appendList(dst, change.Delete, func(dst []byte, m scram.Mechanism) []byte { return append(dst, byte(m)) })
 		return appendList(dst, change.Set, appendCredential)
 	})
 }
@@ -151,7 +155,10 @@ func appendCredential(dst []byte, c scram.Credential) []byte {
 
 func (r *reader) credentials() []scram.Credential {
 	return readList(r, 5, func() scram.Credential {
-		return scram.Credential{Mechanism: scram.Mechanism(r.Byte()), Iterations: int(r.Int32()), Salt: r.Text(), StoredKey: r.Text(), ServerKey: r.Text()}
+		return scram.Credential{
+			Mechanism: scram.Mechanism(r.Byte()), Iterations: int(r.Int32()),
+			Salt: r.Text(), StoredKey: r.Text(), ServerKey: r.Text(),
+		}
 	})
 }
 

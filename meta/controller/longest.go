@@ -9,12 +9,13 @@ import (
 // Tail is the end of one replica's log.
 type Tail struct {
 	cluster.Session
-	LastEpoch int32 // of its last record, -1 if it has none
-	LogEnd    int64 // -1: the log cannot be read
+	LastEpoch int32 // Leader epoch of the last record, or -1 if there is none.
+	LogEnd    int64 // -1 if the log cannot be read.
 }
 
-// Comparable reports whether an offline partition's logs should be compared now. Unless the election is unclean, that is
-// when no replica is eligible and all that last were are back with their disks, as after a power failure of the whole cluster.
+// Comparable reports whether an offline partition's logs should be compared now to elect a leader. Unless the election is
+// unclean, that requires that no replica is eligible and that all last known eligible replicas are back with their disks, as
+// after a power failure of the whole cluster.
 func Comparable(image *cluster.Image, p *cluster.Partition, unclean bool) bool {
 	if p.Leader != cluster.NoLeader || !slices.ContainsFunc(p.Replicas, image.Live) {
 		return false
@@ -41,7 +42,7 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 			best = t
 		}
 	}
-	// A wiped replica must not empty one that is merely down.
+	// Do not elect a wiped replica, which would make one that is merely down truncate its log.
 	if best.LogEnd < 0 || best.LogEnd == 0 && len(tails) < len(p.Replicas) && !unclean {
 		return leader, false
 	}

@@ -8,13 +8,13 @@ import (
 	"millrace/meta/cluster"
 )
 
-// A broker gets its partitions back only after it was live for stableFor, in rebalanceSteps steps a second apart.
+// A broker regains leadership only after it has been live for stableFor, and then in rebalanceSteps steps a second apart.
 const (
 	stableFor      = time.Minute
 	rebalanceSteps = 10
 )
 
-// Rebalancer carries out auto.leader.rebalance.enable.
+// Rebalancer implements auto.leader.rebalance.enable.
 type Rebalancer struct {
 	interval  time.Duration
 	next      time.Duration
@@ -22,7 +22,7 @@ type Rebalancer struct {
 	steps     [][]model.ShardID
 }
 
-// NewRebalancer returns a rebalancer that looks for misplaced leaders at an interval.
+// NewRebalancer returns a rebalancer that checks at each interval for partitions not led by their preferred replica.
 func NewRebalancer(interval, now time.Duration) *Rebalancer {
 	return &Rebalancer{interval: interval, next: now + interval}
 }

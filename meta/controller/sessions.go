@@ -15,7 +15,7 @@ type Sessions struct {
 
 type session struct {
 	expires time.Duration
-	heard   bool // by a heartbeat, rather than assumed
+	heard   bool // A heartbeat has arrived, so expires is not just assumed.
 }
 
 // NewSessions returns a tracker that gives every broker a full timeout from when it first sees it.
@@ -28,12 +28,13 @@ func (s *Sessions) Heartbeat(id cluster.Session, now time.Duration) {
 	s.sessions[id] = session{expires: now + s.timeout, heard: true}
 }
 
-// ExpireAt ends a session at the given time unless it is renewed: at once for a refused port, early for the previous controller.
+// ExpireAt makes a session expire at the given time unless it is renewed. It is used to expire a broker immediately if its port
+// refuses connections, and early if it was the previous controller.
 func (s *Sessions) ExpireAt(id cluster.Session, at time.Duration) {
 	s.sessions[id] = session{expires: at}
 }
 
-// Forgive starts all timeouts anew, after a stall of the controller itself.
+// Forgive restarts all timeouts. It is called after the controller itself has stalled.
 func (s *Sessions) Forgive() { clear(s.sessions) }
 
 // Review returns the commands that make the image agree with the heartbeats.
