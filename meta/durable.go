@@ -110,7 +110,7 @@ func checkEnd(o *Options, last, promised uint64) error {
 	for _, name := range names {
 		path := o.FS.PathJoin(o.Dir, name)
 		if position, err := logFault(o.FS, path); err != nil {
-			place = fmt.Sprintf("%s cannot be read on at %d (%v)", path, position, err)
+			place = fmt.Sprintf("%s is unreadable from position %d (%v)", path, position, err)
 			break
 		}
 	}

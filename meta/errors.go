@@ -7,11 +7,11 @@ var ErrClosed = errors.New("the meta node is closed")
 
 // ErrFailed means that the node accepts no more proposals because its log could not be written or a command could not be
 // applied. Only a restart clears it. The command may or may not have been applied.
-var ErrFailed = errors.New("the meta node has failed and takes no more proposals")
+var ErrFailed = errors.New("the meta node has failed and accepts no more proposals")
 
 // ErrShort means that the command was not accepted because the log is temporarily unwritable: the disk is full or not writable,
 // or the host is short of another resource. The node resumes by itself.
-var ErrShort = errors.New("changes of the cluster state wait")
+var ErrShort = errors.New("changes to the cluster state are paused")
 
 // ErrNotLeader means that this node is not the leader in the term that a command was proposed for. If it lost leadership while
 // the command was being replicated, the next leader may still apply the command, before any entry of its own term.

@@ -113,7 +113,7 @@ func (l *loop) govern() {
 	case !l.leading():
 	case self != nil && self.Leaving && l.handOver():
 	case l.ticks%(2*electionTicks) == 0 && l.node.Waiting() != nil && l.handOver():
-		l.node.options.Logger.Warn("raft leader gives way", "err", l.node.Waiting())
+		l.node.options.Logger.Warn("raft leader transfers leadership: its log cannot be written", "err", l.node.Waiting())
 	case l.joint() && l.ticks%electionTicks == 0:
 		_ = l.raft.Propose(nil) // Raft retries leaving a joint configuration only when it applies an entry
 	default:
@@ -139,7 +139,7 @@ func (l *loop) watchDisk() (end func() bool) {
 	return time.AfterFunc(2*l.electionTimeout(), func() {
 		n.resigned.Store(term)
 		n.publish(leadership{})
-		n.options.Logger.Warn("raft leader gives way: a write hangs; check the disk", "dir", n.options.Dir)
+		n.options.Logger.Warn("raft leader steps down: a write hangs; check the disk", "dir", n.options.Dir)
 	}).Stop
 }
 

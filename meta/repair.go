@@ -80,7 +80,7 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 			r.From += fmt.Sprintf("; changes %d to %d were acknowledged and are lost", saved.index+1, promised)
 		}
 	default:
-		return nil, fmt.Errorf("%w; it cannot be made again of its copy (%w): restore it from a backup", damage, unfit)
+		return nil, fmt.Errorf("%w; it cannot be rebuilt from its copy (%w): restore it from a backup", damage, unfit)
 	}
 	if !apply {
 		return r, nil

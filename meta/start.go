@@ -183,7 +183,7 @@ func (l *loop) verify() error {
 	l.node.foundTerm, _ = l.memory.Term(last)
 	saved := readCopy(o)
 	if l.foreign(saved) {
-		o.Logger.Warn("copy of the cluster state is of another cluster, and replaced",
+		o.Logger.Warn("copy of the cluster state belongs to another cluster and will be replaced",
 			"path", o.Dir+copySuffix, "cluster", saved.id.clusterID)
 		saved = nil
 	}

@@ -126,7 +126,7 @@ func (t *transaction) alterTiering(topic *Topic, configs map[string]string) Outc
 		for p := range topic.Partitions {
 			if tier := t.next.Tier(model.ShardID{Topic: topic.ID, Partition: int32(p)}); tier.HasEvicted() {
 				return Outcome{ErrInvalidConfig, fmt.Sprintf(
-					"cleanup.policy cannot have compact, since partition %d has the offsets below %d only in the object store: "+
+					"cleanup.policy cannot include compact, since partition %d has the offsets below %d only in the object store: "+
 						"delete those records, or copy the topic to a compacted one", p, tier.Evicted)}
 			}
 		}
