@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	acceptBatchMax    = 64 // accepted by one event before connections have their turn
+	acceptBatchMax    = 64 // connections accepted per event before the loop serves others
 	acceptPause       = 100 * time.Millisecond
 	proxiedPause      = 10 * time.Millisecond
 	keepAliveIdleSec  = 60
@@ -27,14 +27,14 @@ const (
 	unsentBytesMax = 256 << 10
 )
 
-// acceptor is one listening socket. It lives on loop 0.
+// acceptor is one listening socket. It is used only on loop 0.
 type acceptor struct {
 	server   *Server
 	listener *Listener
 	address  string // with the real port
 	fd       int
-	resume   time.Time // when accepting goes on; zero: it does
-	rate     bucket    // of this listener
+	resume   time.Time // when accepting resumes; zero if it is not paused
+	rate     bucket    // connection rate limit of this listener
 }
 
 // listen opens one listening socket. Accepted connections inherit its options.
@@ -96,7 +96,7 @@ func (a *acceptor) watch() error {
 	return a.server.loops[0].poller.AddRead(&netpoll.PollAttachment{FD: a.fd}, false)
 }
 
-// accept takes connections that wait and gives each to the loop with the fewest.
+// accept accepts pending connections and assigns each to the least loaded loop.
 func (a *acceptor) accept() {
 	s := a.server
 	for range acceptBatchMax {
@@ -118,7 +118,7 @@ func (a *acceptor) accept() {
 				s.options.Logger.Warn("accepting paused", slog.String("listener", a.listener.Name), slog.Any("error", err))
 			}
 			return
-		default: // EAGAIN, or an error of the network that belongs to one connection
+		default: // EAGAIN, or a network error that affects only one connection
 			return
 		}
 		now := time.Now()
@@ -133,7 +133,7 @@ func (a *acceptor) accept() {
 	}
 }
 
-// admit gives c to a loop, or closes it where a limit forbids it. On loop 0.
+// admit assigns c to a loop, or closes it if a limit is exceeded. It runs on loop 0.
 func (s *Server) admit(c *Conn) {
 	if !s.entered(c) {
 		_ = unix.Close(c.socket.fd)
@@ -147,7 +147,7 @@ func (s *Server) admit(c *Conn) {
 	}
 }
 
-// pause stops accepting for a while: the socket stays readable, and the loop would spin on it. Connections meanwhile
+// pause takes the socket off the poller for a while, since it stays readable and the loop would otherwise spin. New connections
 // wait in the kernel's backlog.
 func (a *acceptor) pause(wait time.Duration) {
 	l := a.server.loops[0]
@@ -156,7 +156,7 @@ func (a *acceptor) pause(wait time.Duration) {
 	l.timer.armAccept(a.resume)
 }
 
-// retry goes on accepting once the pause is over.
+// retry resumes accepting once the pause is over.
 func (a *acceptor) retry(now time.Time) {
 	if a.resume.IsZero() {
 		return
@@ -166,7 +166,7 @@ func (a *acceptor) retry(now time.Time) {
 		return
 	}
 	a.resume = time.Time{}
-	if err := a.watch(); err != nil { // no kernel memory for it yet
+	if err := a.watch(); err != nil { // The kernel is still short of memory.
 		a.resume = now.Add(acceptPause)
 		a.server.loops[0].timer.armAccept(a.resume)
 	}
@@ -182,7 +182,7 @@ func (a *acceptor) close() {
 	}
 }
 
-// openTask brings an accepted connection to its loop.
+// openTask hands an accepted connection to its loop.
 type openTask Conn
 
 // RunOnLoop implements Task.

@@ -7,22 +7,23 @@ import (
 )
 
 const (
-	// holdMax is how long a connection is held that comes too fast; one that would be held for longer is closed.
+	// holdMax is the longest that a connection is delayed for exceeding its address's rate. One that would have to wait longer
+	// is closed.
 	holdMax = 10 * time.Second
-	// ratedAddressesMax bounds the addresses whose rates are remembered.
+	// ratedAddressesMax limits the number of addresses whose rates are tracked.
 	ratedAddressesMax = 1 << 16
 )
 
-// addressRates bound new connections in a second by address. They belong to loop 0. The zero value lets any number.
+// addressRates limits new connections per second for each IP address. It is used only on loop 0. The zero value is unlimited.
 type addressRates struct {
-	other   int // of each address that is not in own; 0: any number
+	other   int // rate for addresses that are not in own; 0 means unlimited
 	own     map[netip.Addr]int
 	buckets map[netip.Addr]*bucket
 }
 
-// LimitAddresses changes how many new connections a second are taken of an address: of those in own, and of each other;
-// 0: any number. Those that come too fast are not read for as long as they come too early, or closed where that would be
-// long. It may be called at any time, and takes effect soon.
+// LimitAddresses sets the limits on new connections per second for each IP address: own for specific addresses, and other for
+// each of the rest. 0 means unlimited. A connection over the limit is not read until the rate allows it, or is closed if that
+// would take longer than holdMax. LimitAddresses may be called at any time and takes effect asynchronously.
 func (s *Server) LimitAddresses(other int, own map[netip.Addr]int) {
 	own = maps.Clone(own)
 	s.loops[0].Post(taskFunc(func(*Loop) {
@@ -30,7 +31,7 @@ func (s *Server) LimitAddresses(other int, own map[netip.Addr]int) {
 	}))
 }
 
-// take counts a connection of an address. It returns for how long that is to be held, and whether it is to be taken at all.
+// take counts a new connection from a. It returns how long to delay the connection, or false if it must be refused.
 func (r *addressRates) take(a netip.Addr) (hold time.Duration, ok bool) {
 	rate, isOwn := r.own[a]
 	if !isOwn {
@@ -55,8 +56,8 @@ func (r *addressRates) take(a netip.Addr) (hold time.Duration, ok bool) {
 	return hold, true
 }
 
-// makeRoom forgets addresses that made little use of their rates. Where all make much they begin anew: whoever has so many
-// addresses is not bounded by them.
+// makeRoom drops the buckets that are full if the table has reached its limit. If there are none, it drops all buckets: a
+// client with that many addresses is not restrained by per-address limits anyway.
 func (r *addressRates) makeRoom(now time.Time) {
 	if len(r.buckets) < ratedAddressesMax {
 		return

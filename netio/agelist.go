@@ -2,19 +2,18 @@ package netio
 
 import "time"
 
-// ageList holds connections in the order in which something last happened to them, the oldest first. All
-// entries of a list share one timeout, so that a sweep looks only at the front: the cost is per event and
-// per expiry, not per connection.
+// ageList is a list of connections ordered by their last activity, oldest first. All entries share one timeout, so a sweep only
+// checks the front. The cost is thus per event and per expiry, not per connection.
 type ageList struct{ first, last *ageNode }
 
-// ageNode is a connection's place in one ageList.
+// ageNode links a connection into one ageList.
 type ageNode struct {
 	next, previous *ageNode
-	conn           *Conn // nil: not in the list
+	conn           *Conn // nil if the node is not in a list
 	at             Instant
 }
 
-// touch moves n to the young end.
+// touch stamps n with now and moves it to the end of the list, adding it if necessary.
 func (l *ageList) touch(n *ageNode, c *Conn, now time.Time) {
 	n.at = InstantOf(now)
 	if n.conn != nil {
@@ -33,7 +32,7 @@ func (l *ageList) touch(n *ageNode, c *Conn, now time.Time) {
 	l.last = n
 }
 
-// remove takes n out; one that is not in the list is left alone.
+// remove unlinks n. It does nothing if n is not in the list.
 func (l *ageList) remove(n *ageNode) {
 	if n.conn == nil {
 		return

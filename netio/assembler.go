@@ -3,34 +3,34 @@ package netio
 import "millrace/perf"
 
 const (
-	bodyBytesMin    = 512      // first room for a frame that arrives in pieces
-	bodyBytesSmall  = 32 << 10 // below it room grows fourfold
+	bodyBytesMin    = 512      // initial room for a frame that arrives in pieces
+	bodyBytesSmall  = 32 << 10 // below this, the room grows fourfold
 	bodyBytesMiddle = 1 << 20  // the next step once bodyBytesSmall has arrived
 	bodyBytesStep   = 16 << 20 // from then on room grows by at most this much
 )
 
-// assembler cuts a stream of bytes into frames. It is fed with bytes and never sees where they come from,
-// so that a plain socket and a TLS session look alike to it. A frame that lies whole in what it is fed is
-// handed out in place; any other is gathered in a leased buffer whose room follows the bytes that arrived,
-// never the length that was announced: a peer that sends only a length costs no memory.
+// assembler splits a byte stream into frames. It does not know where the bytes come from, so it works the same for plain
+// sockets and TLS. A frame that lies entirely within one input chunk is returned in place. Any other is gathered in a pooled
+// buffer that grows with the bytes received, not with the announced length, so a peer that sends only a length costs no memory.
 type assembler struct {
 	framing Framing
 
-	body  *perf.Buffer // the part of the frame that arrived, nil before its first byte had to be kept
+	body  *perf.Buffer // the part of the frame received so far; nil until bytes must be kept
 	room  int          // bytes of body that may be filled; at most size
 	size  int          // announced length, valid while sized
 	sized bool         // the head is complete
 	head  [HeadBytesMax]byte
-	// headLength is the number of bytes in head. It goes back to zero with each frame handed out.
+	// headLength is the number of bytes in head. It is reset after each frame.
 	headLength uint8
-	last       int // size of the frame before, where that was gathered
+	last       int // size of the previous frame, if that was gathered
 }
 
-// next takes bytes from chunk up to the end of one frame. It returns the frame, or nil when chunk ended
-// first, and what is left of chunk. The frame is a part of chunk when owned is nil; otherwise it lies in
-// owned, whose lease passes to the caller. check is asked once for each announced length; its cause, when
-// not zero, is returned and ends the stream.
-func (a *assembler) next(pool *perf.Pool, chunk []byte, check func(size int) Cause) (frame []byte, owned *perf.Buffer, rest []byte, fault Cause) {
+// next consumes chunk up to the end of one frame. It returns the frame, or nil if chunk ended first, and the rest of chunk. If
+// owned is nil, the frame aliases chunk; otherwise it lies in owned, which the caller must release. check is called once for
+// each announced length; a non-zero result is returned as fault and ends the stream.
+func (a *assembler) next(
+	pool *perf.Pool, chunk []byte, check func(size int) Cause,
+) (frame []byte, owned *perf.Buffer, rest []byte, fault Cause) {
 	if !a.sized {
 		chunk, fault = a.takeHead(chunk, check)
 		if !a.sized {
@@ -77,14 +77,14 @@ func (a *assembler) received() int {
 	return len(a.body.B)
 }
 
-// gathering tells whether a frame has begun to be kept, so that its length is known.
+// gathering reports whether a partial frame is buffered, in which case its length is known.
 func (a *assembler) gathering() bool { return a.body != nil }
 
 // missing returns the bytes that the frame being gathered still lacks.
 func (a *assembler) missing() int { return a.size - a.received() }
 
-// tail is where the next bytes of the frame being gathered may be put without a copy; filled says how many
-// were. It is empty when the room is used up: see step and widen.
+// tail returns the free room of the frame being gathered, for reading into directly. The caller then passes the number of bytes
+// read to filled. tail is empty if the room is used up; see step and widen.
 func (a *assembler) tail() []byte { return a.body.B[len(a.body.B):a.room] }
 
 func (a *assembler) filled(n int) (frame []byte, owned *perf.Buffer) {
@@ -116,14 +116,14 @@ func (a *assembler) widen(pool *perf.Pool, n int) {
 	if a.body == nil || cap(a.body.B) < n {
 		capacity := n
 		if n > bodyBytesMiddle {
-			capacity = a.size // the last copy: growing further in steps would leave the frame's size behind as garbage
+			capacity = a.size // Make this the last copy; more steps would leave a frame's worth of garbage.
 		}
 		a.move(pool.Reserve(capacity))
 	}
 	a.room = n
 }
 
-// shrink gives up the room that is not filled. A mapping stays, since its untouched pages cost nothing.
+// shrink releases the unfilled room. A memory-mapped buffer is kept, since its untouched pages cost nothing.
 func (a *assembler) shrink(pool *perf.Pool) {
 	a.room = a.received()
 	if capacity := cap(a.body.B); capacity <= perf.PooledBytesMax && a.room <= capacity/2 {

@@ -5,49 +5,50 @@ import (
 	"sync/atomic"
 )
 
-// budget admits bytes in flight over all connections. It never refuses for good: who does not fit waits in
-// line and is resumed on its loop.
+// budget limits the bytes in flight across all connections. It never refuses permanently: a connection that does not fit is
+// queued and later resumed on its loop.
 //
-// Two lines and two limits keep it free of deadlock. Bytes are taken up to soft by whoever reads. What lies
-// between soft and hard is kept for frames that have begun to arrive: they are admitted smallest need
-// first, each with all that it lacks at once, so that it can finish without asking again; and finishing gives
-// its bytes back. Connections with nothing half received wait until soft has room and no begun frame waits.
-// A frame longer than the part between soft and hard could wait for ever and is refused when announced.
+// Two queues and two limits prevent deadlock. Any reader may reserve bytes up to soft. The bytes between soft and hard are kept
+// for partly received frames. These are admitted smallest need first, each with everything that it still lacks, so that it can
+// finish without asking again and then release its bytes. Connections without a partial frame wait until there is room below
+// soft and no partial frame is queued. A frame larger than the gap between soft and hard could wait forever, so it is refused
+// when its length is announced.
 //
-// Frames that arrive slowly would keep their bytes for long; slowsender.go keeps them out of the others' way.
+// Frames that arrive slowly would hold their bytes for a long time; slowsender.go keeps them from blocking others.
 type budget struct {
 	soft          int64
 	hard          atomic.Int64
 	frameBytesMax atomic.Int64 // the longest frame that is allowed
-	frameFitsMax  atomic.Int64 // the longest frame that is certain to be admitted some time
-	overdraft     int64        // what a connection may hold without asking; see Options.SmallFrameBytes
-	metrics       *Metrics     // InflightBytes is the amount in use, ConnectionsWaiting the length of all lines
+	frameFitsMax  atomic.Int64 // the longest frame that is guaranteed to be admitted eventually
+	overdraft     int64        // bytes that a connection may hold unreserved; see Options.SmallFrameBytes
+	metrics       *Metrics     // InflightBytes is the amount in use, ConnectionsWaiting the length of all queues
 
-	queued atomic.Int64 // the length of begun and fresh
+	queued atomic.Int64 // the combined length of begun and fresh
 
 	mu          sync.Mutex
-	begun       line  // connections that hold a part of a frame
-	fresh       line  // all others
+	begun       line  // waiting connections that have a partial frame
+	fresh       line  // other waiting connections
 	parked      line  // slow senders that wait for a permit
-	parkedBytes int64 // of their frames, and not in InflightBytes
+	parkedBytes int64 // bytes buffered by parked connections; not counted in InflightBytes
 	permitBytes int64 // the sizes of the frames that have a permit
 }
 
 // line is a queue of connections, linked through Conn.wait. The budget's mutex guards it.
 type line struct{ first, last *Conn }
 
-// waitNode is a connection's place in a line, guarded by the budget's mutex. No number exceeds the size of a frame or chunk.
+// waitNode links a connection into a line. It is guarded by the budget's mutex. Its counts fit int32 because none exceeds the
+// size of a frame or chunk.
 type waitNode struct {
 	next, previous *Conn
 	line           *line
 	need           int32 // bytes asked for
-	granted        int32 // bytes given and not yet taken over by the loop
-	parkedBytes    int32 // its part of budget.parkedBytes
-	permitBytes    int32 // its part of budget.permitBytes; the loop may read it unless the connection waits
+	granted        int32 // bytes granted but not yet collected by the loop
+	parkedBytes    int32 // this connection's share of budget.parkedBytes
+	permitBytes    int32 // its share of budget.permitBytes; the loop may read it while it is not queued
 }
 
-// unaskedBytesMax bounds what one loop can add beyond the chunk it reserved: the room of a body that lacks
-// too little to be read directly.
+// unaskedBytesMax is the most that one loop can charge beyond the chunk that it reserved. The excess is the room for a frame
+// whose remainder is too small to be read directly.
 const unaskedBytesMax = 2 * directBytesMin
 
 func newBudget(bytesMax int64, frameBytesMax, loops int, metrics *Metrics) *budget {
@@ -60,8 +61,8 @@ func newBudget(bytesMax int64, frameBytesMax, loops int, metrics *Metrics) *budg
 	return b
 }
 
-// RaiseFrameBytesMax raises Options.FrameBytesMax to n, and Options.InflightBytesMax by as much. Neither is ever lowered,
-// since a frame that was announced must find room. Any goroutine may call it.
+// RaiseFrameBytesMax raises Options.FrameBytesMax to n, and Options.InflightBytesMax by the same amount. Neither is ever
+// lowered, since a frame that was already announced must still fit. Any goroutine may call it.
 func (s *Server) RaiseFrameBytesMax(n int) {
 	b := s.budget
 	b.mu.Lock()
@@ -74,27 +75,27 @@ func (s *Server) RaiseFrameBytesMax(n int) {
 	}
 }
 
-// canFit tells whether a frame of size bytes can be admitted at all.
+// canFit reports whether a frame of size bytes can ever be admitted.
 func (b *budget) canFit(size int64) bool { return size <= b.frameFitsMax.Load() }
 
-// add takes n bytes that are already here, so that there is no choice.
+// add charges n bytes unconditionally, for data that is already in memory.
 func (b *budget) add(n int64) { b.metrics.InflightBytes.Add(n) }
 
-// reserve takes n bytes below soft, unless somebody waits in line.
+// reserve acquires n bytes below the soft limit, unless a connection is queued.
 func (b *budget) reserve(n int64) bool {
 	return b.queued.Load() == 0 && b.take(n, b.soft)
 }
 
-// take takes n bytes if the sum stays within limit.
+// take acquires n bytes if the total stays within limit.
 func (b *budget) take(n, limit int64) bool {
 	if b.metrics.InflightBytes.TryAdd(n, limit) {
 		return true
 	}
-	b.resume() // the attempt may have made the room look smaller to admit
+	b.resume() // The failed attempt may briefly have hidden free room from admit.
 	return false
 }
 
-// release gives n bytes back and resumes whom that lets in.
+// release returns n bytes to the budget and resumes the queued connections that now fit.
 func (b *budget) release(n int64) {
 	if n == 0 {
 		return
@@ -111,7 +112,7 @@ func (b *budget) resume() {
 	}
 }
 
-// queue puts c in line for need bytes. Its loop gets a task when they are granted.
+// queue enqueues c for need bytes. A grantTask is posted to its loop when they are granted.
 func (b *budget) queue(c *Conn, need int64, begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -122,12 +123,12 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 		b.push(c, &b.fresh)
 	}
 	b.metrics.PausesInflight.Add(1)
-	b.admit() // bytes may have been released since the caller looked
+	b.admit() // Bytes may have been released since the caller checked.
 }
 
-// admit grants in order what fits.
+// admit grants bytes to queued connections, in order, as long as they fit. b.mu must be held.
 func (b *budget) admit() {
-	// What those in line have overdrawn comes back only once they are admitted, so it must not keep them out.
+	// Queued connections release their overdraft only after they are admitted, so it must not count against them.
 	hard := b.hard.Load() + b.overdraft*b.queued.Load()
 	for c := b.begun.first; c != nil && b.metrics.InflightBytes.TryAdd(int64(c.wait.need), hard); c = b.begun.first {
 		b.grant(c)
@@ -169,7 +170,7 @@ func (b *budget) remove(c *Conn) {
 	b.metrics.ConnectionsWaiting.Add(-1)
 }
 
-// collect hands over what was granted to c; zero when it still waits.
+// collect returns and clears the bytes granted to c. It returns 0 if c is still waiting.
 func (b *budget) collect(c *Conn) int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -178,7 +179,7 @@ func (b *budget) collect(c *Conn) int64 {
 	return n
 }
 
-// leave takes c out of line and gives back what was granted to it, and its permit.
+// leave dequeues c and releases its uncollected grant and its permit.
 func (b *budget) leave(c *Conn) {
 	b.mu.Lock()
 	if c.wait.line != nil {
@@ -189,12 +190,12 @@ func (b *budget) leave(c *Conn) {
 	n := int64(c.wait.granted)
 	c.wait = waitNode{}
 	b.unpark()
-	b.admit() // c may have been what held the others up
+	b.admit() // c may have been blocking the head of the queue.
 	b.mu.Unlock()
 	b.release(n)
 }
 
-// insert puts c behind after, or first if that is nil.
+// insert links c in behind after, or at the front if after is nil.
 func (q *line) insert(c, after *Conn) {
 	w := &c.wait
 	w.previous = after
@@ -225,14 +226,14 @@ func (q *line) remove(c *Conn) {
 	w.next, w.previous = nil, nil
 }
 
-// grantTask resumes a connection on its loop once the budget has let it in.
+// grantTask resumes a connection on its loop once the budget has admitted it.
 type grantTask Conn
 
 // RunOnLoop implements Task.
 func (g *grantTask) RunOnLoop(l *Loop) {
 	c := (*Conn)(g)
 	if c.released() {
-		return // closing gave the grant back
+		return // Closing has already released the grant.
 	}
 	n := l.server.budget.collect(c)
 	c.admission = admissionNone
@@ -243,7 +244,7 @@ func (g *grantTask) RunOnLoop(l *Loop) {
 		c.admission, c.admittedAt = admissionGranted, InstantOf(now)
 		l.receiving.touch(&c.receiving, c, now)
 	case c.phase != phaseServing || c.stopped():
-		l.server.budget.release(n) // it will not read now: let the next one
+		l.server.budget.release(n) // It will not read now, so let the next one in.
 	default:
 		c.readCharge += int32(n)
 	}

@@ -8,8 +8,9 @@ import (
 
 const coalesceDelayMax = 10 * time.Millisecond
 
-// Coalesce lets the kernel gather input for up to 10 ms, waking the loop earlier only for the given number of bytes or a
-// close. It is for small packets that nobody waits for, where the wake-up costs more than the packet.
+// Coalesce lets the kernel accumulate input for up to 10 ms. The loop is woken earlier only if the given number of bytes
+// arrives or the peer closes. It is meant for small packets that are not latency sensitive, for which the wake-up costs more
+// than the packet.
 func (c *Conn) Coalesce(bytes int) {
 	if c.coalescing || c.Closed() {
 		return
@@ -23,7 +24,7 @@ func (c *Conn) Coalesce(bytes int) {
 	}
 }
 
-// EndCoalescing undoes Coalesce on all connections of the loop. What has gathered is read before the next event.
+// EndCoalescing undoes Coalesce on all connections of the loop. The accumulated input is read before the next event.
 func (l *Loop) EndCoalescing() {
 	for _, c := range l.coalescing {
 		if c.phase != phaseClosed {

@@ -8,12 +8,12 @@ import (
 	"millrace/perf"
 )
 
-// Conn is one connection. Its methods, and State, may only be used on its loop. It stays usable after
-// OnClose, for the exchanges that are finished later.
+// Conn is one connection. Its methods and State may only be used on its loop. It remains usable after OnClose, so that
+// outstanding exchanges can still be finished.
 //
-// An idle connection is little more than this struct, so small fields stand together.
+// An idle connection costs little more than this struct, so small fields are grouped to avoid padding.
 //
-// Two state machines decide what a connection does: phase for this end, and peerState, in the socket, for the other.
+// Two state machines drive a connection: phase for the local end, and socket.peer for the remote end.
 type Conn struct {
 	// State belongs to the handler.
 	State any
@@ -24,27 +24,27 @@ type Conn struct {
 	address  netip.AddrPort
 	listener *Listener
 
-	handshake   *handshake // set until TLS is established; the handler does not know the connection before
+	handshake   *handshake // set until TLS is established; the handler sees the connection only then
 	certificate *x509.Certificate
 
-	// Inbound. Bytes wait in three places: the kernel, stash (read, not looked at) and asm (part of a frame).
+	// Inbound bytes are buffered in three places: the kernel, stash (read but not yet parsed) and asm (a partial frame).
 	asm         assembler
 	stash       *perf.Buffer
 	stashOffset int32
-	readCharge  int32 // granted for the next read; at most chunkBytes
-	bodyCharge  int64 // bytes in flight for asm
+	readCharge  int32 // budget reserved for the next read; at most chunkBytes
+	bodyCharge  int64 // budget held for the frame in asm
 
-	// Outbound: exchanges in the order of their requests, first those whose replies are being sent, then
-	// those from the first unfinished one on.
+	// Outbound exchanges are kept in request order. sending holds those whose replies are being sent, and open holds the rest,
+	// starting with the first unfinished one.
 	sending       queue
-	sentBytes     int // of the first in sending
+	sentBytes     int // bytes already sent of the first reply in sending
 	open          queue
-	exchanges     int // in both
+	exchanges     int // total in sending and open
 	outboundBytes int64
-	takenBytes    int64 // of replies, by the socket, since the connection was opened
+	takenBytes    int64 // reply bytes written to the socket since the connection was opened
 
-	frameBegan Instant // when the first bytes of the frame in asm were read; zero: there are none
-	admittedAt Instant // when the budget last let a frame go on that had to wait
+	frameBegan Instant // when the first bytes of the frame in asm were read; zero if there are none
+	admittedAt Instant // when the budget last resumed a frame that had to wait
 
 	idle, slow, receiving ageNode
 	wait                  waitNode
@@ -53,7 +53,7 @@ type Conn struct {
 	closeCause    Cause
 	admission     admission
 	paused        pause
-	held          bool // by Pause
+	held          bool // paused by Pause
 	halfCloseTold bool // OnHalfClose was called
 
 	dirty      bool // in loop.dirty
@@ -61,17 +61,17 @@ type Conn struct {
 	coalescing bool // in loop.coalescing
 	pumping    bool // in Loop.pump
 
-	frameBytesMax int32         // 0: the server's limit alone
-	mutedUntil    Instant       // zero: not in loop.muted
-	hold          time.Duration // for which it is muted as soon as it is open
+	frameBytesMax int32         // 0 if only the server's limit applies
+	mutedUntil    Instant       // zero if it is not in loop.muted
+	hold          time.Duration // how long to mute the connection once it is open
 }
 
-// phase is how far this end of a connection is from closed. It only moves forward, and may skip steps.
+// phase is the local end's progress towards being closed. It only moves forward, and may skip steps.
 type phase uint8
 
 const (
 	phaseServing   phase = iota // reads and answers requests
-	phaseFinishing              // answers the requests it has read: the server stops, or an exchange will close it
+	phaseFinishing              // answers requests already read; the server is stopping, or an exchange will close it
 	phaseFlushing               // sends the replies in sending and accepts no others
 	phaseLingering              // has sent a FIN, and discards input until the peer has all replies
 	phaseClosed
@@ -79,10 +79,10 @@ const (
 
 func (c *Conn) enter(p phase) { c.phase = max(c.phase, p) }
 
-// released tells whether the connection has freed all it held; its open exchanges belong to the handler alone.
+// released reports whether the connection has freed its resources. Its open exchanges then belong solely to the handler.
 func (c *Conn) released() bool { return c.phase >= phaseLingering }
 
-// admission is a connection's standing with the budget.
+// admission is a connection's state with respect to the budget.
 type admission uint8
 
 const (
@@ -91,7 +91,7 @@ const (
 	admissionGranted           // the frame in asm was admitted above the soft limit and needs no more
 )
 
-// pause is why a connection is not read.
+// pause is the reason why a connection is not being read.
 type pause uint8
 
 const (
@@ -100,10 +100,10 @@ const (
 	pauseExchanges
 )
 
-// Loop returns the loop that the connection lives on.
+// Loop returns the loop that serves the connection.
 func (c *Conn) Loop() *Loop { return c.loop }
 
-// ID is unique in the life of the server.
+// ID returns an identifier that is unique for the lifetime of the server.
 func (c *Conn) ID() uint64 { return c.id }
 
 // Listener returns the name of the listener that accepted the connection.
@@ -123,22 +123,22 @@ func (c *Conn) RemoteIP() netip.Addr { return c.address.Addr() }
 // SetFrameBytesMax lowers Options.FrameBytesMax for the frames whose head is not read yet; 0 restores it.
 func (c *Conn) SetFrameBytesMax(n int) { c.frameBytesMax = int32(n) }
 
-// FrameBytesMax returns what SetFrameBytesMax was given last.
+// FrameBytesMax returns the value last passed to SetFrameBytesMax.
 func (c *Conn) FrameBytesMax() int { return int(c.frameBytesMax) }
 
-// Closed tells whether the connection is closed or about to be: replies given from now on are not sent.
+// Closed reports whether the connection is closed or closing. Further replies are then discarded.
 func (c *Conn) Closed() bool { return c.phase >= phaseFlushing }
 
-// ServerOutboundBytes returns the bytes of replies of all connections that wait for their turn or for their
-// peers. Whoever makes large replies keeps them small while this is large.
+// ServerOutboundBytes returns the unsent reply bytes of all connections. A handler should make smaller replies while this is
+// large.
 func (c *Conn) ServerOutboundBytes() int64 { return c.loop.server.metrics.OutboundBytes.Load() }
 
-// OutboundBytes returns the bytes of replies that wait for their turn or for the peer. A handler that
-// answers late may look at it before it makes another large reply.
+// OutboundBytes returns the connection's unsent reply bytes. A handler that replies asynchronously can check it before building
+// another large reply.
 func (c *Conn) OutboundBytes() int64 { return c.outboundBytes }
 
-// TakenBytes returns the bytes of replies that the socket has taken since the connection was opened. A handler that
-// makes large replies may let them grow with it: a peer that never reads has them made for nothing.
+// TakenBytes returns the reply bytes written to the socket since the connection was opened. A handler can let its replies grow
+// with this count, to avoid building large replies for a peer that never reads.
 func (c *Conn) TakenBytes() int64 { return c.takenBytes }
 
 // Close sends the replies finished so far that precede the first open exchange, then closes. It returns at
@@ -152,8 +152,8 @@ func (c *Conn) Close(reason string) {
 	c.loop.markDirty(c)
 }
 
-// end makes the connection close once its finished replies are out. Exchanges that are still open are let
-// go of: the handler finishes them to no effect.
+// end makes the connection close once its finished replies are sent. Open exchanges are abandoned: the handler must still
+// finish them, but that has no effect.
 func (c *Conn) end(cause Cause, reason string) {
 	if c.Closed() {
 		return
@@ -165,11 +165,11 @@ func (c *Conn) end(cause Cause, reason string) {
 	}
 }
 
-// advance moves replies whose turn has come to sending.
+// advance moves finished exchanges from the front of open to sending.
 func (c *Conn) advance() {
 	for x := c.open.first; x != nil && x.status != exchangeOpen && !c.Closed(); x = c.open.first {
 		if x.fresh && x.status != exchangeReplied {
-			return // OnFrame is still at it: it may not be freed yet
+			return // OnFrame is still using x, so it must not be freed yet.
 		}
 		c.open.pop()
 		switch x.status {
@@ -184,12 +184,12 @@ func (c *Conn) advance() {
 	}
 }
 
-// owed tells whether the peer has something coming, so that it is not idle.
+// owed reports whether the peer is waiting for the server, in which case the connection does not count as idle.
 func (c *Conn) owed() bool {
 	return c.exchanges > 0 || c.admission == admissionWaiting || c.readCharge > 0 || c.muted()
 }
 
-// stopped tells, and counts, why no further request may be taken; pauseNone when one may.
+// stopped reports whether the connection must not accept another request now. It updates c.paused and counts each new pause.
 func (c *Conn) stopped() bool {
 	o := &c.loop.server.options
 	now := pauseNone

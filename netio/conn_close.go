@@ -3,15 +3,14 @@ package netio
 import "time"
 
 const (
-	// lingerTimeout is how long a connection whose last answers are on their way may take to go.
+	// lingerTimeout is how long a closing connection waits for the peer to acknowledge its last replies.
 	lingerTimeout = 2 * time.Second
-	lingerPoll    = 10 * time.Millisecond // how often it is asked whether they have arrived
+	lingerPoll    = 10 * time.Millisecond // how often the acknowledgement is checked for
 )
 
-// part closes c without hurting answers that are still on their way. Closing a socket while bytes of the
-// peer are unread, or come later, makes the kernel send a reset and forget what it has not delivered. So
-// while the peer has not acknowledged everything, only our direction is shut, and what the peer sends is
-// thrown away until it closes too.
+// part closes c gracefully, without losing replies that are still in transit. If a socket is closed with unread input, or input
+// arrives later, the kernel sends a reset and discards undelivered output. So until the peer has acknowledged everything, part
+// only shuts down the write side, and input is discarded until the peer closes too.
 func (l *Loop) part(c *Conn, cause Cause) {
 	if c.socket.peer.broken() || c.socket.peer.eof() || c.socket.delivered() {
 		l.close(c, cause)
@@ -36,7 +35,7 @@ func (l *Loop) sweepLingering(now time.Time) {
 	}
 }
 
-// discard reads what the peer of a lingering connection sends, up to its end.
+// discard reads and drops the input of a lingering connection, and closes it at EOF.
 func (l *Loop) discard(c *Conn) {
 	for left := turnBytesMax; c.socket.readable && c.phase != phaseClosed; {
 		if left <= 0 {
@@ -51,7 +50,7 @@ func (l *Loop) discard(c *Conn) {
 	}
 }
 
-// close ends c now: what was not sent is lost, and the exchanges still open are let go of.
+// close closes c immediately. Unsent replies are lost and open exchanges are abandoned.
 func (l *Loop) close(c *Conn, cause Cause) {
 	if c.phase == phaseClosed {
 		return
@@ -80,7 +79,7 @@ func (l *Loop) reset(c *Conn, cause Cause) {
 	l.close(c, cause)
 }
 
-// letGo gives back all that c holds. Exchanges still open belong to the handler alone from here on.
+// letGo releases all resources of c. From here on, open exchanges belong solely to the handler.
 func (c *Conn) letGo() {
 	l := c.loop
 	l.idle.remove(&c.idle)

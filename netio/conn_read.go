@@ -7,39 +7,37 @@ import (
 )
 
 const (
-	// chunkBytes is the size of a loop's read buffer, and the most that is kept of what was read from a
-	// connection that may not be served at the moment.
-	// Larger reads gain nothing: 128, 256 and 512 KiB saved no CPU under saturated produce load.
+	// chunkBytes is the size of a loop's read buffer, and so the most input that is stashed for a paused connection. Larger
+	// reads gain nothing: 128, 256 and 512 KiB saved no CPU under saturated produce load.
 	chunkBytes = 64 << 10
-	// directBytesMin: a frame that lacks at least this much is read straight into its buffer. Below, a read
-	// into the loop's chunk, which brings the following frames along, is cheaper than a second call.
+	// directBytesMin is the smallest remainder of a frame that is read straight into the frame's buffer. A smaller one is read
+	// into the loop's chunk along with the following frames, which is cheaper than a second system call.
 	directBytesMin = 16 << 10
-	// headReadBytes is what is read first where a frame larger than the chunk is to be expected, as the one before
-	// was: the rest goes straight into its buffer, where all that came in the chunk would be copied.
+	// headReadBytes is the size of the first read if the previous frame was larger than the chunk. The next frame is then
+	// likely to be large too, and a short first read leaves more of it to be read directly instead of copied.
 	headReadBytes = 1 << 10
-	// smallReadBytes is what is read at once without the budget, before the frame's size is known.
+	// smallReadBytes is the most that is read without a budget reservation, before the frame's size is known.
 	smallReadBytes = 4 << 10
-	// progressBytes is the step by which a frame must grow not to count as stalled.
+	// progressBytes is how much a frame must grow in order not to count as stalled.
 	progressBytes = 4 << 10
 
-	// exchangesMax bounds the exchanges of one connection that are open or not sent, and so its slots.
+	// exchangesMax limits the open or unsent exchanges of one connection.
 	exchangesMax = 1024
 
-	turnBytesMax  = 1 << 20 // read of one connection before others have their turn
+	turnBytesMax  = 1 << 20 // bytes read from one connection before the loop serves others
 	turnFramesMax = 512
 	turnSendMax   = 4 << 20
 )
 
-// turn is what a connection may still do before others have their turn.
+// turn is the work that a connection may still do before the loop serves other connections.
 type turn struct{ bytes, frames, send int }
 
-// pump does all that can be done for c now: send, take requests, send again, close. It is the one place
-// where a connection moves; every event only sets a flag and comes here.
+// pump makes all possible progress on c: it sends replies, reads requests, sends again, and closes. It is the only place where
+// a connection advances; events just set flags and call pump.
 //
-// Back-pressure rests on this: sockets are registered edge-triggered, once, for reading and writing, so
-// the poller only reports that bytes came and never reads by itself. A connection that may not be served
-// (stopped, or waiting for the budget) is simply not read; its bytes stay in the kernel, whose window
-// closes on the peer. Nothing has to be taken off or put back on the poller for it.
+// Backpressure relies on this. Sockets are registered once, edge-triggered, for reading and writing, so the poller only reports
+// new input and never reads it. A connection that is paused or waiting for the budget is simply not read. Its input stays in
+// the kernel, and TCP flow control stops the peer. The poller registration never has to change.
 func (l *Loop) pump(c *Conn) {
 	switch c.phase {
 	case phaseClosed:
@@ -63,7 +61,7 @@ func (l *Loop) pump(c *Conn) {
 	c.settle()
 }
 
-// settle closes c when nothing can come of it any more.
+// settle closes c if it has nothing left to do, or notifies the handler of a half-close.
 func (c *Conn) settle() {
 	switch {
 	case c.released():
@@ -71,7 +69,7 @@ func (c *Conn) settle() {
 		if c.sending.first == nil {
 			c.loop.part(c, c.closeCause)
 		}
-	case c.ready: // has another turn first
+	case c.ready: // It gets another turn first.
 	case c.phase == phaseFinishing && c.exchanges == 0:
 		c.loop.part(c, CauseStop)
 	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil && !c.held:
@@ -84,7 +82,7 @@ func (c *Conn) settle() {
 	}
 }
 
-// intake takes requests: from the stash, or by one read. It returns whether to go on.
+// intake processes requests from the stash or from one read. It reports whether pump should continue.
 func (c *Conn) intake(t *turn) bool {
 	if c.phase != phaseServing || c.stopped() {
 		return false
@@ -107,7 +105,8 @@ func (c *Conn) intake(t *turn) bool {
 	return c.admitted() && c.readChunk(t)
 }
 
-// admitted tells whether the budget lets c read a chunk or, without a readCharge, a small frame; if not, c is in line.
+// admitted reports whether c may read now: a full chunk if it has a readCharge, and otherwise only a small frame. If it may
+// not, c has been queued for the budget.
 func (c *Conn) admitted() bool {
 	if c.readCharge > 0 {
 		return true
@@ -132,12 +131,12 @@ func (c *Conn) waitFor(n int64, begun bool) {
 	c.loop.server.budget.queue(c, n, begun)
 }
 
-// widen makes room for the frame in asm; if the budget does not allow that now, c is in line.
+// widen makes room for more of the frame in asm. If the budget does not allow that now, it queues c and returns false.
 func (c *Conn) widen() bool {
 	if len(c.asm.tail()) > 0 {
 		return true
 	}
-	// As much as the frame before had may be expected again.
+	// Expect this frame to fill as much room as the previous one.
 	room := max(c.asm.step(), min(c.asm.last, c.asm.size, bodyBytesMiddle))
 	if more := int64(room) - c.bodyCharge; more > 0 {
 		if c.asm.size <= c.loop.server.options.SmallFrameBytes {
@@ -177,7 +176,7 @@ func (c *Conn) noteProgress(n int, now time.Time) {
 	}
 }
 
-// readChunk reads into the loop's chunk and takes the frames out of it.
+// readChunk reads into the loop's chunk and delivers the frames in it.
 func (c *Conn) readChunk(t *turn) bool {
 	l := c.loop
 	chunk := l.chunk
@@ -203,7 +202,7 @@ func (c *Conn) readChunk(t *turn) bool {
 	return ok
 }
 
-// charge counts n bytes that were read, first against what was reserved for the read.
+// charge counts n bytes against the budget, using up the read's reservation first.
 func (c *Conn) charge(n int64) {
 	reserved := min(n, int64(c.readCharge))
 	c.readCharge -= int32(reserved)
@@ -212,7 +211,7 @@ func (c *Conn) charge(n int64) {
 	}
 }
 
-// read fills p from the socket and tells whether there were any bytes. An error closes the connection.
+// read fills p from the socket and reports whether it read any bytes. An error closes the connection.
 func (c *Conn) read(p []byte) (int, bool) {
 	n, err := c.socket.read(p)
 	if err == errTLSClient {
@@ -244,8 +243,8 @@ func (c *Conn) dropStash() {
 	c.stash = nil
 }
 
-// feed takes frames out of chunk until it is used up, the connection has to stop, or its turn is over. It
-// returns what is left.
+// feed delivers frames from chunk until the chunk is used up, the connection must pause, or its turn is over. It returns the
+// unconsumed bytes.
 func (c *Conn) feed(chunk []byte, t *turn) []byte {
 	l, fed := c.loop, len(chunk)
 	for len(chunk) > 0 && t.frames > 0 {
@@ -276,7 +275,7 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 	return chunk
 }
 
-// fault closes c for what its peer sent. Answers to earlier requests that are finished go out first.
+// fault closes c because of invalid input. Finished replies to earlier requests are sent first.
 func (c *Conn) fault(cause Cause) {
 	c.advance()
 	if h, ok := c.listener.Handler.(FaultHandler); ok {
@@ -318,7 +317,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	}
 }
 
-// checkSize judges an announced length.
+// checkSize returns the cause for closing if an announced frame length is unacceptable, and otherwise 0.
 func (c *Conn) checkSize(size int) Cause {
 	s := c.loop.server
 	switch {
@@ -330,7 +329,7 @@ func (c *Conn) checkSize(size int) Cause {
 	return 0
 }
 
-// now is the current time, for rare events; stamp reads it for the chunk at hand, stamped returns that.
+// now reads the clock and is meant for rare events. The hot path calls stamp once per read, and stamped to reuse that time.
 func (l *Loop) now() time.Time { return time.Now() }
 
 func (l *Loop) stamp() time.Time {

@@ -1,14 +1,14 @@
 package netio
 
 const (
-	// gatherBytesMax: replies shorter than this are copied together into one write; copying them costs less
-	// than the vector of a writev does. Longer ones go out of their own buffer.
+	// Replies shorter than gatherBytesMax are copied together into one write, which is cheaper than writev. Longer ones are
+	// written from their own buffers.
 	gatherBytesMax = 16 << 10
 	writeBytesMax  = 1 << 20
 )
 
-// flush sends what the socket takes of the replies whose turn has come. The rest stays in its own buffers,
-// bounded by OutboundBytesMax, until the poller reports room.
+// flush writes as much of the replies in sending as the socket accepts. The rest stays in its buffers, limited by
+// OutboundBytesMax, until the poller reports that the socket is writable.
 func (c *Conn) flush(t *turn) {
 	if c.sending.first == nil {
 		return
@@ -44,7 +44,7 @@ func (c *Conn) flush(t *turn) {
 	}
 }
 
-// lagging tells whether the last flush left replies unsent.
+// lagging reports whether the last flush left replies unsent.
 func (c *Conn) lagging() bool { return c.slow.conn != nil }
 
 // writeNext writes once from the front of sending.
@@ -55,7 +55,7 @@ func (c *Conn) writeNext() (int, error) {
 	}
 	v.Fill(reply, c.sentBytes, writeBytesMax)
 	defer v.Reset()
-	if len(v.Slices) == 0 { // at a hole
+	if len(v.Slices) == 0 { // The next bytes are a hole, which the Stream fills.
 		return c.sending.first.stream.write(&c.socket, v)
 	}
 	if c.socket.layer != nil {
@@ -64,7 +64,7 @@ func (c *Conn) writeNext() (int, error) {
 	return c.socket.writeVector(v)
 }
 
-// join returns the start of slices in one piece, so that a layer makes full records and one system call of it.
+// join returns a contiguous prefix of slices, so that a layer can write full records with one system call.
 func (l *Loop) join(slices [][]byte) []byte {
 	if len(slices[0]) >= cipherChunkBytes {
 		return slices[0]
@@ -76,7 +76,7 @@ func (l *Loop) join(slices [][]byte) []byte {
 	return l.joined
 }
 
-// gather returns the next bytes to send: of a long reply itself, or several short ones copied together.
+// gather returns the next bytes to send: part of one long reply, or several short ones copied together.
 func (c *Conn) gather() []byte {
 	x := c.sending.first
 	head := x.reply.B[c.sentBytes:]
@@ -84,13 +84,16 @@ func (c *Conn) gather() []byte {
 		return head[:min(len(head), writeBytesMax)]
 	}
 	out := append(c.loop.outChunk[:0], head...)
-	for x = x.next; x != nil && len(x.reply.Splices) == 0 && len(x.reply.B) < gatherBytesMax && len(out)+len(x.reply.B) <= cap(out); x = x.next {
+	for x = x.next; x != nil; x = x.next {
+		if len(x.reply.Splices) > 0 || len(x.reply.B) >= gatherBytesMax || len(out)+len(x.reply.B) > cap(out) {
+			break
+		}
 		out = append(out, x.reply.B...)
 	}
 	return out
 }
 
-// sent takes n bytes off the front of sending.
+// sent removes n written bytes from the front of sending, and frees the exchanges that are complete.
 func (c *Conn) sent(n int) {
 	c.outboundBytes -= int64(n)
 	c.takenBytes += int64(n)

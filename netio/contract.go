@@ -17,16 +17,16 @@ type Listener struct {
 	Framing Framing // default: LengthPrefixed
 	Handler Handler // default: Options.Handler
 
-	// TLS, if set, encrypts the connections. The handler learns of one only after its handshake.
+	// TLS, if set, encrypts the connections. The handler sees a connection only after its handshake.
 	TLS *tls.Config
-	// WebSocket, if set, makes the bytes travel in WebSocket messages (RFC 6455) and lists the subprotocols, best first.
-	// The handler learns of a connection before its upgrade, so its own deadline for a first frame covers that.
+	// WebSocket, if set, wraps the stream in WebSocket messages (RFC 6455) and lists the subprotocols in order of preference.
+	// The handler sees a connection before the upgrade, so its own deadline for the first frame also covers the upgrade.
 	WebSocket []string
-	// Proxies are the addresses whose connections must begin with a header of the PROXY protocol, version 1 or 2, within
-	// Options.HandshakeTimeout. The client's address in it replaces the proxy's, for the limits and for the handler. Other
-	// addresses are served as they are, and closed if they send a header.
+	// Proxies are the addresses whose connections must begin with a PROXY protocol header, version 1 or 2, within
+	// Options.HandshakeTimeout. The client address in the header replaces the proxy's, both for limits and for the handler.
+	// Connections from other addresses are served directly, and closed if they send a header.
 	Proxies []netip.Prefix
-	// ProxiesSetting is what the log names as the source of Proxies.
+	// ProxiesSetting is the name of the setting that Proxies came from, for log messages.
 	ProxiesSetting string
 	// ReadToEnd delivers all frames that arrived before a reset, and discards the replies, which must not be spliced. It
 	// is for protocols whose clients send and close without waiting for an answer.
@@ -35,63 +35,68 @@ type Listener struct {
 	Unix bool
 }
 
-// Options configure a Server. EnsureDefaults fills what is zero, Validate reports every fault at once.
+// Options configure a Server. EnsureDefaults fills in the fields that are zero.
 type Options struct {
 	Listeners []Listener
-	Loops     int // event loops; default: GOMAXPROCS less one, at least one
+	Loops     int // event loops; default: GOMAXPROCS minus one, at least one
 
-	FrameBytesMax    int   // a longer frame costs its sender the connection; default 100 MiB
-	InflightBytesMax int64 // bytes of frames being received or answered, all connections, and a quarter more for parked frames; default 256 MiB
-	// SmallFrameBytes is the size up to which frames are read even beyond InflightBytesMax, at a cost of about as much for
-	// each connection. It is for handlers that keep no frame; default 0.
+	// FrameBytesMax is the largest frame. A connection that announces a larger one is closed. The default is 100 MiB.
+	FrameBytesMax int
+	// InflightBytesMax limits the bytes of frames being received or answered, across all connections. Parked frames may use an
+	// extra quarter. The default is 256 MiB.
+	InflightBytesMax int64
+	// SmallFrameBytes is the size up to which frames are read even if InflightBytesMax is exhausted, which can cost about that
+	// much extra memory per connection. It is for handlers that retain no frames. The default is 0.
 	SmallFrameBytes int
-	// StallTimeout closes a connection whose half-received frame grows by less than 4 KiB in that time while others wait for
-	// memory. Default: SlowTimeout, within which a slow frame must also arrive whole if there is no room to park it.
-	StallTimeout     time.Duration
-	OutboundBytesMax int64 // unsent reply bytes of one connection beyond which no more requests are read from it; default 4 MiB (one reply may exceed it)
+	// StallTimeout closes a connection whose partial frame grows by less than 4 KiB in that time while others wait for memory.
+	// It defaults to SlowTimeout, which is also the time that a slow frame has to complete if there is no room to park it.
+	StallTimeout time.Duration
+	// OutboundBytesMax is the number of unsent reply bytes above which no more requests are read from a connection. A single
+	// reply may exceed it. The default is 4 MiB.
+	OutboundBytesMax int64
 
-	ConnectionsMax           int            // default 100,000, and never above what RLIMIT_NOFILE leaves
-	ConnectionsMaxPerAddress int            // default 2^31-1; -1: none but those of ConnectionsMaxOverrides
+	ConnectionsMax           int            // default 100,000; capped by RLIMIT_NOFILE
+	ConnectionsMaxPerAddress int            // default 2^31-1; -1 admits only addresses in ConnectionsMaxOverrides
 	ConnectionsMaxOverrides  map[string]int // address -> limit
 
-	// Beside, if set, replaces the limits above: both servers share its limits, of which the last tenth is reserved for it.
-	// A server beside another may have no listeners, and then only runs tasks.
+	// Beside, if set, makes this server share the connection limits of another one instead of using the limits above. The last
+	// tenth of the connections is reserved for the other server. With Beside, a server may have no listeners and only run
+	// tasks.
 	Beside *Server
 
-	IdleTimeout       time.Duration // no complete request and nothing owed for this long: closed; default 10 min
-	SlowTimeout       time.Duration // unsent bytes and no progress for this long: cut off; default 60 s
-	DrainTimeout      time.Duration // Stop waits this long for answers that are due; default 5 s
-	DrainStallTimeout time.Duration // Stop gives up on a peer that has taken nothing for this long; default 250 ms
+	IdleTimeout       time.Duration // closes a connection with no request and no pending reply; default 10 min
+	SlowTimeout       time.Duration // resets a connection that reads none of its unsent replies; default 60 s
+	DrainTimeout      time.Duration // how long Stop waits for pending replies; default 5 s
+	DrainStallTimeout time.Duration // how long Stop waits for a peer that reads nothing; default 250 ms
 
 	HandshakeTimeout time.Duration // from accept to the end of the TLS handshake; default 10 s
 	HandshakesMax    int           // TLS handshakes in progress; more wait unread; default 1,000
 
 	Pool    *perf.Pool
 	Logger  *slog.Logger
-	Handler Handler // of the listeners that have none
+	Handler Handler // default for listeners without a Handler
 }
 
-// Handler receives the life of connections, always on the connection's loop. It must not block.
+// Handler receives the events of connections. Its methods run on the connection's loop and must not block.
 type Handler interface {
-	// OnOpen may set Conn.State.
+	// OnOpen is called for a new connection. It may set Conn.State.
 	OnOpen(c *Conn)
-	// OnFrame is one whole frame, without its head. x must be finished exactly once, now or later on the same loop, by
-	// Reply, Drop or Close. x.Frame is valid until OnFrame returns, or, after x.Retain, until x is finished.
+	// OnFrame delivers one complete frame, without its head. x must be finished exactly once, now or later on the same loop,
+	// with Reply, Drop or Close. x.Frame is valid until OnFrame returns or, after x.Retain, until x is finished.
 	OnFrame(x *Exchange)
-	// OnSent says that the answer of x was taken by the kernel or, where the connection is closed, never will be. It
-	// is called where x.Tell is set, and where the peer did not take the answer at once; of x only the fields that belong to
-	// the handler, the times and Conn are there, until it returns.
+	// OnSent reports that the reply of x was written to the kernel or, if the connection is closed, never will be. It is called
+	// if x.Tell is set or if the reply could not be written immediately. Only Conn, the times and the handler's own fields of x
+	// are valid, and only until OnSent returns.
 	OnSent(x *Exchange)
-	// OnHalfClose says that the peer sends no more, beside what it sent before, which may not be read yet: it may wait for
-	// its answers, or be gone. Exchanges that wait for something to happen should be finished now.
+	// OnHalfClose reports that the peer has stopped sending, although earlier input may still be unread. The peer may be
+	// waiting for replies, or may be gone. The handler should finish long-waiting exchanges now.
 	OnHalfClose(c *Conn)
-	// OnDrain says that the server stops and reads no more frames. Exchanges that wait for something to happen should be
-	// finished now.
+	// OnDrain reports that the server is stopping and reads no more frames. The handler should finish long-waiting exchanges
+	// now.
 	OnDrain(c *Conn)
-	// OnClose says that the connection is gone. Exchanges that are not finished must still be finished
-	// (their replies go nowhere).
+	// OnClose reports that the connection is closed. Open exchanges must still be finished; their replies are discarded.
 	OnClose(c *Conn)
-	// OnTimer runs when the time that this handler gave to Loop.SetTimer has come.
+	// OnTimer is called at the time that this handler passed to Loop.SetTimer.
 	OnTimer(l *Loop)
 }
 

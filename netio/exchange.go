@@ -6,26 +6,26 @@ import (
 	"millrace/perf"
 )
 
-// Exchange is one request and the place of its answer among those of its connection. It is pooled: once it
-// is finished, and OnFrame has returned, neither it nor its Frame may be touched. Who was handed x by its loop,
-// after OnFrame, may call Charge, Uncharge and Discard until x is handed back.
+// Exchange is one request and the slot for its reply in the connection's reply order. It is pooled, so neither it nor its Frame
+// may be used once it is finished and OnFrame has returned. After OnFrame, the loop may lend an exchange to another goroutine,
+// which may call Charge, Uncharge and Discard until it hands the exchange back.
 type Exchange struct {
 	Conn     *Conn
 	Frame    []byte    // the bytes after the head; see Handler.OnFrame for how long they live
 	Kind     byte      // the first byte of the head, for protocols that put a packet type there
 	Began    time.Time // when the first bytes of the frame were read
-	Received time.Time // when the frame was whole
+	Received time.Time // when the frame was complete
 
-	// These belong to the handler, and are for its OnSent.
+	// These fields belong to the handler, for use in OnSent.
 	Answered time.Time
 	Notes    [3]int64
-	Tell     bool // call OnSent, also where the peer takes the answer at once
+	Tell     bool // call OnSent even if the reply is written immediately
 
 	next   *Exchange
 	owned  *perf.Buffer // holds Frame; nil when Frame lies in the loop's chunk
 	reply  *perf.Buffer
 	stream streaming
-	reason string // of Close
+	reason string // passed to Close
 	charge int64  // bytes in flight
 	status exchangeStatus
 	fresh  bool // OnFrame has not returned
@@ -42,8 +42,8 @@ const (
 	exchangeCloses
 )
 
-// Retain keeps Frame after OnFrame returns, until the exchange is finished. It may only be called within
-// OnFrame. A frame that was gathered in a buffer of its own is kept as it is, a small one is copied.
+// Retain keeps Frame valid after OnFrame returns, until the exchange is finished. It may only be called within OnFrame. It
+// copies the frame unless that already has its own buffer.
 func (x *Exchange) Retain() {
 	if !x.fresh {
 		panic("netio: Retain after OnFrame returned")
@@ -61,8 +61,8 @@ func (x *Exchange) Retain() {
 // that copies from it does not hold the bytes twice. They stay counted as in flight.
 func (x *Exchange) Discard(n int) { x.owned.Discard(n) }
 
-// Charge counts n more bytes against InflightBytesMax until x is finished. It returns false, and counts
-// nothing, when they do not fit; the handler then does without or answers with an error.
+// Charge counts n more bytes against InflightBytesMax until x is finished. If they do not fit, it counts nothing and returns
+// false; the handler must then manage without the memory or reply with an error.
 func (x *Exchange) Charge(n int64) bool {
 	x.mustBeOpen()
 	if n < 0 || !x.Conn.loop.server.budget.take(n, x.Conn.loop.server.budget.hard.Load()) {
@@ -72,10 +72,10 @@ func (x *Exchange) Charge(n int64) bool {
 	return true
 }
 
-// First tells whether the connection has nothing to send before x is finished: its other exchanges wait for x.
+// First reports whether x is the connection's oldest exchange, so that all its other replies are waiting for x.
 func (x *Exchange) First() bool { return x.Conn.open.first == x && x.Conn.sending.first == nil }
 
-// Uncharge gives back n bytes that Charge counted.
+// Uncharge releases n bytes that Charge counted.
 func (x *Exchange) Uncharge(n int64) {
 	x.mustBeOpen()
 	if n < 0 || n > x.charge {
@@ -85,8 +85,8 @@ func (x *Exchange) Uncharge(n int64) {
 	x.Conn.loop.server.budget.release(n)
 }
 
-// Forget gives Frame back before x is finished, and all bytes in flight that x counts: for exchanges that wait
-// long and whose frame was read, so that a few of them do not keep everybody else from being read.
+// Forget releases Frame and all in-flight bytes of x before x is finished. Use it for an exchange that has parsed its frame and
+// will wait a long time, so that a few such exchanges do not exhaust the budget for everyone else.
 func (x *Exchange) Forget() {
 	x.mustBeOpen()
 	x.Conn.loop.server.budget.release(x.charge)
@@ -97,8 +97,8 @@ func (x *Exchange) Forget() {
 	}
 }
 
-// Reply finishes x with a whole frame, its head included, and takes b over. It is sent after the
-// answers of all earlier exchanges of the connection. The bytes of the request are no longer in flight.
+// Reply finishes x with a complete frame, including its head, and takes ownership of b. The reply is sent after those of all
+// earlier exchanges on the connection. The request's bytes are released from the budget.
 func (x *Exchange) Reply(b *perf.Buffer) {
 	x.mustBeOpen()
 	if x.Conn.Closed() {
@@ -112,14 +112,14 @@ func (x *Exchange) Reply(b *perf.Buffer) {
 	x.finish(exchangeReplied)
 }
 
-// Drop finishes x without an answer.
+// Drop finishes x without a reply.
 func (x *Exchange) Drop() {
 	x.mustBeOpen()
 	x.finish(exchangeDropped)
 }
 
-// Close finishes x by closing the connection in the place of its answer: the answers of earlier exchanges
-// are awaited and sent, those of later ones are not. No more is read.
+// Close finishes x by closing the connection instead of replying. The replies of earlier exchanges are awaited and sent; those
+// of later ones are not. No further requests are read.
 func (x *Exchange) Close(reason string) {
 	x.mustBeOpen()
 	x.reason = reason
@@ -142,8 +142,7 @@ func (x *Exchange) finish(s exchangeStatus) {
 		x.dropFrame()
 	}
 	if c.released() {
-		// The connection let go of its exchanges, so this is the last hold on x. Within
-		// OnFrame the loop still looks at it.
+		// The connection has abandoned its exchanges, so this is the last reference to x, unless OnFrame is still running.
 		if !x.fresh {
 			c.loop.freeExchange(x)
 		}

@@ -2,8 +2,8 @@ package netio
 
 import "time"
 
-// Instant is a reading of the monotonic clock. It is a third of the size of a time.Time, which counts in the state of a
-// connection. The zero Instant is before any reading, and stands for none.
+// Instant is a reading of the monotonic clock. It is a third of the size of a time.Time, which matters in per-connection state.
+// The zero Instant precedes every reading and means "not set".
 type Instant int64
 
 var clockOrigin = time.Now().Add(-time.Second)
@@ -14,5 +14,5 @@ func InstantOf(t time.Time) Instant { return Instant(t.Sub(clockOrigin)) }
 // Age returns the time from i to now.
 func (i Instant) Age(now time.Time) time.Duration { return time.Duration(InstantOf(now) - i) }
 
-// Time converts i back. It counts from now, because the wall clock may have been set in between.
+// Time converts i to a time.Time. It computes it relative to now, because the wall clock may have been changed since.
 func (i Instant) Time(now time.Time) time.Time { return now.Add(-i.Age(now)) }

@@ -3,11 +3,12 @@ package netio
 // layer is a protocol between the kernel's byte stream and the frames, such as TLS. Layers stack: each reads and writes
 // through the one below, which socket.top returned before the layer was installed. No method blocks.
 type layer interface {
-	// read is socket.read. A layer that still holds input afterwards sets socket.readable, because no edge will come for
-	// it. It reads from below only when it holds no usable input, so that the end of the stream is seen last.
+	// read has the contract of socket.read. A layer that still has buffered input afterwards must set socket.readable, because
+	// the poller will report no event for it. A layer reads from below only when it has no usable input, so that EOF is seen
+	// last.
 	read(p []byte) (int, error)
-	// write is socket.write. It counts bytes once the kernel has them, but may already have encoded more of p, so the
-	// next call must continue with the same bytes. If it clears socket.writable, it returns 0.
+	// write has the contract of socket.write. It counts only bytes that the kernel has accepted, but may already have encoded
+	// more of p, so the next call must continue with the same bytes. If it clears socket.writable, it returns 0.
 	write(p []byte) (int, error)
 	// end sends the layer's closing message if the kernel has room, frees its buffers and ends the layer below.
 	end()
@@ -20,7 +21,7 @@ func (k *kernel) read(p []byte) (int, error)  { return (*socket)(k).readKernel(p
 func (k *kernel) write(p []byte) (int, error) { return (*socket)(k).writeKernel(p) }
 func (k *kernel) end()                        {}
 
-// top returns the highest layer.
+// top returns the outermost layer.
 func (s *socket) top() layer {
 	if s.layer == nil {
 		return (*kernel)(s)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limits counts connections, in all and per address.
+// limits enforces the total and per-address connection limits.
 type limits struct {
 	mu         sync.Mutex
 	max        int
@@ -20,8 +20,8 @@ type limits struct {
 	by         map[netip.Addr]int
 }
 
-// descriptorsKept is how many of the process's descriptors are left to files: a quarter to segments and as many to
-// everything else, but not more than those can need.
+// descriptorsKept returns how many of the process's file descriptors are reserved for files: a quarter for segments and a
+// quarter for everything else, each capped at what it can need.
 func descriptorsKept(limit uint64) uint64 { return max(64, min(limit/4, 16384)+min(limit/4, 1024)) }
 
 func newLimits(o *Options) (*limits, error) {
@@ -29,7 +29,7 @@ func newLimits(o *Options) (*limits, error) {
 	return n, n.set(o.ConnectionsMax, o.ConnectionsMaxPerAddress, o.ConnectionsMaxOverrides)
 }
 
-// set changes the limits, which count for connections that come from now on.
+// set changes the limits. They apply only to new connections.
 func (n *limits) set(most, perAddress int, overrides map[string]int) error {
 	var r unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {
@@ -60,8 +60,8 @@ func (n *limits) set(most, perAddress int, overrides map[string]int) error {
 	return nil
 }
 
-// enter counts one more connection of a, or returns which limit forbids it. Unix sockets have no address and no
-// limit, so that the operator can reach a full broker.
+// enter counts a new connection from a, or reports which limit it would exceed. Unix sockets have no address and are exempt, so
+// that the operator can reach a broker that is at its limit.
 func (n *limits) enter(a netip.Addr) (full, addressFull bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -80,7 +80,7 @@ func (n *limits) enter(a netip.Addr) (full, addressFull bool) {
 	return false, false
 }
 
-// leave counts one less.
+// leave uncounts a closed connection from a.
 func (n *limits) leave(a netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

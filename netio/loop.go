@@ -15,49 +15,52 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Loop is one event loop: a goroutine in gnet's poller that runs everything of its connections.
+// Loop is one event loop: a goroutine that runs gnet's poller and does all the work of its connections.
 //
-// The loop stands on gnet's netpoll, not on its engine. The engine reads by itself whenever bytes come and
-// has no call to stop it, closes a connection at the peer's FIN although answers are due, leaves its loop
-// for good when accept fails for want of descriptors, and copies what a socket does not take at once into a
-// buffer without bound. netpoll reports events and leaves the rest to its caller.
+// The loop uses gnet's netpoll package, which only reports events, and not gnet's engine. The engine always reads when input
+// arrives and cannot be paused. It closes a connection at the peer's FIN even if replies are pending, exits permanently when
+// accept runs out of file descriptors, and buffers unsent output without limit.
 type Loop struct {
 	server *Server
 	index  int
 	poller *netpoll.Poller
-	wakeFD int // eventfd, edge-triggered: a write is an event, nothing has to be read
+	wakeFD int // edge-triggered eventfd: each write is an event, so it is never read
 	timer  timer
 	wake   [8]byte
 
-	conns    []*Conn // by descriptor
+	conns    []*Conn // indexed by file descriptor
 	count    int
-	load     atomic.Int64 // connections given to this loop, also those on their way
-	busy     atomic.Int64 // of them, those that are new or had traffic before the last sweep
-	chunk    []byte       // what was read last; frames handed out in place lie here
-	vector   perf.Vector  // of a spliced reply
+	load     atomic.Int64 // connections assigned to this loop, including those not yet opened on it
+	busy     atomic.Int64 // the subset that is new or was active just before the last sweep
+	chunk    []byte       // the read buffer; frames delivered in place point into it
+	vector   perf.Vector  // scratch space for writing a spliced reply
 	outChunk []byte
 	time     time.Time // when chunk was read
 
-	dirty []*Conn // something was finished since their last pump
-	ready []*Conn // have more to do, after others had their turn
-	turn  []*Conn // the ready ones being served
-	muted []*Conn // in no order
+	dirty []*Conn // connections that changed since their last pump
+	ready []*Conn // connections that used up their turn and have more to do
+	turn  []*Conn // the batch of ready connections being served
+	muted []*Conn // unordered
 
 	coalescing []*Conn
 	deferred   []Task
 
-	idle      ageList // all connections, by last complete request or answer
-	slow      ageList // with replies that the socket did not take, by last progress
-	lingering ageList // closing, by when that began; a place of Conn.slow
-	receiving ageList // with a frame half received, by last progress
+	// All connections, ordered by their last complete request or reply.
+	idle ageList
+	// Connections with unsent replies, ordered by their last progress.
+	slow ageList
+	// Connections that are closing, oldest first, linked through Conn.slow.
+	lingering ageList
+	// Connections with a partial frame, ordered by their last progress.
+	receiving ageList
 
 	handshakes          handshakes
-	cipherIn, cipherOut []byte // shared by the TLS connections; made for the first
+	cipherIn, cipherOut []byte // shared by all TLS connections; allocated for the first one
 	joined              []byte // see join
 
 	freeExchanges *Exchange
 	freeCount     int
-	yielding      bool // others run when the wake that is on its way comes
+	yielding      bool // the pending wake-up must first yield to other goroutines
 	draining      bool
 	stopping      bool
 	acceptors     []*acceptor // on loop 0 only
@@ -66,7 +69,7 @@ type Loop struct {
 	mu      sync.Mutex
 	posted  []Task
 	spare   []Task // swapped with posted
-	woken   bool   // an event is on its way
+	woken   bool   // a wake-up event is pending
 	ended   bool
 	sources []*source
 }
@@ -99,7 +102,7 @@ func newLoop(s *Server, index int) (*Loop, error) {
 	return l, nil
 }
 
-// release gives the loop's descriptors back, once its goroutine has ended or if it never ran.
+// release closes the loop's file descriptors. The loop must have exited or never have run.
 func (l *Loop) release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,12 +115,12 @@ func (l *Loop) release() {
 	l.timer.close()
 }
 
-// Index is the loop's number, 0..Loops-1.
+// Index returns the loop's number, from 0 to Options.Loops-1.
 func (l *Loop) Index() int { return l.index }
 
-// Post queues t to run on the loop, in the order of posting. Any goroutine may call it, the loop's own too.
-// It never blocks; in the steady state it does not allocate; all that gathers before the loop comes round
-// costs one wake. After Server.Stop has returned, tasks are dropped.
+// Post queues t to run on the loop. Tasks run in the order in which they were posted. Any goroutine may call it, including the
+// loop's own. It never blocks and does not allocate in the steady state. All tasks posted before the loop runs them share one
+// wake-up. After Server.Stop has returned, tasks are dropped.
 func (l *Loop) Post(t Task) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,13 +140,12 @@ func (l *Loop) wakeLocked() {
 	}
 }
 
-// Yield lets goroutines that the loop has made ready run once all events that are there have been served, and
-// before the loop waits again. It may only be called on the loop.
+// Yield lets goroutines that the loop has made runnable run after the pending events are served and before the loop waits
+// again. It may only be called on the loop.
 //
-// The poller yields by itself before it waits, but once in 61 times the scheduler runs the loop again at once, and
-// then the loop takes its processor along into the wait, until the runtime's monitor comes by (10 to 20 ms where
-// all processors are busy). A wake of its own also spares those goroutines the one for what they post: it stands
-// until they have run.
+// The poller itself yields before it waits, but one time in 61 the Go scheduler resumes the loop immediately. The loop then
+// holds its P while it waits, until sysmon retakes it (10 to 20 ms if all Ps are busy). Yield's wake-up also stays pending
+// until those goroutines have run, which saves them the system call when they Post.
 func (l *Loop) Yield() {
 	if !l.yielding {
 		l.yielding = true
@@ -153,7 +155,8 @@ func (l *Loop) Yield() {
 	}
 }
 
-// yield runs what is ready to run. Two turns of the scheduler in a row are never both the 61st.
+// yield lets runnable goroutines run. It may call Gosched twice, because two consecutive scheduler ticks cannot both be the
+// 61st (see Yield).
 func (l *Loop) yield() {
 	l.yielding = false
 	runtime.Gosched()
@@ -165,8 +168,8 @@ func (l *Loop) yield() {
 	}
 }
 
-// SetTimer makes h.OnTimer run at the given time, or at once if that is past. A loop has one timer per handler, which
-// must be comparable: the last call counts, and a zero time clears it. It may only be called on the loop.
+// SetTimer makes h.OnTimer run at the given time, or immediately if that has passed. A loop has one timer per handler, and h
+// must be comparable. Each call replaces the previous time, and a zero time clears it. It may only be called on the loop.
 func (l *Loop) SetTimer(h Handler, at time.Time) { l.timer.setHandler(h, at) }
 
 // run serves events until the server stops.
@@ -262,7 +265,7 @@ func (l *Loop) markReady(c *Conn) {
 	l.mu.Unlock()
 }
 
-// openConn takes over a connection that was accepted.
+// openConn registers an accepted connection with this loop.
 func (l *Loop) openConn(c *Conn) {
 	if l.draining {
 		c.socket.close()
@@ -290,7 +293,7 @@ func (l *Loop) openConn(c *Conn) {
 	}
 }
 
-// serve introduces a connection to its handler.
+// serve hands a connection to its handler.
 func (l *Loop) serve(c *Conn) {
 	c.socket.readToEnd = c.listener.ReadToEnd
 	if c.listener.WebSocket != nil {
@@ -317,7 +320,7 @@ func (l *Loop) newExchange(c *Conn) *Exchange {
 	return x
 }
 
-// freeExchange takes x back with all that it holds.
+// freeExchange releases the buffers of x, calls OnSent if requested, and returns x to the pool.
 func (l *Loop) freeExchange(x *Exchange) {
 	if x.status == exchangeFree {
 		panic("netio: exchange freed twice")

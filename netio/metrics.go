@@ -11,17 +11,17 @@ type Cause uint8
 
 // The causes of closing. Zero means none.
 const (
-	CausePeer          Cause = iota + 1 // the peer closed and nothing was due to it
-	CauseIO                             // reset, or an error of the socket
+	CausePeer          Cause = iota + 1 // the peer closed and no replies were pending
+	CauseIO                             // a reset or another socket error
 	CauseFrameInvalid                   // length of zero or less
 	CauseFrameTooLarge                  // length above FrameBytesMax
 	CauseFrameNeverFit                  // length above what InflightBytesMax can ever admit
 	CauseIdle                           // no complete request for IdleTimeout
-	CauseSlow                           // took none of the unsent bytes for SlowTimeout
+	CauseSlow                           // read none of its unsent replies for SlowTimeout
 	CauseStalled                        // held bytes of an unfinished frame while others waited for memory
 	CauseHandler                        // Conn.Close or Exchange.Close
 	CauseStop                           // Server.Stop
-	CauseTLS                            // a failed or late handshake, or TLS on one side only
+	CauseTLS                            // a failed or timed-out handshake, or TLS on one side only
 	CauseProxy                          // a PROXY header that is missing, late, malformed or unexpected
 	causes
 )
@@ -70,26 +70,26 @@ func Causes() []Cause {
 type Metrics struct {
 	ConnectionsOpen    atomic.Int64 // gauge
 	ConnectionsTotal   atomic.Int64 // accepted and kept
-	ConnectionsMax     atomic.Int64 // the limit in force, after RLIMIT_NOFILE
-	RefusedTotal       atomic.Int64 // closed at once: ConnectionsMax
-	RefusedPerAddress  atomic.Int64 // closed at once: limit of the address
-	RefusedRate        atomic.Int64 // closed at once: they came far too fast from their address
-	ConnectionsHeld    atomic.Int64 // not read at first: they came too fast from their address
-	ConnectionsMuted   atomic.Int64 // gauge: connections that are not read for a while
-	AcceptPauses       atomic.Int64 // times accepting paused for want of descriptors or kernel memory
-	AcceptHolds        atomic.Int64 // times accepting waited for what Limits.Rate allows
+	ConnectionsMax     atomic.Int64 // the effective limit, after applying RLIMIT_NOFILE
+	RefusedTotal       atomic.Int64 // refused because of ConnectionsMax
+	RefusedPerAddress  atomic.Int64 // refused because of the limit for their address
+	RefusedRate        atomic.Int64 // refused for far exceeding their address's connection rate
+	ConnectionsHeld    atomic.Int64 // delayed for exceeding their address's connection rate
+	ConnectionsMuted   atomic.Int64 // gauge: connections that are muted
+	AcceptPauses       atomic.Int64 // times accepting paused for lack of file descriptors or kernel memory
+	AcceptHolds        atomic.Int64 // times accepting paused because of Limits.Rate
 	ConnectionRateMax  atomic.Int64 // gauge: Limits.Rate
 	closed             [causes]atomic.Int64
-	Handshakes         atomic.Int64 // of TLS, completed
+	Handshakes         atomic.Int64 // completed TLS handshakes
 	HandshakesOpen     atomic.Int64 // gauge: connections whose TLS handshake is not finished
 	BytesIn            perf.Counter
 	BytesOut           perf.Counter
 	FramesIn           perf.Counter
-	OutboundBytes      perf.Counter // gauge: replies that wait for their turn or their peer
+	OutboundBytes      perf.Counter // gauge: unsent reply bytes
 	InflightBytes      perf.Gauge   // gauge: frames being received or answered, and charges
 	PausesInflight     atomic.Int64 // times a connection waited for InflightBytesMax
-	PausesOutbound     atomic.Int64 // times a connection was not read for OutboundBytesMax
-	PausesExchanges    atomic.Int64 // times a connection was not read for too many open exchanges
+	PausesOutbound     atomic.Int64 // times a connection was paused because of OutboundBytesMax
+	PausesExchanges    atomic.Int64 // times a connection was paused because it had too many open exchanges
 	ConnectionsWaiting atomic.Int64 // gauge: connections that wait for InflightBytesMax
 }
 

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Muted connections are looked at no more and no less often than this.
+// The shortest and longest interval between checks of the muted connections.
 const (
 	unmuteMin = 5 * time.Millisecond
 	unmuteMax = time.Second
 )
 
-// Mute lets no more requests be read from the connection for d or, where it is muted for longer already, for that long. What
-// was read still comes to the handler, and a frame that has begun to arrive is read to its end, so that a muted connection
-// holds no memory; answers go out as ever. A peer that sends no more is not kept waiting for its close.
+// Mute stops reading requests from the connection for d, or longer if it is already muted for longer. Requests that were
+// already read are still delivered, and a partial frame is read to its end, so a muted connection holds no memory. Replies are
+// sent as usual. If the peer has stopped sending, the connection is read anyway, so that its close is not delayed.
 func (c *Conn) Mute(d time.Duration) {
 	if d <= 0 || c.phase == phaseClosed {
 		return
@@ -29,7 +29,7 @@ func (c *Conn) Mute(d time.Duration) {
 
 func (c *Conn) muted() bool { return c.mutedUntil != 0 }
 
-// deafened tells whether nothing is read because the connection is muted.
+// deafened reports whether muting currently prevents reading from the connection.
 func (c *Conn) deafened() bool {
 	return c.muted() && c.socket.peer == peerSending && !c.asm.gathering()
 }
@@ -39,7 +39,7 @@ func (t *timer) unmuteIn(d time.Duration) {
 	t.arm()
 }
 
-// unmute lets those be read again whose time is over.
+// unmute resumes reading from the connections whose mute has expired.
 func (l *Loop) unmute(now time.Time) {
 	next := unmuteMax
 	l.muted = slices.DeleteFunc(l.muted, func(c *Conn) bool {

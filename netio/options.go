@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	inflightBytesFloor = 1 << 20 // below it not even a few chunks fit
+	inflightBytesFloor = 1 << 20 // less would not fit even a few chunks
 	loopsMax           = 256
 	poolRetainBytes    = 64 << 20
 )
 
-// EnsureDefaults fills what is zero.
+// EnsureDefaults sets the fields that are zero to their defaults.
 func (o *Options) EnsureDefaults() {
 	setDefault(&o.FrameBytesMax, 100<<20)
 	setDefault(&o.InflightBytesMax, 256<<20)
@@ -57,13 +57,13 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-// defaultLoops leaves one P spare: a loop keeps its P while it waits in epoll, and without a spare one other goroutines would
-// wait for the runtime's monitor. A small budget means fewer loops, since each takes a slack from the largest frame.
+// defaultLoops leaves one P spare. A loop keeps its P while it waits in epoll, so without a spare one other goroutines would
+// have to wait for sysmon. A small budget means fewer loops, since each loop's slack reduces the largest frame that fits.
 func defaultLoops(procs int, inflightBytesMax int64) int {
 	return max(1, min(procs-1, loopsMax, int(inflightBytesMax/8/unaskedBytesMax)))
 }
 
-// Validate reports every fault at once.
+// Validate reports all invalid options in one error.
 func (o *Options) Validate() error {
 	var faults []error
 	check := func(ok bool, format string, args ...any) {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// proxiedMax bounds the connections whose header is awaited. While there are that many, further ones wait in the
-	// kernel's backlog, and a header has only proxyGrace to arrive.
+	// proxiedMax limits the connections that are waiting for their PROXY header. At the limit, further ones stay in the
+	// kernel's backlog, and each header has only proxyGrace to arrive.
 	proxiedMax = 256
 	proxyGrace = time.Second
 )
@@ -21,18 +21,18 @@ var (
 	errProxyUnexpected = errors.New("a PROXY header came from an address that is not listed")
 )
 
-// proxied are the connections from proxies whose header is incomplete. They stay on loop 0 and count for no limit, so that
-// each is admitted once, under its client's address. What has arrived of a header stays in the kernel.
+// proxied holds the connections from proxies whose header is incomplete. They stay on loop 0 and do not count against any
+// limit, so that each is admitted only once, under its client's address. A partial header is left in the kernel.
 type proxied struct {
 	byFD map[int]*Conn
-	ages ageList // by accept; a place of Conn.idle
+	ages ageList // ordered by accept time, linked through Conn.idle
 }
 
 func (n *Listener) expectsHeaderFrom(a netip.Addr) bool {
 	return slices.ContainsFunc(n.Proxies, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// awaitHeader takes a connection that a proxy has opened. On loop 0, as is all that follows.
+// awaitHeader starts waiting for the PROXY header of a new connection. Like the functions below, it runs on loop 0.
 func (l *Loop) awaitHeader(c *Conn) {
 	if err := l.poller.AddRead(&netpoll.PollAttachment{FD: c.socket.fd}, true); err != nil {
 		l.server.options.Logger.Warn("connection not registered", "error", err)
@@ -48,9 +48,9 @@ func (l *Loop) awaitHeader(c *Conn) {
 	l.readHeader(c)
 }
 
-// readHeader admits c if its header is whole, and leaves what follows the header unread.
+// readHeader admits c if its header is complete. It leaves the bytes after the header unread.
 func (l *Loop) readHeader(c *Conn) {
-	shut := c.socket.shut() // before the look, which then sees all that will ever come
+	shut := c.socket.shut() // Check before peeking, so that the peek sees all input of a closed peer.
 	start, err := c.socket.peek(l.chunk[:proxyV2BytesMax])
 	client, n, fault := parseProxyHeader(start)
 	switch {
@@ -99,7 +99,7 @@ func (l *Loop) sweepProxied(now time.Time) {
 	}
 }
 
-// refuseHeader closes a connection that begins with a header which nobody asked for. On its own loop.
+// refuseHeader closes a connection that sent an unexpected PROXY header. It runs on the connection's own loop.
 func (c *Conn) refuseHeader() {
 	c.loop.logProxyFault(c, errProxyUnexpected)
 	c.loop.close(c, CauseProxy)

@@ -32,13 +32,13 @@ var (
 	errProxyOversized = errors.New("the PROXY header is too long")
 )
 
-// isProxyHeader tells whether a stream begins like the PROXY protocol.
+// isProxyHeader reports whether a stream begins with a PROXY protocol signature.
 func isProxyHeader(b []byte) bool {
 	return bytes.HasPrefix(b, []byte(proxyV1Prefix)) || bytes.HasPrefix(b, []byte(proxyV2Signature))
 }
 
-// parseProxyHeader reads the header at the start of b and returns its size, or 0 if more bytes are needed. client is not
-// valid where the proxy speaks for itself (LOCAL, UNKNOWN) or for a client without an IP address.
+// parseProxyHeader parses the header at the start of b and returns its size, or 0 if more bytes are needed. client is invalid
+// if the connection is the proxy's own (LOCAL, UNKNOWN) or the client has no IP address.
 func parseProxyHeader(b []byte) (client netip.AddrPort, n int, err error) {
 	switch {
 	case bytes.HasPrefix(b, []byte(proxyV1Prefix)):

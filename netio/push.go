@@ -4,12 +4,12 @@ import "millrace/perf"
 
 // FaultHandler is a Handler whose protocol can tell a peer why it is disconnected.
 type FaultHandler interface {
-	// OnFault says that c is about to close because of a frame's head. What it pushes is still sent.
+	// OnFault reports that c is about to be closed because of an invalid frame head. Anything it pushes is still sent.
 	OnFault(c *Conn, cause Cause)
 }
 
-// Push sends bytes that answer no exchange, ahead of the replies that are still awaited, and takes b over. Like a reply
-// it counts towards the connection's limits, and OnSent follows.
+// Push sends bytes that are not a reply to any exchange, ahead of replies that are still outstanding, and takes ownership of b.
+// Like a reply, it counts against the connection's limits. OnSent is always called for it.
 func (c *Conn) Push(b *perf.Buffer) {
 	if c.Closed() {
 		b.Release()
@@ -35,7 +35,7 @@ func (c *Conn) Pause(on bool) {
 // HasInput reports whether bytes may have arrived that the handler has not seen yet.
 func (c *Conn) HasInput() bool { return c.stash != nil || c.socket.readable && !c.socket.peer.eof() }
 
-// WaitsForMemory reports whether c is unread because of Options.InflightBytesMax.
+// WaitsForMemory reports whether reading from c is blocked by Options.InflightBytesMax.
 func (c *Conn) WaitsForMemory() bool { return c.admission == admissionWaiting }
 
 // Defer runs t once the current event is served. Unlike Post it costs no system call, and may only be called on the loop.

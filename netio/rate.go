@@ -7,7 +7,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// rateDelayMin is the least time that accepting waits for its rate: then some connections come at once.
+// rateDelayMin is the shortest pause for the connection rate limit, so that several connections can be accepted after each
+// pause.
 const rateDelayMin = 10 * time.Millisecond
 
 // bucket limits new connections per second, with a burst of one second's worth. The zero value has no limit.
@@ -42,17 +43,18 @@ func (b *bucket) take(now time.Time) {
 	}
 }
 
-// Limits bound connections. The first three are those of Options.
+// Limits are the connection limits that can change at run time. The first three correspond to the ConnectionsMax fields of
+// Options.
 type Limits struct {
 	Max          int
 	PerAddress   int
 	Overrides    map[string]int
-	Rate         int            // new ones in a second, of all listeners; 0: any number
-	ListenerRate map[string]int // of single listeners by name
+	Rate         int            // new connections per second, across all listeners; 0 means unlimited
+	ListenerRate map[string]int // the same for individual listeners, by name
 }
 
-// Limit changes the limits. What comes too fast waits in the kernel, what is too much is closed at once; connections that
-// are open stay. It may be called at any time, and takes effect soon.
+// Limit changes the limits. Connections over a rate limit wait in the kernel's backlog, and those over a count limit are closed
+// immediately. Open connections are not affected. Limit may be called at any time; the rates take effect asynchronously.
 func (s *Server) Limit(to Limits) error {
 	if err := s.limits.set(to.Max, to.PerAddress, to.Overrides); err != nil {
 		return err
@@ -70,7 +72,7 @@ func (s *Server) Limit(to Limits) error {
 	return nil
 }
 
-// held pauses accepting until the rates allow one more connection, and tells whether it did.
+// held pauses accepting until the rate limits allow another connection, and reports whether it paused.
 func (a *acceptor) held() bool {
 	if a.rate.limiter == nil && a.server.rate.limiter == nil {
 		return false

@@ -22,12 +22,12 @@ type Server struct {
 	limits    *limits
 	loops     []*Loop
 	addresses []string
-	ids       uint64 // given out on loop 0
-	rate      bucket // of all listeners; on loop 0
+	ids       uint64 // the last connection ID; used only on loop 0
+	rate      bucket // rate limit across all listeners; used only on loop 0
 	byAddress addressRates
 	refusals  logs.Limiter
 
-	handshakeCPU  chan struct{} // a token for each handshake that computes: half of the CPUs at most
+	handshakeCPU  chan struct{} // semaphore that limits computing handshakes to half of the CPUs
 	tlsFailures   failureLog
 	proxyFailures failureLog
 
@@ -39,8 +39,8 @@ type Server struct {
 	drained  chan struct{} // signalled when draining and the last connection left
 }
 
-// Start opens the listeners and returns when connections are accepted. The options are completed with
-// EnsureDefaults and checked. An address that cannot be listened on is named together with the remedy.
+// Start applies EnsureDefaults, validates the options, opens the listeners and starts accepting connections. If it cannot
+// listen on an address, the error names the address and a remedy.
 func Start(o Options) (*Server, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -53,8 +53,11 @@ func Start(o Options) (*Server, error) {
 	var err error
 	if o.Beside != nil {
 		s.limits, s.handshakeCPU = o.Beside.limits, o.Beside.handshakeCPU
-	} else if s.limits, err = newLimits(&s.options); err != nil {
-		return nil, err
+	} else {
+		s.limits, err = newLimits(&s.options)
+		if err != nil {
+			return nil, err
+		}
 	}
 	s.metrics.ConnectionsMax.Store(int64(s.limits.most()))
 	if err = s.open(); err != nil {
@@ -92,7 +95,7 @@ func (s *Server) open() error {
 	return nil
 }
 
-// release gives back all descriptors. No loop runs.
+// release closes all file descriptors. No loop may be running.
 func (s *Server) release() {
 	for _, l := range s.loops {
 		for _, a := range l.acceptors {
@@ -111,7 +114,7 @@ func (s *Server) Loops() []*Loop { return s.loops }
 // Metrics returns the counters and gauges of the server.
 func (s *Server) Metrics() *Metrics { return &s.metrics }
 
-// entered counts an accepted connection in, or returns false when a limit forbids it. On loop 0.
+// entered counts an accepted connection, or returns false if it exceeds a limit. It runs on loop 0.
 func (s *Server) entered(c *Conn) bool {
 	ok := c.listener.Unix
 	if !ok {
@@ -139,7 +142,7 @@ func (s *Server) entered(c *Conn) bool {
 	return true
 }
 
-// refuse counts a connection that is closed at once, logs one a minute with the setting that forbids it, and returns false.
+// refuse counts a refused connection and returns false. At most once a minute, it logs the limit that was exceeded.
 func (s *Server) refuse(c *Conn, count *atomic.Int64, limit string) bool {
 	count.Add(1)
 	if s.refusals.Due(time.Minute) {
@@ -149,7 +152,7 @@ func (s *Server) refuse(c *Conn, count *atomic.Int64, limit string) bool {
 	return false
 }
 
-// left counts a connection out.
+// left updates the counts for a closed connection.
 func (s *Server) left(c *Conn, cause Cause) {
 	s.metrics.closed[cause].Add(1)
 	s.limits.leave(c.address.Addr())
@@ -166,7 +169,8 @@ func (s *Server) signalDrained() {
 	}
 }
 
-// leastLoaded picks the loop for a new connection. Most connections of Kafka clients idle, so those with traffic count first.
+// leastLoaded picks the loop for a new connection. Most connections of Kafka clients are idle, so it compares the number of
+// active connections first.
 func (s *Server) leastLoaded() *Loop {
 	least := slices.MinFunc(s.loops, func(a, b *Loop) int {
 		return cmp.Or(cmp.Compare(a.busy.Load(), b.busy.Load()), cmp.Compare(a.load.Load(), b.load.Load()))
@@ -176,10 +180,10 @@ func (s *Server) leastLoaded() *Loop {
 	return least
 }
 
-// Stop ends the server: it stops accepting, reads no further requests, waits until the answers that are due
-// have gone out, DrainTimeout has passed or ctx is done, closes what is left and waits for the loops. It
-// returns an error when connections were cut off while answers were due. Handlers run until it returns;
-// later calls wait for the first and return the same. It must not be called on a loop.
+// Stop shuts the server down. It stops accepting connections and reading requests, and waits until pending replies are sent,
+// DrainTimeout has passed or ctx is done. It then closes the remaining connections and waits for the loops to exit. It returns
+// an error if connections were closed with replies pending. Handlers may run until Stop returns. Later calls wait for the first
+// and return the same result. Stop must not be called on a loop.
 func (s *Server) Stop(ctx context.Context) error {
 	s.stopOnce.Do(func() { s.stopErr = s.stop(ctx) })
 	return s.stopErr
@@ -214,7 +218,7 @@ func (s *Server) stop(ctx context.Context) error {
 		}
 	}
 	if n := s.metrics.ConnectionsOpen.Load() + s.cutOff.Load(); n > 0 {
-		err = fmt.Errorf("stop: %d connections cut off while answers were due", n)
+		err = fmt.Errorf("stop: %d connections closed with replies still pending", n)
 	}
 	for _, l := range s.loops {
 		l.Post(taskFunc((*Loop).halt))
@@ -224,7 +228,7 @@ func (s *Server) stop(ctx context.Context) error {
 	return err
 }
 
-// taskFunc is a task of the server's own, for rare use.
+// taskFunc adapts a function to Task. It is for rare internal tasks, off the hot path.
 type taskFunc func(l *Loop)
 
 // RunOnLoop implements Task.
@@ -246,12 +250,12 @@ func (l *Loop) drain() {
 	l.timer.sweepBy(l.timer.period)
 }
 
-// closeStalled keeps peers that do not read from holding up a stop. The kernel still delivers what it has taken.
+// closeStalled keeps peers that do not read from delaying a shutdown. The kernel still delivers what was already written.
 func (l *Loop) closeStalled(now time.Time) {
 	timeout := l.server.options.DrainStallTimeout
 	for c := l.slow.expired(now, timeout); c != nil; c = l.slow.expired(now, timeout) {
 		taken := c.takenBytes
-		c.socket.writable = true // the poller reports room only in large steps
+		c.socket.writable = true // The poller reports free buffer space only in large steps.
 		l.pump(c)
 		if c.phase != phaseClosed && c.takenBytes == taken {
 			l.server.cutOff.Add(1)

@@ -6,24 +6,25 @@ import (
 	"time"
 )
 
-// A frame is charged ahead of its bytes, so a few slow senders could hold the whole budget. While somebody waits for it,
-// each slow frame therefore needs a permit, and permits cover half of the soft limit. A frame without one is parked: it
-// keeps only the bytes that have arrived, outside the budget, and is not read until it is its turn for a permit. Only
-// where parked frames have no room left either is a sender that makes progress closed, after SlowTimeout.
+// A frame is charged to the budget before its bytes arrive, so a few slow senders could hold the whole budget. While any
+// connection is waiting for the budget, each slow frame therefore needs a permit, and permits are limited to half of the soft
+// limit. A frame without a permit is parked: it keeps only the bytes received so far, outside the budget, and is not read until
+// it gets a permit. A sender that is still making progress is closed, after SlowTimeout, only if there is no room left to park
+// it either.
 
 const (
 	slowFrameAge   = 500 * time.Millisecond // a frame is slow if it takes longer, not counting its wait for the budget
 	slowSenderPoll = 250 * time.Millisecond
 )
 
-// awaitsPeer reports whether it is the peer's fault that the frame in asm does not grow.
+// awaitsPeer reports whether the frame in asm is waiting for the peer to send, and not for the server to read.
 func (c *Conn) awaitsPeer() bool {
 	return c.admission != admissionWaiting && !c.socket.readable && c.paused == pauseNone
 }
 
 func (c *Conn) receivingSince() Instant { return max(c.frameBegan, c.admittedAt) }
 
-// sweepStalledFrames closes the peers that could send and do not, while memory is short.
+// sweepStalledFrames closes connections whose peer has stalled in the middle of a frame, but only while memory is short.
 func (l *Loop) sweepStalledFrames(now time.Time) {
 	stall := l.server.options.StallTimeout
 	for c := l.receiving.expired(now, stall); c != nil; c = l.receiving.expired(now, stall) {
@@ -36,7 +37,8 @@ func (l *Loop) sweepStalledFrames(now time.Time) {
 	}
 }
 
-// sweepSlowFrames gets slow frames out of the way of those who wait. The oldest get the permits, and are closed last.
+// sweepSlowFrames parks or closes slow frames while other connections wait for the budget. The oldest frames get the permits
+// and are closed last.
 func (l *Loop) sweepSlowFrames(now time.Time) {
 	b, o := l.server.budget, &l.server.options
 	if b.queued.Load() == 0 {
@@ -51,7 +53,7 @@ func (l *Loop) sweepSlowFrames(now time.Time) {
 	slices.SortFunc(slow, func(x, y *Conn) int { return cmp.Compare(x.receivingSince(), y.receivingSince()) })
 	slow = slices.DeleteFunc(slow, func(c *Conn) bool {
 		if b.permit(c) {
-			return int64(c.asm.size) <= b.permitBytesMax() // a larger frame is in the way even with its permit
+			return int64(c.asm.size) <= b.permitBytesMax() // A larger frame blocks others even with a permit.
 		}
 		return c.park()
 	})
@@ -63,7 +65,7 @@ func (l *Loop) sweepSlowFrames(now time.Time) {
 	}
 }
 
-// park trades the frame's charge for a place in the parked line, and reports whether there was room.
+// park releases the frame's budget and moves c to the parked queue. It reports whether there was room to park it.
 func (c *Conn) park() bool {
 	s := c.loop.server
 	if !s.budget.park(c, int64(c.asm.size), int64(c.asm.received())) {
@@ -77,14 +79,14 @@ func (c *Conn) park() bool {
 
 func (b *budget) permitBytesMax() int64 { return b.soft / 2 }
 
-// permit reports whether the frame of c, which does not wait, has a permit or gets one now.
+// permit reports whether the frame of c has a permit, and acquires one if possible. c must not be queued.
 func (b *budget) permit(c *Conn) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return c.wait.permitBytes > 0 || b.parked.first == nil && b.takePermit(c, int64(c.asm.size))
 }
 
-// takePermit gives a frame of any size the only permit, so that each has its turn.
+// takePermit acquires a permit if it fits. If no permit is outstanding, a frame of any size gets one, so that none starves.
 func (b *budget) takePermit(c *Conn, size int64) bool {
 	if b.permitBytes > 0 && b.permitBytes+size > b.permitBytesMax() {
 		return false
@@ -104,11 +106,11 @@ func (b *budget) park(c *Conn, size, received int64) bool {
 	c.wait.need, c.wait.parkedBytes = int32(size), int32(received)
 	b.push(c, &b.parked)
 	b.metrics.PausesInflight.Add(1)
-	b.unpark() // permits may have come back since the caller looked; its release admits
+	b.unpark() // Permits may have been returned since the caller checked. The caller's release runs admit.
 	return true
 }
 
-// unpark gives the free permits to parked frames, which then wait for their bytes like any begun frame.
+// unpark gives free permits to parked frames, which then queue for the budget like any other partial frame.
 func (b *budget) unpark() {
 	for c := b.parked.first; c != nil && b.takePermit(c, int64(c.wait.need)); c = b.parked.first {
 		b.remove(c)

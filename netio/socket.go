@@ -7,19 +7,20 @@ import (
 	"millrace/perf"
 )
 
-// socket is the byte stream of a connection. Every byte enters by read and leaves by write, and nothing above them
-// knows how bytes travel; see layer.
+// socket is the byte stream of a connection. All I/O goes through its read and write methods, so the code above them is unaware
+// of TLS and WebSocket; see layer.
 type socket struct {
 	fd        int
 	peer      peerState
-	readable  bool // an edge was seen, EAGAIN not yet
+	readable  bool // the poller reported input, and no read has drained it yet
 	writable  bool
-	heard     bool  // the first bytes were read
-	readToEnd bool  // see Listener.ReadToEnd
-	layer     layer // the highest; nil: none
+	heard     bool // the first bytes were read
+	readToEnd bool // see Listener.ReadToEnd
+	// The outermost layer (TLS, WebSocket), or nil.
+	layer layer
 }
 
-// peerState is what is known of the other end. The poller's reports move it right, reading to the end moves it down:
+// peerState is the known state of the remote end. In the diagram, poller events move right and reading EOF moves down:
 //
 //	peerSending -> peerShut -> peerBroken
 //	     |            |            |
@@ -51,9 +52,8 @@ func (p peerState) afterHangUp() peerState {
 	return peerBroken
 }
 
-// note records an event of the poller. Events may be stale: a descriptor that was closed and accepted again within one
-// batch of events gets those of its predecessor. So readable and writable only mean that a call is worth trying, and a
-// hang-up is verified.
+// note records a poller event. Events may be stale: a file descriptor that is closed and reused within one batch of events
+// receives those of its predecessor. So readable and writable only mean that a call is worth trying, and a hang-up is verified.
 func (s *socket) note(event netpoll.IOEvent) {
 	const hangUp = unix.EPOLLERR | unix.EPOLLHUP
 	if event&(unix.EPOLLIN|unix.EPOLLRDHUP|hangUp) != 0 {
@@ -73,7 +73,7 @@ func (s *socket) note(event netpoll.IOEvent) {
 	}
 }
 
-// readKernel is read below all layers.
+// readKernel reads directly from the kernel, bypassing all layers.
 func (s *socket) readKernel(p []byte) (int, error) {
 	for {
 		n, err := perf.Read(s.fd, p)
@@ -87,8 +87,8 @@ func (s *socket) readKernel(p []byte) (int, error) {
 					return 0, errProxyUnexpected
 				}
 			}
-			// A short read has drained the socket, and later bytes bring another edge. A FIN that was already
-			// reported brings none, so it still has to be read.
+			// A short read has drained the socket, and later input triggers a new event. A FIN that was already reported
+			// triggers none, so it still has to be read.
 			if n < len(p) && s.peer == peerSending {
 				s.readable = false
 			}
@@ -120,7 +120,7 @@ func (s *socket) shut() bool {
 	return n == 1
 }
 
-// writeKernel is write below all layers.
+// writeKernel writes directly to the kernel, bypassing all layers.
 func (s *socket) writeKernel(p []byte) (int, error) {
 	for {
 		n, err := perf.Write(s.fd, p)
@@ -138,7 +138,7 @@ func (s *socket) writeKernel(p []byte) (int, error) {
 	}
 }
 
-// writeVector is write for several slices.
+// writeVector is like writeKernel for several slices.
 func (s *socket) writeVector(v *perf.Vector) (int, error) {
 	n, err := v.Write(s.fd)
 	if err == unix.EAGAIN || err == unix.EINTR {
@@ -148,7 +148,7 @@ func (s *socket) writeVector(v *perf.Vector) (int, error) {
 	return n, err
 }
 
-// delivered tells whether the peer has acknowledged all that was written.
+// delivered reports whether the peer has acknowledged everything that was written.
 func (s *socket) delivered() bool {
 	n, err := unix.IoctlGetInt(s.fd, unix.SIOCOUTQ)
 	return err != nil || n == 0
@@ -164,7 +164,7 @@ func (s *socket) resetOnClose() {
 	_ = unix.SetsockoptLinger(s.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 }
 
-// close also takes the descriptor off the poller, since no duplicate of it exists.
+// close closes the file descriptor. That also removes it from the poller, since it has no duplicates.
 func (s *socket) close() {
 	s.endLayers()
 	_ = unix.Close(s.fd)

@@ -18,9 +18,9 @@ type source struct {
 // RunOnLoop implements Task.
 func (s *source) RunOnLoop(*Loop) { s.run() }
 
-// Attach has the loop call run when fd becomes readable (edge-triggered) and after each wake. run must not block. If the
-// loop ends before detach, ended is called then, and may block. Any goroutine may call Attach, wake and detach; a run that
-// was due may still follow detach.
+// Attach makes the loop call run when fd becomes readable (edge-triggered) and after each call of wake. run must not block. If
+// the loop exits before detach is called, it calls ended, which may block. Any goroutine may call Attach, wake and detach. A
+// run that was already pending may still happen after detach.
 func (l *Loop) Attach(fd int, run, ended func()) (wake, detach func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -44,7 +44,7 @@ func (l *Loop) detach(s *source) {
 	}
 }
 
-// onSource serves the source of a descriptor, if there is one. What that posts runs at once, without a system call.
+// onSource runs the source attached to fd, if there is one. Tasks that it posts run immediately, without a system call.
 func (l *Loop) onSource(fd int) {
 	l.mu.Lock()
 	i := slices.IndexFunc(l.sources, func(s *source) bool { return s.fd == fd })
@@ -59,7 +59,7 @@ func (l *Loop) onSource(fd int) {
 	l.onWake()
 }
 
-// endSources tells the sources that the loop runs no more.
+// endSources notifies the sources that the loop has exited.
 func (l *Loop) endSources() {
 	l.mu.Lock()
 	sources := l.sources

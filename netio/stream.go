@@ -2,23 +2,24 @@ package netio
 
 import "millrace/perf"
 
-// Stream makes the bytes for the holes of a reply (see perf.Splice) just before they are sent, so that they are still in the
-// CPU's cache and a slow peer holds little memory. It is called on the connection's loop and must not block.
+// Stream produces the bytes for the holes of a reply (see perf.Splice) just before they are sent, so that they are still in the
+// CPU cache and a slow peer holds little memory. Its methods run on the connection's loop and must not block.
 type Stream interface {
-	// Next returns the next bytes of the first hole that is not full: at least one, and no more than fit. netio releases them.
+	// Next returns the next bytes of the first unfilled hole: at least one byte, and no more than the hole has left. netio
+	// releases the buffer.
 	Next() *perf.Buffer
 	// End is called once, when the reply is sent or never will be.
 	End()
 }
 
-// streaming is an exchange's place in its Stream.
+// streaming tracks an exchange's progress through its Stream.
 type streaming struct {
 	source Stream
 	piece  *perf.Buffer
-	sent   int // of piece
+	sent   int // bytes of piece already sent
 }
 
-// SetStream names what fills the holes of the reply that x is about to get.
+// SetStream sets the Stream that fills the holes of the reply. Call it before Reply.
 func (x *Exchange) SetStream(s Stream) {
 	x.mustBeOpen()
 	x.stream.source = s

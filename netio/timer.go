@@ -8,16 +8,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timer is the one clock of a loop: a timerfd on its poller, set to whichever comes first of a handler's
-// time and the next sweep for idle, slow and stalled connections. Edge-triggered: it is never read.
+// timer is a loop's single timer: a timerfd on its poller, set to the earliest of the handlers' times and the loop's own
+// deadlines, such as the next sweep for idle, slow and stalled connections. It is edge-triggered and never read.
 type timer struct {
 	fd        int
 	handlers  []handlerTimer
 	sweep     time.Time
 	accept    time.Time // when accepting is tried again
-	unmute    time.Time // when muted connections are looked at
+	unmute    time.Time // when muted connections are next checked
 	coalesced time.Time // when coalescing ends
-	armed     time.Time // when the descriptor fires; zero: not armed
+	armed     time.Time // when the timerfd fires; zero if it is not armed
 	period    time.Duration
 }
 
@@ -57,8 +57,8 @@ func (t *timer) sweepBy(in time.Duration) {
 	}
 }
 
-// arm sets the descriptor unless it fires early enough anyway: firing early is harmless, and a handler that
-// puts its timer off again and again costs no call.
+// arm sets the timerfd, unless it is already set to fire early enough. Firing early is harmless, and a handler that keeps
+// postponing its timer thus costs no system calls.
 func (t *timer) arm() {
 	at := earlier(earlier(t.sweep, t.coalesced), earlier(t.accept, t.unmute))
 	for _, h := range t.handlers {
@@ -125,7 +125,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// sweep closes the connections that overstayed.
+// sweep closes the connections that have exceeded a timeout.
 func (l *Loop) sweep(now time.Time) {
 	o := &l.server.options
 	l.busy.Store(l.idle.countYounger(now, l.timer.period))

@@ -15,16 +15,16 @@ const (
 	recordHeadBytes = 5
 	recordBytesMax  = recordHeadBytes + 16<<10 + 2048 // RFC 5246, 6.2.3
 
-	// cipherChunkBytes is how much is encrypted for one write, or read for decryption, and so about the most that a
-	// connection keeps when the kernel has no room. With the records' overhead, it just fits four 64 KiB TCP segments.
+	// cipherChunkBytes is how much is encrypted for one write, or read for decryption, and so roughly the most that a
+	// connection buffers when the socket is full. Including record overhead, it just fits four 64 KiB TCP segments.
 	cipherChunkBytes = 240 << 10
-	// controlBytesMax bounds input that yields no data, and unsent answers to key updates.
+	// controlBytesMax limits input that yields no plaintext, and unsent replies to key updates.
 	controlBytesMax = 2 * recordBytesMax
 )
 
 var errControlFlood = errors.New("too many TLS control messages")
 
-// PeerCertificate returns the client's verified certificate, or nil if it showed none.
+// PeerCertificate returns the client's verified certificate, or nil if it presented none.
 func (c *Conn) PeerCertificate() *x509.Certificate { return c.certificate }
 
 // tlsLayer runs an established TLS session on the event loop.
@@ -38,7 +38,7 @@ type tlsLayer struct {
 	unusable  int  // bytes read since the last plaintext
 
 	unsent    *perf.Buffer // ciphertext that the kernel had no room for
-	uncounted int          // plaintext that is encrypted, and that write has not reported yet
+	uncounted int          // plaintext bytes that are encrypted but that write has not reported yet
 }
 
 func (t *tlsLayer) read(p []byte) (int, error) {
@@ -53,7 +53,7 @@ func (t *tlsLayer) read(p []byte) (int, error) {
 	}
 	switch {
 	case n > 0 && (err == io.EOF || t.socket.peer.eof()):
-		// As with the kernel, the end comes in a read of its own: a layer above may still hold these bytes.
+		// Report EOF in a separate read, as the kernel does, because a layer above may still be holding these bytes.
 		t.socket.peer, t.socket.readable, t.decrypted = peer, true, true
 	case err == io.EOF:
 		t.socket.readable, t.socket.peer = false, t.socket.peer.afterEOF()
@@ -120,7 +120,7 @@ func (t *tlsLayer) write(p []byte) (int, error) {
 	return n, nil
 }
 
-// send offers the kernel the ciphertext that is left over and then memory.out, and keeps the rest.
+// send writes the leftover ciphertext and then memory.out to the kernel, and keeps what does not fit.
 func (t *tlsLayer) send() error {
 	out := t.memory.out
 	t.memory.out = nil

@@ -12,23 +12,26 @@ import (
 const (
 	recordHandshake = 22
 
-	alertProtocolVersion = "\x15\x03\x03\x00\x02\x02\x46" // on which clients give up at once
+	alertProtocolVersion = "\x15\x03\x03\x00\x02\x02\x46" // makes clients give up immediately
 	alertInternalError   = "\x15\x03\x03\x00\x02\x02\x50" // Kafka's answer to plaintext, which clients recognize
 
-	failuresLoggedMax = 20 // a minute
+	failuresLoggedMax = 20 // per minute
 )
 
 var (
-	errTLSClient       = errors.New("a TLS client connected to a plaintext listener: turn TLS off in the client (security.protocol), or use a TLS listener's port")
-	errPlaintextClient = errors.New("a plaintext client connected to a TLS listener: turn TLS on in the client (security.protocol=SSL or SASL_SSL)")
+	errTLSClient = errors.New("a TLS client connected to a plaintext listener: turn TLS off in the client " +
+		"(security.protocol), or use a TLS listener's port")
+	errPlaintextClient = errors.New("a plaintext client connected to a TLS listener: turn TLS on in the client " +
+		"(security.protocol=SSL or SASL_SSL)")
 )
 
-// isClientHello tells whether a stream begins like TLS.
+// isClientHello reports whether a stream begins with a TLS ClientHello.
 func isClientHello(b []byte) bool {
 	return len(b) > recordHeadBytes && b[0] == recordHandshake && b[1] == 3 && b[2] <= 4 && b[recordHeadBytes] == 1
 }
 
-// failTLS closes a connection on which TLS could not be set up, and tells both the client and the log why.
+// failTLS closes a connection on which TLS could not be set up. It sends the client an alert if one applies, and logs the
+// reason.
 func (c *Conn) failTLS(err error) {
 	l := c.loop
 	if _, fromKernel := err.(syscall.Errno); fromKernel || err == io.EOF {

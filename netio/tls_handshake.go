@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	handshakeBytesMax = 64 << 10 // of input
+	handshakeBytesMax = 64 << 10 // the most input that a handshake may consume
 	// handshakeGrace is how long a client may take to answer the server's hello while others wait for its slot.
 	handshakeGrace = time.Second
 	handshakePoll  = 50 * time.Millisecond // the sweep period while connections wait for a slot
@@ -21,17 +21,18 @@ var (
 	errHandshakeSize    = errors.New("the client sent more than 64 KiB")
 )
 
-// handshakes are the unfinished TLS handshakes of one loop. A connection takes a slot, and with it memory, only when its
-// whole first record is in the kernel.
+// handshakes holds the unfinished TLS handshakes of one loop. A connection acquires a slot, and with it memory, only once its
+// first record has completely arrived in the kernel.
 type handshakes struct {
-	all      ageList // by accept
+	all      ageList // ordered by accept time
 	queued   ageList // waiting for a slot
-	answered ageList // holding a slot, by the end of their first step
+	answered ageList // holding a slot, ordered by when their first step finished
 	running  int     // slots taken
 }
 
-// handshake is a connection's TLS handshake. crypto/tls cannot resume one, so it runs on a goroutine, in steps: the loop
-// does all I/O, and lends the goroutine layer.memory from each resume until the goroutine posts the handshake back.
+// handshake is a connection's TLS handshake. crypto/tls cannot suspend a handshake, so it runs on a goroutine, one step at a
+// time. The loop does all I/O. The goroutine owns layer.memory from each send on resume until it posts the handshake back to
+// the loop.
 type handshake struct {
 	conn                  *Conn
 	age, queued, answered ageNode
@@ -56,7 +57,7 @@ func (l *Loop) beginHandshake(c *Conn) {
 	l.server.metrics.HandshakesOpen.Add(1)
 }
 
-// pump is Loop.pump during the handshake.
+// pump replaces Loop.pump during the handshake.
 func (h *handshake) pump() {
 	var err error
 	switch {

@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listenUnix opens a Unix socket that only its owner and root can reach, in place of one that a crash left behind.
+// listenUnix opens a Unix socket that only its owner and root can connect to. It replaces a socket left behind by a crash.
 func (s *Server) listenUnix(n Listener) (*acceptor, error) {
 	if info, err := os.Lstat(n.Address); err == nil && info.Mode().Type() == os.ModeSocket {
-		_ = os.Remove(n.Address) // bind reports it if it stays
+		_ = os.Remove(n.Address) // If this fails, bind reports the error.
 	}
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err == nil {

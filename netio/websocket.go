@@ -24,13 +24,13 @@ const (
 	shortPayloadMax = 125 // also the limit of control frames
 )
 
-// webSocket carries a byte stream in binary messages, whose boundaries mean nothing. It unmasks in the reader's buffer
-// and keeps no data, whatever length a frame announces.
+// webSocket is a layer that carries a byte stream in binary messages, ignoring message boundaries. It unmasks in the reader's
+// buffer and buffers no payload, whatever length a frame announces.
 type webSocket struct {
 	conn    *Conn
 	below   layer
 	open    bool   // the upgrade is done
-	status  uint16 // of the closing frame; 0 while input is taken
+	status  uint16 // status code for the close frame; 0 while input is accepted
 	pending []byte // the HTTP request or a control frame's payload, as far as received
 
 	head        [14]byte
@@ -40,7 +40,7 @@ type webSocket struct {
 
 	unsent    *perf.Buffer
 	sent      int // of unsent
-	uncounted int // payload that is framed, and that write has not reported yet
+	uncounted int // payload bytes that are framed but that write has not reported yet
 }
 
 func (w *webSocket) read(p []byte) (int, error) {
@@ -135,7 +135,8 @@ func (w *webSocket) endFrame() {
 	switch {
 	case w.opcode() == opClose:
 		w.status = closeNormal
-	case w.opcode() == opPing && (w.unsent == nil || len(w.unsent.B) < w.uncounted+1<<10): // a peer that does not read gets no more
+	case w.opcode() == opPing && (w.unsent == nil || len(w.unsent.B) < w.uncounted+1<<10):
+		// The size check limits the pongs queued for a peer that does not read.
 		w.frame(opPong, w.pending)
 	}
 	w.headLength, w.pending = 0, nil
@@ -143,7 +144,7 @@ func (w *webSocket) endFrame() {
 
 func (w *webSocket) write(p []byte) (int, error) {
 	if !w.open {
-		return len(p), nil // a handler's farewell to a client that never spoke its protocol
+		return len(p), nil // Drop the handler's last message to a client that never completed the upgrade.
 	}
 	if w.uncounted == 0 {
 		w.uncounted = min(len(p), math.MaxUint16-3) // with its head, a frame fills 64 KiB

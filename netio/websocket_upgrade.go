@@ -35,7 +35,8 @@ func (w *webSocket) upgrade(in []byte) []byte {
 	return rest
 }
 
-// answerUpgrade accepts any path and origin: no cookie or other ambient credential counts here, apart from a client certificate.
+// answerUpgrade returns the response to an upgrade request. Any path and origin is accepted, because cookies and other ambient
+// credentials, apart from a client certificate, are never used for authentication.
 func answerUpgrade(request []byte, subprotocols []string) (response string, accepted bool) {
 	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request)))
 	has := func(header, token string) bool {

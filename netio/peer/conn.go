@@ -18,14 +18,17 @@ const FrameBytesMax = min(math.MaxUint32, math.MaxInt)
 
 const (
 	discoveryFrameBytesMax = 4 << 20
-	// growBytes is how much Receive allocates on the word of a length prefix. Beyond it the buffer doubles as bytes arrive.
+	// growBytes is the most that Receive allocates based on a length prefix alone. Beyond that, the buffer doubles as bytes
+	// arrive.
 	growBytes = 8 << 20
-	// readAheadBytes lets one read take a small frame with its prefix. The bulk of a larger frame bypasses this buffer.
+	// readAheadBytes lets one read fetch a small frame together with its prefix. The bulk of a larger frame bypasses this
+	// buffer.
 	readAheadBytes = 4 << 10
 	prefixBytes    = 4
 )
 
-// Conn is one link. Only one goroutine at a time may call Receive; all other methods are safe for concurrent use.
+// Conn is a link between two nodes. Only one goroutine at a time may call Receive; all other methods are safe for concurrent
+// use.
 type Conn struct {
 	network       *Network
 	socket        net.Conn
@@ -41,7 +44,7 @@ type Conn struct {
 	vector  net.Buffers  // a field because WriteTo would move a local variable to the heap
 	files   *fileSender  // made on first use
 	eager   *eagerWriter // likewise
-	backlog []byte       // what TrySend has left for the socket; it precedes the next frame
+	backlog []byte       // bytes that TrySend could not write; they precede the next frame
 
 	encrypter *encrypter // nil on a plain link
 }
@@ -60,7 +63,7 @@ func newConn(n *Network, socket net.Conn) *Conn {
 	return c
 }
 
-// establish lifts the limits of the handshake.
+// establish removes the frame size limit and the deadline that applied during the handshake.
 func (c *Conn) establish(service Service) error {
 	c.frameBytesMax = FrameBytesMax
 	if service == Discovery {
@@ -82,24 +85,25 @@ func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 // LocalAddr returns the address of this end.
 func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 
-// SetReadDeadline bounds current and future calls of Receive; the zero time means no bound.
+// SetReadDeadline sets the deadline for current and future calls of Receive. The zero time means no deadline.
 func (c *Conn) SetReadDeadline(t time.Time) error { return c.socket.SetReadDeadline(t) }
 
-// SetSilenceTimeout makes Receive fail once no byte has come for d, however long a frame takes. It replaces any deadline,
-// and must not overlap Receive.
+// SetSilenceTimeout makes Receive fail once no byte has arrived for d, however long a frame takes in total. It replaces any
+// deadline, and must not be called concurrently with Receive.
 func (c *Conn) SetSilenceTimeout(d time.Duration) { c.source.silence = d }
 
-// OnBytes makes Receive call f whenever bytes arrive, also within a frame. It must not overlap Receive, and f must not block.
+// OnBytes makes Receive call f whenever bytes arrive, even within a frame. It must not be called concurrently with Receive, and
+// f must not block.
 func (c *Conn) OnBytes(f func()) { c.source.arrived = f }
 
-// Close ends the link and interrupts blocked calls. It may be called again.
+// Close closes the link and interrupts blocked calls. It may be called more than once.
 func (c *Conn) Close() error {
 	c.network.forget(c)
 	return c.socket.Close()
 }
 
-// Send writes the parts as one frame with writev, and blocks until the kernel has taken it. It neither allocates nor keeps
-// the parts. Any error but ErrFrameSize closes the link, because half a frame may have been sent.
+// Send writes the parts as one frame with writev, and blocks until the kernel has accepted it. It does not allocate or retain
+// the parts. Any error but ErrFrameSize closes the link, because part of a frame may have been sent.
 func (c *Conn) Send(parts ...[]byte) error {
 	var size int64
 	for _, part := range parts {
@@ -114,8 +118,8 @@ func (c *Conn) Send(parts ...[]byte) error {
 	return c.closeOn(c.flushLocked())
 }
 
-// TrySend is Send for a small frame where blocking is not allowed. It must not overlap other sends. If it returns false, the
-// frame is not lost, but only the next Send finishes it or reports the error.
+// TrySend is a non-blocking Send for a small frame. It must not be called concurrently with other sends. If it returns false,
+// the frame is buffered, and the next Send either finishes writing it or reports the error.
 func (c *Conn) TrySend(frame []byte) bool {
 	c.sending.Lock()
 	defer c.sending.Unlock()
@@ -135,8 +139,9 @@ func (c *Conn) TrySend(frame []byte) bool {
 	return len(c.backlog) == 0
 }
 
-// SendParts is Send for frames with file ranges, which go by sendfile on a plain link. The files may be closed when it returns,
-// but the kernel reads their pages later: if a range is overwritten or truncated meanwhile, the receiver may get other bytes.
+// SendParts is like Send for frames that include file ranges, which are sent with sendfile on an unencrypted link. The files
+// may be closed once it returns, but the kernel reads their pages later: if a range is overwritten or truncated in the
+// meantime, the receiver may get different bytes.
 func (c *Conn) SendParts(parts []Part) error {
 	var inMemory, inFiles int64
 	for _, part := range parts {
@@ -229,7 +234,7 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 		}
 	}
 	if err != nil {
-		c.reader.Reset(c.socket) // what was read ahead is no frame
+		c.reader.Reset(c.socket) // The buffered bytes no longer start at a frame boundary.
 		return buf[:0], c.closeOn(err)
 	}
 	return buf, nil

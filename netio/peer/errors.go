@@ -8,7 +8,7 @@ var (
 	ErrRefused = errors.New("connection refused")
 	// ErrSecret means that the secrets differ, or that one is needed and missing.
 	ErrSecret = errors.New("cluster secret not accepted")
-	// ErrNotPeer means that the port speaks another protocol. A node that ends during the dial can look the same.
+	// ErrNotPeer means that the port speaks another protocol. A node that exits during the dial can cause it too.
 	ErrNotPeer = errors.New("not a millrace peer port")
 	// ErrOtherCluster means that the cluster ids or the recovery epochs differ.
 	ErrOtherCluster = errors.New("node of another cluster")

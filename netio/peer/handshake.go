@@ -21,9 +21,10 @@ import (
 //
 // The MAC is HMAC-SHA256 of everything before it in the handshake, beginning with the dialer's greeting. The acceptor
 // repeats the service if it serves the link, and sends notServed otherwise. If both have a secret and speak versionTLS,
-// a TLS handshake follows. The MACs cover the versions, so nobody on the path can prevent it.
+// a TLS handshake follows. The MACs cover the versions, so an attacker on the path cannot force a downgrade.
 const (
-	// magic is a negative length to a Kafka port and a malformed request line to an HTTP port, so both react at once.
+	// magic looks like a negative length to a Kafka port and a malformed request line to an HTTP port, so both reject it
+	// immediately.
 	magic = "\x89MRPEER\n"
 
 	versionOldest = 1
@@ -44,9 +45,9 @@ const (
 type handshake struct {
 	network    *Network
 	conn       *Conn
-	secrets    []*secret // those that the link may use; after an introduction, the one that it does
+	secrets    []*secret // the candidates; after an introduction, only the one in use
 	transcript []byte
-	oldest     byte // version that this side accepts
+	oldest     byte // the oldest version that this side accepts
 	encrypt    bool
 }
 
@@ -77,7 +78,7 @@ func (h *handshake) dial(service Service, own Identity) error {
 	if err := own.mismatch(h.conn.remote); err != nil && service != Discovery && h.conn.remote.ClusterID != "" {
 		return err
 	}
-	return fmt.Errorf("%w: it takes no %s link now; if this lasts, see its log", ErrNotServed, service)
+	return fmt.Errorf("%w: it does not accept %s links yet; if this persists, see its log", ErrNotServed, service)
 }
 
 // accept runs the acceptor's side and returns the handler of the link.
@@ -185,7 +186,7 @@ func (h *handshake) record(body []byte) {
 	h.transcript = append(binary.BigEndian.AppendUint32(h.transcript, uint32(len(body))), body...)
 }
 
-// verify records the other side's introduction, and settles on the secret that made its MAC.
+// verify adds the other side's introduction to the transcript, and selects the secret that its MAC was made with.
 func (h *handshake) verify(body, mac []byte) bool {
 	h.record(body)
 	for _, s := range h.secrets {

@@ -5,12 +5,12 @@ import (
 	"strconv"
 )
 
-// Service is what a link is for.
+// Service identifies the purpose of a link.
 type Service uint8
 
 // The services. Their numbers are part of the protocol.
 const (
-	Discovery Service = iota + 1 // the only one that is open to blank nodes and to other clusters
+	Discovery Service = iota + 1 // the only service open to nodes without a cluster and to other clusters
 	Raft
 	Snapshot
 	Control
@@ -28,9 +28,9 @@ func (s Service) String() string {
 	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query", "mqtt", "rpc"}[s-1]
 }
 
-// Identity is what a node says about itself in the handshake.
+// Identity identifies a node in the handshake.
 type Identity struct {
-	ClusterID string // empty for a blank node
+	ClusterID string // empty for a node that has not joined a cluster
 	Recovery  uint64 // raised by each forced recovery of the cluster
 	NodeID    int32
 	Member    uint64 // the Raft member id
@@ -43,7 +43,8 @@ func (own Identity) mismatch(remote Identity) error {
 		return fmt.Errorf("%w: its cluster id is %q and this node's is %q; check --cluster and --data-dir on both",
 			ErrOtherCluster, remote.ClusterID, own.ClusterID)
 	case own.Recovery != remote.Recovery:
-		return fmt.Errorf("%w: its recovery epoch is %d and this node's is %d; the node with the lower epoch missed a `millrace cluster recover` and must join as a new member",
+		return fmt.Errorf("%w: its recovery epoch is %d and this node's is %d; the node with the lower epoch missed a "+
+			"`millrace cluster recover` and must join as a new member",
 			ErrOtherCluster, remote.Recovery, own.Recovery)
 	}
 	return nil

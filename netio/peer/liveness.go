@@ -7,12 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Timeouts of established links measure progress, never the time for a frame, so a slow link is only slow.
+// The timeouts of established links measure lack of progress, not the time per frame, so a slow link is never closed for being
+// slow.
 const (
-	// deadHostTimeout ends a link whose other host answers nothing. The kernel's default is a quarter of an hour.
+	// deadHostTimeout closes a link whose remote host does not respond at all. The kernel's default is a quarter of an hour.
 	deadHostTimeout = 5 * time.Second
-	// fullPeerTimeout ends a link whose other host answers, but whose process takes no byte, as while its disk stalls.
-	// TCP_USER_TIMEOUT does not tell this from a dead host, so it cannot enforce the shorter timeout.
+	// fullPeerTimeout closes a link whose remote host responds but whose process reads nothing, for example while its disk
+	// stalls. TCP_USER_TIMEOUT cannot distinguish this from a dead host, so it cannot enforce deadHostTimeout.
 	fullPeerTimeout = 2 * time.Minute
 	// tcpRTOMaxMS is TCP_RTO_MAX_MS of Linux 6.15. Capping the retransmission backoff revives a link soon after an outage.
 	tcpRTOMaxMS = 44
@@ -40,14 +41,15 @@ func (n *Network) closeDeadLinks() {
 		}
 		for _, c := range n.links() {
 			if tcp, ok := c.socket.(*net.TCPConn); ok && hostIsDead(tcpInfo(tcp)) {
-				_ = tcp.SetLinger(0) // or the kernel would deliver the stale rest when the host is back
+				_ = tcp.SetLinger(0) // Otherwise the kernel would deliver stale data when the host returns.
 				c.Close()
 			}
 		}
 	}
 }
 
-// hostIsDead needs unanswered packets besides silence: probes of a full peer can be minutes apart, and one may be on its way.
+// hostIsDead requires unanswered packets as well as silence, because zero-window probes of a full peer can be minutes apart,
+// and one may be in flight.
 func hostIsDead(info unix.TCPInfo) bool {
 	silence := time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
 	return silence >= deadHostTimeout && (info.Retransmits > 0 || info.Probes > 1)
@@ -73,10 +75,10 @@ func setTCPOption(fd uintptr, option, value int) {
 	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, value)
 }
 
-// watchedReader reads a socket, and gives up after a silence.
+// watchedReader reads from a socket and fails if nothing arrives for the duration silence.
 type watchedReader struct {
 	socket  net.Conn
-	silence time.Duration // 0: never
+	silence time.Duration // 0 means no timeout
 	arrived func()        // may be nil
 }
 

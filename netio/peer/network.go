@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// handshakeTimeout bounds a whole Dial, and the handshake of an accepted connection.
+	// handshakeTimeout limits a whole Dial, and the handshake of an accepted connection.
 	handshakeTimeout = 10 * time.Second
-	// handshakesMax bounds accepted connections that have proved nothing yet. One more closes the oldest, so idle
-	// connections cannot lock the real peers out.
+	// handshakesMax limits the accepted connections that have not authenticated yet. Beyond it the oldest is closed, so idle
+	// connections cannot lock real peers out.
 	handshakesMax = 256
-	// linksMax bounds all connections. Beyond it dialers get ErrNotServed.
+	// linksMax limits the total number of connections. Beyond it, dialers get ErrNotServed.
 	linksMax = 8192
 	// acceptBackoff is the pause after a failed accept, which usually means that file descriptors ran out.
 	acceptBackoff = 50 * time.Millisecond
@@ -31,18 +31,19 @@ var errTooManyLinks = fmt.Errorf("more than %d peer links are open; `ss -tn` sho
 // Options configure a Network.
 type Options struct {
 	Listener net.Listener // closed by Network.Close; nil for a Network that only dials
-	Secret   []byte       // empty: loopback links only
-	// PreviousSecret is also accepted, and tried where Secret is not, while a cluster changes its secret node by node.
+	Secret   []byte       // if empty, only loopback links are allowed
+	// PreviousSecret is the old secret during a rolling change. It is accepted too, and Dial tries it if Secret is rejected.
 	PreviousSecret []byte
-	Logger         *slog.Logger // nil: no log
-	// RequireTLS tells whether a node with a secret refuses older programs, which cannot encrypt; nil: never.
+	Logger         *slog.Logger // nil disables logging
+	// RequireTLS reports whether a node with a secret refuses older releases, which cannot encrypt. If it is nil, they are
+	// accepted.
 	RequireTLS func() bool
 }
 
 // Network is one node's end of all its links. It is safe for concurrent use.
 type Network struct {
 	listener net.Listener
-	secrets  []*secret // the current one first; one without bytes if there is none
+	secrets  []*secret // the current secret first, which is empty if none is set
 	instance [16]byte  // random, so that a node recognizes a link to itself
 	warnings warnings
 	lifetime context.Context
@@ -96,7 +97,7 @@ func (n *Network) Handle(service Service, handler func(*Conn)) {
 	n.handlers[service] = handler
 }
 
-// Dial opens a link to a service of the node at address. ctx bounds the dial only, not the link.
+// Dial opens a link to a service of the node at address. ctx applies only to the dial, not to the link.
 func (n *Network) Dial(ctx context.Context, address string, service Service) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -119,7 +120,7 @@ func (n *Network) Dial(ctx context.Context, address string, service Service) (*C
 	return nil, fmt.Errorf("peer %s: %w", address, err)
 }
 
-// DialNode is Dial for a link that has to reach one node. A stale name or a reused address may lead to another.
+// DialNode is like Dial, but fails if a node other than nodeID answers, as can happen with a stale name or a reused address.
 func (n *Network) DialNode(ctx context.Context, nodeID int32, address string, service Service) (*Conn, error) {
 	c, err := n.Dial(ctx, address, service)
 	if err == nil && c.remote.NodeID != nodeID {
@@ -154,7 +155,7 @@ func (n *Network) dial(ctx context.Context, address string, service Service, s *
 	return c, nil
 }
 
-// Refuses reports whether the host at address answers that nothing listens on the port. Silence is not a refusal.
+// Refuses reports whether the host at address actively refuses connections. A timeout does not count.
 func (n *Network) Refuses(ctx context.Context, address string) bool {
 	socket, err := n.connect(ctx, address)
 	if err == nil {
@@ -174,7 +175,7 @@ func (n *Network) connect(ctx context.Context, address string) (net.Conn, error)
 func (n *Network) Close() error {
 	n.cancel()
 	var err error
-	// The port closes first: a peer that sees its link end then finds the port refusing.
+	// Close the listener first, so that a peer that sees its link close then finds the port refusing connections.
 	if n.listener != nil {
 		err = n.listener.Close()
 		if errors.Is(err, net.ErrClosed) {
@@ -222,7 +223,8 @@ func (n *Network) serve(c *Conn) {
 	case err == nil:
 		handler(c)
 	case errors.Is(err, ErrNotPeer):
-		n.warnings.warn("peer link refused", c.RemoteAddr(), errors.New("this port is for the nodes of the cluster; point clients at the --listen address"))
+		n.warnings.warn("peer link refused", c.RemoteAddr(),
+			errors.New("this port is for the nodes of the cluster; point clients at the --listen address"))
 	case errors.Is(err, ErrSecret), errors.Is(err, ErrOtherCluster), errors.Is(err, ErrVersion), errors.Is(err, errTooManyLinks):
 		n.warnings.warn("peer link refused", c.RemoteAddr(), err)
 	}
@@ -249,7 +251,7 @@ func (n *Network) admit(c *Conn, service Service) (Identity, func(*Conn), error)
 	return own, handler, nil
 }
 
-// track makes a Conn that Close will end. After Close it is closed from the start.
+// track wraps socket in a Conn that Network.Close will close. If the Network is already closed, so is the returned Conn.
 func (n *Network) track(socket net.Conn) *Conn {
 	c := newConn(n, socket)
 	n.mu.Lock()

@@ -46,7 +46,8 @@ func ReadSecret(path string) ([]byte, error) {
 		return nil, fmt.Errorf("cluster secret: %w; make the user that runs millrace the file's owner", err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cluster secret: %w; copy the file from another node or, for a new cluster, create it with `millrace cluster secret FILE`", err)
+		return nil, fmt.Errorf("cluster secret: %w; copy the file from another node or, for a new cluster, create it with "+
+			"`millrace cluster secret FILE`", err)
 	}
 	return secret, nil
 }
@@ -59,7 +60,7 @@ func readSecret(path string) ([]byte, error) {
 	return ParseSecret(path, text)
 }
 
-// ParseSecret returns the secret in a text, whose origin an error names.
+// ParseSecret returns the secret in text. origin names the source of text in errors.
 func ParseSecret(origin string, text []byte) ([]byte, error) {
 	secret := bytes.Join(bytes.Fields(text), nil)
 	if len(secret) < secretBytesMin {

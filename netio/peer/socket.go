@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// eagerWriter writes what a socket takes at once.
+// eagerWriter writes as much as a socket accepts without blocking.
 type eagerWriter struct {
-	raw     syscall.RawConn // nil: it takes nothing
+	raw     syscall.RawConn // if nil, nothing is written
 	attempt func(fd uintptr) bool
 	bytes   []byte
 	taken   int
@@ -29,7 +29,7 @@ func newEagerWriter(socket net.Conn) *eagerWriter {
 	return w
 }
 
-// write leaves errors to the blocking write of the rest.
+// write returns the number of bytes written. It ignores errors, which the later blocking write of the rest reports.
 func (w *eagerWriter) write(b []byte) (taken int) {
 	w.bytes, w.taken = b, 0
 	if w.raw != nil {

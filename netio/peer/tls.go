@@ -20,8 +20,8 @@ import (
 )
 
 // authority is the cluster's certificate authority. Its key is derived from the cluster secret, so every node has it
-// before it joins, and there is nothing to store, hand over or renew. Certificates need no dates, and nodes no correct
-// clock, because each certificate is made for one link.
+// before it joins, and there is nothing to store, distribute or renew. Each certificate is issued for a single link, so
+// certificates never expire and nodes do not need a correct clock.
 type authority struct {
 	key         ed25519.PrivateKey
 	certificate *x509.Certificate
@@ -109,7 +109,7 @@ type encrypter struct {
 	session *tls.Conn
 	below   *batchingConn
 	pending []byte // small parts and file ranges, gathered into full records
-	sealed  int    // bytes whose records wait in below
+	sealed  int    // plaintext bytes whose records are buffered in below
 	err     error  // sticky
 }
 
@@ -184,7 +184,7 @@ func (e *encrypter) write() {
 	e.sealed = 0
 }
 
-// seal appends the TLS records of b, which may lie in dst's spare capacity, instead of sending them.
+// seal encrypts b and appends the TLS records to dst instead of sending them. b may lie in dst's spare capacity.
 func (e *encrypter) seal(dst, b []byte) (_ []byte, ok bool) {
 	if e.err == nil {
 		_, e.err = e.session.Write(b)
@@ -199,7 +199,7 @@ type batchingConn struct {
 	batching bool      // set after the handshake
 	spare    []byte
 
-	mu      sync.Mutex // receiving can write too: alerts
+	mu      sync.Mutex // needed because receiving can write alerts
 	records []byte
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A window logs each distinct warning once, and warningsMax of them at most.
+// Within each warningsWindow, each distinct warning is logged once, and at most warningsMax are logged in total.
 const (
 	warningsWindow = 30 * time.Second
 	warningsMax    = 10
@@ -20,7 +20,7 @@ type warnings struct {
 	mu         sync.Mutex
 	since      time.Time
 	seen       map[string]bool
-	suppressed int // since the last line
+	suppressed int // warnings dropped since the last one was logged
 }
 
 func (w *warnings) warn(message string, address net.Addr, err error) {
