@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Verdict is what a set of rules allows and denies. Deny wins.
+// Verdict holds the operations that a set of rules allows and denies. Deny takes precedence.
 type Verdict struct{ Allow, Deny Operations }
 
 func (v Verdict) with(o Verdict) Verdict { return Verdict{v.Allow | o.Allow, v.Deny | o.Deny} }
@@ -27,7 +27,7 @@ func (r Rule) verdict() Verdict {
 	return Verdict{Allow: set}
 }
 
-// index finds the verdict on a name among the rules of one resource type.
+// index finds the Verdict for a resource name among the rules of one resource type.
 type index struct {
 	wildcard Verdict
 	literals map[string]Verdict
@@ -36,11 +36,11 @@ type index struct {
 }
 
 type nested struct {
-	verdict Verdict // includes those of all shorter prefixes
-	parent  int32   // the longest of them, or -1
+	verdict Verdict // includes the verdicts of all shorter prefixes
+	parent  int32   // index of the longest shorter prefix, or -1
 }
 
-// add takes rules in the order of their names.
+// add adds a rule. Rules must be added in order of their names.
 func (x *index) add(r Rule) {
 	switch last := len(x.prefixes) - 1; {
 	case r.Pattern == Literal && r.Name == Wildcard:
@@ -58,7 +58,8 @@ func (x *index) add(r Rule) {
 	}
 }
 
-// longestPrefix starts at the name's predecessor in sort order, which begins with every prefix that the name has.
+// longestPrefix returns the longest indexed prefix of name and its verdict. at must be the predecessor of name in sort order,
+// which begins with every indexed prefix of name.
 func (x *index) longestPrefix(name string, at int) (int, Verdict) {
 	for ; at >= 0; at = int(x.nested[at].parent) {
 		if strings.HasPrefix(name, x.prefixes[at]) {

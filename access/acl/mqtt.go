@@ -7,8 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// A rule on MQTT names is a literal rule on the topic MQTTPrefix+FILTER. No Kafka topic has a colon in its name, so Kafka's
-// tools manage such rules like any other. A level that is UserPlaceholder stands for the user's name.
+// An ACL for MQTT topics is a literal rule on the topic name MQTTPrefix+FILTER. Kafka topic names cannot contain a colon, so
+// there is no conflict, and Kafka's tools can manage such rules like any other. A filter level equal to UserPlaceholder matches
+// the user's name.
 const (
 	MQTTPrefix      = "mqtt:"
 	UserPlaceholder = "%u"
@@ -45,8 +46,9 @@ func (r Rule) checkMQTT() error {
 	return nil
 }
 
-// MQTTRules lists the principal's rules on MQTT filters, with the user's name filled in. A name that is not one plain level
-// could reach the names of others: its placeholder allows nothing and denies like +.
+// MQTTRules returns the principal's rules on MQTT filters, with the user name substituted for the placeholder. A user name that
+// is not a single plain level could match other users' topics, so for such a user the placeholder allows nothing and denies
+// like +.
 func (r Rights) MQTTRules() (list []MQTTRule) {
 	user := strings.TrimPrefix(r.principal, UserPrefix)
 	plain := user != "" && user[0] != '$' && !strings.ContainsAny(user, "/+#\x00")
@@ -63,13 +65,14 @@ func (r Rights) MQTTRules() (list []MQTTRule) {
 	return list
 }
 
-// The MQTT server's own topics. They hold messages and wills of all other topics.
+// The MQTT server's internal topics. They contain messages and wills from all other topics.
 const (
 	MQTTSessionsTopic = "mqtt.sessions"
 	MQTTRetainedTopic = "mqtt.retained"
 )
 
-// unnamed returns the operations, other than describing, that no rule allows on a topic by its full name.
+// unnamed returns the operations, other than Describe and DescribeConfigs, that no literal rule for exactly this topic allows.
+// Denying these keeps wildcard and prefix rules from granting access to the MQTT server's internal topics.
 func (r Rights) unnamed(topic string) Operations {
 	named := Operations(1<<Describe | 1<<DescribeConfigs)
 	r.eachTable(func(t *table) {

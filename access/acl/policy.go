@@ -25,8 +25,9 @@ type grants struct {
 	bits    []int // the distinct lengths of the keys of byHost
 }
 
-// Compile builds the policy of valid rules in the order of Compare, and keeps the slice. With openByDefault a resource that no
-// rule covers is open to all. Principals whose rules are unchanged are taken from previous, which may be nil.
+// Compile builds a policy from rules, which must be valid and sorted by Compare. It retains the slice. With openByDefault, a
+// resource that no rule covers is open to everyone. Principals whose rules are unchanged reuse their compiled form from
+// previous, which may be nil.
 func Compile(rules []Rule, openByDefault bool, previous *Policy) *Policy {
 	p := &Policy{principals: map[string]compiled{}}
 	if openByDefault {
@@ -70,23 +71,27 @@ func compileGrants(rules []Rule) *grants {
 	return g
 }
 
-// Rights are what one principal may do from one host under one Policy. The zero value allows nothing.
+// Rights are the permissions of one principal from one host under one Policy. The zero value allows nothing.
 type Rights struct {
 	unrestricted bool
 	principal    string
 	host         netip.Addr
-	grants       [2]*grants // its own and everybody's
+	grants       [2]*grants // the principal's own, and those of User:*
 	groups       []*grants
 	guarded      *table
 }
 
-// Unrestricted returns the rights of a super user, and of everybody without an authorizer.
+// Unrestricted returns the rights of a super user, which everyone has if there is no authorizer.
 func Unrestricted() Rights { return Rights{unrestricted: true} }
 
-// Rights returns the rights of a principal together with those of the other principals that it acts as, its groups. It allocates
-// only if a group has rules.
+// Rights returns the combined rights of a principal and its groups. It allocates only if a group has rules.
 func (p *Policy) Rights(principal string, host netip.Addr, groups ...string) Rights {
-	r := Rights{principal: principal, host: host.Unmap(), grants: [2]*grants{p.principals[principal].grants, p.everybody}, guarded: p.guarded}
+	r := Rights{
+		principal: principal,
+		host:      host.Unmap(),
+		grants:    [2]*grants{p.principals[principal].grants, p.everybody},
+		guarded:   p.guarded,
+	}
 	for _, group := range groups {
 		if g := p.principals[group].grants; g != nil {
 			r.groups = append(r.groups, g)
@@ -130,13 +135,14 @@ func (r Rights) Verdict(resource Resource, name string) (v Verdict) {
 	return v
 }
 
-// Operations returns what may be done with a topic, a group or the cluster (KIP-430).
+// Operations returns the authorized operations on a topic, a group or the cluster (KIP-430).
 func (r Rights) Operations(resource Resource, name string) Operations {
 	v := r.Verdict(resource, name)
 	return v.Allow &^ v.Deny & resource.Operations()
 }
 
-// Allows reports whether an operation is allowed. CREATE and DELETE on the cluster count for every topic that does not deny them.
+// Allows reports whether an operation is allowed. CREATE and DELETE on the cluster also apply to every topic that does not deny
+// them.
 func (r Rights) Allows(op Operation, resource Resource, name string) bool {
 	v := r.Verdict(resource, name)
 	if v.Deny.Has(op) {

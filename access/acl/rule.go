@@ -1,5 +1,5 @@
-// Package acl holds Kafka's access control rules and compiles them into the rights of each principal. Enumerations have
-// the numbers of the Kafka protocol, which are also stored.
+// Package acl defines Kafka's access control rules and compiles them into the rights of each principal. The enumerations use
+// the Kafka protocol's numbers, which are also the stored form.
 package acl
 
 import (
@@ -13,7 +13,7 @@ import (
 // Resource is a type of resource.
 type Resource uint8
 
-// The resource types. Rules on the last two are stored for Kafka's tools; no API asks for them.
+// The resource types. Rules on the last two are stored for the sake of Kafka's tools, but no API checks them.
 const (
 	Topic Resource = iota + 2
 	Group
@@ -65,13 +65,13 @@ const (
 
 // Special names and values.
 const (
-	Any         = 1   // in a Filter, for each enumeration
+	Any         = 1   // in a Filter, matches every value of an enumeration
 	Wildcard    = "*" // every resource name or host
 	UserPrefix  = "User:"
-	GroupPrefix = "Group:" // of users, not of consumers
+	GroupPrefix = "Group:" // a group of users, not a consumer group
 	ClusterName = "kafka-cluster"
 
-	// NameBytesMax bounds the resource name and the principal of a rule.
+	// NameBytesMax is the maximum length of a rule's resource name and principal.
 	NameBytesMax = 1024
 )
 
@@ -137,7 +137,7 @@ func Compare(a, b Rule) int {
 		cmp.Compare(a.Permission, b.Permission))
 }
 
-// Check returns why the rule cannot be stored.
+// Check returns an error if the rule is invalid.
 func (r Rule) Check() error {
 	kind, name, _ := strings.Cut(r.Principal, ":")
 	switch {

@@ -1,4 +1,4 @@
-// Package audit records logins, refusals and changes, and bounds what a flood of them can write.
+// Package audit records logins, denied requests and changes, and limits the log volume that a flood of them can cause.
 package audit
 
 import (
@@ -11,11 +11,11 @@ import (
 
 const (
 	window        = time.Minute
-	distinctMax   = 10_000 // events of one kind in a window, so that failed logins cannot crowd out the other kinds
+	distinctMax   = 10_000 // per kind and window, so that failed logins cannot crowd out other kinds
 	fieldBytesMax = 300
 )
 
-// Event is one line. It never holds records or secrets. Empty fields are left out.
+// Event is one line of the audit log. It never contains records or secrets. Empty fields are omitted.
 type Event struct {
 	Kind                         string // a fixed phrase
 	Principal, Address, Listener string
@@ -28,17 +28,18 @@ type Log struct {
 	out *slog.Logger
 
 	mu      sync.Mutex
-	repeats map[string]map[Event]*int // by kind, in this window
+	repeats map[string]map[Event]*int // repeat counts in the current window, by kind and event
 	timer   *time.Timer
 }
 
 // New returns a log that writes to out.
 func New(out *slog.Logger) *Log { return &Log{out: out} }
 
-// Write records an event, however often it occurs.
+// Write records an event without deduplicating it.
 func (l *Log) Write(e Event) { l.write(e, 0) }
 
-// Count records the first of equal events at once, and the number of the others within a minute.
+// Count records an event immediately if it is the first of its kind with these fields in the current window. Repeats are only
+// counted, and the count is written when the window ends, within a minute.
 func (l *Log) Count(e Event) {
 	e.Principal, e.Name = e.Principal[:min(len(e.Principal), fieldBytesMax)], e.Name[:min(len(e.Name), fieldBytesMax)]
 	l.mu.Lock()
@@ -54,7 +55,7 @@ func (l *Log) Count(e Event) {
 	}
 	count := seen[e]
 	if count == nil {
-		e.Principal, e.Name = strings.Clone(e.Principal), strings.Clone(e.Name) // not the whole of what was cut
+		e.Principal, e.Name = strings.Clone(e.Principal), strings.Clone(e.Name) // Do not pin the untruncated strings.
 		seen[e] = new(int)
 	} else {
 		*count++

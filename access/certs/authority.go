@@ -21,7 +21,8 @@ func NewAuthority(name string, expires time.Time) (tls.Certificate, error) {
 		IsCA: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}, tls.Certificate{})
 }
 
-// Issue creates a certificate with a P-256 key: for a server with the given names and addresses, or without any for a client.
+// Issue creates a certificate with a P-256 key. It is a server certificate for the given hosts or, if there are none, a client
+// certificate.
 func Issue(authority tls.Certificate, subject pkix.Name, expires time.Time, hosts ...string) (tls.Certificate, error) {
 	template := &x509.Certificate{Subject: subject, NotAfter: expires, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}

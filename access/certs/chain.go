@@ -9,9 +9,9 @@ import (
 	"slices"
 )
 
-// pairOf makes a key pair of a key and one or more certificates in any order. TLS wants the key's own certificate first and then
-// each one's issuer, while authorities also hand chains out with the root first. Certificates outside that line come last: a
-// client may need a cross-signed one.
+// pairOf builds a key pair from a key and one or more certificates in any order. TLS needs the key's own certificate first,
+// followed by each issuer in turn, but some CAs deliver chains with the root first. Certificates outside that chain are kept at
+// the end, because a client may need a cross-signed one.
 func pairOf(key *pem.Block, certificates [][]byte) (tls.Certificate, error) {
 	keyText := pem.EncodeToMemory(key)
 	var failures []error
@@ -27,7 +27,7 @@ func pairOf(key *pem.Block, certificates [][]byte) (tls.Certificate, error) {
 	return tls.Certificate{}, cmp.Or(failures...)
 }
 
-// issuersOf splits certificates into the line of issuers above one, from the nearest on, and the others.
+// issuersOf splits certificates into the chain of issuers of c, nearest first, and the rest.
 func issuersOf(c *x509.Certificate, certificates [][]byte) (issuers, others [][]byte) {
 	others = slices.Clone(certificates)
 	for {

@@ -1,3 +1,3 @@
-// Package certs turns Kafka's ssl.* settings into TLS configurations, keeps those of listeners current, and issues
-// certificates. Stores are PEM or PKCS12, told apart by content. Errors never quote a key or a password.
+// Package certs turns Kafka's ssl.* settings into TLS configurations, reloads those of listeners, and issues certificates.
+// Stores may be PEM, PKCS12 or JKS, detected by content. Errors never quote a key or a password.
 package certs

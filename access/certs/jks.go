@@ -16,13 +16,13 @@ import (
 	"millrace/meta/config"
 )
 
-// The first bytes of Java's own formats.
+// The magic numbers of Java's keystore formats.
 const (
 	jksMagic   = "\xfe\xed\xfe\xed"
 	jceksMagic = "\xce\xce\xce\xce"
 )
 
-// openJKS checks the store's integrity only if there is a password, as Java does.
+// openJKS opens a JKS store. Like Java, it checks the store's integrity only if there is a password.
 func openJKS(s store, password config.Secret) (keystore.KeyStore, error) {
 	ks, content := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases()), []byte(s.Content)
 	body := content[:max(0, len(content)-sha1.Size)]
@@ -30,7 +30,8 @@ func openJKS(s store, password config.Secret) (keystore.KeyStore, error) {
 		sum := sha1.Sum(slices.Concat(utf16BE(password), []byte("Mighty Aphrodite"), body)) // the format's fixed salt
 		return sum[:]
 	}
-	// The library knows no unchecked load, nor tells a wrong password from damage, so it gets the digest of the empty password.
+	// The library cannot skip the integrity check, and cannot distinguish a wrong password from damage. So give it a digest for
+	// the empty password, and check the real one below.
 	if err := ks.Load(bytes.NewReader(slices.Concat(body, digest(""))), nil); err != nil {
 		return ks, fmt.Errorf("the JKS store is damaged or incomplete: %w", err)
 	}

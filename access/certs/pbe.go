@@ -21,15 +21,15 @@ import (
 	"millrace/meta/config"
 )
 
-// Password-based encryption, where the libraries do not offer it: for PEM keys in the form that Kafka reads, and for the
-// certificates of a PKCS12 store with their attributes.
+// This file implements the password-based encryption that the libraries do not offer: for PEM keys in the form that Kafka
+// reads, and for the certificates of a PKCS12 store together with their attributes.
 
 const (
 	oidPBES2       = "1.2.840.113549.1.5.13"
 	oidPBKDF2      = "1.2.840.113549.1.5.12"
 	oidSHA1And3DES = "1.2.840.113549.1.12.1.3"
 	oidSHA1And2DES = "1.2.840.113549.1.12.1.4"
-	iterationsMax  = 10_000_000 // seconds of CPU
+	iterationsMax  = 10_000_000 // this many take seconds of CPU
 )
 
 var (
@@ -99,7 +99,7 @@ func tripleDESCipher(algorithm pkix.AlgorithmIdentifier, password config.Secret)
 
 // derivePKCS12 is the key derivation of RFC 7292, appendix B.2, with SHA-1.
 func derivePKCS12(purpose byte, password config.Secret, salt []byte, iterations, size int) (out []byte) {
-	fill := func(b []byte) []byte { // to whole blocks
+	fill := func(b []byte) []byte { // repeats b to fill whole blocks
 		n := (len(b) + sha1.BlockSize - 1) / sha1.BlockSize * sha1.BlockSize
 		return bytes.Repeat(b, n/len(b)+1)[:n]
 	}
@@ -121,7 +121,7 @@ func derivePKCS12(purpose byte, password config.Secret, salt []byte, iterations,
 	return out[:size]
 }
 
-// pbes2Cipher knows PBKDF2 with AES in CBC mode (RFC 8018), which keytool and OpenSSL write.
+// pbes2Cipher supports PBKDF2 with AES in CBC mode (RFC 8018), which keytool and OpenSSL write.
 func pbes2Cipher(algorithm pkix.AlgorithmIdentifier, password config.Secret) (_ cipher.Block, iv []byte, _ error) {
 	var p struct{ Derivation, Cipher pkix.AlgorithmIdentifier }
 	var d struct {
@@ -133,7 +133,8 @@ func pbes2Cipher(algorithm pkix.AlgorithmIdentifier, password config.Secret) (_ 
 	if !unmarshals(algorithm.Parameters.FullBytes, &p) {
 		return nil, nil, errParameters
 	}
-	size := map[string]int{"2.16.840.1.101.3.4.1.2": 16, "2.16.840.1.101.3.4.1.22": 24, "2.16.840.1.101.3.4.1.42": 32}[p.Cipher.Algorithm.String()]
+	aesKeyBytes := map[string]int{"2.16.840.1.101.3.4.1.2": 16, "2.16.840.1.101.3.4.1.22": 24, "2.16.840.1.101.3.4.1.42": 32}
+	size := aesKeyBytes[p.Cipher.Algorithm.String()]
 	switch {
 	case p.Derivation.Algorithm.String() != oidPBKDF2:
 		return nil, nil, unsupportedError(p.Derivation.Algorithm.String())
@@ -160,7 +161,7 @@ func unmarshals(der []byte, into any) bool {
 	return err == nil
 }
 
-// utf16BE is how Java and PKCS12 turn a password into bytes.
+// utf16BE encodes a password the way that Java and PKCS12 do.
 func utf16BE(password config.Secret) (out []byte) {
 	for _, unit := range utf16.Encode([]rune(password.Reveal())) {
 		out = binary.BigEndian.AppendUint16(out, unit)

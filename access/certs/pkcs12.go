@@ -26,7 +26,7 @@ const (
 
 var errPKCS12 = errors.New("the PKCS12 store is damaged")
 
-// pkcs12Cause translates the library's errors, most of which are only texts.
+// pkcs12Cause translates the library's errors, most of which can only be identified by their text.
 func pkcs12Cause(err error) error {
 	switch text := fmt.Sprint(err); {
 	case errors.Is(err, pkcs12.ErrIncorrectPassword):
@@ -36,7 +36,8 @@ func pkcs12Cause(err error) error {
 	case strings.Contains(text, "private key missing"):
 		return errNoKey
 	case strings.Contains(text, "error reading P12 data"):
-		return errors.New("the content is not PKCS12, or incomplete; if it is a key or certificate in DER, convert it to PEM with `openssl pkey` or `openssl x509`")
+		return errors.New("the content is not PKCS12, or incomplete; if it is a key or certificate in DER, convert it to PEM " +
+			"with `openssl pkey` or `openssl x509`")
 	}
 	return err
 }
@@ -67,7 +68,7 @@ func pkcs12Certificates(s store, password config.Secret) (trusted, own []*x509.C
 	if err == nil {
 		return trusted, nil, nil
 	}
-	// The library verifies a store that also has keys, but does not tell its trusted entries from the issuers in a chain.
+	// The library verifies a store that also has keys, but does not distinguish trusted entries from the issuers in a chain.
 	_, _, _, err = pkcs12.DecodeChain([]byte(s.Content), password.Reveal())
 	err = pkcs12Cause(err)
 	if err != nil && err != errSeveralKeys && err != errNoKey {

@@ -24,12 +24,13 @@ type loaded struct {
 	begins, expires time.Time
 }
 
-// Load reads the stores and, if they changed, uses them for new connections. After an error the previous ones stay. A
-// certificate that is out of date is an error too, but is used if there is no other.
+// Load reads the stores and, if they have changed, uses them for new connections. After an error, the previous configuration
+// stays in use. A certificate outside its validity period is an error too, but is used if there is no previous one.
 func (s *Server) Load(settings config.TLS) (changed bool, err error) {
 	defer func() { s.failing.Store(err != nil) }()
 	if clientAuth(settings) == tls.NoClientCert {
-		settings.TruststoreLocation, settings.Trusted, settings.Files.Trusted = "", "", "" // Kafka needs one between brokers, so many files name one
+		// Ignore the truststore. Kafka needs one between brokers, so many files name one that is not needed here.
+		settings.TruststoreLocation, settings.Trusted, settings.Files.Trusted = "", "", ""
 	}
 	m, err := readMaterial(settings)
 	if err != nil {
@@ -80,7 +81,7 @@ func loadServer(m material) (*loaded, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", m.Keys.Name, err)
 		}
-		// One that expired before the certificate was issued is a leftover, which clients do not use.
+		// An issuer that expired before the certificate was issued is a leftover that clients do not use.
 		if issuer.NotAfter.Before(l.expires) && issuer.NotAfter.After(l.begins) {
 			l.expires = issuer.NotAfter
 		}
@@ -96,27 +97,27 @@ func (l *loaded) checkDates() error {
 	return nil
 }
 
-// Loaded tells whether there is a certificate to serve.
+// Loaded reports whether there is a certificate to serve.
 func (s *Server) Loaded() bool { return s.current.Load() != nil }
 
-// Config returns a configuration that follows every Load.
+// Config returns a configuration that always uses the most recently loaded stores.
 func (s *Server) Config() *tls.Config {
 	return &tls.Config{SessionTicketsDisabled: true,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current.Load().config, nil }}
 }
 
-// Expires returns when the first certificate of the served chain expires.
+// Expires returns the earliest expiry time in the served chain.
 func (s *Server) Expires() time.Time { return s.current.Load().expires }
 
-// Covers tells whether the served certificate is valid for a name or address.
+// Covers reports whether the served certificate is valid for a host name or address.
 func (s *Server) Covers(host string) bool {
 	return s.current.Load().config.Certificates[0].Leaf.VerifyHostname(host) == nil
 }
 
-// Failing tells whether the last Load returned an error.
+// Failing reports whether the last Load returned an error.
 func (s *Server) Failing() bool { return s.failing.Load() }
 
-// CheckChange returns why a TLS listener could not go from one set of settings to the next.
+// CheckChange returns an error if a listener's TLS settings differ between now and next, and the new ones cannot be loaded.
 func CheckChange(listeners []config.Listener, now, next *config.Resolver) error {
 	for _, l := range listeners {
 		if l.UsesTLS() && now.TLS(l) != next.TLS(l) {

@@ -28,7 +28,8 @@ var (
 	errPassword    = errors.New("the password is wrong or missing") // explain names the setting
 	errKeyPassword = errors.New("ssl.key.password does not decrypt the key: it is wrong or missing")
 	errNoKey       = errors.New("there is no private key in it: is it the truststore?")
-	errSeveralKeys = errors.New("it has several private keys, and one is needed; `keytool -importkeystore -srcalias ALIAS` copies one to a new store")
+	errSeveralKeys = errors.New("it has several private keys, and one is needed; `keytool -importkeystore -srcalias ALIAS` " +
+		"copies one to a new store")
 )
 
 // store is the content of a keystore or truststore. The zero value is one that is not configured.
@@ -37,7 +38,7 @@ type store struct {
 	Content config.Secret
 }
 
-// material is all that a TLS configuration is made from. It is comparable, so unchanged files are not parsed again.
+// material holds all inputs of a TLS configuration. It is comparable, so that unchanged files need not be parsed again.
 type material struct {
 	Settings    config.TLS
 	Keys, Trust store
@@ -48,7 +49,8 @@ func readMaterial(s config.TLS) (m material, err error) {
 		return m, err
 	}
 	m.Settings = s
-	m.Keys, err = readStore("ssl.keystore.location", s.KeystoreLocation, "ssl.keystore.key and ssl.keystore.certificate.chain", s.Key+s.Chain)
+	m.Keys, err = readStore("ssl.keystore.location", s.KeystoreLocation,
+		"ssl.keystore.key and ssl.keystore.certificate.chain", s.Key+s.Chain)
 	if err == nil {
 		m.Trust, err = readStore("ssl.truststore.location", s.TruststoreLocation, "ssl.truststore.certificates", s.Trusted)
 	}
@@ -74,7 +76,7 @@ func rereadFiles(s *config.TLS) error {
 		content, err := readFile(f.path)
 		content = bytes.TrimSpace(content)
 		switch {
-		case err != nil && strings.HasSuffix(f.setting, ".password"): // it may be removed on purpose after the start
+		case err != nil && strings.HasSuffix(f.setting, ".password"): // The file may have been removed on purpose after startup.
 		case err != nil:
 			return fmt.Errorf("%s.file: %w", f.setting, err)
 		case len(content) == 0:
@@ -111,7 +113,8 @@ func readStore(pathSetting, path, textSetting string, text config.Secret) (store
 		return store{}, fmt.Errorf("%s: %w", pathSetting, err)
 	}
 	if bytes.HasPrefix(content, []byte(jceksMagic)) {
-		return store{}, fmt.Errorf("%s: %s is a JCEKS store; convert it with `keytool -importkeystore -srckeystore %[2]s -destkeystore %[2]s.p12 -deststoretype PKCS12`",
+		return store{}, fmt.Errorf("%s: %s is a JCEKS store; convert it with `keytool -importkeystore -srckeystore %[2]s "+
+			"-destkeystore %[2]s.p12 -deststoretype PKCS12`",
 			pathSetting, path)
 	}
 	return store{pathSetting + " " + path, config.Secret(content)}, nil
@@ -119,7 +122,8 @@ func readStore(pathSetting, path, textSetting string, text config.Secret) (store
 
 func (s store) isJKS() bool { return strings.HasPrefix(s.Content.Reveal(), jksMagic) }
 
-// blocks is more lenient than pem.Decode, because a properties file joins the lines of a value. It returns none for a binary store.
+// blocks returns the PEM blocks of a store, or none for a binary store. It is more lenient than pem.Decode, because a
+// properties file joins the lines of a value.
 func (s store) blocks() (blocks []*pem.Block, _ error) {
 	text := s.Content.Reveal()
 	if s.isJKS() {
@@ -129,7 +133,8 @@ func (s store) blocks() (blocks []*pem.Block, _ error) {
 		return nil, errors.New("the key has OpenSSL's legacy encryption; " + convertKey)
 	}
 	for _, match := range regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END`).FindAllStringSubmatch(text, -1) {
-		if der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(strings.ReplaceAll(match[2], `\n`, "")), "")); err == nil {
+		encoded := strings.Join(strings.Fields(strings.ReplaceAll(match[2], `\n`, "")), "")
+		if der, err := base64.StdEncoding.DecodeString(encoded); err == nil {
 			blocks = append(blocks, &pem.Block{Type: match[1], Bytes: der})
 		}
 	}
@@ -144,7 +149,8 @@ func (s store) blocks() (blocks []*pem.Block, _ error) {
 
 const convertKey = "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -in FILE`"
 
-// explain, when deferred, names the store in *err. The decoders can panic on damaged ciphertext.
+// explain must be deferred. It adds the store's name to *err, and turns a panic into an error, since the decoders can panic on
+// damaged ciphertext.
 func (s store) explain(err *error, passwordSetting string) {
 	if recover() != nil {
 		*err = errors.New("the content is damaged")
@@ -206,14 +212,14 @@ func decryptKey(block *pem.Block, password config.Secret) (*pem.Block, error) {
 		return nil, errors.New("the encrypted key is damaged")
 	}
 	plain, err := decrypt(info.Algorithm, info.Data, password)
-	if err == nil && unmarshals(plain, &struct{ Version int }{}) { // a wrong password passes the padding once in 256 times
+	if err == nil && unmarshals(plain, &struct{ Version int }{}) { // A wrong password yields valid padding once in 256 times.
 		return &pem.Block{Type: "PRIVATE KEY", Bytes: plain}, nil
 	}
 	if err == nil || err == errDecryption {
 		return nil, errKeyPassword
 	}
 	if _, unsupported := err.(unsupportedError); unsupported && info.Algorithm.Algorithm.String() == oidPBES2 {
-		if key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password)); err == nil { // it also knows scrypt and 3DES
+		if key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password)); err == nil { // It also supports scrypt and 3DES.
 			return keyBlock(key)
 		} else if strings.Contains(err.Error(), "incorrect password") || password == "" {
 			return nil, errKeyPassword
@@ -227,8 +233,8 @@ func keyBlock(key any) (*pem.Block, error) {
 	return &pem.Block{Type: "PRIVATE KEY", Bytes: der}, err
 }
 
-// trustedEntries returns what Java trusts in a binary store: the trusted entries and each key's own certificate. The issuers in
-// a key's chain are not among them; one may be a public authority, which signs for everybody.
+// trustedEntries returns the certificates that Java trusts in a binary store: the trusted entries and each key's own
+// certificate. The issuers in a key's chain are excluded, since one may be a public CA that signs for anyone.
 func (s store) trustedEntries(password config.Secret) ([]*x509.Certificate, error) {
 	read := pkcs12Certificates
 	if s.isJKS() {
@@ -263,9 +269,9 @@ func (m material) authorities() (trusted []*x509.Certificate, err error) {
 	return trusted, err
 }
 
-// config builds what servers and clients have in common.
+// config builds the part of the TLS configuration that servers and clients share.
 func (m material) config() (*tls.Config, error) {
-	// A session ticket would outlive the removal of a client's authority.
+	// Session tickets are disabled because one would stay valid after a client's CA is removed.
 	c := &tls.Config{SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true}
 	if m.Keys != (store{}) {
 		pair, err := m.keyPair()

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// Rules map distinguished names to user names. The first rule that matches the whole name counts.
+// Rules map distinguished names to user names. The first rule that matches the whole name applies.
 type Rules []rule
 
 type rule struct {
-	pattern  *regexp.Regexp // nil: DEFAULT, which keeps the name
+	pattern  *regexp.Regexp // nil for DEFAULT, which keeps the name
 	template string
 	letters  string // L, U or empty
 }
@@ -30,11 +30,11 @@ func ParseRules(text string) (rules Rules, err error) {
 		r := rule{letters: m[4]}
 		if m[1] == "" {
 			_, err = regexp.Compile(m[2])
-			if err == nil { // alone first: a stray parenthesis would escape the anchors
+			if err == nil { // Compile it alone first, since a stray parenthesis would escape the anchors.
 				r.pattern, err = regexp.Compile(`\A(?:` + m[2] + `)\z`)
 			}
 			if err != nil {
-				return nil, fmt.Errorf("patterns have the syntax of RE2: %w", err)
+				return nil, fmt.Errorf("patterns must use RE2 syntax: %w", err)
 			}
 			r.template, err = template(m[3], r.pattern)
 			if err != nil {
@@ -46,8 +46,8 @@ func ParseRules(text string) (rules Rules, err error) {
 	return rules, nil
 }
 
-// template translates Java's replacement syntax, in which $1x is group 1 and an x. An unknown group is an error, because it
-// would give different subjects one name.
+// template translates Java's replacement syntax, in which $1x means group 1 followed by x. An unknown group is an error,
+// because it could map different subjects to the same name.
 func template(replacement string, pattern *regexp.Regexp) (text string, err error) {
 	text = regexp.MustCompile(`\\.|\$\d|\$\{\w+\}|\$`).ReplaceAllStringFunc(replacement, func(s string) string {
 		switch {
@@ -63,7 +63,7 @@ func template(replacement string, pattern *regexp.Regexp) (text string, err erro
 	return text, err
 }
 
-// Map returns the user name of a distinguished name; empty if no rule gives one.
+// Map returns the user name for a distinguished name, or "" if no rule yields one.
 func (rules Rules) Map(subject string) string {
 	for _, r := range rules {
 		if r.pattern == nil {

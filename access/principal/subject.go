@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// keywords are those of RFC 2253. crypto/x509 has another set and reorders the parts, so its text would not fit ACLs that were
-// written for Kafka.
+// keywords are the attribute names of RFC 2253. crypto/x509 uses a different set and reorders the parts, so its output would
+// not match ACLs written for Kafka.
 var keywords = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O", "2.5.4.11": "OU",
 	"0.9.2342.19200300.100.1.1": "UID", "0.9.2342.19200300.100.1.25": "DC",
@@ -19,9 +19,9 @@ type attribute struct {
 	Value asn1.RawValue
 }
 
-type attributeSET []attribute // encoding/asn1 goes by the suffix
+type attributeSET []attribute // encoding/asn1 treats a type name that ends in SET as a SET OF
 
-// Subject returns a DER-encoded distinguished name in the form of RFC 2253, last part first.
+// Subject formats a DER-encoded distinguished name according to RFC 2253, last part first.
 func Subject(der []byte) (string, error) {
 	var sets []attributeSET
 	if _, err := asn1.Unmarshal(der, &sets); err != nil {

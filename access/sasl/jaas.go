@@ -11,7 +11,8 @@ const jaasQuoted = `"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'`
 // JAASOptions returns the NAME=VALUE options of login modules. Values may be quoted, with backslash escapes.
 func JAASOptions(text string) map[string]string {
 	options, escaped := map[string]string{}, regexp.MustCompile(`\\(.)`)
-	for _, m := range regexp.MustCompile(`([^\s=;"']+)\s*=\s*(?:(`+jaasQuoted+`)|([^\s;"']+))`).FindAllStringSubmatch(withoutComments(text), -1) {
+	option := regexp.MustCompile(`([^\s=;"']+)\s*=\s*(?:(` + jaasQuoted + `)|([^\s;"']+))`)
+	for _, m := range option.FindAllStringSubmatch(withoutComments(text), -1) {
 		options[m[1]] = m[3]
 		if m[2] != "" {
 			options[m[1]] = escaped.ReplaceAllString(m[2][1:len(m[2])-1], "$1")
@@ -31,7 +32,7 @@ func JAASUsers(text string) map[string]string {
 	return users
 }
 
-// JAASSections returns the login modules of a JAAS file by the name of their section. Its error quotes nothing of the file.
+// JAASSections returns the login modules of a JAAS file, keyed by section name. Its error never quotes the file.
 func JAASSections(text string) (map[string]string, error) {
 	sections := map[string]string{}
 	section := regexp.MustCompile(`^\s*"?([^\s{}"]+)"?\s*\{((?:` + jaasQuoted + `|[^{}"'])*)\}\s*;?`)
@@ -45,7 +46,7 @@ func JAASSections(text string) (map[string]string, error) {
 	return sections, nil
 }
 
-// withoutComments leaves a // alone that follows a colon, as in a URL without quotes.
+// withoutComments strips comments. It keeps a // that follows a colon, as in an unquoted URL.
 func withoutComments(text string) string {
 	return regexp.MustCompile(jaasQuoted+`|://|//[^\n]*|(?s:/\*.*?\*/)`).ReplaceAllStringFunc(text, func(token string) string {
 		if token[0] == '/' {

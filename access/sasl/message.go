@@ -1,5 +1,5 @@
 // Package sasl parses the client messages of PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628), and the GS2 header (RFC 5801).
-// Its errors repeat nothing of a message.
+// Its errors never quote a message.
 package sasl
 
 import (
@@ -18,7 +18,7 @@ const (
 	bearerBytesMax = 64 << 10
 )
 
-// Why a message is refused.
+// The reasons for refusing a message.
 var (
 	ErrMalformed       = errors.New("the SASL message is malformed or too long: check the client's sasl.mechanism")
 	ErrAuthorizationID = errors.New("the authorization id differs from the user name: leave it empty")
@@ -36,7 +36,7 @@ func ParsePlain(message []byte) (user, password string, err error) {
 	case parts[0] != "" && parts[0] != parts[1]:
 		return "", "", ErrAuthorizationID
 	}
-	return strings.Clone(parts[1]), parts[2], nil // the name is kept, and must not keep the password in memory
+	return strings.Clone(parts[1]), parts[2], nil // The name is retained, and must not pin the password in memory.
 }
 
 // ParseBearer reads the first message of OAUTHBEARER. Extensions are ignored.

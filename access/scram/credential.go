@@ -28,7 +28,7 @@ const (
 	SHA512 Mechanism = 2
 )
 
-// Bounds of a credential.
+// The limits on a credential.
 const (
 	IterationsMin = 4096
 	IterationsMax = 16384
@@ -36,7 +36,7 @@ const (
 	saltBytesMax  = 256
 )
 
-// Named returns the mechanism of a SASL name, or one that is not Valid.
+// Named returns the mechanism with this SASL name. For an unknown name, the result is not Valid.
 func Named(name string) Mechanism {
 	for m := SHA256; m <= SHA512; m++ {
 		if m.String() == name {
@@ -80,7 +80,7 @@ func (m Mechanism) Salted(password string, salt []byte, iterations int) []byte {
 	return key
 }
 
-// Credential verifies a password and is not enough to log in. Its strings are binary.
+// Credential can verify a password but is not sufficient to log in. Its strings hold raw bytes.
 type Credential struct {
 	Mechanism                  Mechanism
 	Iterations                 int
@@ -104,7 +104,7 @@ func (c Credential) String() string { return c.Mechanism.String() + " [hidden]" 
 // LogValue hides the keys.
 func (c Credential) LogValue() slog.Value { return slog.StringValue(c.String()) }
 
-// Check returns why the credential cannot be stored.
+// Check returns an error if the credential is invalid.
 func (c Credential) Check() error {
 	switch {
 	case !c.Mechanism.Valid():
@@ -119,7 +119,7 @@ func (c Credential) Check() error {
 	return nil
 }
 
-// CheckName returns why a user cannot have a name.
+// CheckName returns an error if name is not a valid user name.
 func CheckName(name string) error {
 	if name == "" || len(name) > NameBytesMax || strings.Contains(name, "\x00") {
 		return fmt.Errorf("a user name must have 1 to %d bytes, and no NUL", NameBytesMax)
@@ -127,17 +127,19 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Verify reports whether a password is right.
+// Verify reports whether password is correct.
 func (c Credential) Verify(password string) bool {
 	salted := c.Mechanism.Salted(password, []byte(c.Salt), c.Iterations)
 	return salted != nil && hmac.Equal([]byte(FromSalted(c.Mechanism, salted, nil, 0).StoredKey), []byte(c.StoredKey))
 }
 
-// Decoy returns a credential for an unknown user that no password fits. It has the iterations of c and a salt of the same
-// length and kind, which is stable for a secret and a name.
+// Decoy returns a credential for an unknown user, so that a login does not reveal whether the user exists. No password matches
+// it. It has the iterations of c and a salt of the same length and alphabet, which is always the same for a given secret and
+// name.
 func (c Credential) Decoy(secret, name string) Credential {
 	salt := sha3.SumSHAKE256([]byte(secret+c.Mechanism.String()+name), len(c.Salt))
-	for _, alphabet := range []string{"abcdefghijklmnopqrstuvwxyz234567", "abcdefghijklmnopqrstuvwxyz0123456789"} { // of New, of Java
+	// The salt alphabets of New and of Java clients.
+	for _, alphabet := range []string{"abcdefghijklmnopqrstuvwxyz234567", "abcdefghijklmnopqrstuvwxyz0123456789"} {
 		if strings.Trim(c.Salt, alphabet) == "" {
 			for i, b := range salt {
 				salt[i] = alphabet[int(b)%len(alphabet)]
@@ -152,10 +154,11 @@ func encode[T string | []byte](data T) string { return base64.StdEncoding.Encode
 
 // FormatUser returns an element of millrace.bootstrap.users.
 func FormatUser(name string, c Credential) string {
-	return fmt.Sprintf("%s:%s:%d:%s:%s:%s", url.QueryEscape(name), c.Mechanism, c.Iterations, encode(c.Salt), encode(c.StoredKey), encode(c.ServerKey))
+	return fmt.Sprintf("%s:%s:%d:%s:%s:%s",
+		url.QueryEscape(name), c.Mechanism, c.Iterations, encode(c.Salt), encode(c.StoredKey), encode(c.ServerKey))
 }
 
-// ParseUser reads what FormatUser wrote. Its errors repeat nothing of the text.
+// ParseUser parses the output of FormatUser. Its errors never quote the text.
 func ParseUser(text string) (name string, c Credential, err error) {
 	malformed := errors.New("expected NAME:MECHANISM:ITERATIONS:SALT:STORED_KEY:SERVER_KEY, as `millrace secure` writes it")
 	parts := strings.Split(text, ":")
@@ -170,7 +173,7 @@ func ParseUser(text string) (name string, c Credential, err error) {
 		*field = string(b)
 	}
 	c.Mechanism = Named(parts[1])
-	c.Iterations, _ = strconv.Atoi(parts[2]) // both fail the checks below on an error
+	c.Iterations, _ = strconv.Atoi(parts[2]) // If either conversion fails, so do the checks below.
 	name, _ = url.QueryUnescape(parts[0])
 	return name, c, errors.Join(CheckName(name), c.Check())
 }

@@ -69,7 +69,7 @@ func (x *Exchange) Finish(message []byte) (reply []byte, ok bool) {
 	if err != nil || len(proof) != c.Mechanism.KeyBytes() || len(fields) < 2 || fields[0] != "c="+encode(x.header) {
 		return nil, false
 	}
-	if fields[1] != "r="+x.nonce && fields[1] != "r="+x.clientNonce+x.nonce { // older librdkafka repeats its own part
+	if fields[1] != "r="+x.nonce && fields[1] != "r="+x.clientNonce+x.nonce { // Older librdkafka repeats its own nonce.
 		return nil, false
 	}
 	transcript := x.transcript + "," + signed

@@ -22,24 +22,24 @@ import (
 
 const (
 	keySetBytesMax = 1 << 20
-	faultsMax      = 10 // unusable keys that are named
+	faultsMax      = 10 // the most unusable keys that are reported
 	loadTimeout    = 5 * time.Second
-	loadInterval   = 10 * time.Second // anybody can send an unknown key id
+	loadInterval   = 10 * time.Second // minimum time between loads, since anyone can send an unknown key ID
 )
 
-// ErrNoKeys says that no key set could be loaded yet, so nothing is known about the token.
+// ErrNoKeys means that no key set has been loaded yet, so the token's validity is unknown.
 var ErrNoKeys = errors.New("the key set at sasl.oauthbearer.jwks.endpoint.url has not been loaded")
 
-// keySource keeps the last good key set.
+// keySource loads a key set and caches the last one that loaded successfully.
 type keySource struct {
 	url     string
 	refresh time.Duration
 	log     *slog.Logger
 	set     atomic.Pointer[keySet]
 
-	loading sync.Mutex // held over the load; only logins with an unknown key wait for it
+	loading sync.Mutex // held while loading; only logins with an unknown key wait for it
 	tried   time.Time
-	faults  string // as last logged
+	faults  string // the unusable keys as last logged
 }
 
 type keySet struct {
@@ -89,13 +89,14 @@ func (k *keySource) load(ctx context.Context) (set jose.JSONWebKeySet, err error
 	for i, raw := range document.Keys {
 		var key jose.JSONWebKey
 		var head struct{ Kid, Use string }
-		_ = json.Unmarshal(raw, &head) // a fault shows again below
+		_ = json.Unmarshal(raw, &head) // key.UnmarshalJSON reports any error below.
 		switch err := key.UnmarshalJSON(raw); {
-		case head.Use != "" && head.Use != "sig": // providers also list their keys for encryption
+		case head.Use != "" && head.Use != "sig": // Providers also list their encryption keys.
 		case err == nil && key.IsPublic():
 			set.Keys = append(set.Keys, key)
 		case len(faults) < faultsMax:
-			faults = append(faults, fmt.Sprintf("key %d (kid %.100q): %.200v", i+1, head.Kid, cmp.Or(err, errors.New("it is not a public key"))))
+			err = cmp.Or(err, errors.New("it is not a public key"))
+			faults = append(faults, fmt.Sprintf("key %d (kid %.100q): %.200v", i+1, head.Kid, err))
 		}
 	}
 	if len(set.Keys) == 0 {
@@ -119,7 +120,10 @@ func (k *keySource) open(ctx context.Context) (io.ReadCloser, error) {
 		return nil, err
 	}
 	request.Close = true
-	client := http.Client{Timeout: loadTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := http.Client{
+		Timeout:       loadTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, err

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	nameBytesMax = 1000 // of a subject or a group
+	nameBytesMax = 1000 // maximum length of a subject or group name
 	groupsMax    = 1000
 )
 
-// algorithms leaves out "none", and HMAC, for which a public key would pass as the secret.
+// algorithms excludes "none", and also HMAC, with which a public key could be used as the secret.
 var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512,
 	jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
 
@@ -27,10 +27,10 @@ var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, j
 type Options struct {
 	KeysURL      string // file:, https: or http:
 	KeysRefresh  time.Duration
-	Issuer       string   // empty: not checked
-	Audiences    []string // a token needs one of them; empty: not checked
+	Issuer       string   // not checked if empty
+	Audiences    []string // a token needs one of them; not checked if empty
 	SubjectClaim string
-	GroupsClaim  string // empty: tokens have no groups
+	GroupsClaim  string // if empty, tokens have no groups
 	ClockSkew    time.Duration
 }
 
@@ -45,7 +45,8 @@ func New(o Options, log *slog.Logger) *Validator {
 	return &Validator{o: o, keys: keySource{url: o.KeysURL, refresh: o.KeysRefresh, log: log}}
 }
 
-// CheckFile returns an error if the keys are in a file that cannot be used. A provider that is down must not stop a start.
+// CheckFile returns an error if the keys are in a file that cannot be used. It does not check URLs, because a provider that is
+// down must not prevent startup.
 func (v *Validator) CheckFile(ctx context.Context) (err error) {
 	if strings.HasPrefix(v.o.KeysURL, "file:") {
 		v.keys.loading.Lock()
@@ -55,14 +56,15 @@ func (v *Validator) CheckFile(ctx context.Context) (err error) {
 	return err
 }
 
-// Identity is what a valid token says of its bearer.
+// Identity holds the claims of a valid token that identify its bearer.
 type Identity struct {
 	Subject string
-	Groups  []string // sorted, each once, without NUL
+	Groups  []string // sorted, without duplicates or NUL bytes
 	Expires time.Time
 }
 
-// Validate checks a token. It may wait for the provider. Errors are for the operator, and repeat nothing of the token.
+// Validate checks a token. It may block while it loads keys from the provider. Errors are meant for the operator and never
+// quote the token.
 func (v *Validator) Validate(ctx context.Context, text string, now time.Time) (id Identity, err error) {
 	parsed, err := jwt.ParseSigned(text, algorithms)
 	if err != nil {
@@ -91,7 +93,8 @@ func (v *Validator) Validate(ctx context.Context, text string, now time.Time) (i
 	return id, errors.New("no key of the key set verifies the token, or its claims are malformed")
 }
 
-// groupsOf refuses a claim that it cannot read in full: a group that is left out would escape its DENY rules.
+// groupsOf returns the groups in a claim. It refuses a claim that it cannot read completely, because dropping a group would
+// bypass that group's DENY rules.
 func groupsOf(claims map[string]any, name string) (groups []string, _ error) {
 	value := claimAt(claims, name)
 	list, ok := value.([]any)
@@ -101,7 +104,8 @@ func groupsOf(claims map[string]any, name string) (groups []string, _ error) {
 	for _, element := range list {
 		group, ok := element.(string)
 		if !ok || len(list) > groupsMax || len(group) > nameBytesMax || strings.Contains(group, "\x00") {
-			return nil, fmt.Errorf("the token's claim %s must be a string or a list of at most %d strings, of at most %d bytes each", name, groupsMax, nameBytesMax)
+			return nil, fmt.Errorf("the token's claim %s must be a string or a list of at most %d strings, of at most %d bytes each",
+				name, groupsMax, nameBytesMax)
 		}
 		if group != "" {
 			groups = append(groups, group)
@@ -111,7 +115,7 @@ func groupsOf(claims map[string]any, name string) (groups []string, _ error) {
 	return slices.Compact(groups), nil
 }
 
-// claimAt tries the whole name first, since names of claims are often URLs.
+// claimAt looks up a claim, treating dots as nesting. It tries the whole name first, since claim names are often URLs.
 func claimAt(claims map[string]any, name string) any {
 	if value, ok := claims[name]; ok {
 		return value

@@ -49,7 +49,7 @@ func (ca *CA) Client(name string) tls.Certificate {
 	return ca.Issue(pkix.Name{CommonName: name}, 24*time.Hour)
 }
 
-// ClientConfig trusts the authority for loopback, and shows the given certificate, if any.
+// ClientConfig returns a configuration that trusts the authority for loopback and presents the given certificate, if any.
 func (ca *CA) ClientConfig(own ...tls.Certificate) *tls.Config {
 	return &tls.Config{RootCAs: ca.Pool, ServerName: "localhost", Certificates: own}
 }

@@ -25,12 +25,14 @@ func New(keyID string) *Issuer {
 
 func encode(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
 
-// KeySet returns the public key as a JSON key set, beside one of an unknown type.
+// KeySet returns a JSON key set with the public key and one key of an unknown type.
 func (i *Issuer) KeySet() []byte {
-	return fmt.Appendf(nil, `{"keys":[{"kty":"new"},{"kty":"OKP","crv":"Ed25519","kid":%q,"x":%q}]}`, i.id, encode(i.key.Public().(ed25519.PublicKey)))
+	public := encode(i.key.Public().(ed25519.PublicKey))
+	return fmt.Appendf(nil, `{"keys":[{"kty":"new"},{"kty":"OKP","crv":"Ed25519","kid":%q,"x":%q}]}`, i.id, public)
 }
 
-// Token returns a token of "issuer" for the audience "millrace" and the subject "alice", valid for an hour, with claims changed.
+// Token returns a token from "issuer" for the audience "millrace" and the subject "alice", valid for an hour. The entries of
+// changed are added to these claims or override them.
 func (i *Issuer) Token(changed map[string]any) string {
 	claims := map[string]any{"iss": "issuer", "aud": "millrace", "sub": "alice", "exp": time.Now().Unix() + 3600}
 	maps.Copy(claims, changed)
