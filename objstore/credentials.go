@@ -18,15 +18,17 @@ const keyFileBytesMax = 1 << 20
 // Key is an access key.
 type Key struct{ ID, Secret, SessionToken string }
 
-// provider never falls back from one source to another, so only Instance leads to a metadata service.
+// provider returns the source of credentials. It never falls back from one source to another, so a metadata service is
+// contacted only if Instance is set.
 func (o S3Options) provider() credentials.Provider {
 	if o.Instance {
-		return &instanceKey{credentials.IAM{Region: o.Region, Client: &http.Client{Timeout: connectTimeout, Transport: &http.Transport{Proxy: o.Proxy}}}}
+		client := &http.Client{Timeout: connectTimeout, Transport: &http.Transport{Proxy: o.Proxy}}
+		return &instanceKey{credentials.IAM{Region: o.Region, Client: client}}
 	}
 	return givenKey{o.KeyFile, o.Key}
 }
 
-// instanceKey is the role of the machine, container or pod.
+// instanceKey provides the credentials of the IAM role of the machine, container or pod.
 type instanceKey struct{ credentials.IAM }
 
 func (k *instanceKey) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {
@@ -37,8 +39,8 @@ func (k *instanceKey) RetrieveWithCredContext(c *credentials.CredContext) (crede
 	return v, err
 }
 
-// givenKey is the operator's key. The library's reader of files is not used: it runs programs, calls sign-on services, and
-// quotes malformed lines.
+// givenKey provides the key that the operator configured. It does not use the library's file reader, which can run programs,
+// call sign-on services, and quote malformed lines in errors.
 type givenKey struct {
 	file string
 	key  Key
@@ -55,17 +57,23 @@ func (k givenKey) Retrieve() (credentials.Value, error) {
 	if k.file != "" {
 		text, err := textfile.Read(k.file, keyFileBytesMax)
 		if unopened, ok := errors.AsType[*fs.PathError](err); ok {
-			err = unopened.Err // the name may be a key that was put in its place
+			err = unopened.Err // Omit the path, which may be a key that was entered by mistake.
 		}
 		if err != nil {
 			return credentials.Value{}, fmt.Errorf("%w: read the file that millrace.tier.credentials names: %v", ErrDenied, err)
 		}
-		key, lack = parseKey(string(text)), k.file+" needs the lines aws_access_key_id=ID and aws_secret_access_key=SECRET, at its top or under [default]"
+		key = parseKey(string(text))
+		lack = k.file + " needs the lines aws_access_key_id=ID and aws_secret_access_key=SECRET, at its top or under [default]"
 	}
 	if key.ID == "" || key.Secret == "" {
 		return credentials.Value{}, fmt.Errorf("%w: %s", ErrDenied, lack)
 	}
-	return credentials.Value{AccessKeyID: key.ID, SecretAccessKey: key.Secret, SessionToken: key.SessionToken, SignerType: credentials.SignatureV4}, nil
+	return credentials.Value{
+		AccessKeyID:     key.ID,
+		SecretAccessKey: key.Secret,
+		SessionToken:    key.SessionToken,
+		SignerType:      credentials.SignatureV4,
+	}, nil
 }
 
 var (
@@ -73,7 +81,7 @@ var (
 	assignment = regexp.MustCompile(`(\w+)[ \t]*=[ \t]*["']?([^\s"']+)`)
 )
 
-// parseKey takes both AWS's file and a shell's assignments.
+// parseKey accepts both AWS's credentials file format and shell variable assignments.
 func parseKey(text string) Key {
 	values, wanted := map[string]string{}, true
 	for line := range strings.Lines(text) {

@@ -16,13 +16,15 @@ import (
 )
 
 const (
-	// incoming begins the names of files until they are whole. Names that begin with a dot are not objects.
+	// incoming is the name prefix of files that are still being written. Names that begin with a dot are not objects.
 	incoming = ".incoming-"
-	// abandonedAfter is when such a file that stays unchanged is taken for what a crash left. Other nodes may share the directory.
+	// abandonedAfter is how long such a file must be unchanged to be treated as left over from a crash. A newer one may belong
+	// to another node that shares the directory.
 	abandonedAfter = time.Hour
 )
 
-// Dir is a Store whose objects are the files below a directory. It never creates that directory, which may be a mount that is missing.
+// Dir is a Store whose objects are the files below a directory. It never creates that directory, since its absence may mean a
+// missing mount.
 type Dir string
 
 // Put implements Store.
@@ -38,7 +40,7 @@ func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64)
 			if err == nil {
 				err = os.Rename(staged, file)
 			}
-			// A Delete removes directories that it leaves empty.
+			// Retry if a concurrent Delete removed the directory, which it does when it leaves one empty.
 			if raced := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist); !raced || attempt == 100 {
 				break
 			}
@@ -51,7 +53,8 @@ func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64)
 	})
 }
 
-// stage writes a durable file at the top. A directory for them would belong to whoever came first, which may be root's doctor.
+// stage writes body to an fsynced temporary file in the top directory. A subdirectory would be owned by whoever created it
+// first, which could be root running `millrace doctor`.
 func (d Dir) stage(body io.ReaderAt, size int64) (string, error) {
 	entries, _ := os.ReadDir(string(d))
 	for _, e := range entries {
@@ -173,7 +176,7 @@ func (d Dir) exists() bool {
 	return err == nil
 }
 
-// unlessGone drops the error about a missing file, if the store itself is there.
+// unlessGone returns nil for a "file does not exist" error, provided that the store's directory exists.
 func (d Dir) unlessGone(err error) error {
 	if errors.Is(err, fs.ErrNotExist) && d.exists() {
 		return nil

@@ -4,15 +4,15 @@ import "errors"
 
 // The classes of failure.
 var (
-	// ErrMissing says that the store is there and the object is not, by the store's own word.
+	// ErrMissing means that the store itself has confirmed that the object does not exist.
 	ErrMissing = errors.New("no such object")
-	// ErrThrottled asks for fewer requests.
+	// ErrThrottled means that the store wants fewer requests.
 	ErrThrottled = errors.New("the store is throttling")
-	// ErrUnavailable may pass by itself. It includes a missing bucket, requests whose outcome is unknown, and replies that
-	// prove nothing.
+	// ErrUnavailable is a failure that may resolve by itself. It includes a missing bucket, requests whose outcome is unknown,
+	// and inconclusive replies.
 	ErrUnavailable = errors.New("the store is unavailable")
-	// ErrDenied lasts until somebody corrects a key, a permission, a quota, the address, a clock or a certificate, or takes an
-	// object out of an archive.
+	// ErrDenied is a failure that persists until an operator corrects a key, a permission, a quota, the address, a clock or a
+	// certificate, or restores an archived object.
 	ErrDenied = errors.New("access to the store failed")
 	// ErrFenced is returned for Put and Delete by a store that this node may only read.
 	ErrFenced = errors.New("this node does not write to the store")

@@ -9,12 +9,12 @@ import (
 // Request describes one call of a Store.
 type Request struct {
 	Op       Op
-	Name     string // of a listing, the prefix
-	Position int64  // of a GET
-	Bytes    int64  // sent or asked for
+	Name     string // the object's name, or the prefix for a listing
+	Position int64  // only for a GET
+	Bytes    int64  // the number sent or requested
 }
 
-// An Interceptor stands around every request. It calls send at most once, and returns the request's error.
+// An Interceptor wraps every request. It calls send at most once, and returns the request's error.
 type Interceptor func(ctx context.Context, r Request, send func() error) error
 
 // Intercept returns a store whose requests pass through around.

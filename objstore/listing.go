@@ -18,9 +18,9 @@ import (
 
 const (
 	pageBytesMax = 16 << 20
-	// pagesMax ends a listing for which a server invents names without end. A page has up to 1,000.
+	// pagesMax stops a listing that never ends. A page has up to 1,000 objects.
 	pagesMax = 100_000
-	// emptyPagesMax bounds the pages in a row without an object. A versioned bucket sends some where much was deleted.
+	// emptyPagesMax limits consecutive pages without an object. A versioned bucket sends such pages if much was deleted.
 	emptyPagesMax = 1000
 )
 
@@ -46,7 +46,7 @@ func (s *S3) list(ctx context.Context, prefix, after string, visit func(Object) 
 		case !strings.HasPrefix(o.Key, prefix):
 			return errors.New("the listing has names outside the prefix that was asked for")
 		case o.Key <= last:
-			return errors.New("the listing repeats names, or is not in their order")
+			return errors.New("the listing repeats names, or is not sorted by name")
 		}
 		last = o.Key
 		// Some servers ignore start-after.
@@ -67,17 +67,17 @@ func (s *S3) listedSize(ctx context.Context, name string) (size int64, found boo
 	return size, found, err
 }
 
-// listing checks the pages of one listing on their way to the client library, which takes any XML or HTML for an empty last page
-// and follows any token. The transport finds it in the request's context.
+// listing validates the pages of one listing before the client library sees them, because the library treats any XML or HTML as
+// an empty last page and follows any token. The transport finds it in the request's context.
 type listing struct {
 	prefix string
-	tokens map[string]bool // that led to the pages so far
+	tokens map[string]bool // the continuation tokens seen so far
 	empty  int             // pages since the last object
 }
 
 type listingKey struct{}
 
-// page is what is checked of a reply. Pointers tell a missing element from a zero.
+// page holds the checked fields of a listing response. Pointers distinguish a missing element from a zero value.
 type page struct {
 	XMLName               xml.Name `xml:"ListBucketResult"`
 	Prefix                string
@@ -90,7 +90,7 @@ type page struct {
 	}
 }
 
-// check reads the body of a reply, and puts a copy in its place.
+// check validates one page. It consumes the reply's body and replaces it with a copy.
 func (l *listing) check(reply *http.Response) error {
 	text, err := io.ReadAll(io.LimitReader(reply.Body, pageBytesMax))
 	if err = errors.Join(err, reply.Body.Close()); err != nil {
@@ -102,7 +102,7 @@ func (l *listing) check(reply *http.Response) error {
 		return parseRefusal(reply, text)
 	}
 	if !l.answeredBy(p) {
-		return errors.New("the reply is another listing than was asked for")
+		return errors.New("the reply is a different listing from the one requested")
 	}
 	l.empty++
 	for _, o := range p.Contents {
@@ -125,7 +125,8 @@ func (l *listing) check(reply *http.Response) error {
 	return nil
 }
 
-// answeredBy finds out a cache that ignores the query. Servers differ in whether and how they repeat the prefix.
+// answeredBy reports whether p belongs to this listing, which detects a cache that ignores the query. Servers differ in whether
+// and how they echo the prefix.
 func (l *listing) answeredBy(p page) bool {
 	decoded, _ := url.QueryUnescape(p.Prefix)
 	same := func(prefix string) bool { return strings.Trim(prefix, "/") == strings.Trim(l.prefix, "/") }

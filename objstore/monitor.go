@@ -8,26 +8,26 @@ import (
 	"time"
 )
 
-// failureMemory is how long a failure counts if no request of its kind follows.
+// failureMemory is how long Failure reports an error if no other request of that kind follows.
 const failureMemory = 2 * time.Minute
 
-// Monitor counts the requests that pass Observe. The zero value is ready for use, also concurrently.
+// Monitor counts the requests that pass through Observe. The zero value is ready for use, and it is safe for concurrent use.
 type Monitor struct {
 	mu     sync.Mutex
 	totals map[Op]Totals
 }
 
-// Totals add up the requests of one kind.
+// Totals are the counters for one kind of request.
 type Totals struct {
 	Requests                                int64
 	Missing, Throttled, Unavailable, Denied int64
 	Time                                    time.Duration
 
-	failure error // of the last one
+	failure error // the error of the latest request
 	failed  time.Time
 }
 
-// Observe is an Interceptor.
+// Observe is an Interceptor that counts requests and their errors.
 func (m *Monitor) Observe(ctx context.Context, r Request, send func() error) error {
 	began := time.Now()
 	err := send()
@@ -62,8 +62,8 @@ func (m *Monitor) Totals() map[Op]Totals {
 	return maps.Clone(m.totals)
 }
 
-// Failure returns the error of a kind of request whose last one failed lately, or nil. The kinds count apart, since a key may
-// be allowed to read and not to write.
+// Failure returns a recent error if the latest request of some kind failed, and otherwise nil. Kinds are tracked separately,
+// since a key may be allowed to read but not to write.
 func (m *Monitor) Failure() error {
 	totals := m.Totals()
 	for _, op := range Ops() {

@@ -14,12 +14,12 @@ import (
 	"strings"
 )
 
-// refusal is a reply that is no success.
+// refusal is an unsuccessful HTTP reply.
 type refusal struct {
 	status int
 	header http.Header
 
-	// These are empty unless the body is an error document of S3.
+	// These fields are empty unless the body is an S3 error document.
 	XMLName               xml.Name `xml:"Error"`
 	Code                  string
 	Message               string // never shown, since it may quote the request with its session token
@@ -37,14 +37,14 @@ func parseRefusal(reply *http.Response, body []byte) *refusal {
 
 func (r *refusal) Error() string { return fmt.Sprint("status ", r.status) }
 
-// isNoSuchKey reports whether an error is the store's own word that it lacks this object. Any web server can answer 404, and a
-// gateway that serves its pages from a bucket can answer NoSuchKey about one of those.
+// isNoSuchKey reports whether err is the store's own statement that this object does not exist. Any web server can answer 404,
+// and a gateway that serves its pages from a bucket can answer NoSuchKey about one of those pages.
 func isNoSuchKey(err error, name string) bool {
 	r, ok := errors.AsType[*refusal](err)
 	return ok && r.status == http.StatusNotFound && r.Code == "NoSuchKey" && (r.Key == "" || path.Base(r.Key) == path.Base(name))
 }
 
-// explain gives the error of a request its class, and says what to correct.
+// explain classifies the error of a request, and adds the request and advice on what to correct.
 func (s *S3) explain(ctx context.Context, op Op, name string, err error) error {
 	switch r, _ := errors.AsType[*refusal](err); {
 	case err == nil:
@@ -61,10 +61,10 @@ func (s *S3) explain(ctx context.Context, op Op, name string, err error) error {
 	return fmt.Errorf("%s s3://%s/%s: %w", op, s.options.Bucket, name, err)
 }
 
-// classify wraps ErrDenied, ErrThrottled or ErrUnavailable, unless err does.
+// classify wraps err in ErrDenied, ErrThrottled or ErrUnavailable, unless it already is one of them.
 func (s *S3) classify(op Op, err error) error {
 	if request, ok := errors.AsType[*url.Error](err); ok {
-		err = request.Err // without the URL, which explain names
+		err = request.Err // Drop the URL, since explain names the object.
 	}
 	if errors.Is(err, ErrDenied) || errors.Is(err, ErrThrottled) || errors.Is(err, ErrUnavailable) {
 		return err
@@ -78,13 +78,13 @@ func (s *S3) classify(op Op, err error) error {
 		return fmt.Errorf("%w: %s (%s answered %s)", class, why, s.options.Endpoint, answer)
 	}
 	if certificate, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("%w: the certificate of %s is not accepted (%v); millrace.tier.ca names a private authority",
+		return fmt.Errorf("%w: the certificate of %s is not accepted (%v); for a private authority, set millrace.tier.ca",
 			ErrDenied, s.options.Endpoint, certificate.Err)
 	}
 	return fmt.Errorf("%w: %s: %v", ErrUnavailable, s.options.Endpoint, err)
 }
 
-// Several stores answer AccessDenied for these, and only the message tells.
+// Several stores answer AccessDenied in these cases, so only the message identifies them.
 var (
 	quotaMessage = regexp.MustCompile(`(?i)\b(quota|cap) (is |has been )?(exceeded|reached)`)
 	kmsMessage   = regexp.MustCompile(`\bkms:[A-Z]|\bKMS\b`)
@@ -97,7 +97,8 @@ func (r *refusal) cause(op Op, o S3Options) (why string, class error) {
 	redirect := r.status/100 == 3 && r.status != http.StatusNotModified
 	switch code := r.Code; {
 	case r.header.Get("X-Ms-Request-Id") != "" && r.header.Get("X-Amz-Request-Id") == "":
-		return "this is Azure Storage, which has no S3 interface; put an S3 gateway before it, or mount a share for a file:// URL", ErrDenied
+		return "this is Azure Storage, which has no S3 interface; put an S3 gateway in front of it, or mount a share for " +
+			"a file:// URL", ErrDenied
 	case code == "NoSuchBucket":
 		return "the bucket does not exist; create it, or correct the URL or millrace.tier.addressing", ErrUnavailable
 	case code == "InvalidAccessKeyId":
@@ -118,11 +119,12 @@ func (r *refusal) cause(op Op, o S3Options) (why string, class error) {
 		return "the request is redirected" + r.target() + " for now, as happens for some hours after a bucket is created", ErrUnavailable
 	case redirect:
 		return "the request is redirected" + r.target() + ", and redirects are not followed; " +
-			"check millrace.tier.endpoint, http against https, and millrace.tier.addressing", ErrDenied
+			"check millrace.tier.endpoint, its scheme (http or https), and millrace.tier.addressing", ErrDenied
 	case code == "SecondLevelDomainForbidden" || code == "PathStyleDomainForbidden":
 		return "the store wants the bucket in the host name; set millrace.tier.addressing=virtual", ErrDenied
 	case code == "InvalidObjectState":
-		return "the object is archived; restore it to a storage class that can be read at once, and remove the rule that archives it", ErrDenied
+		return "the object is archived; restore it to a storage class that can be read at once, and remove the rule " +
+			"that archives it", ErrDenied
 	case code == "SlowDown" || strings.Contains(code, "Throttling") || r.status == http.StatusTooManyRequests:
 		return "too many requests", ErrThrottled
 	case strings.Contains(code, "QuotaExceeded") || r.status == http.StatusInsufficientStorage || quotaMessage.MatchString(r.Message):
@@ -140,7 +142,7 @@ func (r *refusal) causeByStatus(op Op) (why string, class error) {
 	denied := r.status == http.StatusForbidden || r.status == http.StatusUnauthorized || r.status == http.StatusProxyAuthRequired
 	switch {
 	case denied && r.Code == "":
-		return "the request was refused without an error of S3, perhaps by a proxy or firewall that wants a permission", ErrDenied
+		return "the request was refused without an S3 error, perhaps by a proxy or firewall that requires permission", ErrDenied
 	case denied && op == OpPut:
 		return "the key lacks the permission, or the bucket's policy demands another millrace.tier.encryption", ErrDenied
 	case denied:
@@ -150,7 +152,7 @@ func (r *refusal) causeByStatus(op Op) (why string, class error) {
 	case r.status >= 500 || r.Code == "RequestTimeout" || r.Code == "BadDigest":
 		return "the request failed", ErrUnavailable
 	}
-	return "unexpected reply, perhaps of a proxy; check that this is an S3 endpoint, and http against https", ErrUnavailable
+	return "unexpected reply, perhaps from a proxy; check that this is an S3 endpoint, and whether it uses http or https", ErrUnavailable
 }
 
 // target names the server that a redirect leads to. The rest of its URL may hold a signature.

@@ -118,9 +118,9 @@ func TestO50UploadIsProved(t *testing.T) {
 	f(kms(), content, 1, "")
 	f(strip, content, 1, "")
 	f(strip, "", 1, "does not have the object")
-	f(kms(), "x123456789", 1, "other bytes")
-	f(kms(), content+"x", 1, "other bytes")
-	f(kms("Crc64nvme", "AAAAAAAAAAA="), content[:5], 1, "other bytes")
+	f(kms(), "x123456789", 1, "read back differ")
+	f(kms(), content+"x", 1, "read back differ")
+	f(kms("Crc64nvme", "AAAAAAAAAAA="), content[:5], 1, "read back differ")
 }
 
 // The check value of CRC-64/NVME is 0xae8b14860a799888.
@@ -197,14 +197,14 @@ func TestO52OddListingsEndInAnError(t *testing.T) {
 	f("continuation token", edited("false", "true"))
 	f("repeats names", func(n int) string { return page(strconv.Itoa(n), "a/1") })
 	f("has not ended", func(n int) string { return page(strconv.Itoa(n), "a/folder/") })
-	f("not in their order", always(page("", "a/2", "a/1")))
+	f("not sorted by name", always(page("", "a/2", "a/1")))
 	f("outside the prefix", always(page("", "b")))
 	f("unexpected reply", func(n int) string { return []string{page("next", "a/1"), maintenance}[n] })
 	f("unexpected reply", edited("</ListBucketResult>", ""))
 	f("unexpected reply", edited("<IsTruncated>false</IsTruncated>", ""))
 	f("without a name or size", edited("<Size>1</Size>", ""))
-	f("another listing", edited("<Contents>", "<Prefix>b/</Prefix><Contents>"))
-	f("another listing", edited("<Contents>", "<CommonPrefixes><Prefix>a/b/</Prefix></CommonPrefixes><Contents>"))
+	f("different listing", edited("<Contents>", "<Prefix>b/</Prefix><Contents>"))
+	f("different listing", edited("<Contents>", "<CommonPrefixes><Prefix>a/b/</Prefix></CommonPrefixes><Contents>"))
 }
 
 func TestO52ListingWithEmptyPagesOrWithoutStartAfter(t *testing.T) {

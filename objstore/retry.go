@@ -13,14 +13,15 @@ import (
 
 const (
 	pauseMin, pauseMax = 50 * time.Millisecond, 2 * time.Second
-	// outageAttempts take about three seconds, after which the user hears of a wrong endpoint.
+	// outageAttempts is the number of attempts while the store is unavailable. They take about three seconds, after which the
+	// user learns of a wrong endpoint.
 	outageAttempts = 7
-	// retryTimeout lets a request that hangs be sent twice.
+	// retryTimeout is long enough for a request that hangs to be sent twice.
 	retryTimeout = stallTimeout * 3 / 2
 )
 
-// Retrying returns a store that repeats each request which fails because the store is unavailable, for about three seconds, or
-// throttling, for 45. A listing goes on behind its last object. It is for commands, whose user waits.
+// Retrying returns a store that retries failed requests: for about three seconds if the store is unavailable, and for 45
+// seconds if it is throttling. A listing resumes after its last object. It is meant for CLI commands, where a user is waiting.
 func Retrying(s Store) Store { return retrying{s} }
 
 type retrying struct{ store Store }
@@ -67,7 +68,7 @@ func (s retrying) Delete(ctx context.Context, name string) error {
 	return Retry(ctx, func() error { return s.store.Delete(ctx, name) })
 }
 
-// Retry repeats one request as Retrying does.
+// Retry retries one request in the same way as Retrying.
 func Retry(ctx context.Context, request func() error) error {
 	patience := newPatience()
 	for {
@@ -77,16 +78,16 @@ func Retry(ctx context.Context, request func() error) error {
 	}
 }
 
-// patience is how long one request has been tried.
+// patience is the retry state of one request.
 type patience struct {
 	began   time.Time
-	next    time.Duration // pause
+	next    time.Duration // the next backoff
 	outages int
 }
 
 func newPatience() patience { return patience{began: time.Now(), next: pauseMin} }
 
-// pause waits before the next attempt, or reports that there is none after this error.
+// pause waits before the next attempt and returns true, or returns false if err must not be retried.
 func (p *patience) pause(ctx context.Context, err error) (again bool) {
 	if errors.Is(err, ErrUnavailable) {
 		p.outages++
@@ -96,7 +97,7 @@ func (p *patience) pause(ctx context.Context, err error) (again bool) {
 	if p.outages == outageAttempts || time.Since(p.began) > retryTimeout {
 		return false
 	}
-	// The jitter keeps requests that were throttled together from returning together.
+	// The jitter keeps requests that were throttled together from retrying together.
 	pause := p.next/2 + rand.N(p.next)
 	p.next = min(2*p.next, pauseMax)
 	return sleep.For(ctx, pause)

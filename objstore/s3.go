@@ -22,7 +22,7 @@ import (
 	"millrace/perf"
 )
 
-// Encryption is what uploads ask the store to encrypt objects with.
+// Encryption is the server-side encryption that uploads request.
 type Encryption string
 
 // The kinds of server-side encryption. With any other value, the bucket's default applies.
@@ -31,26 +31,26 @@ const (
 	SSEKMS Encryption = "sse-kms"
 )
 
-// Addressing is where a request names its bucket.
+// Addressing says whether a request names its bucket in the path or in the host name.
 type Addressing string
 
-// The styles of address. With any other value, Amazon, Google and Alibaba get virtual hosts and all others paths.
+// The addressing styles. With any other value, Amazon, Google and Alibaba use virtual hosts and all other servers use paths.
 const (
 	PathStyle   Addressing = "path"
 	VirtualHost Addressing = "virtual"
 )
 
-// S3Options say where a bucket is and how to get in.
+// S3Options configure the location of a bucket and the credentials for it.
 type S3Options struct {
 	Endpoint   string // http://HOST[:PORT] or https://HOST[:PORT]
 	Region     string
 	Bucket     string
 	Addressing Addressing
-	CAFile     string                                // PEM; empty: the system's authorities
-	Proxy      func(*http.Request) (*url.URL, error) // nil: none
+	CAFile     string                                // PEM; if empty, the system's CAs are used
+	Proxy      func(*http.Request) (*url.URL, error) // nil for no proxy
 
 	Encryption Encryption
-	KMSKeyID   string // for SSEKMS; empty: the store chooses
+	KMSKeyID   string // for SSEKMS; if empty, the store chooses
 
 	// The first of these three that is set provides the key.
 	Instance bool   // ask the metadata service of the machine, container or pod
@@ -63,11 +63,12 @@ type S3 struct {
 	client     minio.Core
 	transport  *transport
 	options    S3Options
-	encryption encrypt.ServerSide // nil: none is asked for
+	encryption encrypt.ServerSide // nil if none is requested
 	versioned  atomic.Bool
 }
 
-// NewS3 sends no request: what is wrong with the bucket or the key shows in the errors of its methods.
+// NewS3 returns a store for a bucket. It sends no request, so problems with the bucket or the key appear only in the errors of
+// its methods.
 func NewS3(o S3Options) (*S3, error) {
 	endpoint, err := url.Parse(o.Endpoint)
 	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" || endpoint.User != nil ||
@@ -108,7 +109,7 @@ func NewS3(o S3Options) (*S3, error) {
 	return s, nil
 }
 
-// Close ends the idle connections.
+// Close closes the idle connections.
 func (s *S3) Close() { s.transport.connections.CloseIdleConnections() }
 
 // Put implements Store. The store checks Content-MD5, so the payload need not be signed.
@@ -132,20 +133,21 @@ func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64)
 	if etagIs(receipt.ETag, sum) || checksumMatches(receipt, content()) {
 		return nil
 	}
-	// Under SSE-KMS an ETag is no MD5, and a proxy may have removed it. Or the reply is not the store's at all.
+	// Read the object back. Under SSE-KMS the ETag is not an MD5, a proxy may have removed it, or the reply may not be from the
+	// store at all.
 	if err := s.readBack(ctx, name, size, sum); err != nil {
 		return fmt.Errorf("the reply has no ETag or checksum of the upload, and reading it back failed: %w", s.classify(OpGet, err))
 	}
 	return nil
 }
 
-// etagIs also accepts a weak ETag, which a compressing proxy makes of a strong one.
+// etagIs reports whether etag is this MD5. It accepts a weak ETag, since a compressing proxy turns strong ones into weak ones.
 func etagIs(etag string, md5 []byte) bool {
 	return strings.EqualFold(strings.Trim(strings.TrimPrefix(etag, "W/"), `"`), hex.EncodeToString(md5))
 }
 
-// checksumMatches compares the content with a checksum that the store has computed unasked, as Amazon's does. None is asked for,
-// since some servers refuse the header.
+// checksumMatches compares the content with a checksum that the store computed on its own initiative, as Amazon S3 does.
+// Uploads do not request one, since some servers refuse the header.
 func checksumMatches(receipt minio.UploadInfo, content io.Reader) bool {
 	for kind, stated := range map[minio.ChecksumType]string{
 		minio.ChecksumCRC64NVME: receipt.ChecksumCRC64NVME,
@@ -162,7 +164,7 @@ func checksumMatches(receipt minio.UploadInfo, content io.Reader) bool {
 	return false
 }
 
-// readBack checks that an object has a size and an MD5.
+// readBack downloads an object and checks that it has the given size and MD5.
 func (s *S3) readBack(ctx context.Context, name string, size int64, sum []byte) error {
 	body, _, _, err := s.client.GetObject(ctx, s.options.Bucket, name, minio.GetObjectOptions{})
 	if isNoSuchKey(err, name) {
@@ -176,7 +178,7 @@ func (s *S3) readBack(ctx context.Context, name string, size int64, sum []byte) 
 		return err
 	}
 	if !bytes.Equal(hash.Sum(nil), sum) {
-		return errors.New("other bytes came back than were sent")
+		return errors.New("the bytes read back differ from those that were sent")
 	}
 	return nil
 }
@@ -185,7 +187,7 @@ func (s *S3) readBack(ctx context.Context, name string, size int64, sum []byte) 
 func (s *S3) GetRange(ctx context.Context, name string, position int64, dst []byte) (int, error) {
 	n, err := s.getRange(ctx, name, position, dst)
 	if isNoSuchKey(err, name) {
-		// A cache, or a replica that lags, repeats the store's error when it is no longer true.
+		// A cache or a lagging replica can repeat a NoSuchKey that is no longer true.
 		if _, found, _ := s.listedSize(ctx, name); found {
 			err = errors.New("it is listed, but reading it gives NoSuchKey; if that lasts, put the object back or delete it")
 		}
@@ -237,7 +239,8 @@ func (s *S3) getRange(ctx context.Context, name string, position int64, dst []by
 
 var errOtherRange = errors.New("the reply is not the range that was asked for")
 
-// confirmSize checks a reply which says that an object has between least and most bytes. Callers take a short one for damaged.
+// confirmSize checks against the listing that an object has between least and most bytes, as a reply implied. This matters
+// because callers treat a short object as damaged.
 func (s *S3) confirmSize(ctx context.Context, name string, least, most int64) error {
 	size, found, err := s.listedSize(ctx, name)
 	if err != nil {

@@ -12,16 +12,16 @@ import (
 // Store holds objects under names whose parts are separated by slashes. It is safe for concurrent use. Every error wraps
 // one of this package's sentinels or the context's error, and holds no secret.
 type Store interface {
-	// Put stores the first size bytes of body, durably and whole or not at all. It succeeds only on proof that the store has
-	// those bytes. After an error the object may exist.
+	// Put stores the first size bytes of body, durably and atomically. It succeeds only with proof that the store has those
+	// bytes. After an error, the object may still exist.
 	Put(ctx context.Context, name string, body io.ReaderAt, size int64) error
-	// GetRange fills dst from a position of the object or, for Tail, with its last bytes. It returns less than len(dst)
-	// only where the object has no more.
+	// GetRange fills dst from the given position of the object or, if position is Tail, with the object's last bytes. It
+	// returns fewer than len(dst) bytes only if the object has no more.
 	GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error)
-	// List yields the objects below a prefix, which is empty or ends in a slash, whose names are greater than after, in
-	// the byte order of their names. An error is the last thing yielded.
+	// List yields the objects under prefix whose names are greater than after, in byte order of their names. prefix must be
+	// empty or end in a slash. Nothing is yielded after an error.
 	List(ctx context.Context, prefix, after string) iter.Seq2[Object, error]
-	// Delete removes an object. A missing one is no error.
+	// Delete removes an object. It is not an error if the object does not exist.
 	Delete(ctx context.Context, name string) error
 }
 
@@ -59,8 +59,8 @@ func ListAll(ctx context.Context, s Store, prefix string) ([]Object, error) {
 	return all, nil
 }
 
-// Directories returns the names that follow a prefix up to the next slash. It takes one request for each, however much they hold.
-// S3's own list of prefixes is not used, since some servers keep emptied ones in it.
+// Directories returns the names that follow a prefix up to the next slash. It needs one request per directory, regardless of
+// the directory's size. It does not use S3's common prefixes, since some servers keep listing ones that have become empty.
 func Directories(ctx context.Context, s Store, prefix string) (dirs []string, err error) {
 	for after, more := "", true; more; {
 		more = false
@@ -78,7 +78,7 @@ func Directories(ctx context.Context, s Store, prefix string) (dirs []string, er
 	return dirs, nil
 }
 
-// Sub returns the part of a store below a directory, which has no slash at either end. Empty stands for all of it.
+// Sub returns the part of a store below dir, which has no slash at either end. An empty dir means the whole store.
 func Sub(s Store, dir string) Store {
 	if dir == "" {
 		return s
@@ -86,8 +86,8 @@ func Sub(s Store, dir string) Store {
 	return sub{s, dir + "/"}
 }
 
-// Versioned reports whether a store, or the one that Sub made it of, has answered an upload with a version. Such a bucket keeps
-// what is deleted.
+// Versioned reports whether the store, or the store underlying a Sub, answered its latest upload with a version ID. Such a
+// bucket keeps deleted objects.
 func Versioned(s Store) bool {
 	switch s := s.(type) {
 	case sub:

@@ -15,18 +15,19 @@ import (
 
 const (
 	connectTimeout = 10 * time.Second
-	// A request is given up when it has taken stallTimeout for the next progressBytes, in either direction. So a slow link only
-	// takes longer, and a server that trickles does not hold a request for days.
+	// A request is aborted if it takes stallTimeout to transfer the next progressBytes, in either direction. So a slow link
+	// merely takes longer, and a server that trickles data cannot hold a request for days.
 	stallTimeout  = 30 * time.Second
 	progressBytes = 16 << 10
-	// unsentBytesMax keeps the kernel from taking megabytes of an upload at once, whose slow way out would look like a stall.
+	// unsentBytesMax keeps the kernel from buffering megabytes of an upload at once, because draining them slowly would look
+	// like a stall.
 	unsentBytesMax  = 128 << 10
 	tcpNotSentLowat = 25 // TCP_NOTSENT_LOWAT
 	refusalBytesMax = 64 << 10
 )
 
-// transport carries the client library's requests. It ends those that stall, and lets only replies through that have the status
-// of a success. The library would take any 2xx for one, and makes up S3's error codes for replies that have none.
+// transport carries the client library's requests. It aborts those that stall, and passes on only replies with the expected
+// success status. The library would accept any 2xx, and invents S3 error codes for replies that have none.
 type transport struct {
 	connections *http.Transport
 }
@@ -53,12 +54,12 @@ func newTransport(o S3Options) (*transport, error) {
 
 func boundUnsentBytes(_, _ string, conn syscall.RawConn) error {
 	return conn.Control(func(fd uintptr) {
-		// Where a sandbox lacks the option, progress is only seen in larger steps.
+		// If a sandbox lacks the option, progress is just seen in larger steps.
 		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpNotSentLowat, unsentBytesMax)
 	})
 }
 
-// RoundTrip implements http.RoundTripper. A reply that is no success becomes a *refusal.
+// RoundTrip implements http.RoundTripper. An unsuccessful reply is returned as a *refusal error.
 func (t *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	reply, err := t.send(request)
 	if err != nil {
@@ -66,7 +67,7 @@ func (t *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	if !succeeded(request, reply.StatusCode) {
 		defer reply.Body.Close()
-		text, _ := io.ReadAll(io.LimitReader(reply.Body, refusalBytesMax)) // a part of it is no error of S3
+		text, _ := io.ReadAll(io.LimitReader(reply.Body, refusalBytesMax)) // A truncated body does not parse as an S3 error.
 		return nil, parseRefusal(reply, text)
 	}
 	if l, ok := request.Context().Value(listingKey{}).(*listing); ok && request.URL.Query().Has("list-type") {
@@ -107,7 +108,7 @@ func (t *transport) send(request *http.Request) (*http.Response, error) {
 	return reply, nil
 }
 
-// watchedBody reports each progressBytes that are read.
+// watchedBody calls progressed each time that another progressBytes have been read.
 type watchedBody struct {
 	body               io.ReadCloser
 	progressed, closed func()

@@ -35,7 +35,7 @@ func RealS3() string { return os.Getenv("MILLRACE_TEST_S3") }
 
 // Bucket is an empty store for the brokers of one test.
 type Bucket struct {
-	Store objstore.Store // what the URL names, without faults
+	Store objstore.Store // the store that URL names, without injected faults
 	URL   string
 	// Both are empty for a directory.
 	Endpoint, Credentials string
@@ -49,7 +49,8 @@ type Bucket struct {
 	requests []objstore.Request
 }
 
-// NewBucket returns a directory store or, with a real server, what NewS3 does. Use NewS3 for SetFault and Requests.
+// NewBucket returns a directory store or, if a real S3 server is configured, the result of NewS3. Tests that need SetFault or
+// Requests must call NewS3.
 func NewBucket(t testing.TB) *Bucket {
 	t.Helper()
 	if RealS3() != "" {
@@ -59,9 +60,9 @@ func NewBucket(t testing.TB) *Bucket {
 	return &Bucket{Store: objstore.Dir(dir), URL: "file://" + dir}
 }
 
-// NewS3 returns a bucket behind a proxy on loopback. Without a real server, a directory stands behind the proxy. With one, the
-// proxy also delays and refuses some requests and loses some replies, until Calm. Call it before starting the brokers, which
-// then end first.
+// NewS3 returns a bucket behind a proxy on loopback. Without a real server, the proxy is backed by a directory. With one, the
+// proxy also delays and refuses some requests and drops some replies, until Calm is called. Call NewS3 before starting the
+// brokers, so that cleanup stops them first.
 func NewS3(t testing.TB) *Bucket {
 	t.Helper()
 	b := &Bucket{prefix: "test/" + rand.Text(), Credentials: filepath.Join(t.TempDir(), "credentials"), noise: Chain(), fault: Chain()}
@@ -124,30 +125,30 @@ func (b *Bucket) SettingsMap(more ...string) map[string]string {
 	return all
 }
 
-// SetFault replaces the faults of the requests that begin from now on; without any, it ends them. ErrThrottled is answered
-// with 503, ErrDenied with 403, ErrMissing with 404, and any other error but that of Answer by closing the connection.
-// A fault's context ends when the client leaves, but the request can still be sent.
+// SetFault replaces the faults injected into future requests; with no arguments it removes them. ErrThrottled is answered with
+// 503, ErrDenied with 403 and ErrMissing with 404. Any other error, except that of Answer, closes the connection. A fault's
+// context is canceled when the client disconnects, but the request can still be sent.
 func (b *Bucket) SetFault(faults ...objstore.Interceptor) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.fault = Chain(faults...)
 }
 
-// Calm leaves only the faults of SetFault.
+// Calm turns off the random faults, leaving only those of SetFault.
 func (b *Bucket) Calm() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.noise = Chain()
 }
 
-// Requests returns those that have passed the faults so far, with names as in Store.
+// Requests returns the requests that have reached the store so far, with names relative to Store.
 func (b *Bucket) Requests() []objstore.Request {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.requests)
 }
 
-// Objects lists all that have a part in their names, such as "/topics/".
+// Objects lists the objects whose names contain part, such as "/topics/".
 func (b *Bucket) Objects(t testing.TB, part string) []objstore.Object {
 	t.Helper()
 	all, err := objstore.ListAll(context.Background(), b.Store, "")
@@ -157,7 +158,7 @@ func (b *Bucket) Objects(t testing.TB, part string) []objstore.Object {
 	return slices.DeleteFunc(all, func(o objstore.Object) bool { return !strings.Contains(o.Name, part) })
 }
 
-// ServeHTTP is the proxy.
+// ServeHTTP implements the proxy.
 func (b *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package objstoretest has object stores for tests, and faults to put before them.
+// Package objstoretest provides object stores for tests, and faults to inject into their requests.
 //
-// A fault is an objstore.Interceptor. It works inside a process by objstore.Intercept, and for brokers by Bucket.SetFault.
+// A fault is an objstore.Interceptor. Apply it with objstore.Intercept within a process, or with Bucket.SetFault for brokers.
 package objstoretest
 
 import (
@@ -18,7 +18,7 @@ func Fail(err error) objstore.Interceptor {
 	return func(context.Context, objstore.Request, func() error) error { return err }
 }
 
-// Answer has a gateway before a Bucket reply in its place. Inside a process it is an outage.
+// Answer simulates a gateway in front of a Bucket that sends its own reply. With objstore.Intercept, it acts as an outage.
 func Answer(status int, body string) objstore.Interceptor { return Fail(&answer{status, body}) }
 
 type answer struct {
@@ -29,10 +29,10 @@ type answer struct {
 func (a *answer) Error() string { return a.body }
 func (a *answer) Unwrap() error { return objstore.ErrUnavailable }
 
-// Down is an outage.
+// Down simulates an outage.
 func Down() objstore.Interceptor { return Fail(objstore.ErrUnavailable) }
 
-// Delay holds each request back.
+// Delay delays each request by d.
 func Delay(d time.Duration) objstore.Interceptor {
 	return func(ctx context.Context, _ objstore.Request, send func() error) error {
 		if !sleep.For(ctx, d) {

@@ -81,7 +81,7 @@ func (s dirServer) list(w http.ResponseWriter, r *http.Request) error {
 	return xml.NewEncoder(w).Encode(page)
 }
 
-// Refuse answers with an error of S3.
+// Refuse writes an S3 error response.
 func Refuse(w http.ResponseWriter, status int, code string) {
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
