@@ -184,5 +184,5 @@ func topicMQTT() *Definition {
 	return &Definition{Name: MQTTTopics, Type: List, Check: check, Valid: "FILTER,...",
 		Doc: "The MQTT topic filters whose messages are stored in this topic instead of the topic mqtt. " +
 			"If several topics match, the most specific filter wins. Every record of this topic is also delivered to MQTT " +
-			"subscribers, with its key as the MQTT topic name."}
+			"subscribers, under the name in its mqtt.topic header or else its key."}
 }

@@ -94,7 +94,8 @@ func listenerLogins() []*Definition {
 				"overriding a stored user of that name. Login modules are built in, so everything else in the value is ignored."},
 		{Name: "sasl.server.callback.handler.class", Type: Class, Null: true, Standing: NoMeaning, Importance: Low,
 			Check: handler, Valid: handlerValid,
-			Doc: "Tokens are always validated, and other classes cannot be loaded. Accepted, and changes nothing."},
+			Doc: "The Java class that validates OAUTHBEARER tokens. Accepted, and changes nothing: " +
+				"token validation is built in, and other classes cannot be loaded."},
 	}
 	for _, d := range list {
 		d.PerListener = true

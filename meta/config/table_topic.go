@@ -166,7 +166,7 @@ func topicRetention() []*Definition {
 		checked(&Definition{Name: "cleanup.policy", Type: List, Default: "delete", Synonyms: same("log.cleanup.policy"),
 			Doc: "What happens to old segments: 'delete' removes them according to retention.ms and retention.bytes, and " +
 				"'compact' keeps the last record of each key. List both to do both, or neither to keep everything. " +
-				"With 'compact', new records without a key are refused and existing ones are dropped."},
+				"With 'compact', a record without a key is refused, and any written earlier is dropped."},
 			checkCleanupPolicy, "[compact, delete]"),
 		checked(&Definition{Name: "retention.ms", Type: Long, Default: "604800000",
 			Synonyms: []Synonym{

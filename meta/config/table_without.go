@@ -13,7 +13,8 @@ func brokerWithoutEffect() []*Definition {
 		list = append(list, definitionsOf(NoMeaning, doc+" Accepted, and changes nothing.", "", rows)...)
 	}
 	refuse := func(doc, reason, rows string) {
-		list = append(list, definitionsOf(Refused, doc+" Only the default is accepted: "+reason+".", reason, rows)...)
+		doc += " Only the default is accepted, because " + strings.TrimSuffix(reason, ": leave it out") + "."
+		list = append(list, definitionsOf(Refused, doc, reason, rows)...)
 	}
 	refuse("Configures Kerberos, the broker as a SASL client, or Java's token handling.",
 		"Kerberos is not supported, brokers do not log in by SASL, and token validation is built in: leave it out", rowsOfSASL)
@@ -24,8 +25,8 @@ func brokerWithoutEffect() []*Definition {
 	accept("Configures delegation tokens, which are not supported.", rowsOfTokens)
 	refuse("Names a Java class or provider to load.",
 		"Java classes cannot be loaded: leave it out", rowsOfClasses)
-	refuse("The providers that resolve ${PROVIDER:PATH:KEY}. In the static settings, Kafka's file, directory and environment "+
-		"providers work.",
+	refuse("The providers that resolve ${PROVIDER:PATH:KEY}. "+
+		"In the static settings, Kafka's file, directory and environment providers work.",
 		"dynamic configs cannot use providers", rowsOfProviders)
 	accept("Names a Java class that reports on the broker. millrace serves its metrics at millrace.admin.listen.", rowsOfReporters)
 	accept("Names the directory of the metadata log. millrace keeps the cluster state in one of log.dirs.", rowsOfMetaDirectory)
