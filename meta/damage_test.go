@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A table of the store that was overwritten ended the process with a panic of a goroutine of Pebble's. Damage
-// in any place of it ends Open with an error, or goes unnoticed where nothing reads it any more.
+// An overwritten Pebble table must not crash the process with a panic in one of Pebble's goroutines. Damage at any position
+// either makes Open fail, or goes unnoticed because nothing reads that part any more.
 func TestDamagedTableIsAnErrorNotAPanic(t *testing.T) {
 	options := func(dir string) Options {
 		return Options{Dir: dir, NodeID: 1, Machines: map[uint8]Machine{1: &counter{}}, Logger: slog.New(slog.DiscardHandler)}
@@ -60,8 +60,8 @@ func TestDamagedTableIsAnErrorNotAPanic(t *testing.T) {
 	}
 }
 
-// A stop wrote its copy beside the cluster state of another cluster, whose directory had been put into the place of its own.
-// The next start there found that changes were gone, and a repair would have taken the copy.
+// If a node's directory is replaced by that of another cluster, its shutdown must not write its state copy there. The next
+// startup would otherwise report lost changes, and a repair would use the wrong copy.
 func TestStopWritesNoCopyIntoAnotherCluster(t *testing.T) {
 	root := t.TempDir()
 	at := func(dir string) Options {
@@ -93,7 +93,7 @@ func TestStopWritesNoCopyIntoAnotherCluster(t *testing.T) {
 	if err := again.Close(); err != nil {
 		t.Error(err)
 	}
-	// Nor does one that is there already end the start.
+	// Nor does a foreign copy that already exists prevent startup.
 	if err := os.Rename(filepath.Join(root, "aside", "meta"+copySuffix), filepath.Join(root, "data", "meta"+copySuffix)); err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,8 @@ func TestCommandsApplyOnceUnderFaults(t *testing.T) {
 				acked.Store(v, true)
 				progress.Add(1)
 				short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
-				if n := g.hosts[rand.IntN(4)].n(); !bytes.Equal(result, number(v)) || n.Barrier(short) == nil && !bytes.Contains(stateOf(n), result) {
+				if n := g.hosts[rand.IntN(4)].n(); !bytes.Equal(result, number(v)) ||
+					n.Barrier(short) == nil && !bytes.Contains(stateOf(n), result) {
 					t.Errorf("command %x has the result %x, or is missing after a barrier", v, result)
 				}
 				cancel()
@@ -89,7 +90,7 @@ func TestOverwrittenSuffixStaysGoneAfterARestart(t *testing.T) {
 	}
 }
 
-// No tick ever comes by itself here, so neither the election nor the news of a commit can rest on one.
+// The clock never ticks here, so neither the election nor the propagation of a commit can depend on a tick.
 func TestDeadLeaderIsReplacedWithoutATick(t *testing.T) {
 	for _, behind := range []bool{false, true} {
 		g := startGroup(t, 3, ClusterOptions{})

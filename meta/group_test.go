@@ -58,7 +58,7 @@ type group struct {
 	flights sync.WaitGroup
 }
 
-// host is the place of one member, across restarts.
+// host is the machine that one member runs on. It survives restarts.
 type host struct {
 	g                       *group
 	enrolled                Enrollment
@@ -221,7 +221,7 @@ func (h *host) start() {
 	h.cut.Store(false)
 }
 
-// crash cuts the power: only what was fsynced is certain to stay.
+// crash simulates a power failure, which only fsynced data is certain to survive.
 func (h *host) crash() {
 	h.cut.Store(true)
 	h.n().fence.Freeze(errors.New("power cut"))

@@ -14,8 +14,8 @@ import (
 	"millrace/meta/cluster"
 )
 
-// Cluster state through the group: what proposers were told is the image after a restart, whether it comes
-// from the log or from a snapshot.
+// The cluster state that proposers saw acknowledged is the image after a restart, whether it is restored from the log or from a
+// snapshot.
 func TestClusterStateSurvivesRestarts(t *testing.T) {
 	for _, snapshotEntries := range []int{1_000_000, 7} {
 		fs := vfs.NewMem()

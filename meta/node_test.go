@@ -137,7 +137,8 @@ func TestRefusesAnotherIdentity(t *testing.T) {
 	}
 	o.NodeID = 2
 	_, err := Open(t.Context(), o)
-	if !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), "belongs to node 1 of cluster "+clusterID+", not to node 2; start with node.id=1") {
+	if !errors.Is(err, ErrIdentity) ||
+		!strings.Contains(err.Error(), "belongs to node 1 of cluster "+clusterID+", not to node 2; start with node.id=1") {
 		t.Errorf("another node id: %v", err)
 	}
 	o.NodeID, o.ClusterID = 1, "AAAAAAAAAAAAAAAAAAAAAA"
@@ -222,7 +223,7 @@ func waitFor(t *testing.T, condition func() bool) {
 	}
 }
 
-// A write or sync of the log that fails ends the node with an error for everyone, and is not tried again.
+// A failed write or fsync of the log fails the node with an error for every caller, and is not retried.
 func TestFailedSyncStopsProposals(t *testing.T) {
 	var broken, syncs atomic.Int64
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -239,7 +240,8 @@ func TestFailedSyncStopsProposals(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 16 {
 		wg.Go(func() {
-			if _, err := n.Propose(context.Background(), 1, number(1)); !errors.Is(err, ErrFailed) || !strings.Contains(err.Error(), "disk is gone") {
+			if _, err := n.Propose(context.Background(), 1, number(1)); !errors.Is(err, ErrFailed) ||
+				!strings.Contains(err.Error(), "disk is gone") {
 				t.Errorf("propose on a broken disk: %v", err)
 			}
 		})
@@ -264,8 +266,8 @@ func TestFailedSyncStopsProposals(t *testing.T) {
 	}
 }
 
-// TestRemovedDirectory: nothing is answered whose log is not where the next start looks, and what was answered before can be
-// had again.
+// TestRemovedDirectory checks that no proposal is acknowledged once the directory is gone, and that those acknowledged earlier
+// can be recovered.
 func TestRemovedDirectory(t *testing.T) {
 	for name, remove := range map[string]func(dir string) error{
 		"directory": os.RemoveAll,
@@ -305,8 +307,8 @@ func TestRemovedDirectory(t *testing.T) {
 	}
 }
 
-// The copy of a new directory had nothing before its first clean stop. Repaired from it after a kill the directory was
-// refused as that of a new broker with shards of an old one.
+// The state copy of a new directory must not stay empty until the first clean stop. A directory repaired from it after a kill
+// would be refused as a new broker that has the shards of an old one.
 func TestCopyOfNewDirectory(t *testing.T) {
 	o := testOptions(vfs.NewMem(), &counter{})
 	n := mustOpen(t, o)
@@ -358,8 +360,8 @@ func TestOpenReturnsEveryFault(t *testing.T) {
 	}
 }
 
-// Whatever write fails while commands are taken, nobody waits for ever, and what was answered is there
-// after a power cut and a new start.
+// Whichever write fails while commands are being proposed, no caller waits forever, and acknowledged commands survive a power
+// failure and a restart.
 func TestEveryFaultKeepsWhatWasAnswered(t *testing.T) {
 	for n := int64(1); ; n += 2 {
 		fs := vfs.NewCrashableMem()
@@ -405,7 +407,8 @@ func TestEveryFaultKeepsWhatWasAnswered(t *testing.T) {
 
 func TestUnknownCommandStopsTheNode(t *testing.T) {
 	n := mustOpen(t, testOptions(vfs.NewMem(), &counter{}))
-	if _, err := n.Propose(t.Context(), 1, []byte("x")); !errors.Is(err, ErrFailed) || !strings.Contains(err.Error(), "command of 1 bytes") {
+	if _, err := n.Propose(t.Context(), 1, []byte("x")); !errors.Is(err, ErrFailed) ||
+		!strings.Contains(err.Error(), "command of 1 bytes") {
 		t.Errorf("unknown command: %v", err)
 	}
 	if err := n.Close(); err != nil {
@@ -419,7 +422,7 @@ func TestProposeHonoursItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cause := errors.New("enough")
 	cancel(cause)
-	// The queue may take it or not; either way the caller is released.
+	// Whether or not the queue accepts it, the caller is released.
 	if _, err := n.Propose(ctx, 1, number(1)); err != nil && !errors.Is(err, cause) {
 		t.Error(err)
 	}
@@ -431,7 +434,7 @@ func TestProposeHonoursItsContext(t *testing.T) {
 	}
 }
 
-// SIGKILL in the middle: what the child printed as answered is there.
+// After a SIGKILL, every command that the child reported as acknowledged is present.
 func TestSurvivesKill(t *testing.T) {
 	if dir := os.Getenv("MILLRACE_TEST_META_KILL_DIR"); dir != "" {
 		o := testOptions(vfs.Default, &counter{})

@@ -75,7 +75,7 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	case err == nil && (saved == nil || read.found >= saved.index):
 		r.From, saved = fmt.Sprintf("what can be read of it, up to change %d", read.found), nil
 	case saved != nil:
-		r.From = fmt.Sprintf("%s, which has it up to change %d", o.Dir+copySuffix, saved.index)
+		r.From = fmt.Sprintf("%s, which has the state up to change %d", o.Dir+copySuffix, saved.index)
 		if promised > saved.index {
 			r.From += fmt.Sprintf("; changes %d to %d were acknowledged and are lost", saved.index+1, promised)
 		}

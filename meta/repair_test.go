@@ -42,14 +42,14 @@ func replace(t *testing.T, fs vfs.FS, path string, b []byte) {
 	t.Helper()
 	f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
 	if err == nil {
-		_, err = f.Write(bytes.Clone(b)) // which may be written over: built with invariants the file system does so
+		_, err = f.Write(bytes.Clone(b)) // With the invariants tag, the file system overwrites the slice.
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// newestLog returns the write-ahead log that is written.
+// newestLog returns the write-ahead log that is currently being written.
 func newestLog(t *testing.T, fs vfs.FS) string {
 	t.Helper()
 	names, err := fs.List("meta")
@@ -65,8 +65,8 @@ func newestLog(t *testing.T, fs vfs.FS) string {
 	return "meta/" + newest
 }
 
-// A write-ahead log that was damaged or removed took the last acknowledged changes back without a word. The start is
-// refused, the log stays as it is, and after a repair the node starts with what there is.
+// A damaged or removed write-ahead log must not silently lose acknowledged changes. Startup is refused and the log is left
+// untouched; after a repair, the node starts with what remains.
 func TestLostChangesAreRefused(t *testing.T) {
 	live := vfs.NewMem()
 	n := mustOpen(t, testOptions(live, &counter{}))
@@ -83,7 +83,7 @@ func TestLostChangesAreRefused(t *testing.T) {
 		fs := clone(t, left)
 		path := newestLog(t, fs)
 		harm(fs, path, contentOf(t, fs, path))
-		for range 2 { // the first refusal must not make the second start go well
+		for range 2 { // The first refusal must not make the second startup succeed.
 			_, err := Open(t.Context(), testOptions(fs, &counter{}))
 			if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "inspect --repair") {
 				t.Fatalf("%s: %v", what, err)
@@ -110,7 +110,7 @@ func TestLostChangesAreRefused(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for want, left := range map[uint64]vfs.FS{0: killed, 10: stopped} { // a stop leaves a copy of all
+	for want, left := range map[uint64]vfs.FS{0: killed, 10: stopped} { // A clean stop leaves a complete copy.
 		f("removed", left, want, func(fs vfs.FS, path string, _ []byte) { fs.Remove(path) })
 		f("emptied", left, want, func(fs vfs.FS, path string, log []byte) { replace(t, fs, path, nil) })
 		f("cut", left, want, func(fs vfs.FS, path string, log []byte) { replace(t, fs, path, log[:len(log)*2/3]) })
@@ -124,7 +124,7 @@ func TestLostChangesAreRefused(t *testing.T) {
 	}
 }
 
-// What a crash tore of a write that nobody was answered for is cut off without a word.
+// A torn write that was never acknowledged is truncated silently.
 func TestTornWriteIsCutOff(t *testing.T) {
 	live := vfs.NewMem()
 	n := mustOpen(t, testOptions(live, &counter{}))
@@ -152,7 +152,7 @@ func TestTornWriteIsCutOff(t *testing.T) {
 	}
 }
 
-// The settings that Pebble notes are of no use after damage, and no reason to go back to an older copy.
+// A damaged Pebble OPTIONS file is discarded, and is no reason to fall back to an older copy.
 func TestRepairWithoutSettings(t *testing.T) {
 	live := vfs.NewMem()
 	n := mustOpen(t, testOptions(live, &counter{}))
@@ -161,7 +161,7 @@ func TestRepairWithoutSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	n = mustOpen(t, testOptions(live, &counter{}))
-	mustPropose(t, n, 1) // of which the copy of the stop knows nothing
+	mustPropose(t, n, 1) // This is newer than the copy written at the stop.
 	fs := clone(t, live)
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
@@ -175,7 +175,7 @@ func TestRepairWithoutSettings(t *testing.T) {
 	if _, err := Open(t.Context(), testOptions(fs, &counter{})); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("opened: %v", err)
 	}
-	fs = clone(t, fs) // what failed stays locked
+	fs = clone(t, fs) // The failed node keeps its directory locked.
 	if _, err := RepairDir(t.Context(), testOptions(fs, &counter{}), true); err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +207,7 @@ func TestLaterFormatIsRefused(t *testing.T) {
 	}
 }
 
-// A directory without its copy is not repaired where nothing can be read of it, nor is one that is in use.
+// Repair refuses an unreadable directory that has no copy, and a directory that is in use.
 func TestRepairRefuses(t *testing.T) {
 	fs := vfs.NewMem()
 	n := mustOpen(t, testOptions(fs, &counter{}))
@@ -224,7 +224,8 @@ func TestRepairRefuses(t *testing.T) {
 		}
 	}
 	fs.Remove("meta" + copySuffix)
-	if _, err := RepairDir(t.Context(), testOptions(fs, &counter{}), true); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "backup") {
+	if _, err := RepairDir(t.Context(), testOptions(fs, &counter{}), true); !errors.Is(err, ErrDamaged) ||
+		!strings.Contains(err.Error(), "backup") {
 		t.Errorf("without a copy: %v", err)
 	}
 	if r, err := RepairDir(t.Context(), testOptions(vfs.NewMem(), &counter{}), true); err != nil || r.Damage != nil {
@@ -232,8 +233,8 @@ func TestRepairRefuses(t *testing.T) {
 	}
 }
 
-// A repair took the copy beside a damaged directory as it was: also that of another cluster and one that a start refuses,
-// and did not say what an old one lacks. Where no log was left it made an empty state.
+// A repair must validate the copy: it refuses one from another cluster and one that startup would refuse, and reports what an
+// old one lacks. It must not create an empty state if no log is left.
 func TestRepairLooksAtTheCopy(t *testing.T) {
 	live := vfs.NewMem()
 	n := mustOpen(t, testOptions(live, &counter{}))
@@ -282,7 +283,7 @@ func TestRepairLooksAtTheCopy(t *testing.T) {
 	})
 }
 
-// A flush that failed was tried again without end, which kept a processor busy until the broker was stopped.
+// A failed flush must not be retried endlessly, which would keep a CPU busy until the broker stops.
 func TestFailedFlushIsNotTriedForEver(t *testing.T) {
 	var broken atomic.Bool
 	var tries atomic.Int64

@@ -9,8 +9,8 @@ import (
 	"millrace/diskio/disktest"
 )
 
-// A disk that was full, or could not be written, for a moment ended the node until a restart. What is on its way waits,
-// nothing more is taken, and it goes on by itself.
+// A disk that is briefly full or unwritable must not fail the node. Accepted proposals wait, new ones are refused, and the node
+// resumes by itself.
 func TestNodeWaitsForRoom(t *testing.T) {
 	disk := disktest.New(1)
 	c := &counter{}

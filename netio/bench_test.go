@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processorSeconds returns the user and system time of the process.
+// processorSeconds returns the user and system CPU time of the process.
 func processorSeconds(b testing.TB) float64 {
 	var u unix.Rusage
 	must(b, unix.Getrusage(unix.RUSAGE_SELF, &u))

@@ -96,7 +96,7 @@ func testConnCloseInsideOnFrame(t *testing.T, w protocol) {
 	balanced(t, s)
 }
 
-// Exchanges that are open when the connection goes are finished to no effect.
+// Finishing an exchange after its connection has closed has no effect.
 func TestFinishAfterClose(t *testing.T) { overBoth(t, testFinishAfterClose) }
 
 func testFinishAfterClose(t *testing.T, w protocol) {
@@ -233,7 +233,7 @@ func testInflightBytesStayBounded(t *testing.T, w protocol) {
 			}
 		})
 	}
-	// Nothing is answered: it has to come to rest. No socket can have sent all, which is more than fits.
+	// Nothing is answered, so the server must stop reading. No socket can have sent everything, since that exceeds the budget.
 	eventually(t, "all wait", func() bool { return s.metrics.ConnectionsWaiting.Load() == sockets })
 	if k.n.Load() < inflightMax/frameBytes/2 {
 		t.Fatalf("only %d frames admitted", k.n.Load())
@@ -254,8 +254,8 @@ func testInflightBytesStayBounded(t *testing.T, w protocol) {
 	balanced(t, s)
 }
 
-// Frames that are half received must not lock each other out for ever: together they want more than the
-// budget has, and nothing is open that could give bytes back.
+// Partial frames must not deadlock each other, even if together they need more than the budget and no open exchange can release
+// bytes.
 func TestHalfReceivedFramesDoNotDeadlock(t *testing.T) {
 	overBoth(t, testHalfReceivedFramesDoNotDeadlock)
 }
@@ -421,7 +421,7 @@ func testSlowReaderIsReset(t *testing.T, w protocol) {
 	balanced(t, s)
 }
 
-// A reader that takes something now and then is not cut.
+// A peer that reads a little now and then is not disconnected.
 func TestTakingBytesIsProgress(t *testing.T) { overBoth(t, testTakingBytesIsProgress) }
 
 func testTakingBytesIsProgress(t *testing.T, w protocol) {
@@ -431,7 +431,7 @@ func testTakingBytesIsProgress(t *testing.T, w protocol) {
 	}}})
 	c := dial(t, s)
 	send(t, c, w.appendFrame(nil, []byte("x")))
-	// To take it all lasts twice as long as the timeout.
+	// Reading everything takes twice as long as the timeout.
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	buffer := make([]byte, 128<<10)
@@ -479,7 +479,7 @@ func testL01IdleIsClosedThoughBytesTrickle(t *testing.T, w protocol) {
 	balanced(t, s)
 }
 
-// M11: who waits for an answer is not idle.
+// M11: a connection that is waiting for a reply is not idle.
 func TestWaitingForAnAnswerIsNotIdle(t *testing.T) { overBoth(t, testWaitingForAnAnswerIsNotIdle) }
 
 func testWaitingForAnAnswerIsNotIdle(t *testing.T, w protocol) {

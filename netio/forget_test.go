@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// TestForgottenFramesAreNotInFlight: what waits long holds neither its frame nor a place among the bytes in flight.
+// TestForgottenFramesAreNotInFlight checks that after Forget, an exchange holds neither its frame nor any of the budget.
 func TestForgottenFramesAreNotInFlight(t *testing.T) {
 	waiting := make(chan *Exchange, 1)
 	s := start(t, Options{Handler: &handler{onFrame: func(x *Exchange) {

@@ -107,7 +107,7 @@ func TestFrameThatNeverFitsIsRefused(t *testing.T) {
 	}
 }
 
-// The answers that were due before a bad length still go out.
+// Replies that were pending before an invalid length are still sent.
 func TestBadLengthAfterGoodRequest(t *testing.T) {
 	s := start(t, Options{})
 	c := dial(t, s)

@@ -12,7 +12,7 @@ func (h *handler) OnHalfClose(c *Conn) {
 	}
 }
 
-// The end of what a peer sends is never read where a request closes the connection in its turn.
+// If a request closes the connection when its turn comes, the peer's EOF is never read.
 func TestHandlerLearnsOfAHalfCloseThatIsNotRead(t *testing.T) {
 	overBoth(t, testHandlerLearnsOfAHalfCloseThatIsNotRead)
 }

@@ -124,7 +124,7 @@ func balanced(t testing.TB, s *Server) {
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(2 * time.Minute)
-	tick := time.NewTicker(200 * time.Microsecond) // a busy loop would take the processor from the server
+	tick := time.NewTicker(200 * time.Microsecond) // A busy loop would take the CPU from the server.
 	defer tick.Stop()
 	for !ok() {
 		select {

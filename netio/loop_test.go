@@ -76,8 +76,8 @@ func TestPostDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// TestYield has a task make a goroutine ready that posts what is to follow. After Yield it has run when the loop comes
-// to its tasks, so that its post needs no wake: each round takes the test's and the loop's own.
+// TestYield runs a task that wakes a goroutine, which posts the next task. After Yield, that goroutine has run by the time the
+// loop takes its tasks, so its Post needs no wake-up: each round costs only the test's and the loop's own.
 func TestYield(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	l := start(t, Options{Loops: 1}).Loops()[0]
@@ -106,7 +106,7 @@ func TestYield(t *testing.T) {
 	}
 	_, err = unix.Read(l.wakeFD, wakes[:])
 	must(t, err)
-	// The scheduler may take the loop's goroutine away at any time, yet not often.
+	// The scheduler may preempt the loop at any time, but rarely does.
 	if n := binary.NativeEndian.Uint64(wakes[:]); n > 2*rounds+5 {
 		t.Errorf("%d wakes in %d rounds", n, rounds)
 	}

@@ -13,8 +13,8 @@ func onLoop(s *Server, f func()) {
 	<-done
 }
 
-// TestMute: what a muted connection sends waits in the kernel, but for a frame that has begun; answers go out, and other
-// connections are served.
+// TestMute checks that a muted connection's input stays in the kernel, except for a partial frame, while its replies are sent
+// and other connections are served.
 func TestMute(t *testing.T) {
 	var muted *Conn
 	frames := 0
@@ -66,7 +66,7 @@ func TestMute(t *testing.T) {
 	eventually(t, "nobody muted", func() bool { return s.metrics.ConnectionsMuted.Load() == 0 })
 }
 
-// TestMutedPeersMayLeave: a muted connection goes when its peer does.
+// TestMutedPeersMayLeave checks that a muted connection is closed when its peer closes.
 func TestMutedPeersMayLeave(t *testing.T) {
 	s := start(t, Options{Loops: 1, Handler: &handler{onOpen: func(c *Conn) { c.Mute(time.Hour) }}})
 	c := dial(t, s)
@@ -80,7 +80,8 @@ func TestMutedPeersMayLeave(t *testing.T) {
 	eventually(t, "nobody muted", func() bool { return s.metrics.ConnectionsMuted.Load() == 0 })
 }
 
-// TestRatesOfAddresses: what comes too fast from an address is held, then closed; others are not held up.
+// TestRatesOfAddresses checks that connections over an address's rate are delayed and then refused, without delaying other
+// addresses.
 func TestRatesOfAddresses(t *testing.T) {
 	s := start(t, Options{Loops: 1})
 	s.LimitAddresses(1000, map[netip.Addr]int{netip.MustParseAddr("127.0.0.1"): 2})

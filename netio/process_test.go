@@ -103,7 +103,7 @@ func rssAnon(t testing.TB) int64 {
 	return kib << 10
 }
 
-// threadClock locks the loop to its thread and returns the processor seconds of that thread.
+// threadClock locks the loop to its thread and returns that thread's CPU seconds.
 func threadClock(t testing.TB, l *Loop) func() float64 {
 	var id int
 	done := make(chan struct{})

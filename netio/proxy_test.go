@@ -40,7 +40,8 @@ func TestParseProxyHeader(t *testing.T) {
 	valid("PROXY UNKNOWN ::1 ::1 1 1\r\n", "")
 	valid(v2Header(0x21, 0x11, v2Body), "192.0.2.1:1000")
 	valid(v2Header(0x21, 0x11, v2Body+"\x04\x00\x02\x00\x00"), "192.0.2.1:1000")
-	valid(v2Header(0x21, 0x21, string(netip.MustParseAddr("2001:db8::1").AsSlice())+strings.Repeat("\x00", 17)+"\x07\x00\x01"), "[2001:db8::1]:7")
+	valid(v2Header(0x21, 0x21, string(netip.MustParseAddr("2001:db8::1").AsSlice())+strings.Repeat("\x00", 17)+"\x07\x00\x01"),
+		"[2001:db8::1]:7")
 	valid(v2Header(0x20, 0x00, ""), "")
 	valid(v2Header(0x20, 0x11, v2Body), "")
 	valid(v2Header(0x21, 0x31, strings.Repeat("\x00", 216)), "")
@@ -56,9 +57,11 @@ func TestParseProxyHeader(t *testing.T) {
 	invalid(errProxyMissing, "\x00", "PROXI", "GET / HTTP/1.1\r\n", "\r\n\r\nx")
 	invalid(errProxyOversized, "PROXY "+strings.Repeat("x", 101), v2Header(0x21, 0x11, strings.Repeat("x", 5000))[:16])
 	invalid(errProxyMalformed, "PROXY \n", "PROXY \r\n", "PROXY UNKNOWN\n", "PROXY UDP4 192.0.2.1 192.0.2.2 1 1\r\n",
-		"PROXY TCP4 ::1 ::1 1 1\r\n", "PROXY TCP4 [::1] [::1] 1 1\r\n", "PROXY TCP6 192.0.2.1 192.0.2.2 1 1\r\n", "PROXY TCP6 fe80::1%x ::1 1 1\r\n",
+		"PROXY TCP4 ::1 ::1 1 1\r\n", "PROXY TCP4 [::1] [::1] 1 1\r\n",
+		"PROXY TCP6 192.0.2.1 192.0.2.2 1 1\r\n", "PROXY TCP6 fe80::1%x ::1 1 1\r\n",
 		"PROXY TCP4 192.0.2.1 x 1 1\r\n", "PROXY TCP4 192.0.2.1 192.0.2.2 65536 1\r\n", "PROXY TCP4 192.0.2.1 192.0.2.2 1\r\n",
-		v2Header(0x11, 0x11, v2Body), v2Header(0x22, 0x11, v2Body), v2Header(0x21, 0x12, v2Body), v2Header(0x21, 0x21, v2Body), v2Header(0x21, 0x11, v2Body[:11]))
+		v2Header(0x11, 0x11, v2Body), v2Header(0x22, 0x11, v2Body), v2Header(0x21, 0x12, v2Body),
+		v2Header(0x21, 0x21, v2Body), v2Header(0x21, 0x11, v2Body[:11]))
 }
 
 func FuzzProxyHeader(f *testing.F) {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestConnectionRate: what comes faster than its listener may waits and is served, other listeners are not held up, and
-// the rate can be changed while the server runs.
+// TestConnectionRate checks that connections over a listener's rate wait and are then served, that other listeners are not
+// delayed, and that the rate can be changed while the server runs.
 func TestConnectionRate(t *testing.T) {
 	s := start(t, Options{Listeners: []Listener{{Name: "FREE", Address: "127.0.0.1:0"}, {Name: "SLOW", Address: "127.0.0.1:0"}}})
 	served := func(listener, connections int) {
@@ -57,7 +57,7 @@ func TestConnectionRate(t *testing.T) {
 	}
 	holds(true)
 	limit(0, nil)
-	served(1, 1) // what was held goes on first
+	served(1, 1) // The delayed connection is served first.
 	holds(false)
 	served(0, 50)
 	served(1, 50)
@@ -86,10 +86,10 @@ func TestBucket(t *testing.T) {
 	f(0, 500*time.Millisecond)
 	f(250*time.Millisecond, 250*time.Millisecond)
 	f(250*time.Millisecond, 0)
-	f(time.Hour, 0) // no more than two gather
+	f(time.Hour, 0) // The burst is capped at two.
 	f(0, 0)
 	f(0, 500*time.Millisecond)
-	b.set(now, 10) // does not let through at once
+	b.set(now, 10) // Changing the rate does not refill the bucket.
 	f(0, 100*time.Millisecond)
 	b.set(now, 0)
 	f(0, 0)

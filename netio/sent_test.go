@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestBegan: an exchange knows when the first bytes of its frame came.
+// TestBegan checks that an exchange records when the first bytes of its frame arrived.
 func TestBegan(t *testing.T) {
 	type times struct{ began, received time.Time }
 	seen := make(chan times, 1)
@@ -38,7 +38,8 @@ func TestBegan(t *testing.T) {
 		middle := part(frame[:first])
 		part(frame[first:])
 		if got := <-seen; got.began.Before(before) || got.began.After(middle) || got.received.Before(middle) {
-			t.Errorf("%d of %d bytes: began %v, received %v after the first part", first, size, got.began.Sub(middle), got.received.Sub(middle))
+			t.Errorf("%d of %d bytes: began %v, received %v after the first part",
+				first, size, got.began.Sub(middle), got.received.Sub(middle))
 		}
 	}
 	f(100, 2) // not even a length
@@ -50,7 +51,7 @@ func TestBegan(t *testing.T) {
 	}
 }
 
-// TestLittleIsSentToWhoDoesNotRead: the kernel takes what the peer has room for, and little more.
+// TestLittleIsSentToWhoDoesNotRead checks that the kernel accepts little more than the peer has room for.
 func TestLittleIsSentToWhoDoesNotRead(t *testing.T) {
 	const size, most = 8 << 20, 2 << 20 // the peer's kernel has room for 64 KiB to some hundred
 	s := start(t, Options{Loops: 1, Handler: &handler{onFrame: func(x *Exchange) { x.Reply(reply(x, make([]byte, size))) }}})
@@ -70,7 +71,7 @@ func TestLittleIsSentToWhoDoesNotRead(t *testing.T) {
 	}
 }
 
-// TestOnSent: the handler is told of answers that a peer took slowly or never, and of those that it asked for.
+// TestOnSent checks that OnSent is called for replies that a peer read slowly or never, and for those with Tell set.
 func TestOnSent(t *testing.T) {
 	const large = 64 << 20
 	var told, closed atomic.Int64

@@ -64,8 +64,10 @@ func TestStopGivesUpAfterDrainTimeout(t *testing.T) {
 func TestSeveralListenersAndFamilies(t *testing.T) {
 	names := make(chan string, 1)
 	s := start(t, Options{
-		Listeners: []Listener{{Name: "INTERNAL", Address: "localhost:0"}, {Name: "EXTERNAL", Address: "[::1]:0"}, {Name: "ANY", Address: ":0"}},
-		Handler:   &handler{onOpen: func(c *Conn) { names <- c.Listener() + " " + c.RemoteAddress() }},
+		Listeners: []Listener{
+			{Name: "INTERNAL", Address: "localhost:0"}, {Name: "EXTERNAL", Address: "[::1]:0"}, {Name: "ANY", Address: ":0"},
+		},
+		Handler: &handler{onOpen: func(c *Conn) { names <- c.Listener() + " " + c.RemoteAddress() }},
 	})
 	for i, n := range s.options.Listeners {
 		c, err := net.Dial("tcp", s.Addresses()[i])
@@ -142,8 +144,8 @@ func TestConnectionLimits(t *testing.T) {
 	}
 }
 
-// Without descriptors accepting pauses instead of spinning, what is open is served, and accepting goes
-// on when descriptors are free. The limit is lowered in a process of its own.
+// When file descriptors run out, accepting pauses instead of spinning, open connections are still served, and accepting resumes
+// once descriptors are free. The limit is lowered in a separate process.
 func TestK17AcceptWithoutDescriptors(t *testing.T) {
 	if os.Getenv("NETIO_FEW_DESCRIPTORS") == "" {
 		runSelf(t, "NETIO_FEW_DESCRIPTORS=1")

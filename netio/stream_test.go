@@ -35,7 +35,8 @@ func (n *numbering) reply(x *Exchange) {
 	n.pool = x.Conn.loop.server.options.Pool
 	b := n.pool.Get(6)
 	b.B = append(binary.BigEndian.AppendUint32(b.B, 2+2*holeBytes), "ab"...)
-	b.Splices = append(b.Splices, perf.Splice{At: 5, Piece: perf.Piece{To: holeBytes}}, perf.Splice{At: 6, Piece: perf.Piece{To: holeBytes}})
+	b.Splices = append(b.Splices,
+		perf.Splice{At: 5, Piece: perf.Piece{To: holeBytes}}, perf.Splice{At: 6, Piece: perf.Piece{To: holeBytes}})
 	x.SetStream(n)
 	x.Reply(b)
 }

@@ -18,7 +18,7 @@ import (
 
 const tlsClientsVariable = "MILLRACE_TEST_TLS_CLIENTS"
 
-// TestTLSClientsProcess is the clients of BenchmarkTLSConnection, in a process of their own so that they are not measured.
+// TestTLSClientsProcess runs the clients of BenchmarkTLSConnection in a separate process, so that they are not measured.
 func TestTLSClientsProcess(t *testing.T) {
 	var address string
 	var count, size int

@@ -14,7 +14,8 @@ import (
 	"millrace/perf"
 )
 
-const upgradeRequest = "GET /x HTTP/1.1\r\nHost: h\r\nConnection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\nSec-WebSocket-Version: 13\r\n" +
+const upgradeRequest = "GET /x HTTP/1.1\r\nHost: h\r\nConnection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\n" +
+	"Sec-WebSocket-Version: 13\r\n" +
 	"Sec-WebSocket-Protocol: other, echo\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
 
 func TestWebSocketStreamsSurviveCutsAndBackpressure(t *testing.T) {

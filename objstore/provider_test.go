@@ -30,7 +30,9 @@ func TestOnlyInstanceLeadsToAMetadataService(t *testing.T) {
 
 // The provider is pointed at a mock, and its client can dial nothing else.
 func TestInstanceKeyFromAMock(t *testing.T) {
-	for _, name := range []string{"AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"} {
+	for _, name := range []string{
+		"AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+	} {
 		t.Setenv(name, "")
 	}
 	var hasRole atomic.Bool
@@ -39,7 +41,8 @@ func TestInstanceKeyFromAMock(t *testing.T) {
 		case !hasRole.Load():
 			http.NotFound(w, r)
 		case path.Base(r.URL.Path) == "role":
-			fmt.Fprint(w, `{"Code":"Success","AccessKeyId":"id","SecretAccessKey":"secret","Token":"token","Expiration":"2200-01-01T00:00:00Z"}`)
+			fmt.Fprint(w, `{"Code":"Success","AccessKeyId":"id","SecretAccessKey":"secret","Token":"token",`+
+				`"Expiration":"2200-01-01T00:00:00Z"}`)
 		default:
 			fmt.Fprint(w, "role")
 		}

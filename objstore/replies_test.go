@@ -169,9 +169,10 @@ func TestO52ReadsThatTheListingContradicts(t *testing.T) {
 	wantAll(t, []error{err}, objstore.ErrMissing, "delete marker")
 }
 
-// page is one of a listing, which goes on if there is a token.
+// page returns one page of a listing, which is truncated if token is set.
 func page(token string, names ...string) string {
-	text := fmt.Sprintf("<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>%s</NextContinuationToken>", token != "", token)
+	text := fmt.Sprintf("<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>%s</NextContinuationToken>",
+		token != "", token)
 	for _, name := range names {
 		text += "<Contents><Key>" + name + "</Key><Size>1</Size></Contents>"
 	}

@@ -157,7 +157,9 @@ func TestCertificates(t *testing.T) {
 }
 
 func TestMalformedEndpoints(t *testing.T) {
-	for _, endpoint := range []string{"", "127.0.0.1:9000", "s3://bucket", "http://127.0.0.1/bucket", "http://id:" + objstoretest.KeySecret + "@127.0.0.1"} {
+	for _, endpoint := range []string{
+		"", "127.0.0.1:9000", "s3://bucket", "http://127.0.0.1/bucket", "http://id:" + objstoretest.KeySecret + "@127.0.0.1",
+	} {
 		if _, err := objstore.NewS3(options(endpoint)); err == nil || strings.Contains(err.Error(), objstoretest.KeySecret) {
 			t.Errorf("%q: %v", endpoint, err)
 		}

@@ -148,14 +148,16 @@ func TestCanceledRequestsFail(t *testing.T) {
 }
 
 func TestMissingDirectoryIsNotAnEmptyStore(t *testing.T) {
-	wantAll(t, requests(t.Context(), objstore.Dir(filepath.Join(t.TempDir(), "unmounted"))), objstore.ErrUnavailable, "unmounted does not exist")
+	wantAll(t, requests(t.Context(), objstore.Dir(filepath.Join(t.TempDir(), "unmounted"))),
+		objstore.ErrUnavailable, "unmounted does not exist")
 }
 
 func TestDirRemovesWhatACrashLeft(t *testing.T) {
 	dir := t.TempDir()
 	must(t, objstore.PutBytes(t.Context(), objstore.Dir(dir), "a", nil))
 	old, fresh := filepath.Join(dir, ".incoming-old"), filepath.Join(dir, ".incoming-fresh")
-	must(t, errors.Join(os.WriteFile(old, nil, 0o600), os.WriteFile(fresh, nil, 0o600), os.Chtimes(old, time.Time{}, time.Now().Add(-2*time.Hour))))
+	must(t, errors.Join(os.WriteFile(old, nil, 0o600), os.WriteFile(fresh, nil, 0o600),
+		os.Chtimes(old, time.Time{}, time.Now().Add(-2*time.Hour))))
 	must(t, objstore.PutBytes(t.Context(), objstore.Dir(dir), "b", nil))
 	if left, _ := filepath.Glob(filepath.Join(dir, ".incoming-*")); !slices.Equal(left, []string{fresh}) {
 		t.Errorf("left %q", left)

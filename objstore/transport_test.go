@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// overLink returns a store whose server reads and writes a KiB in each interval, on the fake clock of synctest. Every object
-// has so many zeros.
+// overLink returns a store whose server reads and writes 1 KiB per interval on synctest's fake clock. Every object consists of
+// the given number of zeros.
 func overLink(t *testing.T, interval time.Duration, size int) *S3 {
 	s, err := NewS3(S3Options{Endpoint: "http://127.0.0.1", Region: "us-east-1", Bucket: "logs", Key: Key{ID: "id", Secret: "secret"}})
 	if err != nil {

@@ -19,7 +19,8 @@ func oracle(rules []Rule, open bool, principal, host string, op Operation, resou
 	implied := map[Operation]Operation{Read: Describe, Write: Describe, Delete: Describe, Alter: Describe, AlterConfigs: DescribeConfigs}
 	allowed := false
 	for _, r := range rules {
-		if r.Resource != resource || !(r.Pattern == Literal && (r.Name == name || r.Name == "*") || r.Pattern == Prefixed && strings.HasPrefix(name, r.Name)) {
+		covers := r.Pattern == Literal && (r.Name == name || r.Name == "*") || r.Pattern == Prefixed && strings.HasPrefix(name, r.Name)
+		if r.Resource != resource || !covers {
 			continue
 		}
 		open = false
@@ -53,7 +54,8 @@ func TestCompiledRightsAgreeWithALoopOverAllRules(t *testing.T) {
 		open := pick(random, true, false)
 		for range 80 {
 			rules = append(slices.Clone(rules), Rule{pick(random, "User:a", "User:a", "User:b", "User:*", "Group:a"),
-				pick(random, "*", "*", "*", "10.0.0.1", "10.0.0.0/8", "::1"), name(), pick(random, Topic, Topic, Group), pick(random, Literal, Prefixed),
+				pick(random, "*", "*", "*", "10.0.0.1", "10.0.0.0/8", "::1"), name(),
+				pick(random, Topic, Topic, Group), pick(random, Literal, Prefixed),
 				All + Operation(random.IntN(10)), pick(random, Allow, Allow, Deny)})
 			slices.SortFunc(rules, Compare)
 			policy = Compile(rules, open, policy)
@@ -73,7 +75,9 @@ func TestCompiledRightsAgreeWithALoopOverAllRules(t *testing.T) {
 func TestMQTTRules(t *testing.T) {
 	rule := func(name string, p Permission) Rule { return Rule{"User:*", "*", name, Topic, Literal, Write, p} }
 	policy := compile(rule("mqtt:d/%u/#", Allow), rule("mqtt:d/%u/config", Deny))
-	for user, want := range map[string]string{"anna": "d/anna/# d/anna/config", "+": "d/+/config", "anna/x": "d/+/config", "$SYS": "d/+/config"} {
+	for user, want := range map[string]string{
+		"anna": "d/anna/# d/anna/config", "+": "d/+/config", "anna/x": "d/+/config", "$SYS": "d/+/config",
+	} {
 		var got []string
 		rights := policy.Rights(UserPrefix+user, netip.Addr{})
 		for _, r := range rights.MQTTRules() {

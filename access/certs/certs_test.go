@@ -38,7 +38,8 @@ func TestStoreFormatsAndFaults(t *testing.T) {
 		}
 	}
 	const ok = "<nil>"
-	good, p12 := ca.Keystore(pair), file(pkcs12.Modern.Encode(pair.PrivateKey, ca.Client("unrelated").Leaf, []*x509.Certificate{pair.Leaf}, "sesame"))
+	good := ca.Keystore(pair)
+	p12 := file(pkcs12.Modern.Encode(pair.PrivateKey, ca.Client("unrelated").Leaf, []*x509.Certificate{pair.Leaf}, "sesame"))
 	f(config.TLS{KeystoreLocation: good}, ok)
 	f(config.TLS{KeystoreLocation: p12, KeystorePassword: "sesame"}, ok)
 	f(config.TLS{KeystoreLocation: p12, KeystorePassword: "sesame2"}, "ssl.keystore.password is wrong")

@@ -10,7 +10,7 @@ import (
 	"millrace/meta/config"
 )
 
-// The files are what keytool and OpenSSL wrote; see testdata/generate.sh.
+// The test files were written by keytool and OpenSSL; see testdata/generate.sh.
 
 func testStore(t testing.TB, names ...string) (s store) {
 	for _, name := range names {
@@ -26,9 +26,13 @@ func testStore(t testing.TB, names ...string) (s store) {
 func TestKeysAsPeopleHaveThem(t *testing.T) {
 	f := func(files string, storePassword, keyPassword config.Secret, want string) {
 		t.Helper()
-		m := material{Keys: testStore(t, strings.Fields(files)...), Settings: config.TLS{KeystorePassword: storePassword, KeyPassword: keyPassword}}
+		m := material{
+			Keys:     testStore(t, strings.Fields(files)...),
+			Settings: config.TLS{KeystorePassword: storePassword, KeyPassword: keyPassword},
+		}
 		pair, err := m.keyPair()
-		if got := fmt.Sprintf("chain of %d, %v", len(pair.Certificate), err); !strings.Contains(got, want) || strings.Contains(got, "sesame") {
+		got := fmt.Sprintf("chain of %d, %v", len(pair.Certificate), err)
+		if !strings.Contains(got, want) || strings.Contains(got, "sesame") {
 			t.Errorf("%s: got %s, want %s", files, got, want)
 		}
 	}

@@ -36,7 +36,8 @@ func FuzzExchange(f *testing.F) {
 		}
 		ParseUser(first)
 		text := FormatUser(last, c)
-		if name, again, err := ParseUser(text); CheckName(last) == nil && (err != nil || name != last || again != c || strings.Contains(text, ",")) {
+		if name, again, err := ParseUser(text); CheckName(last) == nil &&
+			(err != nil || name != last || again != c || strings.Contains(text, ",")) {
 			t.Fatalf("%q comes back as %q, %v", last, name, err)
 		}
 	})

@@ -35,7 +35,8 @@ func TestKeysRotateAndSurviveAnOutage(t *testing.T) {
 	f := func(second time.Duration, served, signer *tokentest.Issuer, valid bool, wantLoads int32) {
 		t.Helper()
 		current.Store(served)
-		if _, err := v.Validate(t.Context(), signer.Token(nil), start.Add(second*time.Second)); (err == nil) != valid || loads.Load() != wantLoads {
+		if _, err := v.Validate(t.Context(), signer.Token(nil), start.Add(second*time.Second)); (err == nil) != valid ||
+			loads.Load() != wantLoads {
 			t.Fatalf("%v after %d loads", err, loads.Load())
 		}
 	}

@@ -25,20 +25,23 @@ func TestUsersAndACLsNeedTheirLevelAndSurviveASnapshot(t *testing.T) {
 	}
 	rules := func(names string) (list []acl.Rule) {
 		for _, name := range names {
-			list = append(list, acl.Rule{Principal: "User:a", Host: "*", Name: string(name), Resource: acl.Topic, Pattern: acl.Literal, Operation: acl.Read, Permission: acl.Allow})
+			list = append(list, acl.Rule{Principal: "User:a", Host: "*", Name: string(name),
+				Resource: acl.Topic, Pattern: acl.Literal, Operation: acl.Read, Permission: acl.Allow})
 		}
 		return list
 	}
 	if i := apply(user("early"), AlterACLs{Rules: rules("z")}); len(i.users)+len(i.acls) > 0 {
 		t.Fatal("stored below the feature level")
 	}
-	i := apply(RaiseLevel{LevelSecurity}, user("a"), user("b"), AlterACLs{Rules: rules("dbb")}, AlterACLs{Rules: rules("ecab")}, AlterACLs{true, rules("xead")})
+	i := apply(RaiseLevel{LevelSecurity}, user("a"), user("b"),
+		AlterACLs{Rules: rules("dbb")}, AlterACLs{Rules: rules("ecab")}, AlterACLs{true, rules("xead")})
 	if len(i.users) != 1 || i.User("a") == nil || !slices.Equal(i.acls, rules("bc")) {
 		t.Fatalf("users %v, ACLs %v", i.users, i.acls)
 	}
 	snapshot := appendImage(nil, i)
 	again, err := parseImage(snapshot)
-	if err != nil || !reflect.DeepEqual(again.users, i.users) || again.DecoySecret() != "a" || !bytes.Equal(appendImage(nil, again), snapshot) {
+	if err != nil || !reflect.DeepEqual(again.users, i.users) || again.DecoySecret() != "a" ||
+		!bytes.Equal(appendImage(nil, again), snapshot) {
 		t.Fatalf("the snapshot differs: %v", err)
 	}
 	if d := difference(i, emptyImage()); !d.Users || !d.ACLs {
@@ -63,7 +66,8 @@ func TestCredentialsKeepTheOrderOfChangesFromTheirLevelOn(t *testing.T) {
 			}
 		}
 		restored, err := parseImage(appendImage(nil, m.Image()))
-		if got := m.Image().User("a").Credentials; err != nil || len(got) != 2 || got[0].Mechanism != want || !slices.Equal(restored.User("a").Credentials, got) {
+		if got := m.Image().User("a").Credentials; err != nil || len(got) != 2 || got[0].Mechanism != want ||
+			!slices.Equal(restored.User("a").Credentials, got) {
 			t.Errorf("level %d: %s is not first before and after a snapshot: %v", level, want, err)
 		}
 	}

@@ -25,7 +25,8 @@ func bigMachine(tb testing.TB, topics int) *Machine {
 func BenchmarkCreateAmong10000(b *testing.B) {
 	m := bigMachine(b, 10_000)
 	image := m.Image()
-	command := CreateTopics{Topics: []NewTopic{{Name: "orders.region-new", ID: model.TopicID{1, 2, 3}, Partitions: 1, ReplicationFactor: 1}}}.AppendCommand(nil)
+	topic := NewTopic{Name: "orders.region-new", ID: model.TopicID{1, 2, 3}, Partitions: 1, ReplicationFactor: 1}
+	command := CreateTopics{Topics: []NewTopic{topic}}.AppendCommand(nil)
 	for b.Loop() {
 		m.image.Store(image)
 		if _, err := m.Apply(command); err != nil {

@@ -178,7 +178,10 @@ func TestN36StaleReplicaLeadsOnlyUncleanly(t *testing.T) {
 }
 
 func TestN37FirstIntactReplicaLeads(t *testing.T) {
-	for intact, want := range map[bool]string{true: "leader 2 epoch 2 of [1 2] ISR [2] ELR [1]", false: "leader -1 epoch 1 of [1 2] ISR [] ELR [1]"} {
+	for intact, want := range map[bool]string{
+		true:  "leader 2 epoch 2 of [1 2] ISR [2] ELR [1]",
+		false: "leader -1 epoch 1 of [1 2] ISR [] ELR [1]",
+	} {
 		m := withPartition(t, 2, 1, 2)
 		m.fence(1, 2)
 		m.restart(2, intact)

@@ -77,7 +77,8 @@ func TestMemberSnapshotRoundTrips(t *testing.T) {
 	if err := m.machine.Restore(snapshot); err != nil {
 		t.Fatal(err)
 	}
-	if got := m.Image(); got.Level != want.Level || !reflect.DeepEqual(got.brokers, want.brokers) || !reflect.DeepEqual(m.partition(), partition) {
+	if got := m.Image(); got.Level != want.Level || !reflect.DeepEqual(got.brokers, want.brokers) ||
+		!reflect.DeepEqual(m.partition(), partition) {
 		t.Errorf("restored %+v with %+v", got, m.partition())
 	}
 	for n := range snapshot {
@@ -87,7 +88,7 @@ func TestMemberSnapshotRoundTrips(t *testing.T) {
 	}
 }
 
-// FuzzMemberState requires that any command applies to any state that restores, and leaves one that restores.
+// FuzzMemberState checks that any command can be applied to any restorable state, and leaves a restorable state.
 func FuzzMemberState(f *testing.F) {
 	snapshot := appendImage(nil, inTransition(f).Image())
 	for _, c := range memberCommands() {

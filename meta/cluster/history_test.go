@@ -74,7 +74,7 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 	checkImage(t, whole.Image(), mirror)
 }
 
-// checkImage compares the indexes of an image with each other and with what the deltas told.
+// checkImage checks the indexes of an image against each other and against the state rebuilt from deltas.
 func checkImage(t *testing.T, i *Image, mirror map[model.TopicID]*Topic) {
 	partitions, last := 0, ""
 	i.Topics(func(topic *Topic) bool {
@@ -158,7 +158,7 @@ func randomQuotas(rng *rand.Rand) AlterQuotas {
 			if change.Entity[i].Match == QuotaNamed {
 				change.Entity[i].Name = []string{"u", "10.0.0.1", ""}[rng.IntN(3)]
 			}
-			if rng.IntN(2) == 0 { // of an address, more often than chance has it
+			if rng.IntN(2) == 0 { // Make address quotas more frequent than chance would.
 				change.Entity[i] = QuotaPart{}
 			}
 		}
@@ -170,7 +170,7 @@ func randomQuotas(rng *rand.Rand) AlterQuotas {
 	return c
 }
 
-// FuzzCommand: any bytes are a command or an error, and what is a command is written back as it was read.
+// FuzzCommand checks that any input yields a command or an error, and that a command encodes back to what was parsed.
 func FuzzCommand(f *testing.F) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	m := NewMachine()
@@ -205,7 +205,7 @@ func FuzzCommand(f *testing.F) {
 	})
 }
 
-// FuzzSnapshot: any bytes are a state or an error.
+// FuzzSnapshot checks that any input yields a state or an error.
 func FuzzSnapshot(f *testing.F) {
 	rng := rand.New(rand.NewPCG(2, 2))
 	m := NewMachine()

@@ -348,7 +348,8 @@ func TestPartitionLimits(t *testing.T) {
 		}
 		return r
 	}
-	r := create(NewTopic{Name: "a", ID: testID(1), Partitions: 100_000, ReplicationFactor: 1}, NewTopic{Name: "b", ID: testID(2), Partitions: 1, ReplicationFactor: 1})
+	r := create(NewTopic{Name: "a", ID: testID(1), Partitions: 100_000, ReplicationFactor: 1},
+		NewTopic{Name: "b", ID: testID(2), Partitions: 1, ReplicationFactor: 1})
 	if r[0].Code != ErrTooManyPartitions || r[1].Code != ErrTooManyPartitions {
 		t.Errorf("100,001 partitions: %v %v", r[0].Outcome, r[1].Outcome)
 	}
@@ -368,7 +369,7 @@ func TestPartitionLimits(t *testing.T) {
 	}
 }
 
-// equalImages compares by bytes, and the indexes that the bytes do not show.
+// equalImages compares the encodings of two images, and also the indexes that are not encoded.
 func equalImages(a, b *Image) bool {
 	if !bytes.Equal(appendImage(nil, a), appendImage(nil, b)) || a.partitionCount != b.partitionCount ||
 		a.byID.len != b.byID.len || a.byName.len != b.byName.len || a.byCollision.len != b.byCollision.len {
@@ -384,7 +385,7 @@ func equalImages(a, b *Image) bool {
 	return equal
 }
 
-// Snapshots of before groups had configs, of before deleted topics were remembered, and of before quotas, are read.
+// Snapshots in older formats, without group configs, deleted topics or quotas, can still be read.
 func TestOlderSnapshot(t *testing.T) {
 	m := NewMachine()
 	for _, older := range [][]byte{{1, 0, 7, 0, 0, 0, 0}, {2, 0, 7, 0, 0, 0, 0, 0}, {3, 0, 7, 0, 0, 0, 0, 0, 0}} {
@@ -397,8 +398,7 @@ func TestOlderSnapshot(t *testing.T) {
 	}
 }
 
-// The topics that were deleted last are remembered, also through a snapshot; which they are is not forgotten before there are
-// too many of them.
+// The most recently deleted topics are remembered, also across a snapshot, until their number exceeds the limit.
 func TestDeletedTopicsAreRemembered(t *testing.T) {
 	m, c := newLocal()
 	mustRegister(t, c, 1)
@@ -431,7 +431,8 @@ func TestGroupConfigs(t *testing.T) {
 	m, c := newLocal()
 	alter := func(group string, version uint64, configs map[string]string, want Code) {
 		t.Helper()
-		outcomes, err := c.AlterConfigs(context.Background(), AlterConfigs{Resources: []ResourceConfigs{{Kind: GroupResource, Name: group, Version: version, Configs: configs}}})
+		resource := ResourceConfigs{Kind: GroupResource, Name: group, Version: version, Configs: configs}
+		outcomes, err := c.AlterConfigs(context.Background(), AlterConfigs{Resources: []ResourceConfigs{resource}})
 		if err != nil || outcomes[0].Code != want {
 			t.Fatalf("%v, %v; want %v", outcomes, err, want)
 		}
@@ -457,7 +458,7 @@ func TestGroupConfigs(t *testing.T) {
 	}
 }
 
-// TestOldImagesAreForgotten holds that an image does not keep those before it.
+// TestOldImagesAreForgotten checks that an image does not keep earlier images alive.
 func TestOldImagesAreForgotten(t *testing.T) {
 	m, c := newLocal()
 	mustRegister(t, c, 1)

@@ -55,7 +55,8 @@ func (s mirrorState) want(refusal string, c Command) {
 	if err := restored.Restore(snapshot); err != nil {
 		s.t.Fatal(err)
 	}
-	if again, _ := restored.Snapshot(nil); !bytes.Equal(again, snapshot) || restored.Image().ProducerIDFloor() != s.Image().ProducerIDFloor() {
+	if again, _ := restored.Snapshot(nil); !bytes.Equal(again, snapshot) ||
+		restored.Image().ProducerIDFloor() != s.Image().ProducerIDFloor() {
 		s.t.Fatal("the snapshot does not restore the state")
 	}
 	for topic := range s.Image().Topics {
@@ -70,7 +71,8 @@ func (s mirrorState) topic(name string) *Topic { return s.Image().TopicByName([]
 func (s mirrorState) sync(refusal, name string, partitions int32) {
 	s.t.Helper()
 	s.want(refusal, SyncMirrorTopics{"source", time.UnixMilli(2000), []SourceTopic{{NewTopic{Name: name, ID: model.TopicID{1, name[0]},
-		Partitions: partitions, ReplicationFactor: 1, Configs: map[string]string{"retention.ms": "5"}}, model.TopicID{2, name[0]}, 100_007}}})
+		Partitions: partitions, ReplicationFactor: 1, Configs: map[string]string{"retention.ms": "5"}},
+		model.TopicID{2, name[0]}, 100_007}}})
 }
 
 func (s mirrorState) change(state MirrorState, names ...string) SetMirrorState {
@@ -133,11 +135,14 @@ func TestMirrorNotesAndDrill(t *testing.T) {
 		s.want("", NoteMirror{Topics: []MirrorNote{{ID: s.topic("a").ID, Acknowledged: offsets}}})
 	}
 	m := s.topic("a").Mirror
-	if got, want := m.Unacknowledged(append(m.Missed, OffsetRange{2, 0, 1})), []OffsetRange{{0, 7, 12}, {0, 20, 21}, {2, 0, 1}}; !reflect.DeepEqual(got, want) {
+	remaining := m.Unacknowledged(append(m.Missed, OffsetRange{2, 0, 1}))
+	if got, want := remaining, []OffsetRange{{0, 7, 12}, {0, 20, 21}, {2, 0, 1}}; !reflect.DeepEqual(got, want) {
 		t.Fatalf("unacknowledged %v, want %v", got, want)
 	}
-	access := SyncMirrorAccess{ClusterID: "source", Quotas: map[QuotaEntity]Quotas{{QuotaUser: {Match: QuotaDefault}}: {ProducerByteRate: 9}},
-		ACLs: []acl.Rule{{Principal: "User:a", Host: "*", Name: "a", Resource: acl.Topic, Pattern: acl.Literal, Operation: acl.Read, Permission: acl.Allow}}}
+	access := SyncMirrorAccess{ClusterID: "source",
+		Quotas: map[QuotaEntity]Quotas{{QuotaUser: {Match: QuotaDefault}}: {ProducerByteRate: 9}},
+		ACLs: []acl.Rule{{Principal: "User:a", Host: "*", Name: "a",
+			Resource: acl.Topic, Pattern: acl.Literal, Operation: acl.Read, Permission: acl.Allow}}}
 	s.want("", access)
 	if changes, _ := s.Image().ChangedBy(access); changes || len(s.Image().ACLs()) != 1 {
 		t.Fatal("the same ACLs and quotas would be proposed in every round")

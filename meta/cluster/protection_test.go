@@ -21,7 +21,10 @@ func TestClusterEnforcesWhatAMajorityDeclaredUntilNobodyDoes(t *testing.T) {
 	}
 	register := func(id int32) {
 		runs++
-		c := RegisterMember{RegisterBroker: RegisterBroker{ClusterID: "c", NodeID: id, Incarnation: [16]byte{runs}}, LevelMax: LevelEnforced}
+		c := RegisterMember{
+			RegisterBroker: RegisterBroker{ClusterID: "c", NodeID: id, Incarnation: [16]byte{runs}},
+			LevelMax:       LevelEnforced,
+		}
 		if b := m.Image().Broker(id); b != nil {
 			c.PreviousEpoch = b.Epoch
 		}

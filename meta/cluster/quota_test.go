@@ -72,7 +72,8 @@ func TestQuotaEntitiesAreBounded(t *testing.T) {
 		t.Helper()
 		var command AlterQuotas
 		for i := from; i < to; i++ {
-			command.Changes = append(command.Changes, QuotaChange{QuotaEntity{QuotaClientID: named(fmt.Sprint(i))}, []QuotaSetting{{ProducerByteRate, value}}})
+			command.Changes = append(command.Changes,
+				QuotaChange{QuotaEntity{QuotaClientID: named(fmt.Sprint(i))}, []QuotaSetting{{ProducerByteRate, value}}})
 		}
 		outcomes, err := c.AlterQuotas(context.Background(), command)
 		if err != nil {

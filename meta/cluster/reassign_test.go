@@ -15,7 +15,8 @@ func TestN45InvalidReassignments(t *testing.T) {
 	m.do(reassignment(1, 9), ErrInvalidAssignment)
 	m.do(reassignment(3, 3), ErrInvalidAssignment)
 	m.do(reassignment(), ErrNoReassignment)
-	m.do(ReassignPartitions{Reassignments: []Reassignment{{model.ShardID{Topic: testShard.Topic, Partition: 1}, []int32{1}}}}, ErrUnknownTopic)
+	unknown := model.ShardID{Topic: testShard.Topic, Partition: 1}
+	m.do(ReassignPartitions{Reassignments: []Reassignment{{unknown, []int32{1}}}}, ErrUnknownTopic)
 	m.do(ReassignPartitions{reassignment(1, 2, 3).Reassignments, true}, ErrInvalidReplicationFactor)
 	m.expect("leader 1 epoch 0 of [1 2] ISR [1 2] ELR []")
 }
@@ -27,7 +28,7 @@ func TestN47RemovedReplicaEndsTheEpoch(t *testing.T) {
 	m.do(m.alterISR(1, 3), OK)
 	m.expect("leader 1 epoch 1 of [1 3] ISR [1 3] ELR []")
 
-	m.do(reassignment(3), OK) // the leader goes only by a handover
+	m.do(reassignment(3), OK) // The leader is removed only by a handover.
 	m.expect("leader 1 epoch 1 of [3 1] ISR [3 1] ELR []")
 	m.do(m.alterISR(m.partition().Successor(1)), OK)
 	m.expect("leader 3 epoch 2 of [3] ISR [3] ELR []")

@@ -13,7 +13,7 @@ import (
 	"millrace/engine/model"
 )
 
-// BenchmarkState is make bench-state: 100 brokers in four racks, three replicas.
+// BenchmarkState, which `make bench-state` runs, uses 100 brokers in four racks and three replicas.
 func BenchmarkState(b *testing.B) {
 	for _, size := range [][2]int{{100, 100}, {1_000, 100}, {10_000, 100}, {10, 100_000}} {
 		b.Run(fmt.Sprintf("%dx%d", size[0], size[1]), func(b *testing.B) {
@@ -71,7 +71,8 @@ func benchmarkFailover(b *testing.B, m *members) {
 	for topic := range m.Image().Topics {
 		for i, p := range topic.Partitions {
 			if slices.Contains(p.Replicas, 1) {
-				changes = append(changes, ISRChange{model.ShardID{Topic: topic.ID, Partition: int32(i)}, p.PartitionEpoch, m.sessions(1), nil, p.Leader})
+				changes = append(changes,
+					ISRChange{model.ShardID{Topic: topic.ID, Partition: int32(i)}, p.PartitionEpoch, m.sessions(1), nil, p.Leader})
 			}
 		}
 	}

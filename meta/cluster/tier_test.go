@@ -48,14 +48,19 @@ func (p tieredPartition) commit(want Code, change func(*CommitTier)) {
 }
 
 func exampleTier() Tier {
-	return Tier{Start: 10, End: 500, Sequence: 3, Head: tierformat.Ref{ID: tierformat.ID{Sequence: 3, LeaderEpoch: 1, Base: 400, Random: 1 << 63}, Size: 900,
-		FooterSize: 80}, LastEpoch: 1, Bytes: 5000, ObjectBytes: 2000, OldestTime: 7, NewestTime: 9, MaxTimestamp: 9, Evicted: 100, EvictedTimestamp: 8}
+	return Tier{Start: 10, End: 500, Sequence: 3,
+		Head: tierformat.Ref{ID: tierformat.ID{Sequence: 3, LeaderEpoch: 1, Base: 400, Random: 1 << 63},
+			Size:       900,
+			FooterSize: 80},
+		LastEpoch: 1, Bytes: 5000, ObjectBytes: 2000, OldestTime: 7, NewestTime: 9, MaxTimestamp: 9,
+		Evicted: 100, EvictedTimestamp: 8}
 }
 
 func TestCommitTierBytes(t *testing.T) {
 	c := CommitTier{model.ShardID{Topic: testID(1), Partition: 2}, 4, exampleTier()}
 	encoded := c.AppendCommand(nil)
-	if got, want := hex.EncodeToString(encoded), "17010000000100000000000000000000000104080014e807060602a006ffffffffffffffffff01880ea00102904ea01f0e1212c8011000"; got != want {
+	const golden = "17010000000100000000000000000000000104080014e807060602a006ffffffffffffffffff01880ea00102904ea01f0e1212c8011000"
+	if got, want := hex.EncodeToString(encoded), golden; got != want {
 		t.Errorf("got %s", got)
 	}
 	if parsed, err := ParseCommand(encoded); err != nil || !reflect.DeepEqual(parsed, c) {
@@ -121,7 +126,10 @@ func TestRecoveryMarksTiersAsBehind(t *testing.T) {
 }
 
 func TestTieringStaysOnUntilTheLeaderHasCaughtUp(t *testing.T) {
-	for _, mark := range []func(*CommitTier){func(c *CommitTier) { c.Tier.Behind = true }, func(c *CommitTier) { c.Tier.CatchingUp = true }} {
+	for _, mark := range []func(*CommitTier){
+		func(c *CommitTier) { c.Tier.Behind = true },
+		func(c *CommitTier) { c.Tier.CatchingUp = true },
+	} {
 		p := newTieredPartition(t)
 		p.alter(OK, "remote.log.delete.on.disable", "true")
 		p.commit(OK, mark)

@@ -68,7 +68,9 @@ func TestPeerListenerServesNoClients(t *testing.T) {
 }
 
 func TestClusterRulesSpareABrokerAlone(t *testing.T) {
-	for _, pair := range []string{heartbeatInterval + "=-1", sessionTimeout + "=600", "replica.lag.time.max.ms=0", "millrace.meta.fsync=false"} {
+	for _, pair := range []string{
+		heartbeatInterval + "=-1", sessionTimeout + "=600", "replica.lag.time.max.ms=0", "millrace.meta.fsync=false",
+	} {
 		b, err := parsePairs(pair)
 		if err != nil {
 			t.Fatal(err)
@@ -97,8 +99,12 @@ func TestReplicationThrottles(t *testing.T) {
 	if leader, follower := r.ReplicationRates(); leader != 7 || follower != 0 {
 		t.Errorf("rates %d and %d", leader, follower)
 	}
-	c := r.Topic(map[string]string{"leader.replication.throttled.replicas": "0:1, 4294967297:0", "follower.replication.throttled.replicas": "*"})
-	if !c.LeaderThrottled.Has(0, 1) || c.LeaderThrottled.Has(1, 0) || !c.FollowerThrottled.Has(5, 5) || r.Topic(nil).LeaderThrottled.Has(0, 1) {
+	c := r.Topic(map[string]string{
+		"leader.replication.throttled.replicas":   "0:1, 4294967297:0",
+		"follower.replication.throttled.replicas": "*",
+	})
+	if !c.LeaderThrottled.Has(0, 1) || c.LeaderThrottled.Has(1, 0) || !c.FollowerThrottled.Has(5, 5) ||
+		r.Topic(nil).LeaderThrottled.Has(0, 1) {
 		t.Errorf("%+v, %+v", c.LeaderThrottled, c.FollowerThrottled)
 	}
 }

@@ -27,7 +27,10 @@ func mustBroker(t *testing.T, values map[string]string) *Broker {
 
 func TestDefaultBroker(t *testing.T) {
 	b := mustBroker(t, nil)
-	want := Listener{Name: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: 9092, AdvertisedHost: "localhost", AdvertisedPort: 9092}
+	want := Listener{
+		Name: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: 9092,
+		AdvertisedHost: "localhost", AdvertisedPort: 9092,
+	}
 	if len(b.Listeners) != 1 || b.Listeners[0] != want {
 		t.Errorf("listeners %+v", b.Listeners)
 	}
@@ -63,7 +66,8 @@ func TestBrokerFaults(t *testing.T) {
 	f(map[string]string{"log.segment.bytes": "1"}, "value must be at least 1048576")
 	f(map[string]string{"log.cleanup.policy": "shrink"}, "value must be one of delete, compact")
 	f(map[string]string{"log.cleaner.io.max.bytes.per.second": "0"}, "value must be at least 1024")
-	f(map[string]string{"log.cleaner.min.compaction.lag.ms": "60000", "log.cleaner.max.compaction.lag.ms": "1000"}, "nothing could be compacted in time")
+	f(map[string]string{"log.cleaner.min.compaction.lag.ms": "60000", "log.cleaner.max.compaction.lag.ms": "1000"},
+		"nothing could be compacted in time")
 	f(map[string]string{"log.dirs": "a,b,./a/"}, "names a twice")
 	f(map[string]string{"log.dirs": ""}, "names no directory")
 	f(map[string]string{"broker.id": "2", "node.id": "3"}, "broker.id: differs from node.id")
@@ -74,9 +78,11 @@ func TestBrokerFaults(t *testing.T) {
 	f(map[string]string{"listeners": "PLAINTEXT://127.0.0.1"}, "is not HOST:PORT")
 	f(map[string]string{"listeners": "PLAINTEXT://127.0.0.1:99999"}, "is not 0 to 65535")
 	f(map[string]string{"listeners": ""}, "no listener")
-	f(map[string]string{"listeners": "A://127.0.0.1:1,B://127.0.0.1:1", "listener.security.protocol.map": "A:PLAINTEXT,B:PLAINTEXT"}, "both bind port 1")
+	f(map[string]string{"listeners": "A://127.0.0.1:1,B://127.0.0.1:1", "listener.security.protocol.map": "A:PLAINTEXT,B:PLAINTEXT"},
+		"both bind port 1")
 	f(map[string]string{"advertised.listeners": "OTHER://h:1"}, "listener OTHER is advertised but not in listeners")
-	f(map[string]string{"queued.max.request.bytes": "1048576"}, "at least socket.request.max.bytes", "at least millrace.produce.decoded.bytes.max")
+	f(map[string]string{"queued.max.request.bytes": "1048576"},
+		"at least socket.request.max.bytes", "at least millrace.produce.decoded.bytes.max")
 	f(map[string]string{"max.connections.per.ip": "0"}, "0 lets nobody in unless max.connections.per.ip.overrides")
 	f(map[string]string{"max.connections.per.ip.overrides": "somewhere:3"}, "is not an address")
 	f(map[string]string{"millrace.admin.listen": "9644"}, "is not HOST:PORT")
@@ -102,7 +108,8 @@ func TestSeveralListeners(t *testing.T) {
 	if b.NodeID != 7 {
 		t.Errorf("node id %d", b.NodeID)
 	}
-	if got := fmt.Sprint(b.Listeners); got != "[{INSIDE PLAINTEXT 127.0.0.1 9092 127.0.0.1 9092} {OUTSIDE PLAINTEXT 0.0.0.0 9093 broker.example.org 19093}]" {
+	const want = "[{INSIDE PLAINTEXT 127.0.0.1 9092 127.0.0.1 9092} {OUTSIDE PLAINTEXT 0.0.0.0 9093 broker.example.org 19093}]"
+	if got := fmt.Sprint(b.Listeners); got != want {
 		t.Error(got)
 	}
 	if got := fmt.Sprint(b.ConnectionsMaxOverrides); got != "map[127.0.0.1:5 ::1:6]" {
@@ -110,7 +117,7 @@ func TestSeveralListeners(t *testing.T) {
 	}
 }
 
-// I06: what CreateTopics and alterations say to values.
+// I06: how CreateTopics and config changes validate values.
 func TestTopicConfigFaults(t *testing.T) {
 	f := func(name, value string, kind Kind) {
 		t.Helper()
@@ -163,7 +170,8 @@ func TestTopicConfigFaults(t *testing.T) {
 	f("leader.replication.throttled.replicas", "*", 0)
 	f("leader.replication.throttled.replicas", "x", KindInvalid)
 	f("min.compaction.lag.ms", "9223372036854775807", 0)
-	err := NewResolver(mustBroker(t, nil), nil, nil).CheckTopic(map[string]string{"min.compaction.lag.ms": "10", "max.compaction.lag.ms": "9"})
+	lags := map[string]string{"min.compaction.lag.ms": "10", "max.compaction.lag.ms": "9"}
+	err := NewResolver(mustBroker(t, nil), nil, nil).CheckTopic(lags)
 	if KindOf(err) != KindConflict {
 		t.Errorf("lags: %v", err)
 	}
@@ -200,7 +208,8 @@ func TestAlter(t *testing.T) {
 	f("", KindNull, Op{Kind: Set, Name: "retention.ms", Null: true})
 	f("", KindUnknown, Op{Kind: Delete, Name: "retention.mss"})
 	f("", KindInvalid, Op{Kind: 9, Name: "retention.ms"})
-	f("", KindInvalid, Op{Kind: Set, Name: "retention.ms", Value: "6"}, Op{Kind: Set, Name: "segment.ms", Value: "0"}, Op{Kind: Set, Name: "flush.ms", Value: "1"})
+	f("", KindInvalid, Op{Kind: Set, Name: "retention.ms", Value: "6"},
+		Op{Kind: Set, Name: "segment.ms", Value: "0"}, Op{Kind: Set, Name: "flush.ms", Value: "1"})
 	if fmt.Sprint(current) != "map[cleanup.policy:delete retention.ms:5]" {
 		t.Errorf("current changed: %v", current)
 	}
@@ -210,12 +219,13 @@ func TestAlter(t *testing.T) {
 	if _, err := Alter(ScopeBroker, nil, []Op{{Kind: Set, Name: "num.partitions", Value: "3"}}); KindOf(err) != KindNotDynamic {
 		t.Errorf("static setting: %v", err)
 	}
-	if next, err := Alter(ScopeBroker, nil, []Op{{Kind: Set, Name: "log.retention.ms", Value: "3"}}); err != nil || next["log.retention.ms"] != "3" {
+	if next, err := Alter(ScopeBroker, nil, []Op{{Kind: Set, Name: "log.retention.ms", Value: "3"}}); err != nil ||
+		next["log.retention.ms"] != "3" {
 		t.Errorf("dynamic setting: %v %v", next, err)
 	}
 }
 
-// I11: values, sources and synonyms through all places.
+// I11: values, sources and synonyms at every level of precedence.
 func TestDescribeTopic(t *testing.T) {
 	b := mustBroker(t, map[string]string{"log.retention.hours": "2", "log.roll.ms": "9000", "message.max.bytes": "111"})
 	find := func(r *Resolver, overrides map[string]string, name string) string {
@@ -244,11 +254,13 @@ func TestDescribeTopic(t *testing.T) {
 	f(static, nil, "remote.storage.enable", "false default:")
 	dynamic := NewResolver(b, map[string]string{"message.max.bytes": "222"}, map[string]string{"message.max.bytes": "333"})
 	f(dynamic, nil, "max.message.bytes",
-		"333 dynamic broker: message.max.bytes=333@dynamic broker message.max.bytes=222@dynamic default message.max.bytes=111@static message.max.bytes=1048588@default")
+		"333 dynamic broker: message.max.bytes=333@dynamic broker message.max.bytes=222@dynamic default "+
+			"message.max.bytes=111@static message.max.bytes=1048588@default")
 	if got := dynamic.Topic(nil).MessageBytesMax; got != 333 {
 		t.Errorf("max message bytes %d", got)
 	}
-	if got := dynamic.Topic(map[string]string{"max.message.bytes": "4", "retention.ms": "-1"}); got.MessageBytesMax != 4 || got.RetentionAge != -1 {
+	if got := dynamic.Topic(map[string]string{"max.message.bytes": "4", "retention.ms": "-1"}); got.MessageBytesMax != 4 ||
+		got.RetentionAge != -1 {
 		t.Errorf("overridden: %+v", got)
 	}
 	if got := static.Topic(nil).RetentionAge; got != 2*time.Hour {
@@ -257,7 +269,7 @@ func TestDescribeTopic(t *testing.T) {
 	if static.Topic(nil) != static.Topic(map[string]string{}) {
 		t.Error("topics without overrides do not share their values")
 	}
-	// What an older program stored and this one refuses is passed over.
+	// A value that an older version stored and this one refuses is skipped.
 	if got := static.Topic(map[string]string{"retention.ms": "abc"}).RetentionAge; got != 2*time.Hour {
 		t.Errorf("retention %v", got)
 	}
@@ -284,7 +296,8 @@ func TestDescribeBroker(t *testing.T) {
 	}
 	rows := b.Rows()
 	for _, row := range rows {
-		if row.Name == "num.partitions" && (row.Value != "4" || row.Default != "1" || row.Source != "--set" || strings.Count(row.Doc, ". ") > 0) {
+		if row.Name == "num.partitions" &&
+			(row.Value != "4" || row.Default != "1" || row.Source != "--set" || strings.Count(row.Doc, ". ") > 0) {
 			t.Errorf("%+v", row)
 		}
 	}
@@ -297,9 +310,12 @@ func TestDescribeBroker(t *testing.T) {
 		}
 	}
 	f("num.partitions", "takes effect", "The number of partitions for a topic that is created without specifying one.")
-	f("log.cleaner.min.compaction.lag.ms", "takes effect", "Default of min.compaction.lag.ms: How old the newest record of a segment must be before the segment is compacted.")
-	f("log.roll.hours", "takes effect", "Default of segment.ms in hours: The age at which a segment is sealed and a new one started, so that retention can delete it.")
-	f("min.insync.replicas", "takes effect", "Default of min.insync.replicas: The minimum number of in-sync replicas for a produce request with acks=all to be accepted.")
+	f("log.cleaner.min.compaction.lag.ms", "takes effect",
+		"Default of min.compaction.lag.ms: How old the newest record of a segment must be before the segment is compacted.")
+	f("log.roll.hours", "takes effect", "Default of segment.ms in hours: The age at which a segment is sealed and a new one "+
+		"started, so that retention can delete it.")
+	f("min.insync.replicas", "takes effect", "Default of min.insync.replicas: The minimum number of in-sync replicas for a "+
+		"produce request with acks=all to be accepted.")
 	if len(rows) != len(BrokerDefinitions()) {
 		t.Errorf("%d rows", len(rows))
 	}

@@ -9,7 +9,9 @@ import (
 // TestDynamicSettings resolves settings that take effect while a broker runs, those of one listener among them.
 func TestDynamicSettings(t *testing.T) {
 	const general, own = "max.connection.creation.rate", "listener.name.plaintext.max.connection.creation.rate"
-	b := mustBroker(t, map[string]string{general: "9", own: "7", "log.dirs": "/a,b", "cordoned.log.dirs": "*", "millrace.log.slow.request.ms": "5"})
+	b := mustBroker(t, map[string]string{
+		general: "9", own: "7", "log.dirs": "/a,b", "cordoned.log.dirs": "*", "millrace.log.slow.request.ms": "5",
+	})
 	f := func(r *Resolver, all, plaintext int, cordoned bool, slow time.Duration) {
 		t.Helper()
 		if r.ConnectionRate("") != all || r.ConnectionRate("PLAINTEXT") != plaintext || r.ConnectionRate("OTHER") != 0 {
@@ -21,8 +23,10 @@ func TestDynamicSettings(t *testing.T) {
 	}
 	f(NewResolver(mustBroker(t, nil), nil, nil), 0, 0, false, time.Second)
 	f(NewResolver(b, nil, nil), 9, 7, true, 5*time.Millisecond)
-	f(NewResolver(b, map[string]string{own: "6", general: "5", "millrace.log.slow.request.ms": "0"}, map[string]string{general: "4", "cordoned.log.dirs": ""}), 4, 6, false, 0)
-	f(NewResolver(b, nil, map[string]string{general: "many", "cordoned.log.dirs": "b"}), 9, 7, false, 5*time.Millisecond) // an older program may have taken it
+	f(NewResolver(b, map[string]string{own: "6", general: "5", "millrace.log.slow.request.ms": "0"},
+		map[string]string{general: "4", "cordoned.log.dirs": ""}), 4, 6, false, 0)
+	// An older version may have accepted the invalid value.
+	f(NewResolver(b, nil, map[string]string{general: "many", "cordoned.log.dirs": "b"}), 9, 7, false, 5*time.Millisecond)
 
 	now, waiting, err := b.Reread(mustBroker(t, map[string]string{general: "8", "log.dirs": "/a,b"}))
 	if err != nil || len(waiting) != 0 {
@@ -30,8 +34,9 @@ func TestDynamicSettings(t *testing.T) {
 	}
 	f(NewResolver(now, nil, nil), 8, 0, false, time.Second)
 
-	if r := NewResolver(b, nil, map[string]string{"replica.alter.log.dirs.io.max.bytes.per.second": "1000"}); r.MoveRate() != 1000 || NewResolver(b, nil, nil).MoveRate() != 0 {
-		t.Errorf("rate of moves %d", r.MoveRate())
+	limited := NewResolver(b, nil, map[string]string{"replica.alter.log.dirs.io.max.bytes.per.second": "1000"})
+	if limited.MoveRate() != 1000 || NewResolver(b, nil, nil).MoveRate() != 0 {
+		t.Errorf("rate of moves %d", limited.MoveRate())
 	}
 
 	refused := func(name, value, want string) {
@@ -56,7 +61,9 @@ func TestDynamicSettings(t *testing.T) {
 	refused("cordoned.log.dirs", "/c", "not in log.dirs")
 	refused("cordoned.log.dirs", "/a,*", "must stand alone")
 	refused("max.connections.per.ip", "0", "lets nobody in")
-	all, perAddress, overrides := NewResolver(b, map[string]string{"max.connections": "50", "max.connections.per.ip.overrides": "::1:3"}, map[string]string{"max.connections.per.ip": "7"}).ConnectionsMax()
+	all, perAddress, overrides := NewResolver(b,
+		map[string]string{"max.connections": "50", "max.connections.per.ip.overrides": "::1:3"},
+		map[string]string{"max.connections.per.ip": "7"}).ConnectionsMax()
 	if all != 50 || perAddress != 7 || len(overrides) != 1 || overrides["::1"] != 3 {
 		t.Errorf("connections: %d, %d, %v", all, perAddress, overrides)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// kafkaRows reads what Apache Kafka 4.4 answers to DescribeConfigs.
+// kafkaRows reads the recorded DescribeConfigs response of Apache Kafka 4.4.
 func kafkaRows(t *testing.T, file string) map[string][]string {
 	t.Helper()
 	f, err := os.Open("testdata/" + file)
@@ -72,7 +72,7 @@ func TestBrokerSettingsAreThoseOfKafka(t *testing.T) {
 		"listeners":                `binds loopback here, and is fixed at the start`,
 		"log.dir":                  `one directory, of another name`,
 		"queued.max.request.bytes": `is bounded here`,
-		// Kafka takes them at run time alone, and lists them only where they are set.
+		// Kafka accepts these only as dynamic configs, and lists them only if they are set.
 		"leader.replication.throttled.rate":              `not listed`,
 		"follower.replication.throttled.rate":            `not listed`,
 		"replica.alter.log.dirs.io.max.bytes.per.second": `not listed`,
@@ -107,7 +107,7 @@ func TestBrokerSettingsAreThoseOfKafka(t *testing.T) {
 	}
 }
 
-// TestClassesOfSettings: a setting without effect is taken, one that asks for what is not here is not.
+// TestClassesOfSettings checks that a setting without effect is accepted, and that one asking for a missing feature is refused.
 func TestClassesOfSettings(t *testing.T) {
 	f := func(name, value, want string) {
 		t.Helper()

@@ -9,7 +9,8 @@ import (
 func TestStoreURLs(t *testing.T) {
 	good := func(url, bucket, prefix, dir string) {
 		t.Helper()
-		if got := mustBroker(t, map[string]string{TierURL: url}).Tier; !got.Enabled || got.Bucket != bucket || got.Prefix != prefix || got.Dir != dir {
+		if got := mustBroker(t, map[string]string{TierURL: url}).Tier; !got.Enabled || got.Bucket != bucket ||
+			got.Prefix != prefix || got.Dir != dir {
 			t.Errorf("%s: %+v", url, got)
 		}
 	}
@@ -71,7 +72,8 @@ func TestStoreWithoutURL(t *testing.T) {
 	if mustBroker(t, nil).Tier.Enabled || !mustBroker(t, map[string]string{tierEnable: "true"}).Tier.Enabled {
 		t.Error("a single broker has a store exactly if it is enabled")
 	}
-	if b := mustBroker(t, map[string]string{tierEnable: "true", bootstrapServers: "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"}); b.Tier.Enabled || len(b.Notices) != 1 {
+	settings := map[string]string{tierEnable: "true", bootstrapServers: "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"}
+	if b := mustBroker(t, settings); b.Tier.Enabled || len(b.Notices) != 1 {
 		t.Errorf("in a cluster: %+v, notices %v", b.Tier, b.Notices)
 	}
 	if _, err := ParseBroker(Settings{TierURL: {Value: "file:///tier"}, tierEnable: {Value: "false"}}); err == nil {

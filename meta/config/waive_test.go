@@ -23,7 +23,8 @@ func TestOnceInactiveSettingsNeverStopAStart(t *testing.T) {
 
 func TestWaivedSettingIsNamedAndOthersCount(t *testing.T) {
 	b := mustBroker(t, map[string]string{"group.share.record.lock.duration.ms": "2000", "group.share.max.size": "7"})
-	if len(b.Notices) != 1 || !strings.Contains(b.Notices[0].Text, "ignored: group.share.record.lock.duration.ms: must be from group.share.min.") || b.ShareMembersMax != 7 {
+	const notice = "ignored: group.share.record.lock.duration.ms: must be from group.share.min."
+	if len(b.Notices) != 1 || !strings.Contains(b.Notices[0].Text, notice) || b.ShareMembersMax != 7 {
 		t.Errorf("notices %v, and %d members", b.Notices, b.ShareMembersMax)
 	}
 }

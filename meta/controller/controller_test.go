@@ -134,7 +134,9 @@ func TestRebalancerWaitsForAStableBrokerAndMovesInSteps(t *testing.T) {
 		if now == 50*time.Second {
 			s.reboot(1)
 			for i := range int32(partitions - 1) { // the last stays out of sync
-				s.apply(cluster.AlterISR{Changes: []cluster.ISRChange{{ID: model.ShardID{Topic: topicID, Partition: i}, PartitionEpoch: 1, Add: s.sessions(1), Leader: 2}}})
+				id := model.ShardID{Topic: topicID, Partition: i}
+				change := cluster.ISRChange{ID: id, PartitionEpoch: 1, Add: s.sessions(1), Leader: 2}
+				s.apply(cluster.AlterISR{Changes: []cluster.ISRChange{change}})
 			}
 		}
 		ids := r.Due(s.Image(), now)

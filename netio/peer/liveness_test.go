@@ -13,7 +13,8 @@ import (
 
 func TestDialNodeRefusesAnotherNode(t *testing.T) {
 	n := start(t, "", Identity{NodeID: 2})
-	if _, err := n.DialNode(t.Context(), 3, n.address, Raft); !errors.Is(err, ErrOtherNode) || !strings.Contains(err.Error(), "node 2 answers") {
+	if _, err := n.DialNode(t.Context(), 3, n.address, Raft); !errors.Is(err, ErrOtherNode) ||
+		!strings.Contains(err.Error(), "node 2 answers") {
 		t.Error(err)
 	}
 	must(n.DialNode(t.Context(), 2, n.address, Raft))

@@ -206,7 +206,8 @@ func TestConcurrentFramesArriveWhole(t *testing.T) {
 			t.Errorf("%d good frames of %d bytes, want 2", seen[size], size)
 		}
 	}
-	if err := c.SendParts([]Part{{FD: fd, Position: int64(len(content)), Length: 1}}); !errors.Is(err, io.ErrUnexpectedEOF) || c.Send() == nil {
+	if err := c.SendParts([]Part{{FD: fd, Position: int64(len(content)), Length: 1}}); !errors.Is(err, io.ErrUnexpectedEOF) ||
+		c.Send() == nil {
 		t.Errorf("a range beyond the file must end the link: %v", err)
 	}
 }

@@ -56,7 +56,8 @@ func TestLinkWithSecretIsEncrypted(t *testing.T) {
 			t.Errorf("a frame of %d bytes changed", size)
 		}
 	}
-	if err := c.SendParts([]Part{{FD: fd, Position: int64(len(content)), Length: 1}}); !errors.Is(err, io.ErrUnexpectedEOF) || c.Send() == nil {
+	if err := c.SendParts([]Part{{FD: fd, Position: int64(len(content)), Length: 1}}); !errors.Is(err, io.ErrUnexpectedEOF) ||
+		c.Send() == nil {
 		t.Errorf("a range beyond the file must end the link: %v", err)
 	}
 }
