@@ -18,50 +18,50 @@ import (
 
 // Produce, key 0, versions 3 to 13 (KIP-98, KIP-467 record errors from v8, KIP-516 topic ids from v13,
 // KIP-951 leader hints from v10).
-// The request is walked in place twice: once to see that it is whole, so that a request that is cut appends
-// nothing, and once to append. The answer leaves when every partition's append is where acks asks for.
+// The request is parsed in place twice. The first pass checks that it is complete, so that a truncated request appends nothing,
+// and the second appends. The response is sent when every partition's append has met the request's acks.
 
-// errZstdVersion refuses zstd from clients whose version does not know it (KIP-110).
+// errZstdVersion refuses zstd in request versions that predate it (KIP-110).
 var errZstdVersion = fmt.Errorf("%w: zstd needs Produce version 7", recordbatch.ErrUnsupportedCodec)
 
-// produceRequest is a request whose appends are under way. It is pooled per loop. The stages, in order: the frame is
-// checked to be whole; a request of many partitions is charged against the bytes in flight, and waits if it does not
-// fit; the client's quota is charged; each batch is looked up, validated and submitted, on the loop up to loopWorkMax
-// and on a worker beyond; the response is sent when the last append has come back through Appended.
+// produceRequest is a Produce request whose appends are in progress. It is pooled per loop. It passes through these stages: the
+// frame is validated; a request with many partitions is charged to the memory budget, and waits if it does not fit; the
+// client's quota is charged; each batch is looked up, validated and submitted, on the loop up to loopWorkMax and on a worker
+// beyond that; and the response is sent when Appended has been called for the last append.
 type produceRequest struct {
 	e       *exchange
 	acks    int16
-	failed  bool // a partition got an error
-	pending int  // appends that are not done
+	failed  bool // Whether any partition got an error.
+	pending int  // The number of unfinished appends.
 	topics  []produceTopic
 	slots   []produceSlot
-	names   []byte // of the topics, copied: the frame is gone when the answer is made
+	names   []byte // The topic names, copied because the frame is released before the response is built.
 
-	rest           wire.Reader // what is not appended yet, in the frame
-	topicsLeft     int         // in rest, beside the one at hand
-	partitionsLeft int         // in rest, of the one at hand
-	refusal        int16       // where set, every partition gets it and nothing is appended
-	work           int64       // that appending took, see loopWorkMax
-	accepted       int64       // bytes of batches
-	recordErrors   int         // listed so far
-	throttled      int32       // milliseconds that the client has to wait
+	rest           wire.Reader // The part of the frame that is not appended yet.
+	topicsLeft     int         // Topics in rest, not counting the current one.
+	partitionsLeft int         // Partitions of the current topic in rest.
+	refusal        int16       // If set, every partition gets this code and nothing is appended.
+	work           int64       // The cost of appending so far; see loopWorkMax.
+	accepted       int64       // Bytes of accepted batches.
+	recordErrors   int         // The number of bad records listed so far.
+	throttled      int32       // The throttle time in milliseconds.
 
 	timeout time.Duration
 
-	// Only with a transactional id; see producetxn.go.
+	// These fields are used only with a transactional ID; see producetxn.go.
 	transactional   bool
-	enrols          bool // the walk stopped to ask the coordinator
+	enrols          bool // Whether appending paused to ask the coordinator.
 	transactionalID string
 	enrolments      map[model.ShardID]*enrolment
 
-	// Only in a cluster.
+	// These fields are used only in a cluster.
 	deadline  int64
 	wait      purgatory.Wait[*engine.Shard]
-	catchesUp bool // the walk stopped for a newer cluster state
-	released  bool // its records no longer count as bytes in flight
+	catchesUp bool // Whether appending paused to wait for a newer cluster state.
+	released  bool // Whether its records no longer count against the memory budget.
 
-	away bool           // a worker has all but e and done
-	done *engine.Append // finished meanwhile
+	away bool           // Whether another goroutine owns all fields but e and done.
+	done *engine.Append // The appends that finished while away was set.
 }
 
 type produceTopic struct {
@@ -77,17 +77,17 @@ type produceSlot struct {
 	appendTime int64
 	logStart   int64
 	bad        *recordErrors
-	message    string        // empty: null
-	shard      *engine.Shard // while its append is under way
-	lastOffset int64         // of that append
+	message    string        // Empty is sent as null.
+	shard      *engine.Shard // Set while its append is in progress.
+	lastOffset int64         // The last offset of that append.
 }
 
 // produce starts a Produce request.
 func (l *loop) produce(e *exchange) {
-	most := l.server.node.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // others do not fit
+	most := l.server.node.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // More could never fit in memory.
 	size, whole := checkProduce(wire.NewReader(e.body, e.flexible()), e.version, int(most))
 	if !whole {
-		l.closeConn(e, "malformed Produce request, or one of too many partitions")
+		l.closeConn(e, "Produce request is malformed or has too many partitions")
 		return
 	}
 	if n := size.topics + size.partitions; n > wideRequest && !l.afford(e, int64(n)*producedPartitionBytes) {
@@ -112,7 +112,7 @@ func (l *loop) produce(e *exchange) {
 	l.appendRest(p)
 }
 
-// appendRest appends what is left of a request, as far as the loop may.
+// appendRest appends the rest of a request on the loop, and hands it off if the loop cannot finish it.
 func (l *loop) appendRest(p *produceRequest) {
 	if l.producer.walk(p) {
 		l.submitted(p)
@@ -122,17 +122,20 @@ func (l *loop) appendRest(p *produceRequest) {
 }
 
 func (p *produceRequest) ref(t *produceTopic) node.TopicRef {
-	return node.TopicRef{Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13, Session: p.e.conn.session, Operation: acl.Write}
+	return node.TopicRef{
+		Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13,
+		Session: p.e.conn.session, Operation: acl.Write,
+	}
 }
 
-// producedPartitionBytes is about what a partition of a request takes: its slot, its place in the answer, and
-// the message of an error.
+// producedPartitionBytes is the approximate memory per partition of a request: its slot, its part of the response and an error
+// message.
 const producedPartitionBytes = 256
 
-// produceSize counts what a request names.
+// produceSize counts the contents of a request.
 type produceSize struct{ topics, partitions, nameBytes int }
 
-// checkProduce tells whether a request is whole and names no more than most topics and partitions together.
+// checkProduce reports whether a request is well-formed and has no more than most topics and partitions in total.
 func checkProduce(r wire.Reader, version int16, most int) (size produceSize, whole bool) {
 	r.NullableString()
 	r.Int16()
@@ -174,7 +177,7 @@ func (p *produceRequest) Appended(a *engine.Append) {
 	}
 }
 
-// finished notes what became of an append.
+// finished records the result of an append in its slot.
 func (p *produceRequest) finished(a *engine.Append) {
 	s := &p.slots[a.Slot]
 	if a.Err != nil {
@@ -191,8 +194,8 @@ func (p *produceRequest) finished(a *engine.Append) {
 	p.e.conn.loop.freeAppend(a)
 }
 
-// produced answers a request all of whose appends are done. Without acknowledgements the only sign of an
-// error is the end of the connection.
+// produced answers a request once all its appends are done. With acks=0, the only way to signal an error is to close the
+// connection.
 func (l *loop) produced(p *produceRequest) {
 	e := p.e
 	l.polls.Remove(&p.wait)
@@ -203,7 +206,7 @@ func (l *loop) produced(p *produceRequest) {
 	case p.acks != 0:
 		l.replyProduce(p)
 	case p.failed:
-		l.closeConn(e, "produce without acknowledgement failed")
+		l.closeConn(e, "Produce with acks=0 failed")
 	default:
 		l.drop(e)
 	}
@@ -284,7 +287,7 @@ func (l *loop) freeProduce(p *produceRequest) {
 	}
 }
 
-// holds returns about the bytes that a free request keeps.
+// holds estimates the memory that the request retains while it is pooled.
 func (p *produceRequest) holds() int {
 	return (cap(p.topics)+cap(p.slots))*producedPartitionBytes + cap(p.names)
 }

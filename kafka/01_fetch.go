@@ -22,13 +22,13 @@ import (
 
 // Fetch, key 1, versions 4 to 18 (KIP-227 incremental sessions from v7, KIP-320 epochs from v9, KIP-516
 // topic ids from v13, KIP-392 followers from v11, KIP-951 leader hints from v16).
-// A request is walked in place, planned against what is cached or resident, and
-// encoded on the loop. It leaves the loop for a worker when bytes must first come from the disk, when a
-// codec is asked for, or when the reply is large; it becomes a long poll when there is too little to send.
-// Most of a large reply to a consumer that is far behind is encoded while it is sent (fetchstream.go).
+// A request is parsed in place, planned against the records that are cached or resident in memory, and encoded on the loop. It
+// moves to a worker if records must be read from disk or compressed, or if the response is large. It becomes a long poll if
+// there is too little to send. A large response to a consumer that is far behind is mostly encoded while it is sent
+// (fetchstream.go).
 
-// fetchRequest is a Fetch being answered. It is pooled per loop. Each time it cannot be answered, it comes back into attempt
-// by one of these ways:
+// fetchRequest is a Fetch being answered. It is pooled per loop. When it cannot be answered yet, one of these calls attempt
+// again later:
 //   - retryStalledOf: the peer has read enough of earlier replies;
 //   - retryPoll: a watched shard changed, the long poll timed out, or the connection is draining;
 //   - poll: a shard changed between the plan and the watch;
@@ -44,39 +44,39 @@ type fetchRequest struct {
 	usesIDs       bool
 	rack          string // see knownRack
 
-	topics       wire.Reader           // what is asked for, until the session is opened
-	session      *fetchsession.Session // nil: none
-	sessionID    int32                 // for the reply; until the session is opened that of the request
-	sessionEpoch int32                 // of the request
-	wide         bool                  // of many partitions: a worker does all there is to do
-	opened       bool                  // it has opened the session
-	full         bool                  // the reply tells of every partition, changed or not
-	code         int16                 // of the session
-	overQuota    bool                  // it gets no records
+	topics       wire.Reader           // The unparsed topics, until the session is opened.
+	session      *fetchsession.Session // Nil for a sessionless fetch.
+	sessionID    int32                 // The request's session ID until the session is opened, then the response's.
+	sessionEpoch int32                 // The epoch in the request.
+	wide         bool                  // Whether it has so many partitions that a worker does all the work.
+	opened       bool                  // Whether that worker has opened the session.
+	full         bool                  // Whether the response lists every partition, changed or not.
+	code         int16                 // The session's error code.
+	overQuota    bool                  // Whether the client is over its quota and gets no records.
 
 	slots    []fetchSlot
 	names    []byte
 	cached   []tailcache.Batch // leased for the slots
 	aborted  []model.Aborted   // for the slots of a read_committed fetch
 	uncached bool              // the cache is bypassed
-	deadline int64             // of the long poll, 0: not set yet
+	deadline int64             // The end of the long poll, or 0 if it has not started.
 	wait     purgatory.Wait[*engine.Shard]
 	connPrev *fetchRequest
 	connNext *fetchRequest
 
-	capped  bool         // a partition has more than one reply can take of it, see due
-	planned int          // bytes
-	reply   *perf.Buffer // made on a worker
-	stream  fetchStream  // if the reply has holes
+	capped  bool         // Whether a partition has more records than one response can carry; see due.
+	planned int          // The planned bytes of records.
+	reply   *perf.Buffer // The encoded response.
+	stream  fetchStream  // Used if the response has holes.
 	hints   leaderHints
 	records int
 	bytes   int
 }
 
-// fetchSlot is one partition that is asked for.
+// fetchSlot is one requested partition.
 type fetchSlot struct {
-	nameFrom, nameTo int                     // in names, without a session
-	known            *fetchsession.Partition // in the session
+	nameFrom, nameTo int                     // The topic name's range in fetchRequest.names.
+	known            *fetchsession.Partition // Its entry in the fetch session, if any.
 	topic            model.TopicID
 	partition        int32
 	offset           int64
@@ -85,22 +85,22 @@ type fetchSlot struct {
 	lastFetchedEpoch int32
 
 	found                  node.Partition
-	atLeader               bool  // this broker led it at some attempt
-	early                  bool  // the offset is above this follower's log end: refused only once the wait is over
-	loading                bool  // its records are on their way from the object store
-	readReplica            int32 // where the client is to read instead, -1: here
+	atLeader               bool  // Whether this broker was its leader in any attempt.
+	early                  bool  // Whether the offset is past this follower's log end; refused after the wait.
+	loading                bool  // Whether its records are being loaded from the object store.
+	readReplica            int32 // The preferred read replica, or -1 for this broker.
 	code                   int16
 	state                  engine.State
-	upTo                   int64 // bound of what may be served, exclusive
+	upTo                   int64 // The exclusive upper bound of the offsets to serve.
 	cache                  tailcache.View
 	cachedFrom, cachedTo   int   // in fetchRequest.cached
 	abortedFrom, abortedTo int   // in fetchRequest.aborted
 	spanOffset             int64 // where the cached batches end and the span takes over
 	span                   engine.Span
 	spanBytes              int
-	divergesEpoch          int32 // with divergesAt: where the client's log differs, -1: it does not
+	divergesEpoch          int32 // With divergesAt, where the client's log diverges; -1 if it does not.
 	divergesAt             int64
-	recordBytes            int // sent
+	recordBytes            int // Bytes of records in the response.
 	hole                   hole
 }
 
@@ -111,7 +111,7 @@ func (l *loop) fetch(e *exchange) {
 	switch l.parseFetch(f, &r) {
 	case fetchMalformed:
 		l.freeFetch(f)
-		l.closeConn(e, "malformed Fetch request, or one of too many partitions")
+		l.closeConn(e, "Fetch request is malformed or has too many partitions")
 		return
 	case fetchNotNow:
 		l.freeFetch(f)
@@ -119,7 +119,7 @@ func (l *loop) fetch(e *exchange) {
 	}
 	f.withinQuota()
 	f.overQuota = e.conn.overQuota()
-	if f.overQuota && f.sessionEpoch <= 0 { // the client begins again
+	if f.overQuota && f.sessionEpoch <= 0 { // The client will start a new session.
 		l.server.sessions.Close(f.sessionID)
 		l.sendFetch(f, nil)
 		return
@@ -128,17 +128,20 @@ func (l *loop) fetch(e *exchange) {
 		at := len(e.body) - len(f.topics.Rest())
 		e.retain()
 		f.topics = wire.NewReader(e.body[at:], e.flexible())
-	} else if l.reader.openSession(f); f.withoutTopics() {
-		l.sendFetch(f, nil)
-		return
+	} else {
+		l.reader.openSession(f)
+		if f.withoutTopics() {
+			l.sendFetch(f, nil)
+			return
+		}
 	}
 	l.attempt(f)
 }
 
-// withoutTopics tells whether f, whose session is open, is answered without looking at its partitions.
+// withoutTopics reports whether f, whose session is open, is answered without reading its partitions.
 func (f *fetchRequest) withoutTopics() bool { return f.code != errcode.None || f.overQuota }
 
-// attempt answers f with what there is, lets a worker do it, or lets it wait.
+// attempt answers f with the available records, hands it to a worker, or makes it wait.
 func (l *loop) attempt(f *fetchRequest) {
 	if l.stalls(f) {
 		return
@@ -171,16 +174,17 @@ func (l *loop) attempt(f *fetchRequest) {
 	}
 }
 
-// loopReplyMax is the largest reply that an event loop encodes itself: about a millisecond.
+// loopReplyMax is the largest response that an event loop encodes itself. That takes about a millisecond.
 const loopReplyMax = 2 << 20
 
-// due tells whether f is to be answered with so many bytes. A reply takes a partition's records from one segment or one remote
-// chunk, and with a bounded list of aborted transactions. Where that has capped it, waiting would not add the records behind.
+// due reports whether f should be answered now, with total bytes available. A response takes each partition's records from one
+// segment or remote chunk, with a limited list of aborted transactions. If that has capped it, waiting would not add more
+// records.
 func (f *fetchRequest) due(total int, failed bool) bool {
 	return failed || total >= f.minBytes || f.capped || f.maxWait <= 0 || len(f.slots) == 0
 }
 
-// resolve finds each partition's shard and checks what is asked of it. failed tells whether any is in error.
+// resolve finds each partition's shard and validates the request for it. It reports whether any partition has an error.
 func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 	for i := range f.slots {
 		s := &f.slots[i]
@@ -205,7 +209,7 @@ func (f *fetchRequest) topicOf(s *fetchSlot) node.TopicRef {
 	return node.TopicRef{Name: f.name(s), ID: s.topic, ByID: f.usesIDs, Session: f.e.conn.session, Operation: acl.Read}
 }
 
-// check finds what the partition can serve.
+// check sets the slot's error code, log state and servable range.
 func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	err := s.locate(lookup, f)
 	if err != nil {
@@ -238,11 +242,11 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	case s.offset < s.state.LogStart:
 		s.code = errcode.OffsetOutOfRange
 	default:
-		// Divergence comes first: a client beyond the end of a truncated log is to learn where it was cut.
+		// Check for divergence first, so that a client beyond the end of a truncated log learns where it was truncated.
 		if s.lastFetchedEpoch >= 0 {
 			s.checkDivergence()
 		}
-		if s.offset > s.state.LogEnd && s.divergesEpoch < 0 && !s.found.Topic.Mirroring() { // a mirror may yet get there
+		if s.offset > s.state.LogEnd && s.divergesEpoch < 0 && !s.found.Topic.Mirroring() { // A mirror may still reach that offset.
 			s.code = errcode.OffsetOutOfRange
 		}
 	}
@@ -259,8 +263,8 @@ func (s *fetchSlot) checkDivergence() {
 	}
 }
 
-// plan takes a lease on the bytes that each partition can serve, within the limits of the request. Unless
-// block it touches neither disk nor pages that are not resident, and tells when that is not enough.
+// plan leases the bytes that each partition can serve, within the limits of the request. Unless block is set, it touches
+// neither the disk nor non-resident pages, and returns outOfReach if it would have to.
 func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	left := f.maxBytes
 	f.aborted, f.capped = f.aborted[:0], false
@@ -285,7 +289,7 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 		cached, full := f.planCached(s, limit, left == f.maxBytes)
 		total, left, limit = total+cached, left-cached, limit-cached
 		if full {
-			total += limit // or a min_bytes close to the limit would never be reached
+			total += limit // Otherwise a min_bytes close to the limit would never be reached.
 		}
 		if full || s.spanOffset >= s.upTo {
 			continue
@@ -310,7 +314,8 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	return f.planned, false
 }
 
-// listAborted comes before the records: a shard forgets a transaction once those are gone, but a lease would keep them.
+// listAborted lists the slot's aborted transactions. It must run before the records are leased: a shard forgets a transaction
+// once its records are deleted, but a lease would still hold them.
 func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
 	if !f.readCommitted {
 		return nil
@@ -323,7 +328,7 @@ func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
 	return err
 }
 
-// readFailed notes why a partition gives no records. Those that are being loaded are no error.
+// readFailed records why a partition returns no records. Waiting for the object store is not an error.
 func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
 	s.loading = err == tier.ErrLoading
 	if !s.loading {
@@ -331,7 +336,7 @@ func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
 	}
 }
 
-// changed reports whether a partition has more to give than when it was planned.
+// changed reports whether a partition may have more to serve than when it was planned.
 func (s *fetchSlot) changed() bool {
 	log := s.found.Log()
 	if log.State() != s.state {
@@ -344,7 +349,7 @@ func (s *fetchSlot) changed() bool {
 	return log.Read(&s.span, s.offset, s.upTo, 1, false) != tier.ErrLoading
 }
 
-// compresses tells whether any partition's records have to be compressed or unpacked.
+// compresses reports whether any partition's records have to be compressed or unpacked.
 func (f *fetchRequest) compresses() bool {
 	var in recordbatch.Input
 	for i := range f.slots {
@@ -377,8 +382,9 @@ func (f *fetchRequest) sameTopic(a, b *fetchSlot) bool {
 	return string(f.name(a)) == string(f.name(b))
 }
 
-// chargeReply counts the reply against the bytes in flight. Where it does not fit, much waits for readers already, or
-// credit does not reach for it, it is made smaller; the least is sent uncounted, so that every fetch goes on.
+// chargeReply charges the response to the memory budget. It shrinks the response if it does not fit, if much output is already
+// waiting for slow readers, or if it exceeds credit. A response of up to leastReply is not charged, so that every fetch makes
+// progress.
 func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
 	if most := min(max(int(l.server.replyRoom(f.e.Conn)/2), leastReply), credit); total > most {
 		total = most
@@ -395,10 +401,10 @@ func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
 	}
 }
 
-// leastReply is sent without counting it.
+// leastReply is the response size that is always allowed, without being charged to the memory budget.
 const leastReply = 64 << 10
 
-// sendFetch sends a reply or, where that is nil, one without topics, and ends the request.
+// sendFetch sends reply, or a response without topics if reply is nil, and finishes the request.
 func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	e := f.e
 	m := &l.server.metrics
@@ -445,14 +451,14 @@ func (l *loop) freeFetch(f *fetchRequest) {
 	}
 }
 
-// fetchSlotBytes is about what a slot takes, cachedBatchBytes a lease on a cached batch.
+// The approximate memory of a slot, a lease on a cached batch and an aborted transaction.
 const (
 	fetchSlotBytes   = 600
 	cachedBatchBytes = 48
 	abortedBytes     = 24 // in memory; on the wire it is less
 )
 
-// holds returns about the bytes that a free request keeps.
+// holds estimates the memory that the request retains while it is pooled.
 func (f *fetchRequest) holds() int {
 	return cap(f.slots)*fetchSlotBytes + cap(f.cached)*cachedBatchBytes + cap(f.aborted)*abortedBytes + cap(f.names)
 }

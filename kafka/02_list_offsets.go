@@ -19,7 +19,7 @@ import (
 // v7 largest timestamp (KIP-734), v8 earliest local (KIP-405), v9 latest tiered (KIP-1005), v10 timeout,
 // v11 earliest pending upload (KIP-1023).
 
-// Timestamps that stand for a place in the log instead of a time.
+// Special timestamps that name a position in the log instead of a time.
 const (
 	offsetLatest          = -1
 	offsetEarliest        = -2
@@ -29,7 +29,8 @@ const (
 	offsetEarliestPending = -6
 )
 
-// debuggingReplica is the replica id of tools that compare replicas: any replica answers, and latest is its log end.
+// debuggingReplica is the replica ID of tools that compare replicas. Any replica answers it, and its latest offset is the log
+// end.
 const debuggingReplica = -2
 
 type listedOffset struct {
@@ -37,7 +38,7 @@ type listedOffset struct {
 	offset    int64
 	timestamp int64
 	epoch     int32
-	// search, if set, gives the answer. It may wait for the object store.
+	// search, if set, computes the answer. It may wait for the object store.
 	search func(context.Context) listedOffset
 }
 
@@ -49,7 +50,7 @@ func nothingListed(code int16) listedOffset {
 	return listedOffset{code: code, offset: -1, timestamp: -1, epoch: -1}
 }
 
-// listOffsets looks places up by time. It may read the disk.
+// listOffsets looks up offsets by timestamp. It may read the disk.
 func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.ListOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
@@ -89,7 +90,7 @@ func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 	if searches == nil {
 		return resp
 	}
-	s.searching.Go(func() { // not on a worker, which requests for local records need
+	s.searching.Go(func() { // Do not hold a worker, since requests for local records need those.
 		s.searchAll(r.Ctx, req, searches)
 		r.Reply(resp)
 	})
@@ -132,7 +133,9 @@ func repeatedPartitions(req *kmsg.ListOffsetsRequest) map[call.PartitionName]boo
 	return twice
 }
 
-func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition) listedOffset {
+func (s *Server) listOffset(
+	r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
+) listedOffset {
 	find, debugging := r.Lookup.Partition, req.ReplicaID == debuggingReplica
 	if debugging {
 		find = r.Lookup.AnyReplica
@@ -155,7 +158,8 @@ func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic
 	} else if req.IsolationLevel == 1 {
 		bound = state.LastStable
 	}
-	// Until a new leader's high watermark reaches its epoch, the previous leader may have told of more (KIP-207).
+	// Until a new leader's high watermark reaches the start of its epoch, the previous leader may have reported a higher one
+	// (KIP-207).
 	notFound := nothingListed(errcode.None)
 	if s.node.Clustered() && !debugging && state.HighWatermark < sh.EpochStart() {
 		notFound.code = errcode.OffsetNotAvailable
@@ -194,7 +198,7 @@ func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic
 	return search(r.Ctx)
 }
 
-// listBound answers with a bound of the log or of its remote part.
+// listBound returns the start of the log, the start of its local part, or the end of its tiered part, according to spec.
 func listBound(p node.Partition, state engine.State, spec int64) listedOffset {
 	log := p.Log()
 	offset, t := state.LogStart, log.Tier()
@@ -222,7 +226,7 @@ func lookUpTime(ctx context.Context, log tier.Log, timestamp int64) (*tier.Found
 	return log.OffsetForTimestamp(ctx, timestamp)
 }
 
-// offsetSpecAllowed tells whether a version knows what a negative timestamp stands for.
+// offsetSpecAllowed reports whether a request version supports a special timestamp.
 func offsetSpecAllowed(timestamp int64, version int16) bool {
 	switch timestamp {
 	case offsetMaxTimestamp:
@@ -237,7 +241,7 @@ func offsetSpecAllowed(timestamp int64, version int16) bool {
 	return timestamp >= offsetEarliest
 }
 
-// epochOf returns the leader epoch of the record at an offset, or of the next one to come there.
+// epochOf returns the leader epoch of the record at an offset, or the current epoch if there is no record there yet.
 func epochOf(sh *engine.Shard, offset int64, state engine.State) int32 {
 	if epoch := sh.EpochAt(offset); epoch >= 0 && offset < state.LogEnd {
 		return epoch

@@ -15,18 +15,18 @@ import (
 	"millrace/node/auth"
 )
 
-// Metadata (3), versions 0 to 13: v1 null lists, v4 says whether topics may be created, v7 leader epochs,
-// v8 authorized operations (KIP-430), v10 topic ids in answers, v12 topics asked for by id (KIP-516),
-// v13 an error code for the whole (KIP-1102), which is never needed here.
+// Metadata (3), versions 0 to 13: v1 null lists, v4 a flag for auto-creation, v7 leader epochs, v8 authorized operations
+// (KIP-430), v10 topic IDs in responses, v12 topics requested by ID (KIP-516), v13 a top-level error code (KIP-1102), which
+// this broker never sets.
 
-// notAsked stands in fields of authorized operations that the client did not ask for.
+// notAsked is the value of an authorized-operations field that the client did not request.
 const notAsked = math.MinInt32
 
-// autoCreateMax bounds the topics that one request creates; a client asks for the others again.
+// autoCreateMax limits the topics that one request creates. The client retries for the rest.
 const autoCreateMax = 1000
 
-// metadata describes topics and brokers, and creates topics that are missing where that is allowed: they
-// are there when the answer leaves, which Kafka needs a second request for.
+// metadata describes topics and brokers, and creates missing topics if that is allowed. The response already includes them,
+// whereas Kafka needs a second request.
 func (s *Server) metadata(r *call.Request) kmsg.Response {
 	asked := &r.Body.(*metadataRequest).asked
 	asked.rights = r.Session.Rights()
@@ -43,12 +43,15 @@ func (s *Server) metadata(r *call.Request) kmsg.Response {
 		return nil
 	}
 	r.ReplyBytes = metadataOnWire + topics*topicOnWire + names + partitions*widePartitionOnWire
-	resp := &metadataResponse{node: s.node, asked: asked, image: image, brokers: s.node.Endpoints(image, r.Listener), topics: topics, creates: creates, created: created}
+	resp := &metadataResponse{
+		node: s.node, asked: asked, image: image, brokers: s.node.Endpoints(image, r.Listener),
+		topics: topics, creates: creates, created: created,
+	}
 	resp.ControllerID = s.node.ControllerID()
 	return resp
 }
 
-// extent counts what the answer describes: partitions, topics, and the bytes of their names. It audits the refusals.
+// extent counts the partitions, topics and name bytes of the response. It also audits denied topics.
 func (a *metadataAsked) extent(image *cluster.Image, session *auth.Session) (partitions, topics, names int) {
 	count := func(t *cluster.Topic) {
 		partitions += len(t.Partitions)
@@ -79,8 +82,8 @@ func (a *metadataAsked) extent(image *cluster.Image, session *auth.Session) (par
 	return partitions, topics, names
 }
 
-// codeOf says why a topic is not described. Where missing topics are created, created has the codes of those that were
-// tried; a client asks again for the others.
+// codeOf returns the error code for a topic that was not found. If creates is set, created holds the result for each topic
+// whose creation was attempted; the others get a retriable code.
 func (t *askedTopic) codeOf(rights acl.Rights, creates bool, created map[string]int16) int16 {
 	switch {
 	case t.invalid:
@@ -102,8 +105,8 @@ func (t *askedTopic) codeOf(rights acl.Rights, creates bool, created map[string]
 	return errcode.UnknownTopicOrPartition
 }
 
-// autoCreate makes topics with the broker's defaults and returns the codes for those that were tried. Ones
-// that another request makes at the same time are found in the image afterwards.
+// autoCreate creates topics with the broker's defaults and returns the code for each attempt. A topic that another request
+// created concurrently counts as a success.
 func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 	if len(names) == 0 || s.node.CutOff() {
 		return nil
@@ -133,11 +136,12 @@ func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 			s.logRefusedTopic(names[i], result.Message)
 		}
 	}
-	r.Mutates(made, math.MaxInt16) // the client waits, and no topic does
+	r.Mutates(made, math.MaxInt16) // Throttles the client, but never refuses a topic.
 	return codes
 }
 
-// logRefusedTopic logs the reason that a Metadata response has no field for. Clients retry, so it logs once a minute.
+// logRefusedTopic logs why a topic was not created, since a Metadata response has no field for that. Clients retry, so it logs
+// once a minute.
 func (s *Server) logRefusedTopic(name, reason string) {
 	if s.refusedTopics.Due(time.Minute) {
 		s.o.Logger.Warn("automatic creation of a topic was refused", "topic", name, "reason", reason)

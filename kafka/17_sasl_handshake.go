@@ -8,8 +8,9 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// SaslHandshake (17), versions 0 to 1 (KIP-43). After v0 the messages are bare frames, after v1 they are SaslAuthenticate
-// requests (KIP-152). On a session with a lifetime it begins a re-authentication, by the same mechanism (KIP-368).
+// SaslHandshake (17), versions 0 to 1 (KIP-43). After a v0 handshake, SASL messages are sent as bare frames; after v1 they are
+// SaslAuthenticate requests (KIP-152). On a session with a lifetime, it starts a re-authentication with the same mechanism
+// (KIP-368).
 
 func (g *login) handshake(e *exchange) {
 	c, req := g.conn, kmsg.SASLHandshakeRequest{Version: e.version}

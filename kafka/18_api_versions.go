@@ -13,11 +13,11 @@ import (
 
 // ApiVersions (18), versions 0 to 5 (KIP-35, KIP-511, KIP-584, KIP-1242).
 //
-// Of Kafka's features only those of groups and transactions are announced: clients act on the others by using APIs that are not here. Every
-// broker adds millrace.version. From v5 on a client that came to the wrong broker or cluster is told to bootstrap
-// again. The response header is never flexible, which the core sees to.
+// Of Kafka's features, only those for groups and transactions are announced, because the others would make clients call APIs
+// that this broker lacks. Every broker adds millrace.version. From v5 on, a client that reached the wrong broker or cluster is
+// told to bootstrap again. The response header is never flexible; see job.encode.
 
-// apiVersions answers a request of a version in the range.
+// apiVersions answers a request with a supported version.
 func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.ApiVersionsRequest)
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
@@ -35,10 +35,12 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	announce := func(name string, level int16) {
 		least := int16(0)
 		if r.Version < 4 {
-			least = 1 // clients of before KIP-1022 do not take a minimum of 0
+			least = 1 // Clients older than KIP-1022 reject a minimum of 0.
 		}
-		resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: least, MaxVersion: level})
-		resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: least, MaxVersion: level})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+			kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 	}
 	announce(adminapi.FeatureGroups, 1)
 	if s.node.Image().Level >= cluster.LevelTransactions {
@@ -51,7 +53,7 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 		announce(adminapi.FeatureStreams, 1)
 	}
 	level := int16(s.node.Image().Level)
-	resp.FinalizedFeaturesEpoch = int64(level) // it only rises, and other features change only with it
+	resp.FinalizedFeaturesEpoch = int64(level) // The level only rises, and other features change only with it.
 	resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
 		Name: adminapi.FeatureLevel, MinVersion: int16(cluster.LevelAlone), MaxVersion: int16(cluster.LevelMax)})
 	resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
@@ -66,8 +68,8 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	return resp
 }
 
-// apiVersionsUnsupported answers a request of a version that is not known, in the layout of v0, which
-// every client can read: the range of ApiVersions alone (KIP-511).
+// apiVersionsUnsupported answers a request with an unknown version. The response uses v0, which every client can read, and
+// lists only the version range of ApiVersions (KIP-511).
 func (s *Server) apiVersionsUnsupported() kmsg.Response {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = 0
@@ -79,7 +81,7 @@ func (s *Server) apiVersionsUnsupported() kmsg.Response {
 	return resp
 }
 
-// checkExpectedBroker compares what the client expects to be connected to with what this is (KIP-1242).
+// checkExpectedBroker checks that the client reached the cluster and broker that it expects (KIP-1242).
 func (s *Server) checkExpectedBroker(req *kmsg.ApiVersionsRequest) int16 {
 	switch {
 	case req.ClusterID == nil && req.NodeID == -1:
@@ -92,7 +94,7 @@ func (s *Server) checkExpectedBroker(req *kmsg.ApiVersionsRequest) int16 {
 	return errcode.None
 }
 
-// softwareText tells whether a client's name or version has the form that KIP-511 asks for: letters and
+// softwareText reports whether a client's name or version has the form that KIP-511 asks for: letters and
 // digits, with dots and dashes between them.
 func softwareText(text string) bool {
 	for i := range len(text) {
@@ -106,7 +108,7 @@ func softwareText(text string) bool {
 	return text != ""
 }
 
-// apiVersionsTooNew is that answer as a whole frame, from an event loop.
+// apiVersionsTooNew returns the response of apiVersionsUnsupported as a complete frame, for an event loop to send.
 func (s *Server) apiVersionsTooNew(correlation int32) *perf.Buffer {
 	b := s.o.Pool.Get(64)
 	b.B = wire.BeginReply(b.B, correlation, false)

@@ -7,10 +7,10 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// OffsetForLeaderEpoch (23), versions 2 to 4 (KIP-279, KIP-320): where the log of a leader epoch ends, for
-// clients and followers that look for the point where their data and the log part.
+// OffsetForLeaderEpoch (23), versions 2 to 4 (KIP-279, KIP-320): returns the end offset of a leader epoch, so that clients and
+// followers can find where their data diverges from the log.
 
-// offsetForLeaderEpoch answers each partition asked in its place, also one that is named twice.
+// offsetForLeaderEpoch answers the partitions in request order, including repeated ones.
 func (s *Server) offsetForLeaderEpoch(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)

@@ -16,7 +16,7 @@ import (
 // SaslAuthenticate (36), versions 0 to 2 (KIP-152; v1 the session's lifetime, KIP-368). A failure is delayed (KIP-306) and
 // closes the connection.
 
-// loginStep is one message on its way through the conversation and back to the loop.
+// loginStep carries one SASL message to the auth.Conversation, and its result back to the loop.
 type loginStep struct {
 	login   *login
 	e       *exchange
@@ -25,7 +25,8 @@ type loginStep struct {
 	err     error
 }
 
-// authenticate uses no worker: a login may wait for seconds, and package auth bounds how many do.
+// authenticate handles a SASL message on its own goroutine. It uses no worker, because a login may wait for seconds; package
+// auth limits how many do.
 func (g *login) authenticate(e *exchange) {
 	e.retain()
 	l, message, conversation := g.conn.loop, e.body, g.conversation
@@ -83,7 +84,8 @@ func (s *loginStep) RunOnLoop(*netio.Loop) {
 	c.loop.reply(e, b)
 }
 
-// reportedLifetime rounds up, since 0 means unlimited, and stays within what clients can count in nanoseconds.
+// reportedLifetime returns the session lifetime in milliseconds. It rounds up, since 0 means unlimited, and is capped so that
+// clients can convert it to nanoseconds.
 func reportedLifetime(left time.Duration) int64 {
 	return min(max(left, 0), 365*24*time.Hour).Milliseconds() + 1
 }

@@ -14,12 +14,12 @@ import (
 )
 
 // ShareFetch, key 78, versions 1 and 2 (KIP-932; from v2 KIP-1206's acquire modes and KIP-1222's renewals).
-// Its acknowledgements are applied first, as those of ShareAcknowledge. While they are written it acquires and encodes
-// records on the loop, or on a worker if they are cold or have to be decompressed, or it becomes a long poll. It is answered
-// when both are done.
+// Its acknowledgements are applied first, as in ShareAcknowledge. While they are being written, it acquires and encodes records
+// on the loop, or on a worker if they must be read from disk or decompressed, or it becomes a long poll. It is answered when
+// both the write and the fetch are done.
 
-// shareBusyWait is how long a fetch waits at most for a member that must acknowledge first. Those acknowledgements queue behind
-// the fetch on its connection, but an answer at once would make the client spin.
+// shareBusyWait caps the long poll of a member that must acknowledge records before it gets more. Its acknowledgements are
+// queued behind the fetch on the same connection, but an immediate response would make the client spin.
 const shareBusyWait = 20 * time.Millisecond
 
 // shareFetch starts a ShareFetch request.
@@ -31,7 +31,7 @@ func (f *shareRequest) wantsRecords() bool {
 	return f.fetch.Records > 0 && !f.session.Over() && !c.net.Closed() && !c.halfClosed && !c.draining
 }
 
-// attemptShare concludes f with the records that there are, lets a worker do it, or lets it wait.
+// attemptShare finishes f with the available records, hands it to a worker, or makes it wait.
 func (l *loop) attemptShare(f *shareRequest) {
 	c := f.e.conn
 	if !f.wantsRecords() {
@@ -43,7 +43,7 @@ func (l *loop) attemptShare(f *shareRequest) {
 		return
 	}
 	switch hurried := f.failed || l.overdue(f); {
-	case c.net.OutboundBytes() > l.server.node.Config.OutboundBytesMax: // locks would run out before the peer reads
+	case c.net.OutboundBytes() > l.server.node.Config.OutboundBytesMax: // The record locks would expire before the peer reads them.
 		l.concludeShare(f)
 	case !hurried && f.minBytes > 1 && !f.offered(&l.shares.reader):
 		l.pollShare(f)
@@ -55,7 +55,7 @@ func (l *loop) attemptShare(f *shareRequest) {
 
 func (l *loop) overdue(f *shareRequest) bool { return f.e.conn.hurried || l.now() >= f.deadline }
 
-// tookShare goes on after an acquisition that needs the given effort, or no more.
+// tookShare continues after take. needs is the effort for another attempt, or delivery.OnLoop if none is needed.
 func (l *loop) tookShare(f *shareRequest, needs delivery.Effort) {
 	switch {
 	case needs != delivery.OnLoop:
@@ -70,7 +70,8 @@ func (l *loop) tookShare(f *shareRequest, needs delivery.Effort) {
 	}
 }
 
-// resolve finds the share-partitions of the session. It reports an error that a stale cluster state could have caused.
+// resolve finds the share-partitions of the session. It reports whether any got an error that a stale cluster state could
+// explain.
 func (f *shareRequest) resolve(lookup *node.Lookup) (stale bool) {
 	f.failed = false
 	for i := range f.slots {
@@ -104,7 +105,7 @@ func (f *shareRequest) find(lookup *node.Lookup, s *shareSlot) (p *delivery.Part
 	return p, code, message
 }
 
-// offered reports whether the partitions have MinBytes between them.
+// offered reports whether the partitions have at least MinBytes available in total.
 func (f *shareRequest) offered(r *delivery.Reader) bool {
 	missing := min(f.minBytes, f.maxBytes)
 	for i := 0; i < len(f.slots) && missing > 0; i++ {
@@ -115,7 +116,8 @@ func (f *shareRequest) offered(r *delivery.Reader) bool {
 	return missing <= 0
 }
 
-// limitReply keeps the reply within what an event loop encodes at once, the peer has earned, and memory and quota allow.
+// limitReply caps the response by what an event loop may encode at once, the connection's credit, the memory budget and the
+// quota.
 func (f *shareRequest) limitReply() {
 	c, s := f.e.conn, f.loop.server
 	f.fetch.Bytes = min(f.maxBytes, loopReplyMax, c.credit(), max(int(s.replyRoom(c.net)/2), leastReply))
@@ -124,8 +126,8 @@ func (f *shareRequest) limitReply() {
 	}
 }
 
-// take acquires records. The partitions take turns at being first. If the first one that has records needs more effort, that
-// is returned.
+// take acquires records, starting at a different partition each time. If the first partition with records needs more effort,
+// take returns that effort.
 func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs delivery.Effort) {
 	got, turn := &f.fetch, f.session.Turn()
 	first := f.slotAfter(turn.Served)
@@ -142,7 +144,7 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 		case s.acquired.from == 0 && s.acquired.to > 0:
 			f.session.Served(s.partition, got)
 		case err == delivery.ErrBusy:
-			f.busy = true // other partitions' records would keep it busy for ever
+			f.busy = true // Records from other partitions would keep the member busy forever.
 		case err == delivery.ErrNeedsDisk && len(got.Acquired) == 0:
 			return delivery.WithDisk
 		case err == delivery.ErrNeedsCPU && len(got.Acquired) == 0:
@@ -155,7 +157,7 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 	return delivery.OnLoop
 }
 
-// slotAfter returns the index of the first slot behind a partition, which need not be one of them.
+// slotAfter returns the index of the first slot that sorts after a partition, which need not have a slot itself.
 func (f *shareRequest) slotAfter(id model.ShardID) int {
 	i, found := slices.BinarySearchFunc(f.slots, id, func(s shareSlot, id model.ShardID) int { return delivery.CompareIDs(s.id, id) })
 	if found {
@@ -177,7 +179,7 @@ func (l *loop) shareOnWorker(f *shareRequest, effort delivery.Effort) {
 	})
 }
 
-// confineWait ends a long poll with the login.
+// confineWait shortens a long poll so that it ends when the login expires.
 func (f *shareRequest) confineWait(wait time.Duration) time.Duration {
 	if expires := f.e.conn.session.Expires(); !expires.IsZero() {
 		return min(wait, time.Until(expires))

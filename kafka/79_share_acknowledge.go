@@ -9,7 +9,7 @@ import (
 // ShareAcknowledge, key 79, versions 1 and 2 (KIP-932; from v2 KIP-1222's renewals).
 // Acknowledgements take effect at once, and are answered when they are as durable as a Produce with acks=all.
 
-// shareWriteTimeout is how long a request waits for the write of its acknowledgements, which goes on afterwards.
+// shareWriteTimeout is how long a request waits for its acknowledgements to be written. The write continues after a timeout.
 const shareWriteTimeout = 5 * time.Second
 
 // shareAcknowledge starts a ShareAcknowledge request.
@@ -31,7 +31,8 @@ func (l *loop) acknowledge(f *shareRequest) {
 	}
 }
 
-// durable reports whether no acknowledgement of f waits for its write any longer. With giveUp none does.
+// durable reports whether all acknowledgements of f have a final result. With giveUp, those that are still being written time
+// out.
 func (f *shareRequest) durable(giveUp bool) bool {
 	for i := range f.slots {
 		s := &f.slots[i]
@@ -42,7 +43,8 @@ func (f *shareRequest) durable(giveUp bool) bool {
 		case stored || err != nil:
 			s.ackCode, s.ackMessage = shareError(err)
 		case giveUp:
-			s.ackCode, s.ackMessage = errcode.RequestTimedOut, "the acknowledgements are not stored yet, so the records may be delivered again"
+			s.ackCode = errcode.RequestTimedOut
+			s.ackMessage = "the acknowledgements are not stored yet, so the records may be delivered again"
 		default:
 			return false
 		}

@@ -13,8 +13,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// DescribeShareGroupOffsets (90), versions 0 and 1: v1 has the lag (KIP-1226). Any broker answers, by asking the partitions'
-// leaders. Start offset and lag are -1 for a partition that the group has not begun, as in Kafka; QueueStatusTag has them even then.
+// DescribeShareGroupOffsets (90), versions 0 and 1: v1 adds the lag (KIP-1226). Any broker answers, by asking the partitions'
+// leaders. As in Kafka, start offset and lag are -1 for a partition that the group has not fetched yet; QueueStatusTag carries
+// them even then.
 
 type (
 	shareOffsetsTopic     = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
@@ -52,17 +53,23 @@ func (s *Server) describeShareGroupOffsets(r *call.Request) kmsg.Response {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
 				if _, ok := s.o.Groups.SharePartition(in.GroupID, t.TopicID, p.Partition); ok && p.ErrorCode == errcode.None {
-					refs, asked = append(refs, delivery.Ref{Group: in.GroupID, ID: model.ShardID{Topic: t.TopicID, Partition: p.Partition}}), append(asked, p)
+					id := model.ShardID{Topic: t.TopicID, Partition: p.Partition}
+					refs = append(refs, delivery.Ref{Group: in.GroupID, ID: id})
+					asked = append(asked, p)
 				}
 			}
 		}
 		resp.Groups = append(resp.Groups, out)
 	}
 	for i, status := range s.delivery.Describe(r.Ctx, refs) {
-		if p := asked[i]; status.Unknown {
+		p := asked[i]
+		if status.Unknown {
 			p.ErrorCode, p.ErrorMessage = errcode.LeaderNotAvailable, &status.Problem
-		} else if p.LeaderEpoch = status.LeaderEpoch; !status.Unfetched {
-			p.StartOffset, p.Lag = status.Start, status.Lag
+		} else {
+			p.LeaderEpoch = status.LeaderEpoch
+			if !status.Unfetched {
+				p.StartOffset, p.Lag = status.Start, status.Lag
+			}
 		}
 		if details {
 			setQueueStatus(asked[i], status)
@@ -75,7 +82,7 @@ func unbegun(partition int32) shareOffsetsPartition {
 	return shareOffsetsPartition{Partition: partition, StartOffset: -1, Lag: -1, LeaderEpoch: -1}
 }
 
-// sharedTopics lists all that a group has and the client may know of.
+// sharedTopics lists all partitions of a group in the topics that the client may describe.
 func (s *Server) sharedTopics(r *call.Request, image *cluster.Image, group string) (topics []shareOffsetsTopic) {
 	for _, e := range s.o.Groups.SharePartitions(group) {
 		t := image.TopicByID(e.Topic)

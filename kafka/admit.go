@@ -8,14 +8,14 @@ import (
 	"millrace/perf"
 )
 
-// largeRequest is the memory from which on a request goes to the few workers for large ones: decoding and answering
-// it takes tens of milliseconds of a processor.
+// largeRequest is the estimated memory above which a request runs on the few workers for large requests. Decoding and answering
+// it takes tens of milliseconds of CPU.
 const largeRequest = 4 << 20
 
 const requestTooLarge = "request would take more memory than half of queued.max.request.bytes"
 
-// admit lets a request go to a worker when what it will take fits into the bytes in flight. One that can
-// never fit closes its connection; one that does not fit now is tried again.
+// admit hands a request to a worker once its estimated memory fits the budget for bytes in flight (queued.max.request.bytes). A
+// request that can never fit closes its connection; one that does not fit now is retried.
 func (l *loop) admit(e *exchange) {
 	version := e.version
 	if e.api.key == keyApiVersions && version > e.api.max {
@@ -43,11 +43,11 @@ func (a *api) estimate(version int16, body []byte) (int64, error) {
 	return size.Decoded + size.Reply, err
 }
 
-// loopEstimateMax is the size of the largest request whose memory an event loop estimates itself: that takes up to 10
-// nanoseconds a byte.
+// loopEstimateMax is the largest request whose memory an event loop estimates itself. Estimating takes up to 10 nanoseconds per
+// byte.
 const loopEstimateMax = 256 << 10
 
-// estimate is what a worker found that a request will take.
+// estimate carries a request's memory estimate from a worker back to the loop.
 type estimate struct {
 	loop  *loop
 	e     *exchange
@@ -55,10 +55,10 @@ type estimate struct {
 	err   error
 }
 
-// RunOnLoop goes on with the request.
+// RunOnLoop continues the admission of the request.
 func (s *estimate) RunOnLoop(*netio.Loop) { s.loop.estimated(s.e, s.bytes, s.err) }
 
-// estimated lets a request go on that will take so much.
+// estimated charges a request's estimated memory and starts it, or queues it if that does not fit.
 func (l *loop) estimated(e *exchange, bytes int64, err error) {
 	switch {
 	case err != nil:
@@ -77,16 +77,16 @@ func (l *loop) estimated(e *exchange, bytes int64, err error) {
 	l.work(e)
 }
 
-// wideRequest is the number of partitions from which on a Produce or Fetch is counted beyond its frame: below,
-// what is kept of each is small beside the rest.
+// wideRequest is the number of partitions above which a Produce or Fetch is charged for more than its frame. Below it, the
+// memory per partition is negligible.
 const wideRequest = 4096
 
-// afford counts what a request that runs on the loop takes beside its frame. It returns false when the request
-// is not to go on: it can never fit and was closed, or it does not fit now and will be started again.
+// afford charges the memory that a request on the loop needs in addition to its frame. It returns false if the request must
+// stop: either it can never fit and its connection was closed, or it does not fit now and will be restarted.
 func (l *loop) afford(e *exchange, bytes int64) bool {
 	switch {
 	case e.charged > 0:
-		return true // it has waited for it
+		return true // It was charged before it was restarted.
 	case bytes > l.server.node.Config.QueuedRequestBytesMax/2:
 		l.closeConn(e, requestTooLarge)
 		return false
@@ -96,13 +96,13 @@ func (l *loop) afford(e *exchange, bytes int64) bool {
 		return true
 	}
 	e.retain()
-	e.conn.alone++ // those behind it stay behind it
+	e.conn.alone++ // Later requests must not overtake it.
 	l.waiting = append(l.waiting, e)
 	l.armTimer()
 	return false
 }
 
-// resume starts a request whose bytes were granted.
+// resume starts a request whose memory has been granted.
 func (l *loop) resume(e *exchange) {
 	e.started = l.server.o.Now()
 	if e.api.class == onWorker {

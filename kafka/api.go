@@ -7,7 +7,7 @@ import (
 	"millrace/kafka/layout"
 )
 
-// Keys that the core treats apart.
+// API keys that the dispatcher treats specially.
 const (
 	keyProduce              = 0
 	keyFetch                = 1
@@ -26,11 +26,11 @@ const (
 type class uint8
 
 const (
-	onLoop   class = iota // walked in place on the event loop, allocates nothing
-	onWorker              // answered by a call.Handler; may block
+	onLoop   class = iota // Parsed in place on the event loop, without allocating.
+	onWorker              // Answered by a call.Handler, which may block.
 )
 
-// api is one row of the table of what is answered. min and max are advertised as they stand here.
+// api is one row of the table of supported APIs. min and max are the advertised versions.
 type api struct {
 	key      int16
 	name     string
@@ -40,13 +40,13 @@ type api struct {
 	needs    right
 	start    func(l *loop, x *exchange) // onLoop only
 	handle   call.Handler               // onWorker only
-	inPlace  func() kmsg.Request        // makes a body that reads the frame in place; nil: kmsg decodes it
-	waits    bool                       // for its group, so its time is not that of a slow request
-	request  *layout.Layout             // onWorker only: what a request of this kind holds
-	note     string                     // what stands in the protocol table of the docs
+	inPlace  func() kmsg.Request        // Makes a body that parses the frame in place; nil if kmsg decodes it.
+	waits    bool                       // Whether it waits for a coordinator, and so is never logged as slow.
+	request  *layout.Layout             // onWorker only: for estimating a request's memory.
+	note     string                     // The note in the table of docs/reference/protocol.md.
 }
 
-// flexibleIn tells whether the API has compact types and tagged fields in a version.
+// flexibleIn reports whether the API has compact types and tagged fields in a version.
 func (a *api) flexibleIn(version int16) bool { return a.flexible >= 0 && version >= a.flexible }
 
 // newBody returns an empty request of a version.

@@ -12,8 +12,8 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// changeAudit reads from a response what its request has changed. The handlers that know more than their responses tell audit
-// for themselves: those of new topics, configs, users and ACLs.
+// changeAudit writes audit log entries for the changes that a response reports. Handlers that know more than their responses
+// show do their own auditing: those for new topics, configs, users and ACLs.
 type changeAudit struct {
 	request *call.Request
 }

@@ -8,7 +8,7 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// How long a request waits for the cluster state before it is answered from what this node has.
+// How long a request waits for the cluster state to catch up before it is answered from this node's current state.
 const (
 	partitionCatchUpMax = 100 * time.Millisecond
 	metadataCatchUpMax  = 500 * time.Millisecond
@@ -24,12 +24,12 @@ type catchUp struct {
 
 	mu       sync.Mutex
 	running  bool
-	waiting  []func()  // for the next round
-	deadline time.Time // of the first of them
+	waiting  []func()  // The requests for the next round.
+	deadline time.Time // The deadline of the first of them.
 	covered  time.Time // start of the last finished round
 }
 
-// needed reports whether a request has yet to wait. A node that is cut off would wait in vain.
+// needed reports whether a request must still wait. A node that is cut off from the controller would wait in vain.
 func (c *catchUp) needed(e *exchange) bool {
 	if n := c.server.node; !n.Clustered() || n.CutOff() {
 		return false
@@ -74,10 +74,10 @@ func (c *catchUp) run() {
 	}
 }
 
-// catchUpOf returns what the requests of a worker API pass first, or nil.
+// catchUpOf returns the catchUp that requests of a worker API must wait for, or nil.
 func (s *Server) catchUpOf(a *api) *catchUp {
 	switch {
-	case a.key == keyInitProducerID: // any node answers an idempotent producer, for which a stale ACL is fatal
+	case a.key == keyInitProducerID: // Any node answers an idempotent producer, which treats a denial by a stale ACL as fatal.
 	case a.waits || a.key == keyOffsetFetch: // the coordinator is the Raft leader
 		return nil
 	case a.key == keyListOffsets || a.key == keyOffsetForLeaderEpoch:

@@ -15,33 +15,33 @@ import (
 // clientIDStart is where the bytes of the client id begin in a frame, in every version.
 const clientIDStart = 10
 
-// conn is what the handler keeps for a connection. It belongs to the connection's loop.
+// conn is the handler's state for one connection. It belongs to the connection's loop.
 type conn struct {
 	net             *netio.Conn
 	loop            *loop
 	opened          time.Time
 	open            int         // exchanges that were started and are not finished
-	alone           int         // exchanges that run on workers and that those behind them wait for
-	queue           []*exchange // wait for their turn; netio bounds how many
+	alone           int         // Running exchanges that block all later ones.
+	queue           []*exchange // Exchanges that wait to start; netio limits their number.
 	pumping         bool
-	hurried         bool               // no more requests will be read: nothing waits
-	draining        bool               // the broker stops
-	halfClosed      bool               // the peer sends no more
-	fetching        bool               // a worker makes a reply
-	waits           bool               // the one that is open waits for its group
-	stalled         []*fetchRequest    // wait until the peer has read more
-	polls           *fetchRequest      // long polls of this connection, a list by fetchRequest.connNext
+	hurried         bool               // No more requests will be read, so long polls end at once.
+	draining        bool               // The broker is shutting down.
+	halfClosed      bool               // The peer has closed its sending side.
+	fetching        bool               // A worker is building a Fetch response.
+	waits           bool               // The open exchange is waiting for its group.
+	stalled         []*fetchRequest    // Fetches that wait for the peer to read earlier responses.
+	polls           *fetchRequest      // This connection's long polls, linked through fetchRequest.connNext.
 	session         *auth.Session      // nil on a broker without security, and before a login
 	login           *login             // nil without SASL
 	client          *node.ClientCounts // nil before the first request
 	quota           *quota.Client      // nil while there are no quotas
-	transactionalID string             // of the last Produce that had one
+	transactionalID string             // From the last Produce that had one.
 	first           firstBatches       // only in a cluster; a worker that appends for the connection borrows it
 
-	share         *shareRequest       // the one that is open
-	shareSessions []*delivery.Session // that were opened here, and end with the connection
-	shareGroup    string              // of the last request whose right was checked
-	shareGroups   []string            // to which it has carried heartbeats
+	share         *shareRequest       // The open share request, or nil.
+	shareSessions []*delivery.Session // Sessions opened on this connection; they end with it.
+	shareGroup    string              // The group of the last authorized share request, to reuse the string.
+	shareGroups   []string            // The share groups whose heartbeats arrived on this connection.
 }
 
 // exchange is a netio exchange with its parsed header. Exchanges are pooled per loop.
@@ -55,10 +55,10 @@ type exchange struct {
 	body        []byte // in the frame
 	retained    bool
 	overdrawn   bool          // see overdraw
-	started     time.Time     // when its turn came
-	waitsSince  time.Time     // for records, or for its peer to read
-	waited      time.Duration // so, before
-	charged     int64         // what a worker request was estimated to take
+	started     time.Time     // When it left the connection's queue.
+	waitsSince  time.Time     // When it began to wait for records, or for the peer to read.
+	waited      time.Duration // The total of its earlier waits.
+	charged     int64         // Its estimated memory, beyond the frame.
 }
 
 // retain keeps the request's bytes until it is answered.
@@ -73,7 +73,7 @@ func (e *exchange) retain() {
 	e.clientID = e.Frame[clientIDStart : clientIDStart+client]
 }
 
-// forget gives the request's bytes back before it is answered.
+// forget releases the request's frame before the request is answered.
 func (e *exchange) forget() {
 	e.body, e.clientID = nil, nil
 	e.retained = false
@@ -84,11 +84,11 @@ func (e *exchange) forget() {
 // keepLast discards all of the frame but its last n bytes.
 func (e *exchange) keepLast(n int) { e.Discard(len(e.Frame) - n) }
 
-// flexible tells whether the request's version has compact types and tagged fields.
+// flexible reports whether the request's version has compact types and tagged fields.
 func (e *exchange) flexible() bool { return e.api.flexibleIn(e.version) }
 
-// OnFrame is called by netio with each request. A request that is not Produce or Fetch waits until all
-// before it on its connection are finished, and holds up those behind it.
+// OnFrame is called by netio with each request. A request of an API that runs on workers waits until all earlier ones on its
+// connection are finished, and blocks all later ones.
 func (s *Server) OnFrame(x *netio.Exchange) {
 	c := x.Conn.State.(*conn)
 	e := c.loop.newExchange(x, c)
@@ -113,7 +113,7 @@ func (s *Server) OnFrame(x *netio.Exchange) {
 	c.enqueue(e)
 }
 
-// count notes a request of a client id.
+// count counts a request for its client ID, and selects that client's quota.
 func (c *conn) count(clientID []byte) {
 	if !c.client.Is(clientID) {
 		c.client = c.loop.server.node.Clients.Join(c.client, clientID, c.net.RemoteAddress())
@@ -124,7 +124,7 @@ func (c *conn) count(clientID []byte) {
 	}
 }
 
-// enqueue starts e or lets it wait for its turn.
+// enqueue starts e, or queues it behind earlier requests.
 func (c *conn) enqueue(e *exchange) {
 	if len(c.queue) == 0 && c.free(e) {
 		c.start(e)
@@ -154,7 +154,7 @@ func (c *conn) start(e *exchange) {
 	c.loop.admit(e)
 }
 
-// finished notes that e is answered and starts what waited for it.
+// finished records that e is answered, and starts the requests that waited for it.
 func (c *conn) finished(e *exchange) {
 	c.open--
 	e.endOverdraft()
@@ -166,7 +166,7 @@ func (c *conn) finished(e *exchange) {
 	c.pump()
 }
 
-// pump starts what waits for its turn and has it.
+// pump starts the queued requests that may run now.
 func (c *conn) pump() {
 	if c.pumping {
 		return
@@ -189,8 +189,7 @@ func (c *conn) pump() {
 	c.pumping = false
 }
 
-// hurry ends the waits of the connection's long polls. They are answered in the order of their requests,
-// whatever their order here.
+// hurry ends the connection's long polls. Their responses are sent in request order, whatever the order here.
 func (c *conn) hurry() {
 	c.hurried = true
 	for c.polls != nil {
@@ -199,14 +198,15 @@ func (c *conn) hurry() {
 	c.share.retry()
 }
 
-// giveUp closes the connection of a peer that sends no more and waits for its group: what it is told, it could not use.
+// giveUp closes a half-closed connection whose request is waiting for its group, because the peer could not act on the
+// response.
 func (c *conn) giveUp() {
 	if c.halfClosed && c.waits {
-		c.net.Close("a request waits for its group, and the peer sends no more")
+		c.net.Close("the peer half-closed the connection while a request was waiting for its group")
 	}
 }
 
-// closed gives up what waits for a connection that is gone.
+// closed releases everything that belongs to a closed connection.
 func (c *conn) closed() {
 	if c.login != nil {
 		c.login.closed()
@@ -227,7 +227,7 @@ func (c *conn) closed() {
 	c.disconnectShareMembers()
 }
 
-// reply finishes e with a whole frame; it takes b over.
+// reply finishes e by sending the complete frame b, and takes ownership of b.
 func (l *loop) reply(e *exchange, b *perf.Buffer) {
 	e.Reply(b)
 	e.conn.finished(e)

@@ -2,13 +2,14 @@ package kafka
 
 import "time"
 
-// Clients ask a broker that they are connected to for leaders and coordinators, however often it knows none. So a broker that is
-// cut off from the controller answers such a request and then closes the connection, which makes the client try another.
+// Clients keep asking the broker that they are connected to for leaders and coordinators, even if it never knows any. A broker
+// that is cut off from the controller therefore closes the connection after answering such a request, which makes the client
+// try another broker.
 
-// cutOffGrace is how long a new connection is kept, so that an operator's tool can ask what the broker knows.
+// cutOffGrace is how long a new connection is exempt, so that an operator's tool can still query the broker.
 const cutOffGrace = time.Second
 
-// turnsAway reports whether the connection is closed after the response to a request of a.
+// turnsAway reports whether the connection must be closed after the response to a request of API a.
 func (c *conn) turnsAway(a *api) bool {
 	s := c.loop.server
 	return (a.key == keyMetadata || a.key == keyFindCoordinator || a.key == keyInitProducerID) &&

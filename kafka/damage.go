@@ -10,25 +10,25 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// damageLogInterval is the least time between two lines about damage that reads met.
+// damageLogInterval is the minimum time between two log lines about damaged records.
 const damageLogInterval = time.Second
 
-// damageLog counts reads that met bytes which do not verify or which the disk cannot give, and tells the
-// operator of them, at most one each damageLogInterval: readers try again and again. The zero value is ready.
+// damageLog logs reads that hit corrupt or unreadable bytes. It logs at most once per damageLogInterval, because consumers
+// retry constantly. The zero value is ready to use.
 type damageLog struct {
 	limiter   logs.Limiter
 	search    sync.WaitGroup
 	searching atomic.Bool // a goroutine is looking for the next good offset
 }
 
-// readPlace is what was read. segment is empty where the error names it.
+// readPlace identifies the location of a failed read. segment is empty if the error already names it.
 type readPlace struct {
 	topic     string
 	partition int32
-	offset    int64 // -1: not by offset
+	offset    int64 // -1 if the read was not by offset.
 	segment   string
 	position  int64
-	shard     *engine.Shard // nil: not by offset, or not local
+	shard     *engine.Shard // Nil if the read was not by offset or not local.
 }
 
 // readFailed notes that a read of stored bytes failed and returns the code to answer.
@@ -54,8 +54,8 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 	return code
 }
 
-// logDamage adds the offset at which consumers can go on. Finding it reads the disk, so a goroutine does that, and only one
-// at a time in case the disk hangs.
+// logDamage logs a failed read, with the next offset at which consumers can continue. Finding that offset reads the disk, so it
+// runs on a goroutine, and on only one at a time in case the disk hangs.
 func (s *Server) logDamage(p readPlace, fields []any) {
 	const message = "stored records cannot be read: damaged or unreadable bytes"
 	if p.shard == nil || s.damage.searching.Swap(true) {
@@ -65,7 +65,8 @@ func (s *Server) logDamage(p readPlace, fields []any) {
 	s.damage.search.Go(func() {
 		defer s.damage.searching.Store(false)
 		if next, err := p.shard.Reader().NextGoodOffset(p.offset); err == nil && next > p.offset {
-			fields = append(fields, "next_good_offset", next, "remedy", "move consumers there with `millrace group reset-offsets --to-offset`")
+			fields = append(fields, "next_good_offset", next,
+				"remedy", "move consumers there with `millrace group reset-offsets --to-offset`")
 		}
 		s.o.Logger.Error(message, fields...)
 	})

@@ -30,8 +30,8 @@ func (j *job) Own(field []byte) []byte {
 	return bytes.Clone(field)
 }
 
-// decodeMoving decodes src so that nothing in body points into it, and drops unknown tagged fields. It calls discard
-// with the number of leading bytes of src that it no longer needs.
+// decodeMoving decodes src so that nothing in body points into it, and drops unknown tagged fields. As it goes, it calls
+// discard with the number of leading bytes of src that it no longer needs.
 func decodeMoving(body kmsg.Request, src []byte, discard func(n int)) error {
 	if err := body.(kmsg.UnsafeReadFrom).UnsafeReadFrom(src); err != nil {
 		return err

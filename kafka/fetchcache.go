@@ -11,16 +11,16 @@ import (
 	"millrace/perf"
 )
 
-// A shard's consumer cache is filled from two sides. A fetch near the end of the log leaves there what it encoded, and marks
-// the cache as wanted. From then on Produce copies in the batches that can leave as they came.
+// A shard's consumer cache is filled in two ways. A fetch near the end of the log stores the batches that it encoded, and marks
+// the cache as wanted. From then on, Produce copies in the batches that can be sent to consumers unchanged.
 
 const (
-	// cachedFetchVersion is the first version of Fetch that can carry every codec, and so whatever is cached.
+	// cachedFetchVersion is the first version of Fetch that supports every codec, and so can carry any cached batch.
 	cachedFetchVersion = zstdFetchVersion
 	// nearEndBytes is how far behind a consumer may be and still fill the cache.
 	nearEndBytes = 4 << 20
-	// pollBatchesMax is how many cached batches a long poll collects at each wake-up. With more it reads the segment, where
-	// finding that there are still too few bytes takes constant time.
+	// pollBatchesMax limits the cached batches that a long poll collects on each wakeup. Beyond it, the poll reads the segment
+	// instead, where checking for enough bytes takes constant time.
 	pollBatchesMax = 256
 )
 
@@ -29,8 +29,8 @@ func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
 	return tailcache.Form{LeaderEpoch: leaderEpoch, Codec: int32(m.Codec), Level: int32(m.Level)}
 }
 
-// cacheProduced copies a submitted batch into the cache. Fetch does not see it before the high watermark has passed it, and a
-// failed write invalidates it. view must be older than the submission.
+// cacheProduced copies a submitted batch into the cache. Fetch does not see it until the high watermark has passed it, and a
+// failed write invalidates it. view must have been taken before the submission.
 func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records []byte, a *engine.Append) {
 	h, size := &a.Header, c.batch.Size()
 	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate || !view.Admits(size) {
@@ -42,12 +42,14 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 	}
 	b := c.server.o.Pool.Get(size)
 	b.B = recordbatch.AppendRelayed(b.B, records[:size], h)
-	view.Put(tailcache.Batch{Piece: perf.Piece{Buffer: b, To: size}, Offset: h.BaseOffset, Next: h.LastOffset + 1, Records: int(h.RecordCount)})
+	view.Put(tailcache.Batch{
+		Piece: perf.Piece{Buffer: b, To: size}, Offset: h.BaseOffset, Next: h.LastOffset + 1, Records: int(h.RecordCount),
+	})
 	b.Release()
 }
 
-// cacheEncoded offers the batches in b, which a fetch encoded for the offsets [from, to). With cut, the last one may have been
-// shortened to this consumer's limit and is left out.
+// cacheEncoded offers the cache the batches in b, which a fetch encoded for the offsets [from, to). If cut is set, the last
+// batch may have been truncated to this consumer's limit and is left out.
 func (s *fetchSlot) cacheEncoded(b *perf.Buffer, from, to int64, cut bool) {
 	if !s.cache.Admits(cap(b.B)) || float64(s.upTo-to)*float64(len(b.B)) > nearEndBytes*float64(to-from) {
 		return
@@ -63,8 +65,9 @@ func (s *fetchSlot) cacheEncoded(b *perf.Buffer, from, to int64, cut bool) {
 	s.found.Shard.ConsumerCache().Want(to)
 }
 
-// planCached leases what the cache has for s within limit. full means that the next batch is left for the next fetch: cutting
-// it would put the consumer inside a batch, where it misses. first says that the reply has no records yet.
+// planCached leases the cached batches for s, up to limit bytes. full means that the next batch is left for the next fetch,
+// because splitting it would leave the consumer in the middle of a batch, which is a cache miss. first is whether the response
+// has no records yet.
 func (f *fetchRequest) planCached(s *fetchSlot, limit int, first bool) (bytes int, full bool) {
 	var run tailcache.Run
 	s.cachedFrom = len(f.cached)

@@ -9,8 +9,8 @@ import (
 	"millrace/perf"
 )
 
-// replyOverhead is what a reply takes beside its partitions, partitionOverhead what each takes beside its
-// records and the topic's name.
+// replyOverhead is the size of a response without its partitions. partitionOverhead is the size of a partition without its
+// records and its topic name.
 const (
 	replyOverhead     = 64
 	partitionOverhead = 96
@@ -64,7 +64,7 @@ func (f *fetchRequest) beginReply(w *replyWriter) {
 	}
 }
 
-// replyWithoutTopics answers a fault of the session, and who is over its quota.
+// replyWithoutTopics returns the response for a session error, or for a client that is over its quota.
 func (f *fetchRequest) replyWithoutTopics() *perf.Buffer {
 	reply := f.loop.server.o.Pool.Get(replyOverhead)
 	w := replyWriter{b: reply.B, flexible: f.e.flexible()}
@@ -78,8 +78,7 @@ func (f *fetchRequest) replyWithoutTopics() *perf.Buffer {
 	return reply
 }
 
-// encodeTopic writes the partitions from slot first on that stand together and are of one topic, and returns
-// the slot after them.
+// encodeTopic writes the consecutive partitions of one topic, starting at slot first, and returns the slot after them.
 func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *count, first int) (next int) {
 	start := len(w.b)
 	s := &f.slots[first]
@@ -113,8 +112,8 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 	return next
 }
 
-// news tells whether the client must be told of a partition. The session is locked for that only: records are
-// encoded without, since an event loop may want the session meanwhile.
+// news reports whether an incremental response must include a partition. It locks the session only for this check, not while
+// records are encoded, because an event loop may need the session meanwhile.
 func (f *fetchRequest) news(s *fetchSlot) bool {
 	if s.known == nil {
 		return true
@@ -124,7 +123,7 @@ func (f *fetchRequest) news(s *fetchSlot) bool {
 	return s.known.Changed(s.code, s.recordBytes, s.state.HighWatermark, s.state.LogStart)
 }
 
-// encodePartition writes one partition with what records the limits leave.
+// encodePartition writes one partition with as many records as the limits allow.
 func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetchSlot) {
 	f.collectRecords(c, s)
 	f.encodePartitionHead(w, s)
@@ -172,7 +171,8 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	}
 }
 
-// putThrottle puts the time to wait into a reply to Fetch, behind length, correlation and the tags of the header.
+// putThrottle patches the throttle time into an encoded Fetch response, after the length, the correlation ID and the header's
+// tags.
 func (f *fetchRequest) putThrottle(reply []byte, milliseconds int32) {
 	at := 8
 	if f.e.flexible() {

@@ -12,31 +12,31 @@ import (
 	"millrace/node"
 )
 
-// maxWaitMax bounds the wait that a client may ask for; beyond it the answer comes early.
+// maxWaitMax caps the wait that a client may ask for.
 const maxWaitMax = 24 * time.Hour
 
-// fetchParsed is what became of reading a request.
+// fetchParsed is the result of parsing a request.
 type fetchParsed uint8
 
 const (
 	fetchReady     fetchParsed = iota
-	fetchMalformed             // the request is not whole
-	fetchNotNow                // it is too large, and was closed or waits until it fits
+	fetchMalformed             // The request is malformed or has too many partitions.
+	fetchNotNow                // It does not fit in memory: it was closed, or waits until it fits.
 )
 
-// fetchedPartitionBytes is about what a partition of a request takes: its slot, its place among those that were
-// seen, in the session, and in the answer.
+// fetchedPartitionBytes is the approximate memory per partition of a request: its slot, and its entries in fetchReader.seen,
+// the session and the response.
 const fetchedPartitionBytes = 640
 
-// fetchReader takes Fetch requests apart and finds what they ask for. A loop has one, and a worker makes one for a wide
+// fetchReader parses Fetch requests and resolves their partitions. Each loop has one, and a worker creates one for a wide
 // request.
 type fetchReader struct {
 	server *Server
 	lookup *node.Lookup
-	seen   map[fetchsession.Key]int // slots of the request that is being read
+	seen   map[fetchsession.Key]int // The slot index of each partition in the current request.
 }
 
-// parseFetch reads a Fetch request into f, but for its partitions.
+// parseFetch parses a Fetch request into f, except for its partitions.
 func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 	version := f.e.version
 	f.usesIDs = version >= 13
@@ -64,14 +64,15 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 		!l.afford(f.e, int64(partitions)*fetchedPartitionBytes) {
 		return fetchNotNow
 	}
-	f.slots = slices.Grow(f.slots, partitions) // growing by and by would leave as much behind again
+	f.slots = slices.Grow(f.slots, partitions) // Growing by append would leave as much again in garbage.
 	f.rack = l.server.knownRack(rack)
 	f.wide = partitions > wideRequest
 	f.topics, f.sessionID, f.sessionEpoch = topics, id, epoch
 	return fetchReady
 }
 
-// checkFetch tells whether the request is whole from its topics on, of at most most partitions, and how many it names.
+// checkFetch validates the request from its topics on, and counts its partitions. whole is false if it is malformed or has more
+// than most partitions.
 func checkFetch(r *wire.Reader, version int16, most int) (partitions int, rack []byte, whole bool) {
 	ok := true
 	count := func() {
@@ -182,8 +183,8 @@ func topicRef(r *wire.Reader, version int16, ok *bool) (name []byte, id model.To
 	return name, id
 }
 
-// openSession finds or makes the request's session (KIP-227) and fills f.slots with what is to be served. A fault of the
-// session is left in f.code.
+// openSession finds or creates the request's session (KIP-227) and fills f.slots with the partitions to serve. A session error
+// is stored in f.code.
 func (d *fetchReader) openSession(f *fetchRequest) {
 	sessions := d.server.sessions
 	now := d.server.now() / int64(time.Millisecond)
@@ -214,7 +215,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 		}
 	}, &ok)
 	eachForgotten(&topics, f.e.version, s.Forget, &ok)
-	if full { // the client begins again, without a session
+	if full { // The client will start over without a session.
 		sessions.Close(s.ID)
 		f.code = errcode.FetchSessionIDNotFound
 		return
@@ -242,7 +243,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 	}
 }
 
-// createSession makes a session of what f asks for, if a slot is free.
+// createSession creates a session for f's partitions, if the cache has room.
 func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 	s := d.server.sessions.Create(now, f.usesIDs, len(f.slots))
 	if s == nil {
@@ -265,7 +266,7 @@ func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 	f.session, f.sessionID = s, s.ID
 }
 
-// fillSlots takes the partitions of the request itself; of a partition that is named twice the last counts.
+// fillSlots creates a slot for each partition in the request. If a partition is listed twice, the last entry wins.
 func (d *fetchReader) fillSlots(f *fetchRequest, topics *wire.Reader) {
 	clear(d.seen)
 	if len(topics.Rest()) > loopEstimateMax { // growing by append would leave several times as much garbage
@@ -334,7 +335,7 @@ func (f *fetchRequest) addSlot(id model.TopicID, p fetchedPartition) {
 		leaderEpoch: p.leaderEpoch, lastFetchedEpoch: p.lastFetchedEpoch, divergesEpoch: -1}
 }
 
-// withinQuota makes f ask for no more than its client may get at once.
+// withinQuota lowers f's byte limits to the burst that the client's quota allows.
 func (f *fetchRequest) withinQuota() {
 	if most, limited := f.e.conn.quota.Burst(cluster.ConsumerByteRate); limited {
 		f.maxBytes = int(min(float64(f.maxBytes), most))

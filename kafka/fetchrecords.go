@@ -23,15 +23,15 @@ type fetchEncoder struct {
 	in     recordbatch.Input
 	result recordbatch.Result
 	dst    []byte
-	pieces []perf.Piece // of the partition at hand; each holds a share
+	pieces []perf.Piece // The current partition's records; each piece holds a reference to its buffer.
 
 	compressor recordbatch.Compressor // used on workers only
-	compresses bool                   // the partition at hand needs it
+	compresses bool                   // Whether the current partition needs the compressor.
 }
 
 func (c *fetchEncoder) init(pool *perf.Pool) { c.pool, c.compressor.Pool = pool, pool }
 
-// RunGuarded encodes; it reads mapped bytes.
+// RunGuarded implements engine.Guarded. Encoding needs the guard because it reads memory-mapped bytes.
 func (c *fetchEncoder) RunGuarded() (err error) {
 	if c.compresses {
 		c.dst, err = c.compressor.AppendBatches(c.dst, &c.in, &c.result)
@@ -41,8 +41,8 @@ func (c *fetchEncoder) RunGuarded() (err error) {
 	return err
 }
 
-// needsCompressor sets what in may serve of s, and reports whether the span begins with work for a compressor. If it does
-// not, the partition's records end before the first append that does.
+// needsCompressor sets the codec restrictions and the offset limit of in for s, and reports whether the span's first append
+// needs a compressor. If it does not, the partition's records stop before the first append that does.
 func (f *fetchRequest) needsCompressor(in *recordbatch.Input, s *fetchSlot) bool {
 	codec := packed.Configured(s.found.Config).Codec
 	// On a topic that stores decoded records, compression.type names the codec of every Fetch, whatever its version.
@@ -63,7 +63,7 @@ func (c *fetchEncoder) add(p perf.Piece) {
 }
 
 // collectRecords puts the records of a partition into c.pieces: first the cached ones, then those of the span. Only the first
-// records of the whole reply may exceed the limits (KIP-74). Damage is reported only if nothing stands before it.
+// records of the whole response may exceed the limits (KIP-74). Damage is reported only if no records precede it.
 func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 	hit, all := f.takeCached(c, s)
 	s.recordBytes = hit
@@ -109,7 +109,7 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 			window *= 2
 		case err != nil || c.result.Consumed == 0:
 			return at, err
-		case streams && s.recordBytes-before >= streamHeadBytes/8: // enough to tell how records shrink
+		case streams && s.recordBytes-before >= streamHeadBytes/8: // Enough to estimate the ratio of encoded to stored size.
 			f.leaveHole(c, s, at, s.recordBytes-before)
 			return at, nil
 		}

@@ -23,7 +23,7 @@ func (s *Server) knownRack(rack []byte) string {
 	return ""
 }
 
-// locate finds the replica to read. A long poll that began at the leader does not go on at a follower.
+// locate finds the replica to read. A long poll that began on the leader fails if this broker becomes a follower.
 func (s *fetchSlot) locate(lookup *node.Lookup, f *fetchRequest) (err error) {
 	s.found, err = lookup.Partition(f.topicOf(s), s.partition)
 	if err == nil {
@@ -34,11 +34,12 @@ func (s *fetchSlot) locate(lookup *node.Lookup, f *fetchRequest) (err error) {
 	return err
 }
 
-// steer names the replica that a client with a rack should read instead of this one.
+// steer sets the preferred read replica for a client that sent its rack.
 func (s *fetchSlot) steer(f *fetchRequest) {
 	switch n := f.loop.server.node; {
 	case s.code == errcode.NotLeaderOrFollower && !s.atLeader:
-		// After an error some clients stay with a follower for as long as the leader is unchanged.
+		// Redirect to the leader instead of failing: after an error, some clients stay with a follower until the leader
+		// changes.
 		if s.found.Leader >= 0 && s.found.Leader != n.ID && (s.leaderEpoch < 0 || s.leaderEpoch == s.found.LeaderEpoch) {
 			s.code, s.readReplica = errcode.None, s.found.Leader
 			if s.found.Shard == nil {

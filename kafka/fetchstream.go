@@ -7,35 +7,36 @@ import (
 	"millrace/perf"
 )
 
-// A large reply would leave the CPU's cache before it is sent. So of a partition that is far behind only the first block is
-// encoded at once. The rest is a hole in the reply, which the loop fills piece by piece as the socket takes it.
+// A large response would be evicted from the CPU's cache before it is sent. For a partition that is far behind, only the first
+// block is therefore encoded up front. The rest is a hole in the response, which the loop fills piece by piece as the socket
+// accepts data.
 //
-// The hole's size has to be announced before its records are read, so it is an estimate, and the last batch is cut short as
-// at Apache Kafka's byte limits. Clients drop such a batch. No lease is held between pieces: if the log cannot be read on, the
-// hole ends in a made-up batch that is cut short too, and the next fetch loads the pages or reports the error.
+// The hole's size must be sent before its records are read, so it is an estimate, and the last batch is truncated, as Apache
+// Kafka does at its byte limits. Clients discard such a batch. No lease is held between pieces. If the log cannot be read
+// further, the hole is padded with a synthetic truncated batch, and the next fetch loads the pages or reports the error.
 const (
 	streamReplyMin   = loopReplyMax
 	streamSpanMin    = 512 << 10
 	streamHeadBytes  = model.BlockPayloadTarget + 4<<10
 	streamPieceBytes = 512 << 10
-	// streamPadMax is the rest of a hole that is not worth verifying another block for.
+	// streamPadMax is the largest remainder of a hole that is padded rather than filled by verifying another block.
 	streamPadMax = 4 << 10
-	// streamRecordMax bounds the mean size of records, and so what a cut wastes.
+	// streamRecordMax limits the mean record size for streaming, and so the bytes that a truncated batch wastes.
 	streamRecordMax = 16 << 10
 )
 
-// hole is what is still to be sent of a partition.
+// hole is the part of a partition's records that is still to be sent.
 type hole struct {
 	offset int64
 	bytes  int
-	padded bool // the records have ended
+	padded bool // Whether the records have ended and only padding follows.
 }
 
 // fetchStream is a fetchRequest whose reply is being sent.
 type fetchStream struct {
 	request *fetchRequest
 	conn    *conn
-	slot    int // the first that may have a hole left
+	slot    int // The first slot that may still have a hole.
 	noZstd  bool
 }
 
@@ -49,7 +50,7 @@ func (f *fetchRequest) streams(s *fetchSlot) bool {
 	return perOffset <= streamRecordMax && perOffset*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+nearEndBytes)
 }
 
-// streamedBytes returns about how much of the planned reply is left to its stream.
+// streamedBytes estimates how much of the planned response will be encoded while it is sent.
 func (f *fetchRequest) streamedBytes() (bytes int) {
 	for i := range f.slots {
 		if s := &f.slots[i]; f.streams(s) {
@@ -59,7 +60,8 @@ func (f *fetchRequest) streamedBytes() (bytes int) {
 	return bytes
 }
 
-// leaveHole reserves room for the span of s behind its first consumed bytes, which took encoded bytes in the reply.
+// leaveHole reserves room in the response for the rest of the span of s. It estimates the size from the first consumed bytes of
+// the span, which took encoded bytes in the response.
 func (f *fetchRequest) leaveHole(c *fetchEncoder, s *fetchSlot, consumed, encoded int) {
 	size := min(int(int64(s.spanBytes-consumed)*int64(encoded)/int64(consumed)), s.maxBytes-s.recordBytes, f.maxBytes-f.bytes)
 	if size <= 0 {
@@ -108,7 +110,7 @@ func (h *hole) pad(b []byte) []byte {
 	return b[:len(b)+len(padding)]
 }
 
-// encode returns the next batches of s, or nil if there are none to be had without blocking.
+// encode returns the next batches of s, or nil if they cannot be read without blocking.
 func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	l, h, shard := t.request.loop, &s.hole, s.found.Shard
 	defer s.span.Release()
@@ -117,7 +119,7 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 		return nil
 	}
 	if s.span.Len() > loopReplyMax {
-		return nil // a huge record, which is for a worker
+		return nil // A huge record must be encoded on a worker.
 	}
 	if now := shard.State(); now.LeaderEpoch != s.state.LeaderEpoch || now.HighWatermark < s.upTo || now.LogStart > h.offset {
 		return nil // the log may have been truncated, or the read has skipped an evicted segment

@@ -9,29 +9,31 @@ import (
 	"millrace/perf"
 )
 
-// Long polls hold their slots for as long as they wait. A wide one is answered at once where many wait already.
+// Long polls hold their slots for as long as they wait. Once a loop's polls hold pollSlotsMax, further large ones are answered
+// at once.
 const (
 	pollSlotsMax  = 1 << 18
-	pollSlotsFree = 16 // a poll of so few may always wait: the exchanges of its connection bound them
+	pollSlotsFree = 16 // A poll this small may always wait, since the requests per connection are limited.
 
-	// A poll of more partitions than these is tried again by the clock: an event loop would take long to watch them all.
+	// A poll with more partitions than this is retried on a timer, because watching them all would take an event loop too long.
 	watchedSlotsMax = 1 << 14
 	unwatchedRetry  = 100 * time.Millisecond
 
-	// In a cluster every poll is also tried by the clock: no event tells that a lease ran out or a follower left the ISR.
+	// In a cluster every poll is also retried on a timer, because no event signals that a lease expired or a follower left the
+	// ISR.
 	roleRetry = time.Second
 )
 
-// mayPoll tells whether f may wait.
+// mayPoll reports whether f may wait.
 func (l *loop) mayPoll(f *fetchRequest) bool {
 	return len(f.slots) <= pollSlotsFree || l.pollSlots+len(f.slots) <= pollSlotsMax
 }
 
-// poll lets f wait until one of its partitions changes or its time is over.
+// poll makes f wait until one of its partitions changes or it times out.
 func (l *loop) poll(f *fetchRequest) {
 	if f.deadline == 0 {
 		f.deadline = l.now() + int64(f.maxWait)
-		f.e.forget() // it was read: what is left of it are the slots
+		f.e.forget() // The frame has been parsed into the slots.
 		l.server.metrics.FetchesWaited.Add(1)
 	}
 	f.e.waitsSince = l.server.o.Now()
@@ -57,7 +59,7 @@ func (l *loop) poll(f *fetchRequest) {
 		f.connNext.connPrev = f
 	}
 	c.polls = f
-	// What moved between planning and watching is told by nobody.
+	// A change between planning and watching causes no notification, so check for one.
 	for i := range watched {
 		s := &watched[i]
 		if s.found.Shard != nil && s.changed() {
@@ -85,7 +87,7 @@ func (l *loop) unpoll(f *fetchRequest) {
 	f.connPrev, f.connNext = nil, nil
 }
 
-// retryPoll tries f again, because something changed or its time is over.
+// retryPoll attempts f again, because something changed or it timed out.
 func (l *loop) retryPoll(f *fetchRequest) {
 	l.unpoll(f)
 	f.e.conn.quota.During(func() { l.attempt(f) })
@@ -127,7 +129,7 @@ func (u *caughtUpFetch) RunOnLoop(*netio.Loop) {
 	c.pump()
 }
 
-// fetchOnWorker lets one of the workers read what is not resident, compress, or encode what is large.
+// fetchOnWorker hands f to a worker, to read from disk, compress, or encode a large response.
 func (l *loop) fetchOnWorker(f *fetchRequest, of work.Class) {
 	f.e.conn.fetching = true
 	l.server.metrics.FetchesBlocking.Add(1)
@@ -136,7 +138,7 @@ func (l *loop) fetchOnWorker(f *fetchRequest, of work.Class) {
 	l.server.node.Work.Run(of, func() { q.During(func() { f.runOnWorker(of) }) })
 }
 
-// askedBytes is the most that the reply can hold.
+// askedBytes returns an upper bound of the record bytes in the response.
 func (f *fetchRequest) askedBytes() int {
 	total := 0
 	for i := range f.slots {
@@ -165,7 +167,8 @@ func (f *fetchRequest) runOnWorker(of work.Class) {
 	f.encodeOnWorker()
 }
 
-// encoders returns the class of work that a reply of so many bytes is. An event loop can encode an ordinary one.
+// encoders returns the class of worker that must encode a response of total bytes. work.Ordinary means that an event loop can
+// do it.
 func (f *fetchRequest) encoders(total int) work.Class {
 	switch {
 	case f.compresses():
@@ -184,8 +187,8 @@ func (f *fetchRequest) encodeOnWorker() {
 	f.loop.net.Post(f)
 }
 
-// fetchWide lets a worker do all that there is to do for a request of many partitions. Those behind it wait, since it may
-// change its session.
+// fetchWide hands all the work for a request with many partitions to a worker. Later requests on the connection wait, since it
+// may change its session.
 func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	f.e.conn.fetching = true
 	f.e.conn.alone++
@@ -194,7 +197,7 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	l.server.node.Work.Run(work.Large, func() { q.During(func() { f.runWide(hurried, credit) }) })
 }
 
-// runWide makes the reply or, where there is too little to send, none.
+// runWide builds the response on a worker, unless there is too little to send.
 func (f *fetchRequest) runWide(hurried bool, credit int) {
 	d := fetchReader{server: f.loop.server, lookup: new(f.loop.server.node.Lookup())}
 	if !f.opened {
@@ -217,7 +220,7 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 	f.runOnWorker(work.Large)
 }
 
-// RunOnLoop sends what a worker made, or lets f wait.
+// RunOnLoop sends the response that a worker built, or makes f wait.
 func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 	l, c := f.loop, f.e.conn
 	c.fetching = false
@@ -229,7 +232,7 @@ func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 		l.sendFetch(f, f.reply)
 	case c.net.Closed():
 		l.abandonStalled([]*fetchRequest{f})
-	case c.hurried: // since f began: it may not wait any more
+	case c.hurried: // The connection was hurried while the worker ran.
 		l.attempt(f)
 	default:
 		l.poll(f)
@@ -241,7 +244,7 @@ func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 	}
 }
 
-// giveWayAt is called for each partition. Only a wide request, which is on a worker, gives way.
+// giveWayAt is called for each partition. It yields the CPU only for a wide request, which runs on a worker.
 func (f *fetchRequest) giveWayAt(slot int) {
 	if f.wide {
 		perf.GiveWayAt(slot)

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// spliceBytesMin is the size from which records are sent from their own buffer. Copying less is cheaper.
+	// spliceBytesMin is the size from which records are sent from their own buffer. Below it, copying is cheaper.
 	spliceBytesMin = 4 << 10
 	// pinnedRatioMax bounds the memory that an unread reply keeps alive, as a multiple of its size.
 	pinnedRatioMax = 4
@@ -21,15 +21,15 @@ type replyWriter struct {
 	b        []byte
 	flexible bool
 	splices  []perf.Splice
-	spare    int          // room in b for records
-	copies   *perf.Buffer // takes small pieces after that; held by splices
+	spare    int          // The room left in b for copied records.
+	copies   *perf.Buffer // Collects small pieces once spare is used up; splices holds the reference.
 	copied   int
 }
 
-// count is the place of a number that is filled in later.
+// count is a placeholder for an array length that is filled in later.
 type count struct{ at, reserved, n int }
 
-// openCount reserves the place of an array length that will hardly be longer than one for expected elements.
+// openCount reserves room for an array length, sized for the expected number of elements.
 func (w *replyWriter) openCount(expected int) count {
 	c := count{at: len(w.b), reserved: 4}
 	if w.flexible {
@@ -39,7 +39,7 @@ func (w *replyWriter) openCount(expected int) count {
 	return c
 }
 
-// closeCount fills in c.n; where it takes another number of bytes than was reserved, what follows moves.
+// closeCount fills in c.n. If that needs more or fewer bytes than were reserved, the following bytes are shifted.
 func (w *replyWriter) closeCount(c count) {
 	if !w.flexible {
 		binary.BigEndian.PutUint32(w.b[c.at:], uint32(c.n))
@@ -67,7 +67,7 @@ func uvarintSize(v uint64) int {
 	return n
 }
 
-// appendRecords writes the records field, of so many bytes, and takes over the pieces.
+// appendRecords writes a records field of the given size, and takes ownership of the pieces.
 func (w *replyWriter) appendRecords(pool *perf.Pool, pieces []perf.Piece, bytes int) {
 	w.b = wire.AppendArrayLength(w.b, bytes, w.flexible)
 	for _, p := range pieces {

@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// firstBatchHold covers the requests that were in flight behind a refused one. It must end, because the retry may
-	// succeed at another leader.
+	// firstBatchHold is how long a refusal is remembered: long enough for the requests that were in flight behind it. It must
+	// expire, because the retry may succeed at another leader.
 	firstBatchHold  = time.Second
 	firstBatchesMax = 1024 // per connection; further ones are not remembered
 )
 
-// firstBatches remembers, for one connection, the first batches of idempotent producers that were refused because this
-// broker could not take the partition's records yet. A shard accepts any sequence from a producer that it does not know. If
-// it took the second batch a moment later, the retry of the first would be out of order for good.
+// firstBatches remembers, for one connection, the first batches of idempotent producers that were refused because this broker
+// could not accept the partition's records yet. A shard accepts any sequence number from an unknown producer. If it accepted
+// the second batch a moment later, the retry of the first would be permanently out of order.
 type firstBatches struct {
 	refused map[producerPartition]refusedBatch
-	until   time.Time // the latest of theirs
+	until   time.Time // The latest expiry in refused.
 }
 
 type refusedBatch struct {

@@ -11,7 +11,7 @@ import (
 // LocalListener is the name of the local admin socket. The names of configured listeners are in upper case.
 const LocalListener = "local"
 
-// identify gives a new connection of a secured broker its session or, with SASL, the login that leads to one.
+// identify gives a new connection on a secured broker its session or, with SASL, the login state that will create one.
 func (c *conn) identify() {
 	n := c.loop.server.node
 	from := auth.OriginOf(c.net.Listener(), c.net.RemoteAddress())
@@ -31,7 +31,7 @@ func (c *conn) identify() {
 	}
 }
 
-// advertisedListener returns the listener whose addresses the client is told. The admin socket has none of its own.
+// advertisedListener returns the listener whose addresses are sent to the client. The admin socket has none of its own.
 func (c *conn) advertisedListener() string {
 	if name := c.net.Listener(); name != LocalListener {
 		return name
@@ -39,7 +39,7 @@ func (c *conn) advertisedListener() string {
 	return c.loop.server.node.Advertised[0].Listener
 }
 
-// accessChanged lets every loop that has seen a login look for deleted users.
+// accessChanged makes every loop that has seen a login check for deleted users.
 func (s *Server) accessChanged() {
 	for _, l := range s.loops {
 		if l.hasLogins.Load() {

@@ -11,21 +11,21 @@ import (
 	"millrace/perf"
 )
 
-// job is a request on its way through a worker and back, and the request's call.Transport. The stages, in order: the
-// loop admits it against the bytes in flight (admit.go); a worker decodes it and runs the handler; Reply encodes the
-// response, there or later elsewhere; the loop sends it and throttles the client.
+// job is a request that runs on a worker, and is the request's call.Transport. It passes through these stages: the loop admits
+// it against the memory budget (admit.go); a worker decodes it and runs the handler; Reply encodes the response, on the worker
+// or later on another goroutine; and the loop sends it and throttles the client.
 type job struct {
 	request  call.Request
 	loop     *loop
 	e        *exchange
 	detached bool         // no slice of the body points into the frame
 	reserved int          // partitions counted in Server.wide
-	reply    *perf.Buffer // nil: close the connection
-	reason   string       // why
+	reply    *perf.Buffer // If nil, the connection is closed.
+	reason   string       // Why the connection is closed.
 }
 
 func (l *loop) work(e *exchange) {
-	j := &job{loop: l, e: e, reason: "request is not answered"}
+	j := &job{loop: l, e: e, reason: "the handler returned no response"}
 	j.request = call.Request{Ctx: l.server.ctx, Version: e.version, ClientID: string(e.clientID), Listener: e.conn.advertisedListener(),
 		Remote: e.Conn.RemoteAddress(), Connection: e.Conn.ID(), Session: e.conn.session,
 		Lookup: l.server.node.Lookup(), Quota: e.conn.quota, Transport: j}
@@ -35,7 +35,7 @@ func (l *loop) work(e *exchange) {
 	}
 	switch c := l.server.catchUpOf(e.api); {
 	case e.api.key == keyApiVersions:
-		j.run() // a client begins with it, it costs microseconds, and slow requests must not hold it up
+		j.run() // Clients send it first, it takes microseconds, and slow requests must not delay it.
 	case c != nil && c.needed(e):
 		c.then(func() { l.server.node.Work.Run(class, j.run) })
 	default:
@@ -85,21 +85,21 @@ func (j *job) throttle(response kmsg.Response) {
 	}
 }
 
-// encodeBounded encodes a response whose size is only estimated, and drops it if it is more than may wait for readers.
+// encodeBounded encodes a response whose size is only estimated, and drops it if it exceeds the room left for unsent responses.
 func (j *job) encodeBounded(response kmsg.Response) {
 	s, estimate := j.loop.server, j.request.ReplyBytes
-	if int64(estimate) > s.node.Config.OutboundBytesMax && j.reserved == 0 { // large ones are written one after the other
+	if int64(estimate) > s.node.Config.OutboundBytesMax && j.reserved == 0 { // Large responses are encoded one at a time.
 		j.reserved = estimate / widePartitionOnWire
 		s.wide.acquire(j.reserved)
 	}
 	room := 4096 + estimate
-	if j.e.charged > largeRequest { // the response may repeat all that was named; room that stays unused is free
+	if j.e.charged > largeRequest { // The response may echo the whole request, and unused room costs nothing.
 		room += perf.PooledBytesMax + 2*int(j.e.charged)
 	}
 	j.encode(response, room)
 	if int64(len(j.reply.B)) > max(s.replyRoom(j.e.Conn)/2, leastReply) {
 		j.reply.Release()
-		j.reply, j.reason = nil, "the answer is large while much waits for slow readers"
+		j.reply, j.reason = nil, "the response is too large while slow readers hold much of queued.max.request.bytes"
 	}
 }
 
@@ -123,7 +123,7 @@ func (j *job) RunOnLoop(*netio.Loop) {
 	c.mute(j.request.Throttle)
 	if c.turnsAway(j.e.api) {
 		j.e.Reply(j.reply)
-		c.net.Close("no contact with a controller: the client is to ask another broker")
+		c.net.Close("no contact with a controller: the client should ask another broker")
 		c.finished(j.e)
 		return
 	}
@@ -133,10 +133,10 @@ func (j *job) RunOnLoop(*netio.Loop) {
 // Forget implements call.Transport.
 func (j *job) Forget() { j.loop.net.Post((*forgotten)(j.e)) }
 
-// forgotten is an exchange whose request was read and waits.
+// forgotten is an exchange whose request has been decoded and is now waiting.
 type forgotten exchange
 
-// RunOnLoop gives the request's bytes back.
+// RunOnLoop releases the request's frame.
 func (f *forgotten) RunOnLoop(*netio.Loop) {
 	e := (*exchange)(f)
 	e.forget()

@@ -10,14 +10,15 @@ import (
 	"millrace/node"
 )
 
-// The first versions whose responses name the current leader, and the partition's tagged field that does it.
+// The first versions whose responses name the current leader, and the tag of the partition field that holds it.
 const (
 	produceHintVersion, produceHintTag = 10, 0
 	fetchHintVersion, fetchHintTag     = 16, 1
 )
 
 // leaderHints writes the leaders of refused partitions into one response, and their addresses at its end (KIP-951). It reads
-// the newest cluster state, so a request that a handover failed names the successor. The zero value writes no hints.
+// the newest cluster state, so a request that failed because of a leader handover names the new leader. The zero value writes
+// no hints.
 type leaderHints struct {
 	node  *node.Node
 	named []int32
@@ -35,7 +36,7 @@ func (h *leaderHints) wanted(code int16) bool {
 	return h.node != nil && (code == errcode.NotLeaderOrFollower || code == errcode.FencedLeaderEpoch)
 }
 
-// leader returns a partition's leader, whose address the response will have.
+// leader returns a partition's leader, and adds it to those whose addresses the response includes.
 func (h *leaderHints) leader(ref node.TopicRef, index int32) (leader, epoch int32, exists bool) {
 	topic, err := ref.Find(h.node.Image())
 	if err != nil || topic.Partition(index) == nil {

@@ -12,8 +12,8 @@ const (
 	lingerMax   = 1500 * time.Millisecond
 )
 
-// Linger waits until producers and consumers have left a broker that leads nothing any more. Its errors name the new
-// leaders, which is faster for clients than a closed connection.
+// Linger waits until producers and consumers have stopped using a broker that no longer leads any partition. Its error
+// responses name the new leaders, which moves clients faster than a closed connection does.
 func (s *Server) Linger(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lingerMax)
 	defer cancel()

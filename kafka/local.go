@@ -12,8 +12,8 @@ import (
 	"millrace/node/auth"
 )
 
-// DoAs answers a request of this process with the rights of a session, in the newest version. The API must be one that
-// workers answer. It blocks; ctx ends the wait, and what was asked may happen all the same.
+// DoAs answers an in-process request with the permissions of a session, using the API's newest version. The API must be one
+// that runs on workers. DoAs blocks until ctx is done at most; the request may still take effect after that.
 func (s *Server) DoAs(ctx context.Context, session *auth.Session, body kmsg.Request) (kmsg.Response, error) {
 	if session == nil && s.node.Config.Access.Authorizer {
 		return nil, errors.New("kafka: a request needs a session while ACLs are enforced")
@@ -29,7 +29,7 @@ func (s *Server) DoAs(ctx context.Context, session *auth.Session, body kmsg.Requ
 	return s.doLocally(a, &call.Request{Ctx: ctx, Version: a.max, Body: body, Session: session})
 }
 
-// doLocally runs a handler on the caller's goroutine. The response is nil where a connection would be closed.
+// doLocally runs a handler on the caller's goroutine. The response is nil if a real connection would have been closed.
 func (s *Server) doLocally(a *api, r *call.Request) (kmsg.Response, error) {
 	t, asked := &localTransport{wide: &s.wide, replied: make(chan kmsg.Response, 1)}, r.Body
 	defer func() { s.wide.release(t.reserved) }()
@@ -53,7 +53,7 @@ func (s *Server) doLocally(a *api, r *call.Request) (kmsg.Response, error) {
 	}
 	a.audit(r, response)
 	response.SetVersion(r.Version)
-	if decoded := asked.ResponseKind(); reflect.TypeOf(decoded) != reflect.TypeOf(response) { // it has an encoder of its own
+	if decoded := asked.ResponseKind(); reflect.TypeOf(decoded) != reflect.TypeOf(response) { // The response has its own encoder.
 		return decoded, decoded.ReadFrom(response.AppendTo(nil))
 	}
 	return response, nil

@@ -13,13 +13,13 @@ import (
 	"millrace/node/auth"
 )
 
-// What a client may hold before its first login.
+// Limits on a client before its first login.
 const (
 	loginTimeout  = 30 * time.Second
 	loginQueueMax = 16 // pipelined requests
 
-	// Beyond a crowd of such clients, further ones get room for a real login only. Otherwise a few hundred unfinished frames
-	// would use up queued.max.request.bytes.
+	// Once more than loginCrowd clients are logging in, further ones may only send frames large enough for a real login.
+	// Otherwise a few hundred unfinished frames would use up queued.max.request.bytes.
 	loginCrowd             = 32
 	crowdedFrameBytes      = 4 << 10
 	crowdedTokenFrameBytes = 16 << 10
@@ -38,14 +38,14 @@ const (
 	loginFailed // the next request closes the connection
 )
 
-// login is the SASL state of a connection, and belongs to its loop. Requests pass it when their turn comes, and those of SASL
-// have the connection to themselves, so the session never changes under a request.
+// login is the SASL state of a connection, and belongs to its loop. Each request is checked against it when it starts. SASL
+// requests run alone on their connection, so the session never changes during a request.
 type login struct {
 	conn          *conn
 	from          auth.Origin
 	mechanisms    []string
 	state         loginState
-	timeout       *time.Timer // nil unless it counts among Server.strangers
+	timeout       *time.Timer // Non-nil while the connection counts in Server.strangers.
 	linger        *time.Timer // nil until a refusal
 	frameBytesMax int
 	versionsSeen  bool
@@ -86,7 +86,7 @@ func (g *login) end(reason string) {
 	}
 }
 
-// settled ends the wait for the first login.
+// settled stops the timeout for the first login.
 func (g *login) settled() {
 	if g.timeout != nil {
 		g.timeout.Stop()
@@ -103,7 +103,7 @@ func (g *login) closed() {
 	delete(g.conn.loop.logins, g)
 }
 
-// overfills reports whether a frame is more than may queue up behind the first login.
+// overfills reports whether a frame exceeds the limits on requests queued before the first login.
 func (g *login) overfills(e *exchange) bool {
 	bytes := len(e.Frame)
 	for _, queued := range g.conn.queue {
@@ -112,7 +112,7 @@ func (g *login) overfills(e *exchange) bool {
 	return len(g.conn.queue) >= loginQueueMax || bytes > g.frameBytesMax
 }
 
-// takesFrame handles the frames that are not to be parsed as requests.
+// takesFrame handles a frame that must not be parsed as a request, and reports whether it did.
 func (g *login) takesFrame(e *exchange) bool {
 	switch c := g.conn; {
 	case c.session == nil && g.overfills(e):
@@ -127,7 +127,7 @@ func (g *login) takesFrame(e *exchange) bool {
 	return true
 }
 
-// passes reports whether a request goes on to its API.
+// passes reports whether a request may proceed to its API's handler.
 func (g *login) passes(e *exchange) bool {
 	switch c := g.conn; {
 	case g.state == loggedIn:
@@ -141,7 +141,7 @@ func (g *login) passes(e *exchange) bool {
 	return false
 }
 
-// answer finishes a request that has not passed.
+// answer finishes a request for which passes returned false.
 func (g *login) answer(e *exchange) {
 	if e.api.class == onWorker {
 		g.conn.alone++
@@ -177,14 +177,14 @@ func (g *login) reply(e *exchange, response kmsg.Response) {
 	l.reply(e, j.reply)
 }
 
-// refuse sends a last response.
+// refuse fails the login and sends a final response.
 func (g *login) refuse(e *exchange, response kmsg.Response) {
 	g.state = loginFailed
 	g.linger = time.AfterFunc(refusalLinger, func() { g.conn.loop.net.Post(g) })
 	g.reply(e, response)
 }
 
-// saslOutOfTurn answers SaslHandshake and SaslAuthenticate where no login is due.
+// saslOutOfTurn answers SaslHandshake and SaslAuthenticate on a connection that expects no login.
 func saslOutOfTurn(r *call.Request) kmsg.Response {
 	return refusal(r.Body, errcode.IllegalSASLState, call.TextOrNull("the client is logged in already, or this listener does not use SASL"))
 }

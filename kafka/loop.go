@@ -11,11 +11,10 @@ import (
 	"millrace/node"
 )
 
-// admissionRetry is how often requests are tried again that did not fit into the bytes in flight, or that wait
-// for their peer to read.
+// admissionRetry is the retry interval for requests that wait for memory, or for their peer to read.
 const admissionRetry = 5 * time.Millisecond
 
-// loop is the handler's side of one event loop. It belongs to the loop's goroutine.
+// loop is the handler's state for one event loop. It belongs to the loop's goroutine.
 type loop struct {
 	server *Server
 	net    *netio.Loop
@@ -26,22 +25,22 @@ type loop struct {
 	encoder   fetchEncoder
 	reader    fetchReader
 	polls     *purgatory.Set[*engine.Shard] // long polls, and Produce requests that wait for followers
-	stalled   []*conn                       // with fetches that wait for their peers
-	pollSlots int                           // of all of them
-	waiting   []*exchange                   // requests that did not fit yet
-	timerAt   int64                         // when the loop's timer is set to, 0: not set
+	stalled   []*conn                       // Connections with fetches that wait for the peer to read.
+	pollSlots int                           // The total slots of all long polls.
+	waiting   []*exchange                   // Requests that wait for memory.
+	timerAt   int64                         // When the loop's timer fires, or 0 if it is not set.
 	woken     []*purgatory.Wait[*engine.Shard]
 	keys      []*engine.Shard
 
 	shares shareLoop
 
 	logins    map[*login]struct{}
-	hasLogins atomic.Bool // net is set, and other goroutines may post to it
+	hasLogins atomic.Bool // Once true, net is set and other goroutines may post to it.
 
 	freeExchanges []*exchange
 	freeProduces  []*produceRequest
 	freeFetches   []*fetchRequest
-	freeBytes     int // that the free requests hold
+	freeBytes     int // The memory retained by pooled requests.
 	freeAppends   *engine.Append
 }
 
@@ -61,7 +60,7 @@ func (s *Server) now() int64 { return int64(time.Since(s.started)) }
 
 func (l *loop) now() int64 { return l.server.now() }
 
-// wake tries again the long polls that watch a shard.
+// wake retries the long polls that watch a shard.
 func (l *loop) wake(sh *engine.Shard) {
 	l.woken = append(l.woken[:0], l.polls.Watching(sh)...)
 	for _, w := range l.woken {
@@ -90,7 +89,7 @@ func (l *loop) onTimer() {
 	l.armTimer()
 }
 
-// armTimer sets the loop's timer to the earliest thing that is due.
+// armTimer sets the loop's timer to the earliest deadline.
 func (l *loop) armTimer() {
 	at, ok := l.polls.Next()
 	if len(l.waiting) > 0 || len(l.stalled) > 0 {
@@ -105,13 +104,13 @@ func (l *loop) armTimer() {
 	l.net.SetTimer(l.server, l.server.started.Add(time.Duration(at)))
 }
 
-// Bounds of the pooled objects of each kind that one loop keeps, and of what the requests among them hold.
+// Limits on one loop's pools: the objects of each kind, and the total memory that pooled requests retain.
 const (
 	freeListMax  = 1024
 	freeBytesMax = 16 << 20
 )
 
-// keeps tells whether a request that holds so much is kept, as one more beside n others.
+// keeps reports whether a request that retains the given bytes may join a pool of n others, and counts it if so.
 func (l *loop) keeps(n, bytes int) bool {
 	if n >= freeListMax || l.freeBytes+bytes > freeBytesMax {
 		return false

@@ -24,7 +24,7 @@ type metadataResponse struct {
 	topics                int
 	creates               bool
 	created               map[string]int16
-	encoded               []byte // by AppendTo
+	encoded               []byte // Set by AppendTo.
 }
 
 // SetThrottle implements kmsg.SetThrottleResponse. It must follow AppendTo.
@@ -78,7 +78,7 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 	return w.b
 }
 
-// metadataWriter appends the parts of an answer to Metadata in one version.
+// metadataWriter appends the parts of a Metadata response in one version.
 type metadataWriter struct {
 	node     *node.Node
 	b        []byte
@@ -88,9 +88,9 @@ type metadataWriter struct {
 	ofTopics bool // authorized operations of topics were asked for
 }
 
-// What the parts of an answer take at most, without names and partitions: for the room that is made at first.
+// Upper estimates of the parts of a response, without names and partitions, for sizing its buffer.
 const (
-	metadataOnWire = 4096 // brokers and what is there once
+	metadataOnWire = 4096 // The brokers and the top-level fields.
 	topicOnWire    = 48
 )
 
@@ -135,8 +135,8 @@ func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
 	w.endTopic(t.Name, w.ofTopics)
 }
 
-// failedTopic answers for a topic that cannot be described. A name that is missing is null only where the topic was asked
-// for by its id, which versions do that know null; elsewhere it goes out empty.
+// failedTopic writes a topic that cannot be described. Its name is null only if it was requested by ID, since those versions
+// allow null. Otherwise a missing name is sent as an empty string.
 func (w *metadataWriter) failedTopic(t *askedTopic, code int16) {
 	w.b = wire.AppendInt16(w.b, code)
 	if t.id.IsZero() || t.invalid {

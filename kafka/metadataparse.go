@@ -17,7 +17,7 @@ import (
 	"millrace/perf"
 )
 
-// metadataRequest takes the place of kmsg's decoder.
+// metadataRequest is a kmsg.Request that parses Metadata in place instead of using kmsg's decoder.
 type metadataRequest struct {
 	kmsg.MetadataRequest // version only
 	asked                metadataAsked
@@ -28,35 +28,34 @@ func (m *metadataRequest) ReadFrom(src []byte) error {
 	var ok bool
 	m.asked, ok = parseMetadata(m.Version, src)
 	if !ok {
-		return errors.New("not a whole Metadata request")
+		return errors.New("malformed Metadata request")
 	}
 	return nil
 }
 
-// metadataAsked is a Metadata request, read in place: one of a million names is no more work for the collector than
-// one of a single name.
+// metadataAsked is a Metadata request, parsed in place, so that a million names cost the garbage collector no more than one.
 type metadataAsked struct {
 	version    int16
-	topics     []byte // the elements of the array, and what follows
+	topics     []byte // The request's bytes from the first topic on.
 	count      int
-	rights     acl.Rights // one snapshot, since the response is counted before it is written
-	all        bool       // every topic
-	byID       bool       // one is asked for by its id: those with a name alone are passed over, as in Kafka
+	rights     acl.Rights // A single snapshot, since the response is sized before it is written.
+	all        bool       // Whether all topics are requested.
+	byID       bool       // Whether any topic is requested by ID; as in Kafka, names are then ignored.
 	mayCreate  bool
 	offsets    bool                           // node.OffsetsTopic is named
-	operations struct{ cluster, topics bool } // that the client asks for
+	operations struct{ cluster, topics bool } // Which authorized operations are requested.
 }
 
-// askedTopic is one element. Its bytes lie in the request.
+// askedTopic is one requested topic. Its slices point into the request.
 type askedTopic struct {
-	key     []byte // what it is asked for by: its id where it has one, its name otherwise
-	behind  int    // bytes of the request behind key
+	key     []byte // Its ID if it has one, otherwise its name.
+	behind  int    // The number of request bytes after key.
 	name    []byte
 	id      model.TopicID
-	invalid bool // it is asked for in a way that the version does not know
+	invalid bool // Whether it is requested in a way that the version does not support.
 }
 
-// parseMetadata reads a request; false says that it is malformed.
+// parseMetadata parses a request. It returns false if the request is malformed.
 func parseMetadata(version int16, body []byte) (metadataAsked, bool) {
 	r := wire.NewReader(body, version >= 9)
 	r.LiftTagLimit()
@@ -98,8 +97,7 @@ func readAskedTopic(r *wire.Reader, version int16) (t askedTopic) {
 	return t
 }
 
-// each yields the topics that are to be answered, each once, and every one that is asked for in an invalid way. What
-// it yields is valid until the next.
+// each yields every distinct topic to answer, and every invalid entry. A yielded value is valid until the next one.
 func (a *metadataAsked) each(yield func(t *askedTopic) bool) {
 	r := wire.NewReader(a.topics, a.version >= 9)
 	r.LiftTagLimit()
@@ -119,7 +117,7 @@ func (a *metadataAsked) each(yield func(t *askedTopic) bool) {
 	}
 }
 
-// find returns the topic that is to be described, nil if there is none.
+// find returns the requested topic, or nil.
 func (t *askedTopic) find(image *cluster.Image) *cluster.Topic {
 	if t.invalid {
 		return nil
@@ -134,7 +132,8 @@ func (a *metadataAsked) sees(topic string) bool {
 	return a.rights.Allows(acl.Describe, acl.Topic, topic)
 }
 
-// hides reports whether the client may not describe a topic, which is nil if it does not exist, and returns its name if so.
+// hides reports whether the client may not describe a topic, and returns its name for the audit log. found is nil if the topic
+// does not exist.
 func (a *metadataAsked) hides(t *askedTopic, found *cluster.Topic) (name string, hidden bool) {
 	switch {
 	case a.rights.Unrestricted() || t.invalid || found == nil && !t.id.IsZero():
@@ -166,14 +165,15 @@ func creatable(name []byte) bool {
 	return cluster.LegalTopicName(name) && string(name) != node.ReservedTopic
 }
 
-// seenKeys is a set of parts of one slice. It holds places and no pointers, so that the collector passes it over.
+// seenKeys is a hash set of subslices of one slice. It stores positions instead of pointers, so the garbage collector need not
+// scan it.
 type seenKeys struct {
 	in    []byte
 	seed  maphash.Seed
-	slots []uint64 // place and length of a key, 0: free. At least half are free.
+	slots []uint64 // Each holds a key's position and length, or 0 if free. At least half are free.
 }
 
-// newSeenKeys returns a set for so many parts of in. Where there is one at most, none comes again.
+// newSeenKeys returns a set for count subslices of in. With at most one there can be no duplicates, so it allocates nothing.
 func newSeenKeys(in []byte, count int) seenKeys {
 	s := seenKeys{in: in}
 	if count > 1 {
@@ -182,7 +182,7 @@ func newSeenKeys(in []byte, count int) seenKeys {
 	return s
 }
 
-// again notes the part of so many bytes at a place, and tells whether an equal one was noted before.
+// again adds the key in[at:at+length], and reports whether an equal one was added before.
 func (s *seenKeys) again(at, length int) bool {
 	if s.slots == nil {
 		return false

@@ -12,33 +12,35 @@ import (
 type Metrics struct {
 	Requests [keyMax]RequestMetrics // by API key
 
-	Refused         atomic.Int64 // requests that cost their connection
+	Refused         atomic.Int64 // Requests that caused their connection to be closed.
 	ProducedBytes   perf.Counter // bytes of batches accepted, as on the wire
-	ProducesLeft    atomic.Int64 // produces that were too much work for an event loop
+	ProducesLeft    atomic.Int64 // Produce requests that were handed to a worker.
 	FetchedBytes    perf.Counter // bytes of batches sent
 	FetchedRecords  perf.Counter
 	FetchesBlocking atomic.Int64                                    // fetches that had to leave the event loop
 	FetchesWaited   perf.Counter                                    // fetches that became long polls
 	Throttled       [cluster.ConnectionCreationRate]ThrottleMetrics // by quota
-	SlowRequests    atomic.Int64                                    // took longer here than millrace.log.slow.request.ms
-	SlowClients     atomic.Int64                                    // were not, but their clients took longer to send them and to take the answer
-	CorruptReads    atomic.Int64                                    // reads that met stored bytes which are damaged or cannot be read
+	// SlowRequests counts requests that took longer in the broker than millrace.log.slow.request.ms. SlowClients counts the
+	// other requests whose clients took that long to send them and read the response.
+	SlowRequests, SlowClients atomic.Int64
+	// CorruptReads counts reads that hit damaged or unreadable bytes.
+	CorruptReads atomic.Int64
 }
 
-// ThrottleMetrics counts the requests after which clients had to wait for one of their quotas.
+// ThrottleMetrics counts the requests after which clients were throttled by one quota.
 type ThrottleMetrics struct {
 	Count  atomic.Int64
-	Micros atomic.Int64 // that they had to wait, in all
+	Micros atomic.Int64 // The total throttle time.
 }
 
 // RequestMetrics counts the requests of one API.
 type RequestMetrics struct {
 	Count  perf.Counter
-	Micros perf.Counter                 // time from the last byte of the request to the answer, in all
-	Below  [latencyBuckets]perf.Counter // requests answered within 2^i times 64 us, the last: any time
+	Micros perf.Counter                 // The total time from the last byte of a request to its response.
+	Below  [latencyBuckets]perf.Counter // Bucket i is for latencies up to 64 us << i; the last has no limit.
 }
 
-// latencyBuckets reaches from 64 us to about 17 minutes.
+// latencyBuckets covers latencies from 64 us to about 17 minutes.
 const latencyBuckets = 25
 
 // LatencyBound returns the upper bound of a bucket of RequestMetrics.Below.
@@ -50,7 +52,7 @@ func (s *Server) Metrics() *Metrics { return &s.metrics }
 // SessionCount returns the number of incremental fetch sessions.
 func (s *Server) SessionCount() int { return s.sessions.Len() }
 
-// APIName returns the name of an API that is answered, and whether there is one of this key.
+// APIName returns the name of the API with this key, and whether it is supported.
 func (s *Server) APIName(key int) (string, bool) {
 	a := s.apiOf(int16(key))
 	if a == nil {

@@ -14,7 +14,7 @@ import (
 	"millrace/perf"
 )
 
-// Options wire a Server.
+// Options holds the dependencies of a Server.
 type Options struct {
 	Node       *node.Node
 	Proposer   coordinator.Proposer
@@ -23,12 +23,12 @@ type Options struct {
 	Partitions *partition.Service
 	Pool       *perf.Pool
 	Logger     *slog.Logger
-	LogLevels  *atomic.Pointer[config.LogLevels] // what components log at least, for clients to see and to change
+	LogLevels  *atomic.Pointer[config.LogLevels] // The components' log levels, which clients can read and change.
 	Now        func() time.Time
-	Loops      int // event loops of the netio server that this handles
+	Loops      int // The number of event loops of the netio server.
 }
 
-// EnsureDefaults fills what is not set.
+// EnsureDefaults sets the optional fields that are unset.
 func (o *Options) EnsureDefaults() {
 	if o.Now == nil {
 		o.Now = time.Now

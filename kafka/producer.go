@@ -17,25 +17,25 @@ import (
 	"millrace/perf"
 )
 
-// To append what a request brings is work on each of its bytes, and on each byte that these decompress to. An event
-// loop does as much of it for one request as takes a few milliseconds; the rest of a request is left to a worker of
-// class work.Busy. What is behind such a request on its connection waits, so that batches stay in their order.
+// Appending a request costs work for each of its bytes, and for each byte that they decompress to. An event loop does a few
+// milliseconds of that work per request, and leaves the rest to a worker of class work.Busy. Later requests on the connection
+// wait, so that batches stay in order.
 const (
-	// loopWorkMax bounds what a loop appends of one request: its bytes, uncompressed, and more for each record and
-	// partition, in units that take about a nanosecond.
+	// loopWorkMax limits the work that a loop does for one request, in units of about a nanosecond: one per uncompressed byte,
+	// plus recordWork per record and partitionWork per partition.
 	loopWorkMax   = 4 << 20
 	recordWork    = 64
 	partitionWork = 1024
-	// loopDecodedMax is the most that a loop decompresses a batch to: as much as clients put into one that count
-	// uncompressed bytes. loopPackedMax is the most that it begins to decompress: more would hardly stay within.
+	// loopDecodedMax is the largest decompressed batch that a loop handles; clients that count uncompressed bytes stay within
+	// it. loopPackedMax is the largest compressed batch that a loop tries, since a larger one would rarely fit loopDecodedMax.
 	loopDecodedMax = 1 << 20
 	loopPackedMax  = 256 << 10
 )
 
-// errNotOnLoop says that a worker is to append a batch.
-var errNotOnLoop = errors.New("batch is too much work for an event loop, or waits for such a one")
+// errNotOnLoop means that a batch must be appended by a worker.
+var errNotOnLoop = errors.New("batch is too much work for an event loop, or is queued behind one that is")
 
-// producer appends what Produce requests bring. A loop has one, and each worker that appends takes one.
+// producer appends the batches of Produce requests. Each loop has one, and a worker takes one from a pool.
 type producer struct {
 	server    *Server
 	loop      *loop // nil on a worker
@@ -43,9 +43,9 @@ type producer struct {
 	decoder   *recordbatch.Decoder
 	batch     recordbatch.Batch
 	limits    recordbatch.Limits
-	charging  *exchange // whose request the decoder works for
-	charged   int64     // what the decoder holds of the bytes in flight
-	overdraft int64     // and beyond them
+	charging  *exchange // The request that the decoder's memory is charged to.
+	charged   int64     // The decoder's memory that is charged to the budget.
+	overdraft int64     // The decoder's memory beyond the budget.
 }
 
 func newProducer(s *Server, l *loop) *producer {
@@ -57,7 +57,7 @@ func newProducer(s *Server, l *loop) *producer {
 	return c
 }
 
-// walk appends what is left of p. It returns false where p has to leave the loop.
+// walk appends the rest of p. It returns false if p has to leave the loop.
 func (c *producer) walk(p *produceRequest) bool {
 	for {
 		for ; p.partitionsLeft > 0; p.partitionsLeft-- {
@@ -80,7 +80,7 @@ func (c *producer) walk(p *produceRequest) bool {
 	}
 }
 
-// topic begins with the next topic.
+// topic parses the header of the next topic.
 func (c *producer) topic(p *produceRequest) {
 	t := produceTopic{nameFrom: len(p.names)}
 	if p.e.version >= 13 {
@@ -94,8 +94,8 @@ func (c *producer) topic(p *produceRequest) {
 	p.partitionsLeft = p.rest.Array(1)
 }
 
-// partition appends what one partition was sent. It returns false, and has done nothing, where that is too much for a
-// loop, or needs a newer cluster state or the transaction coordinator.
+// partition appends the batch of one partition. It returns false without appending if the batch is too much work for a loop, or
+// needs a newer cluster state or the transaction coordinator.
 func (c *producer) partition(p *produceRequest) bool {
 	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.NullableBytes()
@@ -233,7 +233,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	c.decoder.Close()
 	c.charging = nil
-	// What was decompressed waits for the disk now. Where it does not fit, nothing more will be taken anyway.
+	// The decompressed records now wait to be written, so charge them. If they do not fit, no more requests are read anyway.
 	p.e.Charge(stored)
 	return err
 }
@@ -244,7 +244,8 @@ func (c *producer) open(p *produceRequest, s *produceSlot) error {
 	records := int64(batch.Count) * recordWork
 	if c.loop != nil {
 		compressed, packs := batch.Codec() != model.CodecNone, limits.Pack.Codec != model.CodecNone
-		if p.work+records >= loopWorkMax || compressed && len(batch.Records) > loopPackedMax || packs && limits.Pack.Codec != batch.Codec() {
+		changesCodec := packs && limits.Pack.Codec != batch.Codec()
+		if p.work+records >= loopWorkMax || compressed && len(batch.Records) > loopPackedMax || changesCodec {
 			return errNotOnLoop
 		}
 		most := int64(loopDecodedMax)
@@ -270,7 +271,7 @@ func (c *producer) open(p *produceRequest, s *produceSlot) error {
 	return nil
 }
 
-// charge counts what the decoder takes against the bytes in flight while it has it.
+// charge charges the decoder's memory to the budget for bytes in flight. A negative size releases it.
 func (c *producer) charge(bytes int64) bool {
 	switch {
 	case bytes < 0:
@@ -288,8 +289,8 @@ func (c *producer) charge(bytes int64) bool {
 	return true
 }
 
-// mayOverdraw lets a batch that is within the limits, but would hardly fit into an empty queue beside its frame, go
-// beyond the queue: a retry would fail again. That is one batch of one request at a time.
+// mayOverdraw lets a batch exceed the memory budget if it is within the topic's limits but, together with its frame, would
+// barely fit even an empty budget, so that a retry would fail again. Only one batch of one request may do so at a time.
 func (c *producer) mayOverdraw(bytes int64) bool {
 	e, queue := c.charging, c.server.node.Config.QueuedRequestBytesMax
 	if e.overdrawn || c.loop != nil || int64(len(e.Frame))+c.charged+bytes <= queue-queue/8 {
@@ -299,7 +300,7 @@ func (c *producer) mayOverdraw(bytes int64) bool {
 	return e.overdrawn
 }
 
-// leave lets a worker append the rest of p, or lets p wait for the cluster state or the transaction coordinator.
+// leave hands the rest of p to a worker, or makes p wait for the cluster state or the transaction coordinator.
 func (l *loop) leave(p *produceRequest) {
 	e := p.e
 	at := len(e.body) - len(p.rest.Rest())
@@ -339,7 +340,7 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 		done, a.Next = a.Next, nil
 		p.finished(a)
 	}
-	if p.catchesUp || p.enrols { // a worker too may have stopped for the coordinator; then the loop does so next
+	if p.catchesUp || p.enrols { // A worker may also stop for the coordinator; the loop then asks it.
 		p.catchesUp, p.enrols = false, false
 		c.quota.During(func() { c.loop.appendRest(p) })
 	} else {

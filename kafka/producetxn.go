@@ -14,24 +14,26 @@ import (
 	"millrace/node"
 )
 
-// A shard opens a transaction only with a ticket. At the first batch that needs one the request leaves its loop, draws tickets for
-// all its remaining transactional batches, asks the coordinator once, and goes on. Further batches of the transaction ask nobody.
+// A shard opens a transaction only with a ticket. At the first batch that needs one, the request leaves its loop, draws tickets
+// for all its remaining transactional batches, asks the coordinator once, and continues. Later batches of the transaction need
+// no such call.
 
 const (
-	// implicitEnrolmentVersion is the first Produce that enrols its partitions itself (KIP-890). Older ones are only verified.
+	// implicitEnrolmentVersion is the first Produce version that adds its partitions to the transaction itself (KIP-890). For
+	// older versions the coordinator only verifies that they were added.
 	implicitEnrolmentVersion = 12
 	abortableVersion         = 11
 	enrolmentWaitMin         = time.Second
 	enrolmentWaitMax         = 5 * time.Minute
 )
 
-// enrolment is what the coordinator said of one partition.
+// enrolment is the coordinator's answer for one partition.
 type enrolment struct {
 	ticket engine.Ticket
 	code   int16
 }
 
-// beginTransactional takes a request's transactional id, and returns the code that refuses it.
+// beginTransactional records a request's transactional ID, and returns an error code if the client may not use it.
 func (p *produceRequest) beginTransactional(id []byte) int16 {
 	c := p.e.conn
 	if c.transactionalID != string(id) {
@@ -45,7 +47,7 @@ func (p *produceRequest) beginTransactional(id []byte) int16 {
 	return errcode.None
 }
 
-// prepareTransactional gives the append of a transactional batch what it needs, or returns the coordinator's refusal.
+// prepareTransactional sets the ticket and durability of a transactional batch's append, or returns the coordinator's refusal.
 func (c *producer) prepareTransactional(p *produceRequest, to node.Partition, a *engine.Append) error {
 	a.Durable = c.server.node.FlushesTransactions(to)
 	if e := p.enrolments[to.Shard.ID()]; e != nil {
@@ -55,7 +57,7 @@ func (c *producer) prepareTransactional(p *produceRequest, to node.Partition, a 
 	return nil
 }
 
-// enrol runs on a goroutine of its own while p is away.
+// enrol asks the coordinator about p's remaining partitions. It runs on its own goroutine while p is away from the loop.
 func (p *produceRequest) enrol() {
 	s := p.e.conn.loop.server
 	defer p.e.conn.loop.net.Post(p)
@@ -72,7 +74,7 @@ func (p *produceRequest) enrol() {
 		result, err = s.transactions.Enrol(ctx, q)
 	}
 	if err != nil || ctx.Err() != nil {
-		result = txn.Result{Code: errcode.NotEnoughReplicas} // as in Kafka: the one retriable code that all clients know here
+		result = txn.Result{Code: errcode.NotEnoughReplicas} // As in Kafka: the only retriable code that all clients accept here.
 	}
 	for i, code := range result.Codes(q.Partitions) {
 		if code == errcode.ProducerFenced {

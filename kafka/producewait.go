@@ -16,7 +16,8 @@ const (
 	produceReviewMax = 100 * time.Millisecond
 )
 
-var errNotReplicated = fmt.Errorf("the leader has the records, but an in-sync replica did not confirm them in time: %w", context.DeadlineExceeded)
+var errNotReplicated = fmt.Errorf("the leader has the records, but an in-sync replica did not confirm them in time: %w",
+	context.DeadlineExceeded)
 
 // submitted answers a request whose appends were all handed to their shards, or lets it wait for them.
 func (l *loop) submitted(p *produceRequest) {
@@ -24,7 +25,7 @@ func (l *loop) submitted(p *produceRequest) {
 	case p.pending == 0:
 		l.produced(p)
 	case n.Clustered():
-		if p.acks != -1 { // waits only during a handover; clients do not expect their timeout to apply
+		if p.acks != -1 { // It waits only during a leader handover, and clients do not expect their timeout to apply.
 			p.timeout = max(p.timeout, n.Config.Cluster.SessionTimeout)
 		}
 		now := l.now()
@@ -39,8 +40,8 @@ func (l *loop) scheduleReview(p *produceRequest, now int64) {
 	l.polls.Add(&p.wait, now+min(max(p.deadline-now, int64(produceReviewMin)), int64(produceReviewMax)), nil)
 }
 
-// review fails the appends that should wait no longer; they come back through Appended. Appends that are still being written
-// are left to the next review.
+// review fails the appends that should stop waiting for replication; their results arrive through Appended. Appends that are
+// still being written are left to the next review.
 func (l *loop) review(p *produceRequest, now int64) {
 	c := p.e.conn
 	over := now >= p.deadline || c.net.Closed() || c.draining
@@ -52,14 +53,15 @@ func (l *loop) review(p *produceRequest, now int64) {
 			continue
 		}
 		written = written && s.lastOffset < s.shard.Current().State().LogEnd
-		if l.deposed(s.shard) { // a lease runs out without any event
+		if l.deposed(s.shard) { // A lease expires without any event.
 			s.shard.FailWaiting(engine.ErrNotLeader, own)
 		} else if over {
 			s.shard.FailWaiting(errNotReplicated, own)
 		}
 	}
 	if written && !p.released {
-		// The records are in the log, not in memory. Counting them on would let one silent follower stop all reading.
+		// The records are in the log now, so release their memory. Otherwise one unresponsive follower could stop all reading
+		// of requests.
 		p.released = true
 		p.e.forget()
 		p.e.Charge(int64(len(p.slots)*producedPartitionBytes + len(p.names)))
@@ -74,8 +76,8 @@ func (l *loop) deposed(shard *engine.Shard) bool {
 	return err == node.ErrNotLeader
 }
 
-// codeOfAppend returns the code of a failed append. Produce carries no epoch, and a replica may be dropped while its
-// partition lives on: in both cases the producer has to look for the leader.
+// codeOfAppend returns the code for a failed append. A fenced epoch and a replica that was removed from this broker both become
+// NOT_LEADER_OR_FOLLOWER: Produce carries no epoch, and in both cases the producer must look up the leader.
 func (s *Server) codeOfAppend(shard *engine.Shard, err error) int16 {
 	code := errcode.Of(err)
 	dropped := code == errcode.UnknownTopicOrPartition && s.node.Clustered() && s.node.Image().TopicByID(shard.ID().Topic) != nil

@@ -20,8 +20,9 @@ type Queue struct {
 	delivery.Status
 }
 
-// Queues asks the leaders about the partitions of share groups, up to most of them, and counts the rest. Each group's are
-// ordered by topic and partition; groups of other kinds have none. Those whose leader does not answer before ctx ends are Unknown.
+// Queues gets the status of up to most partitions of share groups from their leaders, and returns how many it left out. The
+// list is sorted by group, topic and partition; groups of other kinds have no entries. A partition whose leader does not answer
+// before ctx is done is Unknown.
 func (s *Server) Queues(ctx context.Context, groups []string, most int) (list []Queue, left int) {
 	image := s.node.Image()
 	var refs []delivery.Ref
@@ -42,12 +43,12 @@ func (s *Server) Queues(ctx context.Context, groups []string, most int) (list []
 	return list, left
 }
 
-// QueueStatusTag is a tagged field of DescribeShareGroupOffsets that only millrace knows. In a group of the request it is empty and
-// asks for details; in a partition of the response it holds a delivery.Status as JSON.
+// QueueStatusTag is a private tagged field of DescribeShareGroupOffsets. In a group of the request it is empty and asks for
+// details. In a partition of the response it holds a delivery.Status as JSON.
 const QueueStatusTag = 0x4D52
 
 func setQueueStatus(p *shareOffsetsPartition, status delivery.Status) {
-	field, _ := json.Marshal(status) // numbers and strings cannot fail
+	field, _ := json.Marshal(status) // Numbers and strings always marshal.
 	p.UnknownTags.Set(QueueStatusTag, field)
 }
 

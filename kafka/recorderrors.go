@@ -14,15 +14,15 @@ const (
 	recordErrorsMax   = 1_000_000
 	recordMessagesMax = 1000 // further records have a null message
 
-	recordErrorWireBytes = 7   // in the response, without the text of the message
-	recordErrorBytes     = 11  // the same plus the index in memory
-	recordMessageBytes   = 256 // a message in memory and in the response, about
+	recordErrorWireBytes = 7   // Per record in the response, without the message text.
+	recordErrorBytes     = 11  // The same, plus the index in memory.
+	recordMessageBytes   = 256 // Approximately, per message, in memory and in the response.
 )
 
 // recordErrors are the bad records of one batch. nil means none.
 type recordErrors struct {
 	indexes  []int32
-	messages []string // of the first indexes
+	messages []string // The messages of the first few indexes.
 }
 
 // listBadRecords fills s.bad if err blames a record of the open batch, and returns the error for the whole batch. It

@@ -11,10 +11,10 @@ import (
 	"millrace/kafka/call"
 )
 
-// right is what an API needs. Every row of the table has one, or New fails.
+// right is the ACL permission that an API requires. Every row of the table must have one, or New fails.
 type right struct {
 	operation acl.Operation // reaches the handler as call.Request.Operation
-	whole     acl.Resource  // if set, the dispatcher refuses the whole request without the operation on it
+	whole     acl.Resource  // If set, the dispatcher checks the operation on this resource for the whole request.
 	text      string        // for the docs
 }
 
@@ -38,19 +38,20 @@ func onEach(op acl.Operation, what string) right { return right{op, 0, fmt.Sprin
 // onTopics is onEach for topics.
 func onTopics(op acl.Operation) right { return onEach(op, "each topic") }
 
-// and documents a further check of the handler.
+// and adds a further check that the handler makes. It affects only the documentation.
 func (r right) and(more right) right {
 	r.text += "; " + more.text
 	return r
 }
 
-// answer runs the handler of a worker API, unless the client lacks the right to the whole request.
+// answer runs the handler of a worker API, unless the client lacks the permission for the whole request.
 func (a *api) answer(r *call.Request) kmsg.Response {
 	r.Operation = a.needs.operation
 	if resource := a.needs.whole; resource != 0 && r.Session.Restricted() {
 		name := acl.ClusterName
 		if resource == acl.Group {
-			name = reflect.ValueOf(r.Body).Elem().FieldByNameFunc(func(field string) bool { return field == "Group" || field == "GroupID" }).String()
+			isGroup := func(field string) bool { return field == "Group" || field == "GroupID" }
+			name = reflect.ValueOf(r.Body).Elem().FieldByNameFunc(isGroup).String()
 		}
 		if !r.May(resource, name) {
 			code, message := r.Denial(resource)
@@ -60,7 +61,7 @@ func (a *api) answer(r *call.Request) kmsg.Response {
 	return a.handle(r)
 }
 
-// setError fills a response's own error fields, and reports whether its version carries the code.
+// setError sets a response's top-level error fields, and reports whether its version encodes them.
 func setError(response kmsg.Response, code int16, message *string) bool {
 	before, fields := response.AppendTo(nil), reflect.ValueOf(response).Elem()
 	if f := fields.FieldByName("ErrorCode"); f.IsValid() {
@@ -80,7 +81,7 @@ func mapped[T, U any](list []T, f func(T) U) []U {
 	return out
 }
 
-// refusal answers a whole request with one error. Where the response has no code of its own, each item gets it.
+// refusal answers a whole request with one error. If the response has no top-level code, each item gets the error.
 func refusal(request kmsg.Request, code int16, message *string) kmsg.Response {
 	response := request.ResponseKind()
 	if setError(response, code, message) {
@@ -88,9 +89,11 @@ func refusal(request kmsg.Request, code int16, message *string) kmsg.Response {
 	}
 	switch resp := response.(type) {
 	case *kmsg.CreateACLsResponse:
-		resp.Results = slices.Repeat([]kmsg.CreateACLsResponseResult{{ErrorCode: code, ErrorMessage: message}}, len(request.(*kmsg.CreateACLsRequest).Creations))
+		n := len(request.(*kmsg.CreateACLsRequest).Creations)
+		resp.Results = slices.Repeat([]kmsg.CreateACLsResponseResult{{ErrorCode: code, ErrorMessage: message}}, n)
 	case *kmsg.DeleteACLsResponse:
-		resp.Results = slices.Repeat([]kmsg.DeleteACLsResponseResult{{ErrorCode: code, ErrorMessage: message}}, len(request.(*kmsg.DeleteACLsRequest).Filters))
+		n := len(request.(*kmsg.DeleteACLsRequest).Filters)
+		resp.Results = slices.Repeat([]kmsg.DeleteACLsResponseResult{{ErrorCode: code, ErrorMessage: message}}, n)
 	case *kmsg.OffsetCommitResponse:
 		for _, t := range request.(*kmsg.OffsetCommitRequest).Topics {
 			partitions := mapped(t.Partitions, func(p kmsg.OffsetCommitRequestTopicPartition) kmsg.OffsetCommitResponseTopicPartition {
@@ -126,7 +129,8 @@ func refusal(request kmsg.Request, code int16, message *string) kmsg.Response {
 		users := append(mapped(req.Deletions, func(d kmsg.AlterUserSCRAMCredentialsRequestDeletion) string { return d.Name }),
 			mapped(req.Upsertions, func(u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) string { return u.Name })...)
 		for _, user := range slices.DeleteFunc(users, new(call.Seen[string]).Again) {
-			resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{User: user, ErrorCode: code, ErrorMessage: message})
+			result := kmsg.AlterUserSCRAMCredentialsResponseResult{User: user, ErrorCode: code, ErrorMessage: message}
+			resp.Results = append(resp.Results, result)
 		}
 	}
 	return response

@@ -46,7 +46,7 @@ type Server struct {
 	loginSteps  sync.WaitGroup
 	enrolling   sync.WaitGroup  // Produce requests that ask the transaction coordinator
 	searching   sync.WaitGroup  // look-ups by time that wait for the object store
-	serving     context.Context // ends at Drain
+	serving     context.Context // Canceled by Drain.
 	stopServing context.CancelFunc
 
 	partitionCatchUp, metadataCatchUp *catchUp
@@ -54,7 +54,7 @@ type Server struct {
 	encoders  sync.Pool // of *fetchEncoder, for workers
 	producers sync.Pool // of *producer, for workers
 	wide      wideReplies
-	overdrawn atomic.Bool // a request runs beyond queued.max.request.bytes
+	overdrawn atomic.Bool // Whether a request is running beyond queued.max.request.bytes.
 
 	damage damageLog
 	slow   slowLog
@@ -85,7 +85,9 @@ func New(o Options) (*Server, error) {
 	}
 	o.Node.OnSettings(func(r *config.Resolver) { s.slow.least.Store(int64(r.SlowRequest())) })
 	s.admin = adminapi.New(o.Node, o.LogLevels, o.Logger)
-	s.delivery = delivery.Start(delivery.Options{Node: o.Node, Groups: o.Groups, GroupCode: o.GroupCode, Partitions: o.Partitions, Logger: o.Logger})
+	s.delivery = delivery.Start(delivery.Options{
+		Node: o.Node, Groups: o.Groups, GroupCode: o.GroupCode, Partitions: o.Partitions, Logger: o.Logger,
+	})
 	markers := txnapi.NewMarkerWriter(o.Node)
 	s.coordinator = coordinator.Start(ctx, coordinator.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
 		WriteMarkers: markers.Write, Logger: o.Logger, Now: o.Now})
@@ -95,7 +97,7 @@ func New(o Options) (*Server, error) {
 	for _, a := range s.apis() {
 		if a.needs == (right{}) {
 			s.Close()
-			return nil, fmt.Errorf("kafka: API %s does not say what right it needs", a.name)
+			return nil, fmt.Errorf("kafka: API %s does not declare the permission that it needs", a.name)
 		}
 		s.table[a.key] = &a
 	}
@@ -109,18 +111,18 @@ func New(o Options) (*Server, error) {
 // Groups returns the coordinator of consumer groups.
 func (s *Server) Groups() *coordinator.Service { return s.coordinator }
 
-// Delivery returns what hands out records to share groups.
+// Delivery returns the service that delivers records to share groups.
 func (s *Server) Delivery() *delivery.Service { return s.delivery }
 
-// Drain answers who waits for a group, and whoever comes after, with NOT_COORDINATOR. Call it before the netio server
-// is stopped, which waits for answers.
+// Drain fails all waiting and future group requests with NOT_COORDINATOR. Call it before stopping the netio server, which waits
+// for pending responses.
 func (s *Server) Drain() {
 	s.stopServing()
 	s.delivery.Drain()
 	s.coordinator.Stop()
 }
 
-// Close ends what workers still do and waits for them.
+// Close cancels the work in progress on workers and waits for it to end.
 func (s *Server) Close() {
 	s.coordinator.Stop()
 	s.cancel()
@@ -137,7 +139,7 @@ func (s *Server) Close() {
 // OnOpen is called by netio.
 func (s *Server) OnOpen(c *netio.Conn) {
 	l := s.loops[c.Loop().Index()]
-	if l.net == nil { // once: workers read it
+	if l.net == nil { // Set only once, because workers read it.
 		l.net, l.inbox.Loop = c.Loop(), c.Loop()
 	}
 	st := &conn{net: c, loop: l, opened: s.o.Now()}
@@ -147,8 +149,8 @@ func (s *Server) OnOpen(c *netio.Conn) {
 	}
 }
 
-// OnHalfClose is called by netio: long polls of a peer that may be gone are answered with what there is, and it is not
-// kept for what others do in its group.
+// OnHalfClose is called by netio when the peer closes its sending side. The peer may be gone, so its long polls are answered at
+// once, and the connection is closed if a request is waiting for its group.
 func (s *Server) OnHalfClose(c *netio.Conn) {
 	if st, ok := c.State.(*conn); ok {
 		st.halfClosed = true
@@ -157,7 +159,7 @@ func (s *Server) OnHalfClose(c *netio.Conn) {
 	}
 }
 
-// OnDrain is called by netio when the broker stops: long polls are answered with what there is, and no new one waits.
+// OnDrain is called by netio when the broker shuts down. Long polls are answered at once, and new fetches do not wait.
 func (s *Server) OnDrain(c *netio.Conn) {
 	st := c.State.(*conn)
 	st.draining = true
@@ -171,7 +173,7 @@ func (s *Server) OnClose(c *netio.Conn) {
 	}
 }
 
-// OnFault names the setting for which a request is not read: its client sees only a closed connection.
+// OnFault logs which setting caused a request to be rejected as too large, since its client sees only a closed connection.
 func (s *Server) OnFault(c *netio.Conn, cause netio.Cause) {
 	setting, limit := "socket.request.max.bytes", int64(s.node.Config.RequestBytesMax)
 	switch {
@@ -198,8 +200,8 @@ func (s *Server) apiOf(key int16) *api {
 	return s.table[key]
 }
 
-// admits tells whether a request of this version is taken on. An ApiVersions request of a version that is
-// not known is answered, so that the client can choose another; Produce v0-v2 is advertised but closed.
+// admits reports whether a request with this version is accepted. ApiVersions is answered even in an unknown version, so that
+// the client can choose another. Produce v0-v2 is advertised, but closes the connection.
 func (a *api) admits(version int16) bool {
 	switch a.key {
 	case keyApiVersions:
@@ -210,14 +212,14 @@ func (a *api) admits(version int16) bool {
 	return version >= a.min && version <= a.max
 }
 
-// explainEmptyOffsetsTopic tells the operator why a lag monitor sees nothing.
+// explainEmptyOffsetsTopic logs why a lag monitor that reads the offsets topic sees nothing.
 func (s *Server) explainEmptyOffsetsTopic() {
 	if s.offsetsFetches.Due(time.Minute) && !s.node.Settings().FillsOffsetsTopic() {
 		s.o.Logger.Warn("a client fetches " + node.OffsetsTopic + ", which gets no records unless " + config.FillOffsetsTopic + "=true")
 	}
 }
 
-// logRefused logs that a connection was closed for what it sent, at most once a second.
+// logRefused logs that a connection was closed because of a request, at most once a second.
 func (s *Server) logRefused(c *netio.Conn, h *wire.Header, reason string) {
 	if !s.refusedRequests.Due(time.Second) {
 		return

@@ -9,7 +9,7 @@ import (
 	"millrace/perf"
 )
 
-// About what a partition with its messages, and a range of acquired offsets, take in a reply.
+// The approximate sizes in a response of a partition with its error messages, and of a range of acquired offsets.
 const (
 	sharePartitionBytes = 64
 	acquiredRangeBytes  = 19
@@ -29,7 +29,7 @@ func (l *loop) sendShare(f *shareRequest) {
 		c.client.Fetched.Add(int64(size))
 	}
 	if size > leastReply {
-		e.Charge(int64(size)) // limitReply has looked for room; records that are acquired go out in any case
+		e.Charge(int64(size)) // limitReply checked for room, and acquired records are sent in any case.
 	}
 	reply := f.encode(c.throttle(cluster.ConsumerByteRate, float64(size)), int(records/max(f.batchSize, 1)))
 	l.freeShare(f)
@@ -38,13 +38,14 @@ func (l *loop) sendShare(f *shareRequest) {
 	l.reply(e, reply)
 }
 
-// encode makes the reply of both APIs. splits is how many acquired ranges batchSize adds.
+// encode builds the response of either API. splits is the number of extra acquired ranges that batchSize causes.
 func (f *shareRequest) encode(throttle int32, splits int) *perf.Buffer {
 	s, spare := f.loop.server, min(f.fetch.Size(), copyBytesMax)
 	if len(f.slots) == 1 && spare >= spliceBytesMin {
 		spare = 0
 	}
-	reply := s.o.Pool.Get(replyOverhead + len(f.message) + len(f.slots)*sharePartitionBytes + (len(f.fetch.Acquired)+splits)*acquiredRangeBytes + spare)
+	ranges := len(f.fetch.Acquired) + splits
+	reply := s.o.Pool.Get(replyOverhead + len(f.message) + len(f.slots)*sharePartitionBytes + ranges*acquiredRangeBytes + spare)
 	w := replyWriter{b: wire.BeginReply(reply.B, f.e.correlation, true), flexible: true, splices: reply.Splices, spare: spare}
 	w.b = appendError(wire.AppendInt32(w.b, throttle), f.code, f.message)
 	if f.fetches || f.e.version >= shareRenewVersion {
@@ -72,7 +73,7 @@ func appendError(b []byte, code int16, message string) []byte {
 	return wire.AppendString(b, message, true)
 }
 
-// told reports whether the reply mentions a partition.
+// told reports whether the response includes a partition.
 func (f *shareRequest) told(s *shareSlot) bool {
 	return !f.fetches || f.epoch == shareEpochOpen || s.acknowledges || s.code != errcode.None || s.acquired.to > s.acquired.from
 }

@@ -12,8 +12,8 @@ import (
 	"millrace/node/queue"
 )
 
-// The bounds of a share request, which is worked on by an event loop. A member that holds the most locks in a hundred partitions
-// can acknowledge them one by one.
+// Limits on a share request, which an event loop processes. They allow a member that holds the maximum number of locks in a
+// hundred partitions to acknowledge each record separately.
 const (
 	shareRequestBytesMax = 4 << 20
 	shareAcksMax         = 1 << 18 // ranges
@@ -28,8 +28,8 @@ const (
 	acquireRecordLimit    = 1
 )
 
-// parse reads a request, of which only the returned ids stay in the frame. ok is false if it is malformed. One that is well-formed
-// but invalid gets its code.
+// parse parses a request. Only the returned IDs point into the frame. ok is false if the request is malformed; a well-formed
+// but invalid request gets its error in f.code.
 func (f *shareRequest) parse() (group, member []byte, ok bool) {
 	r := wire.NewReader(f.e.body, true)
 	group, _ = r.NullableString()
@@ -135,7 +135,7 @@ func (f *shareRequest) addAcks(s *shareSlot, first, last int64, verdicts []byte)
 		}
 		switch n := len(f.acks) - 1; {
 		case a.Verdict < queue.Gap || a.Verdict > queue.Renew:
-			return "no such type of acknowledgement"
+			return "unknown acknowledgement type"
 		case a.Verdict == queue.Renew && !f.renews:
 			return "a renewal needs version 2 and IsRenewAck"
 		case n >= s.acks.from && f.acks[n].Next == a.First && f.acks[n].Verdict == a.Verdict:

@@ -14,7 +14,7 @@ import (
 	"millrace/node/queue"
 )
 
-// The epochs of a share session that are not counted.
+// Share session epochs with a special meaning.
 const (
 	shareEpochOpen  = 0
 	shareEpochClose = -1
@@ -27,10 +27,10 @@ type shareRequest struct {
 	loop  *loop
 	wait  purgatory.Wait[*engine.Shard] // for the deadline of a long poll or a write
 	wake  func()
-	woken atomic.Bool // RunOnLoop is posted; that may outlast the request
+	woken atomic.Bool // Whether RunOnLoop is posted, which may outlast the request.
 }
 
-// shareState is what is reset between requests.
+// shareState is the part of a shareRequest that is reset between requests.
 type shareState struct {
 	e        *exchange
 	fetches  bool // it is a ShareFetch
@@ -38,7 +38,7 @@ type shareState struct {
 	maxWait  time.Duration
 	minBytes int
 	maxBytes int
-	// batchSize is the most offsets that one acquired range of the reply is to have.
+	// batchSize is the maximum number of offsets in one acquired range of the response.
 	batchSize int64
 	renews    bool
 
@@ -49,13 +49,13 @@ type shareState struct {
 
 	session  *delivery.Session
 	fetch    delivery.Fetch
-	deadline int64 // of the long poll
+	deadline int64 // The end of the long poll.
 	polls    bool
 	caughtUp bool
 	failed   bool // some partition cannot be fetched
 	busy     bool // the member has to acknowledge before it gets more
 
-	code    int16 // of the whole request
+	code    int16 // The top-level error code.
 	message string
 }
 
@@ -64,16 +64,16 @@ type shareSlot struct {
 	id model.ShardID
 
 	acknowledges bool
-	acks         part // of shareRequest.acks
+	acks         part // Its range in shareRequest.acks.
 	written      *delivery.Partition
-	ticket       delivery.Ticket // 0: nothing to wait for
+	ticket       delivery.Ticket // 0 if there is no write to wait for.
 	ackCode      int16
 	ackMessage   string
 
 	fetched           bool
 	partition         *delivery.Partition
 	place             delivery.Place
-	batches, acquired part // of shareRequest.fetch
+	batches, acquired part // Its ranges in shareRequest.fetch.
 	code              int16
 	message           string
 }
@@ -124,7 +124,8 @@ func (f *shareRequest) refuse(code int16, message string) {
 	}
 }
 
-// enterSession checks the right to the group, opens or continues the session, and adds that one's partitions to the slots.
+// enterSession checks the permission on the group, opens or continues the session, and adds the session's partitions to the
+// slots.
 func (f *shareRequest) enterSession(group, member []byte) {
 	c, service := f.e.conn, f.loop.server.delivery
 	session := c.shareSession(group, member)
@@ -160,7 +161,7 @@ func (f *shareRequest) enterSession(group, member []byte) {
 	f.refuse(shareError(err))
 }
 
-// shareSession finds the session that the connection has opened last, without a lock.
+// shareSession returns the session that the connection opened last, if it matches. This fast path needs no lock.
 func (c *conn) shareSession(group, member []byte) *delivery.Session {
 	if n := len(c.shareSessions); n > 0 {
 		if s := c.shareSessions[n-1]; s.Member == string(member) && s.Group.Name == string(group) && !s.Over() {
@@ -188,7 +189,7 @@ func (f *shareRequest) sortSlots() {
 	slices.SortFunc(f.slots, func(a, b shareSlot) int { return delivery.CompareIDs(a.id, b.id) })
 }
 
-// shareError returns the code and the message of an error that a share request can meet.
+// shareError returns the code and the message for an error of a share request.
 func shareError(err error) (code int16, message string) {
 	switch err {
 	case nil:
@@ -226,14 +227,16 @@ func (l *loop) newShare(e *exchange) (f *shareRequest) {
 func (l *loop) freeShare(f *shareRequest) {
 	clear(f.slots)
 	f.fetch.Batches.Release()
-	f.shareState = shareState{slots: f.slots[:0], acks: f.acks[:0], named: f.named[:0], forgotten: f.forgotten[:0], inSession: f.inSession[:0],
-		fetch: delivery.Fetch{Acquired: f.fetch.Acquired[:0]}}
+	f.shareState = shareState{
+		slots: f.slots[:0], acks: f.acks[:0], named: f.named[:0], forgotten: f.forgotten[:0], inSession: f.inSession[:0],
+		fetch: delivery.Fetch{Acquired: f.fetch.Acquired[:0]},
+	}
 	if l.keeps(len(l.shares.free), f.holds()) {
 		l.shares.free = append(l.shares.free, f)
 	}
 }
 
-// holds returns about the bytes that a free request keeps.
+// holds estimates the memory that the request retains while it is pooled.
 func (f *shareRequest) holds() int {
 	const slotBytes, otherBytes = 200, 24
 	return cap(f.slots)*slotBytes + (cap(f.acks)+cap(f.named)+cap(f.forgotten)+cap(f.inSession)+cap(f.fetch.Acquired))*otherBytes

@@ -7,12 +7,12 @@ import (
 	"millrace/netio"
 )
 
-// shareLoop is an event loop's side of share groups. It implements work.Loop.
+// shareLoop is an event loop's state for share groups. It implements work.Loop.
 type shareLoop struct {
 	loop    *loop
 	reader  delivery.Reader
 	writer  *delivery.Writer // made on demand
-	writing []*shareRequest  // wait for the write of their acknowledgements
+	writing []*shareRequest  // Requests that wait for their acknowledgements to be written.
 	written []*shareRequest
 	free    []*shareRequest
 }
@@ -45,7 +45,7 @@ func (l *loop) catchesUpShare(f *shareRequest) bool {
 	return true
 }
 
-// pollShare lets f wait until one of its partitions has records for it, or its time is over.
+// pollShare makes f wait until one of its partitions has records for it, or it times out.
 func (l *loop) pollShare(f *shareRequest) {
 	if f.e.waitsSince.IsZero() {
 		l.server.metrics.FetchesWaited.Add(1)
@@ -59,7 +59,7 @@ func (l *loop) pollShare(f *shareRequest) {
 	l.armTimer()
 	for i := range f.slots {
 		s := &f.slots[i]
-		if f.busy { // records that it cannot take would wake it without end
+		if f.busy { // Records that it may not take would wake it endlessly.
 			s.pass()
 		} else if s.partition != nil {
 			s.partition.Wait(&s.place, f.wake)
@@ -67,7 +67,7 @@ func (l *loop) pollShare(f *shareRequest) {
 	}
 }
 
-// post may be called from any goroutine.
+// post schedules a retry of f on its loop. It may be called from any goroutine.
 func (f *shareRequest) post() {
 	if !f.woken.Swap(true) {
 		f.loop.net.Post(f)
@@ -80,7 +80,7 @@ func (f *shareRequest) RunOnLoop(*netio.Loop) {
 	f.retry()
 }
 
-// retry ends a long poll, if f is one.
+// retry ends f's long poll and attempts it again. It does nothing if f is nil or not polling.
 func (f *shareRequest) retry() {
 	if f == nil || !f.polls {
 		return
@@ -143,7 +143,7 @@ func (l *loop) sharesWritten() {
 	s.written = s.written[:0]
 }
 
-// endShareSessions releases what the members of a closed connection hold.
+// endShareSessions ends the share sessions of a closed connection, which releases their records.
 func (c *conn) endShareSessions() {
 	for _, s := range c.shareSessions {
 		s.End()

@@ -9,22 +9,22 @@ import (
 	"millrace/netio"
 )
 
-// slowLogInterval is the least time between two lines of a kind about slow requests.
+// slowLogInterval is the minimum time between two log lines of the same kind about slow requests.
 const slowLogInterval = time.Second
 
-// slowLog tells the operator of requests that took long: here, or in the hands of their clients. Of each kind it logs at
-// most one each slowLogInterval: where one is slow, many are.
+// slowLog logs requests that were slow in the broker, and those that were slow because of their clients. It logs each kind at
+// most once per slowLogInterval, because slow requests come in bursts.
 type slowLog struct {
-	least   atomic.Int64 // nanoseconds from which on a request is slow; 0: none is
+	least   atomic.Int64 // The threshold in nanoseconds; 0 disables the log.
 	request logs.Limiter
 	client  logs.Limiter
 }
 
-// phases are where the time of a request went. What it waited for records, or for its peer to read what is there before,
-// lies within work's time and is taken out of it.
+// phases breaks down the latency of a request. wait is the time spent waiting for records, or for the peer to read earlier
+// responses; it is not included in work.
 type phases struct{ read, queue, work, wait, send time.Duration }
 
-// answered counts a request that is answered now, and notes its phases for when the answer has gone out.
+// answered counts a request whose response is ready, and records its phases for OnSent.
 func (s *Server) answered(e *exchange) {
 	now := s.o.Now()
 	s.metrics.request(e.api.key, now.Sub(e.Received))
@@ -40,12 +40,17 @@ func (s *Server) answered(e *exchange) {
 }
 
 func phasesOf(x *netio.Exchange, sent time.Time) phases {
-	p := phases{read: x.Received.Sub(x.Began), queue: time.Duration(x.Notes[1]), wait: time.Duration(x.Notes[2]), send: sent.Sub(x.Answered)}
+	p := phases{
+		read:  x.Received.Sub(x.Began),
+		queue: time.Duration(x.Notes[1]),
+		wait:  time.Duration(x.Notes[2]),
+		send:  sent.Sub(x.Answered),
+	}
 	p.work = x.Answered.Sub(x.Received) - p.queue - p.wait
 	return p
 }
 
-// OnSent is called by netio: it logs what took long.
+// OnSent is called by netio once a response has been sent. It logs the request if it was slow.
 func (s *Server) OnSent(x *netio.Exchange) {
 	least := time.Duration(s.slow.least.Load())
 	if least <= 0 || x.Answered.IsZero() {
@@ -77,7 +82,11 @@ func (s *Server) logSlow(limiter *logs.Limiter, message string, x *netio.Exchang
 	total := p.read + p.queue + p.work + p.wait + p.send
 	s.o.Logger.Warn(message, slog.String("api", s.apiOf(key).name), slog.Int("api_version", int(int16(x.Notes[0]))),
 		slog.String("client_id", x.Conn.State.(*conn).client.ID), slog.String("remote", x.Conn.RemoteAddress()),
-		slog.Int64("took_ms", total.Milliseconds()), slog.Int64("read_ms", p.read.Milliseconds()), slog.Int64("queue_ms", p.queue.Milliseconds()),
-		slog.Int64(work, p.work.Milliseconds()), slog.Int64("wait_ms", p.wait.Milliseconds()), slog.Int64("send_ms", p.send.Milliseconds()),
+		slog.Int64("took_ms", total.Milliseconds()),
+		slog.Int64("read_ms", p.read.Milliseconds()),
+		slog.Int64("queue_ms", p.queue.Milliseconds()),
+		slog.Int64(work, p.work.Milliseconds()),
+		slog.Int64("wait_ms", p.wait.Milliseconds()),
+		slog.Int64("send_ms", p.send.Milliseconds()),
 		slog.Bool("client_left", x.Conn.Closed()), slog.Int64("suppressed", suppressed))
 }

@@ -2,17 +2,17 @@ package kafka
 
 import "slices"
 
-// A connection may ask for much before it has read anything. Its fetches are answered one by one: the next is
-// begun when no worker makes a reply for the connection and its peer has taken enough of those before.
+// A client may pipeline many fetches without reading any response. Its fetches are therefore answered one at a time: the next
+// starts when no worker is building a response for the connection and the peer has read enough of the earlier ones.
 
-// stalls tells whether f has to wait for the peer, and lets it wait.
+// stalls reports whether f has to wait for the peer to read, and queues it if so.
 func (l *loop) stalls(f *fetchRequest) bool {
 	c := f.e.conn
 	if c.mayAnswer(f) {
 		return false
 	}
 	if f.e.charged == 0 {
-		f.e.forget() // a peer may take long; a wide request stays counted, for its slots
+		f.e.forget() // The wait may be long. A wide request stays charged, because of its slots.
 	}
 	if len(c.stalled) == 0 {
 		l.stalled = append(l.stalled, c)
@@ -23,21 +23,22 @@ func (l *loop) stalls(f *fetchRequest) bool {
 	return true
 }
 
-// mayAnswer tells whether a reply to f may be made now: no other fetch waits for the peer, and little of the replies made
-// so far does, also beside what was taken. The oldest request always goes on: the replies to those behind it wait for its own.
+// mayAnswer reports whether a response to f may be built now. No other fetch may be stalled, and the unsent bytes must be
+// small, both absolutely and relative to what the peer has read. The oldest request always proceeds, because later responses
+// wait for it.
 func (c *conn) mayAnswer(f *fetchRequest) bool {
 	waits := min(c.loop.server.node.Config.OutboundBytesMax, c.net.TakenBytes()/2)
 	return !c.fetching && (len(c.stalled) == 0 && c.net.OutboundBytes() <= waits || f.e.First())
 }
 
-// firstReplyMax bounds the first reply to a fetch of a connection.
+// firstReplyMax limits the first Fetch response on a connection.
 const firstReplyMax = 256 << 10
 
-// credit is the largest reply to a fetch that the connection may have: it doubles with each that is taken, so that a peer
-// which asks for much and never reads has little made for it.
+// credit returns the largest Fetch response allowed on the connection. It doubles with each full response that the peer reads,
+// so little is built for a peer that asks for much and never reads.
 func (c *conn) credit() int { return firstReplyMax + int(c.net.TakenBytes()) }
 
-// retryStalled begins those fetches that waited for their peers and may go on.
+// retryStalled retries the fetches that are waiting for their peers to read.
 func (l *loop) retryStalled() {
 	conns := l.stalled
 	l.stalled = nil
@@ -55,7 +56,7 @@ func (l *loop) retryStalledOf(c *conn) {
 			break
 		}
 		f.e.waited += l.server.o.Now().Sub(f.e.waitsSince)
-		l.attempt(f) // which stalls again where it must
+		l.attempt(f) // It stalls again if necessary.
 	}
 }
 
@@ -67,7 +68,7 @@ func (l *loop) abandonStalled(list []*fetchRequest) {
 	}
 }
 
-// dropStalled gives up the fetches of a connection that is gone.
+// dropStalled drops the stalled fetches of a closed connection.
 func (c *conn) dropStalled() {
 	list := c.stalled
 	c.stalled = nil

@@ -5,12 +5,11 @@ import (
 	"millrace/node/quota"
 )
 
-// Clients that are over a quota are throttled as in Kafka (KIP-219): they are answered at once, with the time that they are
-// to wait, and for that long no more is read from their connection. A fetch of a client that is over its quota is answered
-// without records.
+// Clients that exceed a quota are throttled as in Kafka (KIP-219): the response is sent at once with the throttle time, and the
+// connection is not read for that long. A fetch from a client that is over its quota gets no records.
 
-// throttle counts what a request took of a rate, and lets its connection wait for as long as the client has to. It returns
-// that time in milliseconds, for the answer.
+// throttle charges value to a quota, and mutes the connection if the client is over it. It returns the throttle time in
+// milliseconds, for the response.
 func (c *conn) throttle(rate cluster.QuotaKey, value float64) int32 {
 	if c.quota == nil {
 		return 0
@@ -21,7 +20,7 @@ func (c *conn) throttle(rate cluster.QuotaKey, value float64) int32 {
 	return t.Milliseconds()
 }
 
-// mute lets the connection wait.
+// mute stops reading from the connection for the throttle time.
 func (c *conn) mute(t quota.Throttle) {
 	if t.Wait <= 0 {
 		return
@@ -32,7 +31,7 @@ func (c *conn) mute(t quota.Throttle) {
 	c.net.Mute(t.Wait)
 }
 
-// overQuota tells whether a fetch is answered without records.
+// overQuota reports whether a fetch is answered without records.
 func (c *conn) overQuota() bool {
 	return c.quota.Record(cluster.ConsumerByteRate, 0) > 0 || c.quota.Record(cluster.RequestPercentage, 0) > 0
 }

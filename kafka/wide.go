@@ -6,15 +6,15 @@ import (
 	"millrace/netio"
 )
 
-// A request of a few bytes may ask for what is known of every partition. Such answers are wide: they are made
-// for at most widePartitionsMax partitions at once, and not at all while much waits for slow readers.
+// A request of a few bytes may ask for a description of every partition. Such responses are called wide. They are built for at
+// most widePartitionsMax partitions at a time, and refused while much output is waiting for slow readers.
 const (
-	widePartitionsMin   = 1024 // below it an answer is not wide
+	widePartitionsMin   = 1024 // Smaller responses are not wide.
 	widePartitionsMax   = 1 << 16
-	widePartitionOnWire = 48 // bytes that a partition takes in an answer, about
+	widePartitionOnWire = 48 // The approximate size of a partition in a response.
 )
 
-// wideReplies counts the partitions of the wide answers that are being made.
+// wideReplies is a semaphore that counts the partitions of the wide responses being built.
 type wideReplies struct {
 	mu   sync.Mutex
 	free sync.Cond // on mu
@@ -45,7 +45,7 @@ func (j *job) Reserve(partitions int) bool {
 		return true
 	}
 	if s.replyRoom(j.e.Conn) < s.node.Config.QueuedRequestBytesMax/2 {
-		j.reason = "many partitions are asked for while much waits for slow readers"
+		j.reason = "the request covers too many partitions while slow readers hold much of queued.max.request.bytes"
 		return false
 	}
 	s.wide.acquire(partitions)
@@ -53,8 +53,8 @@ func (j *job) Reserve(partitions int) bool {
 	return true
 }
 
-// replyRoom returns how many bytes of answers may still wait for slow readers. No answer takes more than half of it, or
-// leastReply, so that they stay within queued.max.request.bytes but for the small ones.
+// replyRoom returns how many more bytes of responses may be buffered for slow readers. No response may exceed half of it, or
+// leastReply if that is more. Apart from small ones, responses thus stay within queued.max.request.bytes.
 func (s *Server) replyRoom(c *netio.Conn) int64 {
 	return s.node.Config.QueuedRequestBytesMax - c.ServerOutboundBytes()
 }

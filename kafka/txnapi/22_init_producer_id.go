@@ -12,10 +12,11 @@ import (
 	"millrace/kafka/txn"
 )
 
-// InitProducerId (22), versions 0 to 5: v3 names the producer's id and epoch (KIP-360), v4 knows PRODUCER_FENCED (KIP-588).
+// InitProducerId (22), versions 0 to 5: v3 adds the producer's current ID and epoch (KIP-360), v4 adds PRODUCER_FENCED
+// (KIP-588).
 
-// InitProducerID hands an idempotent producer an id that nobody had before, also if it comes with one, as in Kafka. For a
-// transactional id it fences the previous producer and aborts its transaction.
+// InitProducerID gives an idempotent producer a new ID, even if it already has one, as in Kafka. For a transactional ID, it
+// fences the previous producer and aborts its transaction.
 func (s *Service) InitProducerID(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
@@ -31,7 +32,8 @@ func (s *Service) InitProducerID(r *call.Request) kmsg.Response {
 func (s *Service) initProducer(r *call.Request, req *kmsg.InitProducerIDRequest) txn.Result {
 	id, code := req.TransactionalID, errcode.None
 	switch {
-	case id == nil && !r.Session.Rights().AllowsAny(r.Operation, acl.Topic) && !r.Session.Authorize(acl.IdempotentWrite, acl.Cluster, acl.ClusterName):
+	case id == nil && !r.Session.Rights().AllowsAny(r.Operation, acl.Topic) &&
+		!r.Session.Authorize(acl.IdempotentWrite, acl.Cluster, acl.ClusterName):
 		code = errcode.ClusterAuthorizationFailed
 	case id != nil && !r.May(acl.TransactionalID, *id):
 		code = errcode.TransactionalIDAuthorizationFailed
@@ -47,11 +49,12 @@ func (s *Service) initProducer(r *call.Request, req *kmsg.InitProducerIDRequest)
 	if id == nil || code != errcode.None {
 		return txn.Result{Code: code, Producer: txn.Producer{ID: spare}}
 	}
-	q := txn.Init{ID: *id, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Timeout: req.TransactionTimeoutMillis, SpareID: spare}
+	producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
+	q := txn.Init{ID: *id, Producer: producer, Timeout: req.TransactionTimeoutMillis, SpareID: spare}
 	return s.ask(r.Ctx, func(c *group.Coordinator, now group.Now, done func(txn.Result)) { c.Transactions().Init(now, q, done) })
 }
 
-// spareID returns a producer id that nobody has. Without a quorum only the rest of the current block is handed out.
+// spareID returns an unused producer ID. Without a quorum, only the rest of the current block is available.
 func (s *Service) spareID(ctx context.Context) (id int64, code int16) {
 	if s.node.Clustered() {
 		var cancel context.CancelFunc
@@ -65,8 +68,8 @@ func (s *Service) spareID(ctx context.Context) (id int64, code int16) {
 	if err == nil {
 		return id, errcode.None
 	}
-	if !s.node.CutOff() { // which is logged once
-		s.node.Logger.Warn("no producer id", "error", err)
+	if !s.node.CutOff() { // Being cut off is logged elsewhere, once.
+		s.node.Logger.Warn("cannot allocate a producer id", "error", err)
 	}
-	return -1, errcode.CoordinatorLoadInProgress // clients retry this one; a timeout would end some of them
+	return -1, errcode.CoordinatorLoadInProgress // Clients retry this code, whereas a timeout is fatal to some.
 }

@@ -10,8 +10,8 @@ import (
 	"millrace/kafka/txn"
 )
 
-// AddPartitionsToTxn (24), versions 0 to 5: v2 knows PRODUCER_FENCED; v4 and v5 are those of Kafka's brokers, with several
-// transactions that may be only verified (KIP-890).
+// AddPartitionsToTxn (24), versions 0 to 5: v2 adds PRODUCER_FENCED. v4 and v5 are used between Kafka's brokers; they carry
+// several transactions and can verify without adding (KIP-890).
 
 type (
 	namedPartitions    = kmsg.AddPartitionsToTxnRequestTransactionTopic
@@ -19,7 +19,7 @@ type (
 	answeredPartition  = kmsg.AddPartitionsToTxnResponseTransactionTopicPartition
 )
 
-// AddPartitions enrols all partitions of a transaction or none.
+// AddPartitions adds either all of the requested partitions to a transaction or none.
 func (s *Service) AddPartitions(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AddPartitionsToTxnRequest)
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
@@ -30,11 +30,15 @@ func (s *Service) AddPartitions(r *call.Request) kmsg.Response {
 		}
 		r.Session = s.node.Access.Internal()
 		for _, t := range req.Transactions {
-			resp.Transactions = append(resp.Transactions, kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: t.TransactionalID, Topics: s.addPartitions(r, t)})
+			resp.Transactions = append(resp.Transactions, kmsg.AddPartitionsToTxnResponseTransaction{
+				TransactionalID: t.TransactionalID, Topics: s.addPartitions(r, t),
+			})
 		}
 		return resp
 	}
-	t := kmsg.AddPartitionsToTxnRequestTransaction{TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch}
+	t := kmsg.AddPartitionsToTxnRequestTransaction{
+		TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch,
+	}
 	for _, topic := range req.Topics {
 		t.Topics = append(t.Topics, namedPartitions(topic))
 	}
@@ -52,7 +56,7 @@ func (s *Service) addPartitions(r *call.Request, t kmsg.AddPartitionsToTxnReques
 	q := txn.Enrolment{ID: t.TransactionalID, Producer: txn.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}, VerifyOnly: t.VerifyOnly}
 	allowed, image := r.May(acl.TransactionalID, q.ID), s.node.Image()
 	out := make([]answeredPartitions, len(t.Topics))
-	var codes []*int16 // of q.Partitions
+	var codes []*int16 // Parallel to q.Partitions.
 	result := txn.Result{}
 	for i, in := range t.Topics {
 		topic, err := r.Topic(in.Topic).Find(image)

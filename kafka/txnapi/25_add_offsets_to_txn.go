@@ -9,15 +9,16 @@ import (
 	"millrace/kafka/txn"
 )
 
-// AddOffsetsToTxn (25), versions 0 to 4: v2 knows PRODUCER_FENCED.
+// AddOffsetsToTxn (25), versions 0 to 4: v2 adds PRODUCER_FENCED.
 
-// AddOffsets enrols a group.
+// AddOffsets adds a group to a transaction.
 func (s *Service) AddOffsets(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AddOffsetsToTxnRequest)
 	resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
 	resp.ErrorCode = mayUseGroup(r, req.TransactionalID, req.Group)
 	if resp.ErrorCode == errcode.None {
-		q := txn.Enrolment{ID: req.TransactionalID, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Groups: []string{req.Group}}
+		producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
+		q := txn.Enrolment{ID: req.TransactionalID, Producer: producer, Groups: []string{req.Group}}
 		resp.ErrorCode = fencedFor(req, 2, s.enrol(r.Ctx, q).Code)
 	}
 	return resp

@@ -10,13 +10,15 @@ import (
 	"millrace/kafka/txn"
 )
 
-// EndTxn (26), versions 0 to 5: v2 knows PRODUCER_FENCED, v5 bumps the epoch and returns the producer (KIP-890).
+// EndTxn (26), versions 0 to 5: v2 adds PRODUCER_FENCED, v5 bumps the epoch and returns the producer (KIP-890).
 
-// End commits or aborts. It answers once the decision is durable, and the markers are written or have had 100 ms.
+// End commits or aborts a transaction. It answers once the decision is durable and the markers are written, but waits at most
+// 100 ms for the markers.
 func (s *Service) End(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.EndTxnRequest)
 	resp := req.ResponseKind().(*kmsg.EndTxnResponse)
-	q := txn.End{ID: req.TransactionalID, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Commit: req.Commit, Raises: r.Version >= 5}
+	producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
+	q := txn.End{ID: req.TransactionalID, Producer: producer, Commit: req.Commit, Raises: r.Version >= 5}
 	result := txn.Result{Code: errcode.TransactionalIDAuthorizationFailed}
 	if r.May(acl.TransactionalID, q.ID) {
 		result.Code = s.admit(q.ID)

@@ -13,12 +13,12 @@ import (
 	"millrace/kafka/txn"
 )
 
-// WriteTxnMarkers (27), versions 1 and 2: v2 names the transaction version (KIP-1228). Brokers do not use it among themselves: it is
-// for operators, who end a hanging transaction by it (KIP-664).
+// WriteTxnMarkers (27), versions 1 and 2: v2 adds the transaction version (KIP-1228). Brokers do not use it among themselves.
+// It exists so that operators can end a hanging transaction (KIP-664).
 
 const markerTimeoutMillis = 30_000
 
-// WriteMarkers ends transactions in partitions that this broker leads. The coordinator learns nothing of that.
+// WriteMarkers ends transactions in partitions that this broker leads, without notifying the coordinator.
 func (s *Service) WriteMarkers(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
@@ -36,9 +36,14 @@ func (s *Service) WriteMarkers(r *call.Request) kmsg.Response {
 	return resp
 }
 
-func (s *Service) writeMarker(ctx context.Context, r *call.Request, m kmsg.WriteTxnMarkersRequestMarker, refusal int16) kmsg.WriteTxnMarkersResponseMarker {
-	q := markerCall{CoordinatorEpoch: m.CoordinatorEpoch,
-		Markers: txn.Markers{Producer: txn.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}, Commit: m.Committed, Raises: m.TransactionVersion >= 2}}
+func (s *Service) writeMarker(
+	ctx context.Context, r *call.Request, m kmsg.WriteTxnMarkersRequestMarker, refusal int16,
+) kmsg.WriteTxnMarkersResponseMarker {
+	producer := txn.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}
+	q := markerCall{
+		CoordinatorEpoch: m.CoordinatorEpoch,
+		Markers:          txn.Markers{Producer: producer, Commit: m.Committed, Raises: m.TransactionVersion >= 2},
+	}
 	out := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
 	for _, in := range m.Topics {
 		topic, answer := s.node.Image().TopicByName([]byte(in.Topic)), kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: in.Topic}
@@ -61,9 +66,11 @@ func (s *Service) writeMarker(ctx context.Context, r *call.Request, m kmsg.Write
 					s.node.Logger.Warn("a transaction was ended by hand in one partition", "topic", in.Topic, "partition", index,
 						"producer_id", m.ProducerID, "commit", m.Committed, "remote", r.Remote)
 				}
-				r.Audit(code, acl.Topic, in.Topic, fmt.Sprintf("partition %d: marker of producer %d, commit %v", index, m.ProducerID, m.Committed))
+				detail := fmt.Sprintf("partition %d: marker of producer %d, commit %v", index, m.ProducerID, m.Committed)
+				r.Audit(code, acl.Topic, in.Topic, detail)
 			}
-			answer.Partitions = append(answer.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: index, ErrorCode: code})
+			answer.Partitions = append(answer.Partitions,
+				kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: index, ErrorCode: code})
 		}
 		out.Topics = append(out.Topics, answer)
 	}

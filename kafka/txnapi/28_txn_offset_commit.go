@@ -11,8 +11,8 @@ import (
 	"millrace/kafka/txn"
 )
 
-// TxnOffsetCommit (28), versions 0 to 6: v2 leader epochs, v3 the member and its generation (KIP-447), v4 knows
-// TRANSACTION_ABORTABLE, v5 enrols the group itself (KIP-890), v6 topics by id.
+// TxnOffsetCommit (28), versions 0 to 6: v2 adds leader epochs, v3 the member and its generation (KIP-447), v4
+// TRANSACTION_ABORTABLE. v5 adds the group to the transaction implicitly (KIP-890), and v6 names topics by ID.
 
 // CommitOffsets stages offsets until the transaction ends.
 func (s *Service) CommitOffsets(r *call.Request) kmsg.Response {
@@ -30,7 +30,8 @@ func (s *Service) CommitOffsets(r *call.Request) kmsg.Response {
 		out, ref := &resp.Topics[i], r.Topic(in.Topic)
 		ref.ID, ref.ByID = in.TopicID, r.Version >= 6
 		topic, err := ref.Find(image)
-		out.Topic, out.TopicID, out.Partitions = in.Topic, in.TopicID, make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(in.Partitions))
+		out.Topic, out.TopicID = in.Topic, in.TopicID
+		out.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(in.Partitions))
 		for j, p := range in.Partitions {
 			answer := &out.Partitions[j]
 			answer.Partition, answer.ErrorCode = p.Partition, cmp.Or(refusal, errcode.Of(err))
@@ -66,7 +67,7 @@ func (s *Service) stage(r *call.Request, req *kmsg.TxnOffsetCommitRequest, commi
 		code = errcode.InvalidProducerEpoch
 	case code == errcode.TransactionAbortable && r.Version < 4:
 		code = errcode.InvalidTxnState
-	case code == errcode.ConcurrentTransactions: // which clients do not expect of this API
+	case code == errcode.ConcurrentTransactions: // Clients do not expect this code from this API.
 		code = errcode.CoordinatorLoadInProgress
 	}
 	for i := range at {

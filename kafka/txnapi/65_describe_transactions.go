@@ -12,7 +12,8 @@ import (
 	"millrace/kafka/txn"
 )
 
-// DescribeTransactions (65), version 0 (KIP-664). Groups are not listed as partitions of __consumer_offsets.
+// DescribeTransactions (65), version 0 (KIP-664). Unlike in Kafka, a transaction's groups do not appear as partitions of
+// __consumer_offsets.
 
 // Describe answers each transactional id once, however often it is named.
 func (s *Service) Describe(r *call.Request) kmsg.Response {

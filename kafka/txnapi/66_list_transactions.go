@@ -29,8 +29,10 @@ func (s *Service) List(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.ListTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
 	known := []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence"}
-	resp.UnknownStateFilters = slices.DeleteFunc(slices.Clone(req.StateFilters), func(state string) bool { return slices.Contains(known, state) })
-	states := slices.DeleteFunc(known, func(state string) bool { return len(req.StateFilters) > 0 && !slices.Contains(req.StateFilters, state) })
+	isKnown := func(state string) bool { return slices.Contains(known, state) }
+	isExcluded := func(state string) bool { return len(req.StateFilters) > 0 && !slices.Contains(req.StateFilters, state) }
+	resp.UnknownStateFilters = slices.DeleteFunc(slices.Clone(req.StateFilters), isKnown)
+	states := slices.DeleteFunc(known, isExcluded)
 	pattern, ok := wholePattern(req.TransactionalIDPattern)
 	if !ok {
 		resp.ErrorCode = errcode.InvalidRegularExpression
@@ -45,15 +47,17 @@ func (s *Service) List(r *call.Request) kmsg.Response {
 		if slices.Contains(states, t.Phase.String()) && (named || len(req.ProducerIDFilters) == 0) &&
 			(req.DurationFilterMillis < 0 || now-t.Started > req.DurationFilterMillis) &&
 			rights.Allows(r.Operation, acl.TransactionalID, t.ID) && (pattern == nil || pattern.MatchString(t.ID)) {
-			resp.TransactionStates = append(resp.TransactionStates,
-				kmsg.ListTransactionsResponseTransactionState{TransactionalID: t.ID, ProducerID: t.Producer.ID, TransactionState: t.Phase.String()})
+			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
+				TransactionalID: t.ID, ProducerID: t.Producer.ID, TransactionState: t.Phase.String(),
+			})
 			r.ReplyBytes += listedOnWire + len(t.ID)
 		}
 	}
 	return resp
 }
 
-// records returns the transactional ids if this node coordinates, none if another does, and otherwise a code.
+// records returns the transactional IDs if this node is the coordinator, nothing if another node is, and otherwise an error
+// code.
 func (s *Service) records(ctx context.Context) ([]txn.Record, int16) {
 	switch coordinator := s.node.ControllerID(); {
 	case coordinator < 0:
@@ -71,7 +75,7 @@ func (s *Service) records(ctx context.Context) ([]txn.Record, int16) {
 	return records, errcode.None
 }
 
-// wholePattern compiles a pattern that must match a whole id. There is none for an empty text.
+// wholePattern compiles a pattern that must match a whole ID. It returns nil for an empty pattern.
 func wholePattern(text *string) (pattern *regexp.Regexp, ok bool) {
 	if text == nil || *text == "" {
 		return nil, true
@@ -79,7 +83,7 @@ func wholePattern(text *string) (pattern *regexp.Regexp, ok bool) {
 	if len(*text) > patternBytesMax {
 		return nil, false
 	}
-	_, err := regexp.Compile(*text) // by itself, or a stray parenthesis would pair with ours
+	_, err := regexp.Compile(*text) // Check it alone first, or a stray parenthesis could pair with the ones added below.
 	if err == nil {
 		pattern, err = regexp.Compile("^(?:" + *text + ")$")
 	}

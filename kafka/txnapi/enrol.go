@@ -12,8 +12,8 @@ import (
 
 var enrolMethod = rpc.Method[txn.Enrolment, txn.Result]{Name: "txn.enrol"}
 
-// Enrol asks the coordinator, wherever it is, about the partitions of a Produce request. It waits out elections and the markers of
-// the transaction before, until ctx ends.
+// Enrol asks the coordinator, on whichever node it runs, to add or verify the partitions of a Produce request. It keeps
+// retrying through elections and while the previous transaction's markers are written, until ctx is done.
 func (s *Service) Enrol(ctx context.Context, q txn.Enrolment) (txn.Result, error) {
 	r, err := enrolMethod.Await(ctx, s.node.RPC, s.node.RPC.Controller, q)
 	if err == nil && r.Code == errcode.None {

@@ -16,7 +16,7 @@ import (
 	"millrace/node/rpc"
 )
 
-// markersLate is how long markers may be owed before that is logged, and then again.
+// markersLate is how long markers may stay unwritten before a warning is logged, and the interval at which it repeats.
 const markersLate = time.Minute
 
 // markerCall asks a broker to end a transaction in partitions that it leads.
@@ -34,25 +34,26 @@ type markerResult struct{ Codes []int16 }
 
 var markerMethod = rpc.Method[markerCall, markerResult]{Name: "txn.markers"}
 
-// MarkerWriter is both ends of the call that writes markers. It is safe for concurrent use.
+// MarkerWriter is both the client and the server of the RPC that writes markers. It is safe for concurrent use.
 type MarkerWriter struct {
 	node *node.Node
 	sink int
 }
 
-// NewMarkerWriter returns a writer, which answers coordinators from then on.
+// NewMarkerWriter returns a writer and starts serving the marker calls of coordinators.
 func NewMarkerWriter(n *node.Node) *MarkerWriter {
 	w := &MarkerWriter{node: n, sink: n.AddSink(engine.DirectSink{})}
 	markerMethod.Serve(n.RPC, func(ctx context.Context, q markerCall) (markerResult, error) {
-		// The context ends long before a slow follower has the marker. The next call then goes on waiting for the same one.
+		// The call may time out long before a slow follower has the marker. The next call then keeps waiting for the same
+		// marker.
 		q.retried = true
 		return markerResult{w.append(ctx, q)}, nil
 	})
 	return w
 }
 
-// Write returns nil when every partition has its marker below the high watermark, or is deleted; otherwise only when ctx ends. term
-// is the coordinator's, and confirmed asks a quorum whether it still lasts.
+// Write retries until every partition has its marker below the high watermark or is deleted. It returns an error only when ctx
+// is done. term is the coordinator's Raft term, and confirmed asks a quorum whether that term is still current.
 func (w *MarkerWriter) Write(ctx context.Context, m txn.Markers, term uint64, confirmed func() bool) error {
 	q, due := markerCall{Markers: m, CoordinatorEpoch: int32(term)}, time.Now().Add(markersLate)
 	for pause := rpc.PauseMin; ctx.Err() == nil; pause = rpc.Backoff(pause) {
@@ -60,19 +61,20 @@ func (w *MarkerWriter) Write(ctx context.Context, m txn.Markers, term uint64, co
 		if len(owed) == 0 {
 			return nil
 		}
-		// A higher epoch than that of the current term was written by hand, or before the cluster state was recovered.
+		// If this term is still current, a higher coordinator epoch in a log was written by an operator or before the cluster
+		// state was recovered, and may be overridden.
 		q.Partitions, q.Overrides = owed, fenced && confirmed()
 		if topic, _ := w.node.Image().Partition(owed[0]); topic != nil && time.Now().After(due) {
 			due = time.Now().Add(markersLate)
-			w.node.Logger.Warn("a transaction cannot end until a partition takes writes again; its producer waits", "producer_id", m.Producer.ID,
-				"topic", topic.Name, "partition", owed[0].Partition, "partitions", len(owed))
+			w.node.Logger.Warn("a transaction cannot end until a partition accepts writes again; its producer is waiting",
+				"producer_id", m.Producer.ID, "topic", topic.Name, "partition", owed[0].Partition, "partitions", len(owed))
 		}
 		sleep.For(ctx, pause)
 	}
 	return ctx.Err()
 }
 
-// round calls each leader once, and returns the partitions that still owe their marker.
+// round calls each leader once, and returns the partitions that still lack their marker.
 func (w *MarkerWriter) round(ctx context.Context, q markerCall) (owed []model.ShardID, fenced bool) {
 	byLeader, image := map[int32][]model.ShardID{}, w.node.Image()
 	for _, id := range q.Partitions {
@@ -93,7 +95,8 @@ func (w *MarkerWriter) round(ctx context.Context, q markerCall) (owed []model.Sh
 			if err == nil && i < len(result.Codes) {
 				code = result.Codes[i]
 			}
-			if code != errcode.None && code != errcode.InvalidProducerEpoch { // a later epoch has ended the transaction
+			// INVALID_PRODUCER_EPOCH means that a later epoch has already ended the transaction.
+			if code != errcode.None && code != errcode.InvalidProducerEpoch {
 				owed, fenced = append(owed, id), fenced || code == errcode.TransactionCoordinatorFenced
 			}
 		}
@@ -123,7 +126,7 @@ func onlyOnce(nodeID int32) rpc.Target {
 	}
 }
 
-// append writes a marker to each partition, here, and returns their codes.
+// append writes a marker to each partition on this broker, and returns their error codes.
 func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 	marker := &engine.Marker{Marker: model.Marker{Commit: q.Commit, CoordinatorEpoch: q.CoordinatorEpoch}, ProducerID: q.Producer.ID,
 		ProducerEpoch: q.Producer.Epoch, Raises: q.Raises, Overrides: q.Overrides, Retried: q.retried, Hanging: q.hanging,
@@ -131,12 +134,15 @@ func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 	codes, done := make([]int16, len(q.Partitions)), make(markerOwner, len(q.Partitions))
 	waiting, lookup := map[int32]*engine.Shard{}, w.node.Lookup()
 	for i, id := range q.Partitions {
-		p, err := lookup.Partition(node.TopicRef{ID: id.Topic, ByID: true, Session: w.node.Access.Internal(), Operation: acl.Write}, id.Partition)
+		ref := node.TopicRef{ID: id.Topic, ByID: true, Session: w.node.Access.Internal(), Operation: acl.Write}
+		p, err := lookup.Partition(ref, id.Partition)
 		if err == nil && p.UnderMinISR {
 			err = node.ErrUnderMinISR
 		}
 		if err == nil {
-			a := &engine.Append{Loop: w.sink, ExpectedEpoch: p.LeaderEpoch, Durable: w.node.FlushesTransactions(p), Owner: done, Slot: int32(i)}
+			a := &engine.Append{
+				Loop: w.sink, ExpectedEpoch: p.LeaderEpoch, Durable: w.node.FlushesTransactions(p), Owner: done, Slot: int32(i),
+			}
 			err = p.Shard.SubmitMarker(a, marker)
 		}
 		codes[i] = errcode.Of(err)
@@ -150,8 +156,9 @@ func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 			codes[a.Slot] = errcode.Of(a.Err)
 			delete(waiting, a.Slot)
 		case <-ctx.Done():
+			own := func(a *engine.Append) bool { return a.Owner == done }
 			for _, shard := range waiting {
-				shard.FailWaiting(errors.New("the marker was not replicated in time"), func(a *engine.Append) bool { return a.Owner == done })
+				shard.FailWaiting(errors.New("the marker was not replicated in time"), own)
 			}
 			return codes
 		}
@@ -159,7 +166,7 @@ func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 	return codes
 }
 
-// markerOwner has room for all markers of a call.
+// markerOwner receives the finished appends of one call. Its buffer holds all of them, so Appended never blocks.
 type markerOwner chan *engine.Append
 
 // Appended implements engine.Owner.

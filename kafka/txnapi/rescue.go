@@ -14,9 +14,9 @@ import (
 	"millrace/node/rpc"
 )
 
-// An unclean election can lose a marker, and a recovery of the cluster state an enrolment. Nothing would end such a transaction, so
-// leaders ask the coordinator about those that stay open from one round to the next, about all after a change of the cluster state,
-// and about one that stands in the way of its producer's next.
+// An unclean election can lose a marker, and a recovery of the cluster state can lose an enrolment. Nothing would ever end such
+// a transaction, so leaders ask the coordinator about open transactions in three cases: one stays open from one round to the
+// next, the cluster state changes, or one blocks its producer's next transaction.
 
 const (
 	rescueIntervalMin = time.Second
@@ -43,7 +43,7 @@ func (s *Service) rescue(ctx context.Context) {
 	ticker := time.NewTicker(rescueIntervalMin)
 	defer ticker.Stop()
 	var before map[sighting]int64
-	var versions [2]uint64 // at the last two ticks, since a shard takes its role a little after the change
+	var versions [2]uint64 // Cluster state versions at the last two ticks: a shard changes role shortly after the state.
 	for due := time.Now().Add(interval); ; {
 		select {
 		case <-ctx.Done():
@@ -72,8 +72,8 @@ func (s *Service) rescue(ctx context.Context) {
 	}
 }
 
-// rescueEarlier ends what a producer has open from an earlier epoch in the partitions of an accepted enrolment. The marker of
-// the new transaction would end that too, perhaps the other way.
+// rescueEarlier ends any transaction that a producer has left open from an earlier epoch in the partitions of an accepted
+// enrolment. Otherwise the new transaction's marker would end it too, possibly with the wrong outcome.
 func (s *Service) rescueEarlier(ctx context.Context, q txn.Enrolment) {
 	logEnds := map[sighting]int64{}
 	for _, id := range q.Partitions {
@@ -104,7 +104,7 @@ func (s *Service) sightings() map[sighting]int64 {
 	return found
 }
 
-// rescueSome leaves what fails to the next round.
+// rescueSome asks the coordinator about some open transactions and ends those that hang. Failures are left to the next round.
 func (s *Service) rescueSome(ctx context.Context, old []sighting, logEnds map[sighting]int64) {
 	var q judgeCall
 	for _, x := range old {
@@ -120,8 +120,9 @@ func (s *Service) rescueSome(ctx context.Context, old []sighting, logEnds map[si
 		m.Partitions = []model.ShardID{x.Partition}
 		call := markerCall{Markers: m, Overrides: true, hanging: &engine.Hanging{First: x.first, IdleFrom: logEnds[x]}}
 		if s.markers.append(ctx, call)[0] == errcode.None {
-			s.node.Logger.Warn("a hanging transaction was ended in one partition: its marker or its enrolment had been lost", "topic", topic.Name,
-				"partition", x.Partition.Partition, "producer_id", x.Producer.ID, "first_offset", x.first, "commit", m.Commit)
+			s.node.Logger.Warn("a hanging transaction was ended in one partition: its marker or its enrolment had been lost",
+				"topic", topic.Name, "partition", x.Partition.Partition, "producer_id", x.Producer.ID,
+				"first_offset", x.first, "commit", m.Commit)
 		}
 	}
 }

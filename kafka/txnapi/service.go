@@ -1,7 +1,7 @@
-// Package txnapi answers the Kafka APIs of transactions, one file for each API key, and makes the calls between brokers that
-// they need: a partition's leader enrols it with the coordinator (enrol.go) and asks about transactions that seem to hang (rescue.go),
-// and the coordinator has markers written (markers.go).
-// The pure coordinator of kafka/txn runs on the goroutine of kafka/coordinator.
+// Package txnapi answers the Kafka APIs of transactions, with one file per API key, and makes the calls between brokers that
+// they need. A partition's leader adds it to a transaction at the coordinator (enrol.go) and asks about transactions that seem
+// to hang (rescue.go), and the coordinator has the leaders write markers (markers.go). The pure coordinator of kafka/txn runs
+// on the goroutine of kafka/coordinator.
 package txnapi
 
 import (
@@ -17,7 +17,7 @@ import (
 	"millrace/node"
 )
 
-// Coordinator is the way to the coordinators of this node: a coordinator.Service.
+// Coordinator gives access to this node's coordinators. It is implemented by coordinator.Service.
 type Coordinator interface {
 	// Run runs f on the coordinators' goroutine. It returns false, and f never runs, unless this node coordinates.
 	Run(f func(*group.Coordinator, group.Now)) bool
@@ -33,7 +33,7 @@ type Service struct {
 	requests    sync.WaitGroup
 }
 
-// New returns a service, which answers other brokers from then on, and ends hanging transactions until ctx ends.
+// New returns a service. It starts serving the calls of other brokers, and ends hanging transactions until ctx is done.
 func New(ctx context.Context, n *node.Node, c Coordinator, markers *MarkerWriter) *Service {
 	s := &Service{node: n, coordinator: c, markers: markers}
 	enrolMethod.Serve(n.RPC, s.serveEnrolment)
@@ -50,7 +50,7 @@ func (s *Service) Later(handle call.Handler) func(*call.Request) {
 	return func(r *call.Request) { s.requests.Go(func() { r.Reply(handle(r)) }) }
 }
 
-// admit returns the code that refuses a request for a transactional id before the coordinator is asked.
+// admit returns an error code if a request for a transactional ID must be refused without asking the coordinator.
 func (s *Service) admit(id string) int16 {
 	switch {
 	case id == "":
@@ -61,8 +61,9 @@ func (s *Service) admit(id string) int16 {
 	return errcode.None
 }
 
-// ask waits for the coordinator's result. One that rests on no change counts only if this node is confirmed as the coordinator: a
-// deposed one would fence a producer for being ahead of it.
+// ask runs f on the coordinator and waits for its result. A result that is not backed by a replicated change counts only if a
+// quorum confirms that this node is still the coordinator, because a deposed one would wrongly fence a producer with a newer
+// epoch.
 func (s *Service) ask(ctx context.Context, f func(c *group.Coordinator, now group.Now, done func(txn.Result))) txn.Result {
 	answer := make(chan txn.Result, 1)
 	if s.coordinator.Run(func(c *group.Coordinator, now group.Now) { f(c, now, func(r txn.Result) { answer <- r }) }) {
@@ -77,7 +78,7 @@ func (s *Service) ask(ctx context.Context, f func(c *group.Coordinator, now grou
 	return txn.Result{Code: errcode.NotCoordinator}
 }
 
-// fencedFor returns a code as a request knows it, whose versions below since lack PRODUCER_FENCED.
+// fencedFor replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions below since, which lack that code.
 func fencedFor(request kmsg.Request, since int16, code int16) int16 {
 	if code == errcode.ProducerFenced && request.GetVersion() < since {
 		return errcode.InvalidProducerEpoch
