@@ -1,78 +1,125 @@
 package kafka
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"slices"
+
+	"millrace/kafka/adminapi"
+	"millrace/kafka/groupapi"
 )
 
 const protocolHead = `# The Kafka protocol
 
-Generated from the table of APIs that the broker answers from; do not edit.
+Generated from the broker's table of APIs; do not edit.
 
-An API is listed, here and in ApiVersions, only when it is answered in every version of its range as Apache
-Kafka 4.4 answers it. Everything else is refused by closing the connection. Produce and Fetch run on the event
-loops; the others run on workers, after an estimate of the memory that they will take has been counted against
-the bytes in flight. "Flexible" is the first version with compact types and tagged fields.
+An API is listed, here and in ApiVersions, only if the broker answers every version in its range as Apache Kafka 4.4
+does. Any other request closes the connection. A request that runs on a worker starts once its estimated memory fits into
+queued.max.request.bytes. "Flexible" is the first version with compact types and tagged fields.
 
-| key | API | versions | flexible | runs on | [right](access.md#acls) | notes |
+| key | API | versions | flexible | runs on | [permission](../access.md#acls) | notes |
 |--:|---|---|---|---|---|---|
 `
 
+const privateTagsHead = `
+## Private tagged fields
+
+The millrace command uses these tagged fields, which Kafka does not define. They exist in flexible versions only, and clients
+that do not know them skip them. A field that has a request side is returned only if the request carries the tag.
+
+| API | place | tag | type | meaning |
+|---|---|--:|---|---|
+`
+
+// privateTag documents one place where millrace adds a tagged field to a Kafka message.
+type privateTag struct {
+	api, place        string
+	tag               uint32
+	encoding, meaning string
+}
+
+// privateTags lists the private tagged fields by API key, each request side before its response side.
+func privateTags() []privateTag {
+	const (
+		logDirs, streams, shares = "DescribeLogDirs", "StreamsGroupDescribe", "DescribeShareGroupOffsets"
+		partition                = "response, each partition"
+	)
+	return []privateTag{
+		{logDirs, "request", adminapi.FootprintTag, "empty", "asks for size estimates"},
+		{logDirs, partition, adminapi.FootprintTag, "three INT64",
+			"bytes on disk, bytes of the uncompressed records, and bytes on disk with millrace.keep.compressed"},
+		{logDirs, "request", adminapi.TierTag, "empty", "asks for reports on tiered storage"},
+		{logDirs, "response", adminapi.TierTag, "JSON",
+			"the state of the broker's object store, if it has one, and damage to the local records of tiered partitions"},
+		{logDirs, partition, adminapi.TierTag, "JSON", "the upload state of a tiered partition that this broker leads"},
+		{logDirs, "request", adminapi.UploadTag, "text",
+			fmt.Sprintf("runs one step of an on-demand backup: `%s`, `%s` or `%s`; needs ALTER on the cluster",
+				adminapi.UploadRecords, adminapi.UploadCheckpoint, adminapi.UploadState)},
+		{logDirs, "response", adminapi.UploadTag, "text", "why the step failed; empty on success"},
+		{"DescribeCluster", "response", adminapi.TagUnprotected, "JSON",
+			"by node id, the security measures that a broker lacks although another enforces them; " +
+				"sent only if there are any and the client may describe the cluster"},
+		{streams, "request", groupapi.StreamsStatusTag, "empty", "asks for the status of each group"},
+		{streams, "response, each group", groupapi.StreamsStatusTag, "text", "why the group is NotReady; empty in other states"},
+		{shares, "request, each group", QueueStatusTag, "empty", "asks for the delivery status"},
+		{shares, partition, QueueStatusTag, "JSON",
+			"start offset, lag, the numbers of locked and retrying records and of pending dead letters, and any problem"},
+	}
+}
+
 const protocolTail = `
+"Text" and "JSON" are UTF-8 and fill the whole field, without a length of their own.
+
 ## Limits
 
-- A frame is at most socket.request.max.bytes long, an array holds at most 1,000,000 elements, a struct at most
-  10,000 tagged fields; lengths and counts that reach beyond the frame are malformed. Each of these closes the
-  connection before anything is allocated.
-- A frame above 16 MiB takes memory as its bytes arrive and frees it as they are stored or decoded. On top of that come
-  the response, the batch that is being stored, and the structures for each element that the request names.
-- A request that would take more memory than half of queued.max.request.bytes closes the connection, which the log tells.
-  By default CreateTopics may name some 70,000 topics, and DescribeConfigs some 40,000.
+- A frame is at most socket.request.max.bytes long, an array holds at most 1,000,000 elements, and a struct at most
+  10,000 tagged fields. A request that exceeds one of these, or has a length or count that reaches beyond its frame,
+  closes the connection before anything is allocated.
+- A frame above 16 MiB takes memory as its bytes arrive, and frees it as they are stored or decoded. The response, the
+  batch that is being stored and the structures for each element of the request take additional memory.
+- A request that would take more memory than half of queued.max.request.bytes closes the connection, and the broker logs
+  that. By default CreateTopics may name about 70,000 topics, and DescribeConfigs about 40,000.
   A request that does not fit at the moment waits; after a second, one such request at a time may exceed the limit.
-- Answers that wait for slow readers stay within queued.max.request.bytes, but for small ones: an answer of more than 64 KiB
-  that is larger than half of what is left of it closes its connection instead, and one to a Fetch is made smaller.
+- Responses that wait for slow readers stay within queued.max.request.bytes, apart from those of up to 64 KiB. A larger
+  response that exceeds half of the remaining room closes its connection, except that a Fetch response is made smaller.
 - A Produce response lists every bad record of a refused batch (KIP-467), up to 1,000,000 per request, the first 1,000
   with a message. Beyond that, or while queued.max.request.bytes is used up, it lists the first of each batch and gives
   the count in the error message. Records after one with a wrong length cannot be checked.
-- One Metadata request creates at most 1,000 topics; for others it answers LEADER_NOT_AVAILABLE, and clients
-  ask again.
-- DescribeTopicPartitions lists at most max.request.partition.size.limit partitions and then gives a cursor.
+- One Metadata request creates at most 1,000 topics. The others get LEADER_NOT_AVAILABLE, and clients ask again.
+- DescribeTopicPartitions lists at most max.request.partition.size.limit partitions and then returns a cursor.
 
 ## Shutdown
 
-On SIGTERM the broker stops reading and answers every request that it has read: a waiting Fetch at once with the records
-there are, a waiting JoinGroup or SyncGroup with NOT_COORDINATOR, a Produce when it is stored. A client that reads none of
+On SIGTERM the broker stops reading and answers every request that it has read: a waiting Fetch at once with the available
+records, a waiting JoinGroup or SyncGroup with NOT_COORDINATOR, and a Produce when it is stored. A client that reads none of
 its pending responses for 250 ms is disconnected, and any other after 5 s.
 
 ## Where answers differ from Apache Kafka 4.4
 
-- Metadata answers with the topic that it has just created, where Kafka answers UNKNOWN_TOPIC_OR_PARTITION until
-  a later request. An entry that is wrong in itself gets INVALID_REQUEST alone; Kafka fails the whole request.
+- Metadata returns a topic that it has just created, whereas Kafka answers UNKNOWN_TOPIC_OR_PARTITION until a later
+  request. An invalid entry gets INVALID_REQUEST by itself; Kafka fails the whole request.
 - CreateTopics answers NONE only when the logs of the topic can be used.
-- Of the features that Kafka finalizes ApiVersions announces those of groups and transactions. Every broker adds millrace.version, its feature level.
-- Any node answers any admin request, and sees what other nodes have acknowledged. Without a quorum, reads show what the
-  node knows and changes end with REQUEST_TIMED_OUT.
-- ListOffsets answers INVALID_REQUEST where the isolation level is unknown, IncrementalAlterConfigs where the
-  operation is; Kafka answers UNKNOWN_SERVER_ERROR.
-- DescribeConfigs, AlterConfigs and IncrementalAlterConfigs know topics, groups and this broker, the first and the last its
-  loggers besides. Client metrics have no configs.
-- AlterClientQuotas takes addresses for ip, no names of hosts, at most 10,000 entities, and names of at most 256 bytes. An
-  entity that stands in the request again is refused there, as is one with a part that it has twice; Kafka makes the first
-  change of the former and answers with an error, and takes the latter.
-- Of a fetch that takes its client over its quota the records are sent, and the client waits; one that comes while the
-  client has to wait is answered without records. Kafka sends those of neither.
-- DescribeConfigs answers INVALID_REQUEST for a resource that is named again; DescribeProducers answers a
-  partition that is named again once.
-- AlterConfigs refuses a resource that is named twice, and unknown broker settings; Kafka never answers the
-  first and accepts the second.
+- Of Kafka's finalized features, ApiVersions announces only those for groups and transactions. Every broker adds
+  millrace.version, its feature level.
+- Any node answers any admin request, and sees the changes that other nodes have acknowledged. Without a quorum, reads
+  return the node's own state and changes fail with REQUEST_TIMED_OUT.
+- ListOffsets answers INVALID_REQUEST for an unknown isolation level, and IncrementalAlterConfigs for an unknown operation.
+  Kafka answers UNKNOWN_SERVER_ERROR.
+- DescribeConfigs, AlterConfigs and IncrementalAlterConfigs support topics, groups and brokers. DescribeConfigs and
+  IncrementalAlterConfigs also support this broker's loggers. Client metrics have no configs.
+- AlterClientQuotas accepts only IP addresses for ip, not host names. It allows at most 10,000 entities, with names of at
+  most 256 bytes.
+- AlterClientQuotas refuses the repeated entries of an entity; Kafka also applies the first change, but answers with an
+  error. It refuses an entity that has the same component twice, which Kafka accepts.
+- A fetch that takes its client over its quota still gets its records, and the client is then throttled. A fetch that
+  arrives while the client is throttled gets no records. Kafka sends no records in either case.
+- DescribeConfigs answers INVALID_REQUEST for a repeated resource. DescribeProducers answers a repeated partition once.
+- AlterConfigs refuses a resource that is named twice, to which Kafka never responds. It also refuses unknown broker
+  settings, which Kafka accepts.
 `
 
-// WriteProtocol writes docs/reference/protocol.md: the table of APIs with what is particular to each.
+// WriteProtocol writes docs/reference/protocol.md: the tables of APIs and private tagged fields, and the notes on them.
 func WriteProtocol(w io.Writer) error {
 	list := new(Server).apis()
-	slices.SortFunc(list, func(a, b api) int { return cmp.Compare(a.key, b.key) })
 	out := []byte(protocolHead)
 	for _, a := range list {
 		runs := "worker"
@@ -81,6 +128,10 @@ func WriteProtocol(w io.Writer) error {
 		}
 		out = fmt.Appendf(out, "| %d | %s | %s | %s | %s | %s | %s |\n",
 			a.key, a.name, versionRange(a.min, a.max), fromVersion(a.flexible), runs, a.needs.text, a.note)
+	}
+	out = append(out, privateTagsHead...)
+	for _, t := range privateTags() {
+		out = fmt.Appendf(out, "| %s | %s | %d | %s | %s |\n", t.api, t.place, t.tag, t.encoding, t.meaning)
 	}
 	out = append(out, protocolTail...)
 	if _, err := w.Write(out); err != nil {
