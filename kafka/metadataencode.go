@@ -37,7 +37,10 @@ func (m *metadataResponse) SetThrottle(milliseconds int32) {
 // AppendTo implements kmsg.Response.
 func (m *metadataResponse) AppendTo(dst []byte) []byte {
 	asked, image := m.asked, m.image
-	w := metadataWriter{node: m.node, b: dst, version: m.Version, flexible: m.IsFlexible(), ofTopics: asked.operations.topics, rights: asked.rights}
+	w := metadataWriter{
+		node: m.node, b: dst, version: m.Version, flexible: m.IsFlexible(),
+		ofTopics: asked.operations.topics, rights: asked.rights,
+	}
 	w.int32From(3, 0) // see SetThrottle
 	w.brokers(m.brokers)
 	if w.version >= 2 {
