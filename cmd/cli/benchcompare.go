@@ -280,7 +280,7 @@ func otherMillrace(ctx context.Context, path string, settings []string) (*peer.S
 }
 
 func compareLine(p compare.Progress) string {
-	return fmt.Sprintf("round %d/%d %s %s, %s | in all about %v left",
+	return fmt.Sprintf("round %d/%d %s %s, %s | about %v left in total",
 		p.Round, p.Rounds, p.Placement, p.Broker, statusLine(p.Run), p.Left.Round(time.Second))
 }
 

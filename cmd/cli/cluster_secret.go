@@ -33,7 +33,8 @@ To change the secret, create a new file and restart the nodes one by one with it
 		RunE: func(_ *cobra.Command, args []string) error {
 			switch err := peer.WriteSecret(args[0]); {
 			case errors.Is(err, fs.ErrExist):
-				return fmt.Errorf("%s already exists and was not changed; if it is the cluster's secret, copy it to the other nodes, otherwise name a new file", args[0])
+				return fmt.Errorf("%s already exists and was not changed; "+
+					"if it is the cluster's secret, copy it to the other nodes, otherwise name a new file", args[0])
 			case err != nil:
 				return fmt.Errorf("%w; name a file in an existing, writable directory", err)
 			}

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// transactionOld is the age from which doctor warns, as the alert MillraceTransactionOld does.
+	// transactionOld is the age at which doctor warns of a transaction, as the alert MillraceTransactionOld does.
 	transactionOld = 5 * time.Minute
-	// transactionFindingsMax keeps the other findings on the screen.
+	// transactionFindingsMax limits the findings about transactions, so that the others do not scroll away.
 	transactionFindingsMax = 10
 )
 
@@ -92,8 +92,10 @@ func transactionFindings(flags *clientFlags, scan transactionScan) (found []doct
 			Says: "it holds up the read_committed consumers and MQTT subscribers of " + partitionsText(h.partitions)})
 	}
 	if more := len(troubled) - len(found); more > 0 {
-		found = append(found, doctor.Finding{Check: "transactions", Level: doctor.Warning, Found: fmt.Sprintf("%d more are old or hanging", more),
-			Repair: fmt.Sprintf("millrace transaction find-hanging; millrace transaction list --older-than %v", transactionOld)})
+		found = append(found, doctor.Finding{
+			Check: "transactions", Level: doctor.Warning, Found: fmt.Sprintf("%d more are old or hanging", more),
+			Repair: fmt.Sprintf("millrace transaction find-hanging; millrace transaction list --older-than %v", transactionOld),
+		})
 	}
 	if err := scan.fault(); err != nil {
 		found = append(found, doctor.Finding{Check: "transactions", Level: doctor.Note, Found: "not all checked", Says: err.Error()})

@@ -25,12 +25,12 @@ type resetFlags struct {
 	datetime, fromFile         string
 	ago                        time.Duration
 	shift, offset              int64
-	fromMilli                  int64       // of --to-datetime and --by-duration
-	file                       *offsetFile // of --from-file
-	target                     string      // the flag that says where to
+	fromMilli                  int64       // The time given by --to-datetime or --by-duration.
+	file                       *offsetFile // The content of --from-file.
+	target                     string      // The name of the flag that selects the new offsets.
 }
 
-// resetRow is one partition of a reset. Before is null where nothing was committed.
+// resetRow is the reset of one partition. Before is null if no offset was committed.
 type resetRow struct {
 	topicPartition
 	Before *int64 `json:"before"`
@@ -39,17 +39,18 @@ type resetRow struct {
 	Note   string `json:"note,omitempty"`
 }
 
-const noTarget = "say where to with one of --to-earliest, --to-latest, --to-current, --to-offset, --to-datetime, --by-duration, --shift-by, --from-file"
+const noTarget = "choose the new offsets with one of " +
+	"--to-earliest, --to-latest, --to-current, --to-offset, --to-datetime, --by-duration, --shift-by, --from-file"
 
 func (a *App) groupResetCommand() *cobra.Command {
 	var f resetFlags
 	cmd := &cobra.Command{
 		Use:   "reset-offsets GROUP",
-		Short: "Move what a group has committed; without --execute only show it",
-		Long: `Move the committed offsets of a group that has no members. Without --execute nothing changes: what would be
-committed is shown beside what is. An offset outside of the log moves to the log's nearer end, and a note says so.
+		Short: "Reset a group's committed offsets; without --execute, only show the plan",
+		Long: `Move the committed offsets of a group that has no members. Without --execute nothing changes: the new offsets
+are only shown beside the current ones. An offset outside of the log moves to the log's nearer end, and a note says so.
 
-In a share group it moves the start offsets: every record from there on is delivered, also one that was accepted before.`,
+In a share group it moves the start offsets: every record from there on is delivered, even one that was accepted before.`,
 		Example: `  millrace group reset-offsets billing --topic orders --to-earliest
   millrace group reset-offsets billing --topic orders:0,1 --shift-by -100 --execute`,
 		Args: oneGroup,
@@ -68,25 +69,28 @@ In a share group it moves the start offsets: every record from there on is deliv
 	f.client.add(cmd)
 	flags := cmd.Flags()
 	flags.StringArrayVarP(&f.topics, "topic", "t", nil, "TOPIC, or TOPIC:P,P for some partitions; repeatable")
-	flags.BoolVar(&f.allTopics, "all-topics", false, "all partitions that the group has committed for")
+	flags.BoolVar(&f.allTopics, "all-topics", false, "all partitions for which the group has committed offsets")
 	flags.BoolVar(&f.earliest, "to-earliest", false, "to the oldest record")
 	flags.BoolVar(&f.latest, "to-latest", false, "to the end")
-	flags.BoolVar(&f.current, "to-current", false, "to what is committed; to the end where nothing is")
+	flags.BoolVar(&f.current, "to-current", false, "to the committed offset, or to the end if there is none")
 	flags.Int64Var(&f.offset, "to-offset", 0, "to this offset")
-	flags.StringVar(&f.datetime, "to-datetime", "", "to the first record at or after this time: milliseconds since 1970 or ISO 8601, UTC if it has no zone")
+	flags.StringVar(&f.datetime, "to-datetime", "",
+		"to the first record at or after this time: milliseconds since 1970 or ISO 8601, UTC if it has no zone")
 	flags.DurationVar(&f.ago, "by-duration", 0, "to the first record that is at most this old")
-	flags.Int64Var(&f.shift, "shift-by", 0, "forward by so many records from what is committed; backward if negative")
-	flags.StringVar(&f.fromFile, "from-file", "", "to the offsets in this CSV file: rows of [GROUP,]TOPIC,PARTITION,OFFSET, or the columns that a header names")
-	flags.BoolVar(&f.share, "share", false, "if there is no such group yet, make a share group")
-	flags.BoolVar(&f.execute, "execute", false, "do it")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "only show it, which is the default")
+	flags.Int64Var(&f.shift, "shift-by", 0, "forward by this many records from the committed offset; backward if negative")
+	flags.StringVar(&f.fromFile, "from-file", "",
+		"to the offsets in this CSV file: rows of [GROUP,]TOPIC,PARTITION,OFFSET, or the columns that a header names")
+	flags.BoolVar(&f.share, "share", false, "if the group does not exist yet, create it as a share group")
+	flags.BoolVar(&f.execute, "execute", false, "commit the new offsets")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "only show the new offsets (the default)")
 	flags.BoolVar(&f.export, "export", false, "print the new offsets as CSV for --from-file")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
 func (f *resetFlags) check(cmd *cobra.Command, group string) error {
-	for _, name := range []string{"to-earliest", "to-latest", "to-current", "to-offset", "to-datetime", "by-duration", "shift-by", "from-file"} {
+	targets := []string{"to-earliest", "to-latest", "to-current", "to-offset", "to-datetime", "by-duration", "shift-by", "from-file"}
+	for _, name := range targets {
 		if !cmd.Flags().Changed(name) {
 			continue
 		}
@@ -109,7 +113,7 @@ func (f *resetFlags) check(cmd *cobra.Command, group string) error {
 	case f.target == "from-file" && scoped:
 		return usagef("--from-file names the partitions: leave --topic and --all-topics out")
 	case f.target != "from-file" && (len(f.topics) > 0) == f.allTopics:
-		return usagef("say which: either --topic TOPIC[:P,P] or --all-topics")
+		return usagef("select the partitions: either --topic TOPIC[:P,P] or --all-topics")
 	case f.target == "by-duration" && f.ago < 0:
 		return usagef("--by-duration %v must be 0 or more", f.ago)
 	case f.target == "by-duration":
@@ -129,7 +133,7 @@ func (f *resetFlags) check(cmd *cobra.Command, group string) error {
 }
 
 func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *resetFlags) error {
-	// A group that is not there yet may be given offsets: it begins with them.
+	// A group that does not exist yet may be given offsets. It then starts from them.
 	view, err := viewGroup(ctx, adm, group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return err
@@ -179,12 +183,12 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 		return err
 	}
 	if !f.execute {
-		fmt.Fprintln(a.Err, "nothing is changed yet: --execute does it")
+		fmt.Fprintln(a.Err, "nothing was changed: add --execute to commit these offsets")
 	}
 	return nil
 }
 
-// plan resolves what each partition is moved to.
+// plan computes the new offset of each partition.
 func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commits kadm.OffsetResponses) ([]resetRow, error) {
 	set, err := f.scope(ctx, adm, group, commits)
 	if err != nil || len(set) == 0 {
@@ -235,7 +239,7 @@ func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commi
 	return rows, nil
 }
 
-// scope is the partitions that are meant.
+// scope returns the partitions that the flags select.
 func (f *resetFlags) scope(ctx context.Context, adm *session, group string, commits kadm.OffsetResponses) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
 	switch {

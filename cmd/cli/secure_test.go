@@ -118,7 +118,7 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 		s.want(2, hint, "x", "user create "+name+" @admin")
 	}
 	s.want(0, "created user anna", "first\n", "user create anna @admin")
-	s.want(1, "exists already", "x", "user create anna @admin")
+	s.want(1, "already exists", "x", "user create anna @admin")
 	s.want(1, "check the credentials", "", "topic list @anna")
 	s.want(0, "changed", "second\r\n", "user passwd anna --data-dir DIR/data")
 	s.want(0, `anna +SCRAM-SHA-256,SCRAM-SHA-512`, "", "user list @admin")

@@ -19,10 +19,10 @@ import (
 	"millrace/internal/escape"
 )
 
-// transactionStates are what a transactional id can be, as Apache Kafka 4.4 lists them.
+// transactionStates are the states of a transactional id, as Apache Kafka 4.4 lists them.
 const transactionStates = "Empty Ongoing PrepareCommit PrepareAbort CompleteCommit CompleteAbort Dead PrepareEpochFence"
 
-// endingStates are those of a transaction that is decided and whose markers are being written.
+// endingStates are the states in which a transaction is decided and its markers are being written.
 const endingStates = "PrepareCommit PrepareAbort PrepareEpochFence"
 
 func (a *App) transactionCommand() *cobra.Command {
@@ -36,7 +36,7 @@ Control characters and invalid UTF-8 in a transactional id are printed as escape
 accept an id in that form.`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name what to do: list, describe, find-hanging or abort")
+			return usagef("name a subcommand: list, describe, find-hanging or abort")
 		},
 	}
 	cmd.AddCommand(a.transactionListCommand(), a.transactionDescribeCommand(), a.findHangingCommand(), a.transactionAbortCommand())
@@ -69,7 +69,7 @@ func transactionViewOf(d kadm.DescribedTransaction) transactionView {
 	return t
 }
 
-// millisText writes a duration that may not be known.
+// millisText formats a duration in milliseconds, or returns "-" for nil.
 func millisText(millis *int64) string {
 	if millis == nil {
 		return "-"
@@ -81,7 +81,7 @@ func millisText(millis *int64) string {
 	return d.String()
 }
 
-// explainTransaction names the transactional id in an error of a broker and, where there is one, the way out.
+// explainTransaction adds the transactional id and, for known errors, a remedy to a broker's error.
 func explainTransaction(id string, err error) error {
 	id, hint := escape.Label(id), ""
 	switch {
@@ -90,7 +90,8 @@ func explainTransaction(id string, err error) error {
 	case errors.Is(err, kerr.TransactionalIDNotFound):
 		hint = "there is no such transactional id; see `millrace transaction list`"
 	case strings.Contains(err.Error(), kerr.TransactionalIDAuthorizationFailed.Message): // kadm does not always wrap the code
-		err, hint = kerr.TransactionalIDAuthorizationFailed, "either the data is of an earlier release and needs `millrace cluster upgrade`, or "+rightHint
+		err = kerr.TransactionalIDAuthorizationFailed
+		hint = "either the data is from an earlier release and needs `millrace cluster upgrade`, or " + rightHint
 	case errors.Is(err, kerr.CoordinatorNotAvailable), errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress):
 		hint = "the transaction coordinator is not ready; try again"
 	default:
@@ -110,8 +111,8 @@ func (s *session) transaction(ctx context.Context, id string) (transactionView, 
 	return transactionViewOf(d), explainTransaction(id, err)
 }
 
-// transactions describes the transactional ids that pass the filters, in order. A broker that does not answer may be a
-// coordinator, and is reported in a *kadm.ShardErrors beside what the others have.
+// transactions describes the transactional ids that pass the filters, sorted by id. A broker that does not answer may be a
+// coordinator, so it is reported in a *kadm.ShardErrors, together with the other brokers' results.
 func (s *session) transactions(ctx context.Context, filters *kmsg.ListTransactionsRequest) ([]transactionView, error) {
 	shards := s.raw.RequestSharded(ctx, filters)
 	silent := &kadm.ShardErrors{Name: "ListTransactions"}
@@ -133,7 +134,7 @@ func (s *session) transactions(ctx context.Context, filters *kmsg.ListTransactio
 	for some := range slices.Chunk(slices.Compact(ids), 1000) {
 		described, err := s.DescribeTransactions(ctx, some...)
 		if err != nil {
-			return nil, fmt.Errorf("describe transactions: %v", err) // not partial, whoever failed
+			return nil, fmt.Errorf("describe transactions: %v", err) // %v: this must not count as a partial failure.
 		}
 		for _, d := range described.Sorted() {
 			if d.Err == nil {
@@ -164,7 +165,10 @@ func (a *App) transactionListCommand() *cobra.Command {
 		Example: "  millrace transaction list --older-than 1m\n  millrace transaction list --state Ongoing --pattern 'billing-.*'",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := cmp.Or(refuseEmpty(cmd, "pattern"), completeFilters(filters, pattern, older, cmd.Flags().Changed("older-than"))); err != nil {
+			if err := refuseEmpty(cmd, "pattern"); err != nil {
+				return err
+			}
+			if err := completeFilters(filters, pattern, older, cmd.Flags().Changed("older-than")); err != nil {
 				return err
 			}
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
@@ -172,7 +176,7 @@ func (a *App) transactionListCommand() *cobra.Command {
 				if err := a.partial(err); err != nil {
 					return err
 				}
-				// One may have ended, and the next begun, since it was listed.
+				// Filter again: a transaction may have ended, and the next begun, between listing and describing it.
 				list = slices.DeleteFunc(list, func(t transactionView) bool {
 					return filters.StateFilters != nil && !slices.Contains(filters.StateFilters, t.State) ||
 						filters.DurationFilterMillis >= 0 && t.AgeMillis == nil
@@ -184,13 +188,13 @@ func (a *App) transactionListCommand() *cobra.Command {
 	flags.add(cmd)
 	cmd.Flags().StringSliceVar(&filters.StateFilters, "state", nil, "list only ids in this state, such as Ongoing; repeatable")
 	cmd.Flags().Int64SliceVar(&filters.ProducerIDFilters, "producer-id", nil, "list only the id that has this producer id; repeatable")
-	cmd.Flags().DurationVar(&older, "older-than", 0, "list only transactions that have been open for longer")
+	cmd.Flags().DurationVar(&older, "older-than", 0, "list only transactions that have been open for longer than this")
 	cmd.Flags().StringVar(&pattern, "pattern", "", "list only ids that this regular expression matches in full")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// completeFilters checks the filters of list, and spells them as brokers want them.
+// completeFilters validates the filters of list, and converts them to the form that brokers expect.
 func completeFilters(filters *kmsg.ListTransactionsRequest, pattern string, older time.Duration, byAge bool) error {
 	if err := oneOf("state", filters.StateFilters, transactionStates); err != nil {
 		return err
@@ -211,7 +215,7 @@ func completeFilters(filters *kmsg.ListTransactionsRequest, pattern string, olde
 	if byAge {
 		filters.DurationFilterMillis = older.Milliseconds()
 	}
-	if byAge && filters.StateFilters == nil { // brokers count from the start of the last transaction, also if it is over
+	if byAge && filters.StateFilters == nil { // brokers count from the start of the last transaction, even if it has ended
 		filters.StateFilters = strings.Fields("Ongoing " + endingStates)
 	}
 	return nil
@@ -231,7 +235,7 @@ func (a *App) printTransactions(list []transactionView, asJSON bool, partitions 
 	})
 }
 
-// partitionsText writes sorted partitions as "orders:0,1 payments:2".
+// partitionsText formats sorted partitions as "orders:0,1 payments:2".
 func partitionsText(list []topicPartition) string {
 	var text strings.Builder
 	for i, tp := range list {
@@ -272,7 +276,8 @@ func (a *App) transactionDescribeCommand() *cobra.Command {
 				if len(list) == 0 && !asJSON {
 					return failed
 				}
-				return cmp.Or(a.printTransactions(list, asJSON, func(t transactionView) string { return partitionsText(t.Partitions) }), failed)
+				partitions := func(t transactionView) string { return partitionsText(t.Partitions) }
+				return cmp.Or(a.printTransactions(list, asJSON, partitions), failed)
 			})
 		},
 	}

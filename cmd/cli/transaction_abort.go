@@ -15,7 +15,7 @@ import (
 	"millrace/internal/sleep"
 )
 
-// abortResult is what --json prints of an abort.
+// abortResult is the result of an abort, as --json prints it.
 type abortResult struct {
 	Result          string           `json:"result"`
 	TransactionalID string           `json:"transactional_id,omitempty"`
@@ -34,7 +34,7 @@ func (a *App) transactionAbortCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "abort [TRANSACTIONAL-ID]",
 		Short: "Abort a live transaction by its id, or a hanging one in one partition",
-		Long: `With a transactional id, abort its open transaction in all partitions, with its offsets. Its producer is fenced, and
+		Long: `With a transactional id, abort its open transaction in all partitions, including its offset commits. Its producer is fenced, and
 most applications then need a restart. This needs WRITE on the id.
 
 With --topic, --partition and --start-offset, as find-hanging prints them, abort a hanging transaction in that partition.
@@ -50,7 +50,8 @@ One that the coordinator has open is refused, since it could commit without thes
 			case len(ids) == 1 && ids[0] != "":
 				return nil
 			case len(given) < 3:
-				return usagef("name a transactional id, or give --topic, --partition and --start-offset as `millrace transaction find-hanging` prints them")
+				return usagef("name a transactional id, or give --topic, " +
+					"--partition and --start-offset as `millrace transaction find-hanging` prints them")
 			}
 			return errors.Join(refuseEmpty(cmd, "topic"), checkPartitions([]int32{at.Partition}))
 		},
@@ -68,9 +69,11 @@ One that the coordinator has open is refused, since it could commit without thes
 				case asJSON:
 					return a.printJSON(r)
 				case r.StartOffset != nil:
-					_, err = fmt.Fprintf(a.Out, "aborted the transaction of producer %d in %s from offset %d\n", r.ProducerID, escape.Line(partitionsText(r.Partitions)), start)
+					_, err = fmt.Fprintf(a.Out, "aborted the transaction of producer %d in %s from offset %d\n",
+						r.ProducerID, escape.Line(partitionsText(r.Partitions)), start)
 				default:
-					_, err = fmt.Fprintf(a.Out, "aborted transaction %s in %s, and fenced its producer\n", escape.Line(r.TransactionalID), count(int64(len(r.Partitions)), "partition"))
+					_, err = fmt.Fprintf(a.Out, "aborted transaction %s in %s, and fenced its producer\n",
+						escape.Line(r.TransactionalID), count(int64(len(r.Partitions)), "partition"))
 				}
 				return err
 			})
@@ -78,25 +81,28 @@ One that the coordinator has open is refused, since it could commit without thes
 	}
 	flags.add(cmd)
 	cmd.Flags().StringVarP(&at.Topic, "topic", "t", "", "topic of a hanging transaction")
-	cmd.Flags().Int32VarP(&at.Partition, "partition", "p", 0, "its partition")
-	cmd.Flags().Int64Var(&start, "start-offset", 0, "its first offset")
+	cmd.Flags().Int32VarP(&at.Partition, "partition", "p", 0, "partition of the hanging transaction")
+	cmd.Flags().Int64Var(&start, "start-offset", 0, "first offset of the hanging transaction")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// abortLive takes a transactional id over, as a new producer would. That would create an unknown id, so it is described first.
+// abortLive aborts a transaction by taking over its transactional id, as a new producer would. It describes the id first,
+// because taking over an unknown id would create it.
 func abortLive(ctx context.Context, adm *session, id string) (abortResult, error) {
 	t, err := adm.transaction(ctx, id)
 	switch {
 	case err != nil:
 		return abortResult{}, err
 	case t.ending():
-		return abortResult{}, explainTransaction(id, fmt.Errorf("it is decided already (%s), and ends when %s take writes; `millrace cluster status` shows which do not",
-			t.State, partitionsText(t.Partitions)))
+		return abortResult{}, explainTransaction(id, fmt.Errorf("it is already decided (%s), and ends when %s accept writes; "+
+			"`millrace cluster status` shows which do not", t.State, partitionsText(t.Partitions)))
 	case t.State != "Ongoing":
-		return abortResult{}, explainTransaction(id, fmt.Errorf("nothing is open (%s); if consumers are still held up, run `millrace transaction find-hanging`", t.State))
+		return abortResult{}, explainTransaction(id, fmt.Errorf("nothing is open (%s); "+
+			"if consumers are still held up, run `millrace transaction find-hanging`", t.State))
 	}
-	// Naming the epoch spares a later transaction (KIP-890), but lets the producer go on; naming none then fences it.
+	// The first request names the epoch, so that it cannot abort a later transaction (KIP-890), but it lets the producer
+	// continue. The second names none, which fences the producer.
 	err = adm.initProducer(ctx, id, t.TimeoutMillis, t.ProducerID, t.ProducerEpoch)
 	if err == nil {
 		err = adm.initProducer(ctx, id, t.TimeoutMillis, -1, -1)
@@ -105,15 +111,19 @@ func abortLive(ctx context.Context, adm *session, id string) (abortResult, error
 	case errors.Is(err, kerr.ProducerFenced), errors.Is(err, kerr.InvalidProducerEpoch):
 		err = errors.New("it has ended meanwhile, and nothing was changed")
 	case errors.Is(err, kerr.ConcurrentTransactions):
-		err = fmt.Errorf("its end is decided, and waits until %s take writes; `millrace cluster status` shows which do not", partitionsText(t.Partitions))
+		err = fmt.Errorf("its end is decided, and waits until %s accept writes; `millrace cluster status` shows which do not",
+			partitionsText(t.Partitions))
 	}
-	return abortResult{Result: "aborted", TransactionalID: t.ID, ProducerID: t.ProducerID, Partitions: t.Partitions}, explainTransaction(id, err)
+	result := abortResult{Result: "aborted", TransactionalID: t.ID, ProducerID: t.ProducerID, Partitions: t.Partitions}
+	return result, explainTransaction(id, err)
 }
 
-// initProducer asks again while markers are being written, until the timeout.
+// initProducer sends InitProducerId, and retries until the timeout while markers are being written.
 func (s *session) initProducer(ctx context.Context, id string, timeoutMillis int32, producerID int64, epoch int16) error {
 	for began := time.Now(); ; {
-		req := &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: timeoutMillis, ProducerID: producerID, ProducerEpoch: epoch}
+		req := &kmsg.InitProducerIDRequest{
+			TransactionalID: &id, TransactionTimeoutMillis: timeoutMillis, ProducerID: producerID, ProducerEpoch: epoch,
+		}
 		resp, err := req.RequestWith(ctx, s.raw)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
@@ -140,12 +150,14 @@ func abortHanging(ctx context.Context, adm *session, flags *clientFlags, at topi
 	case len(scan.open) == 0:
 		return r, fmt.Errorf("%s has no open transaction", name)
 	case i < 0:
-		return r, fmt.Errorf("no open transaction starts at offset %d of %s; the oldest starts at %d", start, name, scan.open[0].StartOffset)
+		return r, fmt.Errorf("no open transaction starts at offset %d of %s; the oldest starts at %d",
+			start, name, scan.open[0].StartOffset)
 	}
 	o := scan.open[i]
 	if !o.Hanging {
 		what, wayOut := (&holdUp{openTransaction: o}).words(flags)
-		return r, fmt.Errorf("offset %d of %s starts %s: it is not hanging, and ending it in one partition would tear it; use `%s`", start, name, what, wayOut)
+		return r, fmt.Errorf("offset %d of %s starts %s: it is not hanging, "+
+			"and ending it in one partition would break its atomicity; use `%s`", start, name, what, wayOut)
 	}
 	req := &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{{
 		ProducerID: o.ProducerID, ProducerEpoch: o.ProducerEpoch, CoordinatorEpoch: max(o.coordinatorEpoch, 0),

@@ -88,7 +88,8 @@ func (a *App) printHanging(rows []hangingRow, checked int) error {
 			if r.LastTimestamp >= 0 {
 				last = time.UnixMilli(r.LastTimestamp).UTC().Format(time.RFC3339)
 			}
-			escape.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", r.Topic, r.Partition, r.StartOffset, r.ProducerID, r.ProducerEpoch, last, dash(t.ID), dash(t.State))
+			escape.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n",
+				r.Topic, r.Partition, r.StartOffset, r.ProducerID, r.ProducerEpoch, last, dash(t.ID), dash(t.State))
 		}
 		fmt.Fprintln(w, "\nA millrace broker ends these by itself within about two minutes, and keeps a commit that it still knows of.")
 		fmt.Fprintln(w, "To abort at once, which hides their records from read_committed consumers for good:")
@@ -119,11 +120,12 @@ func (f *clientFlags) abortCommand(o openTransaction) string {
 
 // holdUp is one transaction with the partitions that it holds up.
 type holdUp struct {
-	openTransaction // in the first of them
+	openTransaction // As seen in the first of the partitions.
 	partitions      []topicPartition
 }
 
-// holdUps gathers the partitions of each live transaction. A hanging one is ended in each partition by itself.
+// holdUps groups the partitions of each live transaction. A hanging transaction gets one entry per partition, since it is
+// aborted in each separately.
 func holdUps(open []openTransaction) (list []holdUp) {
 	live := map[int64]int{}
 	for _, o := range open {
@@ -139,30 +141,36 @@ func holdUps(open []openTransaction) (list []holdUp) {
 	return list
 }
 
-// olderThan reports whether it hangs or has been open for longer.
+// olderThan reports whether the transaction is not live, or has been open for longer than age.
 func (h *holdUp) olderThan(age time.Duration) bool {
 	return !h.live() || *h.Transaction.AgeMillis > age.Milliseconds()
 }
 
-// words says what it is, and what ends it.
+// words returns a description of the transaction, and the command that ends or diagnoses it.
 func (h *holdUp) words(f *clientFlags) (what, wayOut string) {
 	t := h.Transaction
 	switch {
 	case h.Hanging:
-		return fmt.Sprintf("a hanging transaction of producer %d from offset %d, which the broker should end within two minutes", h.ProducerID, h.StartOffset), f.abortCommand(h.openTransaction)
+		what = fmt.Sprintf("a hanging transaction of producer %d from offset %d, which the broker should end within two minutes",
+			h.ProducerID, h.StartOffset)
+		return what, f.abortCommand(h.openTransaction)
 	case !h.live():
 		return fmt.Sprintf("an open transaction from offset %d", h.StartOffset), "millrace transaction find-hanging"
 	case t.ending():
-		return fmt.Sprintf("transaction %s, begun %s ago, whose end waits for a partition to take writes", t.ID, millisText(t.AgeMillis)), "millrace cluster status"
+		what = fmt.Sprintf("transaction %s, begun %s ago, whose end waits for a partition to accept writes", t.ID, millisText(t.AgeMillis))
+		return what, "millrace cluster status"
 	}
 	timeout := int64(t.TimeoutMillis)
-	return fmt.Sprintf("transaction %s, open for %s of its timeout of %s", t.ID, millisText(t.AgeMillis), millisText(&timeout)), f.abortCommand(h.openTransaction)
+	what = fmt.Sprintf("transaction %s, open for %s of its timeout of %s", t.ID, millisText(t.AgeMillis), millisText(&timeout))
+	return what, f.abortCommand(h.openTransaction)
 }
 
-// holdingUp returns, for each partition whose last stable offset is below the given end, that offset, and the oldest open
-// transaction as far as this user may see it.
-func (s *session) holdingUp(ctx context.Context, set kadm.TopicsSet, ends map[topicPartition]kadm.ListedOffset) (map[topicPartition]int64, []openTransaction) {
-	listed, _ := s.knownOffsets(ctx, offsetQuery{at: logEnd, committed: true}, set) // what is not known is left out
+// holdingUp finds the partitions whose last stable offset is below their offset in ends. For each it returns the last stable
+// offset and the oldest open transaction, in as much detail as this user may see.
+func (s *session) holdingUp(
+	ctx context.Context, set kadm.TopicsSet, ends map[topicPartition]kadm.ListedOffset,
+) (map[topicPartition]int64, []openTransaction) {
+	listed, _ := s.knownOffsets(ctx, offsetQuery{at: logEnd, committed: true}, set) // Partitions that fail are left out.
 	stable, held := map[topicPartition]int64{}, kadm.TopicsSet{}
 	for tp, o := range listed {
 		if o.Err == nil && o.Offset < ends[tp].Offset { // the end was read first, so new records make no difference
@@ -170,9 +178,11 @@ func (s *session) holdingUp(ctx context.Context, set kadm.TopicsSet, ends map[to
 			held.Add(tp.Topic, tp.Partition)
 		}
 	}
-	scan, _ := s.openTransactions(ctx, held) // after an error some are neither live nor hanging
+	scan, _ := s.openTransactions(ctx, held) // After an error, some are marked neither live nor hanging.
 	for tp := range scan.unread {            // DescribeProducers needs READ, which a monitoring user may lack
-		scan.open = append(scan.open, openTransaction{topicPartition: tp, StartOffset: stable[tp], ProducerID: -1, ProducerEpoch: -1, LastTimestamp: -1})
+		scan.open = append(scan.open, openTransaction{
+			topicPartition: tp, StartOffset: stable[tp], ProducerID: -1, ProducerEpoch: -1, LastTimestamp: -1,
+		})
 	}
 	return stable, firstOfEachPartition(scan.open)
 }
@@ -182,11 +192,13 @@ func firstOfEachPartition(open []openTransaction) []openTransaction {
 	return slices.CompactFunc(open, func(a, b openTransaction) bool { return a.topicPartition == b.topicPartition })
 }
 
-// printHoldUps names the transactions that hold consumers up. Those of the last second are the normal course of things.
+// printHoldUps reports the transactions that block read_committed consumers. It omits live ones less than a second old, which
+// are normal.
 func (a *App) printHoldUps(f *clientFlags, open []openTransaction) {
 	for _, h := range holdUps(open) {
 		if what, wayOut := h.words(f); h.olderThan(time.Second) {
-			escape.Fprintf(a.Err, "millrace: read_committed consumers of %s are held up by %s; if it does not end: %s\n", partitionsText(h.partitions), what, wayOut)
+			escape.Fprintf(a.Err, "millrace: read_committed consumers of %s are held up by %s; if it does not end: %s\n",
+				partitionsText(h.partitions), what, wayOut)
 		}
 	}
 }

@@ -15,14 +15,14 @@ import (
 	"millrace/kafka/txn"
 )
 
-// openTransaction is a transaction as one partition has it.
+// openTransaction is an open transaction as one partition reports it.
 type openTransaction struct {
 	topicPartition
 	StartOffset   int64 `json:"start_offset"`
 	ProducerID    int64 `json:"producer_id"`
 	ProducerEpoch int16 `json:"producer_epoch"`
-	LastTimestamp int64 `json:"last_timestamp"` // of its last record, as the producer set it
-	// Hanging says that the coordinator does not have it open.
+	LastTimestamp int64 `json:"last_timestamp"` // The producer's timestamp of its last record.
+	// Hanging reports that the coordinator does not have the transaction open.
 	Hanging bool `json:"hanging"`
 	// Transaction is the transactional id of its producer; null if the coordinator knows none.
 	Transaction *transactionView `json:"transaction"`
@@ -30,7 +30,7 @@ type openTransaction struct {
 	leader, coordinatorEpoch int32
 }
 
-// live reports whether the coordinator is going to end it.
+// live reports whether the coordinator will end the transaction.
 func (o *openTransaction) live() bool {
 	t := o.Transaction
 	if t == nil {
@@ -44,14 +44,14 @@ func (o *openTransaction) partOf(t *transactionView) bool {
 	return found
 }
 
-// transactionScan is what partitions have open.
+// transactionScan lists the open transactions of some partitions.
 type transactionScan struct {
-	open []openTransaction // by partition and start offset
-	// unread are the errors of the partitions that did not tell.
+	open []openTransaction // Sorted by partition and start offset.
+	// unread holds the errors of the partitions that could not be queried.
 	unread map[topicPartition]error
 }
 
-// fault returns an error that stands for all unread partitions, or nil.
+// fault returns one error that summarises all unread partitions, or nil.
 func (s transactionScan) fault() error {
 	var list []topicPartition
 	for tp := range s.unread {
@@ -71,7 +71,7 @@ func (s *session) scanProducers(ctx context.Context, set kadm.TopicsSet) (transa
 	if len(set) == 0 {
 		return scan, nil
 	}
-	details, err := s.ListTopicsWithInternal(kadm.WithAuthorizedOps(ctx), set.Topics()...) // which bypasses the client's cache
+	details, err := s.ListTopicsWithInternal(kadm.WithAuthorizedOps(ctx), set.Topics()...) // WithAuthorizedOps bypasses the client's cache.
 	if err != nil {
 		return scan, err
 	}
@@ -111,18 +111,21 @@ func (s *transactionScan) add(leader int32, resp *kmsg.DescribeProducersResponse
 			}
 			for _, a := range p.ActiveProducers {
 				if a.CurrentTxnStartOffset >= 0 {
-					s.open = append(s.open, openTransaction{topicPartition: tp, StartOffset: a.CurrentTxnStartOffset, ProducerID: a.ProducerID,
-						ProducerEpoch: int16(a.ProducerEpoch), LastTimestamp: a.LastTimestamp, leader: leader, coordinatorEpoch: a.CoordinatorEpoch})
+					s.open = append(s.open, openTransaction{
+						topicPartition: tp, StartOffset: a.CurrentTxnStartOffset, LastTimestamp: a.LastTimestamp,
+						ProducerID: a.ProducerID, ProducerEpoch: int16(a.ProducerEpoch),
+						leader: leader, coordinatorEpoch: a.CoordinatorEpoch,
+					})
 				}
 			}
 		}
 	}
 }
 
-// openTransactions returns what partitions have open, and what the coordinator says of each.
+// openTransactions returns the open transactions of the partitions, with the coordinator's view of each.
 //
-// A coordinator knows a transaction from before its first record until all its markers are written. So one that a partition has
-// open both before and after the coordinator has denied it is hanging, however young it is.
+// A coordinator knows a transaction from before its first record until all its markers are written. So a transaction is
+// hanging, however recent, if a partition has it open both before and after the coordinator reports that it does not.
 func (s *session) openTransactions(ctx context.Context, set kadm.TopicsSet) (transactionScan, error) {
 	scan, err := s.scanProducers(ctx, set)
 	if err != nil || len(scan.open) == 0 {
@@ -161,7 +164,7 @@ func (s *session) openTransactions(ctx context.Context, set kadm.TopicsSet) (tra
 	return scan, err
 }
 
-// attribute sets the Transaction of each.
+// attribute sets the Transaction field of each open transaction from the coordinator's list.
 func (s *session) attribute(ctx context.Context, open []openTransaction) error {
 	// A transaction that ends in its producer's last epoch is listed under the next producer id, with epoch 0.
 	const lastEpoch = 32766
@@ -189,11 +192,12 @@ func (s *session) attribute(ctx context.Context, open []openTransaction) error {
 	return err
 }
 
-// errUndecided says that a transaction cannot be told from a hanging one.
+// errUndecided reports that a live transaction cannot be distinguished from a hanging one.
 var errUndecided = errors.New("cannot tell live transactions from hanging ones")
 
-// attributeSurely is attribute for drawing conclusions from what is missing. A list silently leaves out what the user may not
-// describe, and everything while the coordinator moves; describing an id that nobody has, before and after, shows both.
+// attributeSurely is like attribute, but makes sure that a transaction missing from the list is really unknown to the
+// coordinator. A list silently omits ids that the user may not describe, and all ids while the coordinator moves. Describing an
+// unused id before and after detects both cases.
 func (s *session) attributeSurely(ctx context.Context, open []openTransaction) error {
 	coordinator := func() (int32, error) {
 		t, err := s.transaction(ctx, "millrace-cli-probe")
@@ -222,7 +226,8 @@ func (s *session) attributeSurely(ctx context.Context, open []openTransaction) e
 	return nil
 }
 
-// topicPartitions returns the partitions of the named topics, or of all; with numbers, only those.
+// topicPartitions returns the partitions of the named topics, or of all topics. If numbers is not empty, it returns only those
+// partitions.
 func topicPartitions(ctx context.Context, adm *session, names []string, numbers []int32) (kadm.TopicsSet, error) {
 	list, err := topics(ctx, adm, names...)
 	set := kadm.TopicsSet{}
@@ -232,7 +237,7 @@ func topicPartitions(ctx context.Context, adm *session, names []string, numbers 
 		}
 		for _, p := range numbers {
 			if _, ok := t.Partitions[p]; !ok {
-				return nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0", t.Topic, p, count(int64(len(t.Partitions)), "partition"))
+				return nil, noPartition(t.Topic, p, len(t.Partitions))
 			}
 		}
 		set.Add(t.Topic, numbers...)

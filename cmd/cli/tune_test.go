@@ -47,7 +47,7 @@ func TestTuneUsage(t *testing.T) {
 	f("already exists", "--data-dir", dir, "--out", file)
 	f("is not a directory", "--data-dir", dir, "--out", dir+"/none/x")
 	f("--out: write the settings", "--data-dir", dir, "--out", "/proc/self/x")
-	f("there is no directory", "--data-dir", file)
+	f("there is not a directory", "--data-dir", file)
 	if got := names(t, dir); len(got) != 1 {
 		t.Errorf("left: %v", got)
 	}

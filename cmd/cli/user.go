@@ -201,7 +201,7 @@ func (a *App) userDeleteCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
 				if flags.user == args[0] {
-					return fmt.Errorf("user %s is this command's login, which would end halfway: "+
+					return fmt.Errorf("user %s is this command's login, which would be cut off halfway: "+
 						"use another user, or --data-dir on a broker's host", args[0])
 				}
 				found, err := s.users(ctx, args[0])
