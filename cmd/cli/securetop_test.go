@@ -33,7 +33,7 @@ func TestTopAndPageOverHTTPS(t *testing.T) {
 	s.want(1, "needs a login", "", "top @nobody")
 	s.want(1, "invalid user name or password", "", "top @wrong")
 	s.want(1, "ssl.truststore.location", "", "top --timeout 1m --admin https://"+address)
-	s.want(1, "HTTPS listener", "", "config set broker 1 listener.name.https.ssl.keystore.location=DIR/missing.pem @admin")
+	s.want(1, "listener HTTPS", "", "config set broker 1 listener.name.https.ssl.keystore.location=DIR/missing.pem @admin")
 
 	admin, err := clientconfig.Load(s.dir+"/admin.properties", nil)
 	if err != nil {

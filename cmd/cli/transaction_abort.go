@@ -34,8 +34,8 @@ func (a *App) transactionAbortCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "abort [TRANSACTIONAL-ID]",
 		Short: "Abort a live transaction by its id, or a hanging one in one partition",
-		Long: `With a transactional id, abort its open transaction in all partitions, including its offset commits. Its producer is fenced, and
-most applications then need a restart. This needs WRITE on the id.
+		Long: `With a transactional id, abort its open transaction in all partitions, including its offset commits. Its producer
+is fenced, and most applications then need a restart. This needs WRITE on the id.
 
 With --topic, --partition and --start-offset, as find-hanging prints them, abort a hanging transaction in that partition.
 One that the coordinator has open is refused, since it could commit without these records. This needs ALTER on the cluster.`,

@@ -155,7 +155,7 @@ func testLiveTransaction(o operator, address string) {
 	o.want(0, "no hanging transaction in 3 partitions", "transaction", "find-hanging", "orders")
 	o.await("transactions: 1 open, none hanging", "doctor", "--data-dir", t.TempDir())
 	o.want(1, "has no partition 7", "transaction", "find-hanging", "orders", "-p", "7")
-	o.want(1, "would tear it", "transaction", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "2")
+	o.want(1, "would break its atomicity", "transaction", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "2")
 	o.want(1, "the oldest starts at 2", "transaction", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "0")
 	o.want(1, "nothing is open (CompleteCommit)", "transaction", "abort", "done")
 	o.want(1, "there is no such transactional id", "transaction", "abort", "typo")
@@ -255,7 +255,7 @@ func TestHiddenTransactionIsNotTakenForHanging(t *testing.T) {
 	operator{T: t}.await("transactions: 1 open", "doctor", "--data-dir", s.dir+"/data")
 	s.want(0, "", "", "acl allow --user anna --transactional-id * --operation describe @admin")
 	s.want(0, "no hanging transaction", "", "transaction find-hanging @anna")
-	s.want(1, "would tear it.*--client-config", "", byHand)
+	s.want(1, "would break its atomicity.*--client-config", "", byHand)
 	s.want(1, "transaction billing: .*acl allow", "", "transaction abort billing @anna")
 	s.want(0, "aborted transaction billing", "", "transaction abort billing @admin")
 }
