@@ -15,16 +15,16 @@ import (
 	"millrace/internal/escape"
 )
 
-// endpoint is a GET below /api/.
+// endpoint is a GET route under /api/, with the query parameters that it accepts.
 type endpoint struct {
 	parameters []string
 	answer     func(v *view, p *parameters) (any, error)
 }
 
-// asksMax is how many requests below /api/ are answered at a time: each may hold some MiB.
+// asksMax limits the concurrent requests under /api/, since each may hold several MiB.
 const asksMax = 8
 
-// statusError is an error with the status to answer.
+// statusError is an error with the HTTP status to respond with.
 type statusError struct {
 	status int
 	text   string
@@ -37,11 +37,11 @@ func refusef(status int, format string, values ...any) error {
 	return &statusError{status, fmt.Sprintf(format, values...)}
 }
 
-// fail answers an error in the form of all answers below /api/.
+// fail sends an error in the JSON form that all routes under /api/ use.
 func fail(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(escape.JSON(w)).Encode(map[string]string{"error": text}) // to one who is gone
+	_ = json.NewEncoder(escape.JSON(w)).Encode(map[string]string{"error": text}) // Fails only if the client has gone.
 }
 
 // read returns the handler of an endpoint with the named query parameters.
@@ -52,13 +52,13 @@ func (s *Server) read(answer func(*view, *parameters) (any, error), names ...str
 	}
 }
 
-// reply sends an answer, or what is wrong.
+// reply sends body or, if err is set, the error.
 func reply(w http.ResponseWriter, body []byte, err error) {
 	var refused *statusError
 	switch {
 	case err == nil:
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = escape.JSON(w).Write(body) // to one who is gone
+		_, _ = escape.JSON(w).Write(body) // Fails only if the client has gone.
 	case errors.As(err, &refused):
 		if refused.status == http.StatusTooManyRequests {
 			w.Header().Set("Retry-After", "1")
@@ -69,13 +69,13 @@ func reply(w http.ResponseWriter, body []byte, err error) {
 	}
 }
 
-// place takes one of the places for those who are answered at a time, until free is called.
+// place acquires one of the asksMax request slots and returns the current view. The caller must call free to release the slot.
 func (s *Server) place() (v *view, free func(), err error) {
 	select {
 	case s.asks <- struct{}{}:
 		free = func() { <-s.asks }
 	default:
-		return nil, nil, refusef(http.StatusTooManyRequests, "%d requests are being answered: ask again", asksMax)
+		return nil, nil, refusef(http.StatusTooManyRequests, "%d requests are already in progress: try again", asksMax)
 	}
 	v, err = s.shown()
 	if err != nil {
@@ -85,6 +85,7 @@ func (s *Server) place() (v *view, free func(), err error) {
 	return v, free, nil
 }
 
+// shown returns the view, or a 503 error while the broker is not ready.
 func (s *Server) shown() (*view, error) {
 	if v := s.view.Load(); v != nil {
 		return v, nil
@@ -92,7 +93,7 @@ func (s *Server) shown() (*view, error) {
 	return nil, refusef(http.StatusServiceUnavailable, "the broker is not ready: %v", s.options.Ready())
 }
 
-// answerAPI makes a whole answer. It holds a place only for that and not while a slow reader takes it.
+// answerAPI builds a complete response. It holds a request slot only for that, not while a slow client reads it.
 func (s *Server) answerAPI(e *endpoint, r *request) ([]byte, error) {
 	v, free, err := s.place()
 	if err != nil {
@@ -113,15 +114,15 @@ func (s *Server) answerAPI(e *endpoint, r *request) ([]byte, error) {
 	return json.Marshal(answer)
 }
 
-// parse reads the query, in which each parameter may stand once.
+// parse parses the query. Each of the endpoint's parameters may appear at most once.
 func (e *endpoint) parse(r *request) (*parameters, error) {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return nil, refusef(http.StatusBadRequest, "the query cannot be read: %v", err)
+		return nil, refusef(http.StatusBadRequest, "cannot parse the query: %v", err)
 	}
 	for name, given := range values {
 		if !slices.Contains(e.parameters, name) || len(given) > 1 {
-			return nil, refusef(http.StatusBadRequest, "parameter %q: each of %q may stand once", name, e.parameters)
+			return nil, refusef(http.StatusBadRequest, "parameter %q: only %q are allowed, each at most once", name, e.parameters)
 		}
 		if !utf8.ValidString(given[0]) {
 			return nil, refusef(http.StatusBadRequest, "parameter %q is not UTF-8", name)
@@ -130,11 +131,11 @@ func (e *endpoint) parse(r *request) (*parameters, error) {
 	return &parameters{caller: r.caller, values: values, ctx: r.Context()}, nil
 }
 
-// parameters reads the query of one request. The first fault stays.
+// parameters reads the query of one request, and keeps the first error in fault.
 type parameters struct {
 	caller
 	values url.Values
-	ctx    context.Context // ends when nobody waits for the answer any more
+	ctx    context.Context // Cancelled when the client goes away.
 	fault  error
 }
 
@@ -142,7 +143,7 @@ func (p *parameters) has(name string) bool { return p.values.Has(name) }
 
 func (p *parameters) text(name string) string { return p.values.Get(name) }
 
-// number returns a whole number within bounds, the fallback where none is given or it is not one.
+// number returns an integer parameter in [low, high]. It returns fallback if the parameter is missing or invalid.
 func (p *parameters) number(name string, fallback, low, high int64) int64 {
 	if !p.has(name) {
 		return fallback
@@ -157,7 +158,7 @@ func (p *parameters) number(name string, fallback, low, high int64) int64 {
 	return fallback
 }
 
-// choice returns one of the words, the first where none is given or it is not one.
+// choice returns a parameter that must be one of words. It returns the first word if the parameter is missing or invalid.
 func (p *parameters) choice(name string, words ...string) string {
 	if !p.has(name) {
 		return words[0]
@@ -171,20 +172,20 @@ func (p *parameters) choice(name string, words ...string) string {
 	return words[0]
 }
 
-// Bounds of a list: its rows, and the bytes that clients chose of what is in them.
+// A list is limited in its number of rows, and in the total bytes of the client-chosen names in them.
 const (
 	listMax      = 1000
 	listBytesMax = 1 << 20
 )
 
-// List is a part of something long.
+// List is the first part of a list that may be long.
 type List[T any] struct {
-	Total   int `json:"total"`   // of all
-	Matches int `json:"matches"` // of them, after the filter
-	Rows    []T `json:"rows"`    // of these, as many as the limits allow
+	Total   int `json:"total"`   // The number of rows before filtering.
+	Matches int `json:"matches"` // The number of rows that match the filter.
+	Rows    []T `json:"rows"`    // As many matching rows as the limits allow.
 }
 
-// listed filters by a part of the name, orders and cuts. compare puts the first of the list first.
+// listed keeps the rows whose name contains the parameter filter, sorts them with compare, and truncates them to the limits.
 func listed[T any](p *parameters, rows []T, name func(*T) string, compare func(a, b *T) int) List[T] {
 	l := List[T]{Total: len(rows), Rows: []T{}}
 	limit, part := p.number("limit", 100, 1, listMax), p.text("filter")

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// Ages of what a board has seen. Looking costs with the number of partitions and groups, so nobody looks unless asked,
-// and those who ask at once share a look.
+// These constants control how long a board's rows are reused. Collecting rows costs time in proportion to the number of
+// partitions and groups, so it happens only on request, and concurrent requests share one collection.
 const (
-	boardFresh = time.Second      // so old an answer is given once more, and older where a look takes long
-	boardShare = 20               // a look takes at most one part in so many of the time
-	boardOld   = 30 * time.Second // beyond it a rate would say little
+	boardFresh = time.Second      // Rows are reused for this long, or longer if collecting is slow.
+	boardShare = 20               // Collecting takes at most 1/boardShare of the time.
+	boardOld   = 30 * time.Second // Older rows are not used to compute rates.
 )
 
-// board keeps the last look at something that changes, so that the next one knows rates. The zero value is ready.
+// board caches the latest snapshot of some changing rows, so that the next snapshot can compute rates. The zero value is ready
+// for use.
 type board[T any] struct {
-	remote bool // a look may wait for other nodes, which costs nothing
+	remote bool // Collecting may wait for other nodes, which does not count as cost.
 
 	mu   sync.Mutex
 	at   time.Time
@@ -24,8 +25,8 @@ type board[T any] struct {
 	rows []T
 }
 
-// look returns rows of about now, which must not be changed. take makes them; before are the rows before and since how
-// many seconds passed, none and 0 where there is nothing to compare with.
+// look returns recent rows, which the caller must not modify. If the cached rows are too old it calls take with the previous
+// rows and their age in seconds, or with nil and 0 if there are none to compare with.
 func (b *board[T]) look(take func(before []T, since float64) []T) []T {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -46,7 +47,7 @@ func (b *board[T]) look(take func(before []T, since float64) []T) []T {
 	return b.rows
 }
 
-// rate is how much a second, nil where that is not known yet.
+// rate returns the increase per second from before to now. Rates are pointers because nil means not yet known.
 func rate(now, before int64, since float64) *float64 {
 	r := float64(max(now-before, 0)) / since
 	return &r

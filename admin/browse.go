@@ -19,33 +19,34 @@ import (
 	"millrace/meta/cluster"
 )
 
-// A look at the records of a whole topic merges its partitions by timestamp. It keeps no state: the cursor has the position in
-// each partition. Each node merges the partitions that it leads (merge.go), and the node that was asked merges those runs.
+// Browsing the records of a whole topic merges its partitions by timestamp. The server keeps no state: the cursor holds the
+// position in each partition. Each node merges the partitions that it leads (merge.go), and the node that received the request
+// merges those runs.
 
 const (
 	browsePath = "/api/topic/records"
-	// cursorBytesMax is room in the query for the positions of listMax partitions.
+	// cursorBytesMax is the extra query length allowed for a cursor with the positions of listMax partitions.
 	cursorBytesMax = 10 << 10
-	// unplaced is the position of a partition in which no look has begun.
+	// unplaced is the position of a partition that has not been read yet.
 	unplaced = -1
 )
 
 // browseQuery asks a node for the next records of some partitions.
 type browseQuery struct {
 	Topic  model.TopicID
-	Newest bool // backwards
+	Newest bool // Read backwards, newest first.
 	Search string
 	Limit  int
-	// Positions are the next offset to read, or backwards the offset behind it. An unplaced partition begins at Time or
-	// Offset, or else with its first record in the order.
+	// Positions holds, by partition, the next offset to read; backwards, the offset after it. An unplaced partition starts at
+	// Time or Offset, or else at its first record in the query's order.
 	Positions    map[int32]int64
 	Time, Offset *int64
 }
 
-// before reports whether a timestamp comes strictly earlier in the order.
+// before reports whether timestamp a comes strictly before b in the query's order.
 func (q *browseQuery) before(a, b int64) bool { return a != b && a > b == q.Newest }
 
-// positionOf returns the position from which a record is read next.
+// positionOf returns the position at which r would be the next record read.
 func (q *browseQuery) positionOf(r *record) int64 {
 	if q.Newest {
 		return r.Offset + 1
@@ -56,8 +57,8 @@ func (q *browseQuery) positionOf(r *record) int64 {
 // run is a node's answer to a browseQuery.
 type run struct {
 	Records            []record
-	Positions          map[int32]int64 // behind Records
-	Frontier           *int64          // the timestamp at which it stopped; nil if nothing is left
+	Positions          map[int32]int64 // The positions after Records.
+	Frontier           *int64          // The timestamp at which the node stopped; nil if nothing is left.
 	Scanned, Undecoded int64
 	Remaining          int64
 	Failed             map[int32]string
@@ -73,13 +74,14 @@ type browseAnswer struct {
 	Cursor         string            `json:"cursor"`
 	End            bool              `json:"end"`
 	Scanned        int64             `json:"scanned"`
-	Undecoded      int64             `json:"undecoded"` // of Scanned: searched as raw bytes only
-	Remaining      int64             `json:"remaining"` // offsets behind the cursor
+	Undecoded      int64             `json:"undecoded"` // Scanned records that were searched as raw bytes only.
+	Remaining      int64             `json:"remaining"` // Offsets left after the cursor.
 	Unavailable    []unreadPartition `json:"unavailable"`
-	PartitionsLeft int               `json:"partitions_left"` // beyond listMax
+	PartitionsLeft int               `json:"partitions_left"` // Partitions left out because of listMax.
 }
 
-// partitionsOf reads the parameter partitions, N or FIRST-LAST, as a half-open range. Without it, that is the first listMax.
+// partitionsOf parses the parameter partitions, N or FIRST-LAST, into a half-open range. The default is the first listMax
+// partitions; left counts the rest.
 func partitionsOf(p *parameters, t *cluster.Topic) (from, to int32, left int, err error) {
 	if !p.has("partitions") {
 		n := min(len(t.Partitions), listMax)
@@ -92,7 +94,8 @@ func partitionsOf(p *parameters, t *cluster.Topic) (from, to int32, left int, er
 	first, err1 := strconv.Atoi(a)
 	last, err2 := strconv.Atoi(b)
 	if err1 != nil || err2 != nil || last < first || last-first >= listMax {
-		return 0, 0, 0, refusef(http.StatusBadRequest, "partitions=%q is neither a number nor FIRST-LAST of at most %d", p.text("partitions"), listMax)
+		return 0, 0, 0, refusef(http.StatusBadRequest,
+			"partitions=%q is neither a number nor a range FIRST-LAST of at most %d partitions", p.text("partitions"), listMax)
 	}
 	if last >= len(t.Partitions) {
 		return 0, 0, 0, refusef(http.StatusNotFound, "topic %q has the partitions 0 to %d, not %d", t.Name, len(t.Partitions)-1, last)
@@ -113,7 +116,7 @@ func (v *view) browse(p *parameters) (any, error) {
 	q := browseQuery{Topic: t.ID, Newest: order == "newest", Search: p.text("search"), Limit: int(p.number("limit", 50, 1, recordsMax))}
 	switch {
 	case p.has("time") && p.has("offset"), order == "tail" && (p.has("time") || p.has("offset")):
-		return nil, refusef(http.StatusBadRequest, "offset, time and order=tail are three places to begin at: give one")
+		return nil, refusef(http.StatusBadRequest, "offset, time and order=tail each set the starting point: give one")
 	case p.has("time"):
 		q.Time = new(p.number("time", 0, 0, math.MaxInt64-1))
 	case p.has("offset"):
@@ -121,7 +124,7 @@ func (v *view) browse(p *parameters) (any, error) {
 	case order == "tail":
 		q.Offset = new(int64(math.MaxInt64))
 	}
-	// A cursor fits one topic, order and first partition.
+	// The cursor begins with a stamp, so that it is valid for only one topic, order and first partition.
 	stamp := binary.BigEndian.AppendUint32(append(slices.Clone(t.ID[:4]), order[0]), uint32(from))
 	q.Positions, err = parseCursor(p.text("cursor"), stamp, from, to)
 	if err != nil || p.fault != nil {
@@ -147,12 +150,13 @@ func parseCursor(text string, stamp []byte, from, to int32) (map[int32]int64, er
 		positions[i], raw, ok = position, raw[max(n, 0):], ok && position >= unplaced
 	}
 	if text != "" && (err != nil || !ok || len(raw) > 0) {
-		return nil, refusef(http.StatusBadRequest, "the cursor is not one of this topic, order and partitions: begin again without it")
+		return nil, refusef(http.StatusBadRequest, "the cursor does not match this topic, order and partitions: start again without it")
 	}
 	return positions, nil
 }
 
-// runs asks the leaders, and for a partition whose leader fails the replica that is furthest.
+// runs queries the leaders of the partitions [from, to). If a leader fails, it queries the replica with the highest high
+// watermark.
 func (v *view) runs(ctx context.Context, t *cluster.Topic, q browseQuery, from, to int32) []*run {
 	sources := map[int32]int32{}
 	for i := from; i < to; i++ {
@@ -214,7 +218,8 @@ func (v *view) askSource(ctx context.Context, source int32, q browseQuery, into 
 	return json.Unmarshal(body, into)
 }
 
-// join merges runs as far as none of them may have stopped short of an earlier record, and moves the positions there.
+// join merges the runs up to the point where one of them might still have an earlier record, and advances the positions to that
+// point.
 func (q *browseQuery) join(runs []*run) *browseAnswer {
 	out := &browseAnswer{Records: []record{}, Unavailable: []unreadPartition{}}
 	for shown := 0; len(out.Records) < q.Limit && shown <= answerBytesMax; {
@@ -225,7 +230,7 @@ func (q *browseQuery) join(runs []*run) *browseAnswer {
 		out.Records, shown, r.Records = append(out.Records, r.Records[0]), shown+r.Records[0].size(), r.Records[1:]
 	}
 	for _, r := range runs {
-		for _, unshown := range slices.Backward(r.Records) { // the next look finds them again
+		for _, unshown := range slices.Backward(r.Records) { // rewind, so that the next request finds them again
 			back := q.positionOf(&unshown)
 			r.Remaining += max(back-r.Positions[unshown.Partition], r.Positions[unshown.Partition]-back)
 			r.Positions[unshown.Partition] = back
@@ -251,12 +256,13 @@ func (r *run) head() (timestamp int64, isRecord, more bool) {
 	return 0, false, false
 }
 
-// stream is one input of a merge. Its head is its next record or, where it has none at hand, the time up to which it has looked.
+// stream is one input of a merge. Its head is its next record or, if it has none buffered, the timestamp up to which it has
+// read.
 type stream interface {
 	head() (timestamp int64, isRecord, more bool)
 }
 
-// first returns the stream whose head comes first, or the zero value if all have ended. Of equal heads a record wins.
+// first returns the stream whose head comes first, or the zero value if all have ended. On a tie, a record wins.
 func first[S stream](q *browseQuery, streams []S) (best S) {
 	var earliest int64
 	var found, bestIsRecord bool

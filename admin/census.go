@@ -33,7 +33,7 @@ func conditionOf(p *cluster.Partition, minISR int) string {
 	return ""
 }
 
-// conditionCounts count partitions. Those at or under min ISR are also under-replicated.
+// conditionCounts counts partitions by condition. Those at or under min ISR also count as under-replicated.
 type conditionCounts struct {
 	Offline         int `json:"offline"`
 	UnderMinISR     int `json:"under_min_isr"`
@@ -57,7 +57,7 @@ func oneIf(condition bool) int {
 	return 0
 }
 
-// census counts the partitions of the whole cluster from the image alone.
+// census holds partition counts for the whole cluster, computed from the image alone.
 type census struct {
 	all                       conditionCounts
 	troubled                  []troubledTopic // the first listMax by name
@@ -95,14 +95,14 @@ func takeCensus(image *cluster.Image) *census {
 	return c
 }
 
-// lagTotals has, by follower, the sum of the records that it lacks and its longest delay.
+// lagTotals holds, by follower, the total number of records that it lacks and its longest lag in time.
 type lagTotals map[int32]followerLag
 
 func (t lagTotals) add(l followerLag) {
 	t[l.NodeID] = followerLag{l.NodeID, t[l.NodeID].Records + l.Records, max(t[l.NodeID].Seconds, l.Seconds)}
 }
 
-// ledLags covers the partitions that this node leads.
+// ledLags returns the followers' lag over the partitions that this node leads.
 func ledLags(n *node.Node) lagTotals {
 	totals := lagTotals{}
 	for t := range n.Image().Topics {

@@ -14,8 +14,8 @@ import (
 	"millrace/internal/escape"
 )
 
-// change is what a POST to a path below /api/ asks for, where millrace.admin.write allows it: a request of the Kafka
-// protocol, made of a JSON object and answered by the broker as if a client had sent it.
+// change converts the JSON body of a POST under /api/ into a Kafka request, which the broker then handles as if a client had
+// sent it. Changes require millrace.admin.write.
 type change func(v *view, body []byte) (kmsg.Request, error)
 
 const (
@@ -23,27 +23,29 @@ const (
 	changeTimeout  = 30_000 // milliseconds
 )
 
-// wanted reads the object of a change.
+// wanted decodes the JSON body of a change, and refuses unknown fields.
 func wanted[T any](body []byte) (wish T, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&wish); err != nil {
-		return wish, refusef(http.StatusBadRequest, "the object cannot be read: %v", err)
+		return wish, refusef(http.StatusBadRequest, "cannot parse the JSON body: %v", err)
 	}
 	return wish, nil
 }
 
-// readJSON reads a body. It must be declared as JSON, which a form on another site cannot do.
+// readJSON reads a request body. The body must be declared as JSON, which a form on another site cannot do.
 func readJSON(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
 		return nil, refusef(http.StatusUnsupportedMediaType, "send a JSON object as application/json")
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)) // the login may have used up the first one
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)) // The login may have used up the first deadline.
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, changeBytesMax))
 	if err != nil {
-		return nil, refusef(http.StatusBadRequest, "the object cannot be read: %v", err)
+		return nil, refusef(http.StatusBadRequest, "cannot read the request body: %v", err)
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // or who waits for the answer is taken for gone; tests' writers have none
+	// Clear the deadline, or a client that waits for the response would be treated as gone. Test writers do not support
+	// deadlines.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	return body, nil
 }
 
@@ -78,7 +80,7 @@ func (s *Server) carryOut(act func(*view, *request) (any, error), r *request) ([
 	return json.Marshal(answer)
 }
 
-// refusal is the first error of a response.
+// refusal returns the first error in a response, or nil.
 func refusal(response kmsg.Response) error {
 	var code int16
 	var message *string
@@ -180,8 +182,8 @@ func deleteTopic(_ *view, body []byte) (kmsg.Request, error) {
 	return req, err
 }
 
-// deleteRecords asks for the deletion of what lies before an offset, in one partition or, where none is named, in all.
-// -1 is the end of each.
+// deleteRecords builds a request that deletes the records before an offset, in one partition or, if none is named, in all. The
+// offset -1 means the end of each partition.
 func deleteRecords(v *view, body []byte) (kmsg.Request, error) {
 	wish, err := wanted[struct {
 		Name      string `json:"name"`

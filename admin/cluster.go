@@ -32,18 +32,20 @@ type nodeRow struct {
 	Report      *nodeReport `json:"report"` // nil if it is fenced or did not respond
 }
 
-// nodeReport is what only the node itself knows.
+// nodeReport holds the facts that only the node itself knows.
 type nodeReport struct {
 	Version     string    `json:"version"`
 	Started     time.Time `json:"started"`
 	Health      string    `json:"health"`
 	Connections int64     `json:"connections"`
-	FreeBytes   int64     `json:"free_bytes"` // of its fullest data directory; -1: unknown
+	FreeBytes   int64     `json:"free_bytes"` // On its fullest data directory; -1 if unknown.
 	Followers   lagTotals `json:"followers"`
 }
 
 func (v *view) ownReport(struct{}) *nodeReport {
-	r := &nodeReport{Version: v.Version, Started: v.Started, Connections: v.Net.ConnectionsOpen.Load(), FreeBytes: -1, Followers: ledLags(v.Node)}
+	r := &nodeReport{
+		Version: v.Version, Started: v.Started, Connections: v.Net.ConnectionsOpen.Load(), FreeBytes: -1, Followers: ledLags(v.Node),
+	}
 	if err := v.Healthy(); err != nil {
 		r.Health = err.Error()
 	}

@@ -49,7 +49,7 @@ const lagText = (kit, l) => kit.whole(l.lag) + (l.lag_seconds >= 1 ? ` (${kit.se
 const aside = (label, ids) => ids ? ` (${label} ${ids.join(", ")})` : "";
 
 /**
- * What needs attention, one line each.
+ * Returns a line for each problem that needs attention.
  * @param {Cluster} cluster
  */
 export function clusterFaults(cluster) {
@@ -70,11 +70,13 @@ export function partitionColumns(kit, topic) {
   const figure = (title, text) => ({ title, number: true, text: (p) => p.source < 0 ? unknown : text(p) });
   return [
     { title: "Partition", text: (p) => String(p.partition), link: (p) => kit.go("records", { topic, partition: p.partition }) },
-    { title: "State", text: (p) => p.damaged ? "damaged" : p.leader >= 0 && p.source !== p.leader ? "leader unavailable" : p.condition || "served" },
+    { title: "State", text: (p) => p.damaged ? "damaged" :
+      p.leader >= 0 && p.source !== p.leader ? "leader unavailable" : p.condition || "healthy" },
     { title: "Leader", text: (p) => `${p.leader < 0 ? "none" : p.leader}, epoch ${p.leader_epoch}` },
     { title: "Replicas", text: (p) => p.replicas.join(", ") + aside("adding", p.adding) + aside("removing", p.removing) },
     { title: "In sync", text: (p) => (p.isr.join(", ") || "none") + aside("eligible", p.elr) },
-    { title: "Lag", text: (p) => p.followers ? p.followers.filter((f) => f.lag).map((f) => `node ${f.node_id}: ${lagText(kit, f)}`).join("; ") || "0" : unknown },
+    { title: "Lag", text: (p) => !p.followers ? unknown :
+      p.followers.filter((f) => f.lag).map((f) => `node ${f.node_id}: ${lagText(kit, f)}`).join("; ") || "0" },
     figure("Start", (p) => kit.whole(p.log_start_offset)),
     figure("Last stable", (p) => kit.whole(p.last_stable_offset)),
     figure("End", (p) => kit.whole(p.high_watermark)),
@@ -109,11 +111,12 @@ export function clusterView(kit) {
   const tiles = h("dl", { class: "tiles" }, ...conditions.map(([, title], i) => h("div", {}, h("dt", {}, title), counts[i])));
   return {
     title: "Cluster",
-    elements: [raft, faults, h("h2", {}, "Nodes"), nodes.element, h("h2", {}, "Partitions"), tiles, h("h2", {}, "Affected topics"), topics.element],
+    elements: [raft, faults, h("h2", {}, "Nodes"), nodes.element, h("h2", {}, "Partitions"), tiles,
+      h("h2", {}, "Affected topics"), topics.element],
     async update() {
       const c = await kit.ask("cluster");
       kit.setText(raft, `Raft leader: ${c.raft_leader < 0 ? "none" : "node " + c.raft_leader}, term ${c.raft_term}.` +
-        (c.disconnected ? " Leaders and in-sync replicas are the last that this node knew." : ""));
+        (c.disconnected ? " Leaders and in-sync replicas are as this node last knew them." : ""));
       const lines = [...clusterFaults(c), ...c.nodes.flatMap((n) => n.report?.health ? [`Node ${n.node_id}: ${n.report.health}`] : [])];
       faults.replaceChildren(...lines.map((line) => h("p", { class: "bad" }, kit.visible(line))));
       conditions.forEach(([key], i) => kit.setText(counts[i], kit.whole(c.partitions[key])));

@@ -22,7 +22,8 @@ func Cluster(n *node.Node) prometheus.Collector {
 		}
 		return fenced
 	}))
-	c.gauge("cluster_brokers_unprotected", "Brokers that lack logins or ACLs which another broker enforces, or still let anonymous clients be super users.",
+	c.gauge("cluster_brokers_unprotected",
+		"Brokers that lack logins or ACLs which another broker enforces, or still let anonymous clients be super users.",
 		function(func() int64 { return int64(len(n.Unprotected())) }))
 	c.gauge("cluster_lease", "1 while this node is in contact with a controller. Otherwise its view of the cluster may be stale.",
 		function(func() int64 { return int64(oneIf(!n.Clustered() || n.Control.Leased())) }))
@@ -33,9 +34,12 @@ func (c *collector) partitions(n *node.Node) {
 	gauges := map[*prometheus.Desc]func(*census) int{}
 	gauge := func(name, help string, read func(*census) int) { gauges[c.describe(name, help)] = read }
 	gauge("cluster_partitions_offline", "Partitions without a leader.", func(s *census) int { return s.all.Offline })
-	gauge("cluster_partitions_under_replicated", "Partitions with a leader and a replica missing from the ISR.", func(s *census) int { return s.all.UnderReplicated })
-	gauge("cluster_partitions_at_min_isr", "Under-replicated partitions with exactly min.insync.replicas in sync.", func(s *census) int { return s.all.AtMinISR })
-	gauge("cluster_partitions_under_min_isr", "Under-replicated partitions that refuse acks=all.", func(s *census) int { return s.all.UnderMinISR })
+	gauge("cluster_partitions_under_replicated", "Partitions with a leader and a replica missing from the ISR.",
+		func(s *census) int { return s.all.UnderReplicated })
+	gauge("cluster_partitions_at_min_isr", "Under-replicated partitions with exactly min.insync.replicas in sync.",
+		func(s *census) int { return s.all.AtMinISR })
+	gauge("cluster_partitions_under_min_isr", "Under-replicated partitions that refuse acks=all.",
+		func(s *census) int { return s.all.UnderMinISR })
 	gauge("cluster_partitions_reassigning", "Partitions that are being reassigned.", func(s *census) int { return s.all.Reassigning })
 	gauge("replication_leaders", "Partitions that this node leads.", func(s *census) int { return s.leaders[n.ID] })
 	gauge("replication_replicas", "Replicas on this node.", func(s *census) int { return s.replicas[n.ID] })
@@ -55,12 +59,14 @@ func (c *collector) replication(n *node.Node) {
 	}
 	c.counter("replication_sent_bytes_total", "Bytes sent to followers.", &m.SentBytes)
 	c.counter("replication_received_bytes_total", "Bytes received from leaders.", &m.ReceivedBytes)
-	c.counter("replication_isr_shrinks_total", "Times that the ISR of a partition led here shrank.", &m.ISRShrinks)
-	c.counter("replication_isr_expands_total", "Times that the ISR of a partition led here grew.", &m.ISRExpands)
-	c.counter("replication_truncations_total", "Times that a replica here was truncated to match its leader.", &m.Truncations)
-	c.counter("replication_resets_total", "Times that a replica here was emptied to be copied again.", &m.Resets)
-	records := c.describe("replication_lag_records", "Records that a broker lacks, summed over the partitions led here.", "replica")
-	seconds := c.describe("replication_lag_seconds", "Longest time since a broker was caught up in a partition led here.", "replica")
+	c.counter("replication_isr_shrinks_total", "ISR shrinks in partitions that this node leads.", &m.ISRShrinks)
+	c.counter("replication_isr_expands_total", "ISR expansions in partitions that this node leads.", &m.ISRExpands)
+	c.counter("replication_truncations_total", "Truncations of a local replica to match its leader.", &m.Truncations)
+	c.counter("replication_resets_total", "Times a local replica was emptied to be copied again from its leader.", &m.Resets)
+	records := c.describe("replication_lag_records",
+		"Records that a follower lacks, summed over the partitions that this node leads.", "replica")
+	seconds := c.describe("replication_lag_seconds",
+		"Longest time since a follower was caught up in a partition that this node leads.", "replica")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		for id, lag := range ledLags(n) {
 			out <- prometheus.MustNewConstMetric(records, prometheus.GaugeValue, float64(lag.Records), strconv.Itoa(int(id)))
@@ -83,8 +89,8 @@ func (c *collector) raft(n *node.Node) {
 	c.gauge("meta_leader_id", "Node id of the Raft leader; -1 if none is known.", function(func() int64 { return int64(raftLeader(n)) }))
 	c.gauge("meta_voters", "Raft members that vote.", members(true))
 	c.gauge("meta_learners", "Raft members that do not vote.", members(false))
-	c.gauge("meta_commit_index", "Index of the last entry known to be committed.", &m.Commit)
-	c.counter("meta_leader_changes_total", "Raft leaders seen.", &m.LeaderChanges)
+	c.gauge("meta_commit_index", "Index of the last Raft entry known to be committed.", &m.Commit)
+	c.counter("meta_leader_changes_total", "Changes of the Raft leader that this node has seen.", &m.LeaderChanges)
 	c.counter("meta_proposals_forwarded_total", "Proposals sent to the Raft leader.", &m.Forwarded)
 	c.counter("meta_messages_sent_total", "Raft messages sent.", &m.MessagesSent)
 	c.counter("meta_messages_dropped_total", "Raft messages dropped because a member's queue was full.", &m.MessagesDropped)

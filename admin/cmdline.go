@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// settingValue matches NAME=VALUE where the name has a dot, as that of every secret setting has.
+// settingValue matches NAME=VALUE if the name contains a dot, as the name of every secret setting does.
 var settingValue = regexp.MustCompile(`(?s)(\.[^=]*=).*`)
 
-// serveCmdline is pprof.Cmdline without secrets. It hides the values of all such settings, since a misspelled or
-// overridden one may be a secret too, and the token wherever an embedding program takes it.
+// serveCmdline is pprof.Cmdline without secrets. It hides the values of all settings, since a misspelled or overridden one may
+// be a secret too. It also hides the admin token wherever it appears, since an embedding program may take it as an argument.
 func (o *Options) serveCmdline(w http.ResponseWriter, _ *http.Request) {
 	args := make([]string, len(os.Args))
 	for i, arg := range os.Args {

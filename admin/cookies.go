@@ -12,10 +12,10 @@ import (
 
 const (
 	cookieLifetime    = 12 * time.Hour
-	cookiesPerUserMax = 32 // a further login ends that user's oldest, and nobody else's
+	cookiesPerUserMax = 32 // A further login evicts that user's oldest cookie.
 )
 
-// cookies are the browser logins of this node. The zero value is ready.
+// cookies holds the browser logins of this node. The zero value is ready for use.
 type cookies struct {
 	mu     sync.Mutex
 	logins map[[sha256.Size]byte]cookieLogin // by hash, so that neither timing nor a core dump reveals a cookie
@@ -52,7 +52,7 @@ func (c *cookies) add(user *cluster.User, now time.Time) (value string) {
 	return value
 }
 
-// user returns whose cookie this is, unless it has expired or the user was deleted or has a new password.
+// user returns the owner of a cookie. ok is false if the cookie has expired, or the user was deleted or has a new password.
 func (c *cookies) user(value string, current func(name string) *cluster.User, now time.Time) (name string, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,4 +1,4 @@
 // Package admin serves HTTP or HTTPS for operators: the admin page, its JSON API under /api/, Prometheus metrics, health
-// checks and profiles. Every route is a row of routes.go that names who may use it. Counters are plain numbers of the packages
-// that own them; only this package knows Prometheus.
+// checks and profiles. Every route is a row in routes.go that states who may use it. Other packages keep their metrics as plain
+// numbers; only this one depends on Prometheus.
 package admin

@@ -14,16 +14,16 @@ import (
 	"time"
 )
 
-// Bounds on what one who asks can take.
+// Limits on the resources that clients can use.
 const (
 	connectionsMax = 256
 	queryBytesMax  = 4096
 	bodyTimeout    = 5 * time.Second
-	answerTimeout  = time.Minute // of everything but profiles, which take the time that they are asked for
+	answerTimeout  = time.Minute // Does not apply to profiles, which take as long as requested.
 )
 
-// headers keep what is shown from being taken for something else, and from other sites. The page needs no more than
-// its own files; text becomes part of it only as text.
+// setHeaders sets the security headers that prevent content sniffing, framing and use by other sites. The page loads only its
+// own files, and inserts data only as text, never as HTML.
 func setHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "+
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'")
@@ -33,13 +33,13 @@ func setHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// gate stands before everything that is served and turns away what is not meant for it.
+// gate wraps all routes. It sets headers and deadlines, and refuses malformed and cross-site requests.
 func gate(o *Options, next http.Handler) http.Handler {
 	own, _, _ := net.SplitHostPort(o.Listen)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setHeaders(w.Header())
 		defer tellPanic(o.Logger, w, r)
-		if r.ContentLength != 0 { // nobody reads it; what is slow to come may not hold the connection
+		if r.ContentLength != 0 { // a slow body must not hold the connection, even if no handler reads it
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
 		}
 		switch {
@@ -51,18 +51,20 @@ func gate(o *Options, next http.Handler) http.Handler {
 			fail(w, http.StatusRequestURITooLong, "the query is longer than 4096 bytes")
 			return
 		case path.Clean(r.URL.Path) != strings.TrimSuffix(r.URL.Path, "/") && r.URL.Path != "/":
-			fail(w, http.StatusBadRequest, "the path is not in its shortest form")
+			fail(w, http.StatusBadRequest, "the path is not in canonical form")
 			return
 		case o.Token == "" && !o.Login && !hostAllowed(r.Host, own):
-			// A name that another site's owner points here would let that site's pages read what is here.
-			fail(w, http.StatusForbidden, "ask by address or as localhost: without millrace.admin.token other names are refused, since pages of other sites could use them")
+			// Prevent DNS rebinding: another site could point its own name at this address, and its pages could then read the
+			// API.
+			fail(w, http.StatusForbidden, "use an IP address or localhost: "+
+				"without millrace.admin.token other host names are refused, since pages of other sites could use them")
 			return
 		case r.URL.Path != "/" && foreign(r.Header.Get("Sec-Fetch-Site")):
-			fail(w, http.StatusForbidden, "asked by a page of another site")
+			fail(w, http.StatusForbidden, "requests from pages of another site are refused")
 			return
 		}
 		if !strings.HasPrefix(r.URL.Path, "/debug/pprof/") {
-			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // tests' writers have none
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // test writers do not support deadlines
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -75,7 +77,7 @@ func (o *Options) takesPost(path string) bool {
 	return o.Write && strings.HasPrefix(path, "/api/")
 }
 
-// tellPanic logs a fault of this program, which costs only the request that met it.
+// tellPanic recovers from a panic in a handler and logs it, so that only that request fails.
 func tellPanic(log *slog.Logger, w http.ResponseWriter, r *http.Request) {
 	fault := recover()
 	if fault == nil {
@@ -84,11 +86,12 @@ func tellPanic(log *slog.Logger, w http.ResponseWriter, r *http.Request) {
 	if fault == http.ErrAbortHandler {
 		panic(fault)
 	}
-	log.Error("admin request failed", "path", r.URL.Path, "query", r.URL.RawQuery, "fault", fmt.Sprint(fault), "stack", string(debug.Stack()))
-	fail(w, http.StatusInternalServerError, "the broker failed to answer, and its log says where")
+	log.Error("admin request failed", "path", r.URL.Path, "query", r.URL.RawQuery,
+		"fault", fmt.Sprint(fault), "stack", string(debug.Stack()))
+	fail(w, http.StatusInternalServerError, "internal error; see the broker's log")
 }
 
-// hostAllowed tells whether a Host header is an address, localhost or the name that the endpoint listens on.
+// hostAllowed reports whether a Host header is an IP address, localhost or the name that the endpoint listens on.
 func hostAllowed(host, own string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -98,10 +101,10 @@ func hostAllowed(host, own string) bool {
 	return err == nil || strings.EqualFold(host, "localhost") || own != "" && strings.EqualFold(host, own)
 }
 
-// foreign tells whether a browser says that another site's page asks.
+// foreign reports whether the header Sec-Fetch-Site marks a request as coming from another site's page.
 func foreign(site string) bool { return site == "cross-site" || site == "same-site" }
 
-// bounded is a listener that accepts no more connections than it has places.
+// bounded is a listener that limits its open connections to the capacity of places.
 type bounded struct {
 	net.Listener
 	places    chan struct{}
@@ -109,11 +112,11 @@ type bounded struct {
 	stopping  context.Context
 }
 
-// roomPause is how long a new connection waits for a place before idle ones have to give way.
+// roomPause is how long a new connection waits for a slot before idle connections are closed.
 const roomPause = 100 * time.Millisecond
 
-// Accept waits for a place and a connection. What others keep open without asking must not keep out who looks whether
-// the broker works.
+// Accept waits for a free slot and a connection. It closes idle connections if need be, so that they cannot lock out health
+// checks.
 func (l *bounded) Accept() (net.Conn, error) {
 	for placed := false; !placed; {
 		select {
@@ -130,7 +133,8 @@ func (l *bounded) Accept() (net.Conn, error) {
 		<-l.places
 		return nil, err
 	}
-	// At a stop, end of input ends silent connections, half-sent requests and running profiles; responses still go out.
+	// At shutdown, closing the read side ends idle connections, half-sent requests and running profiles. Responses are still
+	// sent.
 	unwatch := context.AfterFunc(l.stopping, func() { _ = c.(*net.TCPConn).CloseRead() })
 	return &placed{Conn: c, free: sync.OnceFunc(func() { unwatch(); <-l.places })}, nil
 }
@@ -140,7 +144,7 @@ type placed struct {
 	free func()
 }
 
-// Close closes the connection and gives its place free.
+// Close closes the connection and releases its slot.
 func (c *placed) Close() error {
 	defer c.free()
 	return c.Conn.Close()

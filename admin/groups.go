@@ -14,19 +14,19 @@ import (
 	"millrace/kafka/group"
 )
 
-// GroupRow is a group in /api/groups. Rates are nil where they are not known yet.
+// GroupRow is a group in /api/groups. Rates are nil until they are known.
 type GroupRow struct {
 	ID       string   `json:"id"`
 	Type     string   `json:"type"`
 	State    string   `json:"state"`
 	Members  int      `json:"members"`
-	Offsets  int      `json:"offsets"` // committed, of partitions whose end is known
-	Lag      int64    `json:"lag"`     // records, of all of them
+	Offsets  int      `json:"offsets"` // Committed offsets in partitions whose end is known.
+	Lag      int64    `json:"lag"`     // In records, summed over those partitions.
 	ReadRate *float64 `json:"records_committed_per_second"`
-	LagRate  *float64 `json:"lag_growth_per_second"` // below zero: it catches up
+	LagRate  *float64 `json:"lag_growth_per_second"` // Negative while the group catches up.
 
 	committed int64
-	queues    []queueRow // of a share group
+	queues    []queueRow // Set for share groups.
 }
 
 func (v *view) groupRows() []GroupRow {
@@ -74,7 +74,9 @@ func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
 			g.Offsets, g.Lag, _ = sumQueues(seen)
 			g.queues, g.ReadRate, g.LagRate = seen, nil, nil
 		}
-		v.Kafka.Groups().GroupStore().EachOffset(groupID(g), func(topic model.TopicID, _ int32, _ int64) { affected = affected || hidden[topic] })
+		v.Kafka.Groups().GroupStore().EachOffset(groupID(g), func(topic model.TopicID, _ int32, _ int64) {
+			affected = affected || hidden[topic]
+		})
 		if affected {
 			lags := v.visibleLags(c, groupID(g))
 			g.Offsets, g.Lag, g.ReadRate, g.LagRate = len(lags), 0, nil, nil
@@ -110,7 +112,7 @@ type groupMember struct {
 	ClientID   string          `json:"client_id"`
 	Host       string          `json:"host"`
 	Assigned   []groupAssigned `json:"assigned"`
-	// Of a member of a streams group. Tasks are named as in Kafka Streams: SUBTOPOLOGY_PARTITION.
+	// These are set for members of streams groups. Tasks are named as in Kafka Streams: SUBTOPOLOGY_PARTITION.
 	ProcessID string   `json:"process_id,omitempty"`
 	Active    []string `json:"active_tasks,omitempty"`
 	Standby   []string `json:"standby_tasks,omitempty"`
@@ -133,10 +135,10 @@ type groupDetail struct {
 	Denied      []string      `json:"denied,omitempty"`
 	Status      string        `json:"status,omitempty"` // why a streams group is NotReady
 	MemberList  []groupMember `json:"member_list"`
-	MembersLeft int           `json:"members_left"` // not in the list, since there are too many
+	MembersLeft int           `json:"members_left"` // Members omitted from the list by its limits.
 	OffsetList  []groupOffset `json:"offset_list"`
-	QueueList   []queueRow    `json:"queue_list,omitempty"` // of a share group, in place of offsets
-	OffsetsLeft int           `json:"offsets_left"`         // not in the list, since there are too many
+	QueueList   []queueRow    `json:"queue_list,omitempty"` // For share groups, instead of OffsetList.
+	OffsetsLeft int           `json:"offsets_left"`         // Offsets omitted from the list by its limits.
 }
 
 func (v *view) group(p *parameters) (any, error) {
@@ -182,7 +184,7 @@ func (v *view) group(p *parameters) (any, error) {
 	return out, nil
 }
 
-// sizeOf returns about how many bytes a member takes.
+// sizeOf estimates the size of a member in the response, in bytes.
 func sizeOf(m *group.Member) int {
 	n := len(m.ID) + len(m.InstanceID) + len(m.ClientID) + len(m.Host) + len(m.Process)
 	for _, t := range slices.Concat(m.Active, m.Standby) {
@@ -195,7 +197,10 @@ func sizeOf(m *group.Member) int {
 }
 
 func memberOf(m *group.Member) groupMember {
-	row := groupMember{ID: escape.ID(m.ID), InstanceID: escape.ID(m.InstanceID), ClientID: escape.ID(m.ClientID), Host: m.Host, Assigned: []groupAssigned{}}
+	row := groupMember{
+		ID: escape.ID(m.ID), InstanceID: escape.ID(m.InstanceID), ClientID: escape.ID(m.ClientID),
+		Host: m.Host, Assigned: []groupAssigned{},
+	}
 	for _, a := range m.Assigned {
 		row.Assigned = append(row.Assigned, groupAssigned{escape.ID(a.Topic), a.Partitions})
 	}
@@ -212,7 +217,7 @@ func taskNames(list []group.Tasks) (names []string) {
 	return names
 }
 
-// ClientRow is a client id in /api/clients. Rates are nil where they are not known yet.
+// ClientRow is a client id in /api/clients. Rates are nil until they are known.
 type ClientRow struct {
 	ID           string   `json:"id"`
 	Address      string   `json:"address"`
@@ -233,7 +238,10 @@ func (v *view) clients(p *parameters) (any, error) {
 		}
 		var rows []ClientRow
 		for _, c := range v.Clients.List() {
-			row := ClientRow{ID: escape.ID(c.ID), Address: c.Address, Connections: c.Connections, Requests: c.Requests, Produced: c.ProducedBytes, Fetched: c.FetchedBytes}
+			row := ClientRow{
+				ID: escape.ID(c.ID), Address: c.Address, Connections: c.Connections,
+				Requests: c.Requests, Produced: c.ProducedBytes, Fetched: c.FetchedBytes,
+			}
 			if o := old[row.ID]; o != nil {
 				row.RequestRate, row.ProducedRate, row.FetchedRate =
 					rate(row.Requests, o.Requests, since), rate(row.Produced, o.Produced, since), rate(row.Fetched, o.Fetched, since)
@@ -254,7 +262,7 @@ func (v *view) clients(p *parameters) (any, error) {
 	}), nil
 }
 
-// sum adds two rates that are known or unknown together.
+// sum adds two rates, which must be both known or both nil.
 func sum(a, b *float64) *float64 {
 	if a == nil {
 		return nil

@@ -10,13 +10,13 @@ import (
 	"millrace/perf/proc"
 )
 
-// The charts reach back so far, in steps so long.
+// The charts show the last historyPoints samples, taken every historyStep.
 const (
 	historyStep   = 2 * time.Second
 	historyPoints = 600
 )
 
-// columns name the figures of a point; -1 there is one that is not known. Rates are over the step that ends at time.
+// columns names the values of a point, in which -1 means unknown. Rates cover the step that ends at the point's time.
 var columns = [...]string{
 	"time", // Unix milliseconds
 	"produced_bytes_per_second", "fetched_bytes_per_second", "records_in_per_second", "records_out_per_second",
@@ -26,13 +26,13 @@ var columns = [...]string{
 
 type point [len(columns)]float64
 
-// history is a ring of points.
+// history holds the latest historyPoints points.
 type history struct {
 	mu     sync.Mutex
 	points []point // oldest first
 }
 
-// totals are what points are the differences of.
+// totals is a sample of the counters. A point is computed from two successive samples.
 type totals struct {
 	at                           time.Time
 	produced, fetched, recordsIn int64
@@ -58,7 +58,7 @@ func (v *view) totals(self *proc.Process) totals {
 		t.produceBelow = append(t.produceBelow, produce.Below[i].Load())
 	}
 	if self != nil {
-		usage, _ := self.Usage() // what cannot be read stays 0
+		usage, _ := self.Usage() // Values that cannot be read stay 0.
 		memory, _ := self.Memory()
 		t.cpu, t.own, t.mapped = usage.CPU, memory.Own, memory.MappedFile
 	}
@@ -67,7 +67,7 @@ func (v *view) totals(self *proc.Process) totals {
 
 // record adds a point each step until stop is closed.
 func (v *view) record(stop <-chan struct{}) {
-	self, _ := proc.Open(os.Getpid()) // without /proc there are no figures of it
+	self, _ := proc.Open(os.Getpid()) // Without /proc, the process's CPU and memory are not reported.
 	tick := time.NewTicker(historyStep)
 	defer tick.Stop()
 	before := v.totals(self)
@@ -96,14 +96,15 @@ func pointOf(before, now *totals) point {
 	}
 	return point{
 		float64(now.at.UnixMilli()),
-		per(before.produced, now.produced), per(before.fetched, now.fetched), per(before.recordsIn, now.recordsIn), per(before.recordsOut, now.recordsOut),
+		per(before.produced, now.produced), per(before.fetched, now.fetched),
+		per(before.recordsIn, now.recordsIn), per(before.recordsOut, now.recordsOut),
 		per(before.requests, now.requests), quantile(below, 0.5), quantile(below, 0.99), sync,
 		(now.cpu - before.cpu).Seconds() / seconds, float64(now.own), float64(now.mapped), float64(now.connections),
 	}
 }
 
-// quantile estimates one from a histogram of kafka.RequestMetrics in seconds: within its bucket values are taken to lie
-// evenly. -1 where there are none.
+// quantile estimates the quantile q, in seconds, from the buckets of a kafka.RequestMetrics histogram. It interpolates linearly
+// within a bucket, and returns -1 if the histogram is empty.
 func quantile(below []int64, q float64) float64 {
 	var count int64
 	for _, n := range below {
@@ -145,7 +146,7 @@ func (h *history) after(ms int64) [][]float64 {
 	return list
 }
 
-// History is what /api/history answers: rows of figures, oldest first, in the order of the columns. -1 is not known.
+// History is the response of /api/history. Rows are oldest first, with their values in the order of Columns. -1 means unknown.
 type History struct {
 	Columns []string    `json:"columns"`
 	Rows    [][]float64 `json:"rows"`

@@ -8,13 +8,15 @@ import (
 	"millrace/node/datadir"
 )
 
-// Limits exports what the figures beside them may reach, and how much room there is on disk.
+// Limits exports the configured limits that other metrics can be compared with, and the disk space of each data directory.
 func Limits(settings *config.Broker, disks func() []datadir.Disk) prometheus.Collector {
 	c := &collector{}
-	c.gauge("net_inflight_limit_bytes", "Limit of bytes of requests being received or answered.", function(func() int64 { return settings.QueuedRequestBytesMax }))
-	c.gauge("kafka_fetch_sessions_limit", "Limit of incremental fetch sessions.", function(func() int64 { return int64(settings.FetchSessionSlots) }))
+	c.gauge("net_inflight_limit_bytes", "Limit of bytes of requests being received or answered.",
+		function(func() int64 { return settings.QueuedRequestBytesMax }))
+	c.gauge("kafka_fetch_sessions_limit", "Limit of incremental fetch sessions.",
+		function(func() int64 { return int64(settings.FetchSessionSlots) }))
 	size := c.describe("disk_size_bytes", "Size of the file system of a data directory.", "directory")
-	free := c.describe("disk_free_bytes", "What is free of it for the broker.", "directory")
+	free := c.describe("disk_free_bytes", "Space available to the broker on the file system of a data directory.", "directory")
 	cordoned := c.describe("disk_cordoned", "1 when a data directory gets no new partitions (cordoned.log.dirs).", "directory")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		for _, d := range disks() {

@@ -25,7 +25,7 @@ func originOf(r *http.Request) auth.Origin {
 	return auth.OriginOf("HTTP", r.RemoteAddr)
 }
 
-// hasToken reports whether a request bears millrace.admin.token, and audits any other token.
+// hasToken reports whether a request carries millrace.admin.token. It writes any other bearer token's use to the audit log.
 func (s *Server) hasToken(r *http.Request) bool {
 	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
@@ -55,11 +55,12 @@ func (s *Server) identify(w http.ResponseWriter, r *http.Request) (caller, error
 		}
 	}
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
-		return caller{}, loginRefusal(w, r, errors.New("log in as a user of the cluster (curl -u USER) or by client certificate; millrace.admin.token opens only /metrics"))
+		return caller{}, loginRefusal(w, r, errors.New("log in as a user of the cluster (curl -u USER) or by client certificate; "+
+			"millrace.admin.token grants access only to /metrics"))
 	}
 	if acceptedEarly(r) {
 		w.Header().Set("Connection", "close")
-		return caller{}, refusef(http.StatusServiceUnavailable, "this connection was opened while the broker started: try again")
+		return caller{}, refusef(http.StatusServiceUnavailable, "this connection was opened while the broker was starting: try again")
 	}
 	session, err := v.Access.LoginCertificate(originOf(r), r.TLS.PeerCertificates[0])
 	return caller{session, "certificate"}, loginRefusal(w, r, err)
@@ -79,7 +80,7 @@ func loginRefusal(w http.ResponseWriter, r *http.Request, err error) error {
 	return refusef(http.StatusUnauthorized, "%v", err)
 }
 
-// cookieName differs between nodes, because browsers share cookies between the ports of a host.
+// cookieName returns a name that differs between nodes, because browsers share cookies between the ports of a host.
 func (v *view) cookieName() string {
 	return fmt.Sprintf("millrace-%.4x-%d", v.Image().ClusterID, v.ID)
 }

@@ -12,29 +12,29 @@ import (
 	"millrace/node/tier"
 )
 
-// windowBytesMax is where a step backwards is given up for a shorter one: logs are read forwards, and the records of a window
-// can be far larger than those after it suggested.
+// windowBytesMax is the size at which a backward step is abandoned and retried with fewer records. Logs can only be read
+// forwards, and the records in a window can be far larger than the later ones from which its length was estimated.
 const windowBytesMax = 8 * readBytes
 
 // merge is one node's work on a browseQuery.
 type merge struct {
 	*sieve
-	request  context.Context // outlasts that of the sieve, which bounds decoding
+	request  context.Context // Outlives the sieve's context, which limits only decoding.
 	q        *browseQuery
 	reader   partition.Reader
 	deadline time.Time
 }
 
-// track is the progress of a merge in one partition. It reads in steps that double, so that a partition which has little to
-// contribute costs little.
+// track is the progress of a merge in one partition. It doubles its step with each read, so that a partition which contributes
+// few records costs little.
 type track struct {
 	partition int32
-	log       tier.Log // without a shard if it is not served here
-	at, end   int64    // positions: how far it has read, and where the log ends in the order of the query
-	step      int64    // records
+	log       tier.Log // Its Shard is nil if this node does not serve the partition.
+	at, end   int64    // The current position, and the end of the log in the query's direction.
+	step      int64    // The number of records to read next.
 	matches   []record
 	frontier  int64 // the timestamp of the last record read
-	placed    bool  // frontier is known
+	placed    bool  // Whether frontier is known.
 }
 
 func (t *track) head() (timestamp int64, isRecord, more bool) {
@@ -44,8 +44,8 @@ func (t *track) head() (timestamp int64, isRecord, more bool) {
 	return t.frontier, false, t.at != t.end
 }
 
-// ownRun merges this node's replicas until it has enough records or has used up the bounds of a search. A first record of each
-// partition is read regardless, since the order is unknown without it.
+// ownRun merges this node's replicas until it has enough records or reaches the limits of a search. It always reads the first
+// record of each partition, since it needs them to determine the order.
 func (v *view) ownRun(ctx context.Context, q browseQuery) run {
 	decoding, cancel := withDecodeTimeout(ctx)
 	defer cancel()
@@ -95,7 +95,7 @@ func (m *merge) spent() bool {
 	return m.read >= searchBytesMax || m.ctx.Err() != nil || time.Now().After(m.deadline)
 }
 
-// begin places a track within its log, and reads up to its first record.
+// begin sets a track's position within its log, and reads until it has found a first record.
 func (m *merge) begin(t *track) (err error) {
 	if t.log.Shard == nil {
 		return errors.New("it is not served by its leader")
@@ -108,7 +108,8 @@ func (m *merge) begin(t *track) (err error) {
 			return err
 		}
 	}
-	// A position beyond the high watermark stays: this replica may not know yet what another has shown.
+	// Keep a position beyond the high watermark: another replica may have served records that this one does not yet know to be
+	// committed.
 	t.at = max(t.at, state.LogStart)
 	t.end = max(t.at, state.HighWatermark)
 	if m.q.Newest {
@@ -120,7 +121,7 @@ func (m *merge) begin(t *track) (err error) {
 	return err
 }
 
-// startIn returns the first position in a partition. Backwards, Time and Offset are the last to be included.
+// startIn returns the starting position in a partition. When reading backwards, Time and Offset are inclusive upper bounds.
 func (q *browseQuery) startIn(ctx context.Context, log tier.Log, state engine.State) (int64, error) {
 	var behind int64
 	if q.Newest {
@@ -142,10 +143,10 @@ type window struct {
 	*merge
 	partition      int32
 	matches        []record
-	dropped        bool // backwards: matches beyond the limit were let go
+	dropped        bool // Backwards only: older matches were dropped because of the limit.
 	count, bytes   int64
 	oldest, newest int64 // timestamps of the first and the last record
-	countMax       int64 // forwards
+	countMax       int64 // Forwards only: the number of records to read.
 	interrupted    bool
 }
 
@@ -171,7 +172,7 @@ func (w *window) Visit(r *partition.Record) bool {
 	return !w.interrupted
 }
 
-// advance takes one step in a track that has no matches at hand.
+// advance reads the next window of a track that has no buffered matches.
 func (m *merge) advance(t *track) error {
 	from, to := t.at, t.end
 	if m.q.Newest {

@@ -18,7 +18,7 @@ import (
 // MirrorStatus is the response of /api/mirror.
 type MirrorStatus struct {
 	mirror.Status
-	// LocalClusterID and LocalBroker lead a client to the copy.
+	// LocalClusterID and LocalBroker tell a client how to reach this cluster, which holds the copy.
 	LocalClusterID string `json:"local_cluster_id"`
 	LocalBroker    string `json:"local_broker"`
 }
@@ -38,7 +38,8 @@ func startMirror(v *view, r *request) (any, error) {
 	if err != nil {
 		return nil, refusef(http.StatusConflict, "%v", err)
 	}
-	authorOf(r).session(v.Access).AuditChange("StartMirror", acl.Cluster, acl.ClusterName, fmt.Sprintf("%.1000s", strings.Join(wish.Addresses, ",")))
+	addresses := fmt.Sprintf("%.1000s", strings.Join(wish.Addresses, ","))
+	authorOf(r).session(v.Access).AuditChange("StartMirror", acl.Cluster, acl.ClusterName, addresses)
 	return started, nil
 }
 
@@ -48,16 +49,18 @@ func promoteMirror(v *view, r *request) (any, error) {
 		return nil, err
 	}
 	promotion, err := v.Mirror.Promote(r.Context(), wish)
-	if !wish.DryRun { // one that fails may have fenced the source
-		authorOf(r).session(v.Access).AuditChange("PromoteMirror", acl.Cluster, acl.ClusterName,
-			fmt.Sprintf("all=%t fence=%t force=%t done=%t %.1000s", wish.All, wish.Fence, wish.Force, err == nil, strings.Join(wish.Topics, ",")))
+	if !wish.DryRun { // audit failures too, since they may have fenced the source
+		detail := fmt.Sprintf("all=%t fence=%t force=%t done=%t %.1000s",
+			wish.All, wish.Fence, wish.Force, err == nil, strings.Join(wish.Topics, ","))
+		authorOf(r).session(v.Access).AuditChange("PromoteMirror", acl.Cluster, acl.ClusterName, detail)
 	}
 	status := http.StatusConflict
 	if errors.As(err, new(*mirror.CatchingUpError)) {
 		status = http.StatusTooEarly
 	}
 	if err != nil && len(promotion.Undo) > 0 {
-		return nil, refusef(status, "%v\nThe source stays fenced. To let its producers write again:\n  %s", err, strings.Join(promotion.Undo, "\n  "))
+		return nil, refusef(status,
+			"%v\nThe source stays fenced. To let its producers write again:\n  %s", err, strings.Join(promotion.Undo, "\n  "))
 	}
 	if err != nil {
 		return nil, refusef(status, "%v", err)
@@ -79,17 +82,21 @@ func acknowledgeMirror(v *view, r *request) (any, error) {
 	return acknowledged, nil
 }
 
-// Mirror exports this node's part in the mirror, and what the cluster state has of it.
+// Mirror exports this node's mirroring progress, and the mirror's state as the cluster records it.
 func Mirror(s *mirror.Service) prometheus.Collector {
 	c := &collector{}
 	fetched := c.describe("mirror_fetched_bytes_total", "Bytes of batches that this node has fetched from the mirror's source.")
-	lag := c.describe("mirror_lag_records", "Offsets that the source had beyond the high watermark, summed over the partitions led here.", "topic")
-	behind := c.describe("mirror_behind_seconds", "Longest time since a mirror partition led here had all that the source had.")
-	held := c.describe("mirror_held_partitions", "Mirror partitions led here that cannot be copied at present.")
-	synced := c.describe("mirror_sync_age_seconds", "On the controller, the time since topics, configs, offsets, ACLs and quotas were last copied.")
+	lag := c.describe("mirror_lag_records",
+		"Offsets by which the source is ahead of the high watermark, summed over the partitions that this node leads.", "topic")
+	behind := c.describe("mirror_behind_seconds", "Longest time since a mirror partition led by this node was caught up with the source.")
+	held := c.describe("mirror_held_partitions", "Mirror partitions led by this node that cannot be copied at present.")
+	synced := c.describe("mirror_sync_age_seconds",
+		"On the controller, the time since topics, configs, offsets, ACLs and quotas were last copied.")
 	topics := c.describe("mirror_topics", "Topics of the cluster by state: following, stopped, sealed or promoted.", "state")
-	missed := c.describe("mirror_missed_records", "Offsets of mirror topics that the source deleted before they were copied, unless acknowledged.")
-	strays := c.describe("mirror_stray_records", "Offsets that only the source has of the topics promoted within the last day, unless acknowledged.")
+	missed := c.describe("mirror_missed_records",
+		"Offsets of mirror topics that the source deleted before they were copied, unless acknowledged.")
+	strays := c.describe("mirror_stray_records",
+		"Offsets that exist only on the source, in topics promoted within the last day, unless acknowledged.")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		m := s.Metrics()
 		out <- prometheus.MustNewConstMetric(fetched, prometheus.CounterValue, float64(m.FetchedBytes))

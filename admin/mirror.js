@@ -35,8 +35,9 @@ function summary(kit, s) {
   const source = `cluster ${s.cluster_id} at ${s.addresses.join(", ")}`;
   if (s.state === "none") return "There is no mirror. millrace mirror start HOST:PORT copies another cluster into this one.";
   if (s.state === "ended") return `The mirror of ${source} has ended.`;
-  const left = !s.lag ? "" : s.seconds_left === null ? ", which does not shrink" : `, about ${span(s.seconds_left)} left`;
-  const progress = s.partitions_unknown ? `the lag of ${kit.whole(s.partitions_unknown)} partitions is not known` : `${percent(s)} copied, lag ${kit.whole(s.lag)}${left}`;
+  const left = !s.lag ? "" : s.seconds_left === null ? ", not shrinking" : `, about ${span(s.seconds_left)} left`;
+  const progress = s.partitions_unknown ? `the lag of ${kit.whole(s.partitions_unknown)} partitions is not known` :
+    `${percent(s)} copied, lag ${kit.whole(s.lag)}${left}`;
   return `Mirror of ${source}: ${progress}; ${(s.bytes_per_second / 1e6).toFixed(1)} MB/s; offsets of ${kit.whole(s.groups)} groups.`;
 }
 
@@ -54,8 +55,10 @@ export function mirrorView(kit) {
       faults.replaceChildren(...paragraphs(state.faults.map(line), "bad"));
       kit.setText(about, kit.visible(summary(kit, state)));
       topics.update([...state.topics].sort((a, b) => b.lag - a.lag).slice(0, shownMax), "");
-      kit.setText(left, state.topics.length > shownMax ? `The ${shownMax} with the most lag of ${kit.whole(state.topics.length)} topics` : "");
-      notes.replaceChildren(...paragraphs([...state.skipped.map((n) => `Topic ${n.topic} is not mirrored: ${n.text}`), ...state.notes.map(line),
+      kit.setText(left, state.topics.length > shownMax ?
+        `Showing the ${shownMax} of ${kit.whole(state.topics.length)} topics with the most lag` : "");
+      notes.replaceChildren(...paragraphs([...state.skipped.map((n) => `Topic ${n.topic} is not mirrored: ${n.text}`),
+        ...state.notes.map(line),
         ...state.undo.map((command) => `To lift a fence on the source: ${command}`)], "soft"));
     },
   };

@@ -15,11 +15,11 @@ const (
 	queryMQTTTotals   = "admin.mqtt.totals"
 	queryMQTTSessions = "admin.mqtt.sessions"
 
-	mqttListTimeout  = 3 * time.Second // a search may pass over every offline session
-	mqttTextBytesMax = 256             // of a client id or filter; the protocol allows 64 KiB
+	mqttListTimeout  = 3 * time.Second // A search may scan every offline session.
+	mqttTextBytesMax = 256             // For a client id or filter; the protocol allows 64 KiB.
 )
 
-// MQTTState is the response of /api/mqtt, for the whole cluster. Rates are nil where they are not known yet.
+// MQTTState is the response of /api/mqtt, for the whole cluster. Rates are nil until they are known.
 type MQTTState struct {
 	Clients         int64 `json:"clients"`
 	Sessions        int64 `json:"sessions"`
@@ -34,7 +34,7 @@ type MQTTState struct {
 	OfflineQueued        int64 `json:"offline_queued"`
 	OfflineLag           int64 `json:"offline_lag"`
 	OfflineLagMax        int64 `json:"offline_lag_max"`
-	OfflineOvertaken     int64 `json:"offline_overtaken"` // sessions
+	OfflineOvertaken     int64 `json:"offline_overtaken"` // A number of sessions.
 
 	PublishedRate *float64 `json:"published_per_second"`
 	DeliveredRate *float64 `json:"delivered_per_second"`
@@ -81,7 +81,7 @@ type mqttListing struct {
 	More bool
 }
 
-// usesMQTT also holds on a node without a listener, once a client has used another node's.
+// usesMQTT reports whether this node has an MQTT listener, or a client has used MQTT on any node.
 func (v *view) usesMQTT() bool {
 	return len(v.Config.MQTT.Listeners) > 0 || v.Image().TopicByName([]byte(mqtt.SessionsTopic)) != nil
 }
@@ -102,13 +102,14 @@ func (v *view) mqttTotals(before []MQTTState, since float64) []MQTTState {
 		// Only the coordinator has these, but during a handover two nodes may.
 		t.Sessions, t.OfflineSessions = max(t.Sessions, m.Sessions), max(t.OfflineSessions, m.OfflineSessions)
 		t.SharedGroups, t.Retained = max(t.SharedGroups, m.SharedGroups), max(t.Retained, m.Retained)
-		t.OfflineSubscriptions, t.OfflineQueued = max(t.OfflineSubscriptions, m.Offline.Subscriptions), max(t.OfflineQueued, m.Offline.Queued)
+		t.OfflineSubscriptions = max(t.OfflineSubscriptions, m.Offline.Subscriptions)
+		t.OfflineQueued = max(t.OfflineQueued, m.Offline.Queued)
 		t.OfflineLag, t.OfflineLagMax = max(t.OfflineLag, m.Offline.Lag), max(t.OfflineLagMax, m.Offline.LagMax)
 		t.OfflineOvertaken = max(t.OfflineOvertaken, m.Offline.Overtaken)
 	}
 	if len(before) > 0 {
 		var published, delivered int64
-		for id, old := range before[0].nodes { // by node, or one that returns would look like a burst
+		for id, old := range before[0].nodes { // per node, so that a node that comes back does not look like a burst
 			published += max(t.nodes[id].Published-old.Published, 0)
 			delivered += max(t.nodes[id].Delivered-old.Delivered, 0)
 		}
@@ -120,7 +121,7 @@ func (v *view) mqttTotals(before []MQTTState, since float64) []MQTTState {
 // ownMQTTSessions returns nil if the event loops do not answer in time.
 func (v *view) ownMQTTSessions(q mqttQuery) *mqttListing {
 	if !q.Filters && strings.HasPrefix(q.Prefix, "$share/") {
-		return &mqttListing{} // More would tell which filters exist
+		return &mqttListing{} // More would reveal which filters exist.
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), mqttListTimeout)
 	defer cancel()
@@ -162,9 +163,10 @@ func (q mqttQuery) listing(nodeID int32, sessions []mqtt.SessionInfo, more bool)
 	return l
 }
 
-// mqtt shows filters only to those who could read them from the sessions topic: they contain the keys of records.
+// mqtt serves /api/mqtt. It shows filters only to callers who may read the sessions topic, because filters contain record keys.
 func (v *view) mqtt(p *parameters) (any, error) {
-	q := mqttQuery{p.text("prefix"), int(p.number("limit", 100, 1, listMax)), p.session.Rights().Allows(acl.Read, acl.Topic, mqtt.SessionsTopic)}
+	showFilters := p.session.Rights().Allows(acl.Read, acl.Topic, mqtt.SessionsTopic)
+	q := mqttQuery{p.text("prefix"), int(p.number("limit", 100, 1, listMax)), showFilters}
 	out := v.mqttBoard.look(v.mqttTotals)[0]
 	out.Rows, out.NodesMissing, out.FiltersHidden = []MQTTSession{}, []int32{}, !q.Filters
 	listings := surveyWithin(mqttListTimeout, v, queryMQTTSessions, v.ownMQTTSessions, q)

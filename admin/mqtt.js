@@ -55,7 +55,7 @@ export function mqttView(kit) {
       figures.forEach(([key], i) => kit.setText(values[i], state[key] === null ? "–" : kit.whole(Math.round(state[key]))));
       missing.hidden = state.nodes_missing.length === 0;
       kit.setText(missing, `Nodes that did not respond: ${state.nodes_missing.join(", ")}`);
-      kit.setText(note, "Lag is the records not yet matched against the filters. Offline sessions have their own totals." +
+      kit.setText(note, "Lag counts the records not yet matched against the filters. Offline sessions have their own totals." +
         (state.filters_hidden ? " Filters and shared groups need READ on the topic mqtt.sessions." : "") +
         (state.more ? " There are more sessions: search by client id." : ""));
       sessions.update(state.rows.map((row, key) => ({ ...row, key }))); // truncated ids need not be unique

@@ -17,7 +17,7 @@ type packingRow struct {
 	Advice string `json:"advice"`
 }
 
-// ledFootprints estimates the partitions that this node leads, by topic.
+// ledFootprints estimates the sizes of the partitions that this node leads, by topic.
 func (v *view) ledFootprints(struct{}) map[string]footprint.Size {
 	var shards []model.ShardID
 	for t := range v.Image().Topics {

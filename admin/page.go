@@ -67,5 +67,5 @@ func pageFiles() map[string]pageFile {
 
 func (f pageFile) serve(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", f.kind)
-	_, _ = w.Write(f.body) // to one who is gone
+	_, _ = w.Write(f.body) // Fails only if the client has gone.
 }

@@ -93,7 +93,7 @@ function askToken(wrong) {
   const form = h("form", { onsubmit: (e) => { e.preventDefault(); sessionStorage.setItem("token", input.value); $("main").replaceChildren(); open(); } },
     h("input", { autocomplete: "username", value: "millrace", hidden: true }), // for who keeps passwords
     h("label", {}, "The broker's millrace.admin.token", input), h("button", {}, "Open"));
-  $("main").replaceChildren(h("h1", {}, "Token"), ...(wrong ? [h("p", { class: "bad" }, "That token is not the broker's.")] : []), form);
+  $("main").replaceChildren(h("h1", {}, "Token"), ...(wrong ? [h("p", { class: "bad" }, "That is not the broker's token.")] : []), form);
   input.focus();
 }
 
@@ -167,7 +167,7 @@ function changesOf(...pairs) {
 // named is an input for the name of what is to be deleted, and what looks at it.
 function named(what, name) {
   const input = h("input", { required: true, autocomplete: "off" });
-  return [field(`Name of the ${what}, to delete it`, input), () => { if (input.value !== name && input.value !== visible(name)) throw new Refused(`This is not the name of the ${what}: ${input.value}`); }];
+  return [field(`Type the ${what}'s name to delete it`, input), () => { if (input.value !== name && input.value !== visible(name)) throw new Refused(`This is not the name of the ${what}: ${input.value}`); }];
 }
 
 // -- Charts
@@ -266,7 +266,7 @@ const groupColumns = [
   { title: "Type", text: (g) => g.type },
   { title: "Members", number: true, text: (g) => whole(g.members) },
   { title: "Lag", number: true, text: (g) => whole(g.lag), sort: "lag" },
-  { title: "Lag grows", number: true, text: (g) => perSecond(count)(g.lag_growth_per_second) },
+  { title: "Lag growth", number: true, text: (g) => perSecond(count)(g.lag_growth_per_second) },
   { title: "Committed", number: true, text: (g) => perSecond(count)(g.records_committed_per_second), sort: "rate" },
 ];
 const clientColumns = [
@@ -274,8 +274,8 @@ const clientColumns = [
   { title: "Address", text: (c) => c.address },
   { title: "Connections", number: true, text: (c) => whole(c.connections) },
   { title: "Requests", number: true, text: (c) => perSecond(count)(c.requests_per_second), sort: "requests" },
-  { title: "Produces", number: true, text: (c) => perSecond(bytes)(c.produced_bytes_per_second), sort: "rate" },
-  { title: "Fetches", number: true, text: (c) => perSecond(bytes)(c.fetched_bytes_per_second) },
+  { title: "Produced", number: true, text: (c) => perSecond(bytes)(c.produced_bytes_per_second), sort: "rate" },
+  { title: "Fetched", number: true, text: (c) => perSecond(bytes)(c.fetched_bytes_per_second) },
 ];
 
 function overviewView() {
@@ -285,17 +285,17 @@ function overviewView() {
     chart("Records", perSecond(count), [{ column: "records_in_per_second", name: "in" }, { column: "records_out_per_second", name: "out" }]),
     chart("Produce latency", seconds, [{ column: "produce_p50_seconds", name: "p50" }, { column: "produce_p99_seconds", name: "p99" }]),
     chart("CPUs busy", (n) => n.toFixed(2), [{ column: "cpus" }]),
-    chart("Memory", bytes, [{ column: "memory_bytes", name: "own" }, { column: "mapped_bytes", name: "mapped" }]),
+    chart("Memory", bytes, [{ column: "memory_bytes", name: "process" }, { column: "mapped_bytes", name: "mapped" }]),
     chart("Requests", perSecond(count), [{ column: "requests_per_second" }]),
   ];
   const disks = table("Disks", [
     { title: "Directory", text: (d) => d.directory }, { title: "Backend", text: (d) => d.backend + (d.reason ? ", " + d.reason : "") },
     { title: "Free", number: true, text: (d) => d.total_bytes < 0 ? "?" : bytes(d.free_bytes) + " of " + bytes(d.total_bytes) }, { title: "Used", meter: used },
-    { title: "State", text: (d) => d.error || (d.cordoned ? "cordoned" : "well") },
+    { title: "State", text: (d) => d.error || (d.cordoned ? "cordoned" : "healthy") },
   ], (d) => d.directory);
   const busiest = table("Busiest topics", topicColumns, (t) => t.id);
-  const bounded = table("What has a limit", [
-    { title: "What", text: (g) => g.name }, { title: "Now", number: true, text: (g) => g.bytes ? bytes(g.value) : whole(g.value) },
+  const bounded = table("Limits", [
+    { title: "Resource", text: (g) => g.name }, { title: "Now", number: true, text: (g) => g.bytes ? bytes(g.value) : whole(g.value) },
     { title: "Limit", number: true, text: (g) => g.limit === 0 ? "–" : g.bytes ? bytes(g.limit) : whole(g.limit) }, { title: "Used", meter: (g) => g.limit > 0 ? g.value / g.limit : null },
   ], (g) => g.name);
   const brokers = table("Brokers", [
@@ -303,7 +303,7 @@ function overviewView() {
     { title: "Registered", text: (b) => time(b.registered) },
   ], (b) => b.node_id);
   const tile = (name) => { const dd = h("dd"); facts.append(h("div", {}, h("dt", {}, name), dd)); return dd; };
-  const tiles = ["Topics", "Partitions", "Groups", "Connections", "Runs for"].map(tile), which = h("p", { class: "soft" });
+  const tiles = ["Topics", "Partitions", "Groups", "Connections", "Uptime"].map(tile), which = h("p", { class: "soft" });
   const now = h("section", {}, h("h2", {}, "Now"), h("div", { class: "grid" }, ...charts.map((c) => c.element)));
   const broker = h("section", {}, h("h2", {}, "Disks"), disks.element, h("h2", {}, "Limits"), bounded.element, h("h2", {}, "Brokers"), brokers.element);
   return {
@@ -340,7 +340,7 @@ function listView(name, title, columns, key, orders, forms = []) {
       async update() {
         const l = await ask(name, { sort, filter: filter.value, limit: 200 });
         changes.show(session.create_topics ? [] : ["CREATE"]);
-        setText(left, `${whole(l.rows.length)} of ${whole(l.matches)}` + (l.matches < l.total ? ` that match, ${whole(l.total)} in all` : ""));
+        setText(left, `${whole(l.rows.length)} of ${whole(l.matches)}` + (l.matches < l.total ? ` that match, ${whole(l.total)} in total` : ""));
         rows.update(l.rows);
       },
     };
@@ -355,7 +355,7 @@ function withPacking(makeView) {
     let asked = 0;
     const show = (l) => notes.replaceChildren(...l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
       h("p", { class: "soft" }, `${visible(t.name)} takes about ${percent(t.bytes, t.content_bytes)} of its content on disk. `,
-        ...(t.advice ? [`Kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of that: `, h("code", {}, visible(t.advice))] : []))));
+        ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of that: `, h("code", {}, visible(t.advice))] : []))));
     return {
       ...inner,
       elements: [...inner.elements.slice(0, 3), notes, ...inner.elements.slice(3)],
@@ -381,7 +381,7 @@ function topicChanges(name) {
   const [again, check] = named("topic", name);
   return changesOf(
     ["ALTER_CONFIGS", changeForm("Set config", [field("Config", config), field("Value", value)], () => ["topic/configs", value.value ? { name, set: { [config.value]: value.value } } : { name, delete: [config.value] }])],
-    ["ALTER", changeForm("Add partitions", [field("Partitions in all", count)], () => ["topic/partitions", { name, count: Number(count.value) }])],
+    ["ALTER", changeForm("Add partitions", [field("New partition count", count)], () => ["topic/partitions", { name, count: Number(count.value) }])],
     ["DELETE", changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], () => {
       const [text, offset] = [partition.value, before.value];
       if (!confirm(`Delete the records of ${text ? "partition " + text : "all partitions"} before ${offset ? "offset " + offset : "the end"}?`)) throw new Refused("Nothing was deleted.");
@@ -400,7 +400,7 @@ const configSources = { DYNAMIC_TOPIC_CONFIG: "this topic", DYNAMIC_BROKER_CONFI
 function topicView(given) {
   const name = given.get("name") ?? "", page = 200;
   let from = 0;
-  const sum = table("Sums", topicColumns.slice(1), () => 1), configs = table("Configs", [
+  const sum = table("Totals", topicColumns.slice(1), () => 1), configs = table("Configs", [
     { title: "Config", text: (c) => c.name }, { title: "Value", text: (c) => c.value ?? "–" },
     { title: "Source", text: (c) => (configSources[c.source] ?? c.source) + (c.setting === c.name ? "" : ": " + c.setting) },
   ], (c) => c.name);
@@ -408,13 +408,13 @@ function topicView(given) {
   const moreReaders = h("p", { class: "soft" });
   const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition), tier = tierSection(kit);
   const turn = (by) => () => { from += by; refresh(); };
-  const back = h("button", { type: "button", onclick: turn(-page) }, "Before"), on = h("button", { type: "button", onclick: turn(page) }, "Further"), created = h("p", { class: "soft" });
+  const back = h("button", { type: "button", onclick: turn(-page) }, "Previous"), on = h("button", { type: "button", onclick: turn(page) }, "Next"), created = h("p", { class: "soft" });
   const pages = h("form", { onsubmit: (e) => e.preventDefault() }, back, on), changes = topicChanges(name);
   const records = h("p", {}, h("a", { href: go("records", { topic: name }) }, "Records"));
   return {
     title: "Topic " + visible(name),
-    elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, tier.element, h("h2", {}, "Groups that read it"), readers.element, moreReaders,
-      h("h2", {}, "Configs in force"), configs.element, changes.element],
+    elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, tier.element, h("h2", {}, "Groups that read this topic"), readers.element, moreReaders,
+      h("h2", {}, "Effective configs"), configs.element, changes.element],
     async update() {
       const t = await ask("topic", { name, from, limit: page }), denied = t.denied ?? [];
       changes.show(denied);
@@ -423,7 +423,7 @@ function topicView(given) {
       sum.update([t]); rows.update(t.rows); tier.update(t.rows);
       pages.hidden = t.partitions <= page; back.disabled = from === 0; on.disabled = from + page >= t.partitions;
       const groups = await ask("topic/groups", { name });
-      readers.update(groups.rows, "No group has offsets in it.");
+      readers.update(groups.rows, "No group has offsets in this topic.");
       setText(moreReaders, groups.total > groups.rows.length ? whole(groups.total - groups.rows.length) + " more with less lag are not shown." : "");
       configs.update(denied.includes("DESCRIBE_CONFIGS") ? [] : (await ask("topic/configs", { name })).rows, "You lack DESCRIBE_CONFIGS on this topic.");
     },
@@ -431,7 +431,7 @@ function topicView(given) {
 }
 
 function groupView(given) {
-  const id = given.get("id") ?? "", sum = table("Sums", groupColumns.slice(1), () => 1);
+  const id = given.get("id") ?? "", sum = table("Totals", groupColumns.slice(1), () => 1);
   const members = table("Members", [
     { title: "Member", text: (m) => visible(m.id) }, { title: "Instance", text: (m) => visible(m.instance_id) || "–" }, { title: "Client", text: (m) => visible(m.client_id) || "–" }, { title: "Host", text: (m) => m.host },
     { title: "Partitions", text: (m) => m.assigned.map((a) => visible(a.topic) + " " + a.partitions.join(",")).join("; ") || "none" },

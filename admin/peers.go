@@ -27,7 +27,8 @@ const (
 	queryChange  rpc.Query[routedChange, relayed] = "admin.change"
 )
 
-// AnswerPeers lets the admin endpoints of other nodes ask this member, whether or not it has an endpoint itself.
+// AnswerPeers registers the queries that other nodes' admin endpoints send to this member. It is needed even if this member has
+// no endpoint.
 func AnswerPeers(source Source) {
 	v := &view{Source: source}
 	answerSurvey(v, queryNode, v.ownReport)
@@ -54,7 +55,8 @@ func AnswerPeers(source Source) {
 	})
 }
 
-// beforeAsker ends a query's wait for the object store early enough for the reason to reach the node that asked.
+// beforeAsker shortens a query's deadline, so that the reason for a timeout at the object store still reaches the node that
+// asked.
 func beforeAsker(ctx context.Context) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok {
 		return context.WithTimeout(ctx, time.Until(deadline)*4/5)
@@ -114,7 +116,7 @@ func relay(answer any, err error) (r relayed, _ error) {
 func forward[Q any](ctx context.Context, v *view, nodeID int32, name rpc.Query[Q, relayed], query Q) (json.RawMessage, error) {
 	r, err := name.Ask(ctx, v.RPC, nodeID, query)
 	if err != nil && string(name) == string(queryChange) {
-		return nil, refusef(http.StatusServiceUnavailable, "%v; the change may have been made, so look before you repeat it", err)
+		return nil, refusef(http.StatusServiceUnavailable, "%v; the change may have been made, so check before you repeat it", err)
 	}
 	if err != nil {
 		return nil, refusef(http.StatusServiceUnavailable, "%v", err)

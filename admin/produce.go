@@ -19,7 +19,7 @@ import (
 	"millrace/node/work"
 )
 
-// batchOverheadBytes is what Kafka's format adds to one record, beyond partition.RecordSize, at most.
+// batchOverheadBytes is the most that Kafka's batch format adds to one record beyond partition.RecordSize.
 const batchOverheadBytes = 52
 
 // newRecord is a record on its way to the leader of its partition.
@@ -72,7 +72,8 @@ func produce(v *view, r *request) (any, error) {
 	case assigned == nil:
 		return nil, refusef(http.StatusNotFound, "topic %q has no partition %d", t.Name, out.Shard.Partition)
 	case assigned.Leader == cluster.NoLeader:
-		return nil, refusef(http.StatusServiceUnavailable, "partition %d has no leader: start the brokers %v", out.Shard.Partition, assigned.Replicas)
+		return nil, refusef(http.StatusServiceUnavailable,
+			"partition %d has no leader: start the brokers %v", out.Shard.Partition, assigned.Replicas)
 	}
 	return v.route(r.Context(), assigned.Leader, routedChange{By: authorOf(r), Produce: &out})
 }
@@ -84,7 +85,8 @@ func textOr(text *string, raw []byte) []byte {
 	return append([]byte{}, *text...)
 }
 
-// partitionFor places a key where Kafka's Java client does.
+// partitionFor returns the chosen partition, the one that Kafka's Java client picks for the key, or a random one if there is no
+// key.
 func partitionFor(t *cluster.Topic, chosen *int32, key []byte) int32 {
 	switch {
 	case chosen != nil:
@@ -118,16 +120,18 @@ func (v *view) appendHere(ctx context.Context, by author, n *newRecord) (any, er
 	switch {
 	case err != nil:
 		session.AuditChange("Produce", acl.Topic, p.Topic.Name, fmt.Sprintf("partition %d (not confirmed)", n.Shard.Partition))
-		return nil, refusef(http.StatusServiceUnavailable, "the record was not confirmed, but may be in partition %d: look before you repeat it (%v)", n.Shard.Partition, err)
+		return nil, refusef(http.StatusServiceUnavailable,
+			"the record was not confirmed, but may be in partition %d: check before you repeat it (%v)", n.Shard.Partition, err)
 	case response.Full:
-		return nil, refusef(http.StatusServiceUnavailable, "nothing was written: the disk of partition %d is full or has failed", n.Shard.Partition)
+		return nil, refusef(http.StatusServiceUnavailable,
+			"nothing was written: the disk of partition %d is full or has failed", n.Shard.Partition)
 	}
 	session.AuditChange("Produce", acl.Topic, p.Topic.Name, fmt.Sprintf("partition %d offset %d", n.Shard.Partition, response.Offset))
 	return producedAnswer{n.Shard.Partition, response.Offset}, nil
 }
 
-// appendOnce does not retry, which without a producer id could store the record twice. For the same reason the record needs no
-// fencing by the version of the cluster state.
+// appendOnce appends a record without retries, which could store it twice because it has no producer id. Since there are no
+// retries, the record needs no fencing by the version of the cluster state either.
 func (v *view) appendOnce(ctx context.Context, id model.ShardID, r *model.Record) (partition.AppendResponse, error) {
 	type outcome struct {
 		response partition.AppendResponse
@@ -137,9 +141,13 @@ func (v *view) appendOnce(ctx context.Context, id model.ShardID, r *model.Record
 	defer cancel()
 	loop, done := work.NewSerial(), make(chan outcome, 1)
 	defer loop.Close()
-	q := partition.AppendRequest{Shard: id, Version: math.MaxUint64, Producer: partition.Producer{ID: -1}, Records: partition.AppendRecord(nil, r)}
+	q := partition.AppendRequest{
+		Shard: id, Version: math.MaxUint64, Producer: partition.Producer{ID: -1}, Records: partition.AppendRecord(nil, r),
+	}
 	loop.Post(func() {
-		partition.AppendCall.Call(v.RPC, loop, v.RPC.Leader(id), q, func(response partition.AppendResponse, err error) { done <- outcome{response, err} })
+		partition.AppendCall.Call(v.RPC, loop, v.RPC.Leader(id), q, func(response partition.AppendResponse, err error) {
+			done <- outcome{response, err}
+		})
 	})
 	select {
 	case o := <-done:

@@ -17,8 +17,8 @@ type queueRow struct {
 	Locked      int64  `json:"locked"`
 	Retrying    int64  `json:"awaiting_retry"`
 	DeadLetters int64  `json:"dead_letters_waiting"`
-	Holder      string `json:"holder"`     // of the oldest unfinished record
-	Deliveries  int16  `json:"deliveries"` // of that record
+	Holder      string `json:"holder"`     // The member that holds the oldest unfinished record.
+	Deliveries  int16  `json:"deliveries"` // The delivery count of that record.
 	Problem     string `json:"problem"`
 }
 
@@ -48,7 +48,7 @@ func (v *view) queuesOf(groups []group.Summary) map[string][]queueRow {
 	return rows
 }
 
-// sumQueues returns how many of the queues are measured, and the sums of their lags and of their start offsets.
+// sumQueues returns the number of queues whose lag is known, and the sums of their lags and of their start offsets.
 func sumQueues(queues []queueRow) (n int, lag, starts int64) {
 	for _, q := range queues {
 		if q.Lag != nil {

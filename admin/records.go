@@ -19,26 +19,26 @@ import (
 	"millrace/node/tier"
 )
 
-// Bounds of one look at records. A look that reaches one says where it ended, and the next goes on there.
+// Limits of one request for records. A request that reaches one reports where it stopped, so that the next can continue there.
 const (
 	recordsMax      = 500
-	readBytes       = 1 << 20  // of one read, and about what is taken of the log where nothing is searched
-	searchBytesMax  = 64 << 20 // of the log, for one search
+	readBytes       = 1 << 20  // Bytes per read of the log.
+	searchBytesMax  = 64 << 20 // Bytes of the log per search.
 	searchTimeMax   = 2 * time.Second
-	shownBytesMax   = 2 << 10 // of a key, value or header that is shown in a list
-	wholeBytesMax   = 4 << 20 // of one record alone
+	shownBytesMax   = 2 << 10 // Bytes of a key or value shown in a list.
+	wholeBytesMax   = 4 << 20 // Bytes shown of a record requested on its own.
 	headersShownMax = 50
-	answerBytesMax  = 2 << 20 // of records in one answer
+	answerBytesMax  = 2 << 20 // Bytes of records per response.
 )
 
-// content is a key or a value: text where it is UTF-8, base64 where it is not, neither where it is null.
+// content is a key or a value. Text is set if it is UTF-8, Base64 if it is not, and neither if it is null.
 type content struct {
-	Bytes  int     `json:"bytes"` // of all of it; -1: null
+	Bytes  int     `json:"bytes"` // The full length, or -1 for null.
 	Text   *string `json:"text,omitempty"`
 	Base64 *string `json:"base64,omitempty"`
-	Cut    bool    `json:"cut,omitempty"` // only its beginning is here
+	Cut    bool    `json:"cut,omitempty"` // Whether it is truncated.
 
-	Decoded *decoded `json:"decoded,omitempty"` // where it names a schema, and there is a registry
+	Decoded *decoded `json:"decoded,omitempty"` // Set if it names a schema and a registry is configured.
 }
 
 func contentOf(b []byte, most int) content {
@@ -47,7 +47,7 @@ func contentOf(b []byte, most int) content {
 	}
 	c := content{Bytes: len(b), Cut: len(b) > most}
 	shown := b[:min(len(b), most)]
-	// A cut may fall into a character: what is left of it does not make the text another one.
+	// Truncation may split a character. Drop the partial character rather than treat the text as binary.
 	for end := len(shown); end > 0 && end > len(shown)-utf8.UTFMax; end-- {
 		if utf8.Valid(shown[:end]) {
 			text := string(shown[:end])
@@ -79,11 +79,11 @@ type record struct {
 	Key         content        `json:"key"`
 	Value       content        `json:"value"`
 	Headers     []recordHeader `json:"headers"`
-	HeadersLeft int            `json:"headers_left,omitempty"` // not shown
+	HeadersLeft int            `json:"headers_left,omitempty"` // The number of headers omitted.
 	LeaderEpoch int32          `json:"leader_epoch"`
 	ProducerID  int64          `json:"producer_id"` // -1: none
 	Control     bool           `json:"control,omitempty"`
-	Transaction string         `json:"transaction,omitempty"` // "open", "aborted" or "committed"; of a marker "commit" or "abort"
+	Transaction string         `json:"transaction,omitempty"` // "open", "aborted" or "committed"; for a marker, "commit" or "abort".
 }
 
 type recordsAnswer struct {
@@ -92,14 +92,14 @@ type recordsAnswer struct {
 	Source        int32    `json:"source"` // the node whose replica was read
 	LogStart      int64    `json:"log_start_offset"`
 	HighWatermark int64    `json:"high_watermark"`
-	From          int64    `json:"from"`    // offset that was begun at
-	Next          int64    `json:"next"`    // offset to go on at
-	End           bool     `json:"end"`     // nothing is behind it now
-	Scanned       int64    `json:"scanned"` // records that were looked at
+	From          int64    `json:"from"`    // The offset at which reading started.
+	Next          int64    `json:"next"`    // The offset at which to continue.
+	End           bool     `json:"end"`     // Whether the high watermark was reached.
+	Scanned       int64    `json:"scanned"` // The number of records examined.
 	Records       []record `json:"records"`
 }
 
-// recordScan is one look at a partition.
+// recordScan is the state of one request for a partition's records.
 type recordScan struct {
 	*sieve
 	answer *recordsAnswer
@@ -121,7 +121,7 @@ func (s *recordScan) Visit(r *partition.Record) bool {
 	return !s.full()
 }
 
-// records reads from the leader or, if that does not respond, from the replica that is furthest.
+// records reads from the leader or, if that does not respond, from the replica with the highest high watermark.
 func (v *view) records(p *parameters) (any, error) {
 	t, err := v.topicNamed(p.text("topic"))
 	if err != nil {
@@ -133,7 +133,8 @@ func (v *view) records(p *parameters) (any, error) {
 	}
 	row := v.partitionRows(t, number, number+1)[0]
 	if row.Source == noSource {
-		return nil, refusef(http.StatusServiceUnavailable, "partition %d of topic %q is on the brokers %v, and none responds", number, t.Name, row.Replicas)
+		return nil, refusef(http.StatusServiceUnavailable,
+			"partition %d of topic %q is on the brokers %v, and none responds", number, t.Name, row.Replicas)
 	}
 	return forward(p.ctx, v, row.Source, queryRecords, p.values)
 }
@@ -162,10 +163,15 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	if err != nil || p.fault != nil {
 		return nil, err
 	}
-	out := &recordsAnswer{Topic: t.Name, Partition: int32(number), Source: v.ID, LogStart: state.LogStart, HighWatermark: state.HighWatermark, From: from, Records: []record{}}
+	out := &recordsAnswer{
+		Topic: t.Name, Partition: int32(number), Source: v.ID,
+		LogStart: state.LogStart, HighWatermark: state.HighWatermark, From: from, Records: []record{},
+	}
 	ctx, cancel := withDecodeTimeout(p.ctx)
 	defer cancel()
-	scan := &recordScan{sieve: v.newSieve(ctx, p.text("search"), most), answer: out, limit: int(limit), reader: partition.Reader{Pool: v.Pool}}
+	scan := &recordScan{
+		sieve: v.newSieve(ctx, p.text("search"), most), answer: out, limit: int(limit), reader: partition.Reader{Pool: v.Pool},
+	}
 	err = scan.fill(p.ctx, log)
 	if err == nil {
 		err = markTransactions(p.ctx, log, out.Records, out.Next)
@@ -179,13 +185,13 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	return out, nil
 }
 
-// readable returns this node's replica of a partition, or nil if it has no sound one.
+// readable returns this node's replica of a partition, or nil if it has none or that is damaged.
 func (v *view) readable(topic model.TopicID, number int32) *engine.Shard {
 	lookup := v.Lookup()
 	found, err := lookup.Partition(node.TopicRef{Session: v.Access.Internal(), ID: topic, ByID: true}, number)
 	sh := found.Shard
 	if errors.Is(err, node.ErrNotLeader) && v.Clustered() {
-		sh = v.Replica(topic, number) // what is below a follower's high watermark is committed too
+		sh = v.Replica(topic, number) // Records below a follower's high watermark are committed too.
 	}
 	if sh == nil || sh.State().Quarantined {
 		return nil
@@ -193,10 +199,10 @@ func (v *view) readable(topic model.TopicID, number int32) *engine.Shard {
 	return sh
 }
 
-// startOf returns the offset to begin at, within the log.
+// startOf returns the offset at which to start reading, clamped to the log.
 func (v *view) startOf(p *parameters, log tier.Log, state engine.State) (int64, error) {
 	if !p.has("time") {
-		// Below 0 it counts from the end.
+		// A negative offset counts from the end.
 		offset := p.number("offset", state.LogStart, math.MinInt64, math.MaxInt64)
 		if offset < 0 {
 			offset = max(state.HighWatermark+offset, 0)
@@ -204,7 +210,7 @@ func (v *view) startOf(p *parameters, log tier.Log, state engine.State) (int64, 
 		return min(max(offset, state.LogStart), state.HighWatermark), nil
 	}
 	if p.has("offset") {
-		return 0, refusef(http.StatusBadRequest, "offset and time are two places to begin at: give one")
+		return 0, refusef(http.StatusBadRequest, "offset and time both set the starting point: give one")
 	}
 	return offsetAt(p.ctx, log, state, p.number("time", 0, math.MinInt64, math.MaxInt64))
 }
@@ -218,7 +224,7 @@ func offsetAt(ctx context.Context, log tier.Log, state engine.State, unixMilli i
 	return min(max(found.Offset, state.LogStart), state.HighWatermark), nil
 }
 
-// fill takes records until one of the bounds is reached.
+// fill collects records until it reaches the high watermark or a limit.
 func (s *recordScan) fill(ctx context.Context, log tier.Log) (err error) {
 	a, deadline := s.answer, time.Now().Add(searchTimeMax)
 	for a.Next = a.From; a.Next < a.HighWatermark && !s.full() && s.ctx.Err() == nil && time.Now().Before(deadline); {
@@ -231,7 +237,7 @@ func (s *recordScan) fill(ctx context.Context, log tier.Log) (err error) {
 	return nil
 }
 
-// scanOnce visits the first records of a range that is not empty, and returns the offset behind them.
+// scanOnce visits the first records of the non-empty range [from, to), and returns the offset after them.
 func scanOnce(ctx context.Context, r *partition.Reader, log tier.Log, from, to int64, v partition.Visitor) (next int64, err error) {
 	err = log.Await(ctx, func() (err error) {
 		next, err = r.Scan(log, partition.Scan{From: from, To: to, BytesMax: readBytes, Blocking: true}, v)
@@ -246,7 +252,7 @@ func scanOnce(ctx context.Context, r *partition.Reader, log tier.Log, from, to i
 	return next, err
 }
 
-// holds tells whether a record has some bytes in its key, value or headers.
+// holds reports whether a record contains search in its key, value or headers.
 func holds(r *model.Record, search []byte) bool {
 	if bytes.Contains(r.Key, search) || bytes.Contains(r.Value, search) {
 		return true
@@ -262,7 +268,8 @@ func holds(r *model.Record, search []byte) bool {
 
 func recordOf(r *partition.Record, most int) record {
 	out := record{Offset: r.Offset, Timestamp: r.TimestampDelta, Key: contentOf(r.Key, most), Value: contentOf(r.Value, most),
-		Headers: []recordHeader{}, LeaderEpoch: r.Append.LeaderEpoch, ProducerID: r.Append.ProducerID, Control: r.Append.Kind == model.KindControl}
+		Headers: []recordHeader{}, LeaderEpoch: r.Append.LeaderEpoch, ProducerID: r.Append.ProducerID,
+		Control: r.Append.Kind == model.KindControl}
 	switch {
 	case r.Append.Flags&model.FlagTransactional == 0:
 	case !out.Control:
@@ -283,8 +290,8 @@ func recordOf(r *partition.Record, most int) record {
 
 const committed = "committed"
 
-// markTransactions marks the records of open and of aborted transactions. The open ones are read first, so that one which is
-// aborted in between is not taken for committed. The records ascend, and are below end.
+// markTransactions marks the records of open and aborted transactions. It reads the open ones first, so that one that is
+// aborted in between is not mistaken for committed. The records must be in ascending order and below end.
 func markTransactions(ctx context.Context, log tier.Log, records []record, end int64) (err error) {
 	if len(records) == 0 {
 		return nil
@@ -294,7 +301,7 @@ func markTransactions(ctx context.Context, log tier.Log, records []record, end i
 		firstOpen[o.ProducerID] = o.First
 	}
 	var aborted []model.Aborted
-	var known int64 // aborted covers the offsets below
+	var known int64 // aborted is complete for the offsets below this one.
 	for i := range records {
 		r := &records[i]
 		if r.Transaction != committed {

@@ -14,9 +14,9 @@
  */
 
 const pageSize = 50, tailSize = 500;
-const looksMax = 16; // of a search, until the user asks for more
-const rowsMax = 1000; // in the list: the earliest to arrive give way
-const colouredMax = 20000; // tokens of one JSON text
+const looksMax = 16; // Requests per search, until the user asks for more.
+const rowsMax = 1000; // Rows in the list; beyond that, the first to arrive are removed.
+const colouredMax = 20000; // Tokens of one JSON text that get syntax colours.
 
 /** @type {Record<string, string>} */
 const formats = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
@@ -29,7 +29,7 @@ export const select = ({ h }, id, options) =>
   /** @type {HTMLSelectElement} */ (h("select", { id }, ...Object.entries(options).map(([value, text]) => h("option", { value }, text))));
 
 /**
- * Makes an input fit a kind of place: a time, nothing, or else a number. Returns what reads it.
+ * Adapts an input to a kind of position: a time, none (hidden), or a number. Returns a function that reads its value.
  * @param {HTMLInputElement} at
  * @param {string} kind
  */
@@ -42,7 +42,7 @@ export function placeInput(at, kind) {
 }
 
 /**
- * Lays JSON out from its tokens, so that numbers and the order of keys stay as they are.
+ * Pretty-prints JSON from its tokens, so that numbers and the order of keys stay as they are.
  * @param {Kit} kit
  * @param {string} text
  * @returns {?(Node | string)[]} null where the text is not JSON
@@ -60,7 +60,10 @@ function layOut({ h, visible }, text) {
     else if (token === ",") plain += token + line();
     else if (token === ":") plain += ": ";
     else if (i > colouredMax) plain += visible(token);
-    else { out.push(plain, h("span", { class: tokens[i + 1] === ":" ? "key" : token[0] === '"' ? "string" : "literal" }, visible(token))); plain = ""; }
+    else {
+      out.push(plain, h("span", { class: tokens[i + 1] === ":" ? "key" : token[0] === '"' ? "string" : "literal" }, visible(token)));
+      plain = "";
+    }
   }
   return [...out, plain];
 }
@@ -68,31 +71,43 @@ function layOut({ h, visible }, text) {
 /** @type {(kit: Kit, c: Content) => HTMLElement} one line for a key or a value */
 function shortContent({ h, visible }, c) {
   if (c.bytes <= 0) return h("span", {}, h("span", { class: "null" }, c.bytes < 0 ? "null" : "empty"));
-  const text = c.decoded?.json ?? c.text, line = h("span", {}, text === undefined ? "base64 " + c.base64?.slice(0, 100) : visible(text.slice(0, 300)));
-  if (c.decoded) line.prepend(c.decoded.error ? h("b", { class: "mark aborted" }, "undecoded") : h("b", { class: "mark format" }, formats[c.decoded.format ?? ""]));
+  const text = c.decoded?.json ?? c.text;
+  const line = h("span", {}, text === undefined ? "base64 " + c.base64?.slice(0, 100) : visible(text.slice(0, 300)));
+  if (c.decoded?.error) line.prepend(h("b", { class: "mark aborted" }, "undecoded"));
+  else if (c.decoded) line.prepend(h("b", { class: "mark format" }, formats[c.decoded.format ?? ""]));
   return line;
 }
 
-/** @type {(kit: Kit, name: string, c: Content) => HTMLElement[]} all of a key or a value that is there */
+/** @type {(kit: Kit, name: string, c: Content) => HTMLElement[]} the expanded view of a key or a value */
 function wholeContent(kit, name, c) {
   const { h, visible } = kit, d = c.decoded;
   if (c.bytes < 0) return [h("h3", {}, name + ": null")];
   /** @type {(json: ?(Node | string)[], text: string) => HTMLElement} */
   const block = (json, text) => h("pre", { tabindex: "0" }, ...json ?? [visible(text)]);
   const json = c.text !== undefined && !c.cut ? layOut(kit, c.text) : null, raw = block(json, c.text ?? c.base64 ?? "");
-  const size = `${json ? "JSON, " : c.text === undefined ? "base64, " : ""}${kit.whole(c.bytes)} ${c.bytes === 1 ? "byte" : "bytes"}${c.cut ? ", cut" : ""}`;
+  const encoding = json ? "JSON, " : c.text === undefined ? "base64, " : "";
+  const size = `${encoding}${kit.whole(c.bytes)} ${c.bytes === 1 ? "byte" : "bytes"}${c.cut ? ", truncated" : ""}`;
   if (d?.json) {
-    return [h("h3", {}, `${name} (${formats[d.format ?? ""]}, schema ${d.schema_id}${d.cut ? ", cut" : ""})`), block(layOut(kit, d.json), d.json),
+    return [h("h3", {}, `${name} (${formats[d.format ?? ""]}, schema ${d.schema_id}${d.cut ? ", truncated" : ""})`),
+      block(layOut(kit, d.json), d.json),
       h("details", { class: "raw" }, h("summary", {}, `As stored (${size})`), raw)];
   }
-  return [h("h3", {}, `${name} (${size})`), ...(d ? [h("p", { class: "bad" }, visible(`Not decoded by schema ${d.schema_id}: ${d.error}`))] : []), raw];
+  const failure = d ? [h("p", { class: "bad" }, visible(`Not decoded by schema ${d.schema_id}: ${d.error}`))] : [];
+  return [h("h3", {}, `${name} (${size})`), ...failure, raw];
 }
 
-/** @type {(kit: Kit, r: Stored) => HTMLElement[]} the key and the value in a record's line, marked where read_committed consumers do not get it */
+/**
+ * Returns the key and the value for a record's row, with a mark if read_committed consumers do not get the record.
+ * @type {(kit: Kit, r: Stored) => HTMLElement[]}
+ */
 function shortRecord(kit, r) {
-  if (r.control && r.transaction) return [r.transaction + " marker", "producer " + r.producer_id].map((text) => kit.h("span", { class: "null" }, text));
+  if (r.control && r.transaction) {
+    return [r.transaction + " marker", "producer " + r.producer_id].map((text) => kit.h("span", { class: "null" }, text));
+  }
   const value = shortContent(kit, r.value);
-  if (r.transaction === "open" || r.transaction === "aborted") value.prepend(kit.h("b", { class: "mark " + r.transaction }, r.transaction === "open" ? "open transaction" : "aborted"));
+  if (r.transaction === "open" || r.transaction === "aborted") {
+    value.prepend(kit.h("b", { class: "mark " + r.transaction }, r.transaction === "open" ? "open transaction" : "aborted"));
+  }
   return [shortContent(kit, r.key), value];
 }
 
@@ -101,9 +116,11 @@ function recordElement(kit, topic, r) {
   const { h } = kit, body = h("div");
   /** @param {Stored} r */
   const fill = (r) => body.replaceChildren(...wholeContent(kit, "Key", r.key), ...wholeContent(kit, "Value", r.value),
-    ...r.headers.flatMap((e) => wholeContent(kit, "Header " + (e.key.text === undefined ? "base64 " + e.key.base64 : kit.visible(e.key.text)), e.value)),
+    ...r.headers.flatMap((e) => wholeContent(kit,
+      "Header " + (e.key.text === undefined ? "base64 " + e.key.base64 : kit.visible(e.key.text)), e.value)),
     h("p", { class: "soft" }, `Leader epoch ${r.leader_epoch}` + (r.producer_id >= 0 ? `, producer ${r.producer_id}` : "") +
-      (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") + (r.headers_left ? `, ${r.headers_left} more headers` : "")));
+      (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") +
+        (r.headers_left ? `, ${r.headers_left} more headers` : "")));
   async function all() {
     try {
       const [found] = (await kit.ask("records", { topic, partition: r.partition, offset: r.offset, whole: true })).records;
@@ -114,14 +131,15 @@ function recordElement(kit, topic, r) {
     if (body.firstChild) return;
     fill(r);
     if (![r.key, r.value].some((c) => c.cut || c.decoded?.cut)) return;
-    if (r.key.bytes + r.value.bytes <= 256 << 10) all(); else body.append(h("button", { type: "button", onclick: all }, "All of it"));
+    if (r.key.bytes + r.value.bytes <= 256 << 10) all(); else body.append(h("button", { type: "button", onclick: all }, "Show all"));
   }
   return h("details", { ontoggle: opened },
-    h("summary", {}, h("span", {}, String(r.partition)), h("span", {}, kit.whole(r.offset)), h("span", { class: "soft" }, kit.time(r.timestamp)), ...shortRecord(kit, r)), body);
+    h("summary", {}, h("span", {}, String(r.partition)), h("span", {}, kit.whole(r.offset)),
+      h("span", { class: "soft" }, kit.time(r.timestamp)), ...shortRecord(kit, r)), body);
 }
 
 /**
- * The rows on the page. A marker that arrives settles the open records before it.
+ * The list of records. A transaction marker that arrives updates the earlier records of its transaction.
  * @param {Kit} kit
  * @param {string} topic
  */
@@ -133,7 +151,8 @@ function recordList(kit, topic) {
   function settle(marker) {
     for (const shown of rows) {
       const r = shown.record;
-      if (r.transaction !== "open" || r.partition !== marker.partition || r.producer_id !== marker.producer_id || r.offset > marker.offset) continue;
+      const sameProducer = r.partition === marker.partition && r.producer_id === marker.producer_id;
+      if (r.transaction !== "open" || !sameProducer || r.offset > marker.offset) continue;
       r.transaction = marker.transaction === "abort" ? "aborted" : "committed";
       shown.row.replaceWith(shown.row = recordElement(kit, topic, r));
     }
@@ -154,13 +173,17 @@ function recordList(kit, topic) {
   };
 }
 
-/** @typedef {{query: Record<string, string>, look?: Look, found: number, scanned: number, undecoded: number, passed: number, busy: boolean, stopped: boolean}} Walk */
+/**
+ * @typedef {{query: Record<string, string>, look?: Look, found: number, scanned: number, undecoded: number, passed: number,
+ *   busy: boolean, stopped: boolean}} Walk
+ */
 
 /** @type {(kit: Kit, walk: Walk, look: Look) => string} */
 function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
   const left = `${whole(look.remaining)} offsets`;
-  return `${whole(found)} ${found === 1 ? "record" : "records"}` + (query.search ? ` found, ${whole(scanned)} looked at` : "") +
-    (query.order === "tail" ? (look.end ? "; waiting for more." : `; ${left} behind.`) : look.end ? "; that is all." : busy ? `; ${left} to go…` : `; ${left} are left.`) +
+  return `${whole(found)} ${found === 1 ? "record" : "records"}` + (query.search ? ` found, ${whole(scanned)} searched` : "") +
+    (query.order === "tail" ? (look.end ? "; waiting for more." : `; ${left} behind.`) :
+      look.end ? "; no more records." : busy ? `; ${left} to go…` : `; ${left} are left.`) +
     (query.search && undecoded ? ` ${whole(undecoded)} could not be decoded: the search saw only the stored bytes.` : "") +
     (look.partitions_left ? ` The last ${whole(look.partitions_left)} partitions are left out: name them under Partitions.` : "");
 }
@@ -169,9 +192,11 @@ function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
 function queryFields(kit, given) {
   const order = select(kit, "order", { newest: "newest first", oldest: "oldest first", tail: "live tail" });
   const from = select(kit, "from", { "": "the first", time: "a time", offset: "an offset" }), at = input(kit, { id: "at", min: "0" });
-  const partitions = input(kit, { id: "partition", placeholder: "all", size: "8", pattern: "\\d+(-\\d+)?", title: "N or FIRST-LAST", value: given.get("partitions") ?? given.get("partition") ?? "" });
+  const partitions = input(kit, { id: "partition", placeholder: "all", size: "8",
+    pattern: "\\d+(-\\d+)?", title: "N or FIRST-LAST", value: given.get("partitions") ?? given.get("partition") ?? "" });
   const search = input(kit, { type: "search", id: "search", value: given.get("search") ?? "" });
-  const fields = [kit.field("Order", order), kit.field("From", from), kit.field("At", at), kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search)];
+  const fields = [kit.field("Order", order), kit.field("From", from), kit.field("At", at),
+    kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search)];
   from.value = ["offset", "time"].find((kind) => given.has(kind)) ?? "";
   order.value = given.get("order") ?? (from.value ? "oldest" : "newest");
   function fit() {
@@ -182,13 +207,19 @@ function queryFields(kit, given) {
   order.onchange = from.onchange = fit;
   fit();
   at.value = from.value === "time" ? kit.time(Number(given.get("time"))).replace(" ", "T") : given.get("offset") ?? "";
-  return { fields, query: () => ({ order: order.value, partitions: partitions.value, search: search.value, ...(from.value ? { [from.value]: fit()() } : {}) }) };
+  return {
+    fields,
+    query: () => ({
+      order: order.value, partitions: partitions.value, search: search.value, ...(from.value ? { [from.value]: fit()() } : {}),
+    }),
+  };
 }
 
 /** @type {(kit: Kit, given: URLSearchParams) => object} */
 export function recordsView(kit, given) {
   const { h } = kit, topic = given.get("topic") ?? "", list = recordList(kit, topic), { fields, query } = queryFields(kit, given);
-  const told = h("span", { id: "told", role: "status" }), faults = h("p", { class: "bad", hidden: true }), progress = h("progress", { hidden: true, "aria-label": "Search" });
+  const told = h("span", { id: "told", role: "status" }), faults = h("p", { class: "bad", hidden: true });
+  const progress = h("progress", { hidden: true, "aria-label": "Search" });
   const stop = h("button", { type: "button", id: "stop", hidden: true, onclick: () => { walk.stopped = true; } }, "Stop");
   const more = h("button", { type: "button", id: "more", hidden: true, onclick: () => goOn(walk) }, "More");
   const producer = produceForm(kit, topic, () => { if (walk.query.order === "newest") begin(walk.query); });
@@ -200,11 +231,12 @@ export function recordsView(kit, given) {
     progress.hidden = tail || !w.query.search;
     stop.hidden = tail || !w.busy;
     more.hidden = tail || w.busy || !look || look.end && !look.unavailable.length;
-    kit.setText(more, w.query.search ? "Search further" : "More");
+    kit.setText(more, w.query.search ? "Continue search" : "More");
     progress.setAttribute("value", String(!look ? 0 : look.end ? 1 : w.passed / (w.passed + look.remaining)));
-    kit.setText(told, look ? describe(kit, w, look) : w.busy ? "Looking…" : "");
+    kit.setText(told, look ? describe(kit, w, look) : w.busy ? "Loading…" : "");
     faults.hidden = !look?.unavailable.length;
-    kit.setText(faults, kit.visible(look?.unavailable.slice(0, 5).map((u) => `Partition ${u.partition} is left out: ${u.reason}.`).join(" ") ?? "") +
+    const reasons = look?.unavailable.slice(0, 5).map((u) => `Partition ${u.partition} is left out: ${u.reason}.`);
+    kit.setText(faults, kit.visible(reasons?.join(" ") ?? "") +
       (look && look.unavailable.length > 5 ? ` So are ${look.unavailable.length - 5} more.` : ""));
   }
   /** @param {Walk} w */
@@ -212,14 +244,14 @@ export function recordsView(kit, given) {
     /** @type {Look} */
     const look = await kit.ask("topic/records", { topic, ...w.query, limit, cursor: w.look?.cursor });
     if (w !== walk) return;
-    // A look reads ahead, and the next reads that again: the offsets that are left tell what is done.
+    // A request reads ahead and the next one reads those records again, so measure progress by the remaining offsets.
     const passed = w.look ? Math.max(w.look.remaining - look.remaining, 0) : look.scanned;
     Object.assign(w, { look, found: w.found + look.records.length, passed: w.passed + passed, undecoded: w.undecoded + look.undecoded,
       scanned: w.scanned + (w.query.order === "tail" ? look.scanned : Math.min(passed, look.scanned)) });
     list.add(look.records, w.query.order === "tail");
     show(w);
   }
-  /** @param {Walk} w looks until a page is full, within bounds */
+  /** @param {Walk} w requests records until a page is full, at most looksMax times */
   async function goOn(w) {
     const wanted = w.found + pageSize;
     Object.assign(w, { busy: true, stopped: false });
@@ -242,9 +274,11 @@ export function recordsView(kit, given) {
   return {
     title: "Records of " + kit.visible(topic),
     elements: [h("p", {}, h("a", { href: kit.go("topic", { name: topic }) }, "Topic")), producer.element,
-      h("form", { id: "browse", onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); begin(query()); } }, ...fields, h("button", {}, "Show")),
+      h("form", { id: "browse", onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); begin(query()); } },
+        ...fields, h("button", {}, "Show")),
       h("p", { class: "progress soft" }, progress, told, stop), faults,
-      h("div", { class: "heads", "aria-hidden": "true" }, ...["Partition", "Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))), list.element, more],
+      h("div", { class: "heads", "aria-hidden": "true" },
+        ...["Partition", "Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))), list.element, more],
     start: () => begin(query()),
     async update() {
       if (walk.query.order === "tail" && !walk.busy) await step(walk);
@@ -256,7 +290,8 @@ export function recordsView(kit, given) {
 /** @type {(kit: Kit, topic: string, done: () => void) => {element: HTMLElement, offer: () => Promise<void>}} */
 function produceForm(kit, topic, done) {
   const { h, field } = kit, told = h("span", { id: "produced", class: "soft", role: "status" }), send = input(kit, {}, "button");
-  const key = input(kit, { id: "new-key", placeholder: "null" }), partition = input(kit, { id: "new-partition", type: "number", min: "0", placeholder: "by key" });
+  const key = input(kit, { id: "new-key", placeholder: "null" });
+  const partition = input(kit, { id: "new-partition", type: "number", min: "0", placeholder: "by key" });
   const value = input(kit, { id: "new-value", rows: "4" }, "textarea"), headers = input(kit, { id: "new-headers", rows: "2" }, "textarea");
   const kind = select(kit, "new-kind", { value: "text", value_base64: "base64", "": "null (tombstone)" });
   kind.onchange = () => { value.disabled = !kind.value; };
@@ -273,7 +308,8 @@ function produceForm(kit, topic, done) {
     send.disabled = true;
     kit.setText(told, "");
     try {
-      const stored = await kit.ask("records/produce", {}, { name: topic, key: key.value || null, partition: partition.value ? Number(partition.value) : null,
+      const stored = await kit.ask("records/produce", {}, { name: topic, key: key.value || null,
+        partition: partition.value ? Number(partition.value) : null,
         ...(kind.value ? { [kind.value]: value.value } : {}), headers: headers.value.split("\n").filter(Boolean).map(header) });
       kit.say("");
       kit.setText(told, `Stored in partition ${stored.partition} at offset ${kit.whole(stored.offset)}.`);
@@ -282,6 +318,12 @@ function produceForm(kit, topic, done) {
     send.disabled = false;
   }
   const element = h("details", { class: "produce", hidden: true }, h("summary", {}, "Produce a record"),
-    h("form", { id: "produce", onsubmit }, field("Key", key), field("Partition", partition), field("Value is", kind), field("Value", value), field("Headers, NAME=VALUE on each line", headers), send, told));
-  return { element, async offer() { element.hidden = !kit.mayWrite() || ((await kit.ask("topic", { name: topic, limit: 1 })).denied ?? []).includes("WRITE"); } };
+    h("form", { id: "produce", onsubmit }, field("Key", key), field("Partition", partition), field("Value format", kind),
+      field("Value", value), field("Headers, one NAME=VALUE per line", headers), send, told));
+  return {
+    element,
+    async offer() {
+      element.hidden = !kit.mayWrite() || ((await kit.ask("topic", { name: topic, limit: 1 })).denied ?? []).includes("WRITE");
+    },
+  };
 }

@@ -8,10 +8,10 @@ import (
 	"millrace/node"
 )
 
-// noSource stands for the node id where no replica responded.
+// noSource is the node id used when no replica responded.
 const noSource = -1
 
-// replicaFigures describe one node's copy of a partition.
+// replicaFigures describes one node's replica of a partition.
 type replicaFigures struct {
 	LogStart      int64         `json:"log_start_offset"`
 	HighWatermark int64         `json:"high_watermark"`
@@ -21,7 +21,7 @@ type replicaFigures struct {
 	Damaged       bool          `json:"damaged"`
 	Followers     []followerLag `json:"followers,omitempty"` // known to the leader only
 
-	Tier *node.TierReport `json:"tier,omitempty"` // likewise
+	Tier *node.TierReport `json:"tier,omitempty"` // Known to the leader only.
 }
 
 type followerLag struct {
@@ -30,8 +30,8 @@ type followerLag struct {
 	Seconds float64 `json:"lag_seconds"`
 }
 
-// followerLags is empty unless this node leads the partition. A follower that has not reported to this leader counts as
-// being at the high watermark if it is in sync, and otherwise as having nothing.
+// followerLags returns the lag of each follower, or nothing unless this node leads the partition. A follower that has not
+// reported to this leader counts as being at the high watermark if it is in sync, and as empty otherwise.
 func followerLags(n *node.Node, id model.ShardID) (lags []followerLag) {
 	if !n.Clustered() {
 		return nil
@@ -67,7 +67,10 @@ func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
 		id := model.ShardID{Topic: r.Topic, Partition: r.From + i}
 		if shard := v.Dirs.Shard(id); shard != nil {
 			s := v.Log(shard).State()
-			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LastStable, s.LogEnd, shard.Reader().Size(), s.Quarantined, followerLags(v.Node, id), v.TierReport(id)}
+			own[id.Partition] = replicaFigures{
+				LogStart: s.LogStart, HighWatermark: s.HighWatermark, LastStable: s.LastStable, LogEnd: s.LogEnd,
+				Bytes: shard.Reader().Size(), Damaged: s.Quarantined, Followers: followerLags(v.Node, id), Tier: v.TierReport(id),
+			}
 		}
 	}
 	return own
@@ -88,22 +91,25 @@ type partitionRow struct {
 	replicaFigures
 }
 
-// partitionRows describes the partitions from from to below to, each by its leader or else by the replica that is furthest.
+// partitionRows describes the partitions [from, to). The figures come from the leader or, if that does not respond, from the
+// replica with the highest high watermark.
 func (v *view) partitionRows(t *cluster.Topic, from, to int64) []partitionRow {
 	r := partitionRange{t.ID, int32(from), int32(min(to, int64(len(t.Partitions))))}
 	answers, minISR := survey(v, queryReplicas, v.ownReplicas, r), v.Image().MinISR(t)
 	rows := []partitionRow{}
 	for i := r.From; i < r.To; i++ {
 		p := &t.Partitions[i]
-		row := partitionRow{Partition: i, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...),
-			ELR: p.ELR(), Adding: p.Adding(), Removing: p.Removing(), Condition: conditionOf(p, minISR), Source: noSource}
+		row := partitionRow{
+			Partition: i, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...),
+			ELR: p.ELR(), Adding: p.Adding(), Removing: p.Removing(), Condition: conditionOf(p, minISR), Source: noSource,
+		}
 		_, row.Here = answers[v.ID][i]
 		for _, id := range slices.Concat(p.Replicas, []int32{p.Leader}) {
 			if figures, ok := answers[id][i]; ok && (id == p.Leader || figures.HighWatermark >= row.HighWatermark) {
 				row.Source, row.replicaFigures = id, figures
 			}
 		}
-		if v.Image().Level < cluster.LevelTransactions { // an older node reports none
+		if v.Image().Level < cluster.LevelTransactions { // an older node reports no last stable offset
 			row.LastStable = row.HighWatermark
 		}
 		rows = append(rows, row)

@@ -22,7 +22,7 @@ import (
 	"millrace/node/partition"
 )
 
-// A reset has two steps, so that what is committed is what was shown: a GET works the offsets out, and a POST names them.
+// A reset has two steps, so that exactly the offsets shown are committed: a GET computes them, and a POST sends them back.
 
 // previewTimeout is how long a preview waits for the leaders of its partitions.
 const previewTimeout = 15 * time.Second
@@ -34,9 +34,9 @@ var resetKinds = map[string]reset.Kind{
 
 type resetRow struct {
 	Partition int32  `json:"partition"`
-	Current   *int64 `json:"current"` // null: nothing is committed
+	Current   *int64 `json:"current"` // null if no offset is committed
 	Offset    int64  `json:"offset"`
-	Lag       int64  `json:"lag"` // from Offset on
+	Lag       int64  `json:"lag"` // The lag after the reset.
 }
 
 type resetPreview struct {
@@ -47,7 +47,7 @@ type resetPreview struct {
 	Skipped []int32 `json:"skipped"`
 }
 
-// resetTopic returns the topic of a reset, on which a commit needs READ as it does on the group.
+// resetTopic returns the topic of a reset. It requires READ on the topic, as an offset commit does.
 func (v *view) resetTopic(c caller, name string) (*cluster.Topic, error) {
 	if err := c.require(acl.Read, acl.Topic, name); err != nil {
 		return nil, err
@@ -153,7 +153,8 @@ func resetOffsets(v *view, r *request) (any, error) {
 	return v.route(r.Context(), coordinator, routedChange{By: authorOf(r), Reset: &newOffsets{wish.ID, t.Name, wish.Offsets}})
 }
 
-// commitHere commits as an admin client does, from outside the group, which the coordinator allows only while that is empty.
+// commitHere commits offsets from outside the group, as an admin client does. The coordinator allows that only while the group
+// is empty.
 func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
 	t, err := v.topicNamed(n.Topic)
 	if err != nil {
@@ -166,7 +167,8 @@ func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
 		detail = append(detail, fmt.Sprintf("%d=%d", number, n.Offsets[number]))
 	}
 	audit := func(note string) {
-		session.AuditChange(kmsg.NameForKey(req.Key()), acl.Group, group, fmt.Sprintf("%s %.1000s%s", t.Name, strings.Join(detail, " "), note))
+		text := fmt.Sprintf("%s %.1000s%s", t.Name, strings.Join(detail, " "), note)
+		session.AuditChange(kmsg.NameForKey(req.Key()), acl.Group, group, text)
 	}
 	response, err := v.Kafka.DoAs(ctx, session, req)
 	switch code, answered := resetCode(response); {
@@ -188,8 +190,10 @@ func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
 func resetRequest(group string, t *cluster.Topic, offsets map[int32]int64, share bool) kmsg.Request {
 	commits, starts := kmsg.OffsetCommitRequestTopic{Topic: t.Name, TopicID: t.ID}, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: t.Name}
 	for _, number := range slices.Sorted(maps.Keys(offsets)) {
-		commits.Partitions = append(commits.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: number, Offset: offsets[number], LeaderEpoch: -1})
-		starts.Partitions = append(starts.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: number, StartOffset: offsets[number]})
+		commits.Partitions = append(commits.Partitions,
+			kmsg.OffsetCommitRequestTopicPartition{Partition: number, Offset: offsets[number], LeaderEpoch: -1})
+		starts.Partitions = append(starts.Partitions,
+			kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: number, StartOffset: offsets[number]})
 	}
 	if share {
 		return &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{starts}}

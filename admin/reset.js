@@ -10,18 +10,23 @@ import { input, placeInput, select } from "./records.js";
  * @returns {{element: HTMLElement, suggest: (topics: string[]) => void}}
  */
 export function resetForm(kit, id) {
-  const { h, field, whole } = kit, known = h("datalist", { id: "reset-topics" }), told = h("p", { id: "reset-told", class: "soft", role: "status" });
-  const topic = input(kit, { id: "reset-topic", list: known.id, required: true }), partitions = input(kit, { id: "reset-partitions", placeholder: "all", size: "8" });
-  const to = select(kit, "reset-to", { earliest: "the start", latest: "the end", time: "a time", offset: "an offset", shift: "a shift by" }), at = input(kit, { id: "reset-at" });
+  const { h, field, whole } = kit, known = h("datalist", { id: "reset-topics" });
+  const told = h("p", { id: "reset-told", class: "soft", role: "status" });
+  const topic = input(kit, { id: "reset-topic", list: known.id, required: true });
+  const partitions = input(kit, { id: "reset-partitions", placeholder: "all", size: "8" });
+  const targets = { earliest: "the start", latest: "the end", time: "a time", offset: "an offset", shift: "a relative offset" };
+  const to = select(kit, "reset-to", targets), at = input(kit, { id: "reset-at" });
   /** @type {import("./cluster.js").Column<Move>[]} */
   const columns = [
     { title: "Partition", text: (m) => String(m.partition) },
     { title: "Committed", number: true, text: (m) => m.current === null ? "none" : whole(m.current) },
     { title: "New offset", number: true, text: (m) => whole(m.offset) },
-    { title: "Change", number: true, text: (m) => m.current === null ? "–" : (m.offset > m.current ? "+" : "") + whole(m.offset - m.current) },
+    { title: "Change", number: true,
+      text: (m) => m.current === null ? "–" : (m.offset > m.current ? "+" : "") + whole(m.offset - m.current) },
     { title: "New lag", number: true, text: (m) => whole(m.lag) },
   ];
-  const moves = kit.table("Preview", columns, (m) => m.partition), apply = h("button", { type: "button", id: "reset-apply" }, "Reset offsets");
+  const moves = kit.table("Preview", columns, (m) => m.partition);
+  const apply = h("button", { type: "button", id: "reset-apply" }, "Reset offsets");
   const fit = () => placeInput(at, to.value === "earliest" || to.value === "latest" ? "" : to.value);
   let edits = 0;
   function clear(text = "") {
@@ -49,8 +54,10 @@ export function resetForm(kit, id) {
       clear("The offsets are reset.");
     });
   }
-  const form = h("form", { id: "reset", oninput: () => { fit(); clear(); }, onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); reporting(preview); } },
-    field("Reset offsets in topic", topic), known, field("Partitions", partitions), field("To", to), field("Value", at), h("button", {}, "Preview"));
+  const form = h("form", { id: "reset", oninput: () => { fit(); clear(); },
+    onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); reporting(preview); } },
+    field("Reset offsets in topic", topic), known, field("Partitions", partitions), field("To", to),
+      field("Value", at), h("button", {}, "Preview"));
   fit();
   clear();
   return {

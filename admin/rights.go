@@ -11,9 +11,9 @@ import (
 	"millrace/node/auth"
 )
 
-// need says who may use a route under Options.Login. Otherwise the token, if there is one, opens all routes.
+// need states who may use a route when Options.Login is set. Otherwise the token, if there is one, grants access to all routes.
 type need struct {
-	who      string // completes "this path is for"
+	who      string // Completes the message "this path is for ...".
 	op       acl.Operation
 	resource acl.Resource
 	key      string // the query parameter or JSON field that names the resource
@@ -34,10 +34,10 @@ func onTopic(op acl.Operation, key string) need { return need{op: op, resource: 
 type request struct {
 	*http.Request
 	caller
-	body []byte // of a POST
+	body []byte // The body of a POST.
 }
 
-// caller is who sent a request. The zero value, used where there are no logins, may do everything.
+// caller is the sender of a request. The zero value, used when logins are off, may do everything.
 type caller struct {
 	session *auth.Session
 	method  string // cookie, basic or certificate
@@ -83,21 +83,22 @@ func (n need) authorize(r *request) error {
 	return r.require(n.op, n.resource, name)
 }
 
-// require refuses, and audits that, unless the caller has a right.
+// require returns a 403 error, and audits the denial, unless the caller has the permission.
 func (c caller) require(op acl.Operation, resource acl.Resource, name string) error {
 	if c.session.Authorize(op, resource, name) {
 		return nil
 	}
-	return refusef(http.StatusForbidden, "user %q lacks %v on %v %q: an operator can grant it with `millrace acl allow`", c.session.User(), op, resource, name)
+	return refusef(http.StatusForbidden,
+		"user %q lacks %v on %v %q: an operator can grant it with `millrace acl allow`", c.session.User(), op, resource, name)
 }
 
 func (n need) nameIn(r *request) (string, error) {
 	name := r.URL.Query().Get(n.key)
 	if r.Method == http.MethodPost {
-		// A struct, as in the handlers, so that both agree on repeated fields and on their case.
+		// Decode into a struct, as the handlers do, so that both treat repeated fields and letter case alike.
 		var object struct{ Name, ID string }
 		if err := json.Unmarshal(r.body, &object); err != nil {
-			return "", refusef(http.StatusBadRequest, "the object cannot be read: %v", err)
+			return "", refusef(http.StatusBadRequest, "cannot parse the JSON body: %v", err)
 		}
 		name = map[string]string{"name": object.Name, "id": object.ID}[n.key]
 	}
@@ -114,7 +115,7 @@ func (c caller) sees(resource acl.Resource, name string) bool {
 	return c.session.Rights().Allows(acl.Describe, resource, name)
 }
 
-// denied lists the operations on a resource that the page should not offer.
+// denied returns those of ops that the caller may not perform on a resource, so that the page does not offer them.
 func (c caller) denied(resource acl.Resource, name string, ops ...acl.Operation) (names []string) {
 	for _, op := range ops {
 		if !c.session.Rights().Allows(op, resource, name) {
@@ -124,7 +125,8 @@ func (c caller) denied(resource acl.Resource, name string, ops ...acl.Operation)
 	return names
 }
 
-// visible returns the rows that the caller may describe. For a restricted caller it is a copy: all users share the boards.
+// visible returns the rows that the caller may describe. For a restricted caller it returns a copy, because all users share the
+// boards' rows.
 func visible[T any](c caller, resource acl.Resource, rows []T, name func(*T) string) []T {
 	if !c.session.Restricted() {
 		return rows
@@ -134,18 +136,24 @@ func visible[T any](c caller, resource acl.Resource, rows []T, name func(*T) str
 
 // sessionInfo is the response of /api/session.
 type sessionInfo struct {
-	User            string `json:"user"` // empty where there are no logins
+	User            string `json:"user"` // Empty when logins are off.
 	Method          string `json:"method"`
 	DescribeCluster bool   `json:"describe_cluster"`
 	CreateTopics    bool   `json:"create_topics"`
 	Write           bool   `json:"write"` // millrace.admin.write
 	MQTT            bool   `json:"mqtt"`
-	Mirror          bool   `json:"mirror"` // one was started
+	Mirror          bool   `json:"mirror"` // Whether a mirror was started.
 }
 
 func (v *view) session(p *parameters) (any, error) {
-	out := sessionInfo{Method: p.method, DescribeCluster: p.sees(acl.Cluster, acl.ClusterName),
-		CreateTopics: p.session.Rights().AllowsAny(acl.Create, acl.Topic), Write: v.Config.AdminWrite, MQTT: v.usesMQTT(), Mirror: v.Image().Mirror != nil}
+	out := sessionInfo{
+		Method:          p.method,
+		DescribeCluster: p.sees(acl.Cluster, acl.ClusterName),
+		CreateTopics:    p.session.Rights().AllowsAny(acl.Create, acl.Topic),
+		Write:           v.Config.AdminWrite,
+		MQTT:            v.usesMQTT(),
+		Mirror:          v.Image().Mirror != nil,
+	}
 	if p.session != nil {
 		out.User = p.session.User()
 	}

@@ -9,7 +9,7 @@ import (
 	"millrace/access/acl"
 )
 
-// route is one pattern of the endpoint and who may use it.
+// route is one URL pattern, with its required permission and its handler.
 type route struct {
 	pattern string
 	needs   need
@@ -46,8 +46,10 @@ func (s *Server) routes() []route {
 		{"GET /api/mirror", onCluster(acl.Describe), s.read((*view).mirrorStatus)},
 		{"GET /api/topic", onTopic(acl.Describe, "name"), s.read((*view).topic, "name", "from", "limit")},
 		{"GET /api/group", onGroup(acl.Describe), s.read((*view).group, "id")},
-		{"GET /api/records", onTopic(acl.Read, "topic"), s.read((*view).records, "topic", "partition", "offset", "time", "limit", "search", "whole")},
-		{"GET " + browsePath, onTopic(acl.Read, "topic"), s.read((*view).browse, "topic", "partitions", "order", "time", "offset", "search", "limit", "cursor")},
+		{"GET /api/records", onTopic(acl.Read, "topic"),
+			s.read((*view).records, "topic", "partition", "offset", "time", "limit", "search", "whole")},
+		{"GET " + browsePath, onTopic(acl.Read, "topic"),
+			s.read((*view).browse, "topic", "partitions", "order", "time", "offset", "search", "limit", "cursor")},
 		{"GET /api/topic/configs", onTopic(acl.DescribeConfigs, "name"), s.read((*view).topicConfigs, "name")},
 		{"GET /api/topic/groups", onTopic(acl.Describe, "name"), s.read((*view).topicGroups, "name", "filter", "limit")},
 		{"GET /api/group/reset", onGroup(acl.Read), s.read((*view).previewReset, "id", "topic", "partitions", "to", "value")},
@@ -66,7 +68,7 @@ func (s *Server) routes() []route {
 		{"POST /api/mirror/acknowledge", onCluster(acl.Alter), s.write(acknowledgeMirror)},
 
 		{"/api/", anyUser, notFound("there is no such path; docs/reference/admin-api.md lists them")},
-		{"/", anyUser, notFound("there is no such path: /, /metrics, /healthz, /readyz, /debug/pprof/ and /api/ are here")},
+		{"/", anyUser, notFound("there is no such path: try /, /metrics, /healthz, /readyz, /debug/pprof/ or /api/")},
 	}
 	for path, f := range pageFiles() {
 		list = append(list, route{"GET " + path, public, plain(f.serve)})

@@ -14,9 +14,9 @@ import (
 	"millrace/node/auth"
 )
 
-// author is who asked for a change, in a form that another node can authorize and audit.
+// author identifies who requested a change, in a form that another node can authorize and audit.
 type author struct {
-	User string // escaped; empty where there are no logins
+	User string // Escaped; empty when logins are off.
 	From auth.Origin
 }
 
@@ -34,7 +34,7 @@ func (a author) session(access *auth.Service) *auth.Session {
 	return access.Assume(escape.ParseID(a.User), a.From)
 }
 
-// routedChange is a change that only one node can do: the leader of the partitions, or the coordinator of the group.
+// routedChange is a change that only one node can apply: the leader of the partitions, or the coordinator of the group.
 type routedChange struct {
 	By      author
 	Records *kmsg.DeleteRecordsRequestTopic
@@ -50,14 +50,15 @@ func (c routedChange) apply(ctx context.Context, v *view) (any, error) {
 	case c.Reset != nil:
 		return struct{}{}, v.commitHere(ctx, c.By, c.Reset)
 	case c.Records != nil:
-		return nil, v.doHere(ctx, c.By, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{*c.Records}, TimeoutMillis: changeTimeout})
+		req := &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{*c.Records}, TimeoutMillis: changeTimeout}
+		return nil, v.doHere(ctx, c.By, req)
 	case c.Group != nil:
 		return nil, v.doHere(ctx, c.By, &kmsg.DeleteGroupsRequest{Groups: []string{escape.ParseID(*c.Group)}})
 	}
-	return nil, errors.New("this release does not know the change")
+	return nil, errors.New("this release does not support this kind of change")
 }
 
-// route has a node apply a change.
+// route applies a change on the given node.
 func (v *view) route(ctx context.Context, nodeID int32, c routedChange) (any, error) {
 	if err := v.Disconnected(); err != nil {
 		return nil, refusef(http.StatusServiceUnavailable, "%v", err)
@@ -76,7 +77,7 @@ func (v *view) doHere(ctx context.Context, by author, request kmsg.Request) erro
 	return refusal(response)
 }
 
-// do carries out a change at the nodes that a client would send it to.
+// do applies a change on the nodes that a Kafka client would send it to.
 func (v *view) do(ctx context.Context, by author, request kmsg.Request) error {
 	if !v.Clustered() {
 		return v.doHere(ctx, by, request)
@@ -106,15 +107,17 @@ func (v *view) deleteAtLeaders(ctx context.Context, by author, r *kmsg.DeleteRec
 	for _, asked := range r.Topics[0].Partitions {
 		switch p := t.Partition(asked.Partition); {
 		case p == nil:
-			led[v.ID] = append(led[v.ID], asked) // for the protocol's error
+			led[v.ID] = append(led[v.ID], asked) // Let this node answer with Kafka's error for it.
 		case p.Leader == cluster.NoLeader:
-			return refusef(http.StatusServiceUnavailable, "partition %d has no leader, so nothing was deleted: start the brokers %v", asked.Partition, p.Replicas)
+			return refusef(http.StatusServiceUnavailable,
+				"partition %d has no leader, so nothing was deleted: start the brokers %v", asked.Partition, p.Replicas)
 		default:
 			led[p.Leader] = append(led[p.Leader], asked)
 		}
 	}
 	for leader, partitions := range led {
-		_, failed := forward(ctx, v, leader, queryChange, routedChange{By: by, Records: &kmsg.DeleteRecordsRequestTopic{Topic: t.Name, Partitions: partitions}})
+		records := &kmsg.DeleteRecordsRequestTopic{Topic: t.Name, Partitions: partitions}
+		_, failed := forward(ctx, v, leader, queryChange, routedChange{By: by, Records: records})
 		err = cmp.Or(err, failed)
 	}
 	return err

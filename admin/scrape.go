@@ -33,7 +33,7 @@ func (l scrapeLog) Println(v ...any) {
 	}
 }
 
-// timedCollector gives up on a collector that hangs, as statfs does on a dead disk.
+// timedCollector gives up on a collector that hangs, for example in statfs on a dead disk.
 type timedCollector struct {
 	prometheus.Collector
 	turn chan struct{} // held while collecting: goroutines must not pile up behind a hang
@@ -67,7 +67,8 @@ func (c *timedCollector) Collect(out chan<- prometheus.Metric) {
 					}
 				}()
 			}
-			out <- failedMetric(fmt.Errorf("a collector took more than %v; /debug/pprof/goroutine?debug=1 shows where it waits", collectTimeout))
+			out <- failedMetric(fmt.Errorf("a collector took more than %v; /debug/pprof/goroutine?debug=1 shows where it waits",
+				collectTimeout))
 			return
 		}
 	}

@@ -23,26 +23,26 @@ import (
 type Options struct {
 	// Listen is the HOST:PORT to listen on; port 0 picks one.
 	Listen string
-	// Token is what is asked for; empty: nothing is.
+	// Token is the bearer token that requests must carry. If it is empty, none is required.
 	Token string
 	// Login requires a user of the cluster, and limits Token to /metrics.
 	Login bool
-	// TLS has the certificate until Show; nil serves plain HTTP.
+	// TLS provides the certificate until Show is called. If it is nil, the server speaks plain HTTP.
 	TLS *certs.Server
 	// Write allows changes below /api/.
 	Write bool
-	// Healthy returns why the broker cannot go on, nil while it can. It must not block.
+	// Healthy returns the reason why the broker cannot continue, or nil. It must not block.
 	Healthy func() error
-	// Ready returns why the broker takes no clients now, nil while it does. It must not block.
+	// Ready returns the reason why the broker is not accepting clients, or nil. It must not block.
 	Ready func() error
-	// Impaired returns what does not work while the rest does, nil where all works. It must not block.
+	// Impaired returns a failure that affects only part of the broker, or nil. It must not block.
 	Impaired func() error
-	// Version is that of the program, for the metrics.
+	// Version is the program's version, for the metric build_info.
 	Version string
 	Logger  *slog.Logger
 }
 
-// Server answers until Close.
+// Server is the admin endpoint. It serves until Close is called.
 type Server struct {
 	options     Options
 	http        *http.Server
@@ -50,24 +50,29 @@ type Server struct {
 	cookies     cookies
 	certificate atomic.Pointer[certs.Server]
 	view        atomic.Pointer[view] // nil before Show
-	asks        chan struct{}        // a place for each request below /api/ that is being answered
+	asks        chan struct{}        // A semaphore for the requests in progress under /api/.
 	stop        chan struct{}
 	registry    *prometheus.Registry
 	address     string
 	served      sync.WaitGroup
 }
 
-// Start listens and returns. An address in use is named together with the remedy.
+// Start listens and serves in the background. If the address is in use, the error includes advice.
 func Start(o Options) (*Server, error) {
 	listener, err := net.Listen("tcp", o.Listen)
 	if err != nil {
 		if errors.Is(err, syscall.EADDRINUSE) {
-			return nil, fmt.Errorf("admin endpoint %s: %w; end what uses the port (`ss -ltnp` shows it), or set millrace.admin.listen to another HOST:PORT, or to nothing for none", o.Listen, err)
+			return nil, fmt.Errorf("admin endpoint %s: %w; stop the process that uses the port (`ss -ltnp` shows it), "+
+				"or set millrace.admin.listen to another HOST:PORT, or to an empty value to disable the endpoint", o.Listen, err)
 		}
 		return nil, fmt.Errorf("admin endpoint: %w", err)
 	}
-	s := &Server{options: o, address: listener.Addr().String(), registry: prometheus.NewRegistry(), asks: make(chan struct{}, asksMax), stop: make(chan struct{})}
-	err = s.Export(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector(), build(o.Version), logDrops(o.Logger))
+	s := &Server{
+		options: o, address: listener.Addr().String(), registry: prometheus.NewRegistry(),
+		asks: make(chan struct{}, asksMax), stop: make(chan struct{}),
+	}
+	process := collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})
+	err = s.Export(process, collectors.NewGoCollector(), build(o.Version), logDrops(o.Logger))
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
@@ -82,7 +87,7 @@ func Start(o Options) (*Server, error) {
 	stopping, stop := context.WithCancel(context.Background())
 	s.http.RegisterOnShutdown(stop)
 	closeIdle := func() {
-		s.http.SetKeepAlivesEnabled(false) // which closes them
+		s.http.SetKeepAlivesEnabled(false) // This closes the idle connections.
 		s.http.SetKeepAlivesEnabled(true)
 	}
 	listener = &bounded{listener, make(chan struct{}, connectionsMax), closeIdle, stopping}
@@ -97,7 +102,7 @@ func Start(o Options) (*Server, error) {
 	return s, nil
 }
 
-// Export adds to what /metrics shows. It may be called while the server runs.
+// Export adds collectors to /metrics. It may be called while the server runs.
 func (s *Server) Export(all ...prometheus.Collector) error {
 	for _, c := range all {
 		if err := s.registry.Register(withTimeout(c)); err != nil {
@@ -107,7 +112,7 @@ func (s *Server) Export(all ...prometheus.Collector) error {
 	return nil
 }
 
-// Show fills the page. It is called once.
+// Show connects the page and the API to a running broker. It must be called at most once.
 func (s *Server) Show(source Source) {
 	v := &view{Source: source}
 	remote := v.Clustered()
@@ -118,7 +123,7 @@ func (s *Server) Show(source Source) {
 	s.served.Go(func() { v.record(s.stop) })
 }
 
-// answer says ok and what does not work all the same, or 503 with the reason.
+// answer returns the handler of a health check. It responds with "ok" and any impairment, or with 503 and the reason.
 func (o *Options) answer(state func() error) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -137,8 +142,8 @@ func (o *Options) answer(state func() error) http.HandlerFunc {
 	}
 }
 
-// Hide ends what Show began, and waits for the answers that are being made: nothing of the source is touched any more
-// but counters. The page may never have been shown.
+// Hide disconnects the source that Show connected, and waits for the API requests in progress. Afterwards only the source's
+// counters are read. It may be called without Show.
 func (s *Server) Hide() {
 	s.view.Store(nil)
 	for range asksMax {
@@ -149,13 +154,14 @@ func (s *Server) Hide() {
 	}
 }
 
-// Address returns HOST:PORT with the real port.
+// Address returns the HOST:PORT that the server listens on, with the actual port.
 func (s *Server) Address() string { return s.address }
 
-// closeTimeout is how long a stop waits for clients to take their answers.
+// closeTimeout is how long Close waits for clients to read their responses.
 const closeTimeout = 250 * time.Millisecond
 
-// Close answers what is being asked, as long as closeTimeout and ctx allow, and waits for the end.
+// Close stops the server and waits for its goroutines. Requests in progress may finish within closeTimeout, unless ctx ends
+// first.
 func (s *Server) Close(ctx context.Context) error {
 	close(s.stop)
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)

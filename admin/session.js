@@ -6,7 +6,7 @@
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
 /**
- * Logs in or out, and has the page start over.
+ * Logs in or out, and then reloads the current view.
  * @param {"login" | "logout"} path
  * @param {object} body
  */
@@ -44,7 +44,8 @@ export function showLogin({ h }) {
     e.preventDefault();
     submit("login", Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (form))));
   };
-  const warning = isSecureContext ? [] : [h("p", { class: "bad" }, "This page does not use HTTPS, so the password would be sent unencrypted.")];
+  const warning = isSecureContext ? [] :
+    [h("p", { class: "bad" }, "This page does not use HTTPS, so the password would be sent unencrypted.")];
   byId("state").textContent = "";
   byId("main").replaceChildren(h("h1", {}, "Log in"), ...warning, form);
   user.focus();

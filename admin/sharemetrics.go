@@ -11,9 +11,10 @@ import (
 func Shares(s *delivery.Service) prometheus.Collector {
 	c := &collector{}
 	acknowledged := c.describe("share_acknowledged_total", "Records that members of share groups have acknowledged, by type.", "type")
-	archived := c.describe("share_archived_total", "Records that share groups have given up, by cause: limit, reject or retention.", "cause")
-	timeouts := c.describe("share_lock_timeouts_total", "Records whose lock has run out.")
-	locks := c.describe("share_locks", "Records that members of share groups hold.")
+	archived := c.describe("share_archived_total",
+		"Records that share groups have given up, by cause: limit, reject or retention.", "cause")
+	timeouts := c.describe("share_lock_timeouts_total", "Records whose lock expired.")
+	locks := c.describe("share_locks", "Records currently locked by members of share groups.")
 	letters := c.describe("share_dead_letters_waiting", "Records whose dead letters are not stored yet.")
 	sessions := c.describe("share_sessions", "Share sessions; the limit is group.share.max.share.sessions.")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
@@ -21,7 +22,8 @@ func Shares(s *delivery.Service) prometheus.Collector {
 		count := func(d *prometheus.Desc, n int64, labels ...string) {
 			out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), labels...)
 		}
-		for verdict, name := range map[queue.Verdict]string{queue.Accept: "accept", queue.Release: "release", queue.Reject: "reject", queue.Renew: "renew"} {
+		names := map[queue.Verdict]string{queue.Accept: "accept", queue.Release: "release", queue.Reject: "reject", queue.Renew: "renew"}
+		for verdict, name := range names {
 			count(acknowledged, t.Acknowledged[verdict], name)
 		}
 		count(archived, t.Exhausted, "limit")
@@ -32,6 +34,6 @@ func Shares(s *delivery.Service) prometheus.Collector {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n))
 		}
 	})
-	c.histogram("share_state_write_seconds", "Time until a batch of acknowledgements was stored.", microsecond, s.WriteMicros())
+	c.histogram("share_state_write_seconds", "Time to store one batch of acknowledgements.", microsecond, s.WriteMicros())
 	return c
 }

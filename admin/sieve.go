@@ -11,26 +11,27 @@ import (
 	"millrace/node/partition"
 )
 
-// decodeTimeMax bounds what one look spends on schemas, and with that the look.
+// decodeTimeMax limits the time that one request for records spends on schemas. The request ends when it runs out.
 const decodeTimeMax = 6 * time.Second
 
-// matchBytes is about the memory of a record that is kept, beyond its contents.
+// matchBytes estimates the memory of a matching record, apart from its contents.
 const matchBytes = 512
 
-// withDecodeTimeout leaves time for the answer where another node waits for it with a deadline.
+// withDecodeTimeout applies decodeTimeMax. If another node waits with a deadline, it leaves half the remaining time for the
+// response.
 func withDecodeTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	timeout := decodeTimeMax
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/2)
 	}
-	return context.WithTimeoutCause(ctx, timeout, errors.New("the time for decoding ran out: look again"))
+	return context.WithTimeoutCause(ctx, timeout, errors.New("the time for decoding ran out: try again"))
 }
 
-// decoded is a key or value as its schema reads it.
+// decoded is a key or value decoded by its schema.
 type decoded struct {
 	SchemaID int32  `json:"schema_id"`
 	Format   string `json:"format,omitempty"`
-	JSON     string `json:"json,omitempty"` // as text, so that no reader rounds its numbers
+	JSON     string `json:"json,omitempty"` // A string, so that no JSON parser rounds its numbers.
 	Cut      bool   `json:"cut,omitempty"`
 	Error    string `json:"error,omitempty"`
 }
@@ -48,14 +49,14 @@ func decodedOf(d *schemas.Decoded, most int) *decoded {
 	return out
 }
 
-// sieve decodes and searches the records of one look, and counts its work.
+// sieve decodes and searches the records of one request, and counts the work done.
 type sieve struct {
 	ctx     context.Context
 	schemas *schemas.Registry
 	search  []byte
-	most    int // bytes of a field
+	most    int // The most bytes of a key or value to show.
 
-	read               int // bytes, stored and decoded
+	read               int // Bytes processed, both stored and decoded.
 	scanned, undecoded int64
 }
 
@@ -63,7 +64,7 @@ func (v *view) newSieve(ctx context.Context, search string, most int) *sieve {
 	return &sieve{ctx: ctx, schemas: v.Schemas, search: []byte(search), most: most}
 }
 
-// sift returns a record as it is shown, if it has what is searched for.
+// sift converts a record for the response, and reports whether it matches the search.
 func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
 	s.scanned++
 	s.read += r.StoredBytes
@@ -90,7 +91,7 @@ func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
 	return out, true
 }
 
-// size returns about how many bytes a record takes in an answer.
+// size estimates the size of a record in a response, in bytes.
 func (r *record) size() int {
 	n := 512 * len(r.Headers)
 	for _, c := range []*content{&r.Key, &r.Value} {

@@ -13,11 +13,12 @@ import (
 func Store(n *node.Node) prometheus.Collector {
 	c := &collector{}
 	requests := c.describe("store_requests_total", "Requests to the object store.", "operation")
-	seconds := c.describe("store_request_seconds_total", "Time that they took.", "operation")
-	failures := c.describe("store_errors_total", "Those that failed.", "operation", "class")
+	seconds := c.describe("store_request_seconds_total", "Time spent in requests to the object store.", "operation")
+	failures := c.describe("store_errors_total", "Requests to the object store that failed.", "operation", "class")
 	failing := c.describe("store_failing", "1 while requests to the object store, or a partition's uploads or reads, fail.")
 	fenced := c.describe("store_fenced", "1 while this node must not write to the object store, unless it is a drill.")
-	age := c.describe("store_state_age_seconds", "For how long changes of the cluster state may have had no backup; 0 unless this node is the controller.")
+	age := c.describe("store_state_age_seconds",
+		"How long changes of the cluster state may have gone without a backup; 0 unless this node is the controller.")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		var totals map[objstore.Op]objstore.Totals
 		gauges := map[*prometheus.Desc]float64{failing: 0, fenced: 0, age: 0}
@@ -38,7 +39,8 @@ func Store(n *node.Node) prometheus.Collector {
 		for op, t := range totals {
 			out <- prometheus.MustNewConstMetric(requests, prometheus.CounterValue, float64(t.Requests), string(op))
 			out <- prometheus.MustNewConstMetric(seconds, prometheus.CounterValue, t.Time.Seconds(), string(op))
-			for class, count := range map[string]int64{"missing": t.Missing, "throttled": t.Throttled, "unavailable": t.Unavailable, "denied": t.Denied} {
+			classes := map[string]int64{"missing": t.Missing, "throttled": t.Throttled, "unavailable": t.Unavailable, "denied": t.Denied}
+			for class, count := range classes {
 				out <- prometheus.MustNewConstMetric(failures, prometheus.CounterValue, float64(count), string(op), class)
 			}
 		}

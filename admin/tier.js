@@ -22,7 +22,7 @@ export function tierSection(kit) {
     figure("Remote", (t) => kit.bytes(t.remote_bytes)),
     figure("In the store", (t) => kit.bytes(t.object_bytes)),
     figure("To upload", (t) => kit.bytes(t.pending_bytes)),
-    figure("Behind", (t) => t.disabled_partitions ? "uploads are off" :
+    figure("Behind", (t) => t.disabled_partitions ? "uploads are disabled" :
       kit.seconds(Math.floor(t.pending_seconds)) + (t.held_partitions ? ", held by an open transaction" : "")),
   ], (p) => p.partition);
   const failure = kit.h("p", { class: "bad" });

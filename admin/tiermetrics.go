@@ -8,14 +8,14 @@ import (
 	"millrace/node/tier"
 )
 
-// Tier exports tiered storage. The gauges are of the partitions that this node leads.
+// Tier exports tiered storage. The gauges cover the partitions that this node leads.
 func Tier(service *tier.Service) prometheus.Collector {
 	c, m := &collector{}, &service.Metrics
 	c.counter("tier_uploaded_bytes_total", "Bytes of the objects that were uploaded and committed.", &m.UploadedBytes)
 	c.counter("tier_uploaded_objects_total", "Objects that were uploaded and committed.", &m.UploadedObjects)
-	c.counter("tier_upload_errors_total", "Attempts to upload that failed.", &m.UploadErrors)
+	c.counter("tier_upload_errors_total", "Upload attempts that failed.", &m.UploadErrors)
 	c.counter("tier_read_bytes_total", "Bytes read from objects.", &m.ReadBytes)
-	c.counter("tier_read_errors_total", "Reads from the store that failed or met damage.", &m.ReadErrors)
+	c.counter("tier_read_errors_total", "Reads from the object store that failed or found damage.", &m.ReadErrors)
 	c.counter("tier_deleted_objects_total", "Objects that were deleted.", &m.DeletedObjects)
 	c.counter("tier_evicted_bytes_total", "Bytes of uploaded segments that local retention deleted.", &m.EvictedBytes)
 	gauges := map[*prometheus.Desc]func(*tier.Summary) int64{}
@@ -28,11 +28,14 @@ func Tier(service *tier.Service) prometheus.Collector {
 		return int64(time.Since(s.PendingSince).Seconds())
 	})
 	gauge("tier_failing_partitions", "Partitions whose last upload failed.", func(s *tier.Summary) int64 { return int64(s.Failing) })
-	gauge("tier_waiting_partitions", "Partitions that are not served until they have caught up with the store.", func(s *tier.Summary) int64 { return int64(s.Waiting) })
-	gauge("tier_remote_bytes", "Bytes of records in the store, before compression.", func(s *tier.Summary) int64 { return s.RemoteBytes })
-	gauge("tier_object_bytes", "Bytes of the objects that hold them.", func(s *tier.Summary) int64 { return s.ObjectBytes })
-	gauge("tier_cache_bytes", "Memory for what is read from the store.", func(s *tier.Summary) int64 { return s.CacheBytes })
-	gauge("tier_cache_waiting", "Reads from the store that wait for room in millrace.tier.cache.bytes.", func(s *tier.Summary) int64 { return int64(s.CacheWaiting) })
+	gauge("tier_waiting_partitions", "Partitions that are not served until they have caught up with the object store.",
+		func(s *tier.Summary) int64 { return int64(s.Waiting) })
+	gauge("tier_remote_bytes", "Bytes of records in the object store, before compression.",
+		func(s *tier.Summary) int64 { return s.RemoteBytes })
+	gauge("tier_object_bytes", "Bytes of the objects in the object store.", func(s *tier.Summary) int64 { return s.ObjectBytes })
+	gauge("tier_cache_bytes", "Memory that caches object store reads.", func(s *tier.Summary) int64 { return s.CacheBytes })
+	gauge("tier_cache_waiting", "Reads from the object store waiting for room in millrace.tier.cache.bytes.",
+		func(s *tier.Summary) int64 { return int64(s.CacheWaiting) })
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		s := service.Summary()
 		for d, read := range gauges {

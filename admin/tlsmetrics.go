@@ -24,8 +24,10 @@ func TLS(kafka *netio.Metrics, devices *mqtt.Server, servers map[string]*certs.S
 	c.counter("tls_handshakes_failed_total", "TLS handshakes that failed or timed out, and connections with TLS on one side only.",
 		both(func(m *netio.Metrics) int64 { return m.Closed(netio.CauseTLS) }))
 	c.counter("tls_handshakes_total", "TLS handshakes completed.", both(func(m *netio.Metrics) int64 { return m.Handshakes.Load() }))
-	c.gauge("tls_handshakes_open", "Connections whose TLS handshake is not finished.", both(func(m *netio.Metrics) int64 { return m.HandshakesOpen.Load() }))
-	expires := c.describe("tls_certificate_expires_seconds", "Time until the listener's certificate chain expires; negative afterwards.", "listener")
+	c.gauge("tls_handshakes_open", "Connections whose TLS handshake is not finished.",
+		both(func(m *netio.Metrics) int64 { return m.HandshakesOpen.Load() }))
+	expires := c.describe("tls_certificate_expires_seconds",
+		"Time until the listener's certificate chain expires; negative afterwards.", "listener")
 	failing := c.describe("tls_reload_failing", "1 while the listener's keystore or truststore is unusable.", "listener")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		for name, s := range servers {

@@ -15,11 +15,11 @@ import (
 type configRow struct {
 	Name    string  `json:"name"`
 	Value   *string `json:"value"`
-	Source  string  `json:"source"`  // as Kafka's tools name it
-	Setting string  `json:"setting"` // the name under which the source has the value
+	Source  string  `json:"source"`  // As Kafka's tools name it.
+	Setting string  `json:"setting"` // The name of the setting that supplies the value.
 }
 
-// topicConfigs lists the configs in force, as DescribeConfigs does: those that somebody has set come first.
+// topicConfigs lists a topic's effective configs, as DescribeConfigs does. Those that were set explicitly come first.
 func (v *view) topicConfigs(p *parameters) (any, error) {
 	t, err := v.topicNamed(p.text("name"))
 	if err != nil {
@@ -46,7 +46,7 @@ func (v *view) topicConfigs(p *parameters) (any, error) {
 	return List[configRow]{len(rows), len(rows), rows}, refusalOf(resource.ErrorCode, resource.ErrorMessage)
 }
 
-// readerRow is a group with its figures in one topic.
+// readerRow is a group's progress in one topic.
 type readerRow struct {
 	ID      string `json:"id"`
 	State   string `json:"state"`
@@ -55,7 +55,7 @@ type readerRow struct {
 	Lag     int64  `json:"lag"`
 }
 
-// topicGroups lists the groups that have committed offsets or start offsets in a topic, by falling lag.
+// topicGroups lists the groups that have committed offsets or start offsets in a topic, highest lag first.
 func (v *view) topicGroups(p *parameters) (any, error) {
 	t, err := v.topicNamed(p.text("name"))
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"millrace/node"
 )
 
-// Transactions exports the transaction coordinator, where it runs, and what holds up readers of the partitions led here. No
-// series names a transactional id or a partition, and all are counted when they are scraped.
+// Transactions exports the transaction coordinator, on the node where it runs, and the open transactions in the partitions that
+// this node leads. No series names a transactional id or a partition, and all are computed at each scrape.
 func Transactions(s *coordinator.Service, n *node.Node) prometheus.Collector {
 	c := &collector{}
 	c.transactionCoordinator(s)
@@ -23,13 +23,14 @@ func gaugeOf[N int | int64 | float64](d *prometheus.Desc, n N) prometheus.Metric
 }
 
 func (c *collector) transactionCoordinator(s *coordinator.Service) {
-	ids := c.describe("transactional_ids", "Transactional ids that are kept.")
-	idsLimit := c.describe("transactional_ids_limit", "Limit of transactional ids; beyond it the longest idle is forgotten.")
+	ids := c.describe("transactional_ids", "Transactional ids that the coordinator stores.")
+	idsLimit := c.describe("transactional_ids_limit", "Limit of transactional ids; beyond it the one idle for longest is evicted.")
 	open := c.describe("transactions_open", "Transactions that have begun and are not decided.")
-	oldest := c.describe("transactions_oldest_open_seconds", "Age of the oldest of them.")
+	oldest := c.describe("transactions_oldest_open_seconds", "Age of the oldest open transaction.")
 	owed := c.describe("transactions_markers_owed", "Partitions of the transactions that are decided and still lack a marker somewhere.")
-	oldestOwed := c.describe("transactions_oldest_owed_seconds", "Longest time since the decision of one of them.")
-	ended := c.describe("transactions_ended_total", "Transactions by outcome: commit or abort by their producer, timeout, or fenced by a new producer.", "outcome")
+	oldestOwed := c.describe("transactions_oldest_owed_seconds", "Longest time that a decided transaction has waited for its markers.")
+	ended := c.describe("transactions_ended_total",
+		"Transactions by outcome: commit or abort by their producer, timeout, or fenced by a new producer.", "outcome")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		m, ok := s.TransactionMetrics()
 		if !ok {
@@ -41,17 +42,20 @@ func (c *collector) transactionCoordinator(s *coordinator.Service) {
 		out <- gaugeOf(oldest, m.OldestOpen.Seconds())
 		out <- gaugeOf(owed, m.MarkersOwed)
 		out <- gaugeOf(oldestOwed, m.OldestOwed.Seconds())
-		for outcome, n := range map[string]int64{"commit": m.Ends.Commit, "abort": m.Ends.Abort, "timeout": m.Ends.Timeout, "fenced": m.Ends.Fenced} {
+		ends := map[string]int64{"commit": m.Ends.Commit, "abort": m.Ends.Abort, "timeout": m.Ends.Timeout, "fenced": m.Ends.Fenced}
+		for outcome, n := range ends {
 			out <- prometheus.MustNewConstMetric(ended, prometheus.CounterValue, float64(n), outcome)
 		}
 	})
 }
 
 func (c *collector) heldPartitions(n *node.Node) {
-	held := c.describe("transactions_held_partitions", "Partitions led here that have an open transaction.")
-	oldest := c.describe("transactions_held_oldest_seconds", "Age of the oldest transaction that is open in them.")
-	lag := c.describe("transactions_held_records", "Offsets from the last stable offset to the high watermark, summed over them.")
-	overdue := c.describe("transactions_overdue_partitions", "Those with a transaction that has been open for longer than transaction.max.timeout.ms.")
+	held := c.describe("transactions_held_partitions", "Partitions led by this node that have an open transaction.")
+	oldest := c.describe("transactions_held_oldest_seconds", "Age of the oldest open transaction in a partition led by this node.")
+	lag := c.describe("transactions_held_records",
+		"Offsets from the last stable offset to the high watermark, summed over the partitions led by this node.")
+	overdue := c.describe("transactions_overdue_partitions",
+		"Partitions led by this node with a transaction open for longer than transaction.max.timeout.ms.")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		var age time.Duration
 		var records int64

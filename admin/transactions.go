@@ -18,7 +18,7 @@ import (
 
 const (
 	queryHeld = "admin.held"
-	// heldShownMax bounds the partitions in one row.
+	// heldShownMax limits the partitions listed in one row.
 	heldShownMax = 50
 	stateHanging = "Hanging"
 )
@@ -30,7 +30,7 @@ type heldShard struct {
 	Open                      []engine.OpenTransaction
 }
 
-// ledHeldShards covers the partitions that this node leads.
+// ledHeldShards returns the partitions that this node leads and that have open transactions.
 func ledHeldShards(n *node.Node) (list []heldShard) {
 	for shard, open := range n.OpenTransactions {
 		s := shard.State()
@@ -49,8 +49,8 @@ type transactionRow struct {
 	AgeSeconds    float64         `json:"age_seconds"`
 	TimeoutMillis int32           `json:"timeout_ms"` // 0 if it hangs
 	Held          []heldPartition `json:"held"`
-	HeldLeft      int             `json:"held_left"` // not shown
-	Command       string          `json:"command"`   // that aborts it; empty once it is decided
+	HeldLeft      int             `json:"held_left"` // Partitions omitted from Held.
+	Command       string          `json:"command"`   // The command that aborts it; empty once it is decided.
 }
 
 // heldPartition is a partition in which a transaction has records.
@@ -58,19 +58,20 @@ type heldPartition struct {
 	Topic       string `json:"topic"`
 	Partition   int32  `json:"partition"`
 	StartOffset int64  `json:"start_offset"`
-	Records     int64  `json:"records"` // offsets from there to the high watermark
+	Records     int64  `json:"records"` // Offsets from StartOffset to the high watermark.
 }
 
 // transactionState is the response of /api/transactions.
 type transactionState struct {
 	List[transactionRow]
 	Hanging int `json:"hanging"`
-	// Stale says that the coordinator did not answer: the rows are what this node has stored, and none is called hanging.
+	// Stale reports that the coordinator did not answer. The rows then come from this node's stored state, and none is marked
+	// as hanging.
 	Stale        bool    `json:"stale"`
 	NodesMissing []int32 `json:"nodes_missing"`
 }
 
-// surveyTransactions joins what the coordinator has open with what the leaders have.
+// surveyTransactions joins the coordinator's open transactions with those of the partition leaders.
 func (v *view) surveyTransactions([]transactionState, float64) []transactionState {
 	state, image := transactionState{NodesMissing: []int32{}}, v.Image()
 	if image.Level < cluster.LevelTransactions {
@@ -79,12 +80,14 @@ func (v *view) surveyTransactions([]transactionState, float64) []transactionStat
 	began := time.Now()
 	unfinished, current := v.Kafka.Groups().UnfinishedTransactions()
 	leaders := survey(v, queryHeld, v.ownHeldShards, struct{}{})
-	// A partition's transaction that is older than this was open before the coordinator answered, and still is.
+	// A transaction older than this was open in its partition both before and after the coordinator answered.
 	denied := time.Since(began) + time.Second
 	state.Stale = !current
 	byProducer := map[int64]int{}
 	for i, t := range unfinished {
-		row := transactionRow{ID: escape.ID(t.ID), State: t.Phase.String(), ProducerID: t.Marker.ID, AgeSeconds: t.Age.Seconds(), TimeoutMillis: t.Timeout}
+		row := transactionRow{
+			ID: escape.ID(t.ID), State: t.Phase.String(), ProducerID: t.Marker.ID, AgeSeconds: t.Age.Seconds(), TimeoutMillis: t.Timeout,
+		}
 		if t.Phase == txn.Ongoing {
 			row.ProducerID, row.Command = t.Producer.ID, "millrace transaction abort --transactional-id "+escape.Word(row.ID)
 		}
@@ -105,8 +108,12 @@ func (v *view) surveyTransactions([]transactionState, float64) []transactionStat
 				if i, ok := byProducer[o.ProducerID]; ok && unfinished[i].Includes(h.ID, o.ProducerEpoch) {
 					state.Rows[i].Held = append(state.Rows[i].Held, held)
 				} else if current && o.Age > denied {
-					state.Rows = append(state.Rows, transactionRow{State: stateHanging, ProducerID: o.ProducerID, AgeSeconds: o.Age.Seconds(), Held: []heldPartition{held},
-						Command: fmt.Sprintf("millrace transaction abort --topic %s --partition %d --start-offset %d", held.Topic, held.Partition, o.First)})
+					command := fmt.Sprintf("millrace transaction abort --topic %s --partition %d --start-offset %d",
+						held.Topic, held.Partition, o.First)
+					state.Rows = append(state.Rows, transactionRow{
+						State: stateHanging, ProducerID: o.ProducerID, AgeSeconds: o.Age.Seconds(),
+						Held: []heldPartition{held}, Command: command,
+					})
 				}
 			}
 		}
@@ -114,7 +121,7 @@ func (v *view) surveyTransactions([]transactionState, float64) []transactionStat
 	return []transactionState{state}
 }
 
-// transactions lists the hanging ones, then the others by falling age.
+// transactions lists the hanging transactions first, then the others, oldest first.
 func (v *view) transactions(p *parameters) (any, error) {
 	state := v.transactionBoard.look(v.surveyTransactions)[0]
 	var rows []transactionRow
@@ -130,7 +137,8 @@ func (v *view) transactions(p *parameters) (any, error) {
 		}
 	}
 	state.List = listed(p, rows, func(t *transactionRow) string { return t.ID }, func(a, b *transactionRow) int {
-		return cmp.Or(oneIf(b.State == stateHanging)-oneIf(a.State == stateHanging), cmp.Compare(b.AgeSeconds, a.AgeSeconds), strings.Compare(a.ID, b.ID))
+		hangingFirst := oneIf(b.State == stateHanging) - oneIf(a.State == stateHanging)
+		return cmp.Or(hangingFirst, cmp.Compare(b.AgeSeconds, a.AgeSeconds), strings.Compare(a.ID, b.ID))
 	})
 	return state, nil
 }

@@ -8,7 +8,7 @@
  * @typedef {{total: number, matches: number, rows: Transaction[], hanging: number, stale: boolean, nodes_missing: number[]}} State
  */
 
-const oldSeconds = 300; // as the alert MillraceTransactionOld
+const oldSeconds = 300; // The threshold of the alert MillraceTransactionOld
 
 /** @type {(seconds: number) => string} */
 const age = (s) => s < 120 ? Math.floor(s) + " s" : s < 7200 ? Math.floor(s / 60) + " min" : Math.floor(s / 3600) + " h";
@@ -17,7 +17,7 @@ const age = (s) => s < 120 ? Math.floor(s) + " s" : s < 7200 ? Math.floor(s / 60
 const nameOf = (t) => t.transactional_id || `(producer ${t.producer_id})`;
 
 /**
- * What needs attention, if anything does.
+ * Returns a line about hanging or old transactions, or none.
  * @param {State} state
  */
 export function transactionFaults({ hanging, rows: [oldest] }) {
@@ -32,13 +32,15 @@ const transactionColumns = (kit) => [
   { title: "Age", number: true, text: (t) => age(t.age_seconds) },
   { title: "Timeout", number: true, text: (t) => t.timeout_ms ? age(t.timeout_ms / 1000) : "–" },
   { title: "Partitions", number: true, text: (t) => kit.whole(t.held.length + t.held_left) },
-  { title: "To abort it", text: (t) => t.transactional_id ? t.command || "–" : `if the broker has not ended it in two minutes: ${t.command}` },
+  { title: "Abort command",
+    text: (t) => t.transactional_id ? t.command || "–" : `if the broker has not ended it in two minutes: ${t.command}` },
 ];
 
 /** @type {(kit: Kit) => import("./cluster.js").Column<Held & {by: Transaction}>[]} */
 const heldColumns = (kit) => [
   { title: "Topic", text: (h) => h.topic, link: (h) => kit.go("topic", { name: h.topic }) },
-  { title: "Partition", text: (h) => String(h.partition), link: (h) => kit.go("records", { topic: h.topic, partition: h.partition, offset: h.start_offset }) },
+  { title: "Partition", text: (h) => String(h.partition),
+    link: (h) => kit.go("records", { topic: h.topic, partition: h.partition, offset: h.start_offset }) },
   { title: "Held up by", text: (h) => nameOf(h.by) },
   { title: "From offset", number: true, text: (h) => kit.whole(h.start_offset) },
   { title: "Records waiting", number: true, text: (h) => kit.whole(h.records) },
@@ -48,7 +50,8 @@ const heldColumns = (kit) => [
 export function transactionsView(kit) {
   const { h } = kit, heldMax = 500;
   const filter = /** @type {HTMLInputElement} */ (h("input", { type: "search", oninput: kit.refresh }));
-  const form = h("form", {}, h("label", {}, "Filter", filter)), faults = h("div"), left = h("p", { class: "soft" }), heldLeft = h("p", { class: "soft" });
+  const form = h("form", {}, h("label", {}, "Filter", filter)), faults = h("div");
+  const left = h("p", { class: "soft" }), heldLeft = h("p", { class: "soft" });
   form.onsubmit = (e) => e.preventDefault();
   const open = kit.table("Transactions", transactionColumns(kit), (t) => t.transactional_id || t.command);
   const held = kit.table("Partitions held up", heldColumns(kit), (p) => `${p.topic} ${p.partition} ${p.start_offset}`);
@@ -57,7 +60,8 @@ export function transactionsView(kit) {
     elements: [faults, form, left, open.element, h("h2", {}, "Partitions held up"), heldLeft, held.element],
     async update() {
       const state = await kit.ask("transactions", { filter: filter.value, limit: 200 });
-      const lines = [...transactionFaults(state), ...state.stale ? ["The coordinator does not answer: this is what the node last knew."] : [],
+      const lines = [...transactionFaults(state),
+        ...state.stale ? ["The coordinator does not answer: this is what the node last knew."] : [],
         ...state.nodes_missing.length ? [`Nodes that did not respond: ${state.nodes_missing.join(", ")}`] : []];
       faults.replaceChildren(...lines.map((line) => h("p", { class: "bad" }, kit.visible(line))));
       kit.setText(left, `${kit.whole(state.rows.length)} of ${kit.whole(state.total)} open transactions`);

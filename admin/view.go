@@ -23,25 +23,26 @@ import (
 	"millrace/netio"
 	"millrace/node"
 	"millrace/node/datadir"
+	"millrace/node/work"
 	"millrace/perf"
 )
 
-// Source is what the page shows. All of it may be read at any time.
+// Source holds the parts of a running broker that the page and the API read. All of them may be read at any time.
 type Source struct {
 	*node.Node
 	Kafka   *kafka.Server
 	MQTT    *mqtt.Server
 	Mirror  *mirror.Service
 	Net     *netio.Metrics
-	TLS     *certs.Server // of the endpoint, with dynamic configs applied; nil for plain HTTP
+	TLS     *certs.Server // The endpoint's certificates, with dynamic configs applied; nil for plain HTTP.
 	Pool    *perf.Pool
-	Schemas *schemas.Registry // nil: none
-	Healthy func() error      // what is wrong, nil: nothing
+	Schemas *schemas.Registry // nil without a schema registry
+	Healthy func() error      // Returns the broker's fault, or nil.
 	Version string
 	Started time.Time
 }
 
-// view answers from a source.
+// view answers API requests from a Source, and caches the rows that are costly to collect.
 type view struct {
 	Source
 	history      history
@@ -55,7 +56,7 @@ type view struct {
 	transactionBoard board[transactionState]
 }
 
-// engine adds up a figure of the stores of all directories.
+// engine sums a metric over the stores of all data directories.
 func (v *view) engine(figure func(*engine.Metrics) int64) (sum int64) {
 	for _, s := range v.Dirs.Stores() {
 		sum += figure(s.Metrics())
@@ -63,7 +64,7 @@ func (v *view) engine(figure func(*engine.Metrics) int64) (sum int64) {
 	return sum
 }
 
-// limit adds up a limit of the stores of all directories.
+// limit sums a limit over the stores of all data directories.
 func (v *view) limit(of func(engine.Limits) int64) (sum int64) {
 	for _, s := range v.Dirs.Stores() {
 		sum += of(s.Limits())
@@ -71,22 +72,22 @@ func (v *view) limit(of func(engine.Limits) int64) (sum int64) {
 	return sum
 }
 
-// Gauge is something that has a limit.
+// Gauge is the current use of a limited resource.
 type Gauge struct {
 	Name  string `json:"name"`
 	Value int64  `json:"value"`
-	Limit int64  `json:"limit"` // 0: none
+	Limit int64  `json:"limit"` // 0 if there is no limit.
 	Bytes bool   `json:"bytes"`
 }
 
-// Overview is what /api/overview answers.
+// Overview is the response of /api/overview.
 type Overview struct {
 	ClusterID     string         `json:"cluster_id"`
 	NodeID        int32          `json:"node_id"`
 	Version       string         `json:"version"`
 	Started       time.Time      `json:"started"`
 	Now           time.Time      `json:"now"`
-	Health        string         `json:"health"`         // empty: well
+	Health        string         `json:"health"`         // Empty if the broker is healthy.
 	Write         bool           `json:"write"`          // millrace.admin.write
 	MQTT          bool           `json:"mqtt,omitempty"` // the cluster serves MQTT
 	Topics        int            `json:"topics"`
@@ -96,8 +97,10 @@ type Overview struct {
 	DamagedShards int64          `json:"damaged_shards"`
 	Brokers       []Registered   `json:"brokers"`
 	Disks         []datadir.Disk `json:"disks"`
-	Bounded       []Gauge        `json:"bounded"`           // what has a limit, and how near it is
-	Limited       bool           `json:"limited,omitempty"` // the user may not describe the cluster: Health and the fields from Connections on are empty
+	Bounded       []Gauge        `json:"bounded"` // Limited resources and their use.
+
+	// Limited is set if the user may not describe the cluster. Health and the fields from Connections on are then empty.
+	Limited bool `json:"limited,omitempty"`
 }
 
 // Registered is a broker of the cluster.
@@ -112,7 +115,8 @@ func (v *view) overview(p *parameters) (any, error) {
 	image := v.Cluster.Image()
 	groups, _ := v.Kafka.Groups().GroupStore().Sizes()
 	out := Overview{
-		ClusterID: image.ClusterID, NodeID: v.Config.NodeID, Version: v.Version, Started: v.Started, Now: time.Now(), Write: v.Config.AdminWrite,
+		ClusterID: image.ClusterID, NodeID: v.Config.NodeID, Version: v.Version,
+		Started: v.Started, Now: time.Now(), Write: v.Config.AdminWrite,
 		Topics: image.TopicCount(), Partitions: image.PartitionCount(), Groups: groups, MQTT: v.usesMQTT(),
 		Brokers: []Registered{}, Disks: []datadir.Disk{}, Bounded: []Gauge{}, Limited: !p.sees(acl.Cluster, acl.ClusterName),
 	}
@@ -134,20 +138,22 @@ func (v *view) overview(p *parameters) (any, error) {
 func (v *view) describeBroker(out *Overview) {
 	out.Connections, out.Disks = v.Net.ConnectionsOpen.Load(), v.Dirs.Disks()
 	out.DamagedShards = v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() })
+	unwritten := v.engine(func(m *engine.Metrics) int64 { return m.GatheredBytes.Load() })
+	segments := v.engine(func(m *engine.Metrics) int64 { return m.SegmentsOpen.Load() })
 	out.Bounded = []Gauge{
 		{"connections", v.Net.ConnectionsOpen.Load(), v.Net.ConnectionsMax.Load(), false},
 		{"bytes of requests in flight", v.Net.InflightBytes.Load(), v.Config.QueuedRequestBytesMax, true},
 		{"fetch sessions", int64(v.Kafka.SessionCount()), int64(v.Config.FetchSessionSlots), false},
-		{"bytes of replies that wait", v.Net.OutboundBytes.Load(), 0, true},
-		{"bytes that wait for the disk", v.engine(func(m *engine.Metrics) int64 { return m.GatheredBytes.Load() }), v.limit(func(l engine.Limits) int64 { return l.GatheredBytes }), true},
-		{"segment files open", v.engine(func(m *engine.Metrics) int64 { return m.SegmentsOpen.Load() }), v.limit(func(l engine.Limits) int64 { return l.SegmentsOpen }), false},
+		{"bytes of responses waiting to be sent", v.Net.OutboundBytes.Load(), 0, true},
+		{"bytes waiting to be written", unwritten, v.limit(func(l engine.Limits) int64 { return l.GatheredBytes }), true},
+		{"open segment files", segments, v.limit(func(l engine.Limits) int64 { return l.SegmentsOpen }), false},
 		{"pooled buffers in use", v.Pool.Leased(), 0, true},
 	}
 	for i := range out.Disks {
 		out.Disks[i].Directory = escape.ID(out.Disks[i].Directory)
 	}
 	for _, w := range v.Work.Loads() {
-		out.Bounded = append(out.Bounded, Gauge{w.Kind + " workers", int64(w.Running + w.Waiting), int64(w.Max), false})
+		out.Bounded = append(out.Bounded, Gauge{workersLabel(w.Kind), int64(w.Running + w.Waiting), int64(w.Max), false})
 	}
 	if err := v.Healthy(); err != nil {
 		out.Health = err.Error()
@@ -161,16 +167,27 @@ func (v *view) describeBroker(out *Overview) {
 	}
 }
 
-// TopicRow is a topic in /api/topics. Rates are nil where they are not known yet.
+// workersLabel returns the name under which the page shows a class of workers. kind is the class's label in metrics.
+func workersLabel(kind string) string {
+	jobs := map[string]string{
+		work.Ordinary.String(): "ordinary requests",
+		work.Large.String():    "large requests",
+		work.Busy.String():     "large appends and compression",
+		work.Replies.String():  "large fetch responses",
+	}
+	return "workers for " + cmp.Or(jobs[kind], kind)
+}
+
+// TopicRow is a topic in /api/topics. Rates are nil until they are known.
 type TopicRow struct {
 	Name       string   `json:"name"`
 	ID         string   `json:"id"`
 	Partitions int      `json:"partitions"`
-	Bytes      int64    `json:"bytes"`   // on disk, of one replica of each partition
-	Offsets    int64    `json:"offsets"` // between log start and high watermark; where no record was compacted away, as many records
+	Bytes      int64    `json:"bytes"`   // On disk, counting one replica of each partition.
+	Offsets    int64    `json:"offsets"` // From log start to high watermark; the number of records unless compacted.
 	InRate     *float64 `json:"records_in_per_second"`
 	GrowthRate *float64 `json:"bytes_growth_per_second"`
-	Unknown    int      `json:"partitions_unknown"` // missing from the sums
+	Unknown    int      `json:"partitions_unknown"` // Partitions missing from the sums.
 
 	sum topicSum
 }
@@ -190,7 +207,7 @@ func (v *view) topicRows() []TopicRow {
 			}
 			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions),
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
-			// A partition that is counted again after a gap would look like a burst.
+			// Give no rate if the number of missing partitions changed, since one that comes back would look like a burst.
 			if o := old[row.ID]; o != nil && o.Partitions-o.sum.Partitions == row.Partitions-sum.Partitions {
 				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
 			}

@@ -17,13 +17,13 @@ import (
 	"github.com/twmb/avro"
 )
 
-// longName finds a namespace that would be copied into the full name of every type below it.
+// longName matches a name of 1000 bytes or more. Such a namespace would be copied into the full name of every type within it.
 var longName = regexp.MustCompile(`"[\w.\\]{1000}`)
 
-// avroDecoder has the library hand it each value as soon as that is read, which is where the budget is charged.
+// avroDecoder decodes Avro. The library passes it each value as soon as that is read, so that it can charge the budget.
 type avroDecoder struct {
 	schema *avro.Schema
-	fields map[string][]string // by the full name of their record
+	fields map[string][]string // Field names in schema order, by the record's full name.
 
 	mu   sync.Mutex
 	left *budget
@@ -49,7 +49,7 @@ func compileAvro(sources []source) (_ decoder, err error) {
 	return d.decode, nil
 }
 
-// noteFields keeps the order of each record's fields, which decoded values do not have.
+// noteFields records the order of each record's fields, which the decoded maps lose.
 func (d *avroDecoder) noteFields(n *avro.SchemaNode) {
 	if n == nil {
 		return
@@ -92,7 +92,7 @@ func (d *avroDecoder) decode(payload []byte, left *budget) ([]byte, error) {
 	return w.out.Bytes(), err
 }
 
-// object is a JSON object that keeps its order.
+// object is a JSON object that preserves the order of its members.
 type object []member
 
 type member struct {
@@ -100,7 +100,7 @@ type member struct {
 	value any
 }
 
-// convert makes of an Avro value what JSON can show.
+// convert turns an Avro value into one that JSON can represent, and charges its size to the budget.
 func (d *avroDecoder) convert(value any, schema *avro.SchemaNode) (any, error) {
 	size := valueBytes
 	switch v := value.(type) {
@@ -142,7 +142,7 @@ func timeLayout(logicalType string) string {
 	return time.RFC3339Nano
 }
 
-// objectOf orders a record by its fields, and a map, which has none, by its keys.
+// objectOf orders a record's values by its field names. A map has no field names, and is ordered by key.
 func objectOf(values map[string]any, names []string) object {
 	if len(names) != len(values) {
 		names = slices.Sorted(maps.Keys(values))
@@ -154,7 +154,7 @@ func objectOf(values map[string]any, names []string) object {
 	return o
 }
 
-// finite replaces the numbers that JSON lacks by their names.
+// finite replaces NaN and the infinities, which JSON lacks, with their names.
 func finite(f float64, value any) any {
 	switch {
 	case math.IsNaN(f):
@@ -167,7 +167,7 @@ func finite(f float64, value any) any {
 	return value
 }
 
-// jsonWriter writes nested values in one pass; a json.Marshaler would be copied again at each level.
+// jsonWriter writes nested values in one pass. The output of a json.Marshaler would be copied again at each level.
 type jsonWriter struct {
 	out    bytes.Buffer
 	leaves *json.Encoder

@@ -1,4 +1,4 @@
-// Package schemas turns keys and values in Confluent's wire format into JSON, by the Avro, Protobuf or JSON schemas of a
+// Package schemas converts keys and values in Confluent's wire format to JSON, using the Avro, Protobuf or JSON schemas of a
 // schema registry.
 //
 // Neither records nor schemas are trusted. Requests go to the configured address alone, without redirects or proxies, and
@@ -25,28 +25,28 @@ const (
 const (
 	headerBytes     = 5 // a zero and the schema id
 	encodedBytesMax = 4 << 20
-	// A few bytes can stand for any number of empty values with long names, so each value is charged against
-	// expandedBytesMax before the next is decoded: valueBytes, and the name that it is written with.
+	// A few bytes can encode any number of empty values with long names. So each value is charged against expandedBytesMax
+	// before the next is decoded: valueBytes plus the length of its name.
 	expandedBytesMax = 8 << 20
 	valueBytes       = 32
 )
 
 var errExpands = fmt.Errorf("the value expands to more than %d MiB", expandedBytesMax>>20)
 
-// Decoded is a key or value as JSON, or the reason why it is not.
+// Decoded is a key or value as JSON, or the reason why it could not be decoded.
 type Decoded struct {
 	SchemaID int32
 	Format   string // empty where the schema is unknown
-	JSON     []byte // on one line, with fields in the order of the schema; nil with Err
+	JSON     []byte // One line, with fields in schema order; nil if Err is set.
 	Err      error
-	Work     int // about how many bytes decoding went through, also where it failed
+	Work     int // An estimate of the bytes processed, even if decoding failed.
 }
 
-// decoder turns what follows the header into JSON. It is safe for concurrent use.
+// decoder converts the payload after the header to JSON. It is safe for concurrent use.
 type decoder func(payload []byte, left *budget) ([]byte, error)
 
-// Framed reports whether data begins like the wire format. No registry gives out the id 0, with which small binary
-// integers would pass.
+// Framed reports whether data begins with the wire format's header. It rejects the schema id 0, which no registry assigns and
+// which small binary integers would match.
 func Framed(data []byte) bool {
 	return len(data) >= headerBytes && data[0] == 0 && schemaID(data) > 0
 }
@@ -73,7 +73,7 @@ func (r *Registry) Decode(ctx context.Context, data []byte) *Decoded {
 	return d
 }
 
-// guarded keeps a library's panic on hostile input, and its quotes of that input, from reaching far.
+// guarded calls f, turns a library's panic on hostile input into an error, and truncates errors, which may quote that input.
 func guarded[T any](f func() (T, error)) (result T, err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -87,7 +87,7 @@ func guarded[T any](f func() (T, error)) (result T, err error) {
 	return f()
 }
 
-// compile makes the decoder of the last source; those before it are what it refers to.
+// compile returns the decoder for the last source. The earlier sources are the schemas that it references.
 func compile(ctx context.Context, format string, sources []source) (decoder, error) {
 	switch format {
 	case Avro:
@@ -97,7 +97,7 @@ func compile(ctx context.Context, format string, sources []source) (decoder, err
 	case JSON:
 		return func(payload []byte, _ *budget) ([]byte, error) { return compactJSON(payload) }, nil
 	}
-	return nil, fmt.Errorf("the schema type %q is none of AVRO, PROTOBUF and JSON", format)
+	return nil, fmt.Errorf("the schema type %q is not AVRO, PROTOBUF or JSON", format)
 }
 
 // compactJSON keeps numbers and the order of keys as they are. It does not validate against the schema.
@@ -110,7 +110,7 @@ func compactJSON(payload []byte) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// budget is what is left of expandedBytesMax.
+// budget is the part of expandedBytesMax that a value has not used yet.
 type budget int
 
 func (b *budget) charge(bytes int) error {

@@ -143,7 +143,7 @@ func TestHostileInputCostsLittle(t *testing.T) {
 	f("deep options", mock.Add("", Protobuf, proto3+"option (a) = "+strings.Repeat("{a", 1000)+"{}"+strings.Repeat("}", 1000)+";"), "nested too deep")
 	f("a message field without a type", mock.Add("", Protobuf, base64.StdEncoding.EncodeToString([]byte(field(4, field(1, "M")+field(2, field(1, "m")+"\x18\x01\x20\x01\x28\x0b")))))+"\x00\x0a\x02\x08\x01", "")
 	f("deep JSON", mock.Add("", JSON, "{}")+strings.Repeat("[", 1<<20), "depth")
-	f("another format", mock.Add("", "XML", "<a/>"), "none of")
+	f("another format", mock.Add("", "XML", "<a/>"), "is not AVRO")
 }
 
 func TestRegistryIsAskedAtItsAddressAlone(t *testing.T) {

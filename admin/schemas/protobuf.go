@@ -25,9 +25,9 @@ import (
 
 const (
 	rootFile      = "(schema)"
-	nameBytesMax  = 512 // of a full name, which repeats those around it
+	nameBytesMax  = 512 // For a full name, which includes the names of all enclosing scopes.
 	nestingMax    = 100
-	messageValues = 4 // what a message costs beyond its fields, in values
+	messageValues = 4 // The overhead of a message, as a multiple of valueBytes.
 )
 
 // commonImports are files that registries supply themselves, so that schemas import them without a reference. Only the
@@ -36,7 +36,8 @@ func commonImports() map[string]string {
 	const head = `syntax = "proto3"; `
 	const google = head + "package google.type; "
 	return map[string]string{
-		"confluent/type/decimal.proto": head + "package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
+		"confluent/type/decimal.proto": head + "package confluent.type; " +
+			"message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
 		"confluent/meta.proto": head + `package confluent; import "google/protobuf/descriptor.proto";
 			message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
 			extend google.protobuf.FileOptions { Meta file_meta = 1088; }
@@ -44,9 +45,10 @@ func commonImports() map[string]string {
 			extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
 			extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
 			extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`,
-		"google/type/date.proto":      google + "message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
-		"google/type/timeofday.proto": google + "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
-		"google/type/money.proto":     google + "message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
+		"google/type/date.proto": google + "message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
+		"google/type/timeofday.proto": google +
+			"message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
+		"google/type/money.proto": google + "message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
 	}
 }
 
@@ -55,7 +57,7 @@ type protobufDecoder struct {
 	types anyTypes
 }
 
-// anyTypes resolves the content of an Any, but no extension, which measure would not see.
+// anyTypes resolves the content of an Any. It resolves no extensions, because measure would not account for them.
 type anyTypes struct {
 	protoregistry.MessageTypeResolver
 	protoregistry.ExtensionTypeResolver
@@ -93,8 +95,8 @@ func compileProtobuf(ctx context.Context, sources []source) (decoder, error) {
 	return d.decode, nil
 }
 
-// descriptorIn returns nil for source text. Some serializers register a file descriptor in base64, and some registries hand it
-// out that way.
+// descriptorIn parses a source that is a file descriptor in base64, as some serializers register and some registries return. It
+// returns nil for source text.
 func descriptorIn(s source) *descriptorpb.FileDescriptorProto {
 	file := new(descriptorpb.FileDescriptorProto)
 	raw, err := base64.StdEncoding.DecodeString(s.text)
@@ -105,7 +107,7 @@ func descriptorIn(s source) *descriptorpb.FileDescriptorProto {
 	return file
 }
 
-// checkShape comes before linking, which recurses and keeps the full name of everything.
+// checkShape limits nesting and name lengths before linking, which recurses and stores the full name of every element.
 func checkShape(s source) error {
 	faults := reporter.NewHandler(nil)
 	tree, err := parser.Parse(s.name, strings.NewReader(s.text), faults)
@@ -133,7 +135,7 @@ func checkShape(s source) error {
 func prepareNames(file *descriptorpb.FileDescriptorProto) error {
 	return walk.DescriptorProtos(file, func(name protoreflect.FullName, d proto.Message) error {
 		if field, ok := d.(*descriptorpb.FieldDescriptorProto); ok && field.JsonName == nil {
-			field.JsonName = field.Name // generated code leaves it out, and the linker wants them to differ
+			field.JsonName = field.Name // Generated code omits it, and the linker requires distinct JSON names.
 		}
 		if len(name) > nameBytesMax {
 			return fmt.Errorf("it has a full name of more than %d bytes", nameBytesMax)
@@ -161,7 +163,8 @@ func (d *protobufDecoder) decode(payload []byte, left *budget) ([]byte, error) {
 	return compactJSON(text) // protojson varies its spaces on purpose
 }
 
-// messageOf reads the path to the message's type within the file: a count and as many indexes. No index means the first.
+// messageOf reads the path to the message's type within the file: a count, followed by that many indexes. A count of 0 means
+// the first message.
 func (d *protobufDecoder) messageOf(payload []byte) (kind protoreflect.MessageDescriptor, rest []byte, _ error) {
 	errIndex := errors.New("the message index names no message of the schema")
 	count, n := binary.Varint(payload)
@@ -186,7 +189,7 @@ func (d *protobufDecoder) messageOf(payload []byte) (kind protoreflect.MessageDe
 	return kind, rest, nil
 }
 
-// measure charges what a message would expand to, without building it.
+// measure charges the budget with a message's decoded size, without decoding it.
 func (d *protobufDecoder) measure(left *budget, kind protoreflect.MessageDescriptor, b []byte, depth int) error {
 	if depth > nestingMax {
 		return fmt.Errorf("messages are nested more than %d deep", nestingMax)
@@ -234,7 +237,7 @@ func (d *protobufDecoder) measure(left *budget, kind protoreflect.MessageDescrip
 	return d.measure(left, content.Descriptor(), packed, depth+1)
 }
 
-// scalarBytes estimates what one value, or a packed run of them, expands to.
+// scalarBytes estimates the decoded size of one value, or of a packed run of values.
 func scalarBytes(field protoreflect.FieldDescriptor, value []byte) (size int) {
 	switch field.Kind() {
 	case protoreflect.StringKind, protoreflect.BytesKind:
@@ -248,7 +251,7 @@ func scalarBytes(field protoreflect.FieldDescriptor, value []byte) (size int) {
 		size, value = size+valueBytes, value[n:]
 		if field.Enum() != nil {
 			symbols := field.Enum().Values()
-			size += symbols.Len() / 16 // they are searched one by one
+			size += symbols.Len() / 16 // the lookup is linear
 			if symbol := symbols.ByNumber(protoreflect.EnumNumber(number)); symbol != nil {
 				size += len(symbol.Name())
 			}

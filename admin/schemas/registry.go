@@ -16,14 +16,14 @@ import (
 
 const (
 	fetchTimeout   = 5 * time.Second  // for a schema with all its references
-	retryPause     = 10 * time.Second // for so long a failure is remembered
+	retryPause     = 10 * time.Second // How long a failure is cached.
 	schemaBytesMax = 256 << 10        // of a schema with all its references
 	referencesMax  = 64
 	cacheBytesMax  = 4 << 20 // of the schemas' texts
-	entryBytes     = 2 << 10 // what any entry counts for
+	entryBytes     = 2 << 10 // The overhead charged for each cache entry.
 )
 
-// errUnreachable is a failure that other schemas would meet too.
+// errUnreachable is a failure of the registry itself, which affects all schemas.
 var errUnreachable = errors.New("the schema registry does not answer")
 
 // Registry is a client of a schema registry. It is safe for concurrent use. Its only goroutine is a fetch, which ends
@@ -45,23 +45,28 @@ type schema struct {
 	format  string
 	decode  decoder
 	err     error
-	expires time.Time // with err
+	expires time.Time // When a cached error expires.
 	bytes   int
 }
 
 func (s *schema) valid() bool { return s != nil && (s.err == nil || time.Now().Before(s.expires)) }
 
-// New returns the client of the registry at an http or https address, or nil for an empty one. userInfo is USER:PASSWORD
-// for basic authentication, or empty.
+// New returns a client for the registry at an http or https address, or nil if address is empty. userInfo is USER:PASSWORD for
+// basic authentication, or empty.
 func New(address, userInfo string) *Registry {
 	if address == "" {
 		return nil
 	}
-	return &Registry{address: strings.TrimRight(address, "/"), userInfo: userInfo, loading: make(chan struct{}, 1), cache: map[int32]*schema{},
+	return &Registry{
+		address:  strings.TrimRight(address, "/"),
+		userInfo: userInfo,
+		loading:  make(chan struct{}, 1),
+		cache:    map[int32]*schema{},
 		client: http.Client{
 			Transport:     &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		}}
+		},
+	}
 }
 
 func (r *Registry) schema(ctx context.Context, id int32) *schema {
@@ -76,7 +81,7 @@ func (r *Registry) schema(ctx context.Context, id int32) *schema {
 	case <-ctx.Done():
 		return &schema{err: context.Cause(ctx)}
 	}
-	// The fetch outlasts a caller that gives up, so that the next one finds the schema or knows of the outage.
+	// The fetch continues if the caller gives up, so that the next caller finds the schema or learns of the outage.
 	loaded := make(chan *schema, 1)
 	go func() {
 		defer func() { <-r.loading }()
@@ -151,7 +156,7 @@ func (r *Registry) load(ctx context.Context, id int32) *schema {
 // source is the text of a schema, with the name by which another refers to it.
 type source struct{ name, text string }
 
-// collection gathers a schema and what it refers to, each after its own references.
+// collection gathers a schema and the schemas that it references, each after its own references.
 type collection struct {
 	registry *Registry
 	seen     map[string]bool
@@ -168,7 +173,7 @@ func (c *collection) collect(ctx context.Context, name, path string) (format str
 	if c.bytes > schemaBytesMax {
 		return "", errSchemaSize
 	}
-	if doc.SchemaType == JSON { // its values describe themselves
+	if doc.SchemaType == JSON { // JSON values need no schema to be decoded
 		return JSON, nil
 	}
 	for _, ref := range doc.References {
@@ -179,7 +184,8 @@ func (c *collection) collect(ctx context.Context, name, path string) (format str
 		if len(c.seen) > referencesMax {
 			return "", fmt.Errorf("the schema has more than %d references", referencesMax)
 		}
-		if _, err := c.collect(ctx, ref.Name, fmt.Sprintf("/subjects/%s/versions/%d?deleted=true", url.PathEscape(ref.Subject), ref.Version)); err != nil {
+		path := fmt.Sprintf("/subjects/%s/versions/%d?deleted=true", url.PathEscape(ref.Subject), ref.Version)
+		if _, err := c.collect(ctx, ref.Name, path); err != nil {
 			return "", err
 		}
 	}
@@ -189,7 +195,7 @@ func (c *collection) collect(ctx context.Context, name, path string) (format str
 
 var errSchemaSize = fmt.Errorf("the schema with its references is larger than %d KiB", schemaBytesMax>>10)
 
-// document is a registry's answer.
+// document is a registry's response.
 type document struct {
 	Schema     string
 	SchemaType string
@@ -199,7 +205,8 @@ type document struct {
 	}
 }
 
-// get never quotes an answer in its error, which users see: a proxy's error page may repeat the credentials.
+// get fetches one document. Users see its errors, so they never quote the response: a proxy's error page may repeat the
+// credentials.
 func (r *Registry) get(ctx context.Context, path string) (doc document, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.address+path, nil)
 	if err != nil {

@@ -25,8 +25,8 @@ func TestAdminRefuses(t *testing.T) {
 	}
 	f(405, "only reads", "POST", "/api/overview")
 	f(405, "only reads", "DELETE", "/api/topic?name="+topic.Name)
-	f(403, "as localhost", "GET", "/api/overview", "Host", "evil.example")
-	f(403, "as localhost", "GET", "/", "Host", "evil.example:9644")
+	f(403, "or localhost", "GET", "/api/overview", "Host", "evil.example")
+	f(403, "or localhost", "GET", "/", "Host", "evil.example:9644")
 	f(200, "cluster_id", "GET", "/api/overview", "Host", "localhost:1")
 	f(200, "cluster_id", "GET", "/api/overview", "Host", "[::1]:1")
 	f(403, "another site", "GET", "/api/overview", "Sec-Fetch-Site", "cross-site")
@@ -34,14 +34,14 @@ func TestAdminRefuses(t *testing.T) {
 	f(200, "cluster_id", "GET", "/api/overview", "Sec-Fetch-Site", "same-origin")
 	f(414, "4096", "GET", "/api/topics?filter="+strings.Repeat("x", 5000))
 	for _, path := range []string{"/../../etc/passwd", "/api/%2e%2e/%2e%2e/etc/passwd", "//api/overview", "/page.css/..", "/api/./overview"} {
-		f(400, "shortest form", "GET", path)
+		f(400, "canonical form", "GET", path)
 	}
 	f(404, "no such path", "GET", "/api/nothing")
 	f(404, "no such path", "GET", "/etc/passwd")
 	f(404, "no such path", "GET", "/page.css%00")
 	f(400, "nothing", "GET", "/api/topics?nothing=1")
 	f(400, "once", "GET", "/api/topics?limit=1&limit=2")
-	f(400, "cannot be read", "GET", "/api/topics?filter=%zz")
+	f(400, "cannot parse", "GET", "/api/topics?filter=%zz")
 	f(400, "UTF-8", "GET", "/api/topics?filter=%ff")
 	for _, limit := range []string{"1001", "0", "-1", "x", "", "-9223372036854775808"} {
 		for _, path := range []string{"topics?", "groups?", "clients?", "topic?name=" + topic.Name + "&"} {

@@ -53,7 +53,7 @@ func TestAdminWrites(t *testing.T) {
 	f(415, "application/json", "topic/create", `{"name":"a"}`, "Content-Type", "text/plain")
 	f(415, "application/json", "topic/create", `{"name":"a"}`, "Content-Type", "application/x-www-form-urlencoded")
 	f(403, "another site", "topic/create", `{"name":"a"}`, "Sec-Fetch-Site", "cross-site")
-	f(400, "cannot be read", "topic/create", `{"name":"a"`)
+	f(400, "cannot parse", "topic/create", `{"name":"a"`)
 	f(400, "unknown field", "topic/create", `{"name":"a","factor":1}`)
 	f(400, "too large", "topic/create", `{"name":"`+strings.Repeat("a", 70_000)+`"}`)
 	f(400, "INVALID_TOPIC_EXCEPTION", "topic/create", `{"name":"a/b"}`)

@@ -74,7 +74,7 @@ func TestPageWithKeys(t *testing.T) {
 		browser.press(string(r), "", 0, string(r))
 	}
 	enter()
-	browser.await("what was found", "document.getElementById('main').innerText.includes('1 record found, 1 looked at')")
+	browser.await("what was found", "document.getElementById('main').innerText.includes('1 record found, 1 searched')")
 	browser.show("http://"+b.AdminAddr+"/#/groups", 1280, 1000, "light")
 	browser.await("the groups", "[...document.querySelectorAll('#main a')].some(e => e.textContent.startsWith('group '))")
 	tabTo("the group", "e => e.textContent.startsWith('group ')")

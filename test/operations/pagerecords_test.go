@@ -27,7 +27,7 @@ func TestPageWorksWithRecords(t *testing.T) {
 	click := func(selector string) { browser.eval("document.querySelector('" + selector + "').click()") }
 
 	browser.show("http://"+b.AdminAddr+"/#/records?topic=orders", 1280, 900, "light")
-	sees(`Produce a record.*5 records; that is all.*Avro.*Oslo.*Protobuf.*damaged.*JSON Schema.*shipped.*undecoded`, "")
+	sees(`Produce a record.*5 records; no more records.*Avro.*Oslo.*Protobuf.*damaged.*JSON Schema.*shipped.*undecoded`, "")
 	click(".records > :first-child summary")
 	sees(`Value \(Avro, schema 3\)\s*{\n  "order": 1043,\n  "city": "Oslo"`, "decoded")
 	click(".records > :first-child summary")
@@ -39,10 +39,10 @@ func TestPageWorksWithRecords(t *testing.T) {
 	click("#browse > button")
 	sees(`50 records; 15 offsets are left`, "")
 	click("#more")
-	sees(`65 records; that is all`, "")
+	sees(`65 records; no more records`, "")
 	set("search", "PAID")
 	click("#browse > button")
-	sees(`1 record found, 65 looked at; that is all. 1 could not be decoded.*Oslo`, "search")
+	sees(`1 record found, 65 searched; no more records. 1 could not be decoded.*Oslo`, "search")
 
 	set("search", "")
 	set("order", "tail")

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// UserInfo is the login that the registry asks for.
+// UserInfo is the login that the registry requires.
 const UserInfo = "reader:a-registry-secret"
 
 // Registry serves the schemas that were added, each by its id and as version 1 of its subject.
@@ -24,7 +24,7 @@ type Registry struct {
 	documents sync.Map // by path
 }
 
-// Start returns a registry that ends with the test.
+// Start starts a registry that is closed when the test ends.
 func Start(t testing.TB) *Registry {
 	r := &Registry{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -32,7 +32,7 @@ func Start(t testing.TB) *Registry {
 		if user, password, _ := q.BasicAuth(); user+":"+password != UserInfo {
 			http.Error(w, "refused "+user+":"+password, http.StatusUnauthorized)
 		} else if doc, ok := r.documents.Load(q.URL.Path); ok {
-			_ = json.NewEncoder(w).Encode(doc) // the client may have had enough
+			_ = json.NewEncoder(w).Encode(doc) // the client may stop reading
 		} else {
 			http.NotFound(w, q)
 		}
