@@ -87,7 +87,7 @@ func TestRingSyncDoesNotAllocate(t *testing.T) {
 	pin(t, "sync", func() { disk.Sync(syncs) })
 }
 
-// pin fails where f allocates.
+// pin fails the test if f allocates.
 func pin(t *testing.T, name string, f func()) {
 	t.Helper()
 	if n := testing.AllocsPerRun(50, f); n != 0 {

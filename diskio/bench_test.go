@@ -9,8 +9,8 @@ import (
 	"millrace/diskio"
 )
 
-// BenchmarkAppend appends one op to each of 16 files a batch, into preallocated blocks, and starts over at
-// 4 MiB, so that it measures the calls and the copy rather than fresh memory.
+// BenchmarkAppend appends one op to each of 16 files per batch, into preallocated blocks. It starts over at 4 MiB, so that it
+// measures the calls and the copy rather than the allocation of pages.
 func BenchmarkAppend(b *testing.B) {
 	const files, wrap = 16, 4 << 20
 	for _, size := range []int{4 << 10, 16 << 10, 64 << 10, 256 << 10} {
@@ -46,7 +46,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// processorTime returns what this process used, the kernel's workers for its rings included.
+// processorTime returns the CPU time of this process, including the kernel's io_uring workers.
 func processorTime(b *testing.B) int64 {
 	b.Helper()
 	var usage unix.Rusage
@@ -87,7 +87,7 @@ func BenchmarkSync100(b *testing.B) {
 	}
 }
 
-// BenchmarkResident asks about 1 MiB that is resident.
+// BenchmarkResident checks the residency of 1 MiB that is in the page cache.
 func BenchmarkResident(b *testing.B) {
 	disk, dir := openBackend(b, diskio.Options{})
 	ops := batchOf(b, disk, dir, 1, 1<<20)

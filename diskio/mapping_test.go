@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// coldFile makes a file of size bytes whose pages are not in the page cache, where the file system can.
+// coldFile creates a file of size bytes and evicts it from the page cache, if the file system allows that.
 func coldFile(t *testing.T, size int) *file {
 	t.Helper()
 	dir := os.Getenv("MILLRACE_TEST_DIR")
@@ -34,7 +34,7 @@ func coldFile(t *testing.T, size int) *file {
 	return f
 }
 
-// hosts returns the ways of asking about pages: what the kernel has, and what stands in on older ones.
+// hosts returns the variants of page cache access: this kernel's calls, and the fallbacks for older ones.
 func hosts() map[string]*pageHost {
 	return map[string]*pageHost{
 		"kernel": probePages(),
@@ -45,7 +45,7 @@ func hosts() map[string]*pageHost {
 func TestLoadMakesColdPagesResident(t *testing.T) {
 	for name, host := range hosts() {
 		t.Run(name, func(t *testing.T) {
-			const size = 6 << 20 // more than one call of mincore looks at
+			const size = 6 << 20 // more than one mincore call covers
 			f := coldFile(t, size)
 			opened, err := f.Map(size)
 			if err != nil {

@@ -12,7 +12,8 @@ import (
 	"millrace/perf/perftest"
 )
 
-// The kernel reports a failed writeback once, so a repeated sync turned the loss of records into success.
+// Regression: the kernel reports a failed writeback only once, so retrying an fsync reported success although records were
+// lost.
 func TestFailedRingSyncIsNotRetried(t *testing.T) {
 	p := newPosixFS("test")
 	ops := []SyncOp{{File: newTestFile(t, p)}, {File: newTestFile(t, p)}}

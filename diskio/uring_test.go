@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fakeKernel plays the kernel's side of a ring over ordinary memory. It takes submissions, keeps them, and
-// completes them as decide says, in the order that shuffle says.
+// fakeKernel simulates the kernel's side of a ring in ordinary memory. It accepts submissions and completes them with the
+// results from decide, in the order given by shuffle.
 type fakeKernel struct {
 	ring                           *ring
 	sqHead, sqTail, cqHead, cqTail uint32
@@ -19,7 +19,7 @@ type fakeKernel struct {
 	submitted                      int
 	// decide returns the result of one submission, and false to leave it for a later call.
 	decide func(s *sqe) (res int32, done bool)
-	// refuse, where set, returns what enter fails with; how many entries it takes at most otherwise.
+	// refuse, if set, returns the error with which enter fails, or else the most entries that it accepts.
 	refuse func() (takeMax int, err error)
 	random *rand.Rand
 }
@@ -70,7 +70,7 @@ func (k *fakeKernel) enter(t *testing.T, submit, wait uint32) (uint32, error) {
 	return took, nil
 }
 
-// completeOne completes any submission, or puts it off.
+// completeOne completes any one submission, unless decide postpones it.
 func (k *fakeKernel) completeOne(t *testing.T) {
 	i := k.random.IntN(len(k.taken))
 	res, done := k.decide(&k.taken[i])
@@ -85,7 +85,7 @@ func (k *fakeKernel) completeOne(t *testing.T) {
 	k.taken = append(k.taken[:i], k.taken[i+1:]...)
 }
 
-// carryOut does what a submission asks for, but writes at most so many bytes.
+// carryOut performs a submission, but writes at most bytesMax bytes.
 func (k *fakeKernel) carryOut(s *sqe, bytesMax uint64) int32 {
 	var iov []unix.Iovec
 	switch s.opcode {
@@ -109,8 +109,8 @@ func (k *fakeKernel) carryOut(s *sqe, bytesMax uint64) int32 {
 // the op under way refers to it.
 func addressed[T any](addr uint64) *T { return *(**T)(unsafe.Pointer(&addr)) }
 
-// writeThrough writes to eight files through a ring on the fake, as its owner would, and checks that every byte is in
-// its place. It returns how many writes had to be repeated, and the errors.
+// writeThrough writes to eight files through a ring on the fake kernel, as an event loop would, and checks their contents. It
+// returns the number of writes that had to be repeated, and the errors.
 func writeThrough(t *testing.T, k *fakeKernel) (repeated int, errs []error) {
 	t.Helper()
 	disk, w := newPosixFS("test"), &writeRing{ring: k.ring}
@@ -141,7 +141,7 @@ func writeThrough(t *testing.T, k *fakeKernel) (repeated int, errs []error) {
 	return repeated, errs
 }
 
-// K12: completions come in any order and find their op, and a short write is not taken for a whole one.
+// K12: completions in any order are matched to their ops, and a short write is not mistaken for a complete one.
 func TestK12ShortResultsAreRepeated(t *testing.T) {
 	k, short := newFakeRing(t, 8), 0
 	k.decide = func(s *sqe) (int32, bool) {
@@ -156,9 +156,12 @@ func TestK12ShortResultsAreRepeated(t *testing.T) {
 	}
 }
 
-// K12: a passing error leads to a plain call, and a lasting one is the op's.
+// K12: after a transient error the write is repeated with an ordinary call; a permanent error fails the op.
 func TestK12WriteErrors(t *testing.T) {
-	for errno, lasts := range map[unix.Errno]bool{unix.EAGAIN: false, unix.EINTR: false, unix.ECANCELED: false, unix.EINVAL: false, unix.ENOSPC: true, unix.EIO: true} {
+	permanent := map[unix.Errno]bool{
+		unix.EAGAIN: false, unix.EINTR: false, unix.ECANCELED: false, unix.EINVAL: false, unix.ENOSPC: true, unix.EIO: true,
+	}
+	for errno, lasts := range permanent {
 		k := newFakeRing(t, 8)
 		k.decide = func(s *sqe) (int32, bool) {
 			if s.userData == 3 {
@@ -173,7 +176,7 @@ func TestK12WriteErrors(t *testing.T) {
 	}
 }
 
-// K12: a kernel that takes only some of the submissions, or none, loses nothing.
+// K12: nothing is lost if the kernel accepts only some of the submissions, or none.
 func TestK12SubmissionsTakenInPart(t *testing.T) {
 	for taken, err := range map[int]error{0: unix.EAGAIN, 3: nil} {
 		k := newFakeRing(t, 8)
@@ -192,7 +195,7 @@ func syncBatch(t *testing.T, files int) []SyncOp {
 	return ops
 }
 
-// K12: where the ring breaks in the middle of a batch, what is in flight is waited for and the rest goes by plain calls.
+// K12: if the ring fails in the middle of a batch, the ops in flight are awaited and the rest use ordinary calls.
 func TestK12BrokenRing(t *testing.T) {
 	for after := range 4 {
 		k := newFakeRing(t, 4)
@@ -203,7 +206,7 @@ func TestK12BrokenRing(t *testing.T) {
 			case calls <= after:
 				return 3, nil
 			case len(k.taken) > 0 && calls%2 == 0:
-				k.completeOne(t) // the kernel goes on with what it has, although nobody can wait for it
+				k.completeOne(t) // the kernel completes accepted ops even though enter fails
 			}
 			return 0, unix.ENXIO
 		}

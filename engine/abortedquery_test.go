@@ -79,7 +79,7 @@ func (s *transactionScript) check(from, upTo int64) int64 {
 	return end
 }
 
-// A block that a reader need not look at is spoiled, so that looking at it again would fail or give a wrong list.
+// The test corrupts a block that readers should skip, so that reading it again would fail or give a wrong list.
 func TestT52LongTransactionDoesNotMakeEachReadSearchAllOthers(t *testing.T) {
 	for _, archived := range []bool{false, true} {
 		for _, aborted := range []bool{false, true} {
@@ -112,7 +112,7 @@ func TestT52LongTransactionDoesNotMakeEachReadSearchAllOthers(t *testing.T) {
 	}
 }
 
-// Transactions of all lengths end, move to the archive, are trimmed and are taken back, while readers leave their summaries.
+// Transactions of all lengths complete and are archived, trimmed and undone, while readers record block summaries.
 func TestAbortedListsOfRandomHistories(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

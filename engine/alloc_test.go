@@ -54,7 +54,7 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 			for range 300 {
 				run()
 			}
-			// Index entries, one for each 64 KiB, are what remains: their slice grows now and then.
+			// The only allocation left is the occasional growth of the index, which has one entry per 64 KiB.
 			if n := testing.AllocsPerRun(300, run); n >= 0.5 {
 				t.Errorf("%v allocations an append", n)
 			}

@@ -59,7 +59,7 @@ func TestAppendAndRead(t *testing.T) {
 	}
 }
 
-// slowBatch encodes when it may, and says when it is asked to.
+// slowBatch signals when it is asked to encode, and then blocks until it is released.
 type slowBatch struct {
 	*testBatch
 	asked, may chan struct{}

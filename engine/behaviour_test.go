@@ -54,8 +54,7 @@ func clocked(t *testing.T) (*testStore, *fakeClock) {
 
 func (b *testBatch) at(ts int64) *testBatch { b.timestamp = ts; return b }
 
-// Segments that began at once are sealed at different times within the jitter, each at the same time whenever it is
-// asked.
+// Segments created at the same time roll at different times within the jitter, and each one's time is stable.
 func TestJitterOfSegments(t *testing.T) {
 	s, clock := clocked(t)
 	config := ShardConfig{SegmentAge: time.Hour, SegmentJitter: 30 * time.Minute}
@@ -92,7 +91,7 @@ func TestRetentionByAge(t *testing.T) {
 	if st.LogStart != 40 || st.LogEnd != 100 {
 		t.Fatalf("state %+v", st)
 	}
-	// An idle topic: the active segment is sealed and goes too, and no offset comes again.
+	// On an idle topic the active segment is sealed and deleted too, and no offset is reused.
 	clock.add(2 * time.Hour)
 	if err := sh.retain(clock.Now().UnixMilli(), false); err != nil || sh.State() != st {
 		t.Fatalf("deleted by age although the clock is not trusted: %v", err)
@@ -128,7 +127,7 @@ func TestK15K16RetentionTimes(t *testing.T) {
 		if err := sh.retain(clock.Now().UnixMilli(), true); err != nil {
 			t.Fatal(err)
 		}
-		want := []int64{30, 0, 0}[i] // 1970 goes at once; -1 counts as when it was written; the future stays
+		want := []int64{30, 0, 0}[i] // 1970 expires at once; -1 uses the write time; a future time is kept
 		if st := sh.State(); st.LogStart != want {
 			t.Errorf("timestamp %d: %+v, want log start %d", ts, st, want)
 		}
@@ -167,8 +166,8 @@ func TestSegmentAge(t *testing.T) {
 	}
 }
 
-// A reader holds bytes of a segment while DeleteRecords removes it: they stay, the file's space is given back
-// when the reader lets go, and new reads are out of range.
+// A reader holds bytes of a segment while DeleteRecords removes it. The bytes stay valid, the file's space is freed when the
+// reader releases them, and new reads are out of range.
 func TestK13ReaderKeepsItsBytes(t *testing.T) {
 	s := openTest(t, testOptions(t, t.TempDir()))
 	sh := s.shard(1, ShardConfig{SegmentBytes: 3000, FileDeleteDelay: -1})
@@ -256,7 +255,7 @@ func TestSubmitRefusals(t *testing.T) {
 	check(ErrClosed, func(*Append, *testBatch) {})
 }
 
-// A batch is sent again while the first is still on its way: both are answered with the same offset, in order.
+// A batch is retried while the original is still in flight. Both get the same offset, in order.
 func TestD15DuplicateInFlight(t *testing.T) {
 	s := openTest(t, testOptions(t, t.TempDir()))
 	sh := s.shard(1, ShardConfig{FlushMessages: 1})
@@ -272,7 +271,8 @@ func TestD15DuplicateInFlight(t *testing.T) {
 			}
 		}
 		for k, a := range s.sink.wait(t, 3) {
-			if a.Err != nil || a.Duplicate != (k > 0) || a.BaseOffset != int64(2*i) || a.LastOffset != int64(2*i+1) || a.MaxTimestamp != b.timestamp {
+			if a.Err != nil || a.Duplicate != (k > 0) || a.BaseOffset != int64(2*i) || a.LastOffset != int64(2*i+1) ||
+				a.MaxTimestamp != b.timestamp {
 				t.Fatalf("batch %d, sent %d: %+v", i, k, a)
 			}
 			if sh.State().HighWatermark <= a.LastOffset {
@@ -288,7 +288,7 @@ func TestD15DuplicateInFlight(t *testing.T) {
 	}
 }
 
-// All five last batches are known again after a clean stop and after a kill.
+// The last five batches are still recognized as duplicates after a clean stop and after a kill.
 func TestD08DuplicatesAfterRestart(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		o := testOptions(t, t.TempDir())
@@ -431,7 +431,7 @@ func TestOrphans(t *testing.T) {
 	if n := len(s.Orphans()); n != 1 {
 		t.Fatalf("%d orphans", n)
 	}
-	// The same topic id comes again: nothing of the old one is read.
+	// When the same topic id is used again, none of the old records are read.
 	if st := s.shard(2, ShardConfig{}).State(); st.LogEnd != 0 {
 		t.Errorf("state %+v", st)
 	}
@@ -441,7 +441,7 @@ func TestOrphans(t *testing.T) {
 	})
 }
 
-// More segments than may be open: readers and writers get theirs all the same.
+// Reads and writes succeed even with more segments than may be open at once.
 func TestOpenSegmentsAreBounded(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	o.OpenSegmentsMax = 5
@@ -467,7 +467,7 @@ func TestOpenSegmentsAreBounded(t *testing.T) {
 	}
 }
 
-// Many loops append to many shards, with readers beside, on each backend.
+// Many loops append to many shards while readers read them, on each backend.
 func TestConcurrentAppends(t *testing.T) {
 	for _, backend := range []string{diskio.BackendPosix, diskio.BackendRing} {
 		t.Run(backend, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// benchSink counts what finishes; windows wait on it.
+// benchSink collects completed appends, so that a benchmark can limit those in flight.
 type benchSink struct{ done chan *Append }
 
 func (s *benchSink) Complete(done *Append, _ []*Shard) {
@@ -80,7 +80,7 @@ func BenchmarkRead(b *testing.B) {
 					b.Fatal(err)
 				}
 				if !sp.Resident() {
-					if err := sp.Load(); err != nil { // others on the machine may want the memory
+					if err := sp.Load(); err != nil { // other processes may have caused an eviction
 						b.Fatal(err)
 					}
 				}
@@ -169,7 +169,7 @@ func BenchmarkOpenEmpty(b *testing.B) {
 	}
 }
 
-// TestMemory tells what an idle store and a crowd of producers cost; the limits are generous.
+// TestMemory reports the memory of an idle store and of very many producers. Its limits are generous.
 func TestMemory(t *testing.T) {
 	heap := func() int64 {
 		runtime.GC()
@@ -196,8 +196,8 @@ func TestMemory(t *testing.T) {
 	runtime.KeepAlive(d)
 }
 
-// BenchmarkIdempotence is what a batch of an idempotent producer costs beyond one of any other: the look at
-// its last five batches and the note of this one, with what undoes it.
+// BenchmarkIdempotence measures the extra cost of an idempotent producer's batch: checking the last five batches, and recording
+// this one with its undo entry.
 func BenchmarkIdempotence(b *testing.B) {
 	const records = 100
 	table := producerTable{byID: map[int64]*producerState{}, max: 100_000}

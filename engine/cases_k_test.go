@@ -18,8 +18,8 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// Every append makes a segment of its own, and power goes right after its answer: also what only a directory entry
-// leads to is there.
+// Every append creates a new segment, and the power is cut right after its acknowledgement. The new files' directory entries
+// must have survived.
 func TestK20NewSegmentsOutlivePowerCuts(t *testing.T) {
 	c := ShardConfig{SegmentBytes: 2000, FlushMessages: 1}
 	for _, mode := range disktest.CrashModes() {
@@ -43,8 +43,7 @@ func TestK20NewSegmentsOutlivePowerCuts(t *testing.T) {
 	}
 }
 
-// Appends of 1 MiB against segments of 16 MiB: no segment is longer than it may be, and no offset is missing where one
-// ends and the next begins.
+// With 1 MiB appends and 16 MiB segments, no segment exceeds its limit and no offset is missing at a segment boundary.
 func TestK21LargeRecordsKeepSegmentsShort(t *testing.T) {
 	const segmentBytes, appends = 16 << 20, 70
 	s := openTest(t, testOptions(t, t.TempDir()))
@@ -70,8 +69,8 @@ func TestK21LargeRecordsKeepSegmentsShort(t *testing.T) {
 	}
 }
 
-// The checkpoint, which holds leader epochs and the high watermark, is missing, spoilt or that of another time: the
-// start makes it again from the log.
+// The checkpoint, which holds the leader epochs and the high watermark, is missing, corrupt or outdated. Recovery rebuilds it
+// from the log.
 func TestK22CheckpointOfNoUse(t *testing.T) {
 	for name, harm := range map[string]func(b []byte) []byte{
 		"missing":   func([]byte) []byte { return nil },
@@ -141,8 +140,8 @@ func spoilCheckpoint(t *testing.T, o Options, id model.ShardID, harm func([]byte
 	}
 }
 
-// An old leader comes back with a tail that nobody has copied: cut where its epoch ends for the new leader, it holds
-// what the new one holds, offset by offset, also after a kill.
+// An old leader returns with an unreplicated tail. After truncating to where its epoch ends on the new leader, its log matches
+// the new leader's at every offset, even after a kill.
 func TestK24OldLeaderTruncatesToTheEpochsEnd(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	old, leader := openTest(t, o), openTest(t, testOptions(t, t.TempDir()))
@@ -162,7 +161,7 @@ func TestK24OldLeaderTruncatesToTheEpochsEnd(t *testing.T) {
 		both(1, i)
 	}
 	for i := range int64(7) {
-		old.append(ours, batchOf(10, 100, 1000+i)) // not acknowledged: nobody has copied it
+		old.append(ours, batchOf(10, 100, 1000+i)) // not acknowledged, since no follower has replicated it
 	}
 	theirs.Lead(2, Unreplicated)
 	for i := range int64(3) {
@@ -193,8 +192,8 @@ func TestK24OldLeaderTruncatesToTheEpochsEnd(t *testing.T) {
 	}
 }
 
-// Where the index store had lost the record of one segment, another segment that was gone cut the log, which then took appends;
-// the next start missed that segment, and the shard with the new records was out of service.
+// Regression: the index store had lost one segment's entry, and another, missing segment cut the log, which then accepted
+// appends. The next start reported that segment as missing and quarantined the shard with its new records.
 func TestK07MissingSegmentOfALostRecord(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	s := openTest(t, o)

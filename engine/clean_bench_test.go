@@ -19,8 +19,8 @@ const (
 	benchKeyedRecords = 5_000_000
 )
 
-// keyedBenchLog makes a log of 100-byte records of a million keys in batches of 100, all of it sealed:
-// MILLRACE_TEST_CLEAN_RECORDS of them, 40,000,000 are 5 GiB, or 5 million.
+// keyedBenchLog builds a fully sealed log of 100-byte records over a million keys, in batches of 100. It has 5 million records,
+// or MILLRACE_TEST_CLEAN_RECORDS (40,000,000 are 5 GiB).
 func keyedBenchLog(b *testing.B) (s *testStore, sh *Shard, records int) {
 	const perAppend, ahead = 100, 64
 	records = benchKeyedRecords
@@ -59,7 +59,8 @@ func keyedBenchLog(b *testing.B) (s *testStore, sh *Shard, records int) {
 	return s, sh, records
 }
 
-// BenchmarkClean compacts it. MB/s is of the log's bytes, which are read twice: for the keys, and to copy what stays.
+// BenchmarkClean compacts that log. MB/s refers to the log's size, although it is read twice: for the keys, and to copy the
+// kept records.
 func BenchmarkClean(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
@@ -80,8 +81,8 @@ func BenchmarkClean(b *testing.B) {
 	}
 }
 
-// BenchmarkCleanFloor does only what nothing of that can do without: it reads the log twice and takes its checksum
-// both times, hashes an 8-byte key for each record, copies as many bytes as a record of each key has, and writes them.
+// BenchmarkCleanFloor is a lower bound for BenchmarkClean. It reads and checksums the log twice, hashes an 8-byte key per
+// record, and copies and writes one record's worth of bytes per key.
 func BenchmarkCleanFloor(b *testing.B) {
 	s, sh, records := keyedBenchLog(b)
 	path := filepath.Join(b.TempDir(), "out")

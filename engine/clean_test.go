@@ -79,7 +79,7 @@ func putPacked(t testing.TB, s *testStore, sh *Shard, codec model.Codec, produce
 	return a
 }
 
-// cleanNow compacts the shard whatever its ratio says.
+// cleanNow compacts the shard regardless of its dirty ratio.
 func cleanNow(t testing.TB, s *testStore, sh *Shard) error {
 	t.Helper()
 	plan, _ := sh.planCompaction(s.nowMillis())
@@ -133,7 +133,9 @@ func eachRecord(sh *Shard, visit func(*model.Record)) error {
 		after, err := walkSpan(sh, &sp, func(r *model.Record) {
 			if r.Offset >= next {
 				rising, last = rising && r.Offset > last, r.Offset
-				visit(&model.Record{Offset: r.Offset, TimestampDelta: r.TimestampDelta, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)})
+				visit(&model.Record{
+					Offset: r.Offset, TimestampDelta: r.TimestampDelta, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value),
+				})
 			}
 		})
 		if err != nil {
@@ -195,7 +197,7 @@ func TestCleanKeepsTheLastOfEachKey(t *testing.T) {
 	roll(sh)
 	put(t, s, sh, -1, 0, "b=2", "e=1")
 	roll(sh)
-	put(t, s, sh, -1, 0, "c=2") // active: it is not looked at
+	put(t, s, sh, -1, 0, "c=2") // in the active segment, which is not compacted
 	if err := cleanNow(t, s, sh); err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +231,7 @@ func TestCleanTombstones(t *testing.T) {
 	sh := s.shard(1, compacting)
 	put(t, s, sh, -1, 0, "a=1", "b=1", "a")
 	roll(sh)
-	now = now.Add(time.Hour) // its time begins with the first compaction
+	now = now.Add(time.Hour) // delete.retention.ms counts from the first compaction
 	if err := cleanNow(t, s, sh); err != nil {
 		t.Fatal(err)
 	}
@@ -260,8 +262,7 @@ func TestCleanTombstones(t *testing.T) {
 	wantLog(t, sh, "1:b=1 3:c=1")
 }
 
-// The last append of a producer stays, empty, and its repetition is known also after everything but the
-// segments was lost.
+// A producer's last append is kept without its records, and a retry of it is recognized even if only the segments survive.
 func TestCleanKeepsTheLastAppendOfAProducer(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)
@@ -290,7 +291,7 @@ func TestCleanKeepsTheLastAppendOfAProducer(t *testing.T) {
 	}
 }
 
-// A reader keeps what it holds, and reads on where the log was compacted under it.
+// A reader keeps the bytes that it holds, and continues correctly after the log is compacted under it.
 func TestCleanUnderReaders(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)
@@ -326,7 +327,7 @@ func TestCleanUnderReaders(t *testing.T) {
 	}
 }
 
-// Damage ends compaction of the shard, not of others, and takes nothing.
+// Corrupt data disables compaction of that shard only, and no records are lost.
 func TestCleanMeetsDamage(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)

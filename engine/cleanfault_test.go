@@ -16,7 +16,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// Whatever of a compaction's work fails, the log stays as it was, nothing is left behind, and the next one succeeds.
+// Whichever step of a compaction fails, the log is unchanged, no files are left behind, and the next compaction succeeds.
 func TestCleanFails(t *testing.T) {
 	for _, kind := range []disktest.Kind{disktest.KindCreate, disktest.KindWrite, disktest.KindSync, disktest.KindRename} {
 		for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
@@ -52,7 +52,7 @@ func TestCleanFails(t *testing.T) {
 	}
 }
 
-// Without room for a copy of the segments nothing is begun, and appends go on.
+// Without space for a copy of the segments, compaction does not start, and appends continue.
 func TestCleanWantsSpace(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)
@@ -68,8 +68,8 @@ func TestCleanWantsSpace(t *testing.T) {
 	}
 }
 
-// When a shard is due: by what is new in it, never before the least lag, and after the largest in any case, for which
-// an idle active segment is sealed.
+// A shard is due by its dirty ratio, never before min.compaction.lag.ms, and always after max.compaction.lag.ms, for which an
+// idle active segment is sealed.
 func TestCleanIsDue(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)
@@ -115,14 +115,14 @@ func TestCleanIsDue(t *testing.T) {
 	now = now.Add(2 * time.Minute)
 	due(true, "after the largest lag")
 	for range clockHold + 2 {
-		s.compaction.compactDue(now, time.Now()) // the clock was moved by hand: it is believed after some looks
+		s.compaction.compactDue(now, time.Now()) // the test moved the clock, which is trusted only after several checks
 	}
 	if got := keyedLog(t, sh); !strings.HasPrefix(got, "1:b=1 4:c=") || !strings.HasSuffix(got, " 5:a=2") {
 		t.Errorf("log %s: the active segment should have been sealed and compacted", got)
 	}
 }
 
-// A truncation below what was compacted makes what comes after it new again.
+// After a truncation below the compacted offset, new records count as dirty again.
 func TestCleanAfterTruncation(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)
@@ -178,7 +178,7 @@ func TestCleanInPasses(t *testing.T) {
 	}
 }
 
-// An index store that went back to before a compaction costs a scan, nothing else.
+// An index store that was rolled back to before a compaction costs only a scan.
 func TestCleanForgottenByTheIndexStore(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	s := openTest(t, o)
@@ -215,7 +215,7 @@ func TestCleanForgottenByTheIndexStore(t *testing.T) {
 	wantLog(t, s.shard(1, compacting), want)
 }
 
-// Damage behind segments that were replaced in the same compaction is told as well.
+// Damage is also reported if it lies after segments that the same compaction has already replaced.
 func TestCleanMeetsDamageLate(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)

@@ -42,18 +42,18 @@ type cleanHistory struct {
 	sh     *Shard
 	now    time.Time
 	config ShardConfig
-	// loses: the index store is lost now and then. No records are deleted then, since the log start is kept twice
-	// only as long as no power cut comes in between.
+	// loses means that the index store is lost now and then. No records are deleted in that mode, since the second copy of the
+	// log start does not survive every power cut.
 	loses bool
 
-	records  map[int64]written // what may be there
-	replaced map[int64]bool    // what a compaction may have removed, though a truncation took its successor since
-	durable  int64             // the log reaches at least there after any crash
+	records  map[int64]written // records that may be in the log
+	replaced map[int64]bool    // records that a compaction may have removed, although a truncation has since removed their successor
+	durable  int64             // after any crash, the log reaches at least this offset
 	end      int64
 	start    int64
 	value    int
 	sequence [3]int32
-	sent     [3]*Append // the last of each producer that was acknowledged
+	sent     [3]*Append // each producer's last acknowledged append
 	sentAs   [3][]string
 
 	mu  sync.Mutex
@@ -88,7 +88,7 @@ func TestCleanHistory(t *testing.T) {
 
 func (h *cleanHistory) note(format string, args ...any) { fmt.Fprintf(h, format, args...) }
 
-// Write takes the store's log.
+// Write collects the store's log lines.
 func (h *cleanHistory) Write(b []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -193,7 +193,7 @@ func (h *cleanHistory) put() {
 	}
 }
 
-// send appends and notes what may be in the log from then on.
+// send appends records and adds them to the model.
 func (h *cleanHistory) send(producer int, sequence int32, texts []string) (*Append, error) {
 	timestamp := h.store.nowMillis()
 	b := &keyed{timestamp: timestamp, codec: packedtest.Mixed(int64(len(strings.Join(texts, ""))))}
@@ -223,7 +223,7 @@ func (h *cleanHistory) send(producer int, sequence int32, texts []string) (*Appe
 	return a, a.Err
 }
 
-// resend repeats a producer's last append, which must be known.
+// resend retries a producer's last append, which must be recognized as a duplicate.
 func (h *cleanHistory) resend() {
 	producer := h.random.IntN(3)
 	first := h.sent[producer]
@@ -261,7 +261,7 @@ func (h *cleanHistory) clean() {
 	}
 	var err error
 	if h.random.IntN(4) == 0 {
-		// The keys fill their memory again and again.
+		// Make the key map fill up repeatedly.
 		before := *h.store.upkeep.Load()
 		few := before
 		few.CleanMemoryBytes = compact.KeySlotSize * (1 + h.random.Int64N(12))
@@ -322,8 +322,8 @@ func (h *cleanHistory) cut(end int64) {
 	}
 }
 
-// compare reads the log: offsets rise, every record is one that was written, and of each key the last is there
-// unless it is a tombstone that may be gone. Below compacted nothing else is.
+// compare reads the log and checks that offsets increase, that every record was written, and that each key's last record is
+// present unless it is a tombstone that may have expired. Below compacted, no other record may be present.
 func (h *cleanHistory) compare(compacted int64) {
 	h.t.Helper()
 	if h.disk.IsCut() {
@@ -362,7 +362,8 @@ func (h *cleanHistory) compare(compacted int64) {
 	}
 	for key, offset := range last {
 		r := h.records[offset]
-		if !found[offset] && !h.replaced[offset] && !(r.tombstone && r.timestamp+h.config.DeleteRetention.Milliseconds() <= h.now.UnixMilli()+10) {
+		mayExpire := r.tombstone && r.timestamp+h.config.DeleteRetention.Milliseconds() <= h.now.UnixMilli()+10
+		if !found[offset] && !h.replaced[offset] && !mayExpire {
 			h.t.Errorf("key %s: its last record at %d is gone", key, offset)
 		}
 	}
@@ -388,7 +389,7 @@ func (h *cleanHistory) compareTimes(found map[int64]bool) {
 	}
 }
 
-// restart stops the store, cleanly or by a power cut, and looks at what is there afterwards.
+// restart stops the store, cleanly or by a power cut, and checks what is recovered.
 func (h *cleanHistory) restart(clean bool) {
 	mode := disktest.CrashMode(h.random.IntN(len(disktest.CrashModes())))
 	before := h.end
@@ -434,7 +435,7 @@ func (h *cleanHistory) restart(clean bool) {
 	h.cut(st.LogEnd)
 	h.durable = h.end
 	if !clean {
-		// What an append that was not answered left is as good as any.
+		// An unacknowledged append may have survived, so the producers' last appends are no longer known.
 		h.sent = [3]*Append{}
 	}
 	h.compare(-1)
@@ -453,8 +454,8 @@ func (h *cleanHistory) inspect() {
 	}
 }
 
-// The power goes at every operation of a compaction: what is found afterwards is the log from before or after, and
-// it can be compacted again.
+// The power is cut at every operation of a compaction. Recovery finds the log from either before or after it, and that log can
+// be compacted again.
 func TestCleanOverPowerCuts(t *testing.T) {
 	const keys = 5
 	config := ShardConfig{CleanupCompact: true, FileDeleteDelay: -1, SegmentBytes: 700}

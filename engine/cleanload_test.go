@@ -10,8 +10,8 @@ import (
 	"millrace/engine/model"
 )
 
-// Producers, readers and retention go on while the compactionScheduler runs all the time; no read fails, and each key ends with
-// its last value.
+// Producers, readers and retention run while compaction runs continuously. No read fails, and each key ends with its last
+// value.
 func TestCleanUnderLoad(t *testing.T) {
 	const keys, appends = 20, 700
 	o := testOptions(t, t.TempDir())
@@ -84,7 +84,7 @@ func TestCleanUnderLoad(t *testing.T) {
 	}
 }
 
-// The bytes that compaction reads and writes keep to the rate.
+// Compaction's reads and writes respect the rate limit.
 func TestCleanKeepsToItsRate(t *testing.T) {
 	stop := make(chan struct{})
 	rate := int64(1 << 20)
@@ -98,7 +98,7 @@ func TestCleanKeepsToItsRate(t *testing.T) {
 	if took := time.Since(start); took < 80*time.Millisecond {
 		t.Errorf("90 KiB at 1 MiB/s took %s", took)
 	}
-	// A rate that rises ends a wait of days.
+	// Raising the rate ends a wait that would have taken days.
 	looks := 0
 	slow := ioThrottle{stop: stop, perSecond: func() int64 {
 		looks++
@@ -121,7 +121,7 @@ func TestCleanKeepsToItsRate(t *testing.T) {
 	}
 }
 
-// What goes on in the background follows its settings: an hour's wait ends, and producers are forgotten.
+// Background work follows changes of its settings: an hour-long wait ends, and producers expire.
 func TestUpkeepChanges(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	o.CleanInterval = time.Hour

@@ -10,8 +10,8 @@ import (
 	"millrace/engine/model"
 )
 
-// What compaction left of large appends and long segments is found from every offset and by time, in the gaps too,
-// before and after a start.
+// After compaction of large appends and long segments, seeks by every offset, including those in gaps, and by time still work,
+// before and after a restart.
 func TestCleanLeavesSeekableSegments(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	s := openTest(t, o)

@@ -15,7 +15,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// compactVariable makes this test binary a process that compacts: "yes", or one that ends in the middle: "dies".
+// compactVariable turns this test binary into a compaction process: "yes" for a working one, "dies" for one that exits midway.
 const compactVariable = "MILLRACE_TEST_COMPACT"
 
 func TestMain(m *testing.M) {
@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// dyingFS ends the process with the first file that it makes.
+// dyingFS exits the process when the first file is created.
 type dyingFS struct{ diskio.FS }
 
 func (d dyingFS) Create(path string) (diskio.File, error) {
@@ -40,8 +40,8 @@ func (d dyingFS) Create(path string) (diskio.File, error) {
 	return nil, nil
 }
 
-// Compaction in a process of its own does the same as here. One that dies in the middle costs nothing but the time, and
-// where none can be started compaction runs here.
+// Compaction in a child process gives the same result as in-process. A child that dies midway costs only time, and if none can
+// be started, compaction runs in-process.
 func TestCleanInAProcess(t *testing.T) {
 	log := new(bytes.Buffer)
 	o := testOptions(t, t.TempDir())

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A start under a clock that is far off what was written last is refused before anything goes by it.
+// A start with a clock far from the time of the last append is refused before anything expires by that clock.
 func TestClockFarOff(t *testing.T) {
 	s, clock := clocked(t)
 	o := s.opts

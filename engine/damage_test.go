@@ -105,7 +105,9 @@ func TestK02K03TailJunk(t *testing.T) {
 		{"noise", func([]byte) []byte { return noise }, true},
 		{"zeros and noise", func([]byte) []byte { return append(make([]byte, 8192), noise...) }, true},
 		{"own old bytes", func(log []byte) []byte { return log[ondisk.SegmentHeaderSize:3000] }, true},
-		{"zeros and own old bytes", func(log []byte) []byte { return append(make([]byte, 4096), log[ondisk.SegmentHeaderSize:3000]...) }, true},
+		{"zeros and own old bytes", func(log []byte) []byte {
+			return append(make([]byte, 4096), log[ondisk.SegmentHeaderSize:3000]...)
+		}, true},
 	} {
 		for _, clean := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s,clean=%v", c.name, clean), func(t *testing.T) {
@@ -192,7 +194,7 @@ func TestK05IndexStoreLost(t *testing.T) {
 	}
 }
 
-// Entries of a segment are deleted, and others point to the wrong place: reads find everything.
+// Some index entries of a segment are deleted and others point to wrong positions. Reads still find every record.
 func TestK05IndexEntriesWrong(t *testing.T) {
 	for _, wrong := range []bool{false, true} {
 		o := testOptions(t, t.TempDir())
@@ -278,7 +280,7 @@ func TestK07MissingSegment(t *testing.T) {
 	}
 }
 
-// Segments that somebody removed kept their shard out of service for good. A repair brings it back without them.
+// Regression: segments that were removed externally kept their shard quarantined forever. A repair brings it back without them.
 func TestRepairOfMissingSegments(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	s := openTest(t, o)
@@ -361,7 +363,7 @@ func TestK18RestartsDoNotGrow(t *testing.T) {
 	}
 }
 
-// Bits turn over in a sealed segment: reads of the range fail, others go on, and inspection finds the place.
+// Bits flip in a sealed segment. Reads of that range fail, other reads succeed, and inspection finds the position.
 func TestInspectFindsDamage(t *testing.T) {
 	o, end := filled(t, 40, true, ShardConfig{SegmentBytes: 10_000})
 	seen := func() (records int64, damages []*inspect.Damage) {
@@ -411,8 +413,8 @@ func TestInspectFindsDamage(t *testing.T) {
 	}
 }
 
-// The index store is damaged while the broker runs: nothing ends, reads find everything, and the next start
-// makes the store again.
+// The index store is damaged while the broker runs. Nothing crashes, reads find every record, and the next start rebuilds the
+// store.
 func TestK05IndexStoreDamagedInUse(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	s := openTest(t, o)
@@ -455,7 +457,7 @@ func TestK05IndexStoreDamagedInUse(t *testing.T) {
 	}
 }
 
-// A damaged table cannot be compacted. That is not tried again at once and without end, and the store goes on.
+// A damaged table cannot be compacted. Pebble must not retry that in a tight loop, and the store keeps working.
 func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	text := &logText{}
@@ -463,7 +465,8 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 	s := openTest(t, o)
 	write := func(tables int) {
 		for range tables {
-			err := errors.Join(s.index.DB.Set([]byte{0xfe, 1}, make([]byte, 100), nil), s.index.DB.Set([]byte{0xfe, 2}, make([]byte, 100), nil),
+			err := errors.Join(s.index.DB.Set([]byte{0xfe, 1}, make([]byte, 100), nil),
+				s.index.DB.Set([]byte{0xfe, 2}, make([]byte, 100), nil),
 				s.index.DB.Flush())
 			if err != nil {
 				t.Fatal(err)
@@ -471,7 +474,7 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 		}
 	}
 	failed := func() int { return text.count("could not be compacted") }
-	// A compaction that is under way may write the next table just now.
+	// A running compaction may be writing the next table right now.
 	for deadline := time.Now().Add(2 * time.Minute); failed() == 0; {
 		if time.Now().After(deadline) {
 			t.Fatal("no compaction met the damage")
@@ -492,7 +495,7 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 			}
 		}
 	}
-	write(40) // more than Pebble lets wait for a compaction, by default
+	write(40) // more than Pebble's default limit of tables awaiting compaction
 	if n := failed(); n > 2 {
 		t.Errorf("%d compactions failed", n)
 	}
@@ -501,12 +504,12 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 	}
 }
 
-// What is on record and gone or cut was inspected as "0 damages".
+// Regression: recorded files that were missing or truncated were inspected as "0 damages".
 func TestInspectMissesNothingThatIsOnRecord(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		harm func(t *testing.T, dir string) error
-		want []string // in the one damage
+		want []string // substrings of the single expected damage
 		file string
 	}{
 		{"newest segment cut by 10 bytes", func(t *testing.T, dir string) error { return cutFile(t, newestIn(t, dir), 10) },
@@ -552,7 +555,7 @@ func TestInspectMissesNothingThatIsOnRecord(t *testing.T) {
 	}
 }
 
-// An index store that is gone or damaged limits an inspection and does not end it; nor does a running broker.
+// A missing or damaged index store limits an inspection but does not abort it. Neither does a running broker.
 func TestInspectWithoutRecords(t *testing.T) {
 	o, _ := filled(t, 40, true, ShardConfig{})
 	s := openTest(t, o)
@@ -631,7 +634,7 @@ func listing(t *testing.T, dir string) string {
 	return b.String()
 }
 
-// The lines about a recovery said cause="<nil>" and a duration without its unit.
+// Regression: recovery logged cause="<nil>" and a duration without its unit.
 func TestRecoveryLogSaysWhatItMeans(t *testing.T) {
 	o, _ := filled(t, 10, false, ShardConfig{})
 	text := &logText{}

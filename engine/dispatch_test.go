@@ -10,7 +10,7 @@ import (
 	"millrace/diskio/disktest"
 )
 
-// paths are the sizes of a value that take each way on the simulated disk.
+// paths maps each write path to a value size that takes it on the simulated disk.
 var paths = map[string]int{"plain": 20, "ring": 5000}
 
 func submit(t *testing.T, sh *Shard, b *testBatch) *Append {
@@ -77,7 +77,7 @@ func TestStuckWriteHoldsUpNoOtherShard(t *testing.T) {
 	}
 }
 
-// What arrives during a write is batched into the next, and acknowledged in log order although the path changes.
+// Appends that arrive during a write are batched into the next, and acknowledged in log order even if the write path changes.
 func TestAppendsBehindAWriteAreBatched(t *testing.T) {
 	for path, size := range paths {
 		t.Run(path, func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestFailedRingWrite(t *testing.T) {
 	}
 }
 
-// endingLoop runs nothing, as a loop that ends with writes queued.
+// endingLoop never runs its ring, like a loop that shuts down with writes queued.
 type endingLoop struct {
 	*testSink
 	ended func()

@@ -77,8 +77,8 @@ func wantValues(t *testing.T, sh *Shard, from, end int64) {
 	}
 }
 
-// A write that fails for want of something costs its appends, nothing else: sequences and offsets stay, half-written bytes
-// are never seen, also not after a crash, and the next append works.
+// A write that fails for a resource shortage fails only its own appends. Sequences and offsets are unchanged, partly written
+// bytes are never seen, even after a crash, and the next append succeeds.
 func TestD10K09WriteFails(t *testing.T) {
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.ENOMEM} {
 		t.Run(cause.Error(), func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestD10K09WriteFails(t *testing.T) {
 			if got := s.append(sh, small); got.Err != nil || got.BaseOffset != 5 {
 				t.Fatalf("append after the failure: %+v", got)
 			}
-			// The same sequence is taken as new.
+			// The same sequence is accepted as a new batch.
 			a.Header.ProducerID, a.Header.ProducerEpoch, a.Header.BaseSequence, a.Header.LastSequence = 9, 0, 0, 9
 			a.Header.LastOffset = a.Header.BaseOffset + 9
 			if err := sh.Submit(a, b); err != nil {
@@ -128,8 +128,8 @@ func TestD10K09WriteFails(t *testing.T) {
 	}
 }
 
-// A write that the disk failed is final, as a sync is: what of it is there is not known. Reads go on, and the next start
-// takes what is really there.
+// A write that fails with an I/O error is final, like a failed fsync, since it is unknown what reached the disk. Reads
+// continue, and the next start recovers what is really there.
 func TestFailedWriteIsFinal(t *testing.T) {
 	for what, path := range map[string]string{"an append": segmentPath(1, 1), "a segment's header": segmentPath(2, 1)} {
 		t.Run(what, func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestFailedWriteIsFinal(t *testing.T) {
 	}
 }
 
-// A sync that takes its time holds up those who wait for it, and nobody else.
+// A slow fsync delays only the appends that wait for it.
 func TestSlowSyncHoldsUpWhoWaitsForIt(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -192,7 +192,7 @@ func TestSlowSyncHoldsUpWhoWaitsForIt(t *testing.T) {
 	wantValues(t, sh, 0, 10)
 }
 
-// What a failed write left behind a shorter append is not taken for an append after a crash.
+// The remains of a failed write after a shorter append are not mistaken for an append after a crash.
 func TestFailedWriteIsNotRevived(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -216,13 +216,13 @@ func TestFailedWriteIsNotRevived(t *testing.T) {
 			t.Fatal("the write did not fail")
 		}
 	}
-	// Of the same size as the first of the two: what follows would fit.
+	// This append has the same size as the first failed one, so the second would follow it seamlessly.
 	s.append(sh, batchOf(1, 100, 20))
 	again, _ := crashed(t, s, disk, disktest.CrashKeep)
 	wantValues(t, again.shard(1, ShardConfig{}), 0, 2)
 }
 
-// A segment that was made for an append that failed, and could not be removed, cut the log where it would have begun.
+// Regression: a segment created for a failed append could not be removed, and later cut the log at its base offset.
 func TestSegmentThatStaysCutsNothing(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -252,7 +252,7 @@ func TestSegmentThatStaysCutsNothing(t *testing.T) {
 	wantValues(t, again.shard(1, ShardConfig{}), 0, 11)
 }
 
-// A failed fsync is final: the append is not acknowledged, no later one is, and reads go on.
+// A failed fsync is final: the append is not acknowledged, no later one is, and reads continue.
 func TestK11SyncFailsOnce(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -282,7 +282,7 @@ func TestK11SyncFailsOnce(t *testing.T) {
 	}
 }
 
-// The kernel tells of a failed writeback once. Who syncs the file beside the sync that is told must not take its own for good.
+// The kernel reports a failed writeback to only one fsync. A concurrent fsync of the same file must not count as a success.
 func TestSyncBesideOneThatFails(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -332,7 +332,7 @@ func TestFailedSegmentCreation(t *testing.T) {
 	wantValues(t, again.shard(1, ShardConfig{}), 0, 30)
 }
 
-// One write is spread over several segments, and a later one fails: what came before is acknowledged.
+// A chunk spans several segments and a later part fails. The earlier parts are acknowledged.
 func TestPartOfChunkFails(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -367,8 +367,8 @@ func TestPartOfChunkFails(t *testing.T) {
 	wantValues(t, again.shard(1, ShardConfig{}), 0, 40)
 }
 
-// The disk fills up: appends are refused, also before the index store would suffer, reads go on, and when
-// there is space again appends are taken without a restart.
+// The disk fills up. Appends are refused before the index store runs out of space, and reads continue. Once there is space
+// again, appends are accepted without a restart.
 func TestK09DiskFull(t *testing.T) {
 	disk := disktest.New(1)
 	disk.SetCapacity(8 << 20)
@@ -417,7 +417,7 @@ func TestK09DiskFull(t *testing.T) {
 	}
 }
 
-// While no file can be opened nothing is synced and nothing acknowledged that has to be, and when one can be it goes on.
+// While no file can be opened, nothing is fsynced and no append that needs an fsync is acknowledged. Both resume afterwards.
 func TestSyncWaitsForFilesToOpen(t *testing.T) {
 	disk := disktest.New(1)
 	var text logText
@@ -446,7 +446,7 @@ func TestSyncWaitsForFilesToOpen(t *testing.T) {
 	wantValues(t, again.shard(2, ShardConfig{}), 0, 5)
 }
 
-// What deletes waits for a file that may be opened, as appends do; it stopped all writes to the data directory.
+// Regression: a deletion without a free file descriptor stopped all writes to the data directory. It must wait, as appends do.
 func TestDeletionWithoutFilesToOpen(t *testing.T) {
 	for what, do := range map[string]func(*testStore, *Shard) error{
 		"retention": func(_ *testStore, sh *Shard) error { _, err := sh.DeleteRecords(15); return err },
@@ -474,11 +474,11 @@ func TestDeletionWithoutFilesToOpen(t *testing.T) {
 	}
 }
 
-// fewFiles is a file system of a process that may not open one more.
+// fewFiles simulates a process that has run out of file descriptors.
 type fewFiles struct {
 	diskio.FS
 	none  atomic.Bool
-	asked atomic.Int64 // calls in vain
+	asked atomic.Int64 // calls that failed
 }
 
 // SyncDir opens the directory.
@@ -490,7 +490,7 @@ func (f *fewFiles) SyncDir(path string) error {
 	return f.FS.SyncDir(path)
 }
 
-// waitingForRoom returns a store of ten records on a full disk, the deletion of five of which waits for room.
+// waitingForRoom returns a store with ten records on a full disk, in which the deletion of five is waiting for space.
 func waitingForRoom(t *testing.T) (*disktest.Disk, *testStore, *Shard, <-chan error) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -520,7 +520,7 @@ func TestK09IndexStoreWaitsForSpace(t *testing.T) {
 	wantValues(t, sh, 5, 10)
 }
 
-// A stop on a full disk ends what waits for room, and the next start finds everything that was acknowledged.
+// A stop on a full disk aborts operations that wait for space, and the next start finds everything that was acknowledged.
 func TestCloseDoesNotWaitForRoom(t *testing.T) {
 	disk, s, _, done := waitingForRoom(t)
 	if err := s.Close(); err == nil {
@@ -538,7 +538,7 @@ func TestCloseDoesNotWaitForRoom(t *testing.T) {
 	wantValues(t, sh, sh.State().LogStart, 10)
 }
 
-// A start that is ended while it waits for room has found no damage.
+// A start that is cancelled while it waits for space does not treat the index store as damaged.
 func TestStartThatWaitsForRoomKeepsTheIndex(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -565,7 +565,7 @@ func TestStartThatWaitsForRoomKeepsTheIndex(t *testing.T) {
 	}
 }
 
-// A start can be ended also while its recovery waits for room.
+// A start can also be cancelled while its recovery waits for space.
 func TestRecoveryThatWaitsForRoomCanBeEnded(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -576,7 +576,7 @@ func TestRecoveryThatWaitsForRoomCanBeEnded(t *testing.T) {
 	disk.Cut()
 	s.Close()
 	disk = disk.Crash(disktest.CrashKeep)
-	if err := disk.FlipBit(segmentPath(1, 2), 300, 1, false); err != nil { // what follows is set aside, and that recorded
+	if err := disk.FlipBit(segmentPath(1, 2), 300, 1, false); err != nil { // later segments are set aside, which needs a commit
 		t.Fatal(err)
 	}
 	disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".log", Err: syscall.ENOSPC, Times: -1})
@@ -606,7 +606,7 @@ func TestRecoveryThatWaitsForRoomCanBeEnded(t *testing.T) {
 	}
 }
 
-// An index store that cannot be read for want of files that may be open is not damaged.
+// An index store that cannot be read for lack of file descriptors is not treated as damaged.
 func TestStartWithoutFilesKeepsTheIndex(t *testing.T) {
 	disk := disktest.New(1)
 	for range 3 {
@@ -629,7 +629,7 @@ func TestStartWithoutFilesKeepsTheIndex(t *testing.T) {
 	}
 }
 
-// A start that could open no file, or had no memory for a mapping, for a moment kept the shard out of service until the next.
+// Regression: a brief shortage of file descriptors or memory during a start quarantined the shard until the next start.
 func TestStartWaitsForFilesAndMemory(t *testing.T) {
 	for what, fault := range map[string]disktest.Fault{
 		"segment": {Kind: disktest.KindOpen, Path: segmentPath(1, 1), Err: syscall.EMFILE, Times: 2},

@@ -73,7 +73,8 @@ func TestReadStoredLeasesWholeAppendsWithinItsBounds(t *testing.T) {
 		for i := from; i < min(upTo, 60) && (i == from || len(want)+len(appends[i]) <= most); i++ {
 			want = append(want, appends[i]...)
 		}
-		if err := sh.Reader().ReadStored(&lease, int64(4*from+random.IntN(4)), int64(4*upTo), most); err != nil || !bytes.Equal(lease.Bytes(), want) {
+		err := sh.Reader().ReadStored(&lease, int64(4*from+random.IntN(4)), int64(4*upTo), most)
+		if err != nil || !bytes.Equal(lease.Bytes(), want) {
 			t.Fatalf("appends %d to %d in %d bytes: got %d, want %d (error %v)", from, upTo, most, lease.Len(), len(want), err)
 		}
 		got := make([]byte, len(want))
@@ -267,7 +268,8 @@ func TestReadersTakeNoTruncationForDamage(t *testing.T) {
 			st := r.State()
 			err := r.Reader().ReadBlocking(&sp, st.LogEnd-1, math.MaxInt64, 1)
 			r.Reader().Verify(st.LogEnd - 1)
-			if st.LogStart > st.HighWatermark || st.HighWatermark > st.LogEnd || err != nil && !errors.Is(err, ErrOffsetOutOfRange) || r.Fault() != nil {
+			if st.LogStart > st.HighWatermark || st.HighWatermark > st.LogEnd ||
+				err != nil && !errors.Is(err, ErrOffsetOutOfRange) || r.Fault() != nil {
 				t.Errorf("%+v, read %v, fault %v", st, err, r.Fault())
 				return
 			}

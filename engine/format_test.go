@@ -80,7 +80,7 @@ func FuzzSegmentHeader(f *testing.F) {
 	})
 }
 
-// FuzzIndexValues feeds what the index store may hold to its parsers.
+// FuzzIndexValues feeds arbitrary index store values to their parsers.
 func FuzzIndexValues(f *testing.F) {
 	id := testID(1)
 	c := ondisk.CheckpointValue{Segment: 3, Position: 500, Next: 9, Epochs: epochList{{Epoch: 1, Start: 2}}}
@@ -106,12 +106,18 @@ func FuzzIndexValues(f *testing.F) {
 }
 
 func TestIndexValuesRoundTrip(t *testing.T) {
-	c := ondisk.CheckpointValue{Segment: 3, Position: 500, Next: 9, HighWatermark: 8, Epochs: epochList{{Epoch: 1, Start: 2}, {Epoch: 4, Start: 7}}}
+	c := ondisk.CheckpointValue{
+		Segment: 3, Position: 500, Next: 9, HighWatermark: 8, Epochs: epochList{{Epoch: 1, Start: 2}, {Epoch: 4, Start: 7}},
+	}
 	var c2 ondisk.CheckpointValue
-	if err := c2.Parse(c.Append(nil)); err != nil || c2.Segment != 3 || c2.Position != 500 || len(c2.Epochs) != 2 || c2.Epochs[1] != c.Epochs[1] {
+	if err := c2.Parse(c.Append(nil)); err != nil || c2.Segment != 3 || c2.Position != 500 ||
+		len(c2.Epochs) != 2 || c2.Epochs[1] != c.Epochs[1] {
 		t.Errorf("checkpoint %+v, %v", c2, err)
 	}
-	m := ondisk.SegmentMeta{Number: 4, Generation: 1, Sealed: true, Base: 3, End: 9, Bytes: 500, Epoch: 2, Created: 77, MaxTimestamp: -1 << 63, MaxTimestampBase: -1, LastWritten: 78}
+	m := ondisk.SegmentMeta{
+		Number: 4, Generation: 1, Sealed: true, Base: 3, End: 9, Bytes: 500, Epoch: 2, Created: 77,
+		MaxTimestamp: -1 << 63, MaxTimestampBase: -1, LastWritten: 78,
+	}
 	var m2 ondisk.SegmentMeta
 	if err := m2.Parse(ondisk.AppendSegmentKey(nil, testID(1), 4)[ondisk.ShardKeySize:], m.Append(nil)); err != nil || m2 != m {
 		t.Errorf("segment %+v, %v", m2, err)
@@ -124,7 +130,8 @@ func TestIndexValuesRoundTrip(t *testing.T) {
 	if id, ok := ondisk.ParseShardName(testID(5).String()); !ok || id != testID(5) {
 		t.Errorf("shard name %v", id)
 	}
-	for _, name := range []string{"", "x", "0-1", strings.Repeat("0", 32), strings.Repeat("0", 32) + "-01", strings.Repeat("Z", 32) + "-1", strings.Repeat("0", 32) + "--1"} {
+	zeroID := strings.Repeat("0", 32)
+	for _, name := range []string{"", "x", "0-1", zeroID, zeroID + "-01", strings.Repeat("Z", 32) + "-1", zeroID + "--1"} {
 		if _, ok := ondisk.ParseShardName(name); ok {
 			t.Errorf("%q is taken for a shard", name)
 		}

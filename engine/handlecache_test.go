@@ -10,7 +10,7 @@ import (
 	"millrace/diskio/disktest"
 )
 
-// submitTogether lets an append to each shard be written at once.
+// submitTogether submits an append to each shard so that all are written at the same time.
 func submitTogether(t *testing.T, s *testStore, all []*Shard, tag int64) {
 	t.Helper()
 	for _, sh := range all {
@@ -42,8 +42,8 @@ func wantDirtyOpen(t *testing.T, all []*Shard) {
 	}
 }
 
-// More shards with fresh bytes than files may be open, and no checkpoint for an hour: descriptors do not run
-// out, and nothing is closed before it is synced.
+// More shards are dirty than files may be open, and no checkpoint runs for an hour. Descriptors do not run out, and no file is
+// closed before it is fsynced.
 func TestFreshShardsDoNotExhaustDescriptors(t *testing.T) {
 	const most = 8
 	o := testOptions(t, t.TempDir())
@@ -53,7 +53,7 @@ func TestFreshShardsDoNotExhaustDescriptors(t *testing.T) {
 	for i := range 60 {
 		all = append(all, s.shard(i, ShardConfig{SegmentBytes: 1000}))
 	}
-	// Beyond the bound: what is synced or read at the moment.
+	// Only files that are being fsynced or read may exceed the limit.
 	check := func() {
 		t.Helper()
 		if n := s.metrics.SegmentsOpen.Load(); n > 2*most {
@@ -79,7 +79,7 @@ func TestFreshShardsDoNotExhaustDescriptors(t *testing.T) {
 	}
 }
 
-// What was closed to make room survives a power cut, although no checkpoint was taken.
+// Data in files that were evicted from the cache survives a power cut, even without a checkpoint.
 func TestClosedToMakeRoomIsDurable(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, func(o *Options) { o.OpenSegmentsMax = 4 })
@@ -101,8 +101,8 @@ func TestClosedToMakeRoomIsDurable(t *testing.T) {
 	}
 }
 
-// A sync that fails while room is made is as final as any: the store takes no more writes, and the append that
-// waited is refused.
+// An fsync that fails during an eviction is as final as any other: the store accepts no more writes, and the waiting append
+// fails.
 func TestSyncToMakeRoomFails(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, func(o *Options) { o.OpenSegmentsMax = 4 })
@@ -120,7 +120,7 @@ func TestSyncToMakeRoomFails(t *testing.T) {
 	}
 }
 
-// After a crash all that is new waits for a sync and is not open: the first checkpoint opens it bit by bit.
+// After a crash, all recent segments are dirty and none is open. The first checkpoint opens only a few at a time.
 func TestCheckpointAfterCrashOpensFewFiles(t *testing.T) {
 	dir := t.TempDir()
 	o := testOptions(t, dir)
@@ -146,8 +146,8 @@ func TestCheckpointAfterCrashOpensFewFiles(t *testing.T) {
 	}
 }
 
-// One client on a full disk causes hundreds of failed appends a second: the log tells of the first at once
-// and of the others in a number.
+// One client on a full disk causes hundreds of failed appends a second. The first is logged at once, and the rest only as a
+// count.
 func TestFailedAppendsDoNotFloodTheLog(t *testing.T) {
 	var text logText
 	disk := disktest.New(1)

@@ -80,7 +80,7 @@ type testBatch struct {
 	err       error
 }
 
-// keyOf makes one of 16 keys of a value of batchOf.
+// keyOf derives one of 16 keys from a value of batchOf.
 func keyOf(value []byte) []byte { return []byte{'a' + (value[7]*3+value[15])%16} }
 
 func (*testBatch) Appended(*Append) {}
@@ -90,7 +90,7 @@ func (b *testBatch) SizeBound() int {
 	for _, v := range b.values {
 		n += len(v)
 	}
-	return model.SizeBound(len(b.values), n+len(b.values)) // of each a key of one byte
+	return model.SizeBound(len(b.values), n+len(b.values)) // each record has a one-byte key
 }
 
 func (b *testBatch) EncodeAppend(builder *model.Builder, base int64) error {
@@ -163,7 +163,7 @@ func testOptions(t testing.TB, dir string) Options {
 	}
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))
 	o := Options{Dir: dir, FS: fsys, Logger: logger, ReserveBytes: 1}
-	o.CleanInterval = time.Hour // tests compact by hand, unless they say otherwise
+	o.CleanInterval = time.Hour // tests trigger compaction explicitly unless they override this
 	return o
 }
 
@@ -254,7 +254,7 @@ func tryReadAll(t testing.TB, sh *Shard, from int64, maxBytes int) (map[int64][]
 	}
 }
 
-// parseSpan is walkSpan of a span that is whole.
+// parseSpan is walkSpan for a span that must be valid.
 func parseSpan(t testing.TB, sh *Shard, sp *Span, visit func(*model.Record)) (next int64) {
 	t.Helper()
 	next, err := walkSpan(sh, sp, visit)

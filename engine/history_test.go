@@ -29,11 +29,11 @@ var (
 	historySteps = flag.Int("history.steps", 200, "steps of a history")
 )
 
-// historyCutsDefault is how many power cuts and kills a test run survives; a fifth under the race detector.
-// MILLRACE_TEST_CUTS asks for others, and MILLRACE_TEST_TIME ends the run after so long.
+// historyCutsDefault is the number of power cuts and kills in a test run, or a fifth of that under the race detector.
+// MILLRACE_TEST_CUTS overrides it, and MILLRACE_TEST_TIME limits the run's duration.
 const historyCutsDefault = 600
 
-// modelShard is what a simple mind expects of a shard.
+// modelShard is a simple reference model of a shard.
 type modelShard struct {
 	id       model.ShardID
 	config   ShardConfig
@@ -41,11 +41,11 @@ type modelShard struct {
 	times    map[int64]int64
 	start    int64
 	end      int64
-	durable  int64              // the log reaches at least there after any crash
-	startMin int64              // the log start is at least there after any crash
-	maybe    map[int64][][]byte // answered with an error, or not at all: may be there after a crash
+	durable  int64              // after any crash, the log reaches at least this offset
+	startMin int64              // after any crash, the log start is at least this offset
+	maybe    map[int64][][]byte // failed or unacknowledged appends, which may be present after a crash
 	appends  []modelAppend
-	epochs   map[epochOffset][]byte // ever published: within an epoch no offset is used twice
+	epochs   map[epochOffset][]byte // everything ever published, to check that no offset is reused within an epoch
 	replaced map[int64]bool         // compaction may have removed it
 }
 
@@ -76,7 +76,7 @@ type history struct {
 	epochs [3][4]int16
 	epoch  int32
 	cuts   int64
-	made   int // shards
+	made   int // number of shards created
 	log    []string
 }
 
@@ -135,7 +135,7 @@ func runHistory(t *testing.T, seed uint64) int64 {
 	return h.cuts
 }
 
-// newModel begins a shard of its own identity.
+// newModel creates the model of a shard with a new id.
 func (h *history) newModel(i int) *modelShard {
 	m := &modelShard{values: map[int64][]byte{}, times: map[int64]int64{}, maybe: map[int64][][]byte{}, epochs: map[epochOffset][]byte{},
 		replaced: map[int64]bool{}}
@@ -186,7 +186,8 @@ func (h *history) open() {
 
 func (h *history) shard(i int) *Shard {
 	h.t.Helper()
-	sh, err := h.store.EnsureShard(h.shards[i].id, ShardSpec{TopicName: "t", LeaderEpoch: h.epoch, Config: withDefaults(h.shards[i].config)})
+	spec := ShardSpec{TopicName: "t", LeaderEpoch: h.epoch, Config: withDefaults(h.shards[i].config)}
+	sh, err := h.store.EnsureShard(h.shards[i].id, spec)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -241,7 +242,7 @@ func (h *history) step() {
 	}
 }
 
-// appendSome submits a few appends at once and looks at what became of them.
+// appendSome submits a few appends at once and checks their results.
 func (h *history) appendSome(i int) {
 	sh, m := h.shard(i), h.shards[i]
 	n := 1 + h.random.IntN(4)
@@ -279,7 +280,7 @@ func (h *history) appendSome(i int) {
 	}
 }
 
-// settle notes what became of an append.
+// settle records an append's result in the model.
 func (h *history) settle(m *modelShard, i int, a *Append) {
 	b := a.Owner.(*testBatch)
 	if a.Err != nil {
@@ -311,8 +312,7 @@ func (h *history) settle(m *modelShard, i int, a *Append) {
 	})
 }
 
-// forget lets every producer of a shard begin a new epoch, as a client does that does not know what became
-// of its appends.
+// forget makes every producer of a shard begin a new epoch, as a client does when the outcome of its appends is unknown.
 func (h *history) forget(i int) {
 	for p := range h.next[i] {
 		h.next[i][p] = 0
@@ -383,7 +383,7 @@ func (h *history) compare(i int, sh *Shard, from int64, maxBytes int) {
 	}
 }
 
-// right tells whether a value is the one that an offset has to have, or none where compaction may have taken it.
+// right reports whether got is the expected value at offset, or is absent where compaction may have removed it.
 func (m *modelShard) right(offset int64, got []byte) bool {
 	return bytes.Equal(got, m.values[offset]) || got == nil && m.replaced[offset]
 }
@@ -421,14 +421,14 @@ func (h *history) truncate(i int) {
 	at := m.start + h.random.Int64N(m.end-m.start)
 	h.note("truncate %d to %d (%d to %d)", i, at, m.start, m.end)
 	err := sh.Truncate(at)
-	h.epoch++ // it is a new leader that asks for it
+	h.epoch++ // only a new leader causes a truncation
 	if err != nil && !h.disk.IsCut() {
 		h.t.Errorf("truncate to %d: %v", at, err)
 		return
 	}
 	cut := at
 	if st := sh.State(); err == nil && st.LogEnd < at {
-		cut = st.LogEnd // of an append that nobody answered before a restart the model knows no base
+		cut = st.LogEnd // the model lacks the base offset of an append left unacknowledged by a restart
 	}
 	known := false
 	for _, a := range m.appends {
@@ -437,7 +437,7 @@ func (h *history) truncate(i int) {
 		}
 	}
 	if err != nil && !known {
-		cut = m.start // the append that is cut reached over the log start, or compaction removed what was before it
+		cut = m.start // the removed append spanned the log start, or compaction removed its predecessors
 	}
 	if err != nil {
 		m.durable = min(m.durable, cut) // it may have happened
@@ -495,7 +495,7 @@ func (h *history) cut(i int, end int64) {
 	}
 }
 
-// retain lets everything that is older than half an hour go.
+// retain deletes everything that is older than half an hour.
 func (h *history) retain(i int) {
 	sh, m := h.shard(i), h.shards[i]
 	c := m.config
@@ -527,7 +527,7 @@ func (h *history) retain(i int) {
 func (h *history) times(i int) {
 	sh, m := h.shard(i), h.shards[i]
 	if len(m.replaced) > 0 {
-		return // of which it is not known whether they are there
+		return // it is unknown whether these records exist
 	}
 	ts := h.clock.UnixMilli() - int64(h.random.IntN(3_000_000)) + 1000
 	want := int64(-1)
@@ -602,7 +602,7 @@ func (h *history) restart(clean bool) {
 	}
 }
 
-// found compares a recovered shard and takes over what it lost or kept.
+// found compares a recovered shard with the model, and updates the model to what was lost or kept.
 func (h *history) found(i int, m *modelShard, clean bool, mode disktest.CrashMode) {
 	sh := h.shard(i)
 	st := sh.State()
@@ -650,7 +650,7 @@ func (h *history) found(i int, m *modelShard, clean bool, mode disktest.CrashMod
 		h.forget(i)
 	}
 	if !clean {
-		// What was in front may have been lost before it was durable, and what only it told of producers with it.
+		// The oldest records may have been lost before they were durable, along with the producer state derived from them.
 		m.appends = slices.DeleteFunc(m.appends, func(a modelAppend) bool { return a.base < st.LogStart })
 	}
 	m.start, m.end, m.durable = st.LogStart, st.LogEnd, st.LogEnd

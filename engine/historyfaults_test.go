@@ -12,7 +12,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// publish notes what can be read at an offset of an epoch, for good.
+// publish permanently records the value that was readable at an offset in an epoch.
 func (h *history) publish(i int, epoch int32, offset int64, value []byte) {
 	m, at := h.shards[i], epochOffset{epoch, offset}
 	if old := m.epochs[at]; old != nil && !bytes.Equal(old, value) {
@@ -21,7 +21,7 @@ func (h *history) publish(i int, epoch int32, offset int64, value []byte) {
 	m.epochs[at] = value
 }
 
-// recreate drops a shard and begins another, as a topic does that is deleted and made again.
+// recreate drops a shard and creates another, as when a topic is deleted and created again.
 func (h *history) recreate(i int) {
 	old := h.shards[i]
 	h.shard(i)
@@ -50,7 +50,7 @@ func (h *history) removeOrphans() {
 	}
 }
 
-// compact compacts a shard whose policy says so: of each key all but the last record may go, for good.
+// compact compacts a shard if its policy says so. From then on, any record but the last of its key may be missing.
 func (h *history) compact(i int) {
 	sh, m := h.shard(i), h.shards[i]
 	plan, _ := sh.planCompaction(h.clock.UnixMilli())
@@ -73,8 +73,8 @@ func (h *history) compact(i int) {
 	}
 }
 
-// flip turns a bit of a segment over and reads everything: what is served is right, and so is all of it when the
-// bit is back.
+// flip flips a bit in a segment and reads everything. Whatever is served must be correct, and everything must be served once
+// the bit is restored.
 func (h *history) flip(i int) {
 	sh, m := h.shard(i), h.shards[i]
 	names, err := h.disk.List(sh.dir)
@@ -98,7 +98,7 @@ func (h *history) flip(i int) {
 	h.compare(i, sh, m.start, 1<<20)
 }
 
-// readPast reads a whole log and goes on behind what cannot be read.
+// readPast reads a whole log, skipping the parts that cannot be read.
 func (h *history) readPast(i int, sh *Shard, m *modelShard) {
 	var sp Span
 	defer sp.Release()
@@ -124,12 +124,12 @@ func (h *history) readPast(i int, sh *Shard, m *modelShard) {
 	}
 }
 
-// verifiedValues verifies a span as whoever serves it does, and collects the values of the blocks that are good.
+// verifiedValues verifies a span as a server would, and collects the values of its valid blocks.
 func verifiedValues(sh *Shard, sp *Span, values map[int64][]byte) (next int64, err error) {
 	return walkSpan(sh, sp, func(r *model.Record) { values[r.Offset] = bytes.Clone(r.Value) })
 }
 
-// stillKnown repeats the last batch that each producer has in a recovered log: it is known.
+// stillKnown retries each producer's last batch in a recovered log, which must be recognized as a duplicate.
 func (h *history) stillKnown(i int, m *modelShard, st State) {
 	sh := h.shard(i)
 	seen := map[int]bool{}
@@ -158,7 +158,8 @@ func (h *history) stillKnown(i int, m *modelShard, st State) {
 	}
 }
 
-// withoutIndex, which runs where MILLRACE_TEST_WITHOUT_INDEX is set, opens the disk as the last start found it, but without its index store: the same logs are found.
+// withoutIndex opens the disk as the last start found it, but without its index store, and expects the same logs. It runs only
+// if MILLRACE_TEST_WITHOUT_INDEX is set.
 func (h *history) withoutIndex(bare *disktest.Disk) {
 	if err := bare.RemoveAll("/data/index"); err != nil {
 		h.t.Fatal(err)
@@ -197,7 +198,7 @@ func (h *history) withoutIndex(bare *disktest.Disk) {
 	}
 }
 
-// noteFiles says what a shard's directory holds.
+// noteFiles logs the contents of a shard's directory.
 func (h *history) noteFiles(disk *disktest.Disk, dir string) {
 	names, err := disk.List(dir)
 	if err != nil {
@@ -206,11 +207,12 @@ func (h *history) noteFiles(disk *disktest.Disk, dir string) {
 	for _, name := range names {
 		size, _ := disk.Size(filepath.Join(dir, name))
 		header, err := ondisk.ReadSegmentHeader(disk, filepath.Join(dir, name))
-		h.note("%s of %d bytes: segment %d from %d on in epoch %d (%v)", name, size, header.Number, header.BaseOffset, header.LeaderEpoch, err)
+		h.note("%s of %d bytes: segment %d from %d on in epoch %d (%v)",
+			name, size, header.Number, header.BaseOffset, header.LeaderEpoch, err)
 	}
 }
 
-// noteAppends says where the appends of a shard stand.
+// noteAppends logs the positions of a shard's appends.
 func (h *history) noteAppends(disk *disktest.Disk, id model.ShardID) {
 	err := inspect.Walk("/data", disk, &inspect.Visitor{
 		Shard: func(s *inspect.ShardInfo) error {

@@ -14,7 +14,7 @@ import (
 	"millrace/diskio/disktest"
 )
 
-// movePair are two stores on one simulated disk.
+// movePair is two stores on one simulated disk.
 type movePair struct{ a, b *testStore }
 
 func openPair(t *testing.T, disk *disktest.Disk) (p movePair, err error) {
@@ -63,7 +63,7 @@ func (p movePair) filled(t *testing.T) *Shard {
 	return sh
 }
 
-// found returns the shard from whichever store has it, which must be one.
+// found returns the shard from whichever store has it. Exactly one must.
 func (p movePair) found(t *testing.T) (*testStore, *Shard) {
 	t.Helper()
 	for i, s := range []*testStore{p.a, p.b} {
@@ -78,7 +78,7 @@ func (p movePair) found(t *testing.T) (*testStore, *Shard) {
 	return nil, nil
 }
 
-// wantMoved checks the log of filled, and that it goes on where it was.
+// wantMoved checks the log that filled wrote, and that appends continue at its end.
 func wantMoved(t *testing.T, s *testStore, sh *Shard, want map[int64][]byte) {
 	t.Helper()
 	st := sh.State()
@@ -114,7 +114,7 @@ func TestMove(t *testing.T) {
 	if err := sh.Submit(appendOf(batchOf(1, 10, 1)), batchOf(1, 10, 1)); !errors.Is(err, ErrShardDeleted) {
 		t.Errorf("an append where it was: %v", err)
 	}
-	sh.SetConfig(withDefaults(ShardConfig{SegmentBytes: 700})) // by who looked the shard up before it moved
+	sh.SetConfig(withDefaults(ShardConfig{SegmentBytes: 700})) // by a caller that looked the shard up before the move
 	if got := p.b.Shard(testID(1)).Config().SegmentBytes; got != 700 {
 		t.Errorf("a change that came while it moved is lost: segments of %d bytes", got)
 	}
@@ -123,7 +123,7 @@ func TestMove(t *testing.T) {
 		t.Fatal("it is where it was")
 	}
 	wantMoved(t, s, moved, want)
-	// And back, without a record in it, and when it was dropped.
+	// Also move it back, move an empty shard, and move a dropped one.
 	empty := p.a.shard(2, ShardConfig{})
 	if err := empty.Move(t.Context(), p.b.Store, nil, &progress); err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestMove(t *testing.T) {
 	}
 }
 
-// TestMoveCut cuts the power at each change that a move makes, and fails each: the log is whole in one store.
+// TestMoveCut cuts the power at each change that a move makes. Afterwards the log is complete in one store.
 func TestMoveCut(t *testing.T) {
 	modes := disktest.CrashModes()
 	for n := int64(0); ; n++ {
@@ -185,9 +185,10 @@ func TestMoveCut(t *testing.T) {
 	}
 }
 
-// TestMoveFails fails what a move does in the other store: the shard stays where it was and serves.
+// TestMoveFails fails the move's operations in the target store. The shard stays in its store and keeps serving.
 func TestMoveFails(t *testing.T) {
-	for _, kind := range []disktest.Kind{disktest.KindCreate, disktest.KindMkdir, disktest.KindWrite, disktest.KindRename, disktest.KindSync} {
+	kinds := []disktest.Kind{disktest.KindCreate, disktest.KindMkdir, disktest.KindWrite, disktest.KindRename, disktest.KindSync}
+	for _, kind := range kinds {
 		disk := disktest.New(1)
 		p, err := openPair(t, disk)
 		if err != nil {
@@ -214,8 +215,8 @@ func TestMoveFails(t *testing.T) {
 	}
 }
 
-// What a crash left of a move gets another name before it is removed: under its own, the removal took the files of the next
-// move of the shard.
+// Regression: the leftovers of an interrupted move were removed under their own name, which deleted the files of the shard's
+// next move. They must be renamed first.
 func TestRestOfAMoveIsSetAside(t *testing.T) {
 	disk := disktest.New(1)
 	if err := disk.MkdirAll("/b/" + testID(1).String() + futureSuffix); err != nil {
@@ -239,7 +240,8 @@ func TestRestOfAMoveIsSetAside(t *testing.T) {
 	p.close()
 }
 
-// movedAndKept moves a shard to the second store, appends to it there, and closes both. The first disk did not let go of it.
+// movedAndKept moves a shard to the second store, appends to it there, and closes both. The old copy could not be removed from
+// the first.
 func movedAndKept(t *testing.T, disk *disktest.Disk) movePair {
 	t.Helper()
 	p, err := openPair(t, disk)
@@ -259,7 +261,7 @@ func movedAndKept(t *testing.T, disk *disktest.Disk) movePair {
 	return p
 }
 
-// wantMovedAndKept demands that a start on both disks finds the shard where it was moved to, with all that it took there.
+// wantMovedAndKept checks that a start on both disks finds the shard in its new store, with all records appended there.
 func wantMovedAndKept(t *testing.T, disk *disktest.Disk) {
 	t.Helper()
 	p, err := openPair(t, disk)
@@ -272,7 +274,7 @@ func wantMovedAndKept(t *testing.T, disk *disktest.Disk) {
 	}
 }
 
-// The old copy won over the new one that a start could not read.
+// Regression: the old copy was chosen over a new one that the start could not read.
 func TestMovedShardThatCannotBeRead(t *testing.T) {
 	disk := disktest.New(1)
 	movedAndKept(t, disk)
@@ -288,7 +290,7 @@ func TestMovedShardThatCannotBeRead(t *testing.T) {
 	wantMovedAndKept(t, disk)
 }
 
-// The old copy was served and appended to where a start found the disk of the new one away.
+// Regression: the old copy was served and appended to when the new copy's disk was missing at the start.
 func TestMovedShardWhoseDiskIsAway(t *testing.T) {
 	disk := disktest.New(1)
 	p := movedAndKept(t, disk)
@@ -306,7 +308,7 @@ func TestMovedShardWhoseDiskIsAway(t *testing.T) {
 	wantMovedAndKept(t, disk)
 }
 
-// Deleted records came back with the old copy, which ended where the new one did.
+// Regression: deleted records reappeared from the old copy, which had the same log end as the new one.
 func TestMovedShardKeepsItsLogStart(t *testing.T) {
 	disk := disktest.New(1)
 	p, err := openPair(t, disk)
@@ -335,7 +337,7 @@ func TestMovedShardKeepsItsLogStart(t *testing.T) {
 	}
 }
 
-// TestMoveKeepsToItsRate: a move copies no faster than it may, and ends at once while it waits.
+// A move respects its rate limit, and can be cancelled at once while it is throttled.
 func TestMoveKeepsToItsRate(t *testing.T) {
 	p, err := openPair(t, disktest.New(1))
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 func valueOfSize(n int) string { return "k=" + strings.Repeat("v", n) }
 
-// paddedReplica leads a log of two records, which about 60 KiB of padding follow.
+// paddedReplica returns a leader whose log has two records followed by about 60 KiB of padding.
 func paddedReplica(t *testing.T, seed uint64) *testReplica {
 	r := newReplica(t, seed, ShardConfig{})
 	r.must(r.s.Registered(5))

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A data directory that is moved away, or that another stands in the place of, takes no more records: a new shard would
-// be made where no start looks. All that was acknowledged is in the old one.
+// A data directory that is moved away or replaced accepts no more records, since a new shard would be created where no start
+// finds it. Everything that was acknowledged is in the old directory.
 func TestDirectoryMovedAway(t *testing.T) {
 	for _, replaced := range []bool{false, true} {
 		dir := t.TempDir() + "/data"

@@ -14,7 +14,7 @@ type guarded func() error
 
 func (g guarded) RunGuarded() error { return g() }
 
-// readGuarded reads and verifies what one read at an offset gives, as a server does.
+// readGuarded reads at an offset once and verifies the result, as a server does.
 func readGuarded(sh *Shard, offset int64) (map[int64][]byte, error) {
 	var sp Span
 	defer sp.Release()
@@ -26,8 +26,8 @@ func readGuarded(sh *Shard, offset int64) (map[int64][]byte, error) {
 	return values, err
 }
 
-// Whatever keeps a segment from being read costs its offsets only, as an error of the storage and not of the data, and only
-// as long as it lasts. A page that the disk could not give was an error that nobody knew.
+// An I/O error on a segment affects only its offsets, and only while it lasts. It is reported as ErrStorage rather than
+// ErrCorrupt. Regression: an unreadable page was reported with an unrecognized error.
 func TestFailingReadsCostTheirRange(t *testing.T) {
 	for what, fault := range map[string]disktest.Fault{
 		"a page that the disk cannot give": {Kind: disktest.KindTouch},
@@ -48,7 +48,7 @@ func TestFailingReadsCostTheirRange(t *testing.T) {
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
-			s = simStore(t, disk, nil) // has none open
+			s = simStore(t, disk, nil) // a new store has no open files
 			sh = s.shard(1, c)
 			fault.Path, fault.Times = segmentPath(1, 2), -1
 			if err := disk.Evict(fault.Path); err != nil {
@@ -60,7 +60,8 @@ func TestFailingReadsCostTheirRange(t *testing.T) {
 					t.Errorf("offset %d: %v", offset, err)
 				}
 			}
-			if _, _, _, _, err := sh.Reader().OffsetForTimestamp(1000 + first/10); !errors.Is(err, ErrStorage) || errors.Is(err, ErrCorrupt) {
+			_, _, _, _, err := sh.Reader().OffsetForTimestamp(1000 + first/10)
+			if !errors.Is(err, ErrStorage) || errors.Is(err, ErrCorrupt) {
 				t.Errorf("look-up by time: %v", err)
 			}
 			for _, offset := range []int64{0, first - 1, after, 89} {
@@ -77,8 +78,8 @@ func TestFailingReadsCostTheirRange(t *testing.T) {
 	}
 }
 
-// What a read could have given before the place that cannot be read was refused with it: up to a megabyte of good records for
-// a consumer. And its lease was kept, and with it the file of a segment that is deleted later.
+// Regression: a read failed as a whole if it reached an unreadable position, which cost a consumer up to a megabyte of good
+// records. It also leaked its lease, and with it the file of a segment that was deleted later.
 func TestReadBeforeABadPlace(t *testing.T) {
 	s := openTest(t, testOptions(t, t.TempDir()))
 	sh := s.shard(1, ShardConfig{})

@@ -70,7 +70,7 @@ func (r *testReplica) ensure() {
 	r.must(err)
 }
 
-// crash kills the process with CrashKeep, and otherwise the host.
+// crash simulates a killed process for CrashKeep, and a power cut for the other modes.
 func (r *testReplica) crash(mode disktest.CrashMode) {
 	r.disk.Cut()
 	r.s.Close()
@@ -93,7 +93,8 @@ func (r *testReplica) pull(leader *testReplica, maxBytes int) (matched bool) {
 	r.t.Helper()
 	end, lastEpoch, _ := r.Tail()
 	theirs, ours := leader.State(), r.State()
-	if epoch, epochEnd := leader.EndOffsetForEpoch(lastEpoch); lastEpoch >= 0 && end >= theirs.LogStart && (epoch != lastEpoch || epochEnd < end) {
+	epoch, epochEnd := leader.EndOffsetForEpoch(lastEpoch)
+	if lastEpoch >= 0 && end >= theirs.LogStart && (epoch != lastEpoch || epochEnd < end) {
 		_, ownEnd := r.EndOffsetForEpoch(epoch)
 		cut := min(epochEnd, ownEnd)
 		if cut < ours.HighWatermark {
@@ -102,7 +103,7 @@ func (r *testReplica) pull(leader *testReplica, maxBytes int) (matched bool) {
 		r.must(r.Truncate(cut))
 		return false
 	}
-	// At the leader's log start nothing vouches for the uncommitted records below it.
+	// Uncommitted records below the leader's log start cannot be checked against the leader.
 	if end <= theirs.LogStart && ours.HighWatermark < theirs.LogStart {
 		r.must(r.Reset(theirs.LogStart))
 		return false
@@ -252,7 +253,7 @@ func (h *replicaHistory) crash(r *testReplica) {
 	r.Follow(h.epoch)
 }
 
-// check compares what a replica calls committed with the model, and returns the values of its keys.
+// check compares a replica's committed records with the model, and returns the values of its keys.
 func (h *replicaHistory) check(r *testReplica) map[string]string {
 	st, found, table := r.State(), map[int64]bool{}, map[string]string{}
 	if st.HighWatermark > h.committed || r.Fault() != nil {
@@ -275,7 +276,8 @@ func (h *replicaHistory) check(r *testReplica) map[string]string {
 	}))
 	for offset := st.LogStart; offset < st.HighWatermark; offset++ {
 		key, _, valued := strings.Cut(h.log[offset], "=")
-		if valued && !found[offset] && !slices.ContainsFunc(h.log[offset+1:h.committed], func(s string) bool { return strings.HasPrefix(s, key) }) {
+		sameKey := func(s string) bool { return strings.HasPrefix(s, key) }
+		if valued && !found[offset] && !slices.ContainsFunc(h.log[offset+1:h.committed], sameKey) {
 			h.t.Fatalf("offset %d is missing", offset)
 		}
 		if got := r.EpochAt(offset); got != h.epochs[offset] {
@@ -302,7 +304,7 @@ func (h *replicaHistory) converge() {
 	}
 }
 
-// FuzzAppendStored damages valid appends, or rewrites their headers with right checksums. What is accepted must survive a kill.
+// FuzzAppendStored damages valid appends, or rewrites their headers with valid checksums. Accepted appends must survive a kill.
 func FuzzAppendStored(f *testing.F) {
 	f.Add([]byte{}, int64(3), int64(9), int32(1))
 	f.Add([]byte{0, 1}, int64(0), int64(1), int32(0))
@@ -321,7 +323,8 @@ func FuzzAppendStored(f *testing.F) {
 		}
 		for _, b := range [][]byte{noise, all, all[:len(all)/2], all[len(all)/2:]} {
 			before := r.State()
-			if err := appendStored(r.Shard, b); err != nil && (r.State() != before || !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrDiverged)) {
+			if err := appendStored(r.Shard, b); err != nil &&
+				(r.State() != before || !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrDiverged)) {
 				t.Fatalf("%v: %+v to %+v", err, before, r.State())
 			}
 		}

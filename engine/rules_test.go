@@ -101,7 +101,7 @@ func TestD01ToD12Producers(t *testing.T) {
 	d.want(3, 0, math.MaxInt32-4, 5, 82, false, nil)
 	d.want(3, 0, 0, 3, 87, false, nil) // after the largest sequence comes 0
 	d.want(3, 0, math.MaxInt32-4, 5, 82, true, nil)
-	d.want(4, 0, math.MaxInt32-1, 4, 90, false, nil) // over the border
+	d.want(4, 0, math.MaxInt32-1, 4, 90, false, nil) // wraps around
 	d.want(4, 0, 2, 1, 94, false, nil)
 }
 
@@ -143,7 +143,7 @@ func TestD16ProducersAreBounded(t *testing.T) {
 	if n := len(d.table.byID); n != 1000 || d.table.evicted != 199_000 {
 		t.Errorf("%d producers, %d evicted", n, d.table.evicted)
 	}
-	d.want(5, 0, 77, 1, 200_000, false, nil)      // forgotten: may go on
+	d.want(5, 0, 77, 1, 200_000, false, nil)      // evicted, so any sequence is accepted
 	d.want(199_999, 0, 0, 1, 199_999, true, nil)  // remembered
 	d.table.expire(199_500)                       // seen is the offset here
 	d.want(199_400, 0, 1, 1, 200_001, false, nil) // as new
@@ -167,7 +167,7 @@ func TestK14ClockJumps(t *testing.T) {
 	look(5*time.Minute, 0, true)
 	look(5*time.Minute, 24*time.Hour, false)
 	look(5*time.Minute, 0, false)
-	look(5*time.Minute, -24*time.Hour, false) // set right again
+	look(5*time.Minute, -24*time.Hour, false) // the clock is corrected
 	look(5*time.Minute, 0, false)
 	look(5*time.Minute, 0, false)
 	look(5*time.Minute, 0, true)

@@ -59,7 +59,7 @@ func segmentDisks(t testing.TB) (disks []*disktest.Disk, segment []byte) {
 	return disks, segment
 }
 
-// resealed gives right checksums to what stands in the places of appends and blocks: that lets the fuzzer past them.
+// resealed recomputes the checksums of all appends and blocks, so that the fuzzer gets past them.
 func resealed(b []byte, identity uint32) []byte {
 	b = slices.Clone(b)
 	seal := func(b []byte) { binary.BigEndian.PutUint32(b, perf.UpdateCRC32C(identity, b[4:])) }
@@ -79,8 +79,8 @@ func resealed(b []byte, identity uint32) []byte {
 	return b
 }
 
-// edited returns a copy of a segment with up to eight edits of five bytes each: what is done, where (two bytes), to how
-// many bytes, and with which value.
+// edited returns a copy of a segment with up to eight edits. Each is encoded in five bytes: the operation, the position (two
+// bytes), the length and a value.
 func edited(segment, edits []byte) []byte {
 	b := slices.Clone(segment)
 	for ; len(edits) >= 5 && len(edits) <= 40; edits = edits[5:] {
@@ -113,15 +113,16 @@ func edited(segment, edits []byte) []byte {
 	return b
 }
 
-// FuzzSegment: whatever stands in a segment's file, the store opens within bounded memory; no read panics or comes to no
-// end, and what is read under checksums that were not made up are the records that were appended.
+// FuzzSegment checks that the store opens within bounded memory whatever a segment file contains, and that no read panics or
+// hangs. Unless the checksums were forged, every record read must be one that was appended.
 func FuzzSegment(f *testing.F) {
 	disks, segment := segmentDisks(f)
 	for mode := range byte(6) {
 		f.Add([]byte{}, mode)
 		f.Add([]byte{2, 2, 0, 0, 0}, mode)                        // half of it
 		f.Add([]byte{5, 0, ondisk.SegmentHeaderSize, 0, 0}, mode) // all appends twice
-		for _, at := range []int{20, ondisk.SegmentHeaderSize + 16, ondisk.SegmentHeaderSize + 33, ondisk.SegmentHeaderSize + model.HeaderSize + 5, len(segment) - 200} {
+		const first = ondisk.SegmentHeaderSize
+		for _, at := range []int{20, first + 16, first + 33, first + model.HeaderSize + 5, len(segment) - 200} {
 			f.Add([]byte{0, byte(at >> 8), byte(at), 1, 0x41}, mode)
 			f.Add([]byte{6, byte(at >> 8), byte(at), 4, 2}, mode)
 		}

@@ -21,8 +21,8 @@ import (
 	"millrace/perf"
 )
 
-// A power cut that took the only shard's directory, with records that were read, was taken for a clean stop: their
-// offsets came again in the same leader epoch.
+// Regression: a power cut that lost the only shard's directory, with records that had been read, was mistaken for a clean stop.
+// Their offsets were reused in the same leader epoch.
 func TestOnlyShardLostIsNoCleanStop(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -41,9 +41,9 @@ func TestOnlyShardLostIsNoCleanStop(t *testing.T) {
 	}
 }
 
-// A power cut took records that were deleted already, so that the segment ended below the log start. The checkpoint of
-// the next stop named the log start as the segment's end, appends went on there behind a gap, and without the index
-// store the log ended at it (found by TestHistory, seed 4912648331303972305).
+// Regression: a power cut lost records that were already deleted, so the segment ended below the log start. The next checkpoint
+// recorded the log start as the segment's end, appends continued there after a gap, and without the index store the log ended
+// at the gap (found by TestHistory, seed 4912648331303972305).
 func TestAppendsDoNotGoOnBehindAGap(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -69,9 +69,9 @@ func TestAppendsDoNotGoOnBehindAGap(t *testing.T) {
 	wantValues(t, simStore(t, disk, nil).shard(1, ShardConfig{}), 10, 15)
 }
 
-// A start on a disk on which operations fail ended the process: a compaction of the index store ran on while the
-// store was closed again, and a store that could not be set aside was closed twice. It ends with an error, or goes
-// well, and the next start on a good disk finds everything.
+// Regression: a start on a failing disk crashed the process. A compaction of the index store kept running while the store was
+// closed, and a store that could not be set aside was closed twice. The start must either fail with an error or succeed, and
+// the next start on a healthy disk must find everything.
 func TestStartOnFailingDisk(t *testing.T) {
 	disk := disktest.New(1)
 	end := int64(0)
@@ -113,8 +113,8 @@ func TestStartOnFailingDisk(t *testing.T) {
 	}
 }
 
-// After a kill nothing tells whether the last appends are on the disk. A repetition was acknowledged without a sync where
-// appends wait for one, and the time after which they are synced did not run.
+// After a kill it is unknown whether the last appends are durable. Regression: a retry of one was acknowledged without the
+// fsync that the topic requires, and the flush.ms timer was not started.
 func TestAppendsBeforeAKillAreSyncedAsAsked(t *testing.T) {
 	repeated := func(s *testStore, sh *Shard) *Append {
 		b := batchOf(2, 100, 1)
@@ -141,7 +141,8 @@ func TestAppendsBeforeAKillAreSyncedAsAsked(t *testing.T) {
 	eventually(t, "a sync by time", func() bool { return again.Failed() != nil })
 }
 
-// After a failed sync the next start found bytes in memory that were on no disk, and its own syncs went well without them.
+// Regression: after a failed fsync, the next start read bytes from the page cache that were not on disk, and its own fsyncs
+// succeeded without writing them.
 func TestStartAfterAFailedSyncWritesAgain(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
@@ -166,8 +167,8 @@ func TestStartAfterAFailedSyncWritesAgain(t *testing.T) {
 	wantValues(t, simStore(t, disk.Crash(disktest.CrashDrop), nil).shard(1, ShardConfig{}), 0, 20)
 }
 
-// An append that a newer program wrote was taken for the torn end of the log, and what followed was given up. The
-// shard is out of service, with its files as they are, and is served again by the program that knows it.
+// Regression: an append written by a newer version was mistaken for a torn tail, and the rest of the log was discarded. The
+// shard must be quarantined with its files unchanged, so that the newer version can serve it again.
 func TestNewerAppendIsNotTheEndOfTheLog(t *testing.T) {
 	o, end := filled(t, 20, false, ShardConfig{})
 	path := lastSegment(t, o)
@@ -205,8 +206,8 @@ func TestNewerAppendIsNotTheEndOfTheLog(t *testing.T) {
 	wantValues(t, openTest(t, o).shard(1, ShardConfig{}), 0, end)
 }
 
-// flippedBit leaves a directory with a shard of 1,000 records, of whose segments, a minute or more apart, the second has a bit
-// flipped. The third begins at next.
+// flippedBit builds a directory with a shard of 1,000 records, in segments created a minute or more apart. The second segment
+// has a flipped bit, and the third begins at next.
 func flippedBit(t *testing.T) (o Options, damaged *segment, next int64) {
 	t.Helper()
 	o = testOptions(t, t.TempDir())
@@ -231,8 +232,8 @@ func flippedBit(t *testing.T) (o Options, damaged *segment, next int64) {
 	return o, damaged, next
 }
 
-// One flipped bit, and the index store gone: all segments behind the flipped one were set aside. They are served, and
-// so is what stands before the bit.
+// Regression: with one flipped bit and the index store lost, all later segments were set aside. They must be served, as must
+// the records before the bit.
 func TestFlippedBitWithoutIndexCostsItsSegmentOnly(t *testing.T) {
 	o, damaged, next := flippedBit(t)
 	for _, lost := range []bool{true, false} { // the next start has an index store again
@@ -255,7 +256,7 @@ func TestFlippedBitWithoutIndexCostsItsSegmentOnly(t *testing.T) {
 	}
 }
 
-// A kill soon after a start without the index store cut the log at a flipped bit.
+// Regression: a kill soon after a start without the index store cut the log at a flipped bit.
 func TestFlippedBitAfterAKillInTheStartWithoutIndex(t *testing.T) {
 	o, _, next := flippedBit(t)
 	if err := os.RemoveAll(filepath.Join(o.Dir, indexstore.DirName)); err != nil {
@@ -271,7 +272,7 @@ func TestFlippedBitAfterAKillInTheStartWithoutIndex(t *testing.T) {
 	wantValues(t, openTest(t, o).shard(1, ShardConfig{}), next, 1000)
 }
 
-// A shard that was dropped while its directory was to be synced stopped all writes to the data directory.
+// Regression: dropping a shard while its directory awaited an fsync stopped all writes to the data directory.
 func TestDropBesideSyncStopsNoWrites(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)

@@ -39,7 +39,8 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 			for _, i := range lost {
 				err = errors.Join(err, os.Remove(segments[i].path))
 			}
-			if err = errors.Join(err, inspect.Repair(o.Dir, o.FS, true, func(string) {}), after(o.Dir, segments[lost[0]].path)); err != nil {
+			err = errors.Join(err, inspect.Repair(o.Dir, o.FS, true, func(string) {}), after(o.Dir, segments[lost[0]].path))
+			if err != nil {
 				t.Fatal(err)
 			}
 			s = openTest(t, o)
@@ -58,8 +59,10 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 	f("active at the last checkpoint", true, []int{1}, nothing, whole, compacted)
 	f("first two", false, []int{0, 1}, nothing, "4:c=1 5:c=2", "5:c=2")
 	f("nothing follows", false, []int{1, 2}, nothing, "0:a=1 1:a=2", "1:a=2")
-	f("repaired by an earlier version", false, []int{1}, func(_, segment string) error { return os.Truncate(segment, ondisk.SegmentHeaderSize) }, whole, compacted)
-	f("index lost", false, []int{1}, func(dir, _ string) error { return os.RemoveAll(filepath.Join(dir, indexstore.DirName)) }, whole, compacted)
+	leaveHeader := func(_, segment string) error { return os.Truncate(segment, ondisk.SegmentHeaderSize) }
+	f("repaired by an earlier version", false, []int{1}, leaveHeader, whole, compacted)
+	loseIndex := func(dir, _ string) error { return os.RemoveAll(filepath.Join(dir, indexstore.DirName)) }
+	f("index lost", false, []int{1}, loseIndex, whole, compacted)
 }
 
 // Wherever a bit flips, Inspect and the shard name the same next good offset, and everything from there on can be read.
@@ -90,13 +93,15 @@ func TestReadingResumesAtNextGoodOffset(t *testing.T) {
 				}
 				flip()
 				want, inspected := (i+1)*records, int64(0)
-				err := inspect.Walk(o.Dir, o.FS, &inspect.Visitor{Damage: func(d *inspect.Damage) error { inspected = d.NextGood; return nil }})
+				onDamage := func(d *inspect.Damage) error { inspected = d.NextGood; return nil }
+				err := inspect.Walk(o.Dir, o.FS, &inspect.Visitor{Damage: onDamage})
 				next, nextErr := sh.Reader().NextGoodOffset(i * records)
 				sh.reader.cursors.forget(first)
 				values, readErr := readUntil(sh, want, appends*records+1)
 				err = errors.Join(err, nextErr, readErr)
 				if err != nil || next != want || inspected != want || len(values) != int(appends*records+1-want) {
-					t.Errorf("size %d, byte %d of append %d: offsets %d and %d, want %d; %d records, %v", size, within, i, next, inspected, want, len(values), err)
+					t.Errorf("size %d, byte %d of append %d: offsets %d and %d, want %d; %d records, %v",
+						size, within, i, next, inspected, want, len(values), err)
 				}
 				if _, err := readUntil(sh, i*records, want); !errors.Is(err, ErrCorrupt) {
 					t.Errorf("size %d, byte %d of append %d: reading the damage: %v", size, within, i, err)

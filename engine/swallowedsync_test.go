@@ -7,7 +7,8 @@ import (
 	"millrace/engine/indexstore"
 )
 
-// A failed fsync of a directory was only logged. The next one succeeded, and vouched for entries that may be lost.
+// Regression: a failed fsync of a directory was only logged. The next one succeeded, so entries that may have been lost counted
+// as durable.
 func TestFailedDirectorySyncStopsWrites(t *testing.T) {
 	f := func(name string, run func(*disktest.Disk, movePair, *Shard) (*testStore, error)) {
 		t.Helper()

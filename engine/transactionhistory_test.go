@@ -14,7 +14,7 @@ import (
 
 var transactionSeeds = flag.Uint64("transaction.seeds", 12, "random histories of transactions")
 
-// headers returns those of the appends with records, from an offset on.
+// headers returns the headers of the non-empty appends from an offset on.
 func (r *testReplica) headers(from int64) (list []model.AppendHeader) {
 	var s Stored
 	defer s.Release()
@@ -33,7 +33,7 @@ func (r *testReplica) headers(from int64) (list []model.AppendHeader) {
 
 // logged is what the model has at one offset.
 type logged struct {
-	producer       int64 // -1: outside any transaction
+	producer       int64 // -1 outside any transaction
 	key            string
 	marker, commit bool
 }

@@ -9,7 +9,7 @@ import (
 	"millrace/engine/model"
 )
 
-// FuzzSnappyFraming: chunks of any bytes neither panic nor grow beyond the limit.
+// FuzzSnappyFraming checks that arbitrary chunks neither cause a panic nor expand beyond the limit.
 func FuzzSnappyFraming(f *testing.F) {
 	f.Add(xerial(1, bytes.Repeat([]byte("abc"), 100), 64, true))
 	f.Add(snappy.Encode(nil, bytes.Repeat([]byte("abc"), 100)))
@@ -23,7 +23,7 @@ func FuzzSnappyFraming(f *testing.F) {
 	})
 }
 
-// FuzzDecompress: no bytes make a codec panic or pass the limit.
+// FuzzDecompress checks that no input makes a codec panic or exceed the limit.
 func FuzzDecompress(f *testing.F) {
 	raw := bytes.Repeat([]byte("some text that compresses well "), 300)
 	for codec := model.CodecGzip; codec <= model.CodecZstd; codec++ {

@@ -14,7 +14,7 @@ import (
 
 const identity = 0x5eed1234
 
-// sparse are the records that compaction left of the ten offsets from base.
+// sparse returns the records that compaction left of the ten offsets from base.
 func sparse(base int64) []model.Record {
 	return []model.Record{
 		{Offset: base + 1, Value: []byte("value")},
@@ -32,7 +32,8 @@ func sparseList() (list []byte) {
 
 func stored(base int64, codec model.Codec, count, content int, body []byte) []byte {
 	var b model.Builder
-	b.Begin(nil, identity, &model.AppendHeader{Kind: model.KindData, Codec: codec, LastOffset: 9, LeaderEpoch: 3, BaseTimestamp: 5, MaxTimestamp: 75,
+	b.Begin(nil, identity, &model.AppendHeader{Kind: model.KindData, Codec: codec, LastOffset: 9, LeaderEpoch: 3,
+		BaseTimestamp: 5, MaxTimestamp: 75,
 		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}, base)
 	if codec != model.CodecNone {
 		b.AddPacked(codec, count, content, body)

@@ -71,7 +71,8 @@ func lz4Linked(t *testing.T, raw []byte, period int) []byte {
 	const block = 64 << 10
 	for at := 0; at < len(raw); at += block {
 		chunk := raw[at:min(at+block, len(raw))]
-		// A block that is a match into the block before and, as the format asks, five literals; else stored.
+		// If possible, write a match into the previous block plus the five literals that the format requires; otherwise store
+		// the block.
 		if at >= block && len(chunk) == block && bytes.Equal(chunk, raw[at-period:at-period+block]) {
 			seq := []byte{0x0f, byte(period & 0xff), byte(period >> 8)}
 			length := block - 5 - 19
@@ -141,29 +142,32 @@ func TestC14GoodStreams(t *testing.T) {
 		body  []byte
 		form  Form
 	}{
-		"snappy with S2 repeats":    {model.CodecSnappy, s2.EncodeBetter(nil, raw), Unusual},
-		"snappy reframed":           {model.CodecSnappy, cat(AppendFraming(nil, bare), bare), Usual},
-		"lz4 old header checksum":   {model.CodecLZ4, old, Legacy},
-		"lz4 linked":                {model.CodecLZ4, lz4Linked(t, raw, 1), Unusual},
-		"zstd skippable":            {model.CodecZstd, cat(zstdFrame(t, raw), []byte{0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0}), Unusual},
-		"own snappy":                {model.CodecSnappy, compressBody(t, model.CodecSnappy, raw), Usual},
-		"own lz4":                   {model.CodecLZ4, compressBody(t, model.CodecLZ4, raw), Usual},
-		"own zstd":                  {model.CodecZstd, compressBody(t, model.CodecZstd, raw), Usual},
-		"gzip":                      {model.CodecGzip, gz(raw), Usual},
-		"gzip two members":          {model.CodecGzip, cat(gz(raw[:half]), gz(raw[half:])), Unusual},
-		"gzip junk":                 {model.CodecGzip, append(gz(raw), 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11), Unusual},
-		"gzip one byte of junk":     {model.CodecGzip, append(gz(raw), 0x1f), Unusual},
-		"snappy":                    {model.CodecSnappy, snappy.Encode(nil, raw), Bare},
-		"xerial":                    {model.CodecSnappy, xerial(1, raw, 32<<10, false), Usual},
-		"xerial version 0":          {model.CodecSnappy, xerial(0, raw, 32<<10, false), Unusual},
-		"xerial little-endian":      {model.CodecSnappy, xerial(0x01000000, raw, 32<<10, false), Unusual},
-		"xerial empty chunks":       {model.CodecSnappy, xerial(1, raw, 32<<10, true), Unusual},
-		"xerial one chunk":          {model.CodecSnappy, xerial(1, raw, len(raw), false), Usual},
-		"xerial concatenated":       {model.CodecSnappy, cat(xerial(1, raw[:half], 1000, false), xerial(1, raw[half:], 1000, false)), Unusual},
-		"lz4":                       {model.CodecLZ4, lz4Frame4(t, raw), Usual},
-		"lz4 no content checksum":   {model.CodecLZ4, lz4Frame4(t, raw, lz4.ChecksumOption(false)), Usual},
-		"lz4 block checksum":        {model.CodecLZ4, lz4Frame4(t, raw, lz4.BlockChecksumOption(true), lz4.BlockSizeOption(lz4.Block64Kb)), Unusual},
-		"lz4 content size":          {model.CodecLZ4, lz4Frame4(t, raw, lz4.SizeOption(uint64(len(raw))), lz4.BlockSizeOption(lz4.Block256Kb)), Usual},
+		"snappy with S2 repeats":  {model.CodecSnappy, s2.EncodeBetter(nil, raw), Unusual},
+		"snappy reframed":         {model.CodecSnappy, cat(AppendFraming(nil, bare), bare), Usual},
+		"lz4 old header checksum": {model.CodecLZ4, old, Legacy},
+		"lz4 linked":              {model.CodecLZ4, lz4Linked(t, raw, 1), Unusual},
+		"zstd skippable":          {model.CodecZstd, cat(zstdFrame(t, raw), []byte{0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0}), Unusual},
+		"own snappy":              {model.CodecSnappy, compressBody(t, model.CodecSnappy, raw), Usual},
+		"own lz4":                 {model.CodecLZ4, compressBody(t, model.CodecLZ4, raw), Usual},
+		"own zstd":                {model.CodecZstd, compressBody(t, model.CodecZstd, raw), Usual},
+		"gzip":                    {model.CodecGzip, gz(raw), Usual},
+		"gzip two members":        {model.CodecGzip, cat(gz(raw[:half]), gz(raw[half:])), Unusual},
+		"gzip junk":               {model.CodecGzip, append(gz(raw), 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11), Unusual},
+		"gzip one byte of junk":   {model.CodecGzip, append(gz(raw), 0x1f), Unusual},
+		"snappy":                  {model.CodecSnappy, snappy.Encode(nil, raw), Bare},
+		"xerial":                  {model.CodecSnappy, xerial(1, raw, 32<<10, false), Usual},
+		"xerial version 0":        {model.CodecSnappy, xerial(0, raw, 32<<10, false), Unusual},
+		"xerial little-endian":    {model.CodecSnappy, xerial(0x01000000, raw, 32<<10, false), Unusual},
+		"xerial empty chunks":     {model.CodecSnappy, xerial(1, raw, 32<<10, true), Unusual},
+		"xerial one chunk":        {model.CodecSnappy, xerial(1, raw, len(raw), false), Usual},
+		"xerial concatenated": {model.CodecSnappy,
+			cat(xerial(1, raw[:half], 1000, false), xerial(1, raw[half:], 1000, false)), Unusual},
+		"lz4":                     {model.CodecLZ4, lz4Frame4(t, raw), Usual},
+		"lz4 no content checksum": {model.CodecLZ4, lz4Frame4(t, raw, lz4.ChecksumOption(false)), Usual},
+		"lz4 block checksum": {model.CodecLZ4,
+			lz4Frame4(t, raw, lz4.BlockChecksumOption(true), lz4.BlockSizeOption(lz4.Block64Kb)), Unusual},
+		"lz4 content size": {model.CodecLZ4,
+			lz4Frame4(t, raw, lz4.SizeOption(uint64(len(raw))), lz4.BlockSizeOption(lz4.Block256Kb)), Usual},
 		"lz4 two frames":            {model.CodecLZ4, cat(lz4Frame4(t, raw[:half]), lz4Frame4(t, raw[half:])), Unusual},
 		"lz4 skippable":             {model.CodecLZ4, cat([]byte{0x53, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 9, 9}, lz4Frame4(t, raw)), Unusual},
 		"lz4 high compression":      {model.CodecLZ4, lz4Frame4(t, raw, lz4.CompressionLevelOption(lz4.Level9)), Usual},
@@ -171,7 +175,8 @@ func TestC14GoodStreams(t *testing.T) {
 		"zstd with content size":    {model.CodecZstd, one.EncodeAll(raw, nil), Usual},
 		"zstd two frames":           {model.CodecZstd, cat(zstdFrame(t, raw[:half]), one.EncodeAll(raw[half:], nil)), Unusual},
 		"zstd checksum":             {model.CodecZstd, zstdFrame(t, raw, zstd.WithEncoderCRC(true)), Usual},
-		"zstd best":                 {model.CodecZstd, zstdFrame(t, raw, zstd.WithEncoderLevel(zstd.SpeedBestCompression), zstd.WithWindowSize(64<<20)), Usual},
+		"zstd best": {model.CodecZstd,
+			zstdFrame(t, raw, zstd.WithEncoderLevel(zstd.SpeedBestCompression), zstd.WithWindowSize(64<<20)), Usual},
 	} {
 		if got, form, err := u.Unpack(c.codec, c.body, 1<<20); err != nil || form != c.form || !bytes.Equal(got, raw) {
 			t.Errorf("%s: %d bytes in form %d: %v", name, len(got), form, err)
@@ -193,7 +198,7 @@ func TestC14LinkedLZ4(t *testing.T) {
 	if got, _, err := u.Unpack(model.CodecLZ4, frame, 1<<20); err != nil || !bytes.Equal(got, raw) {
 		t.Fatal(err)
 	}
-	// The same linked block as the first of a frame, behind another frame: there is nothing to look back at.
+	// The same linked block, as the first of a second frame, must not be able to refer back into the first frame.
 	lone := append([]byte(nil), frame[:7]...)
 	lone = append(lone, frame[7+4+(64<<10):]...)
 	if _, _, err := u.Unpack(model.CodecLZ4, append(frame, lone...), 1<<20); err == nil {
@@ -257,7 +262,7 @@ func TestC14BadStreams(t *testing.T) {
 	}
 }
 
-// TestBombs: what decompresses to far more than the limit stops there, and takes no more memory.
+// TestBombs checks that decompression stops at the limit, and uses no more memory than that.
 func TestBombs(t *testing.T) {
 	const limit = 1 << 20
 	raw := make([]byte, 16<<20)
@@ -292,11 +297,11 @@ func TestBombs(t *testing.T) {
 	}
 }
 
-// TestLZ4Announced: a frame that says itself that it is too large takes no more memory.
+// TestLZ4Announced checks that a frame whose announced size is too large is refused without allocating more memory.
 func TestLZ4Announced(t *testing.T) {
 	var u Unpacker
 	u.Pool, u.Charge = perf.NewPool(0), func(n int64) bool {
-		if n > 64<<10 { // what any batch begins with
+		if n > 64<<10 { // the initial buffer of any batch
 			t.Errorf("%d bytes asked for", n)
 		}
 		return true

@@ -15,7 +15,7 @@ func TestAffinityIsInherited(t *testing.T) {
 	}
 	ended := make(chan []byte)
 	go func() {
-		// Never unlocked: the thread ends with the goroutine, and the test's others are as they were.
+		// The thread is never unlocked, so it exits with the goroutine and the test's other threads are unaffected.
 		runtime.LockOSThread()
 		if err := SetThreadAffinity(all[:1]); err != nil {
 			t.Error(err)

@@ -34,7 +34,10 @@ func TestCRC32COfEveryLength(t *testing.T) {
 			t.Fatalf("%d bytes: %08x, want %08x; copied: %v", len(src), got, want, bytes.Equal(dst, src))
 		}
 	}
-	for _, lengths := range [][2]int{{0, 9000}, {copyBytesMax - 40, copyBytesMax + 300}, {KernelBytesMax - 2, KernelBytesMax + 2}, {len(src) - 2, len(src)}} {
+	ranges := [][2]int{
+		{0, 9000}, {copyBytesMax - 40, copyBytesMax + 300}, {KernelBytesMax - 2, KernelBytesMax + 2}, {len(src) - 2, len(src)},
+	}
+	for _, lengths := range ranges {
 		for n := lengths[0]; n <= lengths[1]; n++ {
 			f(dst[:n], src[:n])
 			f(dst[len(dst)-n:], src[len(src)-n:])
@@ -42,7 +45,7 @@ func TestCRC32COfEveryLength(t *testing.T) {
 	}
 }
 
-// checkCopier makes dst of runs of src and of other bytes. Each four bytes of plan are two gaps and the length of a run.
+// checkCopier builds dst from runs of src and other bytes. Every four bytes of plan encode two gaps and the length of a run.
 func checkCopier(t *testing.T, dst, src, plan []byte) {
 	var c Copier
 	c.Reset(1, 0, 2, 0)
@@ -121,7 +124,7 @@ func TestKernelsPanicOnFileThatWasCut(t *testing.T) {
 
 func TestPortablePath(t *testing.T) {
 	if !HasVectorKernels() {
-		return // the other tests take it
+		return // the other tests cover this path
 	}
 	if os.Getenv("GODEBUG") == "cpu.avx2=off" {
 		t.Fatal("GODEBUG does not turn the kernels off")
@@ -133,7 +136,8 @@ func TestPortablePath(t *testing.T) {
 	}
 }
 
-// BenchmarkCRC32C goes over blocks of 64 KiB: the same one again and again, or all of a memory larger than the caches.
+// BenchmarkCRC32C checksums blocks of 64 KiB: either the same one repeatedly, or all blocks of a buffer larger than the CPU
+// caches.
 func BenchmarkCRC32C(b *testing.B) {
 	const block = 64 << 10
 	memory, dst := make([]byte, 512<<20), make([]byte, block)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A goroutine that is ready runs when another gives way, also where there is one P.
+// A runnable goroutine runs when another calls GiveWay, even with only one P.
 func TestGiveWay(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	var ran atomic.Bool

@@ -16,7 +16,7 @@ func TestSteadyClockBelievesAStepOnceItHasHeld(t *testing.T) {
 			t.Errorf("after %v with steps of %v: %v are not believed, want %v", elapsed, steps, got, want)
 		}
 	}
-	f(time.Hour, nineDays, nineDays) // even at the first look
+	f(time.Hour, nineDays, nineDays) // even at the first reading
 	f(5*time.Second, 0, 0)
 	f(time.Hour, nineDays, nineDays) // the same jump again starts a new probation
 	f(9*time.Minute, -nineDays, -nineDays)

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// With one P all threads of a process may oversleep, with more none does. It is tried in processes of their own.
+// With one P, all threads of a process get the larger timer slack; with more, none does. Each case runs in a child process.
 func TestRelaxTimers(t *testing.T) {
 	if os.Getenv("MILLRACE_TEST_RELAX") != "" {
 		want := slackOf(t, "self")
@@ -40,7 +40,7 @@ func TestRelaxTimers(t *testing.T) {
 	}
 }
 
-// slackOf returns by how many nanoseconds a thread may be late, or nothing when it has ended.
+// slackOf returns a thread's timer slack in nanoseconds, or "" if the thread has exited.
 func slackOf(t *testing.T, thread string) string {
 	slack, err := os.ReadFile("/proc/" + thread + "/timerslack_ns")
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -44,7 +44,7 @@ func TestFaults(t *testing.T) {
 	wantError(t, err, syscall.EIO)
 }
 
-// K11: what a failed sync was to write is not durable, whatever later syncs say.
+// K11: the data of a failed sync is not durable, even if later syncs succeed.
 func TestK11FailedSyncLosesItsBytes(t *testing.T) {
 	d := New(1)
 	f := create(t, d, "/", "f")
@@ -75,7 +75,7 @@ func TestCapacity(t *testing.T) {
 	d.Write(ops)
 	wantError(t, ops[0].Err, syscall.ENOSPC)
 	wantContent(t, g, make([]byte, 4000))
-	ops[0] = diskio.WriteOp{File: f, Bufs: [][]byte{make([]byte, 6000)}} // has its blocks
+	ops[0] = diskio.WriteOp{File: f, Bufs: [][]byte{make([]byte, 6000)}} // its blocks are already allocated
 	d.Write(ops)
 	noError(t, ops[0].Err)
 	free, err := d.Free("/")
@@ -121,7 +121,7 @@ func TestFlipBit(t *testing.T) {
 }
 
 func TestMappedFaultsAndColdPages(t *testing.T) {
-	for _, size := range []int64{1 << 20, 64 << 20} { // a Go slice, and memory of the system
+	for _, size := range []int64{1 << 20, 64 << 20} { // backed by a Go slice, and by mmap
 		d := New(1)
 		f := create(t, d, "/", "f")
 		m, err := f.Map(size)

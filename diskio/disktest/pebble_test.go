@@ -33,7 +33,7 @@ func openPebble(t testing.TB, d *Disk) *pebble.DB {
 	return db
 }
 
-// Pebble over the disk keeps what it acknowledged as synced, whatever the power cut leaves of the rest.
+// Pebble on the simulated disk keeps every synced commit, whatever a power cut does to the rest.
 func TestPebbleSurvivesCrashes(t *testing.T) {
 	for _, mode := range CrashModes() {
 		for seed := range uint64(2) {

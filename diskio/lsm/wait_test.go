@@ -15,7 +15,7 @@ import (
 	"millrace/diskio/disktest"
 )
 
-// A wait says what waits for what, where, and since when, until it is over.
+// During a wait, Waiting names the store, the missing resource, the file and the start time.
 func TestWaitSaysWhereAndSinceWhen(t *testing.T) {
 	var log bytes.Buffer
 	w := NewWaitFS(vfs.NewMem(), slog.New(slog.NewTextHandler(&log, nil)), "a store")
@@ -42,7 +42,7 @@ func TestWaitSaysWhereAndSinceWhen(t *testing.T) {
 	}
 }
 
-// Of several waits the oldest is told.
+// With several concurrent waits, the oldest is reported.
 func TestWaitsTellOfTheOldest(t *testing.T) {
 	w := NewWaitFS(vfs.NewMem(), slog.New(slog.DiscardHandler), "a store")
 	w.begin(syscall.EDQUOT)
@@ -57,7 +57,8 @@ func TestWaitsTellOfTheOldest(t *testing.T) {
 	}
 }
 
-// A log that is used again was renamed when no file could be opened: the next try did not find it, and the store ended.
+// Regression: a recycled log was renamed but could not be opened for lack of descriptors. The retry then did not find the old
+// name, and the store failed.
 func TestReuseWithoutFilesToOpen(t *testing.T) {
 	disk := disktest.New(1)
 	w := NewWaitFS(disk.PebbleFS(), slog.New(slog.DiscardHandler), "a store")

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The map of keys keeps within its memory and says when it is full; what it has it finds.
+// The key map stays within its memory limit, reports when it is full, and finds every key that it accepted.
 func TestKeyMapBound(t *testing.T) {
 	for _, bytes := range []int64{0, 1 << 16, 1 << 20, 3 << 20} {
 		m := newKeyMap(bytes)

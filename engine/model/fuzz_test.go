@@ -14,7 +14,7 @@ func addGolden(f *testing.F, from int) {
 	f.Add(make([]byte, 200))
 }
 
-// FuzzParseAppendHeader: no bytes panic, and what is accepted is written back as it was.
+// FuzzParseAppendHeader checks that no input panics, and that an accepted header encodes back to the same bytes.
 func FuzzParseAppendHeader(f *testing.F) {
 	addGolden(f, 0)
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -33,7 +33,7 @@ func FuzzParseAppendHeader(f *testing.F) {
 	})
 }
 
-// FuzzScanAppend: no bytes panic, also where every checksum is right.
+// FuzzScanAppend checks that no input panics, even with valid checksums.
 func FuzzScanAppend(f *testing.F) {
 	addGolden(f, 0)
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -56,8 +56,8 @@ func FuzzScanAppend(f *testing.F) {
 	})
 }
 
-// FuzzParseRecord: no bytes panic, what is accepted is written back so that it reads the same, and the
-// short path agrees with the long one.
+// FuzzParseRecord checks that no input panics, that an accepted record survives a round trip, and that the fast path agrees
+// with the general one.
 func FuzzParseRecord(f *testing.F) {
 	addGolden(f, HeaderSize+BlockHeaderSize)
 	f.Fuzz(func(t *testing.T, b []byte) {

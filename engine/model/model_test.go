@@ -96,7 +96,7 @@ func TestGoldenBytes(t *testing.T) {
 	}
 }
 
-// TestLayout holds the golden bytes against the places that the document gives, apart from the parser.
+// TestLayout checks the golden bytes against the field positions in the format document, without using the parser.
 func TestLayout(t *testing.T) {
 	b := goldenAppends()["append-v1"]
 	at := func(pos int, digits string) {
@@ -132,7 +132,7 @@ func TestHeaderRoundTrip(t *testing.T) {
 	}
 }
 
-// patched returns the append with its header changed and the checksum made right.
+// patched returns the append with its header changed and the checksum recomputed.
 func patched(b []byte, change func(h []byte)) []byte {
 	out := append([]byte(nil), b...)
 	change(out)

@@ -36,14 +36,17 @@ func appendOf(dst []byte, base, last int64, size int, offsets ...int64) []byte {
 
 func example(t testing.TB, compress bool) ([]byte, *Footer, [][]byte) {
 	earlier := Manifest{
-		{Ref: Ref{ID{256, 1, 4, 0xabc}, 900, 300}, Run: true, From: 0, End: 5, Bytes: 7000, ObjectBytes: 2000, MaxTimestamp: 990, Time: 990},
+		{
+			Ref: Ref{ID{256, 1, 4, 0xabc}, 900, 300}, Run: true, From: 0, End: 5,
+			Bytes: 7000, ObjectBytes: 2000, MaxTimestamp: 990, Time: 990,
+		},
 		{Ref: Ref{ID{257, 2, 5, 0xdef}, 400, 90}, From: 5, End: 10, Bytes: 300, ObjectBytes: 400, MaxTimestamp: -1, Time: 1500}}
 	chunks := [][]byte{appendOf(appendOf(nil, 9, 10, 40, 9, 10), 11, 11, 40, 11), appendOf(nil, 14, 16, 200, 15)}
 	var w Writer
 	w.Begin(Footer{Shard: shard, Ref: Ref{ID: ID{258, 2, 10, 1<<63 + 5}}, Start: 3, Uploaded: 2000, Manifest: earlier}, compress)
 	w.AddAborted([]model.Aborted{{ProducerID: 7, First: 8, Last: 11}, {ProducerID: 9, First: 17, Last: 30}})
 	w.AddAborted([]model.Aborted{{ProducerID: 7, First: 8, Last: 11}, {ProducerID: 8, First: 15, Last: 20}})
-	// The last append is at the bound, and stays out.
+	// The last append begins at upTo, so it is left out.
 	if err := errors.Join(w.AddChunk(chunks[0], 17), w.AddChunk(appendOf(slices.Clone(chunks[1]), 17, 17, 1, 17), 17)); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +103,8 @@ func TestGoldenObjects(t *testing.T) {
 		if !compress && (!bytes.Equal(object, golden) || !reflect.DeepEqual(f, want)) {
 			t.Errorf("%s is not what is written:\n%+v\n%+v", name, f, want)
 		}
-		if want := []model.Aborted{{ProducerID: 7, First: 8, Last: 11}, {ProducerID: 8, First: 15, Last: 20}}; !slices.Equal(f.Aborted, want) || f.End != 17 {
+		wantAborted := []model.Aborted{{ProducerID: 7, First: 8, Last: 11}, {ProducerID: 8, First: 15, Last: 20}}
+		if !slices.Equal(f.Aborted, wantAborted) || f.End != 17 {
 			t.Errorf("%s ends at %d with aborted %v", name, f.End, f.Aborted)
 		}
 	}
@@ -115,7 +119,8 @@ func TestNames(t *testing.T) {
 	if got, ok := ParseName(shard, name); !ok || got != id {
 		t.Error(got, ok)
 	}
-	for _, foreign := range []string{"", name + ".bak", name[:len(name)-1], Prefix(shard) + "README", strings.Replace(name, "/3/", "/4/", 1)} {
+	others := []string{"", name + ".bak", name[:len(name)-1], Prefix(shard) + "README", strings.Replace(name, "/3/", "/4/", 1)}
+	for _, foreign := range others {
 		if _, ok := ParseName(shard, foreign); ok {
 			t.Errorf("%q is taken for an object", foreign)
 		}
@@ -128,7 +133,8 @@ func TestNoFlippedBitOrCutChangesWhatIsRead(t *testing.T) {
 		for bit := range 8 * len(object) {
 			damaged := slices.Clone(object)
 			damaged[bit/8] ^= 1 << (bit % 8)
-			if f, chunks, err := read(damaged, want.ID); err == nil && (!compress || !reflect.DeepEqual(f, want) || !reflect.DeepEqual(chunks, appends)) {
+			f, chunks, err := read(damaged, want.ID)
+			if err == nil && (!compress || !reflect.DeepEqual(f, want) || !reflect.DeepEqual(chunks, appends)) {
 				t.Fatalf("bit %d went unnoticed", bit)
 			} else if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrVersion) {
 				t.Fatalf("bit %d: %v", bit, err)
@@ -145,7 +151,7 @@ func TestNoFlippedBitOrCutChangesWhatIsRead(t *testing.T) {
 	}
 }
 
-// FuzzObject repairs the footer's checksum, so that the parser sees what is behind it.
+// FuzzObject recomputes the footer's checksum, so that the fuzzer reaches the parser.
 func FuzzObject(f *testing.F) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var id ID
@@ -173,7 +179,7 @@ func FuzzObject(f *testing.F) {
 	})
 }
 
-// A reader that goes on where each part ends gets every record once, whatever the limit and whatever compaction removed.
+// A reader that continues where each part ends gets every record once, for any limit and whatever compaction removed.
 func TestSeekLosesNoRecord(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for round := range 30 {
@@ -195,7 +201,10 @@ func TestSeekLosesNoRecord(t *testing.T) {
 			var r packed.Reader
 			for offset := int64(0); offset < end; offset = r.NextOffset() {
 				p := Seek(appends, shard.Identity(), offset, most)
-				r.Reset(packed.Source{Bytes: appends[p.Start:p.End], AtBlock: p.AtBlock, Header: p.Header, Identity: shard.Identity(), From: offset, UpTo: end})
+				r.Reset(packed.Source{
+					Bytes: appends[p.Start:p.End], AtBlock: p.AtBlock, Header: p.Header, Identity: shard.Identity(),
+					From: offset, UpTo: end,
+				})
 				for r.Next() {
 					got = append(got, r.Record.Offset)
 				}
@@ -215,7 +224,8 @@ func TestManifestFoldsFullRuns(t *testing.T) {
 	for i := range int64(2*RunObjects + 3) {
 		m = append(m.Next(10), Entry{Ref: Ref{ID: ID{Sequence: i + 1}}, From: 10 * i, End: 10*i + 10, Bytes: 1})
 	}
-	if sum := m.Sum(); len(m) != 4 || len(m.Objects()) != 2 || m[0].Sequence != RunObjects+1 || sum.From != 10 || sum.Bytes != 2*RunObjects+2 {
+	sum := m.Sum()
+	if len(m) != 4 || len(m.Objects()) != 2 || m[0].Sequence != RunObjects+1 || sum.From != 10 || sum.Bytes != 2*RunObjects+2 {
 		t.Errorf("%+v", m)
 	}
 }

@@ -15,7 +15,8 @@ func TestLabel(t *testing.T) {
 			t.Errorf("Label(%q) = %s, want %s", id, got, want)
 		}
 	}
-	for _, ordinary := range []string{"", "billing", `CORP\nick`, `CORP\user`, `my\x2dunit`, `a\\b\`, `größe "注文"`, "\ufffd", "a\u200db"} {
+	unchanged := []string{"", "billing", `CORP\nick`, `CORP\user`, `my\x2dunit`, `a\\b\`, `größe "注文"`, "\ufffd", "a\u200db"}
+	for _, ordinary := range unchanged {
 		f(ordinary, ordinary)
 	}
 	f("g\xff", `g\xff`)
@@ -36,7 +37,8 @@ func TestIDsRoundTrip(t *testing.T) {
 		var encoded bytes.Buffer
 		var decoded string
 		json.NewEncoder(JSON(&encoded)).Encode(ID(id))
-		if err := json.Unmarshal(encoded.Bytes(), &decoded); err != nil || ParseID(decoded) != id || Text(encoded.String()) != encoded.String() {
+		err := json.Unmarshal(encoded.Bytes(), &decoded)
+		if err != nil || ParseID(decoded) != id || Text(encoded.String()) != encoded.String() {
 			t.Fatalf("%q has the JSON %q: %v", id, &encoded, err)
 		}
 		if depth > 0 {

@@ -17,7 +17,8 @@ func TestReaderReadsWhatWasWritten(t *testing.T) {
 	src = binary.AppendUvarint(src, 2)
 	src = append(src, 3, 4)
 	r := New(src)
-	if b, s, i, u, f := r.Byte(), r.Text(), r.Int32(), r.Uvarint(), r.Uint64(); b != 7 || s != "text" || i != math.MinInt32 || u != math.MaxUint64 || f != 9 {
+	if b, s, i, u, f := r.Byte(), r.Text(), r.Int32(), r.Uvarint(), r.Uint64(); b != 7 || s != "text" ||
+		i != math.MinInt32 || u != math.MaxUint64 || f != 9 {
 		t.Error(b, s, i, u, f)
 	}
 	if got := r.ID(); got != id {
@@ -32,7 +33,7 @@ func TestReaderReadsWhatWasWritten(t *testing.T) {
 	}
 }
 
-// TestReaderGoesBadOnce holds that the first fault stays, and that every field after it is zero.
+// TestReaderGoesBadOnce checks that the first error is sticky, and that every field after it is zero.
 func TestReaderGoesBadOnce(t *testing.T) {
 	for name, fault := range map[string]func(r *Reader){
 		"take":    func(r *Reader) { r.Take(4) },

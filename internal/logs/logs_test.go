@@ -9,7 +9,8 @@ import (
 
 func TestLevelsOfComponents(t *testing.T) {
 	var out bytes.Buffer
-	log := New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}), Levels{"": slog.LevelWarn, "engine": slog.LevelDebug}, "broker")
+	levels := Levels{"": slog.LevelWarn, "engine": slog.LevelDebug}
+	log := New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}), levels, "broker")
 	engine, net := For(log, "engine").With("shard", 1), For(log, "netio").WithGroup("g")
 	f := func(want ...string) {
 		t.Helper()

@@ -15,7 +15,8 @@ func TestFor(t *testing.T) {
 			defer cancel()
 			began := time.Now()
 			if got := For(ctx, d); got != want || time.Since(began) != wantSlept {
-				t.Errorf("For(%v) with a timeout of %v: got %v after %v, want %v after %v", d, timeout, got, time.Since(began), want, wantSlept)
+				t.Errorf("For(%v) with a timeout of %v: got %v after %v, want %v after %v",
+					d, timeout, got, time.Since(began), want, wantSlept)
 			}
 		})
 	}

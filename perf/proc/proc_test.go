@@ -74,7 +74,7 @@ func TestEndedProcessIsNoticed(t *testing.T) {
 		t.Fatal(err)
 	}
 	in.Close()
-	// Dead but not waited for is as gone as waited for.
+	// A zombie process counts as gone.
 	for deadline := time.Now().Add(2 * time.Minute); p.Alive() == nil && time.Now().Before(deadline); {
 	}
 	if err := p.Alive(); !errors.Is(err, ErrGone) {
