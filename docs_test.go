@@ -6,6 +6,7 @@ import (
 	"go/constant"
 	"go/types"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -214,6 +215,22 @@ func TestTidyFormatPage(t *testing.T) {
 		for name := range values {
 			if required.MatchString(name) {
 				t.Errorf("%s in %s: add it to docs/reference/format.md and formatPhrases", name, dir)
+			}
+		}
+	}
+}
+
+// TestTidyFormatPageShowsGoldenBytes checks that the examples of format.md are the bytes that the encoders are tested against.
+func TestTidyFormatPageShowsGoldenBytes(t *testing.T) {
+	page := readPage(t, "format.md")
+	for _, dir := range []string{"engine", "engine/model", "packed"} {
+		paths, _ := filepath.Glob(dir + "/testdata/*.hex")
+		if len(paths) == 0 {
+			t.Errorf("%s/testdata has no golden bytes", dir)
+		}
+		for _, path := range paths {
+			if golden, err := os.ReadFile(path); err != nil || !strings.Contains(page, string(golden)) {
+				t.Errorf("docs/reference/format.md does not show the bytes of %s (%v)", path, err)
 			}
 		}
 	}

@@ -44,10 +44,6 @@ func TestSegmentHeaderGolden(t *testing.T) {
 	if got := dump(frame[:]); got != string(want) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
-	page, err := os.ReadFile("../docs/reference/format.md")
-	if err != nil || !strings.Contains(string(page), string(want)) {
-		t.Errorf("docs/reference/format.md does not show the golden bytes (%v)", err)
-	}
 	var again ondisk.SegmentHeader
 	if err := again.Parse(frame[:]); err != nil || again != h {
 		t.Errorf("parsed %+v, %v", again, err)

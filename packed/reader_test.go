@@ -1,7 +1,6 @@
 package packed
 
 import (
-	"bytes"
 	"encoding/hex"
 	"errors"
 	"os"
@@ -99,9 +98,6 @@ func TestGoldenBytes(t *testing.T) {
 	golden, err := os.ReadFile("testdata/packed-v1.hex")
 	if err != nil || strings.ReplaceAll(string(golden), "\n", "") != hex.EncodeToString(got) {
 		t.Fatalf("written %x: %v", got, err)
-	}
-	if document, err := os.ReadFile("../docs/reference/format.md"); err != nil || !bytes.Contains(document, golden) {
-		t.Errorf("docs/reference/format.md does not show the golden bytes: %v", err)
 	}
 	var r Reader
 	r.Reset(Source{Bytes: got, Identity: identity, UpTo: 2000})

@@ -370,15 +370,3 @@ func TestPrintConfig(t *testing.T) {
 		t.Errorf("code %d, %.100s", code, out)
 	}
 }
-
-func TestConfigurationPagesAreCurrent(t *testing.T) {
-	for _, page := range []string{"configuration", "inactive-settings"} {
-		got, err := os.ReadFile("../../docs/reference/" + page + ".md")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, want, _ := run(t, "", "docs", page); string(got) != want {
-			t.Errorf("docs/reference/%s.md is not what the table of settings says: run make docs", page)
-		}
-	}
-}

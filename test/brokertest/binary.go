@@ -2,12 +2,11 @@ package brokertest
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
+	"strings"
 	"sync"
 	"syscall"
 )
@@ -27,11 +26,13 @@ func buildBinary() (string, error) {
 		return "", err
 	}
 	path := filepath.Join(root, "tmp", "millrace")
-	dependOnSources(root)
+	if err := dependOnSources(root); err != nil {
+		return "", err
+	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return "", err
 	}
-	lock, err := os.Create(path + ".lock")
+	lock, err := os.Open(filepath.Join(root, "go.mod")) // Any file serves as the lock, but one that changes would void cached results.
 	if err != nil {
 		return "", err
 	}
@@ -44,7 +45,7 @@ func buildBinary() (string, error) {
 	next := path + ".next"
 	defer os.Remove(next)   // a rename between two links of one file keeps both
 	_ = os.Link(path, next) // on failure the broker is just linked again
-	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", next, "./cmd/millrace")
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", next, "./cmd/millrace")
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -53,15 +54,21 @@ func buildBinary() (string, error) {
 	return path, os.Rename(next, path)
 }
 
-// dependOnSources lists the source tree. go test notes what a test opens, and would otherwise keep a cached result when the
-// broker changes, since black-box tests do not import it.
-func dependOnSources(root string) {
-	_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() && path != root && slices.Contains([]string{".git", "bin", "data", "tmp"}, entry.Name()) {
-			return filepath.SkipDir
+// dependOnSources makes the cached result of a test depend on the broker's source, which black-box tests do not import. go test
+// records the files and directories that a test opens, so this opens those of the broker's packages and no others.
+func dependOnSources(root string) error {
+	list := exec.Command("go", "list", "-deps", "-f", "{{if and .Module .Module.Main}}{{.Dir}}{{end}}", "./cmd/millrace")
+	list.Dir = root
+	dirs, err := list.Output()
+	if err != nil {
+		return fmt.Errorf("list the broker's packages: %w", err)
+	}
+	for dir := range strings.Lines(string(dirs)) {
+		if _, err := os.ReadDir(strings.TrimSuffix(dir, "\n")); err != nil {
+			return err
 		}
-		return nil // a directory that cannot be listed is not part of a successful build
-	})
+	}
+	return nil
 }
 
 // Root returns the top of the source tree.

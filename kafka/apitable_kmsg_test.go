@@ -1,28 +1,12 @@
 package kafka
 
 import (
-	"bytes"
 	"cmp"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-func TestProtocolDocumentIsCurrent(t *testing.T) {
-	var want bytes.Buffer
-	if err := WriteProtocol(&want); err != nil {
-		t.Fatal(err)
-	}
-	got, err := os.ReadFile("../docs/reference/protocol.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, want.Bytes()) {
-		t.Error("docs/reference/protocol.md is not what the table of APIs says: run make docs")
-	}
-}
 
 // The table names each API as kmsg does, within the versions that kmsg knows, and knows where it turns
 // flexible.

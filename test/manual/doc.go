@@ -1,0 +1,3 @@
+// Package manual checks that the pages under docs describe the program as it is built. These tests have a package of their own
+// because go test runs a whole package again when a file that it has read changes.
+package manual
