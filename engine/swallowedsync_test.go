@@ -18,8 +18,20 @@ func TestFailedDirectorySyncStopsWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer p.close()
-		if s, err := run(disk, p, p.filled(t)); err == nil || s.Failed() == nil {
-			t.Errorf("%s: returned %v, the store's failure is %v", name, err, s.Failed())
+		bystanders := map[*testStore]*Shard{p.a: p.a.shard(2, ShardConfig{}), p.b: p.b.shard(3, ShardConfig{})}
+		failed, err := run(disk, p, p.filled(t))
+		if err == nil || failed.Failed() == nil {
+			t.Errorf("%s: returned %v, the store's failure is %v", name, err, failed.Failed())
+		}
+		for s, sh := range bystanders {
+			batch := batchOf(1, 100, 0)
+			err := sh.Submit(appendOf(batch), batch)
+			if err == nil {
+				err = s.sink.wait(t, 1)[0].Err
+			}
+			if written := sh.State().LogEnd > 0; written != (s != failed) || written != (err == nil) {
+				t.Errorf("%s: after %s failed, a write to %s returned %v and the log ends at %d", name, failed.dir, s.dir, err, sh.State().LogEnd)
+			}
 		}
 	}
 	f("shard file", func(disk *disktest.Disk, p movePair, sh *Shard) (*testStore, error) {

@@ -25,7 +25,8 @@ func under(dir string) func(objstore.Request) bool {
 
 // The records are ahead of the state in one topic, and behind it in another.
 func TestO22Restore(t *testing.T) {
-	s := newSite(t, objstoretest.NewS3)
+	t.Parallel()
+	s := &site{t, objstoretest.NewS3(t)} // Unlike the cases that call newSite, this one also runs with -short.
 	old := s.start(t.TempDir())
 	c := bt.Dial(t, old.Addr)
 	ahead, behind := old.NewTopic(t, 2, tiered("max.message.bytes=123456")), old.NewTopic(t, 1, tiered())

@@ -86,8 +86,9 @@ func groupsMoveWithLag(t *testing.T, consume consume) {
 	}
 }
 
+// This case goes from the start of a mirror to its promotion, so it also runs with -short.
 func TestX14LaggingGroupsMove(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	groupsMoveWithLag(t, consumeByFranz)
 }
 
