@@ -21,7 +21,7 @@ func CheckNotKafka(dir string) error {
 	}
 	return fmt.Errorf("data directory %s belongs to Apache Kafka (it holds %s), whose files millrace cannot read; "+
 		"nothing in it was changed: set log.dirs (--data-dir) to a new directory, "+
-		"and copy topics, records and offsets with MirrorMaker 2 as docs/migration.md describes", dir, found)
+		"and copy topics, records and offsets with `millrace mirror` as docs/migration.md describes", dir, found)
 }
 
 // kafkaFile returns the name of a file in dir that only Kafka writes, or "". It ignores read errors, which are reported when
