@@ -162,15 +162,34 @@ crash-shares:
 	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
-# Rolling upgrades under load: from RELEASED, the last release; from PREVIOUS, a commit at feature level 2; and to a build
-# with one more level and back.
-RELEASED ?= dde39af
+# Rolling upgrades under load from RELEASED, the last release, which is built from git.
+RELEASED ?= c50f4b9
+test-upgrade: bin/at-$(RELEASED)/bin/millrace
+	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
+		-run '^TestN62RollingUpgrade(FromTheLastRelease|ServesMQTTThroughout)$$' $(CLUSTERTEST)
+
+# The same from the second release; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back.
 PREVIOUS ?= 75b1d9e
-test-upgrade:
-	rm -rf bin/released && mkdir -p bin/released && git archive $(RELEASED) | tar -x -C bin/released && $(MAKE) -C bin/released build
-	rm -rf bin/previous && mkdir -p bin/previous && git archive $(PREVIOUS) | tar -x -C bin/previous && $(MAKE) -C bin/previous build
-	MILLRACE_TEST_RELEASED=$(CURDIR)/bin/released/bin/millrace MILLRACE_TEST_PREVIOUS=$(CURDIR)/bin/previous/bin/millrace \
-		MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./test/cluster
+.PHONY: test-upgrade-older
+test-upgrade-older: bin/at-dde39af/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
+	MILLRACE_TEST_RELEASED=$(CURDIR)/$< MILLRACE_TEST_PREVIOUS=$(CURDIR)/$(lastword $^) MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -timeout 30m -run '^Test(N62|HalfSecuredClusterWarnsBelowItsLevel)' $(CLUSTERTEST)
+
+# The program of an earlier commit.
+bin/at-%/bin/millrace:
+	rm -rf bin/at-$* && mkdir -p bin/at-$* && git archive $* | tar -x -C bin/at-$*
+	$(MAKE) -C bin/at-$* build VERSION=$*
+
+# The same requests to millrace and to Apache Kafka, which needs Java 17 and Maven unless KAFKA is the HOST:PORT of a running one.
+KAFKA ?= start
+.PHONY: test-differential
+test-differential:
+	MILLRACE_TEST_KAFKA=$(KAFKA) CGO_ENABLED=0 $(GO) test -count=1 -vet=off ./test/differential
+
+# The program must compile without the assembly for amd64.
+.PHONY: build-arm64
+build-arm64:
+	GOARCH=arm64 CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace-arm64 ./cmd/millrace
 
 # Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.
@@ -210,9 +229,8 @@ bench-mqtt-unrelated:
 TIER_BASE ?= 16630ef
 bench-tier: MB ?= 1000
 bench-tier: ROUNDS ?= 3
-bench-tier:
-	rm -rf bin/untiered && mkdir -p bin/untiered && git archive $(TIER_BASE) | tar -x -C bin/untiered && $(MAKE) -C bin/untiered build
-	MILLRACE_TEST_BASE=$(CURDIR)/bin/untiered/bin/millrace MILLRACE_TEST_MB=$(MB) MILLRACE_TEST_ROUNDS=$(ROUNDS) CGO_ENABLED=0 .ci/with-s3 \
+bench-tier: bin/at-$(TIER_BASE)/bin/millrace
+	MILLRACE_TEST_BASE=$(CURDIR)/$< MILLRACE_TEST_MB=$(MB) MILLRACE_TEST_ROUNDS=$(ROUNDS) CGO_ENABLED=0 .ci/with-s3 \
 		$(GO) test -vet=off ./test/backup -run '^$$' -bench '^BenchmarkTier$$/$(ROWS)' -benchtime 1x -timeout 0
 
 bench-full: build

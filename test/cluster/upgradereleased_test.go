@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"os"
 	"regexp"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/meta/cluster"
 	"millrace/test/brokertest"
 )
 
@@ -44,14 +46,34 @@ func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
 			roll(released, o.Node(1))
 			roll("", o.Node(3))
 			roll("", o.Node(1))
-			o.upgradeToTransactions()
+			o.upgradeFromRelease()
 			verify()
 		})
 	}
 }
 
-// upgradeToTransactions needs all nodes at this release, and the feature level of the last.
-func (o operated) upgradeToTransactions() {
+// featureLevel returns the level that the cluster runs at.
+func (o operated) featureLevel() cluster.Level {
+	var status struct {
+		Level cluster.Level `json:"level"`
+	}
+	_, out := o.try("cluster status --json")
+	o.is("status", json.Unmarshal([]byte(out), &status), nil)
+	o.is("the status has a feature level", status.Level > 0, true)
+	return status.Level
+}
+
+// raiseLevel ends a rolling upgrade. The release that was replaced may have had the highest level already.
+func (o operated) raiseLevel() {
+	if o.featureLevel() < cluster.LevelMax {
+		o.cli(0, "cluster upgrade", "raised the feature level")
+	} else {
+		o.cli(0, "cluster upgrade", "no running node supports")
+	}
+}
+
+// wantTransactionsRefused needs all nodes at this release, and a feature level without transactions.
+func (o operated) wantTransactionsRefused() {
 	for _, n := range o.Nodes {
 		find := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKey: "a"}
 		refusal := n.Request(o, find, 3).(*kmsg.FindCoordinatorResponse)
@@ -66,7 +88,14 @@ func (o operated) upgradeToTransactions() {
 			return regexp.MustCompile(`a transactional producer was refused.*cluster upgrade`).MatchString(n.Log())
 		})
 	}
-	o.cli(0, "cluster upgrade", "raised the feature level")
+}
+
+// upgradeFromRelease raises the feature level and checks transactions while each node restarts.
+func (o operated) upgradeFromRelease() {
+	if o.featureLevel() < cluster.LevelTransactions {
+		o.wantTransactionsRefused()
+	}
+	o.raiseLevel()
 	d := (&lab{Cluster: o.Cluster, t: o.T}).startLedger()
 	defer d.close()
 	for _, n := range o.Nodes {

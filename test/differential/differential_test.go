@@ -1,8 +1,7 @@
-package protocol
+package differential
 
 import (
 	"fmt"
-	"os"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,23 +9,15 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// peers returns a connection to each of two brokers with one topic of the same content: this one, and the Apache
-// Kafka at MILLRACE_TEST_KAFKA. The test skips without that.
+// peers returns a connection to millrace and one to Apache Kafka, and on each a topic with the same records.
 func peers(t *testing.T) (own, peer *bt.Conn, ownTopic, peerTopic bt.Topic) {
 	t.Helper()
-	addr := os.Getenv("MILLRACE_TEST_KAFKA")
-	if addr == "" {
-		t.Skip("MILLRACE_TEST_KAFKA does not name an Apache Kafka to compare with")
+	if kafkaAddr == "" {
+		t.Skip("runs in make test-differential")
 	}
-	b, own := start(t)
-	kafka := &bt.Broker{Addr: addr}
-	peer = bt.Dial(t, addr)
-	name := bt.FreshName("diff")
-	ownTopic = b.CreateTopic(t, name, 2, nil)
-	if bt.Outside() == addr {
-		name = bt.FreshName("diff")
-	}
-	peerTopic = kafka.CreateTopic(t, name, 2, nil)
+	b, kafka := bt.Start(t, nil), &bt.Broker{Addr: kafkaAddr}
+	own, peer = bt.Dial(t, b.Addr), bt.Dial(t, kafkaAddr)
+	ownTopic, peerTopic = b.CreateTopic(t, bt.FreshName("diff"), 2, nil), kafka.CreateTopic(t, bt.FreshName("diff"), 2, nil)
 	for c, topic := range map[*bt.Conn]bt.Topic{own: ownTopic, peer: peerTopic} {
 		bt.Eventually(t, "the leader answers", func() bool {
 			return c.ListOffset(topic, 0, -1).ErrorCode == 0 && c.ListOffset(topic, 1, -1).ErrorCode == 0
@@ -41,6 +32,10 @@ func TestDifferentialVersionRanges(t *testing.T) {
 	own, peer, _, _ := peers(t)
 	theirs := peer.Versions()
 	for key, span := range own.Versions() {
+		// Kafka 4 has dropped version 0 of the ACL APIs. millrace has released it, so it stays.
+		if key := kmsg.Key(key); key == kmsg.DescribeACLs || key == kmsg.CreateACLs || key == kmsg.DeleteACLs {
+			span[0] = max(span[0], 1)
+		}
 		if theirs[key] != span {
 			t.Errorf("%s: %v here, %v there", kmsg.NameForKey(key), span, theirs[key])
 		}
@@ -126,7 +121,7 @@ func TestDifferentialTopicErrors(t *testing.T) {
 	for _, name := range []string{"", ".", "..", "a b", "ü"} {
 		for version := int16(2); version <= 7; version++ {
 			ask := func(c *bt.Conn) string {
-				rt := create(c, version, true, bt.NewTopicSpec(name, 1, nil))
+				rt := validate(c, version, bt.NewTopicSpec(name, 1, nil))
 				return fmt.Sprintf("error %d partitions %d replication %d", rt.ErrorCode, rt.NumPartitions, rt.ReplicationFactor)
 			}
 			bt.Want(t, fmt.Sprintf("create %q v%d", name, version), ask(own), ask(peer))
@@ -140,7 +135,7 @@ func TestDifferentialTopicErrors(t *testing.T) {
 		"retention.bytes ": "1", "delete.retention.ms": "-1", "min.cleanable.dirty.ratio": "2", "segment.index.bytes": "3",
 	} {
 		ask := func(c *bt.Conn) int16 {
-			return create(c, 7, true, bt.NewTopicSpec("diff-config", 1, map[string]string{key: value})).ErrorCode
+			return validate(c, 7, bt.NewTopicSpec("diff-config", 1, map[string]string{key: value})).ErrorCode
 		}
 		bt.Want(t, key+"="+value, ask(own), ask(peer))
 	}
@@ -171,4 +166,9 @@ func TestDifferentialTopicConfigs(t *testing.T) {
 			t.Logf("%s is not described here", name)
 		}
 	}
+}
+
+// validate asks a broker whether it would create a topic.
+func validate(c *bt.Conn, version int16, topic kmsg.CreateTopicsRequestTopic) kmsg.CreateTopicsResponseTopic {
+	return c.Request(bt.CreateTopicsRequest(true, topic), version).(*kmsg.CreateTopicsResponse).Topics[0]
 }

@@ -1,0 +1,77 @@
+package millrace_test
+
+import (
+	"go/ast"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestTidyTargets checks that every package and every test pattern in the Makefile exists, because go test passes when a pattern
+// matches nothing.
+func TestTidyTargets(t *testing.T) {
+	_, all := sources(t)
+	functions := map[string][]string{} // by directory
+	for _, s := range all {
+		for _, decl := range s.file.Decls {
+			if f, ok := decl.(*ast.FuncDecl); ok && s.test {
+				functions[s.dir] = append(functions[s.dir], f.Name.Name)
+			}
+		}
+	}
+	selector, directory := regexp.MustCompile(` -(?:run|bench) '([^'/]+)`), regexp.MustCompile(` \.(?:/([a-z/]+)|$)`)
+	checked := 0
+	for _, command := range goTestCommands(t) {
+		var names []string
+		for _, dir := range directory.FindAllStringSubmatch(command, -1) {
+			if !strings.HasSuffix(dir[1], "/") && functions[dir[1]] == nil {
+				t.Errorf("%s has no tests: %s", dir[1], command)
+			}
+			names = append(names, functions[dir[1]]...)
+		}
+		for _, match := range selector.FindAllStringSubmatch(command, -1) {
+			for _, pattern := range alternatives(match[1]) {
+				checked++
+				if pattern != "^$" && !slices.ContainsFunc(names, regexp.MustCompile(pattern).MatchString) {
+					t.Errorf("%s matches nothing: %s", pattern, command)
+				}
+			}
+		}
+	}
+	if checked < 30 {
+		t.Errorf("only %d patterns were found", checked)
+	}
+}
+
+// goTestCommands returns the Makefile's lines that run go test, with plain variables expanded.
+func goTestCommands(t *testing.T) (commands []string) {
+	source, err := os.ReadFile("Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := strings.ReplaceAll(string(source), "\\\n", " ")
+	for _, variable := range regexp.MustCompile(`(?m)^(\w+) *:= (.*)`).FindAllStringSubmatch(text, -1) {
+		text = strings.ReplaceAll(text, "$("+variable[1]+")", variable[2])
+	}
+	for line := range strings.SplitSeq(strings.ReplaceAll(text, "$$", "$"), "\n") {
+		// A line that changes its directory runs another module's tests.
+		if strings.Contains(line, "$(GO) test ") && !strings.HasPrefix(line, "\tcd ") {
+			commands = append(commands, strings.Join(strings.Fields(line), " "))
+		}
+	}
+	return commands
+}
+
+// alternatives turns ^Test(A|B) into ^TestA and ^TestB.
+func alternatives(pattern string) (patterns []string) {
+	parts := regexp.MustCompile(`^(.*)\((.*)\)(.*)$`).FindStringSubmatch(pattern)
+	if parts == nil {
+		return []string{pattern}
+	}
+	for branch := range strings.SplitSeq(parts[2], "|") {
+		patterns = append(patterns, parts[1]+branch+parts[3])
+	}
+	return patterns
+}

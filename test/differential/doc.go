@@ -1,0 +1,3 @@
+// Package differential sends the same requests to millrace and to Apache Kafka, and compares the responses. MILLRACE_TEST_KAFKA
+// is the HOST:PORT of a running Kafka, or "start" to start one. Without it the tests skip.
+package differential
