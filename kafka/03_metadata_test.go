@@ -28,7 +28,7 @@ func (h *handlerTest) metadata(version int16, req *kmsg.MetadataRequest) *kmsg.M
 	return ask[*kmsg.MetadataResponse](h, version, req)
 }
 
-// summary is what an answer says of its topics, for comparison: name, code and number of partitions.
+// summary formats the topics of a response for comparison: name, code and number of partitions.
 func summary(resp *kmsg.MetadataResponse) string {
 	var b strings.Builder
 	for _, t := range resp.Topics {
@@ -132,7 +132,7 @@ func TestB05ByTopicID(t *testing.T) {
 	}
 }
 
-// Versions that know no ids take no memory for the topics behind them, however often one is named.
+// In versions without topic IDs, a topic that is named many times costs no extra memory.
 func TestMetadataByIDInOldVersions(t *testing.T) {
 	h := newHandlerTest(t)
 	req, id := metadataOf(false), h.create("a", 500)
@@ -147,7 +147,7 @@ func TestMetadataByIDInOldVersions(t *testing.T) {
 	}
 }
 
-// What this process asks itself for does not keep clients from their turn.
+// In-process requests do not starve clients.
 func TestManyPartitionsDescribedToThisProcess(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("a", widePartitionsMin)
@@ -199,7 +199,8 @@ func TestMetadataAuthorizedOperations(t *testing.T) {
 	equal(h, "topic", resp.Topics[0].AuthorizedOperations, 3576)
 }
 
-// TestMetadataAnswersAsKmsgWritesThem decodes answers of every version and encodes them again: not a byte differs.
+// TestMetadataAnswersAsKmsgWritesThem checks that responses of every version are byte-identical after kmsg decodes and
+// re-encodes them.
 func TestMetadataAnswersAsKmsgWritesThem(t *testing.T) {
 	h := newHandlerTest(t)
 	id := h.create("a", 2)
@@ -225,7 +226,7 @@ func TestMetadataAnswersAsKmsgWritesThem(t *testing.T) {
 	}
 }
 
-// A request of many names takes no allocation for each.
+// A request with many names does not allocate per name.
 func TestMetadataOfManyNames(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
@@ -250,7 +251,7 @@ func TestMetadataOfManyNames(t *testing.T) {
 	equal(h, "answers", len(h.metadata(12, req).Topics), count)
 }
 
-// BenchmarkMetadataNames reads a request of half a million names, all the same or none twice.
+// BenchmarkMetadataNames parses a request with half a million names, either all equal or all distinct.
 func BenchmarkMetadataNames(b *testing.B) {
 	const count = 500_000
 	f := func(what string, nameOf func(i int) string) {
@@ -274,7 +275,7 @@ func BenchmarkMetadataNames(b *testing.B) {
 	f("distinct", func(i int) string { return fmt.Sprint("name", i) })
 }
 
-// encodedMetadata returns the response's bytes and the room that was asked for them.
+// encodedMetadata returns the encoded response and the buffer size that was reserved for it.
 func (h *handlerTest) encodedMetadata(version int16, frame []byte) (b []byte, room int) {
 	t := &localTransport{wide: &h.s.wide}
 	r := &call.Request{Ctx: h.Context(), Version: version, Listener: h.listener, Body: h.s.table[3].newBody(version), Transport: t}

@@ -20,7 +20,7 @@ func (h *handlerTest) createTopics(version int16, validateOnly bool, topics ...k
 	return ask[*kmsg.CreateTopicsResponse](h, version, req).Topics
 }
 
-// refused makes one topic and compares the code; a refusal says why and makes nothing.
+// refused tries to create one topic and checks the error code. A refusal must have a message and create nothing.
 func (h *handlerTest) refused(want int16, topic kmsg.CreateTopicsRequestTopic) {
 	h.Helper()
 	before := h.s.node.Image().TopicCount()

@@ -208,7 +208,7 @@ func TestEstimateCoversHeap(t *testing.T) {
 	}
 }
 
-// A valid Metadata frame that kmsg blows up to many times its size is seen for what it is.
+// The estimate accounts for a valid Metadata frame that kmsg decodes to many times its size.
 func TestEstimateOfDenseMetadata(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector pads allocations")
@@ -226,7 +226,7 @@ func TestEstimateOfDenseMetadata(t *testing.T) {
 	}
 }
 
-// A09: frames that announce more than they hold, or more than Kafka takes, are malformed at once.
+// A09: frames that declare more than they hold, or more than Kafka accepts, are rejected at once as malformed.
 func TestA09AnnouncedSizesAreMalformed(t *testing.T) {
 	f := func(key, version int16, want error, body ...byte) {
 		t.Helper()

@@ -134,8 +134,8 @@ func TestAlterConfigsOfBrokers(t *testing.T) {
 	equal(h, "topic", h.described(4, topicKind, "a", "retention.ms"), "retention.ms=777777 3 [log.retention.ms=777777 3]\n")
 }
 
-// A topic's least lag of compaction was taken above a greatest one that it has of the broker. When the broker's changes,
-// that is taken, and the topic's next change is refused, as by Apache Kafka 4.4.
+// A topic's minimum compaction lag is validated against the maximum that it inherits from the broker. As in Apache Kafka 4.4, a
+// conflicting change of the broker's maximum is accepted, and the topic's next change is refused.
 func TestLagsOfCompactionWithTheBrokers(t *testing.T) {
 	h := newHandlerTest(t)
 	least, most := "min.compaction.lag.ms", "max.compaction.lag.ms"

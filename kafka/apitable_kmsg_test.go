@@ -8,8 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The table names each API as kmsg does, within the versions that kmsg knows, and knows where it turns
-// flexible.
+// The table agrees with kmsg on each API's name, supported versions and first flexible version.
 func TestTableAgreesWithKmsg(t *testing.T) {
 	last := int16(-1)
 	for _, a := range new(Server).workerAPIs() {

@@ -24,8 +24,7 @@ import (
 	"millrace/perf"
 )
 
-// handlerTest is a server whose handlers are called without a network: requests and answers go through
-// their bytes all the same.
+// handlerTest is a server whose handlers are called without a network. Requests and responses are still encoded and decoded.
 type handlerTest struct {
 	*testing.T
 	s        *Server
@@ -111,8 +110,8 @@ func (a *applier) Waiting() error {
 	return nil
 }
 
-// A commit that is on its way when the disk is full is not waited for: whoever asks is refused, and when it was made after
-// all the coordinator knows of it.
+// When the disk is full, requests do not wait for a commit that is in flight but are refused. If the commit is applied after
+// all, the coordinator sees it.
 func TestCommitsWhileTheLogWaits(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("t", 1)
@@ -253,7 +252,7 @@ func TestA15EveryVersionIsAnswered(t *testing.T) {
 	}
 }
 
-// Whatever numbers and lists a request holds, the handler answers it, within what was estimated for it.
+// The handler answers any request within its memory estimate, whatever numbers and lists it holds.
 func TestHandlersTakeAnyRequest(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("known", 3)

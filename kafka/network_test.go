@@ -68,7 +68,7 @@ func (n *networkTest) send(requests ...kmsg.Request) {
 	}
 }
 
-// receive reads so many answers and returns the last, behind its length.
+// receive reads the given number of responses and returns the last, without its length prefix.
 func (n *networkTest) receive(answers int) (last []byte) {
 	n.Helper()
 	for range answers {
@@ -96,7 +96,7 @@ func (n *networkTest) fetch(req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	return resp
 }
 
-// hold keeps workers from what comes, until the function that it returns is called.
+// hold blocks the workers until the returned function is called.
 func (n *networkTest) hold(w work.Class) (release func()) {
 	gate := make(chan struct{})
 	for range n.s.node.Work.Loads()[w].Max {
@@ -105,7 +105,7 @@ func (n *networkTest) hold(w work.Class) (release func()) {
 	return func() { close(gate) }
 }
 
-// fetchOften asks for one partition so many times.
+// fetchOften returns a Fetch that lists one partition the given number of times.
 func fetchOften(topic string, times int, wait time.Duration) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.MinBytes, req.MaxBytes, req.MaxWaitMillis = 12, 1, 1<<20, int32(wait.Milliseconds())
@@ -120,7 +120,7 @@ func fetchOften(topic string, times int, wait time.Duration) *kmsg.FetchRequest 
 	return req
 }
 
-// produceToNone brings batches to so many partitions of a topic that does not exist.
+// produceToNone returns a Produce with batches for many partitions of a topic that does not exist.
 func produceToNone(partitions int32) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks = 9, -1
@@ -133,7 +133,7 @@ func produceToNone(partitions int32) *kmsg.ProduceRequest {
 	return req
 }
 
-// What stands behind a Produce that a worker has waits for it, also when a fetch ends meanwhile that another had.
+// Requests behind a Produce that is on a worker wait for it, even if a fetch on another worker finishes meanwhile.
 func TestWideFetchEndsBesideProduce(t *testing.T) {
 	n := newNetworkTest(t)
 	n.create("t", 1)
@@ -146,7 +146,7 @@ func TestWideFetchEndsBesideProduce(t *testing.T) {
 	n.receive(2)
 }
 
-// A peer that goes away while a worker looks what there is for it is not kept until its time is over.
+// If a peer disconnects while a worker plans its fetch, the fetch is dropped without waiting for its timeout.
 func TestWideFetchOfPeerThatGoes(t *testing.T) {
 	n := newNetworkTest(t)
 	n.create("t", 1)
@@ -180,7 +180,7 @@ func TestWideFetchBehindOthers(t *testing.T) {
 	}
 }
 
-// Who is over its quota gets no records, however many partitions it asks for, and keeps no session that it gives up.
+// A client over its quota gets no records, however many partitions it asks for, and a session that it closes is removed.
 func TestFetchOverQuota(t *testing.T) {
 	for _, times := range []int{1, wideRequest + 1} {
 		n := newNetworkTest(t)
@@ -190,7 +190,8 @@ func TestFetchOverQuota(t *testing.T) {
 		req.SessionID = n.fetch(req).SessionID
 		equal(n.handlerTest, "sessions", n.s.SessionCount(), 1)
 		n.limitQuotas(false, "user=ANONYMOUS", "consumer_byte_rate=1000")
-		n.s.node.Quotas.Client(nil, auth.Anonymous, nil).Record(cluster.ConsumerByteRate, 11_000) // a second too much, 11 windows being looked at
+		// This is one second too much, given that the quota spans 11 windows.
+		n.s.node.Quotas.Client(nil, auth.Anonymous, nil).Record(cluster.ConsumerByteRate, 11_000)
 		f := func(epoch int32, code int16) {
 			t.Helper()
 			req.SessionEpoch = epoch

@@ -176,10 +176,10 @@ func TestDescribeClientQuotas(t *testing.T) {
 	wrong(3, nil)
 }
 
-// Changes of topics beyond a client's quota are refused in versions that know that.
+// Topic changes beyond a client's quota are refused in the versions that support that error.
 func TestControllerMutationRate(t *testing.T) {
 	h := newHandlerTest(t, "controller.quota.window.num", "1")
-	h.limitQuotas(false, "user=ANONYMOUS", "controller_mutation_rate=0.01") // of which there is less than one at first
+	h.limitQuotas(false, "user=ANONYMOUS", "controller_mutation_rate=0.01") // The initial burst is less than one mutation.
 	h.create("a", 3)
 	client := func() *call.Request {
 		return &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, auth.Anonymous, []byte("c"))}
@@ -220,7 +220,7 @@ func TestControllerMutationRate(t *testing.T) {
 	}
 }
 
-// What is refused for another reason is no change: a client that asks for far too much keeps no other from what it may do.
+// A change that is refused for another reason does not count against the quota, so an oversized request does not block others.
 func TestMutationsThatAreRefusedCountForNothing(t *testing.T) {
 	h := newHandlerTest(t, "controller.quota.window.num", "1")
 	h.limitQuotas(false, "user=ANONYMOUS", "controller_mutation_rate=1")

@@ -25,7 +25,8 @@ func FuzzWalkHeader(f *testing.F) {
 	})
 }
 
-// FuzzWalkProduce: what the walk takes for a whole Produce request kmsg decodes, to as many partitions.
+// FuzzWalkProduce checks that kmsg decodes every Produce request that the in-place parser accepts, to the same number of
+// partitions.
 func FuzzWalkProduce(f *testing.F) {
 	for version := int16(3); version <= 13; version++ {
 		p := kmsg.NewPtrProduceRequest()
@@ -57,7 +58,7 @@ func FuzzWalkProduce(f *testing.F) {
 	})
 }
 
-// FuzzWalkFetch: what the walk takes for a whole Fetch request, from its topics on, kmsg decodes.
+// FuzzWalkFetch checks that kmsg decodes every Fetch request that the in-place parser accepts from its topics on.
 func FuzzWalkFetch(f *testing.F) {
 	for version := int16(4); version <= 18; version++ {
 		q := kmsg.NewPtrFetchRequest()
@@ -66,7 +67,7 @@ func FuzzWalkFetch(f *testing.F) {
 		q.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "b", Partitions: []int32{1}}}
 		f.Add(q.AppendTo(nil), version)
 	}
-	// Tags that are known, with what they cannot hold: an id of a cluster that is cut, and a state of a replica of 3 bytes.
+	// Known tags with invalid values: a truncated cluster ID, and a replica state of 3 bytes.
 	body := append(make([]byte, 25), 1, 1, 1) // no topics, none forgotten, no rack
 	f.Add(append(body, 1, 0, 2, 9, 'c'), int16(12))
 	f.Add(append(body[4:len(body):len(body)], 1, 1, 3, 0, 0, 1), int16(15))

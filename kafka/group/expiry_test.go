@@ -132,7 +132,7 @@ func TestG19OffsetsExpire(t *testing.T) {
 	}
 }
 
-// What members say is bounded: the durable state of a group must fit into one command.
+// Member metadata is limited, because the durable state of a group must fit into one command.
 func TestMetadataIsBounded(t *testing.T) {
 	b := newBench(t)
 	if r := b.join("g", make([]byte, 10<<20), "a"); r.ErrorCode != 0 {
@@ -146,7 +146,7 @@ func TestMetadataIsBounded(t *testing.T) {
 	}
 }
 
-// A commit of nothing leaves no group behind, nor does a join that is refused.
+// Neither a commit without valid offsets nor a refused join leaves a group behind.
 func TestNothingIsLeftOfRefusals(t *testing.T) {
 	b := newBench(t)
 	b.c.Commit(b.now, &Commit{Group: "g", Generation: -1, Retention: -1, Offsets: []CommitOffset{{Metadata: string(make([]byte, 5000))}}}, func([]int16) {})

@@ -15,12 +15,12 @@ import (
 	"millrace/engine/model"
 )
 
-// histories is how many lives of a group TestHistories runs; MILLRACE_TEST_SEED runs one of them alone.
+// histories is the number of random histories that TestHistories runs. MILLRACE_TEST_SEED selects a single one.
 const histories = 10_000
 
-// world is a coordinator with its store, and clients that behave in every way that clients do. What it demands at
-// all times: no partition has two owners in one generation, generations and committed offsets never go back, what
-// was answered is in the store, and in the end, left in peace, the living own everything.
+// world is a coordinator with its store, and clients that misbehave in every way that real ones do. It checks these invariants:
+// no partition has two owners in one generation, generations and committed offsets never go back, and everything acknowledged
+// is in the store. Once the faults stop, the live members must own all partitions.
 type world struct {
 	seed       uint64
 	rnd        *rand.Rand
@@ -33,7 +33,7 @@ type world struct {
 	ids        int
 	failing    bool // proposals may fail
 
-	command []byte // on its way, nil: none
+	command []byte // The command in flight, or nil.
 	upTo    uint64
 
 	generation int32                      // the newest that was seen in the store
@@ -56,13 +56,13 @@ const (
 type client struct {
 	w          *world
 	n          int
-	life       int // grows when it forgets what it waits for
+	life       int // Incremented when it abandons its pending requests.
 	id         string
 	instance   *string
 	version    int16
 	generation int32
 	leads      bool
-	divided    int32 // partitions that it last divided
+	divided    int32 // The partition count when it last computed an assignment.
 	step       historyStep
 	owned      []int32
 	gone       bool
@@ -121,7 +121,7 @@ func (cl *client) join() {
 	})
 }
 
-// joined only notes the answer: what follows is for the client's next turn, as over a network.
+// joined only records the response. The client acts on it in its next step, as it would over a network.
 func (cl *client) joined(r *kmsg.JoinGroupResponse) {
 	switch r.ErrorCode {
 	case 0:
@@ -189,7 +189,7 @@ func (cl *client) sync(list []kmsg.SyncGroupRequestGroupAssignment) {
 	})
 }
 
-// told checks what a member of a generation is told that it owns.
+// told checks the assignment that a member receives in a generation.
 func (w *world) told(generation int32, owner string, assignment []byte) {
 	if generation > w.generation {
 		w.fail("%s is told of generation %d, %d is kept", owner, generation, w.generation)
@@ -257,7 +257,7 @@ func (cl *client) leave() {
 	cl.id, cl.step, cl.owned = "", out, nil
 }
 
-// act is one turn of a client.
+// act runs one step of a client.
 func (cl *client) act() {
 	w := cl.w
 	if cl.paused > 0 {
@@ -306,7 +306,7 @@ func (cl *client) act() {
 	}
 }
 
-// replicate is a turn of the log: a command is taken, or the one on its way ends.
+// replicate runs one step of the log: it takes a command, or completes the one in flight.
 func (w *world) replicate() {
 	if w.command == nil {
 		w.command, w.upTo = w.c.Take(nil)
@@ -328,7 +328,7 @@ func (w *world) replicate() {
 	w.c.Applied(w.now, w.upTo, nil)
 }
 
-// look compares the store with what it was.
+// look compares the store with its previous state.
 func (w *world) look() {
 	for _, k := range w.store.all() {
 		if k.generation < w.generation || k.classic != nil && k.classic.Generation > k.generation {
@@ -398,7 +398,7 @@ func firstOf(a, b error) error {
 	return b
 }
 
-// settled tells whether every client holds a part, and all parts are held.
+// settled reports whether every client has an assignment and all partitions are assigned.
 func (w *world) settled() bool {
 	held := 0
 	for _, cl := range w.clients {

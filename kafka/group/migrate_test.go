@@ -17,7 +17,7 @@ import (
 	"millrace/kafka/group/consumer"
 )
 
-// mixedHistories is how many lives of a group of both protocols TestMixedHistories runs.
+// mixedHistories is the number of random histories that TestMixedHistories runs.
 const mixedHistories = 10_000
 
 // oneTopic is a view with one topic that grows.
@@ -31,10 +31,10 @@ func (o *oneTopic) TopicByID(id model.TopicID) (consumer.Topic, bool) {
 	return consumer.Topic{ID: historyTopic, Name: "t", Partitions: o.partitions}, id == historyTopic
 }
 
-// mixed is a coordinator with clients of both protocols in one group: members come, go, pause, crash and lose answers,
-// proposals fail, the broker starts again, the topic grows. It demands at all times that no partition is in the hands
-// of two members, that nothing is told that is not kept, that acknowledged offsets are kept; and in the end, left in
-// peace, that each partition is in the hands of one.
+// mixed is a coordinator with clients of both protocols in one group. Members join, leave, pause, crash and lose responses;
+// proposals fail, the broker restarts and the topic grows. It checks that no partition is held by two members, that no response
+// depends on unstored state, and that acknowledged offsets are stored. Once the faults stop, each partition must have exactly
+// one owner.
 type mixed struct {
 	seed    uint64
 	rnd     *rand.Rand
@@ -60,13 +60,13 @@ type mixedClient struct {
 	life   int
 	id     string
 	epoch  int32 // or generation
-	waits  bool  // for an answer
+	waits  bool  // Whether it waits for a response.
 	in     bool
-	lost   bool           // an answer: it says everything again
-	told   map[int32]bool // what it is assigned
-	held   map[int32]bool // what it works on: what it was told, and what it has not given up yet
+	lost   bool           // Whether a response was lost, so it sends a full heartbeat.
+	told   map[int32]bool // Its assignment.
+	held   map[int32]bool // Its assignment, plus partitions not yet revoked.
 	paused int
-	next   func() // what it does with its next turn
+	next   func() // Its next step.
 }
 
 func newMixed(seed uint64) *mixed {
@@ -90,13 +90,13 @@ func (w *mixed) fail(format string, args ...any) {
 	}
 }
 
-// forget is what a client does that starts anew.
+// forget resets the client, as a restart does.
 func (cl *mixedClient) forget() {
 	cl.life++
 	cl.id, cl.epoch, cl.waits, cl.in, cl.told, cl.held, cl.next = "", 0, false, false, nil, nil, nil
 }
 
-// answered wraps the handling of an answer, which comes with a later turn and never to a client that forgot.
+// answered wraps a response handler so that it runs in a later step, and not at all if the client has been reset.
 func (cl *mixedClient) answered(f func(kmsg.Response)) Reply {
 	life := cl.life
 	cl.waits = true
@@ -107,7 +107,7 @@ func (cl *mixedClient) answered(f func(kmsg.Response)) Reply {
 	}
 }
 
-// take notes what the member is assigned: what is new it works on at once.
+// take records the member's assignment. It starts consuming new partitions at once.
 func (cl *mixedClient) take(partitions map[int32]bool) {
 	cl.told = partitions
 	if cl.held == nil {
@@ -119,7 +119,7 @@ func (cl *mixedClient) take(partitions map[int32]bool) {
 	cl.w.check()
 }
 
-// check looks for partitions in two hands. Who is not in the group any more does not count: it will hear so.
+// check looks for partitions with two owners. A removed member does not count, since it will learn of its removal.
 func (w *mixed) check() {
 	hands := map[int32]*mixedClient{}
 	for _, cl := range w.clients {
@@ -303,7 +303,7 @@ func (cl *mixedClient) heartbeat() {
 	}))
 }
 
-// grown tells whether the leader of a classic group sees that the topic has grown since it divided it.
+// grown reports whether the leader of a classic group sees more partitions than it last assigned.
 func (cl *mixedClient) grown() bool {
 	g := cl.w.c.classic("g")
 	if g == nil || g.leader != cl.id {
@@ -352,7 +352,7 @@ func (cl *mixedClient) commit() {
 	})
 }
 
-// replicate is a turn of the log.
+// replicate runs one step of the log.
 func (w *mixed) replicate() {
 	if w.command == nil {
 		w.command, w.upTo = w.c.Take(nil)
@@ -410,7 +410,7 @@ func (w *mixed) turn() {
 	}
 }
 
-// settled tells whether each partition is in the hands of one member that is in the group.
+// settled reports whether each partition is held by exactly one current member.
 func (w *mixed) settled() bool {
 	held := 0
 	for _, cl := range w.clients {
@@ -446,7 +446,7 @@ func (w *mixed) run() {
 	}
 }
 
-// compare holds the group in memory against what is kept of it.
+// compare checks the in-memory group against its stored state.
 func (w *mixed) compare() {
 	for _, k := range w.store.all() {
 		g := w.c.consumer(k.id)

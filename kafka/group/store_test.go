@@ -28,7 +28,7 @@ func someChanges() []Change {
 	}
 }
 
-// The bytes of a command stand in logs for ever.
+// The encoding of a command must never change, since it is stored in Raft logs.
 func TestCommandBytes(t *testing.T) {
 	const want = "0108" +
 		"01016708636f6e73756d65720572616e6765060161d00f010161016901630" + "22f68c0a90790bf050101020203" +
@@ -113,7 +113,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// Any bytes may stand in a snapshot that was damaged.
+// A damaged snapshot may contain any bytes.
 func FuzzRestore(f *testing.F) {
 	f.Add(snapshotOf(f, storeOf(f, someChanges()...)))
 	f.Fuzz(func(t *testing.T, snapshot []byte) {
@@ -128,7 +128,7 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-// Snapshots of before the consumer protocol are read.
+// Snapshots from before the consumer protocol can still be read.
 func TestOlderSnapshot(t *testing.T) {
 	s := NewStore()
 	if err := s.Restore([]byte("\x01\x01\x01g\x08\x00\x00")); err != nil {

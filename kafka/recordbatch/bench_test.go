@@ -14,8 +14,8 @@ const testIdentity = 0x5eed1234
 
 var benchShapes = []struct{ size, count int }{{100, 1}, {100, 100}, {100, 1000}, {1024, 100}}
 
-// times keeps how long single operations took, the last of many: on a shared machine their median and the least
-// of them say what the code costs, while the mean says what the neighbours did.
+// times holds the durations of the most recent operations. On a shared machine their median and minimum reflect the code,
+// whereas the mean reflects the other load.
 type times struct {
 	start time.Time
 	n     int

@@ -73,8 +73,8 @@ func TestE06EveryOffset(t *testing.T) {
 	}
 }
 
-// TestE18EverySize reads a log through replies of every size and goes on where each ended, from the block
-// remembered or from the span's beginning.
+// TestE18EverySize reads a log with responses of every size. Each read continues where the last one ended, either from the
+// remembered block or from the start of the span.
 func TestE18EverySize(t *testing.T) {
 	seed := rand.Uint64()
 	t.Log("seed", seed)
@@ -205,7 +205,7 @@ func TestE23Gaps(t *testing.T) {
 	for _, offsets := range [][]int64{{10, 19}, {12, 15}, {10}, {19}, {13}, {}} {
 		span := append(gapped(offsets...), storeBatch(t, plainBatch(1, 5), 20)...)
 		for from := int64(10); from < 20; from++ {
-			// Only this append: a reader at any offset gets what is left of it and is led to its end.
+			// With only this append, a reader at any offset gets its remaining records and advances to its end.
 			wire, res, err := serve(t, Input{Span: span, Identity: testIdentity, From: from, UpTo: 20, MaxBytes: 1000})
 			if err != nil || res.NextOffset != 20 || res.AtBlock || res.Consumed != len(gapped(offsets...)) {
 				t.Fatalf("%v from %d: %+v %v", offsets, from, res, err)
@@ -288,7 +288,7 @@ func TestSequencesWrap(t *testing.T) {
 	}
 }
 
-// TestGrowsOnlyWhereNeeded: a buffer that the batches fit is the one that comes back.
+// TestGrowsOnlyWhereNeeded checks that a buffer with enough capacity is not reallocated.
 func TestGrowsOnlyWhereNeeded(t *testing.T) {
 	span := storeBatch(t, plainBatch(3000, 100), 0)
 	exact := len(encodeAll(t, span, 0))

@@ -97,7 +97,7 @@ func readPlain(t *testing.T, b *Batch, d *Decoder, limits *Limits) (records []te
 	return records
 }
 
-// FuzzRoundTrip: records of any fields come back as they went, whatever the codec of the answer and the cut.
+// FuzzRoundTrip checks that any records survive a round trip, whatever the response's codec and size limit.
 func FuzzRoundTrip(f *testing.F) {
 	f.Add([]byte("some bytes to cut keys and values from, long enough for a few of them"), int64(17), uint8(0), uint16(100))
 	f.Add([]byte{0, 1, 2, 3, 255, 254, 128, 127}, int64(-1), uint8(4), uint16(1))

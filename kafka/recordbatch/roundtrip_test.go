@@ -43,7 +43,7 @@ func roundTrip(tb testing.TB, wire []byte, offset int64) []testRecord {
 	return readBatches(tb, encodeAll(tb, stored, offset))
 }
 
-// readBatches decodes wire batches through kmsg, apart from this package's decoder.
+// readBatches decodes wire batches with kmsg, independently of this package's decoder.
 func readBatches(tb testing.TB, wire []byte) []testRecord {
 	tb.Helper()
 	var out []testRecord

@@ -26,7 +26,7 @@ func testLimits() Limits {
 		TimestampBeforeMax: math.MaxInt64, TimestampAfterMax: math.MaxInt64}
 }
 
-// appendTestRecord writes a v2 record with encoding/binary's varints, apart from the package's own.
+// appendTestRecord writes a v2 record with encoding/binary's varints, independently of the package's own.
 func appendTestRecord(dst []byte, r *testRecord, base int64, offsetDelta int) []byte {
 	body := []byte{0}
 	body = binary.AppendVarint(body, r.timestamp-base)

@@ -118,7 +118,7 @@ func (w *world) end(p Producer, commit, raises bool) *world {
 	return w
 }
 
-// sees replicates, and checks what has happened since the last look.
+// sees replicates, and checks the events since its last call.
 func (w *world) sees(want string) {
 	w.Helper()
 	if got := strings.Join(w.replicate(true).events, "; "); got != want {

@@ -411,7 +411,7 @@ func (r *run) checkOutcomes() {
 	}
 }
 
-// rest lets all that is under way happen, and all transactions time out.
+// rest completes everything in flight and lets all transactions time out.
 func (r *run) rest() {
 	r.trace = append(r.trace, "rest")
 	for range 3 {
@@ -433,7 +433,7 @@ func (r *run) rest() {
 	r.require(!slices.ContainsFunc(r.parts, func(p part) bool { return p.outcome == Ongoing }), "no transaction hangs")
 }
 
-// describe returns all that the future depends on, but for the ages of transactions and waits.
+// describe returns all state that affects future steps, except the ages of transactions and waits.
 func (r *run) describe() string {
 	b := make([]byte, 0, 512)
 	change := func(c Change) {

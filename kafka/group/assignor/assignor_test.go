@@ -117,7 +117,7 @@ func checkUniform(t *testing.T, h *history, got []Assignment) {
 	if !h.alike || len(h.members) == 0 {
 		return
 	}
-	// The least movement: of what a member had and may keep, it keeps as much as a balanced share allows.
+	// Minimal movement: a member keeps as many of its previous partitions as a balanced share allows.
 	whole := 0
 	for _, k := range n {
 		whole += k

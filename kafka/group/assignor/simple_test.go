@@ -10,7 +10,7 @@ import (
 	"millrace/engine/model"
 )
 
-// Members come, go and change their topics, and topics grow. Each result is the next one's past.
+// Members join, leave and change their topics, and topics grow. Each result is the previous assignment of the next round.
 func TestW04SimpleIsBalancedAndSticky(t *testing.T) {
 	for seed := range uint64(300) {
 		rnd := rand.New(rand.NewPCG(seed, 0))

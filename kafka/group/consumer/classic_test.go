@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// metadataOf is the metadata of a classic member of topic t; owned are partitions of it that it has.
+// metadataOf returns the metadata of a classic member that subscribes to topic t and owns the given partitions of it.
 func metadataOf(version int16, owned ...int32) []byte {
 	m := kmsg.ConsumerMemberMetadata{Version: version, Topics: []string{"t"}, Generation: -1}
 	if len(owned) > 0 {
@@ -128,7 +128,7 @@ func TestH09Upgrade(t *testing.T) {
 		if len(d.Members) != 3 || d.Members[0].MemberType != 0 || d.Members[2].MemberType != 1 || d.Members[0].Assignment.TopicPartitions[0].Topic != "t" {
 			t.Errorf("%+v", d)
 		}
-		// The consumer member goes: the group is classic again and rebalances.
+		// When the consumer-protocol member leaves, the group is downgraded and rebalances.
 		req := beat("n", -1)
 		_, o, err := w.g.Heartbeat(w.now, Client{}, req)
 		if err != nil {

@@ -93,8 +93,7 @@ func TestApplyRefusesWhatCannotBe(t *testing.T) {
 	}
 }
 
-// FuzzParseChange checks that bytes from a log cost an error at most, and that what parses is encoded again
-// as something that parses to the same.
+// FuzzParseChange checks that no bytes cause more than an error, and that a parsed change survives a round trip.
 func FuzzParseChange(f *testing.F) {
 	for golden := range samples() {
 		b, _ := hex.DecodeString(golden)

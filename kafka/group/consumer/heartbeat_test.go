@@ -25,7 +25,7 @@ func beat(id string, epoch int32, edit ...func(*kmsg.ConsumerGroupHeartbeatReque
 	return req
 }
 
-// delta is a heartbeat that only says that the member is there.
+// delta turns a heartbeat into one that carries no changes.
 func delta(req *kmsg.ConsumerGroupHeartbeatRequest) {
 	req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.Topics = -1, nil, nil
 }
@@ -69,7 +69,7 @@ func (w *world) refused(req *kmsg.ConsumerGroupHeartbeatRequest, want error) {
 	w.compare()
 }
 
-// given is the assignment of a reply, as t-0 t-1, or "unchanged".
+// given formats the assignment of a response, as "t-0 t-1" or "unchanged".
 func (w *world) given(resp *kmsg.ConsumerGroupHeartbeatResponse) string {
 	if resp.Assignment == nil {
 		return "unchanged"

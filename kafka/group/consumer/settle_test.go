@@ -72,7 +72,7 @@ func BenchmarkSettle(b *testing.B) {
 	}
 }
 
-// BenchmarkHeartbeat is what the members of a settled group cost.
+// BenchmarkHeartbeat measures the heartbeats of a stable group.
 func BenchmarkHeartbeat(b *testing.B) {
 	for _, members := range []int{1, 100, 1000} {
 		b.Run(fmt.Sprintf("members=%d", members), func(b *testing.B) {

@@ -20,7 +20,7 @@ type simPartition struct {
 	partition int32
 }
 
-// simClient is a client as it sees itself.
+// simClient is a client's own view of its state.
 type simClient struct {
 	id, instance string
 	classic      bool
@@ -28,8 +28,8 @@ type simClient struct {
 	epoch        int32
 	names        []string
 	regex        string
-	held         map[simPartition]bool // what it works on, with what it has not given up yet
-	assigned     map[simPartition]bool // what it was told last
+	held         map[simPartition]bool // Partitions that it consumes, including those not yet revoked.
+	assigned     map[simPartition]bool // The last assignment that it received.
 	joined       bool
 	synced       bool
 	full         bool // next heartbeat is a full one
@@ -187,7 +187,7 @@ func (s *sim) heartbeat(c *simClient, lost bool) {
 	s.finish(o)
 }
 
-// ack lets the client give up what it was told to.
+// ack makes the client revoke the partitions that it was told to.
 func (c *simClient) ack() {
 	maps.DeleteFunc(c.held, func(p simPartition, _ bool) bool { return !c.assigned[p] })
 }
@@ -215,7 +215,7 @@ func (s *sim) metadata(c *simClient) []byte {
 
 // classicStep is one exchange of a classic member: a join, a sync or a heartbeat.
 func (s *sim) classicStep(c *simClient) {
-	// Like a real client, it gives up what it has and joins again when it was not answered for a session.
+	// Like a real client, it drops its partitions and rejoins if it gets no response for a session timeout.
 	if gap := s.now.Sub(c.heard); gap >= 30*time.Second || gap < 0 {
 		c.held, c.joined, c.synced = map[simPartition]bool{}, false, false
 	}
@@ -345,7 +345,7 @@ func (s *sim) step() {
 	}
 }
 
-// converge lets all that is left work without faults and checks that each partition has its owner.
+// converge runs the remaining clients without faults, and checks that each partition ends up with an owner.
 func (s *sim) converge() {
 	s.calm = true
 	for quiet, round := 0, 0; round < 60 && quiet < 4; round++ {

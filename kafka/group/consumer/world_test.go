@@ -59,8 +59,7 @@ func (t *topicMap) names(f func(string) bool) {
 	}
 }
 
-// world is a group with a clock, topics, and a State beside it that only hears of the changes, by their
-// encoded form.
+// world is a group with a clock and topics, plus a second State that is built only from the encoded changes.
 type world struct {
 	t      testing.TB
 	g      *Group
@@ -117,5 +116,5 @@ func (w *world) compare() {
 	}
 }
 
-// reload makes the group anew from what is stored.
+// reload rebuilds the group from the stored state.
 func (w *world) reload() { w.g = New("g", w.options(), w.stored, w.now) }

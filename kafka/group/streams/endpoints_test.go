@@ -53,7 +53,7 @@ func joinThreads(t testing.TB, threads, perEndpoint int) {
 	}
 }
 
-// Allocations stand for the work, since they can be counted.
+// Allocations serve as a measure of the work, since they can be counted exactly.
 func TestR22JoiningCostsAThreadTheSameInALargeGroup(t *testing.T) {
 	for _, perEndpoint := range []int{1, 4} {
 		perThread := func(threads int) float64 {

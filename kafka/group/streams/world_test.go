@@ -136,7 +136,7 @@ func (w *world) send(req *beat) *kmsg.StreamsGroupHeartbeatResponse {
 	return resp
 }
 
-// client is a member that has what it was told last.
+// client is a member that holds the last assignment that it received.
 type client struct {
 	w               *world
 	id, process     string
