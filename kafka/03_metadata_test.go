@@ -207,7 +207,8 @@ func TestMetadataAnswersAsKmsgWritesThem(t *testing.T) {
 	h.create("b", 1)
 	all := kmsg.NewPtrMetadataRequest()
 	byID := metadataOf(false)
-	byID.Topics = append(byID.Topics, kmsg.MetadataRequestTopic{TopicID: id}, kmsg.MetadataRequestTopic{TopicID: [16]byte{1}}, kmsg.MetadataRequestTopic{TopicID: id})
+	byID.Topics = append(byID.Topics, kmsg.MetadataRequestTopic{TopicID: id}, kmsg.MetadataRequestTopic{TopicID: [16]byte{1}},
+		kmsg.MetadataRequestTopic{TopicID: id})
 	byName := metadataOf(false, "a", "none", "a", "", strings.Repeat("x", 300), "none")
 	byName.IncludeTopicAuthorizedOperations, byName.IncludeClusterAuthorizedOperations = true, true
 	for _, req := range []*kmsg.MetadataRequest{all, byID, byName, metadataOf(false)} {

@@ -13,7 +13,8 @@ import (
 	"millrace/node"
 )
 
-func (h *handlerTest) createTopics(version int16, validateOnly bool, topics ...kmsg.CreateTopicsRequestTopic) []kmsg.CreateTopicsResponseTopic {
+func (h *handlerTest) createTopics(version int16, validateOnly bool,
+	topics ...kmsg.CreateTopicsRequestTopic) []kmsg.CreateTopicsResponseTopic {
 	h.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics, req.ValidateOnly = topics, validateOnly
@@ -34,7 +35,8 @@ func (h *handlerTest) refused(want int16, topic kmsg.CreateTopicsRequestTopic) {
 func TestI01ValidateOnly(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("there", 1)
-	out := h.createTopics(7, true, topicToCreate("new", 3, 1, "retention.ms", "5"), topicToCreate("there", 1, 1), topicToCreate("bad", 1, 1, "nonsense", "1"))
+	out := h.createTopics(7, true, topicToCreate("new", 3, 1, "retention.ms", "5"), topicToCreate("there", 1, 1),
+		topicToCreate("bad", 1, 1, "nonsense", "1"))
 	equal(h, "new", out[0].ErrorCode, errcode.None)
 	equal(h, "partitions", out[0].NumPartitions, 3)
 	equal(h, "factor", out[0].ReplicationFactor, 1)
@@ -96,7 +98,8 @@ func TestI04NamesThatLookAlike(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("a.b", 1)
 	h.refused(errcode.InvalidTopic, topicToCreate("a_b", 1, 1))
-	for _, out := range h.createTopics(7, false, topicToCreate("c.d", 1, 1), topicToCreate("c_d", 1, 1), topicToCreate("A", 1, 1), topicToCreate("a", 1, 1)) {
+	for _, out := range h.createTopics(7, false, topicToCreate("c.d", 1, 1), topicToCreate("c_d", 1, 1),
+		topicToCreate("A", 1, 1), topicToCreate("a", 1, 1)) {
 		equal(h, out.Topic, out.ErrorCode, errcode.None)
 	}
 	for _, name := range []string{"", ".", "..", "a b", strings.Repeat("x", 250)} {

@@ -37,7 +37,8 @@ func TestI11DescribeConfigs(t *testing.T) {
 	all := lines(h.described(4, topicKind, "a"))
 	equal(h, "null asks for all", all > 25, true)
 	equal(h, "an empty list too", lines(h.described(4, topicKind, "a", []string{}...)), all)
-	equal(h, "one", h.described(4, topicKind, "a", "retention.ms", "nonsense", "retention.ms"), "retention.ms=5000 1 [retention.ms=5000 1]\n")
+	equal(h, "one", h.described(4, topicKind, "a", "retention.ms", "nonsense", "retention.ms"),
+		"retention.ms=5000 1 [retention.ms=5000 1]\n")
 	equal(h, "default", h.described(1, topicKind, "a", "segment.bytes"), "segment.bytes=1073741824 5 [log.segment.bytes=1073741824 5]\n")
 	equal(h, "unknown topic", h.described(4, topicKind, "none"), "code 3")
 	equal(h, "illegal topic", h.described(4, topicKind, "a b"), "code 17")

@@ -21,7 +21,8 @@ func TestReassignments(t *testing.T) {
 			resp := ask[*kmsg.AlterPartitionAssignmentsResponse](h, v, req)
 			out := resp.Topics[0].Partitions[0]
 			equal(h, "message", out.ErrorMessage == nil, out.ErrorCode == 0)
-			equal(h, fmt.Sprint("v", v), fmt.Sprintf("%s-%d/%d/%d", resp.Topics[0].Topic, out.Partition, resp.ErrorCode, out.ErrorCode), want)
+			equal(h, fmt.Sprint("v", v),
+				fmt.Sprintf("%s-%d/%d/%d", resp.Topics[0].Topic, out.Partition, resp.ErrorCode, out.ErrorCode), want)
 		}
 	}
 	f("a-1/0/0", "a", 1, []int32{1})

@@ -18,8 +18,10 @@ func TestW01ShareGroupsWaitForTheirLevel(t *testing.T) {
 	refused := ask[*kmsg.ShareGroupHeartbeatResponse](h, 1, join)
 	equal(h, "heartbeat", refused.ErrorCode, errcode.UnsupportedVersion)
 	equal(h, "it names the way out", strings.Contains(*refused.ErrorMessage, "millrace cluster upgrade"), true)
-	equal(h, "alter", ask[*kmsg.AlterShareGroupOffsetsResponse](h, 0, &kmsg.AlterShareGroupOffsetsRequest{GroupID: "q"}).ErrorCode, errcode.UnsupportedVersion)
-	for _, configs := range []map[string]string{{"share.auto.offset.reset": "earliest"}, {config.DeadLetterTopic: "dlq.t"}, {config.TakesDeadLetters: "true"}} {
+	equal(h, "alter", ask[*kmsg.AlterShareGroupOffsetsResponse](h, 0, &kmsg.AlterShareGroupOffsetsRequest{GroupID: "q"}).ErrorCode,
+		errcode.UnsupportedVersion)
+	for _, configs := range []map[string]string{{"share.auto.offset.reset": "earliest"},
+		{config.DeadLetterTopic: "dlq.t"}, {config.TakesDeadLetters: "true"}} {
 		equal(h, "a config is refused", h.s.node.CheckLevel(configs) != nil, true)
 	}
 	snapshot, _ := h.apply.groups.Snapshot(nil)

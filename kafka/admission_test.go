@@ -294,7 +294,8 @@ func workerAPI(t testing.TB, key int16) *api {
 }
 
 func FuzzAdmission(f *testing.F) {
-	fill := &filler{rnd: rand.New(rand.NewPCG(7, 7)), count: func() int { return 2 }, text: func() int { return 3 }, tags: func() int { return 1 }}
+	fill := &filler{rnd: rand.New(rand.NewPCG(7, 7)), count: func() int { return 2 }, text: func() int { return 3 },
+		tags: func() int { return 1 }}
 	apis := new(Server).workerAPIs()
 	for i, a := range apis {
 		for version := a.min; version <= a.max; version++ {

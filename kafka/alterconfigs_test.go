@@ -36,7 +36,8 @@ func (h *handlerTest) increment(kind kmsg.ConfigResourceType, name string, valid
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources, req.ValidateOnly = append(req.Resources, r), validateOnly
 	out := ask[*kmsg.IncrementalAlterConfigsResponse](h, 1, req).Resources
-	if len(out) != 1 || out[0].ResourceName != name || out[0].ResourceType != kind || (out[0].ErrorMessage == nil) != (out[0].ErrorCode == 0) {
+	if len(out) != 1 || out[0].ResourceName != name || out[0].ResourceType != kind ||
+		(out[0].ErrorMessage == nil) != (out[0].ErrorCode == 0) {
 		h.Errorf("answer %+v", out)
 	}
 	return out[0].ErrorCode
@@ -72,8 +73,11 @@ func TestI09IncrementalAlterConfigs(t *testing.T) {
 		equal(h, fmt.Sprint(ops), h.configsOf("a"), "map["+configs+"]")
 	}
 	f(0, "segment.ms:9999", configOp{"segment.ms", 0, "9999"}, configOp{"retention.ms", 1, "NULL"})
-	f(errcode.InvalidConfig, "segment.ms:9999", configOp{"retention.ms", 2, "1"})                                                                 // no list
-	f(errcode.InvalidConfig, "segment.ms:9999", configOp{"flush.ms", 0, "1"}, configOp{"segment.ms", 0, "x"}, configOp{"flush.messages", 0, "5"}) // all or nothing
+	// no list
+	f(errcode.InvalidConfig, "segment.ms:9999", configOp{"retention.ms", 2, "1"})
+	// all or nothing
+	f(errcode.InvalidConfig, "segment.ms:9999", configOp{"flush.ms", 0, "1"}, configOp{"segment.ms", 0, "x"},
+		configOp{"flush.messages", 0, "5"})
 	f(errcode.InvalidConfig, "segment.ms:9999", configOp{"nonsense", 0, "1"})
 	f(errcode.InvalidRequest, "segment.ms:9999", configOp{"segment.ms", 0, "NULL"})
 	f(errcode.InvalidRequest, "segment.ms:9999", configOp{"cleanup.policy", 2, "NULL"})
@@ -129,7 +133,8 @@ func TestAlterConfigsOfBrokers(t *testing.T) {
 	equal(h, "read-only", h.increment(brokerKind, "1", false, configOp{"node.id", 0, "5"}), errcode.InvalidRequest)
 	equal(h, "unknown", h.increment(brokerKind, "1", false, configOp{"foo.bar", 0, "5"}), errcode.InvalidConfig)
 	h.create("a", 1)
-	equal(h, "topic", h.described(4, topicKind, "a", "retention.ms"), "retention.ms=888888 2 [log.retention.ms=888888 2][log.retention.ms=777777 3]\n")
+	equal(h, "topic", h.described(4, topicKind, "a", "retention.ms"),
+		"retention.ms=888888 2 [log.retention.ms=888888 2][log.retention.ms=777777 3]\n")
 	equal(h, "own gone", h.increment(brokerKind, "1", false, configOp{"log.retention.ms", 1, "NULL"}), 0)
 	equal(h, "topic", h.described(4, topicKind, "a", "retention.ms"), "retention.ms=777777 3 [log.retention.ms=777777 3]\n")
 }
@@ -157,7 +162,8 @@ func TestAlterConfigsOvertaken(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("a", 1)
 	h.apply.before = func() {
-		command := cluster.AlterConfigs{Resources: []cluster.ResourceConfigs{{Kind: cluster.TopicResource, Name: "a", Configs: map[string]string{"flush.ms": "1"}}}}
+		command := cluster.AlterConfigs{Resources: []cluster.ResourceConfigs{{Kind: cluster.TopicResource,
+			Name: "a", Configs: map[string]string{"flush.ms": "1"}}}}
 		if _, err := h.apply.machine.Apply(command.AppendCommand(nil)); err != nil {
 			t.Error(err)
 		}

@@ -86,15 +86,18 @@ func newHandlerTest(t *testing.T, settings ...string) *handlerTest {
 	apply := &applier{machine: machine, groups: group.NewStore()}
 	client := cluster.NewClient(apply, 1, machine)
 	endpoints := []cluster.Endpoint{{Listener: "IN", Host: "inside", Port: 1}, {Listener: "OUT", Host: "outside", Port: 2}}
-	host := node.New(node.Options{Config: broker, Advertised: endpoints, Dirs: &dirs, Cluster: machine, Controller: client, Logger: slog.New(slog.DiscardHandler)})
+	host := node.New(node.Options{Config: broker, Advertised: endpoints, Dirs: &dirs, Cluster: machine,
+		Controller: client, Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(host.Close)
-	if _, err := client.RegisterBroker(t.Context(), cluster.RegisterBroker{ClusterID: "abcdefghijklmnopqrstuv", NodeID: testNode, Time: time.Now(),
-		Endpoints: endpoints}); err != nil {
+	if _, err := client.RegisterBroker(t.Context(),
+		cluster.RegisterBroker{ClusterID: "abcdefghijklmnopqrstuv", NodeID: testNode, Time: time.Now(),
+			Endpoints: endpoints}); err != nil {
 		t.Fatal(err)
 	}
 	partitions := partition.Start(partition.Options{Node: host})
 	t.Cleanup(partitions.Close)
-	s, err := New(Options{Node: host, Partitions: partitions, Loops: 1, Proposer: apply, Groups: apply.groups, GroupCode: 2, Pool: perf.NewPool(1 << 20)})
+	s, err := New(Options{Node: host, Partitions: partitions, Loops: 1, Proposer: apply, Groups: apply.groups,
+		GroupCode: 2, Pool: perf.NewPool(1 << 20)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,8 +31,10 @@ func TestLevelsOfLoggers(t *testing.T) {
 	f(errcode.InvalidRequest, before, configOp{"kafka", 2, "INFO"})
 	f(errcode.InvalidRequest, before, configOp{"kafka", 3, "INFO"})
 	f(errcode.InvalidRequest, before, configOp{"root", 1, "NULL"})
-	f(0, "root=ERROR 6 \nengine=ERROR 6 \nkafka=TRACE 6 \n", configOp{"root", 0, "ERROR"}, configOp{"engine", 1, "NULL"}, configOp{"kafka", 0, "TRACE"})
-	f(0, "root=FATAL 6 \nengine=INFO 6 \nkafka=FATAL 6 \n", configOp{"root", 0, "FATAL"}, configOp{"engine", 0, "INFO"}, configOp{"kafka", 1, "NULL"})
+	f(0, "root=ERROR 6 \nengine=ERROR 6 \nkafka=TRACE 6 \n", configOp{"root", 0, "ERROR"},
+		configOp{"engine", 1, "NULL"}, configOp{"kafka", 0, "TRACE"})
+	f(0, "root=FATAL 6 \nengine=INFO 6 \nkafka=FATAL 6 \n", configOp{"root", 0, "FATAL"}, configOp{"engine", 0, "INFO"},
+		configOp{"kafka", 1, "NULL"})
 	equal(h, "only checked", h.increment(loggers, "1", true, configOp{"kafka", 0, "INFO"}), 0)
 	equal(h, "after a check", h.described(4, loggers, "1", "kafka"), "kafka=FATAL 6 \n")
 	equal(h, "another broker", h.increment(loggers, "2", false, configOp{"kafka", 0, "INFO"}), errcode.InvalidRequest)

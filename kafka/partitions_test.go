@@ -29,7 +29,8 @@ func TestI08DeleteRecordsOfAnEmptyLog(t *testing.T) {
 			equal(h, "answer", got, want)
 		}
 	}
-	f("0:code 0 low 0 1:code 0 low 0 2:code 1 low -1 9:code 3 low -1 ", "a", [2]int64{0, -1}, [2]int64{1, 0}, [2]int64{2, 5}, [2]int64{9, 0})
+	f("0:code 0 low 0 1:code 0 low 0 2:code 1 low -1 9:code 3 low -1 ", "a", [2]int64{0, -1}, [2]int64{1, 0},
+		[2]int64{2, 5}, [2]int64{9, 0})
 	f("0:code 1 low -1 ", "a", [2]int64{0, -2})
 	f("0:code 0 low 0 ", "a", [2]int64{0, -2}, [2]int64{0, 0})
 	f("0:code 3 low -1 ", "none", [2]int64{0, -1})
@@ -45,7 +46,8 @@ func TestF09OffsetForLeaderEpochOfAnEmptyLog(t *testing.T) {
 			in := kmsg.NewOffsetForLeaderEpochRequestTopic()
 			in.Topic = topic
 			for _, a := range asked {
-				in.Partitions = append(in.Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: a[0], CurrentLeaderEpoch: a[1], LeaderEpoch: a[2]})
+				in.Partitions = append(in.Partitions,
+					kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: a[0], CurrentLeaderEpoch: a[1], LeaderEpoch: a[2]})
 			}
 			req.Topics = append(req.Topics, in)
 			got := ""
@@ -55,7 +57,8 @@ func TestF09OffsetForLeaderEpochOfAnEmptyLog(t *testing.T) {
 			equal(h, "answer", got, want)
 		}
 	}
-	f("0:code 0 (0,0) 1:code 75 (-1,-1) 1:code 74 (-1,-1) 9:code 3 (-1,-1) ", "a", [3]int32{0, -1, 0}, [3]int32{1, 5, 0}, [3]int32{1, -3, 0}, [3]int32{9, -1, 0})
+	f("0:code 0 (0,0) 1:code 75 (-1,-1) 1:code 74 (-1,-1) 9:code 3 (-1,-1) ", "a", [3]int32{0, -1, 0},
+		[3]int32{1, 5, 0}, [3]int32{1, -3, 0}, [3]int32{9, -1, 0})
 	f("0:code 0 (-1,-1) 1:code 0 (-1,-1) ", "a", [3]int32{0, -1, -1}, [3]int32{1, -1, 7})
 	f("0:code 3 (-1,-1) ", "none", [3]int32{0, -1, 0})
 }
@@ -101,7 +104,8 @@ func TestDescribeLogDirs(t *testing.T) {
 	}
 	f("a-0 a-1 b-0 ", nil)
 	f("", []kmsg.DescribeLogDirsRequestTopic{})
-	f("a-1 ", []kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1, 7, 1, -1}}, {Topic: "none", Partitions: []int32{0}}, {Topic: "b"}})
+	f("a-1 ", []kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1, 7, 1, -1}},
+		{Topic: "none", Partitions: []int32{0}}, {Topic: "b"}})
 }
 
 func TestD13ProducerIDsAreDistinct(t *testing.T) {

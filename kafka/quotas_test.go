@@ -104,7 +104,8 @@ func TestAlterClientQuotas(t *testing.T) {
 	f(0, "user=u", "producer_byte_rate=100", "request_percentage=0.5", "nonsense=")
 	f(0, "client-id=*", "consumer_byte_rate=7")
 	f(0, "ip=10.0.0.1", "connection_creation_rate=3")
-	equal(h, "quotas", h.quotas(false, ""), "client-id=* consumer_byte_rate:7; ip=10.0.0.1 connection_creation_rate:3; user=u producer_byte_rate:100 request_percentage:0.5")
+	equal(h, "quotas", h.quotas(false, ""),
+		"client-id=* consumer_byte_rate:7; ip=10.0.0.1 connection_creation_rate:3; user=u producer_byte_rate:100 request_percentage:0.5")
 	f(errcode.InvalidRequest, "", "producer_byte_rate=100")
 	f(errcode.InvalidRequest, "group=g", "producer_byte_rate=100")
 	f(errcode.InvalidRequest, "user=u user=u", "producer_byte_rate=100")
@@ -228,7 +229,8 @@ func TestMutationsThatAreRefusedCountForNothing(t *testing.T) {
 	f := func(want int16, version int16, req kmsg.Request, code func(kmsg.Response) int16) {
 		t.Helper()
 		req.SetVersion(version)
-		r := &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, auth.Anonymous, nil), Version: version, Body: req}
+		r := &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, auth.Anonymous, nil),
+			Version: version, Body: req}
 		equal(h, fmt.Sprintf("%T v%d", req, version), code(h.answer(h.s.table[req.Key()], r)), want)
 		equal(h, fmt.Sprintf("wait after %T v%d", req, version), r.Throttle.Wait, 0)
 	}

@@ -31,7 +31,8 @@ func FuzzWalkProduce(f *testing.F) {
 	for version := int16(3); version <= 13; version++ {
 		p := kmsg.NewPtrProduceRequest()
 		p.Version = version
-		p.Topics = []kmsg.ProduceRequestTopic{{Topic: "a", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: []byte("r")}, {Partition: 1}}}}
+		p.Topics = []kmsg.ProduceRequestTopic{{Topic: "a",
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Records: []byte("r")}, {Partition: 1}}}}
 		f.Add(p.AppendTo(nil), version)
 	}
 	f.Fuzz(func(t *testing.T, body []byte, version int16) {

@@ -12,7 +12,8 @@ import (
 
 func produceOneRecord(topic string, acks int16) *kmsg.ProduceRequest {
 	record := kmsg.Record{Length: 7, Value: []byte("v")}
-	batch := kmsg.RecordBatch{Length: 49 + 8, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: 1, Records: record.AppendTo(nil)}
+	batch := kmsg.RecordBatch{Length: 49 + 8, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
+		NumRecords: 1, Records: record.AppendTo(nil)}
 	batch.CRC = int32(crc32.Checksum(batch.AppendTo(nil)[21:], crc32.MakeTable(crc32.Castagnoli)))
 	req := produceToNone(1)
 	req.Acks, req.Topics[0].Topic, req.Topics[0].Partitions[0].Records = acks, topic, batch.AppendTo(nil)

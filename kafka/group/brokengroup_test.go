@@ -22,7 +22,8 @@ func TestRefusedChangeIsAResult(t *testing.T) {
 		return consumer.PutMember{Subscription: consumer.Subscription{MemberID: id}}
 	}
 	own := func(id string) consumer.Change {
-		return consumer.CurrentAssignment{MemberID: id, Progress: consumer.Progress{Assigned: consumer.Owned{historyTopic: {0: 1, 1: 1, 2: 1, 3: 1}}}}
+		return consumer.CurrentAssignment{MemberID: id,
+			Progress: consumer.Progress{Assigned: consumer.Owned{historyTopic: {0: 1, 1: 1, 2: 1, 3: 1}}}}
 	}
 	offset := func(group string, n int64) Change {
 		return Change{kind: kindPutOffset, Group: group, Offset: Offset{Offset: n}}
@@ -120,7 +121,8 @@ func (b *breakable) expect(what string, want ...int16) {
 func (b *breakable) recovers(pending int) {
 	b.Helper()
 	acknowledged := false
-	b.c.Commit(b.now, &Commit{Group: "good", MemberID: "c-1", Generation: 1, Retention: -1, Offsets: []CommitOffset{{Topic: model.TopicID{'t'}}}},
+	b.c.Commit(b.now, &Commit{Group: "good", MemberID: "c-1", Generation: 1, Retention: -1,
+		Offsets: []CommitOffset{{Topic: model.TopicID{'t'}}}},
 		func(codes []int16) { acknowledged = codes[0] == 0 })
 	b.expect("pending requests", slices.Repeat([]int16{kerr.NotCoordinator.Code}, pending)...)
 	want := []Summary{{"g", typeConsumer, stateSetAside, 0}, {"good", typeClassic, "Stable", 1}}
@@ -158,7 +160,8 @@ func TestPanicCostsOneGroup(t *testing.T) {
 	f("heartbeat", 1, func(b *breakable) { b.c.Heartbeat(b.now, &kmsg.HeartbeatRequest{Group: "g"}, b.reply) })
 	f("leave", 1, func(b *breakable) { b.c.Leave(b.now, &kmsg.LeaveGroupRequest{Group: "g"}, b.reply) })
 	f("commit", 1, func(b *breakable) {
-		b.c.Commit(b.now, &Commit{Group: "g", Offsets: make([]CommitOffset, 1)}, func(codes []int16) { b.answers = append(b.answers, codes...) })
+		b.c.Commit(b.now, &Commit{Group: "g", Offsets: make([]CommitOffset, 1)},
+			func(codes []int16) { b.answers = append(b.answers, codes...) })
 	})
 	f("delete offsets", 1, func(b *breakable) { b.c.DeleteOffsets(b.now, "g", nil, func(err error, _ []int16) { b.done(err) }) })
 	f("delete group", 1, func(b *breakable) { b.c.DeleteGroup(b.now, "g", b.done) })

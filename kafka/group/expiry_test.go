@@ -83,8 +83,9 @@ func (b *bench) join(group string, metadata []byte, topics ...string) *kmsg.Join
 
 func (b *bench) commit(group, member string, generation int32, topic byte, retention int64) {
 	b.Helper()
-	b.c.Commit(b.now, &Commit{Group: group, MemberID: member, Generation: generation, Version: 4, Retention: retention, Offsets: []CommitOffset{
-		{Topic: model.TopicID{topic}, Name: string(rune(topic)), Offset: 1}}}, func(codes []int16) {
+	b.c.Commit(b.now, &Commit{Group: group, MemberID: member, Generation: generation, Version: 4,
+		Retention: retention, Offsets: []CommitOffset{
+			{Topic: model.TopicID{topic}, Name: string(rune(topic)), Offset: 1}}}, func(codes []int16) {
 		if codes[0] != 0 {
 			b.Errorf("commit: code %d", codes[0])
 		}
@@ -149,7 +150,8 @@ func TestMetadataIsBounded(t *testing.T) {
 // Neither a commit without valid offsets nor a refused join leaves a group behind.
 func TestNothingIsLeftOfRefusals(t *testing.T) {
 	b := newBench(t)
-	b.c.Commit(b.now, &Commit{Group: "g", Generation: -1, Retention: -1, Offsets: []CommitOffset{{Metadata: string(make([]byte, 5000))}}}, func([]int16) {})
+	b.c.Commit(b.now, &Commit{Group: "g", Generation: -1, Retention: -1,
+		Offsets: []CommitOffset{{Metadata: string(make([]byte, 5000))}}}, func([]int16) {})
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Version, req.Group = 9, "h"
 	b.c.Join(b.now, req, Client{}, func(kmsg.Response) {})

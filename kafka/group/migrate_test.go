@@ -73,7 +73,8 @@ func newMixed(seed uint64) *mixed {
 	w := &mixed{seed: seed, rnd: rand.New(rand.NewPCG(seed, 2)), topics: &oneTopic{partitions: 3}, store: NewStore(), failing: true,
 		now: Now{Unix: 1_000_000}}
 	config := consumer.DefaultConfig()
-	config.SessionTimeout, config.HeartbeatInterval, config.AssignmentInterval = 10*time.Second, time.Second, time.Duration(w.rnd.IntN(2))*time.Second
+	config.SessionTimeout, config.HeartbeatInterval = 10*time.Second, time.Second
+	config.AssignmentInterval = time.Duration(w.rnd.IntN(2)) * time.Second
 	w.c = New(Options{SessionTimeoutMin: time.Second, SessionTimeoutMax: time.Minute, MembersMax: 10, OffsetMetadataMax: 10,
 		OffsetsRetention: 1000 * time.Hour, OffsetsCheck: 1000 * time.Hour, Topics: w.topics,
 		ConsumerConfig: func(string) consumer.Config { return config },
@@ -258,7 +259,8 @@ func (cl *mixedClient) sync(joined *kmsg.JoinGroupResponse) {
 		for p := int32(i); p < cl.w.topics.partitions; p += int32(len(joined.Members)) {
 			a.Topics[0].Partitions = append(a.Topics[0].Partitions, p)
 		}
-		req.GroupAssignment = append(req.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: m.MemberID, MemberAssignment: a.AppendTo(nil)})
+		req.GroupAssignment = append(req.GroupAssignment,
+			kmsg.SyncGroupRequestGroupAssignment{MemberID: m.MemberID, MemberAssignment: a.AppendTo(nil)})
 	}
 	cl.w.c.Sync(cl.w.now, req, cl.answered(func(r kmsg.Response) {
 		resp := r.(*kmsg.SyncGroupResponse)
@@ -442,7 +444,8 @@ func (w *mixed) run() {
 	}
 	w.fail("not all of %d partitions are in somebody's hands in the end", w.topics.partitions)
 	for _, cl := range w.clients {
-		w.fault += fmt.Sprintf("\n%s: modern %v, in %v, member %v, epoch %d, waits %v, told %v, holds %v", cl.id, cl.modern, cl.in, w.member(cl), cl.epoch, cl.waits, cl.told, cl.held)
+		w.fault += fmt.Sprintf("\n%s: modern %v, in %v, member %v, epoch %d, waits %v, told %v, holds %v",
+			cl.id, cl.modern, cl.in, w.member(cl), cl.epoch, cl.waits, cl.told, cl.held)
 	}
 }
 

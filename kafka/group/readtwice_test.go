@@ -202,7 +202,8 @@ func lossyHistory(seed uint64, late bool) map[string]bool {
 	w.topic.partitions = 1 + w.rnd.Int32N(8)
 	config := consumer.DefaultConfig()
 	config.AssignmentInterval = 0
-	w.c = New(Options{OffsetsCheck: time.Hour, Topics: &w.topic, ConsumerConfig: func(string) consumer.Config { return config }}, w.store, Now{})
+	w.c = New(Options{OffsetsCheck: time.Hour, Topics: &w.topic, ConsumerConfig: func(string) consumer.Config { return config }},
+		w.store, Now{})
 	for range 400 {
 		w.step()
 	}

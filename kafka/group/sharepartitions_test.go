@@ -11,7 +11,8 @@ func TestStateEpochsAreNeverUsedAgain(t *testing.T) {
 	s, topic, told := NewStore(), model.TopicID{1}, 0
 	s.OnShareChange(func() { told++ })
 	put := func(start int64, altered bool) Change {
-		return Change{kind: kindPutShare, Group: "g", Topic: topic, Partition: 2, Share: SharePartition{Start: start, Since: 9, Altered: altered}}
+		return Change{kind: kindPutShare, Group: "g", Topic: topic, Partition: 2,
+			Share: SharePartition{Start: start, Since: 9, Altered: altered}}
 	}
 	f := func(c Change, want SharePartition, wantTold int) {
 		t.Helper()

@@ -22,7 +22,8 @@ type sharing struct {
 }
 
 func newSharing(t *testing.T) *sharing {
-	s := &sharing{breakable: newBreakable(t, false), config: share.Config{SessionTimeout: 10 * time.Second, MembersMax: 2, FromLatest: true}}
+	s := &sharing{breakable: newBreakable(t, false),
+		config: share.Config{SessionTimeout: 10 * time.Second, MembersMax: 2, FromLatest: true}}
 	s.topic = s.c.o.Topics.(*oneTopic)
 	topic, _ := s.topic.Topic("t")
 	s.id, s.c.o.ShareConfig = topic.ID, func(string) share.Config { return s.config }
@@ -136,11 +137,14 @@ func TestBytesOfShareGroups(t *testing.T) {
 	topic := model.TopicID([]byte("0123456789abcdef"))
 	command := AppendCommand(nil, []Change{
 		{kind: kindShare, Group: "q", steps: []step{share.GroupEpoch{Epoch: 2, TopicsHash: 3},
-			share.PutMember{Subscription: share.Subscription{MemberID: "m", RackID: "r", ClientID: "c", ClientHost: "h", Topics: []string{"t"}}},
-			share.MemberEpoch{MemberID: "m", Epoch: 2, Previous: 1}, share.Assign{MemberID: "m", Partitions: map[model.TopicID][]int32{topic: {1}}}}},
+			share.PutMember{Subscription: share.Subscription{MemberID: "m", RackID: "r", ClientID: "c",
+				ClientHost: "h", Topics: []string{"t"}}},
+			share.MemberEpoch{MemberID: "m", Epoch: 2, Previous: 1},
+			share.Assign{MemberID: "m", Partitions: map[model.TopicID][]int32{topic: {1}}}}},
 		{kind: kindPutShare, Group: "q", Topic: topic, Partition: 1, Share: SharePartition{Start: -1, Since: 5}},
 	})
-	const steps = "\x04" + "\x01\x01\x04\x00\x00\x00\x00\x00\x00\x00\x03" + "\x02\x01\x01m\x01r\x01c\x01h\x01\x01t" + "\x03\x01\x01m\x04\x02" +
+	const steps = "\x04" + "\x01\x01\x04\x00\x00\x00\x00\x00\x00\x00\x03" + "\x02\x01\x01m\x01r\x01c\x01h\x01\x01t" +
+		"\x03\x01\x01m\x04\x02" +
 		"\x04\x01\x01m\x010123456789abcdef\x01\x02"
 	const entry = "0123456789abcdef\x02\x01\x0a\x00"
 	if want := "\x01\x02" + "\x0a\x01q" + steps + "\x0b\x01q" + entry; string(command) != want {

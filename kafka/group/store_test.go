@@ -12,9 +12,11 @@ import (
 func someChanges() []Change {
 	topic := model.TopicID{1, 2, 3}
 	return []Change{
-		{kind: kindPutClassic, Group: "g", Classic: &Classic{ProtocolType: "consumer", Protocol: "range", Generation: 3, Leader: "a", Changed: 1000,
-			Members: []ClassicMember{{ID: "a", InstanceID: "i", ClientID: "c", Host: "/h", RebalanceTimeout: 60000, SessionTimeout: 45000,
-				Metadata: []byte{1}, Assignment: []byte{2, 3}}}}},
+		{kind: kindPutClassic, Group: "g",
+			Classic: &Classic{ProtocolType: "consumer", Protocol: "range", Generation: 3, Leader: "a", Changed: 1000,
+				Members: []ClassicMember{{ID: "a", InstanceID: "i", ClientID: "c", Host: "/h",
+					RebalanceTimeout: 60000, SessionTimeout: 45000,
+					Metadata: []byte{1}, Assignment: []byte{2, 3}}}}},
 		{kind: kindPutOffset, Group: "g", Topic: topic, TopicName: "t", Partition: 7,
 			Offset: Offset{Offset: 42, LeaderEpoch: -1, Metadata: "m", Committed: 2000, Expires: -1}},
 		{kind: kindDeleteOffset, Group: "h", Topic: topic, Partition: 1},

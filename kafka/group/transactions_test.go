@@ -74,14 +74,16 @@ func TestT49StagedOffsetsCountAgainstTheBoundOnGroups(t *testing.T) {
 	b, producer := newBench(t), txn.Producer{ID: 1}
 	b.c.o.Transactions.TimeoutMax = time.Minute
 	b.restart()
-	b.c.Transactions().Init(b.now, txn.Init{ID: "a", Producer: txn.Producer{ID: -1, Epoch: -1}, Timeout: 1000, SpareID: 1}, func(txn.Result) {})
+	b.c.Transactions().Init(b.now, txn.Init{ID: "a", Producer: txn.Producer{ID: -1, Epoch: -1}, Timeout: 1000, SpareID: 1},
+		func(txn.Result) {})
 	for i := range groupsMax - 1 {
 		b.c.groups[strconv.Itoa(i)] = nil
 	}
 	var got []int16
 	for _, group := range []string{"last", "beyond", "last"} {
 		commit := &Commit{Group: group, Generation: -1, Retention: -1, Offsets: make([]CommitOffset, 1)}
-		b.c.CommitInTransaction(b.now, txn.Enrolment{ID: "a", Producer: producer, Groups: []string{group}}, commit, func(_ txn.Result, codes []int16) { got = append(got, codes...) })
+		b.c.CommitInTransaction(b.now, txn.Enrolment{ID: "a", Producer: producer, Groups: []string{group}},
+			commit, func(_ txn.Result, codes []int16) { got = append(got, codes...) })
 		b.apply()
 	}
 	if fmt.Sprint(got) != "[0 81 0]" || b.store.has("beyond") {

@@ -24,10 +24,12 @@ func TestConsumerRecords(t *testing.T) {
 	partitions := "02 07" + strings.Repeat("00", 15) + " 03 00000001 00000002 00"
 	f(consumer.GroupEpoch{Epoch: 4}, "0003 000167 = 0000 00000004 00")
 	f(consumer.TargetEpoch{Epoch: 4}, "0006 000167 = 0000 00000004 00")
-	f(consumer.PutMember{Subscription: consumer.Subscription{MemberID: "m", RackID: "r", ClientID: "c", ClientHost: "h", Topics: []string{"t"}, RebalanceTimeout: time.Second}},
+	f(consumer.PutMember{Subscription: consumer.Subscription{MemberID: "m", RackID: "r", ClientID: "c",
+		ClientHost: "h", Topics: []string{"t"}, RebalanceTimeout: time.Second}},
 		"0005 000167 00016d = 0000 00 0272 0263 0268 020274 00 000003e8 00 01 00 01 00")
 	f(consumer.TargetAssignment{MemberID: "m", Partitions: assignor.Assignment{{7}: {2, 1}}}, "0007 000167 00016d = 0000"+partitions+"00")
-	f(consumer.CurrentAssignment{MemberID: "m", Progress: consumer.Progress{Epoch: 4, PreviousEpoch: 3, State: consumer.UnrevokedPartitions, Pending: consumer.Owned{{7}: {1: 3, 2: 3}}}},
+	f(consumer.CurrentAssignment{MemberID: "m", Progress: consumer.Progress{Epoch: 4, PreviousEpoch: 3,
+		State: consumer.UnrevokedPartitions, Pending: consumer.Owned{{7}: {1: 3, 2: 3}}}},
 		"0008 000167 00016d = 0000 00000004 00000003 01 01"+partitions+"00")
 }
 

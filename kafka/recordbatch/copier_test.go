@@ -12,7 +12,8 @@ import (
 
 // sparseBatch covers the offsets 10 to 14, and has records at the deltas.
 func sparseBatch(deltas ...int) testBatch {
-	b := testBatch{baseOffset: 10, magic: 2, lastDelta: 4, baseTimestamp: 1000, maxTimestamp: 2000, producerID: 7, baseSequence: 20, count: int32(len(deltas))}
+	b := testBatch{baseOffset: 10, magic: 2, lastDelta: 4, baseTimestamp: 1000, maxTimestamp: 2000,
+		producerID: 7, baseSequence: 20, count: int32(len(deltas))}
 	for _, delta := range deltas {
 		b.body = appendTestRecord(b.body, &testRecord{timestamp: 900 + int64(delta), key: []byte("k")}, b.baseTimestamp, delta)
 	}

@@ -68,7 +68,8 @@ func TestE06EveryOffset(t *testing.T) {
 			t.Fatalf("up to %d: %+v %v", upTo, res, err)
 		}
 	}
-	if wire, res, err := serve(t, Input{Span: span, Identity: testIdentity, From: 5, UpTo: 5, MaxBytes: 1 << 20}); len(wire) > 0 || err != nil || res.NextOffset != 5 {
+	emptyRange := Input{Span: span, Identity: testIdentity, From: 5, UpTo: 5, MaxBytes: 1 << 20}
+	if wire, res, err := serve(t, emptyRange); len(wire) > 0 || err != nil || res.NextOffset != 5 {
 		t.Error(wire, res, err)
 	}
 }
@@ -175,7 +176,8 @@ func TestDamageIsNotServed(t *testing.T) {
 		}
 		sameRecords(t, whole[:len(got)], got)
 	}
-	if _, _, err := serve(t, Input{Span: span, Identity: testIdentity + 1, UpTo: 5000, MaxBytes: 1 << 20}); !errors.Is(err, model.ErrForeign) {
+	foreign := Input{Span: span, Identity: testIdentity + 1, UpTo: 5000, MaxBytes: 1 << 20}
+	if _, _, err := serve(t, foreign); !errors.Is(err, model.ErrForeign) {
 		t.Error(err)
 	}
 	in := Input{Span: span[model.HeaderSize:], AtBlock: true, Identity: testIdentity + 1, UpTo: 5000, MaxBytes: 1 << 20}
@@ -249,12 +251,14 @@ func TestE23Gaps(t *testing.T) {
 }
 
 func TestControlAppend(t *testing.T) {
-	h := model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional, ProducerID: 8, BaseSequence: -1, LastSequence: -1}
+	h := model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional,
+		ProducerID: 8, BaseSequence: -1, LastSequence: -1}
 	var b model.Builder
 	b.Begin(nil, testIdentity, &h, 5)
 	b.Add(&model.Record{Offset: 5, Key: []byte{0, 0, 0, 1}, Value: make([]byte, 6)})
 	got := parseAll(t, encodeAll(t, b.Finish(nil), 5))
-	if len(got) != 1 || !got[0].Control() || !got[0].Transactional() || got[0].Count != 1 || got[0].BaseSequence != -1 || got[0].ProducerID != 8 {
+	if len(got) != 1 || !got[0].Control() || !got[0].Transactional() || got[0].Count != 1 ||
+		got[0].BaseSequence != -1 || got[0].ProducerID != 8 {
 		t.Errorf("%+v", got)
 	}
 }
@@ -270,7 +274,8 @@ func TestE25Header(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := parseAll(t, wire)[0]
-		if got.MaxTimestamp != want || got.Count != int32(103-from) || got.Attributes != 0 || got.ProducerID != -1 || got.BaseSequence != -1 {
+		if got.MaxTimestamp != want || got.Count != int32(103-from) || got.Attributes != 0 ||
+			got.ProducerID != -1 || got.BaseSequence != -1 {
 			t.Errorf("from %d: %+v", from, got)
 		}
 	}
@@ -281,7 +286,8 @@ func TestSequencesWrap(t *testing.T) {
 		base int32
 		n    int64
 		want int32
-	}{{0, 0, 0}, {5, 3, 8}, {math.MaxInt32, 0, math.MaxInt32}, {math.MaxInt32, 1, 0}, {math.MaxInt32 - 1, 3, 1}, {-1, 5, -1}, {math.MaxInt32, math.MaxInt32, math.MaxInt32 - 1}} {
+	}{{0, 0, 0}, {5, 3, 8}, {math.MaxInt32, 0, math.MaxInt32}, {math.MaxInt32, 1, 0}, {math.MaxInt32 - 1, 3, 1},
+		{-1, 5, -1}, {math.MaxInt32, math.MaxInt32, math.MaxInt32 - 1}} {
 		if got := addSequence(c.base, c.n); got != c.want {
 			t.Errorf("%d + %d = %d, want %d", c.base, c.n, got, c.want)
 		}

@@ -29,7 +29,8 @@ func variedRecords(r *rand.Rand) []testRecord {
 	records := make([]testRecord, 1+r.IntN(1+300_000/(borders[len(borders)-1]+10)>>r.IntN(6)))
 	keys, headers, spread := 1+r.IntN(3), 1+r.IntN(3), []int64{1, 130, 17000}[r.IntN(3)]
 	for i := range records {
-		records[i] = testRecord{timestamp: testNow + r.Int64N(spread) - spread/2, key: field(keys, 0, 10, 64, 127), value: field(50, borders...)}
+		records[i] = testRecord{timestamp: testNow + r.Int64N(spread) - spread/2, key: field(keys, 0, 10, 64, 127),
+			value: field(50, borders...)}
 		for range r.IntN(headers) {
 			records[i].headers = append(records[i].headers, testHeader{append([]byte{}, field(9, 5)...), field(4, 3, 64)})
 		}
@@ -148,8 +149,10 @@ func FuzzKernels(f *testing.F) {
 // Every byte of a few records takes the values that mean something in a varint, a length or the marks.
 func TestKernelsOnEveryChangedByte(t *testing.T) {
 	fence, value := newFences(t), bytes.Repeat([]byte{1}, 70)
-	batch := newTestBatch([]testRecord{{timestamp: 900}, {timestamp: 900, value: value[:2]}, {timestamp: 1200, key: value[:3], value: value},
-		{timestamp: 899, value: value[:1], headers: []testHeader{{value[:1], nil}, {value[:0], value[:2]}}}, {timestamp: 900, value: value}})
+	batch := newTestBatch([]testRecord{{timestamp: 900}, {timestamp: 900, value: value[:2]},
+		{timestamp: 1200, key: value[:3], value: value},
+		{timestamp: 899, value: value[:1], headers: []testHeader{{value[:1], nil}, {value[:0], value[:2]}}},
+		{timestamp: 900, value: value}})
 	stored := fence.decodeBoth(t, batch, testLimits())
 	block := stored[model.HeaderSize:]
 	each := func(b []byte, check func()) {

@@ -63,7 +63,8 @@ func TestPackedProduceDoesNotAllocate(t *testing.T) {
 		var builder model.Builder
 		if n := testing.AllocsPerRun(10, func() {
 			builder.Begin(stored[:0], testIdentity, &model.AppendHeader{}, 0)
-			if b.ParseProduced(wire, 1<<20) != nil || d.Open(&b, &limits) != nil || d.Compresses() || d.Prepare() != nil || d.EncodeAppend(&builder, 0) != nil {
+			if b.ParseProduced(wire, 1<<20) != nil || d.Open(&b, &limits) != nil || d.Compresses() ||
+				d.Prepare() != nil || d.EncodeAppend(&builder, 0) != nil {
 				t.Fatal("not kept")
 			}
 		}); n != 0 {

@@ -224,7 +224,8 @@ func TestC13EachCodec(t *testing.T) {
 	for codec := model.CodecNone; codec <= model.CodecZstd; codec++ {
 		for _, records := range [][]testRecord{
 			someRecords(1), someRecords(2), someRecords(1000),
-			{{timestamp: 1, value: bytes.Repeat([]byte("0123456789abcdef"), 1<<16)}, {timestamp: 2, headers: []testHeader{{[]byte("\xff\xfe"), nil}}}},
+			{{timestamp: 1, value: bytes.Repeat([]byte("0123456789abcdef"), 1<<16)},
+				{timestamp: 2, headers: []testHeader{{[]byte("\xff\xfe"), nil}}}},
 		} {
 			b := newTestBatch(records)
 			b.attributes, b.body = uint16(codec), compressBody(t, codec, b.body)

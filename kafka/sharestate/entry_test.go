@@ -12,11 +12,13 @@ import (
 func TestGoldenEntry(t *testing.T) {
 	id := model.ShardID{Topic: model.TopicID{1, 15: 2}, Partition: 258}
 	key, e := Key("g", id), Entry{StateEpoch: 3, Fence: 5, LeaderEpoch: 4, Sequence: 100, Window: []byte{0xc8, 1}}
-	if got, want := hex.EncodeToString(key)+" "+hex.EncodeToString(e.appendValue(nil)), "010000000000000000000000000000020000010267 01060a08c801c801"; got != want {
+	const want = "010000000000000000000000000000020000010267 01060a08c801c801"
+	if got := hex.EncodeToString(key) + " " + hex.EncodeToString(e.appendValue(nil)); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	var parsed Entry
-	if group, parsedID, _ := parseKey(key); parsed.parseValue(e.appendValue(nil)) != nil || !reflect.DeepEqual(parsed, e) || group != "g" || parsedID != id {
+	if group, parsedID, _ := parseKey(key); parsed.parseValue(e.appendValue(nil)) != nil ||
+		!reflect.DeepEqual(parsed, e) || group != "g" || parsedID != id {
 		t.Errorf("parsed %+v of %s %v", parsed, group, parsedID)
 	}
 	for _, value := range [][]byte{{}, {2, 0, 0, 0, 0}, {1, 6, 10}} {

@@ -35,15 +35,18 @@ func (w *world) load() {
 	for _, s := range w.store {
 		stored = append(stored, s.Whole())
 	}
-	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Forced: func(string, string) {}, WriteMarkers: func(m Markers, written func(Now)) func() {
-		w.events, w.markers = append(w.events, fmt.Sprintf("markers %v commit=%v in %d", m.Producer, m.Commit, len(m.Partitions))), append(w.markers, written)
-		return func() {}
-	}}, w, stored, w.now)
+	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Forced: func(string, string) {},
+		WriteMarkers: func(m Markers, written func(Now)) func() {
+			w.events = append(w.events, fmt.Sprintf("markers %v commit=%v in %d", m.Producer, m.Commit, len(m.Partitions)))
+			w.markers = append(w.markers, written)
+			return func() {}
+		}}, w, stored, w.now)
 }
 
 func (w *world) Emit(c *Change) {
 	r := fields.New(c.Append(nil))
-	if parsed := ParseChange(&r); r.End() != nil || parsed.Record != c.Record && !c.Delete || !slices.Equal(parsed.Partitions, c.Partitions) {
+	if parsed := ParseChange(&r); r.End() != nil || parsed.Record != c.Record && !c.Delete ||
+		!slices.Equal(parsed.Partitions, c.Partitions) {
 		w.Fatalf("%+v reads back as %+v", c, parsed)
 	}
 	w.pending = append(w.pending, func(applied bool) {

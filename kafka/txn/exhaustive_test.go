@@ -22,7 +22,8 @@ var exhaustiveDepth = flag.Int("depth", 7, "steps of TestAllOrders")
 func TestAllOrders(t *testing.T) {
 	for _, s := range []setup{
 		{raises: true}, {}, {raises: true, epoch: EpochMax}, {epoch: EpochMax},
-		{raises: true, written: true}, {written: true}, {raises: true, written: true, epoch: EpochMax}, {raises: true, written: true, ownIDs: true},
+		{raises: true, written: true}, {written: true}, {raises: true, written: true, epoch: EpochMax},
+		{raises: true, written: true, ownIDs: true},
 	} {
 		t.Run(fmt.Sprintf("%+v", s), func(t *testing.T) {
 			seen, paths := map[string]bool{}, [][]uint8{nil}
@@ -157,7 +158,8 @@ func (r *run) load() {
 	for _, id := range slices.Sorted(maps.Keys(r.store)) {
 		stored = append(stored, r.store[id].Whole())
 	}
-	r.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Forced: func(string, string) {}, WriteMarkers: r.writeMarkers}, r, stored, r.now)
+	r.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Forced: func(string, string) {},
+		WriteMarkers: r.writeMarkers}, r, stored, r.now)
 }
 
 func (r *run) Emit(c *Change) { r.log = append(r.log, logged{change: c}) }
@@ -275,7 +277,8 @@ func (r *run) failOver(keeps bool) {
 // mark appends a marker by the rules of engine.Shard.SubmitMarker.
 func (r *run) mark(m *owedMarker) {
 	r.owed = slices.DeleteFunc(r.owed, func(o *owedMarker) bool {
-		return o == m || m.left != nil && o.left == nil && o.partition == m.partition && o.Producer.ID == m.Producer.ID // for its coordinator epoch
+		// A marker of the current coordinator also fences those of deposed ones, by its coordinator epoch.
+		return o == m || m.left != nil && o.left == nil && o.partition == m.partition && o.Producer.ID == m.Producer.ID
 	})
 	if m.partition != inGroup {
 		known := r.shards[m.partition][m.Producer.ID]
@@ -381,7 +384,8 @@ func (r *run) append(i int) {
 		c.enrolled = false
 		return
 	default:
-		r.require(i == 1 || r.ownIDs || len(r.clients[1].told) == 1 || r.clients[1].producer.ID != c.producer.ID || c.producer.Epoch > r.clients[1].producer.Epoch,
+		r.require(i == 1 || r.ownIDs || len(r.clients[1].told) == 1 || r.clients[1].producer.ID != c.producer.ID ||
+			c.producer.Epoch > r.clients[1].producer.Epoch,
 			"a zombie appends nothing")
 		if c.producer.Epoch > known.epoch {
 			r.shards[c.partition()][c.producer.ID] = shardProducer{epoch: c.producer.Epoch}
@@ -406,7 +410,8 @@ func (r *run) checkOutcomes() {
 		r.require(p.outcome != CompleteCommit || told == 's' || told == 'c', "only what was to be committed is")
 		r.require(p.outcome != CompleteAbort || told != 'c', "an acknowledged commit is not aborted")
 		for _, q := range r.parts {
-			r.require(p.client != q.client || p.transaction != q.transaction || p.outcome != CompleteCommit || q.outcome != CompleteAbort, "all parts end alike")
+			r.require(p.client != q.client || p.transaction != q.transaction || p.outcome != CompleteCommit ||
+				q.outcome != CompleteAbort, "all parts end alike")
 		}
 	}
 }

@@ -48,7 +48,8 @@ func checkShared(members []Member, result []Assignment, topic Topic) error {
 	readers, counts := make([]int, topic.Partitions), []int{}
 	for i, m := range members {
 		list := result[i][topic.ID]
-		if slices.Contains(m.Topics, topic.ID) != (len(list) > 0) || !slices.IsSorted(list) || len(slices.Compact(slices.Clone(list))) != len(list) {
+		if slices.Contains(m.Topics, topic.ID) != (len(list) > 0) || !slices.IsSorted(list) ||
+			len(slices.Compact(slices.Clone(list))) != len(list) {
 			return fmt.Errorf("member %d has %v", i, list)
 		}
 		for _, p := range list {
@@ -73,7 +74,8 @@ func TestSimpleMovesOnlyWhatANewMemberNeeds(t *testing.T) {
 	for i := range members {
 		members[i].Topics = []model.TopicID{id}
 	}
-	if got, want := Simple(members, []Topic{{id, 6}}), []Assignment{{id: {0, 2}}, {id: {1, 3}}, {id: {4, 5}}}; !reflect.DeepEqual(got, want) {
+	want := []Assignment{{id: {0, 2}}, {id: {1, 3}}, {id: {4, 5}}}
+	if got := Simple(members, []Topic{{id, 6}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }

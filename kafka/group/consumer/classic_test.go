@@ -87,12 +87,14 @@ func (w *world) classicBeat(id string, generation int32, want error) {
 // classicPair is a classic group of two with generation 5, "a" with t-0 and "b" with t-1.
 func classicPair(version int16) ClassicGroup {
 	assigned := func(p int32) []byte {
-		a := kmsg.ConsumerMemberAssignment{Version: version, Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{p}}, {Topic: "gone", Partitions: []int32{0}}}}
+		a := kmsg.ConsumerMemberAssignment{Version: version,
+			Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{p}}, {Topic: "gone", Partitions: []int32{0}}}}
 		return a.AppendTo(nil)
 	}
 	member := func(id string, p int32) ClassicGroupMember {
-		return ClassicGroupMember{MemberID: id, ClientID: "old", ClientHost: "/2", SessionTimeout: 10 * time.Second, RebalanceTimeout: 20 * time.Second,
-			Protocols: []Protocol{{Name: "range", Metadata: metadataOf(version)}}, Assignment: assigned(p)}
+		return ClassicGroupMember{MemberID: id, ClientID: "old", ClientHost: "/2", SessionTimeout: 10 * time.Second,
+			RebalanceTimeout: 20 * time.Second,
+			Protocols:        []Protocol{{Name: "range", Metadata: metadataOf(version)}}, Assignment: assigned(p)}
 	}
 	return ClassicGroup{Generation: 5, Protocol: "range", Members: []ClassicGroupMember{member("a", 0), member("b", 1)}}
 }
@@ -112,7 +114,8 @@ func TestH09Upgrade(t *testing.T) {
 		w.classicBeat("n", 6, kerr.UnknownMemberID)
 		w.sync("a", 5, kerr.RebalanceInProgress)
 		resp, _ := w.join(join("a", metadataOf(version, 0)))
-		if resp.Generation != 6 || *resp.Protocol != "range" || *resp.ProtocolType != ProtocolType || resp.LeaderID != "" || resp.MemberID != "a" {
+		if resp.Generation != 6 || *resp.Protocol != "range" || *resp.ProtocolType != ProtocolType ||
+			resp.LeaderID != "" || resp.MemberID != "a" {
 			t.Errorf("%+v", resp)
 		}
 		if got := w.sync("a", 6, nil); !slices.Equal(got, []int32{0}) {
@@ -125,7 +128,8 @@ func TestH09Upgrade(t *testing.T) {
 			t.Errorf("phase %s", w.g.Phase())
 		}
 		d := w.g.Describe()
-		if len(d.Members) != 3 || d.Members[0].MemberType != 0 || d.Members[2].MemberType != 1 || d.Members[0].Assignment.TopicPartitions[0].Topic != "t" {
+		if len(d.Members) != 3 || d.Members[0].MemberType != 0 || d.Members[2].MemberType != 1 ||
+			d.Members[0].Assignment.TopicPartitions[0].Topic != "t" {
 			t.Errorf("%+v", d)
 		}
 		// When the consumer-protocol member leaves, the group is downgraded and rebalances.
@@ -135,7 +139,8 @@ func TestH09Upgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := o.Classic
-		if c == nil || c.Generation != 6 || c.Protocol != "range" || !c.Rebalance || len(c.Members) != 2 || c.Members[1].MemberID != "b" || !slices.Equal(o.Removed, []string{"n"}) {
+		if c == nil || c.Generation != 6 || c.Protocol != "range" || !c.Rebalance || len(c.Members) != 2 ||
+			c.Members[1].MemberID != "b" || !slices.Equal(o.Removed, []string{"n"}) {
 			t.Fatalf("%+v", o)
 		}
 		got, err := parseAssignment(c.Members[1].Assignment, w.topics)
@@ -175,7 +180,8 @@ func TestH09ClassicJoins(t *testing.T) {
 	if list := w.sync(resp.MemberID, 3, nil); !slices.Equal(list, []int32{1}) {
 		t.Errorf("given %v", list)
 	}
-	w.joinRefused(join("y", metadataOf(1), func(r *kmsg.JoinGroupRequest) { r.Protocols[0].Name, r.Protocols[1].Name = "p", "q" }), kerr.InconsistentGroupProtocol)
+	w.joinRefused(join("y", metadataOf(1), func(r *kmsg.JoinGroupRequest) { r.Protocols[0].Name, r.Protocols[1].Name = "p", "q" }),
+		kerr.InconsistentGroupProtocol)
 	// Version 3 does not know MEMBER_ID_REQUIRED.
 	old, _ := w.join(join("", metadataOf(0), func(r *kmsg.JoinGroupRequest) { r.Version = 3 }))
 	if old.MemberID == "" || old.Generation != 4 {
@@ -197,7 +203,8 @@ func TestH09PolicyDisabled(t *testing.T) {
 	if w.config.CanUpgrade(1) || !DefaultConfig().CanUpgrade(1) {
 		t.Error("upgrades follow the policy")
 	}
-	for name, want := range map[string]Policy{"disabled": Disabled, "upgrade": Upgrade, "downgrade": Downgrade, "bidirectional": Bidirectional} {
+	for name, want := range map[string]Policy{"disabled": Disabled, "upgrade": Upgrade, "downgrade": Downgrade,
+		"bidirectional": Bidirectional} {
 		if got, ok := ParsePolicy(name); !ok || got != want {
 			t.Errorf("%s: %v", name, got)
 		}
@@ -288,7 +295,8 @@ func TestLeaveGroup(t *testing.T) {
 	w.beat(beat("s", 0, instance(i)))
 	w.join(join("a", metadataOf(1)))
 	epoch := w.g.state.epoch
-	resp, o := w.g.LeaveGroup(w.now, []kmsg.LeaveGroupRequestMember{{MemberID: "a"}, {MemberID: "b"}, {InstanceID: &i}, {MemberID: "x", InstanceID: &i}, {MemberID: "a"}})
+	resp, o := w.g.LeaveGroup(w.now, []kmsg.LeaveGroupRequestMember{{MemberID: "a"}, {MemberID: "b"},
+		{InstanceID: &i}, {MemberID: "x", InstanceID: &i}, {MemberID: "a"}})
 	w.settle(o)
 	codes := []int16{0, kerr.UnknownMemberID.Code, 0, kerr.FencedInstanceID.Code, 0}
 	for n := range resp {

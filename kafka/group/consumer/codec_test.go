@@ -16,15 +16,20 @@ func samples() map[string]Change {
 	id := model.TopicID{0: 1, 15: 2}
 	return map[string]Change{
 		"01010e0102030405060708": GroupEpoch{Epoch: 7, MetadataHash: 0x0102030405060708},
-		"0201016d016901720163012f012e0775" + "6e69666f726de0d403020161016200": PutMember{Subscription{MemberID: "m", InstanceID: "i", RackID: "r",
-			ClientID: "c", ClientHost: "/", Regex: ".", Assignor: "uniform", RebalanceTimeout: 30 * time.Second, Topics: []string{"a", "b"}}},
-		"0201016d000000000000d00f0001d0" + "0f010161020102": PutMember{Subscription{MemberID: "m", RebalanceTimeout: time.Second, Topics: []string{},
+		"0201016d016901720163012f012e0775" +
+			"6e69666f726de0d403020161016200": PutMember{Subscription{MemberID: "m", InstanceID: "i", RackID: "r",
+			ClientID: "c", ClientHost: "/", Regex: ".", Assignor: "uniform", RebalanceTimeout: 30 * time.Second,
+			Topics: []string{"a", "b"}}},
+		"0201016d000000000000d00f0001d0" +
+			"0f010161020102": PutMember{Subscription{MemberID: "m", RebalanceTimeout: time.Second, Topics: []string{},
 			Classic: &ClassicMember{SessionTimeout: time.Second, Protocols: []Protocol{{Name: "a", Metadata: []byte{1, 2}}}}}},
 		"0301016d":   DeleteMember{MemberID: "m"},
 		"04010ed00f": TargetEpoch{Epoch: 7, TimeMillis: 1000},
-		"0501016d01010000000000000000000000000000020200" + "06": TargetAssignment{MemberID: "m", Partitions: assignor.Assignment{id: {0, 3}}},
-		"0601016d0e0c01010100000000000000000000000000000201060a00": CurrentAssignment{MemberID: "m", Progress: Progress{Epoch: 7, PreviousEpoch: 6,
-			State: UnrevokedPartitions, Assigned: Owned{id: {3: 5}}, Pending: Owned{}}},
+		"0501016d01010000000000000000000000000000020200" + "06": TargetAssignment{MemberID: "m",
+			Partitions: assignor.Assignment{id: {0, 3}}},
+		"0601016d0e0c01010100000000000000000000000000000201060a00": CurrentAssignment{MemberID: "m",
+			Progress: Progress{Epoch: 7, PreviousEpoch: 6,
+				State: UnrevokedPartitions, Assigned: Owned{id: {3: 5}}, Pending: Owned{}}},
 		"0701022e2a010174": PutRegex{Regex: ".*", Topics: []string{"t"}},
 		"0801022e2a":       DeleteRegex{Regex: ".*"},
 		"0901":             DeleteGroup{},

@@ -207,7 +207,8 @@ func (s *sim) metadata(c *simClient) []byte {
 	m := kmsg.ConsumerMemberMetadata{Version: 1, Topics: c.names}
 	for p := range c.held {
 		if t, ok := s.topics.TopicByID(p.topic); ok {
-			m.OwnedPartitions = append(m.OwnedPartitions, kmsg.ConsumerMemberMetadataOwnedPartition{Topic: t.Name, Partitions: []int32{p.partition}})
+			m.OwnedPartitions = append(m.OwnedPartitions,
+				kmsg.ConsumerMemberMetadataOwnedPartition{Topic: t.Name, Partitions: []int32{p.partition}})
 		}
 	}
 	return m.AppendTo(nil)

@@ -42,7 +42,8 @@ func faultOfAssignment(members []applicant, sets []taskSet, standbys int, result
 	for _, m := range members {
 		processes[m.process] = true
 	}
-	active, stateful, had, kept := make([]int, len(members)), make([]int, len(members)), make([]int, len(members)), make([]int, len(members))
+	active, stateful, had, kept := make([]int, len(members)), make([]int, len(members)), make([]int, len(members)),
+		make([]int, len(members))
 	for _, set := range sets {
 		for p := range set.count {
 			var roles [2]int
@@ -53,7 +54,8 @@ func faultOfAssignment(members []applicant, sets []taskSet, standbys int, result
 						roles[role], in[m.process] = roles[role]+1, true
 					}
 				}
-				has, was := slices.Contains(result[i][Key{set.subtopology, Active}], p), slices.Contains(m.previous[Key{set.subtopology, Active}], p)
+				has, was := slices.Contains(result[i][Key{set.subtopology, Active}], p),
+					slices.Contains(m.previous[Key{set.subtopology, Active}], p)
 				active[i] += count(has)
 				stateful[i] += count(has && set.stateful)
 				had[i] += count(was && set.stateful)

@@ -13,16 +13,20 @@ import (
 
 func goldenChanges() map[string]Change {
 	return map[string]Change{
-		"01010e0000000000000102":                                     GroupEpoch{7, 258},
-		"0201016d0169017201630168017006" + "0165a001" + "01016b0176": PutMember{Metadata{"m", "i", "r", "c", "h", "p", 3 * time.Millisecond, Endpoint{"e", 80}, []Tag{{"k", "v"}}}},
+		"01010e0000000000000102": GroupEpoch{7, 258},
+		"0201016d0169017201630168017006" + "0165a001" +
+			"01016b0176": PutMember{Metadata{"m", "i", "r", "c", "h", "p", 3 * time.Millisecond, Endpoint{"e", 80}, []Tag{{"k", "v"}}}},
 		"0301016d":   DeleteMember{"m"},
 		"04010e9003": TargetEpoch{7, 200},
 		"0501016d02" + "013000020004" + "0130010102": TargetAssignment{"m", Assignment{{"0", Active}: {0, 2}, {"0", Standby}: {1}}},
 		"0601016d0e0c01" + "01013000" + "01060a" + "00": CurrentAssignment{"m", Progress{Epoch: 7, PreviousEpoch: 6, State: 1,
 			Assigned: owned{{"0", Active}: {3: 5}}, Pending: owned{}}},
-		"07010201" + "0130" + "010161" + "0101720406" + "00" + "010173" + "01016c0000" + "01016b0176" + "010201610172": PutTopology{&Topology{1, []Subtopology{{
-			ID: "0", Sources: []string{"a"}, Repartitions: []kmsg.TopicInfo{{Topic: "r", NumPartitions: 2, ReplicationFactor: 3}}, Sinks: []string{"s"},
-			Changelogs: []kmsg.TopicInfo{{Topic: "l", Configs: []kmsg.TopicInfoConfig{{Key: "k", Value: "v"}}}}, Copartitions: [][]string{{"a", "r"}}}}}},
+		"07010201" + "0130" + "010161" + "0101720406" + "00" + "010173" + "01016c0000" + "01016b0176" +
+			"010201610172": PutTopology{&Topology{1, []Subtopology{{
+			ID: "0", Sources: []string{"a"}, Repartitions: []kmsg.TopicInfo{{Topic: "r", NumPartitions: 2, ReplicationFactor: 3}},
+			Sinks:        []string{"s"},
+			Changelogs:   []kmsg.TopicInfo{{Topic: "l", Configs: []kmsg.TopicInfoConfig{{Key: "k", Value: "v"}}}},
+			Copartitions: [][]string{{"a", "r"}}}}}},
 		"0801016d": Shutdown{"m"},
 		"0901":     DeleteGroup{},
 	}
@@ -46,7 +50,8 @@ func TestGoldenChanges(t *testing.T) {
 func TestStateRefusesASecondActiveMember(t *testing.T) {
 	s := EmptyState(1)
 	task := owned{{"0", Active}: {0: 1}}
-	err := errors.Join(s.Apply(PutMember{Metadata{MemberID: "a"}}), s.Apply(PutMember{Metadata{MemberID: "b"}}), s.Apply(CurrentAssignment{"a", Progress{Pending: task}}))
+	err := errors.Join(s.Apply(PutMember{Metadata{MemberID: "a"}}), s.Apply(PutMember{Metadata{MemberID: "b"}}),
+		s.Apply(CurrentAssignment{"a", Progress{Pending: task}}))
 	if second := s.Apply(CurrentAssignment{"b", Progress{Assigned: task}}); err != nil || !errors.Is(second, errTwoActives) {
 		t.Error(err, second)
 	}

@@ -92,19 +92,22 @@ func TestR05R06PartitionCounts(t *testing.T) {
 		return subtopology{SubtopologyID: id, SourceTopics: []string{source}, RepartitionSinkTopics: sinks}
 	}
 	reader := func(id, topic string, count int32, sinks ...string) subtopology {
-		return subtopology{SubtopologyID: id, RepartitionSourceTopics: []kmsg.TopicInfo{{Topic: topic, NumPartitions: count}}, RepartitionSinkTopics: sinks}
+		return subtopology{SubtopologyID: id, RepartitionSourceTopics: []kmsg.TopicInfo{{Topic: topic, NumPartitions: count}},
+			RepartitionSinkTopics: sinks}
 	}
 	joined := func(s subtopology, source string) subtopology {
 		s.SourceTopics, s.StateChangelogTopics = []string{source}, []kmsg.TopicInfo{{Topic: "log"}}
 		s.CopartitionGroups = []copartition{{SourceTopics: []int16{0}, RepartitionSourceTopics: []int16{0}}}
 		return s
 	}
-	f("map[a:2 b:5 r:5 s:5]", topicSet{"a": 2, "b": 5}, reader("0", "s", 0), reader("1", "r", 0, "s"), writer("2", "a", "r"), writer("3", "b", "r"))
+	f("map[a:2 b:5 r:5 s:5]", topicSet{"a": 2, "b": 5}, reader("0", "s", 0), reader("1", "r", 0, "s"),
+		writer("2", "a", "r"), writer("3", "b", "r"))
 	f("map[a:2 r:7 s:7]", topicSet{"a": 2}, writer("0", "a", "r"), reader("1", "r", 7, "s"), reader("2", "s", 0))
 	f("map[a:3 r:3 s:3]", topicSet{"a": 3}, writer("0", "a", "r"), reader("1", "r", 0, "s"), reader("2", "s", 0, "r"))
 	f("map[a:5 b:2 log:2 r:2]", topicSet{"a": 5, "b": 2}, writer("0", "a", "r"), joined(reader("1", "r", 0), "b"))
 	f("status 2", topicSet{"a": 5, "b": 2}, writer("0", "a", "r"), joined(reader("1", "r", 3), "b"))
-	f("status 2", topicSet{"a": 2, "b": 3}, subtopology{SubtopologyID: "0", SourceTopics: []string{"a", "b"}, CopartitionGroups: []copartition{{SourceTopics: []int16{0, 1}}}})
+	f("status 2", topicSet{"a": 2, "b": 3}, subtopology{SubtopologyID: "0", SourceTopics: []string{"a", "b"},
+		CopartitionGroups: []copartition{{SourceTopics: []int16{0, 1}}}})
 	f("status 2", topicSet{"a": 2, "log": 5}, stateful("a", "log"))
 	f("status 2", topicSet{"a": 2}, writer("0", "a", "r"), reader("1", "r", tasksMax))
 	f("map[a:2]", topicSet{"a": 2}, stateful("a", "a"))
@@ -129,7 +132,8 @@ func TestR07InvalidTopologies(t *testing.T) {
 	f("error 130", func(*subtopology) {}, stateless("other"))
 	f("error 130", func(s *subtopology) { s.SubtopologyID = "1" }, stateless("in"))
 	f("error 130", func(s *subtopology) {
-		s.StateChangelogTopics = []kmsg.TopicInfo{{Topic: "log", Configs: []kmsg.TopicInfoConfig{{Value: strings.Repeat("x", topologyBytesMax)}}}}
+		s.StateChangelogTopics =
+			[]kmsg.TopicInfo{{Topic: "log", Configs: []kmsg.TopicInfoConfig{{Value: strings.Repeat("x", topologyBytesMax)}}}}
 	})
 }
 
@@ -168,7 +172,8 @@ func TestR09Standbys(t *testing.T) {
 func TestR10OnlyAnEmptyGroupTakesAnotherTopology(t *testing.T) {
 	w := newWorld(t, topicSet{"in": 1, "more": 1, "other": 3}, stateless("in", "more"))
 	a, b, c := w.client("a"), w.client("b"), w.client("c")
-	b.topology, c.topology = topology{Subtopologies: []subtopology{stateless("other")}}, topology{Subtopologies: []subtopology{stateless("more", "in")}}
+	b.topology, c.topology = topology{Subtopologies: []subtopology{stateless("other")}},
+		topology{Subtopologies: []subtopology{stateless("more", "in")}}
 	w.settle(a, c)
 	w.equal(b.beat(), "error 42")
 	b.topology.Epoch = 1
@@ -249,7 +254,8 @@ func TestR14Commits(t *testing.T) {
 	f(Committer{"a", before, false, 9}, 1, kerr.StaleMemberEpoch)
 	f(Committer{"a", before, true, 0}, 1, kerr.IllegalGeneration)
 	f(Committer{"b", before, false, 9}, 1, kerr.StaleMemberEpoch)
-	w.equal([]bool{w.stored.CheckFetch(&a.id, a.epoch) == nil, w.stored.CheckFetch(&a.id, before) == nil, w.stored.CheckFetch(nil, -1) == nil}, []bool{true, false, true})
+	w.equal([]bool{w.stored.CheckFetch(&a.id, a.epoch) == nil, w.stored.CheckFetch(&a.id, before) == nil,
+		w.stored.CheckFetch(nil, -1) == nil}, []bool{true, false, true})
 }
 
 func TestR15Shutdown(t *testing.T) {

@@ -155,7 +155,9 @@ func (w *world) client(id string) *client {
 func (c *client) request() *beat {
 	r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	r.Group, r.MemberID, r.MemberEpoch, r.InstanceID = "g", c.id, c.epoch, c.instance
-	r.ActiveTasks, r.StandbyTasks, r.WarmupTasks = append([]kmsg.TaskIDs{}, c.active...), append([]kmsg.TaskIDs{}, c.standby...), []kmsg.TaskIDs{}
+	r.ActiveTasks = append([]kmsg.TaskIDs{}, c.active...)
+	r.StandbyTasks = append([]kmsg.TaskIDs{}, c.standby...)
+	r.WarmupTasks = []kmsg.TaskIDs{}
 	if c.epoch == 0 {
 		r.Topology, r.ProcessID, r.RebalanceTimeoutMillis = &c.topology, &c.process, 30_000
 	}
