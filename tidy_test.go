@@ -66,7 +66,7 @@ var rooms = []room{
 	{dir: "meta/config", may: []string{"access/principal", "access/sasl", "access/scram", "engine/model", "engine/topicconfig"}, pure: true},
 	{dir: "node", may: []string{"objstore/.", "access", "packed", "netio", "engine", "meta", "perf"}},
 	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config"}},
-	{dir: "node/backup", may: []string{"engine/model", "meta/.", "meta/cluster", "node/membership", "objstore/.", "perf"}},
+	{dir: "node/backup", may: []string{"engine/model", "meta/.", "meta/cluster", "node/datadir", "node/membership", "objstore/.", "perf"}},
 	{dir: "node/control", may: []string{"engine/.", "engine/model", "meta", "netio/peer", "node/rpc", "perf"}, tests: []string{"node/membership"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
 	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},

@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
-	"strings"
+
+	"millrace/node/datadir"
 )
 
 // An old copy adopts the store's records and its version increases, so after a restart missingFrom may no longer see any
@@ -14,19 +16,27 @@ func staleError(finding string) error {
 		"to go on with this state, or `millrace cluster restore` to go on with the store's", ErrStale, finding)
 }
 
+// staleRecord is the content of Options.StaleFile.
+type staleRecord struct {
+	Owner   string `json:"owner"` // The name of the owner object under which the finding holds.
+	Finding string `json:"finding"`
+}
+
+// recordStale fsyncs the finding, because a power cut must not let an old copy forget it.
 func recordStale(path string, epoch uint64, finding string) error {
-	return os.WriteFile(path, fmt.Appendf(nil, "%s: %s\n", ownerName(epoch), finding), 0o640)
+	return datadir.WriteJSON(path, staleRecord{ownerName(epoch), finding})
 }
 
 // recallStale returns the finding that recordStale wrote for an epoch. It removes a file written for another epoch.
 func recallStale(path string, epoch uint64) (finding string, found bool) {
+	var record staleRecord
 	text, err := os.ReadFile(path)
-	if err != nil {
+	if err != nil || json.Unmarshal(text, &record) != nil {
 		return "", false
 	}
-	finding, found = strings.CutPrefix(strings.TrimSpace(string(text)), ownerName(epoch)+": ")
-	if !found {
-		_ = os.Remove(path) // it has no effect if it stays
+	if record.Owner != ownerName(epoch) {
+		_ = os.Remove(path) // It has no effect if it stays.
+		return "", false
 	}
-	return finding, found
+	return record.Finding, true
 }
