@@ -25,7 +25,7 @@ func (s side) configs(ctx context.Context, topics []string) (map[string]map[stri
 	return all, err
 }
 
-// carriesOver reports whether a config is one that the mirror promises to copy; see docs/migration.md.
+// carriesOver reports whether a config is one that the mirror promises to copy; see docs/reference/mirror.md.
 func carriesOver(c kadm.Config) bool {
 	switch c.Key {
 	case "max.message.bytes":

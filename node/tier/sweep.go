@@ -71,13 +71,13 @@ func (s *Service) sweep() {
 		return
 	}
 	failed := errors.Join(s.judgeLeftovers(), s.purgeTopics(delay), s.deleteGarbage(delay))
-	inRow := 0
-	for _, p := range s.all() {
-		if inRow == failuresInRowMax {
+	failures := 0
+	for _, p := range s.all() { // The order is random, so partitions that keep failing do not starve the others.
+		if failures == failuresInRowMax {
 			break
 		}
 		if err := s.sweepPartition(p, delay); err != nil {
-			failed, inRow = cmp.Or(failed, err), inRow+1
+			failed, failures = cmp.Or(failed, err), failures+1
 		}
 	}
 	if failed == nil {
