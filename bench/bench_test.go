@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/bench/wire"
+	"millrace/internal/launch"
 )
 
 func TestWorkloadsAreSound(t *testing.T) {
@@ -52,26 +53,26 @@ func TestSettingsRefused(t *testing.T) {
 	f("P1", "needs --acks all", Settings{Acks: 1, Idempotent: true}, "acks", "idempotent")
 	f("P1", "--window 5 at most", Settings{Window: 6, Idempotent: true}, "window", "idempotent")
 	f("L1", "", Settings{Idempotent: true}, "idempotent")
-	f("P1", "no answers to wait for", Settings{Window: 6}, "window", "acks")
+	f("P1", "no responses to wait for", Settings{Window: 6}, "window", "acks")
 	f("P1", "no latency to measure", Settings{Rate: 6}, "rate", "acks")
 	f("P7", "does not wait for the fsync", Settings{}, "acks")
-	f("P1", "neither 0", Settings{Rate: 0.5}, "rate")
+	f("P1", "must be 0", Settings{Rate: 0.5}, "rate")
 	f("P1", "--partitions 0", Settings{}, "partitions")
 	f("P1", "--size -1", Settings{Size: -1}, "size")
-	f("P1", "topics take 1048588", Settings{Size: 1 << 20}, "size")
-	f("P1", "none of [none", Settings{Codec: "rar"}, "codec")
+	f("P1", "topics accept at most 1048588", Settings{Size: 1 << 20}, "size")
+	f("P1", "one of [none", Settings{Codec: "rar"}, "codec")
 	f("P1", "would not end", Settings{}, "bytes", "duration")
 	f("P1", "more than the 1 partitions", Settings{PerRequest: 2}, "per-request")
 	f("P3", "has a thread to itself", Settings{Connections: 100, Partitions: 100, Rate: 5}, "connections", "partitions", "rate")
 	f("P2", "--per-request 9 is more than the 8", Settings{PerRequest: 9}, "per-request")
 	f("L1", "at a fixed rate", Settings{}, "rate")
-	f("L2", "each partition has one producer", Settings{Connections: 5}, "connections")
-	f("G1", "each member of the group has one", Settings{Connections: 101}, "connections")
+	f("L2", "a partition for each producer", Settings{Connections: 5}, "connections")
+	f("G1", "needs its own partition", Settings{Connections: 101}, "connections")
 	f("G1", "10m0s at most", Settings{Duration: time.Hour}, "duration")
 	f("F1", "--readers 0", Settings{}, "readers")
 	f("F3", "--readers -1", Settings{Readers: -1}, "readers")
-	f("L1", "nothing can be measured", Settings{Duration: time.Millisecond}, "duration")
-	f("F1", "--rate means nothing for F1", Settings{Rate: 5}, "rate")
+	f("L1", "below the minimum", Settings{Duration: time.Millisecond}, "duration")
+	f("F1", "--rate does not apply to F1", Settings{Rate: 5}, "rate")
 	f("S1", "every tenth", Settings{Connections: 9}, "connections")
 	f("P4", "encoding all requests", Settings{Partitions: 100_000, PerRequest: 3}, "partitions", "per-request")
 }
@@ -237,7 +238,7 @@ func TestChecker(t *testing.T) {
 		f(at(20), 20, 10, "")
 		f(at(20), 25, 5, "")
 		f(at(20), 30, 0, "")
-		f(at(20), 19, 0, "offset 20 comes where 19 is due")
+		f(at(20), 19, 0, "got offset 20, expected 19")
 		f(at(21), 21, 0, "is not what was produced")
 		broken := at(20)
 		broken[len(broken)-1] ^= 1
@@ -280,8 +281,8 @@ func TestAcknowledged(t *testing.T) {
 	}
 	f(wire.Ack{Partition: 1, BaseOffset: 0}, "")
 	f(wire.Ack{Partition: 1, BaseOffset: 10}, "")
-	f(wire.Ack{Partition: 1, BaseOffset: 30}, "base offset 30 where 20 is due")
-	f(wire.Ack{Partition: 1, BaseOffset: 10}, "base offset 10 where 20 is due")
+	f(wire.Ack{Partition: 1, BaseOffset: 30}, "base offset 30, expected 20")
+	f(wire.Ack{Partition: 1, BaseOffset: 10}, "base offset 10, expected 20")
 	f(wire.Ack{Partition: 2}, "does not have")
 	f(wire.Ack{Partition: 0, Code: 3}, "UNKNOWN_TOPIC_OR_PARTITION")
 	p.lane.sole = false
@@ -334,10 +335,20 @@ func TestLanes(t *testing.T) {
 	f(1, "led by 2 brokers", "a", "b")
 }
 
+// unusedAddress returns a loopback address on which nothing listens.
+func unusedAddress(t *testing.T) string {
+	t.Helper()
+	addrs, err := launch.FreeAddrs(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return addrs[0]
+}
+
 func TestRunRefusesWithoutABroker(t *testing.T) {
 	f := func(o Options, want string) {
 		t.Helper()
-		o.Broker = "127.0.0.1:1"
+		o.Broker = unusedAddress(t)
 		_, err := Run(t.Context(), o)
 		_, usage := err.(*UsageError)
 		if err == nil || !strings.Contains(err.Error(), want) || usage == strings.Contains(want, "no broker answers") {
@@ -351,17 +362,17 @@ func TestRunRefusesWithoutABroker(t *testing.T) {
 	if err := other.Start(); err != nil {
 		t.Fatal(err)
 	}
-	f(Options{Workload: "P1", BrokerPID: other.Process.Pid}, "does not listen on port 1")
+	f(Options{Workload: "P1", BrokerPID: other.Process.Pid}, "does not listen on port")
 	in.Close()
 	other.Wait()
-	f(Options{Workload: "P1", Given: []string{"idle"}}, "means nothing")
+	f(Options{Workload: "P1", Given: []string{"idle"}}, "does not apply")
 	f(Options{Workload: "P1"}, "no broker answers")
 }
 
 func TestInterruptedBeforeItBegan(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Run(ctx, Options{Workload: "P1", Broker: "127.0.0.1:1"}); err == nil || err.Error() != "interrupted" {
+	if _, err := Run(ctx, Options{Workload: "P1", Broker: unusedAddress(t)}); err == nil || err.Error() != "interrupted" {
 		t.Errorf("%v", err)
 	}
 }

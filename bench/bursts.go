@@ -7,28 +7,28 @@ import (
 	"time"
 )
 
-// burstBytes is the payload that is produced before the readers have their turn.
+// burstBytes is the payload that is produced in each round before the readers fetch it.
 const burstBytes = 16 * mb
 
-// bursts lets producers and readers take turns, so that the broker's CPU time can be attributed to either.
+// bursts alternates between producing and fetching, so that the broker's CPU time can be attributed to one or the other.
 type bursts struct {
 	tally
 	measurement          *measurement
 	load                 *loadOf
 	readers              []*reader
 	ends                 atomic.Pointer[[]int64]
-	produced             int64 // payload
+	produced             int64 // Payload bytes.
 	produceCPU, fetchCPU time.Duration
 }
 
-// runAtEnd measures the fetches of readers that keep up.
+// runAtEnd measures fetches at the log end, by readers that keep up with the producers.
 func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	l, err := r.prepare(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	m := r.measurement(s)
-	m.warmup = 0 // the first turn is the warm-up
+	m.warmup = 0 // The first round is the warm-up.
 	b := &bursts{measurement: m, load: l}
 	l.settings.Connections = l.topic.leaderCount()
 	if err := r.connect(ctx, l, nil); err != nil {

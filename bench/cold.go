@@ -10,7 +10,7 @@ import (
 
 const dropCachesFile = "/proc/sys/vm/drop_caches"
 
-// canDropCaches says why the page cache of the broker's host cannot be dropped from here.
+// canDropCaches returns an error if this process cannot drop the page cache of the broker's host.
 func canDropCaches(broker string) error {
 	if err := isLocal(broker); err != nil {
 		return fmt.Errorf("F2 drops the page cache: %w", err)
@@ -22,7 +22,7 @@ func canDropCaches(broker string) error {
 	return f.Close()
 }
 
-// dropCaches writes back what is dirty and empties the page cache of this host.
+// dropCaches flushes dirty pages and empties the page cache of this host.
 func dropCaches() error {
 	syscall.Sync()
 	if err := os.WriteFile(dropCachesFile, []byte("1"), 0); err != nil {
@@ -31,7 +31,8 @@ func dropCaches() error {
 	return nil
 }
 
-// runCold is F2: a reader of what is on disk alone, a producer at a fixed rate on another topic, or both.
+// runCold runs F2. Depending on the role, it measures a reader of uncached data, a fixed-rate producer on another topic, or
+// both.
 func runCold(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	var f *Figures
 	var err error
@@ -58,7 +59,7 @@ func runCold(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// cold fills a topic, drops the page cache and reads the topic once, with a producer beside it if one is given.
+// cold fills a topic, drops the page cache and reads the topic once. If beside is not nil, that load is produced concurrently.
 func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures, error) {
 	file := with(saturated(), func(f *Settings) { f.Bytes = s.Bytes })
 	l, err := r.prepare(ctx, file)
@@ -102,7 +103,8 @@ func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures
 	}
 	f.describe(r.part, s)
 	if u := f.Broker; u != nil && u.HasIO && u.DiskReadBytes < f.Fetched.ReceivedBytes/2 {
-		f.Notes = append(f.Notes, fmt.Sprintf("only %d MB of %d MB came from the disk: the fetch was not cold", u.DiskReadBytes/mb, f.Fetched.ReceivedBytes/mb))
+		f.Notes = append(f.Notes, fmt.Sprintf("only %d MB of %d MB came from the disk: the fetch was not cold",
+			u.DiskReadBytes/mb, f.Fetched.ReceivedBytes/mb))
 	}
 	return f, nil
 }

@@ -13,20 +13,20 @@ import (
 	"millrace/bench/wire"
 )
 
-// content is what every batch of a part holds. All its batches are alike, so that the value of a record
-// follows from its offset, and a reader knows what it must find.
+// content holds the records of a part's batches. All batches are identical, so a reader can derive a record's expected value
+// from its offset.
 type content struct {
 	values [][]byte
-	batch  []byte // encoded, compressed where asked
-	plain  int    // bytes of the batch before compression
+	batch  []byte // Encoded, and compressed if a codec is set.
+	plain  int    // Size of the batch before compression.
 }
 
-// newContent makes batches of records of text, which compresses about as logs do.
+// newContent builds a batch of text records, which compress about as well as logs do.
 func newContent(records, size int, codec string) (*content, error) {
 	values := make([][]byte, records)
 	sea := text(64<<10 + size)
 	for i := range values {
-		// The number first: a value in another's place shows in its first bytes.
+		// Each value starts with its index, so that a misplaced record differs in its first bytes.
 		value := append(fmt.Appendf(nil, "%07x ", i), sea[(i*97)%(64<<10):]...)
 		values[i] = value[:size]
 	}
@@ -47,13 +47,13 @@ func contentOf(values [][]byte, codec string) (*content, error) {
 		return nil, err
 	}
 	c.batch, c.plain = wire.AppendBatch(nil, c.values, time.Now().UnixMilli(), compress)
-	if len(c.batch) > batchBytesMax && c.plain <= batchBytesMax { // it grew by compression
-		return nil, fmt.Errorf("a batch of %d bytes; topics take %d at most", len(c.batch), batchBytesMax)
+	if len(c.batch) > batchBytesMax && c.plain <= batchBytesMax { // Compression made it larger.
+		return nil, fmt.Errorf("the compressed batch has %d bytes, but topics accept at most %d", len(c.batch), batchBytesMax)
 	}
 	return c, nil
 }
 
-// text returns words in an order that is the same in each run.
+// text returns at least size bytes of pseudo-random words, the same in every run.
 func text(size int) []byte {
 	random := rand.New(rand.NewPCG(1, 2))
 	words := make([]string, 4096)
@@ -72,10 +72,11 @@ func text(size int) []byte {
 	return b.Bytes()
 }
 
-// compressor returns what packs the records of a batch with a codec, nil for none. LZ4 frames are as the Java producer and
-// librdkafka write them: blocks of 64 KiB that stand alone, and no checksum of the content beside the batch's own.
+// compressor returns the function that compresses a batch's records with a codec, or nil for no compression. LZ4 frames match
+// those of the Java producer and librdkafka: independent blocks of 64 KiB, without a content checksum.
 func compressor(codec string) (wire.Compress, error) {
-	codecs := map[string]kgo.CompressionCodec{"gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "zstd": kgo.ZstdCompression()}
+	codecs := map[string]kgo.CompressionCodec{"gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+		"zstd": kgo.ZstdCompression()}
 	if codec == "lz4" {
 		return packLZ4, nil
 	}
@@ -101,31 +102,30 @@ func packLZ4(records []byte) ([]byte, int8) {
 		_, err = w.Write(records)
 	}
 	if err = errors.Join(err, w.Close()); err != nil {
-		panic(err) // the options are constant, and a buffer takes all
+		panic(err) // The options are constant, and writing to a buffer cannot fail.
 	}
 	return packed.Bytes(), int8(kgo.CodecLz4)
 }
 
-// checker verifies batches that come back.
+// checker verifies fetched batches.
 type checker struct {
 	content *content
 	unpack  kgo.Decompressor
-	whole   bool // compare all bytes of a value, not only its length and first bytes
+	whole   bool // Compare entire values, not just their lengths and first bytes.
 }
 
-// prefixBytes of a value are compared where whole is not asked.
+// prefixBytes is how much of a value is compared unless checker.whole is set.
 const prefixBytes = 8
 
-// batch verifies the batch that src begins with: its checksum, that its records go on at offset next, and
-// what they hold. It returns the batch's size, 0 for one that is cut off, how many records were new, and the
-// bytes that the batch has uncompressed.
+// batch verifies the first batch in src: its checksum, that its records continue at offset next, and their values. It returns
+// the batch's size (0 if it is truncated), the number of records from next on, and the batch's uncompressed size.
 func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain int, err error) {
 	h, body, size, err := wire.ParseBatch(src)
 	if err != nil || size == 0 {
 		return 0, 0, 0, err
 	}
 	if h.Control {
-		return 0, 0, 0, fmt.Errorf("control batch at offset %d, where nobody wrote one", h.BaseOffset)
+		return 0, 0, 0, fmt.Errorf("unexpected control batch at offset %d", h.BaseOffset)
 	}
 	if h.Codec != 0 {
 		body, err = c.unpack.Decompress(body, kgo.CompressionCodecType(h.Codec))
@@ -146,7 +146,7 @@ func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain in
 			continue // a batch may begin before the offset that was asked for
 		}
 		if offset > next {
-			return 0, 0, 0, fmt.Errorf("offset %d comes where %d is due: records are missing", offset, next)
+			return 0, 0, 0, fmt.Errorf("got offset %d, expected %d: records are missing", offset, next)
 		}
 		if err := c.value(offset, value); err != nil {
 			return 0, 0, 0, err
@@ -155,7 +155,8 @@ func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain in
 		fresh++
 	}
 	if records.Rest() != 0 || last != int64(h.LastDelta) {
-		return 0, 0, 0, fmt.Errorf("batch at offset %d: %d records end at delta %d with %d bytes left, its header says delta %d", h.BaseOffset, h.Count, last, records.Rest(), h.LastDelta)
+		return 0, 0, 0, fmt.Errorf("batch at offset %d: %d records end at delta %d with %d bytes left, its header says delta %d",
+			h.BaseOffset, h.Count, last, records.Rest(), h.LastDelta)
 	}
 	return size, fresh, wire.HeaderBytes + len(body), nil
 }
@@ -170,7 +171,8 @@ func (c *checker) value(offset int64, got []byte) error {
 		same = string(got[:n]) == string(want[:n])
 	}
 	if !same {
-		return fmt.Errorf("the record at offset %d is not what was produced: %d bytes %.40q, want %d bytes %.40q", offset, len(got), got, len(want), want)
+		return fmt.Errorf("the record at offset %d is not what was produced: %d bytes %.40q, want %d bytes %.40q",
+			offset, len(got), got, len(want), want)
 	}
 	return nil
 }

@@ -1,10 +1,10 @@
-// Package bench measures brokers that speak the Kafka protocol, from outside: it makes topics, loads them over
-// raw connections with requests that are encoded once, reads them back with every checksum verified, and
-// accounts what the broker's process used meanwhile. docs/contributing/benchmarking.md tells the method.
+// Package bench benchmarks any broker that speaks the Kafka protocol, as a black box. It creates topics, sends pre-encoded
+// requests over raw connections, reads the records back with every checksum verified, and measures the resources that the
+// broker's process uses meanwhile. docs/contributing/benchmarking.md describes the method.
 //
-// Run does one workload of Workloads. The topics that it makes are deleted before it returns, also when it
-// fails or its context ends. Its figures carry their unit in their names; a GB is 1e9 bytes, and payload is
-// counted in bytes of uncompressed v2 batches.
+// Run executes one of the Workloads. It deletes the topics that it created before it returns, even if it fails or its
+// context is cancelled. Results carry their unit in their names; a GB is 1e9 bytes, and payload is counted in bytes of
+// uncompressed v2 batches.
 //
-// The package knows brokers only by address and process number.
+// The package knows a broker only by its address and process ID.
 package bench

@@ -7,7 +7,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Result is what a run of a workload has found.
+// Result is the outcome of one run of a workload.
 type Result struct {
 	Workload string     `json:"workload"`
 	Summary  string     `json:"summary"`
@@ -18,18 +18,18 @@ type Result struct {
 	Parts    []*Figures `json:"parts"`
 }
 
-// Host says where the load ran, and where the broker did if it is known.
+// Host describes the machine on which the load generator ran, and the broker's CPUs if they are known.
 type Host struct {
 	Millrace   string `json:"millrace"` // version of this program
 	Kernel     string `json:"kernel"`
 	CPU        string `json:"cpu"`
 	CPUs       int    `json:"cpus"`
-	LoadCPUs   string `json:"load_cpus"`             // that the load may run on
-	BrokerPID  int    `json:"broker_pid,omitempty"`  // 0: not given
-	BrokerCPUs string `json:"broker_cpus,omitempty"` // that the broker may run on
+	LoadCPUs   string `json:"load_cpus"`             // CPU affinity of the load generator.
+	BrokerPID  int    `json:"broker_pid,omitempty"`  // 0 if it was not given.
+	BrokerCPUs string `json:"broker_cpus,omitempty"` // CPU affinity of the broker.
 }
 
-// Figures are those of one part of a workload, from the end of the warm-up to the last answer.
+// Figures holds the measurements of one part of a workload, from the end of the warm-up to the last response.
 type Figures struct {
 	Part       string    `json:"part,omitempty"`
 	Settings   Settings  `json:"settings"`
@@ -37,20 +37,20 @@ type Figures struct {
 	Seconds    float64   `json:"seconds"`
 	Produced   *Flow     `json:"produced,omitempty"`
 	Fetched    *Flow     `json:"fetched,omitempty"`
-	Neighbour  *Flow     `json:"neighbour,omitempty"` // what the heavy producer of L3 wrote
-	Broker     *Usage    `json:"broker,omitempty"`    // nil without the broker's process number
+	Neighbour  *Flow     `json:"neighbour,omitempty"` // Written by the heavy producer of L3.
+	Broker     *Usage    `json:"broker,omitempty"`    // Nil if the broker's PID is unknown.
 	LoadCPU    float64   `json:"load_cpu_seconds"`
 	LoadPerGB  float64   `json:"load_cpu_seconds_per_gb"`
 	Latencies  []Latency `json:"latencies,omitempty"`
 	Extras     []Extra   `json:"extras,omitempty"`
-	// RingShare is the share of millrace's appended bytes that went through io_uring, warm-up included; nil: unknown.
+	// RingShare is the fraction of millrace's appended bytes that went through io_uring, warm-up included, or nil if unknown.
 	RingShare *float64 `json:"ring_share,omitempty"`
-	// Verified is how many records were read back and found to be what was produced, besides those of Fetched.
+	// Verified is the number of records that were read back and checked afterwards, in addition to those in Fetched.
 	Verified int64    `json:"verified_records,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
 }
 
-// Flow is what went in one direction.
+// Flow is the traffic in one direction, produced or fetched.
 type Flow struct {
 	Requests          int64   `json:"requests"`
 	Batches           int64   `json:"batches"`
@@ -63,7 +63,7 @@ type Flow struct {
 	RequestsPerSecond float64 `json:"requests_per_second"`
 }
 
-// Usage is what the broker's process used. What it is per is the sum of all flows.
+// Usage is the resource usage of the broker's process. The ratios are relative to the sum of all flows.
 type Usage struct {
 	CPUSeconds       float64 `json:"cpu_seconds"`
 	CPUSecondsPerGB  float64 `json:"cpu_seconds_per_gb"`
@@ -76,11 +76,11 @@ type Usage struct {
 	DiskWrittenBytes int64   `json:"disk_written_bytes"`
 }
 
-// SendAfterDue names the latency of the load itself: how long after its time a request of an open loop was
-// sent. Where it is not far below the others, they tell of this host and not of the broker.
+// SendAfterDue names the load generator's own latency: how long after its scheduled time an open-loop request was sent. Unless
+// it is far below the other latencies, those reflect this host rather than the broker.
 const SendAfterDue = "sent after due"
 
-// Latency are percentiles in milliseconds.
+// Latency holds latency percentiles in milliseconds.
 type Latency struct {
 	Of    string  `json:"of"`
 	Count int64   `json:"count"`
@@ -90,8 +90,8 @@ type Latency struct {
 	P999  float64 `json:"p99_9_ms"`
 	P9999 float64 `json:"p99_99_ms"`
 	Max   float64 `json:"max_ms"`
-	// Histogram has all that was counted, in microseconds, as HdrHistogram's compressed V2 encoding in base64;
-	// empty unless it was asked for.
+	// Histogram holds all samples, in microseconds, in HdrHistogram's compressed V2 encoding as base64. It is empty unless
+	// Options.Histograms is set.
 	Histogram string `json:"histogram,omitempty"`
 }
 
@@ -103,11 +103,16 @@ type Extra struct {
 }
 
 func newFlow(c counts, seconds float64) *Flow {
-	return &Flow{Requests: c.requests, Batches: c.batches, Records: c.records, PayloadBytes: c.payloadBytes, SentBytes: c.sentBytes, ReceivedBytes: c.recvBytes,
-		PayloadMBPerSec: ratio(float64(c.payloadBytes)/1e6, seconds), RecordsPerSecond: ratio(float64(c.records), seconds), RequestsPerSecond: ratio(float64(c.requests), seconds)}
+	return &Flow{
+		Requests: c.requests, Batches: c.batches, Records: c.records,
+		PayloadBytes: c.payloadBytes, SentBytes: c.sentBytes, ReceivedBytes: c.recvBytes,
+		PayloadMBPerSec:   ratio(float64(c.payloadBytes)/1e6, seconds),
+		RecordsPerSecond:  ratio(float64(c.records), seconds),
+		RequestsPerSecond: ratio(float64(c.requests), seconds),
+	}
 }
 
-// ratio is 0 where there is nothing to divide by: JSON has no infinity.
+// ratio returns a/b, or 0 if b is 0, because JSON cannot represent infinity.
 func ratio(a, b float64) float64 {
 	if b == 0 {
 		return 0
@@ -117,11 +122,11 @@ func ratio(a, b float64) float64 {
 
 func newLatency(of string, h *hdrhistogram.Histogram) Latency {
 	at := func(percentile float64) float64 { return float64(h.ValueAtPercentile(percentile)) / 1000 }
-	return Latency{Of: of, Count: h.TotalCount(), P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), P9999: at(99.99), Max: float64(h.Max()) / 1000}
+	return Latency{Of: of, Count: h.TotalCount(), P50: at(50), P90: at(90), P99: at(99), P999: at(99.9),
+		P9999: at(99.99), Max: float64(h.Max()) / 1000}
 }
 
-// PoolLatencies returns the percentiles of all that the latencies with a histogram counted. ok is false where
-// none has one.
+// PoolLatencies merges the histograms of latencies and returns their percentiles. ok is false if none has a histogram.
 func PoolLatencies(of string, latencies []Latency) (pooled Latency, ok bool, err error) {
 	all := newHistogram()
 	for _, l := range latencies {
@@ -138,7 +143,7 @@ func PoolLatencies(of string, latencies []Latency) (pooled Latency, ok bool, err
 	return newLatency(of, all), ok, nil
 }
 
-// per fills in what the broker used for so much work.
+// per fills in the CPU time per GB, per record and per request for the work in c.
 func (u *Usage) per(c counts) {
 	u.CPUSecondsPerGB = ratio(u.CPUSeconds, float64(c.payloadBytes)/gb)
 	u.CPUNanosPerRec = ratio(u.CPUSeconds*1e9, float64(c.records))

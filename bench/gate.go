@@ -12,16 +12,16 @@ type clock struct{ began time.Time }
 
 func (c clock) now() int64 { return int64(time.Since(c.began)) }
 
-// gate tells the workers of a part when it is measured and when it is over. It is safe for concurrent use.
+// gate tells a part's workers when measurement starts and when to stop. It is safe for concurrent use.
 type gate struct {
-	marked  atomic.Int64 // when the measured part began; 0: still warming up
+	marked  atomic.Int64 // Start of the measured interval, or 0 during the warm-up.
 	stopped atomic.Bool
-	over    atomic.Int64 // when the time was up; 0: it is not, or the bytes were first
-	limit   int64        // bytes; 0: none
+	over    atomic.Int64 // When the duration elapsed, or 0 if it has not or the byte limit came first.
+	limit   int64        // In bytes, or 0 for no limit.
 	taken   atomic.Int64
 }
 
-// take asks for leave to move n more bytes. Before the mark they are free.
+// take reports whether a worker may transfer n more bytes. Bytes transferred during the warm-up do not count toward the limit.
 func (g *gate) take(n int64) bool {
 	if g.stopped.Load() {
 		return false
@@ -36,37 +36,37 @@ func (g *gate) take(n int64) bool {
 	return true
 }
 
-// measures tells whether what began at the given time counts.
+// measures reports whether an operation that started at the given time is in the measured interval.
 func (g *gate) measures(at int64) bool {
 	m := g.marked.Load()
 	return m != 0 && at >= m
 }
 
-// tally is what one worker has done. Counters may be read at any time, histograms when the worker has ended.
+// tally counts one worker's work. The counters may be read at any time, the histograms only after the worker has returned.
 type tally struct {
-	fetched                            bool // else produced
+	fetched                            bool // False for a producer.
 	requests, batches, records         atomic.Int64
 	payloadBytes, sentBytes, recvBytes atomic.Int64
-	last                               atomic.Int64 // when something was counted last
+	last                               atomic.Int64 // Time of the latest update.
 	latency                            *hdrhistogram.Histogram
-	lag                                *hdrhistogram.Histogram // from schedule to send; nil without a schedule
-	_                                  [64]byte                // workers do not share a cache line
+	lag                                *hdrhistogram.Histogram // Delay from scheduled to actual send; nil without a schedule.
+	_                                  [64]byte                // Keeps workers from sharing a cache line.
 }
 
-// latencyMax bounds a histogram, in microseconds; what is more counts as this.
+// latencyMax is the largest value in a histogram, in microseconds. Larger samples are clamped to it.
 const latencyMax = int64(2 * time.Minute / time.Microsecond)
 
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, latencyMax, 3) }
 
-// record adds a latency of so many nanoseconds, n times.
+// record adds n samples of a latency given in nanoseconds.
 func record(h *hdrhistogram.Histogram, nanos, n int64) {
 	micros := min(max((nanos+500)/1000, 1), latencyMax)
 	// Within the bounds of the histogram this cannot fail.
 	_ = h.RecordValues(micros, n)
 }
 
-// unsent counts what was due before the time was up and was never sent, because the broker let the load wait: each such
-// request of a connection, every step-th from the n-th on, took longer than until the last answer.
+// unsent corrects for coordinated omission. It records the connection's requests n, n+step, ... that were scheduled before the
+// end of the run but never sent because the broker was slow. Each counts as having waited until the last response.
 func (t *tally) unsent(g *gate, s *schedule, connection int, n, step, values int64) {
 	last := t.last.Load()
 	for end := min(g.over.Load(), last); s.at(connection, n) < end; n += step {
@@ -94,9 +94,11 @@ func (t *tally) add(c counts, now int64) {
 }
 
 func (c counts) plus(o counts) counts {
-	return counts{c.requests + o.requests, c.batches + o.batches, c.records + o.records, c.payloadBytes + o.payloadBytes, c.sentBytes + o.sentBytes, c.recvBytes + o.recvBytes}
+	return counts{c.requests + o.requests, c.batches + o.batches, c.records + o.records,
+		c.payloadBytes + o.payloadBytes, c.sentBytes + o.sentBytes, c.recvBytes + o.recvBytes}
 }
 
 func (c counts) minus(o counts) counts {
-	return counts{c.requests - o.requests, c.batches - o.batches, c.records - o.records, c.payloadBytes - o.payloadBytes, c.sentBytes - o.sentBytes, c.recvBytes - o.recvBytes}
+	return counts{c.requests - o.requests, c.batches - o.batches, c.records - o.records,
+		c.payloadBytes - o.payloadBytes, c.sentBytes - o.sentBytes, c.recvBytes - o.recvBytes}
 }

@@ -18,26 +18,26 @@ import (
 )
 
 const (
-	// groupRounds is how often all members join again.
+	// groupRounds is the number of rebalances that are measured.
 	groupRounds = 20
-	// groupSession is how long a member may be silent, beyond what the commits are measured for: members send no
-	// heartbeats here.
+	// groupSession is added to the members' session timeout, which must outlast the measurement of commits because members send
+	// no heartbeats during it.
 	groupSession     = time.Minute
 	groupDurationMax = 10 * time.Minute
-	coordinatorTries = 300 // settleEvery apart
+	coordinatorTries = 300 // Attempts to find a coordinator, settleEvery apart.
 )
 
-// UnitPerSecond is the unit of an Extra that is the better the higher; all others are the better the lower.
+// UnitPerSecond is the only unit of an Extra for which higher is better.
 const UnitPerSecond = "1/s"
 
-// runGroup is G1: members form a group, join again together, and commit offsets.
+// runGroup runs G1: members form a group, rebalance repeatedly, and commit offsets.
 func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	r.phase = "preparing"
 	t, err := r.make(ctx, s.Partitions, nil)
 	if err != nil {
 		return nil, err
 	}
-	name := t.name // a name that no other run has
+	name := t.name // The topic's name is unique to this run.
 	address, err := r.coordinator(ctx, coordinatorOfGroup, name, func(address string) error { return r.coordinates(ctx, address, name) })
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		return nil, err
 	}
 	rate := f.Fetched.RequestsPerSecond
-	f.Fetched = nil // nothing was
+	f.Fetched = nil // The requests were commits, not fetches.
 	f.describe(r.part, s)
 	slices.Sort(again)
 	f.Extras = []Extra{
@@ -74,8 +74,8 @@ func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// coordinator asks who coordinates a group or a transactional id, and returns when probe succeeds there: some brokers make
-// a topic of their own first, and load it.
+// coordinator returns the address of the coordinator of a group or transactional ID, once probe succeeds there. It retries
+// because some brokers must first create and load an internal topic.
 func (r *runner) coordinator(ctx context.Context, kind int8, key string, probe func(address string) error) (string, error) {
 	for try := 1; ; try++ {
 		address, err := r.findCoordinator(ctx, kind, key)
@@ -108,8 +108,8 @@ func (r *runner) findCoordinator(ctx context.Context, kind int8, key string) (st
 	return net.JoinHostPort(host, strconv.Itoa(int(port))), kerr.ErrorForCode(code)
 }
 
-// coordinates returns an error that can be retried where a broker does not coordinate the group yet. One that does says
-// that it does not know the member that asks.
+// coordinates returns a retriable error if the broker does not coordinate the group yet. It sends a heartbeat from an unknown
+// member, which a working coordinator rejects with another error.
 func (r *runner) coordinates(ctx context.Context, address, group string) error {
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
@@ -131,7 +131,7 @@ func (r *runner) coordinates(ctx context.Context, address, group string) error {
 	return err
 }
 
-// members connects so many; it returns those that it connected also where it fails.
+// members connects s.Connections members. On failure it still returns those that are connected.
 func (r *runner) members(ctx context.Context, t *topic, address string, s Settings) ([]*member, error) {
 	var all []*member
 	for range s.Connections {
@@ -146,8 +146,8 @@ func (r *runner) members(ctx context.Context, t *topic, address string, s Settin
 	return all, nil
 }
 
-// form lets all members join for the first time and returns how long it took until the last had its assignment. A broker
-// that does not wait for more members begins with those that are there, who then join again.
+// form joins all members for the first time and returns the time until the last one had its assignment. A broker without an
+// initial rebalance delay starts with the members that have arrived, which then have to rejoin.
 func (r *runner) form(ctx context.Context, members []*member) (time.Duration, error) {
 	began := r.clock.now()
 	assigned := make([]int64, len(members))
@@ -171,8 +171,7 @@ func (r *runner) form(ctx context.Context, members []*member) (time.Duration, er
 	return time.Duration(slices.Max(assigned) - began), err
 }
 
-// awaitOthers returns nil when all members are in this one's generation. Its error is kerr.RebalanceInProgress when it is
-// to join again.
+// awaitOthers returns nil once all members are in this member's generation, or kerr.RebalanceInProgress if it must rejoin.
 func (m *member) awaitOthers(ctx context.Context, generations []atomic.Int32) error {
 	for {
 		others := 0
@@ -193,15 +192,15 @@ func (m *member) awaitOthers(ctx context.Context, generations []atomic.Int32) er
 	}
 }
 
-// together runs f for all members at once and returns when all have ended. Where one fails, the others' connections are
-// closed: they would wait for it.
+// together runs f concurrently for all members and waits for it. If one fails, all connections are closed, since the other
+// members would wait for that one.
 func (r *runner) together(ctx context.Context, members []*member, f func(i int, m *member) error) error {
 	errs := make(chan error, len(members))
 	var group sync.WaitGroup
 	for i, m := range members {
 		group.Go(func() {
 			if err := f(i, m); err != nil {
-				errs <- err // the first is the cause of those that follow
+				errs <- err // The first error causes the later ones.
 				for _, other := range members {
 					other.conn.Close()
 				}
@@ -220,8 +219,8 @@ func (r *runner) together(ctx context.Context, members []*member, f func(i int, 
 	}
 }
 
-// rebalances lets all members join again and be assigned so often, and returns the times from when the last sent its join
-// until the last had its assignment.
+// rebalances makes all members rejoin the given number of times. For each round it returns the time from the last JoinGroup
+// request to the last assignment.
 func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) ([]time.Duration, error) {
 	var all []time.Duration
 	for round := range rounds {
@@ -240,7 +239,8 @@ func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) 
 		}
 		for _, m := range members {
 			if m.generation != members[0].generation {
-				return nil, fmt.Errorf("group %s: members are in generations %d and %d after all joined", m.group, members[0].generation, m.generation)
+				return nil, fmt.Errorf("group %s: members are in generations %d and %d after all joined",
+					m.group, members[0].generation, m.generation)
 			}
 		}
 		all = append(all, time.Duration(slices.Max(assigned)-slices.Max(joined)))
@@ -248,7 +248,7 @@ func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) 
 	return all, nil
 }
 
-// commits measures how many offsets the members commit, and holds that the last of each partition is kept.
+// commits measures the rate of offset commits, and checks that the broker stored the last one of each partition.
 func (r *runner) commits(ctx context.Context, members []*member, s Settings) (*Figures, error) {
 	m := r.measurement(s)
 	m.fetchName = "commit"
@@ -270,14 +270,15 @@ func (r *runner) commits(ctx context.Context, members []*member, s Settings) (*F
 	for _, c := range committers {
 		o, ok := kept.Lookup(c.topic, c.partition)
 		if !ok || o.Err != nil || o.At != c.offset {
-			return nil, fmt.Errorf("group %s has offset %d of partition %d (%v); %d was committed", c.group, o.At, c.partition, o.Err, c.offset)
+			return nil, fmt.Errorf("group %s has offset %d of partition %d (%v); %d was committed",
+				c.group, o.At, c.partition, o.Err, c.offset)
 		}
 	}
 	return f, nil
 }
 
-// dissolve lets the members leave and deletes the group, whatever becomes of ctx. What is left of it the broker forgets
-// in time, and its topic is deleted besides.
+// dissolve makes the members leave and deletes the group, even if ctx is done. Errors are ignored: the broker expires whatever
+// remains, and the topic is deleted separately.
 func (r *runner) dissolve(ctx context.Context, group string, members []*member) {
 	var left sync.WaitGroup
 	for _, m := range members {

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	dialers     = 32 // connections are opened at the same time
+	dialers     = 32 // Connections that are opened concurrently.
 	spareFiles  = 100
 	settleEvery = 100 * time.Millisecond
-	settleMax   = 20 // looks at the memory until it stands still
+	settleMax   = 20 // Most samples to take while waiting for memory use to stabilize.
 )
 
-// runIdle is S1: what an idle connection costs, then a load over few of many connections.
+// runIdle runs S1: it measures the cost of an idle connection, and then a load on a few of many connections.
 func runIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err := enoughFiles(s.Connections + s.Idle + spareFiles); err != nil {
 		return nil, &UsageError{err}
@@ -59,7 +59,7 @@ func enoughFiles(need int) error {
 	return nil
 }
 
-// idleCost opens idle connections, looks at the broker's memory, and closes them.
+// idleCost opens n idle connections, measures the broker's memory, and closes them.
 func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context, int) error) ([]Extra, error) {
 	if n == 0 {
 		return nil, nil
@@ -86,7 +86,7 @@ func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context,
 	return extras, nil
 }
 
-// restingMemory is the broker's own memory once it stands still, 0 when its process is not known.
+// restingMemory returns the broker's own memory once it has stabilized, or 0 if its process is unknown.
 func (r *runner) restingMemory(ctx context.Context) (int64, error) {
 	if r.process == nil {
 		return 0, nil
@@ -108,7 +108,7 @@ func (r *runner) restingMemory(ctx context.Context) (int64, error) {
 	return before, nil
 }
 
-// openIdle opens connections that say who they are and then nothing, until ctx ends.
+// openIdle opens n connections, which stay idle after their handshake until ctx is done.
 func (r *runner) openIdle(ctx context.Context, n int, open func(context.Context, int) error) error {
 	r.phase = "opening connections"
 	errs := make(chan error, dialers)
@@ -132,7 +132,7 @@ func (r *runner) openIdle(ctx context.Context, n int, open func(context.Context,
 	}
 }
 
-// greet connects and asks for the broker's versions, as every client does first.
+// greet connects and sends ApiVersions, as every client does first.
 func (r *runner) greet(ctx context.Context, address string) error {
 	c, err := r.options.Dialer.Dial(ctx, address)
 	if err != nil {
@@ -143,7 +143,8 @@ func (r *runner) greet(ctx context.Context, address string) error {
 	}
 	_, err = c.Read()
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		err = fmt.Errorf("%w: the broker may have reached its limit of connections or open files: raise it, or lower --idle or --connections", err)
+		err = fmt.Errorf("%w: the broker may have reached its limit of connections or open files: raise it, "+
+			"or lower --idle or --connections", err)
 	}
 	return err
 }

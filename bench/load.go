@@ -15,24 +15,24 @@ import (
 )
 
 const (
-	fillBytesMax     = 1 * gb   // of a topic that is read again and again
-	fillRequestBytes = 8 << 20  // of a request that fills a topic
-	verifyBytes      = 32 << 20 // are read back after producing
-	cpuSecondsMin    = 0.1      // of the broker, below which background work distorts the figures
+	fillBytesMax     = 1 * gb   // Largest backlog for a topic that is read repeatedly.
+	fillRequestBytes = 8 << 20  // Size of the requests that fill a topic.
+	verifyBytes      = 32 << 20 // How much is read back after producing.
+	cpuSecondsMin    = 0.1      // Below this much broker CPU time, background work distorts the figures.
 	scheduleLead     = 5 * int64(time.Millisecond)
 )
 
-// loadOf is a topic and what is produced to it.
+// loadOf is a topic together with the load that is produced to it.
 type loadOf struct {
 	topic     *topic
 	content   *content
 	settings  Settings
 	schedule  *schedule
 	producers []*producer
-	readBack  *Flow // by verify
+	readBack  *Flow // Set by verify.
 }
 
-// prepare makes a topic and encodes what goes there.
+// prepare creates a topic and encodes the batch to be produced to it.
 func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 	r.phase = "preparing"
 	l := &loadOf{settings: s}
@@ -60,7 +60,7 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 	return l, nil
 }
 
-// connect opens the producers' connections, which pass the gate g.
+// connect opens the producers' connections. The producers are controlled by g.
 func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
 	s := l.settings
 	lanes, err := l.topic.lanes(s.producers())
@@ -72,7 +72,7 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
 	}
 	for i, lane := range lanes {
 		if s.Role == roleEndToEnd && !lane.sole {
-			return fmt.Errorf("the partitions of a broker are fewer than the connections to it: lower --connections")
+			return fmt.Errorf("a broker has more connections than partitions: lower --connections")
 		}
 		p := newProducer(l.topic, lane, l.content, s)
 		p.clock, p.gate, p.schedule, p.index = r.clock, g, l.schedule, i
@@ -97,8 +97,8 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
 	return nil
 }
 
-// readers opens connections that together read the whole topic from the given offsets, by partition; nil:
-// from the first.
+// readers opens one reader per leader, which together cover the topic. from holds each partition's start offset, or is nil to
+// start at 0.
 func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *atomic.Pointer[[]int64]) ([]*reader, error) {
 	lanes, err := l.topic.lanes(l.topic.leaderCount())
 	if err != nil {
@@ -132,7 +132,7 @@ func (t *topic) leaderCount() int {
 	return len(seen)
 }
 
-// workers are producers or readers.
+// workers converts a slice of producers or readers to the worker interface.
 func workers[W worker](of []W) []worker {
 	all := make([]worker, len(of))
 	for i, w := range of {
@@ -141,13 +141,13 @@ func workers[W worker](of []W) []worker {
 	return all
 }
 
-// measurement begins a part that ends as the settings say.
+// measurement returns a measurement with the warm-up, duration and byte limit of the settings.
 func (r *runner) measurement(s Settings) *measurement {
 	r.phase = "measuring"
 	return &measurement{runner: r, gate: &gate{limit: s.Bytes}, warmup: s.Warmup, duration: s.Duration, onMark: r.options.Mark}
 }
 
-// acknowledged returns how many records the producers know to be in each partition.
+// acknowledged returns the number of acknowledged records in each partition.
 func (l *loadOf) acknowledged() []int64 {
 	all := make([]int64, l.topic.partitions)
 	for _, p := range l.producers {
@@ -158,7 +158,7 @@ func (l *loadOf) acknowledged() []int64 {
 	return all
 }
 
-// settle waits, where nothing is acknowledged, for what was sent to be in the log.
+// settle waits, with acks=0, until everything that was sent is in the log. Otherwise it returns at once.
 func (r *runner) settle(ctx context.Context, l *loadOf) error {
 	if l.settings.Acks != 0 {
 		return nil
@@ -195,7 +195,7 @@ func missing(t *topic, ends, want []int64) error {
 	return nil
 }
 
-// verify holds that the topic has what was acknowledged, and reads its last part back.
+// verify checks that the topic's end offsets match the acknowledged records, and reads its tail back.
 func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 	ends, err := r.ends(ctx, l.topic)
 	if err != nil {
@@ -228,7 +228,7 @@ func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 	return f.Fetched.Records, nil
 }
 
-// fill produces so many bytes without measuring and returns the end offsets.
+// fill produces the given number of bytes without measuring, and returns the end offsets.
 func (r *runner) fill(ctx context.Context, l *loadOf, bytes int64) ([]int64, error) {
 	f := &loadOf{topic: l.topic, content: l.content, settings: l.settings}
 	s := &f.settings
@@ -247,7 +247,7 @@ func (r *runner) fill(ctx context.Context, l *loadOf, bytes int64) ([]int64, err
 	return ends, nil
 }
 
-// runProduce is the run of all workloads that only produce.
+// runProduce runs the workloads that only produce.
 func runProduce(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	l, err := r.prepare(ctx, s)
 	if err != nil {
@@ -260,7 +260,7 @@ func runProduce(ctx context.Context, r *runner, s Settings) ([]*Figures, error) 
 	return []*Figures{f}, nil
 }
 
-// produce measures producing alone and verifies what came of it.
+// produce measures producers without readers, and then verifies the topic.
 func (r *runner) produce(ctx context.Context, l *loadOf) (*Figures, error) {
 	m := r.measurement(l.settings)
 	if err := r.connect(ctx, l, m.gate); err != nil {
@@ -277,14 +277,15 @@ func (r *runner) produce(ctx context.Context, l *loadOf) (*Figures, error) {
 	return f, err
 }
 
-// describe adds what the figures are of, and warns where they do not mean what they seem to.
+// describe labels the figures with their part and settings, and adds notes if they may be misleading.
 func (f *Figures) describe(part string, s Settings) {
 	f.Part, f.Settings = part, s
 	if u := f.Broker; u != nil {
 		if u.CPUSeconds < cpuSecondsMin {
-			f.Notes = append(f.Notes, fmt.Sprintf("the part is too short: %.2f s of broker CPU time say little", u.CPUSeconds))
+			f.Notes = append(f.Notes, fmt.Sprintf("the part is too short: %.2f s of broker CPU time is too little to be reliable",
+				u.CPUSeconds))
 		} else if s.Rate == 0 && f.LoadCPU > u.CPUSeconds {
-			f.Notes = append(f.Notes, "the load used more processor time than the broker: what was reached a second may be the load's limit")
+			f.Notes = append(f.Notes, "the load generator used more CPU time than the broker, and may have limited the throughput")
 		}
 	}
 	if f.Produced == nil {
@@ -292,16 +293,17 @@ func (f *Figures) describe(part string, s Settings) {
 	}
 	f.Durability = s.durability()
 	if s.Rate > 0 && f.Produced.RequestsPerSecond < 0.98*s.Rate {
-		f.Notes = append(f.Notes, fmt.Sprintf("the rate of %.0f requests/s was not reached: latencies are those of a queue that grows", s.Rate))
+		f.Notes = append(f.Notes, fmt.Sprintf("the rate of %.0f requests/s was not reached: the latencies reflect a growing queue", s.Rate))
 	}
 	for _, l := range f.Latencies {
 		if l.Of == SendAfterDue && l.P99 > 1 {
-			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the requests were sent %.1f ms or more after they were due: this host is too busy, or the window too small, for latencies below that", l.P99))
+			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the requests were sent %.1f ms or more after they were due: "+
+				"this host is too busy, or the window too small, to measure lower latencies", l.P99))
 		}
 	}
 }
 
-// runFetch reads a filled topic again and again.
+// runFetch fills a topic and reads it repeatedly.
 func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if s.Role == roleAtEnd {
 		return runAtEnd(ctx, r, s)
@@ -340,12 +342,12 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// fillBytes is the size of a backlog.
+// fillBytes returns the size of the backlog to produce before reading.
 func (r *runner) fillBytes(s Settings) int64 {
 	return min(fillBytesMax, cmp.Or(s.Bytes, fillBytesMax), cmp.Or(r.options.FillBytes, fillBytesMax))
 }
 
-// runTail reads behind producers.
+// runTail runs the workloads in which readers follow the producers.
 func runTail(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	l, err := r.prepare(ctx, s)
 	if err != nil {
@@ -358,7 +360,7 @@ func runTail(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// tail measures producers with readers behind them. All that is produced is read by each of the readers.
+// tail measures producers with readers that follow them. Each reader reads everything that is produced.
 func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 	s := l.settings
 	m := r.measurement(s)

@@ -18,9 +18,11 @@ func logLines(count int) [][]byte {
 	for i := range lines {
 		at = at.Add(time.Duration(random.IntN(5000)) * time.Microsecond)
 		service := pick("checkout", "catalog", "search", "billing")
-		lines[i] = fmt.Appendf(nil, `{"n":%d,"time":%q,"level":%q,"service":%q,"host":"%s-%d.eu-west-1","method":%q,"path":"/api/v2/%s/%d",`+
+		lines[i] = fmt.Appendf(nil, `{"n":%d,"time":%q,"level":%q,"service":%q,"host":"%s-%d.eu-west-1",`+
+			`"method":%q,"path":"/api/v2/%s/%d",`+
 			`"status":%s,"duration_ms":%d,"trace":"%016x","msg":"request done"}`,
-			i, at.Format("2006-01-02T15:04:05.000Z"), pick("info", "info", "warn"), service, service, random.IntN(4), pick("GET", "POST", "PUT"),
+			i, at.Format("2006-01-02T15:04:05.000Z"), pick("info", "info", "warn"), service, service,
+			random.IntN(4), pick("GET", "POST", "PUT"),
 			pick("orders", "items", "carts"), random.IntN(10_000), pick("200", "200", "404"), random.IntN(300), random.Uint64())
 	}
 	return lines

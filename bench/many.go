@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// topicPartitionsMax bounds the partitions of one topic of S2: some brokers take no more in a request.
+// topicPartitionsMax limits the partitions per topic in S2, because some brokers accept no more in one request.
 const topicPartitionsMax = 1000
 
-// runMany is S2: many partitions are made and touched, then P1 and P4 run on topics of their own.
+// runMany runs S2: it creates many partitions and writes to each, then runs P1 and P4 on separate topics.
 func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	before, err := r.restingMemory(ctx)
 	if err != nil {
@@ -24,7 +24,8 @@ func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		return nil, err
 	}
 	if r.process != nil {
-		extras = append(extras, Extra{"memory with them", float64(after) / mb, "MB"}, Extra{"memory of a partition", float64(after-before) / float64(s.Partitions), "B"})
+		extras = append(extras, Extra{"memory with them", float64(after) / mb, "MB"},
+			Extra{"memory of a partition", float64(after-before) / float64(s.Partitions), "B"})
 	}
 	var all []*Figures
 	for _, beside := range []struct {
@@ -46,7 +47,7 @@ func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return all, nil
 }
 
-// makeMany makes topics of so many partitions in all, and brings a record to each partition.
+// makeMany creates topics with the given total number of partitions, and produces a record to each partition.
 func (r *runner) makeMany(ctx context.Context, partitions int) ([]Extra, []*topic, error) {
 	load := with(small(), func(s *Settings) { s.Connections = 1 })
 	c, err := newContent(load.Batch, load.Size, load.Codec)

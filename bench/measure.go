@@ -18,11 +18,11 @@ import (
 const (
 	sampleEvery   = 100 * time.Millisecond
 	progressEvery = 500 * time.Millisecond
-	// stallMax is how long a broker may let everything wait.
+	// stallMax is how long a run may go without any response before it fails.
 	stallMax = 30 * time.Second
 )
 
-// worker is one connection's work. run ends when the gate closes, the work is done or ctx ends.
+// worker drives one connection. run returns when the gate closes, the work is finished or ctx is done.
 type worker interface {
 	run(ctx context.Context) error
 	own() *tally
@@ -30,27 +30,27 @@ type worker interface {
 
 func (t *tally) own() *tally { return t }
 
-// measurement runs the workers of a part and accounts for them.
+// measurement runs the workers of one part and computes its figures.
 type measurement struct {
 	runner    *runner
 	gate      *gate
 	warmup    time.Duration
-	duration  time.Duration // of the measured part; 0: the gate's bytes alone end it
+	duration  time.Duration // Length of the measured interval, or 0 to run until the gate's byte limit.
 	producers []worker
 	readers   []worker
-	// neighbours produce beside the producers. Their bytes count, their latency does not.
+	// neighbours produce alongside the producers. Their bytes are counted, but their latency is not.
 	neighbours []worker
-	// produced is called when all producers have ended and everything is acknowledged, before the readers
-	// are waited for and before the broker's usage is read; nil: nothing to do.
+	// produced, if not nil, is called once all producers have returned with everything acknowledged, before waiting for the
+	// readers and before reading the broker's usage.
 	produced func(ctx context.Context) error
-	// lead: the part ends when the readers have ended, not when the producers have. They begin at the mark.
+	// lead makes the readers, not the producers, determine when the part ends. They then start after the warm-up.
 	lead      bool
-	fetchName string       // what the latency of readers is of; "": it is not told
-	onMark    func()       // nil: none
-	base      atomic.Int64 // payload at the mark, for the progress
+	fetchName string       // Label of the readers' latency, or empty to omit it.
+	onMark    func()       // Called at each mark; may be nil.
+	base      atomic.Int64 // Payload bytes at the first mark, for the progress display.
 }
 
-// mark is the state of the counters at one time.
+// mark is a snapshot of the counters.
 type mark struct {
 	at                int64
 	produced, fetched counts
@@ -59,7 +59,7 @@ type mark struct {
 	self              time.Duration
 }
 
-// run returns the figures of the measured part. All workers have ended then.
+// run performs the measurement and returns its figures, after all workers have returned.
 func (m *measurement) run(parent context.Context) (*Figures, error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
@@ -189,7 +189,7 @@ func sum(workers []worker) counts {
 	return all
 }
 
-// ownCPU is the processor time of this process.
+// ownCPU returns the CPU time of this process.
 func ownCPU() time.Duration {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
@@ -224,7 +224,8 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 	f.LoadPerGB = ratio(f.LoadCPU, float64(all.payloadBytes)/gb)
 	if m.runner.process != nil {
 		u := &Usage{CPUSeconds: (end.broker.CPU - begin.broker.CPU).Seconds(), HasIO: end.broker.HasIO && begin.broker.HasIO,
-			DiskReadBytes: end.broker.ReadBytes - begin.broker.ReadBytes, DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes}
+			DiskReadBytes:    end.broker.ReadBytes - begin.broker.ReadBytes,
+			DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes}
 		u.MemoryPeakBytes, u.MappedPeakBytes = peak.own.Load(), peak.mapped.Load()
 		u.per(all)
 		f.Broker = u
@@ -232,7 +233,7 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 	return f
 }
 
-// addLatency pools the histograms of the workers.
+// addLatency merges the workers' histograms and adds their percentiles to f.
 func (m *measurement) addLatency(f *Figures, of string, workers []worker, which func(*tally) *hdrhistogram.Histogram) {
 	var all *hdrhistogram.Histogram
 	for _, w := range workers {
@@ -248,7 +249,7 @@ func (m *measurement) addLatency(f *Figures, of string, workers []worker, which 
 	if all != nil && all.TotalCount() > 0 {
 		l := newLatency(of, all)
 		if m.runner.options.Histograms && of != SendAfterDue {
-			// Fails only where memory cannot be written to.
+			// Encoding writes only to memory, so it cannot fail.
 			encoded, _ := all.Encode(hdrhistogram.V2CompressedEncodingCookieBase)
 			l.Histogram = string(encoded)
 		}
@@ -256,7 +257,7 @@ func (m *measurement) addLatency(f *Figures, of string, workers []worker, which 
 	}
 }
 
-// watch shows progress and ends a run in which nothing goes on.
+// watch reports progress, and cancels the run if it stalls.
 func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc) {
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
@@ -280,10 +281,10 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 	}
 }
 
-// memoryPeak is the largest memory that was seen.
+// memoryPeak holds the highest memory use that was sampled.
 type memoryPeak struct{ own, mapped atomic.Int64 }
 
-// sample looks until ctx ends. Failures are left to those who read the usage.
+// sample polls the processes' memory until ctx is done. It ignores errors, which reading the CPU usage reports anyway.
 func (p *memoryPeak) sample(ctx context.Context, process *proc.Process, peers ...*proc.Process) {
 	if process == nil {
 		return
@@ -305,7 +306,7 @@ func (p *memoryPeak) sample(ctx context.Context, process *proc.Process, peers ..
 	}
 }
 
-// crew is a number of workers that run.
+// crew is a group of running workers. The first error cancels their context.
 type crew struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -327,7 +328,7 @@ func (c *crew) start(workers []worker) {
 	}
 }
 
-// done is closed when all workers that were started have ended.
+// done returns a channel that is closed when all started workers have returned.
 func (c *crew) done() <-chan struct{} {
 	c.ended = make(chan struct{})
 	go func() {
@@ -339,5 +340,5 @@ func (c *crew) done() <-chan struct{} {
 
 func (c *crew) wait() { c.group.Wait() }
 
-// errInterrupted ends a run whose context was cancelled from outside.
+// errInterrupted is the error of a run whose caller cancelled the context.
 var errInterrupted = errors.New("interrupted")

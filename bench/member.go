@@ -12,7 +12,7 @@ import (
 	"millrace/bench/wire"
 )
 
-// Versions of group requests that every broker since Apache Kafka 2.3 takes, and none of which has tagged fields.
+// These versions of the group requests have no tagged fields, and every broker since Apache Kafka 2.3 accepts them.
 const (
 	versionJoin   = 5
 	versionSync   = 3
@@ -23,8 +23,8 @@ const (
 
 const (
 	groupProtocol  = "range"
-	groupRebalance = 60_000 // how long members have to join again, in milliseconds
-	joinTries      = 3      // of a member that has no id yet: once for the id, once with it, and one to spare
+	groupRebalance = 60_000 // Rebalance timeout in milliseconds.
+	joinTries      = 3      // One attempt to get a member ID, one to join with it, and one spare.
 )
 
 // member is one connection that is a member of a group. It is used by one goroutine at a time.
@@ -35,15 +35,15 @@ type member struct {
 	sessionMs    int32
 	id           string
 	generation   int32
-	leads        []string // ids of all members, where this one leads
+	leads        []string // The IDs of all members, if this one is the group's leader.
 }
 
 func newMember(conn *wire.Conn, group, topic string) *member {
 	return &member{conn: conn, group: group, topic: topic}
 }
 
-// join joins with a subscription that carries the round, so that joining again is a change, and returns when all have
-// joined.
+// join sends JoinGroup and returns when all members have joined. The subscription includes the round, so that every rejoin is a
+// change and triggers a rebalance.
 func (m *member) join(round int) error {
 	subscription := kmsg.NewConsumerMemberMetadata()
 	subscription.Topics = []string{m.topic}
@@ -74,11 +74,10 @@ func (m *member) join(round int) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("join group %s: the broker asks for an id that it gave", m.group)
+	return fmt.Errorf("join group %s: the broker keeps answering MEMBER_ID_REQUIRED", m.group)
 }
 
-// sync brings the assignment where the member leads, and returns when it has its own. Partition i goes to the i-th
-// member of the group.
+// sync sends SyncGroup and returns when the member has its assignment. The leader assigns partition i to the i-th member.
 func (m *member) sync() error {
 	req := kmsg.NewPtrSyncGroupRequest()
 	req.SetVersion(versionSync)
@@ -100,13 +99,14 @@ func (m *member) sync() error {
 		return fmt.Errorf("sync group %s: %w", m.group, err)
 	}
 	own := kmsg.NewConsumerMemberAssignment()
-	if err := own.ReadFrom(res.MemberAssignment); err != nil || len(own.Topics) != 1 || own.Topics[0].Topic != m.topic || len(own.Topics[0].Partitions) != 1 {
+	err = own.ReadFrom(res.MemberAssignment)
+	if err != nil || len(own.Topics) != 1 || own.Topics[0].Topic != m.topic || len(own.Topics[0].Partitions) != 1 {
 		return fmt.Errorf("sync group %s: the assignment is not one that the leader made: %x, %w", m.group, res.MemberAssignment, err)
 	}
 	return nil
 }
 
-// beat tells whether the group is as it was when the member joined; nil where it is.
+// beat sends a heartbeat. It returns nil if the group has not changed since the member joined.
 func (m *member) beat() error {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.SetVersion(versionBeat)
@@ -137,7 +137,7 @@ func (m *member) commit(partition int32, offset int64) error {
 		return err
 	}
 	if len(res.Topics) != 1 || len(res.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("commit to group %s: the answer is not of one partition", m.group)
+		return fmt.Errorf("commit to group %s: the response does not have exactly one partition", m.group)
 	}
 	if err := kerr.ErrorForCode(res.Topics[0].Partitions[0].ErrorCode); err != nil {
 		return fmt.Errorf("commit offset %d of partition %d to group %s: %w", offset, partition, m.group, err)
@@ -145,7 +145,7 @@ func (m *member) commit(partition int32, offset int64) error {
 	return nil
 }
 
-// leave leaves the group. Who fails to is forgotten by the broker in time.
+// leave leaves the group. Errors are ignored, since the member's session expires anyway.
 func (m *member) leave() {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.SetVersion(versionLeave)
@@ -153,14 +153,14 @@ func (m *member) leave() {
 	_, _ = wire.Call[*kmsg.LeaveGroupResponse](m.conn, req)
 }
 
-// committer is a member that commits one offset after the other.
+// committer is a member that commits consecutive offsets, one at a time.
 type committer struct {
 	tally
 	*member
 	clock     clock
 	gate      *gate
 	partition int32
-	offset    int64 // that was committed last
+	offset    int64 // The last committed offset.
 }
 
 // run commits until the gate closes.

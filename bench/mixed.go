@@ -3,12 +3,12 @@ package bench
 import "context"
 
 const (
-	mixedShare  = 0.7  // of what P1 reaches
-	mixedWindow = 1000 // a schedule must not wait for answers
+	mixedShare  = 0.7  // Fraction of P1's throughput.
+	mixedWindow = 1000 // Large enough that a scheduled send never waits for a response.
 )
 
-// runMixed finds out what P1 reaches, unless a rate is given, and then produces and fetches at the same
-// time, each half of 70 % of that.
+// runMixed measures the throughput of P1, unless a rate is given. It then produces and fetches concurrently, each at half of
+// mixedShare of that throughput.
 func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	probe := s
 	probe.Rate = max(s.Rate, rateMin)

@@ -26,18 +26,20 @@ func mqttWorkloads() []Workload {
 		})
 	}
 	return []Workload{
-		{ID: "MQ1", Summary: "MQTT: 64 B messages to one subscriber, saturated, QoS 0 and 1", Protocol: wire.MQTT, name: qos, accepts: flags, run: runMQTT,
+		{ID: "MQ1", Summary: "MQTT: 64 B messages to one subscriber, saturated, QoS 0 and 1",
+			Protocol: wire.MQTT, name: qos, accepts: flags, run: runMQTT,
 			parts: []Settings{part(0, 1, 500, 0), part(1, 1, 500, 0)}},
 		{ID: "MQ2", Summary: "MQTT: as MQ1, to 100 subscribers", Protocol: wire.MQTT, name: qos, accepts: flags, run: runMQTT,
 			parts: []Settings{part(0, 100, 50, 0), part(1, 100, 20, 0)}},
 		{ID: "MQ3", Summary: "MQTT: 5,000 single QoS 1 messages/s to one subscriber", Protocol: wire.MQTT, accepts: flags, run: runMQTT,
 			parts: []Settings{part(1, 1, 500, 5000)}},
-		{ID: "MQ4", Summary: "MQTT: 5,000 idle connections with a subscription: bytes each", Protocol: wire.MQTT, accepts: []string{"idle"}, run: runMQTTIdle, reads: true,
+		{ID: "MQ4", Summary: "MQTT: 5,000 idle connections with a subscription: bytes each",
+			Protocol: wire.MQTT, accepts: []string{"idle"}, run: runMQTTIdle, reads: true,
 			parts: []Settings{with(part(1, 1, 1, 0), func(s *Settings) { s.Idle = 5000 })}},
 	}
 }
 
-// publisher keeps at most a window of messages under way to its slowest subscriber, so that no broker has a reason to drop any.
+// publisher limits the messages in flight to its slowest subscriber to a window, so that no broker has a reason to drop any.
 type publisher struct {
 	tally
 	clock       clock
@@ -45,13 +47,13 @@ type publisher struct {
 	settings    Settings
 	name        string
 	conn        *wire.Conn
-	schedule    *schedule // nil: saturated
+	schedule    *schedule // Nil to publish as fast as possible.
 	subscribers []*subscriber
-	progress    chan struct{} // a subscriber has received something
-	done        atomic.Bool   // all have received everything
+	progress    chan struct{} // Signals that a subscriber has received messages.
+	done        atomic.Bool   // All subscribers have received everything.
 }
 
-// subscriber requires every message once, in order.
+// subscriber checks that it receives every message exactly once, in order.
 type subscriber struct {
 	tally
 	from *publisher
@@ -99,7 +101,7 @@ func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// stamp makes the payload that of message n.
+// stamp writes the sequence number n into the start of payload.
 func stamp(payload []byte, n int64) []byte {
 	var number [8]byte
 	binary.LittleEndian.PutUint64(number[:], uint64(n))
@@ -149,7 +151,7 @@ func (p *publisher) run(ctx context.Context) error {
 	return nil
 }
 
-// await returns how many messages all subscribers have, once those are at least want or ctx has ended.
+// await waits until every subscriber has received want messages or ctx is done, and returns the slowest one's count.
 func (p *publisher) await(ctx context.Context, want int64) int64 {
 	for {
 		least := p.records.Load()
@@ -184,7 +186,7 @@ func (s *subscriber) run(ctx context.Context) error {
 		case err != nil:
 			return err
 		case kind != wire.MQTTPublish|qos<<1 || len(body) != 2+len(p.name)+2*int(qos)+len(want) || !bytes.HasSuffix(body, stamp(want, n)):
-			return fmt.Errorf("packet %02x %.60q came where message %d is due", kind, body, n)
+			return fmt.Errorf("got packet %02x %.60q, expected message %d", kind, body, n)
 		case qos > 0:
 			acks = append(append(acks, wire.MQTTPuback, 2), body[2+len(p.name):][:2]...)
 		}

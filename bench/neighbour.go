@@ -8,7 +8,7 @@ import (
 // largeRecordBytes is about the most that fits the 100 MiB which brokers accept in a request by default.
 const largeRecordBytes = 100 * mb
 
-// light is the measured producer of L3. Bytes counts what its neighbour writes too, and so bounds the disk space.
+// light returns the settings of the measured producer of L3. Bytes includes its neighbour's writes, and so limits disk use.
 func light(role string) Settings {
 	return with(paced(), func(s *Settings) {
 		s.Role, s.Partitions, s.Connections, s.Batch, s.Rate = role, 1, 1, 1, 500
@@ -25,7 +25,7 @@ func (s Settings) neighbour() (heavy Settings, ok bool) {
 	return heavy, s.Role == roleBesideSaturation || s.Role == roleBesideLarge
 }
 
-// runNeighbour is L3: the latency of a light producer while a heavy one writes to another topic.
+// runNeighbour runs L3: the latency of a light producer while a heavy one writes to another topic.
 func runNeighbour(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	settings, _ := s.neighbour()
 	heavy, err := r.prepare(ctx, settings)

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// Requests up to this size are gathered, so that answers that came together are followed by requests
-	// that go together.
+	// gatherBytes is the size up to which requests are buffered, so that responses that arrive together are followed by a
+	// single write of the next requests.
 	gatherBytes = 16 << 10
 	// produceTimeoutMs is how long a broker may take to replicate.
 	produceTimeoutMs = 30_000
@@ -27,23 +27,23 @@ type producer struct {
 	settings Settings
 	conn     *wire.Conn
 	lane     lane
-	encoded  []*wire.Produce // requests, taken in turn
+	encoded  []*wire.Produce // Pre-encoded requests, used round-robin.
 	content  *content
-	schedule *schedule // nil: as fast as answers come
-	index    int       // of this connection, in the schedule
+	schedule *schedule // Nil to send as fast as responses arrive.
+	index    int       // This connection's index in the schedule.
 
 	producerID    int64
 	producerEpoch int16
-	sequence      []int32 // by partition of the topic
-	expected      []int64 // the base offset that is due, by partition of the topic
-	acked         []int64 // records, by partition of the topic
+	sequence      []int32 // Indexed by partition, like the next two.
+	expected      []int64 // The next expected base offset.
+	acked         []int64 // Acknowledged records.
 	acks          []wire.Ack
 	out           []byte
 }
 
 // sent is a request in flight.
 type sent struct {
-	at      int64 // when it was sent, or due
+	at      int64 // When it was sent, or scheduled if there is a schedule.
 	request int32
 }
 
@@ -53,8 +53,8 @@ func newProducer(t *topic, l lane, c *content, s Settings) *producer {
 		sequence: make([]int32, t.partitions), expected: make([]int64, t.partitions), acked: make([]int64, t.partitions)}
 	p.latency = newHistogram()
 	n, per := len(l.partitions), min(s.PerRequest, len(l.partitions))
-	// Request k brings batches k*per to (k+1)*per of an endless round over the partitions; it comes around
-	// after n/gcd requests.
+	// Request k carries batches k*per to (k+1)*per of an endless cycle over the partitions, so the requests repeat after
+	// n/gcd(n, per).
 	for k := range n / gcd(n, per) {
 		partitions := make([]int32, per)
 		for j := range partitions {
@@ -93,7 +93,7 @@ func (p *producer) run(ctx context.Context) error {
 // runSaturated keeps the window full.
 func (p *producer) runSaturated() error {
 	flight := make([]sent, p.settings.Window)
-	var head, tail int64 // of flight: answered, sent
+	var head, tail int64 // Requests answered and requests sent.
 	for {
 		for tail-head < int64(len(flight)) && p.leave(tail) {
 			flight[tail%int64(len(flight))] = sent{p.clock.now(), p.turn(tail)}
@@ -121,15 +121,15 @@ func (p *producer) runSaturated() error {
 	}
 }
 
-// flights are the requests of an open loop that are not answered. The receiver waits for bytes alone, and not
-// for the sender too: each wait is a wake-up that the load pays for.
+// flights tracks the unanswered requests of an open loop. The receiver blocks only on the socket and never on the sender,
+// because every wake-up costs the load generator CPU time.
 type flights struct {
-	queue    chan sent // as long as the window
+	queue    chan sent // Its capacity is the window.
 	answered atomic.Int64
-	total    atomic.Int64 // requests in all; -1 until the sender has ended
+	total    atomic.Int64 // Requests sent, or -1 until the sender has finished.
 }
 
-// runPaced sends when the schedule says, and counts latency from there.
+// runPaced sends on the schedule, and measures latency from each request's scheduled time.
 func (p *producer) runPaced(ctx context.Context) error {
 	f := &flights{queue: make(chan sent, p.settings.Window)}
 	f.total.Store(-1)
@@ -139,7 +139,7 @@ func (p *producer) runPaced(ctx context.Context) error {
 	go func() {
 		err := p.receive(f)
 		if err != nil {
-			cancel(err) // the sender may wait for a place in the queue
+			cancel(err) // The sender may be blocked on the full queue.
 		}
 		received <- err
 	}()
@@ -148,14 +148,14 @@ func (p *producer) runPaced(ctx context.Context) error {
 		n, err := p.send(ctx, f)
 		f.total.Store(n)
 		if err != nil || ctx.Err() != nil {
-			p.conn.Close() // what is in flight is not waited for
+			p.conn.Close() // Abandon the requests in flight.
 		} else if f.answered.Load() == n {
 			p.conn.Interrupt()
 		}
 		sending <- err
 	}()
 	if err := <-received; err != nil {
-		<-sending // its error, if any, is the same one's
+		<-sending // Any error of the sender has the same cause.
 		return err
 	}
 	err := <-sending
@@ -194,7 +194,7 @@ func (p *producer) receive(f *flights) error {
 		frame, err := p.conn.Read()
 		if err != nil {
 			if f.total.Load() == n {
-				return nil // all was answered before the sender ended
+				return nil // Everything was answered before the sender finished.
 			}
 			return err
 		}
@@ -204,7 +204,7 @@ func (p *producer) receive(f *flights) error {
 				return err
 			}
 		default:
-			return errors.New("an answer came that was not asked for")
+			return errors.New("received a response without a request")
 		}
 		n++
 		f.answered.Store(n)
@@ -212,7 +212,7 @@ func (p *producer) receive(f *flights) error {
 	return nil
 }
 
-// runBlind sends without answers: what counts is that the kernel took it.
+// runBlind produces with acks=0: a request counts once the kernel has accepted it.
 func (p *producer) runBlind(ctx context.Context) error {
 	for n := int64(0); ctx.Err() == nil && p.leave(n); n++ {
 		if err := p.gather(n); err != nil {
@@ -229,12 +229,12 @@ func (p *producer) runBlind(ctx context.Context) error {
 
 func (p *producer) turn(n int64) int32 { return int32(n % int64(len(p.encoded))) }
 
-// leave asks the gate for the n-th request.
+// leave reports whether the gate allows the n-th request.
 func (p *producer) leave(n int64) bool {
 	return p.gate.take(int64(p.content.plain * len(p.encoded[p.turn(n)].Partitions)))
 }
 
-// prepared patches the n-th request.
+// prepared returns the n-th request with its correlation ID and sequence numbers filled in.
 func (p *producer) prepared(n int64) []byte {
 	r := p.encoded[p.turn(n)]
 	wire.SetCorrelation(r.Frame, int32(n))
@@ -247,7 +247,7 @@ func (p *producer) prepared(n int64) []byte {
 	return r.Frame
 }
 
-// gather sends the n-th request, a small one later by flush.
+// gather sends the n-th request, or buffers it until flush if it is small.
 func (p *producer) gather(n int64) error {
 	frame := p.prepared(n)
 	if len(frame) <= gatherBytes {
@@ -272,7 +272,7 @@ func (p *producer) flush() error {
 	return err
 }
 
-// answered takes the answer to the oldest request in flight.
+// answered checks and counts the response to the oldest request in flight.
 func (p *producer) answered(frame []byte, correlation int32, s sent) error {
 	now := p.clock.now()
 	got, err := wire.Correlation(frame)
@@ -280,11 +280,11 @@ func (p *producer) answered(frame []byte, correlation int32, s sent) error {
 		return err
 	}
 	if got != correlation {
-		return fmt.Errorf("answer %d came where %d is due", got, correlation)
+		return fmt.Errorf("got correlation id %d, expected %d", got, correlation)
 	}
 	p.acks, err = wire.ParseProduce(p.acks[:0], frame)
 	if err != nil {
-		return fmt.Errorf("answer to a produce request: %w", err)
+		return fmt.Errorf("parse a produce response: %w", err)
 	}
 	request := p.encoded[s.request]
 	if len(p.acks) != len(request.Partitions) {
@@ -307,11 +307,11 @@ func (p *producer) acknowledged(a wire.Ack) error {
 		return fmt.Errorf("produce to partition %d: %w", a.Partition, err)
 	}
 	if a.Partition < 0 || int(a.Partition) >= len(p.expected) {
-		return fmt.Errorf("an answer for partition %d, which the topic does not have", a.Partition)
+		return fmt.Errorf("the response names partition %d, which the topic does not have", a.Partition)
 	}
 	due := p.expected[a.Partition]
 	if a.BaseOffset < due || p.lane.sole && a.BaseOffset != due {
-		return fmt.Errorf("partition %d: a batch was given base offset %d where %d is due", a.Partition, a.BaseOffset, due)
+		return fmt.Errorf("partition %d: a batch got base offset %d, expected %d", a.Partition, a.BaseOffset, due)
 	}
 	p.expected[a.Partition] = a.BaseOffset + int64(p.settings.Batch)
 	p.acked[a.Partition] += int64(p.settings.Batch)

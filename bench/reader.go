@@ -10,45 +10,46 @@ import (
 	"millrace/bench/wire"
 )
 
-// Fetches of catching up, with 1 MiB from each of so many partitions, and of following the tail.
+// catchUp returns the limits of a catch-up fetch: 1 MiB from each of the given number of partitions.
 func catchUp(partitions int) wire.FetchLimits {
 	return wire.FetchLimits{WaitMs: 500, MinBytes: 1, MaxBytes: int32(partitions) << 20, MaxPartitionBytes: 1 << 20}
 }
 
+// follow returns the limits of a fetch that follows the log end.
 func follow() wire.FetchLimits {
 	return wire.FetchLimits{WaitMs: 500, MinBytes: 1, MaxBytes: 50 << 20, MaxPartitionBytes: 1 << 20}
 }
 
-// reader is one connection that fetches all its partitions and checks what comes.
+// reader is one connection that fetches all its partitions and verifies the records.
 type reader struct {
 	tally
 	clock  clock
-	gate   *gate // asked for leave before each fetch, without a schedule; nil: none needed
+	gate   *gate // Consulted before each fetch unless there is a schedule; may be nil.
 	conn   *wire.Conn
 	topic  string
 	limits wire.FetchLimits
 	check  checker
-	// ends are the offsets, by partition of the topic, at which all is read; nil: not known yet.
+	// ends holds, for each partition of the topic, the offset at which reading stops. It holds nil until those are known.
 	ends *atomic.Pointer[[]int64]
-	// again: at the end it begins anew, until the gate closes.
+	// again restarts from offset 0 at the end, until the gate closes.
 	again bool
-	// roundTrips: the latency is that of a fetch. schedule: it is that of each batch, from when it was due, and all that
-	// was produced is read, since what comes late counts most.
+	// With roundTrips, the latency is that of each fetch. With a schedule, it is measured for each batch from its scheduled
+	// send time, and everything produced is read, because late batches matter most.
 	roundTrips bool
 	schedule   *schedule
 	producers  []laneOf // by partition, with a schedule
 
-	at      []wire.Position // of its partitions
-	slot    []int           // in at, by partition of the topic; -1: not of this reader
+	at      []wire.Position // The next offset in each of its partitions.
+	slot    []int           // Maps a partition to its index in at, or to -1 if another reader has it.
 	pending []wire.Position
 	parts   []wire.Fetched
 	out     []byte
 }
 
-// laneOf finds the schedule of a partition's batches: its producer, and its place among that one's partitions.
+// laneOf locates a partition in the schedule: its producer's connection, and its index among that producer's partitions.
 type laneOf struct{ connection, place, partitions int }
 
-// newReader reads the partitions from the given offsets.
+// newReader returns a reader that starts at the given offsets.
 func newReader(t *topic, partitions []int32, from []int64) *reader {
 	r := &reader{topic: t.name, slot: make([]int, t.partitions)}
 	r.fetched, r.latency = true, newHistogram()
@@ -129,19 +130,19 @@ func (r *reader) wants() bool {
 	return len(r.pending) > 0
 }
 
-// take checks and counts one answer and returns the bytes of its batches before compression.
+// take verifies and counts one response, and returns the uncompressed size of its batches.
 func (r *reader) take(frame []byte, correlation int32, now int64) (int, error) {
 	got, err := wire.Correlation(frame)
 	if err != nil {
 		return 0, err
 	}
 	if got != correlation {
-		return 0, fmt.Errorf("answer %d came where %d is due", got, correlation)
+		return 0, fmt.Errorf("got correlation id %d, expected %d", got, correlation)
 	}
 	var code int16
 	r.parts, code, err = wire.ParseFetch(r.parts[:0], frame)
 	if err != nil {
-		return 0, fmt.Errorf("answer to a fetch: %w", err)
+		return 0, fmt.Errorf("parse a fetch response: %w", err)
 	}
 	if err := kerr.ErrorForCode(code); err != nil {
 		return 0, fmt.Errorf("fetch: %w", err)
@@ -157,7 +158,7 @@ func (r *reader) take(frame []byte, correlation int32, now int64) (int, error) {
 		bytes += len(part.Records)
 	}
 	if bytes > 0 && fresh == 0 {
-		return 0, fmt.Errorf("a fetch brought %d bytes but no record", bytes)
+		return 0, fmt.Errorf("a fetch returned %d bytes but no record", bytes)
 	}
 	r.requests.Add(1)
 	r.records.Add(fresh)
@@ -175,7 +176,7 @@ func (r *reader) takePartition(part wire.Fetched, now int64) (plain int, records
 		return 0, 0, err
 	}
 	if part.Partition < 0 || int(part.Partition) >= len(r.slot) || r.slot[part.Partition] < 0 {
-		return 0, 0, fmt.Errorf("it was not asked for")
+		return 0, 0, fmt.Errorf("the partition was not requested")
 	}
 	at := &r.at[r.slot[part.Partition]]
 	for left := part.Records; len(left) > 0; {
@@ -184,7 +185,7 @@ func (r *reader) takePartition(part wire.Fetched, now int64) (plain int, records
 			return 0, 0, err
 		}
 		if size == 0 {
-			break // cut off by the limit of the fetch
+			break // Truncated by the fetch's size limit.
 		}
 		r.batches.Add(1)
 		if r.schedule != nil {
@@ -198,7 +199,7 @@ func (r *reader) takePartition(part wire.Fetched, now int64) (plain int, records
 	return plain, records, nil
 }
 
-// arrived records for each of the producer's batches how long after it was due its records are here.
+// arrived records the latency of received records, each measured from the scheduled send time of its batch.
 func (r *reader) arrived(partition int32, from, records, now int64) {
 	per := int64(len(r.check.content.values))
 	l := r.producers[partition]
@@ -213,7 +214,7 @@ func (r *reader) arrived(partition int32, from, records, now int64) {
 	}
 }
 
-// missed counts the batches that were due and never produced.
+// missed records a latency for the batches that were scheduled but never produced.
 func (r *reader) missed() {
 	if r.schedule == nil {
 		return

@@ -16,8 +16,8 @@ const (
 	recoveryPoll = 5 * time.Millisecond
 )
 
-// runRecovery is S3: a broker with much data or many partitions is killed and started again. It is ready when
-// it tells the end of each partition, which must be what was acknowledged before.
+// runRecovery runs S3: a broker with much data or many partitions is killed and restarted. It counts as ready once it reports
+// every partition's end offset, which must match what was acknowledged.
 func runRecovery(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	held, err := r.load(ctx, s)
 	if err != nil {
@@ -43,13 +43,13 @@ func runRecovery(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
 	return []*Figures{f}, nil
 }
 
-// holding is a topic and where its partitions end.
+// holding is a topic with the end offsets of its partitions.
 type holding struct {
 	topic *topic
 	ends  []int64
 }
 
-// load fills a broker with what it is to recover.
+// load fills the broker with the data that it has to recover.
 func (r *runner) load(ctx context.Context, s Settings) ([]holding, error) {
 	if s.Role != roleMany {
 		l, err := r.prepare(ctx, s)
@@ -74,7 +74,7 @@ func (r *runner) load(ctx context.Context, s Settings) ([]holding, error) {
 	return held, nil
 }
 
-// await asks, over fresh connections, until the broker tells the ends that it told before.
+// await polls over fresh connections until the broker reports end offsets, and checks that they are unchanged.
 func (r *runner) await(ctx context.Context, h holding) error {
 	for {
 		ends, err := r.askEnds(ctx, h.topic)
@@ -90,7 +90,7 @@ func (r *runner) await(ctx context.Context, h holding) error {
 	}
 }
 
-// revive makes the client notice that its connections ended with the broker that was killed.
+// revive pings until the client has replaced its connections to the killed broker.
 func (r *runner) revive(ctx context.Context) error {
 	for {
 		err := r.client.Ping(ctx)

@@ -13,7 +13,8 @@ const writtenMetric = "millrace_engine_written_bytes_total{"
 // written is how many bytes millrace has appended, and how many of them through io_uring.
 type written struct{ all, ring float64 }
 
-// written asks the admin endpoint. It returns zeros where there is none or it lacks the metric, as older releases do.
+// written reads the counters from the admin endpoint. It returns zeros if there is no endpoint, or if it lacks the metric as
+// older releases do.
 func (r *runner) written(ctx context.Context) (w written) {
 	if r.options.Admin == "" {
 		return w
@@ -46,7 +47,7 @@ func (w *written) add(line string) {
 	}
 }
 
-// ringShare returns nil where nothing is known to have been written since before.
+// ringShare returns the fraction of the bytes written since before that went through io_uring, or nil if none were written.
 func (w written) ringShare(before written) *float64 {
 	if w.all <= before.all {
 		return nil

@@ -20,51 +20,51 @@ import (
 	"millrace/perf/proc"
 )
 
-// mournEvery is how often it is looked whether the broker still lives.
+// mournEvery is the interval at which to check that the broker's process is alive.
 const mournEvery = 250 * time.Millisecond
 
-// Options say what to run.
+// Options configure Run.
 type Options struct {
 	Workload  string   // an ID of Workloads
 	Broker    string   // HOST:PORT
-	BrokerPID int      // of the broker's process, when it runs on this host; 0: its usage is not measured
-	PeerPIDs  []int    // of the cluster's other brokers: their CPU time is added, and the peak memory is the largest of all
-	Admin     string   // HOST:PORT of millrace's admin endpoint, for its metrics; "": none
-	Given     []string // names of the settings that Settings overrides, as flags are called
+	BrokerPID int      // The broker's process on this host, or 0 not to measure its resource usage.
+	PeerPIDs  []int    // The cluster's other brokers. Their CPU time is added, and peak memory is the maximum over all.
+	Admin     string   // HOST:PORT of millrace's admin endpoint for reading metrics; optional.
+	Given     []string // Flag names of the fields of Settings that override the workload's defaults.
 	Settings  Settings
-	Version   string      // of this program, for the result
+	Version   string      // This program's version, for the result.
 	Dialer    wire.Dialer // for the Kafka protocol
-	// Progress is called about twice a second from one goroutine; nil: never.
+	// Progress, if not nil, is called about twice a second from one goroutine.
 	Progress func(Status)
-	// DropCaches empties the page cache of the broker's host; nil: this host's, which needs root.
+	// DropCaches empties the page cache of the broker's host. If nil, this host's cache is dropped, which needs root.
 	DropCaches func() error
-	// Scale is the share of each part's bytes and time that is run; 0: all.
+	// Scale is the fraction of each part's bytes and duration to run. 0 means 1.
 	Scale float64
-	// FillBytes bounds what F1 writes to read it again and again; 0: as docs/contributing/benchmarking.md tells.
+	// FillBytes limits the backlog that F1 writes and then reads repeatedly. 0 means fillBytesMax.
 	FillBytes int64
 	// Histograms keeps the histograms of latencies in the figures, to be pooled with those of other runs.
 	Histograms bool
-	// Probe runs beside each warm-up, which lasts until it returns; nil: none.
+	// Probe, if not nil, runs during each warm-up, which is extended until it returns.
 	Probe func(ctx context.Context) error
-	// Mark is called when a measured part begins and when it ends; nil: never.
+	// Mark, if not nil, is called at the start and at the end of a measured interval.
 	Mark func()
-	// Restart kills the broker, which lost nothing that was acknowledged then, and starts it again at the same
-	// address without waiting for it. It returns when the new process began. nil: S3 is refused.
+	// Restart kills the broker, which must not lose acknowledged records, and starts it again at the same address without
+	// waiting for it. It returns the new process's start time. S3 requires it.
 	Restart func(ctx context.Context) (time.Time, error)
 }
 
-// Status is how far a run is.
+// Status is the progress of a run.
 type Status struct {
 	Workload, Part string
-	Number, Of     int    // of the part
-	Phase          string // what is done
-	Bytes, Total   int64  // payload so far, and at which the phase ends; 0: the time ends it
+	Number, Of     int    // This is part Number of Of.
+	Phase          string // The current activity.
+	Bytes, Total   int64  // Payload so far, and the amount that ends the phase (0 if only time does).
 	Elapsed        time.Duration
-	Left           time.Duration // an estimate; negative: none
+	Left           time.Duration // Estimated; negative if unknown.
 	BytesPerSecond float64
 }
 
-// UsageError is a run that makes no sense.
+// UsageError reports invalid options.
 type UsageError struct{ Err error }
 
 // Error returns the reasons as text.
@@ -73,13 +73,13 @@ func (e *UsageError) Error() string { return e.Err.Error() }
 // Unwrap returns the reasons.
 func (e *UsageError) Unwrap() error { return e.Err }
 
-// runner is one run.
+// runner holds the state of one run.
 type runner struct {
 	*admin
 	options  Options
 	workload *Workload
 	clock    clock
-	process  *proc.Process // nil: not given
+	process  *proc.Process // Nil if the broker's PID was not given.
 	peers    []*proc.Process
 	part     string
 	number   int
@@ -88,8 +88,8 @@ type runner struct {
 	files    func() error // drops the page cache
 }
 
-// Run runs a workload and returns its figures. It refuses what makes no sense with a *UsageError before it
-// touches the broker. Topics are deleted when it returns, also when ctx ends.
+// Run runs a workload and returns its figures. It rejects invalid options with a *UsageError before it touches the broker. It
+// deletes its topics before it returns, even if the context is cancelled.
 func Run(parent context.Context, o Options) (*Result, error) {
 	w := Find(o.Workload)
 	if w == nil {
@@ -100,7 +100,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		return nil, &UsageError{err}
 	}
 	if w.ID == "S3" && o.Restart == nil {
-		return nil, &UsageError{errors.New("S3 kills the broker and starts it again, which only bench compare can: it started it")}
+		return nil, &UsageError{errors.New("S3 kills and restarts the broker, so it needs `bench compare`, which starts the broker itself")}
 	}
 	for i := range parts {
 		parts[i].scale(o.Scale)
@@ -160,7 +160,7 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 	return figures, err
 }
 
-// reach connects the client that makes topics. MQTT needs none.
+// reach connects the admin client that creates topics. MQTT workloads need none.
 func (r *runner) reach(ctx context.Context) (err error) {
 	random := make([]byte, 4)
 	rand.Read(random)
@@ -180,7 +180,7 @@ func (r *runner) reach(ctx context.Context) (err error) {
 	return err
 }
 
-// Feasible says why this host cannot run a workload against a broker of its own, whatever the broker, or nil.
+// Feasible returns an error if this host cannot run a workload against any local broker.
 func Feasible(w *Workload) error {
 	switch w.ID {
 	case "F2":
@@ -192,7 +192,7 @@ func Feasible(w *Workload) error {
 	return nil
 }
 
-// mourn ends the run when the broker's process ends, also where a client would go on trying for long.
+// mourn cancels the run when the broker's process exits, since a client might keep retrying for a long time.
 func (r *runner) mourn(ctx context.Context, cancel context.CancelCauseFunc) {
 	if r.process == nil {
 		return
@@ -212,9 +212,8 @@ func (r *runner) mourn(ctx context.Context, cancel context.CancelCauseFunc) {
 	}
 }
 
-// explain says which part failed, and what ended the run in place of the error of a call that was cancelled or of
-// a connection that was closed for that. Where a broker fails whose process is known, it gives mourn the time to see
-// whether it has died.
+// explain adds the failed part's name to err. If err is only a cancellation or a closed connection, it substitutes the reason
+// why the run was cancelled. If the broker's process is known, it first gives mourn time to notice that it has died.
 func (r *runner) explain(parent, ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -239,10 +238,10 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 // open finds the broker's process.
 func (r *runner) open(o Options) error {
 	if o.BrokerPID == 0 || r.workload.ID == "S3" {
-		return nil // its process ends and another begins
+		return nil // In S3 the process is replaced.
 	}
 	if o.BrokerPID < 0 || o.BrokerPID == os.Getpid() {
-		return fmt.Errorf("--broker-pid %d is no process of a broker", o.BrokerPID)
+		return fmt.Errorf("--broker-pid %d cannot be a broker's process", o.BrokerPID)
 	}
 	if err := isLocal(o.Broker); err != nil {
 		return fmt.Errorf("--broker-pid: %w", err)
@@ -269,7 +268,7 @@ func (r *runner) open(o Options) error {
 	return nil
 }
 
-// isLocal tells that an address may be one of this host.
+// isLocal returns an error unless the address belongs to this host.
 func isLocal(address string) error {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -293,7 +292,7 @@ func isLocal(address string) error {
 			}
 		}
 	}
-	return fmt.Errorf("the broker at %s does not run on this host, so its process cannot be looked at from here", address)
+	return fmt.Errorf("the broker at %s does not run on this host, so its process cannot be measured from here", address)
 }
 
 func (r *runner) host() Host {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// schedule says when each request of an open loop is due, whatever the broker does. Connections take turns.
+// schedule fixes the send time of each request of an open loop, independently of the broker. Connections alternate.
 type schedule struct {
 	start       int64 // on the run's clock
 	rate        float64
@@ -24,13 +24,12 @@ func (s schedule) at(connection int, n int64) int64 {
 	return s.start + int64(float64(turn)*1e9/s.rate)
 }
 
-// napMax bounds a sleep, so that the end of a run is seen.
+// napMax limits a single sleep, so that the end of the run is noticed.
 const napMax = 20 * time.Millisecond
 
-// pacer sleeps until a time by a timer of the kernel, whose end is an event as an answer is. The runtime's timers
-// are late by up to a millisecond when all else is idle, and a thread that sleeps by itself keeps its processor from
-// the goroutines that read answers until the runtime's monitor comes by: either would be the larger part of a good
-// broker's latency.
+// pacer sleeps on a timerfd, whose expiry is a poller event just like a response. Go's timers fire up to a millisecond late in
+// an idle process, and a thread in nanosleep keeps its P from the goroutines that read responses until sysmon retakes it.
+// Either delay would exceed a good broker's latency.
 type pacer struct {
 	clock clock
 	file  *os.File // a timerfd, known to the runtime's poller
@@ -50,10 +49,10 @@ func newPacer(c clock) (pacer, error) {
 	return p, err
 }
 
-// release gives the timer back.
+// release closes the timer.
 func (p pacer) release() { p.file.Close() }
 
-// until waits for the time to come. It returns false when the gate stopped or ctx ended before.
+// until waits until the time at. It returns false if the gate has stopped or ctx is done.
 func (p pacer) until(ctx context.Context, g *gate, at int64) (bool, error) {
 	for {
 		left := time.Duration(at - p.clock.now())
@@ -69,12 +68,12 @@ func (p pacer) until(ctx context.Context, g *gate, at int64) (bool, error) {
 	}
 }
 
-// sleep may return early. The timer is not read: setting it forgets how often it was over.
+// sleep waits for up to d. The timerfd is never read, because setting it resets its count of expirations.
 func (p pacer) sleep(d time.Duration) error {
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}
 	var failed error
 	set := false
-	err := p.raw.Read(func(fd uintptr) bool { // is called again at the timer's event
+	err := p.raw.Read(func(fd uintptr) bool { // Called a second time when the timer fires.
 		if set {
 			return true
 		}

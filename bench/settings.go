@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// Settings are what a part of a workload runs with.
+// Settings are the parameters of one part of a workload.
 type Settings struct {
 	Partitions  int           `json:"partitions"`
-	Connections int           `json:"connections"`                 // of producers; S1: all
-	PerRequest  int           `json:"partitions_per_request"`      // one batch each
-	Window      int           `json:"window"`                      // requests in flight on a connection
-	Batch       int           `json:"batch_records"`               // records
-	Size        int           `json:"record_bytes"`                // of a record's value
-	Rate        float64       `json:"rate_per_second,omitempty"`   // requests a second in all; 0: as fast as the broker answers
-	Bytes       int64         `json:"bytes,omitempty"`             // payload after which the measured part ends; 0: unlimited
-	Duration    time.Duration `json:"duration_ns,omitempty"`       // after which it ends; 0: unlimited
-	Warmup      time.Duration `json:"warmup_ns"`                   // before it begins
+	Connections int           `json:"connections"`               // Producer connections; in S1, all connections.
+	PerRequest  int           `json:"partitions_per_request"`    // one batch each
+	Window      int           `json:"window"`                    // requests in flight on a connection
+	Batch       int           `json:"batch_records"`             // records
+	Size        int           `json:"record_bytes"`              // of a record's value
+	Rate        float64       `json:"rate_per_second,omitempty"` // Total requests per second, or 0 to saturate.
+	Bytes       int64         `json:"bytes,omitempty"`           // Payload that ends the measurement, or 0 for no limit.
+	Duration    time.Duration `json:"duration_ns,omitempty"`     // Time that ends the measurement, or 0 for no limit.
+	Warmup      time.Duration `json:"warmup_ns"`
 	Acks        int           `json:"acks"`                        // -1, 0 or 1
 	Codec       string        `json:"codec"`                       // none, gzip, snappy, lz4 or zstd
-	Idempotent  bool          `json:"idempotent"`                  // producers number their batches
+	Idempotent  bool          `json:"idempotent"`                  // Batches carry sequence numbers.
 	Readers     int           `json:"readers,omitempty"`           // each reads all partitions
 	PerFetch    int           `json:"records_per_fetch,omitempty"` // of a share consumer
 	Idle        int           `json:"idle_connections,omitempty"`  // S1
@@ -30,30 +30,30 @@ type Settings struct {
 	Packed      bool          `json:"keep_compressed,omitempty"`   // millrace.keep.compressed=true, where the broker has it
 	QoS         int           `json:"qos,omitempty"`               // of MQTT
 	Many        int           `json:"partitions_beside,omitempty"` // S2
-	Role        string        `json:"role,omitempty"`              // of a part within its workload
+	Role        string        `json:"role,omitempty"`              // Selects a variant of the workload.
 }
 
 // DurationMin is the shortest measured part.
 const DurationMin = 10 * time.Millisecond
 
-// Limits of what a run takes.
+// Limits on the settings.
 const (
 	partitionsMax    = 100_000
 	connectionsMax   = 20_000
 	windowMax        = 10_000
 	sizeMax          = 1 << 20
 	rateMin, rateMax = 1, 1_000_000
-	pacedMax         = 64        // connections at a fixed rate: each has a thread
-	encodedBytesMax  = 1 << 30   // of all requests that are encoded before the run
-	requestBytesMax  = 64 << 20  // brokers take 100 MiB
-	batchBytesMax    = 1_048_588 // max.message.bytes of a topic that says nothing else
-	idempotentWindow = 5         // what a broker remembers of a producer
+	pacedMax         = 64        // Connections at a fixed rate; each has a thread.
+	encodedBytesMax  = 1 << 30   // Total size of the pre-encoded requests.
+	requestBytesMax  = 64 << 20  // Brokers accept 100 MiB by default.
+	batchBytesMax    = 1_048_588 // The default of max.message.bytes.
+	idempotentWindow = 5         // Batches that a broker remembers per producer.
 )
 
 // Codecs are the values of Settings.Codec.
 func Codecs() []string { return []string{"none", "gzip", "snappy", "lz4", "zstd"} }
 
-// set takes the named setting over from given.
+// set copies the named setting from given.
 func (s *Settings) set(name string, given Settings) {
 	switch name {
 	case "partitions":
@@ -89,9 +89,8 @@ func (s *Settings) set(name string, given Settings) {
 	}
 }
 
-// override takes what was given over s. What follows from it and was not given itself is made to fit: a
-// limit of one kind takes the place of the default of the other, and a request spans no more partitions
-// than its connection has.
+// override copies the named settings from given, and adjusts dependent settings that were not named: a limit on bytes replaces
+// the default duration and vice versa, and a request spans no more partitions than its connection has.
 func (s *Settings) override(names []string, given Settings) {
 	was := *s
 	for _, n := range names {
@@ -121,8 +120,8 @@ func (s *Settings) override(names []string, given Settings) {
 	}
 }
 
-// changePace makes a saturated load one at a fixed rate, or the other way round: a schedule must not wait for
-// answers and ends by time, which a saturated load does not.
+// changePace switches the defaults between a saturated and a fixed-rate load. A fixed-rate load needs a large window so that it
+// never waits for responses, and is limited by time rather than by bytes.
 func (s *Settings) changePace(has func(name string) bool) {
 	limited := has("bytes") || has("duration")
 	like := saturated()
@@ -140,14 +139,14 @@ func (s *Settings) changePace(has func(name string) bool) {
 	}
 }
 
-// Below shortScale the warm-up shrinks too; parts shrink no further than the smallest.
+// Below a scale of shortScale the warm-up shrinks too. No part shrinks below scaledBytes and scaledTime.
 const (
 	shortScale  = 0.1
 	scaledBytes = 100_000
 	scaledTime  = 200 * time.Millisecond
 )
 
-// scale shrinks what a part does to a share of it; 0: it stays.
+// scale shrinks a part to the given fraction. 0 leaves it unchanged.
 func (s *Settings) scale(share float64) {
 	if share == 0 || share == 1 {
 		return
@@ -170,7 +169,7 @@ func (s *Settings) producers() int {
 	return max(s.Connections, 1)
 }
 
-// validate returns everything that is senseless, or nil.
+// validate reports all invalid settings in one error, or returns nil.
 func (s *Settings) validate() error {
 	var errs []error
 	refuse := func(bad bool, format string, args ...any) {
@@ -179,7 +178,7 @@ func (s *Settings) validate() error {
 		}
 	}
 	between := func(name string, value, low, high int) {
-		refuse(value < low || value > high, "--%s %d is not within %d and %d", name, value, low, high)
+		refuse(value < low || value > high, "--%s %d must be between %d and %d", name, value, low, high)
 	}
 	between("partitions", s.Partitions, 1, partitionsMax)
 	between("connections", s.Connections, 1, connectionsMax)
@@ -190,48 +189,60 @@ func (s *Settings) validate() error {
 	if s.Readers != 0 {
 		between("readers", s.Readers, 1, 1000)
 	}
-	refuse(s.Idle < 0 || s.Idle > connectionsMax, "--idle %d is not within 0 and %d", s.Idle, connectionsMax)
-	refuse(s.Rate != 0 && !(s.Rate >= rateMin && s.Rate <= rateMax), "--rate %v is neither 0, for as fast as the broker answers, nor within %d and %d a second", s.Rate, rateMin, rateMax)
+	refuse(s.Idle < 0 || s.Idle > connectionsMax, "--idle %d must be between 0 and %d", s.Idle, connectionsMax)
+	refuse(s.Rate != 0 && !(s.Rate >= rateMin && s.Rate <= rateMax),
+		"--rate %v must be 0 (as fast as possible) or between %d and %d per second", s.Rate, rateMin, rateMax)
 	refuse(s.Bytes < 0, "--bytes %d is below 0", s.Bytes)
-	refuse(s.Duration < 0 || s.Duration > 0 && s.Duration < DurationMin, "--duration %v is below %v, in which nothing can be measured", s.Duration, DurationMin)
+	refuse(s.Duration < 0 || s.Duration > 0 && s.Duration < DurationMin, "--duration %v is below the minimum of %v",
+		s.Duration, DurationMin)
 	refuse(s.Warmup < 0, "--warmup %v is below 0", s.Warmup)
 	refuse(s.Bytes == 0 && s.Duration == 0, "with neither --bytes nor --duration the run would not end")
-	refuse(s.Acks < -1 || s.Acks > 1, "--acks %d is none of all (-1), 1 and 0", s.Acks)
-	refuse(!slices.Contains(Codecs(), s.Codec), "--codec %q is none of %v", s.Codec, Codecs())
+	refuse(s.Acks < -1 || s.Acks > 1, "--acks %d must be all (-1), 1 or 0", s.Acks)
+	refuse(!slices.Contains(Codecs(), s.Codec), "--codec %q must be one of %v", s.Codec, Codecs())
 	if errs == nil {
 		s.validateTogether(refuse)
 	}
 	return errors.Join(errs...)
 }
 
-// validateTogether looks at settings that are each possible.
+// validateTogether checks the combination of settings that are valid individually.
 func (s *Settings) validateTogether(refuse func(bad bool, format string, args ...any)) {
 	producers := s.producers()
-	refuse(s.Idempotent && s.Acks != -1, "--idempotent needs --acks all: a broker refuses numbered batches with less")
-	refuse(s.Idempotent && s.Window > idempotentWindow, "--idempotent allows --window %d at most: a broker remembers no more batches of a producer", idempotentWindow)
-	refuse(s.Acks == 0 && s.Window > 1, "--acks 0 has no answers to wait for, so --window %d means nothing", s.Window)
-	refuse(s.Acks == 0 && s.Rate > 0, "--acks 0 has no answers, so a fixed rate has no latency to measure; use --acks 1 or all")
+	refuse(s.Idempotent && s.Acks != -1, "--idempotent needs --acks all: brokers refuse idempotent batches otherwise")
+	refuse(s.Idempotent && s.Window > idempotentWindow,
+		"--idempotent allows --window %d at most: a broker remembers no more batches of a producer", idempotentWindow)
+	refuse(s.Acks == 0 && s.Window > 1, "--acks 0 has no responses to wait for, so --window %d does not apply", s.Window)
+	refuse(s.Acks == 0 && s.Rate > 0, "--acks 0 has no responses, so a fixed rate has no latency to measure; use --acks 1 or all")
 	refuse(s.Acks == 0 && s.Flush, "--acks 0 does not wait for the fsync that this workload is about")
 	refuse(s.Rate > 0 && producers > pacedMax, "at a fixed rate each connection has a thread to itself: --connections %d at most", pacedMax)
 	perConnection := max(s.Partitions/producers, 1)
-	refuse(s.PerRequest > perConnection && s.Role != RoleTransactions, "--per-request %d is more than the %d partitions that each of %d connections has", s.PerRequest, perConnection, producers)
+	refuse(s.PerRequest > perConnection && s.Role != RoleTransactions,
+		"--per-request %d is more than the %d partitions that each of %d connections has", s.PerRequest, perConnection, producers)
 	plain := plainBytes(s.Batch, s.Size)
-	refuse(plain > batchBytesMax, "--batch %d of --size %d makes batches of %d bytes; topics take %d at most", s.Batch, s.Size, plain, batchBytesMax)
-	refuse(plain*s.PerRequest > requestBytesMax, "--per-request %d makes requests of %d bytes; %d at most", s.PerRequest, plain*s.PerRequest, requestBytesMax)
+	refuse(plain > batchBytesMax, "--batch %d of --size %d makes batches of %d bytes; topics accept at most %d",
+		s.Batch, s.Size, plain, batchBytesMax)
+	refuse(plain*s.PerRequest > requestBytesMax, "--per-request %d makes requests of %d bytes; the limit is %d",
+		s.PerRequest, plain*s.PerRequest, requestBytesMax)
 	encoded := producers * plain * max(s.Partitions/producers, s.PerRequest)
 	if s.PerRequest == perConnection {
 		encoded = producers * plain * s.PerRequest
 	}
-	refuse(encoded > encodedBytesMax, "encoding all requests beforehand takes %d MB; %d at most: fewer partitions, or smaller batches", encoded/1e6, encodedBytesMax/1_000_000)
-	refuse(s.Role == roleIdle && s.Connections < 10, "--connections %d: every tenth is active, so there must be 10", s.Connections)
-	refuse(s.Role == roleEndToEnd && producers > s.Partitions, "--connections %d on %d partitions: end to end, each partition has one producer", producers, s.Partitions)
-	refuse(s.Role == roleGroup && producers > s.Partitions, "--connections %d on %d partitions: each member of the group has one", producers, s.Partitions)
-	refuse(s.Role == roleGroup && s.Duration > groupDurationMax, "--duration %v: %v at most, since members send no heartbeats", s.Duration, groupDurationMax)
-	refuse(s.Role == roleEndToEnd && s.PerRequest > 1, "--per-request %d: end to end, a request brings one batch", s.PerRequest)
-	refuse(slices.Contains([]string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside, roleBesideSaturation, roleBesideLarge}, s.Role) && s.Rate == 0, "--rate 0: latency is measured at a fixed rate")
+	refuse(encoded > encodedBytesMax, "encoding all requests beforehand needs %d MB, above the limit of %d: "+
+		"use fewer partitions or smaller batches", encoded/1e6, encodedBytesMax/1_000_000)
+	refuse(s.Role == roleIdle && s.Connections < 10,
+		"--connections %d: every tenth connection is active, so at least 10 are needed", s.Connections)
+	refuse(s.Role == roleEndToEnd && producers > s.Partitions,
+		"--connections %d on %d partitions: end-to-end latency needs a partition for each producer", producers, s.Partitions)
+	refuse(s.Role == roleGroup && producers > s.Partitions,
+		"--connections %d on %d partitions: each member of the group needs its own partition", producers, s.Partitions)
+	refuse(s.Role == roleGroup && s.Duration > groupDurationMax, "--duration %v: %v at most, since members send no heartbeats",
+		s.Duration, groupDurationMax)
+	refuse(s.Role == roleEndToEnd && s.PerRequest > 1, "--per-request %d: end-to-end latency needs one batch per request", s.PerRequest)
+	fixedRateRoles := []string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside, roleBesideSaturation, roleBesideLarge}
+	refuse(slices.Contains(fixedRateRoles, s.Role) && s.Rate == 0, "--rate 0: latency is measured at a fixed rate")
 }
 
-// plainBytes bounds the size of a batch before compression from above.
+// plainBytes returns an upper bound for the uncompressed size of a batch.
 func plainBytes(records, size int) int { return 61 + records*(size+14) }
 
 // durability names what an acknowledgement promises.

@@ -39,7 +39,8 @@ func shareWorkloads() []Workload {
 	}
 	workload := func(id string, parts ...Settings) Workload {
 		s := parts[0]
-		summary := fmt.Sprintf("share group on 1 partition of 100 B x 100: %s, %s a fetch", plural(s.Readers, "consumer"), plural(s.PerFetch, "record"))
+		summary := fmt.Sprintf("share group on 1 partition of 100 B x 100: %s, %s a fetch",
+			plural(s.Readers, "consumer"), plural(s.PerFetch, "record"))
 		if len(parts) > 1 {
 			summary += "; and a plain Fetch of the same"
 		}
@@ -47,10 +48,12 @@ func shareWorkloads() []Workload {
 			accepts: without(fetching(), "partitions"), name: func(s Settings) string { return s.Role }}
 	}
 	plain := with(drain(1, 0), func(s *Settings) { s.Role = RolePlainFetch })
-	return []Workload{workload("Q1", drain(1, 500), plain), workload("Q2", drain(20, 500)), workload("Q3", drain(1, 1)), workload("Q4", drain(20, 1))}
+	return []Workload{workload("Q1", drain(1, 500), plain), workload("Q2", drain(20, 500)),
+		workload("Q3", drain(1, 1)), workload("Q4", drain(20, 1))}
 }
 
-// runShare lets a share group work a backlog off, until that is done or the time is up. Another group warms the broker up.
+// runShare measures a share group that drains a backlog, until it is empty or the time is up. A separate group warms the broker
+// up.
 func runShare(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if s.Role == RolePlainFetch {
 		return runFetch(ctx, r, s)
@@ -76,7 +79,7 @@ func runShare(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// drain measures one new group, and checks that the broker counts as finished what its members have accepted.
+// drain measures a new group, and checks that the lag reported by the broker matches what the members accepted.
 func (r *runner) drain(ctx context.Context, l *loadOf, records int64, suffix string, duration time.Duration) (*Figures, error) {
 	connected, hangUp := context.WithCancel(ctx)
 	defer hangUp()
@@ -93,7 +96,8 @@ func (r *runner) drain(ctx context.Context, l *loadOf, records int64, suffix str
 		if err != nil {
 			return nil, err
 		}
-		c := &shareConsumer{group: g, conn: conn, clock: r.clock, gate: m.gate, check: checker{content: l.content, unpack: kgo.DefaultDecompressor()}}
+		c := &shareConsumer{group: g, conn: conn, clock: r.clock, gate: m.gate,
+			check: checker{content: l.content, unpack: kgo.DefaultDecompressor()}}
 		c.prepare(member, l.settings.PerFetch)
 		m.readers = append(m.readers, c)
 	}
@@ -110,7 +114,7 @@ func (r *runner) drain(ctx context.Context, l *loadOf, records int64, suffix str
 	return f, g.awaitLag(ctx, l.topic, records-f.Fetched.Records)
 }
 
-// shareGroup is what the consumers of one measurement have in common.
+// shareGroup is the state shared by the consumers of one measurement.
 type shareGroup struct {
 	name        string
 	coordinator *wire.Conn
@@ -118,9 +122,9 @@ type shareGroup struct {
 	topicID     [16]byte
 
 	records    int64           // in the partition
-	left       atomic.Int64    // that nobody has been given
+	left       atomic.Int64    // Records not yet delivered to any consumer.
 	delivered  []atomic.Uint64 // a bit for each offset
-	batchBytes atomic.Int64    // that came with them
+	batchBytes atomic.Int64    // Bytes of record batches received.
 }
 
 // form returns when every member is assigned the partition. Members send no heartbeats after that: fetching needs none.
@@ -128,7 +132,8 @@ func (g *shareGroup) form(ctx context.Context, r *runner, l *loadOf) error {
 	if err := g.configure(ctx, r, kmsg.IncrementalAlterConfigOpSet); err != nil {
 		return err
 	}
-	address, err := r.coordinator(ctx, coordinatorOfGroup, g.name, func(address string) error { return r.coordinates(ctx, address, g.name) })
+	address, err := r.coordinator(ctx, coordinatorOfGroup, g.name,
+		func(address string) error { return r.coordinates(ctx, address, g.name) })
 	if err != nil {
 		return err
 	}
@@ -136,9 +141,9 @@ func (g *shareGroup) form(ctx context.Context, r *runner, l *loadOf) error {
 	if err != nil {
 		return err
 	}
-	epochs := map[string]int32{} // of those that have no assignment yet
+	epochs := map[string]int32{} // Members that have no assignment yet.
 	for i := range l.settings.Readers {
-		id := fmt.Sprintf("bench%016dA", i) // as long as a real one
+		id := fmt.Sprintf("bench%016dA", i) // As long as a real client's member ID.
 		g.members, epochs[id] = append(g.members, id), 0
 	}
 	for deadline := time.Now().Add(adminTimeout); len(epochs) > 0; time.Sleep(pollEvery) {
@@ -164,8 +169,10 @@ func (g *shareGroup) form(ctx context.Context, r *runner, l *loadOf) error {
 // configure sets the group's configs, or deletes them.
 func (g *shareGroup) configure(ctx context.Context, r *runner, op kmsg.IncrementalAlterConfigOp) error {
 	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: g.name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "share.auto.offset.reset", Op: op, Value: new("earliest")}, {Name: "share.partition.max.record.locks", Op: op, Value: new(shareLocks)}}}}}
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: g.name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "share.auto.offset.reset", Op: op, Value: new("earliest")},
+			{Name: "share.partition.max.record.locks", Op: op, Value: new(shareLocks)}}}}}
 	res, err := req.RequestWith(ctx, r.client)
 	for i := 0; err == nil && i < len(res.Resources); i++ {
 		err = kerr.ErrorForCode(res.Resources[i].ErrorCode)
@@ -182,7 +189,7 @@ func (g *shareGroup) beat(member string, epoch int32, topics ...string) (*kmsg.S
 	return res, kerr.ErrorForCode(res.ErrorCode)
 }
 
-// dissolve removes the group and its configs as far as the broker lets it; a failure does not spoil the figures.
+// dissolve removes the group and its configs. Errors are ignored, since they do not affect the figures.
 func (g *shareGroup) dissolve(ctx context.Context, r *runner) {
 	for _, member := range g.members {
 		_, _ = g.beat(member, -1)
@@ -214,7 +221,7 @@ func (g *shareGroup) awaitLag(ctx context.Context, t *topic, want int64) error {
 	}
 }
 
-// shareConsumer fetches, and accepts with each fetch what the one before has acquired.
+// shareConsumer fetches in a loop. Each ShareFetch accepts the records that the previous one acquired.
 type shareConsumer struct {
 	tally
 	group   *shareGroup
@@ -229,7 +236,8 @@ type shareConsumer struct {
 func (c *shareConsumer) prepare(member string, perFetch int) {
 	batch := c.check.content
 	batches := (perFetch + len(batch.values) - 1) / len(batch.values)
-	c.request = &kmsg.ShareFetchRequest{Version: versionShareFetch, GroupID: &c.group.name, MemberID: &member, MaxWaitMillis: shareWaitMs, MinBytes: 1,
+	c.request = &kmsg.ShareFetchRequest{Version: versionShareFetch, GroupID: &c.group.name,
+		MemberID: &member, MaxWaitMillis: shareWaitMs, MinBytes: 1,
 		MaxBytes: int32(min((batches+1)*batch.plain, math.MaxInt32)), MaxRecords: int32(perFetch), BatchSize: int32(perFetch),
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.group.topicID, Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}}
 	if perFetch < len(batch.values) {
@@ -251,10 +259,12 @@ func (c *shareConsumer) run(ctx context.Context) error {
 			return err
 		}
 		for _, a := range got.AcquiredRecords {
-			*accepts = append(*accepts, kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: a.FirstOffset, LastOffset: a.LastOffset, AcknowledgeTypes: accept})
+			*accepts = append(*accepts, kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: a.FirstOffset,
+				LastOffset: a.LastOffset, AcknowledgeTypes: accept})
 		}
 		if records > 0 {
-			now := counts{requests: int64(c.request.ShareSessionEpoch), records: counted.records + records, sentBytes: c.conn.Sent, recvBytes: c.conn.Received}
+			now := counts{requests: int64(c.request.ShareSessionEpoch), records: counted.records + records,
+				sentBytes: c.conn.Sent, recvBytes: c.conn.Received}
 			now.payloadBytes = now.records * int64(c.check.content.plain) / int64(len(c.check.content.values))
 			c.add(now.minus(counted), c.clock.now())
 			c.group.left.Add(-records)
@@ -270,7 +280,7 @@ func (c *shareConsumer) run(ctx context.Context) error {
 	return err
 }
 
-// fetch sends the request. Only the partition's error can be retriable: a session or an accept that fails spoils the run.
+// fetch sends the request. Only the partition's error can be retriable; a failed session or acknowledgement fails the run.
 func (c *shareConsumer) fetch() (got kmsg.ShareFetchResponseTopicPartition, err error) {
 	res, err := wire.Call[*kmsg.ShareFetchResponse](c.conn, c.request)
 	if err != nil {
@@ -281,7 +291,7 @@ func (c *shareConsumer) fetch() (got kmsg.ShareFetchResponseTopicPartition, err 
 		got = res.Topics[0].Partitions[0]
 	}
 	if res.ErrorCode != 0 || got.AcknowledgeErrorCode != 0 {
-		return got, fmt.Errorf("share fetch: error %d, and %d for its accepts", res.ErrorCode, got.AcknowledgeErrorCode)
+		return got, fmt.Errorf("share fetch: error code %d, acknowledgement error code %d", res.ErrorCode, got.AcknowledgeErrorCode)
 	}
 	return got, kerr.ErrorForCode(got.ErrorCode)
 }
@@ -304,7 +314,8 @@ func (c *shareConsumer) verify(got kmsg.ShareFetchResponseTopicPartition) (recor
 			}
 			bit := uint64(1) << (offset & 63)
 			if offset < from || offset >= c.group.records || a.DeliveryCount != 1 || c.group.delivered[offset/64].Or(bit)&bit != 0 {
-				return 0, fmt.Errorf("offset %d, with delivery count %d, is delivered twice or is not in the response", offset, a.DeliveryCount)
+				return 0, fmt.Errorf("offset %d, with delivery count %d, is delivered twice or is not in the response",
+					offset, a.DeliveryCount)
 			}
 		}
 	}

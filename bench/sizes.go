@@ -18,7 +18,7 @@ func (a *admin) keepCompressed(ctx context.Context, configs map[string]string) e
 	return err
 }
 
-// runSizes is runProduce, and also reports the bytes that a record takes in the log and on its way to a consumer.
+// runSizes is like runProduce, and also reports the bytes per record on disk and in fetch responses.
 func runSizes(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	l, err := r.prepare(ctx, s)
 	if err != nil {

@@ -19,30 +19,31 @@ import (
 const (
 	adminTimeout  = 2 * time.Minute // 10,000 partitions take some brokers a minute
 	reachTimeout  = 10 * time.Second
-	pingTimeout   = 3 * time.Second // of a broker that answered before
+	pingTimeout   = 3 * time.Second // For a broker that has responded before.
 	deleteTimeout = 20 * time.Second
 	pollEvery     = 20 * time.Millisecond
 )
 
-// admin makes and deletes topics. It is used from one goroutine.
+// admin creates and deletes topics. It is used from one goroutine.
 type admin struct {
 	client *kgo.Client
 	adm    *kadm.Client
-	prefix string // of topics of this run
+	prefix string // Prefix of this run's topic names.
 	made   []string
 	count  int
 }
 
-// topic is one that this run made.
+// topic is a topic that this run created.
 type topic struct {
 	name       string
 	partitions int
 	leaders    []string // HOST:PORT, by partition
 }
 
-// connect reaches the broker, or says within seconds that it does not answer.
+// connect returns an admin client, or an error within reachTimeout if the broker does not respond.
 func connect(ctx context.Context, broker, prefix string, options ...kgo.Opt) (*admin, error) {
-	options = append([]kgo.Opt{kgo.SeedBrokers(broker), kgo.ClientID("millrace-bench"), kgo.DialTimeout(reachTimeout), kgo.RetryTimeout(reachTimeout)}, options...)
+	options = append([]kgo.Opt{kgo.SeedBrokers(broker), kgo.ClientID("millrace-bench"),
+		kgo.DialTimeout(reachTimeout), kgo.RetryTimeout(reachTimeout)}, options...)
 	client, err := kgo.NewClient(options...)
 	if err != nil {
 		return nil, err
@@ -61,8 +62,8 @@ func connect(ctx context.Context, broker, prefix string, options ...kgo.Opt) (*a
 	return &admin{client: client, adm: adm, prefix: prefix}, nil
 }
 
-// make creates a topic and returns when all its partitions can be used: some brokers name a leader before it
-// knows that it is one.
+// make creates a topic and waits until all its partitions serve requests, because some brokers announce a leader before that
+// node knows that it leads.
 func (a *admin) make(ctx context.Context, partitions int, configs map[string]string) (*topic, error) {
 	a.count++
 	t := &topic{name: a.prefix + strconv.Itoa(a.count), partitions: partitions}
@@ -70,14 +71,14 @@ func (a *admin) make(ctx context.Context, partitions int, configs map[string]str
 	for k, v := range configs {
 		values[k] = &v
 	}
-	// It is deleted also when the answer to its creation is lost.
+	// Record the name first, so that the topic is deleted even if the response is lost.
 	a.made = append(a.made, t.name)
 	created, err := a.adm.CreateTopic(ctx, int32(partitions), -1, values, t.name)
 	if err != nil {
 		if created.ErrMessage != "" {
 			err = fmt.Errorf("%w (%s)", err, created.ErrMessage)
 		}
-		return nil, fmt.Errorf("make topic %s of %d partitions: %w", t.name, partitions, err)
+		return nil, fmt.Errorf("create topic %s with %d partitions: %w", t.name, partitions, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
@@ -90,12 +91,13 @@ func (a *admin) make(ctx context.Context, partitions int, configs map[string]str
 			}
 		}
 		if !sleep.For(ctx, pollEvery) {
-			return nil, fmt.Errorf("topic %s: %d of %d partitions have no leader, or it does not answer yet (%v): %w", t.name, missing, partitions, err, context.Cause(ctx))
+			return nil, fmt.Errorf("topic %s: %d of %d partitions have no leader, or it does not answer yet (%v): %w",
+				t.name, missing, partitions, err, context.Cause(ctx))
 		}
 	}
 }
 
-// leaders fills in who leads the partitions and returns how many have nobody.
+// leaders fills in t.leaders and returns the number of partitions without a leader.
 func (a *admin) leaders(ctx context.Context, t *topic) (missing int, err error) {
 	m, err := a.adm.Metadata(ctx, t.name)
 	if err != nil {
@@ -140,7 +142,7 @@ func (a *admin) ends(ctx context.Context, t *topic) ([]int64, error) {
 	return ends, nil
 }
 
-// producerID asks for the identity of an idempotent producer.
+// producerID requests the ID and epoch of a new idempotent producer.
 func (a *admin) producerID(ctx context.Context) (id int64, epoch int16, err error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.ProducerID, req.ProducerEpoch = -1, -1
@@ -154,7 +156,7 @@ func (a *admin) producerID(ctx context.Context) (id int64, epoch int16, err erro
 	return res.ProducerID, res.ProducerEpoch, nil
 }
 
-// clean deletes all topics that were made, whatever becomes of ctx, and says which are left.
+// clean deletes all topics that were created, even if ctx is done. Its error names those that remain.
 func (a *admin) clean(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
@@ -187,21 +189,21 @@ func (a *admin) clean(ctx context.Context) error {
 	return nil
 }
 
-// close ends the client.
+// close closes the client.
 func (a *admin) close() {
 	if a.client != nil {
 		a.client.Close()
 	}
 }
 
-// lane is what one connection has to do with a topic: partitions of one leader.
+// lane is one connection's share of a topic: some partitions that have the same leader.
 type lane struct {
 	address    string
 	partitions []int32
-	sole       bool // no other connection produces to these
+	sole       bool // No other connection produces to these partitions.
 }
 
-// lanes divides the partitions over connections. With fewer partitions than connections several share one.
+// lanes distributes the partitions over connections. If there are more connections than partitions, several share a partition.
 func (t *topic) lanes(connections int) ([]lane, error) {
 	var addresses []string
 	led := map[string][]int32{}
@@ -212,7 +214,8 @@ func (t *topic) lanes(connections int) ([]lane, error) {
 		led[address] = append(led[address], int32(p))
 	}
 	if connections < len(addresses) {
-		return nil, fmt.Errorf("the partitions are led by %d brokers, which %s cannot reach: raise --connections", len(addresses), plural(connections, "connection"))
+		return nil, fmt.Errorf("the partitions are led by %d brokers, which %s cannot reach: raise --connections",
+			len(addresses), plural(connections, "connection"))
 	}
 	all := make([]lane, connections)
 	for i := range all {

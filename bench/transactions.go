@@ -26,7 +26,8 @@ const (
 	versionFetch                = 11
 
 	transactionTimeoutMs = 60_000
-	// transactionBackoff follows a retriable error. Real clients wait 100 ms or more, which would be all that is measured.
+	// transactionBackoff is the delay after a retriable error. Real clients wait 100 ms or more, which would dominate the
+	// result.
 	transactionBackoff = 5 * time.Millisecond
 
 	coordinatorOfGroup       = 0
@@ -44,12 +45,14 @@ func transactionWorkloads() []Workload {
 		return plural(s.Connections, "producer") + ", " + plural(s.PerRequest, "partition")
 	}
 	return []Workload{
-		{ID: "X1", Summary: "transactions of 10 records of 100 B, one after the other: 1 and 100 producers, 1 and 10 partitions each", name: name,
-			accepts: []string{"connections", "size", "duration", "warmup"}, run: runTransactions, parts: []Settings{load(1, 1), load(100, 1), load(100, 10)}},
+		{ID: "X1", Summary: "transactions of 10 records of 100 B, one after the other: 1 and 100 producers, " +
+			"1 and 10 partitions each", name: name,
+			accepts: []string{"connections", "size", "duration", "warmup"}, run: runTransactions,
+			parts: []Settings{load(1, 1), load(100, 1), load(100, 10)}},
 	}
 }
 
-// runTransactions is X1. It checks that each partition ends with the records and markers of the commits.
+// runTransactions runs X1. It checks that each partition's end offset accounts for the committed records and their markers.
 func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	r.phase = "preparing"
 	t, err := r.make(ctx, s.Partitions, nil)
@@ -93,14 +96,19 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 		if err != nil {
 			return 0, err
 		}
-		res, err := wire.Call[*kmsg.FetchResponse](conn, &kmsg.FetchRequest{Version: versionFetch, ReplicaID: -1, MaxBytes: mb, IsolationLevel: 1, SessionEpoch: -1,
-			Topics: []kmsg.FetchRequestTopic{{Topic: t.name, Partitions: []kmsg.FetchRequestTopicPartition{{Partition: int32(partition), CurrentLeaderEpoch: -1, PartitionMaxBytes: mb}}}}})
+		wanted := kmsg.FetchRequestTopicPartition{Partition: int32(partition), CurrentLeaderEpoch: -1, PartitionMaxBytes: mb}
+		res, err := wire.Call[*kmsg.FetchResponse](conn, &kmsg.FetchRequest{
+			Version: versionFetch, ReplicaID: -1, MaxBytes: mb, IsolationLevel: 1, SessionEpoch: -1,
+			Topics: []kmsg.FetchRequestTopic{{Topic: t.name, Partitions: []kmsg.FetchRequestTopicPartition{wanted}}},
+		})
 		if err != nil || len(res.Topics) != 1 || len(res.Topics[0].Partitions) != 1 {
-			return 0, fmt.Errorf("read partition %d back: %w", partition, cmp.Or(err, errors.New("the answer is not of that partition")))
+			return 0, fmt.Errorf("read partition %d back: %w",
+				partition, cmp.Or(err, errors.New("the response does not have exactly that partition")))
 		}
 		got := res.Topics[0].Partitions[0]
 		if got.ErrorCode != 0 || len(got.AbortedTransactions) > 0 {
-			return 0, fmt.Errorf("read partition %d back: error %d, %d aborted transactions", partition, got.ErrorCode, len(got.AbortedTransactions))
+			return 0, fmt.Errorf("read partition %d back: error %d, %d aborted transactions",
+				partition, got.ErrorCode, len(got.AbortedTransactions))
 		}
 		next := 0
 		for rest, size := got.RecordBatches, 1; size > 0; rest = rest[size:] {
@@ -113,7 +121,8 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 			// A broker may split a batch, but the records of each stay together.
 			for list := wire.NewRecords(body); size > 0 && !h.Control && list.Rest() > 0; records++ {
 				if _, value, err := list.Next(); err != nil || !bytes.Equal(value, want.values[next%len(want.values)]) {
-					return 0, fmt.Errorf("partition %d has other records from offset %d than were produced", partition, h.BaseOffset)
+					return 0, fmt.Errorf("partition %d does not have the produced records in the batch at offset %d",
+						partition, h.BaseOffset)
 				}
 				next++
 			}
@@ -158,7 +167,7 @@ type transactor struct {
 	epoch       int16
 }
 
-// produceTo is a transaction's share of one broker.
+// produceTo is the part of a transaction that goes to one broker.
 type produceTo struct {
 	conn    *wire.Conn
 	request *kmsg.ProduceRequest
@@ -195,8 +204,9 @@ func (p *transactor) initialize(ctx context.Context, r *runner, address string) 
 		return err
 	}
 	defer conn.Close()
-	res, err := wire.Call[*kmsg.InitProducerIDResponse](conn, &kmsg.InitProducerIDRequest{Version: versionInitProducerID, TransactionalID: &p.id,
-		TransactionTimeoutMillis: transactionTimeoutMs, ProducerID: -1, ProducerEpoch: -1})
+	res, err := wire.Call[*kmsg.InitProducerIDResponse](conn,
+		&kmsg.InitProducerIDRequest{Version: versionInitProducerID, TransactionalID: &p.id,
+			TransactionTimeoutMillis: transactionTimeoutMs, ProducerID: -1, ProducerEpoch: -1})
 	if err != nil {
 		return err
 	}
@@ -210,7 +220,8 @@ func (p *transactor) run(ctx context.Context) error {
 	for _, to := range p.leaders {
 		batches += int64(len(to.request.Topics[0].Partitions))
 	}
-	each := counts{requests: 1, batches: batches, records: batches * int64(len(p.content.values)), payloadBytes: batches * int64(p.content.plain)}
+	each := counts{requests: 1, batches: batches, records: batches * int64(len(p.content.values)),
+		payloadBytes: batches * int64(p.content.plain)}
 	for p.gate.take(each.payloadBytes) {
 		at := p.clock.now()
 		err := p.produce(ctx)
@@ -229,7 +240,7 @@ func (p *transactor) run(ctx context.Context) error {
 	return nil
 }
 
-// produce sends to all leaders at once. Partitions that took their batch answer a repeated request as a duplicate.
+// produce sends to all leaders concurrently. On a retry, partitions that already stored their batch treat it as a duplicate.
 func (p *transactor) produce(ctx context.Context) error {
 	wire.StampTransactional(p.batch, p.producerID, p.epoch)
 	for _, to := range p.leaders {
@@ -266,7 +277,8 @@ func (to *produceTo) receive() error {
 func (p *transactor) commit(ctx context.Context) error {
 	for {
 		res, err := wire.Call[*kmsg.EndTxnResponse](p.coordinator,
-			&kmsg.EndTxnRequest{Version: versionEndTxn, TransactionalID: p.id, ProducerID: p.producerID, ProducerEpoch: p.epoch, Commit: true})
+			&kmsg.EndTxnRequest{Version: versionEndTxn, TransactionalID: p.id, ProducerID: p.producerID,
+				ProducerEpoch: p.epoch, Commit: true})
 		if err != nil {
 			return err
 		}
@@ -278,7 +290,7 @@ func (p *transactor) commit(ctx context.Context) error {
 	}
 }
 
-// backedOff reports whether a request is to be repeated after err, and waits before it does.
+// backedOff reports whether a request should be retried after err, and if so sleeps first.
 func backedOff(ctx context.Context, err error) bool {
 	if err != kerr.ConcurrentTransactions && !kerr.IsRetriable(err) {
 		return false

@@ -15,22 +15,22 @@ import (
 const (
 	warmChunk = 4 << 20
 	hugePage  = 2 << 20
-	warmShare = 0.6 // of the memory that is free, at most
-	// fastRate and slowRate are what a saturated broker takes at most and at least, in bytes a second: one that is
-	// slower finds memory that the host took towards the end of a part.
+	warmShare = 0.6 // The largest fraction of free memory to hold.
+	// fastRate and slowRate are the assumed highest and lowest throughput of a saturated broker, in bytes per second. A slower
+	// broker runs out of warm memory toward the end of a part.
 	fastRate, slowRate = 1e9, 100e6
-	// fastRequests and fastBatches are how many of each it takes in a second at most.
+	// fastRequests and fastBatches are the assumed highest rates of requests and batches per second.
 	fastRequests, fastBatches = 200e3, 400e3
-	// besideLog is what a broker uses besides what it is sent: buffers, indexes, a heap that grows.
+	// besideLog scales the produced bytes to allow for the broker's buffers, indexes and growing heap.
 	besideLog = 1.25
 
 	aheadBytes  = 64 << 20
-	aheadLife   = 2 * time.Second // by then the host may have taken it
+	aheadLife   = 2 * time.Second // After this long, the hypervisor may have reclaimed released memory.
 	aheadEvery  = 10 * time.Millisecond
-	piecesLife  = time.Minute // by then large blocks that the host took may have been split
-	piecesShare = 8           // times what is held: as many pieces may be used before what is given back
-	shortPart   = time.Second // says too little of processor time for memory to matter
-	holdTime    = time.Minute // a host that gives memory slower than that is not waited for
+	piecesLife  = time.Minute // After this long, reclaimed large blocks may have been split into small ones.
+	piecesShare = 8           // Small blocks are warmed up to this multiple of the held bytes, since the kernel allocates them first.
+	shortPart   = time.Second // Shorter parts measure CPU time too coarsely for warm memory to matter.
+	holdTime    = time.Minute // The longest time to spend faulting memory in.
 )
 
 // WarmPages keeps memory warm for the broker's page cache. A hypervisor reclaims guest memory that stays free for a few
@@ -38,41 +38,42 @@ const (
 // then measure the hypervisor and penalize the broker that runs later. So WarmPages holds memory and releases it
 // aheadBytes ahead of demand.
 //
-// The kernel gives away its smallest free blocks first. The host leaves those alone that are smaller than a huge page, so that
-// they have only to be used once, and nothing is given back while others live on them. Of huge pages, which are held, those that lie
-// alone are taken first and so given back last: what merged into larger blocks and was not used would otherwise come before them.
+// The kernel allocates its smallest free blocks first. The hypervisor does not reclaim blocks smaller than a huge page, so
+// those need to be touched only once, and nothing is released while they meet the demand. Only huge pages are held. Isolated
+// ones are acquired first and therefore released last; otherwise released pages would merge into larger blocks, and the kernel
+// would prefer other, cold pages to them.
 type WarmPages struct {
-	area   []byte // a stack, of which held bytes are in use
+	area   []byte // Used as a stack; the first held bytes are resident.
 	held   int64
-	pieces time.Time // when those of the host were used last
+	pieces time.Time // When the small free blocks were last touched.
 	cancel context.CancelFunc
 	giving sync.WaitGroup
 }
 
-// NewWarmPages holds nothing yet, and never does where the process may not have the address space.
+// NewWarmPages returns a WarmPages that holds nothing yet. It does nothing at all if the address space cannot be reserved.
 func NewWarmPages() *WarmPages {
 	return &WarmPages{area: reserve(memory("MemTotal"), unix.MADV_HUGEPAGE), cancel: func() {}}
 }
 
-// reserve maps memory that is not there until it is used, in whole chunks; nothing where the system refuses.
+// reserve maps address space, rounded up to whole chunks, without faulting it in. It returns nil on failure.
 func reserve(bytes int64, advice int) []byte {
 	bytes = max(bytes+warmChunk-1, warmChunk) / warmChunk * warmChunk
 	area, err := unix.Mmap(-1, 0, int(bytes), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil
 	}
-	unix.Madvise(area, advice) // a kernel without huge pages has no such advice, and needs none
+	unix.Madvise(area, advice) // This fails harmlessly on a kernel without huge pages.
 	return area
 }
 
-// use writes to each page.
+// use faults memory in by writing to each page.
 func use(memory []byte) {
 	for i := 0; i < len(memory); i += os.Getpagesize() {
 		memory[i] = 1
 	}
 }
 
-// warmBytes returns what to hold for a part of a workload: what it may take, and what is ahead of that all the while.
+// warmBytes returns how much to hold for a part: what the broker may use, plus what is released ahead of demand and goes cold.
 func warmBytes(s Settings) int64 {
 	if heavy, ok := s.neighbour(); ok {
 		s = heavy
@@ -99,8 +100,8 @@ func warmBytes(s Settings) int64 {
 	return int64(bytes*besideLog + lasts*aheadBytes/aheadLife.Seconds())
 }
 
-// Hold takes so many bytes of memory, but no more than a part of what is free and not for longer than a minute, and gives back
-// of them from now on.
+// Hold faults in the given number of bytes, limited to warmShare of free memory and to holdTime. It then releases them
+// gradually in the background.
 func (w *WarmPages) Hold(ctx context.Context, bytes int64) error {
 	w.stop()
 	if len(w.area) == 0 || bytes == 0 {
@@ -110,7 +111,7 @@ func (w *WarmPages) Hold(ctx context.Context, bytes int64) error {
 	if err := w.warmPieces(ctx, piecesShare*bytes, end); err != nil {
 		return err
 	}
-	if !w.give(w.held) { // and at once takes it again, now in the order to give it back in
+	if !w.give(w.held) { // Reacquire everything, so that the stack is in the right order for release.
 		return nil
 	}
 	bytes = min(bytes, int64(warmShare*float64(freeMemory())), int64(len(w.area)))
@@ -126,7 +127,7 @@ func (w *WarmPages) Hold(ctx context.Context, bytes int64) error {
 	return nil
 }
 
-// Close gives back all.
+// Close releases all memory.
 func (w *WarmPages) Close() {
 	w.stop()
 	if len(w.area) > 0 {
@@ -139,16 +140,16 @@ func (w *WarmPages) stop() {
 	w.giving.Wait()
 }
 
-// give gives back the last of what was taken.
+// give releases bytes from the top of the stack, and reports whether that succeeded.
 func (w *WarmPages) give(bytes int64) bool {
 	if bytes > 0 && unix.Madvise(w.area[w.held-bytes:w.held], unix.MADV_DONTNEED) != nil {
-		return false // what is left goes with Close
+		return false // Close releases the rest.
 	}
 	w.held -= bytes
 	return true
 }
 
-// keepAhead looks at what is free in huge pages: what it shrinks by was taken from what is ahead.
+// keepAhead keeps aheadBytes of freshly released memory available. It estimates consumption from the drop in free huge pages.
 func (w *WarmPages) keepAhead(ctx context.Context) {
 	tick := time.NewTicker(aheadEvery)
 	defer tick.Stop()
@@ -169,7 +170,8 @@ func (w *WarmPages) keepAhead(ctx context.Context) {
 	}
 }
 
-// warmPieces uses once, until end, what is free in pieces smaller than a huge page, where that was not done lately.
+// warmPieces touches up to most bytes of the free blocks that are smaller than a huge page, unless it did so within piecesLife.
+// It stops at the time end.
 func (w *WarmPages) warmPieces(ctx context.Context, most int64, end time.Time) error {
 	if !w.pieces.IsZero() && time.Since(w.pieces) < piecesLife {
 		return nil
@@ -193,7 +195,8 @@ func (w *WarmPages) warmPieces(ctx context.Context, most int64, end time.Time) e
 	return nil
 }
 
-// freeBlocks returns how many bytes are free in blocks smaller than a huge page, and in others; 0 where the kernel does not tell.
+// freeBlocks returns the free bytes in blocks smaller than a huge page and in larger ones, or zeros if the kernel does not
+// report them.
 func freeBlocks() (pieces, huge int64) {
 	raw, _ := os.ReadFile("/proc/buddyinfo")
 	for line := range strings.Lines(string(raw)) {
@@ -211,7 +214,7 @@ func freeBlocks() (pieces, huge int64) {
 	return pieces, huge
 }
 
-// freeMemory returns how many bytes this process may still take: what the host has, or less where a container has a limit.
+// freeMemory returns the host's available memory in bytes, or what is left of the cgroup's limit if that is less.
 func freeMemory() int64 {
 	free := memory("MemAvailable")
 	of := func(name string) (int64, error) {
@@ -219,7 +222,7 @@ func freeMemory() int64 {
 		if err != nil {
 			return 0, err
 		}
-		return strconv.ParseInt(strings.TrimSpace(string(raw)), 10, 64) // "max" is no number, and no limit
+		return strconv.ParseInt(strings.TrimSpace(string(raw)), 10, 64) // "max" does not parse, and means no limit.
 	}
 	if limit, err := of("max"); err == nil {
 		used, _ := of("current")
@@ -228,7 +231,7 @@ func freeMemory() int64 {
 	return free
 }
 
-// memory returns a line of /proc/meminfo in bytes, 0 where the kernel does not tell.
+// memory returns a field of /proc/meminfo in bytes, or 0 if it is missing.
 func memory(name string) int64 {
 	raw, _ := os.ReadFile("/proc/meminfo")
 	for line := range strings.Lines(string(raw)) {

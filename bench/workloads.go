@@ -10,7 +10,7 @@ import (
 	"millrace/bench/wire"
 )
 
-// Roles of parts that run in a way of their own.
+// A role selects special handling for a part.
 const (
 	roleLatency  = "latency"  // L1: at a fixed rate only
 	roleIdle     = "idle"     // S1: most connections are idle
@@ -33,10 +33,10 @@ type Workload struct {
 	Summary  string
 	Protocol wire.Protocol
 	parts    []Settings
-	name     func(s Settings) string // names a part; nil: there is one without a name
-	accepts  []string                // flags that mean something here
+	name     func(s Settings) string // Names a part; nil if there is only one.
+	accepts  []string                // The flags that apply to this workload.
 	run      func(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
-	reads    bool // what is measured writes nothing, and needs no new memory
+	reads    bool // The measured interval writes nothing, so it needs no warm memory.
 }
 
 // Find returns the workload, or nil.
@@ -48,14 +48,14 @@ func Find(id string) *Workload {
 	return nil
 }
 
-// partsWith returns the parts after what was given is taken over; parts that became alike are one.
+// partsWith returns the parts with the named settings overridden. Parts that become identical are merged.
 func (w *Workload) partsWith(names []string, given Settings) ([]Settings, error) {
 	for _, n := range names {
 		if !slices.Contains(w.accepts, n) {
-			return nil, fmt.Errorf("--%s means nothing for %s (%s); it takes %v", n, w.ID, w.Summary, w.accepts)
+			return nil, fmt.Errorf("--%s does not apply to %s (%s), which accepts %v", n, w.ID, w.Summary, w.accepts)
 		}
 		if n == "readers" && given.Readers < 1 {
-			return nil, fmt.Errorf("--readers %d: %s is about what readers get", given.Readers, w.ID)
+			return nil, fmt.Errorf("--readers %d: %s needs at least one reader", given.Readers, w.ID)
 		}
 	}
 	var parts []Settings
@@ -64,7 +64,7 @@ func (w *Workload) partsWith(names []string, given Settings) ([]Settings, error)
 		if err := p.validate(); err != nil {
 			return nil, fmt.Errorf("%s: %w", w.ID, err)
 		}
-		// Parts differ in what their names tell; where that was overridden they are one.
+		// A part's name states what distinguishes it, so equal names mean that the difference was overridden.
 		alike := func(o Settings) bool { return o == p || w.partName(o) == w.partName(p) }
 		if !slices.ContainsFunc(parts, alike) {
 			parts = append(parts, p)
@@ -73,7 +73,7 @@ func (w *Workload) partsWith(names []string, given Settings) ([]Settings, error)
 	return parts, nil
 }
 
-// Parts returns what the workload runs with at the given scale, see Options.
+// Parts returns the settings of the workload's parts at the given scale; see Options.Scale.
 func (w *Workload) Parts(scale float64) []Settings {
 	parts := slices.Clone(w.parts)
 	for i := range parts {
@@ -96,7 +96,7 @@ const (
 	warm     = 2 * time.Second
 )
 
-// with returns base changed.
+// with returns a modified copy of base.
 func with(base Settings, change func(s *Settings)) Settings {
 	change(&base)
 	return base
@@ -104,17 +104,20 @@ func with(base Settings, change func(s *Settings)) Settings {
 
 // saturated is the load of P1, on which the others are built.
 func saturated() Settings {
-	return Settings{Partitions: 1, Connections: 1, PerRequest: 1, Window: 4, Batch: 100, Size: kilobyte, Bytes: 4 * gb, Warmup: warm, Acks: -1, Codec: "none"}
+	return Settings{Partitions: 1, Connections: 1, PerRequest: 1, Window: 4, Batch: 100, Size: kilobyte,
+		Bytes: 4 * gb, Warmup: warm, Acks: -1, Codec: "none"}
 }
 
 // small is the load of P3.
 func small() Settings {
-	return Settings{Partitions: 8, Connections: 8, PerRequest: 1, Window: 1, Batch: 1, Size: 100, Bytes: 100 * mb, Duration: time.Minute, Warmup: warm, Acks: -1, Codec: "none"}
+	return Settings{Partitions: 8, Connections: 8, PerRequest: 1, Window: 1, Batch: 1, Size: 100,
+		Bytes: 100 * mb, Duration: time.Minute, Warmup: warm, Acks: -1, Codec: "none"}
 }
 
 // paced is the load of L1.
 func paced() Settings {
-	return Settings{Partitions: 4, Connections: 4, PerRequest: 1, Window: 1000, Batch: 10, Size: kilobyte, Rate: 2000, Duration: 30 * time.Second, Warmup: warm, Acks: -1, Codec: "none"}
+	return Settings{Partitions: 4, Connections: 4, PerRequest: 1, Window: 1000, Batch: 10, Size: kilobyte,
+		Rate: 2000, Duration: 30 * time.Second, Warmup: warm, Acks: -1, Codec: "none"}
 }
 
 // many is the load of P4.
@@ -131,15 +134,17 @@ func logs(codec string, packed bool) Settings {
 
 // Workloads returns all workloads in the order of the documentation.
 func Workloads() []Workload {
-	return slices.Concat(produceWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(), groupWorkloads(), transactionWorkloads(), shareWorkloads(), tlsWorkloads(), mqttWorkloads())
+	return slices.Concat(produceWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(),
+		groupWorkloads(), transactionWorkloads(), shareWorkloads(), tlsWorkloads(), mqttWorkloads())
 }
 
-// producing are the flags of workloads that only produce.
+// producing returns the flags of workloads that only produce.
 func producing() []string {
-	return []string{"partitions", "connections", "per-request", "window", "batch", "size", "rate", "bytes", "duration", "warmup", "acks", "codec", "idempotent"}
+	return []string{"partitions", "connections", "per-request", "window", "batch", "size", "rate",
+		"bytes", "duration", "warmup", "acks", "codec", "idempotent"}
 }
 
-// fetching are the flags of workloads that only fetch.
+// fetching returns the flags of workloads that only fetch.
 func fetching() []string {
 	return []string{"partitions", "batch", "size", "bytes", "duration", "warmup", "codec", "readers"}
 }
@@ -164,40 +169,54 @@ func produceWorkloads() []Workload {
 		s.Batch, s.Bytes, s.Duration, s.Flush = 10, 100*mb, time.Minute, true
 	})
 	return []Workload{
-		{ID: "P1", Summary: "produce, saturated, 1 KB x 100 a batch, 1 partition, window 4", parts: []Settings{saturated()}, accepts: producing(), run: runProduce},
-		{ID: "P2", Summary: "produce, saturated, 100 B x 1000 a batch, 16 partitions, 2 connections", accepts: producing(), run: runProduce, parts: []Settings{
-			with(saturated(), func(s *Settings) {
-				s.Partitions, s.Connections, s.PerRequest, s.Batch, s.Size = 16, 2, 8, 1000, 100
-			})}},
-		{ID: "P3", Summary: "produce one record of 100 B a request, 8 connections, saturated and at 20,000/s", name: ways, accepts: producing(), run: runProduce, parts: []Settings{
-			small(),
-			with(small(), func(s *Settings) { s.Rate, s.Bytes, s.Duration, s.Window = 20_000, 0, 30*time.Second, 1000 })}},
-		{ID: "P4", Summary: "produce, saturated, 1 KB, 16 KB a batch, 100 partitions", parts: []Settings{many()}, accepts: producing(), run: runProduce},
-		{ID: "P5", Summary: "produce lz4 and zstd batches of 1 KB x 100, 1 partition", name: codec, accepts: producing(), run: runProduce, parts: []Settings{
-			with(saturated(), func(s *Settings) { s.Codec = "lz4" }),
-			with(saturated(), func(s *Settings) { s.Codec = "zstd" })}},
-		{ID: "P6", Summary: "idempotent producers: as P1, batches numbered", accepts: without(producing(), "idempotent", "acks"), run: runProduce, parts: []Settings{
-			with(saturated(), func(s *Settings) { s.Idempotent = true })}},
-		{ID: "P7", Summary: "durable: fsync before each acknowledgement, 1 KB x 10, 1 and 100 partitions", name: partitions, accepts: producing(), run: runProduce, parts: []Settings{
-			durable,
-			with(durable, func(s *Settings) { s.Partitions, s.Connections, s.Bytes = 100, 10, 200*mb })}},
-		{ID: "P8", Summary: "produce JSON log lines with lz4 and zstd, kept compressed and by default: bytes on disk and to a consumer", name: storage,
-			accepts: without(producing(), "size", "partitions"), run: runSizes, parts: []Settings{logs("lz4", true), logs("zstd", true), logs("lz4", false), logs("zstd", false)}},
-		{ID: "P9", Summary: "produce, saturated, appends of 1 KB to 1,000 partitions, 8 connections", accepts: producing(), run: runProduce, parts: []Settings{
-			with(saturated(), func(s *Settings) {
-				s.Partitions, s.Connections, s.PerRequest, s.Batch, s.Window = 1000, 8, 125, 1, 2
-			})}},
+		{ID: "P1", Summary: "produce, saturated, 1 KB x 100 a batch, 1 partition, window 4",
+			parts: []Settings{saturated()}, accepts: producing(), run: runProduce},
+		{ID: "P2", Summary: "produce, saturated, 100 B x 1000 a batch, 16 partitions, 2 connections",
+			accepts: producing(), run: runProduce, parts: []Settings{
+				with(saturated(), func(s *Settings) {
+					s.Partitions, s.Connections, s.PerRequest, s.Batch, s.Size = 16, 2, 8, 1000, 100
+				})}},
+		{ID: "P3", Summary: "produce one record of 100 B a request, 8 connections, saturated and at 20,000/s",
+			name: ways, accepts: producing(), run: runProduce, parts: []Settings{
+				small(),
+				with(small(), func(s *Settings) { s.Rate, s.Bytes, s.Duration, s.Window = 20_000, 0, 30*time.Second, 1000 })}},
+		{ID: "P4", Summary: "produce, saturated, 1 KB, 16 KB a batch, 100 partitions", parts: []Settings{many()},
+			accepts: producing(), run: runProduce},
+		{ID: "P5", Summary: "produce lz4 and zstd batches of 1 KB x 100, 1 partition", name: codec,
+			accepts: producing(), run: runProduce, parts: []Settings{
+				with(saturated(), func(s *Settings) { s.Codec = "lz4" }),
+				with(saturated(), func(s *Settings) { s.Codec = "zstd" })}},
+		{ID: "P6", Summary: "idempotent producers: as P1, batches numbered",
+			accepts: without(producing(), "idempotent", "acks"), run: runProduce, parts: []Settings{
+				with(saturated(), func(s *Settings) { s.Idempotent = true })}},
+		{ID: "P7", Summary: "durable: fsync before each acknowledgement, 1 KB x 10, 1 and 100 partitions",
+			name: partitions, accepts: producing(), run: runProduce, parts: []Settings{
+				durable,
+				with(durable, func(s *Settings) { s.Partitions, s.Connections, s.Bytes = 100, 10, 200*mb })}},
+		{ID: "P8", Summary: "produce JSON log lines with lz4 and zstd, kept compressed and by default: " +
+			"bytes on disk and to a consumer", name: storage,
+			accepts: without(producing(), "size", "partitions"), run: runSizes,
+			parts: []Settings{logs("lz4", true), logs("zstd", true), logs("lz4", false), logs("zstd", false)}},
+		{ID: "P9", Summary: "produce, saturated, appends of 1 KB to 1,000 partitions, 8 connections",
+			accepts: producing(), run: runProduce, parts: []Settings{
+				with(saturated(), func(s *Settings) {
+					s.Partitions, s.Connections, s.PerRequest, s.Batch, s.Window = 1000, 8, 125, 1, 2
+				})}},
 	}
 }
 
 func latencyWorkloads() []Workload {
 	groups := func(s Settings) string { return plural(s.Readers, "reader") }
 	return []Workload{
-		{ID: "L1", Summary: "latency of producing at a fixed rate: 2,000 requests/s of 1 KB x 10", parts: []Settings{with(paced(), func(s *Settings) { s.Role = roleLatency })}, accepts: producing(), run: runProduce},
-		{ID: "L2", Summary: "latency from producer to reader at 20 MB/s, 1 and 4 independent readers", name: groups, accepts: append(producing(), "readers"), run: runTail, parts: []Settings{
-			endToEnd(1), endToEnd(4)}},
-		{ID: "L3", Summary: "light neighbour: latency of 500 records/s of 1 KB beside P1, and beside a record of 100 MB a second", name: func(s Settings) string { return s.Role },
-			accepts: without(producing(), "acks"), run: runNeighbour, parts: []Settings{light(roleBesideSaturation), light(roleBesideLarge)}},
+		{ID: "L1", Summary: "latency of producing at a fixed rate: 2,000 requests/s of 1 KB x 10",
+			parts: []Settings{with(paced(), func(s *Settings) { s.Role = roleLatency })}, accepts: producing(), run: runProduce},
+		{ID: "L2", Summary: "latency from producer to reader at 20 MB/s, 1 and 4 independent readers",
+			name: groups, accepts: append(producing(), "readers"), run: runTail, parts: []Settings{
+				endToEnd(1), endToEnd(4)}},
+		{ID: "L3", Summary: "light neighbour: latency of 500 records/s of 1 KB beside P1, and beside a record of 100 MB a second",
+			name:    func(s Settings) string { return s.Role },
+			accepts: without(producing(), "acks"), run: runNeighbour,
+			parts: []Settings{light(roleBesideSaturation), light(roleBesideLarge)}},
 	}
 }
 
@@ -228,25 +247,34 @@ func fetchWorkloads() []Workload {
 		return []Settings{one, with(one, func(s *Settings) { s.Readers = 5 })}
 	}
 	cold := func(s Settings) string {
-		return map[string]string{roleCold: "cold reader alone", roleAlone: "producer alone", roleBeside: "producer beside cold reader"}[s.Role]
+		names := map[string]string{roleCold: "cold reader alone", roleAlone: "producer alone", roleBeside: "producer beside cold reader"}
+		return names[s.Role]
 	}
 	return []Workload{
-		{ID: "F1", Summary: "catch-up fetch from page cache, 1 MiB a fetch, 1 and 8 readers, 100 B and 1 KB", name: f1, accepts: fetching(), run: runFetch, reads: true, parts: []Settings{
-			reads(100, 1000, 1), reads(100, 1000, 8), reads(kilobyte, 100, 1), reads(kilobyte, 100, 8)}},
-		{ID: "F2", Summary: "cold fetch, page cache dropped (root, on the broker's host), alone and beside L1", name: cold, accepts: []string{"bytes", "duration", "warmup", "rate", "connections"}, run: runCold, parts: []Settings{
-			with(paced(), func(s *Settings) { s.Role, s.Readers, s.Bytes, s.Duration = roleCold, 1, 4*gb, 0 }),
-			with(paced(), func(s *Settings) { s.Role, s.Bytes = roleAlone, 4*gb }),
-			with(paced(), func(s *Settings) { s.Role, s.Readers, s.Bytes, s.Duration = roleBeside, 1, 4*gb, 0 })}},
-		{ID: "F3", Summary: "tail fan-out: 4 readers behind one saturated producer of 1 KB x 100", accepts: append(producing(), "readers"), run: runTail, parts: []Settings{
-			with(saturated(), func(s *Settings) { s.Readers, s.Bytes = 4, 2*gb })}},
+		{ID: "F1", Summary: "catch-up fetch from page cache, 1 MiB a fetch, 1 and 8 readers, 100 B and 1 KB",
+			name: f1, accepts: fetching(), run: runFetch, reads: true, parts: []Settings{
+				reads(100, 1000, 1), reads(100, 1000, 8), reads(kilobyte, 100, 1), reads(kilobyte, 100, 8)}},
+		{ID: "F2", Summary: "cold fetch, page cache dropped (root, on the broker's host), alone and beside L1",
+			name: cold, accepts: []string{"bytes", "duration", "warmup", "rate", "connections"}, run: runCold, parts: []Settings{
+				with(paced(), func(s *Settings) { s.Role, s.Readers, s.Bytes, s.Duration = roleCold, 1, 4*gb, 0 }),
+				with(paced(), func(s *Settings) { s.Role, s.Bytes = roleAlone, 4*gb }),
+				with(paced(), func(s *Settings) { s.Role, s.Readers, s.Bytes, s.Duration = roleBeside, 1, 4*gb, 0 })}},
+		{ID: "F3", Summary: "tail fan-out: 4 readers behind one saturated producer of 1 KB x 100",
+			accepts: append(producing(), "readers"), run: runTail, parts: []Settings{
+				with(saturated(), func(s *Settings) { s.Readers, s.Bytes = 4, 2*gb })}},
 		{ID: "F4", Summary: "fetch lz4 log lines that were kept compressed, from the beginning and at the end, 1 and 5 readers", name: f4,
-			accepts: without(fetching(), "size"), run: runFetch, reads: true, parts: []Settings{packed("", 1), packed("", 5), packed(roleAtEnd, 1), packed(roleAtEnd, 5)}},
-		{ID: "F5", Summary: "fetch at the end, 1 and 5 readers, 100 B and 1 KB, replies of 1 MiB from 1 partition and 16 MiB from 16", name: f5, accepts: fetching(), run: runFetch, reads: true,
+			accepts: without(fetching(), "size"), run: runFetch, reads: true,
+			parts: []Settings{packed("", 1), packed("", 5), packed(roleAtEnd, 1), packed(roleAtEnd, 5)}},
+		{ID: "F5", Summary: "fetch at the end, 1 and 5 readers, 100 B and 1 KB, " +
+			"replies of 1 MiB from 1 partition and 16 MiB from 16", name: f5, accepts: fetching(), run: runFetch, reads: true,
 			parts: slices.Concat(atEnd(100, 1000, 1), atEnd(100, 1000, 16), atEnd(kilobyte, 100, 1), atEnd(kilobyte, 100, 16))},
-		{ID: "F6", Summary: "catch-up fetch from page cache, 100 B in replies of 16 MiB from 16 partitions, 4 readers", accepts: fetching(), run: runFetch, reads: true,
-			parts: []Settings{with(reads(100, 1000, 4), func(s *Settings) { s.Role, s.Partitions, s.PerRequest = roleWide, widePartitions, widePartitions })}},
-		{ID: "M1", Summary: "half produce, half fetch, together at 70 % of the bytes/s that P1 reaches first", accepts: append(producing(), "readers"), run: runMixed, parts: []Settings{
-			with(saturated(), func(s *Settings) { s.Window, s.Readers, s.Bytes, s.Duration = 4, 1, 4*gb, 30*time.Second })}},
+		{ID: "F6", Summary: "catch-up fetch from page cache, 100 B in replies of 16 MiB from 16 partitions, 4 readers",
+			accepts: fetching(), run: runFetch, reads: true,
+			parts: []Settings{with(reads(100, 1000, 4),
+				func(s *Settings) { s.Role, s.Partitions, s.PerRequest = roleWide, widePartitions, widePartitions })}},
+		{ID: "M1", Summary: "half produce, half fetch, together at 70 % of the bytes/s that P1 reaches first",
+			accepts: append(producing(), "readers"), run: runMixed, parts: []Settings{
+				with(saturated(), func(s *Settings) { s.Window, s.Readers, s.Bytes, s.Duration = 4, 1, 4*gb, 30*time.Second })}},
 	}
 }
 
@@ -258,22 +286,26 @@ func scaleWorkloads() []Workload {
 		return fmt.Sprintf("%.3g GB", float64(s.Bytes)/gb)
 	}
 	return []Workload{
-		{ID: "S1", Summary: "1,000 connections of which 100 produce as P3 does; then 10,000 idle ones: bytes each", accepts: append(producing(), "idle"), run: runIdle, parts: []Settings{
-			with(small(), func(s *Settings) { s.Role, s.Connections, s.Partitions, s.Idle = roleIdle, 1000, 100, 10_000 })}},
-		{ID: "S2", Summary: "10,000 partitions: time to make and touch them, memory, P1 and P4 beside them", accepts: []string{"partitions", "bytes", "duration", "warmup"}, run: runMany, parts: []Settings{
-			with(saturated(), func(s *Settings) { s.Partitions, s.Bytes = 10_000, 2*gb })}},
-		{ID: "S3", Summary: "ready after SIGKILL, with 5 GB and with 10,000 partitions (bench compare only)", name: recovery, accepts: []string{"bytes", "partitions"}, run: runRecovery, parts: []Settings{
-			with(saturated(), func(s *Settings) { s.Role, s.Bytes = roleFew, 5*gb }),
-			with(saturated(), func(s *Settings) { s.Role, s.Partitions, s.Bytes = roleMany, 10_000, 1*gb })}},
+		{ID: "S1", Summary: "1,000 connections of which 100 produce as P3 does; then 10,000 idle ones: bytes each",
+			accepts: append(producing(), "idle"), run: runIdle, parts: []Settings{
+				with(small(), func(s *Settings) { s.Role, s.Connections, s.Partitions, s.Idle = roleIdle, 1000, 100, 10_000 })}},
+		{ID: "S2", Summary: "10,000 partitions: time to make and touch them, memory, P1 and P4 beside them",
+			accepts: []string{"partitions", "bytes", "duration", "warmup"}, run: runMany, parts: []Settings{
+				with(saturated(), func(s *Settings) { s.Partitions, s.Bytes = 10_000, 2*gb })}},
+		{ID: "S3", Summary: "ready after SIGKILL, with 5 GB and with 10,000 partitions (bench compare only)",
+			name: recovery, accepts: []string{"bytes", "partitions"}, run: runRecovery, parts: []Settings{
+				with(saturated(), func(s *Settings) { s.Role, s.Bytes = roleFew, 5*gb }),
+				with(saturated(), func(s *Settings) { s.Role, s.Partitions, s.Bytes = roleMany, 10_000, 1*gb })}},
 	}
 }
 
 func groupWorkloads() []Workload {
 	return []Workload{
-		{ID: "G1", Summary: "group of 100 members: last join to last assignment, 20 times; then offset commits", accepts: []string{"partitions", "connections", "duration", "warmup"}, run: runGroup, parts: []Settings{
-			with(small(), func(s *Settings) {
-				s.Role, s.Connections, s.Partitions, s.Bytes, s.Duration = roleGroup, 100, 100, 0, 15*time.Second
-			})}},
+		{ID: "G1", Summary: "group of 100 members: last join to last assignment, 20 times; then offset commits",
+			accepts: []string{"partitions", "connections", "duration", "warmup"}, run: runGroup, parts: []Settings{
+				with(small(), func(s *Settings) {
+					s.Role, s.Connections, s.Partitions, s.Bytes, s.Duration = roleGroup, 100, 100, 0, 15*time.Second
+				})}},
 	}
 }
 

@@ -16,7 +16,10 @@ BenchmarkB/x=1-2   	 10	      2.5 ns/op
 PASS
 `
 	var got []string
-	if err := times(strings.NewReader(out), func(name string, seconds float64) { got = append(got, fmt.Sprintf("%s %.3g", name, seconds)) }); err != nil {
+	if err := times(strings.NewReader(out), func(name string,
+		seconds float64) {
+		got = append(got, fmt.Sprintf("%s %.3g", name, seconds))
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if fmt.Sprint(got) != "[A-2 1.23e-06 B/x=1-2 2.5e-09]" {
@@ -40,7 +43,7 @@ func TestTell(t *testing.T) {
 	f("no difference", false, []float64{11, 11.1, 11.2, 11.3}, []float64{10, 10.1, 10.2, 10.3})
 	f("better", false, []float64{8, 8.1, 8.2, 8.3}, []float64{10, 10.1, 10.2, 10.3})
 	f("too noisy", false, []float64{20, 11, 9, 30}, []float64{10, 10.1, 10.2, 10.3})
-	f("of 1 of 1 figures this host is too noisy", false, []float64{20, 11, 9, 30}, []float64{10, 10.1, 10.2, 10.3})
+	f("1 of 1 figures are too noisy", false, []float64{20, 11, 9, 30}, []float64{10, 10.1, 10.2, 10.3})
 	if err := tell(&strings.Builder{}, nil); err == nil {
 		t.Error("nothing compared passes")
 	}
@@ -77,7 +80,8 @@ func TestTwice(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	even, slow, noisy, noisyBad := []float64{1, 1.01, 0.99, 1}, []float64{1.5, 1.51, 1.49, 1.5}, []float64{0.8, 1.2, 1, 1}, []float64{0.9, 1.4, 1.3, 1.2}
+	even, slow, noisy, noisyBad := []float64{1, 1.01, 0.99, 1}, []float64{1.5, 1.51, 1.49, 1.5},
+		[]float64{0.8, 1.2, 1, 1}, []float64{0.9, 1.4, 1.3, 1.2}
 	f("nothing", []compare.Row{row("A", even...), row("B", noisy...)}, nil, 0, false)
 	f("an accident", []compare.Row{row("A", slow...), row("B", even...)}, []compare.Row{row("A", even...)}, 1, false)
 	f("a slowdown", []compare.Row{row("A", slow...), row("B", even...)}, []compare.Row{row("A", slow...)}, 1, true)
@@ -86,7 +90,8 @@ func TestTwice(t *testing.T) {
 	spread := []float64{1.1, 1.6, 1.9, 1.5, 1.7} // not every pair is beyond the limit, and the test finds it
 	f("spread, and slower twice", []compare.Row{row("A", spread...)}, []compare.Row{row("A", spread...)}, 1, true)
 	f("spread, and slower once", []compare.Row{row("A", spread...)}, []compare.Row{row("A", 0.8, 1.2, 1, 1, 1)}, 1, false)
-	f("one that only came along", []compare.Row{row("A", slow...), row("B", even...)}, []compare.Row{row("A", even...), row("B", slow...)}, 1, false)
+	f("one that only came along", []compare.Row{row("A", slow...), row("B", even...)},
+		[]compare.Row{row("A", even...), row("B", slow...)}, 1, false)
 	f("one that is gone", []compare.Row{row("A", slow...)}, nil, 1, true)
 }
 

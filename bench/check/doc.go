@@ -1,9 +1,8 @@
-// Command check guards against regressions of speed: it runs the microbenchmarks of the hot path and short P1,
-// P3 and F1, of this tree and of a base commit in turn, and fails where this tree is worse by more than 15 %
-// and by more than chance. What the host is too noisy for is said, and fails nothing.
+// Command check detects performance regressions. It runs the hot path's microbenchmarks and short versions of P1, P3 and F1,
+// alternating between this tree and a base commit, and fails if this tree is significantly worse by more than 15 %. Figures
+// that are too noisy to judge are reported but do not fail the check.
 //
 //	go run ./bench/check [-base COMMIT] [-rounds 5] [-skip PATTERN] [-micro=false] [-broker=false] PACKAGE...
 //
-// PACKAGE are those with microbenchmarks, as directories from the root of the module. The base lies in a
-// temporary directory while it is built.
+// Each PACKAGE is a directory with microbenchmarks, relative to the module's root. The base is built in a temporary directory.
 package main

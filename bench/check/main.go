@@ -18,7 +18,7 @@ import (
 	"millrace/bench/peer"
 )
 
-// slowdownMax is the share by which this tree may be worse.
+// slowdownMax is the fraction by which this tree may be worse than the base.
 const slowdownMax = 0.15
 
 func main() {
@@ -30,10 +30,10 @@ func main() {
 	}
 }
 
-// checkScale is the share of each workload that is run.
+// checkScale is the fraction of each workload that is run.
 const checkScale = 0.1
 
-// options are those of the command line.
+// options holds the command-line flags.
 type options struct {
 	base, skip    string
 	rounds        int
@@ -44,8 +44,8 @@ type options struct {
 func parse(args []string) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("check", flag.ContinueOnError)
-	flags.StringVar(&o.base, "base", "", "commit to compare with; HEAD where the tree has changes, else the one before")
-	flags.StringVar(&o.skip, "skip", "", "pattern of microbenchmarks that are left out")
+	flags.StringVar(&o.base, "base", "", "commit to compare with; by default HEAD if the tree has changes, otherwise HEAD~1")
+	flags.StringVar(&o.skip, "skip", "", "pattern of microbenchmarks to skip")
 	flags.IntVar(&o.rounds, "rounds", 5, "runs of each side")
 	flags.BoolVar(&o.micro, "micro", true, "run the microbenchmarks")
 	flags.BoolVar(&o.broker, "broker", true, "run P1, P3 and F1")
@@ -54,7 +54,7 @@ func parse(args []string) (options, error) {
 	}
 	o.packages = flags.Args()
 	if o.rounds < compare.RoundsMin {
-		return o, fmt.Errorf("-rounds %d: %d are the least for a verdict", o.rounds, compare.RoundsMin)
+		return o, fmt.Errorf("-rounds %d: a verdict needs at least %d", o.rounds, compare.RoundsMin)
 	}
 	return o, nil
 }
@@ -107,8 +107,8 @@ func run(ctx context.Context, args []string) error {
 	return tell(os.Stdout, rows)
 }
 
-// twice measures everything, and what is suspected once more; the second measurement counts for that. measure is called
-// with nil for everything.
+// twice measures everything, and then the suspect rows again, for which the second result counts. measure receives the rows to
+// repeat, or nil for all.
 func twice(measure func(again []compare.Row) ([]compare.Row, error)) ([]compare.Row, error) {
 	rows, err := measure(nil)
 	if err != nil {
@@ -138,8 +138,8 @@ func buildBrokers(ctx context.Context, work, base string) (map[string]string, er
 	return binaries, nil
 }
 
-// brokers runs short workloads against both and returns the rows of processor time: what the clock measures is
-// too noisy in short runs. again are rows of an earlier call whose workloads are wanted; nil: all.
+// brokers runs short workloads against both builds and returns the rows of CPU time, since wall-clock figures are too noisy in
+// short runs. If again is not nil, only the workloads of those rows run.
 func brokers(ctx context.Context, o options, work string, binaries map[string]string, again []compare.Row) ([]compare.Row, error) {
 	out, err := os.MkdirTemp(work, "compare-")
 	if err != nil {
@@ -176,7 +176,7 @@ func brokers(ctx context.Context, o options, work string, binaries map[string]st
 	return rows, nil
 }
 
-// defaultBase is what is compared with where nothing was named.
+// defaultBase returns the commit to compare with if -base is not given.
 func defaultBase(ctx context.Context) string {
 	if changed, err := git(ctx, "status", "--porcelain", "--untracked-files=no"); err == nil && changed != "" {
 		return "HEAD"
@@ -208,7 +208,7 @@ func checkout(ctx context.Context, commit, dir string) error {
 	return nil
 }
 
-// build runs go in a directory, as the releases are built.
+// build runs the go command in dir without cgo, as for a release.
 func build(ctx context.Context, dir string, args ...string) error {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0")

@@ -16,8 +16,8 @@ import (
 	"millrace/bench/compare"
 )
 
-// Each benchmark is run microRuns times in each round and on each side, and its quickest run counts: what else the host
-// does only ever makes one slower. They are short, so that one of them has the processor to itself.
+// Each benchmark runs microRuns times per round and side, and its fastest run counts, because other activity on the host can
+// only slow it down. The runs are short so that one of them is likely to be undisturbed.
 const (
 	microTime = "20ms"
 	microRuns = "3"
@@ -40,7 +40,8 @@ func suites(ctx context.Context, o options, work, this, base string) ([]suite, e
 		s := suite{pkg: strings.TrimPrefix(filepath.ToSlash(filepath.Clean(pkg)), "./"), skip: o.skip}
 		missing := false
 		for i, root := range []string{this, base} {
-			s.sides[i] = binary{filepath.Join(work, fmt.Sprintf("%s.%d.test", strings.ReplaceAll(s.pkg, "/", "_"), i)), filepath.Join(root, s.pkg)}
+			s.sides[i] = binary{filepath.Join(work, fmt.Sprintf("%s.%d.test", strings.ReplaceAll(s.pkg, "/", "_"), i)),
+				filepath.Join(root, s.pkg)}
 			if tests, _ := filepath.Glob(filepath.Join(s.sides[i].dir, "*_test.go")); len(tests) == 0 {
 				missing = true
 				continue
@@ -58,8 +59,8 @@ func suites(ctx context.Context, o options, work, this, base string) ([]suite, e
 	return all, nil
 }
 
-// micro runs the microbenchmarks of both sides in turn and returns a row for each that both have. again names those that
-// are wanted, by package and name; nil: all.
+// micro runs the microbenchmarks of both sides in alternation, and returns a row for each that both have. If again is not nil,
+// only the benchmarks of those rows run.
 func micro(ctx context.Context, rounds int, of []suite, again []compare.Row) ([]compare.Row, error) {
 	var rows []compare.Row
 	for _, s := range of {
@@ -82,7 +83,7 @@ func micro(ctx context.Context, rounds int, of []suite, again []compare.Row) ([]
 	return rows, nil
 }
 
-// topLevel is the function of a benchmark's name like Append/4K-2.
+// topLevel returns the function's part of a benchmark name: Append for Append/4K-2.
 func topLevel(name string) string {
 	name, _, _ = strings.Cut(name, "/")
 	if i := strings.LastIndexByte(name, '-'); i > 0 {
@@ -91,7 +92,7 @@ func topLevel(name string) string {
 	return name
 }
 
-// benchmarks lists the functions that this tree has.
+// benchmarks lists the package's benchmark functions in this tree.
 func (s *suite) benchmarks(ctx context.Context) ([]string, error) {
 	cmd := exec.CommandContext(ctx, s.sides[0].path, "-test.list=^Benchmark")
 	cmd.Dir = s.sides[0].dir
@@ -108,7 +109,7 @@ func (s *suite) benchmarks(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// compare runs one function's benchmarks, one side right after the other, and who is first changes from round to round.
+// compare runs one function's benchmarks on both sides back to back, swapping the order in each round.
 func (s *suite) compare(ctx context.Context, rounds int, name string) ([]compare.Row, error) {
 	fmt.Printf("%s %s\n", s.pkg, name)
 	var order []string
@@ -132,7 +133,7 @@ func (s *suite) compare(ctx context.Context, rounds int, name string) ([]compare
 	for _, n := range order {
 		a, b := values[0][n], values[1][n]
 		if len(a) != len(b) {
-			continue // new, or not the same in each round
+			continue // The base lacks it, or it did not run in every round.
 		}
 		r := compare.Row{Workload: s.pkg, Part: n, Metric: "time", Unit: "ns/op", Better: "lower", Noise: slowdownMax, A: a, B: b}
 		r.Judge()
@@ -141,10 +142,11 @@ func (s *suite) compare(ctx context.Context, rounds int, name string) ([]compare
 	return rows, nil
 }
 
-// quickest runs one function on one side and returns the least time of each of its benchmarks in nanoseconds, and their
-// names in order.
+// quickest runs one function on one side. It returns the fastest time of each sub-benchmark in nanoseconds, and their names in
+// order.
 func (s *suite) quickest(ctx context.Context, side int, name string) (map[string]float64, []string, error) {
-	cmd := exec.CommandContext(ctx, s.sides[side].path, "-test.run=^$", "-test.bench=^Benchmark"+name+"$", "-test.benchtime="+microTime, "-test.count="+microRuns, "-test.skip="+s.skip)
+	cmd := exec.CommandContext(ctx, s.sides[side].path, "-test.run=^$", "-test.bench=^Benchmark"+name+"$",
+		"-test.benchtime="+microTime, "-test.count="+microRuns, "-test.skip="+s.skip)
 	cmd.Dir, cmd.Stderr = s.sides[side].dir, os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

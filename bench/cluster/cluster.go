@@ -35,7 +35,8 @@ func next(id int32) int32 { return id%3 + 1 }
 
 func (c *cluster) report(figure string, value float64) { c.table.add(figure, c.system, value) }
 
-// measure runs the selected rows. Each gets fresh nodes, except that Kafka's are kept: they take long to start and warm up.
+// measure runs the selected rows. Each gets fresh nodes, except that Kafka's are reused because they take long to start and
+// warm up.
 func (c *cluster) measure(ctx context.Context) (failures error) {
 	defer c.stop()
 	for _, r := range c.rowsOf(c.system, c.parent) {

@@ -42,7 +42,7 @@ func (c *cluster) idle(ctx context.Context) error {
 	return nil
 }
 
-// payload returns the bytes to produce, if there is space for them on every node.
+// payload returns the number of bytes to produce, or an error if the disk lacks space for all replicas.
 func (c *cluster) payload() (int64, error) {
 	bytes := int64(c.megabytes) * 1e6
 	if need, free := bytes*int64(len(c.nodes)+1), compare.FreeRoom(c.dir); free < need {
@@ -70,7 +70,8 @@ func (c *cluster) produce(ctx context.Context) (*bench.Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts, err := c.runWorkload(ctx, bench.Options{Workload: "P1", Given: []string{"bytes", "warmup"}, Settings: bench.Settings{Bytes: bytes}})
+	parts, err := c.runWorkload(ctx, bench.Options{Workload: "P1", Given: []string{"bytes", "warmup"},
+		Settings: bench.Settings{Bytes: bytes}})
 	if err != nil {
 		return nil, err
 	}

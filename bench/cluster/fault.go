@@ -32,7 +32,7 @@ func (f fault) run(c *cluster, ctx context.Context) error {
 		if err := c.launch(ctx); err != nil {
 			return err
 		}
-		if c.system == kafka { // or the next fault would leave it below min.insync.replicas
+		if c.system == kafka { // Otherwise the next fault would leave it below min.insync.replicas.
 			if err := c.awaitISR(ctx, "__consumer_offsets", 3); err != nil {
 				return err
 			}
@@ -119,12 +119,13 @@ func (c *cluster) probes(ctx context.Context, victim int32, records int) (probes
 	if group == "" {
 		return probes, err
 	}
-	return append(probes, &probe{name: "a group it coordinated", send: committer(group, topics[0]), locate: func(ctx context.Context) string {
-		if id, err := c.coordinator(ctx, survivor, group); err == nil {
-			return c.node(id).Address
-		}
-		return ""
-	}}), nil
+	return append(probes, &probe{name: "a group it coordinated", send: committer(group, topics[0]),
+		locate: func(ctx context.Context) string {
+			if id, err := c.coordinator(ctx, survivor, group); err == nil {
+				return c.node(id).Address
+			}
+			return ""
+		}}), nil
 }
 
 // groupAt finds the name of a group that a node coordinates, or "" if it coordinates none.

@@ -34,7 +34,7 @@ type row struct {
 	run     func(*cluster, context.Context) error
 }
 
-// rows has those that write much last, so that writeback does not disturb the others.
+// rows returns the experiments. Those that write a lot come last, so that writeback does not disturb the others.
 func rows() []row {
 	all, clusters := []string{single, millrace, kafka}, []string{millrace, kafka}
 	return []row{
@@ -132,7 +132,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	specs := map[string]*peer.Spec{
 		single:   peer.Millrace(millrace, o.binary, "", o.settings),
 		millrace: peer.Millrace(millrace, o.binary, "", slices.Concat(common, o.settings)),
-		peerTLS:  peer.Millrace(millrace, o.binary, "", slices.Concat(common, []string{"millrace.cluster.secret.file=" + secret}, o.settings)),
+		peerTLS: peer.Millrace(millrace, o.binary, "",
+			slices.Concat(common, []string{"millrace.cluster.secret.file=" + secret}, o.settings)),
 	}
 	if slices.Contains(o.systems, kafka) {
 		specs[kafka], err = peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) })
@@ -150,7 +151,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 			}
 		}
 		host := compare.HostOf(dir)
-		fmt.Fprintf(out, "\n%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n", dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
+		fmt.Fprintf(out, "\n%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n",
+			dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
 		err = errors.Join(err, t.print(out))
 		if ctx.Err() != nil {
 			return errors.New("interrupted")

@@ -15,14 +15,14 @@ import (
 
 const (
 	probeEvery = 5 * time.Millisecond
-	// steadyAcks in a row show that service is back, rather than that one response was already on its way.
+	// steadyAcks consecutive acknowledgements show that service is back, and not just that a response was already in flight.
 	steadyAcks = 100
 )
 
 // probe is a client without backoff that records the longest gap between acknowledgements.
 type probe struct {
 	name   string
-	locate func(context.Context) string // the address to send to; empty: none now
+	locate func(context.Context) string // Returns the address to send to, or "" if there is none now.
 	send   func(*wire.Conn) error
 
 	mu       sync.Mutex
@@ -82,7 +82,8 @@ func (p *probe) failed(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.streak, p.lastErr = 0, err
-	if !errors.Is(err, kerr.NotLeaderForPartition) && !errors.Is(err, kerr.NotCoordinator) && !errors.Is(err, kerr.CoordinatorLoadInProgress) {
+	if !errors.Is(err, kerr.NotLeaderForPartition) && !errors.Is(err, kerr.NotCoordinator) &&
+		!errors.Is(err, kerr.CoordinatorLoadInProgress) {
 		p.failures++
 	}
 }

@@ -55,9 +55,10 @@ func (c *cluster) raftLeader(ctx context.Context) (leader int32, err error) {
 			return err
 		}
 		leader = m.ControllerID
-		if c.system == kafka { // whose Metadata names a random broker
+		if c.system == kafka { // Kafka's Metadata names a random broker as the controller.
 			q, err := ask[*kmsg.DescribeQuorumResponse](ctx, c.node(1).Address, &kmsg.DescribeQuorumRequest{
-				Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}})
+				Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata",
+					Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}})
 			if err != nil || len(q.Topics) == 0 || len(q.Topics[0].Partitions) == 0 {
 				return errors.Join(err, errIncomplete)
 			}
@@ -72,7 +73,8 @@ func (c *cluster) raftLeader(ctx context.Context) (leader int32, err error) {
 }
 
 func (c *cluster) coordinator(ctx context.Context, at int32, group string) (int32, error) {
-	found, err := ask[*kmsg.FindCoordinatorResponse](ctx, c.node(at).Address, &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: group})
+	found, err := ask[*kmsg.FindCoordinatorResponse](ctx, c.node(at).Address,
+		&kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: group})
 	if err != nil {
 		return 0, err
 	}
@@ -84,7 +86,8 @@ func (c *cluster) createTopic(ctx context.Context, replicas ...[]int32) (string,
 	c.topics++
 	topic := kmsg.CreateTopicsRequestTopic{Topic: fmt.Sprint("bench-", c.topics), NumPartitions: -1, ReplicationFactor: -1}
 	for i, nodes := range replicas {
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: nodes})
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
+			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: nodes})
 	}
 	created, err := ask[*kmsg.CreateTopicsResponse](ctx, c.node(1).Address,
 		&kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: requestTimeoutMs, Topics: []kmsg.CreateTopicsRequestTopic{topic}})
@@ -151,8 +154,10 @@ func (c *cluster) served(ctx context.Context, at int32, topic string) error {
 }
 
 func (c *cluster) reassign(ctx context.Context, topic string, replicas []int32) error {
-	r, err := ask[*kmsg.AlterPartitionAssignmentsResponse](ctx, c.node(1).Address, &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: requestTimeoutMs,
-		Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}}}}})
+	r, err := ask[*kmsg.AlterPartitionAssignmentsResponse](ctx, c.node(1).Address,
+		&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: requestTimeoutMs,
+			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic,
+				Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}}}}})
 	if err != nil || len(r.Topics) == 0 || len(r.Topics[0].Partitions) == 0 {
 		return errors.Join(err, errIncomplete)
 	}
@@ -185,7 +190,8 @@ func committer(group, topic string) func(*wire.Conn) error {
 	return func(conn *wire.Conn) error {
 		offset++
 		r, err := wire.Call[*kmsg.OffsetCommitResponse](conn, &kmsg.OffsetCommitRequest{Version: 5, Group: group, Generation: -1,
-			Topics: []kmsg.OffsetCommitRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}}}})
+			Topics: []kmsg.OffsetCommitRequestTopic{{Topic: topic,
+				Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}}}})
 		if err != nil || len(r.Topics) == 0 || len(r.Topics[0].Partitions) == 0 {
 			return errors.Join(err, errIncomplete)
 		}

@@ -1,7 +1,7 @@
-// Package compare runs workloads of bench against two brokers, alternating between them, and says whether what
-// it finds is more than noise. Run does that; its Report is written as JSON after each start of a broker, so
-// that a comparison can go on where it ended, and as a page for a browser by WritePage.
+// Package compare runs the workloads of package bench against two brokers in alternation, and tests whether the differences
+// exceed noise. Run saves its Report as JSON after each broker start, so that an interrupted comparison can be resumed, and
+// WritePage renders it as HTML.
 //
-// A round is one start of each broker, A then B, on a fresh data directory below one that Run made; all
-// workloads run in it on new topics. Pairs are the figures of both brokers from one round and placement.
+// A round starts each broker once, A and then B, on a fresh data directory, and runs all workloads on new topics. A pair is
+// the two brokers' figures from the same round and placement.
 package compare

@@ -12,7 +12,7 @@ import (
 	"millrace/perf"
 )
 
-// HostOf tells of this host and of the file system that dir lies on. What cannot be found out is left empty.
+// HostOf describes this host and the file system that holds dir. Unknown fields are left empty.
 func HostOf(dir string) Host {
 	h := Host{CPUs: runtime.NumCPU()}
 	h.Name, _ = os.Hostname()
@@ -29,7 +29,7 @@ func HostOf(dir string) Host {
 }
 
 func text(file string) string {
-	raw, _ := os.ReadFile(file) // an empty text says that it is unknown
+	raw, _ := os.ReadFile(file) // An empty result means unknown.
 	return string(raw)
 }
 
@@ -43,7 +43,7 @@ func field(text, name string) string {
 	return ""
 }
 
-// mountOf finds the last mount on the longest part of dir: type, device and options.
+// mountOf returns the type, device and options of the mount that holds dir: the last one with the longest matching path.
 func mountOf(mountinfo, dir string) (kind, device, options string) {
 	longest := -1
 	for line := range strings.Lines(mountinfo) {
@@ -62,7 +62,7 @@ func mountOf(mountinfo, dir string) (kind, device, options string) {
 	return kind, device, options
 }
 
-// CPUs divides the processors for a placement: nil is all of them.
+// CPUs divides the CPUs between the broker and the load generator for a placement. Nil means all of them.
 func CPUs(placement string, all []int) (broker, load []int) {
 	if placement == Pinned && len(all) > 1 {
 		return all[:1], all[1:]
@@ -74,19 +74,19 @@ func cpuList(cpus []int) string {
 	return strings.Trim(strings.ReplaceAll(fmt.Sprint(cpus), " ", ","), "[]")
 }
 
-// Place lets this process, the load, run on the given processors, nil: all.
+// Place pins this process, the load generator, to the CPUs in load, or to all if load is nil.
 func Place(load, all []int) error {
 	if load == nil {
 		load = all
 	}
 	if err := perf.SetProcessAffinity(load); err != nil {
-		return fmt.Errorf("place the load: %w", err)
+		return fmt.Errorf("pin the load generator: %w", err)
 	}
 	runtime.GOMAXPROCS(len(load))
 	return nil
 }
 
-// FreeRoom returns the bytes that can still be written on the file system of dir, 0 where it cannot be told.
+// FreeRoom returns the available bytes on the file system of dir, or 0 if that is unknown.
 func FreeRoom(dir string) int64 {
 	var stat syscall.Statfs_t
 	if syscall.Statfs(dir, &stat) != nil {

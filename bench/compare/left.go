@@ -6,16 +6,15 @@ import (
 	"millrace/bench"
 )
 
-// What a start is guessed to take before one of its kind was seen.
+// These guesses estimate the duration of a start until one with the same side and placement has been measured.
 const (
-	guessedStart       = 6 * time.Second // and its end
-	guessedPart        = 3 * time.Second // around what is measured
+	guessedStart       = 6 * time.Second // Starting and stopping the broker.
+	guessedPart        = 3 * time.Second // Overhead of each part.
 	guessedBytesPerSec = 250_000_000
-	guessedTouch       = 90 * time.Second // of 10,000 partitions
+	guessedTouch       = 90 * time.Second // Creating and writing to 10,000 partitions.
 )
 
-// left estimates how long the comparison still takes: what is known of earlier starts of a side and placement
-// is taken for the later ones.
+// left estimates the remaining time of the comparison, from the earlier starts of each side and placement.
 func (c *comparison) left() time.Duration {
 	var left time.Duration
 	for _, s := range c.Plan.steps() {
@@ -62,7 +61,7 @@ func guess(s bench.Settings) time.Duration {
 	case s.Bytes > 0 && (takes == 0 || s.Rate == 0 && s.Batch*s.PerRequest > 1 && byBytes < takes):
 		takes = byBytes
 	case s.Bytes > 0:
-		takes /= 2 // small requests: the bytes come first on a fast broker, the time on a slow one
+		takes /= 2 // With small requests, a fast broker reaches the byte limit first and a slow one the time limit.
 	}
 	if s.Partitions > 1000 {
 		takes += guessedTouch

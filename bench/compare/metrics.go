@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	noiseCPU   = 0.10 // of processor time and memory
-	noiseOther = 0.15 // of what the clock measures
+	noiseCPU   = 0.10 // Noise floor of CPU time and memory.
+	noiseOther = 0.15 // Noise floor of wall-clock figures.
 	mib        = 1 << 20
 )
 
-// Names of metrics that charts are made of.
+// These are the metrics that have their own charts.
 const (
 	MetricThroughput = "throughput"
 	MetricCPU        = "broker CPU"
@@ -29,7 +29,7 @@ type Metric struct {
 	Value      float64
 }
 
-// MetricsOf returns what a part's figures say, in the order of the table.
+// MetricsOf extracts the metrics from a part's figures, in the order of the table.
 func MetricsOf(f *bench.Figures) []Metric {
 	var all []Metric
 	paced := f.Settings.Rate > 0 && f.Produced != nil
@@ -80,7 +80,7 @@ func MetricsOf(f *bench.Figures) []Metric {
 		all = append(all, Metric{MetricMemory, "MiB", "lower", noiseCPU, float64(u.MemoryPeakBytes) / mib})
 	}
 	for _, e := range f.Extras {
-		// What has no unit counts something that is the same for both.
+		// An extra without a unit is a count that is the same for both brokers.
 		if e.Unit == "" {
 			continue
 		}
@@ -93,7 +93,7 @@ func MetricsOf(f *bench.Figures) []Metric {
 	return all
 }
 
-// sumOf is what went both ways.
+// sumOf adds the rates of producing and fetching.
 func sumOf(f *bench.Figures) bench.Flow {
 	var all bench.Flow
 	for _, flow := range []*bench.Flow{f.Produced, f.Fetched} {
@@ -114,7 +114,7 @@ type measured struct {
 	sides  [2]map[int]float64
 }
 
-// evaluate works out rows and latencies from the starts.
+// evaluate computes Rows and Latencies from the starts.
 func (r *Report) evaluate() error {
 	var order []key
 	found := map[key]*measured{}
@@ -127,7 +127,8 @@ func (r *Report) evaluate() error {
 	}
 	starts := slices.Clone(r.Starts)
 	slices.SortStableFunc(starts, func(a, b Start) int {
-		return cmp.Or(cmp.Compare(slices.Index(r.Plan.Placements, a.Placement), slices.Index(r.Plan.Placements, b.Placement)), cmp.Compare(a.Round, b.Round), cmp.Compare(a.Side, b.Side))
+		return cmp.Or(cmp.Compare(slices.Index(r.Plan.Placements, a.Placement), slices.Index(r.Plan.Placements, b.Placement)),
+			cmp.Compare(a.Round, b.Round), cmp.Compare(a.Side, b.Side))
 	})
 	for _, s := range starts {
 		for _, result := range s.Results {
@@ -144,7 +145,8 @@ func (r *Report) evaluate() error {
 	r.Rows = []Row{}
 	for _, k := range order {
 		m := found[k]
-		row := Row{Workload: k.workload, Part: k.part, Placement: k.placement, Metric: k.metric, Unit: m.metric.Unit, Better: m.metric.Better, Noise: m.metric.Noise}
+		row := Row{Workload: k.workload, Part: k.part, Placement: k.placement, Metric: k.metric,
+			Unit: m.metric.Unit, Better: m.metric.Better, Noise: m.metric.Noise}
 		for round := 1; round <= r.Plan.Rounds; round++ {
 			a, okA := m.sides[0][round]
 			b, okB := m.sides[1][round]
@@ -159,7 +161,7 @@ func (r *Report) evaluate() error {
 	return r.pool(starts)
 }
 
-// order puts what is of no workload last in each placement.
+// order sorts the rows by placement and workload. Rows that belong to no workload come last in each placement.
 func (r *Report) order() {
 	rank := func(row Row) int {
 		i := slices.Index(r.Plan.Workloads, row.Workload)
@@ -171,7 +173,7 @@ func (r *Report) order() {
 	slices.SortStableFunc(r.Rows, func(a, b Row) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
-// pool makes the latency curves of parts at a fixed rate.
+// pool merges the rounds' histograms into a latency curve for each fixed-rate part.
 func (r *Report) pool(starts []Start) error {
 	type curve struct{ placement, workload, part, of string }
 	var order []curve

@@ -9,7 +9,7 @@ import (
 // whoMax is the number of parts that a note names.
 const whoMax = 3
 
-// notes are what a reader of the table must know.
+// notes returns the caveats that are printed with the table.
 func (r *Report) notes() []string {
 	var notes []string
 	if r.Plan.Rounds < RoundsMin {
@@ -22,10 +22,11 @@ func (r *Report) notes() []string {
 		notes = append(notes, fmt.Sprintf("each part ran %.3g %% of the bytes or the time of the full workload", r.Plan.Scale*100))
 	}
 	if noisy := r.noisy(); noisy > 0 {
-		notes = append(notes, fmt.Sprintf("%d of %d rows have ratios that spread over %.0f %%: this host was too noisy to say how much they differ", noisy, len(r.Rows), spreadMax*100))
+		notes = append(notes, fmt.Sprintf("%d of %d rows have ratios that vary by more than %.0f %%: "+
+			"this host was too noisy to measure the size of the difference", noisy, len(r.Rows), spreadMax*100))
 	}
 	if r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs" {
-		notes = append(notes, "the data lay in memory ("+r.Host.FileSystem+"): nothing here tells of a disk")
+		notes = append(notes, "the data was in memory ("+r.Host.FileSystem+"): these figures say nothing about a disk")
 	}
 	if shares := r.ringShares(); shares != nil {
 		notes = append(notes, "share of "+r.Brokers[0].Name+"'s appended bytes that went through io_uring: "+strings.Join(shares, "; "))
@@ -33,7 +34,7 @@ func (r *Report) notes() []string {
 	return append(notes, r.told()...)
 }
 
-// ringShares has the median of each part that produces.
+// ringShares returns, for each part that produces, the median share of bytes written through io_uring.
 func (r *Report) ringShares() []string {
 	var order []string
 	found := map[string][]float64{}
@@ -65,7 +66,7 @@ func (r *Report) noisy() int {
 	return n
 }
 
-// told gathers what the runs had to say, each kind once: as it was said first, and of which parts.
+// told collects the notes of all runs. Each kind of note appears once, in its first wording, with the parts that it applies to.
 func (r *Report) told() []string {
 	var order []string
 	first, where := map[string]string{}, map[string][]string{}
@@ -92,7 +93,7 @@ func (r *Report) told() []string {
 		if more := len(who) - whoMax; more > 1 {
 			who = append(who[:whoMax:whoMax], fmt.Sprintf("%d more parts", more))
 		}
-		lines[i] = first[kind] + " (so said of " + strings.Join(who, "; ") + ")"
+		lines[i] = first[kind] + " (applies to " + strings.Join(who, "; ") + ")"
 	}
 	return lines
 }
@@ -104,7 +105,7 @@ func withoutDigits(r rune) rune {
 	return r
 }
 
-// Durability lists what an acknowledgement meant, with the parts that it holds for.
+// Durability lists what an acknowledgement guaranteed, with the parts that each guarantee applies to.
 func (r *Report) Durability() []string {
 	var order []string
 	where := map[string][]string{}

@@ -43,7 +43,7 @@ type pageRow struct{ Name, Metric, A, B, Unit, Ratio, Verdict, Class string }
 
 type fact struct{ Name, Value string }
 
-// WritePage writes the report as one HTML file that needs no other.
+// WritePage writes the report as a self-contained HTML file.
 func (r *Report) WritePage(file string) error {
 	raw, err := r.page()
 	if err != nil {
@@ -67,14 +67,16 @@ func (r *Report) page() ([]byte, error) {
 func (r *Report) view() page {
 	a, b := r.Brokers[0], r.Brokers[1]
 	p := page{
-		Title:    fmt.Sprintf("%s against %s", a.Name, b.Name),
-		Subtitle: fmt.Sprintf("%s; %s, %d CPUs, Linux %s", r.Ended.Format("2 January 2006 15:04 MST"), r.Host.CPU, r.Host.CPUs, r.Host.Kernel),
-		A:        a.Name + " " + a.Version, B: b.Name + " " + b.Version, NameA: a.Name, NameB: b.Name,
+		Title: fmt.Sprintf("%s against %s", a.Name, b.Name),
+		Subtitle: fmt.Sprintf("%s; %s, %d CPUs, Linux %s",
+			r.Ended.Format("2 January 2006 15:04 MST"), r.Host.CPU, r.Host.CPUs, r.Host.Kernel),
+		A: a.Name + " " + a.Version, B: b.Name + " " + b.Version, NameA: a.Name, NameB: b.Name,
 		Sections: r.sections(), Facts: r.facts(),
 		Configurations: []fact{{a.Name, "# " + a.Command + "\n" + a.Configuration}, {b.Name, "# " + b.Command + "\n" + b.Configuration}},
 	}
 	if r.Plan.Rounds < RoundsMin {
-		p.Banners = append(p.Banners, fmt.Sprintf("%d rounds: too few for a verdict. The figures show the size of the difference, not that it is there.", r.Plan.Rounds))
+		p.Banners = append(p.Banners, fmt.Sprintf("%d rounds: too few for a verdict. The differences shown may be due to chance.",
+			r.Plan.Rounds))
 	}
 	if !r.Complete {
 		p.Banners = append(p.Banners, "This comparison is not complete.")
@@ -88,9 +90,11 @@ func (r *Report) view() page {
 		p.Rows = append(p.Rows, pageRow{r.rowName(row), row.Metric, medianA, medianB, row.Unit, row.Ratios(), row.Says(), class})
 	}
 	for _, d := range r.Durability() {
-		p.Notes = append(p.Notes, "Acknowledged means, "+d+".")
+		p.Notes = append(p.Notes, "Meaning of an acknowledgement in "+d+".")
 	}
-	p.Notes = append(p.Notes, "A difference counts where the Mann-Whitney U test finds it (p below 0.05) and it is larger than what such figures differ by anyway: 10 % of processor time and memory, 15 % of the rest. Where the ratios of the pairs spread over 20 %, it counts only when all pairs say the same.")
+	p.Notes = append(p.Notes, "A difference counts if the Mann-Whitney U test finds it significant (p below 0.05) and it exceeds "+
+		"the usual noise: 10 % for CPU time and memory, 15 % for the rest. If the ratios of the pairs vary by more than 20 %, "+
+		"it counts only when all pairs agree.")
 	p.Notes = append(p.Notes, r.Notes...)
 	return p
 }
@@ -122,21 +126,26 @@ func (r *Report) sections() []section {
 			if row.Ratio == 0 {
 				foot = row.Says()
 			}
-			s.Figures = append(s.Figures, figure{Name: r.rowName(row), Detail: detail, Foot: foot, SVG: barChart(row, r.Brokers[0].Name, r.Brokers[1].Name)})
+			s.Figures = append(s.Figures, figure{Name: r.rowName(row), Detail: detail, Foot: foot,
+				SVG: barChart(row, r.Brokers[0].Name, r.Brokers[1].Name)})
 		}
 		return s
 	}
 	is := func(name string) func(string) bool { return func(metric string) bool { return metric == name } }
-	curves := section{ID: "latency", Title: "Latency", Text: "Open loop, from when a request was due; all rounds pooled. Lower is better."}
+	curves := section{ID: "latency", Title: "Latency",
+		Text: "Open loop, measured from each request's scheduled time; all rounds pooled. Lower is better."}
 	for _, c := range r.Latencies {
-		curves.Figures = append(curves.Figures, figure{Name: r.placed(part(c.Workload, c.Part), c.Placement), Detail: c.Of, SVG: curveChart(c, r.Brokers[0].Name, r.Brokers[1].Name)})
+		curves.Figures = append(curves.Figures, figure{Name: r.placed(part(c.Workload, c.Part), c.Placement),
+			Detail: c.Of, SVG: curveChart(c, r.Brokers[0].Name, r.Brokers[1].Name)})
 	}
 	return []section{
 		bars("throughput", "Throughput", "Saturated: as fast as the broker answers. Higher is better.", is(MetricThroughput)),
-		bars("cpu", "Broker CPU", "Processor time of the broker's process for the work done. Lower is better.", is(MetricCPU)),
+		bars("cpu", "Broker CPU", "CPU time of the broker's process for the work done. Lower is better.", is(MetricCPU)),
 		curves,
-		bars("memory", "Memory", "Peak of the broker's anonymous and shared memory; mapped pages of files are the page cache's. Lower is better.", is(MetricMemory)),
-		bars("other", "Starts, connections, partitions", "Lower is better.", func(metric string) bool { return !charted(metric) && !isPercentile(metric) }),
+		bars("memory", "Memory", "Peak of the broker's anonymous and shared memory; "+
+			"mapped file pages count as page cache and are left out. Lower is better.", is(MetricMemory)),
+		bars("other", "Starts, connections, partitions", "Lower is better.",
+			func(metric string) bool { return !charted(metric) && !isPercentile(metric) }),
 	}
 }
 
@@ -155,13 +164,14 @@ func (r *Report) facts() []fact {
 		{"millrace", strings.TrimSpace(r.Millrace + " " + r.Commit)},
 		{r.Brokers[1].Name, r.Brokers[1].Version},
 		{"Workloads", strings.Join(p.Workloads, ", ")},
-		{"Rounds", fmt.Sprintf("%d, in each a fresh start of each broker, %s then %s (%s)", p.Rounds, r.Brokers[0].Name, r.Brokers[1].Name, strings.Join(p.Placements, ", "))},
+		{"Rounds", fmt.Sprintf("%d, in each a fresh start of each broker, %s then %s (%s)",
+			p.Rounds, r.Brokers[0].Name, r.Brokers[1].Name, strings.Join(p.Placements, ", "))},
 		{"Share of the full workloads", fmt.Sprintf("%.4g", p.Scale)},
 		{"Warm-up of " + r.Brokers[1].Name, p.Warm.String()},
 		{"Began", r.Began.Format(time.RFC3339)},
 		{"Ended", r.Ended.Format(time.RFC3339)},
 		{"Host", h.Name},
-		{"Processor", fmt.Sprintf("%s, %d CPUs", h.CPU, h.CPUs)},
+		{"CPU", fmt.Sprintf("%s, %d CPUs", h.CPU, h.CPUs)},
 		{"Memory", fmt.Sprintf("%.1f GiB", float64(h.MemoryBytes)/(1<<30))},
 		{"Kernel", h.Kernel},
 		{"Data on", fmt.Sprintf("%s, %s (%s)", h.FileSystem, h.Device, h.Mount)},
@@ -181,5 +191,5 @@ func (r *Report) facts() []fact {
 	return facts
 }
 
-// points are the percentiles of a curve.
+// points returns the percentiles that a curve shows.
 func points(l bench.Latency) []float64 { return []float64{l.P50, l.P90, l.P99, l.P999, l.P9999} }

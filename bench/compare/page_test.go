@@ -20,9 +20,11 @@ import (
 func sample() *Report {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	r := &Report{
-		Format: Format, Command: "millrace bench compare --out a&b", Millrace: "v1", Commit: "c0ffee", Began: at, Ended: at.Add(time.Hour), Complete: true,
+		Format: Format, Command: "millrace bench compare --out a&b", Millrace: "v1", Commit: "c0ffee",
+		Began: at, Ended: at.Add(time.Hour), Complete: true,
 		Plan: Plan{Workloads: []string{"P1", "L1"}, Rounds: 4, Placements: []string{Pinned, Unpinned}, Scale: 0.25, Warm: time.Minute},
-		Host: Host{Name: "h", Kernel: "6.1", CPU: "CPU <b>", CPUs: 4, BrokerCPUs: "0", LoadCPUs: "1,2,3", MemoryBytes: 8 << 30, FileSystem: "ext4", Device: "/dev/x", Mount: "rw"},
+		Host: Host{Name: "h", Kernel: "6.1", CPU: "CPU <b>", CPUs: 4, BrokerCPUs: "0", LoadCPUs: "1,2,3",
+			MemoryBytes: 8 << 30, FileSystem: "ext4", Device: "/dev/x", Mount: "rw"},
 		Brokers: []Broker{{Name: "millrace", Version: "v1", Command: "millrace serve", Configuration: "a=b", Owned: true},
 			{Name: "<script>alert(1)</script>", Version: "4.4.0", Command: "java", Configuration: "x=</pre><script>", Owned: true}},
 	}
@@ -31,11 +33,16 @@ func sample() *Report {
 			for side := range 2 {
 				f := float64(1+5*side) * (1 + float64(round)/100)
 				usage := &bench.Usage{CPUSecondsPerGB: f, MemoryPeakBytes: int64(f * 1e8)}
-				r.Starts = append(r.Starts, Start{Round: round, Placement: placement, Side: side, Began: at, Seconds: 60, ReadySeconds: f / 10, Results: []*bench.Result{
-					{Workload: "P1", Parts: []*bench.Figures{{Durability: "written", Settings: bench.Settings{Batch: 100, Size: 1024, Bytes: 1e9}, Produced: &bench.Flow{PayloadMBPerSec: 1000 / f}, Broker: usage, Notes: []string{"a note: of 1"}}}},
-					{Workload: "L1", Parts: []*bench.Figures{{Durability: "written", Settings: bench.Settings{Batch: 10, Size: 1024, Rate: 2000}, Produced: &bench.Flow{}, Broker: usage,
-						Latencies: []bench.Latency{{Of: "produce", Count: 10, P50: f, P99: 2 * f, P999: 9 * f, Histogram: histogram(f)}, {Of: bench.SendAfterDue, P50: 1}}}}},
-				}})
+				r.Starts = append(r.Starts, Start{Round: round, Placement: placement, Side: side,
+					Began: at, Seconds: 60, ReadySeconds: f / 10, Results: []*bench.Result{
+						{Workload: "P1", Parts: []*bench.Figures{{Durability: "written",
+							Settings: bench.Settings{Batch: 100, Size: 1024, Bytes: 1e9},
+							Produced: &bench.Flow{PayloadMBPerSec: 1000 / f}, Broker: usage, Notes: []string{"a note: of 1"}}}},
+						{Workload: "L1", Parts: []*bench.Figures{{Durability: "written",
+							Settings: bench.Settings{Batch: 10, Size: 1024, Rate: 2000}, Produced: &bench.Flow{}, Broker: usage,
+							Latencies: []bench.Latency{{Of: "produce", Count: 10, P50: f, P99: 2 * f,
+								P999: 9 * f, Histogram: histogram(f)}, {Of: bench.SendAfterDue, P50: 1}}}}},
+					}})
 			}
 		}
 	}

@@ -18,13 +18,13 @@ import (
 // Format is the version of a report's JSON.
 const Format = 1
 
-// Placements say where the brokers and the load run.
+// A placement says on which CPUs the brokers and the load generator run.
 const (
-	Pinned   = "pinned"   // the broker on the first processor, the load on the others
-	Unpinned = "unpinned" // both on all
+	Pinned   = "pinned"   // The broker runs on the first CPU, and the load generator on the others.
+	Unpinned = "unpinned" // Both run on all CPUs.
 )
 
-// Report is a comparison: what was planned, on what, and what was measured.
+// Report holds a comparison's plan, host and measurements.
 type Report struct {
 	Format    int       `json:"format"`
 	Command   string    `json:"command"`
@@ -37,18 +37,18 @@ type Report struct {
 	Host      Host      `json:"host"`
 	Brokers   []Broker  `json:"brokers"` // A and B
 	Starts    []Start   `json:"starts"`
-	Rows      []Row     `json:"rows"` // what the starts say, worked out anew each time
+	Rows      []Row     `json:"rows"` // Recomputed from Starts on each save.
 	Latencies []Curve   `json:"latencies"`
 	Notes     []string  `json:"notes"`
 }
 
-// Plan is what a comparison does.
+// Plan says what a comparison runs.
 type Plan struct {
 	Workloads  []string      `json:"workloads"`
 	Rounds     int           `json:"rounds"`
 	Placements []string      `json:"placements"`
-	Scale      float64       `json:"scale"`   // share of the bytes and times that bench list tells
-	Warm       time.Duration `json:"warm_ns"` // load on B before it is measured
+	Scale      float64       `json:"scale"`   // Fraction of each workload's default bytes and duration.
+	Warm       time.Duration `json:"warm_ns"` // How long B is warmed up before it is measured.
 }
 
 // Host is where the comparison ran.
@@ -65,7 +65,7 @@ type Host struct {
 	Mount       string `json:"mount_options"`
 }
 
-// Broker is one side.
+// Broker describes one side of the comparison.
 type Broker struct {
 	Name          string `json:"name"`
 	Version       string `json:"version"`
@@ -74,14 +74,14 @@ type Broker struct {
 	Owned         bool   `json:"started_here"`
 }
 
-// Start is one start of a broker with all that ran on it.
+// Start is one start of a broker, with the results of all workloads that ran on it.
 type Start struct {
 	Round        int             `json:"round"` // from 1
 	Placement    string          `json:"placement"`
 	Side         int             `json:"side"` // 0: A, 1: B
 	Began        time.Time       `json:"began"`
 	Seconds      float64         `json:"seconds"`
-	ReadySeconds float64         `json:"ready_seconds"` // 0: it ran already
+	ReadySeconds float64         `json:"ready_seconds"` // 0 for an external broker.
 	Results      []*bench.Result `json:"results"`
 }
 
@@ -107,15 +107,15 @@ func Read(file string) (*Report, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	if r.Format != Format {
-		return nil, fmt.Errorf("%s is of format %d, not %d", file, r.Format, Format)
+		return nil, fmt.Errorf("%s has format %d, not %d", file, r.Format, Format)
 	}
 	if len(r.Brokers) != 2 || len(r.Plan.Placements) == 0 {
-		return nil, fmt.Errorf("%s is no comparison of two brokers", file)
+		return nil, fmt.Errorf("%s is not a comparison of two brokers", file)
 	}
 	return r, nil
 }
 
-// write replaces the file whole: who reads meanwhile sees the old one or the new one.
+// write replaces the file atomically.
 func (r *Report) write(file string) error {
 	raw, err := json.MarshalIndent(r, "", " ")
 	if err != nil {
@@ -124,7 +124,7 @@ func (r *Report) write(file string) error {
 	return Replace(file, append(raw, '\n'))
 }
 
-// MakeWritable makes a directory where it is missing, and holds that a report can be written there before hours go by.
+// MakeWritable creates dir if necessary and checks that it is writable, so that a run of hours does not fail at its end.
 func MakeWritable(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -146,7 +146,7 @@ func Replace(file string, raw []byte) error {
 	return os.Rename(fresh, file)
 }
 
-// goesOn says why the comparison planned in r cannot go on with what was found in an earlier report.
+// goesOn returns an error if r's plan, host or brokers differ from those of an earlier report, which then cannot be resumed.
 func (r *Report) goesOn(earlier *Report) error {
 	var errs []error
 	same := func(what string, now, then any) {
@@ -173,7 +173,7 @@ func (r *Report) goesOn(earlier *Report) error {
 	return errors.Join(errs...)
 }
 
-// has tells that a start was measured.
+// has reports whether the step has been measured.
 func (r *Report) has(s step) bool {
 	return slices.ContainsFunc(r.Starts, func(t Start) bool {
 		return t.Round == s.round && t.Placement == s.placement && t.Side == s.side
@@ -186,7 +186,7 @@ const (
 	PageFile   = "compare.html"
 )
 
-// earlier returns the report of a comparison that is to go on, nil where there is none.
+// earlier returns the report to resume, or nil if there is none.
 func earlier(dir string, resume bool) (*Report, error) {
 	file := filepath.Join(dir, ReportFile)
 	r, err := Read(file)
@@ -194,10 +194,10 @@ func earlier(dir string, resume bool) (*Report, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
 	case err == nil && !resume:
-		return nil, &bench.UsageError{Err: fmt.Errorf("%s holds a comparison: go on with --resume, or name another --out", dir)}
+		return nil, &bench.UsageError{Err: fmt.Errorf("%s holds a comparison: continue it with --resume, or name another --out", dir)}
 	}
 	return r, err
 }
 
-// part names a part of a workload in a line.
+// part returns the display name of a workload's part.
 func part(workload, part string) string { return strings.TrimSpace(workload + " " + part) }

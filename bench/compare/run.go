@@ -24,19 +24,19 @@ const RoundsMax = 1000
 type Options struct {
 	A, B    *peer.Spec
 	Plan    Plan
-	Out     string // directory of the report; made where it is missing
-	Dir     string // below which a directory for data is made and removed; "": Out
-	Resume  bool   // go on with a comparison that Out holds, if it holds one
+	Out     string // The directory of the report, created if missing.
+	Dir     string // Where to create the temporary data directory; the default is Out.
+	Resume  bool   // Continue the comparison in Out, if there is one.
 	Command string
 	Version string // of this program
 	Commit  string
-	// Progress is called about twice a second while a workload runs, from one goroutine; nil: never.
+	// Progress, if not nil, is called about twice a second while a workload runs, from one goroutine.
 	Progress func(Progress)
-	// Say is called once for each thing that begins; nil: never.
+	// Say, if not nil, receives a line at the start of each step.
 	Say func(line string)
 }
 
-// Progress is how far a comparison is.
+// Progress is the progress of a comparison.
 type Progress struct {
 	Round, Rounds     int
 	Placement, Broker string
@@ -61,19 +61,19 @@ func (p Plan) steps() []step {
 	return all
 }
 
-// comparison is one that runs.
+// comparison holds the state of a running comparison.
 type comparison struct {
 	Options
 	report  *Report
-	allowed []int  // processors of this process before anything was placed
-	dir     string // for data, made here
+	allowed []int  // This process's CPUs before it was pinned.
+	dir     string // The temporary data directory.
 	began   time.Time
 	current step
 }
 
-// Run compares, and returns the report, which it has written to Out. What it refuses as senseless is a
-// *bench.UsageError. When ctx ends or anything fails, the brokers that it started are ended and their data is
-// removed; the report then holds the starts that were complete, and a later Run with Resume goes on from there.
+// Run runs a comparison and returns the report, which it also writes to Out. Invalid options are a *bench.UsageError. If ctx is
+// cancelled or anything fails, it stops the brokers that it started and removes their data. The report then holds the completed
+// starts, and a later Run with Resume continues from there.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	c := &comparison{Options: o}
 	if err := c.validate(); err != nil {
@@ -85,7 +85,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	if slices.Contains(o.Plan.Placements, Pinned) && len(c.allowed) < 2 {
-		return nil, &bench.UsageError{Err: errors.New("pinned needs two processors, one for the broker and one for the load: use --placement unpinned")}
+		return nil, &bench.UsageError{Err: errors.New("pinned needs two CPUs, one for the broker and one for the load: " +
+			"use --placement unpinned")}
 	}
 	if err := MakeWritable(o.Out); err != nil {
 		return nil, err
@@ -96,7 +97,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err := c.plan(); err != nil {
 		return nil, err
 	}
-	c.say("%d workloads, %d rounds%s: --workloads, --rounds and --bytes make it shorter, Ctrl-C ends it, --resume goes on",
+	c.say("%d workloads, %d rounds%s: --workloads, --rounds and --bytes make it shorter, Ctrl-C stops it, --resume continues it",
 		len(c.Plan.Workloads), c.Plan.Rounds, c.leftText())
 	c.dir, err = os.MkdirTemp(c.Dir, "millrace-bench-")
 	if err != nil {
@@ -118,13 +119,13 @@ func (c *comparison) validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	refuse(p.Rounds < 1 || p.Rounds > RoundsMax, "--rounds %d is not within 1 and %d", p.Rounds, RoundsMax)
-	refuse(!(p.Scale > 0 && p.Scale <= 10), "the share %v of the workloads' bytes is not within 0 and 10", p.Scale)
+	refuse(p.Rounds < 1 || p.Rounds > RoundsMax, "--rounds %d must be between 1 and %d", p.Rounds, RoundsMax)
+	refuse(!(p.Scale > 0 && p.Scale <= 10), "the workloads cannot be scaled by %v: the factor must be above 0 and at most 10", p.Scale)
 	refuse(p.Warm < 0, "--warm %v is below 0", p.Warm)
 	refuse(len(p.Workloads) == 0, "no workload is named")
 	for i, id := range p.Workloads {
 		w := bench.Find(id)
-		refuse(w == nil, "there is no workload %q; millrace bench list tells them", id)
+		refuse(w == nil, "there is no workload %q; see `millrace bench list`", id)
 		if w != nil {
 			refuse(!c.B.Speaks(w.Protocol), "workload %s needs %v, which %s does not speak", id, w.Protocol, c.B.Name)
 			if err := bench.Feasible(w); err != nil {
@@ -134,29 +135,32 @@ func (c *comparison) validate() error {
 		refuse(slices.Contains(p.Workloads[:i], id), "workload %s is named twice", id)
 		refuse(id == "S3" && !c.B.Owned(), "S3 kills the broker: it needs one that is started here, not %s", c.B.Name)
 	}
-	refuse(slices.Contains(p.Placements, Pinned) && !c.B.Owned(), "the broker at %s runs already, so it cannot be placed: use --placement unpinned, and start it where it shall run", c.B.Name)
+	refuse(slices.Contains(p.Placements, Pinned) && !c.B.Owned(), "the broker at %s is already running, so it cannot be pinned: "+
+		"use --placement unpinned, and pin it yourself when you start it", c.B.Name)
 	return errors.Join(errs...)
 }
 
-// plan makes the report of what is to be done, or goes on with an earlier one.
+// plan creates the empty report, and takes over the starts of an earlier one when resuming.
 func (c *comparison) plan() error {
-	c.report = &Report{Format: Format, Command: c.Command, Millrace: c.Version, Commit: c.Commit, Began: time.Now().UTC(), Plan: c.Plan, Host: HostOf(c.Dir), Starts: []Start{}}
+	c.report = &Report{Format: Format, Command: c.Command, Millrace: c.Version, Commit: c.Commit,
+		Began: time.Now().UTC(), Plan: c.Plan, Host: HostOf(c.Dir), Starts: []Start{}}
 	if slices.Contains(c.Plan.Placements, Pinned) {
 		broker, load := CPUs(Pinned, c.allowed)
 		c.report.Host.BrokerCPUs, c.report.Host.LoadCPUs = cpuList(broker), cpuList(load)
 	}
 	for _, s := range []*peer.Spec{c.A, c.B} {
-		c.report.Brokers = append(c.report.Brokers, Broker{Name: s.Name, Version: s.Version, Command: s.Command, Configuration: s.Configuration, Owned: s.Owned()})
+		c.report.Brokers = append(c.report.Brokers,
+			Broker{Name: s.Name, Version: s.Version, Command: s.Command, Configuration: s.Configuration, Owned: s.Owned()})
 	}
 	before, err := earlier(c.Out, c.Resume)
 	if err != nil || before == nil {
 		return err
 	}
 	if err := c.report.goesOn(before); err != nil {
-		return &bench.UsageError{Err: fmt.Errorf("%s holds a comparison of something else; name another --out:\n%w", c.Out, err)}
+		return &bench.UsageError{Err: fmt.Errorf("%s holds a different comparison; name another --out:\n%w", c.Out, err)}
 	}
 	c.report.Starts, c.report.Began = before.Starts, before.Began
-	c.say("going on after %d of %d starts", len(before.Starts), len(c.Plan.steps()))
+	c.say("resuming after %d of %d starts", len(before.Starts), len(c.Plan.steps()))
 	return nil
 }
 
@@ -166,7 +170,7 @@ func (c *comparison) say(format string, args ...any) {
 	}
 }
 
-// all does the steps that are left, and writes the report after each.
+// all runs the remaining steps, and saves the report after each.
 func (c *comparison) all(ctx context.Context) error {
 	for _, s := range c.Plan.steps() {
 		if c.report.has(s) {
@@ -190,7 +194,8 @@ func (c *comparison) all(ctx context.Context) error {
 
 func (c *comparison) hint() string {
 	if n := len(c.report.Starts); n > 0 {
-		return fmt.Sprintf("\n%d of %d starts are in %s: the same command with --resume goes on", n, len(c.Plan.steps()), filepath.Join(c.Out, ReportFile))
+		return fmt.Sprintf("\n%d of %d starts are in %s: repeat the command with --resume to continue",
+			n, len(c.Plan.steps()), filepath.Join(c.Out, ReportFile))
 	}
 	return ""
 }
@@ -213,10 +218,10 @@ func (c *comparison) save() error {
 
 func (c *comparison) spec(s step) *peer.Spec { return []*peer.Spec{c.A, c.B}[s.side] }
 
-// errDied tells that a broker ended by itself.
+// errDied reports that a broker exited on its own.
 var errDied = errors.New("the broker has died under load")
 
-// start does all workloads on one start of one broker.
+// start starts one broker and runs all workloads on it.
 func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 	dir, err := os.MkdirTemp(c.dir, fmt.Sprintf("round-%d-%d-", s.round, s.side))
 	if err != nil {
@@ -240,7 +245,7 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Its data is thrown away, so a broker is given time to stop only where all went well.
+	// The data is discarded, so the broker gets a clean shutdown only after a successful run.
 	defer p.Kill()
 	start := &Start{Round: s.round, Placement: s.placement, Side: s.side, Began: began.UTC(), ReadySeconds: p.Ready.Seconds()}
 	if err := c.workloads(ctx, p, s, start); err != nil {
@@ -276,7 +281,7 @@ func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, sta
 
 func overKafka(id string) bool { return bench.Find(id).Protocol != wire.MQTT }
 
-// options are those of one run of a workload.
+// options returns the options for running one workload against p.
 func (c *comparison) options(id string, p *peer.Process) bench.Options {
 	var dialer wire.Dialer
 	protocol := bench.Find(id).Protocol
@@ -284,7 +289,8 @@ func (c *comparison) options(id string, p *peer.Process) bench.Options {
 		dialer.TLS = &tls.Config{RootCAs: p.Roots}
 	}
 	return bench.Options{
-		Workload: id, Broker: p.AddressOf(protocol), Dialer: dialer, BrokerPID: p.PID, Admin: p.Admin, Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
+		Workload: id, Broker: p.AddressOf(protocol), Dialer: dialer, BrokerPID: p.PID, Admin: p.Admin,
+		Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
 		Restart: func(ctx context.Context) (time.Time, error) {
 			p.Kill()
 			err := p.Launch(ctx)
@@ -293,10 +299,10 @@ func (c *comparison) options(id string, p *peer.Process) bench.Options {
 	}
 }
 
-// warmFillRate keeps what a warm-up writes to be read in proportion to its time, in bytes a second.
+// warmFillRate sizes the backlog of a reading warm-up in proportion to its duration, in bytes per second.
 const warmFillRate = 50e6
 
-// warmUp loads a broker in the ways that compile its code and size its buffers, before it is measured.
+// warmUp exercises a broker before it is measured, so that its JIT compiler has run and its buffers have grown.
 func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 	c.say("warming up %s for %v", c.spec(c.current).Name, c.Plan.Warm)
 	ids := []string{"P1", "P3", "F1"}
@@ -313,7 +319,7 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 	for _, id := range ids {
 		o := c.options(id, p)
 		o.Scale, o.Histograms = 0, false
-		o.BrokerPID = 0 // nothing is measured, so no memory need be held for it
+		o.BrokerPID = 0 // Nothing is measured, so no warm memory is needed.
 		o.Given = []string{"duration", "warmup"}
 		o.Settings = bench.Settings{Duration: each}
 		switch id {
@@ -335,7 +341,8 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 
 func (c *comparison) progress(s bench.Status) {
 	if c.Progress != nil {
-		c.Progress(Progress{Round: c.current.round, Rounds: c.Plan.Rounds, Placement: c.current.placement, Broker: c.spec(c.current).Name, Run: s, Left: c.left()})
+		c.Progress(Progress{Round: c.current.round, Rounds: c.Plan.Rounds, Placement: c.current.placement,
+			Broker: c.spec(c.current).Name, Run: s, Left: c.left()})
 	}
 }
 

@@ -8,13 +8,13 @@ import (
 	"golang.org/x/perf/benchmath"
 )
 
-// RoundsMin is the number of rounds from which the test can find anything: with three of each, two samples that
-// do not overlap at all come about by chance once in ten times.
+// RoundsMin is the fewest rounds with which the test can be significant. With three, two samples have no overlap by pure chance
+// one time in ten.
 const RoundsMin = 4
 
 const (
 	alpha = 0.05
-	// spreadMax is how far the ratios may lie apart, as a share of their median, for the host to be quiet enough.
+	// spreadMax is the widest range of the ratios, as a fraction of their median, at which the host counts as quiet.
 	spreadMax = 0.20
 )
 
@@ -27,26 +27,26 @@ type Row struct {
 	Unit      string `json:"unit"`
 	// Better is "lower" or "higher".
 	Better string `json:"better"`
-	// Noise is the share by which medians must differ to be more than what such figures differ by anyway.
+	// Noise is the fraction by which the medians must differ for the difference to count.
 	Noise     float64   `json:"noise"`
-	A         []float64 `json:"a"` // by round; pairs only
+	A         []float64 `json:"a"` // By round, for the rounds in which both sides were measured.
 	B         []float64 `json:"b"`
 	MedianA   float64   `json:"median_a"`
 	MedianB   float64   `json:"median_b"`
-	Ratio     float64   `json:"ratio"` // the median of A/B over the pairs; 0: there is none
+	Ratio     float64   `json:"ratio"` // The median of A/B over the pairs, or 0 if there is none.
 	RatioLow  float64   `json:"ratio_low"`
 	RatioHigh float64   `json:"ratio_high"`
-	P         float64   `json:"p"` // of the Mann-Whitney U test, exact for small samples
+	P         float64   `json:"p"` // The p-value of the Mann-Whitney U test, exact for small samples.
 	Verdict   Verdict   `json:"verdict"`
 	Noisy     bool      `json:"noisy"` // the ratios spread over more than spreadMax
 }
 
-// Verdict is what a row says.
+// Verdict is the conclusion drawn from a row.
 type Verdict string
 
 // Verdicts.
 const (
-	Better    Verdict = "better" // A is
+	Better    Verdict = "better" // A is better than B.
 	Worse     Verdict = "worse"
 	Alike     Verdict = "no difference beyond noise"
 	TooNoisy  Verdict = "host too noisy for a verdict"
@@ -54,11 +54,10 @@ const (
 	NoFigures Verdict = "too little to be measured"
 )
 
-// Judge fills in what follows from A and B.
+// Judge computes the medians, ratios and verdict from A and B.
 //
-// A difference counts where the test finds it and the medians differ by more than the noise floor. Where the
-// ratios spread over more than spreadMax, it counts only when every pair says the same: then there is a
-// difference, and how large it is, is uncertain.
+// A difference counts if the test finds it significant and the medians differ by more than the noise floor. If the ratios
+// spread over more than spreadMax, it counts only when every pair agrees: there is then a difference, but of uncertain size.
 func (r *Row) Judge() {
 	r.Verdict = NoFigures
 	if len(r.A) == 0 {
@@ -68,7 +67,7 @@ func (r *Row) Judge() {
 	r.P = 1
 	ratios := make([]float64, len(r.A))
 	for i := range r.A {
-		// Nothing used is too little to be seen, and no ratio.
+		// A zero means that the quantity was too small to measure, so there is no ratio.
 		if r.A[i] <= 0 || r.B[i] <= 0 {
 			return
 		}
@@ -98,13 +97,13 @@ func (r *Row) verdict() Verdict {
 	return Worse
 }
 
-// Says is the verdict in words, for a table.
+// Says returns the verdict as text for a table.
 func (r *Row) Says() string {
 	switch r.Verdict {
 	case Better, Worse:
 		text := fmt.Sprintf("%s (p %.3f)", r.Verdict, r.P)
 		if r.Noisy {
-			text += "; host too noisy for how much"
+			text += "; host too noisy to say by how much"
 		}
 		return text
 	case Alike:
@@ -127,7 +126,7 @@ func Spread(of []float64) (middle float64, between string) {
 	return median(of), Number(slices.Min(of)) + "-" + Number(slices.Max(of))
 }
 
-// Number writes a figure with three digits that count.
+// Number formats a figure with three significant digits, or as an integer from 100 on.
 func Number(v float64) string {
 	switch {
 	case v == 0:
@@ -138,7 +137,7 @@ func Number(v float64) string {
 	return strconv.FormatFloat(v, 'g', 3, 64)
 }
 
-// Medians writes both medians, "-" where no pair was measured.
+// Medians formats both medians, or returns "-" for each if no pair was measured.
 func (r *Row) Medians() (a, b string) {
 	if len(r.A) == 0 {
 		return "-", "-"
@@ -146,7 +145,7 @@ func (r *Row) Medians() (a, b string) {
 	return Number(r.MedianA), Number(r.MedianB)
 }
 
-// Ratios writes the median ratio and its range, "-" where there is none.
+// Ratios formats the median ratio and its range, or returns "-" if there is none.
 func (r *Row) Ratios() string {
 	if r.Ratio == 0 {
 		return "-"

@@ -20,13 +20,16 @@ func TestJudge(t *testing.T) {
 	f("lower", []float64{1, 1.05, 1.1}, []float64{6, 6.1, 6.2}, "1.05/6.1 0.172 (0.167-0.177) p 0.1000: too few rounds for a verdict")
 	f("lower", []float64{1, 1.05, 1.1, 1.02}, []float64{6, 6.1, 6.2, 6.3}, "1.04/6.15 0.169 (0.162-0.177) p 0.0286: better (p 0.029)")
 	f("higher", []float64{1, 1.05, 1.1, 1.02}, []float64{6, 6.1, 6.2, 6.3}, "1.04/6.15 0.169 (0.162-0.177) p 0.0286: worse (p 0.029)")
-	f("higher", []float64{9, 8, 8.5, 8.2}, []float64{2, 1, 1.5, 1.2}, "8.35/1.35 6.25 (4.5-8) p 0.0286: better (p 0.029); host too noisy for how much")
+	f("higher", []float64{9, 8, 8.5, 8.2}, []float64{2, 1, 1.5, 1.2},
+		"8.35/1.35 6.25 (4.5-8) p 0.0286: better (p 0.029); host too noisy to say by how much")
 	f("lower", []float64{1, 2, 0.5, 1}, []float64{1, 1, 1, 2}, "1/1 0.75 (0.5-2) p 1.0000: host too noisy for a verdict")
-	f("lower", []float64{1, 1.01, 1.02, 1.03}, []float64{1.04, 1.05, 1.06, 1.07}, "1.02/1.06 0.962 (0.962-0.963) p 0.0286: no difference beyond noise (p 0.029)")
+	f("lower", []float64{1, 1.01, 1.02, 1.03}, []float64{1.04, 1.05, 1.06, 1.07},
+		"1.02/1.06 0.962 (0.962-0.963) p 0.0286: no difference beyond noise (p 0.029)")
 	f("lower", []float64{1, 2, 3, 4}, []float64{1, 2, 3, 4}, "2.5/2.5 1 (1-1) p 1.0000: no difference beyond noise (p 1.000)")
 	f("lower", []float64{0, 1, 1, 1}, []float64{1, 1, 1, 1}, "1/1 - p 1.0000: too little to be measured")
 	f("lower", nil, nil, "0/0 - p 0.0000: too little to be measured")
-	f("lower", []float64{10, 11, 12, 13, 14, 15, 16}, []float64{20, 22, 24, 26, 28, 30, 32}, "13/26 0.5 (0.5-0.5) p 0.0006: better (p 0.001)")
+	f("lower", []float64{10, 11, 12, 13, 14, 15, 16}, []float64{20, 22, 24, 26, 28, 30, 32},
+		"13/26 0.5 (0.5-0.5) p 0.0006: better (p 0.001)")
 }
 
 func TestNumber(t *testing.T) {

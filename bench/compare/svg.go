@@ -9,7 +9,7 @@ import (
 // ChartFile is the small chart that a comparison leaves beside its page.
 const ChartFile = "compare.svg"
 
-// The chart is drawn in pixels. Bars end where there is room for their value.
+// Dimensions are in pixels. The longest bar leaves room for its label.
 const (
 	chartWidth    = 760.0
 	chartMargin   = 16.0
@@ -20,13 +20,13 @@ const (
 	chartHeading  = 34.0
 	chartTop      = 52.0
 	chartFoot     = 20.0
-	chartNameMax  = 34 // letters of a name that there is room for
+	chartNameMax  = 34 // Characters that fit in a name.
 	chartRowsMax  = 40
-	chartTextLine = 112 // letters of a line at the foot
+	chartTextLine = 112 // Characters that fit in a footer line.
 )
 
-// chartStyle has both colour schemes: a page that embeds the chart as an image cannot style it. The ground is opaque,
-// so that it can be read where the page's scheme is not that of the browser.
+// chartStyle includes both colour schemes, because a page that embeds the chart as an image cannot style it. The background is
+// opaque so that the chart stays legible if the page's scheme differs from the browser's.
 const chartStyle = `<style>
 .ground { fill: #ffffff; stroke: #d9dde2; } text { font: 13px system-ui, -apple-system, "Segoe UI", sans-serif; fill: #1a1d21; }
 .soft { fill: #5c6570; font-size: 12px; } .head { font-weight: 600; font-size: 14px; } .a { fill: #1f66d1; } .b { fill: #b4590a; }
@@ -36,8 +36,8 @@ const chartStyle = `<style>
 </style>
 `
 
-// Chart returns throughput, broker CPU and their ratios as one small SVG that needs nothing else and can be read on light
-// and dark pages. Of several placements it shows the first.
+// Chart returns throughput, broker CPU and their ratios as a small, self-contained SVG for light and dark pages. It shows only
+// the first placement.
 func (r *Report) Chart() []byte {
 	panels := []struct{ title, metric string }{
 		{"Throughput, higher is better", MetricThroughput},
@@ -50,7 +50,9 @@ func (r *Report) Chart() []byte {
 		if len(rows) == 0 {
 			continue
 		}
-		fmt.Fprintf(&body, `<text class="head" x="%.0f" y="%.0f">%s</text><text class="soft" x="%.0f" y="%.0f" text-anchor="end">ratio (range)</text>`+"\n", chartMargin, y+16, p.title, chartWidth-chartMargin, y+16)
+		fmt.Fprintf(&body, `<text class="head" x="%.0f" y="%.0f">%s</text>`+
+			`<text class="soft" x="%.0f" y="%.0f" text-anchor="end">ratio (range)</text>`+"\n",
+			chartMargin, y+16, p.title, chartWidth-chartMargin, y+16)
 		y += chartHeading
 		for _, row := range rows {
 			chartRowAt(&body, row, y)
@@ -66,20 +68,23 @@ func (r *Report) Chart() []byte {
 	a, b := r.Brokers[0], r.Brokers[1]
 	title := fmt.Sprintf("%s against %s", a.Name, strings.TrimSpace(b.Name+" "+b.Version))
 	var all strings.Builder
-	fmt.Fprintf(&all, `<rect class="a" x="%.0f" y="20" width="12" height="12" rx="2"></rect><text x="%.0f" y="31">%s</text>`, chartMargin, chartMargin+18, escaped(cut(a.Name, chartNameMax)))
-	fmt.Fprintf(&all, `<rect class="b" x="%.0f" y="20" width="12" height="12" rx="2"></rect><text x="%.0f" y="31">%s</text>`+"\n", chartBars, chartBars+18, escaped(cut(strings.TrimSpace(b.Name+" "+b.Version), chartNameMax)))
+	fmt.Fprintf(&all, `<rect class="a" x="%.0f" y="20" width="12" height="12" rx="2"></rect><text x="%.0f" y="31">%s</text>`,
+		chartMargin, chartMargin+18, escaped(cut(a.Name, chartNameMax)))
+	fmt.Fprintf(&all, `<rect class="b" x="%.0f" y="20" width="12" height="12" rx="2"></rect><text x="%.0f" y="31">%s</text>`+"\n",
+		chartBars, chartBars+18, escaped(cut(strings.TrimSpace(b.Name+" "+b.Version), chartNameMax)))
 	return SVG(title, chartWidth, height, all.String()+body.String())
 }
 
 // SVG frames the body of a chart and gives it the classes of chartStyle.
 func SVG(title string, width, height float64, body string) []byte {
-	all := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" width="%.0f" height="%.0f" role="img" aria-label="%s">`+"\n", width, height, width, height, escaped(title))
+	all := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" width="%.0f" height="%.0f" `+
+		`role="img" aria-label="%s">`+"\n", width, height, width, height, escaped(title))
 	all = fmt.Appendf(all, "<title>%s</title>\n%s", escaped(title), chartStyle)
 	all = fmt.Appendf(all, `<rect class="ground" x="0.5" y="0.5" width="%.0f" height="%.0f" rx="8"></rect>`+"\n", width-1, height-1)
 	return append(all, body+"</svg>\n"...)
 }
 
-// charted are the rows of a metric that have a ratio, of the first placement.
+// charted returns the first placement's rows of a metric that have a ratio.
 func (r *Report) charted(metric string) []Row {
 	var rows []Row
 	for _, row := range r.Rows {
@@ -93,19 +98,22 @@ func (r *Report) charted(metric string) []Row {
 // chartRowAt draws the medians of a row as two bars. Each row has a scale of its own, since their units differ.
 func chartRowAt(b *strings.Builder, row Row, y float64) {
 	most := max(row.MedianA, row.MedianB)
-	fmt.Fprintf(b, `<text x="%.0f" y="%.0f">%s</text><text class="soft" x="%.0f" y="%.0f">%s</text>`, chartMargin, y+11, escaped(cut(part(row.Workload, row.Part), chartNameMax)), chartMargin, y+27, escaped(row.Unit))
+	fmt.Fprintf(b, `<text x="%.0f" y="%.0f">%s</text><text class="soft" x="%.0f" y="%.0f">%s</text>`,
+		chartMargin, y+11, escaped(cut(part(row.Workload, row.Part), chartNameMax)), chartMargin, y+27, escaped(row.Unit))
 	for i, side := range []struct {
 		class string
 		value float64
 	}{{"a", row.MedianA}, {"b", row.MedianB}} {
 		width := max(side.value/most*chartBarMax, 2)
 		top := y + float64(i)*(chartBar+3)
-		fmt.Fprintf(b, `<rect class="%s" x="%.0f" y="%.0f" width="%.1f" height="%.0f" rx="2"></rect><text class="soft" x="%.1f" y="%.0f">%s</text>`, side.class, chartBars, top, width, chartBar, chartBars+width+6, top+10.5, Number(side.value))
+		fmt.Fprintf(b, `<rect class="%s" x="%.0f" y="%.0f" width="%.1f" height="%.0f" rx="2"></rect>`+
+			`<text class="soft" x="%.1f" y="%.0f">%s</text>`,
+			side.class, chartBars, top, width, chartBar, chartBars+width+6, top+10.5, Number(side.value))
 	}
 	fmt.Fprintf(b, `<text x="%.0f" y="%.0f" text-anchor="end">%s</text>`+"\n", chartWidth-chartMargin, y+18, escaped(row.Ratios()))
 }
 
-// chartFoot says what the figures are of, in lines for which there is room.
+// chartFoot returns the footer lines, which describe the measurement, truncated to fit.
 func (r *Report) chartFoot() []string {
 	rounds := fmt.Sprintf("medians of %d rounds", r.Plan.Rounds)
 	if r.Plan.Rounds < RoundsMin {
@@ -113,7 +121,8 @@ func (r *Report) chartFoot() []string {
 	}
 	lines := []string{
 		fmt.Sprintf("%s; %s; ratio: median of %s / %s over the pairs", r.Plan.Placements[0], rounds, r.Brokers[0].Name, r.Brokers[1].Name),
-		fmt.Sprintf("%s, %d CPUs, Linux %s, %s; %s; %s", r.Host.CPU, r.Host.CPUs, r.Host.Kernel, r.Host.FileSystem, strings.TrimSpace("millrace "+r.Millrace), r.Ended.UTC().Format("2006-01-02")),
+		fmt.Sprintf("%s, %d CPUs, Linux %s, %s; %s; %s", r.Host.CPU, r.Host.CPUs, r.Host.Kernel,
+			r.Host.FileSystem, strings.TrimSpace("millrace "+r.Millrace), r.Ended.UTC().Format("2006-01-02")),
 	}
 	for i := range lines {
 		lines[i] = cut(lines[i], chartTextLine)
@@ -121,7 +130,7 @@ func (r *Report) chartFoot() []string {
 	return lines
 }
 
-// cut shortens a text to so many letters.
+// cut truncates s to the given number of characters, ending in an ellipsis.
 func cut(s string, letters int) string {
 	if all := []rune(s); len(all) > letters {
 		return string(all[:letters-1]) + "…"

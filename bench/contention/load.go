@@ -17,7 +17,7 @@ import (
 	"millrace/bench/profile"
 )
 
-const (
+const ( // Load before the recording starts, during which the partitions' files are created.
 	leadIn    = 2 * time.Second // of load before the recording, in which the partitions' files are made
 	formTime  = time.Minute
 	pollEvery = 50 * time.Millisecond
@@ -31,12 +31,14 @@ type load struct {
 }
 
 func loads() []load {
-	return []load{{"produce", "P4", 1, 16}, {"small", "P9", 1, 1}, {"fetch", "F1", 1, 16}, {"tail", "F3", 1, 16}, {"replication", "P4", 3, 16}}
+	return []load{{"produce", "P4", 1, 16}, {"small", "P9", 1, 1}, {"fetch", "F1", 1, 16},
+		{"tail", "F3", 1, 16}, {"replication", "P4", 3, 16}}
 }
 
 // options returns a run that is all warm-up, during which the brokers are recorded.
 func (l load) options(o *options) bench.Options {
-	s := bench.Settings{Partitions: o.partitions, Connections: o.connections, PerRequest: max(o.partitions/o.connections/l.nodes, 1), Readers: o.connections,
+	s := bench.Settings{Partitions: o.partitions, Connections: o.connections,
+		PerRequest: max(o.partitions/o.connections/l.nodes, 1), Readers: o.connections,
 		Size: 1024, Batch: l.batch, Warmup: leadIn + time.Duration(o.seconds)*time.Second, Duration: bench.DurationMin}
 	given := []string{"partitions", "size", "batch", "warmup", "duration", "connections", "per-request"}
 	if l.workload == "F1" {

@@ -49,7 +49,7 @@ func parse(args []string) (*options, error) {
 	})
 	flags.StringVar(&o.dir, "dir", "/var/tmp", "directory below which data is written and removed")
 	flags.IntVar(&o.procs, "procs", 16, "GOMAXPROCS of the brokers")
-	flags.IntVar(&o.connections, "connections", 32, "producers, or readers of the load fetch")
+	flags.IntVar(&o.connections, "connections", 32, "producers, or readers for the fetch load")
 	flags.IntVar(&o.partitions, "partitions", 256, "partitions of the topic")
 	flags.IntVar(&o.seconds, "seconds", 10, "length of each profile")
 	flags.IntVar(&o.top, "top", 4, "goroutines and locks to show")
@@ -94,9 +94,10 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if err != nil {
 		return err
 	}
-	os.Setenv("GOMAXPROCS", strconv.Itoa(o.procs)) // for the brokers: this process has read its own
+	os.Setenv("GOMAXPROCS", strconv.Itoa(o.procs)) // Only the brokers see this; the runtime of this process has already read it.
 	host := compare.HostOf(dir)
-	fmt.Fprintf(out, "GOMAXPROCS=%d, %d connections, %d partitions; %s, %d CPUs, Linux %s, %s\n", o.procs, o.connections, o.partitions, host.CPU, host.CPUs, host.Kernel, host.FileSystem)
+	fmt.Fprintf(out, "GOMAXPROCS=%d, %d connections, %d partitions; %s, %d CPUs, Linux %s, %s\n",
+		o.procs, o.connections, o.partitions, host.CPU, host.CPUs, host.Kernel, host.FileSystem)
 	fmt.Fprintln(out, "Shares are of the broker's CPU time. A lock's share is the sum over all its instances.")
 	for i, l := range o.loads {
 		fmt.Fprintf(progress, "%s (%d of %d): profiling for %d s\n", l.name, i+1, len(o.loads), o.seconds)

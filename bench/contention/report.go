@@ -36,19 +36,22 @@ func report(out io.Writer, title string, p *profile.Profile, s *sections, top in
 		}
 		alike[g.Name] = append(alike[g.Name], g.CPU)
 	}
-	fmt.Fprintf(out, "\n%s: %.2f cores, %.0f %% of it in goroutines (%d samples)\n", title, p.CPU.Seconds()/p.Wall.Seconds(), share(sampled), sampled/profile.SampleTime)
+	fmt.Fprintf(out, "\n%s: %.2f cores, %.0f %% of it in goroutines (%d samples)\n",
+		title, p.CPU.Seconds()/p.Wall.Seconds(), share(sampled), sampled/profile.SampleTime)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, name := range names[:min(top, len(names))] {
 		var sum time.Duration
 		for _, cpu := range alike[name] {
 			sum += cpu
 		}
-		fmt.Fprintf(w, "  goroutine\t%4.1f %%\t%s\tbusiest of %d, together %.1f %%\n", share(alike[name][0]), cmp.Or(name, "unknown"), len(alike[name]), share(sum))
+		fmt.Fprintf(w, "  goroutine\t%4.1f %%\t%s\tbusiest of %d, together %.1f %%\n",
+			share(alike[name][0]), cmp.Or(name, "unknown"), len(alike[name]), share(sum))
 	}
 	held, waits := tally(p.Samples, s.held), tally(p.Blocks, s.awaited)
 	locks := slices.SortedFunc(maps.Keys(held), func(a, b string) int { return cmp.Or(held[b]-held[a], cmp.Compare(a, b)) })
 	for _, lock := range locks[:min(top, len(locks))] {
-		fmt.Fprintf(w, "  lock\t%4.1f %%\t%s\t%.0f waits/s\n", share(time.Duration(held[lock])*profile.SampleTime), lock, float64(waits[lock])/p.Wall.Seconds())
+		fmt.Fprintf(w, "  lock\t%4.1f %%\t%s\t%.0f waits/s\n",
+			share(time.Duration(held[lock])*profile.SampleTime), lock, float64(waits[lock])/p.Wall.Seconds())
 	}
 	return w.Flush()
 }

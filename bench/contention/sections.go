@@ -10,13 +10,13 @@ import (
 	"millrace/bench/profile"
 )
 
-// line is a place in the source.
+// line identifies a line of source code.
 type line struct {
 	file   string
 	number int
 }
 
-// state has the locks that a function has taken (true) or released (false), by type and field. It is never modified.
+// state maps the locks that a function has acquired (true) or released (false), named by type and field. It is never modified.
 type state map[string]bool
 
 // sections are the critical sections of exclusive locks.
@@ -150,7 +150,7 @@ func (w walker) exits(in state, s ast.Stmt) []state {
 	return []state{out}
 }
 
-// merge takes a lock as held if it is on any path, so that shares err upwards.
+// merge treats a lock as held if any path holds it, so that shares are overestimated rather than underestimated.
 func merge(in state, paths []state) state {
 	if len(paths) == 0 {
 		return in

@@ -46,7 +46,7 @@ func findSections(ctx context.Context) (*sections, error) {
 	exports, files, found := map[string]string{}, token.NewFileSet(), newSections()
 	imports := importer.ForCompiler(files, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
-		var p listed // its dependencies came before it
+		var p listed // go list prints dependencies first.
 		if err := decoder.Decode(&p); err != nil {
 			return nil, err
 		}

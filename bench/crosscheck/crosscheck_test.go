@@ -17,7 +17,7 @@ func TestParse(t *testing.T) {
 	}
 	f("")
 	f("", "-records", "1000", "-rounds", "1", "-dir", "x")
-	f("takes no argument", "x")
+	f("unexpected argument", "x")
 	f("-records 5", "-records", "5")
 	f("-rounds 0", "-rounds", "0")
 }
@@ -31,10 +31,12 @@ func TestExternal(t *testing.T) {
 			t.Errorf("%s: %v, %v; want %v, %q", script, got, err, want, failure)
 		}
 	}
-	f(javaProduced(), `echo "81 records sent, 16 records/sec (0.02 MB/sec)"; echo "200000 records sent, 28769.4 records/sec (28.10 MB/sec), 900 ms avg latency"`, 28769.4, "")
-	f(javaConsumed(), `echo "2026-11-30 08:20:01:100, 2026-11-30 08:20:05:100, 195.3125, 48.8, 200000, 50000.0, 800, 3200, 61.0, 62500.5"`, 62500.5, "")
+	f(javaProduced(), `echo "81 records sent, 16 records/sec (0.02 MB/sec)"; `+
+		`echo "200000 records sent, 28769.4 records/sec (28.10 MB/sec), 900 ms avg latency"`, 28769.4, "")
+	f(javaConsumed(), `echo "2026-11-30 08:20:01:100, 2026-11-30 08:20:05:100, 195.3125, 48.8, 200000, 50000.0, 800, 3200, 61.0, 62500.5"`,
+		62500.5, "")
 	f(rdkafkaRate(), `echo "% 200000 messages consumed in 349ms: 573447 msgs/s (587.21 MB/s)"`, 573447, "")
-	f(rdkafkaRate(), "echo nothing", 0, "does not tell a rate:\nnothing")
+	f(rdkafkaRate(), "echo nothing", 0, "printed no rate:\nnothing")
 	f(rdkafkaRate(), "echo broken; exit 3", 0, "exit status 3\nbroken")
 }
 

@@ -1,10 +1,10 @@
-// Command crosscheck holds the load of bench against other people's clients: it lets each produce the same number of
-// records of 1 KB to a fresh millrace broker and read them back, and prints what each reached and what the broker's
-// process used for a GB. Where the broker's figure hardly depends on the client, bench's load is a fair one.
+// Command crosscheck validates the load generator of package bench against real clients. Each client produces the same number
+// of 1 KB records to a fresh millrace broker and reads them back, and the command prints its throughput and the broker's CPU
+// time per GB. If the broker's figure barely depends on the client, the load generator is representative.
 //
 //	go run ./bench/crosscheck [-binary bin/millrace] [-records 500000] [-rounds 3] [-rdkafka PROGRAM] [-dir DIR]
 //
-// The clients are bench's P1 and F1, franz-go's kgo, Apache Kafka's ProducerPerformance and ConsumerPerformance (Java
-// and Maven needed) and librdkafka's rdkafka_performance (looked for in PATH). What cannot be had is said and left out.
-// The broker runs on the first processor, the clients on the others.
+// The clients are bench's P1 and F1, franz-go's kgo, Apache Kafka's ProducerPerformance and ConsumerPerformance (which need Java
+// and Maven) and librdkafka's rdkafka_performance (from the PATH). Unavailable clients are reported and skipped. The broker
+// runs on the first CPU and the clients on the others.
 package main

@@ -31,7 +31,7 @@ const (
 	topicName   = "crosscheck"
 )
 
-// options are those of the command line.
+// options holds the command-line flags.
 type options struct {
 	binary, dir, rdkafka string
 	records, rounds      int
@@ -41,7 +41,7 @@ func parse(args []string) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("crosscheck", flag.ContinueOnError)
 	flags.StringVar(&o.binary, "binary", "bin/millrace", "the broker")
-	flags.StringVar(&o.dir, "dir", "", "directory below which the data is made and removed; the system's for temporary files if not given")
+	flags.StringVar(&o.dir, "dir", "", "directory below which data is written and removed; by default the system's temporary directory")
 	flags.StringVar(&o.rdkafka, "rdkafka", "rdkafka_performance", "librdkafka's load program")
 	flags.IntVar(&o.records, "records", 500_000, "records of 1 KB that each client produces and reads in each round")
 	flags.IntVar(&o.rounds, "rounds", 3, "rounds, in each of which every client has a broker of its own")
@@ -50,11 +50,11 @@ func parse(args []string) (options, error) {
 	}
 	switch {
 	case len(flags.Args()) > 0:
-		return o, fmt.Errorf("it takes no argument %q", flags.Arg(0))
+		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	case o.records < recordsMin || o.records > recordsMax:
-		return o, fmt.Errorf("-records %d is not within %d and %d", o.records, recordsMin, recordsMax)
+		return o, fmt.Errorf("-records %d must be between %d and %d", o.records, recordsMin, recordsMax)
 	case o.rounds < 1 || o.rounds > roundsMax:
-		return o, fmt.Errorf("-rounds %d is not within 1 and %d", o.rounds, roundsMax)
+		return o, fmt.Errorf("-rounds %d must be between 1 and %d", o.rounds, roundsMax)
 	}
 	return o, nil
 }
@@ -97,7 +97,7 @@ func run(ctx context.Context, args []string) error {
 	table := newTable(clients)
 	for round := range o.rounds {
 		for i := range clients {
-			c := (i + round) % len(clients) // none is always the first
+			c := (i + round) % len(clients) // Rotate the order, so that no client is always first.
 			began := time.Now()
 			produced, fetched, err := measure(ctx, o, clients[c], work, broker)
 			if err != nil {
@@ -113,10 +113,10 @@ func run(ctx context.Context, args []string) error {
 	return table.print(os.Stdout)
 }
 
-// figures are what one client did one way.
+// figures are one client's results for producing or for fetching.
 type figures struct {
-	perSecond float64 // records, as the client itself tells
-	brokerCPU float64 // seconds a GB of values
+	perSecond float64 // Records per second, as reported by the client.
+	brokerCPU float64 // CPU seconds per GB of values.
 	clientCPU float64
 }
 
@@ -126,15 +126,15 @@ type target struct {
 	topic   string
 	records int
 	process *proc.Process
-	// measured is what a client that accounts for itself found: it also fills and verifies, which is not to count.
+	// measured is set by a client that does its own accounting, so that its filling and verifying are not counted.
 	measured *figures
 }
 
-// way is one direction of one client. It returns the records a second that the client tells of and its own processor
+// way produces or fetches with one client. It returns the records per second that the client reports, and the client's CPU
 // time.
 type way func(ctx context.Context, t *target) (perSecond float64, client time.Duration, err error)
 
-// measure gives a client a broker of its own, lets it produce, holds that all is there, and lets it read.
+// measure starts a broker for a client, lets the client produce, checks that all records arrived, and lets it read them.
 func measure(ctx context.Context, o options, c client, work string, cpus []int) (produced, fetched figures, err error) {
 	dir, err := os.MkdirTemp(work, "start-")
 	if err != nil {
@@ -180,7 +180,7 @@ func measure(ctx context.Context, o options, c client, work string, cpus []int) 
 	return produced, fetched, nil
 }
 
-// account measures what the broker's process uses while a client works.
+// account measures the broker's CPU time while a client runs.
 func (t *target) account(ctx context.Context, w way) (figures, error) {
 	before, err := t.process.Usage()
 	if err != nil {
@@ -210,7 +210,7 @@ func (t *target) make(ctx context.Context) error {
 	})
 }
 
-// whole holds that the topic has exactly what was to be produced.
+// whole checks that the topic has exactly the number of records that were to be produced.
 func (t *target) whole(ctx context.Context) error {
 	return t.admin(func(adm *kadm.Client) error {
 		ends, err := adm.ListEndOffsets(ctx, t.topic)
@@ -233,7 +233,7 @@ func (t *target) admin(f func(adm *kadm.Client) error) error {
 	return f(kadm.NewClient(c))
 }
 
-// clientsOf returns the clients that can be had, and why others cannot.
+// clientsOf returns the available clients, and a reason for each that is missing.
 func clientsOf(ctx context.Context, o options) (clients []client, missing []string) {
 	clients = []client{rawClient(), kgoClient()}
 	tools, err := peer.Tools(ctx, func(line string) { fmt.Fprintln(os.Stderr, line) })

@@ -35,7 +35,8 @@ func (t *table) print(out io.Writer) error {
 			rate, _ := spread(rounds, func(f figures) float64 { return f.perSecond })
 			broker, between := spread(rounds, func(f figures) float64 { return f.brokerCPU })
 			own, _ := spread(rounds, func(f figures) float64 { return f.clientCPU })
-			fmt.Fprintf(w, "%s\t%s\t%.0f\t%.0f\t%s (%s)\t%s\n", c.name, part.does, rate, rate*recordBytes/1e6, compare.Number(broker), between, compare.Number(own))
+			fmt.Fprintf(w, "%s\t%s\t%.0f\t%.0f\t%s (%s)\t%s\n",
+				c.name, part.does, rate, rate*recordBytes/1e6, compare.Number(broker), between, compare.Number(own))
 		}
 	}
 	return w.Flush()

@@ -34,7 +34,8 @@ func parse(args []string) (*options, error) {
 	flags := flag.NewFlagSet("bench-mirror", flag.ContinueOnError)
 	rows := flags.String("rows", strings.Join(known, ","), "what to measure")
 	flags.StringVar(&o.binary, "binary", "bin/millrace", "the broker")
-	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka as the source; by default Maven fetches "+peer.KafkaVersion)
+	flags.StringVar(&o.kafkaHome, "against-home", "",
+		"an installed Apache Kafka as the source; by default Maven fetches "+peer.KafkaVersion)
 	flags.StringVar(&o.dir, "dir", "/var/tmp", "directory below which data is written and removed")
 	flags.IntVar(&o.rounds, "rounds", 3, "repetitions; the table shows median and range")
 	flags.IntVar(&o.megabytes, "mb", 2000, "megabytes of the first copy")
@@ -100,7 +101,7 @@ func run(ctx context.Context, o *options) error {
 	return errors.Join(err, b.figures.print())
 }
 
-// figures are the samples by what was measured and by system.
+// figures holds the samples by measured quantity and system.
 type figures struct {
 	names   []string
 	samples map[[2]string][]float64

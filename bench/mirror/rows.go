@@ -35,8 +35,10 @@ type bench struct {
 // newTopic creates a topic on the source, and returns a producer of it.
 func (b *bench) newTopic(ctx context.Context, partitions int, options ...kgo.Opt) (string, *kgo.Client, error) {
 	topic := "t" + rand.Text()
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(b.source.Address), kgo.DefaultProduceTopic(topic), kgo.UnknownTopicRetries(-1),
-		kgo.MetadataMinAge(100*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(b.source.Address), kgo.DefaultProduceTopic(topic),
+		kgo.UnknownTopicRetries(-1),
+		kgo.MetadataMinAge(100*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		return "", nil, err
 	}
@@ -46,7 +48,7 @@ func (b *bench) newTopic(ctx context.Context, partitions int, options ...kgo.Opt
 	return topic, client, err
 }
 
-// filledTopic has records in batches of 16 KiB, as the Java producer makes them.
+// filledTopic creates a topic and fills it in batches of 16 KiB, as the Java producer would.
 func (b *bench) filledTopic(ctx context.Context, partitions, records int) (string, error) {
 	topic, client, err := b.newTopic(ctx, partitions, kgo.ProducerBatchMaxBytes(16<<10))
 	if err != nil {
@@ -56,7 +58,8 @@ func (b *bench) filledTopic(ctx context.Context, partitions, records int) (strin
 	values, first := make([]byte, 1<<20), kgo.AbortingFirstErrPromise(client)
 	rand.Read(values)
 	for i := 0; i < records && ctx.Err() == nil; i++ {
-		client.Produce(ctx, &kgo.Record{Partition: int32(i % partitions), Value: values[i%1000*recordBytes:][:recordBytes]}, first.Promise())
+		client.Produce(ctx, &kgo.Record{Partition: int32(i % partitions), Value: values[i%1000*recordBytes:][:recordBytes]},
+			first.Promise())
 	}
 	return topic, cmp.Or(client.Flush(ctx), first.Err(), ctx.Err())
 }
@@ -73,7 +76,7 @@ func (b *bench) paired(ctx context.Context, measure func(ctx context.Context, t 
 	return nil
 }
 
-// firstCopy counts from the first record that arrives, which leaves out the start of MirrorMaker's JVM.
+// firstCopy measures the initial copy. It counts from the first record that arrives, to exclude the start of MirrorMaker's JVM.
 func (b *bench) firstCopy(ctx context.Context) error {
 	records := int64(b.megabytes) * 1e6 / recordBytes
 	topic, err := b.filledTopic(ctx, partitions, int(records))
@@ -103,7 +106,7 @@ func (b *bench) firstCopy(ctx context.Context) error {
 	})
 }
 
-// lag times records from their producer to a consumer of the copy, and at the same time to one of the source.
+// lag measures the latency from a producer to a consumer of the copy, and at the same time to a consumer of the source.
 func (b *bench) lag(ctx context.Context) error {
 	return b.paired(ctx, func(ctx context.Context, t *target, system string) error {
 		topic, client, err := b.newTopic(ctx, partitions, kgo.ProducerLinger(0))

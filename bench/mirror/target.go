@@ -19,8 +19,8 @@ import (
 	"millrace/perf/proc"
 )
 
-// makerProperties keep names and leave all that bears on speed at its default, but for a task per processor. In order: the two
-// addresses, the topic, the tasks.
+// makerProperties preserves topic names, and leaves every performance setting at its default except for one task per CPU. Its
+// arguments are the source's address, the target's address, the topic and the number of tasks.
 const makerProperties = `clusters=kafka,millrace
 kafka.bootstrap.servers=%s
 millrace.bootstrap.servers=%s
@@ -39,7 +39,7 @@ status.storage.replication.factor=-1
 config.storage.replication.factor=-1
 `
 
-// target is a new millrace broker, and what copies into it.
+// target is a new millrace broker together with the process that copies into it.
 type target struct {
 	*bench
 	dir    string
@@ -89,14 +89,15 @@ func (t *target) command(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// start has a system copy a topic until ctx ends.
+// start makes a system copy a topic until ctx is done.
 func (t *target) start(ctx context.Context, system, topic string) error {
 	if system == mirror {
 		return t.command(ctx, "start", t.source.Address, "--topics", topic)
 	}
 	file := filepath.Join(t.dir, "mm2.properties")
 	log, err := os.Create(t.makerLog())
-	if err = cmp.Or(err, os.WriteFile(file, fmt.Appendf(nil, makerProperties, t.source.Address, t.broker.Address, topic, runtime.NumCPU()), 0o644)); err != nil {
+	properties := fmt.Appendf(nil, makerProperties, t.source.Address, t.broker.Address, topic, runtime.NumCPU())
+	if err = cmp.Or(err, os.WriteFile(file, properties, 0o644)); err != nil {
 		return err
 	}
 	defer log.Close()
@@ -120,7 +121,7 @@ func (t *target) cpu() (time.Duration, error) {
 	return used + more, err
 }
 
-// await returns how many records a topic has here, once that is at least so many.
+// await waits until the copy has at least the given number of records, and returns how many it has.
 func (t *target) await(ctx context.Context, topic string, records int64) (int64, error) {
 	for {
 		var sum int64

@@ -8,13 +8,13 @@ import (
 	"strconv"
 )
 
-// seat is a node's place in its cluster.
+// seat holds a node's identity and ports.
 type seat struct {
 	id, port, peerPort int
 	clusterID          string
-	adminPort          int // of a millrace broker
-	tlsPort, mqttPort  int // 0: no such listener
-	// Of all nodes in the order of their ids; nil for a single broker.
+	adminPort          int // Used by millrace only.
+	tlsPort, mqttPort  int // 0 if there is no such listener.
+	// The peer addresses and directory IDs of all nodes, ordered by node ID; nil for a single broker.
 	peers, directoryIDs []string
 }
 

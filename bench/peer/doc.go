@@ -1,6 +1,6 @@
-// Package peer starts brokers for a comparison and ends them: this program's own, Apache Kafka from its
-// published jars or from an installed distribution, and one that runs already, which is left alone.
+// Package peer starts and stops the brokers of a comparison: millrace, Apache Kafka from its published jars or an installed
+// distribution, and Mosquitto. It can also stand for an external broker, which it leaves alone.
 //
-// A broker that was started is a child that dies with this process. It is ended by its process number and its
-// data lies below a directory that the caller made; nothing else is touched.
+// A started broker is a child process that dies with this one. It is stopped by its PID, and its data is below a directory
+// that the caller created; nothing else is touched.
 package peer

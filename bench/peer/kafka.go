@@ -17,16 +17,17 @@ import (
 )
 
 const (
-	// KafkaVersion is the release that is fetched where no installed one is named.
+	// KafkaVersion is the release that is downloaded unless an installed one is named.
 	KafkaVersion = "4.4.0"
 	scalaVersion = "2.13"
 	javaMin      = 17
 	kafkaHeap    = "1g"
 )
 
-// kafkaJVM are the options that Kafka's own start script gives to a broker.
+// kafkaJVM returns the JVM options that Kafka's own start script gives to a broker.
 func kafkaJVM() []string {
-	return []string{"-Xms" + kafkaHeap, "-Xmx" + kafkaHeap, "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+	return []string{"-Xms" + kafkaHeap, "-Xmx" + kafkaHeap, "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
+		"-XX:InitiatingHeapOccupancyPercent=35",
 		"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true"}
 }
 
@@ -39,8 +40,8 @@ rootLogger.level=WARN
 rootLogger.appenderRef.console.ref=Console
 `
 
-// kafkaProperties is a broker that is its own controller. Beyond its addresses and directory only what one
-// broker alone needs is set.
+// kafkaProperties returns the configuration of a combined broker and controller. Apart from addresses and the directory, it
+// sets only what a single node requires.
 func kafkaProperties(dir string, broker, controller string, settings []string) string {
 	lines := []string{
 		"process.roles=broker,controller",
@@ -61,7 +62,7 @@ func kafkaProperties(dir string, broker, controller string, settings []string) s
 	return strings.Join(append(lines, settings...), "\n") + "\n"
 }
 
-// kafkaQuorum returns the properties that override those of a single broker, and the options to format with.
+// kafkaQuorum returns the properties that override those of a single broker, and the options for formatting its storage.
 func kafkaQuorum(at seat) (properties, format []string) {
 	if at.peers == nil {
 		return nil, []string{"--standalone"}
@@ -80,9 +81,9 @@ func kafkaQuorum(at seat) (properties, format []string) {
 	}, []string{"--initial-controllers", strings.Join(voters, ",")}
 }
 
-// Kafka returns the spec of an Apache Kafka whose jars lie in home, its libs or its lib. An empty home: the
-// jars of KafkaVersion are taken from the user's cache directory, and brought there from Maven Central first.
-// say is told what takes long.
+// Kafka returns the spec of an Apache Kafka whose jars are in home, home/libs or home/lib. If home is empty, it uses the jars
+// of KafkaVersion in the user's cache directory, downloading them from Maven Central if necessary. say receives progress
+// messages for slow steps.
 func Kafka(ctx context.Context, home string, settings []string, say func(string)) (*Spec, error) {
 	java, err := findJava(ctx)
 	if err != nil {
@@ -98,29 +99,35 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 		return nil, err
 	}
 	jvm := strings.Join(kafkaJVM(), " ")
-	s := &Spec{Name: "kafka", lacks: []wire.Protocol{wire.MQTT}, Version: kafkaVersionOf(jars), Configuration: "# JVM: " + java.version + "\n# " + jvm + "\n" + kafkaProperties("DIR", "PORT", "PORT", settings),
-		Command: java.path + " " + jvm + " -cp '" + filepath.Join(jars, "*") + "' kafka.Kafka DIR/server.properties"}
+	s := &Spec{
+		Name: "kafka", lacks: []wire.Protocol{wire.MQTT}, Version: kafkaVersionOf(jars),
+		Configuration: "# JVM: " + java.version + "\n# " + jvm + "\n" + kafkaProperties("DIR", "PORT", "PORT", settings),
+		Command:       java.path + " " + jvm + " -cp '" + filepath.Join(jars, "*") + "' kafka.Kafka DIR/server.properties",
+	}
 	s.prepare = func(ctx context.Context, dir string, at seat) ([]string, error) {
 		properties, logging := filepath.Join(dir, "server.properties"), filepath.Join(dir, "log4j2.properties")
 		overrides, quorum := kafkaQuorum(at)
-		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), slices.Concat(overrides, at.tlsSettings(dir, ",CONTROLLER://"+loopback(at.peerPort)), settings))
+		tls := at.tlsSettings(dir, ",CONTROLLER://"+loopback(at.peerPort))
+		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), slices.Concat(overrides, tls, settings))
 		if err := os.WriteFile(properties, []byte(text), 0o644); err != nil {
 			return nil, err
 		}
 		if err := os.WriteFile(logging, []byte(kafkaLogging), 0o644); err != nil {
 			return nil, err
 		}
-		common := []string{"-Dlog4j2.configurationFile=" + logging, "-Dkafka.logs.dir=" + filepath.Join(dir, "logs"), "-cp", filepath.Join(jars, "*")}
-		format := slices.Concat([]string{"-XX:TieredStopAtLevel=1"}, common, []string{"kafka.tools.StorageTool", "format"}, quorum, []string{"-t", at.clusterID, "-c", properties})
+		common := []string{"-Dlog4j2.configurationFile=" + logging, "-Dkafka.logs.dir=" + filepath.Join(dir, "logs"),
+			"-cp", filepath.Join(jars, "*")}
+		format := slices.Concat([]string{"-XX:TieredStopAtLevel=1"}, common, []string{"kafka.tools.StorageTool", "format"},
+			quorum, []string{"-t", at.clusterID, "-c", properties})
 		if out, err := exec.CommandContext(ctx, java.path, format...).CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("format its directory: %w\n%s", err, endOf(out))
+			return nil, fmt.Errorf("format Kafka's storage directory: %w\n%s", err, endOf(out))
 		}
 		return append(append(append([]string{java.path}, kafkaJVM()...), common...), "kafka.Kafka", properties), nil
 	}
 	return s, nil
 }
 
-// clusterID is what Kafka takes for one: 16 random bytes. It takes none that begins like an option.
+// clusterID returns a random ID in Kafka's format. It never starts with a dash, which Kafka would parse as an option.
 func clusterID() string {
 	var raw [16]byte
 	rand.Read(raw[:])
@@ -132,10 +139,14 @@ func endOf(out []byte) string {
 	return strings.TrimSpace(string(out[max(0, len(out)-logEndMax):]))
 }
 
-// java is a virtual machine that is new enough.
+// java is a JVM that is recent enough for Kafka.
 type java struct{ path, version string }
 
-const waysOut = "name an installed Kafka with --against-home DIR, or compare with a broker that runs already: --against HOST:PORT --against-pid PID"
+// These are the alternatives that errors suggest if Kafka cannot be run.
+const (
+	useRunning = "compare with a running broker: --against HOST:PORT --against-pid PID"
+	waysOut    = "name an installed Kafka with --against-home DIR, or " + useRunning
+)
 
 var javaVersion = regexp.MustCompile(`version "(\d+)[^"]*"`)
 
@@ -146,7 +157,8 @@ func findJava(ctx context.Context) (java, error) {
 	}
 	found, err := exec.LookPath(path)
 	if err != nil {
-		return java{}, fmt.Errorf("to run Apache Kafka needs Java %d or newer, and there is no %s: install it (on Debian: apt install default-jre-headless), or compare with a broker that runs already: --against HOST:PORT --against-pid PID", javaMin, path)
+		return java{}, fmt.Errorf("running Apache Kafka needs Java %d or newer, and there is no %s: "+
+			"install it (on Debian: apt install default-jre-headless), or %s", javaMin, path, useRunning)
 	}
 	out, err := exec.CommandContext(ctx, found, "-version").CombinedOutput()
 	if err != nil {
@@ -154,10 +166,11 @@ func findJava(ctx context.Context) (java, error) {
 	}
 	match := javaVersion.FindSubmatch(out)
 	if match == nil {
-		return java{}, fmt.Errorf("%s -version does not tell its version:\n%s", found, endOf(out))
+		return java{}, fmt.Errorf("%s -version printed no version:\n%s", found, endOf(out))
 	}
 	if major, _ := strconv.Atoi(string(match[1])); major < javaMin {
-		return java{}, fmt.Errorf("to run Apache Kafka needs Java %d or newer; %s is %s: set JAVA_HOME, or compare with a broker that runs already: --against HOST:PORT --against-pid PID", javaMin, found, match[0])
+		return java{}, fmt.Errorf("running Apache Kafka needs Java %d or newer; %s is %s: set JAVA_HOME, or %s",
+			javaMin, found, match[0], useRunning)
 	}
 	return java{found, strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", "; ")}, nil
 }
@@ -172,7 +185,7 @@ func jarsOf(home string) (string, error) {
 	return "", fmt.Errorf("--against-home %s: neither it nor its libs or lib has kafka_%s-VERSION.jar", home, scalaVersion)
 }
 
-// kafkaVersionOf reads the version off the name of the broker's jar, "" where there is none.
+// kafkaVersionOf returns the version in the name of the broker's jar in dir, or "" if there is no such jar.
 func kafkaVersionOf(dir string) string {
 	names, _ := filepath.Glob(filepath.Join(dir, "kafka_*.jar"))
 	for _, name := range names {

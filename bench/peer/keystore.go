@@ -29,18 +29,20 @@ func writeKeystore(dir string) (*x509.CertPool, error) {
 	if err = errors.Join(err, failed); err != nil {
 		return nil, err
 	}
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})...)
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}),
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})...)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(text)
 	return roots, os.WriteFile(filepath.Join(dir, keystoreFile), text, 0o600)
 }
 
-// tlsSettings give either broker a TLS listener beside its plaintext one and the others.
+// tlsSettings returns the settings that add a TLS listener to millrace or Kafka. others is appended to the list of listeners.
 func (at seat) tlsSettings(dir, others string) []string {
 	if at.tlsPort == 0 {
 		return nil
 	}
 	listeners := "PLAINTEXT://" + loopback(at.port) + ",SSL://" + loopback(at.tlsPort) + others
-	return []string{"listeners=" + listeners, "advertised.listeners=" + listeners, "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL",
+	return []string{"listeners=" + listeners, "advertised.listeners=" + listeners,
+		"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL",
 		"ssl.keystore.type=PEM", "ssl.keystore.location=" + filepath.Join(dir, keystoreFile)}
 }

@@ -15,33 +15,35 @@ const (
 	mirrorMakerVersion = "4.1.0"
 )
 
-// brought are jars that are brought from Maven Central.
+// brought is a set of jars that is downloaded from Maven Central.
 type brought struct {
-	name     string // of their directory in the user's cache
-	artifact string // of Apache Kafka; what it depends on comes with it
-	jar      string // by which it is known that they are there
+	name     string // Their directory in the user's cache.
+	artifact string // The Apache Kafka artifact, which is downloaded with its dependencies.
+	jar      string // The file whose presence shows that the download is complete.
 	version  string
 }
 
-// brokerJars are those of the broker, toolJars those of Kafka's own tools.
+// brokerJars returns the jars of the broker, and toolJars those of Kafka's command-line tools.
 func brokerJars() brought {
-	return brought{"apache-kafka-" + KafkaVersion, "kafka_" + scalaVersion, "kafka_" + scalaVersion + "-" + KafkaVersion + ".jar", KafkaVersion}
+	return brought{"apache-kafka-" + KafkaVersion, "kafka_" + scalaVersion,
+		"kafka_" + scalaVersion + "-" + KafkaVersion + ".jar", KafkaVersion}
 }
 
 func toolJars() brought {
 	return brought{"apache-kafka-tools-" + KafkaVersion, "kafka-tools", "kafka-tools-" + KafkaVersion + ".jar", KafkaVersion}
 }
 
-// have tells that the jars are in a directory.
+// have reports whether the jars are in dir.
 func (b brought) have(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, b.jar))
 	return err == nil
 }
 
-// mavenProject is what Maven needs to know to bring them and what they depend on.
+// mavenProject returns a POM that depends on the jars.
 func (b brought) mavenProject() string {
 	dependency := func(group, artifact, version string) string {
-		return "<dependency><groupId>" + group + "</groupId><artifactId>" + artifact + "</artifactId><version>" + version + "</version></dependency>\n"
+		return "<dependency><groupId>" + group + "</groupId><artifactId>" + artifact + "</artifactId>" +
+			"<version>" + version + "</version></dependency>\n"
 	}
 	return `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
 <groupId>millrace</groupId><artifactId>bench</artifactId><version>1</version><packaging>pom</packaging><dependencies>
@@ -52,12 +54,12 @@ func (b brought) mavenProject() string {
 		"</dependencies></project>\n"
 }
 
-// fetch returns the directory with the jars in the user's cache directory. A directory that is there is whole: it is
-// filled under another name first.
+// fetch returns the jars' directory in the user's cache, downloading them if necessary. The directory is filled under a
+// temporary name, so it is complete if it exists.
 func (b brought) fetch(ctx context.Context, say func(string)) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("no place for Apache Kafka's jars: %w; %s", err, waysOut)
+		return "", fmt.Errorf("no cache directory for Apache Kafka's jars: %w; %s", err, waysOut)
 	}
 	home := filepath.Join(cache, "millrace", b.name)
 	if b.have(home) {
@@ -65,7 +67,8 @@ func (b brought) fetch(ctx context.Context, say func(string)) (string, error) {
 	}
 	maven, err := exec.LookPath("mvn")
 	if err != nil {
-		return "", fmt.Errorf("to bring Apache Kafka %s from Maven Central needs Maven, and there is no mvn: install it (on Debian: apt install maven), or %s", b.version, waysOut)
+		return "", fmt.Errorf("downloading Apache Kafka %s from Maven Central needs Maven, and there is no mvn: "+
+			"install it (on Debian: apt install maven), or %s", b.version, waysOut)
 	}
 	if err := os.MkdirAll(filepath.Dir(home), 0o755); err != nil {
 		return "", err
@@ -79,28 +82,28 @@ func (b brought) fetch(ctx context.Context, say func(string)) (string, error) {
 	if err := os.WriteFile(project, []byte(b.mavenProject()), 0o644); err != nil {
 		return "", err
 	}
-	say("bringing Apache Kafka " + b.version + " from Maven Central, once, into " + home)
-	cmd := exec.CommandContext(ctx, maven, "-B", "-q", "-f", project, "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory="+jars)
+	say("downloading Apache Kafka " + b.version + " from Maven Central, once, into " + home)
+	cmd := exec.CommandContext(ctx, maven, "-B", "-q", "-f", project, "dependency:copy-dependencies",
+		"-DincludeScope=runtime", "-DoutputDirectory="+jars)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if ctx.Err() != nil {
 			return "", context.Cause(ctx)
 		}
-		return "", fmt.Errorf("bring Apache Kafka %s with Maven: %w\n%s\nWithout Maven Central: %s", b.version, err, endOf(out), waysOut)
+		return "", fmt.Errorf("download Apache Kafka %s with Maven: %w\n%s\nWithout Maven Central: %s", b.version, err, endOf(out), waysOut)
 	}
 	if !b.have(jars) {
-		return "", fmt.Errorf("maven brought no %s; %s", b.jar, waysOut)
+		return "", fmt.Errorf("maven did not download %s; %s", b.jar, waysOut)
 	}
 	if err := os.Rename(jars, home); err != nil && !b.have(home) {
-		return "", err // where another run was faster, its jars do
+		return "", err // If a concurrent run was faster, its jars are used.
 	}
 	return home, nil
 }
 
-// JavaTools is where Apache Kafka's own tools can be run: java -cp ClassPath CLASS.
+// JavaTools says how to run Apache Kafka's own tools: java -cp ClassPath CLASS.
 type JavaTools struct{ Java, ClassPath, Version string }
 
-// Tools returns Apache Kafka's tools of KafkaVersion, brought as Kafka brings the broker's jars, and with the same
-// complaints where that cannot be.
+// Tools returns Apache Kafka's tools of KafkaVersion. They are downloaded like the broker's jars, with the same errors.
 func Tools(ctx context.Context, say func(string)) (*JavaTools, error) {
 	return toolJars().tools(ctx, say)
 }
@@ -108,7 +111,8 @@ func Tools(ctx context.Context, say func(string)) (*JavaTools, error) {
 // MirrorMaker is Tools for MirrorMaker 2.
 func MirrorMaker(ctx context.Context, say func(string)) (*JavaTools, error) {
 	const artifact = "connect-mirror"
-	return brought{"apache-kafka-mirror-" + mirrorMakerVersion, artifact, artifact + "-" + mirrorMakerVersion + ".jar", mirrorMakerVersion}.tools(ctx, say)
+	jars := brought{"apache-kafka-mirror-" + mirrorMakerVersion, artifact, artifact + "-" + mirrorMakerVersion + ".jar", mirrorMakerVersion}
+	return jars.tools(ctx, say)
 }
 
 func (b brought) tools(ctx context.Context, say func(string)) (*JavaTools, error) {
@@ -123,8 +127,8 @@ func (b brought) tools(ctx context.Context, say func(string)) (*JavaTools, error
 	return &JavaTools{Java: java.path, ClassPath: filepath.Join(jars, "*"), Version: b.version}, nil
 }
 
-// ParseSettings refuses what is not KEY=VALUE, and what each start makes anew: a broker is never let loose on a directory
-// that was there before.
+// ParseSettings checks that each setting is KEY=VALUE. It rejects directories and listeners, which each start chooses afresh,
+// so that a broker never runs on an existing directory.
 func ParseSettings(settings []string) error {
 	for _, s := range settings {
 		key, _, ok := strings.Cut(s, "=")

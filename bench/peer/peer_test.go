@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"millrace/internal/launch"
 )
 
 // program writes a shell script that can be run as name.
@@ -40,12 +42,14 @@ func TestKafkaIsFound(t *testing.T) {
 	program(t, programs, "mvn", "echo 'no route'; exit 1")
 	f("", "no route\nWithout Maven Central: name an installed Kafka with --against-home")
 	program(t, programs, "mvn", "exit 0")
-	f("", "maven brought no kafka_2.13-"+KafkaVersion+".jar")
+	f("", "maven did not download kafka_2.13-"+KafkaVersion+".jar")
 	if left, _ := filepath.Glob(filepath.Join(cache, "millrace", "*")); len(left) != 0 {
 		t.Errorf("left of what failed: %v", left)
 	}
-	program(t, programs, "mvn", `for a; do case $a in -DoutputDirectory=*) d=${a#-DoutputDirectory=};; esac; done; mkdir -p "$d"; : > "$d/kafka_2.13-`+KafkaVersion+`.jar"`)
-	if s := f("", ""); s.Version != KafkaVersion || !s.Owned() || !strings.Contains(s.Configuration, "\na.b=c\n") || !strings.Contains(s.Configuration, "-Xmx1g") {
+	program(t, programs, "mvn", `for a; do case $a in -DoutputDirectory=*) d=${a#-DoutputDirectory=};; esac; done; `+
+		`mkdir -p "$d"; : > "$d/kafka_2.13-`+KafkaVersion+`.jar"`)
+	if s := f("", ""); s.Version != KafkaVersion || !s.Owned() || !strings.Contains(s.Configuration, "\na.b=c\n") ||
+		!strings.Contains(s.Configuration, "-Xmx1g") {
 		t.Errorf("%+v", s)
 	}
 	program(t, programs, "mvn", "exit 1")
@@ -79,12 +83,14 @@ func TestKafkaIsFormattedFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Start(t.Context(), dir, nil); err == nil || !strings.Contains(err.Error(), "exited before it was ready") || !strings.Contains(err.Error(), "the last words") {
+	if _, err := s.Start(t.Context(), dir, nil); err == nil || !strings.Contains(err.Error(), "exited before it was ready") ||
+		!strings.Contains(err.Error(), "the last words") {
 		t.Errorf("%v", err)
 	}
 	raw, _ := os.ReadFile(calls)
 	lines := strings.Split(strings.TrimSpace(string(raw)), "\n")
-	if len(lines) != 3 || !strings.Contains(lines[1], "StorageTool format --standalone -t ") || !strings.HasSuffix(lines[2], "kafka.Kafka "+filepath.Join(dir, "start-1", "server.properties")) {
+	if len(lines) != 3 || !strings.Contains(lines[1], "StorageTool format --standalone -t ") ||
+		!strings.HasSuffix(lines[2], "kafka.Kafka "+filepath.Join(dir, "start-1", "server.properties")) {
 		t.Errorf("java was called with\n%s", raw)
 	}
 }
@@ -96,16 +102,23 @@ func TestStartFails(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("no more"))
-	if _, err := Millrace("m", "/bin/false", "", nil).Start(ctx, t.TempDir(), nil); err == nil || !strings.Contains(err.Error(), "no more") {
+	if _, err := Millrace("m", "/bin/false", "", nil).Start(ctx, t.TempDir(), nil); err == nil ||
+		!strings.Contains(err.Error(), "no more") {
 		t.Errorf("%v", err)
 	}
-	if _, err := Running("127.0.0.1:1", 0).Start(t.Context(), t.TempDir(), nil); err == nil || !strings.Contains(err.Error(), "no broker answers at 127.0.0.1:1") {
+	unused, err := launch.FreeAddrs(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Running(unused[0], 0).Start(t.Context(), t.TempDir(), nil); err == nil ||
+		!strings.Contains(err.Error(), "no broker answers at "+unused[0]) {
 		t.Errorf("%v", err)
 	}
 	if err := ParseSettings([]string{"a=b", "c="}); err != nil {
 		t.Error(err)
 	}
-	for _, bad := range []string{"a", "=b", "a=b\nc=d", "log.dirs=/var/lib/millrace", " log.dir = /var/lib/kafka", "listeners=PLAINTEXT://:9092"} {
+	for _, bad := range []string{"a", "=b", "a=b\nc=d", "log.dirs=/var/lib/millrace", " log.dir = /var/lib/kafka",
+		"listeners=PLAINTEXT://:9092"} {
 		if ParseSettings([]string{bad}) == nil {
 			t.Errorf("%q passes", bad)
 		}

@@ -24,7 +24,7 @@ const (
 	stopGrace  = 20 * time.Second // between SIGTERM and SIGKILL
 	pollEvery  = 2 * time.Millisecond
 	askTimeout = 5 * time.Second
-	logEndMax  = 3000 // bytes of a log that a failure tells
+	logEndMax  = 3000 // How much of a broker's log an error includes, in bytes.
 )
 
 // Process is a running broker. Its methods are called from one goroutine.
@@ -33,7 +33,7 @@ type Process struct {
 	Admin   string // HOST:PORT of millrace's admin endpoint; "" for other brokers
 	PID     int    // 0: unknown
 	Began   time.Time
-	// Ready is how long it took from the start of the process to the first answer; 0 for one from outside.
+	// Ready is the time from the start of the process to its first response, or 0 for an external broker.
 	Ready time.Duration
 	Roots *x509.CertPool // trusts its TLS listener; nil without one
 
@@ -45,8 +45,8 @@ type Process struct {
 	child *launch.Process // Nil for an external broker, and before the first Launch.
 }
 
-// Start runs the broker on an empty directory that the caller made and removes, on the given processors (nil:
-// all), with listeners for the protocols, and returns when it answers.
+// Start runs the broker in an empty directory, which the caller creates and removes. It pins the broker to cpus unless that is
+// nil, opens listeners for the protocols, and returns once the broker responds.
 func (s *Spec) Start(ctx context.Context, dir string, cpus []int, protocols ...wire.Protocol) (*Process, error) {
 	if s.fixed != nil {
 		p := &Process{spec: s, Address: s.fixed.address, PID: s.fixed.pid}
@@ -104,8 +104,7 @@ func (s *Spec) reach(ctx context.Context, protocols []wire.Protocol) error {
 	return nil
 }
 
-// Launch starts the process on its directory, as Start does, also again after Kill. It does not wait for it
-// to be ready.
+// Launch starts the process on its directory, and may be called again after Kill. It does not wait for it to be ready.
 func (p *Process) Launch(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
@@ -126,7 +125,7 @@ func (p *Process) Launch(ctx context.Context) error {
 
 // AwaitReady waits until the broker answers and sets Ready.
 func (p *Process) AwaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, startMax, fmt.Errorf("it does not answer within %v", startMax))
+	ctx, cancel := context.WithTimeoutCause(ctx, startMax, fmt.Errorf("the broker did not answer within %v", startMax))
 	defer cancel()
 	if err := p.child.AwaitReady(ctx, pollEvery, func() bool { return p.ask(ctx) == nil }); err != nil {
 		return p.Blame(err)
@@ -153,7 +152,7 @@ func (p *Process) ask(ctx context.Context) error {
 	return err
 }
 
-// ask holds that a broker answers a request for its versions.
+// ask checks that a broker responds to ApiVersions.
 func ask(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -169,7 +168,7 @@ func ask(ctx context.Context, address string) error {
 	return err
 }
 
-// Alive tells that the process has not ended. A broker from outside is taken to live.
+// Alive reports whether the process is running. An external broker is assumed to be.
 func (p *Process) Alive() bool {
 	if p.child == nil {
 		return !p.spec.Owned()
@@ -177,14 +176,14 @@ func (p *Process) Alive() bool {
 	return p.child.Alive()
 }
 
-// Stop ends a broker that was started: SIGTERM, and SIGKILL where that is not enough.
+// Stop sends SIGTERM to a broker that was started here, and SIGKILL after stopGrace.
 func (p *Process) Stop() {
 	if p != nil && p.child != nil {
 		_ = p.child.Stop(stopGrace) // The exit status does not affect a measurement.
 	}
 }
 
-// Kill ends a broker that was started with SIGKILL and waits for its end.
+// Kill sends SIGKILL to a broker that was started here, and waits for it to exit.
 func (p *Process) Kill() {
 	if p != nil && p.child != nil {
 		p.child.Kill()
@@ -194,8 +193,8 @@ func (p *Process) Kill() {
 // Signal sends a signal to a broker that was started.
 func (p *Process) Signal(signal syscall.Signal) error { return p.child.Signal(signal) }
 
-// Blame adds the end of the broker's log to the text of a failure, and leaves its type behind: what befell a broker that was
-// started is no mistake of the command line, also where its end was not noticed yet.
+// Blame appends the tail of the broker's log to an error. It drops the error's type on purpose: a failure of a started broker
+// is never a usage error, even if the broker's exit has not been noticed yet.
 func (p *Process) Blame(err error) error {
 	text := err.Error()
 	if end := p.LogEnd(); end != "" {
@@ -204,7 +203,7 @@ func (p *Process) Blame(err error) error {
 	return errors.New(text)
 }
 
-// LogEnd returns the last lines of the broker's log, "" where there is none.
+// LogEnd returns the tail of the broker's log, or "" for an external broker.
 func (p *Process) LogEnd() string {
 	if p.dir == "" {
 		return ""

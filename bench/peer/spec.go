@@ -16,25 +16,25 @@ import (
 type Spec struct {
 	Name    string // for tables: "millrace", "kafka"
 	Version string
-	// Configuration is what the broker was given, as text; what it does not tell is the broker's default.
+	// Configuration lists the settings that the broker was given. All others have their defaults.
 	Configuration string
-	// Command is what starts it, with DIR and PORT for what differs from start to start.
+	// Command is the command line, with DIR and PORT as placeholders.
 	Command string
 
 	lacks    []wire.Protocol
 	hasAdmin bool
-	fixed    *fixed // a broker that runs already
-	// prepare makes a fresh directory ready and returns what to execute.
+	fixed    *fixed // Set for an external broker.
+	// prepare sets up a fresh directory and returns the command line.
 	prepare func(ctx context.Context, dir string, at seat) (argv []string, err error)
 }
 
-// fixed is a broker from outside.
+// fixed identifies an external broker, one that is already running.
 type fixed struct {
 	address string
 	pid     int
 }
 
-// Owned tells that the broker is started by this package, so that it can be placed, ended and started again.
+// Owned reports whether this package starts the broker, and can therefore pin, stop and restart it.
 func (s *Spec) Owned() bool { return s.fixed == nil }
 
 // Speaks reports whether the broker may have a listener for the protocol.
@@ -47,17 +47,18 @@ func (s *Spec) admin(at seat) string {
 	return loopback(at.adminPort)
 }
 
-// Running returns the spec of a broker that runs already. A process number of 0 means that its use of the
-// host is not measured.
+// Running returns the spec of a broker that is already running. With a pid of 0, its resource usage is not measured.
 func Running(address string, pid int) *Spec {
-	return &Spec{Name: address, Version: "unknown", Configuration: "of a broker that was running already", Command: "(not started here)", fixed: &fixed{address, pid}}
+	return &Spec{Name: address, Version: "unknown", Configuration: "of a broker that was running already",
+		Command: "(not started here)", fixed: &fixed{address, pid}}
 }
 
-// Millrace returns the spec of a millrace broker: binary is run with serve and the settings, KEY=VALUE each. Without
-// log.dirs among them its data is below the directory that it is started with.
+// Millrace returns the spec of a millrace broker, which runs as `binary serve` with the given KEY=VALUE settings. Unless they
+// include log.dirs, its data is below the directory given to Start.
 func Millrace(name, binary, version string, settings []string) *Spec {
 	arguments := func(dir, port, adminPort string) []string {
-		argv := []string{binary, "serve", "--listen", "127.0.0.1:" + port, "--set", "millrace.admin.listen=127.0.0.1:" + adminPort, "--set", "millrace.log.format=text"}
+		argv := []string{binary, "serve", "--listen", "127.0.0.1:" + port,
+			"--set", "millrace.admin.listen=127.0.0.1:" + adminPort, "--set", "millrace.log.format=text"}
 		if !slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "log.dirs=") }) {
 			argv = append(argv, "--data-dir", filepath.Join(dir, "data"))
 		}
@@ -67,8 +68,9 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 		return argv
 	}
 	return &Spec{
-		Name: name, Version: version, Configuration: strings.Join(append([]string{"millrace.admin.listen=127.0.0.1:PORT", "millrace.log.format=text"}, settings...), "\n"),
-		Command: strings.Join(arguments("DIR", "PORT", "PORT"), " "),
+		Name: name, Version: version,
+		Configuration: strings.Join(append([]string{"millrace.admin.listen=127.0.0.1:PORT", "millrace.log.format=text"}, settings...), "\n"),
+		Command:       strings.Join(arguments("DIR", "PORT", "PORT"), " "),
 		hasAdmin: !slices.ContainsFunc(settings, func(s string) bool {
 			return strings.HasPrefix(s, "millrace.admin.") && !strings.HasPrefix(s, "millrace.admin.write=")
 		}),
@@ -84,14 +86,16 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 				argv = append(argv, "--mqtt", loopback(at.mqttPort))
 			}
 			if at.peers != nil {
-				argv = append(argv, "--node-id", strconv.Itoa(at.id), "--peer-listen", loopback(at.peerPort), "--cluster", strings.Join(at.peers, ","))
+				argv = append(argv, "--node-id", strconv.Itoa(at.id), "--peer-listen", loopback(at.peerPort),
+					"--cluster", strings.Join(at.peers, ","))
 			}
 			return argv, nil
 		},
 	}
 }
 
-// freePorts returns ports of the loopback that were free a moment ago.
+// freePorts returns loopback ports that were free a moment ago. Unlike launch.FreeAddrs it holds no reservation, which would
+// accumulate over the many starts of a comparison.
 func freePorts(n int) ([]int, error) {
 	ports := make([]int, n)
 	for i := range ports {

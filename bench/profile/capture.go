@@ -16,7 +16,7 @@ import (
 
 const (
 	traceBytesMax = 1 << 30
-	answerTime    = 30 * time.Second // beyond the time that is recorded
+	answerTime    = 30 * time.Second // Allowed in addition to the duration of the recording.
 )
 
 // Recording is a trace that is not parsed yet, since parsing would take CPU from the load.
@@ -25,7 +25,7 @@ type Recording struct {
 	wall, cpu time.Duration
 }
 
-// Record records the broker with the given process and admin address, HOST:PORT, for so many seconds.
+// Record traces the broker with the given PID and admin address (HOST:PORT) for the given number of seconds.
 func Record(ctx context.Context, pid int, admin string, seconds int) (*Recording, error) {
 	r := &Recording{wall: time.Duration(seconds) * time.Second}
 	ctx, cancel := context.WithTimeout(ctx, r.wall+answerTime)

@@ -21,7 +21,7 @@ const SampleTime = 10 * time.Millisecond
 // Frame is one call of a Stack.
 type Frame = trace.StackFrame
 
-// Stack is where a goroutine was, the innermost call first, and how often.
+// Stack is a call stack, innermost frame first, with the number of times that it was seen.
 type Stack struct {
 	Frames []Frame
 	Count  int
@@ -29,17 +29,17 @@ type Stack struct {
 
 // Goroutine is one goroutine that was sampled.
 type Goroutine struct {
-	Name string // of the function that it runs
+	Name string // The function that it runs.
 	CPU  time.Duration
 }
 
-// Profile is what a broker did during a recording.
+// Profile is a parsed Recording.
 type Profile struct {
 	Wall       time.Duration
 	CPU        time.Duration // of the whole process, with the scheduler and the kernel workers of io_uring
 	Goroutines []Goroutine   // the busiest first
 	Samples    []Stack       // on the CPU
-	Blocks     []Stack       // going to sleep on a mutex
+	Blocks     []Stack       // Where goroutines blocked on a mutex.
 }
 
 // Parse reads the trace.
@@ -82,7 +82,8 @@ func (r *Recording) Parse() (*Profile, error) {
 		}
 	}
 	busiest := func(a, b Goroutine) int { return cmp.Or(cmp.Compare(b.CPU, a.CPU), cmp.Compare(a.Name, b.Name)) }
-	return &Profile{Wall: r.wall, CPU: r.cpu, Goroutines: slices.SortedFunc(maps.Values(goroutines), busiest), Samples: stacks(samples), Blocks: stacks(blocks)}, nil
+	return &Profile{Wall: r.wall, CPU: r.cpu, Goroutines: slices.SortedFunc(maps.Values(goroutines), busiest),
+		Samples: stacks(samples), Blocks: stacks(blocks)}, nil
 }
 
 func stacks(counts map[trace.Stack]int) []Stack {
@@ -97,7 +98,8 @@ func stacks(counts map[trace.Stack]int) []Stack {
 func nameOf(s trace.Stack) string {
 	name := ""
 	for f := range s.Frames() {
-		starts := slices.ContainsFunc([]string{"runtime.goexit", "runtime.systemstack", "runtime._", "sync.", "golang.org/x/sync/"}, func(prefix string) bool { return strings.HasPrefix(f.Func, prefix) })
+		starters := []string{"runtime.goexit", "runtime.systemstack", "runtime._", "sync.", "golang.org/x/sync/"}
+		starts := slices.ContainsFunc(starters, func(prefix string) bool { return strings.HasPrefix(f.Func, prefix) })
 		if !starts && !strings.Contains(f.Func, ".gowrap") && !strings.HasSuffix(f.Func, "-fm") {
 			name = f.Func
 		}

@@ -48,7 +48,7 @@ func (c *canvas) line(text string) {
 
 func classOf(side int) string { return string(rune('a' + side)) }
 
-// Chart returns throughput and p99 by cores as one SVG that needs nothing else and can be read on light and dark pages.
+// Chart plots throughput and p99 against cores, as a self-contained SVG for light and dark pages.
 func (r *Report) Chart() []byte {
 	c := &canvas{y: 36}
 	x := margin
@@ -73,7 +73,8 @@ func (r *Report) Chart() []byte {
 		foot += "; * the load shares some of these cores"
 	}
 	c.line(foot)
-	c.line(fmt.Sprintf("%s, %d CPUs, Linux %s, %s; %s", r.Host.CPU, r.Host.CPUs, r.Host.Kernel, r.Host.FileSystem, r.Began.Format(time.DateOnly)))
+	c.line(fmt.Sprintf("%s, %d CPUs, Linux %s, %s; %s",
+		r.Host.CPU, r.Host.CPUs, r.Host.Kernel, r.Host.FileSystem, r.Began.Format(time.DateOnly)))
 	return compare.SVG("Throughput and p99 by cores", chartWidth, c.y+margin, lineStyle+c.String())
 }
 
@@ -110,14 +111,16 @@ func (r *Report) plot(c *canvas, left float64, title string, rows []Row, figure 
 				continue
 			}
 			fmt.Fprintf(&points, "%.1f,%.1f ", at, y(s.Median))
-			fmt.Fprintf(c, `<rect class="%s range" x="%.1f" y="%.1f" width="4" height="%.1f"></rect>`, classOf(side), at-2, y(s.High), y(s.Low)-y(s.High))
-			fmt.Fprintf(c, `<circle class="%s" cx="%.1f" cy="%.1f" r="3.5"><title>%s</title></circle>`+"\n", classOf(side), at, y(s.Median), s)
+			fmt.Fprintf(c, `<rect class="%s range" x="%.1f" y="%.1f" width="4" height="%.1f"></rect>`,
+				classOf(side), at-2, y(s.High), y(s.Low)-y(s.High))
+			fmt.Fprintf(c, `<circle class="%s" cx="%.1f" cy="%.1f" r="3.5"><title>%s</title></circle>`+"\n",
+				classOf(side), at, y(s.Median), s)
 		}
 		fmt.Fprintf(c, `<polyline class="line line-%s" points="%s"></polyline>`+"\n", classOf(side), strings.TrimSpace(points.String()))
 	}
 }
 
-// roundUp returns the next value that makes a readable step of an axis.
+// roundUp rounds v up to a convenient step between axis labels.
 func roundUp(v float64) float64 {
 	if v <= 0 {
 		return 1

@@ -3,10 +3,10 @@ package scale
 import "fmt"
 
 const (
-	saturated = 0.9 // of a set of cores
-	// A single thread or the disk counts from less: samples miss a little, and either has gaps between its rounds.
+	saturated = 0.9 // The utilization at which a set of cores counts as saturated.
+	// A single thread or the disk has a lower threshold, because sampling undercounts a little and both pause between batches.
 	saturatedAlone = 0.8
-	negligible     = 0.25 // cores of other processes, for each of the broker's
+	negligible     = 0.25 // Use by other processes that is ignored, as a fraction of the broker's cores.
 )
 
 // Kinds of limits.
@@ -21,15 +21,15 @@ const (
 	LimitNone      = "nothing"
 )
 
-// Usage is what was busy during a measured part. CPU is in cores.
+// Usage is the utilization of the host during a measured part. CPU use is in cores.
 type Usage struct {
 	BrokerCores int     `json:"broker_cores"`
 	LoadCores   int     `json:"load_cores"`
-	SharedCores int     `json:"shared_cores"` // counted in both
+	SharedCores int     `json:"shared_cores"` // Included in both BrokerCores and LoadCores.
 	Broker      float64 `json:"broker_cpu"`
 	Load        float64 `json:"load_cpu"`
-	Busy        float64 `json:"busy_cpu"`  // on the broker's cores, by anyone
-	Disk        float64 `json:"disk_busy"` // share of the time with a request in flight; 0 where the kernel does not tell
+	Busy        float64 `json:"busy_cpu"`  // Use of the broker's cores by any process.
+	Disk        float64 `json:"disk_busy"` // Fraction of the time with I/O in flight, or 0 if unknown.
 	Goroutine   Busiest `json:"goroutine,omitzero"`
 	Thread      Busiest `json:"thread,omitzero"`
 }
@@ -40,18 +40,18 @@ type Busiest struct {
 	CPU  float64 `json:"cpu"`
 }
 
-// Limit is what saturated.
+// Limit is the bottleneck of a run.
 type Limit struct {
 	Kind string `json:"kind"`
-	Text string `json:"text"` // with the evidence
+	Text string `json:"text"` // A description that includes the utilization.
 }
 
-// Limit names the resource that was exhausted. The order matters: on one core the only goroutine is no limit of
-// its own, and a disk is busy with writeback long before it holds anyone up.
+// Limit identifies the saturated resource. The order of the checks matters: on one core a busy goroutine is not a separate
+// bottleneck, and a disk is busy with writeback long before it slows anything down.
 func (u Usage) Limit() Limit {
 	limit := func(kind, format string, args ...any) Limit { return Limit{kind, fmt.Sprintf(format, args...)} }
 	cores := float64(u.BrokerCores)
-	beside := min(u.Load, float64(u.SharedCores)) // at most so much of the load ran on the broker's cores
+	beside := min(u.Load, float64(u.SharedCores)) // An upper bound for the load generator's use of the broker's cores.
 	others := u.Busy - u.Broker - beside
 	full := u.Busy >= saturated*cores
 	switch {

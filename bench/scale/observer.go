@@ -16,7 +16,7 @@ import (
 const profileSeconds = 1
 
 // observer watches the host and one broker during the parts of a workload.
-type observer struct {
+type observer struct { // Two for each part: its start and its end.
 	broker     *peer.Process
 	dir        string
 	cpus, load []int
@@ -26,7 +26,7 @@ type observer struct {
 	recordings []*profile.Recording // one for each part, or none
 }
 
-// mark is the counters at one time.
+// mark is a snapshot of the counters.
 type mark struct {
 	at         time.Time
 	idle, disk time.Duration
@@ -49,15 +49,16 @@ func (o *observer) probe(ctx context.Context) error {
 	return err
 }
 
-// usage returns what was busy during the i-th part.
+// usage returns the utilization during the i-th part.
 func (o *observer) usage(i int, f *bench.Figures, shared int) (Usage, error) {
 	begin, end := o.marks[2*i], o.marks[2*i+1]
 	cores := func(d time.Duration) float64 { return d.Seconds() / end.at.Sub(begin.at).Seconds() }
 	second := func(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
-	u := Usage{BrokerCores: len(o.cpus), LoadCores: len(o.load), SharedCores: shared, Broker: cores(second(f.Broker.CPUSeconds)), Load: cores(second(f.LoadCPU)),
+	u := Usage{BrokerCores: len(o.cpus), LoadCores: len(o.load), SharedCores: shared,
+		Broker: cores(second(f.Broker.CPUSeconds)), Load: cores(second(f.LoadCPU)),
 		Busy: max(float64(len(o.cpus))-cores(end.idle-begin.idle), 0), Disk: min(cores(end.disk-begin.disk), 1)}
 	for id, t := range end.threads {
-		// Any goroutine may run on a thread of the Go runtime, so only those of the kernel say something.
+		// Goroutines move between the Go runtime's threads, so for millrace only the kernel's io_uring threads are meaningful.
 		tells := o.broker.Admin == "" || strings.HasPrefix(t.Name, "iou-")
 		if cpu := cores(t.CPU - begin.threads[id].CPU); tells && cpu > u.Thread.CPU {
 			u.Thread = Busiest{t.Name, cpu}

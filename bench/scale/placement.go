@@ -1,9 +1,9 @@
 package scale
 
-// loadShare is the part of the host that the load may always use: one core in so many.
+// The load generator always gets at least 1/loadShare of the host's cores.
 const loadShare = 4
 
-// Steps returns 1, 2, 4 ... and all of so many cores.
+// Steps returns the powers of two below cores, followed by cores itself.
 func Steps(cores int) []int {
 	var steps []int
 	for n := 1; n < cores; n *= 2 {

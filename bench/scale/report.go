@@ -21,7 +21,7 @@ const (
 	ChartFile  = "scale.svg"
 )
 
-// Report is what was planned, on what, and what was measured.
+// Report holds a run's plan, host and measurements.
 type Report struct {
 	Format   int              `json:"format"`
 	Command  string           `json:"command"`
@@ -31,7 +31,7 @@ type Report struct {
 	Host     compare.Host     `json:"host"`
 	Brokers  []compare.Broker `json:"brokers"`
 	Points   []Point          `json:"points"`
-	Rows     []Row            `json:"rows"` // worked out from the points
+	Rows     []Row            `json:"rows"` // Computed from Points.
 	Notes    []string         `json:"notes"`
 }
 
@@ -46,23 +46,23 @@ type Point struct {
 	Limit    Limit          `json:"limit"`
 }
 
-// Row sums up the rounds of one part, broker and number of cores.
+// Row summarizes the rounds of one part, broker and number of cores.
 type Row struct {
-	Part       string `json:"part"` // with its workload
+	Part       string `json:"part"` // Includes the workload's ID.
 	Side       int    `json:"side"`
 	Cores      int    `json:"cores"`
-	Shared     bool   `json:"shared"` // the load ran on some of them
+	Shared     bool   `json:"shared"` // The load generator shared some of the cores.
 	Unit       string `json:"unit"`
 	Throughput Spread `json:"throughput"`
 	P99        Spread `json:"p99_ms"`
-	Speedup    Spread `json:"speedup,omitzero"`  // to the fewest cores
-	Ratio      Spread `json:"to_other,omitzero"` // of millrace's throughput to the other broker's
+	Speedup    Spread `json:"speedup,omitzero"`  // Relative to the fewest cores.
+	Ratio      Spread `json:"to_other,omitzero"` // Millrace's throughput divided by the other broker's.
 	BrokerCPU  Spread `json:"broker_cpu"`        // cores
 	LoadCPU    Spread `json:"load_cpu"`
-	Limit      Limit  `json:"limit"` // of most rounds
+	Limit      Limit  `json:"limit"` // The most frequent bottleneck.
 }
 
-// CoresText marks cores that are shared with an asterisk.
+// CoresText returns the number of cores, with an asterisk if some are shared with the load generator.
 func (r Row) CoresText() string {
 	if r.Shared {
 		return fmt.Sprintf("%d*", r.Cores)
@@ -91,7 +91,7 @@ func spreadOf(points []Point, figure func(Point) float64) Spread {
 	return Spread{median, slices.Min(values), slices.Max(values)}
 }
 
-// String writes the median, and the range where there is one.
+// String formats the median, and the range if the rounds differ.
 func (s Spread) String() string {
 	switch {
 	case s.Median == 0:
@@ -103,7 +103,7 @@ func (s Spread) String() string {
 }
 
 func (p Point) part() string {
-	if p.Workload == "P3" { // its name tells only that it is saturated
+	if p.Workload == "P3" { // Only its saturated part runs, so the part's name adds nothing.
 		return p.Workload
 	}
 	return strings.TrimSpace(p.Workload + " " + p.Figures.Part)
@@ -149,7 +149,8 @@ func (r *Report) evaluate() {
 
 func (r *Report) row(points []Point) Row {
 	first := points[0]
-	row := Row{Part: first.part(), Side: first.Side, Cores: first.Cores, Shared: first.Usage.SharedCores > 0, Unit: first.throughput().Unit, Limit: commonLimit(points),
+	row := Row{Part: first.part(), Side: first.Side, Cores: first.Cores, Shared: first.Usage.SharedCores > 0,
+		Unit: first.throughput().Unit, Limit: commonLimit(points),
 		Throughput: spreadOf(points, func(p Point) float64 { return p.throughput().Value }),
 		P99:        spreadOf(points, Point.p99),
 		BrokerCPU:  spreadOf(points, func(p Point) float64 { return p.Usage.Broker }),
@@ -174,7 +175,7 @@ func paired(points, by []Point) Spread {
 	})
 }
 
-// commonLimit returns the limit that most rounds had, and says so where they disagree.
+// commonLimit returns the most frequent bottleneck, with its count if the rounds disagree.
 func commonLimit(points []Point) Limit {
 	counts := map[string]int{}
 	var most Limit
@@ -190,7 +191,7 @@ func commonLimit(points []Point) Limit {
 	return most
 }
 
-// notes are what a reader of the table must know.
+// notes returns the caveats that are printed with the table.
 func (r *Report) notes() []string {
 	var notes []string
 	add := func(applies bool, format string, args ...any) {
@@ -199,13 +200,16 @@ func (r *Report) notes() []string {
 		}
 	}
 	add(!r.Complete, "not complete")
-	add(r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs", "the data lay in memory (%s): nothing here tells of a disk", r.Host.FileSystem)
+	add(r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs",
+		"the data was in memory (%s): these figures say nothing about a disk", r.Host.FileSystem)
 	for _, p := range r.Points {
 		u := p.Usage
-		add(u.SharedCores > 0, "* with %s the load shared %d of them with the broker, which got less than it would with clients on other hosts", coresText(p.Cores), u.SharedCores)
+		add(u.SharedCores > 0, "* with %s the load shared %d of them with the broker, "+
+			"which got less than it would with clients on other hosts", coresText(p.Cores), u.SharedCores)
 		add(p.Limit.Kind == LimitOthers, "other processes took much of the broker's cores: measure on an idle host")
-		add(p.Limit.Kind == LimitLoad, "where the load saturated, the broker can do more: P9 has the cheapest load")
-		add(p.Figures.Seconds < r.Plan.Duration.Seconds()*saturated, "some parts ended early, after as many bytes as a quarter of the disk's free space")
+		add(p.Limit.Kind == LimitLoad, "where the load generator was the bottleneck, the broker can do more: P9 needs the least client CPU")
+		add(p.Figures.Seconds < r.Plan.Duration.Seconds()*saturated,
+			"some parts ended early, after writing a quarter of the disk's free space")
 	}
 	return notes
 }

@@ -16,38 +16,38 @@ import (
 )
 
 const (
-	warmup      = 2 * time.Second // before each part, or as long as a shorter part
+	warmup      = 2 * time.Second // Before each part; shortened to the duration of a shorter part.
 	durationMax = 10 * time.Minute
-	roomShare   = 4     // a part ends early when it has written one in so many of the free bytes
-	fillRate    = 200e6 // bytes that F1 writes to read them again and again, for each second of the part
+	roomShare   = 4     // A part ends early after writing 1/roomShare of the free space.
+	fillRate    = 200e6 // The backlog of F1, in bytes per second of the part's duration.
 	roomMin     = 1e9
 )
 
-// Workloads are those that saturate a broker with one kind of work.
+// Workloads returns the IDs of the workloads that saturate a broker with one kind of work.
 func Workloads() []string { return []string{"P9", "P1", "P2", "P3", "P4", "P5", "F1"} }
 
-// Plan is what is measured.
+// Plan says what is measured.
 type Plan struct {
 	Workloads []string      `json:"workloads"`
-	Cores     []int         `json:"cores"` // nil: Steps of all that this process may use
+	Cores     []int         `json:"cores"` // If nil, the Steps up to all CPUs that this process may use.
 	Rounds    int           `json:"rounds"`
 	Duration  time.Duration `json:"duration_ns"` // of each part
-	Warm      time.Duration `json:"warm_ns"`     // load on a JVM after each start
+	Warm      time.Duration `json:"warm_ns"`     // How long a JVM is warmed up after each start.
 }
 
 // Options say what to measure and where.
 type Options struct {
 	Plan
 	Brokers  []*peer.Spec // millrace, and at most one other
-	Out      string       // directory of the report; made where it is missing
-	Dir      string       // below which a directory for data is made and removed; "": Out
+	Out      string       // The directory of the report, created if missing.
+	Dir      string       // Where to create the temporary data directory; the default is Out.
 	Command  string
 	Notes    []string // for the report
 	Say      func(line string)
-	Progress func(start string, s bench.Status) // about twice a second; nil: never
+	Progress func(start string, s bench.Status) // Called about twice a second; may be nil.
 }
 
-// Validate returns everything that is senseless on this host as a *bench.UsageError.
+// Validate reports everything in the plan that is invalid on this host, as one *bench.UsageError.
 func (p Plan) Validate() error {
 	cpus, err := perf.AllowedCPUs()
 	if err != nil {
@@ -59,16 +59,17 @@ func (p Plan) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	refuse(p.Rounds < 1 || p.Rounds > compare.RoundsMax, "--rounds %d is not within 1 and %d", p.Rounds, compare.RoundsMax)
-	refuse(p.Duration < bench.DurationMin || p.Duration > durationMax, "--duration %v is not within %v and %v", p.Duration, bench.DurationMin, durationMax)
+	refuse(p.Rounds < 1 || p.Rounds > compare.RoundsMax, "--rounds %d must be between 1 and %d", p.Rounds, compare.RoundsMax)
+	refuse(p.Duration < bench.DurationMin || p.Duration > durationMax, "--duration %v must be between %v and %v",
+		p.Duration, bench.DurationMin, durationMax)
 	refuse(p.Warm < 0, "--warm %v is below 0", p.Warm)
 	refuse(len(p.Workloads) == 0, "--workloads is empty: name some of %v", Workloads())
 	for i, id := range p.Workloads {
-		refuse(!slices.Contains(Workloads(), id), "--workloads: %q is none of %v, which saturate a broker", id, Workloads())
+		refuse(!slices.Contains(Workloads(), id), "--workloads: %q is not one of the saturating workloads %v", id, Workloads())
 		refuse(slices.Contains(p.Workloads[:i], id), "workload %s is named twice", id)
 	}
 	for _, n := range p.Cores {
-		refuse(n < 1 || n > len(cpus), "--cores %d is not within 1 and the %d that this process may use", n, len(cpus))
+		refuse(n < 1 || n > len(cpus), "--cores %d must be between 1 and the %d that this process may use", n, len(cpus))
 	}
 	refuse(os.Getenv("GOMAXPROCS") != "", "GOMAXPROCS is set, so millrace would ignore how many cores it is given: unset it")
 	if errs != nil {
@@ -77,7 +78,7 @@ func (p Plan) Validate() error {
 	return nil
 }
 
-// scaling is one that runs.
+// scaling holds the state of a run.
 type scaling struct {
 	Options
 	report *Report
@@ -86,8 +87,8 @@ type scaling struct {
 	bytes  int64
 }
 
-// Run measures, and returns the report, which it writes to Out after each start. When ctx ends or anything fails,
-// the broker is ended and its data removed.
+// Run runs the plan and returns the report, which it also writes to Out after each start. If ctx is cancelled or anything
+// fails, it stops the broker and removes its data.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -127,7 +128,8 @@ func (s *scaling) prepare() (err error) {
 	}
 	s.report = &Report{Format: Format, Command: s.Command, Began: time.Now().UTC(), Plan: s.Plan, Host: compare.HostOf(s.Dir)}
 	for _, b := range s.Brokers {
-		s.report.Brokers = append(s.report.Brokers, compare.Broker{Name: b.Name, Version: b.Version, Command: b.Command, Configuration: b.Configuration, Owned: true})
+		s.report.Brokers = append(s.report.Brokers,
+			compare.Broker{Name: b.Name, Version: b.Version, Command: b.Command, Configuration: b.Configuration, Owned: true})
 	}
 	s.dir, err = os.MkdirTemp(s.Dir, "millrace-bench-")
 	return err
@@ -135,7 +137,7 @@ func (s *scaling) prepare() (err error) {
 
 func (s *scaling) all(ctx context.Context) error {
 	starts, done := s.Rounds*len(s.Cores)*len(s.Brokers), 0
-	s.Say(fmt.Sprintf("%d starts on %v cores: --rounds, --cores and --against none make it shorter, Ctrl-C ends it", starts, s.Cores))
+	s.Say(fmt.Sprintf("%d starts on %v cores: --rounds, --cores and --against none make it shorter, Ctrl-C stops it", starts, s.Cores))
 	for round := 1; round <= s.Rounds; round++ {
 		for _, cores := range s.Cores {
 			for side, spec := range s.Brokers {
@@ -167,7 +169,7 @@ func (s *scaling) hint(done int) string {
 	if done == 0 {
 		return ""
 	}
-	return "\nwhat was measured so far is in " + filepath.Join(s.Out, ReportFile)
+	return "\nthe results so far are in " + filepath.Join(s.Out, ReportFile)
 }
 
 // start runs all workloads on one start of a broker.
@@ -189,7 +191,8 @@ func (s *scaling) start(ctx context.Context, at Point, label string) ([]Point, e
 	defer p.Kill() // its data is thrown away
 	var all []Point
 	for _, id := range s.Workloads {
-		points, err := s.measure(ctx, id, at, label, &observer{broker: p, dir: dir, cpus: cpus, load: load, warmup: min(warmup, s.Duration)})
+		points, err := s.measure(ctx, id, at, label,
+			&observer{broker: p, dir: dir, cpus: cpus, load: load, warmup: min(warmup, s.Duration)})
 		if err != nil {
 			return nil, p.Blame(err)
 		}

@@ -73,7 +73,8 @@ func TestRatiosArePairedByRound(t *testing.T) {
 	add := func(side, cores int, limits string, rates ...float64) {
 		for i, rate := range rates {
 			kind := strings.Fields(limits)[i]
-			r.Points = append(r.Points, Point{Round: i + 1, Cores: cores, Side: side, Workload: "P9", Limit: Limit{kind, kind}, Usage: Usage{SharedCores: cores - 1},
+			r.Points = append(r.Points, Point{Round: i + 1, Cores: cores, Side: side, Workload: "P9",
+				Limit: Limit{kind, kind}, Usage: Usage{SharedCores: cores - 1},
 				Figures: &bench.Figures{Produced: &bench.Flow{PayloadMBPerSec: rate}, Latencies: []bench.Latency{{P99: 1000 / rate}}}})
 		}
 	}
@@ -85,7 +86,8 @@ func TestRatiosArePairedByRound(t *testing.T) {
 	for _, row := range r.Rows {
 		got = append(got, fmt.Sprintf("%s | %v | %v | %v | %s", row.CoresText(), row.Throughput, row.Speedup, row.Ratio, row.Limit.Text))
 	}
-	want := []string{"1 | 200 (100-400) | - | 3 (2-4) | cores", "2* | 300 (300-400) | 1.5 (1-3) | - | disk in 2 of 3 rounds", "1 | 50 | - | - | cores"}
+	want := []string{"1 | 200 (100-400) | - | 3 (2-4) | cores", "2* | 300 (300-400) | 1.5 (1-3) | - | disk in 2 of 3 rounds",
+		"1 | 50 | - | - | cores"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -93,7 +95,8 @@ func TestRatiosArePairedByRound(t *testing.T) {
 		t.Error(notes)
 	}
 	chart := r.Chart()
-	if err := xml.Unmarshal(chart, new(struct{})); err != nil || bytes.Count(chart, []byte("<circle")) != 6 || bytes.Contains(chart, []byte("NaN")) {
+	if err := xml.Unmarshal(chart, new(struct{})); err != nil || bytes.Count(chart, []byte("<circle")) != 6 ||
+		bytes.Contains(chart, []byte("NaN")) {
 		t.Errorf("%v\n%s", err, chart)
 	}
 }

@@ -12,26 +12,26 @@ import (
 // Row compares one figure of a variant with the defaults. A is the variant.
 type Row struct {
 	compare.Row
-	Decides bool `json:"decides"` // whether the goal asks for it
+	Decides bool `json:"decides"` // The row counts toward the goal.
 }
 
-// Trial is a variant beside the defaults.
+// Trial compares a variant with the defaults.
 type Trial struct {
 	Variant Variant `json:"variant"`
 	Rows    []Row   `json:"rows"`
-	// Gain is how much better the deciding figures are, as the geometric mean of their ratios turned so that more
-	// is better: 1.1 is 10 %. 0: there is none.
+	// Gain is the geometric mean of the deciding rows' ratios, oriented so that higher is better: 1.1 means 10 % better. It is
+	// 0 if there are no ratios.
 	Gain    float64 `json:"gain"`
 	Verdict Verdict `json:"verdict"`
 }
 
-// Verdict is what a trial says.
+// Verdict is the conclusion drawn from a trial.
 type Verdict string
 
 // Verdicts of a trial.
 const (
-	Better   Verdict = "better" // in at least one deciding figure, worse in none
-	Worse    Verdict = "worse"  // in at least one
+	Better   Verdict = "better" // Better in at least one deciding figure, and worse in none.
+	Worse    Verdict = "worse"  // Worse in at least one deciding figure.
 	Alike    Verdict = "no difference beyond noise"
 	TooNoisy Verdict = "host too noisy for a verdict"
 	TooFew   Verdict = "too few rounds for a verdict"
@@ -45,7 +45,8 @@ func newTrial(v Variant, variant, defaults [][]Measured) Trial {
 		return t
 	}
 	for i, m := range variant[0] {
-		row := Row{Decides: m.Decides, Row: compare.Row{Workload: m.Workload, Part: m.Part, Placement: compare.Unpinned, Metric: m.Name, Unit: m.Unit, Better: m.Better, Noise: m.Noise}}
+		row := Row{Decides: m.Decides, Row: compare.Row{Workload: m.Workload, Part: m.Part,
+			Placement: compare.Unpinned, Metric: m.Name, Unit: m.Unit, Better: m.Better, Noise: m.Noise}}
 		for round := range variant {
 			row.A, row.B = append(row.A, variant[round][i].Value), append(row.B, defaults[round][i].Value)
 		}
@@ -56,7 +57,7 @@ func newTrial(v Variant, variant, defaults [][]Measured) Trial {
 	return t
 }
 
-// judge fills in what follows from the deciding rows.
+// judge computes the gain and the verdict from the deciding rows.
 func (t *Trial) judge() {
 	found := map[compare.Verdict]int{}
 	var sum float64
@@ -69,7 +70,7 @@ func (t *Trial) judge() {
 		if improved := r.improvement(); improved > 0 {
 			sum += math.Log(improved)
 			n++
-			// Too noisy to say that it is worse, and too bad to say that it is not.
+			// A noisy row whose median is clearly worse counts as worse, to be safe.
 			if r.Verdict == compare.TooNoisy && improved < 1-r.Noise {
 				found[compare.Worse]++
 			}
@@ -92,7 +93,7 @@ func (t *Trial) judge() {
 	}
 }
 
-// improvement is the ratio turned so that more is better; 0: there is none.
+// improvement returns the ratio oriented so that higher is better, or 0 if there is none.
 func (r *Row) improvement() float64 {
 	if r.Ratio > 0 && r.Better == "lower" {
 		return 1 / r.Ratio
@@ -100,7 +101,7 @@ func (r *Row) improvement() float64 {
 	return r.Ratio
 }
 
-// spread is how far the ratios of the deciding rows lie apart at most, as a share of their median.
+// spread returns the widest range of ratios among the deciding rows, as a fraction of their median.
 func (t *Trial) spread() float64 {
 	var widest float64
 	for _, r := range t.Rows {
@@ -111,8 +112,8 @@ func (t *Trial) spread() float64 {
 	return widest
 }
 
-// choose returns the best value of each tunable that was better than the default, put together; ok is false where
-// there is none, or where the control says that nothing can be believed.
+// choose combines the best value of each tunable that beat its default. ok is false if there is none, or if the control trial
+// shows that the measurements are unreliable.
 func choose(tunables []Tunable, control Trial, trials []Trial) (together Variant, ok bool) {
 	if !quiet(control) {
 		return Variant{}, false
@@ -134,22 +135,22 @@ func choose(tunables []Tunable, control Trial, trials []Trial) (together Variant
 	return together, len(together.Settings) > 0
 }
 
-// quiet tells that the defaults were found to be as good as themselves.
+// quiet reports whether the control trial, which compares the defaults with themselves, found no difference.
 func quiet(control Trial) bool { return control.Verdict == Alike || control.Verdict == TooNoisy }
 
-// Outcome is what a run comes to.
+// Outcome is the overall result of a run.
 type Outcome string
 
 // Outcomes.
 const (
-	Recommended Outcome = "recommended" // the settings of the report
+	Recommended Outcome = "recommended" // Report.Settings are better than the defaults.
 	Defaults    Outcome = "defaults"    // nothing that was tried is better
 	Noisy       Outcome = "noisy"       // the host is too noisy for a verdict
-	Unconfirmed Outcome = "unconfirmed" // what seemed better was not when it was measured again
+	Unconfirmed Outcome = "unconfirmed" // The apparent winner did not win when measured again.
 	FewRounds   Outcome = "few rounds"
 )
 
-// conclude says what the trials come to. confirmed is nil where there was nothing to confirm.
+// conclude derives the outcome from the trials. confirmed is nil if there was nothing to confirm.
 func conclude(control Trial, trials []Trial, confirmed *Trial) Outcome {
 	switch {
 	case control.Verdict == TooFew:
@@ -168,18 +169,19 @@ func conclude(control Trial, trials []Trial, confirmed *Trial) Outcome {
 	return Defaults
 }
 
-// Says is the outcome in words.
+// Says returns the outcome as a sentence.
 func (r *Report) Says() string {
-	noise := fmt.Sprintf("the defaults beside themselves differed by up to %.0f %% from round to round", r.Control.spread()*100)
+	noise := fmt.Sprintf("two runs with the defaults differed by up to %.0f %% from round to round", r.Control.spread()*100)
 	switch r.Outcome {
 	case Recommended:
 		return fmt.Sprintf("better than the defaults for %s: %s", r.Goal, r.Confirmed.Variant.Name)
 	case Defaults:
 		return fmt.Sprintf("the defaults are as good for %s as anything that was tried, within noise", r.Goal)
 	case Unconfirmed:
-		return fmt.Sprintf("%s seemed better and was not when it was measured again: the defaults stay", r.Confirmed.Variant.Name)
+		return fmt.Sprintf("%s seemed better, but a second measurement did not confirm it: keep the defaults", r.Confirmed.Variant.Name)
 	case FewRounds:
-		return fmt.Sprintf("%d rounds are too few for a verdict; %d are the least", r.Rounds, compare.RoundsMin)
+		return fmt.Sprintf("%d rounds are too few for a verdict; at least %d are needed", r.Rounds, compare.RoundsMin)
 	}
-	return "this host is too noisy for a verdict: " + noise + "; the defaults stay. Try again when it is quieter, or with more --rounds and --seconds"
+	return "this host is too noisy for a verdict: " + noise + "; keep the defaults. Try again when it is quieter, " +
+		"or with more --rounds and --seconds"
 }

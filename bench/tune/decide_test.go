@@ -139,7 +139,8 @@ func (h *host) search(t *testing.T, rounds int) (*Report, error) {
 		h.noise = []float64{1, 1.01, 0.99, 1.005, 0.995, 1.002}
 	}
 	tunables := []Tunable{{Setting: "a", Default: "0", Values: []string{"1", "2"}}, {Setting: "b", Default: "0", Values: []string{"1"}}}
-	s := &search{options: Options{DataDirs: []string{t.TempDir()}, Goal: Throughput, Rounds: rounds, Duration: time.Second, Tunables: tunables}, measure: h.measure, say: func(string, ...any) {}}
+	s := &search{options: Options{DataDirs: []string{t.TempDir()}, Goal: Throughput, Rounds: rounds,
+		Duration: time.Second, Tunables: tunables}, measure: h.measure, say: func(string, ...any) {}}
 	return s.run(t.Context())
 }
 
@@ -169,12 +170,14 @@ func TestSearch(t *testing.T) {
 
 // TestSearchOrder holds that no variant is always the first, and that what cannot start is tried once and told.
 func TestSearchOrder(t *testing.T) {
-	h := host{factors: map[string]float64{"a=1": 1, "a=2": 1, "b=1": 1}, fails: map[string]error{"a=2": fmt.Errorf("%w: no such ring", errCannotStart)}}
+	h := host{factors: map[string]float64{"a=1": 1, "a=2": 1, "b=1": 1},
+		fails: map[string]error{"a=2": fmt.Errorf("%w: no such ring", errCannotStart)}}
 	r, err := h.search(t, 4)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "defaults|defaults again|a=1|a=2|b=1|defaults again|a=1|b=1|defaults|a=1|b=1|defaults|defaults again|b=1|defaults|defaults again|a=1"; strings.Join(h.starts, "|") != want {
+	if want := "defaults|defaults again|a=1|a=2|b=1|defaults again|a=1|b=1|defaults|a=1|b=1|defaults|defaults " +
+		"again|b=1|defaults|defaults again|a=1"; strings.Join(h.starts, "|") != want {
 		t.Errorf("%s", strings.Join(h.starts, "|"))
 	}
 	if len(r.Trials) != 2 || len(r.Starts) != 1 || r.Starts[0].Variant != "a=2" || !strings.Contains(r.Starts[0].Reason, "no such ring") {
@@ -182,7 +185,7 @@ func TestSearchOrder(t *testing.T) {
 	}
 	h = host{fails: map[string]error{"defaults": errCannotStart}}
 	_, err = h.search(t, 4)
-	if err == nil || !strings.Contains(err.Error(), "sweep, round 1, defaults: it does not start") {
+	if err == nil || !strings.Contains(err.Error(), "sweep, round 1, defaults: the broker does not start") {
 		t.Errorf("%v", err)
 	}
 	h = host{factors: map[string]float64{"a=1": 1}, fails: map[string]error{"a=1": errors.New("died")}}
@@ -218,7 +221,7 @@ func TestOptions(t *testing.T) {
 		}
 	}
 	f("", func(*Options) {})
-	f(`--for "speed" is none of`, func(o *Options) { o.Goal = "speed" })
+	f(`--for "speed" must be one of`, func(o *Options) { o.Goal = "speed" })
 	f("--rounds 0", func(o *Options) { o.Rounds = 0 })
 	f("--seconds 0.05", func(o *Options) { o.Duration = 50 * time.Millisecond })
 }

@@ -1,9 +1,8 @@
-// Package tune finds out which settings of a millrace broker are the best on this host. It starts brokers of its
-// own on fresh directories, loads them with workloads of bench, each candidate in turn with the defaults, and
-// recommends what is better by more than noise, and nothing else.
+// Package tune finds the best settings of a millrace broker for this host. It starts its own brokers on fresh directories,
+// runs workloads of package bench on each candidate and on the defaults in alternation, and recommends only settings that are
+// better by more than noise.
 //
-// A sweep measures the defaults, the defaults once more as a control, and each value of each tunable, one after
-// the other in each round. What is better for the goal and worse in no figure of it is put together and measured
-// again beside the defaults, in rounds of its own: what was picked because its figures were good may have been
-// lucky. Only what that confirms is recommended.
+// Each round of the sweep measures the defaults, the defaults again as a control, and each value of each tunable. The values
+// that improve the goal without harming any of its figures are then combined and measured against the defaults in separate
+// rounds, because a value that was picked for its good figures may have been lucky. Only a confirmed result is recommended.
 package tune

@@ -8,7 +8,7 @@ import (
 	"millrace/bench/compare"
 )
 
-// Goal is what the settings shall be best for.
+// Goal is what the settings are optimized for.
 type Goal string
 
 // Goals.
@@ -18,18 +18,18 @@ const (
 	Durability Goal = "durability"
 )
 
-// Goals are all of them.
+// Goals returns all goals.
 func Goals() []Goal { return []Goal{Throughput, Latency, Durability} }
 
-// load is a workload of bench with what it is changed by.
+// load is a workload of package bench with overridden settings.
 type load struct {
 	workload string
 	given    []string
 	settings bench.Settings
-	decides  []string // metrics of compare that decide; others are shown
+	decides  []string // The metrics that count toward the goal.
 }
 
-// loads returns what is run on each start of a broker. bytes bounds what a saturated one writes.
+// loads returns the workloads to run on each start of a broker. bytes limits how much a saturated one writes.
 func (g Goal) loads(seconds time.Duration, bytes int64) []load {
 	base := bench.Settings{Duration: seconds, Warmup: seconds / warmupShare, Bytes: bytes}
 	timed, bounded := []string{"duration", "warmup"}, []string{"duration", "warmup", "bytes"}
@@ -64,7 +64,7 @@ type Measured struct {
 	Decides bool
 }
 
-// shown are metrics that decide nothing but are worth knowing.
+// shown reports whether a metric is displayed even if it does not count toward the goal.
 func shown(metric string) bool { return metric == compare.MetricCPU || metric == compare.MetricMemory }
 
 // pick returns the figures of a result that decide or are shown.

@@ -12,7 +12,7 @@ import (
 // Format is the version of a report's JSON.
 const Format = 1
 
-// Report is what a run found.
+// Report is the result of a run.
 type Report struct {
 	Format    int           `json:"format"`
 	Command   string        `json:"command"`
@@ -24,21 +24,21 @@ type Report struct {
 	Ended     time.Time     `json:"ended"`
 	Host      compare.Host  `json:"host"`
 	Tunables  []Tunable     `json:"tunables"`
-	Control   Trial         `json:"control"` // the defaults beside themselves
+	Control   Trial         `json:"control"` // The defaults compared with themselves.
 	Trials    []Trial       `json:"trials"`
-	Confirmed *Trial        `json:"confirmed,omitempty"` // what was chosen, measured again
+	Confirmed *Trial        `json:"confirmed,omitempty"` // The second measurement of the chosen settings.
 	Outcome   Outcome       `json:"outcome"`
-	Settings  []string      `json:"settings"` // KEY=VALUE; empty: the defaults
+	Settings  []string      `json:"settings"` // KEY=VALUE; empty if the defaults are best.
 	Starts    []StartFailed `json:"cannot_start,omitempty"`
 }
 
-// StartFailed is a variant that a broker cannot be started with here.
+// StartFailed is a variant with which the broker does not start on this host.
 type StartFailed struct {
 	Variant string `json:"variant"`
 	Reason  string `json:"reason"`
 }
 
-// Config is the report's settings as a file that serve --config takes.
+// Config returns the report's settings as a file for `serve --config`.
 func (r *Report) Config() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -49,7 +49,8 @@ func (r *Report) Config() string {
 	if r.Outcome == Recommended {
 		for _, row := range r.Confirmed.Rows {
 			if row.Decides {
-				line("# %s, %s: %s %s instead of %s, ratio %s, %s", strings.TrimSpace(row.Workload+" "+row.Part), row.Metric, compare.Number(row.MedianA), row.Unit, compare.Number(row.MedianB), row.Ratios(), row.Says())
+				line("# %s, %s: %s %s instead of %s, ratio %s, %s", strings.TrimSpace(row.Workload+" "+row.Part),
+					row.Metric, compare.Number(row.MedianA), row.Unit, compare.Number(row.MedianB), row.Ratios(), row.Says())
 			}
 		}
 	}
@@ -64,5 +65,5 @@ func (r *Report) Config() string {
 	return b.String()
 }
 
-// oneLine keeps a comment from ending early.
+// oneLine collapses white space, so that a newline cannot end a comment.
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -20,34 +20,34 @@ const (
 	RoundsMax   = 100
 	DurationMin = 100 * time.Millisecond
 	DurationMax = 5 * time.Minute
-	warmupShare = 4 // of the measured time is the time before it, one part in so many
+	warmupShare = 4 // The warm-up is 1/warmupShare of the measured time.
 
-	bytesMax   = 2_000_000_000 // that one workload writes
+	bytesMax   = 2_000_000_000 // The most that one workload writes.
 	bytesMin   = 50_000_000
-	roomShare  = 8 // one part in so many of the free room: deleted topics keep their files for a while
+	roomShare  = 8 // A workload writes at most 1/roomShare of the free space, since deleted topics keep their files for a while.
 	fillBytes  = 256_000_000
 	dirPattern = "millrace-tune-"
 )
 
 // Options say what to tune and how.
 type Options struct {
-	DataDirs []string // one on each file system that is meant, at least one; they exist
+	DataDirs []string // One existing directory on each file system to use; at least one.
 	Goal     Goal
-	Rounds   int           // of each candidate beside the defaults, 1 to RoundsMax; compare.RoundsMin for a verdict
-	Duration time.Duration // that each workload is measured in each round
+	Rounds   int           // From 1 to RoundsMax. A verdict needs compare.RoundsMin.
+	Duration time.Duration // How long each workload is measured in each round.
 	Binary   string        // millrace
 	Version  string
 	Command  string
 	Facts    Facts
-	// Tunables replaces what Tunables(Facts) says; nil: it does not.
+	// Tunables, if not nil, replaces Tunables(Facts).
 	Tunables []Tunable
-	// Progress is called about twice a second while a workload runs, from one goroutine; nil: never.
+	// Progress, if not nil, is called about twice a second while a workload runs, from one goroutine.
 	Progress func(Progress)
-	// Say is called once for each thing that begins; nil: never.
+	// Say, if not nil, receives a line at the start of each step.
 	Say func(line string)
 }
 
-// Progress is how far a run is.
+// Progress is the progress of a run.
 type Progress struct {
 	Phase         string // "sweep" or "confirming"
 	Round, Rounds int
@@ -56,7 +56,7 @@ type Progress struct {
 	Left          time.Duration // an estimate
 }
 
-// Validate returns what is senseless, as a *bench.UsageError, or nil. It does not touch the directory.
+// Validate reports invalid options as a *bench.UsageError. It does not access the directories.
 func (o *Options) Validate() error {
 	var errs []error
 	refuse := func(bad bool, format string, args ...any) {
@@ -64,17 +64,18 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	refuse(!slices.Contains(Goals(), o.Goal), "--for %q is none of %v", o.Goal, Goals())
-	refuse(o.Rounds < 1 || o.Rounds > RoundsMax, "--rounds %d is not within 1 and %d", o.Rounds, RoundsMax)
-	refuse(o.Duration < DurationMin || o.Duration > DurationMax, "--seconds %v is not within %v and %v", o.Duration.Seconds(), DurationMin.Seconds(), DurationMax.Seconds())
+	refuse(!slices.Contains(Goals(), o.Goal), "--for %q must be one of %v", o.Goal, Goals())
+	refuse(o.Rounds < 1 || o.Rounds > RoundsMax, "--rounds %d must be between 1 and %d", o.Rounds, RoundsMax)
+	refuse(o.Duration < DurationMin || o.Duration > DurationMax, "--seconds %v must be between %v and %v",
+		o.Duration.Seconds(), DurationMin.Seconds(), DurationMax.Seconds())
 	if err := errors.Join(errs...); err != nil {
 		return &bench.UsageError{Err: err}
 	}
 	return nil
 }
 
-// Run tunes and returns what it found. What it refuses as senseless is a *bench.UsageError. It works in a directory
-// of its own below each of DataDirs and removes it, and ends the brokers that it started, also when ctx ends.
+// Run searches for the best settings and returns its report. Invalid options are a *bench.UsageError. It works in a temporary
+// directory below each of DataDirs. It removes those and stops its brokers before it returns, even if ctx is cancelled.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -89,7 +90,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	for _, dir := range o.DataDirs {
 		bytes = min(bytes, compare.FreeRoom(dir)/roomShare)
 		if bytes < bytesMin {
-			return nil, &bench.UsageError{Err: fmt.Errorf("--data-dir %s: there is too little room on its file system: %d MB are needed", dir, bytesMin*roomShare/1_000_000)}
+			return nil, &bench.UsageError{Err: fmt.Errorf("--data-dir %s: there is too little free space on its file system: "+
+				"%d MB are needed", dir, bytesMin*roomShare/1_000_000)}
 		}
 	}
 	dirs, remove, err := fresh(o.DataDirs, dirPattern)
@@ -103,7 +105,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return report, errors.Join(err, remove())
 }
 
-// fresh makes a directory below each.
+// fresh creates a temporary directory below each of the given ones.
 func fresh(below []string, pattern string) (dirs []string, remove func() error, err error) {
 	remove = func() error {
 		var errs []error
@@ -136,10 +138,10 @@ func (m *machine) say(format string, args ...any) {
 	}
 }
 
-// errCannotStart tells that a broker does not come up with a variant's settings.
-var errCannotStart = errors.New("it does not start")
+// errCannotStart reports that the broker does not start with a variant's settings.
+var errCannotStart = errors.New("the broker does not start")
 
-// measure starts a broker with the variant's settings on a fresh directory, runs the loads and ends it.
+// measure starts a broker with the variant's settings on a fresh directory, runs the loads and kills it.
 func (m *machine) measure(ctx context.Context, v Variant, at Progress) ([]Measured, error) {
 	dirs, remove, err := fresh(m.dirs, "start-")
 	if err != nil {
@@ -158,7 +160,7 @@ func (m *machine) measure(ctx context.Context, v Variant, at Progress) ([]Measur
 		}
 		return nil, fmt.Errorf("%w: %w", errCannotStart, err)
 	}
-	// Its data is thrown away, so it need not stop in order.
+	// The data is discarded, so there is no need for a clean shutdown.
 	defer p.Kill()
 	var all []Measured
 	for _, l := range m.loads {
@@ -174,7 +176,8 @@ func (m *machine) measure(ctx context.Context, v Variant, at Progress) ([]Measur
 
 func (m *machine) run(ctx context.Context, p *peer.Process, l load, at Progress) ([]Measured, error) {
 	result, err := bench.Run(ctx, bench.Options{
-		Workload: l.workload, Broker: p.Address, BrokerPID: p.PID, Version: m.options.Version, Given: l.given, Settings: l.settings, FillBytes: fillBytes,
+		Workload: l.workload, Broker: p.Address, BrokerPID: p.PID, Version: m.options.Version,
+		Given: l.given, Settings: l.settings, FillBytes: fillBytes,
 		Progress: func(s bench.Status) {
 			if m.options.Progress != nil {
 				at.Run, at.Left = s, m.left()
@@ -198,8 +201,7 @@ func (m *machine) explain(ctx context.Context, p *peer.Process, err error) error
 	return p.Blame(err)
 }
 
-// Refuse returns a *bench.UsageError where a broker works in one of the directories, or in one that it lies in, and nil
-// elsewhere.
+// Refuse returns a *bench.UsageError if a running broker uses one of the directories or a parent of it.
 func Refuse(dirs []string) error {
 	for _, dir := range dirs {
 		if err := inUse(dir); err != nil {
@@ -219,7 +221,8 @@ func inUse(dir string) error {
 	}
 	for {
 		if slices.ContainsFunc(lockNames(), func(name string) bool { return locked(filepath.Join(path, name)) }) {
-			return fmt.Errorf("--data-dir %s: a broker works in %s now; what is measured beside it is wrong, and disturbs it: stop it, or name another directory on the same disk", dir, path)
+			return fmt.Errorf("--data-dir %s: a broker is running in %s; tuning would disturb it and give wrong results: "+
+				"stop it, or name another directory on the same disk", dir, path)
 		}
 		above := filepath.Dir(path)
 		if above == path {

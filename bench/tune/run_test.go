@@ -27,7 +27,7 @@ func TestRefuse(t *testing.T) {
 		for _, d := range []string{dir, inside} {
 			var senseless *bench.UsageError
 			err := Refuse([]string{d})
-			if errors.As(err, &senseless) != refused || refused && !strings.Contains(err.Error(), "a broker works in") {
+			if errors.As(err, &senseless) != refused || refused && !strings.Contains(err.Error(), "a broker is running in") {
 				t.Errorf("%s: %v", d, err)
 			}
 		}

@@ -11,19 +11,19 @@ import (
 	"millrace/bench/compare"
 )
 
-// search decides what is measured and when; what measures is given.
+// search decides what to measure and in which order. The measuring itself is injected.
 type search struct {
 	options Options
 	measure func(ctx context.Context, v Variant, at Progress) ([]Measured, error)
 	say     func(format string, args ...any)
 
-	mu      sync.Mutex // left is asked from the progress of a run
+	mu      sync.Mutex // Guards done, which left reads from the progress callback.
 	done    int
-	planned int // starts, those that confirm included until it is known that there are none
+	planned int // The number of starts, including those of the confirmation.
 	began   time.Time
 }
 
-// run does all of it.
+// run performs the sweep and the confirmation.
 func (s *search) run(ctx context.Context) (*Report, error) {
 	o := s.options
 	r := &Report{Format: Format, Command: o.Command, Millrace: o.Version, Goal: o.Goal, Rounds: o.Rounds, Seconds: o.Duration.Seconds(),
@@ -63,9 +63,9 @@ func (s *search) run(ctx context.Context) (*Report, error) {
 	return r, nil
 }
 
-// rounds measures all variants in each round and returns the figures by variant and round. The order turns from
-// round to round, so that none is always the first or behind the same. A variant that the broker does not start
-// with is told in the report and has nil; the defaults must start.
+// rounds measures all variants in each round and returns the figures by variant and round. The order rotates from round to
+// round, so that no variant is always first. A variant with which the broker does not start is noted in the report and has nil
+// figures; the defaults must start.
 func (s *search) rounds(ctx context.Context, phase string, of []Variant, r *Report) ([][][]Measured, error) {
 	all := make([][][]Measured, len(of))
 	out := make([]bool, len(of))
@@ -101,10 +101,10 @@ func (s *search) step() {
 	s.mu.Unlock()
 }
 
-// guessedAround is what a start and each workload take beyond what is measured, before one was seen.
+// guessedAround is the assumed overhead of a start and of each workload, until a start has been measured.
 const guessedAround = 1500 * time.Millisecond
 
-// left estimates how long the run still takes, what confirms included.
+// left estimates the remaining time, including the confirmation.
 func (s *search) left() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,25 +7,25 @@ import (
 
 // Tunable is a setting whose best value differs from host to host.
 type Tunable struct {
-	Name    string   `json:"name"`    // in words
-	Setting string   `json:"setting"` // of the broker
-	Default string   `json:"default"` // what the broker takes by itself here
-	Values  []string `json:"values"`  // worth a try here, without the default
+	Name    string   `json:"name"`    // For display.
+	Setting string   `json:"setting"` // The name of the broker setting.
+	Default string   `json:"default"` // The value that the broker chooses on this host.
+	Values  []string `json:"values"`  // The other values worth trying on this host.
 	Reason  string   `json:"reason,omitempty"`
 
-	voidedBy string // an earlier setting, beside which this one has no effect
+	voidedBy string // An earlier setting that, if it is chosen, makes this one ineffective.
 }
 
-// Facts are what the values that are worth a try depend on.
+// Facts are the properties of the host that determine which values are worth trying.
 type Facts struct {
-	CPUs int // that the broker may run on
-	// Ring tells that io_uring can be used in the directory, RingReason why not.
+	CPUs int // CPUs available to the broker.
+	// Ring reports whether io_uring works in the directory. If not, RingReason says why.
 	Ring       bool
 	RingReason string
 }
 
-// Tunables returns what is swept on a host. docs/contributing/benchmarking.md tells what was tried and left out, since its best
-// value is the same everywhere.
+// Tunables returns the settings to sweep on a host. docs/contributing/benchmarking.md lists those that are left out because
+// their best value is the same everywhere.
 func Tunables(f Facts) []Tunable {
 	loops := Tunable{Name: "event loops", Setting: "millrace.net.loops", Default: strconv.Itoa(max(f.CPUs-1, 1))}
 	for _, n := range []int{1, f.CPUs / 4, f.CPUs / 2, f.CPUs} {
@@ -35,10 +35,11 @@ func Tunables(f Facts) []Tunable {
 		}
 	}
 	if len(loops.Values) == 0 {
-		loops.Reason = "there is one processor"
+		loops.Reason = "there is only one CPU"
 	}
 	backend := Tunable{Name: "disk backend", Setting: "millrace.io.backend", Default: "auto"}
-	threshold := Tunable{Name: "smallest write through io_uring", Setting: "millrace.io.ring.bytes.min", Default: "65536", voidedBy: backend.Setting}
+	threshold := Tunable{Name: "smallest write through io_uring", Setting: "millrace.io.ring.bytes.min",
+		Default: "65536", voidedBy: backend.Setting}
 	if f.Ring {
 		backend.Values, threshold.Values = []string{"ring", "posix"}, []string{"16384", "262144"}
 	} else {
@@ -48,10 +49,10 @@ func Tunables(f Facts) []Tunable {
 	return []Tunable{loops, backend, threshold}
 }
 
-// Variant is what a broker is started with.
+// Variant is a set of settings with which a broker is started.
 type Variant struct {
 	Name     string   `json:"name"`
-	Settings []string `json:"settings"` // KEY=VALUE; none: the defaults
+	Settings []string `json:"settings"` // KEY=VALUE; empty for the defaults.
 }
 
 // variants returns what a sweep starts in each round: the defaults, the control, and each value by itself.

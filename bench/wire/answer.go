@@ -5,9 +5,9 @@ import (
 	"errors"
 )
 
-var errShort = errors.New("the answer ends before it is complete")
+var errShort = errors.New("the response is truncated")
 
-// parser reads an answer and goes bad once; the caller looks at bad in the end.
+// parser reads a response. Its error is sticky, so the caller checks bad once at the end.
 type parser struct {
 	b   []byte
 	bad bool
@@ -53,7 +53,7 @@ func (p *parser) nullable() []byte {
 	return p.take(int(n))
 }
 
-// Correlation returns the number of the answer in frame, a frame without its length.
+// Correlation returns the correlation ID of a response frame, given without its length prefix.
 func Correlation(frame []byte) (int32, error) {
 	if len(frame) < 4 {
 		return 0, errShort
@@ -61,14 +61,14 @@ func Correlation(frame []byte) (int32, error) {
 	return int32(binary.BigEndian.Uint32(frame)), nil
 }
 
-// Ack is the answer to one batch.
+// Ack is the produce response for one batch.
 type Ack struct {
 	Partition  int32
 	Code       int16
 	BaseOffset int64
 }
 
-// ParseProduce appends what frame, without its length, says of each batch to acks.
+// ParseProduce parses a response frame without its length prefix, and appends the result for each batch to acks.
 func ParseProduce(acks []Ack, frame []byte) ([]Ack, error) {
 	p := parser{b: frame}
 	p.i32() // correlation
@@ -88,16 +88,16 @@ func ParseProduce(acks []Ack, frame []byte) ([]Ack, error) {
 	return acks, nil
 }
 
-// Fetched is what came of one partition.
+// Fetched is one partition of a fetch response.
 type Fetched struct {
 	Partition     int32
 	Code          int16
 	HighWatermark int64
-	Records       []byte // part of the frame
+	Records       []byte // Aliases the frame.
 }
 
-// ParseFetch appends what frame, without its length, brings for each partition to parts, and returns the
-// code of the whole answer.
+// ParseFetch parses a response frame without its length prefix, and appends its partitions to parts. It also returns the
+// top-level error code.
 func ParseFetch(parts []Fetched, frame []byte) ([]Fetched, int16, error) {
 	p := parser{b: frame}
 	p.i32() // correlation

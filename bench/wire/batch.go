@@ -7,7 +7,7 @@ import (
 	"millrace/perf"
 )
 
-// Places in a v2 batch.
+// Byte positions of the fields in a v2 batch.
 const (
 	atLength        = 8
 	atEpoch         = 12
@@ -25,12 +25,11 @@ const (
 	HeaderBytes = 61
 )
 
-// Compress returns the records of a batch compressed and the codec's number in the attributes of a batch.
+// Compress compresses a batch's records, and returns them with the codec ID for the batch's attributes.
 type Compress func(records []byte) ([]byte, int8)
 
-// AppendBatch appends a batch of keyless records to dst, with base offset 0, no producer and one timestamp
-// for all. A nil compress leaves the records as they are. It returns the bytes and how many the batch has
-// before compression.
+// AppendBatch appends a batch of keyless records to dst, with base offset 0, no producer ID and a single timestamp. A nil
+// compress means no compression. It returns the extended slice and the batch's uncompressed size.
 func AppendBatch(dst []byte, values [][]byte, timestampMs int64, compress Compress) ([]byte, int) {
 	start := len(dst)
 	dst = append(dst, make([]byte, HeaderBytes)...)
@@ -76,7 +75,7 @@ func varintSize(v int64) int {
 	return n
 }
 
-// Stamp writes a producer's id, epoch and base sequence into the batch b and makes its checksum right.
+// Stamp writes a producer's ID, epoch and base sequence into the batch b, and recomputes its checksum.
 func Stamp(b []byte, producerID int64, epoch int16, sequence int32) {
 	binary.BigEndian.PutUint64(b[atProducerID:], uint64(producerID))
 	binary.BigEndian.PutUint16(b[atProducerEpoch:], uint16(epoch))
@@ -90,12 +89,12 @@ func StampTransactional(b []byte, producerID int64, epoch int16) {
 	Stamp(b, producerID, epoch, 0)
 }
 
-// NextSequence is the base sequence after a batch of so many records: it wraps from 2^31-1 to 0.
+// NextSequence returns the base sequence that follows a batch of the given number of records. It wraps from 2^31-1 to 0.
 func NextSequence(sequence int32, records int) int32 {
 	return int32((uint32(sequence) + uint32(records)) & 0x7fffffff)
 }
 
-// Header is what a batch says of itself, with its checksum verified.
+// Header holds the header fields of a batch whose checksum has been verified.
 type Header struct {
 	BaseOffset int64
 	Codec      int8
@@ -113,7 +112,7 @@ func ParseBatch(src []byte) (h Header, body []byte, size int, err error) {
 	}
 	length := int(int32(binary.BigEndian.Uint32(src[atLength:])))
 	if length < HeaderBytes-atEpoch {
-		return h, nil, 0, fmt.Errorf("a batch of %d bytes", length)
+		return h, nil, 0, fmt.Errorf("invalid batch length %d", length)
 	}
 	size = atEpoch + length
 	if len(src) < size {
@@ -140,27 +139,27 @@ type Records struct{ left []byte }
 // NewRecords walks decompressed records.
 func NewRecords(records []byte) Records { return Records{records} }
 
-// Next returns the next record's offset delta and value. It fails on bytes that are no record; the caller
-// knows from the header how many there must be, and asks Rest after the last.
+// Next returns the next record's offset delta and value, or an error if the record is malformed. The caller takes the number of
+// records from the header, and checks Rest after the last one.
 func (r *Records) Next() (delta int64, value []byte, err error) {
 	size, n := binary.Varint(r.left)
 	if n <= 0 || size < 0 || size > int64(len(r.left)-n) {
-		return 0, nil, fmt.Errorf("a record of %d bytes with %d left", size, len(r.left))
+		return 0, nil, fmt.Errorf("invalid record length %d with %d bytes left", size, len(r.left))
 	}
 	b := r.left[n : n+int(size)]
 	r.left = r.left[n+int(size):]
 	if len(b) < 2 {
-		return 0, nil, fmt.Errorf("a record of %d bytes", size)
+		return 0, nil, fmt.Errorf("invalid record length %d", size)
 	}
 	b = b[1:] // attributes
 	_, n = binary.Varint(b)
 	if n <= 0 {
-		return 0, nil, fmt.Errorf("a record without a time")
+		return 0, nil, fmt.Errorf("a record has no timestamp delta")
 	}
 	b = b[n:]
 	delta, n = binary.Varint(b)
 	if n <= 0 {
-		return 0, nil, fmt.Errorf("a record without an offset")
+		return 0, nil, fmt.Errorf("a record has no offset delta")
 	}
 	b = b[n:]
 	_, b, ok := lengthPrefixed(b)

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Send encodes and writes a request, at the version that it has.
+// Send encodes and writes a request at the version that is set in it.
 func (c *Conn) Send(request kmsg.Request) error {
 	c.out = appendHeader(c.out[:0], request.Key(), request.GetVersion())
 	if request.IsFlexible() {

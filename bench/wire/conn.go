@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// frameBytesMax bounds an answer: twice what the largest fetch of this package's users asks for.
+	// frameBytesMax limits a response to about twice the largest fetch that this package's users request.
 	frameBytesMax = 128 << 20
 	readBuffer    = 64 << 10
 	dialTimeout   = 10 * time.Second
@@ -38,14 +38,14 @@ type Conn struct {
 	raw     net.Conn
 	in      *bufio.Reader
 	frame   []byte
-	out     []byte // of Send
+	out     []byte // The buffer of Send.
 	address string
 
-	// Sent and Received count bytes, each for the goroutine that moves them.
+	// Sent and Received count bytes. Only the writing goroutine may access Sent, and only the reading one Received.
 	Sent, Received int64
 }
 
-// Dial connects to HOST:PORT. The connection is closed when ctx ends, which ends calls that block on it.
+// Dial connects to HOST:PORT. The connection is closed when ctx is done, which unblocks pending calls.
 func Dial(ctx context.Context, address string) (*Conn, error) { return Dialer{}.Dial(ctx, address) }
 
 // Dialer connects to secured brokers. The zero value is plaintext without a login.
@@ -54,7 +54,7 @@ type Dialer struct {
 	SASL sasl.Mechanism
 }
 
-// Dial is the package's Dial with the handshake and the login.
+// Dial is like the package's Dial, and also performs the TLS handshake and SASL authentication.
 func (d Dialer) Dial(ctx context.Context, address string) (*Conn, error) {
 	plain := &net.Dialer{Timeout: dialTimeout}
 	dial := plain.DialContext
@@ -85,7 +85,7 @@ func (c *Conn) Write(b []byte) error {
 	return nil
 }
 
-// Read returns the next answer without its length. The bytes are valid until the next call.
+// Read returns the next response without its length prefix. The bytes are valid until the next call.
 func (c *Conn) Read() ([]byte, error) {
 	head, err := c.in.Peek(4)
 	if err != nil {
@@ -93,7 +93,7 @@ func (c *Conn) Read() ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head)
 	if size > frameBytesMax {
-		return nil, fmt.Errorf("receive from %s: an answer of %d bytes; at most %d are taken", c.address, size, frameBytesMax)
+		return nil, fmt.Errorf("receive from %s: a response of %d bytes exceeds the limit of %d", c.address, size, frameBytesMax)
 	}
 	c.in.Discard(4)
 	if int(size) > cap(c.frame) {
@@ -107,7 +107,7 @@ func (c *Conn) Read() ([]byte, error) {
 	return c.frame, nil
 }
 
-// Ready tells that Read returns an answer without waiting.
+// Ready reports whether a whole response is buffered, so that Read will not block.
 func (c *Conn) Ready() bool {
 	if c.in.Buffered() < 4 {
 		return false
@@ -116,11 +116,11 @@ func (c *Conn) Ready() bool {
 	return err == nil && c.in.Buffered()-4 >= int(binary.BigEndian.Uint32(head))
 }
 
-// Interrupt makes a Read that waits, and every later one, fail.
+// Interrupt makes a pending Read, and every later one, fail.
 func (c *Conn) Interrupt() {
 	// Fails only on a closed connection, where Read fails anyway.
 	_ = c.raw.SetReadDeadline(time.Unix(1, 0))
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (c *Conn) Close() { c.raw.Close() }

@@ -1,6 +1,6 @@
-// Package wire holds the bytes of the load: v2 record batches and whole produce and fetch requests that are
-// encoded once and patched before each use, the answers to them, and a check of every batch that comes back.
+// Package wire encodes the load generator's requests and parses the responses. Record batches and whole produce requests are
+// encoded once and patched before each use, and every fetched batch is verified.
 //
-// It is written for little cost beside a broker: nothing here allocates per request once buffers have grown.
-// Versions are fixed at Produce 7 and Fetch 11, the newest that are not flexible; brokers since 2.3 have them.
+// It must cost little next to a broker, so nothing allocates per request once the buffers have grown. Versions are fixed at
+// Produce 7 and Fetch 11, which are not flexible and which brokers have supported since Kafka 2.3.
 package wire

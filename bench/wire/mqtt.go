@@ -60,7 +60,7 @@ func (c *Conn) ReadPacket() (kind byte, body []byte, err error) {
 		size, err = binary.ReadUvarint(c.in)
 	}
 	if err == nil && size > frameBytesMax {
-		err = fmt.Errorf("a packet of %d bytes", size)
+		err = fmt.Errorf("a packet of %d bytes is too large", size)
 	}
 	if err == nil {
 		c.frame = slices.Grow(c.frame[:0], int(size))[:size]
@@ -72,7 +72,7 @@ func (c *Conn) ReadPacket() (kind byte, body []byte, err error) {
 	return kind, c.frame, nil
 }
 
-// Drained reports whether all that was received has been read.
+// Drained reports whether the read buffer is empty.
 func (c *Conn) Drained() bool { return c.in.Buffered() == 0 }
 
 // AppendPublish appends a PUBLISH of QoS 0 or 1.

@@ -15,7 +15,7 @@ const (
 	clientID = "millrace-bench"
 )
 
-// SetCorrelation writes the number that the answer of the frame will carry.
+// SetCorrelation sets the correlation ID of a request frame.
 func SetCorrelation(frame []byte, id int32) {
 	binary.BigEndian.PutUint32(frame[atCorrelation:], uint32(id))
 }
@@ -46,7 +46,7 @@ type Produce struct {
 	batchBytes int
 }
 
-// NewProduce makes a request that brings the same batch to each partition. acks is -1, 0 or 1.
+// NewProduce encodes a request that sends the same batch to each partition. acks is -1, 0 or 1.
 func NewProduce(topic string, partitions []int32, batch []byte, acks int16, timeoutMs int32) *Produce {
 	p := &Produce{Partitions: partitions, batchBytes: len(batch)}
 	f := appendHeader(make([]byte, 0, len(partitions)*(len(batch)+8)+len(topic)+64), keyProduce, versionProduce)
@@ -87,13 +87,13 @@ type FetchLimits struct {
 func AppendFetch(dst []byte, correlation int32, topic string, from []Position, l FetchLimits) []byte {
 	start := len(dst)
 	f := appendHeader(dst, keyFetch, versionFetch)
-	f = binary.BigEndian.AppendUint32(f, 0xffffffff) // no replica
+	f = binary.BigEndian.AppendUint32(f, 0xffffffff) // replica ID: a consumer
 	f = binary.BigEndian.AppendUint32(f, uint32(l.WaitMs))
 	f = binary.BigEndian.AppendUint32(f, uint32(l.MinBytes))
 	f = binary.BigEndian.AppendUint32(f, uint32(l.MaxBytes))
 	f = append(f, 0)                                 // read uncommitted
-	f = binary.BigEndian.AppendUint32(f, 0)          // session
-	f = binary.BigEndian.AppendUint32(f, 0xffffffff) // and none wanted
+	f = binary.BigEndian.AppendUint32(f, 0)          // session ID
+	f = binary.BigEndian.AppendUint32(f, 0xffffffff) // session epoch: do not create a session
 	f = binary.BigEndian.AppendUint32(f, 1)
 	f = appendString(f, topic)
 	f = binary.BigEndian.AppendUint32(f, uint32(len(from)))
@@ -111,7 +111,7 @@ func AppendFetch(dst []byte, correlation int32, topic string, from []Position, l
 	return f
 }
 
-// AppendApiVersions appends the request that a client begins with.
+// AppendApiVersions appends an ApiVersions request.
 func AppendApiVersions(dst []byte) []byte {
 	start := len(dst)
 	f := appendHeader(dst, keyApiVersions, 0)

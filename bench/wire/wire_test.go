@@ -156,18 +156,21 @@ func TestProduceIsReadByKmsg(t *testing.T) {
 }
 
 func TestFetchIsReadByKmsg(t *testing.T) {
-	frame := AppendFetch([]byte("x"), 5, "topic", []Position{{1, 10}, {3, 1 << 40}}, FetchLimits{WaitMs: 7, MinBytes: 8, MaxBytes: 9, MaxPartitionBytes: 11})[1:]
+	frame := AppendFetch([]byte("x"), 5, "topic", []Position{{1, 10}, {3, 1 << 40}},
+		FetchLimits{WaitMs: 7, MinBytes: 8, MaxBytes: 9, MaxPartitionBytes: 11})[1:]
 	body := checkHeader(t, frame, 1, 11, 5)
 	req := kmsg.NewPtrFetchRequest()
 	req.SetVersion(11)
 	if err := req.ReadFrom(body); err != nil {
 		t.Fatal(err)
 	}
-	if req.ReplicaID != -1 || req.MaxWaitMillis != 7 || req.MinBytes != 8 || req.MaxBytes != 9 || req.SessionEpoch != -1 || len(req.Topics) != 1 {
+	if req.ReplicaID != -1 || req.MaxWaitMillis != 7 || req.MinBytes != 8 || req.MaxBytes != 9 ||
+		req.SessionEpoch != -1 || len(req.Topics) != 1 {
 		t.Fatalf("%+v", req)
 	}
 	p := req.Topics[0].Partitions
-	if len(p) != 2 || p[1].Partition != 3 || p[1].FetchOffset != 1<<40 || p[1].PartitionMaxBytes != 11 || p[1].CurrentLeaderEpoch != -1 || p[1].LogStartOffset != -1 {
+	if len(p) != 2 || p[1].Partition != 3 || p[1].FetchOffset != 1<<40 || p[1].PartitionMaxBytes != 11 ||
+		p[1].CurrentLeaderEpoch != -1 || p[1].LogStartOffset != -1 {
 		t.Fatalf("%+v", p)
 	}
 }
@@ -175,7 +178,8 @@ func TestFetchIsReadByKmsg(t *testing.T) {
 func checkHeader(t *testing.T, frame []byte, key, version int16, correlation int32) []byte {
 	t.Helper()
 	r := kbin.Reader{Src: frame}
-	if size, k, v, c := r.Int32(), r.Int16(), r.Int16(), r.Int32(); int(size) != len(frame)-4 || k != key || v != version || c != correlation || r.String() != clientID {
+	if size, k, v, c := r.Int32(), r.Int16(), r.Int16(), r.Int32(); int(size) != len(frame)-4 ||
+		k != key || v != version || c != correlation || r.String() != clientID {
 		t.Fatalf("header: %d of %d bytes, key %d, version %d, correlation %d", size, len(frame), k, v, c)
 	}
 	return r.Src
@@ -200,11 +204,13 @@ func TestAnswers(t *testing.T) {
 	fetch := kmsg.NewPtrFetchResponse()
 	fetch.SetVersion(11)
 	fetch.ErrorCode = 2
-	got := kmsg.FetchResponseTopicPartition{Partition: 4, ErrorCode: 1, HighWatermark: 8, RecordBatches: []byte("records"), AbortedTransactions: []kmsg.FetchResponseTopicPartitionAbortedTransaction{{}, {}}}
+	got := kmsg.FetchResponseTopicPartition{Partition: 4, ErrorCode: 1, HighWatermark: 8,
+		RecordBatches: []byte("records"), AbortedTransactions: []kmsg.FetchResponseTopicPartitionAbortedTransaction{{}, {}}}
 	fetch.Topics = []kmsg.FetchResponseTopic{{Topic: "a", Partitions: []kmsg.FetchResponseTopicPartition{got}}}
 	frame = fetch.AppendTo([]byte{0, 0, 0, 9})
 	parts, code, err := ParseFetch(nil, frame)
-	if err != nil || code != 2 || len(parts) != 1 || parts[0].Partition != 4 || parts[0].Code != 1 || parts[0].HighWatermark != 8 || string(parts[0].Records) != "records" {
+	if err != nil || code != 2 || len(parts) != 1 || parts[0].Partition != 4 || parts[0].Code != 1 ||
+		parts[0].HighWatermark != 8 || string(parts[0].Records) != "records" {
 		t.Fatalf("%v, code %d, %v", parts, code, err)
 	}
 	for cut := range len(frame) {

@@ -35,10 +35,10 @@ func TestBenchUsage(t *testing.T) {
 	f(`--broker ":1" is not HOST:PORT`, "run", "P1", "--broker", ":1")
 	f("--broker-pid 0", "run", "P1", "--broker-pid", "0")
 	f("--broker-pid: process 1073741824: the process has ended", "run", "P1", "--broker-pid", "1073741824")
-	f("--rate means nothing for F1", "run", "F1", "--rate", "5")
-	f("which only bench compare can", "run", "S3")
+	f("--rate does not apply to F1", "run", "F1", "--rate", "5")
+	f("needs `bench compare`", "run", "S3")
 	f("needs --acks all", "run", "p1", "--idempotent", "--acks", "1")
-	f("cannot be looked at from here", "run", "P1", "--broker", "192.0.2.1:9092", "--broker-pid", "1")
+	f("cannot be measured from here", "run", "P1", "--broker", "192.0.2.1:9092", "--broker-pid", "1")
 }
 
 func TestParseSize(t *testing.T) {

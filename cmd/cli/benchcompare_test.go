@@ -35,7 +35,7 @@ func TestBenchCompareUsage(t *testing.T) {
 	f("is not a millrace binary", "--against", "./no-such-file")
 	f("requires --against kafka", "--against", "millrace", "--against-home", "x")
 	f("requires --against HOST:PORT", "--against", "millrace", "--against-pid", "1")
-	f("cannot be placed", "--against", "127.0.0.1:9", "--pinned")
+	f("cannot be pinned", "--against", "127.0.0.1:9", "--pinned")
 	f("S3 kills the broker", "--against", "127.0.0.1:9", "--workloads", "S3")
 	f("is already running", "--against", "127.0.0.1:9", "--against-set", "a=b")
 	f(`"novalue" is not KEY=VALUE`, "--against", "millrace", "--set", "novalue")
@@ -252,7 +252,7 @@ func TestBenchChart(t *testing.T) {
 	f(2, "name the JSON of one comparison")
 	f(1, "no such file", file)
 	write(`{"format": 1}`)
-	f(1, "is no comparison of two brokers", file)
+	f(1, "is not a comparison of two brokers", file)
 	write(`{"format": 1, "plan": {"placements": ["pinned"], "rounds": 3}, "brokers": [{"name": "one"}, {"name": "two"}],
 		"rows": [{"workload": "P1", "placement": "pinned", "metric": "throughput", "unit": "MB/s", "median_a": 2, "median_b": 1, "ratio": 2, "ratio_low": 1, "ratio_high": 3}]}`)
 	f(0, "2 (1-3)", file)

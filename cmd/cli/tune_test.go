@@ -41,7 +41,7 @@ func TestTuneUsage(t *testing.T) {
 	f("--data-dir DIR")
 	f("--data-dir is empty", "--data-dir", "")
 	f("takes no argument", "x")
-	f(`--for "speed" is none of`, "--data-dir", dir, "--for", "speed")
+	f(`--for "speed" must be one of`, "--data-dir", dir, "--for", "speed")
 	f("--rounds 0", "--data-dir", dir, "--rounds", "0")
 	f("--seconds 1000", "--data-dir", dir, "--seconds", "1000")
 	f("already exists", "--data-dir", dir, "--out", file)
@@ -52,7 +52,7 @@ func TestTuneUsage(t *testing.T) {
 		t.Errorf("left: %v", got)
 	}
 	serve(t, filepath.Join(dir, "data"))
-	f("a broker works in", "--data-dir", filepath.Join(dir, "data"))
+	f("a broker is running in", "--data-dir", filepath.Join(dir, "data"))
 }
 
 // TestTune tunes with one short round: the report is whole, the file is one that serve takes, nothing else is left.

@@ -1,4 +1,4 @@
-// Package broker runs the broker under test as a process, for the runs of other people's clients.
+// Package broker runs the broker under test as a process, for the tests with third-party clients.
 package broker
 
 import (
@@ -74,11 +74,11 @@ func (p *Process) Metric(name, token string) (float64, error) {
 	return 0, fmt.Errorf("the broker reports no metric %s (%s)", name, resp.Status)
 }
 
-// LogFile is where the broker's log goes.
+// LogFile returns the path of the broker's log.
 func (p *Process) LogFile() string { return filepath.Join(p.dir, "broker.log") }
 
-// Kill ends the broker with SIGKILL and waits for its end.
+// Kill sends SIGKILL and waits for the broker to exit.
 func (p *Process) Kill() { p.child.Kill() }
 
-// Stop ends the broker with SIGTERM and waits; a status other than 0 is an error.
+// Stop sends SIGTERM and waits for the broker to exit. A status other than 0 is an error.
 func (p *Process) Stop() error { return p.child.Stop(readyWithin) }

@@ -5,21 +5,21 @@ import (
 	"path/filepath"
 )
 
-// Codecs that a producer can be told to use.
+// codecs returns the codecs that a producer can be told to use.
 func codecs() []string { return []string{"none", "gzip", "snappy", "lz4", "zstd"} }
 
 // Client is one program of the run.
 type Client struct {
 	Name    string
-	Command []string // what stands before produce or consume
+	Command []string // The command line before "produce" or "consume".
 	Env     []string
 	Part    string          // the part of setup.sh that it needs, "" for none
 	Lacks   map[string]bool // codecs that it cannot produce
-	Whole   bool            // produces the whole input in reasonable time; others all files and a part of the lines
+	Whole   bool            // Fast enough to produce the whole input; other clients produce all files but only some lines.
 	Fast    bool            // can consume the whole input in reasonable time
 }
 
-// Cache is where setup.sh puts what clients need.
+// Cache returns the directory in which setup.sh installs the clients.
 func Cache() string {
 	if dir := os.Getenv("MILLRACE_CLIENTS_CACHE"); dir != "" {
 		return dir
@@ -36,7 +36,8 @@ func Clients(dir, franz string) []Client {
 	cache := Cache()
 	python := filepath.Join(cache, "venv", "bin", "python")
 	script := func(name string) string { return filepath.Join(dir, "clients", name) }
-	java := []string{"java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(cache, "java", "classes") + ":" + filepath.Join(cache, "java", "lib") + "/*", "E2E"}
+	java := []string{"java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		"-cp", filepath.Join(cache, "java", "classes") + ":" + filepath.Join(cache, "java", "lib") + "/*", "E2E"}
 	return []Client{
 		{Name: "franz-go", Command: []string{franz}, Whole: true, Fast: true},
 		{Name: "apache-kafka", Command: java, Part: "java", Whole: true, Fast: true},

@@ -55,7 +55,8 @@ func TestEndToEnd(t *testing.T) {
 				if producer.Lacks[codec] {
 					t.Skipf("%s has no encoder for %s", producer.Name, codec)
 				}
-				r.pass(t, producer, r.consumer(producer, r.clients[(i+1+c%(len(r.clients)-1))%len(r.clients)], false), codec, r.inputs["small"])
+				r.pass(t, producer, r.consumer(producer, r.clients[(i+1+c%(len(r.clients)-1))%len(r.clients)], false),
+					codec, r.inputs["small"])
 			})
 		}
 	}

@@ -22,8 +22,8 @@ type Input struct {
 	Digest string
 }
 
-// bounds says how much of a source tree goes into an input: every n-th file, and so many lines in all; 0 lines is none,
-// a negative number is all.
+// bounds selects how much of a source tree goes into an input: every n-th file, and linesMax lines in total. A negative
+// linesMax means all lines.
 type bounds struct {
 	everyFile int
 	linesMax  int
@@ -113,8 +113,8 @@ func walk(root string, f func(name string, mode fs.FileMode, content []byte) err
 	})
 }
 
-// edges are records that differ only in what careless code takes for the same. Names of headers are text, and equal
-// ones stand together, since not every client can say otherwise.
+// edges returns edge cases that careless code confuses, such as null and empty. Header names are text and equal names are
+// adjacent, because not every client can produce anything else.
 func edges() []recfile.Record {
 	empty, value := []byte{}, []byte("value")
 	return []recfile.Record{
@@ -124,7 +124,8 @@ func edges() []recfile.Record {
 		{Key: []byte("empty value"), Value: empty},
 		{Key: empty, Value: empty},
 		{Key: []byte{0, 0xff, 0xfe}, Value: []byte{0xc3, 0x28, 0}},
-		{Value: value, Headers: []recfile.Header{{Name: "twice", Value: []byte("1")}, {Name: "twice", Value: []byte("2")}, {Name: "twice", Value: []byte("1")}, {Name: "once", Value: empty}}},
+		{Value: value, Headers: []recfile.Header{{Name: "twice", Value: []byte("1")},
+			{Name: "twice", Value: []byte("2")}, {Name: "twice", Value: []byte("1")}, {Name: "once", Value: empty}}},
 		{Value: value, Headers: []recfile.Header{{Name: "bytes", Value: []byte{0, 0xff}}, {Name: "ünïcode", Value: []byte("é")}}},
 	}
 }

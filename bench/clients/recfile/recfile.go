@@ -1,4 +1,4 @@
-// Package recfile is the input of an end-to-end run: records one behind the other, big-endian,
+// Package recfile encodes the input of an end-to-end run: consecutive records in this big-endian format:
 //
 //	timestamp int64 | key length int32 (-1 null), key | value length int32 (-1 null), value |
 //	headers int32, each: name length int32, name, value length int32 (-1 null), value
@@ -27,7 +27,7 @@ type Record struct {
 	Headers    []Header
 }
 
-// Append encodes r behind dst.
+// Append appends the encoding of r to dst.
 func Append(dst []byte, r Record) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(r.Timestamp))
 	dst = appendBytes(dst, r.Key)

@@ -124,7 +124,8 @@ func (c *cluster) createTopic(t *testing.T, name string) {
 }
 
 func (c *cluster) createUser(t *testing.T, name string, mechanism kadm.ScramMechanism) {
-	altered, err := c.admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: name, Password: password, Mechanism: mechanism, Iterations: 4096}})
+	altered, err := c.admin.AlterUserSCRAMs(t.Context(), nil,
+		[]kadm.UpsertSCRAM{{User: name, Password: password, Mechanism: mechanism, Iterations: 4096}})
 	check(t, errors.Join(err, altered.Error()))
 }
 

@@ -34,9 +34,11 @@ func TestKafkaTools(t *testing.T) {
 
 	tool("ConfigCommand", "--alter --add-config SCRAM-SHA-512=[iterations=8192,password="+password+"]"+user)
 	tool("ConfigCommand", "--alter --add-config producer_byte_rate=1000000,consumer_byte_rate=2000000"+user)
-	tool("ConfigCommand", "--describe --entity-type users", "SCRAM-SHA-512=iterations=8192", "producer_byte_rate=1000000", "consumer_byte_rate=2000000")
+	tool("ConfigCommand", "--describe --entity-type users", "SCRAM-SHA-512=iterations=8192",
+		"producer_byte_rate=1000000", "consumer_byte_rate=2000000")
 	tool("AclCommand", "--add"+rights)
-	tool("AclCommand", "--list --topic alice --resource-pattern-type match", "name=ali, patternType=PREFIXED", "User:alice.*WRITE", "User:alice.*READ")
+	tool("AclCommand", "--list --topic alice --resource-pattern-type match", "name=ali, patternType=PREFIXED",
+		"User:alice.*WRITE", "User:alice.*READ")
 	c.wantRecords(t, client, alice, 1)
 
 	tool("AclCommand", "--remove --force"+rights)

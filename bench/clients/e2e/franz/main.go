@@ -36,7 +36,8 @@ func main() {
 }
 
 func produce(addr, topic, path, codec string) error {
-	opts := []kgo.Opt{kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(16 << 20), kgo.BrokerMaxWriteBytes(64 << 20)}
+	opts := []kgo.Opt{kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(16 << 20),
+		kgo.BrokerMaxWriteBytes(64 << 20)}
 	switch codec {
 	case "none":
 		opts = append(opts, kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -115,7 +116,7 @@ func consume(addr, topic, countText string) error {
 		var bad error
 		fetches.EachRecord(func(r *kgo.Record) {
 			if r.Offset != next && bad == nil {
-				bad = fmt.Errorf("offset %d where %d belongs", r.Offset, next)
+				bad = fmt.Errorf("got offset %d, expected %d", r.Offset, next)
 			}
 			next++
 			rec := recfile.Record{Timestamp: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value}
@@ -129,7 +130,7 @@ func consume(addr, topic, countText string) error {
 			return bad
 		}
 		if next > count {
-			return fmt.Errorf("%d records where %d belong", next, count)
+			return fmt.Errorf("got %d records, expected %d", next, count)
 		}
 	}
 	fmt.Printf("%d %x\n", count, digest.Sum(nil))

@@ -14,7 +14,8 @@ import (
 
 func runFranz(o options) {
 	opts := []kgo.Opt{
-		kgo.SeedBrokers(o.addr), kgo.DialTLSConfig(o.tls), kgo.DefaultProduceTopic(o.name), kgo.ConsumeTopics(o.name), kgo.ConsumerGroup(o.name),
+		kgo.SeedBrokers(o.addr), kgo.DialTLSConfig(o.tls), kgo.DefaultProduceTopic(o.name),
+		kgo.ConsumeTopics(o.name), kgo.ConsumerGroup(o.name),
 	}
 	for _, mechanism := range []sasl.Mechanism{
 		plain.Auth{User: o.name, Pass: o.secret}.AsMechanism(),

@@ -29,7 +29,8 @@ func main() {
 	args := os.Args[2:]
 	rounds, err := strconv.Atoi(args[2])
 	check(err)
-	o := options{addr: args[0], name: args[1], rounds: rounds, mechanism: args[5], secret: args[6], tls: &tls.Config{RootCAs: x509.NewCertPool()}}
+	o := options{addr: args[0], name: args[1], rounds: rounds, mechanism: args[5], secret: args[6],
+		tls: &tls.Config{RootCAs: x509.NewCertPool()}}
 	ca, err := os.ReadFile(args[3])
 	check(err)
 	o.tls.RootCAs.AppendCertsFromPEM(ca)
