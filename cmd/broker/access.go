@@ -15,6 +15,7 @@ import (
 	"millrace/access/acl"
 	"millrace/access/sasl"
 	"millrace/internal/logs"
+	"millrace/internal/sleep"
 	"millrace/kafka"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -95,10 +96,8 @@ func (b *Broker) prepareAccess(ctx context.Context) error {
 		b.access.stopBootstrap = stop
 		b.access.bootstrap.Go(func() {
 			for b.createBootstrapUsers(retries) != nil {
-				select {
-				case <-retries.Done():
+				if !sleep.For(retries, shortRetry) {
 					return
-				case <-time.After(shortRetry):
 				}
 			}
 		})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta"
 )
 
@@ -24,10 +25,8 @@ func (p patient) Propose(ctx context.Context, machine uint8, command []byte) ([]
 		if !waited {
 			p.b.log.Error("the start is waiting until the cluster state can be written", "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, shortRetry) {
 			return nil, errors.Join(err, context.Cause(ctx))
-		case <-time.After(shortRetry):
 		}
 	}
 }
