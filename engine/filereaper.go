@@ -68,19 +68,7 @@ func (f *fileReaper) dueLocked(at time.Time) int {
 	return sort.Search(len(f.removals), func(i int) bool { return f.removals[i].at.After(at) })
 }
 
-func (f *fileReaper) run() {
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
-	for {
-		select {
-		case <-f.stop:
-			return
-		case <-f.wake:
-		case <-timer.C:
-		}
-		timer.Reset(f.round(time.Now()))
-	}
-}
+func (f *fileReaper) run() { runTimedRounds(f.wake, f.stop, f.round) }
 
 // round does the work that is due and returns the time until the next removal.
 func (f *fileReaper) round(now time.Time) time.Duration {

@@ -37,19 +37,7 @@ func (f *flushTimer) note(sh *Shard, interval time.Duration) {
 	signal(f.wake)
 }
 
-func (f *flushTimer) run() {
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
-	for {
-		select {
-		case <-f.stop:
-			return
-		case <-f.wake:
-		case <-timer.C:
-		}
-		timer.Reset(f.round(time.Now()))
-	}
-}
+func (f *flushTimer) run() { runTimedRounds(f.wake, f.stop, f.round) }
 
 // round fsyncs the shards that are due and returns the time until the next one is.
 func (f *flushTimer) round(now time.Time) time.Duration {

@@ -1,5 +1,7 @@
 package engine
 
+import "time"
+
 // signal wakes the goroutine that waits on a channel of capacity one. It does nothing if a wake-up is already pending.
 func signal(wake chan<- struct{}) {
 	select {
@@ -28,5 +30,20 @@ func runRounds(wake, stop <-chan struct{}, round func() bool) {
 		}
 		for round() {
 		}
+	}
+}
+
+// runTimedRounds calls round after each wake, and again after the delay that round returned, until stop is closed.
+func runTimedRounds(wake, stop <-chan struct{}, round func(now time.Time) time.Duration) {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for {
+		select {
+		case <-stop:
+			return
+		case <-wake:
+		case <-timer.C:
+		}
+		timer.Reset(round(time.Now()))
 	}
 }
