@@ -147,13 +147,8 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *benchFlags) error
 	ctx, stop := interruptible(cmd.Context(), abandoned()...)
 	defer stop()
 	result, err := bench.Run(ctx, o)
-	if a.Terminal {
-		fmt.Fprint(a.Err, "\r\033[K")
-	}
-	var usage *bench.UsageError
+	err = a.endBenchRun(err)
 	switch {
-	case errors.As(err, &usage):
-		return usagef("%w", err)
 	case err != nil:
 		return err
 	case f.asJSON:
@@ -244,4 +239,15 @@ func statusLine(s bench.Status) string {
 		line += fmt.Sprintf(", %v left", s.Left.Round(time.Second))
 	}
 	return line
+}
+
+// endBenchRun clears the progress line after a run, and turns the run's *bench.UsageError into a usage error of the command.
+func (a *App) endBenchRun(err error) error {
+	if a.Terminal {
+		fmt.Fprint(a.Err, "\r\033[K")
+	}
+	if errors.As(err, new(*bench.UsageError)) {
+		return usagef("%w", err)
+	}
+	return err
 }

@@ -104,13 +104,8 @@ func (a *App) benchCompare(cmd *cobra.Command, f *compareFlags) error {
 		return err
 	}
 	report, err := compare.Run(ctx, o)
-	if a.Terminal {
-		fmt.Fprint(a.Err, "\r\033[K")
-	}
-	var usage *bench.UsageError
+	err = a.endBenchRun(err)
 	switch {
-	case errors.As(err, &usage):
-		return usagef("%w", err)
 	case err != nil:
 		return err
 	case f.asJSON:

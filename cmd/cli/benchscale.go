@@ -74,13 +74,8 @@ func (a *App) benchScale(cmd *cobra.Command, f *compareFlags, plan scale.Plan) e
 		return err
 	}
 	report, err := scale.Run(ctx, o)
-	if a.Terminal {
-		fmt.Fprint(a.Err, "\r\033[K")
-	}
-	var usage *bench.UsageError
+	err = a.endBenchRun(err)
 	switch {
-	case errors.As(err, &usage):
-		return usagef("%w", err)
 	case err != nil:
 		return err
 	case f.asJSON:

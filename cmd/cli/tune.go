@@ -105,14 +105,9 @@ func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 		defer remove()
 	}
 	measured, report, err := a.tuneIn(ctx, o)
-	if a.Terminal {
-		fmt.Fprint(a.Err, "\r\033[K")
-	}
-	var usage *bench.UsageError
+	err = a.endBenchRun(err)
 	switch {
-	case errors.As(err, &usage):
-		return usagef("%w", err)
-	case err != nil && ctx.Err() != nil:
+	case err != nil && ctx.Err() != nil && !errors.As(err, new(*bench.UsageError)):
 		return errors.New("interrupted")
 	case err != nil:
 		return err
