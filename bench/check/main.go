@@ -7,28 +7,20 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 
 	"millrace/bench/compare"
+	"millrace/bench/internal/command"
 	"millrace/bench/peer"
 )
 
 // slowdownMax is the fraction by which this tree may be worse than the base.
 const slowdownMax = 0.15
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "bench-check:", err)
-		os.Exit(1)
-	}
-}
+func main() { command.Main("bench-check", run) }
 
 // checkScale is the fraction of each workload that is run.
 const checkScale = 0.1

@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"millrace/bench/compare"
+	"millrace/bench/internal/command"
 	"millrace/bench/peer"
 )
 
@@ -109,12 +109,7 @@ func (o *options) rowsOf(system, dir string) (selected []row) {
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1:], os.Stdout, os.Stderr); err != nil && !errors.Is(err, flag.ErrHelp) {
-		fmt.Fprintln(os.Stderr, "bench-cluster:", err)
-		os.Exit(1)
-	}
+	command.Main("bench-cluster", func(ctx context.Context, args []string) error { return run(ctx, args, os.Stdout, os.Stderr) })
 }
 
 // run prints a table for each directory. A row that fails does not keep the others from running.

@@ -6,11 +6,9 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -18,6 +16,7 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/compare"
+	"millrace/bench/internal/command"
 	"millrace/bench/peer"
 	"millrace/perf"
 	"millrace/perf/proc"
@@ -59,14 +58,7 @@ func parse(args []string) (options, error) {
 	return o, nil
 }
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "crosscheck:", err)
-		os.Exit(1)
-	}
-}
+func main() { command.Main("crosscheck", run) }
 
 func run(ctx context.Context, args []string) error {
 	o, err := parse(args)

@@ -7,13 +7,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 	"text/tabwriter"
 	"time"
 
+	"millrace/bench/internal/command"
 	"millrace/bench/peer"
 )
 
@@ -56,22 +55,15 @@ func parse(args []string) (*options, error) {
 	return o, nil
 }
 
-func main() {
-	o, err := parse(os.Args[1:])
-	if err == nil {
-		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-		err = run(ctx, o)
-		stop()
-	}
-	if err != nil && !errors.Is(err, flag.ErrHelp) {
-		fmt.Fprintln(os.Stderr, "bench-mirror:", err)
-		os.Exit(1)
-	}
-}
+func main() { command.Main("bench-mirror", run) }
 
 func say(text string) { fmt.Fprintln(os.Stderr, text) }
 
-func run(ctx context.Context, o *options) error {
+func run(ctx context.Context, args []string) error {
+	o, err := parse(args)
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp(o.dir, "millrace-bench-mirror-")
 	if err != nil {
 		return err
