@@ -67,9 +67,10 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 		}
 		return argv
 	}
+	common := []string{"millrace.admin.listen=127.0.0.1:PORT", "millrace.log.format=text"}
 	return &Spec{
 		Name: name, Version: version,
-		Configuration: strings.Join(append([]string{"millrace.admin.listen=127.0.0.1:PORT", "millrace.log.format=text"}, settings...), "\n"),
+		Configuration: strings.Join(slices.Concat(common, settings), "\n"),
 		Command:       strings.Join(arguments("DIR", "PORT", "PORT"), " "),
 		hasAdmin: !slices.ContainsFunc(settings, func(s string) bool {
 			return strings.HasPrefix(s, "millrace.admin.") && !strings.HasPrefix(s, "millrace.admin.write=")
