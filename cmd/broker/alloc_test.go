@@ -15,8 +15,8 @@ import (
 	"millrace/test/brokertest"
 )
 
-// allocationsMax is what one request may cost on average: nothing, but for what the goroutines of the index
-// store and the clock do beside the test.
+// allocationsMax is the average number of allocations allowed per request. Requests must not allocate at all; the margin covers
+// the background goroutines of the index store and the clock.
 const allocationsMax = 0.05
 
 // TestHotPathDoesNotAllocate sends the same Produce, then the same Fetch, again and again through a real
@@ -60,7 +60,7 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 	measure(t, "streamed fetch", 50, c, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 9))
 }
 
-// TestShareRequestsDoNotAllocate takes two records and accepts one by each API, with the write of the state.
+// TestShareRequestsDoNotAllocate acquires two records and accepts one through each API, including the state write.
 func TestShareRequestsDoNotAllocate(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
@@ -117,8 +117,8 @@ func measure(t *testing.T, what string, requests int, c net.Conn, frame []byte) 
 
 func count(t *testing.T, what string, requests int, exchange func()) {
 	t.Helper()
-	// Background goroutines allocate by time, so a window that the host stalled counts too much. An allocation on the
-	// hot path shows in every window.
+	// Background goroutines allocate at a steady rate, so a window in which the host stalled counts too many allocations. An
+	// allocation on the hot path shows in every window.
 	const windows = 50
 	least := math.Inf(1)
 	for i := 0; i < windows && least > allocationsMax; i++ {

@@ -50,7 +50,8 @@ func TestConsumerResumesAfterItsGroupIsSetAside(t *testing.T) {
 	}
 	relay("before")
 
-	// The store loses the group behind the coordinator's back, and so refuses the rebalance that a new member causes.
+	// The group is deleted from the store without the coordinator's knowledge, so the store refuses the rebalance that a new
+	// member causes.
 	for i := 0; !strings.Contains(log.String(), "group set aside"); i++ {
 		_, err = b.meta.Propose(ctx, offline.GroupMachine, groupStep(consumer.DeleteGroup{}))
 		check(err)

@@ -142,8 +142,7 @@ func TestOpenCloseReopen(t *testing.T) {
 	}
 }
 
-// TestDeletedTopic holds that a topic made again under the old name is empty, and that what belonged to the
-// old one leaves the disk.
+// TestDeletedTopic checks that a topic recreated under the same name is empty, and that the old topic's files are deleted.
 func TestDeletedTopic(t *testing.T) {
 	dir := t.TempDir()
 	b, _ := start(t, parse(t, dir, "log.segment.delete.delay.ms", "0"))

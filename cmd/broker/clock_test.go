@@ -17,8 +17,8 @@ import (
 	"millrace/perf"
 )
 
-// A broker whose clock is far off its newest records does not start and says what to do, also where the records are in a
-// further directory; told that the clock is right it starts.
+// A broker whose clock is far from its newest record timestamps refuses to start and says what to do, even if those records are
+// in an additional data directory. It starts once the operator confirms the clock.
 func TestStartRefusesAClockFarOff(t *testing.T) {
 	dir := t.TempDir()
 	dirs := filepath.Join(dir, "a") + "," + filepath.Join(dir, "b")

@@ -75,7 +75,7 @@ func get(t *testing.T, b *Broker, path string, status int) string {
 	return string(body)
 }
 
-// A flipped byte was answered with CORRUPT_MESSAGE, and neither log nor metrics said a word of it.
+// Regression test: a flipped byte was answered with CORRUPT_MESSAGE, but was neither logged nor counted.
 func TestReadOfDamageIsLoggedAndCounted(t *testing.T) {
 	dir := t.TempDir()
 	b, _ := start(t, parse(t, dir))
@@ -127,7 +127,7 @@ func linesWith(log *logBuffer, text string) (found []string) {
 	return found
 }
 
-// A quarantined shard showed offsets 0/0/0 and its log line named no topic.
+// Regression test: a quarantined shard showed the offsets 0/0/0, and its log line did not name the topic.
 func TestQuarantinedShardDoesNotLookEmpty(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -168,7 +168,7 @@ func TestQuarantinedShardDoesNotLookEmpty(t *testing.T) {
 	}
 }
 
-// quarantineCodes returns what each request for partition 0 of a topic is answered.
+// quarantineCodes returns the error code of each kind of request for partition 0 of a topic.
 func quarantineCodes(t *testing.T, b *Broker, topic string) map[string]int16 {
 	t.Helper()
 	c := client(t, b)

@@ -9,7 +9,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// TestMemoryOfABurstIsGivenBack: of what a burst leaves in the pool and as garbage nothing stays after three looks.
+// TestMemoryOfABurstIsGivenBack checks that the pooled buffers and the garbage left by a burst are released after three checks.
 func TestMemoryOfABurstIsGivenBack(t *testing.T) {
 	brokertest.Long(t)
 	k := newMemoryTrimmer(perf.NewPool(poolRetainBytes), tailcache.New(0))

@@ -7,7 +7,7 @@ import (
 	"millrace/objstore"
 )
 
-// The options are only inspected; no client is made of them.
+// The options are only inspected; no client is created from them.
 func TestS3OptionsOfSettingsAndEnvironment(t *testing.T) {
 	environ := []string{"AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=a=b", "AWS_REGION=env", "AWS_ENDPOINT_URL=http://127.0.0.1:1"}
 	if o := s3Options(config.Tier{}, environ); o.Key != (objstore.Key{ID: "id", Secret: "a=b"}) || o.Region != "env" || o.Endpoint != "http://127.0.0.1:1" {

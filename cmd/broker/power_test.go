@@ -29,15 +29,14 @@ import (
 const (
 	// powerCutsDefault is how many power cuts a test run survives; a tenth under the race detector.
 	powerCutsDefault = 300
-	// powerCutsPerHistory is where a history ends and another begins on an empty disk.
+	// powerCutsPerHistory is the number of cuts after which a new history begins on an empty disk.
 	powerCutsPerHistory = 25
 	powerTopicsMax      = 5
 )
 
-// TestPowerCuts takes the power from both stores of a broker at one moment, again and again, also while it recovers:
-// afterwards topics, committed offsets and records are those that were acknowledged, and agree with one another.
-// MILLRACE_TEST_CUTS says how many cuts there are, MILLRACE_TEST_TIME how long it may take, MILLRACE_TEST_SEED which
-// history to run alone.
+// TestPowerCuts repeatedly cuts the power to both stores of a broker at once, also during recovery. Afterwards the topics,
+// committed offsets and records must be those that were acknowledged, and consistent with each other. MILLRACE_TEST_CUTS sets
+// the number of cuts, MILLRACE_TEST_TIME limits the duration, and MILLRACE_TEST_SEED selects a single history.
 func TestPowerCuts(t *testing.T) {
 	wantNoLeakedGoroutines(t)
 	cuts := int64(brokertest.Number(t, "MILLRACE_TEST_CUTS", powerCutsDefault))
@@ -70,7 +69,7 @@ func TestPowerCuts(t *testing.T) {
 	t.Cleanup(func() { t.Logf("%d power cuts from seed %d on in %v", done.Load(), first, time.Since(began)) })
 }
 
-// powerHistory drives a broker's stores on a simulated disk, and what a simple mind expects of them.
+// powerHistory drives a broker's stores on a simulated disk, and keeps a simple model of their expected state.
 type powerHistory struct {
 	t      *testing.T
 	random *rand.Rand
@@ -84,7 +83,7 @@ type powerHistory struct {
 
 	topics  map[string]*powerTopic
 	commits map[powerPlace]int64
-	unsure  *powerChange // proposed and not answered when the power went
+	unsure  *powerChange // proposed but unanswered when the power was cut
 }
 
 type powerTopic struct {
@@ -93,14 +92,14 @@ type powerTopic struct {
 	logs    []*powerLog
 }
 
-// powerLog is one partition.
+// powerLog is the model of one partition.
 type powerLog struct {
 	values            map[int64][]byte   // published
 	maybe             map[int64][][]byte // answered with an error, or not at all
 	epochs            map[powerAt][]byte // ever published: an epoch's offset is never used twice
 	start, end        int64
-	durable, startLow int64 // the log reaches from startLow or above to durable at least, whatever happens
-	startHigh         int64 // and does not begin above, unless it is asked to
+	durable, startLow int64 // after any crash, the log starts at or above startLow and ends at or above durable
+	startHigh         int64 // upper limit of the log start, unless a later start is requested
 }
 
 type powerAt struct {
@@ -155,7 +154,7 @@ func (h *powerHistory) fault(format string, args ...any) {
 	h.t.Errorf(format, args...)
 }
 
-// open starts the stores as a broker does. With cuts the power may go again meanwhile, once.
+// open starts the stores as a broker does. If cuts is set, the power may be cut once more during the start.
 func (h *powerHistory) open(cuts bool) {
 	settings := parse(h.t, h.dirs)
 	for {
@@ -198,8 +197,8 @@ func simulated(settings *config.Broker, disk *disktest.Disk, sink engine.Sink, l
 	return b
 }
 
-// openSimulated starts the stores of a broker on a simulated disk, in the order of a start. The broker is to be
-// closed also after an error.
+// openSimulated opens a broker's stores on a simulated disk, in the same order as a real start. The caller must close the
+// broker even after an error.
 func openSimulated(settings *config.Broker, disk *disktest.Disk, sink engine.Sink, log *slog.Logger) (*Broker, error) {
 	b, ctx := simulated(settings, disk, sink, log), context.Background()
 	if err := b.openStores(ctx); err != nil {
@@ -211,7 +210,7 @@ func openSimulated(settings *config.Broker, disk *disktest.Disk, sink engine.Sin
 	return b, b.join(ctx, nil)
 }
 
-// crash ends what runs and takes what a machine finds afterwards.
+// crash stops the broker and replaces the disk by its state after the crash.
 func (h *powerHistory) crash() disktest.CrashMode {
 	modes := disktest.CrashModes()
 	mode := modes[h.random.IntN(len(modes))]
@@ -266,7 +265,7 @@ func (h *powerHistory) step() {
 	}
 }
 
-// stop ends the broker cleanly, and starts it again unless that was all.
+// stop shuts the broker down cleanly, and restarts it unless last is set.
 func (h *powerHistory) stop(last bool) {
 	err := h.broker.Close(context.Background())
 	if h.disk.IsCut() {
@@ -301,7 +300,7 @@ func (h *powerHistory) recover(mode disktest.CrashMode) {
 	h.found(kept && h.cuts == before)
 }
 
-// pick returns a topic and one of its partitions, nil where there is no topic.
+// pick returns a random topic and one of its partitions. The topic is nil if none exists.
 func (h *powerHistory) pick() (string, *powerTopic, int) {
 	names := sortedNames(h.topics)
 	if len(names) == 0 {
@@ -312,7 +311,7 @@ func (h *powerHistory) pick() (string, *powerTopic, int) {
 	return name, topic, h.random.IntN(len(topic.logs))
 }
 
-// drawChange draws a change of the topics.
+// drawChange returns a random change to the topics.
 func (h *powerHistory) drawChange() *powerChange {
 	name, topic, _ := h.pick()
 	p := h.random.IntN(10)
@@ -342,7 +341,7 @@ func (h *powerHistory) drawCommit() *powerChange {
 	return &powerChange{what: "commit", name: name, topic: topic, place: place, offset: h.random.Int64N(topic.logs[p].end + 1)}
 }
 
-// propose asks for a change and notes what became of it.
+// propose submits a change and records its outcome.
 func (h *powerHistory) propose(c *powerChange) {
 	if c == nil {
 		return
@@ -404,7 +403,7 @@ func commitCommand(c *powerChange) []byte {
 	return binary.AppendVarint(binary.AppendVarint(text(b, ""), 1), -1)
 }
 
-// happened brings a change into the model.
+// happened applies a change to the model.
 func (h *powerHistory) happened(c *powerChange) {
 	switch c.what {
 	case "create":
@@ -421,7 +420,7 @@ func (h *powerHistory) happened(c *powerChange) {
 	}
 }
 
-// found compares what a start found with the model. kept says that nothing was lost, as after a kill.
+// found compares the recovered state with the model. If kept is set, nothing may have been lost, as after a process kill.
 func (h *powerHistory) found(kept bool) {
 	if h.t.Failed() {
 		return
@@ -456,7 +455,7 @@ func (h *powerHistory) found(kept bool) {
 	}
 }
 
-// did tells whether a change that nobody answered was made.
+// did reports whether an unanswered change was applied.
 func (h *powerHistory) did(c *powerChange) bool {
 	t := h.broker.machine.Image().TopicByName([]byte(c.name))
 	here := t != nil && t.ID == c.topic.id
@@ -475,7 +474,7 @@ func (h *powerHistory) did(c *powerChange) bool {
 
 func head(b []byte) []byte { return b[:min(len(b), 16)] }
 
-// foundLog compares a recovered partition and takes over what it lost or kept.
+// foundLog compares a recovered partition with the model, and updates the model to the records that survived.
 func (h *powerHistory) foundLog(name string, p int, kept bool) {
 	topic := h.topics[name]
 	l, sh := topic.logs[p], h.shard(topic, p)
@@ -491,7 +490,7 @@ func (h *powerHistory) foundLog(name string, p int, kept bool) {
 	}
 	most := max(l.start, l.startHigh)
 	if l.durable <= l.start && !kept {
-		most = math.MaxInt64 // of a log of which nothing was durable a later segment may be all that is left
+		most = math.MaxInt64 // if nothing was durable, a later segment may be all that survives
 	}
 	if st.LogEnd < least || st.LogStart < l.startLow || st.LogStart > most || st.LogStart > st.LogEnd {
 		h.fault("%s-%d goes from %d to %d, want at least from %d (%d at most) to %d", name, p, st.LogStart, st.LogEnd, l.startLow, most, least)
@@ -516,7 +515,7 @@ func (h *powerHistory) foundRecord(l *powerLog, name string, p int, offset int64
 	for _, v := range l.maybe[offset] {
 		ok = ok || bytes.Equal(got, v)
 	}
-	// A log start that was asked for and lost again shows records that the model let go.
+	// If an advance of the log start was lost, records that the model has dropped are visible again.
 	if at := (powerAt{epoch, offset}); !ok && offset < l.start && bytes.Equal(got, l.epochs[at]) {
 		ok = true
 	}
@@ -528,7 +527,7 @@ func (h *powerHistory) foundRecord(l *powerLog, name string, p int, offset int64
 	h.publish(l, name, p, epoch, offset, got)
 }
 
-// publish notes what can be read at an offset of an epoch, for good.
+// publish records the value at an offset in an epoch, which must never change afterwards.
 func (h *powerHistory) publish(l *powerLog, name string, p int, epoch int32, offset int64, value []byte) {
 	at := powerAt{epoch, offset}
 	if old := l.epochs[at]; old != nil && !bytes.Equal(old, value) {

@@ -13,8 +13,8 @@ import (
 	"millrace/test/brokertest"
 )
 
-// directories finds shards of topics that are not there, those set aside among them: a topic that was deleted is not
-// missed. A partition is in one directory.
+// directories checks that no shard of a nonexistent topic is left, not even set aside, so that no deletion is missed. It also
+// checks that each partition is in only one directory.
 func (h *powerHistory) directories() {
 	left := map[string]int{}
 	for _, topic := range h.topics {
@@ -39,7 +39,7 @@ func (h *powerHistory) directories() {
 	}
 }
 
-// move moves a partition to another directory, where there is one.
+// move moves a partition to another data directory, if there is one.
 func (h *powerHistory) move() {
 	name, topic, p := h.pick()
 	if topic == nil || h.disk.IsCut() {
@@ -56,8 +56,8 @@ func (h *powerHistory) move() {
 	h.note("moved %s-%d to %s", name, p, to.Dir())
 }
 
-// filledHistory is a broker with two topics of records, the second of which, "late", came when the first was there: before
-// is the disk of that moment.
+// filledHistory returns a broker with two topics that hold records. before is the disk as it was just before the second topic,
+// "late", was created.
 func filledHistory(t *testing.T, dirs string) (h *powerHistory, before *disktest.Disk) {
 	h = newPowerHistory(t, 1, dirs)
 	h.open(false)
@@ -76,9 +76,9 @@ func filledHistory(t *testing.T, dirs string) (h *powerHistory, before *disktest
 	return h, before
 }
 
-// A broker is ended at every change of its disk that the deletion of a topic and the stop behind it make: the next start
-// finishes a deletion that is on record, and nothing is left of the topic, also under another name. Shards with records were
-// set aside for ever before.
+// The broker is killed at each disk operation of a topic deletion and of the shutdown that follows. The next start must finish
+// a recorded deletion and leave nothing of the topic, even under another name. Shards with records used to be set aside
+// forever.
 func TestDeletionIsFinishedByTheNextStart(t *testing.T) {
 	wantNoLeakedGoroutines(t)
 	for dirs, mode := range map[string]disktest.CrashMode{"/data": disktest.CrashKeep, "/data,/more": disktest.CrashDrop} {
@@ -125,8 +125,8 @@ func TestDeletionIsFinishedByTheNextStart(t *testing.T) {
 	}
 }
 
-// A cluster state that is older than the records, as one that was restored from a backup, does not know their topic: they are
-// set aside, not removed.
+// A cluster state that is older than the records, such as one restored from a backup, does not know their topic. The shards
+// must be set aside, not removed.
 func TestShardsOfAnUnknownTopicAreSetAside(t *testing.T) {
 	h, before := filledHistory(t, "/data")
 	late := h.topics["late"]

@@ -43,7 +43,7 @@ func (s *powerSink) Complete(done *engine.Append, _ []*engine.Shard) {
 	}
 }
 
-// wait returns n finished appends, nil where they do not come.
+// wait returns n finished appends, or nil if they do not arrive.
 func (s *powerSink) wait(n int) []*engine.Append {
 	deadline := time.After(time.Minute)
 	for {
@@ -85,7 +85,7 @@ func (b *powerBatch) EncodeAppend(builder *model.Builder, base int64) error {
 	return packedtest.Add(builder, packedtest.Mixed(base), records)
 }
 
-// append submits a few appends at once and looks at what became of them.
+// append submits a few appends at once and records their outcomes.
 func (h *powerHistory) append() {
 	name, topic, p := h.pick()
 	if topic == nil {
@@ -133,7 +133,7 @@ func (h *powerHistory) append() {
 	}
 }
 
-// settle notes what became of an append.
+// settle records the outcome of an append in the model.
 func (h *powerHistory) settle(topic *powerTopic, l *powerLog, name string, p int, a *engine.Append) {
 	b := a.Owner.(*powerBatch)
 	if a.Err != nil {
@@ -187,7 +187,7 @@ func (h *powerHistory) deleteRecords() {
 	}
 }
 
-// read compares a whole partition.
+// read compares a whole partition with the model.
 func (h *powerHistory) read() {
 	name, topic, p := h.pick()
 	if topic == nil || h.disk.IsCut() {

@@ -26,9 +26,9 @@ const (
 	cutProducers  = 4
 )
 
-// TestT11PowerCutsLeaveTransactionsWhole cuts the power under producers of both protocol generations, which speak to the broker by
-// TCP. Most go on with their transaction after the restart, since a client cannot tell a power cut from a lost connection.
-// The variables of TestPowerCuts apply; a seed fixes the requests, but not their interleaving.
+// TestT11PowerCutsLeaveTransactionsWhole cuts the power while producers of both transaction protocol versions talk to the
+// broker over TCP. Most continue their transaction after the restart, since a client cannot tell a power cut from a lost
+// connection. The environment variables of TestPowerCuts apply; a seed fixes the requests, but not their interleaving.
 func TestT11PowerCutsLeaveTransactionsWhole(t *testing.T) {
 	otherwise := uint64(8 * powerCutsPerHistory)
 	if testing.Short() || raceEnabled {
@@ -47,7 +47,7 @@ func TestT11PowerCutsLeaveTransactionsWhole(t *testing.T) {
 	t.Logf("%d power cuts, %d acknowledged commits, %d of transactions that spanned a cut", cuts, commits, resumed)
 }
 
-// cutHistory is a whole broker on a simulated disk, and what its transactional clients were told.
+// cutHistory is a whole broker on a simulated disk, with the responses that its transactional clients received.
 type cutHistory struct {
 	*testing.T
 	seed      uint64
@@ -78,7 +78,7 @@ type cutProducer struct {
 	old     bool // before KIP-890
 	serial  int64
 	pending []func() int16 // the requests of its transaction that have not succeeded
-	spans   bool           // these were planned before the last cut
+	spans   bool           // the pending requests were planned before the last cut
 }
 
 func newCutHistory(t *testing.T, seed uint64) *cutHistory {
@@ -93,7 +93,7 @@ func newCutHistory(t *testing.T, seed uint64) *cutHistory {
 	return h
 }
 
-// restart gives the transaction up, as a new process of the application does.
+// restart abandons the transaction, as a restarted application does.
 func (p *cutProducer) restart() {
 	p.pending, p.spans = []func() int16{func() int16 { return p.Init(600_000) }}, false
 }
@@ -148,7 +148,7 @@ func (h *cutHistory) run() {
 			h.crash()
 		}
 		h.open()
-		if h.random.IntN(3) > 0 { // otherwise the producers meet a broker that still owes markers
+		if h.random.IntN(3) > 0 { // otherwise the producers start while markers are still unwritten
 			h.verify()
 		}
 	}
@@ -203,7 +203,7 @@ func (h *cutHistory) loadUntilCut() {
 	h.random.Shuffle(cutProducers, func(i, j int) { h.producers[i], h.producers[j] = h.producers[j], h.producers[i] })
 }
 
-// produce repeats a request that was not answered. A power cut may end the transaction that it meets, but no later one.
+// produce retries unanswered requests. A power cut may abort the transaction in progress, but no later one.
 func (h *cutHistory) produce(p *cutProducer) {
 	for !h.disk.IsCut() && !h.Failed() {
 		if len(p.pending) == 0 {
@@ -275,7 +275,7 @@ func (h *cutHistory) locked(f func()) {
 	f()
 }
 
-// seen notes that a client could act on a transaction, so that no power cut may take it back.
+// seen records that a client has observed a transaction as committed, so no power cut may undo it.
 func (h *cutHistory) seen(name, how string) {
 	h.locked(func() {
 		if x := h.transactions[name]; x != nil && x.may {

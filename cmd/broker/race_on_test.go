@@ -2,5 +2,5 @@
 
 package broker
 
-// raceEnabled tells whether the race detector is built in.
+// raceEnabled reports whether the race detector is built in.
 const raceEnabled = true

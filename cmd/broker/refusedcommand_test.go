@@ -18,7 +18,7 @@ func groupStep(step consumer.Change) []byte {
 	return append(step.Append([]byte{1, 1, 7, 1, 'g', 1}), 0)
 }
 
-// sampleCommands returns a command that a machine accepts and one that it refuses.
+// sampleCommands returns a command that a state machine accepts and one that it refuses.
 func sampleCommands(t *testing.T, machine uint8) (accepted, refused []byte) {
 	t.Helper()
 	switch machine {

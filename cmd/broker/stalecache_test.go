@@ -48,7 +48,7 @@ func (c *cacheTest) create() {
 
 func (c *cacheTest) shard() *engine.Shard { return c.node.Replica(c.topic.ID, 0).Current() }
 
-// set gives a topic config one of the values.
+// set sets a topic config to one of the values, chosen at random.
 func (c *cacheTest) set(name string, values ...string) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",

@@ -8,8 +8,8 @@ import (
 	"millrace/meta/config"
 )
 
-// BenchmarkStart is the time from nothing to a broker that clients can connect to, on an empty directory and
-// after a clean stop.
+// BenchmarkStart measures the time until clients can connect to a starting broker, on an empty directory and after a clean
+// stop.
 func BenchmarkStart(b *testing.B) {
 	open := func(b *testing.B, dir string) *Broker {
 		settings, err := config.ParseBroker(config.Settings{

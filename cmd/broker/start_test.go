@@ -11,8 +11,8 @@ import (
 	"millrace/engine/model"
 )
 
-// TestStartThatWaitsForRoomCanBeEnded: a start that takes the shards of unknown topics away, and waits for room to record
-// that, went on when it was told to end.
+// TestStartThatWaitsForRoomCanBeEnded is a regression test: a start that removed the shards of unknown topics, and waited for
+// disk space to record that, ignored cancellation.
 func TestStartThatWaitsForRoomCanBeEnded(t *testing.T) {
 	settings, disk, log := parse(t, "/data"), disktest.New(1), slog.New(slog.DiscardHandler)
 	b, err := openSimulated(settings, disk, newPowerSink(), log)
@@ -35,7 +35,8 @@ func TestStartThatWaitsForRoomCanBeEnded(t *testing.T) {
 	joined := make(chan error, 1)
 	go func() { joined <- b.join(ctx, nil) }()
 	deadline := time.After(2 * time.Minute)
-	for b.dirs.Stores()[0].Waiting() == nil && b.meta.Waiting() == nil { // what is removed in the background may make room for the shards
+	// Background deletions may free enough space for the shards.
+	for b.dirs.Stores()[0].Waiting() == nil && b.meta.Waiting() == nil {
 		select {
 		case err := <-joined:
 			t.Fatalf("not waiting: %v", err)

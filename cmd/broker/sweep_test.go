@@ -38,9 +38,9 @@ type harm struct {
 	apply func(disk *disktest.Disk, path string) error
 }
 
-// TestOfflineDamage damages every file of a small data directory in every way, one at a time, and starts the stores
-// of a broker on it: the outcome is one of a few, and what is served is right. MILLRACE_TEST_SWEEP=8 tries every
-// eighth byte of each file, and tells each file when it is done.
+// TestOfflineDamage damages every file of a small data directory in every way, one at a time, and opens a broker's stores on
+// it. The outcome must be one of the documented ones, and the data served must be correct. MILLRACE_TEST_SWEEP=8 tries every
+// eighth byte of each file, and reports each finished file.
 func TestOfflineDamage(t *testing.T) {
 	wantNoLeakedGoroutines(t)
 	step := brokertest.Number(t, "MILLRACE_TEST_SWEEP", 0)
@@ -79,8 +79,8 @@ func TestOfflineDamage(t *testing.T) {
 	}
 }
 
-// sweepDirectory makes a directory of a few partitions of several segments, stopped or killed, and keeps what it
-// was before the last appends.
+// sweepDirectory creates a data directory with a few partitions of several segments, after a clean stop or a kill. older is the
+// disk before the last appends.
 func sweepDirectory(t *testing.T, clean bool) (h *powerHistory, older *disktest.Disk) {
 	h = newPowerHistory(t, 1, "/data")
 	h.open(false)
@@ -149,7 +149,7 @@ func contentOf(disk *disktest.Disk, path string) ([]byte, error) {
 	return b, err
 }
 
-// replaceContent puts another file in the place of one.
+// replaceContent replaces the content of a file.
 func replaceContent(disk *disktest.Disk, path string, b []byte) error {
 	if err := disk.Remove(path); err != nil {
 		return err
@@ -167,7 +167,8 @@ func makeContent(disk *disktest.Disk, path string, b []byte) error {
 	return err
 }
 
-// harmsOf lists the ways to damage a file: at every step-th byte, closer in small files, or at five where step is 0.
+// harmsOf lists the ways to damage a file: at every step-th byte (more densely in small files), or at five positions if step is
+// 0.
 func harmsOf(t *testing.T, disk, older *disktest.Disk, path string, step int) (list []harm) {
 	t.Helper()
 	content, err := contentOf(disk, path)
@@ -217,7 +218,7 @@ func otherOf(t *testing.T, disk *disktest.Disk, path string) string {
 	return ""
 }
 
-// sweepStart starts on a damaged directory and says what came of it. What must not be fails the test.
+// sweepStart starts on a damaged directory and returns the outcome. A forbidden outcome fails the test.
 func sweepStart(t *testing.T, h *powerHistory, disk *disktest.Disk, clean bool, path, what string) string {
 	b, log, err := sweepOpen(h, disk)
 	if err == nil {
@@ -260,7 +261,7 @@ func sweepOpen(h *powerHistory, disk *disktest.Disk) (*Broker, *logBuffer, error
 	return b, log, err
 }
 
-// sweepLook compares what a start serves.
+// sweepLook compares the data that the started broker serves with the model.
 func sweepLook(t *testing.T, h *powerHistory, b *Broker, log *logBuffer, clean bool, path, what string, repaired bool) string {
 	topics := 0
 	b.machine.Image().Topics(func(topic *cluster.Topic) bool {
@@ -292,7 +293,7 @@ func sweepLook(t *testing.T, h *powerHistory, b *Broker, log *logBuffer, clean b
 				t.Errorf("%s: %s-%d has no shard", what, name, p)
 				continue
 			}
-			unrecorded := !clean && strings.HasSuffix(path, ".msg") // younger than the last checkpoint, perhaps
+			unrecorded := !clean && strings.HasSuffix(path, ".msg") // may be newer than the last checkpoint
 			got := sweepLog(t, sh, l, log, unrecorded, fmt.Sprintf("%s: %s-%d", what, name, p))
 			if got != outcomeWhole {
 				outcome = got
@@ -302,7 +303,7 @@ func sweepLook(t *testing.T, h *powerHistory, b *Broker, log *logBuffer, clean b
 	return outcome
 }
 
-// sweepLog reads a partition and compares.
+// sweepLog reads a partition and compares it with the model.
 func sweepLog(t *testing.T, sh *engine.Shard, l *powerLog, log *logBuffer, unrecorded bool, what string) string {
 	st := sh.State()
 	if st.Quarantined {
@@ -354,7 +355,7 @@ func sweepLog(t *testing.T, sh *engine.Shard, l *powerLog, log *logBuffer, unrec
 	return outcomeWhole
 }
 
-// sweepRead reads and verifies what one read at an offset gives.
+// sweepRead does one read at an offset and verifies the result.
 func sweepRead(sh *engine.Shard, offset int64) (values map[int64][]byte, next int64, err error) {
 	var sp engine.Span
 	defer sp.Release()

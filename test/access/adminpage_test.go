@@ -78,7 +78,7 @@ func (f *fixture) awaitAudit(words ...string) {
 	brokertest.Eventually(f, line.String(), func() bool { return line.MatchString(f.broker.Log()) })
 }
 
-// adminRoutes has, for each route, who may use it and what completes the request.
+// adminRoutes lists, for each route, the permissions that it needs and the rest of a valid request.
 var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
@@ -165,7 +165,9 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 				f.wantWeb(basic("alice"), line, "403")
 			}
 			f.only(strings.Split(route.needs, ",")...)
-			got = f.wantWeb(alice, line, map[bool]string{true: "409", false: "200"}[strings.HasPrefix(pattern, "POST /api/mirror/")]) // there is no source
+			// The mirror routes answer 409 because there is no source cluster.
+			status := map[bool]string{true: "409", false: "200"}[strings.HasPrefix(pattern, "POST /api/mirror/")]
+			got = f.wantWeb(alice, line, status)
 		}
 		if strings.Contains(got, `"hidden"`) || strings.Contains(got, f.broker.DataDir) {
 			t.Errorf("%s shows too much: %s", line, got)

@@ -11,7 +11,8 @@ import (
 	"millrace/test/brokertest"
 )
 
-// needed is what brokertest.Minimal needs of each API, written down independently of the broker's table.
+// needed lists the API keys whose brokertest.Minimal request needs each set of permissions. It is written independently of the
+// broker's table.
 var needed = map[string][]int16{
 	"":                          {17, 18, 36, 60, 16, 66}, // the last two filter their lists
 	"read topic":                {1, 8, 28, 47, 61, 78, 91, 92},
@@ -34,7 +35,7 @@ var needed = map[string][]int16{
 	"alter_configs cluster":     {49},
 }
 
-// refusedFor returns the resource type that a response says a right is missing on.
+// refusedFor returns the resource type on which a response reports a missing permission.
 func refusedFor(response kmsg.Response) string {
 	if dirs, ok := response.(*kmsg.DescribeLogDirsResponse); ok && dirs.Version < 3 && len(dirs.Dirs) == 0 {
 		return "cluster"
@@ -49,7 +50,8 @@ func refusedFor(response kmsg.Response) string {
 	return ""
 }
 
-// Every version of every advertised API is sent without rights, with exactly its rights, and with all rights but each of them.
+// Every version of every advertised API is sent with no permissions, with exactly those that it needs, and with each of them
+// missing in turn.
 func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 	f := start(t, "group.initial.rebalance.delay.ms=0")
 	topic, alice := f.topic("t"), f.as("alice")
@@ -86,7 +88,7 @@ func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 				}
 			}
 		}
-		order := func(right string) int { // of the checks
+		order := func(right string) int { // the order in which the broker checks
 			_, resource, _ := strings.Cut(right, " ")
 			return slices.Index([]string{"transactional_id", "group", "topic"}, resource)
 		}
@@ -126,7 +128,7 @@ func TestTransactionalProducerNeedsWriteOnItsID(t *testing.T) {
 	f.equal([]int16{x.Produce(12, "b"), x.End(5, true), x.Init(1000)}, []int16{53, 53, 53})
 }
 
-// A client without rights must get the same bytes whether the topic and the group exist or not.
+// A client without permissions must get the same bytes whether or not the topic and the group exist.
 func TestResponsesDoNotTellWhatExists(t *testing.T) {
 	f := start(t)
 	alice, named := f.as("alice"), brokertest.Topic{Name: "t", ID: [16]byte{1}}

@@ -86,7 +86,8 @@ func createTopics(names ...string) *kmsg.CreateTopicsRequest {
 	return req
 }
 
-// rule reads "[!]OPERATION TYPE [NAME[...] [PRINCIPAL [HOST]]]": ! denies, ... is a prefix, and the default is alice everywhere.
+// rule parses "[!]OPERATION TYPE [NAME[...] [PRINCIPAL [HOST]]]". "!" denies, "..." marks a prefix, and the default is alice on
+// any host.
 func rule(text string) (r kmsg.CreateACLsRequestCreation) {
 	words := []string{"", "", "*", "User:alice", "*"}
 	copy(words, strings.Fields(strings.TrimPrefix(text, "!")))
@@ -114,7 +115,7 @@ func createACLs(rules ...string) *kmsg.CreateACLsRequest {
 	return req
 }
 
-// only replaces all ACLs.
+// only replaces all ACLs by the given rules.
 func (f *fixture) only(rules ...string) {
 	f.Helper()
 	f.root.Request(&kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}}}, 3)
@@ -168,7 +169,7 @@ func batch(bytes int) []byte {
 	return brokertest.NewBatch(brokertest.Values(time.Now().UnixMilli(), strings.Repeat("x", bytes))...).Encode()
 }
 
-// closes sends a request that must cost the connection.
+// closes sends a request and expects the broker to close the connection.
 func closes(c *brokertest.Conn, key, version int16) {
 	frame, _ := c.Frame(brokertest.Minimal(key, version, brokertest.Topic{Name: "t"}), version)
 	c.TrySendFrame(frame)

@@ -115,7 +115,7 @@ func TestS09S10PipeliningAndFrameSize(t *testing.T) {
 	f.codes(f.as("admin").Produce(topic, 0, batch(524_289)), 0)
 }
 
-// scramLogIn runs franz-go's side of SCRAM, with something to do between the steps.
+// scramLogIn runs franz-go's side of SCRAM, and calls between in the middle of the exchange.
 func (f *fixture) scramLogIn(m scram.Mechanism, user, password string, between func()) (salt string, code int16) {
 	f.Helper()
 	c, mechanism := f.dial(), client.Auth{User: user, Pass: password}.AsSha256Mechanism()

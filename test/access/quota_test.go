@@ -12,7 +12,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// slowWindows keep a client over its quota however slowly the test runs: a rate of 1 allows 10,000 at once.
+// slowWindows keeps a client over its quota however slowly the test runs: a rate of 1 allows a burst of 10,000.
 var slowWindows = []string{"quota.window.size.seconds=1000", "controller.quota.window.size.seconds=1000"}
 
 func (f *fixture) quota(user, clientID *string, key string, value float64) {

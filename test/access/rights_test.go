@@ -47,7 +47,7 @@ func TestS33S34S46S47Producing(t *testing.T) {
 	req := brokertest.ProduceRequest(9, 1, mine, brokertest.Part{Records: batch(1)})
 	req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: other.Name, Partitions: req.Topics[0].Partitions})
 	f.codes(c.Request(req, 9), 0, 29)
-	f.codes(f.as("bob").Request(req, 9), 29, 29) // after alice's right was cached
+	f.codes(f.as("bob").Request(req, 9), 29, 29) // after alice's permission was cached
 	transactional := brokertest.NewBatch(brokertest.Values(1, "v")...).Idempotent(1, 0, 0)
 	transactional.Attributes |= 0x10
 	f.codes(c.Produce(mine, 0, transactional.Encode()), 53)

@@ -68,7 +68,7 @@ func BenchmarkTier(b *testing.B) {
 	}
 }
 
-// bench is one round of some rows.
+// bench runs one round of measurements for some rows of the table.
 type bench struct {
 	*testing.B
 	*table
@@ -95,7 +95,7 @@ func (b *bench) must(err error) {
 	}
 }
 
-// bucket returns one behind the proxy, or one that brokers reach directly.
+// bucket returns a bucket that brokers reach through the proxy or directly.
 func (b *bench) bucket(proxied bool) *objstoretest.Bucket {
 	bucket := objstoretest.NewS3(b)
 	bucket.Calm()
@@ -110,7 +110,7 @@ func (b *bench) bucket(proxied bool) *objstoretest.Bucket {
 	return bucket
 }
 
-// alone starts a single broker, whose program and settings can be changed.
+// alone starts a single broker with the given binary and settings.
 func (b *bench) alone(binary string, settings ...string) *bt.Node {
 	n := bt.NewCluster(b, 1, settings...).Nodes[0]
 	n.List, n.PeerAddr, n.Binary = "", "", binary

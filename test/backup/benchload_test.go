@@ -70,14 +70,15 @@ func (b *bench) fill(n *bt.Node, topic bt.Topic, batches int) (zstdBytes int) {
 	return zstdBytes
 }
 
-// reader returns a connection that reuses its buffer. Those of brokertest encode each reply again, which costs more than the broker's work.
+// reader returns a connection that reuses its buffer. A brokertest connection re-encodes each reply, which costs more than the
+// broker's work.
 func (b *bench) reader(n *bt.Node) *wire.Conn {
 	c, err := wire.Dial(b.Context(), n.Addr)
 	b.must(err)
 	return c
 }
 
-// fetch returns the offset behind one reply, and its bytes. It decodes no record.
+// fetch does one Fetch, and returns the next offset and the size of the reply. It decodes no record.
 func (b *bench) fetch(c *wire.Conn, topic bt.Topic, offset int64, bytesMax int32) (next int64, bytes int) {
 	reply, err := wire.Call[*kmsg.FetchResponse](c, bt.FetchRequest(12, 500, topic, bt.FetchFrom{Offset: offset, BytesMax: bytesMax}))
 	b.must(err)
@@ -104,7 +105,7 @@ func (b *bench) readRate(n *bt.Node, topic bt.Topic) float64 {
 	})
 }
 
-// rate counts a full topic's bytes for work on it, whatever form they have there.
+// rate times work and returns the throughput, counting the bytes of a full topic in whatever form work handles them.
 func (b *bench) rate(work func()) float64 {
 	return float64(b.batches*len(b.lines[0].plain)) / 1e6 / seconds(work)
 }
@@ -115,7 +116,7 @@ func seconds(work func()) float64 {
 	return time.Since(began).Seconds()
 }
 
-// cpu returns the seconds that a process spends during some work.
+// cpu returns the CPU seconds that a process uses while work runs.
 func (b *bench) cpu(pid int, work func()) float64 {
 	before, err := proc.CPUTime(pid)
 	b.must(err)
@@ -125,7 +126,7 @@ func (b *bench) cpu(pid int, work func()) float64 {
 	return (after - before).Seconds()
 }
 
-// p99 repeats a step at a pace while more says so, and returns milliseconds.
+// p99 repeats step at the given pace while more returns true, and returns the 99th-percentile latency in milliseconds.
 func p99(pace time.Duration, more func() bool, step func()) float64 {
 	var took []float64
 	for tick := time.Tick(pace); more(); <-tick {
@@ -135,7 +136,7 @@ func p99(pace time.Duration, more func() bool, step func()) float64 {
 	return took[len(took)*99/100]
 }
 
-// Timestamps of ListOffsets.
+// Special timestamps of ListOffsets.
 const latest, localStart, firstPending = -1, -4, -6
 
 func (b *bench) awaitOffset(c *bt.Conn, topic bt.Topic, which, atLeast int64) {
@@ -146,7 +147,7 @@ func (b *bench) awaitOffset(c *bt.Conn, topic bt.Topic, which, atLeast int64) {
 	}
 }
 
-// evicting are the configs of a topic that keeps a percentage of a full one on the disk.
+// evicting returns the configs of a topic that keeps the given percentage of a full topic on the local disk.
 func (b *bench) evicting(percent int, more ...string) map[string]string {
 	full := b.batches * len(b.lines[0].plain)
 	return tiered(append(more, fmt.Sprint("local.retention.bytes=", max(full*percent/100, 1)), fmt.Sprint("segment.bytes=", max(full/100, 1<<20)))...)
@@ -167,7 +168,7 @@ func (b *bench) dropPages(n *bt.Node) {
 	}))
 }
 
-// object is one of a partition's, with its chunks.
+// object is one of a partition's objects, with its chunks.
 type object struct {
 	name   string
 	size   int64

@@ -17,10 +17,10 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// prompt has a topic's last records uploaded and evicted soon. Under load, objects are cut by their size.
+// prompt holds settings under which a topic's last records are soon uploaded and evicted. Under load, objects are cut by size.
 var prompt = []string{"millrace.tier.upload.interval.ms=500", "log.retention.check.interval.ms=200"}
 
-// untiered produces to and reads from ordinary topics, beside a build from before tiered storage.
+// untiered compares produce and fetch on ordinary topics with a build from before tiered storage.
 func (b *bench) untiered() {
 	run := func(binary string, settings ...string) (spent float64) {
 		n := b.alone(binary, settings...)

@@ -66,7 +66,7 @@ func TestBadStoreSettings(t *testing.T) {
 		t.Errorf("a malformed URL: %v", err)
 	}
 
-	// A wrong key does not refuse the start, and needs no restart.
+	// A wrong key does not prevent the start, and correcting it needs no restart.
 	key, err := os.ReadFile(s.bucket.Credentials)
 	if err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestStoreInTheDataDirectory(t *testing.T) {
 	s.bucket = &objstoretest.Bucket{URL: "file://" + filepath.Join(b.DataDir, "tier")}
 	want(t, millrace(t, withStore(s.bucket, dir, "doctor")...), noBackup)
 
-	// What doctor advises.
+	// Follow the advice of doctor.
 	moved := filepath.Join(t.TempDir(), "moved")
 	if err := os.Rename(filepath.Join(b.DataDir, "tier"), moved); err != nil {
 		t.Fatal(err)

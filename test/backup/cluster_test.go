@@ -46,7 +46,7 @@ type reader struct {
 	seen    map[string]bool
 }
 
-// readUpTo commits once it has that many. Its member does not leave, so it is in the backup.
+// readUpTo reads until it has count records and commits. Its member does not leave the group, so it is in the backup.
 func (r *reader) readUpTo(t *testing.T, c *bt.Cluster, topic bt.Topic, count int) {
 	t.Helper()
 	connected, cut := context.WithCancel(t.Context())
@@ -109,7 +109,7 @@ func TestO22GroupGoesOnAfterAllNodesWereWiped(t *testing.T) {
 	await(t, ask(t, c.Node(1).Broker, "cluster", "status", "--check"), `voters \[1 2 3\]`,
 		"0 under-replicated.* 0 reassigning", "3 tiered partitions.*nothing to upload", "exit 0")
 
-	// A disk of the lost cluster that turns up must not take part.
+	// A disk of the lost cluster that reappears must not join the restored one.
 	found := c.Node(3)
 	found.Kill(t)
 	own := found.DataDir
@@ -130,7 +130,7 @@ func TestNodeWithAnotherStoreSaysSo(t *testing.T) {
 	topic := c.NewTopic(t, tiered(), []int32{1}, []int32{2}, []int32{3})
 	send(t, c, topic, 0, 30)
 	await(t, ask(t, c.Node(1).Broker, "cluster", "status"), "3 tiered partitions.*nothing to upload")
-	s.awaitBackup(row(topic, 30)) // there is no later one if the odd node becomes the controller
+	s.awaitBackup(row(topic, 30)) // no later backup is made if the misconfigured node becomes the controller
 	odd, elsewhere := c.Node(3), objstoretest.NewBucket(t)
 	odd.Stop(t)
 	odd.Settings = nil

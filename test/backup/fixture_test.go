@@ -17,10 +17,10 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// eager uploads at once, and keeps records whatever their timestamps.
+// eager holds settings that upload at once, and keep records whatever their timestamps.
 var eager = []string{"millrace.tier.upload.interval.ms=50", "log.retention.check.interval.ms=50", "log.retention.ms=-1", "group.initial.rebalance.delay.ms=0"}
 
-// site is a store and the command line that goes with it.
+// site is an object store, with helpers that run brokers and commands against it.
 type site struct {
 	*testing.T
 	bucket *objstoretest.Bucket
@@ -62,7 +62,7 @@ func (s *site) start(dir string, more ...string) *bt.Broker {
 	return launch(s.T, dir, s.bucket.SettingsMap(slices.Concat(eager, more)...))
 }
 
-// startCluster runs three nodes. One that ends is fenced at once, and a stalled one must not be.
+// startCluster runs three nodes. A node that exits is fenced at once, but a stalled one must not be.
 func (s *site) startCluster(more ...string) *bt.Cluster {
 	s.Helper()
 	return bt.StartCluster(s.T, 3, s.bucket.Settings(slices.Concat(eager, more, []string{"broker.session.timeout.ms=60000"})...)...)
@@ -144,7 +144,7 @@ func await(t testing.TB, get func() string, patterns ...string) {
 	want(t, text, patterns...)
 }
 
-// ask returns what runs a command at a broker.
+// ask returns a function that runs a command against a broker.
 func ask(t testing.TB, b *bt.Broker, args ...string) func() string {
 	return func() string { return millrace(t, append(args, "--broker", b.Addr)...) }
 }

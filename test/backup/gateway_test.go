@@ -20,7 +20,7 @@ import (
 
 const maintenancePage = "<html><body>Back soon</body></html>"
 
-// gateway puts a handler before the bucket, for the brokers and commands that start from now on.
+// gateway puts a handler in front of the bucket, for the brokers and commands that start from now on.
 func (s *site) gateway(handle http.HandlerFunc) {
 	server := httptest.NewServer(handle)
 	s.Cleanup(func() {
@@ -41,7 +41,8 @@ func (s *site) editReply(w http.ResponseWriter, r *http.Request, edit func([]byt
 	_, _ = w.Write(body)
 }
 
-// answerRecords has a gateway answer one kind of request for the objects of topics, and returns how often it did.
+// answerRecords installs a gateway that gives a fixed response to one kind of request for topic objects. It returns a counter
+// of those responses.
 func (s *site) answerRecords(op objstore.Op, status int, body string) *atomic.Int32 {
 	answered := new(atomic.Int32)
 	s.bucket.SetFault(objstoretest.When(func(r objstore.Request) bool {
@@ -50,7 +51,7 @@ func (s *site) answerRecords(op objstore.Op, status int, body string) *atomic.In
 	return answered
 }
 
-// upload produces to partition 0, and waits until the store has that.
+// upload produces to partition 0, and waits until the records are in the object store.
 func upload(t *testing.T, c *bt.Conn, topic bt.Topic, from, to int64) {
 	t.Helper()
 	produce(c, topic, from, to)
@@ -61,7 +62,7 @@ func uploaded(c *bt.Conn, topic bt.Topic) int64 {
 	return c.ListOffsetV(11, topic, 0, firstPending).Offset
 }
 
-// loseBroker leaves a topic with 300 records in three objects, the last of which the backup of the cluster state does not know.
+// loseBroker leaves a topic with 300 records in three objects. The last object is newer than the backup of the cluster state.
 func (s *site) loseBroker() bt.Topic {
 	old := s.start(s.TempDir())
 	c, topic := bt.Dial(s.T, old.Addr), old.NewTopic(s.T, 1, tiered())
@@ -138,7 +139,7 @@ func TestO59RestoreChecksWhatItWouldGiveUp(t *testing.T) {
 	}
 }
 
-// The store is a symbolic link, which is turned to an empty directory as an unmount would.
+// The store is a symbolic link, which is redirected to an empty directory to simulate an unmount.
 func TestO53UnmountedDirectory(t *testing.T) {
 	s := newSite(t, objstoretest.NewBucket)
 	share, bare, mount := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "mount")
@@ -149,7 +150,7 @@ func TestO53UnmountedDirectory(t *testing.T) {
 	}
 	turn(share)
 	s.bucket = &objstoretest.Bucket{Store: objstore.Dir(share), URL: "file://" + mount}
-	// With this interval the broker looks at the owner once a minute, and the local retention asks for the uploads.
+	// With this interval the broker checks the owner once a minute, and local retention triggers the uploads.
 	b := s.start(t.TempDir(), "millrace.tier.upload.interval.ms=900000")
 	c, topic := bt.Dial(t, b.Addr), b.NewTopic(t, 1, tiered("local.retention.ms=1"))
 	upload(t, c, topic, 0, 100)
@@ -168,7 +169,7 @@ func TestO53UnmountedDirectory(t *testing.T) {
 	wantLines(t, c, topic, 200)
 }
 
-// The gateway is a bucket with versions whose policy demands an encryption, and which then has no MD5 in its ETags.
+// The gateway simulates a versioned bucket whose policy requires encryption, so its ETags are not MD5 sums.
 func TestO56EncryptionAndVersions(t *testing.T) {
 	f := func(name, header, keyID string, settings ...string) {
 		t.Run(name, func(t *testing.T) {

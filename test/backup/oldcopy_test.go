@@ -12,7 +12,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// hasty deletes garbage at once, and evicting keeps nothing local that is uploaded.
+// hasty is the setting that deletes garbage at once. A topic with the evicting configs keeps no local copy of uploaded records.
 const hasty = "millrace.tier.delete.delay.ms=0"
 
 var evicting = tiered("local.retention.bytes=0")
@@ -45,7 +45,7 @@ func uploadEach(t *testing.T, b *bt.Broker, topic bt.Topic, from, to int64) {
 	}
 }
 
-// calmSite has a store without lost replies, so that it holds no object of a failed upload.
+// calmSite returns a site whose store loses no replies, so it holds no objects left by failed uploads.
 func calmSite(t *testing.T) *site {
 	s := newSite(t, objstoretest.NewS3)
 	s.bucket.Calm()
@@ -61,7 +61,7 @@ func (s *site) wantObjects(had []objstore.Object) {
 
 // forbidWrites fails the test at any PUT or DELETE, until the next SetFault.
 func (s *site) forbidWrites() {
-	s.awaitBackup("exit 0") // meanwhile a request that a stop has cut off has reached the proxy
+	s.awaitBackup("exit 0") // lets a request that a stop interrupted reach the proxy
 	s.bucket.SetFault(objstoretest.Only(objstoretest.When(func(r objstore.Request) bool {
 		s.Errorf("an old copy sent %s %s", r.Op, r.Name)
 		return true
@@ -93,7 +93,7 @@ func TestO37OldCopyAdoptsTheStoreAndWritesOnlyAfterRecovery(t *testing.T) {
 	want(t, b.Metrics(t), "store_fenced 1")
 	wantLines(t, bt.Dial(t, b.Addr), topic, 600)
 	produce(bt.Dial(t, b.Addr), topic, 600, 700)
-	// The copy's version passes the original's, and it has the same uploads by now.
+	// Raise the copy's version above the original's. By now both have the same uploads.
 	for range 30 {
 		b.NewTopic(t, 1, nil)
 	}
@@ -295,8 +295,8 @@ func TestO39RepairedStateFindsItsEvictedRecords(t *testing.T) {
 	wantLines(t, bt.Dial(t, b.Addr), topic, 400)
 }
 
-// diverge returns a broker whose log has other records at the offsets 100 to 199 than the store. It is an old copy that was
-// started during an outage, and that no backup of the cluster state gives away.
+// diverge returns a broker whose log differs from the object store at the offsets 100 to 199. It is an old copy that was
+// started during an outage, and that no backup of the cluster state reveals as old.
 func (s *site) diverge() (*bt.Broker, bt.Topic, []objstore.Object) {
 	t := s.T
 	b := s.start(t.TempDir(), hasty)

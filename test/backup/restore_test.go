@@ -79,7 +79,7 @@ func TestO22Restore(t *testing.T) {
 		t.Errorf("producer id %d was given out before", id)
 	}
 
-	// The restored broker is backed up in its turn.
+	// The restored broker is backed up too.
 	wantLines(t, c, ahead, 600)
 	produce(c, ahead, 600, 700)
 	s.awaitBackup(row(ahead, 700), "0 lowered")
@@ -158,7 +158,7 @@ func TestO23RestoreFencesTheOldCluster(t *testing.T) {
 	await(t, ask(t, old, "topic", "describe", topic.Name), `to upload \([1-9]`)
 	s.awaitBackup(row(topic, 200))
 
-	// Deleting its owner object takes the restore back, for good.
+	// Deleting its owner object undoes the restore permanently.
 	owners := s.bucket.Objects(t, "/owner/")
 	if err := s.bucket.Store.Delete(t.Context(), owners[len(owners)-1].Name); err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestO23DrillNeverWrites(t *testing.T) {
 	produce(bt.Dial(t, old.Addr), doomed, 0, 100)
 	s.awaitBackup(row(topic, 200), row(doomed, 100))
 	old.Stop(t)
-	s.awaitBackup("exit 0") // meanwhile a request that the stop cut off has reached the proxy
+	s.awaitBackup("exit 0") // lets a request that the stop interrupted reach the proxy
 
 	s.bucket.SetFault(objstoretest.Only(objstoretest.When(func(r objstore.Request) bool {
 		t.Errorf("the drill sent %s %s", r.Op, r.Name)
@@ -225,7 +225,7 @@ func TestO22RestoreWithBadInput(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// As the next state, with a Raft index above any that the broker wrote.
+	// Store it as the next state, with a Raft index above any that the broker wrote.
 	put := func() {
 		if err := objstore.PutBytes(t.Context(), s.bucket.Store, newest.Name[:len(newest.Name)-10]+"9999999999", state); err != nil {
 			t.Fatal(err)

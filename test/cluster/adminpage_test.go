@@ -32,7 +32,7 @@ func awaitOutput(t *testing.T, get func() string, patterns ...string) {
 	}
 }
 
-// adminCall gets a path, or posts a body to it, and yields status and response.
+// adminCall returns a function that GETs a path, or POSTs a body to it, and returns the status and the response.
 func adminCall(n *brokertest.Node, path string, body ...string) func() string {
 	return func() string {
 		method := http.MethodGet

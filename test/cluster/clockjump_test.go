@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// expiring is one of everything that a broker forgets by the wall clock.
+// expiring holds one of each kind of state that a broker expires by the wall clock.
 type expiring struct {
 	t         *testing.T
 	node      *bt.Node
@@ -96,7 +96,7 @@ func TestK25ClockThatJumpsAndReturnsExpiresNothing(t *testing.T) {
 	probe := n.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
 	stamped := n.Request(t, bt.ProduceRequest(9, -1, probe, bt.Part{Records: oneRecord().Encode()}), 9).(*kmsg.ProduceResponse)
 	sees(t, "the jump", "216h0m0s", time.Until(time.UnixMilli(producedPart(stamped).LogAppendTime)).Round(time.Hour))
-	time.Sleep(producerCheck + time.Second/2) // nothing tells of a check that finds nothing
+	time.Sleep(producerCheck + time.Second/2) // a check that finds nothing cannot be observed
 	l.setClock(n, 0)
 	early.check()
 	late.check()

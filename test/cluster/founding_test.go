@@ -46,7 +46,7 @@ func awaitBrokerIDs(t *testing.T, nodes ...*brokertest.Node) string {
 	return id
 }
 
-// awaitNotReady waits until /readyz is red for a reason that contains text.
+// awaitNotReady waits until /readyz fails for a reason that contains text.
 func awaitNotReady(t *testing.T, n *brokertest.Node, text string) {
 	t.Helper()
 	brokertest.Eventually(t, "/readyz names "+text, func() bool {
@@ -72,7 +72,7 @@ func startRefused(t *testing.T, n *brokertest.Node, texts ...string) {
 	}
 }
 
-// awaitVoters waits until the last voters that a node has logged are as given, and returns all that it has logged.
+// awaitVoters waits until the last set of voters that a node has logged equals want, and returns all the logged sets.
 func awaitVoters(t *testing.T, n *brokertest.Node, want string) (seen []string) {
 	t.Helper()
 	brokertest.Eventually(t, "the voters are "+want, func() bool {

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// sparseLog is what a replica has left of a partition, by offset.
+// sparseLog holds the records that remain in a replica of a partition, by offset.
 type sparseLog map[int64]recordID
 
-// day is the age of a record of the trimmed topic, in days since 1970. Days are far apart so that no clock jump decides
-// whether one has expired.
+// day returns the timestamp of a record of the trimmed topic, in days since 1970. Days are far apart so that no clock jump
+// decides whether a record has expired.
 func (id recordID) day() int64 { return 1 + int64(id.Number/100) }
 
-// key is that of a record of the compacted topic. Each is soon used for the last time, so that no later record hides a loss.
+// key returns the key of a record of the compacted topic. Each key is used only briefly, so that no later record hides a loss.
 func (id recordID) key() uint32 { return id.Number/64*4 + id.Number%4 }
 
 func (id recordID) tombstone() bool { return id.Number%5 == 0 }

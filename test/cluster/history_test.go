@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// guarantee is what a producer's settings promise.
+// guarantee is the delivery guarantee that a producer's settings give.
 type guarantee uint8
 
 const (
@@ -46,11 +46,12 @@ type history struct {
 	acked     int
 	ackedEnd  map[int32]int64
 	committed int64
-	inDoubt   map[int64]bool      // commits without a positive answer, which may take effect at any later time
+	inDoubt   map[int64]bool      // unconfirmed commits, which may take effect at any later time
 	anomalies map[string][]string // the first few of each kind
 	counts    map[string]int      // for the summary of a run
 
-	deletable, deletedBelow map[int32]int64 // by partition: the highest DeleteRecords that was sent; that was acknowledged
+	// The highest DeleteRecords offset that was sent, and that was acknowledged, by partition.
+	deletable, deletedBelow map[int32]int64
 	startChecked            map[int32]int64
 	expiredDay              int64
 }
@@ -80,7 +81,7 @@ func (h *history) report(kind, format string, args ...any) {
 	h.reportLocked(kind, format, args...)
 }
 
-// reportStale is for an answer that was out of date. That harms no record, so a long run may go on after it.
+// reportStale reports an out-of-date response. That harms no record, so a long run may continue after it.
 func (h *history) reportStale(kind, format string, args ...any) {
 	if h.postpone != nil {
 		h.postpone(kind+": "+format, args...)
@@ -132,7 +133,7 @@ func (h *history) commit(offset int64, acknowledged bool) {
 	}
 }
 
-// historyMark is what had been acknowledged at one moment. Answers to later questions must not be below it.
+// historyMark holds the offsets that had been acknowledged at one moment. Responses to later requests must not be below them.
 type historyMark struct {
 	ends, deletedBelow map[int32]int64
 	acked              int

@@ -102,7 +102,7 @@ func TestN60LeaderWithAFailedDiskHandsOver(t *testing.T) {
 	})
 }
 
-// With the only disk goes the Raft log, so the node cannot report the failure through the cluster state.
+// The Raft log is lost with the only disk, so the node cannot report the failure through the cluster state.
 func TestN60LeaderWhoseOnlyDiskFailsHandsOver(t *testing.T) {
 	inLab(t, 3, func(l *lab) {
 		disk, old := l.newDisk(), l.Nodes[0]

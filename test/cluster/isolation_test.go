@@ -20,7 +20,7 @@ type labPartition struct {
 	topic brokertest.Topic
 }
 
-// newPartition returns a partition whose replicas all hold the record "first". configs are names and values in turn.
+// newPartition returns a partition whose replicas all hold the record "first". configs alternates names and values.
 func (l *lab) newPartition(leader *brokertest.Node, configs ...string) labPartition {
 	l.t.Helper()
 	all := map[string]string{"min.insync.replicas": "2"}
@@ -99,7 +99,7 @@ func (p labPartition) awaitSuccessor(old *brokertest.Node) *brokertest.Node {
 	return p.Node(state.Leader)
 }
 
-// askAsLeader sends the requests that only a leader answers. The returned function demands that each was refused.
+// askAsLeader sends the requests that only a leader answers. The returned function checks that each was refused.
 func (p labPartition) askAsLeader(conns [3]*brokertest.Conn) (wantRefused func()) {
 	requests := []kmsg.Request{p.produceRequest(1, "stale"), p.produceRequest(-1, "stale"), brokertest.ListOffsetsRequest(p.topic, 0, -1)}
 	var ids [3]int32
@@ -184,7 +184,7 @@ func TestN55N56N57LeaderIsCutOffAndReturns(t *testing.T) {
 		l.forBothRoles(func(old *brokertest.Node) {
 			p := l.newPartition(old)
 			l.cutOff(old)
-			p.produce(old, 1, "alone") // taken, unless the lease has run out already
+			p.produce(old, 1, "alone") // accepted, unless the lease has already expired
 			waiting, req := brokertest.Dial(t, old.Addr), p.produceRequest(-1, "waiting")
 			id := waiting.Send(req, 9)
 			p.write(p.awaitSuccessor(old), "second")

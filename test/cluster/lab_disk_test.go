@@ -21,7 +21,7 @@ type labDisk struct {
 	l            *lab
 	image, mount string
 	dataDir      string
-	snapshotTime time.Time // zero: there is none
+	snapshotTime time.Time // zero if there is no snapshot
 }
 
 // newDisk returns nil where loop devices are not available.
@@ -54,7 +54,7 @@ func (d *labDisk) fill() (free func()) {
 	return func() { d.l.check(os.Remove(filler.Name())) }
 }
 
-// fail makes all further I/O return EIO. What was not synced is lost.
+// fail makes all further I/O return EIO. Data that was not fsynced is lost.
 func (d *labDisk) fail() {
 	const shutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN and its flag
 	root, err := os.Open(d.mount)

@@ -6,7 +6,8 @@ import (
 	"millrace/test/brokertest"
 )
 
-// What a firewall answers. Both make a new connection fail with ECONNREFUSED, but only a reset ends an established one.
+// The ways in which a firewall rejects a packet. Both make a new connection fail with ECONNREFUSED, but only a reset closes an
+// established one.
 const (
 	withICMP  = "reject"
 	withReset = "reject with tcp reset"

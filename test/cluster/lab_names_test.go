@@ -16,7 +16,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// labNames is the lab's only name server. Clients always get the truth, and nodes what the test wants them to.
+// labNames is the lab's only DNS server. Clients always get correct answers; nodes get the answers that the test chooses.
 type labNames struct {
 	l     *lab
 	wrong sync.Map // by node: the node whose address is given in its place, or a lookupFailure

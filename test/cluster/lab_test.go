@@ -34,7 +34,7 @@ type lab struct {
 
 	firewalls  bool                             // addFirewalls has succeeded
 	renumbered atomic.Int32                     // how often all addresses have changed
-	postpone   func(format string, args ...any) // if set, keeps a complaint for the end of a long run
+	postpone   func(format string, args ...any) // if set, defers a failure to the end of a long run
 	unaware    sync.Map                         // a set of nodes; see upToDate
 }
 

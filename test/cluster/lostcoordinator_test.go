@@ -17,7 +17,7 @@ func findGroupCoordinator(t *testing.T, asked *bt.Node) *kmsg.FindCoordinatorRes
 	return asked.Request(t, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}, 3).(*kmsg.FindCoordinatorResponse)
 }
 
-// awaitGroupCoordinator returns the node that coordinates, once that is none of those that are away.
+// awaitGroupCoordinator waits until a node that is not in away is the group coordinator, and returns it.
 func awaitGroupCoordinator(t *testing.T, c *bt.Cluster, away ...*bt.Node) (coordinator *bt.Node) {
 	bt.Eventually(t, "a node coordinates", func() bool {
 		for _, coordinator = range c.Others(away...) {

@@ -112,7 +112,7 @@ func TestN18N20N21N28LeaderMoves(t *testing.T) {
 	checkCleanStopUnderLoad(t, c, w, 2)
 }
 
-// checkCleanStopUnderLoad follows the leader by hints alone, and demands that each batch is stored once, in order.
+// checkCleanStopUnderLoad follows the leader by leader hints alone, and checks that each batch is stored once, in order.
 func checkCleanStopUnderLoad(t *testing.T, c *bt.Cluster, w wireClient, sequence int32) {
 	stopping, conn := w.node, w.dial()
 	idle := w.longPoll(0, "")

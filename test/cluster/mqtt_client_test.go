@@ -28,7 +28,7 @@ type mqttSession struct {
 	out         []byte
 }
 
-// run passes each packet, beginning with a successful CONNACK, to handle and sends what that adds to s.out.
+// run passes each packet, beginning with a successful CONNACK, to handle, and sends whatever handle appends to s.out.
 func (s *mqttSession) run(ctx context.Context, handle func(brokertest.MQTTPacket)) {
 	failures := 0
 	repeatUntilDone(ctx, &s.load.running, 50*time.Millisecond, func() {
@@ -168,7 +168,7 @@ func (s *mqttSubscriber) handle(p brokertest.MQTTPacket) {
 // mqttInbox is what a subscriber, a shared group or a Kafka consumer has received.
 type mqttInbox struct {
 	name          string
-	ordered, once bool // what it is promised
+	ordered, once bool // the guarantees to check
 
 	mu     sync.Mutex
 	firsts []recordID // in order of first arrival

@@ -104,7 +104,7 @@ func mqttAddr(n *brokertest.Node) string {
 	return host + ":21883"
 }
 
-// mqttLoad is the clients of the topic mqtt. Its workload only holds Kafka clients and anomalies.
+// mqttLoad runs the clients of the topic mqtt. The embedded workload holds only the Kafka clients and the anomalies.
 type mqttLoad struct {
 	workload
 	sources []*mqttSource
@@ -234,7 +234,7 @@ func (w *mqttLoad) decode(payload []byte) (id recordID) {
 	return id
 }
 
-// outage freezes a node until its roaming publishers have repeated elsewhere what it still holds.
+// outage freezes a node until its roaming publishers have resent, through other nodes, the messages that it still holds.
 func (w *mqttLoad) outage(n *brokertest.Node) (undo func()) {
 	n.Pause(w.l.t)
 	w.awaitAcks(w.roaming)

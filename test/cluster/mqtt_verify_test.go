@@ -14,7 +14,7 @@ import (
 
 // mqttLog is the topic as a Kafka client reads it after the last fault.
 type mqttLog struct {
-	slots    map[recordID]logSlot // where each message is first
+	slots    map[recordID]logSlot // the first occurrence of each message
 	retained map[string]recordID
 }
 

@@ -13,9 +13,9 @@ import (
 type faultScope uint8
 
 const (
-	keepsData    faultScope = iota // any fault of another node
-	losesData                      // a fault of another node that keeps data
-	wholeCluster                   // nothing
+	keepsData    faultScope = iota // may overlap with any fault of another node
+	losesData                      // may overlap with a keepsData fault of another node
+	wholeCluster                   // overlaps with nothing
 )
 
 // beyondSession is long enough for a silent node to be fenced.

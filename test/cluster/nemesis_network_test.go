@@ -72,7 +72,7 @@ func (m *nemesis) firewallFaults() []nemesisFault {
 	}
 }
 
-// slowLinkFaults limit all traffic of a node, that of its clients too. The queue that builds up also delays it.
+// slowLinkFaults limit the bandwidth of all of a node's traffic, including client traffic. The resulting queue also adds delay.
 func (m *nemesis) slowLinkFaults() []nemesisFault {
 	if !m.isolated {
 		return nil
@@ -94,7 +94,7 @@ func (m *nemesis) slowLinkFaults() []nemesisFault {
 	}}}
 }
 
-// nameFaults restart the node whose name goes wrong, since a name matters only to a new connection.
+// nameFaults restart the node whose name resolves wrongly, since only a new connection looks the name up.
 func (m *nemesis) nameFaults() []nemesisFault {
 	if !m.isolated {
 		return nil

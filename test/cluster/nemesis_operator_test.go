@@ -17,7 +17,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// operatorFaults are what people do to a cluster, with and without care.
+// operatorFaults are operator actions, both careful and careless.
 func (m *nemesis) operatorFaults() []nemesisFault {
 	return []nemesisFault{
 		{"hasty rolling restart", wholeCluster, 0, func(*brokertest.Node) func() {
@@ -33,7 +33,7 @@ func (m *nemesis) operatorFaults() []nemesisFault {
 	}
 }
 
-// reassign asks a node for new replicas of every partition, and reports whether it agreed.
+// reassign asks a node to reassign the replicas of every partition, and reports whether it accepted.
 func (m *nemesis) reassign(asked *brokertest.Node, target func(original []int32) []int32) bool {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 3000
@@ -117,7 +117,7 @@ func (m *nemesis) cloneFaults() []nemesisFault {
 	}}}
 }
 
-// adviceToRejoin is how a node's last words tell the operator to move its cluster state away.
+// adviceToRejoin matches the exit message that tells the operator to move a node's cluster state away.
 var adviceToRejoin = regexp.MustCompile(`move \S+/meta (away|out of).*$`)
 
 // restoreSnapshot takes a snapshot of a running node's disk, and later restarts the node on it or on an earlier one.

@@ -16,7 +16,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// TestSmoke is the one cluster test of `make test`: clients go on without the controller, and nothing is lost.
+// TestSmoke is the only cluster test in `make test`: clients continue without the controller, and nothing is lost.
 func TestSmoke(t *testing.T) {
 	t.Parallel()
 	l := &lab{Cluster: brokertest.NewCluster(t, 3, "group.initial.rebalance.delay.ms=0"), t: t}
@@ -31,8 +31,8 @@ func TestSmoke(t *testing.T) {
 	w.verify()
 }
 
-// fullRunMin is the MILLRACE_TEST_TIME from which the nemesis does all that it can, as it does for chosen faults. A shorter
-// run is part of CI, where neither a check of pauses nor minutes for a round have a place.
+// fullRunMin is the smallest MILLRACE_TEST_TIME at which the nemesis does a full run, as it also does for explicitly chosen
+// faults. Shorter runs are for CI, which can afford neither the check of client pauses nor rounds that take minutes.
 const fullRunMin = 2 * time.Minute
 
 // TestNemesis injects every kind of fault once in random order, or does so repeatedly for MILLRACE_TEST_TIME. It stays
@@ -63,7 +63,7 @@ type nemesis struct {
 	faults   []nemesisFault
 	full     bool      // see fullRunMin
 	deadline time.Time // zero: one round
-	repairs  []func()  // what undone faults leave to do once no fault is left
+	repairs  []func()  // deferred repairs, run once no fault is active
 
 	load         *workload
 	transactions *transactionLoad
@@ -74,7 +74,7 @@ type nemesis struct {
 	pauses       *pauses
 
 	rounds, injected int
-	kinds, counts    map[string]int // of faults; of what the workloads did
+	kinds, counts    map[string]int // counts of faults by kind, and of workload operations
 }
 
 func newNemesis(l *lab) *nemesis {
@@ -108,7 +108,7 @@ func (m *nemesis) choose(faults []nemesisFault) {
 	}
 }
 
-// shift is the life of the real clients: the rounds of up to an hour, after which their topic has to make room.
+// shift runs rounds for up to an hour with one set of real clients, after which their topic has to be deleted to free space.
 func (m *nemesis) shift() {
 	if m.full {
 		m.clients = m.startRealClients(m.pauses)
@@ -126,7 +126,7 @@ func (m *nemesis) shift() {
 	}
 }
 
-// round has topics and histories of its own, which bounds the memory and disk of a long run.
+// round runs one round with its own topics and histories, which limits the memory and disk use of a long run.
 func (m *nemesis) round() {
 	m.load = m.startWorkload()
 	with := tiered
@@ -181,8 +181,8 @@ func (m *nemesis) round() {
 	m.rounds++
 }
 
-// shuffled returns the faults of a round. The old copy comes last: by then tombstones that it lacks are gone and records have been
-// evicted, and no later loss of the node's data hides what it brings back.
+// shuffled returns the faults of a round in random order. The old-copy fault comes last: by then the tombstones that the copy
+// lacks are deleted and records have been evicted, and no later data loss on the node hides the records that it resurrects.
 func (m *nemesis) shuffled() []nemesisFault {
 	var first, last []nemesisFault
 	for _, i := range m.random.Perm(len(m.faults)) {
@@ -252,7 +252,8 @@ func (m *nemesis) step(fault nemesisFault) (names []string) {
 	return names
 }
 
-// duration is often short enough to end a fault in the middle of a failover. After the first round it may be very long.
+// duration returns a random fault duration, often short enough to end in the middle of a failover. After the first round it may
+// be very long.
 func (m *nemesis) duration(typical time.Duration) time.Duration {
 	factor := 0.8 + 0.4*m.random.Float64()
 	switch dice := m.random.IntN(20); {
@@ -300,7 +301,7 @@ func (m *nemesis) awaitRecovery(dataLost bool) {
 	m.t.Logf("  in sync after %v, checked after %v", inSync.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 }
 
-// judgePauses keeps the nodes' logs of a pause that was too long, since the round's end empties them.
+// judgePauses checks the client pauses. If one was too long it saves the nodes' logs, which the end of the round empties.
 func (m *nemesis) judgePauses(faults []string, undone time.Time) {
 	if m.clients == nil {
 		return

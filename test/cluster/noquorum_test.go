@@ -89,7 +89,7 @@ func TestOfflinePartitionIsExplained(t *testing.T) {
 
 func (o operated) awaitTop(n *brokertest.Node, texts ...string) {
 	o.Helper()
-	binary, _ := brokertest.Binary() // it runs already
+	binary, _ := brokertest.Binary() // cannot fail: the binary is already running
 	brokertest.Eventually(o, "top prints "+strings.Join(texts, ", "), func() bool {
 		out, _ := exec.CommandContext(o.Context(), binary, "top", "--interval", "1s", "--admin", n.AdminAddr).CombinedOutput()
 		o.Logf("%s", out)

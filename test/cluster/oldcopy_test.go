@@ -26,7 +26,7 @@ func (l *lab) copyRunning(n *bt.Node, to string) {
 
 func backupOf(n *bt.Node) string { return n.DataDir + ".backup" }
 
-// putBack gives a node that is down its backup, without the cluster state, as docs/cluster.md says.
+// putBack restores a stopped node from its backup, without the cluster state, as the manual describes.
 func (l *lab) putBack(n *bt.Node) {
 	backup := backupOf(n)
 	l.check(os.RemoveAll(filepath.Join(backup, "meta")))
@@ -84,7 +84,7 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 		return storedKeys(t, first, topic) == "committed marker last" && storedKeys(t, wiped, topic) == "committed marker last"
 	})
 
-	// The leader that the backup meets has removed nothing itself, and has restarted since it copied its log.
+	// The leader that the restored node follows has removed nothing itself, and has restarted since it copied its log.
 	sees(t, "end of compaction", "0", bt.Dial(t, first.Addr).AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, new("delete"))))
 	wiped.Stop(t)
 	wiped.Wipe(t)

@@ -43,7 +43,7 @@ func TestWipedNodeWithoutItsSettingsDoesNotOpenTheCluster(t *testing.T) {
 	refused("other nodes run with logins,", noLogins)
 	refused("other nodes run with ACLs (authorizer.class.name),", noACLs)
 
-	// This start ends after the node has become a member, as a kill would.
+	// This start fails after the node has become a member, which has the same effect as a kill.
 	refused("no-such.pem", map[string]string{"listeners": own["listeners"] + ",SSL://127.0.0.1:0", "ssl.keystore.location": "no-such.pem"})
 	refused("last run with logins,", noLogins)
 
@@ -81,7 +81,7 @@ func TestSecuredNodeWithoutASecretAdmitsOnlyWhomItLists(t *testing.T) {
 }
 
 func doctorOf(t *testing.T, n *brokertest.Node, flags ...string) string {
-	binary, _ := brokertest.Binary() // it runs already
+	binary, _ := brokertest.Binary() // cannot fail: the binary is already running
 	out, _ := exec.CommandContext(t.Context(), binary, append([]string{"doctor", "--data-dir", n.DataDir}, flags...)...).CombinedOutput()
 	t.Logf("%s", out)
 	return string(out)
@@ -183,6 +183,6 @@ func metricsOf(t *testing.T, n *brokertest.Node) string {
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
-	text, _ := io.ReadAll(response.Body) // what is missing fails the caller
+	text, _ := io.ReadAll(response.Body) // the caller fails on a short body
 	return string(text)
 }

@@ -11,16 +11,17 @@ import (
 )
 
 const (
-	// pauseMax is the longest that a client may stand still because of a masked fault, however long that lasts.
+	// pauseMax is the longest that a masked fault may stall a client, however long the fault lasts.
 	pauseMax = 10 * time.Second
-	// resumeMax is how long after the end of other faults it may. librdkafka waits up to 10 s between connections.
+	// resumeMax is how long a client may stay stalled after any other fault ends. librdkafka waits up to 10 s between
+	// connections.
 	resumeMax = 30 * time.Second
 	// vanishedMax replaces resumeMax if a broker's address is gone. Java remembers it for 30 s.
 	vanishedMax = resumeMax + 30*time.Second
 )
 
-// masked reports whether the cluster hides a fault from clients while it lasts, if it is the only one. It cannot hide a node that
-// takes requests and leaves them unanswered.
+// masked reports whether the cluster hides a fault from clients while it lasts, provided that it is the only fault. The cluster
+// cannot hide a node that accepts requests and never answers them.
 func masked(fault string) bool {
 	return slices.Contains([]string{"kill", "clean stop", "cut off", "cut one way", "reject", "full disk", "failed disk", "clock jump",
 		"reassignment", "removal"}, fault)
@@ -37,7 +38,7 @@ type pause struct {
 	from, to time.Time
 }
 
-// pauses finds the pauses of clients and judges them by the faults of their time. It is safe for concurrent use.
+// pauses detects client pauses and judges them against the faults that were active. It is safe for concurrent use.
 type pauses struct {
 	mu         sync.Mutex
 	last       map[clientPartition]time.Time
@@ -60,7 +61,7 @@ func (p *pauses) progress(client string, partition int32, now time.Time) {
 	p.last[of] = now
 }
 
-// forgetClients is called when they have ended.
+// forgetClients is called when the clients have exited.
 func (p *pauses) forgetClients() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,7 +69,7 @@ func (p *pauses) forgetClients() {
 	p.ended = nil
 }
 
-// progressedSince counts pairs of a client and a partition.
+// progressedSince counts the (client, partition) pairs that have made progress since t.
 func (p *pauses) progressedSince(t time.Time) (count int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,8 +87,8 @@ func (p *pauses) complain(format string, args ...any) {
 	p.complaints = append(p.complaints, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
 }
 
-// judge blames the pauses since its last call, ended or not, on faults that were undone at some time. It returns each client's
-// longest, and which are too long.
+// judge attributes the pauses since its last call, finished or not, to the faults, which ended at undone. It returns each
+// client's longest pause, and the pauses that were too long.
 func (p *pauses) judge(faults []string, undone, now time.Time) (longest map[string]time.Duration, tooLong []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,7 +124,7 @@ func (p *pauses) judge(faults []string, undone, now time.Time) (longest map[stri
 	return longest, tooLong
 }
 
-// conclude fails the test for the complaints. They wait until now so that a long run goes on after one.
+// conclude fails the test for the collected complaints. They are deferred until now so that a long run continues after one.
 func (p *pauses) conclude(t *testing.T) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

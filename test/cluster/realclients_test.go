@@ -80,7 +80,7 @@ func (c *realClients) start(name string, id recordID, command ...string) {
 	})
 }
 
-// follow enters a program's output into the history.
+// follow records a program's output in the history.
 func (c *realClients) follow(name string, output io.Reader, log io.Writer, next []atomic.Int64, flushed func()) {
 	for lines := bufio.NewScanner(output); lines.Scan(); {
 		var (
@@ -107,7 +107,8 @@ func (c *realClients) follow(name string, output io.Reader, log io.Writer, next 
 	}
 }
 
-// awaitProgress gives up in silence: the pause goes on, and is judged.
+// awaitProgress waits for the clients to make progress. A timeout is not an error here: the pause continues, and is judged
+// later.
 func (c *realClients) awaitProgress() {
 	for began := time.Now(); c.pauses.progressedSince(began) < 4*len(c.replicas) && time.Since(began) < brokertest.Patience; {
 		c.failOnAnomaly()

@@ -9,7 +9,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// takeAt fetches at a node until it leads and has loaded the state.
+// takeAt fetches from a node until it is the leader and has loaded the share state.
 func takeAt(t *testing.T, n *bt.Node, group string, topic bt.Topic) (c *bt.ShareConsumer, got string) {
 	t.Helper()
 	c = n.NewShareConsumer(t, group, topic)

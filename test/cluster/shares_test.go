@@ -60,8 +60,8 @@ func (l *lab) allowShortLocks() {
 }
 
 const (
-	rawConsumer = "a consumer that tries each node" // goes on when an acknowledgement is confirmed
-	kgoConsumer = "franz-go"                        // goes on when it gets a record that was produced since
+	rawConsumer = "a consumer that tries each node" // counts as recovered when an acknowledgement is confirmed
+	kgoConsumer = "franz-go"                        // counts as recovered when it gets a newly produced record
 
 	shareDeliveryLimit = 5
 	shareStateTopic    = "__share_group_state"
@@ -80,12 +80,12 @@ type shareLoad struct {
 	mu      sync.Mutex
 	fates   map[logSlot]*fate
 	watched time.Time                      // see watchDeliveries
-	first   map[string]map[int32]time.Time // since then, by consumer and partition
+	first   map[string]map[int32]time.Time // first progress since watched, by consumer and partition
 }
 
-// fate is what clients know of one record.
+// fate is the clients' knowledge of the outcome of one record.
 type fate struct {
-	accepts  int       // that were sent, less those that were refused for certain
+	accepts  int       // accepts sent, less those that were definitely refused
 	rejected bool      // a reject was sent
 	finished time.Time // when an accept or a reject was first confirmed
 	lettered bool
@@ -131,7 +131,7 @@ func (w *shareLoad) with(at logSlot, f func(*fate)) {
 	f(w.fates[at])
 }
 
-// judge decides what a consumer does with a record, and notes that it will say so. Some records are never accepted.
+// judge chooses how a consumer acknowledges a record, and records that choice. Some records are never accepted.
 func (w *shareLoad) judge(by string, at logSlot, value []byte) (verdict kgo.AckStatus) {
 	switch id := w.readValue(by, at, value); {
 	case id.Number%50 == 1:
@@ -157,7 +157,7 @@ func (w *shareLoad) startKgoConsumer() {
 	})
 }
 
-// shareConsumer sends its requests itself, so it knows when each left and what became of each acknowledgement.
+// shareConsumer sends raw requests, so it knows when each was sent and the outcome of each acknowledgement.
 type shareConsumer struct {
 	*shareLoad
 	id        string
@@ -199,7 +199,7 @@ func (c *shareConsumer) step() {
 	c.take(got, sent)
 }
 
-// send returns what the response says of the partition. Without ok, nothing is known of the verdicts.
+// send returns the partition's part of the response. If ok is false, the outcome of the verdicts is unknown.
 func (c *shareConsumer) send(ctx context.Context, verdicts []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch) (got kmsg.ShareFetchResponseTopicPartition, ok bool) {
 	if len(verdicts) > 0 && rand.IntN(2) == 0 {
 		var part kmsg.ShareAcknowledgeRequestTopicPartition
@@ -226,7 +226,7 @@ func (c *shareConsumer) send(ctx context.Context, verdicts []kmsg.ShareFetchRequ
 	return got, len(verdicts) == 0
 }
 
-// take judges the records that a fetch has acquired, but forgets a few, whose locks run out.
+// take judges the records that a fetch has acquired, but skips a few so that their locks expire.
 func (c *shareConsumer) take(got kmsg.ShareFetchResponseTopicPartition, sent time.Time) {
 	batches, err := brokertest.DecodeBatches(got.Records)
 	if err != nil {
@@ -277,7 +277,7 @@ func (w *shareLoad) readLetter(r *kgo.Record) {
 	}
 }
 
-// watchDeliveries starts to note when consumers first get on with something that begins from now on.
+// watchDeliveries starts recording when each consumer first makes progress on work that begins after this call.
 func (w *shareLoad) watchDeliveries() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -320,7 +320,7 @@ func (w *shareLoad) awaitRecovery() {
 	}
 }
 
-// verify stops the producers. Then every record must come to be accepted or a dead letter. All nodes must be up.
+// verify stops the producers, and checks that every record is eventually accepted or dead-lettered. All nodes must be up.
 func (w *shareLoad) verify() {
 	w.l.t.Helper()
 	w.awaitCounts(acceptsConfirmed, redeliveries, lettersOfRejects, lettersAtLimit)

@@ -14,8 +14,8 @@ import (
 	"millrace/test/brokertest"
 )
 
-// The follower is twelve seconds behind, and a call that writes a marker lasts three. If each wrote its own, a follower that stays
-// behind would keep the transaction from ending.
+// The follower is twelve seconds behind, and a call that writes a marker times out after three. If each retry wrote another
+// marker, a follower that stays behind would keep the transaction from ending.
 func TestT44MarkerWaitsForASlowFollower(t *testing.T) {
 	brokertest.Long(t)
 	inLab(t, 3, func(l *lab) {
@@ -36,7 +36,7 @@ func TestT44MarkerWaitsForASlowFollower(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), brokertest.Patience)
 		defer cancel()
 
-		// Before KIP-890 nothing in a marker tells that it is a repetition.
+		// Before KIP-890, a repeated marker cannot be recognized as a duplicate.
 		producer := newClient(kgo.TransactionalID("slow"), kgo.TransactionTimeout(10*time.Minute), kgo.MaxVersions(kversion.V3_5_0()))
 		l.check(producer.BeginTransaction())
 		l.check(producer.ProduceSync(ctx, kgo.StringRecord("a")).FirstErr())
@@ -52,12 +52,12 @@ func TestT44MarkerWaitsForASlowFollower(t *testing.T) {
 		for range backlog {
 			last = write()
 		}
-		go func() { _ = producer.EndTransaction(ctx, kgo.TryCommit) }() // the coordinator's state tells
+		go func() { _ = producer.EndTransaction(ctx, kgo.TryCommit) }() // the result is read from the coordinator's state
 		l.await("the commit is complete", func() bool {
 			described, _ := kadm.NewClient(writer).DescribeTransactions(ctx, "slow")
 			return described["slow"].State == "CompleteCommit"
 		})
-		// There may be a second if the first is replicated just between two calls.
+		// There may be a second marker if the first is replicated just between two calls.
 		if markers := write() - last - 1; markers > 2 {
 			t.Errorf("the marker was written %d times", markers)
 		}
