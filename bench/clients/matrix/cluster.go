@@ -28,7 +28,7 @@ func clusterSuites(addr string) []suite {
 func saramaTests() []test {
 	dir := filepath.Join(e2e.Cache(), "sarama")
 	files, _ := filepath.Glob(filepath.Join(dir, "source", "functional_*_test.go"))
-	if len(files) == 0 || os.Getenv("TOXIPROXY_ADDR") == "" { // without it, the suite would start containers
+	if len(files) == 0 || os.Getenv("TOXIPROXY_ADDR") == "" { // Without this variable, the suite would start containers.
 		return []test{{"all", "", func() (string, string) { return "not run", "needs the environment of cluster.sh" }}}
 	}
 	var names []string
@@ -46,8 +46,9 @@ func saramaTests() []test {
 
 func saramaNeeds(name string) string {
 	switch {
-	case strings.Contains(name, "Java"), name == "TestFuncAdminListConsumerGroupOffsets",
-		name == "TestConsumerFetchFollowerFailover", name == "TestFuncTxnProduceWithBrokerFailure", name == "TestFuncIdempotentBufferedSequence":
+	case strings.Contains(name, "Java"),
+		name == "TestFuncAdminListConsumerGroupOffsets", name == "TestConsumerFetchFollowerFailover",
+		name == "TestFuncTxnProduceWithBrokerFailure", name == "TestFuncIdempotentBufferedSequence":
 		return "Docker"
 	case strings.Contains(name, "Txn"), strings.Contains(name, "Transactions"), name == "TestFuncInitProducerId3":
 		return "transactions"

@@ -15,9 +15,9 @@ import (
 // librdkafka is one configuration of librdkafka's test runner.
 type librdkafka struct {
 	addr       string
-	protocol   string // of consumer groups: classic or consumer
-	scenario   string // how the brokers are set up: default or noautocreate
-	idempotent bool   // makes every producer idempotent
+	protocol   string // The group protocol: "classic" or "consumer".
+	scenario   string // The brokers' setup: "default" or "noautocreate".
+	idempotent bool   // Makes every producer idempotent.
 }
 
 // tests lists the tests that apply to a single broker.
@@ -46,7 +46,7 @@ func (l librdkafka) clusterTests() []test {
 }
 
 const (
-	aclCommandTests  = "0109 0115 0119" // call kafka-acls.sh
+	aclCommandTests  = "0109 0115 0119" // These call kafka-acls.sh.
 	javaProducerTest = "0098"
 )
 
@@ -67,7 +67,7 @@ func (l librdkafka) list(needs, names string) []test {
 func (l librdkafka) run(name string) (outcome, reason string) {
 	dir := filepath.Join(e2e.Cache(), "librdkafka", "tests")
 	if _, err := os.Stat(filepath.Join(dir, "test-runner")); err != nil {
-		return "not run", "setup.sh librdkafka did not build it"
+		return "not run", "setup.sh librdkafka did not build the test runner"
 	}
 	conf := filepath.Join(dir, l.addr+".conf") // runs against different brokers may overlap
 	settings := "bootstrap.servers=" + l.addr + "\nbroker.address.family=v4\ntest.topic.prefix=rdk\ntest.topic.random=true\n"
@@ -97,16 +97,18 @@ func (l librdkafka) run(name string) (outcome, reason string) {
 	}
 	out, err := process(20*time.Minute, dir, env, "./test-runner", args...)
 	// 0101 only logs its failed assertions, and passes even if no record came from a follower.
-	logged := regexp.MustCompile(`rxbytes was not highest|expecting (rxbytes|three replicas|message value)|message consumed out of order`).FindString(out)
+	assertion := regexp.MustCompile(
+		`rxbytes was not highest|expecting (rxbytes|three replicas|message value)|message consumed out of order`)
+	logged := assertion.FindString(out)
 	switch {
-	case err != nil && strings.Contains(err.Error(), "segmentation fault"): // the log would point elsewhere
+	case err != nil && strings.Contains(err.Error(), "segmentation fault"): // The last log line would be misleading.
 		return "fail", "the test runner crashed: " + err.Error()
 	case err != nil:
 		return "fail", lastWords(out, err)
 	case logged != "":
 		return "fail", logged
 	case subtest != "" && !regexp.MustCompile(`do_test_`+subtest+`:\d+.*PASS`).MatchString(out),
-		!regexp.MustCompile(number + `_\w+\s*\|\s*PASSED`).MatchString(out): // the run as a whole says PASSED all the same
+		!regexp.MustCompile(number + `_\w+\s*\|\s*PASSED`).MatchString(out): // The runner's total says PASSED even after a skip.
 		return "skip", lastWords(out, errors.New("the test skips itself"))
 	}
 	return "pass", ""

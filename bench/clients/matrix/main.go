@@ -1,12 +1,13 @@
-// Command matrix runs other people's test suites and client scripts against one broker and writes what came out.
+// Command matrix runs the test suites of Kafka clients against a broker, and formats the results as docs/reference/clients.md.
 //
-//	matrix run   -broker NAME -addr HOST:PORT [-suites kgo,kafka-go,librdkafka,idempotent,scripts] -out FILE.json
-//	matrix join  FILE.json... > FILE.json          reports of one broker as one; of two results of a test the later stands
-//	matrix table FILE.json... > docs/reference/clients.md    exits 1 when a test of the first report fails without a reason
-//	matrix cluster-table FILE.json...              the same for the last section of that page, from "run -cluster"
+//	matrix run -broker NAME -addr HOST:PORT [-suites kgo,kafka-go,...] -out FILE.json
+//	matrix join FILE.json...            merges reports of one broker; a later result of a test replaces an earlier one
+//	matrix table FILE.json...           writes the first part of the page
+//	matrix cluster-table FILE.json...   writes its last section, from reports of "run -cluster"
 //
-// run wants the broker up, with num.partitions=4 and an advertised address that is ADDR, and runs what the APIs that the
-// broker advertises allow. reasons.txt explains what does not pass, one line each: "SUITE TEST: reason".
+// For run, the broker must be running with num.partitions=4 and advertise the address given by -addr. Tests that need an API
+// which the broker does not advertise are not run. Both table commands exit with 1 if a test fails on the first broker and has no
+// line "SUITE TEST: reason" in reasons.txt.
 package main
 
 import (
@@ -27,13 +28,13 @@ import (
 // Result is the outcome of one test against one broker.
 type Result struct {
 	Suite, Test string
-	Outcome     string // pass, fail, skip, not run
+	Outcome     string // "pass", "fail", "skip" or "not run".
 	Reason      string
-	Needs       string // what the broker must have for it (see abilities), or ""
+	Needs       string // The broker feature that the test requires (see abilities), or "".
 	Seconds     float64
 }
 
-// Report is what one run leaves.
+// Report holds the results of one run.
 type Report struct {
 	Broker  string
 	Results []Result
@@ -41,7 +42,7 @@ type Report struct {
 
 func main() {
 	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "matrix run|join|table|cluster-table, see the command's comment")
+		fmt.Fprintln(os.Stderr, "usage: matrix run|join|table|cluster-table ...")
 		os.Exit(2)
 	}
 	var err error
@@ -55,7 +56,7 @@ func main() {
 	case "cluster-table":
 		err = clusterTable(os.Stdout, os.Args[2:])
 	default:
-		err = fmt.Errorf("no command %q", os.Args[1])
+		err = fmt.Errorf("unknown command %q", os.Args[1])
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "matrix:", err)
@@ -66,9 +67,9 @@ func main() {
 func run(args []string) error {
 	flags := flag.NewFlagSet("run", flag.ContinueOnError)
 	name := flags.String("broker", "millrace", "name of the broker's column")
-	addr := flags.String("addr", "localhost:9092", "its address")
+	addr := flags.String("addr", "localhost:9092", "address of the broker")
 	only := flags.String("suites", "", "comma-separated suites, all if empty")
-	with := flags.String("with", "", "comma-separated abilities of the broker that its ApiVersions does not tell: sasl, acls")
+	with := flags.String("with", "", "comma-separated broker features that ApiVersions does not reveal: sasl, acls")
 	match := flags.String("match", "", "only tests whose name matches this regular expression")
 	out := flags.String("out", "", "file for the results")
 	dir := flags.String("dir", ".", "this module's directory")
@@ -118,7 +119,7 @@ func run(args []string) error {
 	return finish(report, *out)
 }
 
-// abilities tells by the APIs that the broker advertises what tests may ask of it.
+// abilities returns the broker's features, as far as the APIs that it advertises reveal them.
 func abilities(addr string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -131,9 +132,12 @@ func abilities(addr string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	of := map[int16]string{11: "groups", 24: "transactions", 43: "elections", 45: "reassignments", 49: "quotas", 51: "scram", 68: "consumer groups", 78: "share groups"}
+	byAPIKey := map[int16]string{
+		11: "groups", 24: "transactions", 43: "elections", 45: "reassignments",
+		49: "quotas", 51: "scram", 68: "consumer groups", 78: "share groups",
+	}
 	var have []string
-	for key, ability := range of {
+	for key, ability := range byAPIKey {
 		for _, broker := range versions {
 			if _, _, ok := broker.KeyVersions(key); ok {
 				have = append(have, ability)
@@ -143,9 +147,8 @@ func abilities(addr string) ([]string, error) {
 	return have, nil
 }
 
-// finish writes the report, and prints the counts by suite.
+// finish prints the counts by suite, and writes the report to path unless that is empty.
 func finish(report Report, path string) error {
-	failed := 0
 	counts := map[string]map[string]int{}
 	var order []string
 	for _, r := range report.Results {
@@ -154,9 +157,6 @@ func finish(report Report, path string) error {
 			order = append(order, r.Suite)
 		}
 		counts[r.Suite][r.Outcome]++
-		if r.Outcome == "fail" {
-			failed++
-		}
 	}
 	for _, suite := range order {
 		c := counts[suite]
@@ -172,7 +172,7 @@ func finish(report Report, path string) error {
 	return os.WriteFile(path, append(raw, '\n'), 0o644)
 }
 
-// join writes the reports as one to standard output, with the name of the first.
+// join merges the reports and writes the result to standard output, under the broker name of the first.
 func join(paths []string) error {
 	var all Report
 	for _, path := range paths {

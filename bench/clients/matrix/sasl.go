@@ -49,10 +49,10 @@ func confluentGoTests() []test {
 	}
 	dir := filepath.Join(e2e.Cache(), "confluent")
 	binary := filepath.Join(dir, "kafka.test")
-	// The tests of transactions find their broker only in this file. Without it they skip themselves.
+	// The transaction tests read the broker's address from this file, and skip themselves without it.
 	_ = os.WriteFile(filepath.Join(dir, "testconf.json"), []byte(`{"Brokers": "localhost:9092"}`), 0o644)
 	transactional := goTests(binary, dir, nil, 300*time.Second, []string{"TestTransactionalProducer", "TestTransactionalSendOffsets"},
 		func(string) string { return "transactions" })
-	// The flag stands for a broker on localhost:9092 with SASL on 9093.
+	// With -docker.exists, the tests assume a broker on localhost:9092 with SASL on 9093.
 	return append(goTests(binary, dir, nil, 300*time.Second, names, needsSASL, "-docker.exists"), transactional...)
 }

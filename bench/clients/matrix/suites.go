@@ -23,7 +23,7 @@ type suite struct {
 	tests func() []test
 }
 
-// test is one process. run returns the outcome and the reason for anything but a pass.
+// A test runs in a process of its own. run returns the outcome and, unless the test passed, the reason.
 type test struct {
 	name, needs string
 	run         func() (outcome, reason string)
@@ -46,7 +46,7 @@ func suites(dir, addr string) []suite {
 	}
 }
 
-// process runs a command with a limit; its output comes back joined. With VERBOSE set, a failure prints it.
+// process runs a command with a timeout and returns its combined output. If VERBOSE is set, it prints the output of a failure.
 func process(limit time.Duration, dir string, env []string, name string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -57,7 +57,7 @@ func process(limit time.Duration, dir string, env []string, name string, args ..
 	cmd.Stdout, cmd.Stderr = &out, &out
 	err := cmd.Run()
 	if ctx.Err() != nil {
-		err = fmt.Errorf("no end within %v", limit)
+		err = fmt.Errorf("timed out after %v", limit)
 	}
 	if err != nil && os.Getenv("VERBOSE") != "" {
 		os.Stderr.Write(out.Bytes())
@@ -65,7 +65,7 @@ func process(limit time.Duration, dir string, env []string, name string, args ..
 	return out.String(), err
 }
 
-// lastWords picks the line of a log that says most about a failure.
+// lastWords returns the last line of out that looks like an error, or the text of err if there is none.
 func lastWords(out string, err error) string {
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	telling := regexp.MustCompile(`(?i)(_test\.go:\d+|error|fail|panic|expected|timeout|timed out|unexpected|assert)`)
@@ -78,13 +78,13 @@ func lastWords(out string, err error) string {
 	return err.Error()
 }
 
-// moduleDir is where the go command keeps a package of this module's dependencies.
+// moduleDir returns the source directory of a package that this module depends on.
 func moduleDir(pkg string) (string, error) {
 	out, err := exec.Command("go", "list", "-f", "{{.Dir}}", pkg).Output()
 	return strings.TrimSpace(string(out)), err
 }
 
-// goTests makes one process a top-level test of a compiled test binary.
+// goTests returns one test per name, each of which runs the compiled test binary for that name alone.
 func goTests(binary, dir string, env []string, limit time.Duration, names []string, needs func(string) string, flags ...string) []test {
 	var tests []test
 	for _, name := range names {
@@ -94,14 +94,14 @@ func goTests(binary, dir string, env []string, limit time.Duration, names []stri
 				parts[i] = "^" + parts[i] + "$"
 			}
 			args := []string{"-test.v", "-test.timeout", limit.String(), "-test.run", strings.Join(parts, "/")}
-			if !strings.Contains(name, "SASL") { // such a part of a test is a test of its own here
+			if !strings.Contains(name, "SASL") { // SASL subtests are listed as tests of their own.
 				args = append(args, "-test.skip", "^"+name+"$/SASL")
 			}
 			out, err := process(limit, dir, env, binary, append(args, flags...)...)
 			switch {
 			case err != nil:
 				return "fail", lastWords(out, err)
-			case strings.Contains(out, "--- SKIP") && needs(name) == "share groups": // they skip themselves below version 2 of ShareFetch
+			case strings.Contains(out, "--- SKIP") && needs(name) == "share groups": // A skip means that ShareFetch v2 is missing.
 				return "fail", lastWords(out, errors.New("the test skips itself"))
 			case !strings.Contains(out, "--- PASS: "+name) && strings.Contains(out, "--- SKIP"):
 				return "skip", lastWords(out, errors.New("the test skips itself"))
@@ -119,7 +119,7 @@ func kgoTests(addr string, replicas int) []test {
 		ConsumeTopicRetrieval ConsumeTopicRetrieval_Many AddRemovePartitions DirectPartitionPurge Pooling
 		PauseIssue489 PauseIssueOct2023 Client_Produce Client_ProduceLargeMessages IssueFetchLargerThanBrokerMaxReadBytes
 		IssueProduceBrokerTooOldFailsRecords IssueProduceSyncManualPartitionNegativeDoesNotPanic ConsumeMaxDecompressBatchBytes`)
-	// Two of these are here for what comes with groups: ConsumeRegex wants the topic __consumer_offsets, Issue1034 a coordinator.
+	// ConsumeRegex is listed here because it needs the topic __consumer_offsets, and Issue1034 because it needs a coordinator.
 	groups := strings.Fields(`ConsumeRegex Issue1034 Issue523 GroupSimple HookPollStart UnknownGroupOffsetFetchPinned GroupETL`)
 	binary := filepath.Join(e2e.Cache(), "gotests", "kgo.test")
 	listed, _ := exec.Command(binary, "-test.list", ".").Output()
@@ -129,7 +129,7 @@ func kgoTests(addr string, replicas int) []test {
 		for _, s := range short {
 			name := "Test" + s
 			if !strings.Contains(string(listed), name+"\n") {
-				name = "Test_" + s // some are written so
+				name = "Test_" + s // Some names have an underscore.
 			}
 			names, needs[name] = append(names, name), need
 		}
@@ -138,7 +138,8 @@ func kgoTests(addr string, replicas int) []test {
 	add(groups, "groups")
 	add([]string{"848RegexBrokerResolves"}, "consumer groups")
 	add([]string{"TxnEtl"}, "transactions")
-	add(strings.Fields("ShareGroup ShareGroupETL ShareGroupAckOnClose ShareGroupOffsetsAdmin ConsumeRegexShareSkipsInternal"), "share groups")
+	shares := strings.Fields("ShareGroup ShareGroupETL ShareGroupAckOnClose ShareGroupOffsetsAdmin ConsumeRegexShareSkipsInternal")
+	add(shares, "share groups")
 	dir, err := moduleDir("github.com/twmb/franz-go/pkg/kgo")
 	if err != nil {
 		dir = "."
@@ -151,13 +152,13 @@ func kafkaGoTests(addr string) []test {
 	binary := filepath.Join(e2e.Cache(), "gotests", "kafkago.test")
 	listed, err := exec.Command(binary, "-test.list", "^Test").Output()
 	if err != nil {
-		return []test{{"all", "", func() (string, string) { return "not run", "setup.sh gotests did not build it" }}}
+		return []test{{"all", "", func() (string, string) { return "not run", "setup.sh gotests did not build the tests" }}}
 	}
 	dir, err := moduleDir("github.com/segmentio/kafka-go")
 	if err != nil {
 		dir = "."
 	}
-	// By what they ask of the broker; the rest of the names that sound alike test encodings only.
+	// These tests need a group coordinator. Others with similar names only test encodings.
 	groups := strings.Fields(`TestConsumerGroup TestConsumerGroupErrors TestClientDeleteGroups TestClientDescribeGroups
 		TestClientFindCoordinator TestClientHeartbeat TestClientJoinGroup TestClientLeaveGroup TestClientListGroups
 		TestClientOffsetCommit TestClientDeleteOffset TestClientSyncGroup TestReaderConsumerGroup TestRebalanceTooManyConsumers
@@ -167,14 +168,16 @@ func kafkaGoTests(addr string) []test {
 		TestOffsetFetchRequestWithNoTopic TestOffsetFetchRequestWithOneTopic`)
 	saslPart := "TestWriter/writing_a_message_with_SASL_Plain_authentication"
 	byNeed := map[string][]string{
-		"groups":        groups,
-		"transactions":  strings.Fields("TestClientAddOffsetsToTxn TestClientAddPartitionsToTxn TestClientTxnOffsetCommit TestClientInitProducerId TestClientEndTxn"),
-		"sasl":          {"TestUnsupportedSASLMechanism", saslPart},
-		"acls":          strings.Fields("TestClientCreateACLs TestClientDeleteACLs TestClientDescribeACLs"),
-		"quotas":        {"TestClientAlterClientQuotas"},
-		"scram":         strings.Fields("TestAlterUserScramCredentials TestDescribeUserScramCredentials"),
-		"reassignments": strings.Fields("TestClientAlterPartitionReassignments TestClientAlterPartitionReassignmentsMultiTopics TestClientListPartitionReassignments"),
-		"elections":     {"TestClientElectLeaders"},
+		"groups": groups,
+		"transactions": strings.Fields(`TestClientAddOffsetsToTxn TestClientAddPartitionsToTxn TestClientTxnOffsetCommit
+			TestClientInitProducerId TestClientEndTxn`),
+		"sasl":   {"TestUnsupportedSASLMechanism", saslPart},
+		"acls":   strings.Fields("TestClientCreateACLs TestClientDeleteACLs TestClientDescribeACLs"),
+		"quotas": {"TestClientAlterClientQuotas"},
+		"scram":  strings.Fields("TestAlterUserScramCredentials TestDescribeUserScramCredentials"),
+		"reassignments": strings.Fields(`TestClientAlterPartitionReassignments TestClientAlterPartitionReassignmentsMultiTopics
+			TestClientListPartitionReassignments`),
+		"elections": {"TestClientElectLeaders"},
 	}
 	needs := func(name string) string {
 		for need, names := range byNeed {
@@ -189,17 +192,17 @@ func kafkaGoTests(addr string) []test {
 	env := []string{"KAFKA_SKIP_NETTEST=1", "KAFKA_VERSION=4.0.0"}
 	for _, name := range names {
 		own := env
-		if needs(name) == "transactions" { // these skip themselves from Kafka 3 on
+		if needs(name) == "transactions" { // These skip themselves on Kafka 3 and later.
 			own = []string{env[0], "KAFKA_VERSION=2.8.0"}
 		}
 		tests = append(tests, goTests(binary, dir, own, 120*time.Second, []string{name}, needs)...)
 	}
-	return append(tests,
-		goTests(filepath.Join(e2e.Cache(), "gotests", "kafkago-sasl.test"), dir, env, 120*time.Second, []string{"TestSASL"}, needsSASL)...)
+	saslBinary := filepath.Join(e2e.Cache(), "gotests", "kafkago-sasl.test")
+	return append(tests, goTests(saslBinary, dir, env, 120*time.Second, []string{"TestSASL"}, needsSASL)...)
 }
 
-// scriptTests are this project's own checks with real clients: scripts/NAME prints "ok WHAT", "FAIL WHAT: why" or
-// "needs ABILITY WHAT" a line.
+// scriptTests lists this project's own checks with real clients, one per file in scripts/. A script fails by printing a line that
+// begins with "FAIL " or by its exit status, and reports a missing prerequisite with "not run: REASON".
 func scriptTests(dir, addr string) []test {
 	files, _ := filepath.Glob(filepath.Join(dir, "scripts", "[a-z]*.*"))
 	slices.Sort(files)
