@@ -8,7 +8,7 @@ func Overlap(a, b string) bool { return compare(a, b, true) }
 // Covers reports whether a matches every name that b matches.
 func Covers(a, b string) bool { return compare(a, b, false) }
 
-// compare matches b against a. With mutual, the wildcards of b match too.
+// compare matches filter b against filter a. If mutual is true, wildcards in b match literals in a too.
 func compare(a, b string, mutual bool) bool {
 	if (a[0] == '$') != (b[0] == '$') {
 		return false

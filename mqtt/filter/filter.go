@@ -44,3 +44,12 @@ func Prefix(filter string) string {
 
 // Wild reports whether a filter has a wildcard.
 func Wild(filter string) bool { return strings.ContainsAny(filter, "+#") }
+
+// Cost estimates the memory that a filter takes in a Tree, in bytes. Each level of a filter with a wildcard is a node.
+func Cost(filter string) int {
+	const levelBytes = 16
+	if Wild(filter) {
+		return len(filter) + levelBytes*strings.Count(filter, "/")
+	}
+	return len(filter)
+}

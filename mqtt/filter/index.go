@@ -29,7 +29,7 @@ type posting[T any] struct {
 	*entry[T]
 }
 
-// everyName is the term whose posting list has all names.
+// everyName is the term whose posting list contains all names.
 const everyName = 0
 
 // NewIndex returns an empty Index.
@@ -55,7 +55,7 @@ func (x *Index[T]) Get(name string) *T {
 	return nil
 }
 
-// Add adds a name that is not yet there, and returns its value.
+// Add adds a name that is not in the index yet, and returns its value.
 func (x *Index[T]) Add(name string) *T {
 	e := &entry[T]{name: name}
 	for _, term := range x.termsOf(name) {
@@ -79,7 +79,7 @@ func (x *Index[T]) termsOf(name string) []uint32 {
 	return x.terms
 }
 
-// seek returns the first entry of a posting list that is not before a name, or nil.
+// seek returns the first entry of a posting list whose name does not sort before the given one, or nil.
 func (x *Index[T]) seek(term uint32, name string) (found *entry[T]) {
 	x.probe.name = name
 	x.postings.AscendFunc(btreemap.GE(posting[T]{term, &x.probe}), btreemap.Max[posting[T]](), func(p posting[T], _ struct{}) bool {
@@ -121,7 +121,7 @@ func (x *Index[T]) Search(filter, from string, seeksMax int, visit func(name str
 		case e == nil || !strings.HasPrefix(e.name, prefix):
 			return ""
 		case len(e.name) > len(prefix) && prefix != "" && e.name[len(prefix)] > '/':
-			return "" // a/# need not visit ab
+			return "" // The remaining names only share a part of the level: a/# need not visit ab.
 		case e.name != candidate:
 			candidate, agreed = e.name, 0
 		}

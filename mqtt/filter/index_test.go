@@ -65,7 +65,8 @@ func TestSearchDoesNotVisitUnrelatedNames(t *testing.T) {
 		x.Add(fmt.Sprintf("site/%d/dev%d/config", i, i))
 		x.Add(fmt.Sprintf("site/1/dev%d/state", i))
 	}
-	for filter, want := range map[string]int{"site/+/dev11/config": 1, "+/+/dev11/#": 2, "+/+/+": 0, "site/+/+/alarm": 0, "sit/#": 0, "site/40/#": 1} {
+	matches := map[string]int{"site/+/dev11/config": 1, "+/+/dev11/#": 2, "+/+/+": 0, "site/+/+/alarm": 0, "sit/#": 0, "site/40/#": 1}
+	for filter, want := range matches {
 		if got, parts := search(x, filter, 16, 10); len(got) != want || parts > 1 {
 			t.Errorf("%s found %q in %d parts of 16 seeks", filter, got, parts)
 		}

@@ -2,11 +2,12 @@ package filter
 
 import "slices"
 
-// Summary is a sorted set of the keys of some names. It tells for certain that a filter matches none of them.
+// Summary is a sorted set of the keys (see AppendKeys) of some names. Like a Bloom filter, it can prove that a filter matches
+// none of them, but not that it matches one.
 type Summary []uint32
 
-// AppendKeys appends a hash for each literal level of a name or filter, and one for each pair of adjacent ones. A name has
-// every key of each filter that matches it.
+// AppendKeys appends a hash for each literal level of a name or filter, and one for each pair of adjacent literal levels. If a
+// filter matches a name, all of the filter's keys are keys of the name too.
 func AppendKeys[T string | []byte](dst []uint32, text T) []uint32 {
 	level, start, previous := uint32(0), 0, uint32(0)
 	for end := 0; end <= len(text) && level < termLevels; end++ {
@@ -26,9 +27,9 @@ func AppendKeys[T string | []byte](dst []uint32, text T) []uint32 {
 	return dst
 }
 
-// With returns a Summary that also has the given keys, which it overwrites.
+// With returns a Summary that also contains the given keys. It uses the keys slice as scratch space.
 func (s Summary) With(keys []uint32) Summary {
-	var recent [4096]uint32 // most keys repeat, and dropping them here costs far less than sorting them
+	var recent [4096]uint32 // Most keys repeat, and dropping them here costs far less than sorting them.
 	keys = slices.DeleteFunc(keys, func(key uint32) bool {
 		slot := &recent[key%uint32(len(recent))]
 		repeated := *slot == key && key != 0

@@ -1,10 +1,11 @@
 package filter
 
-// termLevels is how many levels of a name yield terms.
+// termLevels is how many leading levels of a name are indexed.
 const termLevels = 8
 
 // AppendTerms appends the search terms of a name or filter: a hash for each literal level after the first, and one for the
-// number of levels unless # leaves it open. A name has every term of each filter that matches it. No term is 0.
+// number of levels unless the filter ends in #. If a filter matches a name, all of the filter's terms are terms of the name
+// too. No term is 0.
 func AppendTerms[T string | []byte](dst []uint32, text T) []uint32 {
 	level, start := uint32(0), 0
 	for end := 0; end <= len(text); end++ {

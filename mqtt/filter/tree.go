@@ -9,7 +9,7 @@ import (
 type Tree[T comparable] struct {
 	exact map[string][]T
 	root  node[T]
-	edges map[edge[T]]*node[T] // one map for all nodes, since most have a single child
+	edges map[edge[T]]*node[T] // All nodes share one map, because most have a single child.
 }
 
 type edge[T comparable] struct {
@@ -20,7 +20,7 @@ type edge[T comparable] struct {
 type node[T comparable] struct {
 	values     []T
 	plus, hash *node[T]
-	filters    int // that end here or below
+	filters    int // The number of filters that end at this node or below it.
 }
 
 // Add adds a value under a filter.

@@ -2,21 +2,21 @@ package packet
 
 // Connect is a CONNECT packet.
 type Connect struct {
-	Version    Version // 0: the packet is not MQTT
-	Bridge     bool    // the client is a broker, and wants NoLocal and RetainAsPublished, which MQTT 3 cannot request
+	Version    Version // 0 if the packet is not MQTT
+	Bridge     bool    // The client is a broker, and wants NoLocal and RetainAsPublished, which MQTT 3 cannot request.
 	CleanStart bool
 	KeepAlive  uint16 // seconds
 	Properties Properties
 	ClientID   []byte
-	Will       *Publish // nil: none
-	Username   []byte   // nil: none
-	Password   []byte   // nil: none
+	Will       *Publish // nil if absent
+	Username   []byte   // nil if absent
+	Password   []byte   // nil if absent
 }
 
-// bridgeBit in the protocol level is an extension of MQTT 3 that mosquitto's bridges use by default.
+// bridgeBit is a flag in the protocol level. It is an extension of MQTT 3 that mosquitto's bridges use by default.
 const bridgeBit = 0x80
 
-// Parse reads a CONNECT from its first byte and its body. After a fault, Version says in which form to refuse it.
+// Parse reads a CONNECT from its first byte and its body. If it fails, Version is the version in which to send the refusal.
 func (c *Connect) Parse(first byte, body []byte) Reason {
 	*c = Connect{}
 	r := reader{rest: body}
@@ -46,7 +46,7 @@ func (c *Connect) Parse(first byte, body []byte) Reason {
 		c.Will = &Publish{QoS: qos, Retain: retain, Properties: r.properties(v, ofMessage|1<<WillDelay), Name: r.text(), Payload: r.field()}
 		r.require(IsName(c.Will.Name), InvalidName)
 	}
-	// MQTT 3.1 puts the length of the packet before the flags, and does not restrict the bytes of a user name.
+	// In MQTT 3.1 the packet's length takes precedence over the flags, and a user name may contain any bytes.
 	switch {
 	case username && v > V31:
 		c.Username = r.text()

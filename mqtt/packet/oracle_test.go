@@ -13,7 +13,7 @@ import (
 
 func show(fields ...any) string { return fmt.Sprintf("%q", fields) }
 
-// ours describes a client's packet as this package reads it.
+// ours parses a client's packet with this package, and describes the result.
 func ours(v Version, first byte, body []byte) (string, Reason) {
 	switch {
 	case first&0xF0 == TypePublish:
@@ -118,9 +118,12 @@ func encodedByPaho(name string, payload []byte, n uint32) (all [][]byte) {
 	for _, p := range []io.WriterTo{
 		&paho5.Publish{Topic: name, Payload: payload, QoS: 1, PacketID: id,
 			Properties: &paho5.Properties{User: user, MessageExpiry: &n, CorrelationData: payload, ResponseTopic: name}},
-		&paho5.Connect{ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: name, KeepAlive: id, WillFlag: true, WillTopic: name, WillMessage: payload,
-			PasswordFlag: true, Password: payload, Properties: &paho5.Properties{ReceiveMaximum: &id}, WillProperties: &paho5.Properties{WillDelayInterval: &n}},
-		&paho5.Subscribe{PacketID: id, Subscriptions: []paho5.SubOptions{{Topic: name, QoS: 2}, {Topic: "+/#"}}, Properties: &paho5.Properties{User: user}},
+		&paho5.Connect{ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: name, KeepAlive: id,
+			WillFlag: true, WillTopic: name, WillMessage: payload,
+			PasswordFlag: true, Password: payload,
+			Properties: &paho5.Properties{ReceiveMaximum: &id}, WillProperties: &paho5.Properties{WillDelayInterval: &n}},
+		&paho5.Subscribe{PacketID: id, Subscriptions: []paho5.SubOptions{{Topic: name, QoS: 2}, {Topic: "+/#"}},
+			Properties: &paho5.Properties{User: user}},
 		&paho5.Unsubscribe{PacketID: id, Topics: []string{name}, Properties: &paho5.Properties{}},
 		&paho5.Puback{PacketID: id, ReasonCode: 0x80, Properties: &paho5.Properties{ReasonString: name}},
 	} {

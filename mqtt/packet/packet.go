@@ -1,5 +1,5 @@
 // Package packet is the server's codec for MQTT 3.1, 3.1.1 and 5. Parsers work in place, so their results share the
-// bytes of the packet, and return the reason code that the specification gives for a fault. Encoders append.
+// bytes of the packet, and return the reason code that the specification gives for invalid input. Encoders append.
 package packet
 
 import "encoding/binary"
@@ -33,8 +33,8 @@ const (
 	TypeAuth        = 0xF0
 )
 
-// Type returns the first byte of a packet in the form of the constants above. MQTT 3.1 marks a repeated PUBREL, SUBSCRIBE
-// or UNSUBSCRIBE as a duplicate, and reserves no flags.
+// Type normalizes the first byte of a packet to the constants above. That is needed for MQTT 3.1, which sets the DUP flag on a
+// retransmitted PUBREL, SUBSCRIBE or UNSUBSCRIBE, and reserves no flags.
 func Type(v Version, first byte) byte {
 	switch kind := first & 0xF0; {
 	case v != V31 || kind == TypePublish:
@@ -82,8 +82,8 @@ const (
 	WildcardsUnsupported Reason = 0xA2
 )
 
-// Framing returns the sizes of the fixed header at start and of the body after it. A header size of 0 asks for more
-// bytes, and a negative body size means a malformed length. A length may be padded with zeros: MQTT 3 allows that, and
+// Framing returns the sizes of the fixed header at start and of the body after it. A header size of 0 means that more bytes are
+// needed, and a negative body size that the length is malformed. A length may be padded with zeros: MQTT 3 allows that, and
 // small clients reserve a fixed width for it.
 func Framing(start []byte) (headBytes, bodyBytes int) {
 	for i := 1; i < len(start); i++ {

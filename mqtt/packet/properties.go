@@ -43,11 +43,11 @@ type Properties []byte
 type Property struct {
 	ID     byte
 	Number uint32
-	Name   []byte // of a user property
+	Name   []byte // Only a user property has a name.
 	Value  []byte
 }
 
-// Next moves the first property into p, and reports whether there was one.
+// Next removes the first property from the list and stores it in p. It reports whether there was one.
 func (list *Properties) Next(p *Property) bool {
 	if len(*list) == 0 {
 		return false

@@ -7,7 +7,7 @@ import (
 
 // Publish is a PUBLISH packet or a will.
 type Publish struct {
-	Name       []byte // empty with a topic alias
+	Name       []byte // It may be empty if the packet has a topic alias.
 	Payload    []byte
 	Properties Properties
 	ID         uint16

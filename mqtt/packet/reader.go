@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// reader keeps its first fault, after which every field is zero.
+// reader parses the fields of a packet. It keeps its first error, after which every field reads as zero.
 type reader struct {
 	rest  []byte
 	fault Reason

@@ -9,7 +9,7 @@ import (
 // Options is the options byte of a subscription.
 type Options byte
 
-// The options beside the QoS.
+// The subscription options other than the QoS.
 const (
 	NoLocal           Options = 1 << 2
 	RetainAsPublished Options = 1 << 3
@@ -30,7 +30,7 @@ type Subscribe struct {
 
 	filters    []byte
 	hasOptions bool
-	unused     Options // bits that the client's version leaves undefined
+	unused     Options // The bits that the client's version leaves undefined.
 }
 
 // Parse reads the packet from its first byte and its body, and validates every filter.
@@ -56,7 +56,7 @@ func (s *Subscribe) Parse(v Version, first byte, body []byte) Reason {
 		o := Options(r.number(1)) &^ s.unused
 		r.require(o.QoS() < 3 && o < 1<<6 && (v == V5 || o < NoLocal), Malformed)
 		r.require(o < RetainedIfNew|RetainedNever, ProtocolError)
-		if v == V5 && bytes.HasPrefix(filter, []byte(SharePrefix)) { // to MQTT 3, any such filter is legal
+		if v == V5 && bytes.HasPrefix(filter, []byte(SharePrefix)) { // In MQTT 3, any such filter is legal.
 			r.require(IsShared(string(filter)) && o&NoLocal == 0, ProtocolError)
 		}
 	}
@@ -81,6 +81,14 @@ func IsShared(filter string) bool {
 	shared, ok := strings.CutPrefix(filter, SharePrefix)
 	group, rest, _ := strings.Cut(shared, "/")
 	return ok && IsName([]byte(group)) && rest != ""
+}
+
+// Unshared strips $share/GROUP/ from a filter, if it has that prefix.
+func Unshared(filter string) string {
+	if rest, ok := strings.CutPrefix(filter, SharePrefix); ok {
+		_, filter, _ = strings.Cut(rest, "/")
+	}
+	return filter
 }
 
 func isFilter(b []byte) bool {

@@ -6,7 +6,7 @@ import (
 	"millrace/mqtt/packet"
 )
 
-// aliasedBytesMax is the longest name that gets an alias towards the client.
+// aliasedBytesMax is the length of the longest topic name for which the server assigns an alias.
 const aliasedBytesMax = 1 << 10
 
 // Aliases are the topic aliases of a connection, in both directions. The zero value has none.
@@ -15,8 +15,8 @@ type Aliases struct {
 	out map[string]uint16
 }
 
-// Resolve notes the alias of a client's PUBLISH, or gives it the name that the alias stands for. That name is valid until
-// the next call. most is the Topic Alias Maximum that the client was told.
+// Resolve records the alias in a client's PUBLISH, or fills in the name that the alias stands for. That name is valid until the
+// next call. most is the Topic Alias Maximum that the server announced.
 func (a *Aliases) Resolve(p *packet.Publish, most uint16) (fault packet.Reason) {
 	n, ok := p.Properties.Number(packet.TopicAlias)
 	switch alias := uint16(n); {
@@ -36,7 +36,7 @@ func (a *Aliases) Resolve(p *packet.Publish, most uint16) (fault packet.Reason) 
 	return packet.Success
 }
 
-// Apply gives aliases to the first names that the client receives, up to most, and replaces those names later on.
+// Apply assigns aliases to the first most names that the client receives, and from then on sends the alias instead of the name.
 func (a *Aliases) Apply(p *packet.Publish, most uint16) {
 	alias, known := a.out[string(p.Name)]
 	switch {

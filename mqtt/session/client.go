@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	connectTimeout = 10 * time.Second // from the TCP connection to CONNECT, and again to CONNACK
-	releaseTimeout = 10 * time.Second // how long a closed connection keeps its session for publishes in flight
-	// takeoverDelay, in seconds, keeps the will of an evicted connection until its successor has acquired the session.
+	connectTimeout = 10 * time.Second // The limit from the TCP connection to CONNECT, and again from there to CONNACK.
+	releaseTimeout = 10 * time.Second // How long a closed connection keeps its session for publishes in flight.
+	// takeoverDelay, in seconds, holds back the will of an evicted connection until its successor has acquired the session.
 	takeoverDelay = 10
 )
 
-// Phase is how far a connection has come with its session.
+// Phase is the stage that a connection has reached with its session.
 type Phase uint8
 
 // The phases, in order. A connection that closes early skips some.
@@ -39,27 +39,27 @@ type Client[D Delivery[D]] struct {
 
 // Progress is the part of a stored session that a Client keeps, apart from its deliveries in flight.
 type Progress struct {
-	LastID   uint16             // the last packet identifier of a delivery
-	Serial   uint64             // counts the client's QoS 2 messages
-	Received map[uint16]Receipt // by packet identifier, until PUBREL
+	LastID   uint16             // The last packet identifier that was given to a delivery.
+	Serial   uint64             // The number of QoS 2 messages that the client has published.
+	Received map[uint16]Receipt // The receipts that await PUBREL, by packet identifier.
 }
 
 // Phase returns the phase.
 func (c *Client[D]) Phase() Phase { return c.phase }
 
-// Acquire says that the coordinator is being asked for the session. EndCall follows its answer.
+// Acquire records that the coordinator is being asked for the session. Call EndCall when it has answered.
 func (c *Client[D]) Acquire() { c.phase, c.calling = Acquiring, true }
 
-// Resume begins to serve the session, which is new if p is zero. The caller queues its stored deliveries.
+// Resume starts serving the session, which is new if p is zero. The caller queues the session's stored deliveries.
 func (c *Client[D]) Resume(p Progress) {
 	c.phase, c.idsWrapped = Serving, true
 	c.lastID, c.serial, c.received = p.LastID, p.Serial, p.Received
 }
 
-// Progress returns what to store. It shares the map.
+// Progress returns the state to store with the session. The result shares its map with the Client.
 func (c *Client[D]) Progress() Progress { return Progress{c.lastID, c.serial, c.received} }
 
-// Timeout returns why a connection that has been silent so long must be closed, or Success.
+// Timeout returns the reason for closing a connection that has been silent for the given time, or Success if there is none.
 func (c *Client[D]) Timeout(silent time.Duration) packet.Reason {
 	switch {
 	case c.phase < Serving && silent > connectTimeout:
@@ -70,10 +70,10 @@ func (c *Client[D]) Timeout(silent time.Duration) packet.Reason {
 	return packet.Success
 }
 
-// Evict says that the connection is closed for a successor, whose CONNECT then decides on the will.
+// Evict records that the connection is being closed for a successor, whose CONNECT then decides whether the will is published.
 func (c *Client[D]) Evict() { c.WillDelay = max(c.WillDelay, takeoverDelay) }
 
-// Fence says that the node has lost its sessions, so that another connection may already serve this one.
+// Fence records that the node has lost its sessions, so that another connection may already be serving this one.
 func (c *Client[D]) Fence() { c.fenced = true }
 
 // Fenced reports whether the client's messages must no longer be appended.
@@ -92,9 +92,9 @@ func (c *Client[D]) Farewell(reason packet.Reason) []byte {
 	return packet.AppendConnack(nil, c.Version, false, reason, nil)
 }
 
-// MayRelease reports whether a connection that was closed some time ago hands its session back now. It waits for
+// MayRelease reports whether a connection that has been closed for the given time can hand its session back now. It waits for
 // publishes in flight, which must precede the will and whatever the client sends next. For QoS 2 it waits without limit,
-// since the next connection would not find the message in the log yet, and store its repeat.
+// because the next connection would not find the message in the log yet and would store its retransmission.
 func (c *Client[D]) MayRelease(closedFor time.Duration) bool {
 	if c.phase == Releasing || c.calling {
 		return false
@@ -102,14 +102,14 @@ func (c *Client[D]) MayRelease(closedFor time.Duration) bool {
 	return c.Settled() || closedFor >= releaseTimeout && !c.appendsExactlyOnce()
 }
 
-// Handback is what a closed connection owes the coordinator.
+// Handback says what a closed connection has to tell the coordinator.
 type Handback struct {
-	Acquired    bool // false: the coordinator was never asked, and need not be told
+	Acquired    bool // If false, the coordinator was never asked for the session and need not be told.
 	DiscardWill bool
 	SaveState   bool
 }
 
-// Release ends the last phase.
+// Release moves the connection to its last phase, and returns what to tell the coordinator.
 func (c *Client[D]) Release() Handback {
 	was := c.phase
 	c.phase = Releasing

@@ -8,32 +8,33 @@ import (
 	"millrace/mqtt/packet"
 )
 
-// answersMax is how many packets of a connection may be unanswered before it is no longer read.
+// answersMax is how many packets of a connection may be unanswered before the server stops reading from it.
 const answersMax = 4096
 
-// inbound answers a client's packets in their order, and makes its QoS 2 messages exactly-once, also across a crash. A
-// message and its session are in different logs, so the session first stores a receipt, and the record then carries the
-// receipt's serial number. If a client repeats a message whose receipt was never confirmed, the log tells whether it is there.
+// inbound answers a client's packets in order, and stores its QoS 2 messages exactly once, even across a crash. A message and
+// its session are in different logs, so the session first stores a receipt, and the record then carries the receipt's serial
+// number. If a client retransmits a message whose receipt was never confirmed, the log shows whether it was stored.
 type inbound struct {
 	answers  fifo.Queue[Answer]
 	received map[uint16]Receipt
 	serial   uint64
-	first    Ticket // of the first answer
-	swept    Ticket // the next ticket at the last call of OverduePings
+	first    Ticket // The ticket of the first element of answers.
+	swept    Ticket // The ticket that was next at the last call of OverduePings.
 }
 
-// Ticket names a publish until its outcome is known.
+// Ticket identifies a publish until its outcome is known.
 type Ticket = uint32
 
-// Answer is the response to a packet, which waits for the packet's append and for the answers before it.
+// Answer is the response to a packet. It waits for the packet's append and for the answers before it.
 type Answer struct {
 	ID     uint16
-	Kind   byte // the packet type; 0: nothing is sent
+	Kind   byte // The packet type, or 0 if nothing is sent.
 	Reason packet.Reason
 	ready  bool
 }
 
-// Append appends the packet. ok is false if the version cannot express the refusal, so that the connection must be closed.
+// Append appends the encoded packet. ok is false if the protocol version cannot express the refusal, in which case the
+// connection must be closed.
 func (a Answer) Append(dst []byte, v packet.Version) (b []byte, ok bool) {
 	switch {
 	case a.Kind == packet.TypePingresp:
@@ -44,12 +45,12 @@ func (a Answer) Append(dst []byte, v packet.Version) (b []byte, ok bool) {
 	return packet.AppendAck(dst, v, a.Kind, a.ID, a.Reason), true
 }
 
-// Receipt stands for a QoS 2 message from its PUBLISH to its PUBREL. The exported fields are stored.
+// Receipt tracks a QoS 2 message from its PUBLISH to its PUBREL. The exported fields are stored with the session.
 type Receipt struct {
-	Hash      uint64 // of name and payload, which tells a repeat from a client that has lost its state
+	Hash      uint64 // The hash of name and payload. It tells a retransmission from a new message of a client that lost its state.
 	Serial    uint64
-	Since     int64 // when the append began, in Unix milliseconds; 0 once it is committed
-	Partition int64 // the caller's tag for where it was appended; 0: committed or not recorded
+	Since     int64 // When the append began, in Unix milliseconds, or 0 once it is committed.
+	Partition int64 // The caller's tag for the partition, or 0 if the append is committed or no tag was recorded.
 	ticket    Ticket
 }
 
@@ -67,11 +68,11 @@ func (c *Client[D]) expect(a Answer) Ticket {
 	return c.first + Ticket(c.answers.Len()-1)
 }
 
-// Ping takes a PINGREQ.
+// Ping handles a PINGREQ.
 func (c *Client[D]) Ping() { c.expect(Answer{Kind: packet.TypePingresp, ready: true}) }
 
-// MayRepeat reports whether a PUBLISH has the identifier of an unreleased message. Then the caller waits until the client
-// is Settled, and asks Recognize.
+// MayRepeat reports whether a PUBLISH has the packet identifier of a QoS 2 message that awaits PUBREL. If so, the caller waits
+// until the client is Settled and then calls Recognize.
 func (c *Client[D]) MayRepeat(p *packet.Publish) bool {
 	if p.QoS < 2 {
 		return false
@@ -80,19 +81,19 @@ func (c *Client[D]) MayRepeat(p *packet.Publish) bool {
 	return known
 }
 
-// Exceeds reports whether a new PUBLISH is beyond the Receive Maximum that the client was told.
+// Exceeds reports whether a new PUBLISH exceeds the Receive Maximum that the server announced.
 func (c *Client[D]) Exceeds(p *packet.Publish, receiveMax uint16) bool {
 	return p.QoS == 2 && c.Version == packet.V5 && len(c.received) >= int(receiveMax)
 }
 
-// Recognition says what a PUBLISH is that may be a repeat.
+// Recognition classifies a PUBLISH that may be a retransmission.
 type Recognition uint8
 
-// The recognitions.
+// The results of Recognize, each with what the caller does next.
 const (
-	Fresh   Recognition = iota // call Accept
-	Stored                     // call Repeated
-	InDoubt                    // Stored if the log has a record with the receipt's serial number, and otherwise Fresh
+	Fresh   Recognition = iota // The message is new: call Accept.
+	Stored                     // The message is in the log: call Repeated.
+	InDoubt                    // Treat it as Stored if the log has a record with the receipt's serial number, else as Fresh.
 )
 
 // Recognize compares a PUBLISH with the receipt for its identifier.
@@ -107,7 +108,7 @@ func (c *Client[D]) Recognize(p *packet.Publish) (Recognition, Receipt) {
 	}
 }
 
-// Repeated answers the repeat of a stored message.
+// Repeated answers the retransmission of a message that is already stored.
 func (c *Client[D]) Repeated(id uint16) {
 	c.confirm(id)
 	c.expect(Answer{ID: id, Kind: packet.TypePubrec, ready: true})
@@ -119,13 +120,13 @@ func (c *Client[D]) confirm(id uint16) {
 	c.received[id], c.changed = r, true
 }
 
-// Accept takes a new PUBLISH. Its answer has the reason success, unless Published reports a failure.
+// Accept registers a new PUBLISH. Its answer carries the reason code success, unless Published reports a failure.
 func (c *Client[D]) Accept(p *packet.Publish, success packet.Reason) Ticket {
 	return c.expect(Answer{ID: p.ID, Kind: [...]byte{0, packet.TypePuback, packet.TypePubrec}[p.QoS], Reason: success})
 }
 
-// Receive makes the receipt of an accepted QoS 2 message, and returns the serial number for its record. If the session is
-// Persistent, the append waits for a save that begins after this call, and so do the client's later messages.
+// Receive creates the receipt of an accepted QoS 2 message, and returns the serial number for its record. If the session is
+// Persistent, the append must wait for a save that begins after this call, and so must the client's later messages.
 func (c *Client[D]) Receive(now int64, p *packet.Publish, ticket Ticket, partition int64) (serial uint64) {
 	if c.received == nil {
 		c.received = map[uint16]Receipt{}
@@ -135,7 +136,7 @@ func (c *Client[D]) Receive(now int64, p *packet.Publish, ticket Ticket, partiti
 	return c.serial
 }
 
-// Published takes the outcome of an accepted PUBLISH, and reports whether its answer is a PUBREC.
+// Published records the outcome of an accepted PUBLISH, and reports whether its answer is a PUBREC.
 func (c *Client[D]) Published(ticket Ticket, reason packet.Reason) (pubrec bool) {
 	a := &c.answers.All()[ticket-c.first]
 	a.ready = true
@@ -149,27 +150,27 @@ func (c *Client[D]) Published(ticket Ticket, reason packet.Reason) (pubrec bool)
 	case !known || r.ticket != ticket:
 	case reason == packet.Success:
 		c.confirm(a.ID)
-	case !c.fenced: // otherwise the message may be in the log
+	case !c.fenced: // On a fenced node the message may be in the log despite the failure.
 		delete(c.received, a.ID)
 	}
 	return true
 }
 
-// CanRefuse reports whether an accepted PUBLISH can fail without costing the connection.
+// CanRefuse reports whether an accepted PUBLISH can fail without the connection having to be closed.
 func (c *Client[D]) CanRefuse(ticket Ticket) bool {
 	return c.Version == packet.V5 || c.answers.All()[ticket-c.first].Kind == 0
 }
 
-// Pubrel takes a PUBREL.
+// Pubrel handles a PUBREL.
 func (c *Client[D]) Pubrel(id uint16) {
 	if _, known := c.received[id]; known {
 		delete(c.received, id)
-		c.Gate() // or the next message with this identifier could be taken for a repeat
+		c.Gate() // Otherwise, after a crash, the next message with this identifier could be taken for a retransmission.
 	}
 	c.expect(Answer{ID: id, Kind: packet.TypePubcomp, ready: true})
 }
 
-// Answer passes to send the answers whose turn has come, or with onlyPubrec those up to the first of another kind.
+// Answer passes the answers that are ready to send, in order. With onlyPubrec it stops at the first that is not a PUBREC.
 func (c *Client[D]) Answer(onlyPubrec bool, send func(Answer)) {
 	n := 0
 	for _, a := range c.answers.All() {
@@ -186,8 +187,8 @@ func (c *Client[D]) Answer(onlyPubrec bool, send func(Answer)) {
 	c.throttled = c.throttled && !c.Settled()
 }
 
-// OverduePings returns how many PINGRESP to send out of turn, because a publish before them has been stuck since the last
-// call. The client would otherwise give up.
+// OverduePings returns how many PINGRESP packets to send out of order, because a publish before them has been stuck since the
+// last call. The client would otherwise time out.
 func (c *Client[D]) OverduePings() (n int) {
 	if int32(c.swept-c.first) > 0 {
 		for i, a := range c.answers.All() {

@@ -18,7 +18,7 @@ type logged struct {
 	qos0       bool
 }
 
-// orderWorld is some partitions and one subscriber of all names, who reads them as an Order allows.
+// orderWorld models some partitions and one subscriber to all names, who reads them as an Order allows.
 type orderWorld struct {
 	order    Order[int]
 	now      int64
@@ -100,7 +100,7 @@ func (w *orderWorld) step(p int) {
 	}
 }
 
-// read gives each of the partitions in turn ample steps.
+// read lets the subscriber read each of the partitions in turn, as far as it can.
 func (w *orderWorld) read(partitions []int) {
 	for range 2*w.now + 2 {
 		for _, p := range partitions {
@@ -123,7 +123,8 @@ func (w *orderWorld) command(t *testing.T, d *datadriven.TestData) (out string) 
 	case "publish": // lines of: partition name payload [retain] [qos0]
 		for line := range strings.Lines(d.Input) {
 			f := strings.Fields(line)
-			w.publish(logged{partition: int(f[0][0] - '0'), name: f[1], text: f[2], qos0: slices.Contains(f, "qos0")}, slices.Contains(f, "retain"))
+			record := logged{partition: int(f[0][0] - '0'), name: f[1], text: f[2], qos0: slices.Contains(f, "qos0")}
+			w.publish(record, slices.Contains(f, "retain"))
 		}
 	case "return":
 		w.present = w.ends()

@@ -10,24 +10,24 @@ import (
 
 // Flow is the protocol state of one delivery.
 type Flow struct {
-	Name     uint32 // the NameHash of a message that waits; 0: not known
-	ID       uint16 // the packet identifier; 0: never sent
+	Name     uint32 // The NameHash of a queued message, or 0 if it is unknown.
+	ID       uint16 // The packet identifier, or 0 if the message was never sent.
 	QoS      byte
 	Released bool // PUBREC has arrived
 }
 
-// Delivery is the caller's reference to a message that a client is owed. The caller queues those that wait.
+// Delivery is the caller's reference to a message that a client is owed. The caller keeps the queue of unsent deliveries.
 type Delivery[D any] interface {
 	Flow() Flow
 	// WithFlow returns a copy with the ID and Released of f.
 	WithFlow(f Flow) D
 }
 
-// NameHash returns a hash other than 0.
+// NameHash returns a hash of a topic name. It is never 0.
 func NameHash(name []byte) uint32 { return crc32.ChecksumIEEE(name) | 1 }
 
-// Expired reports whether a message that expires at a time in Unix milliseconds, or with 0 never, is to be skipped. One
-// that was sent before is sent again regardless.
+// Expired reports whether a message is skipped because it has expired. expiresAt is in Unix milliseconds, or 0 for never. A
+// message that was sent before is sent again regardless.
 func (f Flow) Expired(expiresAt, now int64) bool {
 	return expiresAt != 0 && f.ID == 0 && expiresAt < now
 }
@@ -36,19 +36,20 @@ func (f Flow) Expired(expiresAt, now int64) bool {
 type outbound[D Delivery[D]] struct {
 	inflight   fifo.Queue[D]
 	lastID     uint16
-	idsWrapped bool // the next packet identifier may be in use
+	idsWrapped bool // The next packet identifier may still be in use.
 }
 
-// Inflight returns the unacknowledged deliveries in the order of sending. They are stored ahead of those that wait.
+// Inflight returns the unacknowledged deliveries in the order in which they were sent. They are stored ahead of the queued
+// ones.
 func (c *Client[D]) Inflight() []D { return c.inflight.All() }
 
-// Blocks reports whether a delivery must wait for the window. QoS 0 is not subject to it.
+// Blocks reports whether a delivery must wait for room in the window. QoS 0 never does.
 func (c *Client[D]) Blocks(qos byte) bool { return qos > 0 && c.windowFull() }
 
 func (c *Client[D]) windowFull() bool { return c.inflight.Len() >= int(c.Window) }
 
-// GoesFirst reports whether a new message is sent ahead of those that wait. QoS 0 passes messages that only wait for the
-// window, but none of its own name: the client would end on the older value.
+// GoesFirst reports whether a new message can be sent now, ahead of the waiting ones. A QoS 0 message overtakes messages that
+// only wait for the window, but none with its own name, because the client would end up with the older value.
 func (c *Client[D]) GoesFirst(qos byte, name []byte, waiting []D) bool {
 	if len(waiting) == 0 {
 		return !c.Blocks(qos)
@@ -72,15 +73,15 @@ func (c *Client[D]) Send(d D) uint16 {
 		f.ID, c.changed = c.nextID(), true
 		d = d.WithFlow(f)
 		if f.QoS == 2 {
-			c.Gate() // or after a crash it would be sent again under another identifier
+			c.Gate() // Otherwise, after a crash, the message would be sent again under another identifier.
 		}
 	}
 	c.inflight.Push(d)
 	return f.ID
 }
 
-// Skip takes a delivery for which no PUBLISH is sent, and reports whether a PUBREL is, because the client may still hold
-// the identifier of a QoS 2 message. Otherwise the delivery is finished.
+// Skip handles a delivery for which no PUBLISH is sent. It reports whether a PUBREL has to be sent instead, because the client
+// may still hold the identifier of a QoS 2 message. Otherwise the delivery is finished.
 func (c *Client[D]) Skip(d D) (pubrel bool) {
 	f := d.Flow()
 	if f.QoS < 2 || f.ID == 0 {
@@ -95,7 +96,8 @@ func (c *Client[D]) Skip(d D) (pubrel bool) {
 	return true
 }
 
-// nextID counts up. Only after meeting the oldest identifier in flight does it have to look for a free one.
+// nextID returns the next packet identifier. It only has to search for a free one after the counter has wrapped around to the
+// oldest identifier in flight.
 func (c *Client[D]) nextID() uint16 {
 	for inflight := c.inflight.All(); ; {
 		c.lastID = max(c.lastID+1, 1)
@@ -115,19 +117,19 @@ func indexOfID[D Delivery[D]](list []D, id uint16) int {
 	return -1
 }
 
-// Ack is what an acknowledgement leads to.
+// Ack tells the caller what to do after an acknowledgement.
 type Ack struct {
-	Unqueue  int  // the index of the waiting delivery that the caller removes from its queue, or -1
-	Finished bool // the returned delivery is
-	Pubrel   bool // is to be sent
+	Unqueue  int  // The index of the waiting delivery that the caller removes from its queue, or -1.
+	Finished bool // The delivery that Acknowledge returned is complete.
+	Pubrel   bool // A PUBREL has to be sent.
 	Fault    packet.Reason
 }
 
-// Acknowledge takes a PUBACK, PUBREC or PUBCOMP.
+// Acknowledge handles a PUBACK, PUBREC or PUBCOMP. waiting is the caller's queue.
 func (c *Client[D]) Acknowledge(kind byte, id uint16, reason packet.Reason, waiting []D) (d D, a Ack) {
 	a = Ack{Unqueue: -1, Pubrel: kind == packet.TypePubrec && reason < packet.Unspecified}
 	i := indexOfID(c.inflight.All(), id)
-	if i < 0 { // a resumed client may acknowledge what has not been resent yet
+	if i < 0 { // A resumed client may acknowledge a message that has not been resent yet.
 		a.Unqueue = indexOfID(waiting, id)
 		if a.Unqueue < 0 {
 			return d, a
@@ -142,7 +144,7 @@ func (c *Client[D]) Acknowledge(kind byte, id uint16, reason packet.Reason, wait
 	case a.Pubrel:
 		f.Released = true
 		c.inflight.All()[i] = d.WithFlow(f)
-		c.Gate() // or after a crash the client, having forgotten the identifier, would get the message again
+		c.Gate() // Otherwise, after a crash, a client that has forgotten the identifier would get the message again.
 	default:
 		c.inflight.Take(i)
 		a.Finished, c.changed = true, true

@@ -8,37 +8,37 @@ import (
 )
 
 const (
-	// NeverExpires is the Expiry of a session that is kept for good.
+	// NeverExpires is the Expiry of a session that is kept forever.
 	NeverExpires = math.MaxUint32
 	never        = math.MaxInt64
 )
 
-// Address names an event loop in one run of a node.
+// Address identifies an event loop in one run of a node.
 type Address struct {
 	Node  int32
 	Epoch int64
 	Loop  int
 }
 
-// Record is what the coordinator knows of a client id. Its field names are part of the protocol between nodes, and
-// docs/reference/format.md has its encoding.
+// Record is the coordinator's state for one client ID. Its field names are part of the protocol between nodes, and
+// docs/reference/format.md describes its encoding.
 type Record struct {
-	Number    uint64 // the token of the connection that began the session
-	Token     uint64 // of the connection that holds it; 0: offline
+	Number    uint64 // The token of the connection that began the session.
+	Token     uint64 // The token of the connection that holds the session, or 0 while it is offline.
 	Holder    Address
-	Expiry    uint32 // seconds, like the next two
+	Expiry    uint32 // In seconds, like WillDelay and KeepAlive.
 	WillDelay uint32
 	KeepAlive uint16
-	Will      []byte // opaque to this package, like Body
-	Body      []byte // subscriptions, positions and messages in flight
+	Will      []byte // This package does not interpret Will or Body.
+	Body      []byte // The subscriptions, positions and messages in flight.
 
 	leftAt   int64 // Unix milliseconds
-	orphaned bool  // its node died, so the client has until leftAt to come back
-	volatile bool  // it is not in the log
+	orphaned bool  // The holder's node died, and the client has until leftAt to reconnect.
+	volatile bool  // The session is not written to the log.
 }
 
-// LeftAt returns from when an offline session's expiry and will delay count, in Unix milliseconds. After the death of its
-// node, that may be in the future.
+// LeftAt returns the time from which an offline session's expiry and will delay count, in Unix milliseconds. If the session's
+// node died, that time may be in the future.
 func (s *Record) LeftAt() int64 { return s.leftAt }
 
 // Logged reports whether changes of the session are written to the log.

@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// orphanKeepAlive, in seconds, stands in for the keep-alive of a client that has none.
+	// orphanKeepAlive, in seconds, is assumed for a client without a keep-alive whose node has died.
 	orphanKeepAlive = 60
-	// smallWillBytes is the largest will with which an existing session may connect to a full table.
+	// smallWillBytes is the size of the largest will with which an existing session may connect while the table is full.
 	smallWillBytes = 1 << 10
-	// tendSessionsMax bounds the sessions that one call of Tend examines.
+	// tendSessionsMax limits the sessions that one call of Tend examines.
 	tendSessionsMax = 20_000
 )
 
@@ -21,11 +21,11 @@ type Status uint8
 // The answers.
 const (
 	OK     Status = iota
-	Retry         // ask again later
-	Gone          // there is no such session
-	Full          // a limit of the table is reached
-	Fenced        // the connection does not hold the session
-	Held          // another connection holds it, and must be evicted first
+	Retry         // Ask again later.
+	Gone          // There is no such session.
+	Full          // A limit of the table has been reached.
+	Fenced        // The connection does not hold the session.
+	Held          // Another connection holds the session and must be evicted first.
 )
 
 // Step is what the coordinator has to do before it answers.
@@ -34,21 +34,21 @@ type Step uint8
 // The steps.
 const (
 	Nothing     Step = iota
-	Store            // call Registry.Store, and write the result to the log
-	PublishWill      // call Registry.TakeWill, append the will, call Registry.WillDone, and then do as for Store
+	Store            // Call Registry.Store, and write the result to the log.
+	PublishWill      // Call Registry.TakeWill, append the will, call Registry.WillDone, and continue as for Store.
 )
 
 // Decision is the outcome of a rule. The bytes of Record are valid until the table changes.
 type Decision struct {
 	Status Status
 	Step   Step
-	Record Record // to store; with Held, its Token and Holder say whom to evict
+	Record Record // The record to store. With Held, its Token and Holder identify the connection to evict.
 }
 
 // Registry decides who holds each session, when wills are published and when sessions end. It lasts for one term of a
 // coordinator, whose successor fills a new one from the log. Times are Unix milliseconds.
 //
-// Acquire, Check, Save and Release only decide. The caller takes the step of a decision before it asks for the next.
+// Acquire, Check, Save and Release only decide. The caller carries out a decision's Step before it asks for the next.
 type Registry struct {
 	Table
 	SessionsMax int
@@ -57,13 +57,13 @@ type Registry struct {
 	// Alive reports whether a loop may still serve its connections.
 	Alive func(Address) bool
 
-	publishing map[string]bool // client ids whose will is being appended
-	bucket     int             // where Tend goes on
+	publishing map[string]bool // The client IDs whose will is being appended.
+	bucket     int             // The bucket that Tend examined last.
 }
 
-// Acquire decides on a CONNECT. claim has the connection's Token and Holder and the terms of the session. evicted is the
-// token of a connection that is known to be closed, or 0. The stored Record has a Number other than its Token if the
-// session is resumed.
+// Acquire decides on a CONNECT. claim has the connection's Token and Holder and the terms of the session. evicted is the token
+// of a connection that is known to be closed, or 0. If the session is resumed, the Number of the resulting Record differs from
+// its Token.
 func (r *Registry) Acquire(now int64, id string, claim Record, cleanStart bool, evicted uint64) Decision {
 	if r.publishing[id] {
 		return Decision{Status: Retry}
@@ -89,7 +89,7 @@ func (r *Registry) Acquire(now int64, id string, claim Record, cleanStart bool, 
 	if resumes {
 		claim.Number, claim.Body = old.Number, bytes.Clone(old.Body)
 	}
-	// A single broker loses its connections with its table, so it need not log who is connected.
+	// A single broker loses its connections together with its table, so it need not log who is connected.
 	claim.volatile = !r.Clustered && claim.Expiry == 0 && len(claim.Will) == 0 && (!exists || old.volatile)
 	return Decision{OK, Store, claim}
 }
@@ -125,12 +125,12 @@ func (r *Registry) hasRoom(oldBody, newBody []byte) bool {
 	return len(newBody) <= len(oldBody) || r.bytes <= r.BytesMax
 }
 
-// Release decides on the end of a connection. last has its Token, its final Expiry and WillDelay, and a Body unless the
-// stored one stays. repeated says that an earlier attempt had no answer.
+// Release decides what happens to a session when its connection ends. last has the connection's Token, the final Expiry and
+// WillDelay, and a Body unless the stored one is kept. repeated means that an earlier attempt got no answer.
 func (r *Registry) Release(now int64, id string, last Record, discardWill, repeated bool) Decision {
 	d := r.Check(id, last.Token)
 	if s, _ := r.Get(id); repeated && s.Token == 0 && d.Status != Retry {
-		return Decision{OK, Store, s} // the first attempt may be in the table but not yet in the log
+		return Decision{OK, Store, s} // The first attempt may be in the table but not yet in the log.
 	}
 	if d.Status != OK {
 		return d
@@ -147,7 +147,7 @@ func (r *Registry) Release(now int64, id string, last Record, discardWill, repea
 	return settle(now, s)
 }
 
-// settle stores an offline session, after publishing its will if that is due.
+// settle decides to store an offline session, after publishing its will if that is due.
 func settle(now int64, s Record) Decision {
 	if len(s.Will) > 0 && s.dueAt() <= now {
 		return Decision{OK, PublishWill, s}
@@ -155,7 +155,8 @@ func settle(now int64, s Record) Decision {
 	return Decision{OK, Store, s}
 }
 
-// orphan takes a session from a dead node. The client counts as gone once its keep-alive would have run out.
+// orphan marks a session as offline because its node has died. If there is a will, the client only counts as gone once its
+// keep-alive would have run out.
 func (s *Record) orphan(now int64) {
 	s.Token, s.Holder, s.orphaned, s.leftAt = 0, Address{}, true, now
 	if len(s.Will) > 0 {
@@ -186,17 +187,18 @@ func (r *Registry) TakeWill(id string, s *Record) (will []byte) {
 	return will
 }
 
-// WillDone says that the will is in the log, or never will be.
+// WillDone records that the will is in the log, or never will be.
 func (r *Registry) WillDone(id string) { delete(r.publishing, id) }
 
-// NodesChanged makes Tend look at all sessions again, since some holders may no longer be alive.
+// NodesChanged makes Tend examine all sessions again, because some holders may no longer be alive.
 func (r *Registry) NodesChanged() {
 	r.soonest = 0
 	clear(r.due)
 }
 
-// Tend finds orphans, due wills and expired sessions, and passes a decision on each to take, which takes its step. It
-// stops early after a bounded amount of work, or between buckets when proceed says so; the next call goes on from there.
+// Tend finds orphaned sessions, due wills and expired sessions, and passes a decision on each to take, which must carry out its
+// Step. Tend stops early after a limited amount of work, or between buckets when proceed returns false. The next call continues
+// from there.
 func (r *Registry) Tend(now int64, proceed func() bool, take func(id string, d Decision)) {
 	if r.soonest > now {
 		return

@@ -6,18 +6,19 @@ import (
 	"millrace/internal/fields"
 )
 
-// Table holds the sessions encoded, many to an allocation, so that a million of them cost the garbage collector nothing.
+// Table holds the sessions in encoded form, many in each allocation, so that a million of them cost the garbage collector
+// almost nothing.
 type Table struct {
 	seed    maphash.Seed
-	buckets [][]byte // client ids and records in turn
-	due     []int64  // no session of the bucket needs attention earlier
-	soonest int64    // nor any of the table
+	buckets [][]byte // Each is a sequence of client IDs, each followed by its record.
+	due     []int64  // For each bucket, a time before which none of its sessions needs attention.
+	soonest int64    // The same for the whole table.
 	count   int
 	offline int
 	bytes   int
 }
 
-// NewTable returns an empty table. The number of buckets is fixed, and a look-up reads a whole one.
+// NewTable returns an empty table. The number of buckets is fixed, and a lookup scans one bucket.
 func NewTable(buckets int) Table {
 	return Table{seed: maphash.MakeSeed(), buckets: make([][]byte, buckets), due: make([]int64, buckets)}
 }
@@ -25,13 +26,16 @@ func NewTable(buckets int) Table {
 // Len returns the number of sessions.
 func (t *Table) Len() int { return t.count }
 
+// Buckets returns the number of buckets.
+func (t *Table) Buckets() int { return len(t.buckets) }
+
 // Offline returns the number of sessions that no connection holds.
 func (t *Table) Offline() int { return t.offline }
 
 // Bytes returns the size of all client ids and encoded records.
 func (t *Table) Bytes() int { return t.bytes }
 
-// find returns the bucket of a client id, the bounds of its entry there, and its record or nil.
+// find returns the bucket of a client ID, the range of its entry in that bucket, and its record or nil.
 func (t *Table) find(id string) (bucket, start, end int, value []byte) {
 	bucket = int(maphash.String(t.seed, id) % uint64(len(t.buckets)))
 	all := t.buckets[bucket]
@@ -53,7 +57,7 @@ func (t *Table) Get(id string) (Record, bool) {
 	return ParseRecord(value)
 }
 
-// Put copies an encoded record; nil removes it.
+// Put stores a copy of an encoded record. A nil value removes the record.
 func (t *Table) Put(id string, value []byte) {
 	bucket, start, end, old := t.find(id)
 	t.tally(id, old, -1)
@@ -63,7 +67,7 @@ func (t *Table) Put(id string, value []byte) {
 	if ok {
 		need += 8 + len(id) + len(value)
 	}
-	if need > cap(b) || need < cap(b)/2 { // append would leave more room unused
+	if need > cap(b) || need < cap(b)/2 { // Growing with append would leave more room unused.
 		b = append(make([]byte, 0, need+need/8), b...)
 	}
 	if ok {

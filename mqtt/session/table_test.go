@@ -8,7 +8,8 @@ import (
 )
 
 func TestRecordKeepsItsStoredForm(t *testing.T) {
-	s := Record{Number: 1, Token: 3, Holder: Address{1, 2, 3}, Expiry: 60, WillDelay: 5, KeepAlive: 30, Will: []byte("w"), Body: []byte("b"),
+	s := Record{Number: 1, Token: 3, Holder: Address{1, 2, 3}, Expiry: 60, WillDelay: 5, KeepAlive: 30,
+		Will: []byte("w"), Body: []byte("b"),
 		leftAt: 7, orphaned: true}
 	again, ok := ParseRecord(s.Encode())
 	if got := fmt.Sprintf("%x", s.Encode()); got != "000000000000000106020406780a3c0e0100017762" || !ok || !reflect.DeepEqual(again, s) {

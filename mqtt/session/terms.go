@@ -7,25 +7,27 @@ import (
 	"millrace/mqtt/packet"
 )
 
-// windowMax bounds the unacknowledged deliveries of a client, whatever its Receive Maximum.
+// windowMax limits the unacknowledged deliveries of a client, whatever its Receive Maximum is.
 const windowMax = 1024
 
-// Terms are what CONNECT and CONNACK agree on.
+// Terms are the parameters that CONNECT and CONNACK negotiate.
 type Terms struct {
-	PacketBytesMax uint32 // that the client takes; 0: not known yet
-	Expiry         uint32 // seconds; 0: the session ends with the connection
-	WillDelay      uint32 // seconds, like KeepAlive
+	PacketBytesMax uint32 // The largest packet that the client accepts, or 0 until that is known.
+	Expiry         uint32 // In seconds. With 0, the session ends with the connection.
+	WillDelay      uint32 // In seconds, like KeepAlive.
 	KeepAlive      uint16
-	Window         uint16 // unacknowledged deliveries
-	AliasMax       uint16 // towards the client
+	Window         uint16 // The limit on unacknowledged deliveries.
+	AliasMax       uint16 // The limit on topic aliases in packets to the client.
 	Version        packet.Version
 	HasWill        bool
 	Bridge         bool
 }
 
-// Negotiate sets the terms from a valid CONNECT, and returns the client id and the properties of CONNACK, or the reason
-// to refuse the client. newID makes a client id for one that has none.
-func (t *Terms) Negotiate(p *packet.Connect, limits *config.MQTT, newID func() string) (id string, connack packet.Properties, refusal packet.Reason) {
+// Negotiate sets the terms from a valid CONNECT. It returns the client ID and the properties of CONNACK, or the reason to
+// refuse the client. newID generates an ID for a client that sent none.
+func (t *Terms) Negotiate(
+	p *packet.Connect, limits *config.MQTT, newID func() string,
+) (id string, connack packet.Properties, refusal packet.Reason) {
 	id = string(p.ClientID)
 	if _, extended := p.Properties.Number(packet.AuthMethod); extended {
 		return id, nil, packet.BadAuthMethod
@@ -47,14 +49,15 @@ func (t *Terms) Negotiate(p *packet.Connect, limits *config.MQTT, newID func() s
 	if most := limits.SessionExpiryMax; t.Expiry > most {
 		t.Expiry, connack = most, connack.WithNumber(packet.SessionExpiry, most)
 	}
-	connack = connack.WithNumber(packet.MaximumPacketSize, uint32(limits.PacketBytesMax)).WithNumber(packet.ReceiveMaximum, uint32(limits.ReceiveMax))
+	connack = connack.WithNumber(packet.MaximumPacketSize, uint32(limits.PacketBytesMax))
+	connack = connack.WithNumber(packet.ReceiveMaximum, uint32(limits.ReceiveMax))
 	if !t.Fits(packet.AppendConnack(nil, t.Version, false, packet.Success, connack)) {
 		return id, nil, packet.TooLarge
 	}
 	return id, connack, packet.Success
 }
 
-// adopt takes what the client asks for.
+// adopt sets the terms to the values that the client asks for.
 func (t *Terms) adopt(p *packet.Connect, limits *config.MQTT) {
 	number := func(id byte, otherwise uint32) uint32 {
 		if n, ok := p.Properties.Number(id); ok {
@@ -77,7 +80,7 @@ func (t *Terms) adopt(p *packet.Connect, limits *config.MQTT) {
 	}
 }
 
-// Disconnect applies the body of the client's DISCONNECT, and returns its fault or Success.
+// Disconnect applies the body of the client's DISCONNECT. It returns the reason code of a protocol violation, or Success.
 func (t *Terms) Disconnect(body []byte, limits *config.MQTT) packet.Reason {
 	reason, properties, fault := packet.ParseDisconnect(t.Version, body)
 	if fault != packet.Success {
@@ -100,7 +103,7 @@ func (t *Terms) Persistent() bool { return t.Expiry > 0 }
 // Fits reports whether a packet is within the client's Maximum Packet Size.
 func (t *Terms) Fits(b []byte) bool { return t.PacketBytesMax == 0 || len(b) <= int(t.PacketBytesMax) }
 
-// Claim returns what the Registry needs to know in every request of the connection with the token.
+// Claim returns the fields that the Registry needs in every request from the connection with the given token.
 func (t *Terms) Claim(token uint64) Record {
 	return Record{Token: token, Expiry: t.Expiry, WillDelay: t.WillDelay, KeepAlive: t.KeepAlive}
 }

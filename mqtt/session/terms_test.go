@@ -16,7 +16,8 @@ func TestNegotiate(t *testing.T) {
 		id, connack, refusal := terms.Negotiate(&p, limits, func() string { return "new" })
 		got := fmt.Sprintf("refused %#x", byte(refusal))
 		if refusal == packet.Success {
-			got = fmt.Sprintf("%s window=%d aliases=%d keepalive=%d expiry=%d", id, terms.Window, terms.AliasMax, terms.KeepAlive, terms.Expiry)
+			got = fmt.Sprintf("%s window=%d aliases=%d keepalive=%d expiry=%d",
+				id, terms.Window, terms.AliasMax, terms.KeepAlive, terms.Expiry)
 			for _, id := range []byte{packet.AssignedClientID, packet.ServerKeepAlive, packet.SessionExpiry} {
 				if _, told := connack.Number(id); told && p.Version == packet.V5 {
 					got += fmt.Sprintf(" told=%#x", id)

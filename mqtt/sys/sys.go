@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Sample is what a node has counted.
+// Sample is a snapshot of a node's counters.
 type Sample struct {
 	Version string
 	Uptime  time.Duration
@@ -19,7 +19,7 @@ type Sample struct {
 	Totals Totals
 }
 
-// Totals are counts since the start.
+// Totals are counts since the broker started.
 type Totals [totalCount]int64
 
 // The indexes of Totals.
@@ -33,12 +33,12 @@ const (
 	PublishDropped
 	PayloadReceived
 	PayloadSent
-	Connections // accepted with CONNACK
+	Connections // Connections that were accepted with CONNACK.
 	SocketsOpened
 	totalCount
 )
 
-// Figure is one message.
+// Figure is one $SYS message: a topic name and its payload.
 type Figure struct{ Name, Value string }
 
 const prefix = "$SYS/broker/"
@@ -60,13 +60,13 @@ var (
 	windowMinutes = [...]int{1, 5, 15}
 )
 
-// Meter keeps the moving averages. The zero value begins at the broker's start.
+// Meter keeps the moving averages of the totals. The zero value stands for the moment the broker started.
 type Meter struct {
 	last Sample
 	load [totalCount][len(windowMinutes)]float64 // per minute
 }
 
-// Observe takes a sample. The intervals need not be equal.
+// Observe adds a sample. The intervals between samples need not be equal.
 func (m *Meter) Observe(s Sample) {
 	minutes := (s.Uptime - m.last.Uptime).Minutes()
 	if minutes <= 0 {
@@ -81,7 +81,7 @@ func (m *Meter) Observe(s Sample) {
 	m.last = s
 }
 
-// Figures returns those of the last sample, always the same names in the same order. An unknown value is empty.
+// Figures returns the figures of the last sample, always with the same names in the same order. An unknown value is empty.
 func (m *Meter) Figures() (figures []Figure) {
 	s := &m.last
 	add := func(name, value string) { figures = append(figures, Figure{prefix + name, value}) }
