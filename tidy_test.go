@@ -105,11 +105,28 @@ var rooms = []room{
 	{dir: "kafka/group/reconcile", pure: true},
 	{dir: "kafka/group/share", may: []string{"kafka/group/assignor", "kafka/group/consumer", "kafka/group/reconcile"}, packages: kmsg, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "kafka/group/reconcile"}, packages: kmsg, pure: true},
-	{dir: "mqtt", may: []string{"access", "node", "netio/.", "engine/model", "meta", "perf"}},
+	{dir: "mqtt", may: []string{"meta/cluster", "netio/.", "node/.", "node/partition", "node/rpc", "node/work", "perf/."}},
+	{dir: "mqtt/client", may: mqttParts("access/acl", "mqtt/call", "mqtt/eventloop", "mqtt/fanout", "mqtt/metrics", "mqtt/offline/.",
+		"mqtt/rights", "mqtt/sys", "mqtt/topics", "netio/.", "node/auth", "node/partition", "node/quota", "node/rpc", "perf/.")},
+	{dir: "mqtt/coordinator", may: mqttParts("mqtt/call", "mqtt/eventloop", "mqtt/fanout", "mqtt/metrics", "mqtt/offline/.",
+		"mqtt/retained", "mqtt/rights", "mqtt/share", "mqtt/topics", "node/rpc")},
+	{dir: "mqtt/retained", may: mqttParts("mqtt/call", "mqtt/eventloop", "mqtt/fanout", "mqtt/topics")},
+	{dir: "mqtt/fanout", may: mqttParts("mqtt/eventloop", "mqtt/rights", "mqtt/topics", "node/partition")},
+	{dir: "mqtt/rights", may: mqttParts("access/acl", "mqtt/topics", "node/.", "node/auth")},
+	{dir: "mqtt/topics", may: mqttParts("access/acl", "mqtt/call", "mqtt/eventloop", "node/.", "node/partition", "node/rpc")},
+	{dir: "mqtt/call", may: mqttParts("node/auth")},
+	{dir: "mqtt/eventloop", may: mqttParts("mqtt/metrics", "netio/.", "node/.", "node/work", "perf/.")},
+	{dir: "mqtt/metrics", may: mqttParts("mqtt/sys", "perf/.")},
+	{dir: "mqtt/share", may: []string{"engine/model", "mqtt/offline/.", "mqtt/stored"}, pure: true},
+	{dir: "mqtt/offline", may: []string{"engine/model", "mqtt/filter", "mqtt/session", "mqtt/stored"}, pure: true},
+	{dir: "mqtt/mapping", may: []string{"engine/model", "mqtt/filter", "mqtt/packet", "mqtt/stored"}, tests: []string{"mqtt/session"},
+		pure: true},
+	{dir: "mqtt/stored", may: []string{"engine/model", "mqtt/packet", "mqtt/session"}, pure: true},
+	{dir: "mqtt/session", may: []string{"engine/model", "meta/config", "mqtt/filter", "mqtt/packet"},
+		tests: []string{"mqtt/offline", "mqtt/stored"}, pure: true},
 	{dir: "mqtt/packet", pure: true},
 	{dir: "mqtt/sys", pure: true},
 	{dir: "mqtt/filter", packages: []string{"github.com/RaduBerinde/btreemap"}, pure: true},
-	{dir: "mqtt/session", may: []string{"engine/model", "meta/config", "mqtt/filter", "mqtt/packet"}, pure: true},
 	{dir: "bench", may: []string{"perf", "bench/profile"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
 	{dir: "bench/profile", may: []string{"perf/proc"}, packages: []string{"golang.org/x/exp/trace"}},
 	{dir: "cmd", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "bench", "cmd"}, packages: append([]string{
@@ -146,6 +163,12 @@ var (
 // codecs are the compression libraries.
 func codecs() []string {
 	return []string{"github.com/klauspost/compress", "github.com/pierrec/lz4/v4"}
+}
+
+// mqttParts returns the imports of a part of the MQTT server: the given ones, and the pure types that all parts may use.
+func mqttParts(dirs ...string) []string {
+	return append(dirs, "engine/model", "meta/cluster", "meta/config", "mqtt/filter", "mqtt/mapping", "mqtt/packet", "mqtt/session",
+		"mqtt/stored")
 }
 
 // source is one parsed Go file.
@@ -249,6 +272,10 @@ func TestTidyTable(t *testing.T) {
 	f("mqtt/a.go", "millrace/netio/peer", false)
 	f("mqtt/a.go", "millrace/packed", false)
 	f("mqtt/a.go", "millrace/engine", false)
+	f("mqtt/client/a.go", "millrace/mqtt/coordinator", false)
+	f("mqtt/coordinator/a.go", "millrace/mqtt/client", false)
+	f("mqtt/topics/a.go", "millrace/mqtt/fanout", false)
+	f("mqtt/offline/a.go", "millrace/mqtt/topics", false)
 	f("node/partition/a.go", "millrace/mqtt", false)
 	f("node/a.go", "millrace/kafka", false)
 	f("node/a_test.go", "millrace/kafka", false)

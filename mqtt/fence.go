@@ -1,42 +1,27 @@
 package mqtt
 
-import (
-	"millrace/meta/cluster"
-	"millrace/mqtt/packet"
-	"millrace/mqtt/session"
-)
+import "millrace/meta/cluster"
 
-// A node that was frozen or cut off must not append messages that their clients have since repeated elsewhere: that would
-// duplicate a QoS 2 message, or replace a retained message by an older one. So a node that learns of its fencing drops its
-// clients and their unacknowledged messages. What it has sent by then is refused by the fence of node/partition.
+// A node that was frozen or cut off must not append messages that their clients have since sent again to another node. That
+// would duplicate a QoS 2 message, or replace a retained message with an older one. So a node that learns that it was fenced
+// drops its clients and their unacknowledged messages. Appends that it has already sent are refused by node/partition.
 
-// followCluster passes changes to the loops. These may skip versions, so it notes the last in which the node was fenced.
+// followCluster makes the loops sync after every change of the cluster state. A loop may skip versions, so followCluster also
+// records the last version in which the node was fenced, or may have been.
 func (s *Server) followCluster() {
-	last := s.node.Image().Version
-	s.node.Cluster.OnChange(func(d cluster.Delta) {
-		if snapshot := d.Image.Version > last+1; snapshot || !d.Image.Live(s.node.ID) {
+	n := s.host.Node
+	last := n.Image().Version
+	n.Cluster.OnChange(func(d cluster.Delta) {
+		if snapshot := d.Image.Version > last+1; snapshot || !d.Image.Live(n.ID) {
 			s.fencedAt.Store(d.Image.Version)
 		}
 		last = d.Image.Version
-		s.onLoops((*loop).sync)
+		s.onLoops(func(l *loop) { l.catalog.Sync() })
 	})
 }
 
-// fence handles the step from an older cluster state to the loop's current one.
-func (l *loop) fence(old *cluster.Image) {
-	if old == nil || old.Live(l.node.ID) && l.alive(l.self) && l.server.fencedAt.Load() <= old.Version {
-		return
-	}
-	l.fencings++
-	for _, c := range l.conns {
-		if c.session.Phase() >= session.Serving {
-			c.session.Fence()
-			c.end(packet.Unavailable)
-		}
-	}
-}
-
-// CoordinatorChanged is for partition.Options.Fences: a former coordinator's wills and retained copies are stale too.
+// CoordinatorChanged reports whether the coordinator's term changed between two cluster states. It is meant for
+// partition.Options.Fences, because the wills and retained copies of a former coordinator must be refused as well.
 func CoordinatorChanged(old, new *cluster.Image) bool {
 	return coordinatorEpoch(old) != coordinatorEpoch(new)
 }

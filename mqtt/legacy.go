@@ -3,19 +3,21 @@ package mqtt
 import (
 	"encoding/gob"
 
+	"millrace/mqtt/call"
 	"millrace/mqtt/session"
+	"millrace/mqtt/topics"
 	"millrace/node/partition"
 	"millrace/node/rpc"
 )
 
-// legacyCodec speaks the calls between nodes as the release of feature level 5 does: one request type and one response
-// type for all of them, with the header's fields inside. Nothing else knows that form.
+// legacyCodec encodes the calls between nodes in the format of feature level 5, which has one request type and one response
+// type for all calls and carries the header's fields inside them. No other code knows that format.
 type legacyCodec struct {
-	// onLink starts the server: that release wakes a coordinator by opening a link, without a call.
+	// onLink starts the server. A node of that release wakes a coordinator by opening a link, without making a call.
 	onLink func() error
 }
 
-// The operations of that release that are now node/partition's, and the status that only they had.
+// These operations of that release now belong to node/partition, as does the status that only they used.
 const (
 	legacyAppend, legacyRead, legacyLocate operation = 1, 2, 3
 	legacyOutOfOrder                       status    = 6
@@ -56,14 +58,14 @@ func legacyMethod(op operation) string {
 		return partition.ReadCall.Name
 	case legacyLocate:
 		return partition.LocateCall.Name
-	case opEvict:
+	case operation(call.OpEvict):
 		return evictCall.Name
 	}
 	return coordinatorCall.Name
 }
 
 func (legacyCodec) Carries(method string) bool {
-	for op := legacyAppend; op <= opAcquire; op++ {
+	for op := legacyAppend; op <= operation(call.OpAcquire); op++ {
 		if legacyMethod(op) == method {
 			return true
 		}
@@ -95,12 +97,13 @@ func (c legacyCodec) ReadRequest(in *gob.Decoder) (rpc.Header, rpc.Body, error) 
 	if err == nil {
 		err = in.Decode(&w)
 	}
-	return rpc.Header{Link: w.Link, ID: w.ID, Version: w.Version, Repeated: w.Repeated, Method: legacyMethod(w.Op)}, func(into any) error {
+	h := rpc.Header{Link: w.Link, ID: w.ID, Version: w.Version, Repeated: w.Repeated, Method: legacyMethod(w.Op)}
+	return h, func(into any) error {
 		switch q := into.(type) {
 		case *partition.AppendRequest:
 			*q = partition.AppendRequest{Shard: w.Position.Shard, Version: w.Version, Producer: w.Producer, Records: w.Records}
 		case *partition.ReadRequest:
-			*q = partition.ReadRequest{Shard: w.Position.Shard, Offset: w.Position.Offset, Isolation: isolation, Wait: w.Wait}
+			*q = partition.ReadRequest{Shard: w.Position.Shard, Offset: w.Position.Offset, Isolation: topics.Isolation, Wait: w.Wait}
 		case *partition.Position:
 			*q = w.Position
 		case *request:
@@ -112,12 +115,12 @@ func (c legacyCodec) ReadRequest(in *gob.Decoder) (rpc.Header, rpc.Body, error) 
 }
 
 func (legacyCodec) WriteResponse(out *gob.Encoder, h rpc.Header, body any) error {
-	w := legacyResponse{Status: statusRetry}
+	w := legacyResponse{Status: status(call.Retry)}
 	switch r := body.(type) {
 	case *partition.AppendResponse:
-		w = (legacyResponse{Offset: r.Offset})
+		w = legacyResponse{Offset: r.Offset}
 		if r.Full {
-			w.Status = statusFull
+			w.Status = status(call.Full)
 		} else if r.OutOfOrder {
 			w.Status = legacyOutOfOrder
 		}
@@ -135,15 +138,21 @@ func (legacyCodec) WriteResponse(out *gob.Encoder, h rpc.Header, body any) error
 func (legacyCodec) ReadResponse(in *gob.Decoder) (rpc.Header, rpc.Body, error) {
 	var w legacyResponse
 	err := in.Decode(&w)
-	retry := w.Status == statusRetry
+	retry := w.Status == status(call.Retry)
 	return rpc.Header{ID: w.ID, Version: w.Version, Failed: retry, Retry: retry}, func(into any) error {
 		switch r := into.(type) {
 		case *partition.AppendResponse:
-			*r = partition.AppendResponse{Offset: w.Offset, Full: w.Status == statusFull, OutOfOrder: w.Status == legacyOutOfOrder}
+			*r = partition.AppendResponse{Offset: w.Offset, Full: w.Status == status(call.Full), OutOfOrder: w.Status == legacyOutOfOrder}
 		case *partition.Page:
-			*r = partition.Page{Next: w.Offset, Records: w.Records, LogStart: w.LogStart, Limit: w.End, HighWatermark: w.End, LeaderEpoch: w.Epoch}
+			*r = partition.Page{
+				Next: w.Offset, Records: w.Records,
+				LogStart: w.LogStart, Limit: w.End, HighWatermark: w.End, LeaderEpoch: w.Epoch,
+			}
 		case *partition.Location:
-			*r = partition.Location{Offset: w.Offset, LogStart: w.LogStart, LastStable: w.End, HighWatermark: w.End, LogEnd: w.LogEnd, LeaderEpoch: w.Epoch}
+			*r = partition.Location{
+				Offset: w.Offset, LeaderEpoch: w.Epoch,
+				LogStart: w.LogStart, LastStable: w.End, HighWatermark: w.End, LogEnd: w.LogEnd,
+			}
 		case **response:
 			*r = &response{Status: w.Status, Session: w.Session, Claims: w.Claims, Messages: w.Messages, From: w.From}
 		}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"testing"
 
+	"millrace/mqtt/call"
 	"millrace/node/partition"
 	"millrace/node/rpc"
 )
@@ -72,7 +73,7 @@ type (
 	}
 )
 
-// fill gives the named fields of a struct, and all that they hold, values that differ.
+// fill sets the named fields of a struct, and everything inside them, to distinct values.
 func fill(target any, names ...string) {
 	n := 0
 	var set func(reflect.Value)
@@ -104,7 +105,10 @@ func fill(target any, names ...string) {
 }
 
 // relay passes a message of that release through today's types and back, which must not change it.
-func relay[T any](t *testing.T, sent T, body any, read func(*gob.Decoder) (rpc.Header, rpc.Body, error), write func(*gob.Encoder, rpc.Header, any) error) rpc.Header {
+func relay[T any](
+	t *testing.T, sent T, body any,
+	read func(*gob.Decoder) (rpc.Header, rpc.Body, error), write func(*gob.Encoder, rpc.Header, any) error,
+) rpc.Header {
 	t.Helper()
 	var in, out bytes.Buffer
 	var got T
@@ -141,7 +145,9 @@ func TestLegacyRequestsLoseNothing(t *testing.T) {
 	f(4, "mqtt.evict", new(request), "Session")
 	f(5, "mqtt.coordinator", new(request), "ClientID", "Session", "Clean", "Evicted")
 	f(9, "mqtt.coordinator", new(request), "Wait", "Filter", "From", "Positions", "Window")
-	if got := fmt.Sprint(opEvict, opAcquire, opSave, opRelease, opRetained, opTake, opSettle, opLeave, statusGone, statusFull, statusFenced, statusHeld); got != "4 5 6 7 8 9 10 11 2 3 4 5" {
+	got := fmt.Sprint(call.OpEvict, call.OpAcquire, call.OpSave, call.OpRelease, call.OpRetained, call.OpTake, call.OpSettle,
+		call.OpLeave, call.Gone, call.Full, call.Fenced, call.Held)
+	if got != "4 5 6 7 8 9 10 11 2 3 4 5" {
 		t.Errorf("the operations and statuses are %s", got)
 	}
 }

@@ -1,239 +1,114 @@
 package mqtt
 
 import (
-	"sync/atomic"
 	"time"
 
-	"millrace/engine/model"
-	"millrace/internal/fifo"
-	"millrace/mqtt/filter"
-	"millrace/mqtt/packet"
+	"millrace/meta/cluster"
+	"millrace/mqtt/call"
+	"millrace/mqtt/client"
+	"millrace/mqtt/coordinator"
+	"millrace/mqtt/eventloop"
+	"millrace/mqtt/fanout"
+	"millrace/mqtt/topics"
 	"millrace/netio"
-	"millrace/node"
-	"millrace/node/partition"
-	"millrace/node/rpc"
-	"millrace/node/work"
 )
 
-const (
-	tickInterval  = 100 * time.Millisecond
-	ticksPerSweep = 5
-	// cutOffTimeout is how long a node without a controller keeps its clients, who may have better luck on another.
-	cutOffTimeout = 5 * time.Second
-	// turnPagesMax bounds the pages that readers scan before the sockets are served again.
-	turnPagesMax = 16
-)
+// stallTicks is how often a loop checks for subscribers that have stopped acknowledging. It also checks whenever retention
+// is advancing quickly; see topics.Observer.
+const stallTicks = 2 * eventloop.SweepTicks
 
-// loop is the MQTT state of one event loop.
+// loop wires together the parts of the server that run on one event loop. It passes the timer and the changes of the cluster
+// state on to them, as the catalog's topics.Observer.
 type loop struct {
-	server     *Server
-	node       *node.Node
-	net        *netio.Loop
-	partitions *partition.Client
-	self       address
-	catalog
-	toCoordinator rpc.Target
-	fencings      int // how often the loop has dropped its clients; see fence
+	server      *Server
+	events      *eventloop.Loop
+	catalog     *topics.Catalog
+	router      *fanout.Router
+	caller      *caller
+	clients     *client.Hub
+	coordinator *coordinator.Role
 
-	conns                map[uint64]*conn             // by token, until their sessions are released
-	evictors             map[uint64][]func(*response) // by the token whose release they wait for
-	stalls               map[uint64]stall             // by token
-	readers              map[*reader]struct{}
-	subscriptions        filter.Tree[*subscription]
-	subscribed           int64                      // entries of subscriptions
-	kafkaFilters         int                        // those that begin with $kafka/
-	subscribes           uint64                     // counts the subscriptions that were owed retained messages
-	offlineSubscriptions filter.Tree[*subscription] // of mailboxes
-	feeds                map[model.ShardID]*feed
-	coordinator          *coordinator // nil unless it runs here
-	pages                pageCache
-	statistics           statistics
-	summaryBytes         int
-	stagedBytes          int // of records that wait to be appended
-	bufferedBytes        int // of output that netio has not got yet
-	releasing            int // closed connections in conns
-
-	// Work for the end of the turn.
-	tasks     fifo.Queue[func()]
-	woken     fifo.Queue[*reader]
-	scheduled bool
-	postponed fifo.Queue[*reader] // for the next turn
-	turnPages int
-	delivered int64 // not yet added to the metrics
-
-	now       time.Time // of the event being served
-	ticked    time.Time
-	connected time.Time // when the node last had a controller
-	ticks     int
-	draining  bool
-
-	guarded   bool // there is an authorizer
-	reviewDue atomic.Bool
-
-	// Scratch space.
-	message    message
-	mapper     mapper
-	placed     placedMessage
-	matcher    matcher
-	tailPage   page
-	properties packet.Properties
-	origin     []byte
+	sessionsBefore *topics.Feed // The value of catalog.Sessions before the current change of the topics.
 }
 
 func newLoop(s *Server, n *netio.Loop) *loop {
-	l := &loop{server: s, node: s.node, net: n, now: time.Now(),
-		self:  address{Node: s.node.ID, Epoch: s.epoch, Loop: n.Index()},
-		conns: map[uint64]*conn{}, evictors: map[uint64][]func(*response){}, stalls: map[uint64]stall{},
-		readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}}
-	l.ticked, l.connected, l.producerID = l.now, l.now, -1
-	l.limits = s.config
-	l.guarded = s.node.Config.Access.Authorizer
-	l.partitions, l.toCoordinator = s.options.Partitions.NewClient(l, n, l.onAdvance), l.findCoordinator
+	l := &loop{server: s, events: eventloop.New(&s.host, n, s.epoch)}
+	l.catalog = topics.NewCatalog(l.events, s.options.Partitions)
+	l.router = fanout.NewRouter(l.events, l.catalog)
+	l.catalog.Observer, l.catalog.Readers = l, l.router
+	l.caller = newCaller(l.events, l.catalog)
+	l.clients = client.NewHub(l.events, l.catalog, l.router, l.caller, s.sample)
+	l.coordinator = coordinator.NewRole(l.events, l.catalog, l.router, s.onCoordinatorStopped)
 	return l
 }
 
-// millis returns the Unix milliseconds by which sessions, wills and messages expire, and by which positions are noted.
-func (l *loop) millis() int64 { return l.server.clock.Millis(l.now) }
+// BeforeTopicsChange implements topics.Observer.
+func (l *loop) BeforeTopicsChange() {
+	l.sessionsBefore = l.catalog.Sessions
+	l.router.BeforeTopicsChange()
+}
 
-// timestamp returns that of a new message. After a step of the clock it is the later of the two times, so that the message neither
-// expires early nor lies before a position that was noted by millis.
-func (l *loop) timestamp() int64 { return l.server.clock.Latest(l.now) }
-
-func (l *loop) instant() netio.Instant { return netio.InstantOf(l.now) }
-
-// onAdvance reports whether the loop still tails the partition.
-func (l *loop) onAdvance(id model.ShardID) bool {
-	f := l.feeds[id]
-	if f == nil || f.live == 0 {
-		return false
+// AfterTopicsChange implements topics.Observer.
+func (l *loop) AfterTopicsChange(old *cluster.Image) {
+	l.server.net.RaiseFrameBytesMax(l.catalog.Limits.PacketBytesMax)
+	if l.sessionsBefore != nil && l.sessionsBefore != l.catalog.Sessions {
+		l.clients.VerifySessions()
 	}
-	l.now = time.Now()
-	f.tail()
-	return true
+	l.coordinator.NoteClaims(old)
+	l.router.AfterTopicsChange(old)
 }
 
-type postedTask struct {
-	loop *loop
-	run  func()
-}
-
-func (t postedTask) RunOnLoop(*netio.Loop) {
-	t.loop.now = time.Now()
-	t.run()
-}
-
-// post runs f on the loop in a later turn. Any goroutine may call it.
-func (l *loop) post(f func()) { l.net.Post(postedTask{l, f}) }
-
-// after runs f on the loop after a delay.
-func (l *loop) after(d time.Duration, f func()) { work.After(l, d, f) }
-
-// later runs f at the end of this turn.
-func (l *loop) later(f func()) {
-	l.tasks.Push(f)
-	l.schedule()
-}
-
-// Post implements work.Loop.
-func (l *loop) Post(f func()) { l.post(f) }
-
-// Later implements work.Loop.
-func (l *loop) Later(f func()) { l.later(f) }
-
-func (l *loop) schedule() {
-	if !l.scheduled {
-		l.scheduled = true
-		l.net.Defer(l)
-	}
-}
-
-// RunOnLoop ends a turn: what has gathered becomes one append per partition and one write per connection.
-func (l *loop) RunOnLoop(*netio.Loop) {
-	for l.tasks.Len()+l.woken.Len() > 0 {
-		if l.tasks.Len() > 0 {
-			l.tasks.Take(0)()
-			continue
+// AfterImageChange implements topics.Observer.
+func (l *loop) AfterImageChange(old *cluster.Image) {
+	if n := l.events.Node; n.Clustered() && old != nil {
+		if !old.Live(n.ID) || !l.catalog.Alive(l.events.Self) || l.server.fencedAt.Load() > old.Version {
+			l.clients.Fence()
 		}
-		r := l.woken.Take(0)
-		r.woken = false
-		r.sink.run()
 	}
-	l.server.metrics.delivered.Add(l.delivered)
-	l.scheduled, l.delivered = false, 0
+	l.coordinator.Follow()
+	l.caller.wakeCoordinator()
 }
 
-// mayScan reports whether r may scan another page in this turn. If not, it runs again in a later one.
-func (l *loop) mayScan(r *reader) bool {
-	l.turnPages++
-	if l.turnPages <= turnPagesMax {
-		return true
-	}
-	if l.turnPages == turnPagesMax+1 {
-		l.post(l.resumeScans)
-	}
-	if !r.postponed {
-		r.postponed = true
-		l.postponed.Push(r)
-	}
-	return false
-}
+// RetentionAdvancing implements topics.Observer.
+func (l *loop) RetentionAdvancing() { l.events.Later(l.findStalls) }
 
-func (l *loop) resumeScans() {
-	for l.turnPages = 0; l.turnPages <= turnPagesMax && l.postponed.Len() > 0; {
-		r := l.postponed.Take(0)
-		r.postponed = false
-		r.sink.run()
+func (l *loop) findStalls() {
+	if l.catalog.KeepsQueues() && l.events.Config.QueueMessagesMax != 0 {
+		l.coordinator.FindStalls()
+		l.clients.FindStalls()
 	}
 }
 
 func (l *loop) tick() {
-	l.now = time.Now()
-	l.net.SetTimer(handler{l.server}, l.now.Add(tickInterval))
-	l.sync()
-	if l.node.Clustered() {
-		l.checkStanding()
+	e := l.events
+	e.Now = time.Now()
+	e.Net.SetTimer(handler{l.server}, e.Now.Add(eventloop.TickInterval))
+	l.catalog.Sync()
+	if e.Node.Clustered() {
+		l.clients.CheckStanding()
 	}
-	l.ticked = l.now
-	if l.coordinator != nil {
-		l.coordinator.tick()
-	}
-	l.statistics.tick(l)
-	l.ticks++
-	if l.ticks%ticksPerSweep != 0 {
+	e.Ticked = e.Now
+	l.coordinator.Tick()
+	l.clients.Tick()
+	e.Ticks++
+	if !e.Every(eventloop.SweepTicks) {
 		return
 	}
-	for _, c := range l.conns {
-		c.sweep()
-	}
-	if l.ticks%stallTicks == 0 {
+	l.clients.Sweep()
+	if e.Every(stallTicks) {
 		l.findStalls()
 	}
-	for _, f := range l.feeds {
-		f.sweep()
-	}
-	l.wakeCoordinator()
-	l.reportBacklog()
+	l.catalog.Sweep()
+	l.caller.wakeCoordinator()
+	l.router.ReportBacklog()
 }
 
-// checkStanding handles a node that is or was out of touch, so that its sessions may have been given to others.
-func (l *loop) checkStanding() {
-	away := l.now.Sub(l.connected)
-	if !l.node.CutOff() && l.alive(l.self) {
-		if l.connected != l.ticked || away > l.node.Config.Cluster.SessionTimeout/2 {
-			l.verifySessions()
-		}
-		l.connected = l.now
-	} else if away > cutOffTimeout {
-		for _, c := range l.conns {
-			c.end(packet.Unavailable)
-		}
-	}
-}
-
-// verifySessions saves every session, which closes the connections that no longer hold theirs.
-func (l *loop) verifySessions() {
-	for _, c := range l.conns {
-		c.session.RequestSave()
-		c.wake()
+// serve answers a call. It calls reply once, possibly before it returns.
+func (l *loop) serve(q *call.Request, reply func(*call.Response)) {
+	l.catalog.Sync()
+	if q.Op == call.OpEvict {
+		l.clients.Evict(q.Session.Token, reply)
+	} else {
+		l.coordinator.Serve(q, reply)
 	}
 }

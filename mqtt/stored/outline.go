@@ -1,0 +1,51 @@
+package stored
+
+import (
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/internal/fields"
+	"millrace/mqtt/packet"
+)
+
+// Outline is the part of a State that determines the session's backlog. It refers to the encoded bytes instead of copying
+// them, so that many sessions can be measured without allocating.
+type Outline struct {
+	Positions     []Position
+	Subscriptions []OutlinedSubscription
+	Followed      bool
+	Deliveries    int
+	Collected     int // The deliveries that the offline queue added and that were never sent.
+}
+
+// OutlinedSubscription is a subscription in an Outline.
+type OutlinedSubscription struct {
+	Filter  []byte
+	Options packet.Options
+}
+
+// Parse reads the outline of an encoded State. It reuses the memory of o.
+func (o *Outline) Parse(b []byte) {
+	var topic model.TopicID
+	r := fields.New(b)
+	_, _, _ = r.Varint(), r.Varint(), r.Varint() // SavedAt, LastID, Serial
+	o.Positions = parsePositions(o.Positions[:0], &r, &topic)
+	o.Subscriptions = o.Subscriptions[:0]
+	for range r.Count(6) {
+		o.Subscriptions = append(o.Subscriptions, OutlinedSubscription{r.Take(r.Count(1)), packet.Options(r.Byte())})
+		r.Varint() // ID
+		parseOwed(&r)
+		for range r.Count(4) {
+			ParsePosition(&r, &topic)
+		}
+	}
+	marks := o.Positions[:min(len(o.Positions), 2)]
+	o.Followed = slices.Contains(marks, Position{Shard: model.ShardID{Partition: markFollowed}})
+	o.Deliveries, o.Collected = r.Count(7), 0
+	for range o.Deliveries {
+		ParsePosition(&r, &topic)
+		if id, _, flags := r.Varint(), r.Byte(), r.Byte(); id == 0 && flags&FlagCollected != 0 {
+			o.Collected++
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package mqtt
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+
+	"millrace/mqtt/call"
+	"millrace/mqtt/session"
+)
+
+func TestCallsKeepTheirNamesOnTheWire(t *testing.T) {
+	f := func(value any, want string) {
+		t.Helper()
+		kind := reflect.TypeOf(value)
+		got := kind.Name() + ":"
+		for field := range kind.Fields() {
+			got += fmt.Sprintf(" %s %s,", field.Name, field.Type)
+		}
+		if got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+	f(request{}, "request: Op mqtt.operation, Repeated bool, Wait bool, ClientID string, Session session.Record, Clean bool, "+
+		"Evicted uint64, Filter string, From string, Positions []mqtt.position, Missed []mqtt.position, Window int,")
+	f(response{}, "response: Status mqtt.status, Session session.Record, Claims mqtt.claimTimes, Messages []mqtt.reference, From string,")
+	f(reference{}, "reference: Position mqtt.position, QoS uint8, Retain bool,")
+	f(position{}, "position: Shard model.ShardID, Offset int64, Epoch int32,")
+}
+
+func TestConvertedCallsLoseNothing(t *testing.T) {
+	// session.Record has unexported fields, which fill cannot set.
+	names := func(kind reflect.Type) (list []string) {
+		for field := range kind.Fields() {
+			list = append(list, field.Name)
+		}
+		return slices.DeleteFunc(list, func(name string) bool { return name == "Session" })
+	}
+	q, r := call.Request{Session: session.Record{Token: 1}}, call.Response{Session: session.Record{Token: 2}}
+	fill(&q, names(reflect.TypeOf(q))...)
+	fill(&r, names(reflect.TypeOf(r))...)
+	if sent := encodeRequest(&q); !reflect.DeepEqual(sent.decode(), &q) {
+		t.Errorf("%+v is sent as %+v", q, sent)
+	}
+	if sent := encodeResponse(&r); !reflect.DeepEqual(sent.decode(), &r) {
+		t.Errorf("%+v is sent as %+v", r, sent)
+	}
+}
