@@ -1,10 +1,11 @@
-package session
+package session_test
 
 import (
 	"fmt"
 	"testing"
 
 	"millrace/mqtt/packet"
+	. "millrace/mqtt/session"
 )
 
 func TestPacketIdentifierInFlightIsNotReused(t *testing.T) {
@@ -37,15 +38,15 @@ func TestQoS1DoesNotAllocate(t *testing.T) {
 			c.Acknowledge(packet.TypePuback, c.Send(owed{flow: Flow{QoS: 1}}), packet.Success, nil)
 		}
 	})
-	if allocations > 0 || answers != 101 || c.lastID != 101 {
-		t.Errorf("%v allocations for %d answers and %d deliveries", allocations, answers, c.lastID)
+	if allocations > 0 || answers != 101 || c.Progress().LastID != 101 {
+		t.Errorf("%v allocations for %d answers and %d deliveries", allocations, answers, c.Progress().LastID)
 	}
 }
 
 func TestClientWithTooManyUnansweredPacketsIsThrottled(t *testing.T) {
 	var c Client[owed]
 	first := c.Accept(&packet.Publish{}, packet.Success)
-	for i := 1; i < answersMax; i++ {
+	for i := 1; i < AnswersMax; i++ {
 		if c.Throttled() {
 			t.Fatalf("throttled at %d", i)
 		}

@@ -4,6 +4,7 @@ import "testing"
 
 // Otherwise a coordinator that fails before the first write is committed would publish the will of a client that said goodbye.
 func TestRepeatedReleaseWaitsForTheLogAgain(t *testing.T) {
+	const now = 1_800_000_000_000
 	for _, expiry := range []uint32{0, 60} {
 		r := &Registry{Table: NewTable(1), SessionsMax: 1, BytesMax: 1000, Clustered: true, Alive: func(Address) bool { return true }}
 		claim := Record{Token: 1, Expiry: expiry, Will: []byte("will")}
@@ -12,12 +13,12 @@ func TestRepeatedReleaseWaitsForTheLogAgain(t *testing.T) {
 			if d.Status != OK || d.Step != Store {
 				t.Fatalf("with expiry %d: %+v", expiry, d)
 			}
-			r.Store(worldStart, "c", &d.Record)
+			r.Store(now, "c", &d.Record)
 		}
-		store(r.Acquire(worldStart, "c", claim, false, 0))
-		store(r.Release(worldStart, "c", claim, true, false))
-		store(r.Release(worldStart, "c", claim, true, true))
-		if d := r.Release(worldStart, "c", claim, true, false); d.Status == OK || d.Step != Nothing {
+		store(r.Acquire(now, "c", claim, false, 0))
+		store(r.Release(now, "c", claim, true, false))
+		store(r.Release(now, "c", claim, true, true))
+		if d := r.Release(now, "c", claim, true, false); d.Status == OK || d.Step != Nothing {
 			t.Errorf("a connection released its session twice: %+v", d)
 		}
 	}

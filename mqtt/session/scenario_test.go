@@ -1,4 +1,4 @@
-package session
+package session_test
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"millrace/mqtt/packet"
+	. "millrace/mqtt/session"
 )
 
 // TestScenarios plays the files of testdata/client; -rewrite records their transcripts. A case has one command on each line:
@@ -100,7 +101,7 @@ func (s *scenario) play(c command) {
 	case "connect":
 		s.connect(c)
 	case "produce":
-		s.log = append(s.log, message{name: c.words[1], payload: c.words[2], qos: byte(c.number("qos", 2))})
+		s.produce(message{name: c.words[1], payload: c.words[2], qos: byte(c.number("qos", 2))})
 	case "hold":
 		s.held = c.words[1:]
 	case "wait":
@@ -136,20 +137,26 @@ func (s *scenario) reset(c command) {
 
 func (s *scenario) connect(c command) {
 	name := c.words[1]
-	p := packet.Connect{Version: packet.V5, ClientID: []byte(cmp.Or(c.text("id"), name)), CleanStart: c.has("clean"), KeepAlive: uint16(c.number("keepalive", 0))}
+	p := packet.Connect{
+		Version: packet.V5, ClientID: []byte(cmp.Or(c.text("id"), name)),
+		CleanStart: c.has("clean"), KeepAlive: uint16(c.number("keepalive", 0)),
+	}
 	p.Properties = c.property(c.property(nil, "expiry", packet.SessionExpiry), "window", packet.ReceiveMaximum)
 	if c.has("v3") {
 		p.Version = packet.V311
 	}
 	if will := c.text("will"); will != "" {
-		p.Will = &packet.Publish{Name: []byte(will), Payload: []byte("will-of-" + name), Properties: c.property(nil, "delay", packet.WillDelay)}
+		p.Will = &packet.Publish{Name: []byte(will), Payload: []byte("will-of-" + name)}
+		p.Will.Properties = c.property(nil, "delay", packet.WillDelay)
 	}
 	conn := s.dial(name, int32(c.number("node", 0)))
 	s.named[name] = conn
 	conn.input(func() packet.Reason { return conn.onConnect(p) })
 }
 
-var ackKinds = map[string]byte{"puback": packet.TypePuback, "pubrec": packet.TypePubrec, "pubrel": packet.TypePubrel, "pubcomp": packet.TypePubcomp}
+var ackKinds = map[string]byte{
+	"puback": packet.TypePuback, "pubrec": packet.TypePubrec, "pubrel": packet.TypePubrel, "pubcomp": packet.TypePubcomp,
+}
 
 // serve plays a command that is a packet.
 func serve(conn *conn, c command) packet.Reason {
@@ -188,13 +195,13 @@ func (s *scenario) listSessions() {
 				line = "held by " + name
 			}
 		}
-		if r.endsAt() != never {
-			line += fmt.Sprintf(", ends in %v", -s.since(r.endsAt()))
+		if r.EndsAt() != Never {
+			line += fmt.Sprintf(", ends in %v", -s.since(r.EndsAt()))
 		}
 		if r.Token == 0 && len(r.Will) > 0 {
-			line += fmt.Sprintf(", will in %v", -s.since(r.dueAt()))
+			line += fmt.Sprintf(", will in %v", -s.since(r.DueAt()))
 		}
-		if s.stored[string(id)] == nil {
+		if _, logged := s.logs.Session(string(id)); !logged {
 			line += ", not in the log"
 		}
 		lines[string(id)] = line

@@ -1,4 +1,4 @@
-package session
+package session_test
 
 import (
 	"fmt"
@@ -9,16 +9,20 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	. "millrace/mqtt/session"
 )
 
 const faultSteps = 600
 
 // TestSimulation lets devices publish, subscribe and reconnect while sockets break, calls time out, nodes die or are
-// fenced, and coordinators change. Then it heals the world and checks what is left. The promises are the texts given to require.
+// fenced, coordinators change and retention deletes messages. Then it heals the world and checks the outcome. The promises
+// are the texts given to require.
 // MILLRACE_TEST_HISTORIES is the number of histories and MILLRACE_TEST_SEED the first.
 func TestSimulation(t *testing.T) {
 	count := uint64(1000)
-	if build, _ := debug.ReadBuildInfo(); testing.Short() || slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+	build, _ := debug.ReadBuildInfo()
+	if testing.Short() || slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		count = 100
 	}
 	first := fromEnvironment(t, "MILLRACE_TEST_SEED", 0)
@@ -26,7 +30,8 @@ func TestSimulation(t *testing.T) {
 		if seed := first + i; newSimulation(seed, false).run() != "" {
 			s := newSimulation(seed, true)
 			failure := s.run()
-			t.Fatalf("\n%sseed %d violates: %s\nrepeat with: MILLRACE_TEST_SEED=%[2]d MILLRACE_TEST_HISTORIES=1 go test -run 'TestSimulation$' ./mqtt/session",
+			t.Fatalf("\n%sseed %d violates: %s\n"+
+				"repeat with: MILLRACE_TEST_SEED=%[2]d MILLRACE_TEST_HISTORIES=1 go test -run 'TestSimulation$' ./mqtt/session",
 				&s.trace, seed, failure)
 		}
 	}
@@ -62,6 +67,9 @@ type simulation struct {
 	slow      string                  // a lane that is stuck for now
 	elections int
 	healed    bool
+
+	endangered map[uint64]bool // The sessions, by number, that retention may have cost messages.
+	abandoned  map[uint64]bool // The sessions that were ended for that.
 }
 
 type attempt struct {
@@ -89,9 +97,16 @@ func (s *simulation) require(ok bool, promise string, args ...any) {
 }
 
 func newSimulation(seed uint64, tracing bool) *simulation {
-	s := &simulation{rng: rand.New(rand.NewPCG(seed, 0)), attempts: map[string]*attempt{}, sent: map[string]*sentMessage{}, appended: map[uint64]int{}}
+	s := &simulation{
+		rng:      rand.New(rand.NewPCG(seed, 0)),
+		attempts: map[string]*attempt{}, sent: map[string]*sentMessage{}, appended: map[uint64]int{},
+		endangered: map[uint64]bool{}, abandoned: map[uint64]bool{},
+	}
 	s.world = newWorld(s.rng.IntN(4) > 0)
 	s.tracing, s.onAppend, s.limits.InflightMax, s.limits.ReceiveMax = tracing, s.checkAppend, 3, 4
+	s.tracingQueue, s.onCommit, s.onAbandon = tracing, s.checkCommit, s.checkAbandon
+	s.queueLimits = chooseQueueLimits(s.rng)
+	s.elect()
 	s.chance = func(oneIn int) bool { return !s.healed && s.rng.IntN(oneIn) == 0 }
 	for i := range 1 + s.rng.IntN(3) {
 		s.devices = append(s.devices, newDevice(s, string(rune('a'+i))))
@@ -110,10 +125,13 @@ func (s *simulation) run() (failure violation) {
 		}
 	}()
 	faults := 1 + s.rng.IntN(8) // in a hundred steps
+	queueFaults := s.rng.IntN(4)
 	for range faultSteps {
 		switch n := s.rng.IntN(100); {
 		case n < faults:
 			s.fault()
+		case n < faults+queueFaults:
+			s.queueFault()
 		case n < 25 || len(s.steps) == 0:
 			s.act(s.devices[s.rng.IntN(len(s.devices))])
 		case n < 28:
@@ -132,6 +150,11 @@ func (s *simulation) run() (failure violation) {
 
 func (s *simulation) act(d *device) {
 	switch {
+	case d.conn == nil && d.away > 0:
+		d.away--
+		name := fmt.Sprint("t/", s.rng.IntN(3))
+		s.produce(message{name: name, payload: fmt.Sprint("#", len(s.log)), qos: byte(s.rng.IntN(3))})
+		s.turn()
 	case d.conn == nil:
 		d.dial()
 	case d.connected && s.rng.IntN(10) == 0:
@@ -162,7 +185,7 @@ func (s *simulation) fault() {
 		s.note("node %d crashes", node)
 		s.crash(node)
 	case n == 3:
-		s.slow = []string{"", "", laneInput, laneOutput, laneCalls, laneReplies, laneWrites, laneAppends}[s.rng.IntN(8)]
+		s.slow = []string{"", "", laneInput, laneOutput, laneCalls, laneReplies, laneWrites, laneAppends, laneReads}[s.rng.IntN(9)]
 	case n == 4:
 		elapsed := time.Duration(s.rng.IntN(40)) * time.Second
 		s.note("%v pass", elapsed)
@@ -186,7 +209,8 @@ func (s *simulation) checkConnections() {
 		}
 		s.require(len(c.Inflight()) <= s.attempts[c.name].device.window, "the window is kept: %s", c.name)
 		for _, other := range s.conns[:i] {
-			s.require(other.id != c.id || other.Phase() != Serving || other.Fenced(), "one connection has a session: %s and %s", other.name, c.name)
+			rival := other.id == c.id && other.Phase() == Serving && !other.Fenced()
+			s.require(!rival, "one connection has a session: %s and %s", other.name, c.name)
 		}
 	}
 }
@@ -211,7 +235,8 @@ func (s *simulation) checkWill(a *attempt) {
 	s.require(!a.disconnected || c.dead || c.Fenced(), "DISCONNECT discards the will: %s", c.name)
 	s.require(a.wills == 0 || a.elections < s.elections, "a coordinator publishes a will once: %s", c.name)
 	s.require(!a.served || d.served[len(d.served)-1] == c, "no will follows the next CONNACK: %s", c.name)
-	s.require(d.connect.CleanStart || s.now-c.heard >= 1000*int64(min(d.delay, d.expiry)), "a will waits for its delay: %s", c.name)
+	endedEarly := d.connect.CleanStart || s.abandoned[c.number] || !a.served && len(s.abandoned) > 0
+	s.require(endedEarly || s.now-c.heard >= 1000*int64(min(d.delay, d.expiry)), "a will waits for its delay: %s", c.name)
 	a.wills, a.elections = a.wills+1, s.elections
 }
 
@@ -225,7 +250,7 @@ func (s *simulation) rest(elapsed time.Duration) {
 // heal ends the faults, and checks that every device gets connected and gets all that it is owed.
 func (s *simulation) heal() {
 	s.note("the world heals")
-	s.healed = true
+	s.healed, s.backlogged = true, false
 	for round := 0; round == 0 || slices.ContainsFunc(s.devices, func(d *device) bool { return !d.connected }); round++ {
 		s.require(round < 5, "every client gets connected")
 		for _, d := range s.devices {
@@ -237,11 +262,8 @@ func (s *simulation) heal() {
 	}
 	for _, d := range s.devices {
 		s.require(len(d.outgoing) == 0 && d.from >= 0, "every packet is answered: %s", d)
-		s.require(len(d.held) == 0 && len(d.conn.Inflight()) == 0 && len(d.conn.received) == 0, "every exchange ends: %s", d)
-		for offset := d.from; offset < len(s.log); offset++ {
-			m := s.log[offset]
-			s.require(d.got[offset] || m.qos == 0 || m.will, "QoS 1 and 2 are delivered: %s, %s", d, m.payload)
-		}
+		s.require(len(d.held) == 0 && len(d.conn.Inflight()) == 0 && len(d.conn.Progress().Received) == 0, "every exchange ends: %s", d)
+		s.checkDelivered(d, len(s.log))
 	}
 }
 
@@ -263,9 +285,12 @@ func (s *simulation) leave() {
 		s.rest(2 * time.Hour)
 	}
 	for _, a := range last {
-		s.require((a.wills == 1) == (a.hasWill && !a.disconnected), "a client that stays away has its will, unless it said goodbye: %s", a.conn.name)
+		wantsWill := a.hasWill && !a.disconnected
+		s.require((a.wills == 1) == wantsWill, "a client that stays away has its will, unless it said goodbye: %s", a.conn.name)
 		_, inTable := s.registry.Get(a.device.String())
-		_, inLog := s.stored[a.device.String()]
-		s.require(inTable == (a.device.expiry == NeverExpires) && inLog == inTable, "sessions end with their expiry, and only then: %s", a.device)
+		_, inLog := s.logs.Session(a.device.String())
+		lasts := a.device.expiry == NeverExpires && !s.abandoned[a.conn.number]
+		s.require(inTable == lasts && inLog == inTable, "sessions end with their expiry, and only then: %s", a.device)
 	}
+	s.checkCopiesAreFreed()
 }

@@ -1,10 +1,11 @@
-package session
+package session_test
 
 import (
 	"fmt"
 	"slices"
 
 	"millrace/mqtt/packet"
+	. "millrace/mqtt/session"
 )
 
 // device is a client that follows the specification, and checks what the broker promises it.
@@ -18,6 +19,7 @@ type device struct {
 
 	conn      *conn // nil: it has none, or has given up on it
 	connected bool
+	away      int     // How many of its turns it stays offline.
 	served    []*conn // in the order of their CONNACKs
 	unacked   map[uint16]bool
 
@@ -31,6 +33,7 @@ type deviceSession struct {
 	outgoing []*outgoing
 	held     map[uint16]bool // identifiers of QoS 2 deliveries until PUBREL
 	from     int             // where its subscription begins; -1: it has none for sure
+	checked  int             // The offset up to which checkDelivered has looked.
 	got      map[int]bool    // by offset
 	newest   map[string]int  // the highest offset of each name, and under "" of all with QoS 1 or 2
 }
@@ -43,10 +46,13 @@ type outgoing struct {
 func newDevice(s *simulation, id string) *device {
 	rng := s.rng
 	d := &device{sim: s, window: int(s.limits.InflightMax), qos: byte(1 + rng.IntN(2)), connect: packet.Connect{
-		Version: packet.V311 + packet.Version(rng.IntN(2)), ClientID: []byte(id), CleanStart: rng.IntN(4) == 0, KeepAlive: uint16(20 * rng.IntN(2))}}
+		Version: packet.V311 + packet.Version(rng.IntN(2)), ClientID: []byte(id),
+		CleanStart: rng.IntN(4) == 0, KeepAlive: uint16(20 * rng.IntN(2)),
+	}}
 	if d.connect.Version == packet.V5 {
 		d.expiry, d.delay, d.window = []uint32{0, 30, 3600, 3600}[rng.IntN(4)], uint32(15*rng.IntN(2)), 1+rng.IntN(4)
-		d.connect.Properties = d.connect.Properties.WithNumber(packet.SessionExpiry, d.expiry).WithNumber(packet.ReceiveMaximum, uint32(d.window))
+		d.connect.Properties = d.connect.Properties.WithNumber(packet.SessionExpiry, d.expiry)
+		d.connect.Properties = d.connect.Properties.WithNumber(packet.ReceiveMaximum, uint32(d.window))
 	} else if !d.connect.CleanStart {
 		d.expiry = NeverExpires
 	}
@@ -66,7 +72,8 @@ func (d *device) dial() {
 	s.note("%s connects to node %d", c.name, node)
 	d.conn, d.connected, d.unacked = c, false, map[uint16]bool{}
 	if s.rng.IntN(4) > 0 {
-		p.Will = &packet.Publish{Name: []byte("will"), Payload: []byte(c.name), Properties: packet.Properties{}.WithNumber(packet.WillDelay, d.delay)}
+		p.Will = &packet.Publish{Name: []byte("will"), Payload: []byte(c.name)}
+		p.Will.Properties = p.Will.Properties.WithNumber(packet.WillDelay, d.delay)
 	}
 	s.attempts[c.name] = &attempt{device: d, conn: c, hasWill: p.Will != nil}
 	c.receive = func(p wire) {
@@ -189,9 +196,10 @@ func (d *device) onConnack(p wire) {
 	if p.number == d.number {
 		s.require(p.present, "a resumed session is reported: %s", d)
 	} else {
-		if i := slices.IndexFunc(d.served, func(c *conn) bool { return c.number == d.number }); i >= 0 && keeps {
+		if i := slices.IndexFunc(d.served, func(c *conn) bool { return c.number == d.number }); i >= 0 && keeps && !s.abandoned[d.number] {
 			for _, earlier := range d.served[i:] {
-				s.require(earlier.number != d.number || s.now-earlier.heard >= 1000*int64(d.expiry), "a session lasts for its expiry: %s", d)
+				expired := s.now-earlier.heard >= 1000*int64(d.expiry)
+				s.require(earlier.number != d.number || expired, "a session lasts for its expiry: %s", d)
 			}
 		}
 		d.deviceSession = deviceSession{number: p.number, from: -1, held: map[uint16]bool{}, got: map[int]bool{}, newest: map[string]int{}}
@@ -228,5 +236,6 @@ func (d *device) onPublish(p wire) {
 	if p.qos > 0 {
 		s.require(p.offset >= d.newest[""], "QoS 1 and 2 keep their order: %s, %s", d, p.payload)
 		d.newest[""] = p.offset
+		s.checkDelivered(d, p.offset)
 	}
 }

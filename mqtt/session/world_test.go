@@ -1,38 +1,49 @@
-package session
+package session_test
 
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"millrace/meta/config"
+	"millrace/mqtt/offline"
+	"millrace/mqtt/offline/offlinetest"
 	"millrace/mqtt/packet"
+	. "millrace/mqtt/session"
+	"millrace/mqtt/stored"
 )
 
-// world stands in for package mqtt in scenarios and in the simulation: nodes with connections, a coordinator, one log of
-// messages and the log of sessions. Whatever takes time is a step that waits in a lane.
+// world stands in for packages client and coordinator in the scenarios and in the simulation. It has nodes with
+// connections, a coordinator with the real offline queue, one log of messages and the log of sessions. Everything that takes
+// time is a step that waits in a lane.
 type world struct {
 	now       int64 // Unix milliseconds
 	limits    config.MQTT
 	clustered bool
 	bytesMax  int
-	epochs    [2]int64 // the present run of each node
+	epochs    [2]int64 // The current run of each node.
+
+	queueLimits offline.Limits
+	backlogged  bool // The offline queue has to postpone its optional writes.
+	ticks       int
 
 	log      []message
-	stored   map[string][]byte // the committed log of sessions, compacted
-	states   []state           // a Body is an index into this
+	logs     offlinetest.Logs // The log of sessions, and the offline queue's view of the messages.
 	registry *Registry
+	queue    *offlinetest.Coordinator
 	conns    []*conn // until they are released or their node dies
 	tokens   uint64
 	steps    []step
 
-	onAppend func(message)
-	chance   func(oneIn int) bool // never in scenarios
-	tracing  bool
-	trace    strings.Builder
+	onAppend     func(message)
+	onCommit     func()
+	onAbandon    func(id string, number uint64)
+	chance       func(oneIn int) bool // It always returns false in scenarios.
+	tracing      bool
+	tracingQueue bool
+	trace        strings.Builder
 }
 
 type message struct {
@@ -59,15 +70,28 @@ const (
 	laneRetries = "retries" // wait for the next tick
 	laneWrites  = "writes"  // to the log of sessions
 	laneAppends = "appends" // of messages and wills
+	laneReads   = "reads"   // of the offline queue
 )
 
-const worldStart = 1_800_000_000_000
+const (
+	worldStart      = 1_800_000_000_000
+	checkpointTicks = 4
+	roomyBytes      = 1 << 20 // A limit for the offline queue that is never reached.
+)
 
 func newWorld(clustered bool) *world {
-	w := &world{now: worldStart, clustered: clustered, bytesMax: 1 << 20, stored: map[string][]byte{}, onAppend: func(message) {},
-		chance: func(int) bool { return false },
-
-		limits: config.MQTT{PacketBytesMax: 1 << 20, ReceiveMax: 1000, InflightMax: 1024, KeepAliveMax: 65535, SessionExpiryMax: NeverExpires, SessionsMax: 100}}
+	w := &world{
+		now: worldStart, clustered: clustered, bytesMax: 1 << 20,
+		queueLimits: offline.Limits{MessagesMax: 1000, BytesMax: roomyBytes},
+		limits: config.MQTT{
+			PacketBytesMax: 1 << 20, ReceiveMax: 1000, InflightMax: 1024,
+			KeepAliveMax: 65535, SessionExpiryMax: NeverExpires, SessionsMax: 100,
+		},
+		onAppend:  func(message) {},
+		onCommit:  func() {},
+		onAbandon: func(string, uint64) {},
+		chance:    func(int) bool { return false },
+	}
 	w.elect()
 	return w
 }
@@ -96,6 +120,10 @@ func (w *world) advance(i int) {
 func (w *world) turn() {
 	for _, c := range slices.Clone(w.conns) {
 		c.run()
+	}
+	w.queue.EndTurn()
+	if w.queue.Busy() && !slices.ContainsFunc(w.steps, func(s step) bool { return s.lane == laneReads }) {
+		w.schedule(laneReads, nil, func() { w.queue.Step() })
 	}
 }
 
@@ -131,13 +159,21 @@ func (w *world) tick(elapsed time.Duration) {
 		c.sweep()
 	}
 	w.registry.Tend(w.now, func() bool { return true }, func(id string, d Decision) { w.take(id, d, func(Status) {}) })
+	w.ticks++
+	w.queue.Office.Tick(w.now, w.ticks%checkpointTicks == 0)
 	w.turn()
 }
 
 func (w *world) append(m message) {
 	w.note("log += %s %s", m.name, m.payload)
 	w.onAppend(m)
+	w.produce(m)
+}
+
+// produce appends a message without a trace or a check, as for a client that is not part of the world.
+func (w *world) produce(m message) {
 	w.log = append(w.log, m)
+	w.logs.Messages = append(w.logs.Messages, offlinetest.Message{Name: m.name, QoS: m.qos})
 }
 
 func (w *world) alive(a Address) bool { return w.epochs[a.Node] == a.Epoch }
@@ -147,11 +183,31 @@ func (w *world) elect() {
 	for _, s := range w.remove(func(s step) bool { return s.fail != nil }) {
 		s.fail()
 	}
-	// With one bucket, the order of Tend does not depend on the table's hash.
-	w.registry = &Registry{Table: NewTable(1), SessionsMax: w.limits.SessionsMax, BytesMax: w.bytesMax, Clustered: w.clustered, Alive: w.alive}
-	for _, id := range slices.Sorted(maps.Keys(w.stored)) {
-		w.registry.Put(id, w.stored[id])
+	if w.queue != nil {
+		w.queue.Stop()
 	}
+	// With one bucket, the order of Tend does not depend on the table's hash.
+	w.registry = &Registry{
+		Table: NewTable(1), SessionsMax: w.limits.SessionsMax, BytesMax: w.bytesMax, Clustered: w.clustered, Alive: w.alive,
+	}
+	w.queue = offlinetest.NewCoordinator(offlinetest.Options{
+		Logs: &w.logs, Table: w.registry, Limits: w.queueLimits,
+		Now:        func() int64 { return w.now },
+		Submit:     func(commit, fail func()) { w.steps = append(w.steps, step{lane: laneWrites, run: commit, fail: fail}) },
+		Slow:       func() bool { return w.chance(5) },
+		Backlogged: func() bool { return w.backlogged },
+		OnCommit: func(key string, value []byte, offset int64) {
+			if strings.HasPrefix(key, stored.InternalKey) && w.tracingQueue {
+				w.note("sessions[%d] = %q: %x", offset, key, value)
+			}
+			w.onCommit()
+		},
+		OnAbandon: func(id string) {
+			s, _ := w.registry.Get(id)
+			w.note("the coordinator abandons session %s", id)
+			w.onAbandon(id, s.Number)
+		},
+	})
 }
 
 // crash kills a node and starts it again. Its calls may still arrive, but not its appends, which leaders fence.
@@ -206,36 +262,42 @@ func (w *world) take(id string, d Decision, done func(Status)) {
 			w.take(id, Decision{d.Status, Store, s}, done)
 		}})
 	case Store:
-		value := w.registry.Store(w.now, id, &s)
-		if !s.Logged() {
-			done(d.Status)
-			return
-		}
-		w.steps = append(w.steps, step{lane: laneWrites, fail: retry, run: func() {
-			if value == nil {
-				delete(w.stored, id)
+		w.queue.Store(id, s, func(committed bool) {
+			if committed {
+				done(d.Status)
 			} else {
-				w.stored[id] = value
+				retry()
 			}
-			done(d.Status)
-		}})
+		})
 	}
 }
 
+// request is a call to the coordinator.
+type request struct {
+	decide  func(repeated bool) Decision
+	stalled []stored.Position // The deliveries to copy once the decision is committed.
+}
+
+// response is the coordinator's answer to a request.
+type response struct {
+	Record
+	copies offline.Redirects
+}
+
 // ask repeats a request of c until it has a definite answer, or with Gone until *cancelled.
-func (w *world) ask(c *conn, cancelled *bool, decide func(repeated bool) Decision, done func(Status, Record)) {
+func (w *world) ask(c *conn, cancelled *bool, q request, done func(Status, response)) {
 	var attempt func(repeated bool)
 	attempt = func(repeated bool) {
 		w.schedule(laneCalls, c, func() {
-			d := decide(repeated)
-			answer := Record{Number: d.Record.Number, Token: d.Record.Token, Body: slices.Clone(d.Record.Body)}
+			d := q.decide(repeated)
+			answer := response{Record: Record{Number: d.Record.Number, Token: d.Record.Token, Body: slices.Clone(d.Record.Body)}}
 			reply := func(s Status) {
 				switch {
 				case c.dead:
 				case s != Retry:
 					w.schedule(laneReplies, c, func() { done(s, answer) })
 				case *cmp.Or(cancelled, new(false)):
-					w.schedule(laneReplies, c, func() { done(Gone, Record{}) })
+					w.schedule(laneReplies, c, func() { done(Gone, response{}) })
 				default:
 					w.schedule(laneRetries, c, func() { attempt(true) })
 				}
@@ -244,7 +306,16 @@ func (w *world) ask(c *conn, cancelled *bool, decide func(repeated bool) Decisio
 				reply(Retry)
 				reply = func(Status) {}
 			}
-			w.take(c.id, d, reply)
+			w.take(c.id, d, func(s Status) {
+				if s != OK || len(q.stalled) == 0 {
+					reply(s)
+					return
+				}
+				w.queue.Rescue(c.id, c.token, q.stalled, func(s Status, copies offline.Redirects) {
+					answer.copies = copies
+					reply(s)
+				})
+			})
 		})
 	}
 	attempt(false)

@@ -1,20 +1,34 @@
-package session
+package session_test
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"millrace/mqtt/filter"
+	"millrace/mqtt/offline"
+	"millrace/mqtt/offline/offlinetest"
 	"millrace/mqtt/packet"
+	. "millrace/mqtt/session"
+	"millrace/mqtt/stored"
 )
 
 // owed is a delivery of the record at an offset of the world's log.
 type owed struct {
 	offset int
 	flow   Flow
+	copy   int64 // The offset of its copy in the log of sessions, or 0. No copy is that log's first record.
+}
+
+func (d owed) stored() stored.Delivery {
+	s := stored.Delivery{Shard: offlinetest.Topic, Offset: int64(d.offset), ID: d.flow.ID, QoS: d.flow.QoS}
+	if d.copy != 0 {
+		s.Shard, s.Offset = offlinetest.Home, d.copy
+	}
+	if d.flow.Released {
+		s.Flags = stored.FlagReleased
+	}
+	return s
 }
 
 func (d owed) Flow() Flow { return d.flow }
@@ -24,7 +38,7 @@ func (d owed) WithFlow(f Flow) owed {
 	return d
 }
 
-// state is a stored session. It has one subscription at most.
+// state is the part of a connection that is stored with its session. It has one subscription at most.
 type state struct {
 	progress Progress
 	filter   string
@@ -48,7 +62,9 @@ type wire struct {
 }
 
 func (p wire) String() string {
-	name := [...]string{0: "closed", 2: "CONNACK", "PUBLISH", "PUBACK", "PUBREC", "PUBREL", "PUBCOMP", 9: "SUBACK", 13: "PINGRESP", "DISCONNECT"}[p.kind>>4]
+	name := [...]string{
+		0: "closed", 2: "CONNACK", "PUBLISH", "PUBACK", "PUBREC", "PUBREL", "PUBCOMP", 9: "SUBACK", 13: "PINGRESP", "DISCONNECT",
+	}[p.kind>>4]
 	words := []string{name}
 	add := func(wanted bool, format string, args ...any) {
 		if wanted {
@@ -63,7 +79,7 @@ func (p wire) String() string {
 	return strings.Join(words, " ")
 }
 
-// conn does with a Client what the conn of package mqtt does.
+// conn drives a Client as client.Conn does.
 type conn struct {
 	Client[owed]
 	state
@@ -75,6 +91,7 @@ type conn struct {
 	holder  Address
 	present int // QoS 0 messages below it were published while the client was away
 	receive func(wire)
+	stall   offline.Stall
 
 	heard, savedAt    int64
 	savedNext         int
@@ -181,6 +198,21 @@ func (c *conn) sweep() {
 		c.write(wire{kind: packet.TypePingresp})
 	}
 	c.Age(c.w.since(c.savedAt), func() bool { return c.next != c.savedNext })
+	if exposed := c.exposed(); len(exposed) == 0 || c.closed || !c.Persistent() || c.w.queueLimits.MessagesMax == 0 {
+		c.stall = offline.Stall{}
+	} else if c.stall.Observe(exposed[0]) {
+		c.RequestSave()
+	}
+}
+
+// exposed returns the deliveries that need a copy to outlive retention.
+func (c *conn) exposed() (list []stored.Position) {
+	for _, d := range slices.Concat(c.Inflight(), c.queue) {
+		if s := d.stored(); s.QoS > 0 && s.NeedsRecord() && d.copy == 0 {
+			list = append(list, s.Position())
+		}
+	}
+	return list
 }
 
 func (c *conn) onConnect(p packet.Connect) (refusal packet.Reason) {
@@ -200,7 +232,13 @@ func (c *conn) acquire(p packet.Connect, evicted uint64) {
 	if p.Will != nil {
 		claim.Will = fmt.Appendf(nil, "%s %s", p.Will.Name, p.Will.Payload)
 	}
-	w.ask(c, &c.closed, func(bool) Decision { return w.registry.Acquire(w.now, c.id, claim, p.CleanStart, evicted) }, func(s Status, r Record) {
+	decide := func(bool) Decision {
+		if !p.CleanStart {
+			w.queue.Office.HandOver(w.now, c.id)
+		}
+		return w.registry.Acquire(w.now, c.id, claim, p.CleanStart, evicted)
+	}
+	w.ask(c, &c.closed, request{decide: decide}, func(s Status, r response) {
 		if s == Held && !c.closed {
 			w.evict(r.Token, func() {
 				if !c.dead {
@@ -214,9 +252,7 @@ func (c *conn) acquire(p packet.Connect, evicted uint64) {
 			c.end(packet.QuotaExceeded)
 			return
 		}
-		if i, err := strconv.Atoi(string(r.Body)); err == nil {
-			c.state = w.states[i].clone()
-		}
+		c.restore(r.Body)
 		if w.chance(2) { // with several partitions, messages that are read again get other identifiers
 			c.progress.LastID -= 3
 		}
@@ -241,27 +277,41 @@ func (w *world) evict(token uint64, done func()) {
 	c.evictors = append(c.evictors, done)
 }
 
-// clone keeps what is stored.
-func (s state) clone() state {
-	s.progress.Received = maps.Clone(s.progress.Received)
-	for id, r := range s.progress.Received {
-		r.ticket = 0
-		s.progress.Received[id] = r
+func (c *conn) restore(body []byte) {
+	s, err := stored.ParseState(body)
+	if err != nil {
+		panic(err)
 	}
-	s.queue = slices.DeleteFunc(slices.Clone(s.queue), func(d owed) bool { return d.flow.QoS == 0 })
-	for i := range s.queue {
-		s.queue[i].flow.Name = 0
+	c.progress = s.Progress
+	for _, sub := range s.Subscriptions {
+		c.filter, c.qos, c.next = sub.Filter, sub.Options.QoS(), int(s.Positions[0].Offset)
 	}
-	return s
+	for _, d := range s.Deliveries {
+		offset, _ := c.w.logs.Original(d)
+		o := owed{offset: int(offset), flow: Flow{ID: d.ID, QoS: d.QoS, Released: d.Flags&stored.FlagReleased != 0}}
+		if d.Shard == offlinetest.Home {
+			o.copy = d.Offset
+		}
+		c.queue = append(c.queue, o)
+	}
 }
 
 func (c *conn) claim(withState bool) Record {
-	claim, s := c.Claim(c.token), c.state
-	if withState {
-		s.progress, s.queue = c.Progress(), slices.Concat(c.Inflight(), c.queue)
-		claim.Body = fmt.Appendf(nil, "%06d", len(c.w.states))
-		c.w.states = append(c.w.states, s.clone())
+	claim := c.Claim(c.token)
+	if !withState {
+		return claim
 	}
+	s := stored.State{Progress: c.Progress()}
+	if c.filter != "" {
+		s.Subscriptions = []stored.Subscription{{Filter: c.filter, Options: packet.Options(c.qos)}}
+		s.Positions = []stored.Position{{Shard: offlinetest.Topic, Offset: int64(c.next)}}
+	}
+	for _, d := range slices.Concat(c.Inflight(), c.queue) {
+		if d.flow.QoS > 0 {
+			s.Deliveries = append(s.Deliveries, d.stored())
+		}
+	}
+	claim.Body = s.Encode()
 	return claim
 }
 
@@ -272,11 +322,22 @@ func (c *conn) save() {
 		c.withheld, c.pending = c.pending, nil
 	}
 	c.savedAt, c.savedNext = w.now, c.next
-	w.ask(c, nil, func(bool) Decision { return w.registry.Save(c.id, update) }, func(s Status, _ Record) {
+	q := request{decide: func(bool) Decision { return w.registry.Save(c.id, update) }}
+	if c.Persistent() && c.stall.TakeDue() {
+		q.stalled = c.exposed()
+	}
+	w.ask(c, nil, q, func(s Status, r response) {
 		if s == Full {
 			c.end(packet.QuotaExceeded)
 		} else if s != OK {
 			c.end(packet.TakenOver)
+		}
+		for _, list := range [][]owed{c.Inflight(), c.queue} {
+			for i, d := range list {
+				if offset, ok := r.copies[d.stored().Position()]; ok {
+					list[i].copy = offset
+				}
+			}
 		}
 		c.EndCall()
 		c.transmit(c.withheld)
@@ -292,7 +353,7 @@ func (c *conn) release() {
 	if !c.MayRelease(w.since(c.heard)) {
 		return
 	}
-	forget := func(Status, Record) {
+	forget := func(Status, response) {
 		c.released, w.conns = true, slices.DeleteFunc(w.conns, func(other *conn) bool { return other == c })
 		for _, done := range c.evictors {
 			done()
@@ -300,13 +361,14 @@ func (c *conn) release() {
 	}
 	handback := c.Release()
 	if !handback.Acquired {
-		forget(OK, Record{})
+		forget(OK, response{})
 		return
 	}
 	last := c.claim(handback.SaveState)
-	w.ask(c, nil, func(repeated bool) Decision {
+	decide := func(repeated bool) Decision {
 		return w.registry.Release(w.now, c.id, last, handback.DiscardWill, repeated)
-	}, forget)
+	}
+	w.ask(c, nil, request{decide: decide}, forget)
 }
 
 func (c *conn) onDisconnect(body []byte) packet.Reason {
@@ -405,14 +467,26 @@ func (c *conn) onAck(kind byte, id uint16, reason packet.Reason) packet.Reason {
 }
 
 func (c *conn) deliver() {
-	for len(c.queue) > 0 && !c.Blocks(c.queue[0].flow.QoS) {
+	for len(c.queue) > 0 && !c.Blocks(c.queue[0].flow.QoS) && !c.closed {
 		d := c.queue[0]
 		c.queue = c.queue[1:]
-		c.send(d)
+		if _, exists := c.w.logs.Original(d.stored()); exists || d.flow.Released {
+			c.send(d)
+			continue
+		}
+		// As in client.Conn, only a deleted original ends the session. A missing copy is skipped, which the checks notice.
+		if d.flow.QoS > 0 && d.copy == 0 {
+			c.abandon()
+		}
+		c.skip(d)
 	}
-	for ; c.filter != "" && c.next < len(c.w.log) && len(c.queue) < worldQueueMax; c.next++ {
+	for ; c.filter != "" && c.next < len(c.w.log) && len(c.queue) < worldQueueMax && !c.closed; c.next++ {
+		if int64(c.next) < c.w.logs.Start {
+			c.abandon()
+			continue
+		}
 		m := c.w.log[c.next]
-		d := owed{c.next, Flow{Name: NameHash([]byte(m.name)), QoS: min(m.qos, c.qos)}}
+		d := owed{offset: c.next, flow: Flow{Name: NameHash([]byte(m.name)), QoS: min(m.qos, c.qos)}}
 		switch {
 		case !filter.Match(c.filter, []byte(m.name)), d.flow.QoS == 0 && c.next < c.present:
 		case c.GoesFirst(d.flow.QoS, []byte(m.name), c.queue):
@@ -423,13 +497,27 @@ func (c *conn) deliver() {
 	}
 }
 
+// abandon ends a persistent session that retention has overtaken.
+func (c *conn) abandon() {
+	if c.Persistent() {
+		c.w.note("%s abandons its session", c.name)
+		c.w.onAbandon(c.id, c.number)
+		c.Expiry = 0
+		c.end(packet.QuotaExceeded)
+	}
+}
+
+func (c *conn) skip(d owed) {
+	pubrel := c.Skip(d)
+	if pubrel {
+		c.write(wire{kind: packet.TypePubrel, id: d.flow.ID})
+	}
+}
+
 func (c *conn) send(d owed) {
 	m := c.w.log[d.offset]
 	if d.flow.Released || d.flow.Expired(m.expiresAt, c.w.now) {
-		pubrel := c.Skip(d)
-		if pubrel {
-			c.write(wire{kind: packet.TypePubrel, id: d.flow.ID})
-		}
+		c.skip(d)
 		return
 	}
 	p := wire{kind: packet.TypePublish, message: m, offset: d.offset, dup: d.flow.ID != 0}
