@@ -118,6 +118,10 @@ func (r *Registry) Save(id string, update Record) Decision {
 		return Decision{Status: Full}
 	}
 	d.Step, d.Record.Body = Store, update.Body
+	if len(update.Body) == 0 {
+		// The session is not persistent, or no longer, so it must not be resumed if its node dies before the release.
+		d.Record.Expiry = update.Expiry
+	}
 	return d
 }
 

@@ -23,3 +23,23 @@ func TestRepeatedReleaseWaitsForTheLogAgain(t *testing.T) {
 		}
 	}
 }
+
+// A connection that has given up its session saves it without a body. If its node dies before the release, the client must
+// not be told that the emptied session is still present.
+func TestSessionSavedWithoutABodyIsNotResumed(t *testing.T) {
+	const now = 1_800_000_000_000
+	epoch := int64(0)
+	alive := func(a Address) bool { return a.Epoch == epoch }
+	r := &Registry{Table: NewTable(1), SessionsMax: 1, BytesMax: 1000, Clustered: true, Alive: alive}
+	store := func(d Decision) Record {
+		r.Store(now, "c", &d.Record)
+		return d.Record
+	}
+	store(r.Acquire(now, "c", Record{Token: 1, Expiry: 60}, false, 0))
+	store(r.Save("c", Record{Token: 1, Expiry: 60, Body: []byte("subscriptions")}))
+	store(r.Save("c", Record{Token: 1}))
+	epoch++
+	if s := store(r.Acquire(now, "c", Record{Token: 2, Expiry: 60, Holder: Address{Epoch: epoch}}, false, 0)); s.Number != 2 {
+		t.Errorf("the session is resumed as %+v", s)
+	}
+}
