@@ -20,8 +20,9 @@ const (
 	workerSession = 1500 * time.Millisecond
 )
 
-// chain copies numbers from topic to topic, with the consumed offsets in each transaction: first by a classic group with producers of
-// both generations, then by a KIP-848 group. Every topic must have each number once and in order, in the partition where it began.
+// chain copies numbers from topic to topic, committing the consumed offsets in each transaction. The first stage is a classic
+// group with producers from before and after KIP-890, the second a KIP-848 group. Every topic must hold each number once, in
+// order, and in its original partition.
 type chain struct {
 	*workload             // the first topic, which owns the workers and has all anomalies
 	topics    []*workload // a group is named like the topic that it reads
@@ -29,7 +30,7 @@ type chain struct {
 	read      [][]chainPosition
 }
 
-// chainPosition is how far the reader of a partition is.
+// chainPosition is the progress of a partition's reader.
 type chainPosition struct{ number, offset atomic.Int64 }
 
 func (l *lab) startChain() *chain {
@@ -63,7 +64,7 @@ func (l *lab) startChain() *chain {
 	return c
 }
 
-// origin says who wrote a number and when, which tells an aborted transaction that was read from one that was committed twice.
+// origin describes who wrote a number and when. That distinguishes a read of an aborted transaction from a double commit.
 func origin(r *kgo.Record) string {
 	if r == nil {
 		return "nothing"
@@ -81,8 +82,9 @@ func (c *chain) shortenSessions(group string) {
 	})
 }
 
-// workerOptions are those of a client that copies the topic of a stage to the next. Its balancer is eager: a cooperative member of
-// franz-go 1.22.3 that is expelled during a JoinGroup keeps its positions, and copies again what another has committed meanwhile.
+// workerOptions returns the options of a client that copies one stage's topic to the next. The balancer is eager, because a
+// cooperative member of franz-go 1.22.3 that is expelled during a JoinGroup keeps its positions, and copies again the records
+// that another member has committed meanwhile.
 func (c *chain) workerOptions(stage, index int, old bool, more ...kgo.Opt) []kgo.Opt {
 	from, to := c.topics[stage].topic.Name, c.topics[stage+1]
 	options := to.transactional(fmt.Sprint(from, "-", index), old,
@@ -92,7 +94,7 @@ func (c *chain) workerOptions(stage, index int, old bool, more ...kgo.Opt) []kgo
 	return append(options, more...)
 }
 
-// startWorkers runs one worker after another under a transactional id. In turn they are killed and frozen.
+// startWorkers runs one worker after another under a transactional id. The workers are alternately killed and frozen.
 func (c *chain) startWorkers(stage, index int, old bool, more ...kgo.Opt) {
 	life := index
 	repeatUntilDone(c.whileOpen, &c.reading, 20*time.Millisecond, func() {
@@ -115,7 +117,7 @@ func (c *chain) startWorkers(stage, index int, old bool, more ...kgo.Opt) {
 	})
 }
 
-// chainWorker is one life of a worker. At a random request it dies without a word, or stops for longer than its session.
+// chainWorker is one run of a worker. At a random request it dies silently, or freezes for longer than its session timeout.
 type chainWorker struct {
 	*chain
 	alive        context.Context
@@ -142,7 +144,7 @@ func (w *chainWorker) copy(s *kgo.GroupTransactSession) bool {
 		return false
 	}
 	_, err := s.End(w.alive, rand.IntN(10) > 0)
-	if w.freezes && w.requestsLeft.Load() < -300 { // it has long been back
+	if w.freezes && w.requestsLeft.Load() < -300 { // it thawed long ago
 		return false
 	}
 	return err == nil
@@ -176,7 +178,7 @@ func (c workerConn) Write(frame []byte) (int, error) {
 	if w.alive.Err() != nil {
 		return 0, net.ErrClosed
 	}
-	c.SetWriteDeadline(time.Time{}) // a frozen process sends what it was about to
+	c.SetWriteDeadline(time.Time{}) // a thawed process still sends its pending request
 	return c.Conn.Write(frame)
 }
 

@@ -13,17 +13,17 @@ import (
 	"millrace/test/brokertest"
 )
 
-// ledger runs transactions that write their name to some partitions, and compares what their producers were told with what
-// readers get.
+// ledger runs transactions that write their name to some partitions, and compares the outcomes reported to the producers with
+// the records that readers get.
 type ledger struct {
 	*workload
-	groups []string // of the producers that commit each serial number as an offset, named like them
+	groups []string // one per producer that commits its serial numbers as offsets, with the same name
 	live   *ledgerView
 
 	guard   sync.Mutex
 	entries map[string]*ledgerEntry // by name
-	begun   time.Time               // the latest begin of a committed transaction of franz-go
-	ended   time.Time               // when that one was acknowledged
+	begun   time.Time               // when the latest committed franz-go transaction began
+	ended   time.Time               // when that transaction was acknowledged
 }
 
 // ledgerEntry is one transaction.
@@ -31,7 +31,7 @@ type ledgerEntry struct {
 	producer   string
 	serial     int64
 	partitions []int32
-	unchecked  bool // its protocol promises no atomicity under the faults that it meets
+	unchecked  bool // its protocol does not guarantee atomicity under the injected faults
 	outcome    outcome
 }
 
@@ -45,7 +45,7 @@ const (
 
 func (e *ledgerEntry) name() string { return fmt.Sprintf("%s/%d", e.producer, e.serial) }
 
-// ledgerView is what one reader got.
+// ledgerView holds the records that one reader received.
 type ledgerView struct {
 	by    string
 	seen  map[*ledgerEntry][]int32
@@ -76,7 +76,7 @@ func (d *ledger) newView(by string) *ledgerView {
 	return v
 }
 
-// begin enters a transaction of one to four partitions.
+// begin records a new transaction of one to four partitions.
 func (d *ledger) begin(e ledgerEntry) *ledgerEntry {
 	for _, p := range rand.Perm(len(d.replicas))[:1+rand.IntN(4)] {
 		e.partitions = append(e.partitions, int32(p))
@@ -157,7 +157,7 @@ func (d *ledger) see(v *ledgerView, partition int32, offset int64, value []byte)
 	defer d.guard.Unlock()
 	v.reach[partition] = offset + 1
 	e := d.entries[string(value)]
-	if e == nil || e.unchecked { // the former is a seal
+	if e == nil || e.unchecked { // nil means the record written by seal
 		return
 	}
 	if e.outcome == notCommitted {
@@ -214,7 +214,7 @@ func (d *ledger) readReplica(v *ledgerView, n *brokertest.Node, partition int32,
 	}
 }
 
-// compare returns each producer's last committed serial number. The first view decides what was in doubt.
+// compare returns each producer's last committed serial number. The first view decides the outcome of in-doubt transactions.
 func (d *ledger) compare(views []*ledgerView) map[string]int64 {
 	d.guard.Lock()
 	defer d.guard.Unlock()

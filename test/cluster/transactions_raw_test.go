@@ -15,7 +15,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// What the raw producers count.
+// Names of the raw producers' counters.
 const (
 	framesDelayed  = "frames delayed"
 	framesRepeated = "frames repeated"
@@ -23,8 +23,9 @@ const (
 	leftOpen       = "transactions left open"
 )
 
-// rawProducer writes to the ledger request by request, so that it can stop between any two. With late, its frames pass a lateProxy;
-// without, it often freezes, and goes on as a zombie after a successor has taken its transactional id.
+// rawProducer writes to the ledger one request at a time, so that it can stop between any two. If late is set, its frames pass
+// through a lateProxy. Otherwise it often freezes, and continues as a zombie after a successor has taken over its transactional
+// id.
 type rawProducer struct {
 	old, late bool
 
@@ -51,7 +52,8 @@ func (d *ledger) startRaw(p rawProducer) {
 	repeatUntilDone(d.whileProducing, &d.producing, 0, p.useOneID)
 }
 
-// unchecked reports whether a late frame may end or join the next transaction. All that is promised then is that none hangs.
+// unchecked reports whether a delayed frame may end or join the next transaction. The only guarantee then is that no
+// transaction hangs.
 func (p *rawProducer) unchecked() bool { return p.old && p.late }
 
 // useOneID runs a few transactions. The id is not used again, or its later markers would hide a hanging transaction.
@@ -109,7 +111,7 @@ func (p *rawProducer) end(commit bool) rawStep {
 	return rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.End(version, commit) }}
 }
 
-// commit takes a refusal at its word, as an application does that then repeats the work.
+// commit treats a refusal as final, like an application that then repeats the work.
 func (p *rawProducer) commit(x *brokertest.Transactor, e *ledgerEntry, step rawStep) bool {
 	p.d.settle(e, inDoubt)
 	code := p.send(x, step)
@@ -138,7 +140,7 @@ func (p *rawProducer) run(x *brokertest.Transactor, steps ...rawStep) bool {
 	return !slices.ContainsFunc(steps, func(step rawStep) bool { return p.send(x, step) != brokertest.ErrNone })
 }
 
-// send tries the nodes in turn. It returns ErrNetwork if it gives up, which behind the proxy it may do with a batch under way.
+// send tries the nodes in turn. It returns ErrNetwork if it gives up, which behind the proxy can happen with a batch in flight.
 func (p *rawProducer) send(x *brokertest.Transactor, step rawStep) int16 {
 	for ; p.d.whileOpen.Err() == nil; time.Sleep(25 * time.Millisecond) {
 		node, code := p.routes[step.target], int16(brokertest.ErrNetwork)
@@ -180,7 +182,7 @@ func (p *rawProducer) connect(node int) *brokertest.Conn {
 	return p.conns[node]
 }
 
-// dial returns a connection that ends with the workload at the latest.
+// dial returns a connection that is closed when the workload ends, if not before.
 func (w *workload) dial(addr string) (net.Conn, error) {
 	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(w.whileOpen, "tcp", addr)
 	if err != nil {
@@ -199,8 +201,9 @@ func (c ownedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// lateProxy stands between a client that writes whole frames and a node. It delivers some Produce and EndTxn requests later, on
-// another connection: in addition, or instead, in which case the client's connection breaks.
+// lateProxy sits between a node and a client that writes whole frames. It delivers some Produce and EndTxn requests late, on
+// another connection. The late request is either a duplicate or the only copy; in the second case the client's connection
+// breaks.
 type lateProxy struct {
 	net.Conn
 	d *ledger

@@ -17,7 +17,7 @@ func TestT53WorkerExpelledDuringItsJoinRepeatsNothing(t *testing.T) {
 	brokertest.Want(t, "output", copyAcrossAnExpulsion(t), "1 2 3")
 }
 
-// Once this fails with "1 2 3", franz-go is mended: the warning in docs/transactions.md and the eager balancers can go.
+// Once this fails with "1 2 3", franz-go is fixed, and the manual's warning and the eager balancers can be removed.
 func TestT53CooperativeWorkerOfFranzGoRepeats(t *testing.T) {
 	t.Parallel()
 	brokertest.Want(t, "output", copyAcrossAnExpulsion(t, kgo.Balancers(kgo.CooperativeStickyBalancer())), "1 2 2 3")
@@ -83,7 +83,7 @@ func copyAcrossAnExpulsion(t *testing.T, more ...kgo.Opt) string {
 	return strings.Join(numbers, " ")
 }
 
-// copyOnce copies what one poll gives in a transaction, which the client aborts if its group has rebalanced.
+// copyOnce copies the records of one poll in a transaction, which the client aborts if its group has rebalanced.
 func copyOnce(t *testing.T, s *kgo.GroupTransactSession) {
 	poll, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()

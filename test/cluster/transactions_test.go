@@ -18,8 +18,8 @@ import (
 func TestT10T12T13T14TransactionsUnderKillsOfOneBroker(t *testing.T)  { killUnderTransactions(t, 1) }
 func TestT10T12T13T14TransactionsUnderKillsOfThreeNodes(t *testing.T) { killUnderTransactions(t, 3) }
 
-// killUnderTransactions sends MILLRACE_TEST_KILLS times SIGKILL, or as often as MILLRACE_TEST_TIME allows. At least every other one
-// is for the coordinator.
+// killUnderTransactions sends SIGKILL MILLRACE_TEST_KILLS times, or as often as MILLRACE_TEST_TIME allows. At least every other
+// kill hits the coordinator.
 func killUnderTransactions(t *testing.T, nodes int) {
 	t.Parallel()
 	l := &lab{Cluster: brokertest.NewCluster(t, nodes), t: t}
@@ -77,14 +77,14 @@ func killUnderTransactions(t *testing.T, nodes int) {
 		kills, len(pauses), pauses[len(pauses)/2], pauses[len(pauses)*9/10], pauses[len(pauses)-1])
 }
 
-// allowShortSessions lets the groups of the chain soon do without a worker.
+// allowShortSessions lets the groups of the chain expel a dead worker quickly.
 func (l *lab) allowShortSessions() {
 	for name, value := range brokertest.ConsumerSettings() {
 		l.set(name, value)
 	}
 }
 
-// transactionLoad is all checkers of transactions at once.
+// transactionLoad runs all the transaction checkers at once.
 type transactionLoad struct {
 	ledger *ledger
 	chain  *chain
@@ -117,7 +117,8 @@ func (w *transactionLoad) verify() {
 	w.chain.stopProducing()
 	w.ledger.verify()
 	w.chain.verify()
-	for _, n := range w.ledger.l.Nodes { // that is for unclean elections, and would hide a fault here
+	// That repair is meant for unclean elections; here it would hide a bug.
+	for _, n := range w.ledger.l.Nodes {
 		if strings.Contains(n.Log(), "a hanging transaction was ended in one partition: its marker or its enrolment had been lost") {
 			w.ledger.l.t.Fatalf("node %d had to end a hanging transaction", n.ID)
 		}
@@ -125,8 +126,9 @@ func (w *transactionLoad) verify() {
 	w.ledger.l.t.Logf("no anomaly in transactions: %v, %v", w.ledger.counted(), w.chain.counted())
 }
 
-// transactional returns the options of a producer, of the generation before KIP-890 if old. Such a one must not repeat a request
-// that is still under way, since its protocol cannot tell the late copy from the next transaction's.
+// transactional returns the options of a transactional producer, using the protocol from before KIP-890 if old is set. Such a
+// producer must not retry a request that is still in flight, since its protocol cannot tell the late copy from a request of the
+// next transaction.
 func (w *workload) transactional(id string, old bool, more ...kgo.Opt) []kgo.Opt {
 	options := w.options(kgo.TransactionalID(id), kgo.TransactionTimeout(5*time.Second), kgo.DefaultProduceTopic(w.topic.Name),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(50*time.Millisecond),
@@ -137,10 +139,10 @@ func (w *workload) transactional(id string, old bool, more ...kgo.Opt) []kgo.Opt
 	return append(options, more...)
 }
 
-// transactionPatience is how long a client tries to finish a transaction, before another takes its place.
+// transactionPatience is how long a client tries to finish a transaction before it is replaced.
 const transactionPatience = 10 * time.Second
 
-// produceAll is ProduceSync that ends with its context, which an idempotent producer's does not.
+// produceAll is like ProduceSync, but returns when ctx is canceled, which an idempotent producer's ProduceSync does not.
 func produceAll(ctx context.Context, c *kgo.Client, records []*kgo.Record) bool {
 	results := make(chan error, len(records))
 	for _, r := range records {
@@ -171,7 +173,7 @@ func (w *workload) awaitCounts(kinds ...string) {
 	}
 }
 
-// committedOffset returns what a group has committed for a partition of the topic, once no transaction has one staged.
+// committedOffset returns a group's committed offset for a partition of the topic, once no transaction has one staged.
 func (w *workload) committedOffset(group string, partition int32) (offset int64) {
 	w.await("the offset of "+group+" is stable", func() bool {
 		req := &kmsg.OffsetFetchRequest{Group: group, RequireStable: true, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: w.topic.Name, Partitions: []int32{partition}}}}

@@ -52,8 +52,8 @@ func TestN62RollingUpgradeServesMQTTThroughout(t *testing.T) {
 	t.Logf("no anomaly among %d acknowledged messages and %d retained names", len(log.slots), len(log.retained))
 }
 
-// probeEveryNode shows that no node leaves the work to the others: each takes a session over from its neighbour, gets what
-// all of them publish, and shows on its admin page a partition that another leads.
+// probeEveryNode checks that every node does its share of the work. Each takes a session over from its neighbour, receives the
+// messages published through all nodes, and shows on its admin page a partition that another node leads.
 func probeEveryNode(t *testing.T, c *brokertest.Cluster, topic brokertest.Topic) {
 	t.Helper()
 	connect := func(n *brokertest.Node, id string) *brokertest.MQTT {

@@ -16,7 +16,7 @@ func newPatientCluster(t *testing.T, settings ...string) *bt.Cluster {
 		"group.initial.rebalance.delay.ms=0")...)
 }
 
-// sees compares values with their expected text, separated by spaces.
+// sees compares values, joined by spaces, with the expected text.
 func sees(t *testing.T, what, want string, got ...any) {
 	t.Helper()
 	if text := fmt.Sprintln(got...); text != want+"\n" {
@@ -68,7 +68,7 @@ func fetchedPart(r kmsg.Response) kmsg.FetchResponseTopicPartition {
 	return r.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 }
 
-// begin sends a request and returns the wait for its response.
+// begin sends a request and returns a function that waits for the response.
 func (w wireClient) begin(req kmsg.Request) func() kmsg.Response {
 	conn := w.dial()
 	correlation := conn.Send(req, req.GetVersion())

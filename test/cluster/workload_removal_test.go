@@ -16,7 +16,7 @@ import (
 
 const oneDay = 24 * time.Hour
 
-// startTrimmed runs a topic whose head is cut off all the time, by DeleteRecords and by an ever shorter retention.
+// startTrimmed runs a topic whose oldest records are constantly deleted, by DeleteRecords and by an ever shorter retention.
 func (l *lab) startTrimmed(with func(map[string]string) map[string]string) *workload {
 	w := l.newWorkload(1, with(map[string]string{"retention.ms": "-1", "segment.ms": "2000"}))
 	w.finishSparse, w.removal = w.finishTrimmed, "deletion"
@@ -39,7 +39,7 @@ func (l *lab) startTrimmed(with func(map[string]string) map[string]string) *work
 	return w
 }
 
-// deleteRecords leaves partition 0 to the retention.
+// deleteRecords skips partition 0, which only retention trims.
 func (w *workload) deleteRecords(ctx context.Context, admin *kadm.Client) {
 	partition := 1 + rand.Int32N(int32(len(w.replicas)-1))
 	below := logSlot{partition, max(0, w.mark().ends[partition]-rand.Int64N(100))}
@@ -51,7 +51,7 @@ func (w *workload) deleteRecords(ctx context.Context, admin *kadm.Client) {
 	}
 }
 
-// shortenRetention puts the limit at noon, further from every record than a clock can be wrong.
+// shortenRetention puts the retention limit at noon, further from every record's timestamp than any clock error.
 func (w *workload) shortenRetention(ctx context.Context, admin *kadm.Client) {
 	day := recordID{Number: uint32(w.mark().acked)}.day() - rand.Int64N(10)
 	w.allowExpiry(day)
@@ -96,7 +96,7 @@ func (l *lab) startCompacted(with func(map[string]string) map[string]string) *wo
 	return w
 }
 
-// readSparse reads a node's copy of a partition until two passes agree, since records may go while it reads.
+// readSparse reads a node's replica of a partition until two passes agree, since records may be deleted during a pass.
 func (w *workload) readSparse(n *brokertest.Node, partition int32, end int64) (log sparseLog) {
 	c := brokertest.Dial(w.l.t, n.Addr)
 	defer c.NetConn.Close()
@@ -110,7 +110,7 @@ func (w *workload) readSparse(n *brokertest.Node, partition int32, end int64) (l
 
 func (w *workload) tryReadSparse(by string, c *brokertest.Conn, partition int32, end int64) sparseLog {
 	earliest := brokertest.ListOffsetsRequest(w.topic, partition, -2)
-	earliest.ReplicaID = -2 // which a follower answers too
+	earliest.ReplicaID = -2 // so that a follower answers too
 	log := sparseLog{}
 	for next := c.Request(earliest, 7).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset; next < end; {
 		from := next

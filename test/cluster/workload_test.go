@@ -19,7 +19,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// workload is the clients of one topic. All they see goes into the history.
+// workload runs the clients of one topic. Everything that they observe is recorded in the history.
 type workload struct {
 	*history
 	l        *lab
@@ -95,11 +95,12 @@ func (w *workload) options(more ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(w.l.Addrs()...), kgo.MetadataMinAge(200 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
-		kgo.AlwaysRetryEOF(), // or a node that is killed before its first response is taken for one that wants SASL
+		// Otherwise the client assumes that a node killed before its first response requires SASL.
+		kgo.AlwaysRetryEOF(),
 	}, more...)
 }
 
-// client returns one that is closed with the workload.
+// client returns a client that is closed with the workload.
 func (w *workload) client(options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(w.options(options...)...)
 	w.l.check(err)
@@ -107,7 +108,7 @@ func (w *workload) client(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// direct returns a way to send requests to one node, without retries.
+// direct returns a handle that sends requests to one node, without retries.
 func (w *workload) direct(n *brokertest.Node) *kgo.Broker {
 	return w.client(kgo.SeedBrokers(n.Addr)).SeedBrokers()[0]
 }
@@ -182,7 +183,7 @@ func (w *workload) startGroup(ctx context.Context, protocol string, options ...k
 	})
 }
 
-// deliver notes that a group got a record, and reports whether for the first time.
+// deliver records that a group received a record, and reports whether that was the first delivery.
 func (w *workload) deliver(by string, next []atomic.Int64, at logSlot, value []byte) bool {
 	w.readValue(by, at, value)
 	want := next[at.partition].Load()
@@ -193,7 +194,7 @@ func (w *workload) deliver(by string, next []atomic.Int64, at logSlot, value []b
 	return at.offset >= want
 }
 
-// startCommitter commits rising offsets for a group that is named like the topic, at whichever node takes them.
+// startCommitter commits rising offsets for a group named after the topic, at whichever node accepts them.
 func (w *workload) startCommitter(ctx context.Context) {
 	w.commits = true
 	var nodes []*kgo.Broker
@@ -216,7 +217,7 @@ func (w *workload) startCommitter(ctx context.Context) {
 	})
 }
 
-// startObserver asks one node for records and offsets, whatever its role. It may refuse, but what it answers must be true.
+// startObserver asks one node for records and offsets, whatever its role. The node may refuse, but any answer must be correct.
 func (w *workload) startObserver(ctx context.Context, n *brokertest.Node) {
 	by, node := fmt.Sprint("node ", n.ID), w.direct(n)
 	from := make([]brokertest.FetchFrom, len(w.replicas))
@@ -249,8 +250,9 @@ func (w *workload) startObserver(ctx context.Context, n *brokertest.Node) {
 	})
 }
 
-// upToDate reports whether what a node says as a leader must be fresh. Two may be out of date for up to a session timeout: one
-// without a controller, which is not ready, and one whose firewall rejects the controller, which fences it unawares.
+// upToDate reports whether a node's answers as a leader must be fresh. They may be stale for up to a session timeout in two
+// cases: the node has no controller and is not ready, or its firewall rejects the controller, which fences it without its
+// knowledge.
 func (l *lab) upToDate(n *brokertest.Node) bool {
 	_, unaware := l.unaware.Load(n)
 	return !unaware && n.Ready()

@@ -9,7 +9,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-const earliestLocal = -4 // of ListOffsets
+const earliestLocal = -4 // a special timestamp of ListOffsets
 
 // addStore gives the nodes a directory as their object store, to which they upload every two seconds.
 func (l *lab) addStore() {
@@ -26,7 +26,7 @@ func tiered(configs map[string]string) map[string]string {
 	return all
 }
 
-// tieredLoad is the checkers of records and of transactions on topics that evict.
+// tieredLoad runs the record and transaction checkers on topics that evict local records.
 type tieredLoad struct {
 	records *workload
 	ledger  *ledger
@@ -62,7 +62,7 @@ func (t *tieredLoad) verify() {
 	t.records.verify()
 }
 
-// fetchReplica fetches one partition from a replica. What that has evicted comes from the leader.
+// fetchReplica fetches one partition from a replica. Records that the replica has evicted are fetched from the leader.
 func (w *workload) fetchReplica(c *brokertest.Conn, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
 	if w.leaders == nil {
 		return c.FetchParts(req)[0]
@@ -71,7 +71,7 @@ func (w *workload) fetchReplica(c *brokertest.Conn, req *kmsg.FetchRequest) kmsg
 	// Asked first, because a node waits for the cluster state before it refuses a fetch.
 	asked := req.Topics[0].Partitions[0]
 	local := brokertest.ListOffsetsRequest(w.topic, asked.Partition, earliestLocal)
-	local.ReplicaID = -2 // which a follower answers too
+	local.ReplicaID = -2 // so that a follower answers too
 	if asked.FetchOffset >= c.Request(local, 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset {
 		return c.FetchParts(req)[0]
 	}

@@ -12,7 +12,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// failOnAnomaly ends the test if the history has one.
+// failOnAnomaly stops the test if the history has an anomaly.
 func (w *workload) failOnAnomaly() {
 	w.l.t.Helper()
 	for kind, cases := range w.found() {

@@ -74,7 +74,7 @@ func checkReadsFromFollower(t *testing.T, leader, follower, other wireClient) {
 	sees(t, "N25", "0 3", p.ErrorCode, p.HighWatermark)
 }
 
-// checkNewTopicsAreUsableAtOnce accepts an error only after the broker has waited for the cluster state in vain.
+// checkNewTopicsAreUsableAtOnce accepts an error only if the broker timed out waiting for the cluster state.
 func checkNewTopicsAreUsableAtOnce(t *testing.T, c *bt.Cluster) {
 	controller := c.Controller(t, c.Node(1))
 	other := c.Others(controller)[0]

@@ -47,7 +47,8 @@ func TestDifferentialListOffsets(t *testing.T) {
 	for version := int16(1); version <= 11; version++ {
 		for _, ask := range []int64{-8, -7, -6, -5, -4, -3, -2, -1, 0, 1_700_000_000_000, 1_700_000_000_001, 1_700_000_001_001} {
 			a, b := own.ListOffsetV(version, ownTopic, 0, ask), peer.ListOffsetV(version, peerTopic, 0, ask)
-			a.LeaderEpoch, b.LeaderEpoch = min(a.LeaderEpoch, 0), min(b.LeaderEpoch, 0) // known or not; the number is each one's own
+			// Compare only whether the epoch is known; its value differs between the brokers.
+			a.LeaderEpoch, b.LeaderEpoch = min(a.LeaderEpoch, 0), min(b.LeaderEpoch, 0)
 			bt.Want(t, fmt.Sprintf("v%d timestamp %d", version, ask), fmt.Sprintf("%+v", a), fmt.Sprintf("%+v", b))
 		}
 	}
@@ -96,7 +97,7 @@ func TestDifferentialProduceErrors(t *testing.T) {
 		for _, version := range []int16{3, 5, 8, 9, 12, 13} {
 			for _, acks := range []int16{-1, 1, 2} {
 				if acks == 2 && what != "good" {
-					continue // two faults: which one is told is nobody's promise
+					continue // two errors apply, and which is reported is unspecified
 				}
 				ask := func(c *bt.Conn, topic bt.Topic) string {
 					start := c.LogEnd(topic, 1)
@@ -106,7 +107,7 @@ func TestDifferentialProduceErrors(t *testing.T) {
 						base -= start
 					}
 					if rp.ErrorCode != bt.ErrNone {
-						rp.LogStartOffset = -1 // Apache Kafka tells it with some errors
+						rp.LogStartOffset = -1 // Apache Kafka reports it with some errors
 					}
 					return fmt.Sprintf("error %d base +%d time %d start %d record errors %d", rp.ErrorCode, base, rp.LogAppendTime, rp.LogStartOffset, len(rp.ErrorRecords))
 				}

@@ -16,11 +16,11 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// A bomb is a small request that stands for a large one. Each costs its sender, and the broker at most
-// bombSlack of memory beyond what was sent and what the settings allow requests to take.
+// A bomb is a small request that expands into a large amount of memory or work. It may cost the broker at most bombSlack of
+// memory beyond the bytes sent and the memory that the settings allow for requests.
 const bombSlack = 16 << 20
 
-// memoryWatch follows the anonymous memory of a broker and keeps the most it saw.
+// memoryWatch samples the anonymous memory of a broker and keeps the peak.
 type memoryWatch struct {
 	t    *testing.T
 	b    *bt.Broker
@@ -61,7 +61,7 @@ func (w *memoryWatch) grown(what string, allowed int64) {
 	}
 }
 
-// answerOrClose says how a request ended: answered, closed, or neither (which fails the test).
+// answerOrClose waits for the response to a request or for the connection to close. If neither happens, the test fails.
 func answerOrClose(t *testing.T, c *bt.Conn, what string) (reply []byte) {
 	t.Helper()
 	body, err := c.ReadFrame(bt.Patience)
@@ -84,7 +84,7 @@ func TestBombAnnouncedLengths(t *testing.T) {
 	w.grown("100 announced frames of 100 MiB", bombSlack)
 }
 
-// TestBombCounts overwrites every place of every request that may be a count or a length with a huge one.
+// TestBombCounts overwrites every position that may hold a count or a length, in every request, with a huge value.
 func TestBombCounts(t *testing.T) {
 	b := bt.Start(t, nil)
 	bystander := bt.Dial(t, b.Addr)
@@ -163,16 +163,16 @@ func TestBombRecordCounts(t *testing.T) {
 	w.grown("counts inside batches", bombSlack)
 }
 
-// decodedMax is what batches may take that are being decompressed, all together.
+// decodedMax is the total memory allowed for batches that are being decompressed.
 const decodedMax = 64 << 20
 
-// decompressionBombs returns batches of some 1:1,000 that decompress to more than that.
+// decompressionBombs returns batches with a compression ratio of about 1:1,000 that decompress to more than decodedMax.
 func decompressionBombs() map[string][]byte {
 	zeros := make([]byte, decodedMax+1<<20)
 	half := make([]byte, len(zeros)/2)
 	bombs := map[string][]byte{}
 	for codec := bt.Gzip; codec <= bt.Zstd; codec++ {
-		if codec == bt.Snappy { // packs 1:21 only
+		if codec == bt.Snappy { // its ratio is only 1:21
 			continue
 		}
 		batch := bt.BatchOf("").Compressed(codec)
@@ -194,7 +194,7 @@ func decompressionBombs() map[string][]byte {
 	return bombs
 }
 
-// TestBombDecompression sends batches that decompress to more than may be, several at once.
+// TestBombDecompression sends several batches at once that decompress to more than the limit.
 func TestBombDecompression(t *testing.T) {
 	b := bt.Start(t, nil)
 	bystander := bt.Dial(t, b.Addr)
@@ -219,8 +219,8 @@ func TestBombDecompression(t *testing.T) {
 	bt.Want(t, "log end", bystander.LogEnd(topic, 0), 0)
 }
 
-// TestBombWideRequests sends requests that are valid and name very much. They are answered or closed, and what
-// they take stays within the bytes in flight.
+// TestBombWideRequests sends valid requests with very many entries. Each is answered or its connection is closed, and their
+// memory stays within the limit on bytes in flight.
 func TestBombWideRequests(t *testing.T) {
 	bt.Long(t)
 	b := bt.Start(t, map[string]string{"auto.create.topics.enable": "false"})
@@ -275,8 +275,8 @@ func TestBombWideRequests(t *testing.T) {
 	f("AlterConfigs of 1,000,000 configs", bt.FrameOf(alterOf(topic.Name, 1_000_000), 1, 1, nil))
 }
 
-// TestBombUnreadAnswers asks for answers, a few large and many small ones, on connections that take nothing of them: what
-// waits is bounded.
+// TestBombUnreadAnswers requests a few large and many small responses on connections that never read them. The memory of the
+// queued responses must be limited.
 func TestBombUnreadAnswers(t *testing.T) {
 	const most = 64 << 20
 	b := bt.Start(t, map[string]string{"socket.request.max.bytes": "1048576", "queued.max.request.bytes": fmt.Sprint(most)})
@@ -300,7 +300,7 @@ func TestBombUnreadAnswers(t *testing.T) {
 	bt.Dial(t, b.Addr).Alive()
 }
 
-// TestBombCommittedOffsets asks for all offsets of a group with much metadata, by few bytes on many connections at once.
+// TestBombCommittedOffsets sends small requests on many connections at once for all offsets of a group with large metadata.
 func TestBombCommittedOffsets(t *testing.T) {
 	b := bt.Start(t, nil)
 	topic := b.CreateTopic(t, "many", 5000, nil)
@@ -326,7 +326,7 @@ func TestBombCommittedOffsets(t *testing.T) {
 		connections = append(connections, c)
 	}
 	for _, c := range connections {
-		c.NetConn.Read(make([]byte, 1)) // the answer or the end
+		c.NetConn.Read(make([]byte, 1)) // wait for the response or the close
 	}
 	w.grown("60 times 20 MB of offsets", 512<<20)
 	c.Alive()

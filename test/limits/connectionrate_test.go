@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestConnectionRate bounds how many connections come in a second, by a real client, while the broker runs.
+// TestConnectionRate uses a real client to limit the rate of new connections while the broker runs.
 func TestConnectionRate(t *testing.T) {
 	b := bt.Start(t, nil)
 	b.SkipOnKafka(t, "its window is another")

@@ -13,8 +13,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// hostileLoad is a kind of load and well-formed requests of the same number: each worker does one of them after the
-// other, all together rate a second or as many as they can.
+// hostileLoad is one kind of hostile operation (bad), paired with a well-formed one (good) for comparison. Each worker repeats
+// the operation; together they do rate operations a second, or as many as they can.
 type hostileLoad struct {
 	name      string
 	rate      int
@@ -23,14 +23,14 @@ type hostileLoad struct {
 	bad, good func(w *hostileWorker)
 }
 
-// hostileWorker is what one worker holds on to; its connections end with the run.
+// hostileWorker is the state of one worker. Its connections are closed when the run ends.
 type hostileWorker struct {
 	addr  string
 	n     int // operations before this one
 	conns []net.Conn
 }
 
-// run does an operation at the load's rate for a time, and returns how many a second they were.
+// run repeats an operation at the load's rate for span, and returns the operations per second achieved.
 func (l *hostileLoad) run(t *testing.T, b *bt.Broker, do func(*hostileWorker), span time.Duration) (rate float64) {
 	var all sync.WaitGroup
 	var done atomic.Int64
@@ -56,7 +56,7 @@ func (l *hostileLoad) run(t *testing.T, b *bt.Broker, do func(*hostileWorker), s
 	return float64(done.Load()) / time.Since(began).Seconds()
 }
 
-// dial returns a connection whose every wait has an end, nil where there is none.
+// dial returns a connection with a deadline, or nil if it cannot connect.
 func (w *hostileWorker) dial() net.Conn {
 	nc, err := net.DialTimeout("tcp", w.addr, bt.Patience)
 	if err != nil {
@@ -77,7 +77,7 @@ func (w *hostileWorker) hold(n int) (nc net.Conn, first bool) {
 	return nc, false
 }
 
-// reset ends all connections without a farewell.
+// reset closes all connections with a TCP reset.
 func (w *hostileWorker) reset() {
 	for _, nc := range w.conns {
 		nc.(*net.TCPConn).SetLinger(0)
@@ -86,7 +86,7 @@ func (w *hostileWorker) reset() {
 	w.conns = nil
 }
 
-// ask sends frames over a connection, takes an answer to each, and returns whether all came.
+// ask sends frames over a connection, reads the given number of responses, and reports whether all arrived.
 func ask(nc net.Conn, answers int, frames []byte) bool {
 	if nc == nil {
 		return false
@@ -103,7 +103,7 @@ func ask(nc net.Conn, answers int, frames []byte) bool {
 	return true
 }
 
-// once returns an operation that asks over a connection of its own and resets it.
+// once returns an operation that sends the frames over a new connection and then resets it.
 func once(frames ...[]byte) func(*hostileWorker) {
 	return func(w *hostileWorker) {
 		ask(w.dial(), 1, frames[w.n%len(frames)])
@@ -111,7 +111,7 @@ func once(frames ...[]byte) func(*hostileWorker) {
 	}
 }
 
-// hostileLoads returns every kind, with what it needs in the broker.
+// hostileLoads prepares the broker and returns every kind of load.
 func hostileLoads(t *testing.T, b *bt.Broker) []*hostileLoad {
 	t.Helper()
 	topic, large := b.NewTopic(t, 1, nil), b.NewTopic(t, 1, nil)
@@ -175,7 +175,7 @@ func trickle(frame []byte) func(*hostileWorker) {
 	}
 }
 
-// neverRead opens one connection, asks it for more than any buffer holds, and leaves it so.
+// neverRead opens one connection, requests more data than any buffer holds, and never reads it.
 func neverRead(topic bt.Topic, fetches int, bytesMax int32) func(*hostileWorker) {
 	frame := bt.FrameOf(bt.FetchRequest(12, 1000, topic, bt.FetchFrom{BytesMax: bytesMax}), 12, 1, nil)
 	return func(w *hostileWorker) {
@@ -195,7 +195,7 @@ func connectAndReset(w *hostileWorker) {
 	w.reset()
 }
 
-// pipeline sends n requests at once and takes their answers only when all are sent, or the broker takes no more.
+// pipeline sends n requests at once, and reads the responses only when all are sent or the broker stops reading.
 func pipeline(frame []byte, n int) func(*hostileWorker) {
 	frames := slices.Repeat(frame, n)
 	return func(w *hostileWorker) {

@@ -23,12 +23,12 @@ import (
 type bystanders struct {
 	mu    sync.Mutex
 	took  []time.Duration // from when a record was due to be sent until it was received
-	late  atomic.Bool     // what is overdue is forgotten
+	late  atomic.Bool     // overdue records are discarded
 	over  atomic.Bool
 	ended sync.WaitGroup
 }
 
-// watchBystanders starts a pair; its stop ends it.
+// watchBystanders starts a producer and a consumer, which run until stop is called.
 func watchBystanders(t testing.TB, b *bt.Broker) *bystanders {
 	const every = 5 * time.Millisecond
 	p, topic := &bystanders{}, b.NewTopic(t, 1, nil)
@@ -65,7 +65,7 @@ func watchBystanders(t testing.TB, b *bt.Broker) *bystanders {
 	return p
 }
 
-// p99 returns the 99th percentile since it was last asked; 0: there was no record.
+// p99 returns the 99th-percentile latency since the last call, or 0 if there was no record.
 func (p *bystanders) p99() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,7 +77,7 @@ func (p *bystanders) p99() time.Duration {
 	return p.took[len(p.took)*99/100]
 }
 
-// settle forgets what the pair has waited for, and waits until it is in time again.
+// settle discards the pair's latencies so far, and waits until it is back on schedule.
 func (p *bystanders) settle(t *testing.T) {
 	p.late.Store(true)
 	bt.Eventually(t, "the pair is in time again", func() bool {
@@ -90,7 +90,7 @@ func (p *bystanders) stop() {
 	p.ended.Wait()
 }
 
-// pin leaves every thread of a process one core, the first or the second.
+// pin binds every thread of a process to one core, the first or the second.
 func pin(t *testing.T, pid, core int) {
 	t.Helper()
 	var set unix.CPUSet
@@ -101,7 +101,7 @@ func pin(t *testing.T, pid, core int) {
 	}
 	for _, task := range tasks {
 		if id, err := strconv.Atoi(filepath.Base(task)); err == nil {
-			_ = unix.SchedSetaffinity(id, &set) // of a thread that has ended meanwhile
+			_ = unix.SchedSetaffinity(id, &set) // fails if the thread has exited
 		}
 	}
 }
@@ -109,18 +109,19 @@ func pin(t *testing.T, pid, core int) {
 // idleSlack is how much more memory a broker may have a minute after hostile loads.
 const idleSlack = 96 << 20
 
-// TestHostileLoad runs each kind of hostile load for a while, then well-formed requests at the same rate, and at last
-// all hostile loads at once. The memory they cost is bounded, a producer and a consumer beside them go on, and when
-// they are gone, nothing of them is left. MILLRACE_TEST_HOSTILE_SECONDS makes each part so long, with the broker on one
-// core and its clients on the other: what the pair waits for in both is printed, and besideMax bounds it. Without it each
-// part is short.
+// TestHostileLoad runs each kind of hostile load for a while, then well-formed requests at the same rate, and finally all
+// hostile loads at once. Their memory use must be limited, a concurrent producer and consumer must keep working, and nothing
+// may be left once the loads stop. By default each phase is short. MILLRACE_TEST_HOSTILE_SECONDS sets its length and pins the
+// broker to one core and the clients to the other; the pair's latency under both loads is then printed, and checked against
+// besideMax.
 func TestHostileLoad(t *testing.T) {
 	bt.Long(t)
 	if bt.Outside() != "" {
 		t.Skip("measures a broker of its own")
 	}
 	span, calm := 200*time.Millisecond, time.Duration(0)
-	var pages *bench.WarmPages // memory that a host took back is not to be found among what is measured
+	// Keeps faults on memory that the hypervisor has reclaimed out of the measurement.
+	var pages *bench.WarmPages
 	b := bt.Start(t, map[string]string{"auto.create.topics.enable": "false"})
 	if text := os.Getenv("MILLRACE_TEST_HOSTILE_SECONDS"); text != "" {
 		seconds, err := strconv.Atoi(text)
@@ -177,11 +178,11 @@ func TestHostileLoad(t *testing.T) {
 	})
 }
 
-// besideMax is how many times as long as beside well-formed requests a producer and a consumer may wait, at worst: wide
-// enough for a busy machine, narrow enough for what stops an event loop.
+// besideMax is the highest allowed ratio of the pair's latency under hostile load to that under well-formed load. It is loose
+// enough for a busy machine, and tight enough to catch a blocked event loop.
 const besideMax = 6
 
-// prepare waits until the pair is in time, beside memory for the load where it is measured.
+// prepare waits until the pair is on schedule and, in a measured run, warms memory for the load.
 func (l *hostileLoad) prepare(t *testing.T, pair *bystanders, pages *bench.WarmPages) {
 	if pages != nil {
 		if err := pages.Hold(t.Context(), l.allowed+1<<30); err != nil {
@@ -191,7 +192,7 @@ func (l *hostileLoad) prepare(t *testing.T, pair *bystanders, pages *bench.WarmP
 	pair.settle(t)
 }
 
-// beside runs a load and its well-formed counterpart, and tells what a pair beside them waits for.
+// beside runs a load and its well-formed counterpart, and reports the pair's latency under each.
 func (l *hostileLoad) beside(t *testing.T, b *bt.Broker, pair *bystanders, span time.Duration, pages *bench.WarmPages) {
 	l.prepare(t, pair, pages)
 	w := watchMemory(t, b)
@@ -209,7 +210,7 @@ func (l *hostileLoad) beside(t *testing.T, b *bt.Broker, pair *bystanders, span 
 	}
 }
 
-// checkLogRate: whatever clients do is logged at most once a second, and is no fault of the broker's.
+// checkLogRate checks that client misbehaviour is logged at most once a second, and never as a broker error.
 func checkLogRate(t *testing.T, b *bt.Broker, span time.Duration) {
 	t.Helper()
 	lines := map[string]int{}

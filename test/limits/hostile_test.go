@@ -22,9 +22,9 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestL07MutatedRequests sends valid requests of every API and version with bits, lengths and ends spoilt, and
-// demands that the broker lives, logs no panic, serves others, and is afterwards as it was before.
-// MILLRACE_TEST_SEED repeats a run, MILLRACE_TEST_FUZZ_TIME (3s) lengthens it.
+// TestL07MutatedRequests sends requests of every API and version with flipped bits, wrong lengths and wrong ends. The broker
+// must stay up, log no panic, serve other clients, and return to its earlier state. MILLRACE_TEST_SEED repeats a run, and
+// MILLRACE_TEST_FUZZ_TIME (default 3s) lengthens it.
 func TestL07MutatedRequests(t *testing.T) {
 	bt.Long(t)
 	seed := uint64(time.Now().UnixNano())
@@ -58,7 +58,7 @@ func TestL07MutatedRequests(t *testing.T) {
 		}
 	}
 	all.Wait()
-	// Some 10 MiB where the collector gets its turn; 50,000 requests a second leave 100 MiB where it is late.
+	// Growth is about 10 MiB if the garbage collector keeps up, and 100 MiB at 50,000 requests a second if it lags.
 	w.grown(fmt.Sprint(sent.Load(), " mutated requests"), 192<<20)
 	if log := b.LogTail(1 << 20); strings.Contains(log, "panic") || strings.Contains(log, "goroutine ") {
 		t.Error("the log tells of a panic")
@@ -85,7 +85,7 @@ func requestCorpus(versions map[int16][2]int16, topic bt.Topic) [][]byte {
 	return frames
 }
 
-// mutate sends spoilt frames until the deadline and returns how many.
+// mutate sends corrupted frames until the deadline and returns how many it sent.
 func mutate(t *testing.T, addr string, random *rand.Rand, frames [][]byte, deadline time.Time) (sent int64) {
 	for time.Now().Before(deadline) {
 		nc, err := net.DialTimeout("tcp", addr, bt.Patience)
@@ -157,13 +157,13 @@ func socketsOf(t *testing.T, b *bt.Broker) (n int) {
 	return n
 }
 
-// TestLargeLongPollsKeepNobodyFromBeingRead: a long poll may wait for a day. What it sent is not held so long
-// among the bytes in flight, of which there are few.
+// TestLargeLongPollsKeepNobodyFromBeingRead checks that a long poll, which may wait for a day, does not count its request
+// against the small limit on bytes in flight for that long.
 func TestLargeLongPollsKeepNobodyFromBeingRead(t *testing.T) {
 	b := bt.Start(t, map[string]string{"queued.max.request.bytes": "16777216", "millrace.produce.decoded.bytes.max": "8388608", "socket.request.max.bytes": "8388608"})
 	topic := b.NewTopic(t, 1, nil)
 	req := bt.FetchRequest(12, 3_600_000, topic)
-	for range 4000 { // the same partition, whose end nobody moves
+	for range 4000 { // the same partition, to which nothing is produced
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, bt.FetchTopic(topic, bt.FetchFrom{}).Partitions...)
 	}
 	req.Rack = strings.Repeat("r", 4<<20)
@@ -183,7 +183,7 @@ func TestLargeLongPollsKeepNobodyFromBeingRead(t *testing.T) {
 	all.Wait()
 }
 
-// TestSessionOfManyPartitionsForgetsThemQuickly: dropping many partitions at once took time by their square.
+// TestSessionOfManyPartitionsForgetsThemQuickly is a regression test: dropping many partitions at once took quadratic time.
 func TestSessionOfManyPartitionsForgetsThemQuickly(t *testing.T) {
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)
@@ -211,7 +211,7 @@ func TestSessionOfManyPartitionsForgetsThemQuickly(t *testing.T) {
 	bt.Want(t, "partitions left", len(resp.Topics[0].Partitions), 1)
 }
 
-// TestSessionsFollowABoundedNumberOfPartitions: beyond it clients are served without a session.
+// TestSessionsFollowABoundedNumberOfPartitions checks that clients beyond the limit are served without a fetch session.
 func TestSessionsFollowABoundedNumberOfPartitions(t *testing.T) {
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)
@@ -232,7 +232,7 @@ func TestSessionsFollowABoundedNumberOfPartitions(t *testing.T) {
 	w.grown("sessions", 384<<20)
 }
 
-// TestL02ReadersThatNeverRead asks for gigabytes over many connections and takes nothing of them.
+// TestL02ReadersThatNeverRead requests gigabytes over many connections and reads none of it.
 func TestL02ReadersThatNeverRead(t *testing.T) {
 	b := bt.Start(t, nil)
 	bystander := bt.Dial(t, b.Addr)
@@ -260,11 +260,11 @@ func TestL02ReadersThatNeverRead(t *testing.T) {
 			t.Errorf("a good client waited %v", took)
 		}
 	}
-	// Replies in the making and replies that wait may each be as much as may be in flight, and so may garbage be.
+	// Replies being built, queued replies and garbage may each reach the limit on bytes in flight.
 	w.grown("50 pipelines of 100 fetches of 50 MiB", 2<<30)
 }
 
-// TestRepliesGrowAsTheyAreTaken: a connection gets little at first, and soon as much as it asks for.
+// TestRepliesGrowAsTheyAreTaken checks that a connection's replies start small and soon reach the requested size.
 func TestRepliesGrowAsTheyAreTaken(t *testing.T) {
 	b := bt.Start(t, nil)
 	topic := b.NewTopic(t, 1, nil)
@@ -288,7 +288,8 @@ func TestRepliesGrowAsTheyAreTaken(t *testing.T) {
 	bt.Want(t, "records in the replies", fmt.Sprint(replies), "[1 1 2 4 8 16 8]")
 }
 
-// TestManyLargeProducesThroughFewBytesInFlight: everybody gets on, however little may be in flight.
+// TestManyLargeProducesThroughFewBytesInFlight checks that every producer makes progress, however low the limit on bytes in
+// flight.
 func TestManyLargeProducesThroughFewBytesInFlight(t *testing.T) {
 	b := bt.Start(t, map[string]string{"queued.max.request.bytes": "8388608", "millrace.produce.decoded.bytes.max": "4194304", "socket.request.max.bytes": "4194304"})
 	topic := b.NewTopic(t, 4, nil)
@@ -311,8 +312,8 @@ func TestManyLargeProducesThroughFewBytesInFlight(t *testing.T) {
 	bt.Want(t, "records", records, 200)
 }
 
-// TestL01IdleAndTricklingSocketsAreClosed holds many sockets that send nothing, half a frame, or a byte of one now and
-// then: that does not keep them open.
+// TestL01IdleAndTricklingSocketsAreClosed opens many sockets that send nothing, half a frame, or an occasional byte. The broker
+// must close them all.
 func TestL01IdleAndTricklingSocketsAreClosed(t *testing.T) {
 	b := bt.Start(t, map[string]string{"connections.max.idle.ms": "1000"})
 	files := b.OpenFiles(t)
@@ -378,8 +379,8 @@ func TestL05ConnectAndReset(t *testing.T) {
 	bt.Dial(t, b.Addr).Alive()
 }
 
-// TestPipelinedFetchesAreAllAnsweredToWhoReads: the fetches behind a long poll are answered before it, and their
-// answers wait for its own; none of that may hold the others up for good.
+// TestPipelinedFetchesAreAllAnsweredToWhoReads pipelines fetches behind a long poll. They complete first, and their responses
+// queue behind the poll's. That must not block the remaining requests forever.
 func TestPipelinedFetchesAreAllAnsweredToWhoReads(t *testing.T) {
 	bt.Long(t)
 	b := bt.Start(t, nil)
@@ -413,8 +414,8 @@ func TestPipelinedFetchesAreAllAnsweredToWhoReads(t *testing.T) {
 	}
 }
 
-// TestManyPollsOfOneConnectionAreAnsweredAsItReads: one append wakes all long polls of a connection; their
-// answers are not made before its peer takes them.
+// TestManyPollsOfOneConnectionAreAnsweredAsItReads wakes all long polls of a connection with one append. Their responses must
+// be built only as fast as the peer reads them.
 func TestManyPollsOfOneConnectionAreAnsweredAsItReads(t *testing.T) {
 	bt.Long(t)
 	b := bt.Start(t, nil)
@@ -437,7 +438,7 @@ func TestManyPollsOfOneConnectionAreAnsweredAsItReads(t *testing.T) {
 	w.grown("1000 polls woken by 900 kB", 128<<20)
 }
 
-// cpuTime returns the CPU time that the process has used; 0 for a broker from outside.
+// cpuTime returns the CPU time that the broker's process has used, or 0 for an external broker.
 func cpuTime(t testing.TB, b *bt.Broker) time.Duration {
 	t.Helper()
 	if b.Pid == 0 {

@@ -21,7 +21,7 @@ func TestHostileMembers(t *testing.T) {
 	bt.Want(t, "join", good.Join().ErrorCode, bt.ErrNone)
 	w := watchMemory(t, b)
 
-	// Ids that are asked for and never used, members that come and drop, and one that never syncs.
+	// Member ids that are requested and never used, members that join and disconnect, and one that never syncs.
 	m := b.NewMember(t, bt.FreshName("loop"), topic.Name)
 	for range 3000 {
 		m.ID = ""
@@ -41,7 +41,7 @@ func TestHostileMembers(t *testing.T) {
 	}
 	bt.Want(t, "members left", len(c.DescribeConsumerGroup(c.Group).Members), 0)
 
-	// 10 MB of metadata each, until the coordinator holds as much as it will.
+	// Each member has 10 MB of metadata, until the coordinator reaches its limit.
 	refused := false
 	big := b.NewMember(t, "big", topic.Name)
 	big.JoinVersion = 3
@@ -67,7 +67,7 @@ func TestHostileMembers(t *testing.T) {
 		t.Errorf("join with an expression of 500 KB: code %d", code)
 	}
 
-	// An expression that takes long: others go on meanwhile.
+	// A slow regular expression must not block other requests.
 	for i := range 100 {
 		b.CreateTopic(t, fmt.Sprintf("regex-%030d", i), 1, nil)
 	}
@@ -99,8 +99,8 @@ func TestHostileMembers(t *testing.T) {
 	bt.Want(t, "list", m.Request(r, 5).(*kmsg.ListGroupsResponse).ErrorCode, bt.ErrNone)
 }
 
-// TestDescribedOnceHoweverOftenNamed: a request that names a large group without end is answered once for it, and once
-// for each of many others, by what is asked of them a few at a time.
+// TestDescribedOnceHoweverOftenNamed checks that a request that names a large group very many times describes it once. Each of
+// many other groups is described once too, a few at a time.
 func TestDescribedOnceHoweverOftenNamed(t *testing.T) {
 	b := bt.StartForGroups(t)
 	topic := b.NewTopic(t, 1, nil)

@@ -10,8 +10,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestLargeBatchesKeepTheirPlace: batches that decompress to more than an event loop does itself stand in a pipeline
-// among small ones, and still the sequences of their producer follow one another.
+// TestLargeBatchesKeepTheirPlace pipelines small batches with batches too large to decompress on the event loop. The producer's
+// sequence numbers must still be appended in order.
 func TestLargeBatchesKeepTheirPlace(t *testing.T) {
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)
@@ -49,8 +49,8 @@ func TestLargeBatchesKeepTheirPlace(t *testing.T) {
 	}
 }
 
-// TestLargeProduceAnswersEachPartition: what a worker goes on with within a request gets the answers that it would get
-// from the event loop.
+// TestLargeProduceAnswersEachPartition checks that the partitions of a request that a worker takes over get the same responses
+// as on the event loop.
 func TestLargeProduceAnswersEachPartition(t *testing.T) {
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)
@@ -87,7 +87,7 @@ func TestLargeProduceAnswersEachPartition(t *testing.T) {
 	}
 	req := bt.ProduceRequest(9, 0, topic, parts[6:9]...)
 	req.Topics = append(req.Topics, req.Topics[0], req.Topics[0])
-	c.Send(req, 9) // without an answer: what follows is answered when it is stored
+	c.Send(req, 9) // no response; the next request is answered once this one is stored
 	bt.Want(t, "end of partition 7 after acks=0", c.LogEnd(topic, 7), 4)
 	req.Topics[2].Partitions[2].Partition = 77
 	c.Send(req, 9)

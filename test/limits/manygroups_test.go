@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// listed counts the groups whose id begins so, by type and state.
+// listed counts the groups whose id starts with prefix, by type and state.
 func listed(c *bt.Conn, prefix string) map[string]int {
 	counts := map[string]int{}
 	for _, g := range c.Request(kmsg.NewPtrListGroupsRequest(), 5).(*kmsg.ListGroupsResponse).Groups {
@@ -22,7 +22,7 @@ func listed(c *bt.Conn, prefix string) map[string]int {
 	return counts
 }
 
-// inParallel calls f for 0 to n-1 on so many goroutines.
+// inParallel calls f for 0 to n-1 on the given number of goroutines.
 func inParallel(n, workers int, f func(worker, i int)) {
 	var all sync.WaitGroup
 	for w := range workers {
@@ -35,7 +35,7 @@ func inParallel(n, workers int, f func(worker, i int)) {
 	all.Wait()
 }
 
-// Ten thousand groups of one member, half of them of each protocol, are held, also over a kill.
+// The broker holds ten thousand groups of one member, half of each protocol, and keeps them across a kill.
 func TestManyGroups(t *testing.T) {
 	bt.Long(t)
 	const groups, workers = 10_000, 50
@@ -120,7 +120,7 @@ func TestGroupsOfAThousand(t *testing.T) {
 		classic[i] = b.NewMember(t, "thousand-classic", topic.Name)
 		classic[i].Session, classic[i].Rebalance = 600_000, 600_000
 	}
-	// The first one's generation begins at once. It joins again when the others wait, and all are in the next one.
+	// The first member's generation begins at once. It rejoins when the others are waiting, so all are in the next generation.
 	classic[0].JoinAlone(t)
 	for i := 1; i < members; i++ {
 		waits[i] = classic[i].Enter()

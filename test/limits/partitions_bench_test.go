@@ -7,10 +7,9 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// BenchmarkManyPartitions makes ten topics of 1,000 partitions each, writes a record to each partition, reads the
-// metrics, and kills the broker. It tells the time until the topics were made, the anonymous memory, the processor time
-// of a read of the metrics, and the time until the broker was ready again, also when it was killed right after the topics were
-// deleted.
+// BenchmarkManyPartitions creates ten topics of 1,000 partitions each, writes a record to each partition, scrapes the metrics,
+// and kills the broker. It reports the time to create the topics, the anonymous memory, the CPU time of a scrape, and the
+// restart time, including after a kill right after the topics were deleted.
 func BenchmarkManyPartitions(b *testing.B) {
 	if bt.Outside() != "" {
 		b.Skip("kills a broker of its own")

@@ -15,15 +15,15 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// throttledSince demands that a connection was told to wait by the answer to a request that was sent after began, and that
-// what it sends next is answered when it has waited.
+// throttledSince checks that the response to a request sent after began throttled the connection, and that the next request is
+// answered only after the throttle time.
 func throttledSince(t *testing.T, began time.Time, c *bt.Conn, milliseconds int32) {
 	t.Helper()
 	if milliseconds <= 0 || milliseconds > 60_000 {
 		t.Fatalf("has to wait for %d ms", milliseconds)
 	}
 	c.Alive()
-	if took := time.Since(began); took < time.Duration(milliseconds-1)*time.Millisecond { // it is told rounded up
+	if took := time.Since(began); took < time.Duration(milliseconds-1)*time.Millisecond { // the throttle time is rounded up
 		t.Errorf("the next request was answered after %v and should have waited for %d ms", took, milliseconds)
 	}
 }
@@ -151,7 +151,7 @@ func TestQuotas(t *testing.T) {
 	})
 }
 
-// TestQuotasOfClients limits a client of franz-go through its administration client, and stops the broker in between.
+// TestQuotasOfClients sets a quota on a franz-go client through its admin client, and restarts the broker in between.
 func TestQuotasOfClients(t *testing.T) {
 	bt.Long(t)
 	if bt.Outside() != "" {
@@ -210,7 +210,8 @@ func TestQuotasOfClients(t *testing.T) {
 			n++
 		})
 	}
-	if took := time.Since(began); took < time.Second { // each way two seconds' bytes are free, and the last are not waited for
+	// In each direction, two seconds' worth of bytes are free and the last bytes cause no wait.
+	if took := time.Since(began); took < time.Second {
 		t.Errorf("%d bytes went there and back in %v, at %d a second", records*size, took, rate)
 	}
 	if b.Metric(t, `millrace_kafka_throttled_total{quota="producer_byte_rate"}`) < 1 || b.Metric(t, `millrace_kafka_throttled_total{quota="consumer_byte_rate"}`) < 1 {

@@ -18,8 +18,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// A consumer in a process of its own is stopped, and another peer loses every packet: the one leaves its group, the
-// connections of both are closed, and nothing waits for them.
+// A consumer in a separate process is stopped, and another peer loses every packet. The consumer is removed from its group,
+// both connections are closed, and nothing waits for either.
 func TestL03StoppedAndLostClients(t *testing.T) {
 	if addr := os.Getenv("MILLRACE_TEST_CONSUME_FROM"); addr != "" {
 		consumeForever(t, addr)
@@ -53,7 +53,7 @@ func TestL03StoppedAndLostClients(t *testing.T) {
 	})
 }
 
-// consumeForever is the consumer of TestL03: it ends with its parent.
+// consumeForever is the consumer process of TestL03. It exits with its parent.
 func consumeForever(t *testing.T, addr string) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumerGroup("l03"), kgo.ConsumeTopics("l03"),
 		kgo.SessionTimeout(time.Second), kgo.HeartbeatInterval(100*time.Millisecond))
@@ -65,7 +65,7 @@ func consumeForever(t *testing.T, addr string) {
 	}
 }
 
-// dropPackets makes the kernel drop what comes for a socket before TCP sees it, as a network that is gone does.
+// dropPackets makes the kernel drop a socket's incoming packets before TCP sees them, which simulates a lost network.
 func dropPackets(t *testing.T, nc net.Conn) {
 	t.Helper()
 	raw, err := nc.(*net.TCPConn).SyscallConn()
@@ -82,8 +82,8 @@ func dropPackets(t *testing.T, nc net.Conn) {
 	}
 }
 
-// One pipeline of 100,000 Metadata requests, whose answers are not read before the broker has stopped reading: they
-// come in order, and what waits is bounded.
+// A client pipelines 100,000 Metadata requests, and reads no response until the broker has stopped reading. The responses
+// arrive in order, and the memory of the queued ones is limited.
 func TestL04PipelineOfASlowReader(t *testing.T) {
 	bt.Long(t)
 	b := bt.Start(t, nil)
@@ -119,8 +119,8 @@ func TestL04PipelineOfASlowReader(t *testing.T) {
 	w.grown("100,000 requests in a pipeline", 64<<20)
 }
 
-// 10,000 connections that were used once and lie idle (as many as the limit of descriptors allows): each takes at most
-// 8 KiB, and others are answered as before.
+// Of 10,000 idle connections that were used once (or as many as the descriptor limit allows), each takes at most 8 KiB, and
+// other clients are served as before.
 func TestL08IdleConnections(t *testing.T) {
 	bt.Long(t)
 	if bt.Outside() != "" {
@@ -151,8 +151,8 @@ func TestL08IdleConnections(t *testing.T) {
 	}
 }
 
-// A peer that sends no more is not kept for what others do: one whose JoinGroup waits is closed, and a long poll is
-// answered although what stands behind it in its pipeline closes the connection, so that the end of it is never read.
+// A half-closed connection is not kept open to wait for other clients. One with a pending JoinGroup is closed. A long poll is
+// answered even if a later request in its pipeline closes the connection, so that the end of the stream is never read.
 func TestL07HalfClosedWaiters(t *testing.T) {
 	b := bt.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "600000"})
 	topic := b.NewTopic(t, 1, nil)
@@ -176,7 +176,7 @@ func TestL07HalfClosedWaiters(t *testing.T) {
 	c.MustClose()
 }
 
-// A client that produces with acks=1 and closes its side gets the answer, then the end.
+// A client that produces with acks=1 and half-closes its connection gets the response, then EOF.
 func TestL09HalfClosedProducerGetsItsAnswer(t *testing.T) {
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)

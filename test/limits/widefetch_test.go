@@ -9,8 +9,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestWideFetches: a Fetch of more partitions than an event loop looks at itself waits for records, in a session and
-// without, and what is behind it on its connection keeps its place.
+// TestWideFetches sends a Fetch with more partitions than an event loop handles itself. It must wait for records, with and
+// without a session, and later requests on its connection must keep their order.
 func TestWideFetches(t *testing.T) {
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)

@@ -136,7 +136,7 @@ func TestX30NodeWithoutTheFile(t *testing.T) {
 	ownSource(t)
 	clustered(t)
 	p := newPair(newSource(t, 1), 3)
-	// The nodes share a file system, but each has a working directory of its own under this name.
+	// The nodes share a file system, but this path names each node's own working directory.
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "source.properties"), []byte("security.protocol=PLAINTEXT\n"), 0o600))
 	for _, n := range p.dst.cluster.Nodes[:2] {

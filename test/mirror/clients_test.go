@@ -46,7 +46,7 @@ func consumeBy(program ...string) consume {
 
 func groupsMove(t *testing.T, consume consume) {
 	groupsMoveWithLag(t, consume)
-	runningGroupIsSwitched(t, consume, "classic") // under KIP-848 a member may take GROUP_ID_NOT_FOUND for fatal
+	runningGroupIsSwitched(t, consume, "classic") // a KIP-848 member may treat GROUP_ID_NOT_FOUND as fatal
 }
 
 func TestX14X16JavaGroupsMove(t *testing.T) {
@@ -57,7 +57,8 @@ func TestX14X16LibrdkafkaGroupsMove(t *testing.T) {
 	groupsMove(t, consumeBy(filepath.Join(clients(t), "venv", "bin", "python"), "testdata/move.py"))
 }
 
-// The application stops with input left, and goes on here without its local state, so it restores that from the mirrored changelog.
+// The application stops with input left, and resumes on the destination without its local state, which it restores from the
+// mirrored changelog.
 func TestX14StreamsCountsExactlyOnce(t *testing.T) {
 	const words, times = 20, 300
 	program := javaProgram(t)

@@ -125,7 +125,8 @@ func TestX03CompactedSource(t *testing.T) {
 
 func TestX04Transactions(t *testing.T) {
 	parallel(t)
-	p := newPair(newSource(t, 1), 1, "transaction.max.timeout.ms=1000") // it would end hanging ones after two seconds
+	// With this timeout the destination would abort hanging transactions after two seconds.
+	p := newPair(newSource(t, 1), 1, "transaction.max.timeout.ms=1000")
 	name := p.topic("t", 1)
 	committed, aborted, open := p.src.begin(name, "committed"), p.src.begin(name, "aborted"), p.src.begin(name, "open")
 	p.src.produce(name, 0, "plain")

@@ -144,7 +144,7 @@ func TestX10UncleanElection(t *testing.T) {
 	p.dst.produce(name, 0, "own")
 }
 
-// A source that comes back from a backup has used the same leader epochs, so only its records tell.
+// A source that is restored from a backup reuses the same leader epochs, so only its records reveal the restore.
 func TestX10SourceIsRestored(t *testing.T) {
 	ownSource(t)
 	p, shorter := single(t, 1)
@@ -203,7 +203,7 @@ func TestX11SourceTopicDeleted(t *testing.T) {
 	p.want(0, ": ended", "status")
 }
 
-// Before Kafka 3.1 a Fetch names its topics, so nothing in a response tells that one was created again.
+// Before Kafka 3.1 a Fetch identifies topics by name, so a response does not reveal that a topic was recreated.
 func TestX11SourceWithoutFetchByID(t *testing.T) {
 	ownSource(t)
 	src, x := proxiedSource(t)
@@ -248,7 +248,7 @@ func TestX12RetentionOvertakes(t *testing.T) {
 	p.src.produce(name, 0, numbered("v", 10)...)
 	must(t, p.src.deleteRecords(name, 9))
 	p.dst.revive()
-	p.same(name) // so the transaction, whose marker was missed, holds nobody up
+	p.same(name) // so the transaction whose marker was missed blocks no reader
 	p.want(1, "following.*FAULT: .*missed.*offsets 1 to 8 of partition 0; `millrace mirror acknowledge "+name, "status", "--check")
 	bt.Want(t, "the metric", p.dst.brokers[0].Metric(t, "millrace_mirror_missed_records"), 8)
 	p.want(1, `there is no mirror topic "nothing"`, "acknowledge", name, "nothing")

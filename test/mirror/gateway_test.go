@@ -12,9 +12,10 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// gateway stands before a source that advertises its address. Unlike a proxy, it keeps its clients connected while the source restarts.
+// gateway sits in front of a source that advertises the gateway's address. Unlike a proxy, it keeps its clients connected while
+// the source restarts.
 type gateway struct {
-	bytesPerSecond atomic.Int64 // of each connection of the mirror and the commands; 0: no limit
+	bytesPerSecond atomic.Int64 // limit for each connection of the mirror and the commands, or 0 for none
 	closed         sync.RWMutex // while it is locked, requests wait
 	source         string
 }

@@ -1,5 +1,5 @@
-// Package mirror has the cases of the mirror. The source is millrace, unless MILLRACE_TEST_KAFKA_NODES gives the size of an
-// Apache Kafka to start.
+// Package mirror tests mirroring. The source is millrace, unless MILLRACE_TEST_KAFKA_NODES gives the number of nodes of an
+// Apache Kafka cluster to start.
 package mirror
 
 import (
@@ -52,7 +52,8 @@ func TestMain(m *testing.M) {
 
 func startKafka(ctx context.Context, dir string, nodes int, settings ...string) ([]*peer.Process, error) {
 	settings = append(settings, "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3")
-	if nodes > 1 { // under an authorizer only super users can elect the first controller, and the tests' clients must not be one
+	// With an authorizer, only super users can elect the first controller, and the tests' clients must not be super users.
+	if nodes > 1 {
 		settings = append(settings, "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT", "super.users=User:node",
 			"sasl.mechanism.controller.protocol=PLAIN", "listener.name.controller.sasl.enabled.mechanisms=PLAIN",
 			`listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="node" user_node="node";`)

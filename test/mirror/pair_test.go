@@ -23,7 +23,7 @@ type pair struct {
 	flags    []string // of each command
 }
 
-// parallel begins a test that leaves an Apache Kafka running, and exclusive one that kills its nodes.
+// parallel begins a test that leaves the shared Apache Kafka running. A test that kills its nodes begins with exclusive.
 func parallel(t *testing.T) {
 	bt.Long(t)
 	t.Parallel()
@@ -36,7 +36,7 @@ func exclusive(t *testing.T) {
 	}
 }
 
-// clusterTurns keeps a small host from running so many nodes that they time each other out.
+// clusterTurns is a semaphore that keeps a small host from running so many nodes that they time each other out.
 var clusterTurns = make(chan struct{}, 2)
 
 // clustered begins a test with several millrace nodes.
@@ -96,7 +96,7 @@ func (p *pair) try(code int, pattern string, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// timedOut matches what a command says when a stall of the host has outlasted one of the mirror's own deadlines.
+// timedOut matches the output of a command when the host has stalled beyond one of the mirror's own deadlines.
 var timedOut = regexp.MustCompile(`deadline exceeded|i/o timeout|no leader that answers|has no controller|repeat the command once|is catching up|are held up|do not follow`)
 
 // want runs a mirror command, and checks its exit status and output. It repeats one that has timed out.
@@ -113,7 +113,8 @@ func (p *pair) want(code int, pattern string, args ...string) (out string) {
 	return out
 }
 
-// eventually is want for what takes time, or may be refused while a cluster recovers.
+// eventually is like want, but retries. It is for results that take time, and for commands that a recovering cluster may
+// refuse.
 func (p *pair) eventually(code int, pattern string, args ...string) (out string) {
 	p.t.Helper()
 	await(p.t, "a command", func() (err error) {
@@ -155,7 +156,7 @@ func (p *pair) awaitStates(states ...string) {
 	}
 }
 
-// caughtUp waits until both sides have the same ends.
+// caughtUp waits until both sides have the same end offsets.
 func (p *pair) caughtUp(names ...string) {
 	p.t.Helper()
 	for _, name := range names {
@@ -169,7 +170,7 @@ func (p *pair) caughtUp(names ...string) {
 	}
 }
 
-// same waits for the copy, and compares all that consumers of both isolation levels get.
+// same waits for the copy to catch up, and compares the records that consumers get at both isolation levels.
 func (p *pair) same(names ...string) {
 	p.t.Helper()
 	p.caughtUp(names...)

@@ -60,7 +60,7 @@ func (s *side) groupType(group string) string {
 	return strings.ToLower(listed.Groups[slices.IndexFunc(listed.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == group })].GroupType)
 }
 
-// groupsMoveWithLag has a group of each protocol read a part on the source, and the rest here.
+// groupsMoveWithLag has a group of each protocol read some records on the source, and the rest on the destination.
 func groupsMoveWithLag(t *testing.T, consume consume) {
 	p, name := single(t, 3)
 	var want []string
@@ -111,7 +111,7 @@ func TestX15OwnCommitsStay(t *testing.T) {
 	p.dst.revive()
 	p.src.produce(other, 0, "x")
 	member := p.dst.member(name, other, "classic")
-	must(t, member.PollFetches(p.dst.ctx()).Err()) // members here do not end the copying
+	must(t, member.PollFetches(p.dst.ctx()).Err()) // members on the destination do not stop the copying
 	p.src.commit(name, name, 0, 7)
 	p.src.commit(name, name, 1, 8)
 	state("1 m1, 8 m8")
@@ -156,7 +156,7 @@ func TestX16EpochsOfTheSource(t *testing.T) {
 	}
 }
 
-// runningGroupIsSwitched changes where a consumer's address leads, as a load balancer does.
+// runningGroupIsSwitched redirects a consumer's bootstrap address, as a load balancer does.
 func runningGroupIsSwitched(t *testing.T, consume consume, protocol string) {
 	src, x := proxiedSource(t)
 	p := newPair(src, 1, "group.initial.rebalance.delay.ms=0")
@@ -388,7 +388,7 @@ func TestX21WriteWhileSealed(t *testing.T) {
 	p.same(names...)
 }
 
-// The fence keeps the transaction's marker out, so it is lifted, also if an earlier attempt has set it.
+// The fence would block the transaction's marker, so it is lifted, even if an earlier attempt set it.
 func TestX21TransactionBeginsBeforeTheFence(t *testing.T) {
 	ownSource(t)
 	for _, crash := range []bool{false, true} {

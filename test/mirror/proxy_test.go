@@ -14,7 +14,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// proxy stands before a source that advertises its address. Its hooks see the whole frames of the mirror's connections.
+// proxy sits in front of a source that advertises the proxy's address. Its hooks see the whole frames of the mirror's
+// connections.
 type proxy struct {
 	onRequest  atomic.Pointer[func(key int16)]
 	onResponse atomic.Pointer[func(frame []byte)]

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// backUp copies the data directory of a single broker. The function that it returns puts that back, and leaves the broker down.
+// backUp copies the data directory of a single broker. The returned function restores the copy, and leaves the broker stopped.
 func (s *side) backUp() (restore func()) {
 	s.t.Helper()
 	dir := s.brokers[0].DataDir

@@ -21,7 +21,7 @@ import (
 
 const patience = 5 * time.Minute
 
-// await polls until check passes. Its error tells what was seen last.
+// await polls until check passes. The error from check describes the last state seen.
 func await(t *testing.T, what string, check func() error) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
@@ -49,7 +49,7 @@ func equal(got, want any) error {
 	return nil
 }
 
-// side is a cluster of either make.
+// side is a millrace or Apache Kafka cluster.
 type side struct {
 	t         *testing.T
 	addrs     []string
@@ -63,7 +63,7 @@ type side struct {
 func newMillrace(t *testing.T, nodes int, settings ...string) *side {
 	s := &side{t: t}
 	if nodes > 1 {
-		// A node that is killed is fenced at once. One that stalls with the host is to stay.
+		// A killed node is fenced at once. A node that stalls with the host must not be fenced.
 		s.cluster = bt.StartCluster(t, nodes, append(settings, "min.insync.replicas=2", "broker.session.timeout.ms=30000")...)
 		for _, n := range s.cluster.Nodes {
 			s.brokers = append(s.brokers, n.Broker)
@@ -120,14 +120,14 @@ func (s *side) newClient(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// ctx bounds one call.
+// ctx returns a context with the timeout for one call.
 func (s *side) ctx() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	s.t.Cleanup(cancel)
 	return ctx
 }
 
-// kill takes the index of a node, which is its id less one.
+// kill kills the node with the given index, which is its id minus one.
 func (s *side) kill(node int) {
 	if s.brokers == nil {
 		s.processes[node].Kill()
@@ -190,7 +190,7 @@ func (s *side) create(name string, partitions int32, configs ...string) {
 	}
 	await(s.t, "create "+name, func() error {
 		_, err := s.admin.CreateTopic(s.ctx(), partitions, int16(len(s.addrs)), set, name)
-		if errors.Is(err, kerr.TopicAlreadyExists) { // an earlier try has lost its answer
+		if errors.Is(err, kerr.TopicAlreadyExists) { // the response to an earlier try was lost
 			return nil
 		}
 		return err
@@ -213,7 +213,7 @@ func (s *side) describe(name string) (kmsg.MetadataResponseTopic, map[int32]stri
 	return m.Topics[0], addrs, kerr.ErrorForCode(m.Topics[0].ErrorCode)
 }
 
-// partition waits until a partition has a leader, and returns what is needed to ask it.
+// partition waits until a partition has a leader, and returns the topic, the partition and the leader's address.
 func (s *side) partition(name string, number int32) (topic bt.Topic, partition bt.Partition, addr string) {
 	s.t.Helper()
 	await(s.t, "a leader of "+name, func() error {
@@ -231,7 +231,7 @@ func (s *side) partition(name string, number int32) (topic bt.Topic, partition b
 
 // leader connects to the leader of partition 0.
 func (s *side) leader(name string) (*bt.Conn, bt.Topic) {
-	s.ends(name) // it answers
+	s.ends(name) // waits until the leader answers
 	topic, _, addr := s.partition(name, 0)
 	return bt.Dial(s.t, addr), topic
 }
@@ -318,7 +318,7 @@ func (s *side) load(names []string, partitions int32, options ...kgo.Opt) (stop 
 	}
 }
 
-// read returns what a consumer gets from a partition, decoded by the tests' own code.
+// read returns the records that a consumer gets from a partition, decoded by the tests' own code.
 func (s *side) read(name string, partition int32, committed bool) (records []bt.Record) {
 	s.t.Helper()
 	await(s.t, "read "+name, func() error {

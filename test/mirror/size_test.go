@@ -50,7 +50,7 @@ func (s *side) size(name string) (bytes int64) {
 	return bytes
 }
 
-// awaitRetention returns once retention has looked at all topics, which it shows by two canaries in a row.
+// awaitRetention waits until retention has checked all topics, which it detects with two canary topics in a row.
 func (s *side) awaitRetention() {
 	s.t.Helper()
 	for range 2 {

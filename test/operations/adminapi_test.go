@@ -12,7 +12,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// What is not meant for the endpoint is told so, at the cost of nothing.
+// Invalid requests to the admin endpoint are refused with a reason, and do no harm.
 func TestAdminRefuses(t *testing.T) {
 	b := bt.Start(t, nil)
 	topic := b.NewTopic(t, 1, nil)
@@ -61,7 +61,7 @@ func TestAdminRefuses(t *testing.T) {
 	f(400, "give one", "GET", "/api/records?topic="+topic.Name+"&offset=1&time=1")
 	f(200, `"records":[]`, "GET", "/api/records?topic="+topic.Name+"&offset=5000000")
 
-	for range 100 { // who never ends a header keeps nobody else waiting
+	for range 100 { // a client that never finishes its headers blocks nobody else
 		slow, err := net.Dial("tcp", b.AdminAddr)
 		if err != nil {
 			t.Fatal(err)
@@ -90,7 +90,7 @@ func TestAdminToken(t *testing.T) {
 		f(401, path, "Authorization", token)
 	}
 	f(200, "/api/overview", "Authorization", "Bearer "+token, "Host", "broker.example.org")
-	f(200, "/metrics", "Authorization", "bearer "+token) // a scheme has no case (RFC 9110, section 11.1)
+	f(200, "/metrics", "Authorization", "bearer "+token) // the scheme is case-insensitive (RFC 9110, section 11.1)
 	if log := b.LogTail(1 << 20); strings.Contains(log, token) {
 		t.Error("the log has the token")
 	}

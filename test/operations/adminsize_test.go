@@ -30,7 +30,7 @@ func largeBroker(t testing.TB) (*bt.Broker, []bt.Topic) {
 	return b, made
 }
 
-// TestPageAtSize works the page of such a broker: each view is there, small enough for a browser, and finds things.
+// TestPageAtSize uses the page of a largeBroker. Each view must load, be small enough for a browser, and support search.
 func TestPageAtSize(t *testing.T) {
 	if os.Getenv("MILLRACE_TEST_LARGE") == "" {
 		t.Skip("takes long: make large")
@@ -62,8 +62,8 @@ func TestPageAtSize(t *testing.T) {
 	}
 }
 
-// BenchmarkAdmin asks all that the page asks of such a broker. It tells the processor time of each answer and fails
-// beyond 100 ms, and beyond 1 MiB.
+// BenchmarkAdmin sends all of the page's requests to a largeBroker. It reports the CPU time of each response, and fails above
+// 100 ms or 1 MiB.
 func BenchmarkAdmin(b *testing.B) {
 	if bt.Outside() != "" {
 		b.Skip("needs a broker of its own")

@@ -12,7 +12,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// post asks for a change of the broker and returns the status and the error.
+// post sends a change request to the admin API and returns the status and the error.
 func post(t *testing.T, b *bt.Broker, path, body string, headers ...string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), "POST", "http://"+b.AdminAddr+path, strings.NewReader(body))
@@ -36,8 +36,7 @@ func post(t *testing.T, b *bt.Broker, path, body string, headers ...string) (int
 	return resp.StatusCode, got.Error
 }
 
-// What the page may change it changes as a client would; what is not meant for it, or comes from elsewhere, changes
-// nothing.
+// Changes through the page behave like those of a Kafka client. Invalid and cross-origin requests change nothing.
 func TestAdminWrites(t *testing.T) {
 	b := bt.Start(t, map[string]string{"millrace.admin.write": "true"})
 	if b.AdminAddr == "" {
@@ -71,7 +70,7 @@ func TestAdminWrites(t *testing.T) {
 	bt.Want(t, "retention.ms", *c.TopicConfig(t, "a", "retention.ms").Value, "604800000")
 	f(400, "max.connections", "broker/configs", `{"name":"1","set":{"max.connections":"0"}}`)
 	f(400, "INVALID_REQUEST", "broker/configs", `{"name":"7","set":{"max.connections":"1"}}`)
-	f(200, "", "broker/configs", `{"name":"1","set":{"max.connections":"1"}}`) // which keeps all but c out
+	f(200, "", "broker/configs", `{"name":"1","set":{"max.connections":"1"}}`) // locks out every client but c
 	lockedOut, err := net.Dial("tcp", b.Addr)
 	if err == nil {
 		_, err = lockedOut.Read(make([]byte, 1))
@@ -163,7 +162,7 @@ func TestPageWrites(t *testing.T) {
 	browser.await("the list", "location.hash === '#/topics'")
 	bt.Want(t, "it is there", c.TopicExists("made-here"), false)
 	for _, fault := range browser.reported() {
-		// A refresh of the topic's page may cross its deletion.
+		// A refresh of the topic's page may race with its deletion.
 		gone := strings.Contains(fault, "status of 404") && strings.Contains(fault, "?name=made-here")
 		if !strings.Contains(fault, "status of 400") && !gone {
 			t.Errorf("the browser reports: %s", fault)

@@ -39,8 +39,8 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 	}, exported
 }
 
-// Every metric that an alert rule or the dashboard looks at is one that a broker exports, and every rule has its line in
-// the monitoring page.
+// Every metric that an alert rule or the dashboard uses is exported by the broker, and every rule is listed on the monitoring
+// page.
 func TestAlertsLookAtMetricsThatExist(t *testing.T) {
 	rules, page, board := readDoc(t, "alerts.yml"), readDoc(t, "monitoring.md"), readDoc(t, "grafana.json")
 	is, exported := exportedNames(t)
@@ -70,7 +70,7 @@ func TestAlertsTellOfTheStoreBeforeADiskIsFull(t *testing.T) {
 	promtool(t, "", "test", "rules", "testdata/tier-alerts.yml")
 }
 
-// Every limit that is exported stands beside what it limits, and is not reached by a broker that does little.
+// Every exported limit has a matching usage metric, and a lightly loaded broker stays below it.
 func TestLimitsStandBesideWhatTheyLimit(t *testing.T) {
 	is, exported := exportedNames(t)
 	values := map[string]float64{}
@@ -86,7 +86,7 @@ func TestLimitsStandBesideWhatTheyLimit(t *testing.T) {
 	for series, limit := range values {
 		name, labels, _ := strings.Cut(series, "{")
 		before, unit, ok := strings.Cut(name, "_limit")
-		if !ok || name == "millrace_net_connection_rate_limit" { // 0 is none, and the rate itself is no gauge
+		if !ok || name == "millrace_net_connection_rate_limit" { // 0 means no limit, and the rate is not a gauge
 			continue
 		}
 		seen++
@@ -112,7 +112,7 @@ func readDoc(t *testing.T, name string) string {
 	return string(raw)
 }
 
-// promtool runs Prometheus' own checker, where there is one.
+// promtool runs Prometheus' own checker, if it is installed.
 func promtool(t *testing.T, input string, args ...string) {
 	t.Helper()
 	binary, err := exec.LookPath("promtool")
@@ -127,8 +127,8 @@ func promtool(t *testing.T, input string, args ...string) {
 	}
 }
 
-// boardAsRules writes each expression of the dashboard as a rule into a file, for a checker that knows rules, and looks at
-// the dashboard's form: each panel has a number of its own, a place, and says what it shows.
+// boardAsRules writes each dashboard expression to a file as a rule, so that promtool can check it. It also checks that each
+// panel has a unique id, a position and a description.
 func boardAsRules(t *testing.T, board string) string {
 	t.Helper()
 	var dashboard struct {

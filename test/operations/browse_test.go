@@ -27,7 +27,7 @@ type look struct {
 	Unavailable        []struct{ Partition int32 }
 }
 
-// browse follows the cursor to the end. It returns the values, cut short, and the last look.
+// browse follows the cursor to the end. It returns the truncated values and the last response.
 func browse(t *testing.T, b *bt.Broker, topic bt.Topic, cursor string, parameters ...string) (values []string, last look, looks int) {
 	t.Helper()
 	for ; !last.End; cursor = last.Cursor {
@@ -57,7 +57,7 @@ func reversed(values []string) []string {
 	return values
 }
 
-// checkBrowsing spreads runs of records over three partitions, and wants each exactly once and in order, however it pages.
+// checkBrowsing spreads runs of records over three partitions, and expects each exactly once and in order, with any paging.
 func checkBrowsing(t *testing.T, asked *bt.Broker, topic bt.Topic, leader func(partition int32) *bt.Conn) (all []string) {
 	t.Helper()
 	const base = 1_700_000_000_000

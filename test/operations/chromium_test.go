@@ -23,10 +23,10 @@ type chromium struct {
 	mu      sync.Mutex
 	last    int
 	waiting map[int]chan json.RawMessage
-	faults  []string // that the page or the browser reported
+	faults  []string // reported by the page or the browser
 }
 
-// startChromium starts a browser with one page, or skips the test where there is none.
+// startChromium starts a browser with one page, or skips the test if no browser is installed.
 func startChromium(t *testing.T) *chromium {
 	t.Helper()
 	bt.Long(t)
@@ -66,7 +66,8 @@ func startChromium(t *testing.T) *chromium {
 	for _, domain := range []string{"Page", "Runtime", "Log"} {
 		c.call(domain+".enable", nil)
 	}
-	c.call("Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}) // a page that nobody sees does not refresh itself
+	// A hidden page does not refresh itself.
+	c.call("Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true})
 	return c
 }
 
@@ -140,7 +141,7 @@ func (c *chromium) into(raw json.RawMessage, v any) {
 	}
 }
 
-// eval returns what an expression in the page stands for, as text.
+// eval evaluates an expression in the page and returns the result as text.
 func (c *chromium) eval(expression string) string {
 	c.t.Helper()
 	var got struct {
@@ -158,7 +159,7 @@ func (c *chromium) eval(expression string) string {
 	return text
 }
 
-// show makes the window so wide and light or dark, and opens an address.
+// show sets the window size and the colour scheme, and opens a URL.
 func (c *chromium) show(url string, width, height int, scheme string) {
 	c.t.Helper()
 	c.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600})
@@ -190,7 +191,7 @@ func (c *chromium) press(key, code string, number int, text string) {
 	}
 }
 
-// shot writes what is to be seen into a PNG file.
+// shot writes a screenshot to a PNG file.
 func (c *chromium) shot(file string) {
 	c.t.Helper()
 	var got struct{ Data string }

@@ -21,8 +21,8 @@ import (
 // nobody is the user of the scratch image.
 const nobody = 65532
 
-// TestContainer runs the program as the scratch image does: alone in its root but for a data directory, as a user without
-// rights, and without the system calls that a container's default profile forbids.
+// TestContainer runs the program as the scratch image does: in a root that holds only the binary and a data directory, as an
+// unprivileged user, and without the system calls that a container's default profile forbids.
 func TestContainer(t *testing.T) {
 	if os.Getuid() != 0 || bt.Outside() != "" {
 		t.Skip("needs the right to change the root directory, for a broker of its own")
@@ -35,7 +35,7 @@ func TestContainer(t *testing.T) {
 	b := &bt.Broker{Addr: addrs[0], AdminAddr: addrs[1]}
 	serve := func() (stop func() string) {
 		t.Helper()
-		var log bytes.Buffer // read after the end
+		var log bytes.Buffer // read after the process exits
 		cmd := inContainer(root, "serve", "--data-dir", "/data", "--listen", b.Addr, "--set", "millrace.admin.listen="+b.AdminAddr)
 		cmd.Stderr = &log
 		if err := cmd.Start(); err != nil {
@@ -129,14 +129,14 @@ func scratchRoot(t *testing.T) string {
 	return root
 }
 
-// inContainer returns the program with these arguments in such a root, by way of TestContainerChild.
+// inContainer returns a command that runs the program in a scratchRoot, through TestContainerChild.
 func inContainer(root string, args ...string) *exec.Cmd {
 	cmd := exec.Command(os.Args[0], append([]string{"-test.run=^TestContainerChild$", "--"}, args...)...)
 	cmd.Env = []string{"MILLRACE_TEST_ROOT=" + root}
 	return cmd
 }
 
-// TestContainerChild becomes the program in the container.
+// TestContainerChild enters the container and execs the program.
 func TestContainerChild(t *testing.T) {
 	root := os.Getenv("MILLRACE_TEST_ROOT")
 	if root == "" {
@@ -145,7 +145,7 @@ func TestContainerChild(t *testing.T) {
 	_, args, _ := strings.Cut(strings.Join(os.Args, "\x00"), "\x00--\x00")
 	runtime.LockOSThread()
 	err := errors.Join(syscall.Chroot(root), syscall.Chdir("/"), syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody),
-		unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0)) // last: a change of the user takes it back
+		unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0)) // last, because changing the user clears it
 	if err == nil {
 		err = perftest.RefuseCalls(unix.EPERM, unix.SYS_IO_URING_SETUP, unix.SYS_IO_URING_ENTER, unix.SYS_IO_URING_REGISTER, unix.SYS_CACHESTAT,
 			unix.SYS_PERF_EVENT_OPEN, unix.SYS_BPF, unix.SYS_USERFAULTFD, unix.SYS_MBIND, unix.SYS_SET_MEMPOLICY, unix.SYS_KEYCTL,

@@ -9,7 +9,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestLevelsOfLoggers changes what a component logs as kafka-configs.sh does; it stays so until the setting itself changes.
+// TestLevelsOfLoggers changes a component's log level as kafka-configs.sh does. The level remains until the setting itself
+// changes.
 func TestLevelsOfLoggers(t *testing.T) {
 	b := bt.Start(t, nil)
 	if bt.Outside() != "" {

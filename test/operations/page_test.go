@@ -13,7 +13,7 @@ import (
 // hostile is put wherever a client may choose the text.
 const hostile = `</script><img src=x onerror="document.title='owned'">'"&` + "\u202e\x00\x1b[31m"
 
-// pageBroker is a broker with something to see: topics, a group, records that mean ill.
+// pageBroker returns a broker with content for the page: topics, a group, and records with hostile text.
 func pageBroker(t *testing.T) (*bt.Broker, bt.Topic) {
 	b := bt.Start(t, nil)
 	topic := b.CreateTopic(t, "orders", 3, map[string]string{"retention.ms": "3600000"})
@@ -33,7 +33,7 @@ func pageBroker(t *testing.T) (*bt.Broker, bt.Topic) {
 	return b, topic
 }
 
-// TestPageWithKeys works the page by keyboard alone, and looks at what means ill: it is shown and does nothing.
+// TestPageWithKeys operates the page by keyboard alone, and checks that hostile text is displayed and never executed.
 func TestPageWithKeys(t *testing.T) {
 	browser := startChromium(t)
 	b, topic := pageBroker(t)
@@ -88,8 +88,8 @@ func TestPageWithKeys(t *testing.T) {
 	}
 }
 
-// TestPageAsksForToken opens the page of a broker that has a token: who does not know it sees nothing, who does is let in
-// for as long as the tab is open.
+// TestPageAsksForToken opens the page of a broker that requires a token. Without the token nothing is shown; with it the user
+// stays logged in while the tab is open.
 func TestPageAsksForToken(t *testing.T) {
 	const token = "a page's secret token"
 	browser := startChromium(t)
@@ -120,14 +120,14 @@ func TestPageAsksForToken(t *testing.T) {
 		t.Errorf("the token is in %s", place)
 	}
 	for _, fault := range browser.reported() {
-		if !strings.Contains(fault, "401") { // of what was asked without the token
+		if !strings.Contains(fault, "401") { // expected for the requests without the token
 			t.Errorf("the browser reports: %s", fault)
 		}
 	}
 }
 
-// TestPageInBrowser looks at the page as a person would, wide and narrow, light and dark. With MILLRACE_TEST_SHOTS the
-// pictures are kept in that directory.
+// TestPageInBrowser views the page in wide and narrow windows, in light and dark mode. If MILLRACE_TEST_SHOTS names a
+// directory, the screenshots are kept there.
 func TestPageInBrowser(t *testing.T) {
 	browser := startChromium(t)
 	b, topic := pageBroker(t)

@@ -11,7 +11,7 @@ func TestPageShowsMirror(t *testing.T) {
 	browser, source, b := startChromium(t), bt.Start(t, nil), bt.Start(t, map[string]string{"millrace.admin.write": "true"})
 	topic := source.NewTopic(t, 1, nil)
 	bt.Dial(t, source.Addr).MustProduce(topic, 0, bt.LogBatch(bt.None, 0))
-	binary, _ := bt.Binary() // it has just run
+	binary, _ := bt.Binary() // cannot fail: the binary has just run
 	if out, err := exec.Command(binary, "mirror", "start", source.Addr, "--admin", b.AdminAddr).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -8,8 +8,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestSlowRequests lets everything count as slow that takes a millisecond, as making many partitions does, and as a client
-// does that sends its request in two parts.
+// TestSlowRequests sets the slow-request threshold to a millisecond. Creating many partitions exceeds it, and so does a client
+// that sends its request in two parts.
 func TestSlowRequests(t *testing.T) {
 	b := bt.Start(t, map[string]string{"millrace.log.slow.request.ms": "0"})
 	if bt.Outside() != "" {
@@ -25,7 +25,7 @@ func TestSlowRequests(t *testing.T) {
 	logged := func(cause func(), parts ...string) {
 		t.Helper()
 		bt.Eventually(t, "the slow request to be logged", func() bool {
-			cause() // again, since of others at the same time one is logged
+			cause() // repeated, since only one of several concurrent slow requests is logged
 			for line := range strings.Lines(b.LogTail(1 << 20)) {
 				found := true
 				for _, part := range parts {

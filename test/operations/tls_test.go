@@ -44,7 +44,7 @@ func startTLS(t *testing.T, more ...string) *tlsBroker {
 	return b
 }
 
-// showing returns a client that shows its certificate even if the broker names another authority.
+// showing returns a client config that presents its certificate even if the broker asks for another CA.
 func (b *tlsBroker) showing(pair tls.Certificate) *tls.Config {
 	config := b.ca.ClientConfig()
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }

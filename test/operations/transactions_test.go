@@ -76,7 +76,7 @@ func TestOverdueTransactionIsCountedAfterARestart(t *testing.T) {
 	}
 }
 
-// A transaction that cannot get its marker holds its partition beyond any timeout, and every node tells of it.
+// A transaction whose marker cannot be written blocks its partition beyond any timeout, and every node reports it.
 func TestStuckTransactionIsToldOfInACluster(t *testing.T) {
 	bt.Long(t)
 	c := bt.StartCluster(t, 3)

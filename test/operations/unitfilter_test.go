@@ -16,7 +16,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// The unit forbade mincore and cachestat, so that no fetch was served by an event loop.
+// Regression test: the systemd unit forbade mincore and cachestat, so no fetch was served on an event loop.
 func TestUnitFilterAllowsCachedFetches(t *testing.T) {
 	if !isolated(t) {
 		return
@@ -61,8 +61,8 @@ func TestRefusedPageCacheCallsAreReported(t *testing.T) {
 	}
 }
 
-// isolated reruns the test in a process of its own, and reports whether this is that process. A filtered thread ends with
-// its test, and would take along the brokers that other tests had started from it.
+// isolated reruns the test in a separate process, and reports whether this is that process. A filtered thread exits with its
+// test, which would kill the brokers that other tests had started from that thread.
 func isolated(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv("MILLRACE_TEST_OWN_PROCESS") != "" {

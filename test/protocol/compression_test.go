@@ -57,7 +57,7 @@ func TestC12OldMessageFormats(t *testing.T) {
 	}
 }
 
-// oldRead demands that what was stored, if anything, is served as v2 batches.
+// oldRead checks that any stored records are served as v2 batches.
 func oldRead(c *bt.Conn, topic bt.Topic) ([]*bt.Batch, error) {
 	return bt.DecodeBatches(c.Fetch(topic, 0, 0).RecordBatches)
 }
@@ -124,8 +124,8 @@ func TestC14UncommonFraming(t *testing.T) {
 	})
 }
 
-// linkedLZ4 frames two linked blocks, the second of which refers back into the first; the writer of the lz4 package
-// makes independent blocks only. repeated stands in plain once in each half.
+// linkedLZ4 builds a frame of two linked blocks, the second of which refers back into the first; the lz4 package writes only
+// independent blocks. repeated must occur once in each half of plain.
 func linkedLZ4(plain, repeated []byte) []byte {
 	first, second := bytes.Index(plain, repeated), bytes.LastIndex(plain, repeated)
 	header := []byte{0x04, 0x22, 0x4d, 0x18, 0x40, 0x40} // version 1, linked blocks; blocks of 64 KiB
@@ -187,7 +187,7 @@ func TestC14DamagedFraming(t *testing.T) {
 		t.Helper()
 		batch := codecBatch(codec)
 		batch.Payload = spoil(bt.Compress(codec, batch.EncodeRecords()))
-		if bt.Outside() != "" { // it answers -1 where 2 or 87 is right
+		if bt.Outside() != "" { // Apache Kafka answers -1 instead of 2 or 87
 			anError(t, c, topic, what, batch.Encode())
 		} else {
 			bt.WantRefused(t, c, topic, what, batch.Encode(), bt.ErrCorruptMessage, bt.ErrInvalidRecord)
@@ -211,7 +211,7 @@ func TestC14DamagedFraming(t *testing.T) {
 	f("lz4 block checksum", bt.LZ4, func([]byte) []byte {
 		batch := codecBatch(bt.LZ4)
 		framed := bt.CompressLZ4(batch.EncodeRecords(), lz4.BlockChecksumOption(true), lz4.ChecksumOption(false))
-		framed[len(framed)-6] ^= 1 // the last block's checksum stands before the four zero bytes of the end mark
+		framed[len(framed)-6] ^= 1 // the last block's checksum precedes the four zero bytes of the end mark
 		return framed
 	})
 	t.Run("content checksum", func(t *testing.T) {
@@ -268,7 +268,7 @@ func TestC25OffsetDeltasInCompressedBatches(t *testing.T) {
 	for _, codec := range []int16{bt.Gzip, bt.None} {
 		for _, deltas := range [][]int32{{0, 0, 0}, {0, 5, 2}, {2, 1, 0}, {1, 2, 3}} {
 			if codec == bt.None && bt.Outside() != "" {
-				continue // stored as sent there
+				continue // Apache Kafka stores it as sent
 			}
 			topic := b.NewTopic(t, 1, nil)
 			batch := bt.BatchOf("a", "b", "c").Compressed(codec)

@@ -119,7 +119,7 @@ func TestH04StaticMembers(t *testing.T) {
 	bt.Want(t, "members", len(second.DescribeConsumerGroup(group).Members), 0)
 }
 
-// Members come, go and acknowledge late: no partition ever is in two hands, and in the end each is in one.
+// Members join, leave and acknowledge late. No partition ever has two owners, and in the end each has one.
 func TestH05NoPartitionInTwoHands(t *testing.T) {
 	b := bt.StartForConsumers(t)
 	topic := b.NewTopic(t, 6, nil)
@@ -129,7 +129,7 @@ func TestH05NoPartitionInTwoHands(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	members := make([]*bt.Consumer, 3)
 	in := make([]bool, 3)
-	// What a member may work on is what it was told last, less what it never heard of: an answer counts when it came.
+	// A member may work on the last assignment that it received: a response counts only once it has arrived.
 	check := func() {
 		t.Helper()
 		owner := map[int32]int{}
@@ -137,7 +137,7 @@ func TestH05NoPartitionInTwoHands(t *testing.T) {
 			if !in[i] {
 				continue
 			}
-			// Until it says that it revoked, it may still work on what it owned.
+			// Until a member reports the revocation, it may still work on the partitions that it owned.
 			for _, held := range []map[[16]byte][]int32{m.Assigned, m.Owned} {
 				for _, p := range held[topic.ID] {
 					if o, taken := owner[p]; taken && o != i {
@@ -280,7 +280,7 @@ func TestH08RegularExpressions(t *testing.T) {
 	}
 }
 
-// adopt lets a classic member of a group that is on its way to the other protocol join and sync until it is done.
+// adopt lets a classic member join and sync until it is settled in a group that is migrating to the consumer protocol.
 func adopt(t *testing.T, m *bt.Member) {
 	t.Helper()
 	bt.Eventually(t, "the classic member has joined", func() bool {
@@ -299,7 +299,7 @@ func TestH09OneGroupTwoProtocols(t *testing.T) {
 	old.JoinAlone(t)
 	bt.Want(t, "describe of a classic group", old.DescribeConsumerGroup(group).ErrorCode, bt.ErrGroupNotFound)
 	young := b.NewConsumer(t, group, topic.Name)
-	// The assignment was no assignment of a consumer: the group cannot be taken over.
+	// The assignment is not a valid consumer assignment, so the group cannot be converted.
 	bt.Want(t, "junk assignment", young.Join().ErrorCode, bt.ErrGroupNotFound)
 
 	group = bt.FreshName("h09")
@@ -375,7 +375,7 @@ func TestH10MembersThatAreSilentOrSlow(t *testing.T) {
 	})
 	bt.Want(t, "the silent one", silent.Request(silent.BeatRequest(silent.Epoch), 1).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, bt.ErrUnknownMember)
 
-	// One that has its heartbeats but never gives up what it must.
+	// A member that sends heartbeats but never revokes its partitions.
 	slow := busy
 	slow.Rebalance = 500
 	full := slow.OwnRequest(slow.Epoch, slow.Assigned)

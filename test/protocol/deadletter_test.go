@@ -17,7 +17,7 @@ func letterTopic(t *testing.T, b *bt.Broker) bt.Topic {
 	return b.CreateTopic(t, bt.FreshName("dlq.w"), 1, map[string]string{takesDeadLetters: "true"})
 }
 
-// letters returns those in a topic, with the queue's names as T and G.
+// letters returns the dead letters in a topic, with the queue's topic and group names replaced by T and G.
 func (q *workQueue) letters(topic bt.Topic) (all []string) {
 	short := strings.NewReplacer("__dlq.errors.", "", q.topic.Name, "T", q.a.Group, "G")
 	for _, r := range q.conn.Records(topic, 0, 0) {

@@ -13,7 +13,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// decoded is DecodeBatches that fails the test.
+// decoded calls DecodeBatches and fails the test on an error.
 func decoded(t *testing.T, what string, raw []byte) []*bt.Batch {
 	t.Helper()
 	batches, err := bt.DecodeBatches(raw)

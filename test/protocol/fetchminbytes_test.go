@@ -9,7 +9,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// fetchWithoutWaiting fails the test if the broker waits, since the poll would outlast the connection's patience.
+// fetchWithoutWaiting fails the test if the broker waits, since the long poll would outlast the connection's timeout.
 func fetchWithoutWaiting(c *bt.Conn, req *kmsg.FetchRequest, minBytes int) kmsg.FetchResponseTopicPartition {
 	req.MinBytes, req.MaxWaitMillis = int32(minBytes), 2*int32(bt.Patience.Milliseconds())
 	return c.FetchParts(req)[0]
