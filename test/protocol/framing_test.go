@@ -310,7 +310,7 @@ func TestA14ErrorsAreEncodedInTheRequestsVersion(t *testing.T) {
 	missing := bt.Topic{Name: bt.FreshName("missing"), ID: [16]byte{1, 2, 3}}
 	seen := 0
 	everyVersion(c, func(key, version int16) {
-		if key == 3 || key == 20 || key == 55 { // B02, B05 and I13 have the first two; the quorum is not a topic
+		if key == 3 || key == 20 || key == 55 { // B02, B05 and I13 cover the first two; the quorum is not a topic
 			return
 		}
 		what := fmt.Sprintf("%s v%d", kmsg.NameForKey(key), version)
@@ -333,7 +333,7 @@ func TestA14ErrorsAreEncodedInTheRequestsVersion(t *testing.T) {
 	}
 }
 
-// entry is what a reply says of its first topic, partition or resource.
+// entry is the part of a reply about its first topic, partition or resource.
 type entry struct {
 	name      string
 	id        [16]byte
@@ -433,7 +433,7 @@ func TestA17TelemetryIsNotAdvertisedOrEmpty(t *testing.T) {
 
 func TestA18EmptyArraysAreNotNull(t *testing.T) {
 	_, c := start(t)
-	// Receive encodes each reply again and compares: a null where an empty array belongs differs.
+	// Receive re-encodes each reply and compares the bytes, which catches a null in place of an empty array.
 	everyVersion(c, func(key, version int16) {
 		req := kmsg.RequestForKey(key)
 		if d, ok := req.(interface{ Default() }); ok {

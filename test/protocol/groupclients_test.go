@@ -12,8 +12,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestG25ChainedGroups lets three groups of three consumers hand records on from topic to topic, while members come
-// and go: each record arrives, and everything that a group reads is committed in the end.
+// TestG25ChainedGroups has three groups of three consumers pass records from topic to topic while members join and leave. Every
+// record must arrive, and everything that a group reads must eventually be committed.
 func TestG25ChainedGroups(t *testing.T) {
 	bt.Long(t)
 	const records, stages, members = 600, 3, 3
@@ -58,7 +58,7 @@ func TestG25ChainedGroups(t *testing.T) {
 	bt.Want(t, "records at the end of the chain", len(seen), records)
 }
 
-// handOn is a member of the group named by its input. One that is fleeting leaves after some records.
+// handOn runs a member of the group named after its input topic. If fleeting is set, it leaves after a few records.
 func handOn(t *testing.T, ctx context.Context, b *bt.Broker, from, to string, fleeting bool) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.ConsumerGroup("group-"+from), kgo.ConsumeTopics(from), kgo.DefaultProduceTopic(to),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.HeartbeatInterval(100*time.Millisecond))
@@ -82,7 +82,7 @@ func handOn(t *testing.T, ctx context.Context, b *bt.Broker, from, to string, fl
 	}
 }
 
-// A broker that stops does not wait for the group that a member waits for.
+// A stopping broker does not wait for a rebalance that a member is waiting for.
 func TestStopAnswersWhoWaitsForAGroup(t *testing.T) {
 	b := bt.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "60000"})
 	m := b.NewMember(t, "stops", "t")

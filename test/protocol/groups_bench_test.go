@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// BenchmarkCommits sends OffsetCommit requests of 100 groups on as many connections, one request of each under way.
+// BenchmarkCommits sends OffsetCommit requests for 100 groups on 100 connections, with one request in flight on each.
 func BenchmarkCommits(b *testing.B) {
 	for _, fsync := range []string{"false", "true"} {
 		for _, partitions := range []int32{1, 10} {
@@ -55,8 +55,7 @@ func benchCommits(b *testing.B, fsync string, partitions int32) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "requests/s")
 }
 
-// BenchmarkRebalance has a group of 100 classic members join again, and tells how long it takes from the last join to
-// the last assignment.
+// BenchmarkRebalance has a group of 100 classic members rejoin, and reports the time from the last join to the last assignment.
 func BenchmarkRebalance(b *testing.B) {
 	const members = 100
 	broker := bt.Start(b, map[string]string{"group.initial.rebalance.delay.ms": "0"})
@@ -72,7 +71,7 @@ func BenchmarkRebalance(b *testing.B) {
 		for i := first; i < members; i++ {
 			waits[i] = all[i].Enter()
 			for i == 0 && all[1].Heartbeat() == 0 {
-			} // until the generation has ended: who joins before is told of it again
+			} // until the generation has ended; a member that joins earlier gets the old one again
 		}
 		for i := range first {
 			waits[i] = all[i].Enter()
@@ -114,7 +113,7 @@ func BenchmarkRebalance(b *testing.B) {
 	took = took[:0]
 	b.ResetTimer()
 	for range b.N {
-		// Metadata that changed makes the first join begin a generation.
+		// Changed metadata makes the first join start a new generation.
 		meta := kmsg.NewConsumerMemberMetadata()
 		meta.Topics, meta.UserData = []string{"t"}, fmt.Append(nil, len(took))
 		all[0].Metadata = meta.AppendTo(nil)
@@ -125,8 +124,8 @@ func BenchmarkRebalance(b *testing.B) {
 	b.ReportMetric(float64(took[len(took)-1].Microseconds())/1000, "ms/slowest")
 }
 
-// BenchmarkConsumerGroupSettles has 100 members of the consumer protocol come to 1,000 partitions at once, and tells in
-// how many heartbeats each has its part.
+// BenchmarkConsumerGroupSettles has 100 consumer-protocol members subscribe to 1,000 partitions at once, and reports how many
+// heartbeats it takes until each has its assignment.
 func BenchmarkConsumerGroupSettles(b *testing.B) {
 	const members, partitions = 100, 1000
 	broker := bt.Start(b, map[string]string{"group.consumer.assignment.interval.ms": "0"})

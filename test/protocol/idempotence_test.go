@@ -193,7 +193,7 @@ func TestD16ManyProducerIDs(t *testing.T) {
 	if grown := b.ResidentBytes(t) - before; grown > 64<<20 {
 		t.Errorf("memory grew by %d MiB for %d producers", grown>>20, producers)
 	}
-	// An expired producer goes on where it was.
+	// An expired producer can continue with its next sequence number.
 	bt.Eventually(t, "the first producer expires", func() bool { return len(producersOf(c, topic)) == 0 })
 	bt.Want(t, "expired producer", c.Produce(topic, 0, bt.BatchOf("v").Idempotent(1_000_000, 0, 1).Encode()).ErrorCode, bt.ErrNone)
 	bt.Want(t, "log end", c.LogEnd(topic, 0), producers+2)

@@ -9,7 +9,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// wantOffset asks for a timestamp and demands offset and time of the answer.
+// wantOffset looks up a timestamp and checks the offset and the timestamp in the response.
 func wantOffset(t *testing.T, c *bt.Conn, topic bt.Topic, ask, offset, timestamp int64) {
 	t.Helper()
 	rp := c.ListOffset(topic, 0, ask)
@@ -212,6 +212,6 @@ func TestF09EpochEndsAfterKills(t *testing.T) {
 	wantEpochEnd(t, c, topic, epochs[1], epochs[1], bt.ErrFencedLeaderEpoch, -1, -1)
 	wantEpochEnd(t, c, topic, epochs[2]+1, epochs[1], bt.ErrUnknownLeaderEpoch, -1, -1)
 	c.Request(bt.DeleteRecordsRequest(topic, 0, 150), 2)
-	wantEpochEnd(t, c, topic, -1, epochs[0], bt.ErrNone, epochs[0], 150) // below the first known epoch: echoed, its start
+	wantEpochEnd(t, c, topic, -1, epochs[0], bt.ErrNone, epochs[0], 150) // below the first known epoch: the requested epoch and the first one's start offset
 	wantEpochEnd(t, c, topic, -1, epochs[1], bt.ErrNone, epochs[1], 200)
 }

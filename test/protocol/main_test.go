@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// start returns the shared broker, and a connection to it. A broker that died under an earlier case is started
-// again, and the case that finds it dead at its end fails.
+// start returns the shared broker and a connection to it. A broker that died during an earlier case is restarted; the case that
+// finds it dead at its end fails.
 func start(t *testing.T) (*bt.Broker, *bt.Conn) {
 	t.Helper()
 	if bt.Outside() != "" {

@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// anError is refused for cases in which the code is not fixed.
+// anError is like refused, for cases in which any error code is acceptable.
 func anError(t *testing.T, c *bt.Conn, topic bt.Topic, what string, records []byte) {
 	t.Helper()
 	end := c.LogEnd(topic, 0)
@@ -69,7 +69,7 @@ func TestC05RecordsEmptyNullOrShort(t *testing.T) {
 		bt.WantOneOf(t, what, answers[0].ErrorCode, codes...)
 		bt.Want(t, what+": base offset", answers[0].BaseOffset, -1)
 		bt.Want(t, what+": log start", answers[0].LogStartOffset, -1)
-		if codes[0] == bt.ErrInvalidRecord || bt.Outside() == "" { // the whole request fails there with 2
+		if codes[0] == bt.ErrInvalidRecord || bt.Outside() == "" { // Apache Kafka fails the whole request with code 2
 			bt.Want(t, what+": the good partition", answers[1].ErrorCode, bt.ErrNone)
 		}
 	}
@@ -147,7 +147,7 @@ func TestC10BatchLengthDiffersFromTheBytes(t *testing.T) {
 		spoiled := bt.BatchOf("value")
 		spoiled.Length = &wrong
 		what := fmt.Sprintf("length %d for %d", wrong, length)
-		if wrong > math.MaxInt32-12 && bt.Outside() != "" { // overflows there to -1
+		if wrong > math.MaxInt32-12 && bt.Outside() != "" { // overflows to -1 in Apache Kafka
 			anError(t, c, topic, what, spoiled.Encode())
 			continue
 		}
@@ -224,7 +224,7 @@ func TestC17LargestBatch(t *testing.T) {
 	bt.Want(t, "base offset", parts[0].BaseOffset, -1)
 	bt.Want(t, "the good partition", parts[1].ErrorCode, bt.ErrNone)
 	bt.Want(t, "log end", c.LogEnd(topic, 0), 1)
-	// The wire size counts, not what it decodes to.
+	// The limit applies to the size on the wire, not to the decoded size.
 	bt.WantRoundTrip(t, c, topic, "3 MiB of zeros", bt.BatchOf(string(make([]byte, 3<<20))).Compressed(bt.Zstd))
 }
 
@@ -294,7 +294,7 @@ func TestC21CreateTimes(t *testing.T) {
 	limited := b.NewTopic(t, 1, map[string]string{"message.timestamp.before.max.ms": "3600000", "message.timestamp.after.max.ms": "3600000"})
 	bt.WantRefused(t, c, limited, "two hours ago", at(bt.Now()-2*hour).Encode(), bt.ErrInvalidTimestamp)
 	bt.WantRoundTrip(t, c, limited, "-1 is exempt", at(-1))
-	// Below -1: taken, and the batch's largest timestamp is -1.
+	// Timestamps below -1 are accepted, and the batch's largest timestamp is then -1.
 	from := c.LogEnd(open, 0)
 	c.MustProduce(open, 0, at(-5, -7))
 	bt.Want(t, "largest timestamp", c.Batches(open, 0, from)[0].MaxTimestamp, -1)
@@ -395,8 +395,8 @@ func TestC29OrderOfRequestsInFlight(t *testing.T) {
 	eightProducers(t, b)
 }
 
-// eightProducers writes batches of three from eight connections, five in flight on each, and checks that every
-// record is where its batch's answer put it.
+// eightProducers writes batches of three records from eight connections, with five in flight on each, and checks that every
+// record is at the offset that its batch's response gave.
 func eightProducers(t *testing.T, b *bt.Broker) {
 	topic := b.NewTopic(t, 1, nil)
 	const rounds = 50

@@ -25,7 +25,7 @@ type workQueue struct {
 	end    int
 }
 
-// newWorkQueue has one batch of each size.
+// newWorkQueue returns a queue whose topic has one batch of each size.
 func newWorkQueue(t *testing.T, sizes []int, configs ...string) *workQueue {
 	b, _ := start(t)
 	return workQueueOn(t, b, b.NewTopic(t, 2, nil), sizes, configs...)
@@ -364,7 +364,7 @@ func TestW33ReadCommitted(t *testing.T) {
 	codes(t, "abort", "[0]", x.End(5, false))
 	q.see("3-3#1 5-6#1, ok, start 9 lag 0", answer(), q.a.AckAll("a"), q.a.Offset())
 
-	for range 300 { // more than one fetch skips in its turn
+	for range 300 { // more than one fetch can skip in one iteration
 		x.Produce(12, "aborted")
 	}
 	x.End(5, false)

@@ -47,7 +47,7 @@ func TestW51ResetOfOnePartitionLeavesTheOthersAtLatest(t *testing.T) {
 	bt.Want(t, "records", worker.Take(), "p1:1-1#1")
 }
 
-// backlogs returns a queue with so many records in each partition, all of which its leader has loaded.
+// backlogs returns a queue with the given number of records in each partition. The leader has loaded all the partitions.
 func backlogs(t *testing.T, partitions int32, records int, configs ...string) *workQueue {
 	b, _ := start(t)
 	q := workQueueOn(t, b, b.NewTopic(t, partitions, nil), nil, configs...)
@@ -68,7 +68,7 @@ func (q *workQueue) worker(partitions int32) *bt.ShareConsumer {
 	return c
 }
 
-// acquired lists what the last fetch has got, as partition:offset.
+// acquired lists the records that the last fetch acquired, as partition:offset.
 func acquired(c *bt.ShareConsumer) (records []string) {
 	for _, t := range c.Last.Topics {
 		for _, p := range t.Partitions {
@@ -82,7 +82,7 @@ func acquired(c *bt.ShareConsumer) (records []string) {
 	return records
 }
 
-// commit gives one verdict on all that a fetch has got, in a ShareAcknowledge.
+// commit acknowledges all the records of a fetch with one verdict, in a ShareAcknowledge.
 func (q *workQueue) commit(c *bt.ShareConsumer, fetched *kmsg.ShareFetchResponse, verdict int8) {
 	q.Helper()
 	q.see("ok", c.Ack("", func(r *kmsg.ShareAcknowledgeRequest) {
@@ -126,7 +126,7 @@ func TestW52PartitionsTakeTurnsWhateverElseIsSent(t *testing.T) {
 
 func TestW53PoisonTakesNoOtherRecordWithIt(t *testing.T) {
 	const partitions, records = 3, 20
-	// work runs workers that fail on poison until nothing is left, and demands that all other records were accepted.
+	// work runs workers that fail on poison records until nothing is left, and checks that all other records were accepted.
 	work := func(t *testing.T, poison []string, fetchesAhead, crashes bool) {
 		q, accepted := backlogs(t, partitions, records), 0
 		var held []*kmsg.ShareFetchResponse

@@ -38,7 +38,7 @@ func newBacklog(t *testing.T) backlog {
 		l.conn.MustProduce(l.topic, 0, bt.BatchOf(values...))
 		l.conn.MustProduce(l.topic, 1, bt.BatchOf(values...))
 	}
-	for range 5 { // replies grow with what the connection has taken
+	for range 5 { // replies grow with the bytes that the connection has read
 		l.conn.FetchParts(l.request(12, [2]int64{}))
 	}
 	return l

@@ -285,7 +285,8 @@ func TestI10AlterConfigsReplacesAll(t *testing.T) {
 	}
 }
 
-// TestI10ManyFaults: what is said of thousands of faults fits the versions whose texts have 32,767 bytes at most.
+// TestI10ManyFaults checks that the message for thousands of errors fits the versions whose strings are limited to 32,767
+// bytes.
 func TestI10ManyFaults(t *testing.T) {
 	b, c := start(t)
 	b.SkipOnKafka(t, "it tells of the first fault alone")
@@ -418,8 +419,8 @@ func TestI13DeleteTopics(t *testing.T) {
 	}
 }
 
-// TestI14AdminRequestsAreTakenHere: the controller that clients are told of is the broker that answers, and it takes
-// what is for a controller.
+// TestI14AdminRequestsAreTakenHere checks that the broker names itself as the controller, and accepts the requests that are
+// meant for a controller.
 func TestI14AdminRequestsAreTakenHere(t *testing.T) {
 	b, c := start(t)
 	topic := b.NewTopic(t, 1, nil)
@@ -484,7 +485,7 @@ func TestI15TopicsComeAndGoInParallel(t *testing.T) {
 	c.Alive()
 }
 
-// call is Request for goroutines, which must not end a test.
+// call is like Request, but returns an error, since other goroutines must not stop a test.
 func call[R kmsg.Response](c *bt.Conn, req kmsg.Request, version int16) (resp R, err error) {
 	raw, correlation := c.Frame(req, version)
 	if err := c.TrySendFrame(raw); err != nil {

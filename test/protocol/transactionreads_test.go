@@ -12,7 +12,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// delivered returns the values that a client with read_committed gets of a fetch.
+// delivered returns the values of a fetch that a read_committed client passes to the application.
 func delivered(t *testing.T, p kmsg.FetchResponseTopicPartition, from int64) string {
 	t.Helper()
 	records, _, err := bt.Delivered(p, from)
@@ -145,7 +145,7 @@ func TestT35DeleteRecordsInsideATransaction(t *testing.T) {
 	bt.Want(t, "aborted", readFrom(t, x, 3), "plain")
 }
 
-// EndTxn waits only so long for the markers, so a slow answer promises nothing.
+// EndTxn waits for the markers only for a limited time, so a slow response guarantees nothing.
 func TestT36CommitIsReadableWhenItReturns(t *testing.T) {
 	x := newTransactor(t)
 	for i := range int64(30) {

@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// unlike returns a copy of a producer with a change.
+// unlike returns a modified copy of a producer.
 func unlike(x *bt.Transactor, change func(*bt.Transactor)) *bt.Transactor {
 	y := *x
 	change(&y)

@@ -15,8 +15,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// BenchmarkProduceBesideCommits sends 500 requests/s of ten records of 1 KB by the clock, alone and beside 1,000
-// commits/s, and tells the latency from the time that each was due.
+// BenchmarkProduceBesideCommits sends 500 requests/s of ten 1 KB records on a fixed schedule, alone and alongside 1,000
+// commits/s. It reports the latency from the time that each request was due.
 func BenchmarkProduceBesideCommits(b *testing.B) {
 	for _, commits := range []int{0, 1000} {
 		b.Run(fmt.Sprintf("commits=%d", commits), func(b *testing.B) {
@@ -42,9 +42,9 @@ func BenchmarkProduceBesideCommits(b *testing.B) {
 	}
 }
 
-// BenchmarkProduceBesideCompaction does so alone, while 1 GB of 100-byte records of a million keys is compacted, and while
-// retention deletes a segment of 16 MiB ten times a second besides. Elsewhere another broker of this host does all that:
-// what it costs then is the host's affair.
+// BenchmarkProduceBesideCompaction measures the same load alone, while 1 GB of 100-byte records with a million keys is
+// compacted, and while retention also deletes a 16 MiB segment ten times a second. In the "elsewhere" case another broker on
+// this host does that work, which shows the cost that is due to the host.
 func BenchmarkProduceBesideCompaction(b *testing.B) {
 	for _, upkeep := range []string{"none", "compaction", "compaction+retention", "compaction+retention-elsewhere"} {
 		b.Run("upkeep="+upkeep, func(b *testing.B) {
@@ -78,7 +78,8 @@ func BenchmarkProduceBesideCompaction(b *testing.B) {
 			}
 			pages := bench.NewWarmPages()
 			defer pages.Close()
-			if err := pages.Hold(b.Context(), 4<<30); err != nil { // what a host took back would cost each write, whoever does it
+			// Memory that the hypervisor has reclaimed would slow every write, in any process.
+			if err := pages.Hold(b.Context(), 4<<30); err != nil {
 				b.Fatal(err)
 			}
 			if upkeep != "none" {
@@ -106,7 +107,7 @@ func BenchmarkProduceBesideCompaction(b *testing.B) {
 // trimBytes is the size of the segments that retention deletes.
 const trimBytes = 16 << 20
 
-// benchProduceBeside measures beside what beside does until end.
+// benchProduceBeside measures produce latency while beside runs. beside must return when end is closed.
 func benchProduceBeside(b *testing.B, broker *bt.Broker, beside func(topic bt.Topic, end <-chan struct{})) {
 	const rate = 500
 	topic := broker.NewTopic(b, 1, map[string]string{"retention.ms": "-1"}) // its records are from 1970
@@ -121,7 +122,7 @@ func benchProduceBeside(b *testing.B, broker *bt.Broker, beside func(topic bt.To
 	besides.Go(func() { beside(topic, end) })
 	took := make([]time.Duration, 0, b.N)
 	runtime.GC()
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // what is measured is not this program's collector
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // keep this process's garbage collector out of the measurement
 	b.ResetTimer()
 	due := time.Now()
 	for range b.N {

@@ -14,18 +14,18 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// compacted is a topic with keys under test, and what should be in it.
+// compacted is a compacted topic under test, with its expected content.
 type compacted struct {
 	t      *testing.T
 	ctx    context.Context
 	broker *bt.Broker
 	topic  bt.Topic
 	client *kgo.Client
-	last   map[string]*kgo.Record // of each key, as it was acknowledged
+	last   map[string]*kgo.Record // the last acknowledged record of each key
 	count  int
 }
 
-// put writes records of which later ones count, and waits for them.
+// put writes records, of which the last for each key wins, and waits for the acknowledgements.
 func (c *compacted) put(records ...*kgo.Record) {
 	c.t.Helper()
 	for _, r := range records {
@@ -40,13 +40,13 @@ func (c *compacted) put(records ...*kgo.Record) {
 	c.count += len(records)
 }
 
-// read reads the whole partition and checks that offsets rise, and that what is there of a key ends with its last
-// record, whole.
+// read reads the whole partition. It checks that offsets rise, and that each key that is present ends with its last record,
+// intact.
 func (c *compacted) read() (records int, tombstones int) {
 	c.t.Helper()
 	conn := bt.Dial(c.t, c.broker.Addr)
 	end := conn.LogEnd(c.topic, 0)
-	conn.NetConn.Close() // many reads make a test, whose end closes the others
+	conn.NetConn.Close() // a test reads many times, so do not wait for its cleanup
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.broker.Addr), kgo.FetchMaxWait(50*time.Millisecond),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.topic.Name: {0: kgo.NewOffset().AtStart()}}))
 	if err != nil {
@@ -85,8 +85,8 @@ func (c *compacted) read() (records int, tombstones int) {
 	return records, tombstones
 }
 
-// settled waits until only the last record of each key is left, but for what the active segment holds of the key
-// that makes segments roll.
+// settled waits until only the last record of each key is left. The exception is the key that is written to roll segments, of
+// which the active segment may hold more records.
 func (c *compacted) settled(what string, keys int) {
 	c.t.Helper()
 	bt.Eventually(c.t, what, func() bool {
@@ -96,8 +96,8 @@ func (c *compacted) settled(what string, keys int) {
 	})
 }
 
-// TestCompaction writes keys over many segments, over a restart and a kill while it compacts, and reads until each
-// key has its last record only and the deleted ones are gone.
+// TestCompaction writes keys over many segments, across a restart and a kill during compaction. It reads until each key has
+// only its last record and the deleted keys are gone.
 func TestCompaction(t *testing.T) {
 	const keys, rounds = 60, 40
 	b := bt.Start(t, map[string]string{"log.cleaner.backoff.ms": "20", "log.segment.delete.delay.ms": "100"})

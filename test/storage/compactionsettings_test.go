@@ -8,8 +8,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestCompactionSettingsChangeWhileItRuns has a broker look for what to compact at once instead of in an hour, holds
-// a compaction up by a low rate and lets it go on, and demands the same after a restart.
+// TestCompactionSettingsChangeWhileItRuns makes a broker check for compaction work at once instead of in an hour, stalls a
+// compaction with a low rate limit and releases it, and expects the same after a restart.
 func TestCompactionSettingsChangeWhileItRuns(t *testing.T) {
 	b := bt.Start(t, map[string]string{"log.cleaner.backoff.ms": "3600000"})
 	c := bt.Dial(t, b.Addr)

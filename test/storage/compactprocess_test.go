@@ -15,8 +15,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// Compaction has a process of its own, all of whose threads are nice. It holds no descriptor of the broker's sockets, is not
-// ended by signals that are meant for the broker, and ends with it, even after SIGKILL.
+// Compaction runs in a separate process, all of whose threads have low priority. It holds none of the broker's sockets,
+// survives signals that are meant for the broker, and exits with the broker, even after SIGKILL.
 func TestCompactionHasItsOwnProcess(t *testing.T) {
 	broker := bt.Start(t, map[string]string{"log.cleaner.backoff.ms": "20", "log.cleaner.io.max.bytes.per.second": "1024"})
 	topic := broker.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "1048576", "min.cleanable.dirty.ratio": "0"})
@@ -59,7 +59,7 @@ func TestCompactionHasItsOwnProcess(t *testing.T) {
 	bt.Eventually(t, "it ends with the broker", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
 }
 
-// compactorOf returns the process that compacts for a broker, 0 where there is none.
+// compactorOf returns the pid of a broker's compaction process, or 0 if there is none.
 func compactorOf(broker int) int {
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, path := range stats {

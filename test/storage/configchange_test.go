@@ -13,8 +13,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestConfigsChangeUnderLoad sets and deletes configs of a topic, of the broker and of all brokers at random while it is
-// written and read: no record is lost, doubled or damaged, and in the end the defaults hold.
+// TestConfigsChangeUnderLoad randomly sets and deletes configs of a topic, of the broker and of all brokers while the topic is
+// written and read. No record may be lost, duplicated or damaged, and in the end the defaults apply.
 func TestConfigsChangeUnderLoad(t *testing.T) {
 	const changes, partitions = 150, 2
 	ctx := t.Context()
@@ -35,7 +35,7 @@ func TestConfigsChangeUnderLoad(t *testing.T) {
 		g.committed, g.seen = make([]atomic.Int64, partitions), make([]offsetSet, partitions)
 		reading.Go(func() { g.member(t, clients, b, topic) })
 	}
-	configs := [][]string{ // of the topic, of brokers, values
+	configs := [][]string{ // topic config, broker config, values
 		{"segment.bytes", "log.segment.bytes", "1048576", "2000000"},
 		{"segment.ms", "log.roll.ms", "1", "50", "86400000"},
 		{"segment.jitter.ms", "log.roll.jitter.ms", "0", "40"},
@@ -81,7 +81,7 @@ func TestConfigsChangeUnderLoad(t *testing.T) {
 			t.Errorf("%s is %s from %v in the end", config[0], *got.Value, got.Source)
 		}
 	}
-	for _, n := range writers { // what comes now stays, so that readers find it
+	for _, n := range writers { // these records are retained, so readers find them
 		least := n.acked.Load() + 50
 		bt.Eventually(t, "the writers go on", func() bool { return t.Failed() || n.acked.Load() >= least })
 	}

@@ -11,8 +11,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestCordon: a cordoned directory gets no new partitions and none that are moved, and serves those that it has. Which
-// are cordoned changes while the broker runs, and is kept.
+// TestCordon checks that a cordoned directory gets no new or moved partitions, and still serves its own. The set of cordoned
+// directories can change while the broker runs, and is persisted.
 func TestCordon(t *testing.T) {
 	b, second := twoDirs(t, "")
 	c := bt.Dial(t, b.Addr)

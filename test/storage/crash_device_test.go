@@ -20,8 +20,8 @@ type device struct {
 	image, path string
 }
 
-// The ioctl that ext4 and XFS share: the file system takes nothing more from now on, and with noLogFlush not even what
-// it holds already goes to the device.
+// The shutdown ioctl of ext4 and XFS makes the file system refuse further writes. With noLogFlush, data that it has already
+// buffered does not reach the device either.
 const (
 	ioctlShutdown = 0x8004587d // _IOR('X', 125, __u32)
 	noLogFlush    = 2
@@ -54,7 +54,7 @@ func (d *device) mount() ([]byte, error) {
 	return exec.Command("mount", "-t", d.kind, "-o", "loop", d.image, d.path).CombinedOutput()
 }
 
-// cut drops all that has not been synced: what the kernel holds of it never gets to the device.
+// cut simulates a power cut: data that has not been fsynced never reaches the device.
 func (d *device) cut() {
 	d.t.Helper()
 	fd, err := unix.Open(d.path, unix.O_RDONLY|unix.O_DIRECTORY, 0)
@@ -67,7 +67,7 @@ func (d *device) cut() {
 	}
 }
 
-// comeBack mounts what is on the device. Nothing may have it open, though the kernel may take a moment to let go.
+// comeBack remounts the device. No file on it may be open, though the kernel may take a moment to release it.
 func (d *device) comeBack() {
 	d.t.Helper()
 	bt.Eventually(d.t, "unmounted", func() bool { return unix.Unmount(d.path, 0) == nil })
@@ -76,11 +76,11 @@ func (d *device) comeBack() {
 	}
 }
 
-// TestDevicePowerCuts runs what TestCrashes does on ext4 and XFS, with every record synced before it is
-// acknowledged, and takes the file system away instead, from under the broker in the midst of its writes or after it was
-// killed: what was not synced is lost, which a file of the test's own proves, and nothing else is. It needs the right to
-// mount. The broker is frozen before: an fsync that is under way while ext4 gives its journal up may succeed and keep nothing,
-// and an answer that follows is one that nobody gets who sits on the same power.
+// TestDevicePowerCuts runs the load of TestCrashes on ext4 and XFS, with every record fsynced before it is acknowledged. It
+// shuts the file system down, either during the broker's writes or after the broker was killed. Unsynced data is lost, as a
+// file of the test's own proves, and nothing else is. The test needs permission to mount. The broker is frozen first: an fsync
+// in progress while ext4 aborts its journal may succeed without persisting anything, and in a real power cut no client would
+// get the response that follows.
 func TestDevicePowerCuts(t *testing.T) {
 	bt.Long(t)
 	if bt.Outside() != "" {
@@ -114,7 +114,7 @@ func TestDevicePowerCuts(t *testing.T) {
 				due := m.due()
 				d.comeBack()
 				if got, _ := os.ReadFile(unsynced); !bytes.Equal(got, content) {
-					lost++ // unless the kernel was at it just then
+					lost++ // unless the kernel had just written it back
 				}
 				b.Restart(t)
 				m.check(due)

@@ -14,7 +14,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// readers is one group that reads and commits while its broker is ended.
+// readers is one group that reads and commits while its broker is repeatedly killed.
 type readers struct {
 	name      string
 	protocol  []kgo.Opt
@@ -39,7 +39,7 @@ func (s *offsetSet) add(offset int64) {
 	}
 }
 
-// without counts what the set has and the other has not, and returns the first of it.
+// without returns the first offset that is in s but not in other, and the number of such offsets.
 func (s *offsetSet) without(other *offsetSet) (first, n int64) {
 	for i, word := range s.bits {
 		if i < len(other.bits) {
@@ -53,7 +53,7 @@ func (s *offsetSet) without(other *offsetSet) (first, n int64) {
 	return first, n
 }
 
-// member reads until over, and commits after each poll.
+// member reads until ctx is canceled, and commits after each poll.
 func (g *readers) member(t *testing.T, ctx context.Context, b *bt.Broker, topic bt.Topic) {
 	c, err := kgo.NewClient(append(g.protocol, kgo.SeedBrokers(b.Addr), kgo.AlwaysRetryEOF(), kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(topic.Name),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.HeartbeatInterval(100*time.Millisecond),
@@ -74,7 +74,8 @@ func (g *readers) member(t *testing.T, ctx context.Context, b *bt.Broker, topic 
 			last[r.Partition] = r.Offset + 1
 		})
 		g.mu.Unlock()
-		// Not ended with ctx: what the broker has committed and nobody knows of would be waited for, and never read again.
+		// The commit is not canceled with ctx. Otherwise the broker could commit offsets without the test knowing, and the test
+		// would wait for records that are never read again.
 		commit, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		if len(last) > 0 && c.CommitRecords(commit, fetches.Records()...) == nil {
 			for p, offset := range last {
@@ -87,7 +88,7 @@ func (g *readers) member(t *testing.T, ctx context.Context, b *bt.Broker, topic 
 	}
 }
 
-// missing counts what the group has not read of the first acked records of each partition.
+// missing counts the records among the first acked of each partition that the group has not read.
 func (g *readers) missing(writers []*numbered) (n int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -97,7 +98,7 @@ func (g *readers) missing(writers []*numbered) (n int64) {
 	return n
 }
 
-// acknowledged lists what is committed of each partition, as far as its members know.
+// acknowledged returns the committed offset of each partition, as far as the members know.
 func (g *readers) acknowledged() []int64 {
 	offsets := make([]int64, len(g.committed))
 	for p := range g.committed {
@@ -106,7 +107,7 @@ func (g *readers) acknowledged() []int64 {
 	return offsets
 }
 
-// checkCommitted demands that what was acknowledged is committed.
+// checkCommitted checks that every acknowledged commit is still there.
 func checkCommitted(t *testing.T, ctx context.Context, b *bt.Broker, topic bt.Topic, groups []*readers, due [][]int64) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.AlwaysRetryEOF())

@@ -26,7 +26,7 @@ type numbered struct {
 	numbers    offsetSet // that were acknowledged
 }
 
-// value is what a record says of itself: its partition, its number, and a checksum of both and of what fills it.
+// value returns a self-describing record: its partition, its number, and a checksum of both and of the padding.
 func (n *numbered) value(number int64) []byte {
 	size := number % 400
 	if number%64 == 0 {
@@ -49,7 +49,7 @@ func (n *numbered) numberIn(value []byte) (number int64, err error) {
 	return number, nil
 }
 
-// produce sends some 500 records a second until over.
+// produce sends about 500 records a second until over is set.
 func (n *numbered) produce(t *testing.T, ctx context.Context, addr, topic string, over *atomic.Bool) {
 	opts := []kgo.Opt{kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(500), kgo.AlwaysRetryEOF(),
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })}
@@ -74,7 +74,7 @@ func (n *numbered) produce(t *testing.T, ctx context.Context, addr, topic string
 			number++
 			c.Produce(ctx, &kgo.Record{Topic: topic, Partition: n.partition, Value: n.value(sent)}, func(_ *kgo.Record, err error) {
 				if err != nil {
-					if failed.CompareAndSwap(false, true) { // it fails those behind it, too
+					if failed.CompareAndSwap(false, true) { // the records after it fail too
 						t.Errorf("partition %d record %d: %v", n.partition, sent, err)
 					}
 					return
@@ -91,14 +91,14 @@ func (n *numbered) produce(t *testing.T, ctx context.Context, addr, topic string
 	}
 }
 
-// check reads all of the partition: every value is whole and none is missing that was acknowledged; of an idempotent
-// producer each comes once and in order.
+// check reads the whole partition. Every value must be intact and no acknowledged one may be missing. With an idempotent
+// producer, each must appear once and in order.
 func (n *numbered) check(t *testing.T, b *bt.Broker, topic bt.Topic) {
 	t.Helper()
 	var seen offsetSet
 	c := bt.Dial(t, b.Addr)
 	next := c.LogStart(topic, n.partition)
-	for gone := range next { // by retention, where there is one
+	for gone := range next { // deleted by retention, if any
 		seen.add(gone)
 	}
 	for end := c.LogEnd(topic, n.partition); next < end; {
@@ -128,11 +128,11 @@ func (n *numbered) check(t *testing.T, b *bt.Broker, topic bt.Topic) {
 	}
 }
 
-// comings makes topics and deletes them again, no name twice.
+// comings creates and deletes topics, never reusing a name.
 type comings struct {
 	mu   sync.Mutex
 	made []string        // acknowledged, oldest first
-	gone map[string]bool // asked to be deleted: false, acknowledged: true
+	gone map[string]bool // false once the deletion is requested, true once it is acknowledged
 }
 
 func (k *comings) run(t *testing.T, ctx context.Context, addr string) {

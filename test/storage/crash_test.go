@@ -21,7 +21,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// crashMachine is a broker with everything that goes on at it while it is ended again and again.
+// crashMachine is a broker under a mixed load that is killed again and again.
 type crashMachine struct {
 	t       *testing.T
 	ctx     context.Context
@@ -32,20 +32,20 @@ type crashMachine struct {
 	simple  *readers // offsets without members: many changes of the cluster state
 	topics  comings
 
-	over    atomic.Bool // producers
+	over    atomic.Bool // stops the producers
 	stop    context.CancelFunc
 	writing sync.WaitGroup
 	others  sync.WaitGroup
 }
 
-// dues is what a broker that was ended must have when it is back.
+// dues is the state that a killed broker must have after its restart.
 type dues struct {
 	committed  [][]int64
 	made, gone []string
 }
 
-// newCrashMachine starts it all: a producer to each partition, every third without idempotence, a group of each
-// protocol with three members and one that comes and goes, commits by themselves, and topics that come and go.
+// newCrashMachine starts the load: a producer for each partition (every third without idempotence), a group of each protocol
+// with three members and a fourth that joins and leaves, standalone commits, and topic creations and deletions.
 func newCrashMachine(t *testing.T, b *bt.Broker) *crashMachine {
 	const partitions, members = 9, 3
 	m := &crashMachine{t: t, b: b, topic: b.NewTopic(t, partitions, map[string]string{"segment.bytes": "1048576", bt.KeepCompressed: "true"}), topics: comings{gone: map[string]bool{}}}
@@ -105,7 +105,7 @@ func (m *crashMachine) counts() (acked, committed int64) {
 	return acked, committed
 }
 
-// goOn waits until producers and groups have got on, and then a moment.
+// goOn waits until the producers and groups have made progress, and then a moment longer.
 func (m *crashMachine) goOn() {
 	m.t.Helper()
 	acked, committed := m.counts()
@@ -116,7 +116,8 @@ func (m *crashMachine) goOn() {
 	<-time.After(rand.N(300 * time.Millisecond))
 }
 
-// due is called when the broker has ended: what is acknowledged by now must be there, since only a broker does that.
+// due is called while the broker is down. Everything acknowledged by then came from that broker, so it must survive the
+// restart.
 func (m *crashMachine) due() (d dues) {
 	for _, g := range append(m.groups, m.simple) {
 		d.committed = append(d.committed, g.acknowledged())
@@ -150,14 +151,14 @@ func (m *crashMachine) finish() {
 		acked, committed, m.simple.committed[0].Load(), len(m.topics.gone))
 }
 
-// signal sends the broker one.
+// signal sends a signal to the broker.
 func (m *crashMachine) signal(s syscall.Signal) {
 	if err := syscall.Kill(m.b.Pid, s); err != nil {
 		m.t.Error(err)
 	}
 }
 
-// freeze stops the broker's threads; what the kernel does for them goes on.
+// freeze stops the broker's threads. Kernel work on their behalf continues.
 func (m *crashMachine) freeze() {
 	m.t.Helper()
 	m.signal(syscall.SIGSTOP)
@@ -169,7 +170,8 @@ func (m *crashMachine) freeze() {
 			if err != nil {
 				break
 			}
-			// Behind the name in brackets; D waits in the kernel, and stops before it gets back.
+			// The state follows the name in parentheses. A thread in state D is waiting in the kernel, and stops before it
+			// returns.
 			if at := bytes.LastIndexByte(raw, ')'); !strings.Contains("TD", string(raw[at+2:at+3])) {
 				return false
 			}
@@ -178,10 +180,10 @@ func (m *crashMachine) freeze() {
 	})
 }
 
-// end ends the broker in the round's way.
+// end kills the broker in a way that depends on the round.
 func (m *crashMachine) end(round int) {
 	switch round % 4 {
-	case 1: // asleep for a while, then killed while its clients make up for it
+	case 1: // stopped for a while, then killed while its clients catch up
 		m.signal(syscall.SIGSTOP)
 		<-time.After(rand.N(500 * time.Millisecond))
 		m.signal(syscall.SIGCONT)
@@ -199,14 +201,14 @@ func (m *crashMachine) end(round int) {
 	}
 }
 
-// crashSettings are those of a broker that a machine runs on. Members hear soon of a rebalance. One that left while the
-// broker was away is missed for as long as its session lasts.
+// crashSettings returns the settings for a crashMachine's broker. Members learn of a rebalance quickly. A member that left
+// while the broker was down stays in its group until its session expires.
 func crashSettings(name, value string) map[string]string {
 	return bt.ConsumerSettings("group.consumer.session.timeout.ms", "3000", "group.consumer.heartbeat.interval.ms", "100", "auto.create.topics.enable", "false", name, value)
 }
 
-// crashRounds lets round run as often as MILLRACE_TEST_CRASH_ROUNDS says, or few times, and less often where
-// MILLRACE_TEST_TIME is over before. It returns how often.
+// crashRounds calls round MILLRACE_TEST_CRASH_ROUNDS times (default few), stopping early if MILLRACE_TEST_TIME has passed. It
+// returns the number of rounds.
 func crashRounds(t *testing.T, few uint64, round func(n int)) (rounds int) {
 	most, span := int(bt.Number(t, "MILLRACE_TEST_CRASH_ROUNDS", few)), bt.TimeLimit(t)
 	for began := time.Now(); rounds < most && (span == 0 || time.Since(began) < span); rounds++ {
@@ -215,9 +217,9 @@ func crashRounds(t *testing.T, few uint64, round func(n int)) (rounds int) {
 	return rounds
 }
 
-// TestCrashes ends a broker of each backend again and again under producers, groups and changes of topics: no record
-// that was acknowledged is lost or wrong, of idempotent producers none comes twice or out of order, each group reads
-// all of them, and committed offsets and topics never fall behind what was acknowledged.
+// TestCrashes repeatedly kills a broker of each backend under producers, groups and topic changes. No acknowledged record may
+// be lost or wrong, idempotent producers' records appear once and in order, each group reads all records, and acknowledged
+// commits and topic changes survive.
 func TestCrashes(t *testing.T) {
 	bt.Long(t)
 	backends := []string{diskio.BackendPosix, diskio.BackendRing}

@@ -15,8 +15,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestK10SegmentIsCutUnderReaders: somebody cuts, and then removes, a segment that is mapped and read. What is gone is
-// answered with an error, all else is served, and the process lives.
+// TestK10SegmentIsCutUnderReaders truncates, and then removes, a segment that is mapped and being read. Reads of the lost
+// records get an error, everything else is served, and the process survives.
 func TestK10SegmentIsCutUnderReaders(t *testing.T) {
 	b := bt.Start(t, map[string]string{"log.segment.bytes": "4194304"})
 	if b.DataDir == "" {

@@ -16,7 +16,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// twoDirs runs a broker on two directories, the second on a file system of its own of so many MiB where that is not 0.
+// twoDirs runs a broker on two data directories. If a size is given, the second is on a separate file system of that size.
 func twoDirs(t *testing.T, secondSize string) (b *bt.Broker, second string) {
 	t.Helper()
 	if bt.Outside() != "" {
@@ -63,7 +63,7 @@ func logDirs(c *bt.Conn, topic bt.Topic) (of map[int32]string, codes map[string]
 	return of, codes
 }
 
-// adminPage returns what the broker's admin endpoint says.
+// adminPage returns the status and the body of a path at the broker's admin endpoint.
 func adminPage(t *testing.T, b *bt.Broker, path string) (int, string) {
 	t.Helper()
 	resp, err := http.Get("http://" + b.AdminAddr + path)
@@ -103,8 +103,8 @@ func TestDirectoriesShareATopic(t *testing.T) {
 	}
 }
 
-// TestDirectoryCannotBeOpened starts with one of two directories replaced by a file: its partitions answer
-// KAFKA_STORAGE_ERROR, also after a topic was made beside them, and are back when it is.
+// TestDirectoryCannotBeOpened starts with one of two directories replaced by a file. Its partitions answer KAFKA_STORAGE_ERROR,
+// even after another topic is created, and return when the directory does.
 func TestDirectoryCannotBeOpened(t *testing.T) {
 	b, second := twoDirs(t, "")
 	c := bt.Dial(t, b.Addr)
@@ -114,7 +114,7 @@ func TestDirectoryCannotBeOpened(t *testing.T) {
 	}
 	of, _ := logDirs(c, topic)
 	emptyOf, _ := logDirs(c, empty)
-	b.Stop(t) // where partitions without records are becomes durable a little after they are made
+	b.Stop(t) // the directory of an empty partition becomes durable only shortly after its creation
 	b.Restart(t)
 	b.Kill(t)
 	aside := second + ".aside"
@@ -149,7 +149,7 @@ func TestDirectoryCannotBeOpened(t *testing.T) {
 		}
 		b.Stop(t)
 	}
-	// A disk that is not mounted is not a new one either.
+	// An unmounted disk must not be mistaken for a new one either.
 	check(os.Remove(second))
 	b.Restart(t)
 	c = bt.Dial(t, b.Addr)
@@ -168,7 +168,7 @@ func TestDirectoryCannotBeOpened(t *testing.T) {
 	bt.Want(t, "directory when it is back", back[1], of[1])
 }
 
-// TestPartitionsGoWhereRoomIs has one directory with much room and one with little.
+// TestPartitionsGoWhereRoomIs uses one directory with much free space and one with little.
 func TestPartitionsGoWhereRoomIs(t *testing.T) {
 	b, second := twoDirs(t, "48m")
 	c := bt.Dial(t, b.Addr)
@@ -182,7 +182,7 @@ func TestPartitionsGoWhereRoomIs(t *testing.T) {
 	}
 }
 
-// TestDirectoriesRefused: what cannot be meant ends the start with the remedy.
+// TestDirectoriesRefused checks that an invalid set of directories fails the start with a message that gives the remedy.
 func TestDirectoriesRefused(t *testing.T) {
 	b, second := twoDirs(t, "")
 	b.Stop(t)
@@ -205,7 +205,7 @@ func TestDirectoriesRefused(t *testing.T) {
 	f("put it back", b.DataDir)
 }
 
-// serveFails starts a broker that must refuse these directories and returns what it says.
+// serveFails starts a broker that must refuse these directories, and returns its output.
 func serveFails(t *testing.T, binary, dirs string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), bt.Patience)

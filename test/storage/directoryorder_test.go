@@ -10,7 +10,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// A new directory before the old one was refused with the advice to empty the old one.
+// Regression test: a new directory listed before the old one was refused, with the advice to empty the old one.
 func TestOrderOfLogDirsDoesNotMatter(t *testing.T) {
 	old, added, third := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "missing")
 	var topics []bt.Topic

@@ -42,8 +42,8 @@ func smallDisk(t *testing.T) (b *bt.Broker, dir string) {
 	return b, dir
 }
 
-// TestK09FullDisk fills a small file system: writes are refused, reads go on, and when there is room again
-// writes go on without a restart.
+// TestK09FullDisk fills a small file system. Writes are refused and reads continue; once space is freed, writes resume without
+// a restart.
 func TestK09FullDisk(t *testing.T) {
 	b, _ := smallDisk(t)
 	c := bt.Dial(t, b.Addr)
@@ -76,7 +76,7 @@ func TestK09FullDisk(t *testing.T) {
 	bt.Want(t, "log end after a restart", bt.Dial(t, b.Addr).LogEnd(topic, 0), int64(written+1))
 }
 
-// fillDisk writes a file into a directory until there is no room, and returns its name.
+// fillDisk writes a file into a directory until the disk is full, and returns its name.
 func fillDisk(t *testing.T, dir string) string {
 	t.Helper()
 	hog, err := os.Create(filepath.Join(dir, "hog"))
@@ -92,9 +92,8 @@ func fillDisk(t *testing.T, dir string) string {
 	return hog.Name()
 }
 
-// TestK09DiskFilledByOthers: somebody else takes all the room. What has to be written is refused, commits and new topics
-// among it; reads go on; and all goes on without a restart when there is room again. The cluster state could not be changed
-// any more before.
+// TestK09DiskFilledByOthers has another process fill the disk. All writes are refused, including commits and new topics, and
+// reads continue. Everything resumes without a restart once space is freed; the cluster state used to stay unwritable.
 func TestK09DiskFilledByOthers(t *testing.T) {
 	b, dir := smallDisk(t)
 	c := bt.Dial(t, b.Addr)
@@ -138,7 +137,8 @@ func TestK09DiskFilledByOthers(t *testing.T) {
 	bt.Want(t, "log end after a kill", bt.Dial(t, b.Addr).LogEnd(topic, 0), end)
 }
 
-// TestK09StartOnAFullDisk: it waits until there is room, and /readyz says for what, where and since when.
+// TestK09StartOnAFullDisk checks that a start waits for free space, and that /readyz says what it is waiting for, where and
+// since when.
 func TestK09StartOnAFullDisk(t *testing.T) {
 	b, dir := smallDisk(t)
 	topic := b.NewTopic(t, 1, nil)
@@ -146,7 +146,7 @@ func TestK09StartOnAFullDisk(t *testing.T) {
 	b.Kill(t)
 	hog := fillDisk(t, dir)
 	said := make(chan string, 1)
-	go func() { // while the start is waited for
+	go func() { // runs while the test waits for the start
 		defer os.Remove(hog)
 		page := "nothing"
 		for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && !strings.Contains(page, "for room"); {
@@ -168,7 +168,7 @@ func TestK09StartOnAFullDisk(t *testing.T) {
 	bt.Want(t, "log end", bt.Dial(t, b.Addr).LogEnd(topic, 0), 1)
 }
 
-// TestK23TwoBrokersOnOneDirectory: the second is refused and the first goes on.
+// TestK23TwoBrokersOnOneDirectory checks that the second broker is refused and the first keeps running.
 func TestK23TwoBrokersOnOneDirectory(t *testing.T) {
 	b := bt.Start(t, nil)
 	if b.DataDir == "" {
@@ -182,7 +182,7 @@ func TestK23TwoBrokersOnOneDirectory(t *testing.T) {
 	if !strings.Contains(err.Error(), "in use by another broker") {
 		t.Error(err)
 	}
-	// Neither does one after somebody removed the locks, and it leaves the index store where it is.
+	// A second broker is refused even after the lock files are removed, and it leaves the index store in place.
 	for _, name := range []string{"broker.lock", "LOCK"} {
 		if err := os.Remove(filepath.Join(b.DataDir, name)); err != nil {
 			t.Fatal(err)
@@ -199,7 +199,7 @@ func TestK23TwoBrokersOnOneDirectory(t *testing.T) {
 	bt.Dial(t, b.Addr).Alive()
 }
 
-// TestK17FewDescriptors runs a broker that may open 256 files, and more partitions and connections than that come.
+// TestK17FewDescriptors runs a broker that may open 256 files, with more partitions and connections than that.
 func TestK17FewDescriptors(t *testing.T) {
 	const partitions = 400
 	if bt.Outside() != "" {

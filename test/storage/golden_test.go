@@ -19,7 +19,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// What a golden directory holds.
+// The contents of a golden directory.
 const (
 	goldenTime       = bt.FixedTime
 	goldenPartitions = 3
@@ -30,9 +30,9 @@ const (
 	goldenRate       = 1e6
 )
 
-// TestGoldenDirectories starts on data directories that older programs were killed on, one of each version of the cluster
-// state's snapshot, and finds everything. With MILLRACE_TEST_GOLDEN=FILE it makes one with the program that
-// MILLRACE_TEST_BINARY names.
+// TestGoldenDirectories starts on data directories left by killed older builds, one for each version of the cluster state's
+// snapshot, and checks that all their data is there. With MILLRACE_TEST_GOLDEN=FILE it creates such a directory with the binary
+// that MILLRACE_TEST_BINARY names.
 func TestGoldenDirectories(t *testing.T) {
 	if bt.Outside() != "" {
 		t.Skip("needs directories of its own")
@@ -149,8 +149,8 @@ func fillGolden(t *testing.T, b *bt.Broker) {
 	})
 }
 
-// checkGolden looks for everything that programs of a version of the snapshot could make, when so many records more were
-// written to each partition.
+// checkGolden checks everything that builds with the given snapshot version could create. more is the number of records that
+// have since been added to each partition.
 func checkGolden(t *testing.T, b *bt.Broker, version int, more int64) {
 	t.Helper()
 	c := bt.Dial(t, b.Addr)
@@ -183,7 +183,7 @@ func checkGolden(t *testing.T, b *bt.Broker, version int, more int64) {
 	committed := c.Committed("readers", plain)
 	bt.Want(t, "committed offset", committed.Offset, 399)
 	bt.Want(t, "its metadata", len(*committed.Metadata), 4000)
-	for i, r := range c.Records(sequenced, 0, 0) { // of its producer nothing is known after a day
+	for i, r := range c.Records(sequenced, 0, 0) { // the producer's state expires after a day
 		bt.Want(t, "value of an idempotent producer", string(r.Value), goldenValue(0, 0, i))
 	}
 	bt.Want(t, "log end of an idempotent producer", c.LogEnd(sequenced, 0), 5)

@@ -89,7 +89,7 @@ func growthClient(b *testing.B, broker *bt.Broker) *kgo.Client {
 	return client
 }
 
-// startNeighbour produces to a topic of its own every 10 ms. stop returns the longest that a record took.
+// startNeighbour produces to a topic of its own every 10 ms. stop returns the highest latency.
 func startNeighbour(b *testing.B, broker *bt.Broker) (stop func() time.Duration) {
 	topic, client := broker.NewTopic(b, 1, nil), growthClient(b, broker)
 	produce := func() time.Duration {

@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// moveTo asks for a move by the admin client of franz-go and returns its error.
+// moveTo requests a move through franz-go's admin client and returns its error.
 func moveTo(t *testing.T, adm *kadm.Client, dir, topic string, partitions ...int32) error {
 	t.Helper()
 	var req kadm.AlterReplicaLogDirsReq

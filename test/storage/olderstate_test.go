@@ -27,7 +27,7 @@ func backUp(t *testing.T, b *bt.Broker, name string) (putBack func()) {
 	}
 }
 
-// loseState kills a broker and repairs it from the copy of the cluster state that its start has made.
+// loseState kills a broker and repairs it from the copy of the cluster state that it made at startup.
 func loseState(t *testing.T, b *bt.Broker) {
 	b.Kill(t)
 	bt.Want(t, "remove", os.RemoveAll(filepath.Join(b.DataDir, "meta")), nil)

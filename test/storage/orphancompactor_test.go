@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// The compaction process outlived a killed broker and wrote to a data directory whose locks were free.
+// Regression test: the compaction process outlived a killed broker and wrote to a data directory that was no longer locked.
 func TestCompactorDoesNotOutliveTheLock(t *testing.T) {
 	b := bt.Start(t, map[string]string{"log.cleaner.backoff.ms": "20", "log.cleaner.io.max.bytes.per.second": "1024"})
 	topic := b.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "1048576", "min.cleanable.dirty.ratio": "0"})

@@ -13,9 +13,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestPartitionsComeAndRecordsGoUnderLoad adds partitions to a topic, and deletes the records that both groups have
-// read, while producers and groups go on. New partitions are written and read, and of what is not deleted no record is
-// lost or doubled.
+// TestPartitionsComeAndRecordsGoUnderLoad adds partitions to a topic, and deletes the records that both groups have read, while
+// producers and groups keep running. New partitions are written and read, and no remaining record is lost or duplicated.
 func TestPartitionsComeAndRecordsGoUnderLoad(t *testing.T) {
 	bt.Long(t)
 	const partitions = 3

@@ -125,7 +125,7 @@ func TestOffsetsOfALostNewestSegmentAreNotReused(t *testing.T) {
 
 func TestInspectSaysWhatAStartWillServe(t *testing.T) {
 	l := newStoppedLog(t)
-	l.middle[20] ^= 1 // of the header, which the index store has too
+	l.middle[20] ^= 1 // in the header, of which the index store has a copy
 	bt.Want(t, "write", os.WriteFile(l.segments[1], l.middle, 0o644), nil)
 	l.inspect(t, 1, "12 records")
 

@@ -10,8 +10,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestRetention lets records age and pile up: idle partitions lose theirs by age, busy ones by size, and the files
-// go.
+// TestRetention lets records age and pile up. Idle partitions lose records by age, busy ones by size, and the files are
+// deleted.
 func TestRetention(t *testing.T) {
 	b := bt.Start(t, map[string]string{"log.retention.check.interval.ms": "50", "log.segment.delete.delay.ms": "100"})
 	c := bt.Dial(t, b.Addr)
@@ -50,7 +50,7 @@ func TestRetention(t *testing.T) {
 		bt.Eventually(t, "files are gone", func() bool { return files() <= 5 })
 	}
 
-	// Both policies: the last of each key, until it is old.
+	// With both policies, the last record of each key is kept until it expires.
 	both := b.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "600000", "segment.bytes": "1048576"})
 	keyed := func(key string, age time.Duration) *bt.Batch {
 		return bt.NewBatch(bt.Record{Timestamp: time.Now().Add(-age).UnixMilli(), Key: []byte(key), Value: make([]byte, 600_000)})
@@ -65,7 +65,7 @@ func TestRetention(t *testing.T) {
 		t.Errorf("log starts %d %d %d after a kill", c.LogStart(both, 0), c.LogStart(aged, 0), c.LogStart(large, 0))
 	}
 
-	// No policy keeps for ever.
+	// An empty policy keeps records forever.
 	none := b.NewTopic(t, 1, map[string]string{"cleanup.policy": "", "retention.ms": "1", "segment.ms": "1"})
 	c.MustProduce(none, 0, bt.BatchOf("a"))
 	short := b.NewTopic(t, 1, map[string]string{"retention.ms": "1"})

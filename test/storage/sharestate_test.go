@@ -16,7 +16,7 @@ func wantShare(t *testing.T, want string, got ...string) {
 	bt.Want(t, "share consumer", strings.Join(got, ", "), want)
 }
 
-// startWithLongLocks runs a broker on which no lock runs out while a test waits.
+// startWithLongLocks runs a broker on which no acquisition lock expires during a test.
 func startWithLongLocks(t *testing.T) *bt.Broker {
 	return bt.Start(t, map[string]string{"group.share.record.lock.duration.ms": "3600000", "group.share.max.record.lock.duration.ms": "3600000"})
 }
@@ -31,7 +31,7 @@ func TestW35AcknowledgementsSurviveRestarts(t *testing.T) {
 	b.Kill(t)
 	b.Restart(t)
 
-	// Nobody fetches, and the letter still goes out.
+	// The dead letter is written even though nobody fetches.
 	dead := b.CreateTopic(t, "dlq.later", 1, map[string]string{"errors.deadletterqueue.group.enable": "true"})
 	a.Conn = bt.Dial(t, b.Addr)
 	bt.Eventually(t, "the letter", func() bool { return a.LogEnd(dead, 0) == 1 && a.Offset() == "start 2 lag 5" })

@@ -18,7 +18,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// usage is what a broker takes.
+// usage is a broker's resource usage.
 type usage struct {
 	disk, memory      int64 // bytes
 	files, goroutines int
@@ -49,21 +49,21 @@ func usageOf(t *testing.T, b *bt.Broker) (u usage) {
 
 const soakKeys = 200
 
-// soakSeconds is MILLRACE_TEST_SOAK_SECONDS, or few.
+// soakSeconds returns MILLRACE_TEST_SOAK_SECONDS, or a few seconds by default.
 func soakSeconds(t *testing.T) time.Duration {
 	return time.Duration(bt.Number(t, "MILLRACE_TEST_SOAK_SECONDS", 6)) * time.Second
 }
 
-// soak is a broker with everything that goes on at it.
+// soak is a broker with all the load that runs against it.
 type soak struct {
 	b       *bt.Broker
 	trimmed bt.Topic    // by retention
-	writers []*numbered // one to each partition of it
-	groups  []*readers  // of it
+	writers []*numbered // one for each partition of trimmed
+	groups  []*readers  // read trimmed
 	keyed   *compacted
 	topics  comings
 
-	over                atomic.Bool // producers, and members that come and go
+	over                atomic.Bool // stops the producers and the short-lived members
 	writing, others     sync.WaitGroup
 	stopTopics, stopAll context.CancelFunc
 }
@@ -115,10 +115,10 @@ func (s *soak) putKeys() {
 	}
 }
 
-// trimmedAll tells that retention has taken some of each partition.
+// trimmedAll reports whether retention has deleted records from every partition.
 func (s *soak) trimmedAll(t *testing.T) bool {
-	c := bt.Dial(t, s.b.Addr) // one from the beginning would have been idle for too long
-	defer c.NetConn.Close()   // and one each time until the test ends would be a growth of descriptors
+	c := bt.Dial(t, s.b.Addr) // a connection from the start of the test would have been idle too long
+	defer c.NetConn.Close()   // or the open connections would look like a descriptor leak
 	return !slices.ContainsFunc(s.writers, func(n *numbered) bool { return c.LogStart(s.trimmed, n.partition) == 0 })
 }
 
@@ -133,7 +133,7 @@ func (s *soak) end(t *testing.T) {
 	s.others.Wait()
 }
 
-// awaitRead waits until the groups have read all that the writers wrote, one to a partition.
+// awaitRead waits until the groups have read everything that the writers wrote. Each writer has its own partition.
 func awaitRead(t *testing.T, groups []*readers, writers []*numbered) {
 	t.Helper()
 	for _, g := range groups {
@@ -148,8 +148,8 @@ func awaitRead(t *testing.T, groups []*readers, writers []*numbered) {
 	}
 }
 
-// check demands what was written: of the trimmed topic a part that ends with the last record, of the keyed one the last
-// record of each key.
+// check verifies the topics: the trimmed one must hold a suffix of the written records, and the keyed one the last record of
+// each key.
 func (s *soak) check(t *testing.T) {
 	t.Helper()
 	c := bt.Dial(t, s.b.Addr)
@@ -165,9 +165,9 @@ func (s *soak) check(t *testing.T) {
 	}
 }
 
-// TestSoak has retention, compaction, topics that come and go, producers, and groups of both protocols go on together.
-// What the broker takes stays within bounds and does not grow from the second quarter of the time to the last; in the
-// end everything that must be there is, also after a restart, and what clients had is given back.
+// TestSoak runs retention, compaction, topic creations and deletions, producers, and groups of both protocols together. The
+// broker's resource usage must stay within limits and not grow from the second quarter of the run to the last. At the end all
+// expected data must be there, also after a restart, and the clients' resources must be released.
 func TestSoak(t *testing.T) {
 	bt.Long(t)
 	if bt.Outside() != "" {

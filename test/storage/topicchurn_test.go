@@ -16,7 +16,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestTopicsComeAndGoUnderLoad deletes and makes topics and changes their configs while they are written and read.
+// TestTopicsComeAndGoUnderLoad deletes, creates and reconfigures topics while they are written and read.
 func TestTopicsComeAndGoUnderLoad(t *testing.T) {
 	bt.Long(t)
 	const span = 3 * time.Second

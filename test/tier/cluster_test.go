@@ -17,7 +17,7 @@ type replicated struct {
 }
 
 func startReplicated(t *testing.T, newBucket func(testing.TB) *objstoretest.Bucket, replicas []int32, pairs ...string) replicated {
-	// Only the test changes leaders: a node that ends is fenced at once, and a stalled one must not be.
+	// Only the test changes leaders: a node that exits is fenced at once, and a stalled one must not be.
 	return startReplicatedWith(t, newBucket, "broker.session.timeout.ms=60000", replicas, pairs...)
 }
 
@@ -40,7 +40,7 @@ func (r replicated) follow(asked *bt.Node, cond func(bt.Partition) bool) *bt.Nod
 	return leader
 }
 
-// failOver connects to the leader that follows one which is down.
+// failOver connects to the successor of a leader that is down.
 func (r replicated) failOver(old *bt.Node) *bt.Node {
 	r.Helper()
 	return r.follow(r.cluster.Others(old)[0], func(p bt.Partition) bool { return p.Leader != old.ID })
@@ -54,7 +54,7 @@ func (r replicated) reassign(replicas ...int32) *bt.Node {
 	return r.follow(r.cluster.Node(replicas[0]), func(p bt.Partition) bool { return slices.Equal(p.Replicas, replicas) && bt.InSync(p) })
 }
 
-// idempotent appends a record as fill would, and returns a function that sends it again and demands its offset.
+// idempotent appends a record as fill would, and returns a function that resends it and expects the same offset.
 func (f *fixture) idempotent() (retry func()) {
 	id, epoch := f.conn.ProducerID()
 	offset := f.offset(-1)

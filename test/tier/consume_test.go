@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// follow starts a consume that ends with the test, and returns what reads its output so far.
+// follow starts a consume command that ends with the test, and returns a function that gives its output so far.
 func (f *fixture) follow(args ...string) func() string {
 	binary, err := bt.Binary()
 	bt.Want(f.T, "binary", err, nil)

@@ -46,7 +46,7 @@ func (f *fixture) flip(offset int64, where int) {
 	f.Fatalf("no local append holds offset %d", offset)
 }
 
-// awaitRefused demands that a fetch comes to tell of the damage, and gives no records meanwhile.
+// awaitRefused waits until a fetch reports the damage, and checks that it returns no records meanwhile.
 func (f *fixture) awaitRefused(offset int64) {
 	f.Helper()
 	f.await(fmt.Sprint("offset ", offset, " is refused"), func() bool {

@@ -33,8 +33,8 @@ func (f *fixture) erase() {
 	f.Helper()
 	f.mustAlter("segment.ms=1", "min.cleanable.dirty.ratio=0")
 	f.conn.MustProduce(f.topic, 0, bt.NewBatch(keyed("erased", nil)))
-	// Each tick makes a segment and an object. They come ever more rarely, or a compaction that a busy host starves would
-	// never catch up with them.
+	// Each tick creates a segment and an object. The ticks slow down, or a compaction on a busy host would never catch up with
+	// them.
 	pause, next := 10*time.Millisecond, time.Now()
 	f.await("the key is compacted away", func() bool {
 		if time.Now().After(next) {

@@ -31,7 +31,7 @@ const (
 // evictAll is the topic config under which whatever is uploaded is evicted.
 const evictAll = "local.retention.bytes=0"
 
-// brisk makes uploads, retention and deletion follow within moments. Later settings win.
+// brisk returns settings under which uploads, retention and deletion happen within moments. Later settings win.
 func brisk(more ...string) []string {
 	return append([]string{"millrace.tier.upload.interval.ms=40", "millrace.tier.delete.delay.ms=100", "log.retention.check.interval.ms=40",
 		"log.segment.delete.delay.ms=0", "group.initial.rebalance.delay.ms=0"}, more...)
@@ -55,7 +55,7 @@ type fixture struct {
 	topic  bt.Topic
 }
 
-// start runs a single broker. Its topic is made by with.
+// start runs a single broker. Call with to create a topic.
 func start(t *testing.T, newBucket func(testing.TB) *objstoretest.Bucket, settings ...string) *fixture {
 	t.Parallel()
 	f := &fixture{T: t, bucket: newBucket(t)}
@@ -101,7 +101,7 @@ func (f *fixture) await(what string, cond func() bool) {
 	})
 }
 
-// awaitMetric waits until one of millrace_tier_ has at least a value.
+// awaitMetric waits until the metric millrace_tier_<name> reaches the given value.
 func (f *fixture) awaitMetric(name string, least float64) {
 	f.Helper()
 	f.await(fmt.Sprint(name, " reaches ", least), func() bool { return f.metric(name) >= least })
@@ -125,7 +125,7 @@ func (f *fixture) mustAlter(pairs ...string) {
 	}
 }
 
-// valueAt returns the 1,000 bytes that fill puts at an offset. They shrink to a third.
+// valueAt returns the 1,000 bytes that fill puts at an offset. They compress to a third.
 func valueAt(offset int64) []byte {
 	value, random := fmt.Appendf(nil, "%012d", offset), rand.NewPCG(uint64(offset), 0)
 	for len(value) < 1000 {
@@ -152,7 +152,7 @@ func (f *fixture) fillAt(partition int32, records int64, timeOf func(offset int6
 	return end
 }
 
-// fillObjects makes so many objects or more, and returns the log end.
+// fillObjects creates at least the given number of objects, and returns the log end.
 func (f *fixture) fillObjects(objects int, records int64) (end int64) {
 	f.Helper()
 	for range objects {
@@ -190,7 +190,7 @@ func (f *fixture) fetch(offset int64, isolation int8) kmsg.FetchResponseTopicPar
 	return f.conn.FetchParts(req)[0]
 }
 
-// read returns what a consumer gets from an offset to the end. Any error fails the test.
+// read returns the records that a consumer gets from an offset to the end. Any error fails the test.
 func (f *fixture) read(from int64, isolation int8) (all []bt.Record) {
 	f.Helper()
 	for atEnd := false; !atEnd; {
@@ -209,7 +209,7 @@ func (f *fixture) read(from int64, isolation int8) (all []bt.Record) {
 	return all
 }
 
-// wantLog demands that the log is exactly what fill put at the offsets [start, end).
+// wantLog checks that the log holds exactly the records that fill wrote at the offsets [start, end).
 func (f *fixture) wantLog(start, end int64) {
 	f.Helper()
 	records := f.read(start, 0)
@@ -228,7 +228,7 @@ func (f *fixture) wantFilled(records []bt.Record, from int64) {
 	}
 }
 
-// object is one of partition 0.
+// object is an uploaded object of partition 0.
 type object struct {
 	name string
 	data []byte
@@ -239,13 +239,13 @@ func (f *fixture) names() []objstore.Object {
 	return f.bucket.Objects(f, tierformat.TopicPrefix(f.topic.ID))
 }
 
-// objects returns those that are not deleted meanwhile, by sequence.
+// objects returns the objects of partition 0 by sequence, skipping any that are deleted during the listing.
 func (f *fixture) objects() []object {
 	f.Helper()
 	return f.objectsCached(map[string]object{})
 }
 
-// objectsCached is objects, and downloads only those that known lacks.
+// objectsCached is like objects, but downloads only those that are not in known.
 func (f *fixture) objectsCached(known map[string]object) (all []object) {
 	f.Helper()
 	shard := model.ShardID{Topic: f.topic.ID}
@@ -270,7 +270,8 @@ func (f *fixture) objectsCached(known map[string]object) (all []object) {
 	return all
 }
 
-// awaitSwept waits until the objects hold each offset of [start, end) once, and each has one of them.
+// awaitSwept waits until the objects hold each offset of [start, end) exactly once, and every object holds at least one of
+// them.
 func (f *fixture) awaitSwept(start, end int64) {
 	f.Helper()
 	known := map[string]object{}
@@ -295,7 +296,7 @@ func (f *fixture) gets() []objstore.Request {
 	return slices.DeleteFunc(f.bucket.Requests(), func(r objstore.Request) bool { return !ofTopics(objstore.OpGet)(r) })
 }
 
-// heldPut is the next upload, stopped on its way.
+// heldPut is an upload that the test has paused.
 type heldPut struct {
 	arrived chan string // its name
 	resume  func()
@@ -335,7 +336,7 @@ func (h heldPut) await(f *fixture) (name string) {
 	return <-h.arrived
 }
 
-// release lets an upload that has arrived go on, and waits until the store has it.
+// release resumes a paused upload, and waits until the store has it.
 func (h heldPut) release() {
 	h.resume()
 	<-h.done

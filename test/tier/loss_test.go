@@ -41,7 +41,7 @@ func (f *fixture) restore() {
 	f.restart(func(testing.TB) {})
 }
 
-// lastValues returns what a read_committed consumer makes of a compacted topic.
+// lastValues returns the last value of each key, as a read_committed consumer sees a compacted topic.
 func (f *fixture) lastValues() map[string]string {
 	last := map[string]string{}
 	for _, r := range f.read(f.offset(-2), 1) {

@@ -221,7 +221,7 @@ func TestO19DamageCostsOnlyItsOwnOffsets(t *testing.T) {
 	bt.Want(t, "damage", cmp.Or(objstore.PutBytes(ctx, f.bucket.Store, flipped.name, damaged), f.bucket.Store.Delete(ctx, missing.name),
 		f.bucket.Store.Delete(ctx, head.name)), nil)
 	f.restart(func(testing.TB) {})
-	end = f.fillObjects(1, 100) // the upload does without the lost head
+	end = f.fillObjects(1, 100) // the upload succeeds without the lost head
 	f.awaitEvicted()
 	for _, o := range objects {
 		var p kmsg.FetchResponseTopicPartition
@@ -302,7 +302,8 @@ func TestO20AbortedRecordsStayHiddenAcrossObjects(t *testing.T) {
 		"[{aborted} {committed} {aborted} {committed} {aborted}]")
 }
 
-// awaitPage returns a page of the admin API with at least so many records. One that runs out of time has fewer.
+// awaitPage returns a page of the admin API with at least the given number of records. It retries because a request that times
+// out returns fewer.
 func awaitPage[Record any](f *fixture, least int, path string, parameters ...string) []Record {
 	f.Helper()
 	var page struct{ Records []Record }

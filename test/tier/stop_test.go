@@ -15,7 +15,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// seldom keeps records waiting for their upload.
+// seldom is an upload interval so long that records stay waiting for their upload.
 const seldom = "millrace.tier.upload.interval.ms=3600000"
 
 // millrace runs a command without the environment's settings, and returns its output and exit code.

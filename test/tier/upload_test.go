@@ -12,7 +12,7 @@ import (
 )
 
 func TestO05IdleTopicWithFutureTimestampsIsEvicted(t *testing.T) {
-	// Only local retention can ask for this upload.
+	// Only local retention can trigger this upload.
 	f := start(t, objstoretest.NewBucket, "millrace.tier.upload.interval.ms=3600000").
 		with(1, "local.retention.ms=50", "retention.ms=3600000", "message.timestamp.after.max.ms=99999999999")
 	for range 2 {
@@ -57,7 +57,7 @@ func TestO07KillsAroundAnUploadLeaveNoGapAndNoGarbage(t *testing.T) {
 	f.wantLog(0, end)
 	f.awaitSwept(0, end)
 
-	// No upload follows that would pass the sequence of this one.
+	// No later upload overtakes the sequence number of this one.
 	put := f.holdPut(true)
 	f.fill(10)
 	put.await(f)
@@ -198,7 +198,7 @@ func TestO24CopyDisabledThenTieringOffAndOn(t *testing.T) {
 	f.awaitSwept(tiered, end)
 }
 
-// No upload, election or restart asks for this sweep.
+// No upload, election or restart triggers this sweep.
 func TestO24TieringOffDeletesTheObjectsOfAQuietPartition(t *testing.T) {
 	bt.Long(t)
 	f := start(t, objstoretest.NewBucket, "millrace.tier.delete.delay.ms=0").with(1)
@@ -230,7 +230,7 @@ func TestO31CompressionAndRateOfUploadsChangeWhileRunning(t *testing.T) {
 	f.fillObjects(1, 100)
 	bt.Want(t, "none", f.conn.AlterBroker("", "millrace.tier.compression", new("none")), 0)
 	bt.Want(t, "rate", f.conn.AlterBroker("", "remote.log.manager.copy.max.bytes.per.second", new("1")), 0)
-	end := f.fillObjects(1, 100) // it uses up the rate of a day
+	end := f.fillObjects(1, 100) // uses up a day's worth of the rate limit
 	if o := f.objects(); len(o[0].data) > 50_000 || len(o[1].data) < 100_000 {
 		t.Errorf("objects of %d and %d bytes", len(o[0].data), len(o[1].data))
 	}
