@@ -36,7 +36,8 @@ func TestConsumerResumesAfterItsGroupIsSetAside(t *testing.T) {
 	lost := make(chan struct{}, 100)
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addresses()[0]), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"),
 		kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.ServerSideBalancer(), kgo.MetadataMinAge(10*time.Millisecond),
-		kgo.FetchMaxWait(50*time.Millisecond), kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { lost <- struct{}{} }))
+		kgo.FetchMaxWait(50*time.Millisecond),
+		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { lost <- struct{}{} }))
 	check(err)
 	defer client.Close()
 	relay := func(value string) {

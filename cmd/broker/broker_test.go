@@ -91,11 +91,12 @@ func produce(t *testing.T, b *Broker, topic string, from, to int) {
 	c := client(t, b, kgo.DefaultProduceTopic(topic))
 	defer c.Close()
 	for i := from; i < to; i++ {
-		c.Produce(t.Context(), &kgo.Record{Key: fmt.Append(nil, "key ", i), Value: fmt.Append(nil, "value ", i)}, func(_ *kgo.Record, err error) {
-			if err != nil {
-				t.Error(err)
-			}
-		})
+		c.Produce(t.Context(), &kgo.Record{Key: fmt.Append(nil, "key ", i), Value: fmt.Append(nil, "value ", i)},
+			func(_ *kgo.Record, err error) {
+				if err != nil {
+					t.Error(err)
+				}
+			})
 	}
 	if err := c.Flush(t.Context()); err != nil {
 		t.Fatal(err)
@@ -242,7 +243,10 @@ func TestWarnsOfOpenListener(t *testing.T) {
 	f := func(host string, warned bool) {
 		t.Helper()
 		log := &logBuffer{}
-		settings := &config.Broker{Listeners: []config.Listener{{Name: "PLAINTEXT", Host: host, Port: 9092}, {Name: "B", Host: host, Port: 9093}}}
+		settings := &config.Broker{Listeners: []config.Listener{
+			{Name: "PLAINTEXT", Host: host, Port: 9092},
+			{Name: "B", Host: host, Port: 9093},
+		}}
 		if err := checkListeners(settings, slog.New(slog.NewTextHandler(log, nil))); err != nil {
 			t.Fatal(err)
 		}

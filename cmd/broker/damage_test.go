@@ -181,7 +181,10 @@ func quarantineCodes(t *testing.T, b *Broker, topic string) map[string]int16 {
 		}
 	}
 	list := kmsg.NewPtrListOffsetsRequest()
-	list.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1, CurrentLeaderEpoch: -1}}}}
+	list.Topics = []kmsg.ListOffsetsRequestTopic{{
+		Topic:      topic,
+		Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1, CurrentLeaderEpoch: -1}},
+	}}
 	listed, err := list.RequestWith(t.Context(), c)
 	check(err)
 	codes["ListOffsets"] = listed.Topics[0].Partitions[0].ErrorCode
@@ -192,7 +195,10 @@ func quarantineCodes(t *testing.T, b *Broker, topic string) map[string]int16 {
 	codes["DescribeProducers"] = described.Topics[0].Partitions[0].ErrorCode
 	epochs := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	epochs.ReplicaID = -1
-	epochs.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1}}}}
+	epochs.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{
+		Topic:      topic,
+		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1}},
+	}}
 	ends, err := epochs.RequestWith(t.Context(), c)
 	check(err)
 	codes["OffsetForLeaderEpoch"] = ends.Topics[0].Partitions[0].ErrorCode
@@ -204,7 +210,11 @@ func quarantineCodes(t *testing.T, b *Broker, topic string) map[string]int16 {
 	send := kmsg.NewPtrProduceRequest()
 	send.Version, send.Acks, send.TimeoutMillis = 9, -1, 1000
 	batch := brokertest.NewBatch(brokertest.Values(0, "a value")...).Encode()
-	send.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, TopicID: topicID(t, b, topic), Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
+	send.Topics = []kmsg.ProduceRequestTopic{{
+		Topic:      topic,
+		TopicID:    topicID(t, b, topic),
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}},
+	}}
 	sent, err := send.RequestWith(t.Context(), c)
 	check(err)
 	codes["Produce"] = sent.Topics[0].Partitions[0].ErrorCode

@@ -381,7 +381,8 @@ func (h *powerHistory) send(c *powerChange) error {
 		}
 		return err
 	case "grow":
-		results, err := client.CreatePartitions(ctx, cluster.CreatePartitions{Topics: []cluster.NewPartitions{{Topic: c.name, Count: int32(c.partitions)}}})
+		results, err := client.CreatePartitions(ctx,
+			cluster.CreatePartitions{Topics: []cluster.NewPartitions{{Topic: c.name, Count: int32(c.partitions)}}})
 		if err == nil {
 			err = results[0].Err()
 		}
@@ -411,7 +412,11 @@ func (h *powerHistory) happened(c *powerChange) {
 		fallthrough
 	case "grow":
 		for len(c.topic.logs) < c.partitions {
-			c.topic.logs = append(c.topic.logs, &powerLog{values: map[int64][]byte{}, maybe: map[int64][][]byte{}, epochs: map[powerAt][]byte{}})
+			c.topic.logs = append(c.topic.logs, &powerLog{
+				values: map[int64][]byte{},
+				maybe:  map[int64][][]byte{},
+				epochs: map[powerAt][]byte{},
+			})
 		}
 	case "delete":
 		delete(h.topics, c.name)
@@ -493,7 +498,8 @@ func (h *powerHistory) foundLog(name string, p int, kept bool) {
 		most = math.MaxInt64 // if nothing was durable, a later segment may be all that survives
 	}
 	if st.LogEnd < least || st.LogStart < l.startLow || st.LogStart > most || st.LogStart > st.LogEnd {
-		h.fault("%s-%d goes from %d to %d, want at least from %d (%d at most) to %d", name, p, st.LogStart, st.LogEnd, l.startLow, most, least)
+		h.fault("%s-%d goes from %d to %d, want at least from %d (%d at most) to %d",
+			name, p, st.LogStart, st.LogEnd, l.startLow, most, least)
 		return
 	}
 	values := h.readAll(sh, name, p, st.LogStart)

@@ -112,7 +112,13 @@ func (h *powerHistory) append() {
 			b.values = append(b.values, v)
 		}
 		a := &engine.Append{ExpectedEpoch: -1, Owner: b}
-		a.Header = model.AppendHeader{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1, LastOffset: int64(len(b.values) - 1)}
+		a.Header = model.AppendHeader{
+			ProducerID:    -1,
+			ProducerEpoch: -1,
+			BaseSequence:  -1,
+			LastSequence:  -1,
+			LastOffset:    int64(len(b.values) - 1),
+		}
 		if err := sh.Submit(a, b); err != nil {
 			if !h.disk.IsCut() {
 				h.fault("%s-%d submit: %v", name, p, err)
@@ -231,7 +237,8 @@ func (h *powerHistory) readAll(sh *engine.Shard, name string, p int, from int64)
 
 // spanValues verifies a span, adds its values and returns the offset after it.
 func spanValues(sh *engine.Shard, sp *engine.Span, values map[int64][]byte) (next int64, err error) {
-	return packedtest.Walk(packed.Source{Bytes: sp.Bytes(), AtBlock: sp.AtBlock, Header: sp.Header, Identity: sh.Identity(), From: sp.Offset},
+	source := packed.Source{Bytes: sp.Bytes(), AtBlock: sp.AtBlock, Header: sp.Header, Identity: sh.Identity(), From: sp.Offset}
+	return packedtest.Walk(source,
 		func(r *model.Record) { values[r.Offset] = bytes.Clone(r.Value) })
 }
 

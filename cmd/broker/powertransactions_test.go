@@ -82,11 +82,21 @@ type cutProducer struct {
 }
 
 func newCutHistory(t *testing.T, seed uint64) *cutHistory {
-	h := &cutHistory{T: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), disk: disktest.New(seed), transactions: map[string]*cutTransaction{}}
+	h := &cutHistory{
+		T:            t,
+		seed:         seed,
+		random:       rand.New(rand.NewPCG(seed, 0)),
+		disk:         disktest.New(seed),
+		transactions: map[string]*cutTransaction{},
+	}
 	h.open()
 	h.topic = (&bt.Broker{Addr: h.broker.Addresses()[0]}).NewTopic(t, cutPartitions, nil)
 	for i := range uint64(cutProducers) {
-		p := &cutProducer{Transactor: bt.Transactor{Topic: h.topic, ID: fmt.Sprint("p", i), MayBreak: true}, random: rand.New(rand.NewPCG(seed, i+1)), old: i%2 == 1}
+		p := &cutProducer{
+			Transactor: bt.Transactor{Topic: h.topic, ID: fmt.Sprint("p", i), MayBreak: true},
+			random:     rand.New(rand.NewPCG(seed, i+1)),
+			old:        i%2 == 1,
+		}
 		h.producers = append(h.producers, p)
 		p.restart()
 	}
@@ -100,7 +110,8 @@ func (p *cutProducer) restart() {
 
 // open starts the broker. It fails only by a power cut.
 func (h *cutHistory) open() bool {
-	b, ctx := simulated(parse(h.T, []string{"/data", "/data,/more"}[h.seed%2]), h.disk, newPowerSink(), slog.New(slog.DiscardHandler)), context.Background()
+	b := simulated(parse(h.T, []string{"/data", "/data,/more"}[h.seed%2]), h.disk, newPowerSink(), slog.New(slog.DiscardHandler))
+	ctx := context.Background()
 	simulate := b.simulate
 	b.simulate = func(e *engine.Options, m *meta.Options) {
 		simulate(e, m)

@@ -63,7 +63,8 @@ func TestRefusedCommandStopsNoMachine(t *testing.T) {
 			}
 			want = state()
 		})
-		if _, err := offline.RepairMeta(t.Context(), meta.Options{Dir: "meta", FS: fs}, false, func(line string) { t.Error(line) }); err != nil {
+		failOnOutput := func(line string) { t.Error(line) }
+		if _, err := offline.RepairMeta(t.Context(), meta.Options{Dir: "meta", FS: fs}, false, failOnOutput); err != nil {
 			t.Error(err)
 		}
 		withMetaNode(t, fs, machine, func(_ *meta.Node, state func() []byte) {
@@ -83,7 +84,8 @@ func TestLateCommandChangesNoMachine(t *testing.T) {
 		withMetaNode(t, fs, machine, func(n *meta.Node, state func() []byte) { old, before = n.Term(), state() })
 		withMetaNode(t, fs, machine, func(n *meta.Node, state func() []byte) {
 			for _, term := range []uint64{old, 0, n.Term() + 1} {
-				if _, err := n.ProposeIn(t.Context(), term, machine, command); !errors.Is(err, meta.ErrNotLeader) || !bytes.Equal(state(), before) {
+				if _, err := n.ProposeIn(t.Context(), term, machine, command); !errors.Is(err, meta.ErrNotLeader) ||
+					!bytes.Equal(state(), before) {
 					t.Errorf("machine %d: a command of term %d counted in term %d: %v", machine, term, n.Term(), err)
 				}
 			}

@@ -151,7 +151,10 @@ func (c *cacheTest) compact() {
 func (c *cacheTest) move() {
 	for _, dir := range c.paths {
 		req := kmsg.NewPtrAlterReplicaLogDirsRequest()
-		req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: dir, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{0}}}}}
+		req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
+			Dir:    dir,
+			Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{0}}},
+		}}
 		c.conn.Request(req, 2)
 		brokertest.Eventually(c, "the move", func() bool {
 			dirs := c.conn.Request(kmsg.NewPtrDescribeLogDirsRequest(), 2).(*kmsg.DescribeLogDirsResponse).Dirs
@@ -254,7 +257,8 @@ func TestPackedBatchIsCachedAsItIsStored(t *testing.T) {
 	c.read(cachedFetch, 0, 1<<20)
 	offset := c.conn.MustProduce(c.topic, 0, c.batch(10, 1000).Compressed(3))
 	fetch := func(version int16) []byte {
-		return c.conn.FetchParts(brokertest.FetchRequest(version, 0, c.topic, brokertest.FetchFrom{Offset: offset, BytesMax: 1 << 20}))[0].RecordBatches
+		return c.conn.FetchParts(brokertest.FetchRequest(version, 0, c.topic,
+			brokertest.FetchFrom{Offset: offset, BytesMax: 1 << 20}))[0].RecordBatches
 	}
 	got, want := fetch(cachedFetch), fetch(diskFetch)
 	if hits := c.cache.Consumers.HitBytes.Load(); hits != int64(len(want)) || !slices.Equal(got, want) {
@@ -273,7 +277,8 @@ func TestLargeReplyIsWholeAcrossPieces(t *testing.T) {
 	for range 2 {
 		c.read(cachedFetch, 0, 8<<20) // replies grow with what a connection has read
 	}
-	req := brokertest.FetchRequest(cachedFetch, 0, c.topic, brokertest.FetchFrom{BytesMax: 8 << 20}, brokertest.FetchFrom{Partition: 1, BytesMax: 8 << 20})
+	req := brokertest.FetchRequest(cachedFetch, 0, c.topic, brokertest.FetchFrom{BytesMax: 8 << 20},
+		brokertest.FetchFrom{Partition: 1, BytesMax: 8 << 20})
 	for _, p := range c.conn.FetchParts(req) {
 		batches, err := brokertest.DecodeBatches(p.RecordBatches)
 		c.must(err)

@@ -177,7 +177,10 @@ func harmsOf(t *testing.T, disk, older *disktest.Disk, path string, step int) (l
 	}
 	list = append(list, harm{"removed", func(d *disktest.Disk, path string) error { return d.Remove(path) }})
 	if b, err := contentOf(older, path); err == nil && !bytes.Equal(b, content) {
-		list = append(list, harm{"replaced by an older version", func(d *disktest.Disk, path string) error { return replaceContent(d, path, b) }})
+		list = append(list, harm{
+			"replaced by an older version",
+			func(d *disktest.Disk, path string) error { return replaceContent(d, path, b) },
+		})
 	}
 	if other := otherOf(t, disk, path); other != "" {
 		b, err := contentOf(disk, other)
@@ -341,7 +344,8 @@ func sweepLog(t *testing.T, sh *engine.Shard, l *powerLog, log *logBuffer, unrec
 	switch {
 	case st.LogEnd < l.end:
 		if !slices.ContainsFunc(strings.Split(log.String(), "\n"), func(line string) bool {
-			return (strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")) && strings.Contains(line, sh.ID().String())
+			return (strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")) &&
+				strings.Contains(line, sh.ID().String())
 		}) {
 			if unrecorded {
 				return outcomeUnknown

@@ -56,12 +56,15 @@ func (f *fixture) wantWeb(headers, line, pattern string) string {
 
 func (f *fixture) awaitWeb(headers, line, pattern string) {
 	f.Helper()
-	brokertest.Eventually(f, line+" to give "+pattern, func() bool { return regexp.MustCompile("^(?s)" + pattern).MatchString(f.web(headers, line)) })
+	brokertest.Eventually(f, line+" to give "+pattern, func() bool {
+		return regexp.MustCompile("^(?s)" + pattern).MatchString(f.web(headers, line))
+	})
 }
 
 func (f *fixture) cookie(user, password string) string {
 	f.Helper()
-	got := f.wantWeb("", fmt.Sprintf(`POST /api/login {"user":%q,"password":%q}`, user, password), "200.*Max-Age=43200; HttpOnly; SameSite=Strict")
+	got := f.wantWeb("", fmt.Sprintf(`POST /api/login {"user":%q,"password":%q}`, user, password),
+		"200.*Max-Age=43200; HttpOnly; SameSite=Strict")
 	return "Cookie: " + regexp.MustCompile(`millrace-[^;]*`).FindString(got)
 }
 
@@ -82,8 +85,10 @@ func (f *fixture) awaitAudit(words ...string) {
 var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
-	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""}, "GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""},
-	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""}, "GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
+	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""},
+	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""},
+	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
+	"GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
 
 	"POST /api/mirror/start":       {"alter cluster", ` {"addresses":[]}`},
 	"POST /api/mirror/promote":     {"alter cluster", ` {"all":true}`},
@@ -232,7 +237,8 @@ func TestAdminStatusOfStreamsGroupsNamesNoHiddenTopic(t *testing.T) {
 	f.topic("t")
 	f.equal(f.root.NewThread("g", "t", kmsg.TopicInfo{Topic: "hidden", ReplicationFactor: 5}).Beat(), "0 active, 0 standby, status 3")
 	f.only("describe topic t", "describe group g")
-	f.wantWeb(basic("admin"), "GET /api/group?id=g", `200.*"status":"MISSING_INTERNAL_TOPICS: .*Creating hidden failed with INVALID_REPLICATION_FACTOR`)
+	f.wantWeb(basic("admin"), "GET /api/group?id=g",
+		`200.*"status":"MISSING_INTERNAL_TOPICS: .*Creating hidden failed with INVALID_REPLICATION_FACTOR`)
 	f.wantWeb(basic("alice"), "GET /api/group?id=g", `200.*"status":"MISSING_INTERNAL_TOPICS",`)
 }
 
@@ -250,7 +256,8 @@ func TestAdminLeavesOutHiddenTransactions(t *testing.T) {
 func TestAdminLoginEndsAtOnce(t *testing.T) {
 	f := start(t)
 	const who = "GET /api/session"
-	f.equal(f.wantWeb("", `POST /api/login {"user":"alice","password":"x"}`, "401"), f.web("", `POST /api/login {"user":"nobody","password":"x"}`))
+	f.equal(f.wantWeb("", `POST /api/login {"user":"alice","password":"x"}`, "401"),
+		f.web("", `POST /api/login {"user":"nobody","password":"x"}`))
 	f.wantWeb("", `POST /api/login {"user":1}`, "400")
 	f.wantWeb("Content-Type: text/plain", "POST /api/login {}", "415")
 	f.wantWeb("Authorization: Bearer", "GET /metrics", "401")

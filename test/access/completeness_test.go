@@ -78,7 +78,10 @@ func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 				if deletion, ok := req.(*kmsg.OffsetDeleteRequest); ok { // topics are answered only for a group that exists
 					minimal(f.root, 8, 8, topic)
 					deletion.Group = topic.Name
-					deletion.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: topic.Name, Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}
+					deletion.Topics = []kmsg.OffsetDeleteRequestTopic{{
+						Topic:      topic.Name,
+						Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1),
+					}}
 				}
 				if key == 92 {
 					minimal(f.root, 91, 0, topic)
@@ -138,7 +141,8 @@ func TestResponsesDoNotTellWhatExists(t *testing.T) {
 			for version := span[1]; version >= span[0] && (key != 0 || version >= 3); version-- {
 				req := brokertest.Minimal(key, version, named)
 				if key == 1 {
-					req = brokertest.FetchRequest(version, 0, named, brokertest.FetchFrom{}, brokertest.FetchFrom{}, brokertest.FetchFrom{Partition: 9})
+					req = brokertest.FetchRequest(version, 0, named, brokertest.FetchFrom{},
+						brokertest.FetchFrom{}, brokertest.FetchFrom{Partition: 9})
 				}
 				responses[[2]int16{key, version}] = string(alice.Request(req, version).AppendTo(nil))
 			}

@@ -31,7 +31,8 @@ type fixture struct {
 
 var bootstrap = sync.OnceValue(func() string {
 	c := scram.New(scram.SHA256, password)
-	return "millrace.bootstrap.users=" + scram.FormatUser("alice", c) + "," + scram.FormatUser("bob", c) + "," + scram.FormatUser("admin", c)
+	return "millrace.bootstrap.users=" + scram.FormatUser("alice", c) +
+		"," + scram.FormatUser("bob", c) + "," + scram.FormatUser("admin", c)
 })
 
 func settingsOf(list ...string) map[string]string {
@@ -45,7 +46,9 @@ func settingsOf(list ...string) map[string]string {
 
 func start(t *testing.T, more ...string) *fixture {
 	t.Parallel()
-	b := brokertest.Start(t, settingsOf(append([]string{authorizer, useSASL, mechanisms, bootstrap(), "super.users=User:admin", "millrace.meta.fsync=false"}, more...)...))
+	b := brokertest.Start(t, settingsOf(append([]string{
+		authorizer, useSASL, mechanisms, bootstrap(), "super.users=User:admin", "millrace.meta.fsync=false",
+	}, more...)...))
 	return &fixture{t, b, b.DialLocal(t)}
 }
 
@@ -118,7 +121,8 @@ func createACLs(rules ...string) *kmsg.CreateACLsRequest {
 // only replaces all ACLs by the given rules.
 func (f *fixture) only(rules ...string) {
 	f.Helper()
-	f.root.Request(&kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}}}, 3)
+	matchAll := kmsg.DeleteACLsRequestFilter{ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}
+	f.root.Request(&kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{matchAll}}, 3)
 	f.codes(f.root.Request(createACLs(rules...), 3), make([]int16, len(rules))...)
 }
 

@@ -94,7 +94,11 @@ func TestS09S10PipeliningAndFrameSize(t *testing.T) {
 	topic := f.topic("t")
 	for _, tried := range []string{"wrong", password} {
 		c, frames := f.dial(), []byte(nil)
-		requests := []kmsg.Request{brokertest.Minimal(17, 1, topic), &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00admin\x00" + tried)}, brokertest.Minimal(0, 9, topic)}
+		requests := []kmsg.Request{
+			brokertest.Minimal(17, 1, topic),
+			&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00admin\x00" + tried)},
+			brokertest.Minimal(0, 9, topic),
+		}
 		for i, req := range requests {
 			frames = append(frames, brokertest.FrameOf(req, req.GetVersion(), int32(i), nil)...)
 		}
@@ -242,7 +246,8 @@ func TestS16S17InACluster(t *testing.T) {
 func TestS18S19Tokens(t *testing.T) {
 	issuer, keys := tokentest.New("k"), filepath.Join(t.TempDir(), "keys")
 	os.WriteFile(keys, issuer.KeySet(), 0o600)
-	f := start(t, "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file://"+keys, "sasl.oauthbearer.expected.issuer=issuer",
+	f := start(t, "sasl.enabled.mechanisms=OAUTHBEARER",
+		"sasl.oauthbearer.jwks.endpoint.url=file://"+keys, "sasl.oauthbearer.expected.issuer=issuer",
 		"listener.name.plaintext.oauthbearer.sasl.oauthbearer.expected.audience=x,millrace", "connection.failed.authentication.delay.ms=0")
 	send := func(token string) (*brokertest.Conn, *kmsg.SASLAuthenticateResponse) {
 		c := f.dial()
@@ -255,7 +260,8 @@ func TestS18S19Tokens(t *testing.T) {
 	f.codes(metadata(c, "t", "u").Topics, 3, 29)
 	bad := []string{"garbage", tokentest.New("k").Token(nil), "eyJhbGciOiJub25lIn0." + strings.Split(issuer.Token(nil), ".")[1] + "."}
 	now := time.Now().Unix()
-	for _, claims := range []map[string]any{{"exp": now - 60}, {"exp": nil}, {"nbf": now + 900}, {"iss": "other"}, {"aud": "other"}, {"aud": nil}, {"sub": ""}} {
+	for _, claims := range []map[string]any{{"exp": now - 60}, {"exp": nil},
+		{"nbf": now + 900}, {"iss": "other"}, {"aud": "other"}, {"aud": nil}, {"sub": ""}} {
 		bad = append(bad, issuer.Token(claims))
 	}
 	for _, token := range bad {
@@ -292,7 +298,8 @@ func TestS20S21S22Reauthentication(t *testing.T) {
 
 func TestS27S28CertificatePrincipal(t *testing.T) {
 	ca := certstest.New(t)
-	f := start(t, "listener.security.protocol.map=PLAINTEXT:SSL", "ssl.keystore.location="+ca.Keystore(ca.Server()), "ssl.truststore.location="+ca.File,
+	f := start(t, "listener.security.protocol.map=PLAINTEXT:SSL",
+		"ssl.keystore.location="+ca.Keystore(ca.Server()), "ssl.truststore.location="+ca.File,
 		"ssl.client.auth=requested", "ssl.principal.mapping.rules=RULE:CN=(A.*)/$1/L")
 	dial := func(own ...tls.Certificate) *brokertest.Conn {
 		c, settings := f.dial(), ca.ClientConfig(own...)
@@ -325,18 +332,27 @@ func TestPlainChecksThePasswordThatWasSetLast(t *testing.T) {
 func TestGroupsOfATokenHaveRights(t *testing.T) {
 	issuer, keys := tokentest.New("k"), filepath.Join(t.TempDir(), "keys")
 	os.WriteFile(keys, issuer.KeySet(), 0o600)
-	f := start(t, "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file://"+keys, "sasl.oauthbearer.expected.issuer=issuer",
-		"sasl.oauthbearer.expected.audience=millrace", "millrace.oauthbearer.groups.claim.name=realm.roles", "connection.failed.authentication.delay.ms=0")
+	f := start(t, "sasl.enabled.mechanisms=OAUTHBEARER",
+		"sasl.oauthbearer.jwks.endpoint.url=file://"+keys, "sasl.oauthbearer.expected.issuer=issuer",
+		"sasl.oauthbearer.expected.audience=millrace", "millrace.oauthbearer.groups.claim.name=realm.roles",
+		"connection.failed.authentication.delay.ms=0")
 	present := func(c *brokertest.Conn, roles any) string {
 		handshake(c, "OAUTHBEARER")
-		return string(authenticate(c, "n,,\x01auth=Bearer "+issuer.Token(map[string]any{"realm": map[string]any{"roles": roles}})+"\x01\x01").SASLAuthBytes)
+		bearer := issuer.Token(map[string]any{"realm": map[string]any{"roles": roles}})
+		return string(authenticate(c, "n,,\x01auth=Bearer "+bearer+"\x01\x01").SASLAuthBytes)
 	}
 	topic, c := f.topic("t"), f.dial()
 	f.only("write topic t Group:staff", "!write topic t Group:interns", "describe topic u Group:*", "!describe topic u Role:staff")
 	for _, step := range []struct { // one connection, so that no decision may outlive its token
 		roles          any
 		write, visible int16
-	}{{[]string{"other", "staff"}, 0, 3}, {[]string{"staff", "interns"}, 29, 3}, {"staff", 0, 3}, {nil, 29, 29}, {[]string{"alice"}, 29, 3}} {
+	}{
+		{[]string{"other", "staff"}, 0, 3},
+		{[]string{"staff", "interns"}, 29, 3},
+		{"staff", 0, 3},
+		{nil, 29, 29},
+		{[]string{"alice"}, 29, 3},
+	} {
 		f.equal(present(c, step.roles), "")
 		f.codes(c.Produce(topic, 0, batch(1)), step.write)
 		f.codes(metadata(c, "u").Topics, step.visible)

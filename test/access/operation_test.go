@@ -33,8 +33,10 @@ func TestAuditLogHasLoginsRefusalsAndChangesButNoSecret(t *testing.T) {
 	c.Request(brokertest.DeleteTopicsRequest("t"), 6)
 	f.broker.Stop(t)
 	text, _ := os.ReadFile(path)
-	for _, line := range []string{`"login".*User:alice.*127.0.0.1.*PLAIN`, `"login failed".*User:bob`, `"denied".*User:alice.*READ.*"t","repeats":2`,
-		`"changed".*Local:\d+.*CreateTopics.*"t"`, `allow User:alice from \* to DELETE literal topic t`, `"changed".*User:alice.*DeleteTopics.*"t"`} {
+	for _, line := range []string{`"login".*User:alice.*127.0.0.1.*PLAIN`,
+		`"login failed".*User:bob`, `"denied".*User:alice.*READ.*"t","repeats":2`,
+		`"changed".*Local:\d+.*CreateTopics.*"t"`, `allow User:alice from \* to DELETE literal topic t`,
+		`"changed".*User:alice.*DeleteTopics.*"t"`} {
 		if !regexp.MustCompile(line).Match(text) {
 			t.Errorf("no line matches %s:\n%s", line, text)
 		}
@@ -64,7 +66,8 @@ func TestUnsafeSettingsRefuseTheStart(t *testing.T) {
 		for key, value := range settingsOf(append(list, useSASL)...) {
 			settings[key] = config.Setting{Value: value}
 		}
-		if _, err := config.ParseBroker(settings); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), password) {
+		if _, err := config.ParseBroker(settings); err == nil ||
+			!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), password) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -135,7 +138,8 @@ func TestNoRequestSilencesTheAuditLog(t *testing.T) {
 	alice := f.as("alice")
 	set := func(kind kmsg.ConfigResourceType, broker, name, value string, code int16) {
 		t.Helper()
-		f.codes(alice.Request(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind,
+		f.codes(alice.Request(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kind,
 			ResourceName: broker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}}}}}, 1), code)
 		after := fmt.Sprintf("after-%x", name+value+broker)
 		f.topic(after)

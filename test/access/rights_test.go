@@ -21,7 +21,8 @@ func TestS31S35S36Metadata(t *testing.T) {
 	byID := c.Request(&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{TopicID: topic.ID}}}, 12).(*kmsg.MetadataResponse).Topics
 	f.codes(byID, 29)
 	f.equal(byID[0].Topic, nil)
-	for op, shown := range map[string]int{"create": 0, "describe_configs": 0, "alter_configs": 0, "read": 1, "write": 1, "delete": 1, "alter": 1} {
+	for op, shown := range map[string]int{"create": 0, "describe_configs": 0,
+		"alter_configs": 0, "read": 1, "write": 1, "delete": 1, "alter": 1} {
 		f.only(op + " topic t")
 		f.equal(len(metadata(c).Topics), shown)
 		f.equal(metadata(c, "t").Topics[0].ErrorCode, 29*(1-shown))
@@ -166,7 +167,8 @@ func TestRegexMatchesWhatEachMemberMayDescribe(t *testing.T) {
 
 func TestS52S53ManagingACLs(t *testing.T) {
 	f := start(t)
-	req := createACLs("read topic t alice", "read topic ...", "alter cluster other", "any topic", "read topic", "read topic t User:a example.org",
+	req := createACLs("read topic t alice", "read topic ...", "alter cluster other",
+		"any topic", "read topic", "read topic t User:a example.org",
 		"read topic xy", "read topic xy", "read topic x...", "read topic", "write topic mqtt:d/%u/#")
 	req.Creations[4].ResourcePatternType = kmsg.ACLResourcePatternTypeMatch
 	f.codes(f.root.Request(req, 3), 42, 42, 42, 42, 42, 42, 0, 0, 0, 0, 0)
@@ -174,7 +176,10 @@ func TestS52S53ManagingACLs(t *testing.T) {
 	f.broker.Restart(t)
 	c := f.as("admin")
 	for pattern, want := range map[kmsg.ACLResourcePatternType]string{1: "xy ", 2: "* x xy ", 3: "xy "} {
-		describe, got := &kmsg.DescribeACLsRequest{ResourceType: 1, ResourceName: new("xy"), ResourcePatternType: pattern, Operation: 1, PermissionType: 1}, ""
+		describe := &kmsg.DescribeACLsRequest{
+			ResourceType: 1, ResourceName: new("xy"), ResourcePatternType: pattern, Operation: 1, PermissionType: 1,
+		}
+		got := ""
 		for _, r := range c.Request(describe, 3).(*kmsg.DescribeACLsResponse).Resources {
 			got += strings.Repeat(r.ResourceName+" ", len(r.ACLs))
 		}
@@ -189,7 +194,10 @@ func TestS54S60RightsComeBeforeValidation(t *testing.T) {
 	describe, alter, increment := new(kmsg.DescribeConfigsRequest), new(kmsg.AlterConfigsRequest), new(kmsg.IncrementalAlterConfigsRequest)
 	for _, kind := range []kmsg.ConfigResourceType{2, 32, 4, 8} {
 		describe.Resources = append(describe.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: "?"})
-		alter.Resources = append(alter.Resources, kmsg.AlterConfigsRequestResource{ResourceType: kind, Configs: make([]kmsg.AlterConfigsRequestResourceConfig, 2)})
+		alter.Resources = append(alter.Resources, kmsg.AlterConfigsRequestResource{
+			ResourceType: kind,
+			Configs:      make([]kmsg.AlterConfigsRequestResourceConfig, 2),
+		})
 		increment.Resources = append(increment.Resources, kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind,
 			Configs: make([]kmsg.IncrementalAlterConfigsRequestResourceConfig, 2)})
 	}

@@ -36,5 +36,8 @@ func TestInternalTopicsCountAgainstTheQuotaOfMutations(t *testing.T) {
 	f.codes(f.as("alice").Request(brokertest.CreateTopicsRequest(false, brokertest.NewTopicSpec("wide", 20, nil)), 7), 0)
 	m := f.as("alice").NewThread("g", "in", kmsg.TopicInfo{Topic: "g-changelog"})
 	f.equal(m.Beat(), "0 active, 0 standby, status 3")
-	f.equal([]bool{strings.Contains(m.Last.Status[0].StatusDetail, "THROTTLING_QUOTA_EXCEEDED"), m.Last.ThrottleMillis > 0}, []bool{true, true})
+	f.equal([]bool{
+		strings.Contains(m.Last.Status[0].StatusDetail, "THROTTLING_QUOTA_EXCEEDED"),
+		m.Last.ThrottleMillis > 0,
+	}, []bool{true, true})
 }

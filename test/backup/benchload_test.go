@@ -43,9 +43,12 @@ func logBatches() (all []logBatch) {
 		for range batchRecords {
 			now = now.Add(time.Duration(random.IntN(2000)) * time.Microsecond)
 			records = append(records, bt.Record{Timestamp: now.UnixMilli(), Value: fmt.Appendf(nil,
-				`{"time":%q,"level":%q,"service":%q,"host":"web-%02d","method":%q,"path":"/api/v2/%s/%d","status":%s,"duration_ms":%d,"trace_id":"%016x","message":%q}`,
-				now.UTC().Format("2006-01-02T15:04:05.000Z"), pick("info", "info", "info", "warn"), pick("checkout", "catalog", "search", "accounts"), random.IntN(40),
-				pick("GET", "GET", "POST"), pick("orders", "items", "carts", "users"), random.IntN(100_000), pick("200", "200", "200", "304", "404", "500"),
+				`{"time":%q,"level":%q,"service":%q,"host":"web-%02d","method":%q,"path":"/api/v2/%s/%d",`+
+					`"status":%s,"duration_ms":%d,"trace_id":"%016x","message":%q}`,
+				now.UTC().Format("2006-01-02T15:04:05.000Z"), pick("info", "info", "info", "warn"),
+				pick("checkout", "catalog", "search", "accounts"), random.IntN(40),
+				pick("GET", "GET", "POST"), pick("orders", "items", "carts", "users"),
+				random.IntN(100_000), pick("200", "200", "200", "304", "404", "500"),
 				random.IntN(400), random.Uint64(), pick("request completed", "served from the cache", "upstream timed out, retrying"))})
 		}
 		all = append(all, logBatch{bt.NewBatch(records...).Encode(), len(bt.NewBatch(records...).Compressed(bt.Zstd).Encode())})
@@ -140,7 +143,8 @@ func p99(pace time.Duration, more func() bool, step func()) float64 {
 const latest, localStart, firstPending = -1, -4, -6
 
 func (b *bench) awaitOffset(c *bt.Conn, topic bt.Topic, which, atLeast int64) {
-	for deadline := time.Now().Add(30 * time.Minute); c.ListOffsetV(11, topic, 0, which).Offset < atLeast; time.Sleep(5 * time.Millisecond) {
+	deadline := time.Now().Add(30 * time.Minute)
+	for ; c.ListOffsetV(11, topic, 0, which).Offset < atLeast; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			b.Fatalf("offset %d does not reach %d", which, atLeast)
 		}
@@ -150,7 +154,8 @@ func (b *bench) awaitOffset(c *bt.Conn, topic bt.Topic, which, atLeast int64) {
 // evicting returns the configs of a topic that keeps the given percentage of a full topic on the local disk.
 func (b *bench) evicting(percent int, more ...string) map[string]string {
 	full := b.batches * len(b.lines[0].plain)
-	return tiered(append(more, fmt.Sprint("local.retention.bytes=", max(full*percent/100, 1)), fmt.Sprint("segment.bytes=", max(full/100, 1<<20)))...)
+	return tiered(append(more, fmt.Sprint("local.retention.bytes=", max(full*percent/100, 1)),
+		fmt.Sprint("segment.bytes=", max(full/100, 1<<20)))...)
 }
 
 // dropPages takes a broker's files out of the page cache.

@@ -88,8 +88,18 @@ func (b *bench) transfer() {
 	for _, o := range objects {
 		stored += o.size
 	}
-	b.add(figure{name: "bytes in the bucket", baseline: fmt.Sprint("zstd batches of ", batchRecords), unit: "MB", target: "<= 1.05"}, float64(stored)/1e6, float64(zstdBytes)/1e6)
-	b.add(figure{name: "CPU of the upload", baseline: "zstd and PUT alone", unit: "s", target: "<= 1.3"}, uploadCPU, b.bareUploadCPU(bucket.Store, objects))
+	b.add(figure{
+		name:     "bytes in the bucket",
+		baseline: fmt.Sprint("zstd batches of ", batchRecords),
+		unit:     "MB",
+		target:   "<= 1.05",
+	}, float64(stored)/1e6, float64(zstdBytes)/1e6)
+	b.add(figure{
+		name:     "CPU of the upload",
+		baseline: "zstd and PUT alone",
+		unit:     "s",
+		target:   "<= 1.3",
+	}, uploadCPU, b.bareUploadCPU(bucket.Store, objects))
 
 	read := func(endpoint string, faults ...objstore.Interceptor) float64 {
 		n.Stop(b) // for an empty cache
@@ -216,8 +226,9 @@ func (b *bench) addReplica() {
 		conn := bt.Dial(b, n.Addr)
 		defer conn.Request(bt.DeleteTopicsRequest(topic.Name), 5)
 		return seconds(func() {
-			conn.Request(&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 60_000, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic.Name,
-				Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2}}}}}}, 0)
+			conn.Request(&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 60_000,
+				Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic.Name,
+					Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2}}}}}}, 0)
 			bt.Eventually(b, "the new replica is in sync", func() bool {
 				return len(conn.Request(bt.MetadataRequest(topic.Name), 12).(*kmsg.MetadataResponse).Topics[0].Partitions[0].ISR) == 2
 			})

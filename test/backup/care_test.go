@@ -27,7 +27,8 @@ func TestOutageIsToldEverywhere(t *testing.T) {
 	}
 	healthy := func(end int) {
 		t.Helper()
-		await(t, ask(t, b, "topic", "describe", topic.Name), `kB local, [\d.]+ kB remote \([\d.]+ k?B in the store\), nothing to upload`, fmt.Sprintf(`(?m)^0 +0 +%d .* 0 B +0s`, end))
+		await(t, ask(t, b, "topic", "describe", topic.Name),
+			`kB local, [\d.]+ kB remote \([\d.]+ k?B in the store\), nothing to upload`, fmt.Sprintf(`(?m)^0 +0 +%d .* 0 B +0s`, end))
 		await(t, ask(t, b, "cluster", "status"), "object store s3://.*1 tiered partition.*cluster state backed up")
 		await(t, metrics(t, b), "store_failing 0", `store_requests_total{operation="PUT"} [1-9]`)
 		await(t, doctor, `ok +object store: .*PUT, GET, LIST and DELETE`, `ok +owner of`, `ok +uploads`)
@@ -38,7 +39,8 @@ func TestOutageIsToldEverywhere(t *testing.T) {
 	s.bucket.SetFault(objstoretest.Down())
 	produce(c, topic, 100, 200)
 	await(t, ask(t, b, "cluster", "status", "--check"), "fails on node 1, which has [\\d.]+ kB to upload .*unavailable", "exit 0")
-	await(t, ask(t, b, "topic", "describe", "--json", topic.Name), `"tiered_end_offset": ?100`, `"pending_bytes": ?[1-9]`, `"error": ?"PUT s3://`)
+	await(t, ask(t, b, "topic", "describe", "--json", topic.Name),
+		`"tiered_end_offset": ?100`, `"pending_bytes": ?[1-9]`, `"error": ?"PUT s3://`)
 	await(t, page("/api/topic?name="+topic.Name), `"tiered_end_offset":100`, `"pending_bytes":[1-9]`, `"error":"PUT s3://`)
 	await(t, page("/readyz"), "^ok\nobject store: ")
 	await(t, metrics(t, b), "store_failing 1", `store_state_age_seconds [1-9]`)
@@ -62,7 +64,8 @@ func TestBadStoreSettings(t *testing.T) {
 		want(t, doctor(), "serious +object store.*\n +"+string(op)+" s3://.*lacks the permission", "exit 1")
 	}
 	s.bucket.SetFault()
-	if _, err := bt.Launch(t.TempDir(), map[string]string{"millrace.tier.url": "s3:/bucket"}); !strings.Contains(fmt.Sprint(err), "s3://BUCKET/PREFIX") {
+	badURL := map[string]string{"millrace.tier.url": "s3:/bucket"}
+	if _, err := bt.Launch(t.TempDir(), badURL); !strings.Contains(fmt.Sprint(err), "s3://BUCKET/PREFIX") {
 		t.Errorf("a malformed URL: %v", err)
 	}
 

@@ -51,7 +51,8 @@ func (r *reader) readUpTo(t *testing.T, c *bt.Cluster, topic bt.Topic, count int
 	t.Helper()
 	connected, cut := context.WithCancel(t.Context())
 	client := newClient(t, c.Addrs(), append(r.options, kgo.WithContext(connected),
-		kgo.ConsumerGroup(r.group), kgo.ConsumeTopics(topic.Name), kgo.DisableAutoCommit(), kgo.SessionTimeout(10*time.Minute), kgo.FetchMaxWait(200*time.Millisecond))...)
+		kgo.ConsumerGroup(r.group), kgo.ConsumeTopics(topic.Name), kgo.DisableAutoCommit(),
+		kgo.SessionTimeout(10*time.Minute), kgo.FetchMaxWait(200*time.Millisecond))...)
 	defer client.Close()
 	defer cut()
 	ctx, cancel := context.WithTimeout(t.Context(), bt.Patience)

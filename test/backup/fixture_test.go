@@ -18,7 +18,12 @@ import (
 )
 
 // eager holds settings that upload at once, and keep records whatever their timestamps.
-var eager = []string{"millrace.tier.upload.interval.ms=50", "log.retention.check.interval.ms=50", "log.retention.ms=-1", "group.initial.rebalance.delay.ms=0"}
+var eager = []string{
+	"millrace.tier.upload.interval.ms=50",
+	"log.retention.check.interval.ms=50",
+	"log.retention.ms=-1",
+	"group.initial.rebalance.delay.ms=0",
+}
 
 // site is an object store, with helpers that run brokers and commands against it.
 type site struct {

@@ -272,7 +272,8 @@ func TestO22RestoreNamesDamagedObjects(t *testing.T) {
 	damage(0, remove)
 	damage(200, remove)
 	damage(300, cut)
-	want(t, s.restore(t.TempDir()), topic.Name+" .* damaged", "offsets 0 to 99: their objects are gone", "offsets 200 to 299: .*no such object",
+	want(t, s.restore(t.TempDir()), topic.Name+" .* damaged",
+		"offsets 0 to 99: their objects are gone", "offsets 200 to 299: .*no such object",
 		"offsets 300 to 399: .*has 3 bytes", "exit 1")
 	damage(400, cut)
 	s.restored([]string{"offsets 400 to 499: .*has 3 bytes.*from offset 100 up to it were not checked"})

@@ -60,7 +60,11 @@ func (o operated) create(at int32, spec kmsg.CreateTopicsRequestTopic) int16 {
 }
 
 func (o operated) elect(kind int8, topic string) int16 {
-	req := &kmsg.ElectLeadersRequest{ElectionType: kind, TimeoutMillis: 60000, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{0}}}}
+	req := &kmsg.ElectLeadersRequest{
+		ElectionType:  kind,
+		TimeoutMillis: 60000,
+		Topics:        []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{0}}},
+	}
 	return o.Node(2).Request(o, req, 2).(*kmsg.ElectLeadersResponse).Topics[0].Partitions[0].ErrorCode
 }
 
@@ -83,7 +87,8 @@ func TestN08N26N42N43N45N47AdminAPIsOfAHealthyCluster(t *testing.T) {
 	o.step("N26DeleteRecordsReachesFollowers", func(o operated) {
 		topic := o.NewTopic(o, nil, []int32{1, 2, 3})
 		o.fill(topic, 5, 1)
-		deleted := o.Node(1).Request(o, brokertest.DeleteRecordsRequest(topic, 0, 3), 2).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]
+		deletion := o.Node(1).Request(o, brokertest.DeleteRecordsRequest(topic, 0, 3), 2).(*kmsg.DeleteRecordsResponse)
+		deleted := deletion.Topics[0].Partitions[0]
 		o.is("code and log start", []any{deleted.ErrorCode, deleted.LowWatermark}, "[0 3]")
 		for _, n := range o.Nodes {
 			conn := brokertest.Dial(o, n.Addr)
@@ -92,7 +97,8 @@ func TestN08N26N42N43N45N47AdminAPIsOfAHealthyCluster(t *testing.T) {
 			move := &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{{Dir: n.DataDir,
 				Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic.Name, Partitions: []int32{0}}}}}}
 			o.is("AlterReplicaLogDirs", conn.Request(move, 2).(*kmsg.AlterReplicaLogDirsResponse).Topics[0].Partitions[0].ErrorCode, 0)
-			o.is("DescribeProducers", conn.Request(brokertest.Minimal(61, 0, topic), 0).(*kmsg.DescribeProducersResponse).Topics[0].Partitions[0].ErrorCode, 0)
+			producers := conn.Request(brokertest.Minimal(61, 0, topic), 0).(*kmsg.DescribeProducersResponse)
+			o.is("DescribeProducers", producers.Topics[0].Partitions[0].ErrorCode, 0)
 		}
 	})
 	o.step("N42ImpossibleReplicas", func(o operated) {
@@ -131,12 +137,14 @@ func TestN08N26N42N43N45N47AdminAPIsOfAHealthyCluster(t *testing.T) {
 		o.is("files before", stored(), true)
 		before := o.partition(topic, nil)
 		o.is("reassign", o.reassign(topic.Name, 0, 1, 3), 0)
-		o.is("epoch", o.partition(topic, func(p brokertest.Partition) bool { return len(p.Replicas) == 2 }).LeaderEpoch, before.LeaderEpoch+1)
+		o.is("epoch", o.partition(topic, func(p brokertest.Partition) bool { return len(p.Replicas) == 2 }).LeaderEpoch,
+			before.LeaderEpoch+1)
 		brokertest.Eventually(o, "the files are gone", func() bool { return !stored() })
 	})
 	o.step("BadFeatureUpdates", func(o operated) {
 		for _, u := range []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "metadata.version", MaxVersionLevel: 2},
-			{Feature: "millrace.version", MaxVersionLevel: 1}, {Feature: "millrace.version", MaxVersionLevel: 200}, {Feature: "millrace.version", MaxVersionLevel: 258}} {
+			{Feature: "millrace.version", MaxVersionLevel: 1}, {Feature: "millrace.version", MaxVersionLevel: 200},
+			{Feature: "millrace.version", MaxVersionLevel: 258}} {
 			req := &kmsg.UpdateFeaturesRequest{TimeoutMillis: 60000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{u}}
 			o.is(fmt.Sprint(u), o.Node(2).Request(o, req, 0).(*kmsg.UpdateFeaturesResponse).ErrorCode, 95)
 		}

@@ -79,9 +79,11 @@ func TestAdminShowsTheClusterFromAnyNode(t *testing.T) {
 	checkDoctor(t, asked, other)
 
 	other.Kill(t)
-	expect("/metrics", `_offline 1\n`, `_under_replicated 1\n`, `_at_min_isr 1\n`, `_under_min_isr 0\n`, `_fenced 1\n`, `_voters 3\n`, `_lease 1\n`)
+	expect("/metrics", `_offline 1\n`, `_under_replicated 1\n`, `_at_min_isr 1\n`,
+		`_under_min_isr 0\n`, `_fenced 1\n`, `_voters 3\n`, `_lease 1\n`)
 	brokertest.Dial(t, controller.Addr).MustProduce(shared, 0, brokertest.NewBatch(brokertest.Values(time.Now().UnixMilli(), "b", "c")...))
-	awaitOutput(t, adminCall(controller, "/metrics"), fmt.Sprintf(`_lag_records{replica="%d"} 2\n`, other.ID), `replication_sent_bytes_total [1-9]`, `_isr_shrinks_total [1-9]`)
+	awaitOutput(t, adminCall(controller, "/metrics"), fmt.Sprintf(`_lag_records{replica="%d"} 2\n`, other.ID),
+		`replication_sent_bytes_total [1-9]`, `_isr_shrinks_total [1-9]`)
 	expect("/api/cluster", `"lag":2,[^}]*"state":"fenced"`)
 	expect("/api/topic?name="+remote.Name, `"partitions_unknown":1`, `"isr":\[\]`, `"condition":"offline"`, `"source":-1`)
 	expect("/api/records?topic="+remote.Name, `^503 .*none responds`)
@@ -104,12 +106,15 @@ func checkDoctor(t *testing.T, n, other *brokertest.Node) {
 	}
 	doctor := func(dir string, args ...string) func() string {
 		return func() string {
-			out, _ := exec.Command(binary, append([]string{"doctor", "--data-dir", dir}, args...)...).CombinedOutput() // the exit code depends on the host
+			// The exit code depends on the host.
+			out, _ := exec.Command(binary, append([]string{"doctor", "--data-dir", dir}, args...)...).CombinedOutput()
 			return string(out)
 		}
 	}
 	const all = `(?s)(peer \S+ node \d of cluster \S+ round trip.*){3}`
-	awaitOutput(t, doctor(n.DataDir), all, `note +advertised host of node 2`, `warning +min.insync.replicas: 1 by default, with replication factor 3`)
-	awaitOutput(t, doctor(t.TempDir(), "--cluster", n.PeerAddr+","+other.Addr), all, `serious +peer `+other.Addr+`: speaks another protocol`)
+	awaitOutput(t, doctor(n.DataDir), all, `note +advertised host of node 2`,
+		`warning +min.insync.replicas: 1 by default, with replication factor 3`)
+	awaitOutput(t, doctor(t.TempDir(), "--cluster", n.PeerAddr+","+other.Addr),
+		all, `serious +peer `+other.Addr+`: speaks another protocol`)
 	awaitOutput(t, doctor(n.DataDir, "--cluster-secret", secret), `serious +peer \S+ secret not accepted`)
 }

@@ -83,7 +83,8 @@ func (o operated) interrupt(line, text string) {
 
 // load produces numbered records until the returned function is called, which checks that each is stored exactly once.
 func (o operated) load(topic string) (verify func()) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(o.Addrs()...), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.MetadataMinAge(50*time.Millisecond))
+	client, err := kgo.NewClient(kgo.SeedBrokers(o.Addrs()...),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.MetadataMinAge(50*time.Millisecond))
 	o.is("client", err, nil)
 	o.Cleanup(client.Close)
 	var stop atomic.Bool

@@ -58,7 +58,8 @@ type history struct {
 
 func newHistory() *history {
 	return &history{
-		seen: map[logSlot]sighting{}, ackedEnd: map[int32]int64{}, committed: -1, inDoubt: map[int64]bool{}, anomalies: map[string][]string{},
+		seen: map[logSlot]sighting{}, ackedEnd: map[int32]int64{}, committed: -1,
+		inDoubt: map[int64]bool{}, anomalies: map[string][]string{},
 		counts: map[string]int{}, deletable: map[int32]int64{}, deletedBelow: map[int32]int64{}, startChecked: map[int32]int64{},
 	}
 }
@@ -167,7 +168,8 @@ func (h *history) finish(partition int32, replicas ...[]recordID) {
 	log := replicas[0]
 	for i, other := range replicas {
 		if !slices.Equal(log, other) {
-			h.reportLocked("replicas differ", "partition %d: replica 0 (%d records) and replica %d (%d records)", partition, len(log), i, len(other))
+			h.reportLocked("replicas differ", "partition %d: replica 0 (%d records) and replica %d (%d records)",
+				partition, len(log), i, len(other))
 		}
 	}
 	for at, s := range h.seen {

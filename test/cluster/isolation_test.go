@@ -94,7 +94,8 @@ func (p labPartition) awaitEverywhere(want string) {
 func (p labPartition) awaitSuccessor(old *brokertest.Node) *brokertest.Node {
 	p.t.Helper()
 	began := time.Now()
-	state := p.Others(old)[0].AwaitPartition(p.t, p.topic, 0, func(s brokertest.Partition) bool { return s.Leader >= 0 && s.Leader != old.ID })
+	state := p.Others(old)[0].AwaitPartition(p.t, p.topic, 0,
+		func(s brokertest.Partition) bool { return s.Leader >= 0 && s.Leader != old.ID })
 	p.t.Logf("another node leads after %v", time.Since(began).Round(time.Millisecond))
 	return p.Node(state.Leader)
 }

@@ -46,7 +46,8 @@ func TestKubernetesManifestParses(t *testing.T) {
 	}
 	out, err := cmd.CombinedOutput()
 	const own = "millrace-1.millrace-nodes.shop.svc:9093"
-	if text := string(out); err != nil || strings.Contains(text, "$(") || !strings.Contains(text, ","+own+",") || !strings.Contains(text, "PEER://"+own) {
+	if text := string(out); err != nil || strings.Contains(text, "$(") ||
+		!strings.Contains(text, ","+own+",") || !strings.Contains(text, "PEER://"+own) {
 		t.Errorf("%v: %v\n%s", cmd.Args, err, out)
 	}
 }

@@ -39,7 +39,8 @@ func (l *lab) addClocks() bool {
 	overlay, err := json.Marshal(map[string]any{"Replace": replace})
 	l.check(err)
 	l.check(os.WriteFile(dir+"/overlay.json", overlay, 0o644))
-	l.run("env", "CGO_ENABLED=0", "go", "build", "-C", root, "-ldflags=-w", "-overlay", dir+"/overlay.json", "-o", dir+"/millrace", "./cmd/millrace")
+	l.run("env", "CGO_ENABLED=0", "go", "build", "-C", root, "-ldflags=-w",
+		"-overlay", dir+"/overlay.json", "-o", dir+"/millrace", "./cmd/millrace")
 	for _, n := range l.Nodes {
 		n.Binary, n.Wrapper = dir+"/millrace", append(n.Wrapper, "env", "WALLCLOCK_FILE="+n.DataDir+".clock")
 		l.setClock(n, 0)

@@ -36,7 +36,8 @@ func (l *lab) newDisk() *labDisk {
 	l.check(os.Mkdir(d.mount, 0o755))
 	l.check(os.WriteFile(d.image, nil, 0o600))
 	l.check(os.Truncate(d.image, labDiskBytes))
-	if out, err := exec.Command("sh", "-ec", `mkfs.ext4 -q -b 4096 -m 0 "$0"; mount -o loop "$0" "$1"`, d.image, d.mount).CombinedOutput(); err != nil {
+	if out, err := exec.Command("sh", "-ec", `mkfs.ext4 -q -b 4096 -m 0 "$0"; mount -o loop "$0" "$1"`,
+		d.image, d.mount).CombinedOutput(); err != nil {
 		l.t.Logf("NOT RUN: full and failed disks, which need mkfs.ext4 and loop devices: %v %s", err, out)
 		return nil
 	}
@@ -76,7 +77,8 @@ func (d *labDisk) unmount() {
 // hang makes every write wait until the returned function is called. No signal ends that wait, so the disk is thawed by a
 // process of its own, which also does so when the test dies or takes too long.
 func (d *labDisk) hang() (thaw func()) {
-	cmd := exec.Command("sh", "-c", `trap '' PIPE; fsfreeze -f "$0" || exit; echo; timeout "$1" cat; fsfreeze -u "$0"`, d.mount, fmt.Sprint(brokertest.Patience.Seconds()))
+	cmd := exec.Command("sh", "-c", `trap '' PIPE; fsfreeze -f "$0" || exit; echo; timeout "$1" cat; fsfreeze -u "$0"`,
+		d.mount, fmt.Sprint(brokertest.Patience.Seconds()))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	release, errIn := cmd.StdinPipe()
 	frozen, errOut := cmd.StdoutPipe()

@@ -24,7 +24,8 @@ func (l *lab) addFirewalls() bool {
 		return false
 	}
 	for _, n := range l.Nodes {
-		l.runAt(n, "echo 0 >/proc/sys/net/ipv4/icmp_ratelimit; nft 'add table ip lab; add chain ip lab input { type filter hook input priority 0; }'")
+		l.runAt(n, "echo 0 >/proc/sys/net/ipv4/icmp_ratelimit; "+
+			"nft 'add table ip lab; add chain ip lab input { type filter hook input priority 0; }'")
 	}
 	l.firewalls = true
 	return true

@@ -119,7 +119,8 @@ func (l *lab) buildNetwork() {
 		l.run("unshare", "--net="+namespace, "true")
 		l.t.Cleanup(func() { syscall.Unmount(namespace, syscall.MNT_DETACH) })
 		n.Wrapper = []string{"nsenter", "--net=" + namespace}
-		l.run("ip", "link", "add", fmt.Sprint("node", n.ID), "up", "master", "br0", "type", "veth", "peer", "name", "eth0", "netns", namespace)
+		l.run("ip", "link", "add", fmt.Sprint("node", n.ID), "up", "master",
+			"br0", "type", "veth", "peer", "name", "eth0", "netns", namespace)
 		l.runAt(n, "ip link set lo up; ip link set eth0 up; ip addr add %s/24 dev eth0", l.ip(n))
 	}
 }
@@ -172,7 +173,10 @@ func (l *lab) start() {
 
 func (l *lab) quorum(asked *brokertest.Node) (q kmsg.DescribeQuorumResponseTopicPartition) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{
+		Topic:      "__cluster_metadata",
+		Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1),
+	}}
 	if resp := asked.Request(l.t, req, 1).(*kmsg.DescribeQuorumResponse); len(resp.Topics) == 1 {
 		q = resp.Topics[0].Partitions[0]
 	}

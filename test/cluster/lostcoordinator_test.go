@@ -82,7 +82,8 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 		epoch := modern.Epoch
 		classic.Conn, modern.Conn = bt.Dial(t, at.Addr), bt.Dial(t, at.Addr)
 		sees(t, "N53 offset", fmt.Sprint(0, offset), wireClient{t, at, topic}.committed("g")...)
-		sees(t, "N53 classic", "0 mine 0", classic.Heartbeat(), string(classic.Sync(nil).MemberAssignment), classic.Commit(8, topic, offset+1, nil))
+		sees(t, "N53 classic", "0 mine 0", classic.Heartbeat(),
+			string(classic.Sync(nil).MemberAssignment), classic.Commit(8, topic, offset+1, nil))
 		code := modern.Beat().ErrorCode
 		sees(t, "N53 consumer", fmt.Sprint(0, epoch, 1), code, modern.Epoch, modern.Partitions())
 		worker.Conn, epoch = modern.Conn, worker.Epoch

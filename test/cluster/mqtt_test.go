@@ -158,7 +158,10 @@ func (l *lab) startMQTTLoad() *mqttLoad {
 	l.t.Cleanup(w.close)
 	w.startSubscribers(ctx)
 	for i, qos := range []byte{1, 1, 1, 2, 2, 2, 2, 2} {
-		p := &mqttPublisher{mqttSession: w.session("publisher", i, qos), mqttSource: w.source([]guarantee{1: atLeastOnce, 2: exactlyOnce}[qos])}
+		p := &mqttPublisher{
+			mqttSession: w.session("publisher", i, qos),
+			mqttSource:  w.source([]guarantee{1: atLeastOnce, 2: exactlyOnce}[qos]),
+		}
 		p.run(ctx, p.handle)
 		if p.roams {
 			w.roaming = append(w.roaming, p.mqttSource)
@@ -169,7 +172,13 @@ func (l *lab) startMQTTLoad() *mqttLoad {
 }
 
 func (w *mqttLoad) session(role string, i int, qos byte) mqttSession {
-	return mqttSession{load: w, name: fmt.Sprintf("%s-%d-qos%d", role, i, qos), version: packet.V311 + packet.Version(i%2), qos: qos, roams: i%3 != 0}
+	return mqttSession{
+		load:    w,
+		name:    fmt.Sprintf("%s-%d-qos%d", role, i, qos),
+		version: packet.V311 + packet.Version(i%2),
+		qos:     qos,
+		roams:   i%3 != 0,
+	}
 }
 
 func (w *mqttLoad) source(g guarantee) *mqttSource {

@@ -128,7 +128,8 @@ func (w *mqttLoad) readRetained() map[string]recordID {
 	c := brokertest.DialMQTT(w.l.t, mqttAddr(w.l.Nodes[0]), packet.V311)
 	defer c.Close()
 	end := packet.Publish{Name: []byte("load/" + brokertest.FreshName("end"))}
-	hello := append(brokertest.MQTTConnect(packet.Connect{Version: c.Version, CleanStart: true}), brokertest.MQTTSubscribe(c.Version, "load/#", 0)...)
+	hello := append(brokertest.MQTTConnect(packet.Connect{Version: c.Version, CleanStart: true}),
+		brokertest.MQTTSubscribe(c.Version, "load/#", 0)...)
 	c.Send(end.Append(hello, c.Version))
 	got := map[string]recordID{}
 	for p := c.Next(); string(p.Name) != string(end.Name); p = c.Next() {

@@ -40,7 +40,8 @@ func (m *nemesis) reassign(asked *brokertest.Node, target func(original []int32)
 	for _, w := range m.workloads() {
 		topic := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: w.topic.Name}
 		for p, replicas := range w.replicas {
-			topic.Partitions = append(topic.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(p), Replicas: target(replicas)})
+			topic.Partitions = append(topic.Partitions,
+				kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(p), Replicas: target(replicas)})
 		}
 		req.Topics = append(req.Topics, topic)
 	}
@@ -48,7 +49,8 @@ func (m *nemesis) reassign(asked *brokertest.Node, target func(original []int32)
 	defer cancel()
 	resp, err := req.RequestWith(ctx, m.load.direct(asked))
 	return err == nil && resp.ErrorCode == 0 && !slices.ContainsFunc(resp.Topics, func(t kmsg.AlterPartitionAssignmentsResponseTopic) bool {
-		return slices.ContainsFunc(t.Partitions, func(p kmsg.AlterPartitionAssignmentsResponseTopicPartition) bool { return p.ErrorCode != 0 })
+		return slices.ContainsFunc(t.Partitions,
+			func(p kmsg.AlterPartitionAssignmentsResponseTopicPartition) bool { return p.ErrorCode != 0 })
 	})
 }
 

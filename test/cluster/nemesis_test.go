@@ -95,7 +95,8 @@ func (m *nemesis) prepare() {
 		m.postpone = m.pauses.complain
 		m.set("log.retention.check.interval.ms", "500")
 		m.set("log.cleaner.backoff.ms", "5000")
-		faults = slices.Concat(faults, m.firewallFaults(), m.slowLinkFaults(), m.nameFaults(), m.volumeFaults(disks), m.cloneFaults(), m.operatorFaults())
+		faults = slices.Concat(faults, m.firewallFaults(), m.slowLinkFaults(),
+			m.nameFaults(), m.volumeFaults(disks), m.cloneFaults(), m.operatorFaults())
 	}
 	m.choose(faults)
 }
@@ -226,7 +227,8 @@ func (m *nemesis) step(fault nemesisFault) (names []string) {
 	faults := []nemesisFault{fault}
 	// Only a fault that outlasts the limit can show that clients get around it.
 	lasting := m.clients != nil && masked(fault.name) && m.random.IntN(2) == 0
-	if second := m.faults[m.random.IntN(len(m.faults))]; second.scope == keepsData && fault.scope != wholeCluster && len(m.Nodes) > 1 && !lasting {
+	second := m.faults[m.random.IntN(len(m.faults))]
+	if second.scope == keepsData && fault.scope != wholeCluster && len(m.Nodes) > 1 && !lasting {
 		faults = slices.Insert(faults, m.random.IntN(2), second)
 	}
 	controller := m.Controller(m.t, m.Nodes[0])

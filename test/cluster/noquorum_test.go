@@ -33,7 +33,8 @@ func TestN65N66LeaderBehindARejectingFirewall(t *testing.T) {
 		answers := []string{withICMP, withReset}
 		l.forBothRoles(func(old *brokertest.Node) {
 			p := l.newPartition(old)
-			client, err := kgo.NewClient(kgo.SeedBrokers(old.Addr), kgo.DefaultProduceTopic(p.topic.Name), kgo.MetadataMinAge(100*time.Millisecond))
+			client, err := kgo.NewClient(kgo.SeedBrokers(old.Addr),
+				kgo.DefaultProduceTopic(p.topic.Name), kgo.MetadataMinAge(100*time.Millisecond))
 			l.check(err)
 			defer client.Close()
 			l.check(client.ProduceSync(t.Context(), kgo.StringRecord("second")).FirstErr())
@@ -82,7 +83,8 @@ func TestOfflinePartitionIsExplained(t *testing.T) {
 	o.awaitOutput("cluster status", "voters [1 2 3]")
 	topic := o.NewTopic(t, nil, []int32{1}, []int32{3}, []int32{3})
 	o.Node(3).Kill(t)
-	o.awaitOutput("topic describe "+topic.Name, "partitions [1 2]: no leader: only the replicas [3] have all records, and their nodes are down")
+	o.awaitOutput("topic describe "+topic.Name,
+		"partitions [1 2]: no leader: only the replicas [3] have all records, and their nodes are down")
 	o.awaitOutput("topic describe --json "+topic.Name, `"unavailable": "no leader`)
 	o.awaitTop(o.Node(1), "2 of 3 nodes up; partitions: 2 offline", "UNHEALTHY: node 3 is fenced", "3 (2 unavailable)")
 }

@@ -156,7 +156,9 @@ func TestNodeThatMissedTheSecuringDoesNotOpenTheCluster(t *testing.T) {
 	n.Stop(t)
 	n.Settings = o.Node(1).Settings
 	n.Restart(t)
-	brokertest.Eventually(t, "the end of the warning", func() bool { return strings.Contains(o.Node(1).Log(), "all nodes enforce the same") })
+	brokertest.Eventually(t, "the end of the warning", func() bool {
+		return strings.Contains(o.Node(1).Log(), "all nodes enforce the same")
+	})
 }
 
 func TestHalfSecuredClusterWarnsBelowItsLevel(t *testing.T) {

@@ -107,7 +107,8 @@ func (p *pauses) judge(faults []string, undone, now time.Time) (longest map[stri
 			limit = vanishedMax
 		}
 		if counted > limit {
-			tooLong = append(tooLong, fmt.Sprintf("%s: the %s stood still in partition %d for %v from %s", name, e.client, e.partition, length, e.from.Format(time.TimeOnly)))
+			tooLong = append(tooLong, fmt.Sprintf("%s: the %s stood still in partition %d for %v from %s",
+				name, e.client, e.partition, length, e.from.Format(time.TimeOnly)))
 		}
 	}
 	p.ended = nil
@@ -132,7 +133,8 @@ func (p *pauses) conclude(t *testing.T) {
 		t.Logf("longest pauses by %s: %v", fault, p.longest[fault])
 	}
 	if len(p.complaints) > 0 {
-		t.Errorf("%d too long pauses, errors of real clients and stale answers:\n%s", len(p.complaints), strings.Join(p.complaints[:min(300, len(p.complaints))], "\n"))
+		t.Errorf("%d too long pauses, errors of real clients and stale answers:\n%s",
+			len(p.complaints), strings.Join(p.complaints[:min(300, len(p.complaints))], "\n"))
 	}
 }
 

@@ -41,7 +41,8 @@ func (l *lab) startRealClients(p *pauses) *realClients {
 	}
 	c := &realClients{l.newWorkload(1, nil), p}
 	c.start("Java", recordID{Producer: 0, Guarantee: exactlyOnce},
-		"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=INFO", "-cp", cache+"/java/lib/*", "testdata/Steady.java")
+		"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		"-Dlog4j2.level=INFO", "-cp", cache+"/java/lib/*", "testdata/Steady.java")
 	c.start("librdkafka", recordID{Producer: 1, Guarantee: anyOrder}, cache+"/venv/bin/python", "testdata/steady.py")
 	c.await("the real clients run", func() bool { return p.progressedSince(time.Time{}) == 4*len(c.replicas) })
 	return c

@@ -43,7 +43,9 @@ func TestW48W49ShareStateFollowsTheLeader(t *testing.T) {
 	sees(t, "W49", "0-9#1 start 4 lag 6", got, bt.Dial(t, c.Node(1).Addr).ShareOffset(group, topic.Name, 0))
 
 	successorOf := func(lost, asked *bt.Node) *bt.Node {
-		return c.Node(asked.AwaitPartition(t, topic, 0, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader >= 0 && p.Leader != lost.ID }).Leader)
+		return c.Node(asked.AwaitPartition(t, topic, 0, func(p kmsg.MetadataResponseTopicPartition) bool {
+			return p.Leader >= 0 && p.Leader != lost.ID
+		}).Leader)
 	}
 	late.Pause(t)
 	stale := old.AckRequest("4-9j")
@@ -52,7 +54,8 @@ func TestW48W49ShareStateFollowsTheLeader(t *testing.T) {
 	successor, got := takeAt(t, second, group, topic)
 	accept(t, successor, "4-5a")
 	late.Resume(t)
-	sees(t, "W48", "4-9#1 true", got, old.Receive(stale, correlation).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0].ErrorCode != bt.ErrNone)
+	sees(t, "W48", "4-9#1 true", got,
+		old.Receive(stale, correlation).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0].ErrorCode != bt.ErrNone)
 
 	second.AwaitPartition(t, topic, 0, bt.InSync)
 	second.Kill(t)

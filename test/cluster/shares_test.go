@@ -50,7 +50,8 @@ func TestShareGroupUnderKills(t *testing.T) {
 	}
 	for by, list := range pauses {
 		slices.Sort(list)
-		t.Logf("%d kills of a leader, until %s goes on: median %v, 90th percentile %v, longest %v", kills, by, list[kills/2], list[kills*9/10], list[kills-1])
+		t.Logf("%d kills of a leader, until %s goes on: median %v, 90th percentile %v, longest %v",
+			kills, by, list[kills/2], list[kills*9/10], list[kills-1])
 	}
 }
 
@@ -92,8 +93,9 @@ type fate struct {
 }
 
 func (l *lab) startShares() *shareLoad {
-	w := &shareLoad{workload: l.newWorkload(1, nil), letters: l.newWorkload(1, map[string]string{"errors.deadletterqueue.group.enable": "true"}),
-		fates: map[logSlot]*fate{}}
+	w := &shareLoad{workload: l.newWorkload(1, nil),
+		letters: l.newWorkload(1, map[string]string{"errors.deadletterqueue.group.enable": "true"}),
+		fates:   map[logSlot]*fate{}}
 	w.watchDeliveries()
 	c := brokertest.Dial(l.t, l.Nodes[0].Addr)
 	defer c.NetConn.Close()
@@ -110,7 +112,9 @@ func (l *lab) startShares() *shareLoad {
 		repeatUntilDone(w.whileOpen, &w.reading, 20*time.Millisecond, c.step)
 	}
 	letters := w.letters.client(kgo.ConsumeTopics(w.letters.topic.Name), kgo.FetchMaxWait(time.Second/2))
-	repeatUntilDone(w.letters.whileOpen, &w.letters.reading, 100*time.Millisecond, func() { letters.PollFetches(w.letters.whileOpen).EachRecord(w.readLetter) })
+	repeatUntilDone(w.letters.whileOpen, &w.letters.reading, 100*time.Millisecond, func() {
+		letters.PollFetches(w.letters.whileOpen).EachRecord(w.readLetter)
+	})
 	return w
 }
 
@@ -148,7 +152,8 @@ func (w *shareLoad) judge(by string, at logSlot, value []byte) (verdict kgo.AckS
 
 // startKgoConsumer runs the group's one real member. It fetches ahead, so it cannot tell whether a delivery came too late.
 func (w *shareLoad) startKgoConsumer() {
-	c := w.client(kgo.WithContext(w.whileOpen), kgo.ShareGroup(w.topic.Name), kgo.ConsumeTopics(w.topic.Name), kgo.FetchMaxWait(100*time.Millisecond))
+	c := w.client(kgo.WithContext(w.whileOpen), kgo.ShareGroup(w.topic.Name),
+		kgo.ConsumeTopics(w.topic.Name), kgo.FetchMaxWait(100*time.Millisecond))
 	repeatUntilDone(w.whileOpen, &w.reading, 10*time.Millisecond, func() {
 		c.PollFetches(w.whileOpen).EachRecord(func(r *kgo.Record) {
 			r.Ack(w.judge(kgoConsumer, logSlot{r.Partition, r.Offset}, r.Value))
@@ -200,23 +205,33 @@ func (c *shareConsumer) step() {
 }
 
 // send returns the partition's part of the response. If ok is false, the outcome of the verdicts is unknown.
-func (c *shareConsumer) send(ctx context.Context, verdicts []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch) (got kmsg.ShareFetchResponseTopicPartition, ok bool) {
+func (c *shareConsumer) send(
+	ctx context.Context, verdicts []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch,
+) (got kmsg.ShareFetchResponseTopicPartition, ok bool) {
 	if len(verdicts) > 0 && rand.IntN(2) == 0 {
 		var part kmsg.ShareAcknowledgeRequestTopicPartition
 		for _, v := range verdicts {
-			part.Partition, part.AcknowledgementBatches = c.partition, append(part.AcknowledgementBatches, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch(v))
+			part.Partition = c.partition
+			part.AcknowledgementBatches = append(part.AcknowledgementBatches,
+				kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch(v))
 		}
 		resp, err := (&kmsg.ShareAcknowledgeRequest{GroupID: &c.topic.Name, MemberID: &c.id, ShareSessionEpoch: c.epoch,
-			Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: c.topic.ID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{part}}}}).RequestWith(ctx, c.nodes[0])
+			Topics: []kmsg.ShareAcknowledgeRequestTopic{{
+				TopicID:    c.topic.ID,
+				Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{part},
+			}}}).RequestWith(ctx, c.nodes[0])
 		if err != nil || resp.ErrorCode != 0 {
 			return got, false
 		}
 		got.AcknowledgeErrorCode = resp.Topics[0].Partitions[0].ErrorCode
 		return got, true
 	}
-	resp, err := (&kmsg.ShareFetchRequest{GroupID: &c.topic.Name, MemberID: &c.id, ShareSessionEpoch: c.epoch, MaxWaitMillis: 100, MinBytes: 1, MaxBytes: 1 << 20,
-		MaxRecords: 1 + rand.Int32N(40), BatchSize: 40, ShareAcquireMode: int8(rand.IntN(2)), Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.topic.ID,
-			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: c.partition, AcknowledgementBatches: verdicts}}}}}).RequestWith(ctx, c.nodes[0])
+	resp, err := (&kmsg.ShareFetchRequest{GroupID: &c.topic.Name, MemberID: &c.id,
+		ShareSessionEpoch: c.epoch, MaxWaitMillis: 100, MinBytes: 1, MaxBytes: 1 << 20,
+		MaxRecords: 1 + rand.Int32N(40), BatchSize: 40, ShareAcquireMode: int8(rand.IntN(2)),
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.topic.ID,
+			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: c.partition,
+				AcknowledgementBatches: verdicts}}}}}).RequestWith(ctx, c.nodes[0])
 	if err != nil || resp.ErrorCode != 0 {
 		return got, false
 	}
@@ -243,7 +258,8 @@ func (c *shareConsumer) take(got kmsg.ShareFetchResponseTopicPartition, sent tim
 			var finished time.Time
 			c.with(at, func(f *fate) { finished = f.finished })
 			if !finished.IsZero() && finished.Before(sent) {
-				c.report("came back", "%+v, delivery %d, for a fetch sent %v after it was confirmed as finished", at, a.DeliveryCount, sent.Sub(finished))
+				c.report("came back", "%+v, delivery %d, for a fetch sent %v after it was confirmed as finished",
+					at, a.DeliveryCount, sent.Sub(finished))
 			}
 			if a.DeliveryCount > shareDeliveryLimit {
 				c.report("over the limit", "%+v has delivery count %d", at, a.DeliveryCount)
@@ -251,8 +267,9 @@ func (c *shareConsumer) take(got kmsg.ShareFetchResponseTopicPartition, sent tim
 				c.count(redeliveries, 1)
 			}
 			if rand.IntN(200) > 0 {
-				c.held = append(c.held, kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: at.offset, LastOffset: at.offset,
-					AcknowledgeTypes: []int8{int8(c.judge(rawConsumer, at, values[at.offset]))}})
+				c.held = append(c.held,
+					kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: at.offset, LastOffset: at.offset,
+						AcknowledgeTypes: []int8{int8(c.judge(rawConsumer, at, values[at.offset]))}})
 			}
 		}
 	}
@@ -263,7 +280,8 @@ func (w *shareLoad) readLetter(r *kgo.Record) {
 	for _, h := range r.Headers {
 		numbers[h.Key], _ = strconv.ParseInt(string(h.Value), 10, 64) // the others are text
 	}
-	at, deliveries := logSlot{int32(numbers["__dlq.errors.partition"]), numbers["__dlq.errors.offset"]}, numbers["__dlq.errors.delivery.count"]
+	at := logSlot{int32(numbers["__dlq.errors.partition"]), numbers["__dlq.errors.offset"]}
+	deliveries := numbers["__dlq.errors.delivery.count"]
 	w.readValue("a dead letter", at, r.Value)
 	rejected := false
 	w.with(at, func(f *fate) { f.lettered, rejected = true, f.rejected })
@@ -315,7 +333,8 @@ func (w *shareLoad) awaitRecovery() {
 	for _, n := range w.l.Nodes {
 		w.await("the delivery state is in sync", func() bool {
 			partitions := n.Metadata(w.l.t, shareStateTopic).Topics[0].Partitions
-			return len(partitions) > 0 && !slices.ContainsFunc(partitions, func(p brokertest.Partition) bool { return !brokertest.InSync(p) })
+			return len(partitions) > 0 &&
+				!slices.ContainsFunc(partitions, func(p brokertest.Partition) bool { return !brokertest.InSync(p) })
 		})
 	}
 }

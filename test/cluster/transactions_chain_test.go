@@ -69,7 +69,8 @@ func origin(r *kgo.Record) string {
 	if r == nil {
 		return "nothing"
 	}
-	return fmt.Sprintf("%s (offset %d, producer %d, epoch %d, written %s)", r.Value, r.Offset, r.ProducerID, r.ProducerEpoch, r.Timestamp.Format("15:04:05.000"))
+	return fmt.Sprintf("%s (offset %d, producer %d, epoch %d, written %s)",
+		r.Value, r.Offset, r.ProducerID, r.ProducerEpoch, r.Timestamp.Format("15:04:05.000"))
 }
 
 func (c *chain) shortenSessions(group string) {
@@ -193,10 +194,14 @@ func (c *chain) verify() {
 	c.producing.Wait()
 	for i, topic := range c.topics {
 		for p, sent := range c.sent {
-			c.await(fmt.Sprintf("partition %d of topic %d of the chain has all %d numbers", p, i, sent), func() bool { return c.read[i][p].number.Load() == sent })
+			c.await(fmt.Sprintf("partition %d of topic %d of the chain has all %d numbers", p, i, sent),
+				func() bool { return c.read[i][p].number.Load() == sent })
 			if i == 0 {
 				c.count("numbers through the chain", int(sent))
-			} else if input, end := c.topics[i-1], c.read[i-1][p].offset.Load(); input.committedOffset(input.topic.Name, int32(p)) < end && sent > 0 {
+				continue
+			}
+			input, end := c.topics[i-1], c.read[i-1][p].offset.Load()
+			if input.committedOffset(input.topic.Name, int32(p)) < end && sent > 0 {
 				c.report("offset", "partition %d of %s is complete, but the offsets of its input are below %d", p, topic.topic.Name, end)
 			}
 		}

@@ -55,7 +55,12 @@ type ledgerView struct {
 
 func (l *lab) startLedger() *ledger {
 	// Keys are unique, so compaction may remove only aborted records and markers.
-	configs := map[string]string{"cleanup.policy": "compact", "segment.ms": "3000", "min.cleanable.dirty.ratio": "0", "delete.retention.ms": "0"}
+	configs := map[string]string{
+		"cleanup.policy":            "compact",
+		"segment.ms":                "3000",
+		"min.cleanable.dirty.ratio": "0",
+		"delete.retention.ms":       "0",
+	}
 	return l.startLedgerOn(l.newWorkload(2, configs))
 }
 
@@ -201,7 +206,11 @@ func (d *ledger) readReplica(v *ledgerView, n *brokertest.Node, partition int32,
 	defer c.NetConn.Close()
 	for from := int64(0); from < end; {
 		d.await(fmt.Sprintf("node %d serves offset %d of partition %d", n.ID, from, partition), func() bool {
-			req := brokertest.CommittedFetch(d.topic, brokertest.FetchFrom{Partition: partition, Offset: from, BytesMax: 1 + rand.Int32N(20_000)})
+			req := brokertest.CommittedFetch(d.topic, brokertest.FetchFrom{
+				Partition: partition,
+				Offset:    from,
+				BytesMax:  1 + rand.Int32N(20_000),
+			})
 			records, next, err := brokertest.Delivered(d.fetchReplica(c, req), from)
 			d.l.check(err)
 			for _, r := range records {

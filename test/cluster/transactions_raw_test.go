@@ -100,7 +100,10 @@ func (p *rawProducer) plan() (e *ledgerEntry, steps []rawStep) {
 	for _, partition := range e.partitions {
 		steps = append(steps, rawStep{partition, func(x *brokertest.Transactor) int16 { return x.Produce(produce, e.name(), partition) }})
 	}
-	return e, append(steps, rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.Stage(stage, p.name, e.serial) }}, p.end(true))
+	return e, append(steps, rawStep{
+		toCoordinator,
+		func(x *brokertest.Transactor) int16 { return x.Stage(stage, p.name, e.serial) },
+	}, p.end(true))
 }
 
 func (p *rawProducer) end(commit bool) rawStep {

@@ -35,7 +35,8 @@ func killUnderTransactions(t *testing.T, nodes int) {
 	defer w.close()
 	var pauses []time.Duration
 	kills, began, limit := 0, time.Now(), brokertest.TimeLimit(t)
-	for round := 0; round == 0 || kills < int(brokertest.Number(t, "MILLRACE_TEST_KILLS", 4)) && (limit == 0 || time.Since(began) < limit); round++ {
+	for round := 0; round == 0 ||
+		kills < int(brokertest.Number(t, "MILLRACE_TEST_KILLS", 4)) && (limit == 0 || time.Since(began) < limit); round++ {
 		if round%10 == 0 { // a new coordinator restarts the sessions of dead workers, so their groups need a break
 			w.chain.awaitOutput()
 		}
@@ -163,7 +164,8 @@ func produceAll(ctx context.Context, c *kgo.Client, records []*kgo.Record) bool 
 
 // readCommitted passes each record of the topic to a function, in small fetches.
 func (w *workload) readCommitted(each func(*kgo.Record)) {
-	c := w.client(kgo.ConsumeTopics(w.topic.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxPartitionBytes(8000), kgo.FetchMaxWait(time.Second/2))
+	c := w.client(kgo.ConsumeTopics(w.topic.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.FetchMaxPartitionBytes(8000), kgo.FetchMaxWait(time.Second/2))
 	repeatUntilDone(w.whileOpen, &w.reading, 20*time.Millisecond, func() { c.PollFetches(w.whileOpen).EachRecord(each) })
 }
 
@@ -176,7 +178,11 @@ func (w *workload) awaitCounts(kinds ...string) {
 // committedOffset returns a group's committed offset for a partition of the topic, once no transaction has one staged.
 func (w *workload) committedOffset(group string, partition int32) (offset int64) {
 	w.await("the offset of "+group+" is stable", func() bool {
-		req := &kmsg.OffsetFetchRequest{Group: group, RequireStable: true, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: w.topic.Name, Partitions: []int32{partition}}}}
+		req := &kmsg.OffsetFetchRequest{
+			Group:         group,
+			RequireStable: true,
+			Topics:        []kmsg.OffsetFetchRequestTopic{{Topic: w.topic.Name, Partitions: []int32{partition}}},
+		}
 		resp := w.l.Controller(w.l.t, w.l.Nodes[0]).Request(w.l.t, req, 7).(*kmsg.OffsetFetchResponse)
 		if resp.ErrorCode != 0 {
 			return false

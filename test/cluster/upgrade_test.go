@@ -21,7 +21,8 @@ func (o operated) nextRelease() string {
 	o.is("source", err, nil)
 	o.is("patch", os.WriteFile(dir+"/level.go", regexp.MustCompile(`\tLevelMax += \w+`).ReplaceAll(source, []byte("$0 + 1")), 0o644), nil)
 	o.is("overlay", os.WriteFile(dir+"/overlay.json", fmt.Appendf(nil, `{"Replace": {%q: %q}}`, original, dir+"/level.go"), 0o644), nil)
-	if out, err := exec.Command("go", "build", "-C", root, "-overlay", dir+"/overlay.json", "-o", dir+"/millrace", "./cmd/millrace").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-C", root, "-overlay", dir+"/overlay.json",
+		"-o", dir+"/millrace", "./cmd/millrace").CombinedOutput(); err != nil {
 		o.Fatalf("%v\n%s", err, out)
 	}
 	return dir + "/millrace"

@@ -16,7 +16,8 @@ func TestN62RollingUpgradeServesMQTTThroughout(t *testing.T) {
 		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
 	}
 	// A node that is fenced for being slow drops its clients, and the probes do not reconnect.
-	c := brokertest.NewCluster(t, 3, fmt.Sprint("num.partitions=", mqttPartitions), "millrace.net.loops=2", "broker.session.timeout.ms=60000")
+	c := brokertest.NewCluster(t, 3, fmt.Sprint("num.partitions=", mqttPartitions),
+		"millrace.net.loops=2", "broker.session.timeout.ms=60000")
 	o, l := operated{t, c}, &lab{Cluster: c, t: t}
 	for _, n := range c.Nodes {
 		n.Binary, n.Settings["millrace.mqtt.listeners"] = released, mqttAddr(n)
@@ -71,7 +72,12 @@ func probeEveryNode(t *testing.T, c *brokertest.Cluster, topic brokertest.Topic)
 	for _, n := range c.Nodes {
 		publisher := connect(n, "probe")
 		for key := range 6 { // enough for every partition
-			m := packet.Publish{Name: fmt.Appendf(nil, "$kafka/%s/%d", topic.Name, key), Payload: []byte(brokertest.FreshName("probe")), QoS: 1, ID: 1}
+			m := packet.Publish{
+				Name:    fmt.Appendf(nil, "$kafka/%s/%d", topic.Name, key),
+				Payload: []byte(brokertest.FreshName("probe")),
+				QoS:     1,
+				ID:      1,
+			}
 			publisher.Publish(m)
 			for _, s := range subscribers {
 				if got := s.Next(); string(got.Payload) != string(m.Payload) {
@@ -84,6 +90,7 @@ func probeEveryNode(t *testing.T, c *brokertest.Cluster, topic brokertest.Topic)
 	for i, n := range c.Nodes {
 		subscribers[i].Disconnect()
 		next := (i + 1) % len(c.Nodes)
-		awaitOutput(t, adminCall(n, fmt.Sprintf("/api/records?topic=%s&partition=%d", topic.Name, next)), `"text":"probe`, fmt.Sprintf(`"source":%d,`, next+1))
+		awaitOutput(t, adminCall(n, fmt.Sprintf("/api/records?topic=%s&partition=%d", topic.Name, next)),
+			`"text":"probe`, fmt.Sprintf(`"source":%d,`, next+1))
 	}
 }

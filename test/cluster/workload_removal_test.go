@@ -44,7 +44,8 @@ func (w *workload) deleteRecords(ctx context.Context, admin *kadm.Client) {
 	partition := 1 + rand.Int32N(int32(len(w.replicas)-1))
 	below := logSlot{partition, max(0, w.mark().ends[partition]-rand.Int64N(100))}
 	w.allowDeletion(below)
-	resp, err := admin.DeleteRecords(ctx, kadm.Offsets{w.topic.Name: {partition: {Topic: w.topic.Name, Partition: partition, At: below.offset}}})
+	resp, err := admin.DeleteRecords(ctx,
+		kadm.Offsets{w.topic.Name: {partition: {Topic: w.topic.Name, Partition: partition, At: below.offset}}})
 	if p, ok := resp.Lookup(w.topic.Name, partition); err == nil && ok && p.Err == nil {
 		w.deleted(below)
 		w.count("DeleteRecords acknowledged", 1)
@@ -76,7 +77,8 @@ func (w *workload) watchLogStarts(n *brokertest.Node) {
 			}
 			w.listedEarliest(by, logSlot{p.Partition, p.Offset})
 			if deleted := before.deletedBelow[p.Partition]; p.Offset < deleted && w.l.upToDate(n) {
-				w.reportStale("earliest fell back", "%s starts partition %d at %d after a deletion below %d", by, p.Partition, p.Offset, deleted)
+				w.reportStale("earliest fell back", "%s starts partition %d at %d after a deletion below %d",
+					by, p.Partition, p.Offset, deleted)
 			}
 		}
 	})
@@ -84,7 +86,12 @@ func (w *workload) watchLogStarts(n *brokertest.Node) {
 
 // startCompacted runs a topic that is compacted every few seconds, and soon drops its tombstones.
 func (l *lab) startCompacted(with func(map[string]string) map[string]string) *workload {
-	w := l.newWorkload(1, with(map[string]string{"cleanup.policy": "compact", "segment.ms": "5000", "min.cleanable.dirty.ratio": "0.1", "delete.retention.ms": "1000"}))
+	w := l.newWorkload(1, with(map[string]string{
+		"cleanup.policy":            "compact",
+		"segment.ms":                "5000",
+		"min.cleanable.dirty.ratio": "0.1",
+		"delete.retention.ms":       "1000",
+	}))
 	w.finishSparse, w.removal = w.finishCompacted, "compaction"
 	w.startProducer(recordID{Guarantee: exactlyOnce}, func(id recordID) *kgo.Record {
 		r := &kgo.Record{Key: fmt.Append(nil, id.key()), Value: id.value()}

@@ -171,7 +171,8 @@ func (w *workload) startGroup(ctx context.Context, protocol string, options ...k
 	by, next := "the "+protocol+" group", make([]atomic.Int64, len(w.replicas))
 	w.consumed[by] = next
 	client := w.client(append(options, kgo.ConsumerGroup(w.topic.Name+protocol), kgo.ConsumeTopics(w.topic.Name),
-		kgo.AutoCommitInterval(time.Second), kgo.FetchMaxWait(time.Second), kgo.SessionTimeout(10*time.Second), kgo.RebalanceTimeout(10*time.Second))...)
+		kgo.AutoCommitInterval(time.Second), kgo.FetchMaxWait(time.Second),
+		kgo.SessionTimeout(10*time.Second), kgo.RebalanceTimeout(10*time.Second))...)
 	repeatUntilDone(ctx, &w.reading, 200*time.Millisecond, func() {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) {

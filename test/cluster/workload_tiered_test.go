@@ -53,7 +53,8 @@ func (t *tieredLoad) verify() {
 	for _, w := range t.workloads() {
 		w.await("records are evicted", func() bool {
 			leader := w.l.Node(w.l.Nodes[0].AwaitPartition(w.l.t, w.topic, 0, brokertest.InSync).Leader)
-			return leader.Request(w.l.t, brokertest.ListOffsetsRequest(w.topic, 0, earliestLocal), 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset > 0
+			listed := leader.Request(w.l.t, brokertest.ListOffsetsRequest(w.topic, 0, earliestLocal), 9).(*kmsg.ListOffsetsResponse)
+			return listed.Topics[0].Partitions[0].Offset > 0
 		})
 	}
 	t.records.stopProducing()

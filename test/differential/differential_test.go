@@ -62,7 +62,8 @@ func TestDifferentialFetchErrors(t *testing.T) {
 				ask := func(c *bt.Conn, topic bt.Topic) string {
 					rp := c.FetchParts(bt.FetchRequest(version, 0, topic, bt.FetchFrom{Partition: partition, Offset: offset}))[0]
 					empty := len(rp.RecordBatches) == 0
-					return fmt.Sprintf("error %d high watermark %d stable %d start %d replica %d empty %v", rp.ErrorCode, rp.HighWatermark, rp.LastStableOffset, rp.LogStartOffset, rp.PreferredReadReplica, empty)
+					return fmt.Sprintf("error %d high watermark %d stable %d start %d replica %d empty %v", rp.ErrorCode,
+						rp.HighWatermark, rp.LastStableOffset, rp.LogStartOffset, rp.PreferredReadReplica, empty)
 				}
 				bt.Want(t, fmt.Sprintf("v%d partition %d offset %d", version, partition, offset), ask(own, ownTopic), ask(peer, peerTopic))
 			}
@@ -109,7 +110,8 @@ func TestDifferentialProduceErrors(t *testing.T) {
 					if rp.ErrorCode != bt.ErrNone {
 						rp.LogStartOffset = -1 // Apache Kafka reports it with some errors
 					}
-					return fmt.Sprintf("error %d base +%d time %d start %d record errors %d", rp.ErrorCode, base, rp.LogAppendTime, rp.LogStartOffset, len(rp.ErrorRecords))
+					return fmt.Sprintf("error %d base +%d time %d start %d record errors %d",
+						rp.ErrorCode, base, rp.LogAppendTime, rp.LogStartOffset, len(rp.ErrorRecords))
 				}
 				bt.Want(t, fmt.Sprintf("%s v%d acks %d", what, version, acks), ask(own, ownTopic), ask(peer, peerTopic))
 			}

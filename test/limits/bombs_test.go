@@ -55,7 +55,8 @@ func (w *memoryWatch) grown(what string, allowed int64) {
 	close(w.end)
 	w.done.Wait()
 	grown := w.peak - w.base
-	w.t.Logf("%s: memory grew by %.1f MiB (from %.1f), %.1f allowed", what, float64(grown)/(1<<20), float64(w.base)/(1<<20), float64(allowed)/(1<<20))
+	w.t.Logf("%s: memory grew by %.1f MiB (from %.1f), %.1f allowed",
+		what, float64(grown)/(1<<20), float64(w.base)/(1<<20), float64(allowed)/(1<<20))
 	if grown > allowed {
 		w.t.Errorf("%s: memory grew by %d bytes, more than %d", what, grown, allowed)
 	}
@@ -269,7 +270,8 @@ func TestBombWideRequests(t *testing.T) {
 	asked := kmsg.NewPtrDescribeConfigsRequest()
 	asked.IncludeSynonyms = true
 	for i := range made.Topics {
-		asked.Resources = append(asked.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: made.Topics[i].Topic})
+		asked.Resources = append(asked.Resources,
+			kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: made.Topics[i].Topic})
 	}
 	f("DescribeConfigs of 10,000 topics that are there", bt.FrameOf(asked, 4, 1, nil))
 	f("AlterConfigs of 1,000,000 configs", bt.FrameOf(alterOf(topic.Name, 1_000_000), 1, 1, nil))

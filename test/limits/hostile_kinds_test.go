@@ -139,23 +139,39 @@ func hostileLoads(t *testing.T, b *bt.Broker) []*hostileLoad {
 	return []*hostileLoad{
 		{name: "bombs that announce too much", rate: 1000, workers: 50, allowed: 2 * bombSlack, bad: once(bombs...), good: once(good)},
 		{name: "bombs of compression", rate: 10, workers: 10, allowed: decodedMax + 2*bombSlack, bad: once(packed...), good: once(good)},
-		{name: "1,000 half frames, a byte a second each", rate: 1000, workers: 10, allowed: 2 * bombSlack, bad: trickle(good), good: func(w *hostileWorker) {
-			nc, _ := w.hold(100)
-			ask(nc, 1, metadata)
-		}},
+		{name: "1,000 half frames, a byte a second each", rate: 1000, workers: 10,
+			allowed: 2 * bombSlack, bad: trickle(good), good: func(w *hostileWorker) {
+				nc, _ := w.hold(100)
+				ask(nc, 1, metadata)
+			}},
 		{name: "50 readers that never read 50 MB", rate: 50, workers: 50, allowed: 256 << 20, bad: neverRead(large, 10, 50<<20), good: once(
 			bt.FrameOf(bt.FetchRequest(12, 1000, large, bt.FetchFrom{BytesMax: 1 << 20}), 12, 1, nil))},
-		{name: "connections opened and reset", rate: 10_000, workers: 32, allowed: 4 * bombSlack, bad: connectAndReset, good: once(metadata)},
-		{name: "pipelines of 10,000 requests", rate: 2, workers: 2, allowed: 4 * bombSlack, bad: pipeline(metadata, 10_000), good: func(w *hostileWorker) {
-			nc := w.dial()
-			for range 10_000 {
-				if !ask(nc, 1, metadata) {
-					break
+		{
+			name:    "connections opened and reset",
+			rate:    10_000,
+			workers: 32,
+			allowed: 4 * bombSlack,
+			bad:     connectAndReset,
+			good:    once(metadata),
+		},
+		{name: "pipelines of 10,000 requests", rate: 2, workers: 2, allowed: 4 * bombSlack,
+			bad: pipeline(metadata, 10_000), good: func(w *hostileWorker) {
+				nc := w.dial()
+				for range 10_000 {
+					if !ask(nc, 1, metadata) {
+						break
+					}
 				}
-			}
-			w.reset()
-		}},
-		{name: "Metadata of 500,000 names", rate: 2, workers: 2, allowed: 256 << 20, bad: once(bt.FrameOf(metadataOf(500_000), 1, 1, nil)), good: once(metadata)},
+				w.reset()
+			}},
+		{
+			name:    "Metadata of 500,000 names",
+			rate:    2,
+			workers: 2,
+			allowed: 256 << 20,
+			bad:     once(bt.FrameOf(metadataOf(500_000), 1, 1, nil)),
+			good:    once(metadata),
+		},
 	}
 }
 

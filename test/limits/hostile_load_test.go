@@ -162,7 +162,8 @@ func TestHostileLoad(t *testing.T) {
 		left := func() string {
 			return fmt.Sprintf("%d goroutines, %d sockets, %d files, %.0f bytes in flight, %.0f outbound, %.0f leased",
 				max(b.Goroutines(t)-goroutines-4, 0), max(socketsOf(t, b)-sockets-2, 0), max(b.OpenFiles(t)-files-16, 0),
-				b.Metric(t, "millrace_net_inflight_bytes"), b.Metric(t, "millrace_net_outbound_bytes"), b.Metric(t, "millrace_pool_leased_bytes"))
+				b.Metric(t, "millrace_net_inflight_bytes"), b.Metric(t, "millrace_net_outbound_bytes"),
+				b.Metric(t, "millrace_pool_leased_bytes"))
 		}
 		deadline := time.Now().Add(bt.Patience)
 		for left() != nothing && time.Now().Before(deadline) {

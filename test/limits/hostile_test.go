@@ -160,7 +160,11 @@ func socketsOf(t *testing.T, b *bt.Broker) (n int) {
 // TestLargeLongPollsKeepNobodyFromBeingRead checks that a long poll, which may wait for a day, does not count its request
 // against the small limit on bytes in flight for that long.
 func TestLargeLongPollsKeepNobodyFromBeingRead(t *testing.T) {
-	b := bt.Start(t, map[string]string{"queued.max.request.bytes": "16777216", "millrace.produce.decoded.bytes.max": "8388608", "socket.request.max.bytes": "8388608"})
+	b := bt.Start(t, map[string]string{
+		"queued.max.request.bytes":           "16777216",
+		"millrace.produce.decoded.bytes.max": "8388608",
+		"socket.request.max.bytes":           "8388608",
+	})
 	topic := b.NewTopic(t, 1, nil)
 	req := bt.FetchRequest(12, 3_600_000, topic)
 	for range 4000 { // the same partition, to which nothing is produced
@@ -291,7 +295,11 @@ func TestRepliesGrowAsTheyAreTaken(t *testing.T) {
 // TestManyLargeProducesThroughFewBytesInFlight checks that every producer makes progress, however low the limit on bytes in
 // flight.
 func TestManyLargeProducesThroughFewBytesInFlight(t *testing.T) {
-	b := bt.Start(t, map[string]string{"queued.max.request.bytes": "8388608", "millrace.produce.decoded.bytes.max": "4194304", "socket.request.max.bytes": "4194304"})
+	b := bt.Start(t, map[string]string{
+		"queued.max.request.bytes":           "8388608",
+		"millrace.produce.decoded.bytes.max": "4194304",
+		"socket.request.max.bytes":           "4194304",
+	})
 	topic := b.NewTopic(t, 4, nil)
 	value := strings.Repeat("v", 1_000_000)
 	var all sync.WaitGroup

@@ -23,7 +23,11 @@ func TestRaisedMessageLimitHoldsForEveryCodec(t *testing.T) {
 	for codec := bt.Gzip; codec <= bt.Zstd; codec++ {
 		c.MustProduce(decoded, 0, bt.BatchOf(value).Compressed(codec))
 	}
-	packed := b.NewTopic(t, 1, map[string]string{"max.message.bytes": "69000000", "millrace.keep.compressed": "true", "compression.type": "lz4"})
+	packed := b.NewTopic(t, 1, map[string]string{
+		"max.message.bytes":        "69000000",
+		"millrace.keep.compressed": "true",
+		"compression.type":         "lz4",
+	})
 	c.MustProduce(packed, 0, bt.BatchOf(value).Compressed(bt.Zstd))
 	for topic, offset := range map[bt.Topic]int64{decoded: 3, packed: 0} {
 		if got := c.Records(topic, 0, offset); len(got) != 1 || string(got[0].Value) != value {
@@ -61,7 +65,8 @@ func TestMQTTPacketsFollowATopicsLimit(t *testing.T) {
 	topic := b.NewTopic(t, 1, map[string]string{"max.message.bytes": "3000000", "mqtt.topics": "large/#"})
 	announced := string(packet.Properties(nil).WithNumber(packet.MaximumPacketSize, 3_000_013))
 	connect := func(id string) (c *bt.MQTT, told bool) {
-		c = bt.DialMQTT(t, b.MQTTAddr(t, "mqtt"), packet.V5).Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte(id), CleanStart: true}))
+		c = bt.DialMQTT(t, b.MQTTAddr(t, "mqtt"), packet.V5).
+			Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte(id), CleanStart: true}))
 		return c, strings.Contains(string(c.Next().Body), announced)
 	}
 	bt.Eventually(t, "CONNACK announces the limit", func() bool { _, told := connect("probe"); return told })

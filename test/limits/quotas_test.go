@@ -114,7 +114,8 @@ func TestQuotas(t *testing.T) {
 		t.Parallel()
 		c := dial(t, "controller_mutation_rate", 2)
 		create := func(version int16) (code int16, throttled int32) {
-			resp := c.Request(bt.CreateTopicsRequest(false, bt.NewTopicSpec(bt.FreshName("quota"), 3, nil)), version).(*kmsg.CreateTopicsResponse)
+			creation := bt.CreateTopicsRequest(false, bt.NewTopicSpec(bt.FreshName("quota"), 3, nil))
+			resp := c.Request(creation, version).(*kmsg.CreateTopicsResponse)
 			return resp.Topics[0].ErrorCode, resp.ThrottleMillis
 		}
 		code, _ := create(7)
@@ -180,8 +181,12 @@ func TestQuotasOfClients(t *testing.T) {
 	b.Stop(t)
 	b.Restart(t)
 	admin = kadm.NewClient(dial())
-	described, err := admin.DescribeClientQuotas(ctx, true, []kadm.DescribeClientQuotaComponent{{Type: "user", MatchType: kmsg.QuotasMatchTypeAny}, {Type: "client-id", MatchType: kmsg.QuotasMatchTypeDefault}})
-	if err != nil || len(described) != 1 || fmt.Sprint(described[0]) != "{{user=ANONYMOUS, client-id=<default>} [producer_byte_rate=500000.000000 consumer_byte_rate=500000.000000]}" {
+	described, err := admin.DescribeClientQuotas(ctx, true, []kadm.DescribeClientQuotaComponent{
+		{Type: "user", MatchType: kmsg.QuotasMatchTypeAny},
+		{Type: "client-id", MatchType: kmsg.QuotasMatchTypeDefault},
+	})
+	const wantQuota = "{{user=ANONYMOUS, client-id=<default>} [producer_byte_rate=500000.000000 consumer_byte_rate=500000.000000]}"
+	if err != nil || len(described) != 1 || fmt.Sprint(described[0]) != wantQuota {
 		t.Fatal(err, described)
 	}
 	value := bytes.Repeat([]byte("v"), size)
@@ -214,7 +219,8 @@ func TestQuotasOfClients(t *testing.T) {
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("%d bytes went there and back in %v, at %d a second", records*size, took, rate)
 	}
-	if b.Metric(t, `millrace_kafka_throttled_total{quota="producer_byte_rate"}`) < 1 || b.Metric(t, `millrace_kafka_throttled_total{quota="consumer_byte_rate"}`) < 1 {
+	if b.Metric(t, `millrace_kafka_throttled_total{quota="producer_byte_rate"}`) < 1 ||
+		b.Metric(t, `millrace_kafka_throttled_total{quota="consumer_byte_rate"}`) < 1 {
 		t.Error("nobody is counted as throttled")
 	}
 }

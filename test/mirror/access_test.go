@@ -16,7 +16,12 @@ import (
 )
 
 func (s *side) setPassword(user, password string) {
-	altered, err := s.admin.AlterUserSCRAMs(s.ctx(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
+	altered, err := s.admin.AlterUserSCRAMs(s.ctx(), nil, []kadm.UpsertSCRAM{{
+		User:       user,
+		Mechanism:  kadm.ScramSha512,
+		Iterations: 4096,
+		Password:   password,
+	}})
 	must(s.t, err, altered.Error())
 }
 
@@ -24,7 +29,10 @@ func (s *side) setPassword(user, password string) {
 func guardedPair(t *testing.T) *pair {
 	p, file := newPair(newSource(t, 1), 1, sourceSettings()...), filepath.Join(t.TempDir(), "operator.properties")
 	p.dst.setPassword("operator", "operator's password")
-	must(t, os.WriteFile(file, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=operator\nsasl.password=operator's password\n"), 0o600))
+	must(t, os.WriteFile(file,
+		[]byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"+
+			"sasl.username=operator\nsasl.password=operator's password\n"),
+		0o600))
 	p.flags = []string{"--client-config", file}
 	return p
 }
@@ -35,16 +43,18 @@ func securedSource(t *testing.T, ca *certstest.CA) (src *side, secured string) {
 	must(t, err)
 	listeners := "listeners=PLAINTEXT://" + addrs[0] + ",SASL_SSL://" + addrs[1]
 	settings := append(sourceSettings(), "sasl.enabled.mechanisms=SCRAM-SHA-512", "listener.name.sasl_ssl.ssl.client.auth=required",
-		"ssl.keystore.type=PEM", "ssl.keystore.location="+ca.Keystore(ca.Server()), "ssl.truststore.type=PEM", "ssl.truststore.location="+ca.File)
+		"ssl.keystore.type=PEM", "ssl.keystore.location="+ca.Keystore(ca.Server()),
+		"ssl.truststore.type=PEM", "ssl.truststore.location="+ca.File)
 	src = (&side{t: t, addrs: addrs[:1]})
 	if kafka == nil {
 		src.brokers = []*bt.Broker{bt.Start(t, pairs(append(settings, listeners)...))}
 		return src.connect(), addrs[1]
 	}
 	listeners += ",CONTROLLER://" + addrs[2]
-	src.processes, err = startKafka(t.Context(), t.TempDir(), 1, append(settings, listeners, "advertised."+listeners, "controller.quorum.bootstrap.servers="+addrs[2],
-		"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL",
-		"listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")...)
+	src.processes, err = startKafka(t.Context(), t.TempDir(), 1,
+		append(settings, listeners, "advertised."+listeners, "controller.quorum.bootstrap.servers="+addrs[2],
+			"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL",
+			"listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")...)
 	must(t, err)
 	t.Cleanup(src.killAll)
 	src.revive()
@@ -57,8 +67,10 @@ func TestX24TLSAndSASL(t *testing.T) {
 	src, secured := securedSource(t, ca)
 	p, file := newPair(src, 1), filepath.Join(t.TempDir(), "source.properties")
 	write := func(password string) {
-		must(t, os.WriteFile(file+".new", fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=mirror\nsasl.password=%s\n"+
-			"ssl.truststore.type=PEM\nssl.truststore.location=%s\nssl.keystore.type=PEM\nssl.keystore.location=%s\n", password, ca.File, ca.Keystore(ca.Client("mirror"))), 0o600),
+		must(t, os.WriteFile(file+".new",
+			fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=mirror\nsasl.password=%s\n"+
+				"ssl.truststore.type=PEM\nssl.truststore.location=%s\nssl.keystore.type=PEM\nssl.keystore.location=%s\n",
+				password, ca.File, ca.Keystore(ca.Client("mirror"))), 0o600),
 			os.Rename(file+".new", file))
 	}
 	name, hidden := p.topic("t", 1), p.topic("describable", 1)
@@ -88,7 +100,8 @@ func TestX24TLSAndSASL(t *testing.T) {
 	write("secret-two")
 	src.produce(name, 0, "b")
 	p.same(name)
-	p.eventually(0, "has 1 ACLs, which are not copied.*add these users.*: mirror.*verified: 2 records", "status", "--check", "--verify", "--source-config", file)
+	p.eventually(0, "has 1 ACLs, which are not copied.*add these users.*: mirror.*verified: 2 records",
+		"status", "--check", "--verify", "--source-config", file)
 	p.want(1, "give --source-config", "status", "--verify")
 
 	p.dst.brokers[0].Stop(t)
@@ -144,6 +157,7 @@ func TestX30NodeWithoutTheFile(t *testing.T) {
 		n.Wrapper = []string{"env", "-C", dir}
 	}
 	p.dst.revive()
-	p.eventually(1, "node 3 cannot use the source's client config", "start", p.src.addrs[0], "--source-config", "/proc/self/cwd/source.properties")
+	p.eventually(1, "node 3 cannot use the source's client config", "start",
+		p.src.addrs[0], "--source-config", "/proc/self/cwd/source.properties")
 	p.want(0, "there is no mirror", "status")
 }

@@ -34,7 +34,8 @@ func javaProgram(t *testing.T) []string {
 func consumeBy(program ...string) consume {
 	return func(s *side, group, name, protocol string, n int) ([]string, error) {
 		var complaints bytes.Buffer
-		cmd := exec.CommandContext(s.ctx(), program[0], slices.Concat(program[1:], []string{strings.Join(s.addrs, ","), group, name, protocol, fmt.Sprint(n)})...)
+		cmd := exec.CommandContext(s.ctx(), program[0],
+			slices.Concat(program[1:], []string{strings.Join(s.addrs, ","), group, name, protocol, fmt.Sprint(n)})...)
 		cmd.Stderr = &complaints
 		out, err := cmd.Output()
 		if err != nil {
@@ -71,7 +72,8 @@ func TestX14StreamsCountsExactlyOnce(t *testing.T) {
 	}
 	run := func(s *side, until int) {
 		var said bytes.Buffer
-		cmd := exec.CommandContext(t.Context(), program[0], append(program[1:], "count", strings.Join(s.addrs, ","), p.prefix+"app", input, output, t.TempDir())...)
+		cmd := exec.CommandContext(t.Context(), program[0],
+			append(program[1:], "count", strings.Join(s.addrs, ","), p.prefix+"app", input, output, t.TempDir())...)
 		cmd.Stdout, cmd.Stderr = &said, &said
 		in, err := cmd.StdinPipe()
 		must(t, err, cmd.Start())

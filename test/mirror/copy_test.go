@@ -27,7 +27,8 @@ func TestX01EachCodecUnderLoad(t *testing.T) {
 		p := newPair(newSource(t, 1), 1, "millrace.keep.compressed="+keep)
 		var all []string
 		var stops []func()
-		for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
+		for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(),
+			kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
 			var configs []string
 			if kafka == nil { // or the source would send them uncompressed
 				configs = []string{"compression.type=" + []string{"producer", "gzip", "snappy", "lz4", "zstd"}[i]}
@@ -168,7 +169,8 @@ func TestX06MirrorTopicsAreReadOnly(t *testing.T) {
 	p.caughtUp(name)
 	c, topic := p.dst.leader(name)
 	refused := c.Produce(topic, 0, bt.BatchOf("x").Encode())
-	wantError(t, "Produce", fmt.Errorf("%w: %s", kerr.ErrorForCode(refused.ErrorCode), *refused.ErrorMessage), kerr.PolicyViolation, "millrace mirror promote")
+	wantError(t, "Produce", fmt.Errorf("%w: %s", kerr.ErrorForCode(refused.ErrorCode), *refused.ErrorMessage),
+		kerr.PolicyViolation, "millrace mirror promote")
 	wantError(t, "DeleteRecords", p.dst.deleteRecords(name, 1), kerr.PolicyViolation, "")
 	wantError(t, "a copied config", p.dst.setConfig(name, "retention.ms", "1"), kerr.PolicyViolation, "millrace mirror promote")
 	wantError(t, "tiering", p.dst.setConfig(name, "remote.storage.enable", "true"), kerr.PolicyViolation, "cannot be tiered")
@@ -179,7 +181,8 @@ func TestX06MirrorTopicsAreReadOnly(t *testing.T) {
 
 	m := bt.DialMQTT(t, p.dst.brokers[0].MQTTAddr(t, "mqtt"), packet.V5)
 	m.Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte("c"), CleanStart: true})).Next()
-	m.Send((&packet.Publish{Name: []byte("$kafka/" + name), QoS: 1, ID: 1, Payload: []byte("x")}).Append(nil, packet.V5)).Expect("40 000187")
+	publish := &packet.Publish{Name: []byte("$kafka/" + name), QoS: 1, ID: 1, Payload: []byte("x")}
+	m.Send(publish.Append(nil, packet.V5)).Expect("40 000187")
 
 	// A consumer that is ahead of the copy waits for it.
 	bt.Want(t, "a Fetch above the end", c.Fetch(topic, 0, 5).ErrorCode, 0)
@@ -193,7 +196,9 @@ func TestX07TopicsAndConfigsFollow(t *testing.T) {
 	p.dst.create(taken, 1)
 	p.dst.produce(taken, 0, "own")
 	out := p.start("--exclude", ".*excluded")
-	bt.Want(t, out, regexp.MustCompile(`(?s)not mirrored: topic \S+taken: this cluster has.*not copied: leader.repl.*producers that have used.*mirroring 1 topic `).MatchString(out), true)
+	wantOutput := regexp.MustCompile(`(?s)not mirrored: topic \S+taken: this cluster has.*not copied: leader.repl.*` +
+		`producers that have used.*mirroring 1 topic `)
+	bt.Want(t, out, wantOutput.MatchString(out), true)
 	must(t, equal(p.dst.config(name, "segment.bytes"), 2000000), p.dst.setConfig(name, "flush.ms", "7"))
 
 	later := p.topic("later", 2)
@@ -205,7 +210,11 @@ func TestX07TopicsAndConfigsFollow(t *testing.T) {
 	p.src.produce(later, 1, "b")
 	p.same(name, later)
 	await(t, "the configs", func() error {
-		return equal([]string{p.dst.config(name, "retention.ms"), p.dst.config(name, "segment.bytes"), p.dst.config(name, "flush.ms")}, "[12345678 1073741824 7]")
+		return equal([]string{
+			p.dst.config(name, "retention.ms"),
+			p.dst.config(name, "segment.bytes"),
+			p.dst.config(name, "flush.ms"),
+		}, "[12345678 1073741824 7]")
 	})
 	_, _, err = p.dst.describe(excluded)
 	wantError(t, "the excluded topic", err, kerr.UnknownTopicOrPartition, "")
@@ -227,7 +236,8 @@ func (s *side) allow(principal, name string) {
 
 // rules lists the ACLs of a topic.
 func (s *side) rules(name string) string {
-	response, err := (&kmsg.DescribeACLsRequest{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: &name, ResourcePatternType: 1, Operation: 1,
+	response, err := (&kmsg.DescribeACLsRequest{ResourceType: kmsg.ACLResourceTypeTopic,
+		ResourceName: &name, ResourcePatternType: 1, Operation: 1,
 		PermissionType: 1}).RequestWith(s.ctx(), s.client)
 	must(s.t, err)
 	var rules []string
@@ -241,14 +251,16 @@ func (s *side) rules(name string) string {
 }
 
 func (s *side) setQuota(client, key string, value float64) {
-	altered, err := s.admin.AlterClientQuotas(s.ctx(), []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &client}},
-		Ops: []kadm.AlterClientQuotaOp{{Key: key, Value: value, Remove: value == 0}}}})
+	altered, err := s.admin.AlterClientQuotas(s.ctx(),
+		[]kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &client}},
+			Ops: []kadm.AlterClientQuotaOp{{Key: key, Value: value, Remove: value == 0}}}})
 	must(s.t, err)
 	must(s.t, altered[0].Err)
 }
 
 func (s *side) quotas(client string) map[string]int {
-	described, err := s.admin.DescribeClientQuotas(s.ctx(), true, []kadm.DescribeClientQuotaComponent{{Type: "client-id", MatchName: &client}})
+	described, err := s.admin.DescribeClientQuotas(s.ctx(), true,
+		[]kadm.DescribeClientQuotaComponent{{Type: "client-id", MatchName: &client}})
 	must(s.t, err)
 	values := map[string]int{}
 	for _, entry := range described {
@@ -298,7 +310,8 @@ func TestX27ThrottleAndProgress(t *testing.T) {
 	p.start("--throttle", "10") // one batch, and then a quarter of an hour's pause
 	p.eventually(0, `0\.[1-9]% copied, lag [1-9].*of at most 1`, "status")
 	bt.Want(t, "the metric of the lag", p.dst.brokers[0].Metric(t, `millrace_mirror_lag_records{topic="`+name+`"}`) > 0, true)
-	p.want(1, `has not gained on the source for \S+ under --throttle, .*; .* is at offset \d+ of the source's 500`, "promote", name, "--fence")
+	p.want(1, `has not gained on the source for \S+ under --throttle, .*; .* is at offset \d+ of the source's 500`,
+		"promote", name, "--fence")
 
 	p.start("--throttle", "5kB")
 	p.want(1, `catching up: lag \d+, about \S+ left`, "promote", name, "--dry-run")

@@ -358,7 +358,8 @@ func TestX29AnotherClusterAtTheAddress(t *testing.T) {
 	stranger.create(name, 1)
 	stranger.produce(name, 0, "x", "y")
 	stranger.create(p.prefix+"new", 1)
-	p.eventually(1, "FAULT: topics, .*answers at the address of the source.*held up.*answers at the address of the source", "status", "--check")
+	p.eventually(1, "FAULT: topics, .*answers at the address of the source.*held up.*answers at the address of the source",
+		"status", "--check")
 	p.want(1, "answers at the address of the source", "promote", "--all")
 	p.want(1, "would be a second source", "start", p.src.addrs[0])
 	_, _, err := p.dst.describe(p.prefix + "new")

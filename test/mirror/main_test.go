@@ -56,7 +56,8 @@ func startKafka(ctx context.Context, dir string, nodes int, settings ...string) 
 	if nodes > 1 {
 		settings = append(settings, "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT", "super.users=User:node",
 			"sasl.mechanism.controller.protocol=PLAIN", "listener.name.controller.sasl.enabled.mechanisms=PLAIN",
-			`listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="node" user_node="node";`)
+			`listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required `+
+				`username="node" password="node" user_node="node";`)
 	}
 	spec, err := peer.Kafka(ctx, "", settings, func(text string) { fmt.Println(text) })
 	if err != nil {

@@ -54,7 +54,13 @@ func ownSource(t *testing.T) {
 }
 
 func newPair(src *side, nodes int, settings ...string) *pair {
-	return &pair{src.t, src, newMillrace(src.t, nodes, append(settings, "millrace.admin.write=true", "log.cleaner.backoff.ms=100")...), bt.FreshName("m") + "-", nil}
+	return &pair{
+		src.t,
+		src,
+		newMillrace(src.t, nodes, append(settings, "millrace.admin.write=true", "log.cleaner.backoff.ms=100")...),
+		bt.FreshName("m") + "-",
+		nil,
+	}
 }
 
 // single is a pair of single brokers with one topic on the source.
@@ -91,13 +97,15 @@ func (p *pair) try(code int, pattern string, args ...string) (string, error) {
 	cmd := p.command(args...)
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != code || !regexp.MustCompile("(?s)"+pattern).Match(out) {
-		return string(out), fmt.Errorf("mirror %s: want exit status %d and %q, got %v:\n%s", strings.Join(args, " "), code, pattern, err, out)
+		return string(out), fmt.Errorf("mirror %s: want exit status %d and %q, got %v:\n%s",
+			strings.Join(args, " "), code, pattern, err, out)
 	}
 	return string(out), nil
 }
 
 // timedOut matches the output of a command when the host has stalled beyond one of the mirror's own deadlines.
-var timedOut = regexp.MustCompile(`deadline exceeded|i/o timeout|no leader that answers|has no controller|repeat the command once|is catching up|are held up|do not follow`)
+var timedOut = regexp.MustCompile(`deadline exceeded|i/o timeout|no leader that answers|has no controller|` +
+	`repeat the command once|is catching up|are held up|do not follow`)
 
 // want runs a mirror command, and checks its exit status and output. It repeats one that has timed out.
 func (p *pair) want(code int, pattern string, args ...string) (out string) {

@@ -57,7 +57,8 @@ func consumeByFranz(s *side, group, name, protocol string, n int) (values []stri
 func (s *side) groupType(group string) string {
 	listed, err := kmsg.NewPtrListGroupsRequest().RequestWith(s.ctx(), s.client)
 	must(s.t, err)
-	return strings.ToLower(listed.Groups[slices.IndexFunc(listed.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == group })].GroupType)
+	at := slices.IndexFunc(listed.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == group })
+	return strings.ToLower(listed.Groups[at].GroupType)
 }
 
 // groupsMoveWithLag has a group of each protocol read some records on the source, and the rest on the destination.
@@ -134,7 +135,8 @@ func TestX16EpochsOfTheSource(t *testing.T) {
 	p.caughtUp(name)
 	c, topic := p.dst.leader(name)
 	endOfEpoch := func() int64 {
-		return c.Request(bt.EpochRequest(topic, 0, -1, theirs.LeaderEpoch), 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].EndOffset
+		ends := c.Request(bt.EpochRequest(topic, 0, -1, theirs.LeaderEpoch), 4).(*kmsg.OffsetForLeaderEpochResponse)
+		return ends.Topics[0].Partitions[0].EndOffset
 	}
 	_, ours, _ := p.dst.partition(name, 0)
 	bt.Want(t, "the first epoch", ours.LeaderEpoch, theirs.LeaderEpoch+100_000)
@@ -145,7 +147,8 @@ func TestX16EpochsOfTheSource(t *testing.T) {
 	p.dst.revive()
 	c, _ = p.dst.leader(name)
 	bt.Want(t, "the end of the source's epoch", endOfEpoch(), 3)
-	consumer := p.dst.newClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{name: {0: kgo.NewOffset().At(2).WithEpoch(theirs.LeaderEpoch)}}))
+	resumeAt := kgo.NewOffset().At(2).WithEpoch(theirs.LeaderEpoch)
+	consumer := p.dst.newClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{name: {0: resumeAt}}))
 	fetches := consumer.PollRecords(p.dst.ctx(), 1)
 	must(t, fetches.Err())
 	bt.Want(t, "the next record", string(fetches.Records()[0].Value), "c")
@@ -179,7 +182,8 @@ func runningGroupIsSwitched(t *testing.T, consume consume, protocol string) {
 	close(x.switched)
 	p.src.produce(name, 0, after...)
 	must(t, <-done)
-	must(t, sameLines(values[:len(before)], before), sameLines(slices.Compact(slices.Sorted(slices.Values(values[len(before):]))), slices.Sorted(slices.Values(after))))
+	must(t, sameLines(values[:len(before)], before),
+		sameLines(slices.Compact(slices.Sorted(slices.Values(values[len(before):]))), slices.Sorted(slices.Values(after))))
 }
 
 func TestX16RunningGroupIsSwitched(t *testing.T) {
@@ -218,7 +222,12 @@ func TestX17MQTTProducerIDs(t *testing.T) {
 	name := p.topic("t", 1)
 	connect := func(will *packet.Publish) *bt.MQTT {
 		m := bt.DialMQTT(t, p.dst.brokers[0].MQTTAddr(t, "mqtt"), packet.V5)
-		m.Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte(bt.FreshName("c")), CleanStart: true, Will: will})).Expect("20 0000*")
+		m.Send(bt.MQTTConnect(packet.Connect{
+			Version:    packet.V5,
+			ClientID:   []byte(bt.FreshName("c")),
+			CleanStart: true,
+			Will:       will,
+		})).Expect("20 0000*")
 		return m
 	}
 	connect(nil).Disconnect()
@@ -305,7 +314,11 @@ func TestX20Fence(t *testing.T) {
 		t.Fatalf("%s: %v: %s", undo, err, text)
 	}
 	await(t, "the source is as it was", func() error {
-		return equal([]string{p.src.rules(names[0]), p.src.config(names[1], "max.message.bytes"), p.src.config(names[2], "max.message.bytes")},
+		return equal([]string{
+			p.src.rules(names[0]),
+			p.src.config(names[1], "max.message.bytes"),
+			p.src.config(names[2], "max.message.bytes"),
+		},
 			[]string{"ALLOW User:ANONYMOUS", limit, "500000"})
 	})
 	p.want(0, "The source is fenced", "promote", "--all", "--fence")
@@ -342,8 +355,10 @@ func TestX21KillAtEachStep(t *testing.T) {
 	}{
 		"first check": {kmsg.ListOffsets, anyTime, "following"},
 		"fence":       {kmsg.IncrementalAlterConfigs, anyTime, "following"},
-		"fenced":      {kmsg.ListOffsets, func(p *pair) bool { return p.src.config(p.prefix+"a", "max.message.bytes") == "0" }, "following"},
-		"sealed":      {kmsg.ListOffsets, (*pair).sealed, "sealed"},
+		"fenced": {kmsg.ListOffsets, func(p *pair) bool {
+			return p.src.config(p.prefix+"a", "max.message.bytes") == "0"
+		}, "following"},
+		"sealed": {kmsg.ListOffsets, (*pair).sealed, "sealed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -382,7 +397,9 @@ func proxiedPair(t *testing.T) (*pair, *proxy, []string) {
 func TestX21WriteWhileSealed(t *testing.T) {
 	ownSource(t)
 	p, x, names := proxiedPair(t)
-	x.before(kmsg.ListOffsets, p.sealed, func() { p.src.client.ProduceSync(t.Context(), &kgo.Record{Topic: names[1], Value: []byte("late")}) })
+	x.before(kmsg.ListOffsets, p.sealed, func() {
+		p.src.client.ProduceSync(t.Context(), &kgo.Record{Topic: names[1], Value: []byte("late")})
+	})
 	p.want(1, "has a writer on the source, where its end moved from offset 0 to 1", "promote", "--all")
 	p.awaitStates("following", "following")
 	p.same(names...)

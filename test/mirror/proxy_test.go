@@ -31,7 +31,8 @@ func proxiedSource(t *testing.T) (*side, *proxy) {
 	listener, err := net.Listen("tcp", addrs[0])
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
-	src, x := newMillrace(t, 1, "advertised.listeners=PLAINTEXT://"+addrs[0], "group.initial.rebalance.delay.ms=0"), &proxy{switched: make(chan struct{})}
+	src := newMillrace(t, 1, "advertised.listeners=PLAINTEXT://"+addrs[0], "group.initial.rebalance.delay.ms=0")
+	x := &proxy{switched: make(chan struct{})}
 	go func() {
 		for {
 			client, err := listener.Accept()
@@ -51,7 +52,8 @@ func (x *proxy) serve(client net.Conn, addr string) {
 		return
 	}
 	const clientIDAt = 14
-	ofMirror, moving := bytes.HasPrefix(first[clientIDAt:], []byte("millrace-mirror")), bytes.HasPrefix(first[clientIDAt:], []byte("moving"))
+	ofMirror := bytes.HasPrefix(first[clientIDAt:], []byte("millrace-mirror"))
+	moving := bytes.HasPrefix(first[clientIDAt:], []byte("moving"))
 	if moving {
 		select {
 		case <-x.switched:

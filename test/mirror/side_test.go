@@ -294,8 +294,10 @@ func (s *side) load(names []string, partitions int32, options ...kgo.Opt) (stop 
 			for _, name := range names {
 				for range 3 {
 					i++
-					r := &kgo.Record{Topic: name, Partition: int32(i/7) % partitions, Key: fmt.Append(nil, "k", i), Value: []byte(strings.Repeat("v", i%300)),
-						Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{byte(i)}}, {Key: "null"}}[:i%3], Timestamp: time.Now().Add(-time.Duration(i%50) * time.Second)}
+					r := &kgo.Record{Topic: name, Partition: int32(i/7) % partitions,
+						Key: fmt.Append(nil, "k", i), Value: []byte(strings.Repeat("v", i%300)),
+						Headers:   []kgo.RecordHeader{{Key: "h", Value: []byte{byte(i)}}, {Key: "null"}}[:i%3],
+						Timestamp: time.Now().Add(-time.Duration(i%50) * time.Second)}
 					if client.BufferedProduceRecords() < 5000 {
 						client.Produce(context.Background(), r, first.Promise())
 					}
@@ -347,7 +349,8 @@ func (s *side) read(name string, partition int32, committed bool) (records []bt.
 
 func lines(records []bt.Record) (list []string) {
 	for _, r := range records {
-		list = append(list, fmt.Sprintf("%d %d %t %q %t %q %#v", r.Offset, r.Timestamp, r.Key == nil, r.Key, r.Value == nil, r.Value, r.Headers))
+		list = append(list, fmt.Sprintf("%d %d %t %q %t %q %#v",
+			r.Offset, r.Timestamp, r.Key == nil, r.Key, r.Value == nil, r.Value, r.Headers))
 	}
 	return list
 }
@@ -361,7 +364,13 @@ func valuesOf(records []bt.Record) (list []string) {
 
 func (s *side) commit(group, name string, partition int32, offset int64) {
 	s.t.Helper()
-	offsets := kadm.Offsets{name: {partition: {Topic: name, Partition: partition, At: offset, LeaderEpoch: -1, Metadata: fmt.Sprint("m", offset)}}}
+	offsets := kadm.Offsets{name: {partition: {
+		Topic:       name,
+		Partition:   partition,
+		At:          offset,
+		LeaderEpoch: -1,
+		Metadata:    fmt.Sprint("m", offset),
+	}}}
 	await(s.t, "commit", func() error { return s.admin.CommitAllOffsets(s.ctx(), group, offsets) })
 }
 

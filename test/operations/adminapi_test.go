@@ -33,7 +33,8 @@ func TestAdminRefuses(t *testing.T) {
 	f(403, "another site", "GET", "/debug/pprof/profile", "Sec-Fetch-Site", "same-site")
 	f(200, "cluster_id", "GET", "/api/overview", "Sec-Fetch-Site", "same-origin")
 	f(414, "4096", "GET", "/api/topics?filter="+strings.Repeat("x", 5000))
-	for _, path := range []string{"/../../etc/passwd", "/api/%2e%2e/%2e%2e/etc/passwd", "//api/overview", "/page.css/..", "/api/./overview"} {
+	for _, path := range []string{"/../../etc/passwd", "/api/%2e%2e/%2e%2e/etc/passwd",
+		"//api/overview", "/page.css/..", "/api/./overview"} {
 		f(400, "canonical form", "GET", path)
 	}
 	f(404, "no such path", "GET", "/api/nothing")
@@ -94,7 +95,8 @@ func TestAdminToken(t *testing.T) {
 	if log := b.LogTail(1 << 20); strings.Contains(log, token) {
 		t.Error("the log has the token")
 	}
-	if raw, _ := json.Marshal(bt.Dial(t, b.Addr).DescribeConfigs(kmsg.ConfigResourceTypeBroker, "1", nil)); strings.Contains(string(raw), token) {
+	brokerConfigs := bt.Dial(t, b.Addr).DescribeConfigs(kmsg.ConfigResourceTypeBroker, "1", nil)
+	if raw, _ := json.Marshal(brokerConfigs); strings.Contains(string(raw), token) {
 		t.Error("DescribeConfigs tells the token")
 	}
 }
@@ -149,12 +151,14 @@ func TestAdminRecords(t *testing.T) {
 	if a := get("time", fmt.Sprint(start+100)); a.From != 100 || a.Records[0].Timestamp != start+100 {
 		t.Errorf("from a time: %+v", a)
 	}
-	if a := get("search", "value 29", "limit", "3"); len(a.Records) != 3 || a.Records[0].Offset != 29 || a.Records[2].Offset != 291 || a.Next != 292 {
+	if a := get("search", "value 29", "limit", "3"); len(a.Records) != 3 ||
+		a.Records[0].Offset != 29 || a.Records[2].Offset != 291 || a.Next != 292 {
 		t.Errorf("search: %+v", a)
-	} else if a = get("search", "value 29", "offset", fmt.Sprint(a.Next)); len(a.Records) != 8 || !a.End {
-		t.Errorf("search goes on: %+v", a)
+	} else if rest := get("search", "value 29", "offset", fmt.Sprint(a.Next)); len(rest.Records) != 8 || !rest.End {
+		t.Errorf("search goes on: %+v", rest)
 	}
-	if a := get("search", "needle"); len(a.Records) != 1 || a.Records[0].Offset != 302 || *a.Records[0].Headers[0].Value.Text != "in a header" {
+	if a := get("search", "needle"); len(a.Records) != 1 || a.Records[0].Offset != 302 ||
+		*a.Records[0].Headers[0].Value.Text != "in a header" {
 		t.Errorf("search in headers: %+v", a)
 	}
 	a := get("offset", "300")

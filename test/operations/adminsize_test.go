@@ -42,7 +42,8 @@ func TestPageAtSize(t *testing.T) {
 		began := time.Now()
 		browser.show("about:blank", 1280, 1000, "light")
 		browser.show("http://"+b.AdminAddr+"/#/"+hash, 1280, 1000, "light")
-		browser.await(hash, fmt.Sprintf("document.getElementById('main')?.innerText.includes(%q) && !document.getElementById('state').textContent", holds))
+		browser.await(hash,
+			fmt.Sprintf("document.getElementById('main')?.innerText.includes(%q) && !document.getElementById('state').textContent", holds))
 		t.Logf("%s after %v", hash, time.Since(began))
 		if rows := browser.eval("document.querySelectorAll('tr, details').length > 500"); rows != "false" {
 			t.Errorf("%s has more than 500 rows", hash)
@@ -94,7 +95,8 @@ func BenchmarkAdmin(b *testing.B) {
 		return after.CPU - before.CPU, size
 	}
 	for name, path := range map[string]string{
-		"overview": "overview", "history": "history", "clients": "clients", "topics": "topics?sort=rate&limit=1000", "groups": "groups?sort=lag&limit=1000",
+		"overview": "overview", "history": "history", "clients": "clients",
+		"topics": "topics?sort=rate&limit=1000", "groups": "groups?sort=lag&limit=1000",
 		"topic": "topic?limit=1000&name=" + made[0].Name, "group": "group?id=group-999", "records": "records?topic=" + made[0].Name,
 	} {
 		b.Run(name, func(b *testing.B) {

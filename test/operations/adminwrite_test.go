@@ -145,7 +145,8 @@ func TestPageWrites(t *testing.T) {
 	browser.await("the refusal", "document.getElementById('state').textContent.includes('INVALID_TOPIC_EXCEPTION')")
 	browser.eval("document.getElementById('new-topic').value = ''")
 	into("document.getElementById('new-topic')", "made-here", true)
-	browser.await("the topic in the list", "document.querySelector('main a[href*=made-here]') && !document.getElementById('state').textContent")
+	browser.await("the topic in the list",
+		"document.querySelector('main a[href*=made-here]') && !document.getElementById('state').textContent")
 	browser.show("http://"+b.AdminAddr+"/#/topic?name=made-here", 400, 900, "light")
 	into("document.getElementById('config')", "retention.ms", false)
 	into("document.getElementById('value')", "86400000", true)

@@ -115,8 +115,10 @@ func TestBrowse(t *testing.T) {
 	wantPost(t, b, "/api/records/delete", `{"name":"`+topic.Name+`","partition":3,"before":2}`, 200, "")
 	wantBrowsed(t, b, topic, []string{"c"}, "partitions", "3-3", "offset", "1", "order", "oldest")
 
-	for query, want := range map[string]string{"cursor=" + tail.Cursor: "400 .*cursor", "cursor=!": "400 .*cursor", "partitions=2-1": "400 .*FIRST-LAST",
-		"partitions=-1": "400 .*FIRST-LAST", "partitions=4": "404 .*0 to 3", "order=tail&time=1": "400 .*give one", "order=up": "400 .*newest", "limit=501": "400 .*500"} {
+	for query, want := range map[string]string{"cursor=" + tail.Cursor: "400 .*cursor",
+		"cursor=!": "400 .*cursor", "partitions=2-1": "400 .*FIRST-LAST",
+		"partitions=-1": "400 .*FIRST-LAST", "partitions=4": "404 .*0 to 3",
+		"order=tail&time=1": "400 .*give one", "order=up": "400 .*newest", "limit=501": "400 .*500"} {
 		wantGet(t, b, "/api/topic/records?topic="+topic.Name+"&"+query, want)
 	}
 }
@@ -195,19 +197,27 @@ func registryBroker(t *testing.T) (*bt.Broker, bt.Topic) {
 		"\x00\x00\x00\x00\x63\xff",
 		`{"total":12345678901234567890.50,"2":[],"1":"<img src=x>"}`,
 		registry.Add("j", "JSON", "{}") + `{"order": 1041, "state": "shipped"}`,
-		registry.Add("p", "PROTOBUF", `syntax = "proto3"; message Refund { int32 order = 1; string reason = 2; }`) + "\x00\x08\x92\x08\x12\x07damaged",
+		registry.Add("p", "PROTOBUF", `syntax = "proto3"; message Refund { int32 order = 1; string reason = 2; }`) +
+			"\x00\x08\x92\x08\x12\x07damaged",
 		registry.Add("a", "AVRO", `{"type":"record","name":"Order","fields":[{"name":"order","type":"long"},{"name":"city","type":"string"},
-			{"name":"state","type":{"type":"enum","name":"State","symbols":["NEW","PAID"]}},{"name":"items","type":{"type":"array","items":"string"}}]}`) +
+			{"name":"state","type":{"type":"enum","name":"State","symbols":["NEW","PAID"]}},`+
+			`{"name":"items","type":{"type":"array","items":"string"}}]}`) +
 			"\xa6\x10\x08Oslo\x02\x04\x08lamp\x08desk\x00",
 	} {
-		c.MustProduce(topic, int32(i%3), bt.NewBatch(bt.Record{Key: fmt.Append(nil, "order-", 1039+i), Value: []byte(value), Timestamp: bt.Now() - 60_000 + int64(i)*1000}))
+		c.MustProduce(topic, int32(i%3), bt.NewBatch(bt.Record{
+			Key:       fmt.Append(nil, "order-", 1039+i),
+			Value:     []byte(value),
+			Timestamp: bt.Now() - 60_000 + int64(i)*1000,
+		}))
 	}
 	return b, topic
 }
 
 func TestRecordsAreDecoded(t *testing.T) {
 	b, _ := registryBroker(t)
-	wantGet(t, b, "/api/topic/records?topic=orders", `200 .*"AVRO".*1043.*Oslo.*"PROTOBUF".*1042.*"JSON".*1041.*"base64":"AAAAAGP/","decoded":{"schema_id":99,"error":"[^"]*404.*"undecoded":1,`)
+	wantGet(t, b, "/api/topic/records?topic=orders",
+		`200 .*"AVRO".*1043.*Oslo.*"PROTOBUF".*1042.*"JSON".*1041.*`+
+			`"base64":"AAAAAGP/","decoded":{"schema_id":99,"error":"[^"]*404.*"undecoded":1,`)
 	// The symbol is in the schema alone.
 	wantGet(t, b, "/api/topic/records?topic=orders&search=PAID", `200 {"records":\[{"partition":1,"offset":1,[^\]]*Oslo`)
 	wantGet(t, b, "/api/records?topic=orders&partition=1&search=PAID", `200 .*"records":\[{"partition":1,"offset":1,[^\]]*Oslo`)

@@ -122,7 +122,8 @@ func scratchRoot(t *testing.T) string {
 	}
 	root := t.TempDir()
 	data := filepath.Join(root, "data")
-	err = errors.Join(os.Chmod(root, 0o755), os.WriteFile(filepath.Join(root, "millrace"), program, 0o755), os.Mkdir(data, 0o755), os.Chown(data, nobody, nobody))
+	err = errors.Join(os.Chmod(root, 0o755), os.WriteFile(filepath.Join(root, "millrace"), program, 0o755),
+		os.Mkdir(data, 0o755), os.Chown(data, nobody, nobody))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +148,8 @@ func TestContainerChild(t *testing.T) {
 	err := errors.Join(syscall.Chroot(root), syscall.Chdir("/"), syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody),
 		unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0)) // last, because changing the user clears it
 	if err == nil {
-		err = perftest.RefuseCalls(unix.EPERM, unix.SYS_IO_URING_SETUP, unix.SYS_IO_URING_ENTER, unix.SYS_IO_URING_REGISTER, unix.SYS_CACHESTAT,
+		err = perftest.RefuseCalls(unix.EPERM, unix.SYS_IO_URING_SETUP,
+			unix.SYS_IO_URING_ENTER, unix.SYS_IO_URING_REGISTER, unix.SYS_CACHESTAT,
 			unix.SYS_PERF_EVENT_OPEN, unix.SYS_BPF, unix.SYS_USERFAULTFD, unix.SYS_MBIND, unix.SYS_SET_MEMPOLICY, unix.SYS_KEYCTL,
 			unix.SYS_OPEN_BY_HANDLE_AT, unix.SYS_QUOTACTL, unix.SYS_SETNS, unix.SYS_UNSHARE, unix.SYS_MOUNT, unix.SYS_CLOCK_SETTIME)
 	}

@@ -9,7 +9,8 @@ import (
 
 // heldQueue returns a broker whose share group q begins at offset 1 of three records in jobs, which its one member holds.
 func heldQueue(t *testing.T) (*bt.Broker, *bt.ShareMember) {
-	b := startWithPage(t, map[string]string{"millrace.admin.write": "true", "group.share.session.timeout.ms": "3600000", "group.share.max.session.timeout.ms": "3600000",
+	b := startWithPage(t, map[string]string{"millrace.admin.write": "true",
+		"group.share.session.timeout.ms": "3600000", "group.share.max.session.timeout.ms": "3600000",
 		"group.share.record.lock.duration.ms": "3600000", "group.share.max.record.lock.duration.ms": "3600000"})
 	topic := b.CreateTopic(t, "jobs", 1, nil)
 	m := b.NewShareMember(t, "q", topic.Name)
@@ -24,10 +25,13 @@ func heldQueue(t *testing.T) (*bt.Broker, *bt.ShareMember) {
 
 func TestAdminShowsAndResetsQueues(t *testing.T) {
 	b, m := heldQueue(t)
-	awaitText(t, b, "/api/group?id=q", fmt.Sprintf(`"type":"share","state":"Stable","members":1,"offsets":1,"lag":2,.*"queue_list":\[{"topic":"jobs","partition":0,`+
-		`"start_offset":1,"lag":2,"locked":2,"awaiting_retry":0,"dead_letters_waiting":0,"holder":%q,"deliveries":1,"problem":""}\]`, m.ID))
+	awaitText(t, b, "/api/group?id=q",
+		fmt.Sprintf(`"type":"share","state":"Stable","members":1,"offsets":1,"lag":2,.*"queue_list":\[{"topic":"jobs","partition":0,`+
+			`"start_offset":1,"lag":2,"locked":2,"awaiting_retry":0,"dead_letters_waiting":0,`+
+			`"holder":%q,"deliveries":1,"problem":""}\]`, m.ID))
 	awaitText(t, b, "/api/topic/groups?name=jobs", `"rows":\[{"id":"q","state":"Stable","members":1,"offsets":1,"lag":2}\]`)
-	for _, series := range []string{`group_lag{group="q",partition="0",topic="jobs"} 2`, `share_start_offset{group="q",partition="0",topic="jobs"} 1`,
+	for _, series := range []string{`group_lag{group="q",partition="0",topic="jobs"} 2`,
+		`share_start_offset{group="q",partition="0",topic="jobs"} 1`,
 		`groups{state="Stable",type="share"} 1`} {
 		awaitText(t, b, "/metrics", "\nmillrace_"+series+"\n")
 	}
@@ -72,7 +76,8 @@ func TestPageShowsTasksOfStreamsGroups(t *testing.T) {
 	thread.Beat()
 	browser.show("http://"+b.AdminAddr+"/#/group?id=count", 1280, 1000, "light")
 	const status = "document.getElementById('group-status')"
-	browser.await("the status", status+"?.hidden === false && "+status+".innerText === 'MISSING_SOURCE_TOPICS: Source topics words are missing.'")
+	browser.await("the status",
+		status+"?.hidden === false && "+status+".innerText === 'MISSING_SOURCE_TOPICS: Source topics words are missing.'")
 	b.CreateTopic(t, "words", 2, nil)
 	bt.SettleThreads("2 active, 0 standby", thread)
 	browser.await("no status", status+".hidden")

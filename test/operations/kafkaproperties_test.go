@@ -24,7 +24,8 @@ func TestKRaftFilesStartACluster(t *testing.T) {
 		}
 		for id, n := range c.Nodes {
 			file := n.DataDir + ".properties"
-			text := fmt.Sprintf("process.roles=broker,controller\nnode.id=%d\ncontroller.quorum.voters=%s\ncontroller.listener.names=CONTROLLER\n"+
+			text := fmt.Sprintf("process.roles=broker,controller\nnode.id=%d\ncontroller.quorum.voters=%s\n"+
+				"controller.listener.names=CONTROLLER\n"+
 				"default.replication.factor=%d\nnum.io.threads=8\nvendor.feature=1\n", id, strings.Join(voters, ","), size)
 			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 				t.Fatal(err)
@@ -35,7 +36,8 @@ func TestKRaftFilesStartACluster(t *testing.T) {
 		c.Start(t)
 		for _, n := range c.Nodes {
 			checkKafkaToolRequests(t, n.Broker, size)
-			if log := n.Log(); !strings.Contains(log, "vendor.feature") || !strings.Contains(log, "num.io.threads") || strings.Contains(log, "default.replication.factor") {
+			if log := n.Log(); !strings.Contains(log, "vendor.feature") ||
+				!strings.Contains(log, "num.io.threads") || strings.Contains(log, "default.replication.factor") {
 				t.Errorf("log:\n%s", log)
 			}
 		}

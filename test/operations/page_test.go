@@ -19,7 +19,8 @@ func pageBroker(t *testing.T) (*bt.Broker, bt.Topic) {
 	topic := b.CreateTopic(t, "orders", 3, map[string]string{"retention.ms": "3600000"})
 	c := bt.Dial(t, b.Addr)
 	for i := range 60 {
-		batch := bt.BatchOf(fmt.Sprintf(`{"id":%d,"total":12345678901234567890.50,"items":[{"sku":"a-%d","price":1e400},{}],"to":"Zoë"}`, i, i))
+		batch := bt.BatchOf(fmt.Sprintf(`{"id":%d,"total":12345678901234567890.50,"items":[{"sku":"a-%d","price":1e400},{}],`+
+			`"to":"Zoë"}`, i, i))
 		batch.Records[0].Key = fmt.Appendf(nil, "order-%d", i)
 		c.MustProduce(topic, 0, batch)
 	}
@@ -80,7 +81,8 @@ func TestPageWithKeys(t *testing.T) {
 	tabTo("the group", "e => e.textContent.startsWith('group ')")
 	enter()
 	browser.await("the group", "document.getElementById('main').innerText.includes('"+topic.Name+"')")
-	if title := browser.eval("document.title + document.querySelectorAll('main img, main script').length"); !strings.HasSuffix(title, "millrace0") {
+	const titleAndInjected = "document.title + document.querySelectorAll('main img, main script').length"
+	if title := browser.eval(titleAndInjected); !strings.HasSuffix(title, "millrace0") {
 		t.Errorf("the title is %q: something was run", title)
 	}
 	if got := browser.reported(); len(got) > 0 {
@@ -157,7 +159,9 @@ func TestPageInBrowser(t *testing.T) {
 		for _, v := range views {
 			browser.show("about:blank", look.width, 1000, look.scheme)
 			browser.show(base+v.hash, look.width, 1000, look.scheme)
-			browser.await(v.name, fmt.Sprintf("document.getElementById('main')?.innerText.includes(%q) && !document.getElementById('state').textContent", v.holds))
+			browser.await(v.name,
+				fmt.Sprintf("document.getElementById('main')?.innerText.includes(%q) && !document.getElementById('state').textContent",
+					v.holds))
 			if wide := browser.eval("document.documentElement.scrollWidth > window.innerWidth"); wide != "false" {
 				t.Errorf("%s at %d pixels is wider than the window", v.name, look.width)
 			}

@@ -43,11 +43,13 @@ func TestAdminProduces(t *testing.T) {
 	f(`"partition":0,"key":"k"`, 200, "")
 	c := bt.Dial(t, b.Addr)
 	got := c.Records(topic, 0, 0)
-	if len(got) != 2 || got[0].Key == nil || string(got[0].Value) != "\xff\x00" || fmt.Sprintf("%s", got[0].Headers) != "[{a 1} {a }]" || got[1].Value != nil {
+	if len(got) != 2 || got[0].Key == nil || string(got[0].Value) != "\xff\x00" ||
+		fmt.Sprintf("%s", got[0].Headers) != "[{a 1} {a }]" || got[1].Value != nil {
 		t.Errorf("a consumer gets %+v", got)
 	}
 	f(`"key":"foobar"`, 200, "") // its murmur2 is -790332482
-	bt.Want(t, "the key's partition", string(c.Records(topic, (-790332482&0x7fffffff)%7, c.LogEnd(topic, (-790332482&0x7fffffff)%7)-1)[0].Key), "foobar")
+	bt.Want(t, "the key's partition",
+		string(c.Records(topic, (-790332482&0x7fffffff)%7, c.LogEnd(topic, (-790332482&0x7fffffff)%7)-1)[0].Key), "foobar")
 }
 
 func TestAdminResetsOffsets(t *testing.T) {
@@ -60,7 +62,8 @@ func TestAdminResetsOffsets(t *testing.T) {
 	wantPost(t, b, "/api/group/reset", `{"id":"g","topic":"t","offsets":{"0":6}}`, 200, "")
 	for query, offset := range map[string]int{"earliest": 2, "latest": 10, "time&value=4500": 5, "time&value=0": 2, "time&value=99000": 10,
 		"offset&value=7": 7, "offset&value=99": 10, "shift&value=-1": 5, "shift&value=-99": 2} {
-		wantGet(t, b, "/api/group/reset?id=g&topic=t&to="+query, fmt.Sprintf(`200 {"rows":\[{"partition":0,"current":6,"offset":%d,"lag":%d}`, offset, 10-offset))
+		wantGet(t, b, "/api/group/reset?id=g&topic=t&to="+query,
+			fmt.Sprintf(`200 {"rows":\[{"partition":0,"current":6,"offset":%d,"lag":%d}`, offset, 10-offset))
 	}
 	wantGet(t, b, "/api/group/reset?id=g&topic=t&to=shift&value=-1", `200 {"rows":\[{[^}]*}\],.*"skipped":\[1\]`)
 	wantGet(t, b, "/api/group/reset?id=g&topic=t&to=latest", `200 .*"skipped":\[\]`)
@@ -83,7 +86,8 @@ func TestAdminShowsConfigSources(t *testing.T) {
 	b := startWithPage(t, map[string]string{"log.retention.hours": "1"})
 	b.CreateTopic(t, "t", 1, map[string]string{"segment.ms": "99000"})
 	wantGet(t, b, "/api/topic/configs?name=t", `200 .*"rows":\[{"name":"segment.ms","value":"99000","source":"DYNAMIC_TOPIC_CONFIG".*`+
-		`"retention.ms","value":"3600000","source":"STATIC_BROKER_CONFIG","setting":"log.retention.hours".*"cleanup.policy","value":"delete","source":"DEFAULT_CONFIG"`)
+		`"retention.ms","value":"3600000","source":"STATIC_BROKER_CONFIG","setting":"log.retention.hours".*`+
+		`"cleanup.policy","value":"delete","source":"DEFAULT_CONFIG"`)
 	wantPost(t, b, "/api/records/produce", `{"name":"t"}`, 405, "millrace.admin.write")
 	wantPost(t, b, "/api/group/reset", `{"id":"g","topic":"t","offsets":{"0":0}}`, 405, "millrace.admin.write")
 }

@@ -14,14 +14,20 @@ import (
 
 func TestPageFollowsTheUsersRights(t *testing.T) {
 	browser := startChromium(t)
-	b := bt.Start(t, map[string]string{"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:ANONYMOUS", "millrace.admin.write": "true"})
+	b := bt.Start(t, map[string]string{
+		"authorizer.class.name": config.StandardAuthorizer,
+		"super.users":           "User:ANONYMOUS",
+		"millrace.admin.write":  "true",
+	})
 	b.CreateTopic(t, "orders", 1, nil)
 	b.CreateTopic(t, "wages", 1, nil)
 	root := b.DialLocal(t)
 	root.Request(bt.SetPasswordRequest("anna", "right", scram.SHA256), 0)
 	rule := func(op kmsg.ACLOperation, permission kmsg.ACLPermissionType) {
-		root.Request(&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "orders",
-			ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: "User:anna", Host: "*", Operation: op, PermissionType: permission}}}, 3)
+		root.Request(&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
+			ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "orders", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+			Principal: "User:anna", Host: "*", Operation: op, PermissionType: permission,
+		}}}, 3)
 	}
 	sees := func(text string, absent ...string) {
 		t.Helper()

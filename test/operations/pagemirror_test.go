@@ -16,7 +16,8 @@ func TestPageShowsMirror(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	browser.show("http://"+b.AdminAddr+"/#/mirror", 1280, 800, "light")
-	browser.await("the copy", `document.querySelector('td[data-label="Copied"]')?.innerText === "100" && !document.getElementById("mirror").hidden`)
+	browser.await("the copy",
+		`document.querySelector('td[data-label="Copied"]')?.innerText === "100" && !document.getElementById("mirror").hidden`)
 	browser.await("the summary", `document.body.innerText.includes("100 % copied, lag 0")`)
 	source.Kill(t)
 	browser.await("the fault", `[...document.querySelectorAll("p.bad")].some((p) => p.innerText.includes("1 of 1 partitions are held up"))`)

@@ -11,7 +11,8 @@ import (
 func TestPageShowsMQTTSessions(t *testing.T) {
 	browser := startChromium(t)
 	b := bt.Start(t, map[string]string{"millrace.mqtt.listeners": "127.0.0.1:0"})
-	c := bt.DialMQTT(t, b.MQTTAddr(t, "mqtt"), packet.V5).Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte("<b>press4")}))
+	c := bt.DialMQTT(t, b.MQTTAddr(t, "mqtt"), packet.V5).
+		Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte("<b>press4")}))
 	c.Expect("20 0000*")
 	c.Subscribe("plant1/#", 1).Subscribe("$share/workers/jobs", 1)
 	browser.show("http://"+b.AdminAddr+"/#/mqtt", 1200, 600, "dark")

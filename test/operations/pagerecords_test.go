@@ -22,7 +22,9 @@ func TestPageWorksWithRecords(t *testing.T) {
 		}
 	}
 	set := func(id, value string) {
-		browser.eval("(e => { e.value = `" + value + "`; for (const kind of ['input', 'change']) e.dispatchEvent(new Event(kind, {bubbles: true})); })(document.getElementById('" + id + "'))")
+		browser.eval("(e => { e.value = `" + value +
+			"`; for (const kind of ['input', 'change']) e.dispatchEvent(new Event(kind, {bubbles: true})); })(document.getElementById('" +
+			id + "'))")
 	}
 	click := func(selector string) { browser.eval("document.querySelector('" + selector + "').click()") }
 
@@ -65,7 +67,8 @@ func TestPageWorksWithRecords(t *testing.T) {
 	wantPost(t, b, "/api/group/reset", `{"id":"billing","topic":"orders","offsets":{"0":1,"2":40}}`, 200, "")
 	awaitText(t, b, "/api/groups", "billing")
 	browser.eval("location.hash = '#/topic?name=orders'")
-	sees(`billing\s+Empty\s+0\s+2\s+24.*max.message.bytes\s+2000000\s+this topic.*86400000\s+the broker.s settings: log.retention.hours`, "topic")
+	sees(`billing\s+Empty\s+0\s+2\s+24.*max.message.bytes\s+2000000\s+this topic.*86400000\s+the broker.s settings: log.retention.hours`,
+		"topic")
 	browser.eval("location.hash = '#/group?id=billing'")
 	sees(`orders\s+2\s+40.*Preview`, "")
 	click("#reset > button")

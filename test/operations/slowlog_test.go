@@ -38,7 +38,8 @@ func TestSlowRequests(t *testing.T) {
 			return false
 		})
 	}
-	logged(func() { b.NewTopic(t, 2000, nil) }, `"msg":"slow request","component":"kafka","api":"CreateTopics"`, `"read_ms":`, `"queue_ms":`, `"work_ms":`, `"wait_ms":0`, `"send_ms":`)
+	logged(func() { b.NewTopic(t, 2000, nil) }, `"msg":"slow request","component":"kafka","api":"CreateTopics"`,
+		`"read_ms":`, `"queue_ms":`, `"work_ms":`, `"wait_ms":0`, `"send_ms":`)
 
 	metadata := bt.MetadataRequest()
 	bytes := func() float64 { return b.Metric(t, "millrace_net_received_bytes_total") }

@@ -30,7 +30,8 @@ func awaitMetrics(t *testing.T, b *bt.Broker, lines ...string) {
 // withTransactions writes a committed, an aborted, an open and a plain record, at the offsets 0, 2, 4 and 5.
 func withTransactions(t *testing.T, conn *bt.Conn, topic bt.Topic) (open *bt.Transactor) {
 	x := &bt.Transactor{Conn: conn, Topic: topic, ID: "<b>billing\xff"}
-	bt.Want(t, "codes", x.Init(900_000)|x.Produce(12, "paid")|x.End(5, true)|x.Produce(12, "refused")|x.End(5, false)|x.Produce(12, "pending"), bt.ErrNone)
+	bt.Want(t, "codes", x.Init(900_000)|x.Produce(12, "paid")|x.End(5, true)|
+		x.Produce(12, "refused")|x.End(5, false)|x.Produce(12, "pending"), bt.ErrNone)
 	conn.MustProduce(topic, 0, bt.BatchOf("plain"))
 	return x
 }
@@ -40,9 +41,12 @@ func TestTransactionsInMetricsAndAdminAPI(t *testing.T) {
 	topic := b.NewTopic(t, 2, nil)
 	x := withTransactions(t, bt.Dial(t, b.Addr), topic)
 	const positive = `[0-9.e+]*[1-9][0-9.e+]*`
-	awaitMetrics(t, b, "transactional_ids 1", "transactions_open 1", "transactions_oldest_open_seconds "+positive, "transactions_markers_owed 0",
-		"transactions_held_partitions 1", "transactions_held_records 2", "transactions_held_oldest_seconds "+positive, "transactions_overdue_partitions 0")
-	awaitText(t, b, "/api/transactions", `"total":1,.*billing\\\\xff","state":"Ongoing".*"partition":0,"start_offset":4,"records":2}\].*"hanging":0`)
+	awaitMetrics(t, b, "transactional_ids 1", "transactions_open 1",
+		"transactions_oldest_open_seconds "+positive, "transactions_markers_owed 0",
+		"transactions_held_partitions 1", "transactions_held_records 2",
+		"transactions_held_oldest_seconds "+positive, "transactions_overdue_partitions 0")
+	awaitText(t, b, "/api/transactions",
+		`"total":1,.*billing\\\\xff","state":"Ongoing".*"partition":0,"start_offset":4,"records":2}\].*"hanging":0`)
 	awaitText(t, b, "/api/topic?name="+topic.Name, `"high_watermark":6,"last_stable_offset":4`)
 	marks := func() string {
 		var answer struct {
@@ -88,14 +92,16 @@ func TestStuckTransactionIsToldOfInACluster(t *testing.T) {
 	bt.Eventually(t, "the coordinator takes the id", func() bool { return x.Init(900_000) == bt.ErrNone })
 	x.Conn = bt.Dial(t, leader.Addr)
 	bt.Eventually(t, "the leader takes the record", func() bool { return x.Produce(12, "pending") == bt.ErrNone })
-	awaitText(t, other.Broker, "/api/transactions", x.ID+`","state":"Ongoing".*"start_offset":0,"records":1}.*"stale":false,"nodes_missing":\[\]`)
+	awaitText(t, other.Broker, "/api/transactions",
+		x.ID+`","state":"Ongoing".*"start_offset":0,"records":1}.*"stale":false,"nodes_missing":\[\]`)
 	awaitMetrics(t, other.Broker, "transactions_held_partitions 0")
 
 	other.Stop(t)
 	leader.AwaitPartition(t, topic, 0, func(p bt.Partition) bool { return len(p.ISR) == 1 })
 	x.Conn = bt.Dial(t, coordinator.Addr)
 	bt.Want(t, "commit", x.End(5, true), bt.ErrNone)
-	awaitMetrics(t, coordinator.Broker, "transactions_markers_owed 1", "transactions_open 0", `transactions_oldest_owed_seconds [0-9.]*[1-9].*`)
+	awaitMetrics(t, coordinator.Broker, "transactions_markers_owed 1",
+		"transactions_open 0", `transactions_oldest_owed_seconds [0-9.]*[1-9].*`)
 	awaitMetrics(t, leader.Broker, "transactions_held_partitions 1")
 
 	applied := coordinator.Metric(t, "millrace_meta_applied_index")
@@ -112,7 +118,10 @@ func TestPageShowsTransactions(t *testing.T) {
 	b.HangTransaction(t, hung)
 	withTransactions(t, bt.Dial(t, b.Addr), orders)
 	for _, view := range []struct{ path, text string }{
-		{"transactions", `Hanging.*--topic payments --partition 0 --start-offset 0.*<b>billing\\xff\s+Ongoing.*orders\s+0\s+<b>billing\\xff\s+4\s+2`},
+		{
+			"transactions",
+			`Hanging.*--topic payments --partition 0 --start-offset 0.*<b>billing\\xff\s+Ongoing.*orders\s+0\s+<b>billing\\xff\s+4\s+2`,
+		},
 		{"records?topic=orders&order=oldest", `paid.*commit marker.*aborted\s*refused.*abort marker.*open transaction\s*pending.*plain`},
 		{"topic?name=orders", `Last stable.*\s0\s+4\s+6\s`},
 		{"", `Hanging transactions hold up read_committed consumers: 1`},

@@ -34,7 +34,8 @@ func TestUnitFilterAllowsCachedFetches(t *testing.T) {
 		t.Errorf("%v cold reads in %d fetches of a cached record", cold, fetches)
 	}
 	compacted := b.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1"})
-	c.MustProduce(compacted, 0, bt.NewBatch(bt.Record{Key: []byte("k"), Value: []byte("1")}, bt.Record{Key: []byte("k"), Value: []byte("2")}))
+	c.MustProduce(compacted, 0,
+		bt.NewBatch(bt.Record{Key: []byte("k"), Value: []byte("1")}, bt.Record{Key: []byte("k"), Value: []byte("2")}))
 	bt.Eventually(t, "compaction", func() bool { return len(c.Records(compacted, 0, 0)) == 1 })
 	b.Stop(t)
 	if log := b.LogTail(1 << 20); strings.Contains(log, `"level":"ERROR"`) || strings.Contains(log, "compaction runs within") {
@@ -53,7 +54,8 @@ func TestRefusedPageCacheCallsAreReported(t *testing.T) {
 	c.MustProduce(topic, 0, bt.BatchOf("a"))
 	bt.Want(t, "records", len(c.Records(topic, 0, 0)), 1)
 	b.Stop(t)
-	doctor, _ := exec.Command(os.Getenv("MILLRACE_TEST_BINARY"), "doctor", "--data-dir", b.DataDir).Output() // its exit code depends on the host
+	// The exit code depends on the host.
+	doctor, _ := exec.Command(os.Getenv("MILLRACE_TEST_BINARY"), "doctor", "--data-dir", b.DataDir).Output()
 	for _, text := range []string{b.LogTail(1 << 20), string(doctor)} {
 		if strings.Count(text, "SystemCallFilter=mincore cachestat") != 1 || !strings.Contains(text, "every fetch") {
 			t.Errorf("effect and remedy are not reported once:\n%s", text)

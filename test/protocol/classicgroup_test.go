@@ -393,7 +393,8 @@ func TestG18DeleteDescribeList(t *testing.T) {
 	listed := func(state string) bool {
 		r := kmsg.NewPtrListGroupsRequest()
 		r.StatesFilter = []string{state}
-		return slices.ContainsFunc(m.Request(r, 5).(*kmsg.ListGroupsResponse).Groups, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == "g18" })
+		return slices.ContainsFunc(m.Request(r, 5).(*kmsg.ListGroupsResponse).Groups,
+			func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == "g18" })
 	}
 	bt.Want(t, "among stable groups", listed("sTaBle"), true)
 	bt.Want(t, "among empty groups", listed("Empty"), false)

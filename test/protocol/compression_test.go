@@ -230,7 +230,8 @@ func TestC14DecompressionBomb(t *testing.T) {
 	bomb.Plain = make([]byte, 512<<20)
 	for _, codec := range []int16{bt.Gzip, bt.Zstd} {
 		bomb.Compressed(codec)
-		bt.WantRefused(t, c, topic, fmt.Sprintf("codec %d: half a gigabyte of zeros", codec), bomb.Encode(), bt.ErrMessageTooLarge, bt.ErrInvalidRecord, bt.ErrCorruptMessage)
+		bt.WantRefused(t, c, topic, fmt.Sprintf("codec %d: half a gigabyte of zeros", codec),
+			bomb.Encode(), bt.ErrMessageTooLarge, bt.ErrInvalidRecord, bt.ErrCorruptMessage)
 	}
 	if grown := b.ResidentBytes(t) - before; grown > (64+64+32)<<20 {
 		t.Errorf("memory grew by %d MiB", grown>>20)
@@ -341,7 +342,8 @@ func TestC27BadVarints(t *testing.T) {
 	f("header count 2^31-1", bt.RecordOf(bt.Varints(0, 0, -1, -1, math.MaxInt32)), bt.ErrInvalidRecord)
 	f("header key null", bt.RecordOf(bt.Varints(0, 0, -1, -1, 1, -1, -1)), bt.ErrInvalidRecord)
 	f("key longer than the record", bt.RecordOf(bt.Varints(0, 0, math.MaxInt32, -1, 0)), bt.ErrInvalidRecord)
-	f("key varint of ten bytes", bt.RecordOf(append(bt.Varints(0, 0), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01)), bt.ErrInvalidRecord)
+	f("key varint of ten bytes",
+		bt.RecordOf(append(bt.Varints(0, 0), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01)), bt.ErrInvalidRecord)
 	f("record length of ten bytes", []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01})
 	f("no bytes at all", []byte{}, bt.ErrInvalidRecord)
 	t.Run("length -2", func(t *testing.T) {

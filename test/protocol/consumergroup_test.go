@@ -50,7 +50,8 @@ func TestH02UnsupportedAssignor(t *testing.T) {
 	topic := b.NewTopic(t, 2, nil)
 	m := b.NewConsumer(t, bt.FreshName("h02"), topic.Name)
 	r := m.JoinRequest()
-	for name, code := range map[string]int16{"sticky": bt.ErrUnsupportedAssignor, "": bt.ErrUnsupportedAssignor, "range": bt.ErrNone, "uniform": bt.ErrNone} {
+	for name, code := range map[string]int16{"sticky": bt.ErrUnsupportedAssignor,
+		"": bt.ErrUnsupportedAssignor, "range": bt.ErrNone, "uniform": bt.ErrNone} {
 		r.ServerAssignor = &name
 		bt.Want(t, "assignor "+name, m.Request(r, 1).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, code)
 	}
@@ -250,8 +251,9 @@ func TestH07CommitsAndFetchesOfMembers(t *testing.T) {
 	commit("older epoch, a partition held since then", 9, kept, first, bt.ErrNone)
 	commit("older epoch, a partition of another", 9, lost, first, bt.ErrStaleEpoch)
 	bt.Want(t, "fetch at an older epoch", consumerFetch(m, topic, &m.ID, first), bt.ErrStaleEpoch)
-	bt.Want(t, "commit of nobody", m.Request(consumerCommit(&bt.Consumer{Group: group, ID: "nobody"}, topic, 0, first), 9).(*kmsg.OffsetCommitResponse).
-		Topics[0].Partitions[0].ErrorCode, bt.ErrUnknownMember)
+	bt.Want(t, "commit of nobody",
+		m.Request(consumerCommit(&bt.Consumer{Group: group, ID: "nobody"}, topic, 0, first), 9).(*kmsg.OffsetCommitResponse).
+			Topics[0].Partitions[0].ErrorCode, bt.ErrUnknownMember)
 }
 
 func TestH08RegularExpressions(t *testing.T) {
@@ -305,7 +307,8 @@ func TestH09OneGroupTwoProtocols(t *testing.T) {
 	group = bt.FreshName("h09")
 	old = b.NewMember(t, group, topic.Name)
 	bt.Want(t, "join", old.Enter()().ErrorCode, bt.ErrNone)
-	assignment := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: topic.Name, Partitions: []int32{0, 1}}}}
+	assignment := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: topic.Name,
+		Partitions: []int32{0, 1}}}}
 	bt.Want(t, "sync", old.Sync(map[string]string{old.ID: string(assignment.AppendTo(nil))}).ErrorCode, bt.ErrNone)
 	young.Group = group
 	bt.Want(t, "upgrade", young.Join().ErrorCode, bt.ErrNone)
@@ -373,7 +376,8 @@ func TestH10MembersThatAreSilentOrSlow(t *testing.T) {
 	bt.Eventually(t, "the silent member's partitions move", func() bool {
 		return busy.Own().ErrorCode == bt.ErrNone && busy.Partitions() == 2
 	})
-	bt.Want(t, "the silent one", silent.Request(silent.BeatRequest(silent.Epoch), 1).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, bt.ErrUnknownMember)
+	bt.Want(t, "the silent one",
+		silent.Request(silent.BeatRequest(silent.Epoch), 1).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, bt.ErrUnknownMember)
 
 	// A member that sends heartbeats but never revokes its partitions.
 	slow := busy

@@ -93,7 +93,8 @@ func TestW44LettersWaitForTheirTopic(t *testing.T) {
 	b, _ := start(t)
 	good := letterTopic(t, b)
 	var queues []*workQueue
-	bad := []bt.Topic{{Name: bt.FreshName("dlq.missing")}, b.CreateTopic(t, bt.FreshName("dlq.plain"), 1, nil), b.NewTopic(t, 1, map[string]string{takesDeadLetters: "true"}),
+	bad := []bt.Topic{{Name: bt.FreshName("dlq.missing")}, b.CreateTopic(t, bt.FreshName("dlq.plain"), 1, nil),
+		b.NewTopic(t, 1, map[string]string{takesDeadLetters: "true"}),
 		b.CreateTopic(t, bt.FreshName("dlq.compact"), 1, map[string]string{takesDeadLetters: "true", "cleanup.policy": "compact"})}
 	for _, topic := range bad {
 		q := newWorkQueue(t, []int{2}, deadLetterTopic+"="+topic.Name)
@@ -108,5 +109,6 @@ func TestW44LettersWaitForTheirTopic(t *testing.T) {
 		q.awaitOffset("start 2 lag 0")
 	}
 	c := queues[0].conn
-	codes(t, "letters", "[3 0 0 0]", int16(c.LogEnd(good, 0)), int16(c.LogEnd(bad[1], 0)), int16(c.LogEnd(bad[2], 0)), int16(c.LogEnd(bad[3], 0)))
+	codes(t, "letters", "[3 0 0 0]", int16(c.LogEnd(good, 0)), int16(c.LogEnd(bad[1], 0)),
+		int16(c.LogEnd(bad[2], 0)), int16(c.LogEnd(bad[3], 0)))
 }

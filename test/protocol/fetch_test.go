@@ -245,7 +245,8 @@ func TestE15TopicIsRecreatedUnderItsName(t *testing.T) {
 		t.Fatal("the new topic has the old id")
 	}
 	bt.Want(t, "v13 with the old id", c.FetchParts(bt.FetchRequest(13, 0, old, bt.FetchFrom{}))[0].ErrorCode, bt.ErrUnknownTopicID)
-	bt.Want(t, "v13 with the new id", string(decoded(t, "new", c.FetchParts(bt.FetchRequest(13, 0, fresh, bt.FetchFrom{}))[0].RecordBatches)[0].Records[0].Value), "new 0")
+	byNewID := c.FetchParts(bt.FetchRequest(13, 0, fresh, bt.FetchFrom{}))[0]
+	bt.Want(t, "v13 with the new id", string(decoded(t, "new", byNewID.RecordBatches)[0].Records[0].Value), "new 0")
 	bt.Want(t, "v12 by name", string(c.Records(fresh, 0, 0)[0].Value), "new 0")
 
 	next := kmsg.NewPtrFetchRequest()
@@ -256,7 +257,8 @@ func TestE15TopicIsRecreatedUnderItsName(t *testing.T) {
 	}
 	for _, rt := range resp.Topics {
 		for _, rp := range rt.Partitions {
-			bt.WantOneOf(t, "running session's partition", rp.ErrorCode, bt.ErrUnknownTopicOrPartition, bt.ErrUnknownTopicID, bt.ErrInconsistentTopicID)
+			bt.WantOneOf(t, "running session's partition", rp.ErrorCode,
+				bt.ErrUnknownTopicOrPartition, bt.ErrUnknownTopicID, bt.ErrInconsistentTopicID)
 			bt.Want(t, "its bytes", len(rp.RecordBatches), 0)
 		}
 	}

@@ -75,7 +75,8 @@ func TestE07FetchSessions(t *testing.T) {
 		req := kmsg.NewPtrFetchRequest()
 		req.MaxBytes, req.SessionID, req.SessionEpoch = 1<<20, s.id, s.epoch
 		req.Topics = append(req.Topics, bt.FetchTopic(topic, bt.FetchFrom{Partition: 1, Offset: 1}))
-		req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: []int32{2}})
+		req.ForgottenTopics = append(req.ForgottenTopics,
+			kmsg.FetchRequestForgottenTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: []int32{2}})
 		bt.Want(t, "forgetting", s.c.Request(req, version).(*kmsg.FetchResponse).ErrorCode, bt.ErrNone)
 		c.MustProduce(topic, 2, bt.BatchOf("v"))
 		s.epoch = 4

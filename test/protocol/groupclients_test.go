@@ -45,7 +45,8 @@ func TestG25ChainedGroups(t *testing.T) {
 		}
 	}
 	seen := map[string]bool{}
-	last, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.ConsumeTopics(topics[stages].Name), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	last, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.ConsumeTopics(topics[stages].Name),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +62,8 @@ func TestG25ChainedGroups(t *testing.T) {
 // handOn runs a member of the group named after its input topic. If fleeting is set, it leaves after a few records.
 func handOn(t *testing.T, ctx context.Context, b *bt.Broker, from, to string, fleeting bool) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.ConsumerGroup("group-"+from), kgo.ConsumeTopics(from), kgo.DefaultProduceTopic(to),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.HeartbeatInterval(100*time.Millisecond))
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(),
+		kgo.BlockRebalanceOnPoll(), kgo.HeartbeatInterval(100*time.Millisecond))
 	if err != nil {
 		t.Error(err)
 		return

@@ -68,8 +68,10 @@ func TestM14SubscriptionChangesAndLostAnswers(t *testing.T) {
 	if resp.Assignment == nil || len(resp.Assignment.Topics) != 2 {
 		t.Errorf("assigned: %+v", resp.Assignment)
 	}
-	bt.Want(t, "previous epoch that does not say what it owns", m.Request(m.BeatRequest(previous), 1).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, bt.ErrFencedEpoch)
-	bt.Want(t, "previous epoch that owns nothing", m.Request(m.OwnRequest(previous, nil), 1).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, bt.ErrNone)
+	bt.Want(t, "previous epoch that does not say what it owns",
+		m.Request(m.BeatRequest(previous), 1).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, bt.ErrFencedEpoch)
+	bt.Want(t, "previous epoch that owns nothing",
+		m.Request(m.OwnRequest(previous, nil), 1).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, bt.ErrNone)
 }
 
 func TestM16OffsetsAtTheirEdges(t *testing.T) {

@@ -100,7 +100,8 @@ func BenchmarkRebalance(b *testing.B) {
 			correlations[i] = m.Send(requests[i], 3)
 		}
 		for i, m := range all {
-			if r := m.Receive(requests[i], correlations[i]).(*kmsg.SyncGroupResponse); r.ErrorCode != 0 || string(r.MemberAssignment) != "part" {
+			if r := m.Receive(requests[i], correlations[i]).(*kmsg.SyncGroupResponse); r.ErrorCode != 0 ||
+				string(r.MemberAssignment) != "part" {
 				b.Fatalf("sync: code %d, %q", r.ErrorCode, r.MemberAssignment)
 			}
 		}

@@ -19,7 +19,9 @@ func TestT50OnlyTheHangingTransactionIsAborted(t *testing.T) {
 	settings["transaction.max.timeout.ms"] = "1000"
 	b.Restart(t)
 	lost.Conn, live.Conn = bt.Dial(t, b.Addr), bt.Dial(t, b.Addr)
-	bt.Eventually(t, "the hanging one is aborted", func() bool { return committed(t, lost) == "2 batches, stable 2, high 2, aborted from [0]" })
+	bt.Eventually(t, "the hanging one is aborted", func() bool {
+		return committed(t, lost) == "2 batches, stable 2, high 2, aborted from [0]"
+	})
 	codes(t, "the live one commits", "[0 0]", live.Produce(12, "more"), live.End(5, true))
 	live.AwaitState("CompleteCommit")
 	bt.Want(t, "live", committed(t, live), "3 batches, stable 3, high 3, aborted from []")

@@ -182,7 +182,8 @@ func TestD16ManyProducerIDs(t *testing.T) {
 	req := bt.ProduceRequest(9, -1, topic)
 	var ids []int32
 	for i := range producers {
-		ids = append(ids, c.Send(bt.ProduceRequest(9, -1, topic, bt.Part{Records: bt.BatchOf("v").Idempotent(int64(i)+2_000_000, 0, 0).Encode()}), 9))
+		ids = append(ids,
+			c.Send(bt.ProduceRequest(9, -1, topic, bt.Part{Records: bt.BatchOf("v").Idempotent(int64(i)+2_000_000, 0, 0).Encode()}), 9))
 		if i >= window {
 			bt.Want(t, "error", c.Receive(req, ids[i-window]).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode, bt.ErrNone)
 		}

@@ -212,6 +212,7 @@ func TestF09EpochEndsAfterKills(t *testing.T) {
 	wantEpochEnd(t, c, topic, epochs[1], epochs[1], bt.ErrFencedLeaderEpoch, -1, -1)
 	wantEpochEnd(t, c, topic, epochs[2]+1, epochs[1], bt.ErrUnknownLeaderEpoch, -1, -1)
 	c.Request(bt.DeleteRecordsRequest(topic, 0, 150), 2)
-	wantEpochEnd(t, c, topic, -1, epochs[0], bt.ErrNone, epochs[0], 150) // below the first known epoch: the requested epoch and the first one's start offset
+	// An epoch below the first known one is echoed, with the first known epoch's start offset.
+	wantEpochEnd(t, c, topic, -1, epochs[0], bt.ErrNone, epochs[0], 150)
 	wantEpochEnd(t, c, topic, -1, epochs[1], bt.ErrNone, epochs[1], 200)
 }

@@ -26,7 +26,8 @@ func TestJoiningAGroupOfAnotherKindSaysWhatFreesItsID(t *testing.T) {
 	}
 	c.Request(&kmsg.JoinGroupRequest{Group: "old", SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 600_000, ProtocolType: "consumer",
 		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "stream"}}}, 3)
-	streams("old", "Group old is not a streams group. It is a classic group that still has members (1). Stop them and wait until it is Empty")
+	streams("old",
+		"Group old is not a streams group. It is a classic group that still has members (1). Stop them and wait until it is Empty")
 	share := b.NewShareMember(t, "old", topic.Name).BeatAt(0)
 	want(share.ErrorCode, share.ErrorMessage, "It is a classic group and keeps its id until it is deleted")
 
@@ -35,7 +36,8 @@ func TestJoiningAGroupOfAnotherKindSaysWhatFreesItsID(t *testing.T) {
 
 	c.NewThread("app", topic.Name).Beat()
 	consumer := c.Request(&kmsg.ConsumerGroupHeartbeatRequest{Group: "app", MemberID: "m", RebalanceTimeoutMillis: 60_000,
-		SubscribedTopicNames: []string{topic.Name}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}, 1).(*kmsg.ConsumerGroupHeartbeatResponse)
+		SubscribedTopicNames: []string{topic.Name}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}},
+		1).(*kmsg.ConsumerGroupHeartbeatResponse)
 	want(consumer.ErrorCode, consumer.ErrorMessage, "It is a streams group that still has members (1)")
 }
 

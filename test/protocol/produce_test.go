@@ -11,7 +11,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// anError is like refused, for cases in which any error code is acceptable.
+// anError is like bt.WantRefused, for cases in which any error code is acceptable.
 func anError(t *testing.T, c *bt.Conn, topic bt.Topic, what string, records []byte) {
 	t.Helper()
 	end := c.LogEnd(topic, 0)
@@ -257,7 +257,8 @@ func TestC20TimestampTypeBitOfAClient(t *testing.T) {
 	b, c := start(t)
 	spoiled := bt.BatchOf("v")
 	spoiled.Attributes = bt.TimestampTypeBit
-	bt.WantRefused(t, c, b.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"}), "log append time", spoiled.Encode(), bt.ErrInvalidTimestamp)
+	bt.WantRefused(t, c, b.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"}),
+		"log append time", spoiled.Encode(), bt.ErrInvalidTimestamp)
 	topic := b.NewTopic(t, 1, nil)
 	rp := c.Produce(topic, 0, spoiled.Encode())
 	bt.WantOneOf(t, "create time", rp.ErrorCode, bt.ErrNone, bt.ErrInvalidTimestamp)
@@ -291,7 +292,10 @@ func TestC21CreateTimes(t *testing.T) {
 	bt.WantRefused(t, c, defaults, "second record two hours ahead", at(bt.Now(), bt.Now()+2*hour).Encode(), bt.ErrInvalidTimestamp)
 	bt.WantRefused(t, c, defaults, "compressed, two hours ahead", at(bt.Now()+2*hour).Compressed(bt.Gzip).Encode(), bt.ErrInvalidTimestamp)
 	bt.WantRoundTrip(t, c, defaults, "half an hour ahead", at(bt.Now()+hour/2))
-	limited := b.NewTopic(t, 1, map[string]string{"message.timestamp.before.max.ms": "3600000", "message.timestamp.after.max.ms": "3600000"})
+	limited := b.NewTopic(t, 1, map[string]string{
+		"message.timestamp.before.max.ms": "3600000",
+		"message.timestamp.after.max.ms":  "3600000",
+	})
 	bt.WantRefused(t, c, limited, "two hours ago", at(bt.Now()-2*hour).Encode(), bt.ErrInvalidTimestamp)
 	bt.WantRoundTrip(t, c, limited, "-1 is exempt", at(-1))
 	// Timestamps below -1 are accepted, and the batch's largest timestamp is then -1.
@@ -364,7 +368,8 @@ func TestC24CompactedTopicWantsKeys(t *testing.T) {
 func TestC28UnknownPartitions(t *testing.T) {
 	b, c := start(t)
 	topic := b.NewTopic(t, 1, nil)
-	parts := c.ProduceParts(9, -1, topic, bt.Part{Partition: 99, Records: bt.BatchOf("v").Encode()}, bt.Part{Partition: 0, Records: bt.BatchOf("v").Encode()})
+	parts := c.ProduceParts(9, -1, topic, bt.Part{Partition: 99, Records: bt.BatchOf("v").Encode()},
+		bt.Part{Partition: 0, Records: bt.BatchOf("v").Encode()})
 	bt.Want(t, "partition 99", parts[0].ErrorCode, bt.ErrUnknownTopicOrPartition)
 	bt.Want(t, "partition 0", parts[1].ErrorCode, bt.ErrNone)
 	missing := bt.Topic{Name: bt.FreshName("missing")}
@@ -423,7 +428,8 @@ func eightProducers(t *testing.T, b *bt.Broker) {
 			}
 			for i := range rounds {
 				name := fmt.Sprintf("%d-%d", p, i)
-				ids = append(ids, c.Send(bt.ProduceRequest(9, -1, topic, bt.Part{Records: bt.BatchOf(name+"/0", name+"/1", name+"/2").Encode()}), 9))
+				ids = append(ids,
+					c.Send(bt.ProduceRequest(9, -1, topic, bt.Part{Records: bt.BatchOf(name+"/0", name+"/1", name+"/2").Encode()}), 9))
 				if i >= 5 {
 					receive(i - 5)
 				}
@@ -555,5 +561,6 @@ func TestM06ProduceTimeoutsAndZeroTopicID(t *testing.T) {
 		bt.Want(t, fmt.Sprint("timeout ", timeout), c.Request(req, 9).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode, bt.ErrNone)
 	}
 	zero := bt.Topic{}
-	bt.Want(t, "v13 without an id", c.ProduceParts(13, -1, zero, bt.Part{Records: bt.BatchOf("v").Encode()})[0].ErrorCode, bt.ErrUnknownTopicID)
+	bt.Want(t, "v13 without an id",
+		c.ProduceParts(13, -1, zero, bt.Part{Records: bt.BatchOf("v").Encode()})[0].ErrorCode, bt.ErrUnknownTopicID)
 }

@@ -69,7 +69,8 @@ func TestW08ShareSessionsCountEpochs(t *testing.T) {
 	q := newWorkQueue(t, nil)
 	a := q.a
 	q.see("error 122, error 122, error 123, error 42", a.Poll(atEpoch(1)), a.Poll(atEpoch(-1)), a.Ack("0a"), a.Poll(bt.Acking("0a")))
-	q.see("nothing, nothing, error 123, error 123, error 123, nothing", a.Poll(), a.Poll(), a.Poll(atEpoch(1)), a.Poll(atEpoch(5)), a.Poll(atEpoch(-2)), a.Poll())
+	q.see("nothing, nothing, error 123, error 123, error 123, nothing", a.Poll(),
+		a.Poll(), a.Poll(atEpoch(1)), a.Poll(atEpoch(5)), a.Poll(atEpoch(-2)), a.Poll())
 	q.see("ok, nothing, ok, error 122", a.Ack(""), a.Poll(), a.Ack("", closing), a.Poll(atEpoch(5)))
 }
 
@@ -172,7 +173,8 @@ func TestW15W16OnlyWhatIsAskedForIsAcquiredAndSent(t *testing.T) {
 	q.see("0-5#1", q.a.Take(func(r *kmsg.ShareFetchRequest) { r.MaxRecords = 6 }))
 	q.see("6-6#1", q.b.Take(func(r *kmsg.ShareFetchRequest) { r.MaxRecords, r.Version = 1, 1 }))
 	q.see("7-13#1 14-16#1", q.a.Take(bt.Limit(10), func(r *kmsg.ShareFetchRequest) { r.BatchSize = 7 }))
-	q.see("17-17#1, value 17, 30000", q.a.Take(bt.Limit(1)), string(q.a.Records[0].Value), fmt.Sprint(q.a.Last.AcquisitionLockTimeoutMillis))
+	q.see("17-17#1, value 17, 30000", q.a.Take(bt.Limit(1)),
+		string(q.a.Records[0].Value), fmt.Sprint(q.a.Last.AcquisitionLockTimeoutMillis))
 }
 
 func TestW16PackedAppendsGoWholeOrAsSlices(t *testing.T) {
@@ -275,7 +277,10 @@ func TestW21AcknowledgementsInsideAFetch(t *testing.T) {
 func TestW22W24W25LocksRunOut(t *testing.T) {
 	bt.Long(t)
 	const duration = "share.record.lock.duration.ms"
-	b := bt.Start(t, map[string]string{"group.share.min.record.lock.duration.ms": "1000", "group.share.max.record.lock.duration.ms": "3600000"})
+	b := bt.Start(t, map[string]string{
+		"group.share.min.record.lock.duration.ms": "1000",
+		"group.share.max.record.lock.duration.ms": "3600000",
+	})
 	q := workQueueOn(t, b, b.NewTopic(t, 1, nil), []int{2}, duration+"=3600000", "share.delivery.count.limit=2")
 	q.see("0-1#1", q.a.Take())
 	q.conn.SetGroupConfig(q.a.Group, duration, "1000")
@@ -320,7 +325,8 @@ func TestW29W30StartOffsets(t *testing.T) {
 		c.MustProduce(topic, 0, bt.NewBatch(bt.Values(bt.Now()-age.Milliseconds(), "x", "y")...))
 	}
 	queues := map[string]*workQueue{}
-	for reset, want := range map[string]string{"latest": "6-6#1", "by_duration:PT1H": "2-6#1", "by_duration:P1D": "0-6#1", "by_duration:PT1M": "6-6#1"} {
+	for reset, want := range map[string]string{"latest": "6-6#1", "by_duration:PT1H": "2-6#1",
+		"by_duration:P1D": "0-6#1", "by_duration:PT1M": "6-6#1"} {
 		queues[want+" "+reset] = workQueueOn(t, b, topic, nil, "share.auto.offset.reset="+reset)
 	}
 	c.MustProduce(topic, 0, bt.Numbered(6, 1))
@@ -392,7 +398,9 @@ func TestW36DescribeShareOffsets(t *testing.T) {
 	q.see("0-3#1, ok", q.a.Take(), q.a.Ack("0a"))
 	q.see("start -1 lag -1, start -1 lag -1, start -1 lag -1, !3",
 		of("nobody", q.topic.Name, 0), of(q.a.Group, q.topic.Name, 1), of(q.a.Group, "nowhere", 0), of(q.a.Group, q.topic.Name, 9))
-	all := q.conn.Request(&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: q.a.Group}}}, 1)
+	all := q.conn.Request(&kmsg.DescribeShareGroupOffsetsRequest{
+		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: q.a.Group}},
+	}, 1)
 	p := all.(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics[0].Partitions
 	q.see("2 1 3 -1", fmt.Sprint(len(p), p[0].StartOffset, p[0].Lag, p[1].Lag))
 }
@@ -427,20 +435,29 @@ func TestW45ShareSessionsAreBounded(t *testing.T) {
 	bt.Eventually(t, "a throttled fetch", func() bool { q.b.Poll(); return q.b.Last.ThrottleMillis > 0 })
 
 	state := bt.Topic{Name: "__share_group_state"}
-	bt.Want(t, "produce to the state topic", q.conn.ProduceParts(9, -1, state, bt.Part{Records: bt.BatchOf("x").Encode()})[0].ErrorCode, bt.ErrInvalidTopic)
+	bt.Want(t, "produce to the state topic",
+		q.conn.ProduceParts(9, -1, state, bt.Part{Records: bt.BatchOf("x").Encode()})[0].ErrorCode, bt.ErrInvalidTopic)
 }
 
 // Consumers on several event loops release, accept and hang up at random. Long polls never time out, so a lost wake-up hangs.
 func TestW50ManyConsumersAcceptEachRecordOnce(t *testing.T) {
 	const consumers, batches = 12, 60
-	b := bt.Start(t, map[string]string{"millrace.net.loops": "4", "group.share.max.delivery.count.limit": "25", "group.share.max.record.lock.duration.ms": "3600000"})
-	q := workQueueOn(t, b, b.NewPackedTopic(t), nil, "share.delivery.count.limit=25", "share.partition.max.record.locks=150", "share.record.lock.duration.ms=3600000")
+	b := bt.Start(t, map[string]string{
+		"millrace.net.loops":                      "4",
+		"group.share.max.delivery.count.limit":    "25",
+		"group.share.max.record.lock.duration.ms": "3600000",
+	})
+	q := workQueueOn(t, b, b.NewPackedTopic(t), nil, "share.delivery.count.limit=25",
+		"share.partition.max.record.locks=150", "share.record.lock.duration.ms=3600000")
 	var accepted [100 * batches]atomic.Int32
 	var running sync.WaitGroup
 	for seed := range uint64(consumers) {
 		running.Go(func() {
 			random, c := rand.New(rand.NewPCG(seed, 0)), b.NewShareConsumer(t, q.a.Group, q.topic)
-			for c.Take(func(r *kmsg.ShareFetchRequest) { r.MaxRecords, r.ShareAcquireMode = 1+random.Int32N(40), int8(seed%2) }); len(c.Records) > 0; {
+			randomLimit := func(r *kmsg.ShareFetchRequest) {
+				r.MaxRecords, r.ShareAcquireMode = 1+random.Int32N(40), int8(seed%2)
+			}
+			for c.Take(randomLimit); len(c.Records) > 0; {
 				if random.IntN(30) == 0 {
 					c.NetConn.Close()
 					c = b.NewShareConsumer(t, q.a.Group, q.topic)
@@ -449,7 +466,10 @@ func TestW50ManyConsumersAcceptEachRecordOnce(t *testing.T) {
 				for _, r := range c.Records {
 					if random.IntN(10) == 0 {
 						fmt.Fprintf(&acks, "%dr ", r.Offset)
-					} else if fmt.Fprintf(&acks, "%da ", r.Offset); accepted[r.Offset].Add(1) > 1 || string(r.Key) != fmt.Sprint("key ", r.Offset) {
+						continue
+					}
+					fmt.Fprintf(&acks, "%da ", r.Offset)
+					if accepted[r.Offset].Add(1) > 1 || string(r.Key) != fmt.Sprint("key ", r.Offset) {
 						t.Errorf("offset %d with key %s came twice, or is wrong", r.Offset, r.Key)
 					}
 				}

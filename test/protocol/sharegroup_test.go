@@ -117,11 +117,14 @@ func TestW37W38OperatorsChangeEmptyShareGroups(t *testing.T) {
 	b, c := start(t)
 	topic, group := b.NewTopic(t, 1, nil), bt.FreshName("w37")
 	bt.Want(t, "unknown group", fmt.Sprint(c.DeleteShareOffsets(group, topic.Name), c.DeleteGroup(group)), "69 69")
-	bt.Want(t, "alter makes it", fmt.Sprint(c.AlterShareOffset(group, topic.Name, 0, 8), " ", c.DescribeShareGroup(group).GroupState), "0 Empty")
+	bt.Want(t, "alter makes it",
+		fmt.Sprint(c.AlterShareOffset(group, topic.Name, 0, 8), " ", c.DescribeShareGroup(group).GroupState), "0 Empty")
 	m := b.NewShareMember(t, group, topic.Name).Join()
-	bt.Want(t, "with a member", fmt.Sprint(c.AlterShareOffset(group, topic.Name, 0, 3), c.DeleteShareOffsets(group, topic.Name), c.DeleteGroup(group)), "68 68 68")
+	bt.Want(t, "with a member", fmt.Sprint(c.AlterShareOffset(group, topic.Name, 0, 3),
+		c.DeleteShareOffsets(group, topic.Name), c.DeleteGroup(group)), "68 68 68")
 	m.Leave()
-	bt.Want(t, "unknown partition and topic", fmt.Sprint(c.AlterShareOffset(group, topic.Name, 7, 0), c.AlterShareOffset(group, "nowhere", 0, 0)), "3 3")
+	bt.Want(t, "unknown partition and topic",
+		fmt.Sprint(c.AlterShareOffset(group, topic.Name, 7, 0), c.AlterShareOffset(group, "nowhere", 0, 0)), "3 3")
 	bt.Want(t, "negative offset", c.AlterShareOffset(group, topic.Name, 0, -1), bt.ErrInvalidRequest)
 	bt.Want(t, "delete offsets twice", fmt.Sprint(c.DeleteShareOffsets(group, topic.Name), c.DeleteShareOffsets(group, topic.Name)), "0 3")
 	bt.Want(t, "delete the group", fmt.Sprint(c.DeleteGroup(group), c.DescribeShareGroup(group).ErrorCode), "0 69")
@@ -134,7 +137,8 @@ func TestW40ConfigsOfShareGroups(t *testing.T) {
 	for _, e := range c.DescribeConfigs(kmsg.ConfigResourceTypeGroupConfig, group, nil).Configs {
 		shown[e.Name] = *e.Value
 	}
-	for name, want := range map[string]string{"share.auto.offset.reset": "latest", "share.delivery.count.limit": "5", "share.partition.max.record.locks": "2000",
+	for name, want := range map[string]string{"share.auto.offset.reset": "latest",
+		"share.delivery.count.limit": "5", "share.partition.max.record.locks": "2000",
 		"share.record.lock.duration.ms": "30000", "share.isolation.level": "read_uncommitted", "share.renew.acknowledge.enable": "true"} {
 		bt.Want(t, name, shown[name], want)
 	}

@@ -42,7 +42,10 @@ func TestR01R09StreamsVersionsAndConfigs(t *testing.T) {
 func TestR05R07InternalTopics(t *testing.T) {
 	b, c, topic := startForStreams(t)
 	b.SkipOnKafka(t, "it creates internal topics after its reply")
-	changelog := kmsg.TopicInfo{Topic: topic.Name + "-changelog", Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: "compact"}}}
+	changelog := kmsg.TopicInfo{
+		Topic:   topic.Name + "-changelog",
+		Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: "compact"}},
+	}
 	bt.Want(t, "first reply", c.NewThread("g", topic.Name, changelog).Beat(), "2 active, 0 standby")
 	bt.Want(t, "config", *c.TopicConfig(t, changelog.Topic, "cleanup.policy").Value, "compact")
 
@@ -81,8 +84,9 @@ func TestR16DescribeListAndDeleteStreamsGroups(t *testing.T) {
 	m := c.NewThread(id, topic.Name, kmsg.TopicInfo{Topic: id + "-changelog"})
 	bt.SettleThreads("2 active, 0 standby", m)
 	d := c.DescribeStreamsGroup(id)
-	bt.Want(t, "described", fmt.Sprintln(*d.AssignorName, d.Topology.Subtopologies[0].StateChangelogTopics[0].NumPartitions, d.TopologyDescriptionStatus,
-		d.Members[0].ProcessID == m.ID, d.Members[0].TargetAssignment.ActiveTasks[0].Partitions), "sticky 2 1 true [0 1]\n")
+	bt.Want(t, "described",
+		fmt.Sprintln(*d.AssignorName, d.Topology.Subtopologies[0].StateChangelogTopics[0].NumPartitions, d.TopologyDescriptionStatus,
+			d.Members[0].ProcessID == m.ID, d.Members[0].TargetAssignment.ActiveTasks[0].Partitions), "sticky 2 1 true [0 1]\n")
 	listed := c.Request(&kmsg.ListGroupsRequest{TypesFilter: []string{"Streams"}}, 5).(*kmsg.ListGroupsResponse).Groups
 	bt.Want(t, "listed", slices.ContainsFunc(listed, func(g kmsg.ListGroupsResponseGroup) bool {
 		return g.Group == id && g.ProtocolType == "streams" && g.GroupState == "Stable"
@@ -90,7 +94,8 @@ func TestR16DescribeListAndDeleteStreamsGroups(t *testing.T) {
 	bt.Want(t, "description", c.Request(bt.Minimal(93, 0, topic), 0).(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse).ErrorCode, 35)
 	bt.Want(t, "delete with a member", c.DeleteGroup(id), 68)
 	m.Leave()
-	bt.Want(t, "empty", fmt.Sprintln(c.DescribeStreamsGroup(id).State, c.DeleteGroup(id), c.DescribeStreamsGroup(id).ErrorCode), "Empty 0 69\n")
+	bt.Want(t, "empty", fmt.Sprintln(c.DescribeStreamsGroup(id).State,
+		c.DeleteGroup(id), c.DescribeStreamsGroup(id).ErrorCode), "Empty 0 69\n")
 }
 
 func TestR17StreamsAndClassicGroupsReplaceEachOther(t *testing.T) {
@@ -123,7 +128,10 @@ func TestR21StreamsGroupSurvivesRestarts(t *testing.T) {
 func TestTopologyOfAnEmptyGroupCountsAsMetadata(t *testing.T) {
 	b, c, topic := startForStreams(t)
 	b.SkipOnKafka(t, "the test reads metrics")
-	m := c.NewThread("g", topic.Name, kmsg.TopicInfo{Topic: "changelog", Configs: []kmsg.TopicInfoConfig{{Key: "unknown", Value: strings.Repeat("x", 10_000)}}})
+	m := c.NewThread("g", topic.Name, kmsg.TopicInfo{
+		Topic:   "changelog",
+		Configs: []kmsg.TopicInfoConfig{{Key: "unknown", Value: strings.Repeat("x", 10_000)}},
+	})
 	m.Beat()
 	m.Leave()
 	bt.Eventually(t, "the topology counts", func() bool { return b.Metric(t, "millrace_group_kept_bytes") > 10_000 })

@@ -36,7 +36,8 @@ func TestI01ValidateOnly(t *testing.T) {
 		bt.Want(t, "created", c.TopicExists(name), false)
 		topic := b.NewTopic(t, 1, nil)
 		bt.Want(t, "existing", create(c, version, true, bt.NewTopicSpec(topic.Name, 1, nil)).ErrorCode, bt.ErrTopicExists)
-		bt.Want(t, "bad config", create(c, version, true, bt.NewTopicSpec(name, 1, map[string]string{"retention.ms": "abc"})).ErrorCode, bt.ErrInvalidConfig)
+		bt.Want(t, "bad config",
+			create(c, version, true, bt.NewTopicSpec(name, 1, map[string]string{"retention.ms": "abc"})).ErrorCode, bt.ErrInvalidConfig)
 	}
 }
 
@@ -106,7 +107,8 @@ func TestI04CollidingNames(t *testing.T) {
 func TestI05SameNameTwice(t *testing.T) {
 	_, c := start(t)
 	twice, once := bt.FreshName("twice"), bt.FreshName("once")
-	resp := c.Request(bt.CreateTopicsRequest(false, bt.NewTopicSpec(twice, 1, nil), bt.NewTopicSpec(once, 1, nil), bt.NewTopicSpec(twice, 1, nil)), 7).(*kmsg.CreateTopicsResponse)
+	resp := c.Request(bt.CreateTopicsRequest(false, bt.NewTopicSpec(twice, 1, nil),
+		bt.NewTopicSpec(once, 1, nil), bt.NewTopicSpec(twice, 1, nil)), 7).(*kmsg.CreateTopicsResponse)
 	bt.Want(t, "answers", len(resp.Topics), 2)
 	for _, rt := range resp.Topics {
 		code := int16(bt.ErrNone)
@@ -186,7 +188,9 @@ func TestI07CreatePartitions(t *testing.T) {
 	bt.Want(t, "partitions", partitions(), 3)
 	f("more", topic.Name, 5, false, bt.ErrNone)
 	bt.Eventually(t, "five partitions", func() bool { return partitions() == 5 })
-	bt.Eventually(t, "the new one takes records", func() bool { return c.Produce(topic, 4, bt.BatchOf("v").Encode()).ErrorCode == bt.ErrNone })
+	bt.Eventually(t, "the new one takes records", func() bool {
+		return c.Produce(topic, 4, bt.BatchOf("v").Encode()).ErrorCode == bt.ErrNone
+	})
 }
 
 func TestI08DeleteRecords(t *testing.T) {
@@ -211,7 +215,8 @@ func TestI08DeleteRecords(t *testing.T) {
 	bt.Want(t, "next", c.MustProduce(topic, 0, bt.BatchOf("f")), 5)
 	p := c.Request(bt.DeleteRecordsRequest(topic, 9, 0), 2).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]
 	bt.Want(t, "unknown partition", p.ErrorCode, bt.ErrUnknownTopicOrPartition)
-	for policy, code := range map[string]int16{"": bt.ErrNone, "delete": bt.ErrNone, "compact,delete": bt.ErrNone, "compact": bt.ErrPolicyViolation} {
+	for policy, code := range map[string]int16{"": bt.ErrNone, "delete": bt.ErrNone,
+		"compact,delete": bt.ErrNone, "compact": bt.ErrPolicyViolation} {
 		topic := b.NewTopic(t, 1, map[string]string{"cleanup.policy": policy})
 		p := c.Request(bt.DeleteRecordsRequest(topic, 0, 0), 2).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]
 		bt.Want(t, "policy "+policy, p.ErrorCode, code)
@@ -249,7 +254,8 @@ func TestI09IncrementalAlterConfigs(t *testing.T) {
 	bt.Want(t, "set", c.AlterTopic(topic.Name, bt.Change("retention.ms", 0, s("1000"))), bt.ErrNone)
 	bt.Eventually(t, "it applies", func() bool { return *c.TopicConfig(t, topic.Name, "retention.ms").Value == "1000" })
 	bt.Want(t, "append to what is no list", c.AlterTopic(topic.Name, bt.Change("retention.ms", 2, s("1"))), bt.ErrInvalidConfig)
-	bt.Want(t, "one bad of three", c.AlterTopic(topic.Name, bt.Change("segment.ms", 0, s("5000")), bt.Change("retention.ms", 0, s("abc")), bt.Change("flush.ms", 0, s("5000"))), bt.ErrInvalidConfig)
+	bt.Want(t, "one bad of three", c.AlterTopic(topic.Name, bt.Change("segment.ms", 0, s("5000")),
+		bt.Change("retention.ms", 0, s("abc")), bt.Change("flush.ms", 0, s("5000"))), bt.ErrInvalidConfig)
 	bt.Want(t, "none of them is applied", *c.TopicConfig(t, topic.Name, "segment.ms").Value, "604800000")
 	bt.Want(t, "unknown topic", c.AlterTopic(bt.FreshName("missing"), bt.Change("retention.ms", 0, s("1"))), bt.ErrUnknownTopicOrPartition)
 	validate := bt.AlterTopicRequest(topic.Name, bt.Change("retention.ms", 0, s("77")))
@@ -320,7 +326,8 @@ func TestI11DescribeConfigs(t *testing.T) {
 	if len(all.Configs) < 20 {
 		t.Errorf("only %d topic configs", len(all.Configs))
 	}
-	bt.Want(t, "an empty list is all", len(c.DescribeConfigs(kmsg.ConfigResourceTypeTopic, topic.Name, []string{}).Configs), len(all.Configs))
+	bt.Want(t, "an empty list is all",
+		len(c.DescribeConfigs(kmsg.ConfigResourceTypeTopic, topic.Name, []string{}).Configs), len(all.Configs))
 	set := c.TopicConfig(t, topic.Name, "retention.ms")
 	bt.Want(t, "value", *set.Value, "1000")
 	bt.Want(t, "source of a set value", int8(set.Source), 1)
@@ -332,7 +339,8 @@ func TestI11DescribeConfigs(t *testing.T) {
 	unset := c.TopicConfig(t, topic.Name, "segment.ms")
 	bt.Want(t, "source of a default", int8(unset.Source), 5)
 	bt.Want(t, "default", *unset.Value, "604800000")
-	bt.Want(t, "unknown topic", c.DescribeConfigs(kmsg.ConfigResourceTypeTopic, bt.FreshName("missing"), nil).ErrorCode, bt.ErrUnknownTopicOrPartition)
+	bt.Want(t, "unknown topic", c.DescribeConfigs(kmsg.ConfigResourceTypeTopic, bt.FreshName("missing"), nil).ErrorCode,
+		bt.ErrUnknownTopicOrPartition)
 	bt.Want(t, "no such key", len(c.DescribeConfigs(kmsg.ConfigResourceTypeTopic, topic.Name, []string{"no.such.key"}).Configs), 0)
 
 	node := c.Request(bt.MetadataRequest(), 9).(*kmsg.MetadataResponse).Brokers[0].NodeID
@@ -447,7 +455,8 @@ func TestI15TopicsComeAndGoInParallel(t *testing.T) {
 			defer func() { done <- struct{}{} }()
 			for i := range rounds {
 				name := bt.FreshName(fmt.Sprintf("i15-%d-%d", w, i))
-				rt, err := call[*kmsg.CreateTopicsResponse](own, bt.CreateTopicsRequest(false, bt.NewTopicSpec(name, 5, map[string]string{"file.delete.delay.ms": "100"})), 7)
+				rt, err := call[*kmsg.CreateTopicsResponse](own,
+					bt.CreateTopicsRequest(false, bt.NewTopicSpec(name, 5, map[string]string{"file.delete.delay.ms": "100"})), 7)
 				if err != nil || rt.Topics[0].ErrorCode != bt.ErrNone {
 					t.Errorf("create %s: %v %+v", name, err, rt)
 					return
@@ -455,7 +464,8 @@ func TestI15TopicsComeAndGoInParallel(t *testing.T) {
 				topic := bt.Topic{Name: name, ID: rt.Topics[0].TopicID}
 				ids <- topic.ID
 				for p := range int32(5) { // NONE, or 6 where the topic is still being made
-					if _, err := call[*kmsg.ProduceResponse](own, bt.ProduceRequest(9, -1, topic, bt.Part{Partition: p, Records: bt.BatchOf("v").Encode()}), 9); err != nil {
+					if _, err := call[*kmsg.ProduceResponse](own,
+						bt.ProduceRequest(9, -1, topic, bt.Part{Partition: p, Records: bt.BatchOf("v").Encode()}), 9); err != nil {
 						t.Errorf("produce to %s: %v", name, err)
 					}
 				}
@@ -513,10 +523,12 @@ func TestM19IncrementalAlterConfigsAtItsBounds(t *testing.T) {
 	b, c := start(t)
 	topic := b.NewTopic(t, 1, nil)
 	bt.Want(t, "delete of an unknown key", c.AlterTopic(topic.Name, bt.Change("no.such.key", 1, nil)), bt.ErrNone)
-	if code := c.AlterTopic(topic.Name, bt.Change("retention.ms", 9, kmsg.StringPtr("1"))); code == bt.ErrNone || bt.Outside() == "" && code != bt.ErrInvalidRequest {
+	if code := c.AlterTopic(topic.Name, bt.Change("retention.ms", 9, kmsg.StringPtr("1"))); code == bt.ErrNone ||
+		bt.Outside() == "" && code != bt.ErrInvalidRequest {
 		t.Errorf("operation 9: got %d, want 42", code)
 	}
-	bt.Want(t, "the same key twice", c.AlterTopic(topic.Name, bt.Change("retention.ms", 0, kmsg.StringPtr("1")), bt.Change("retention.ms", 0, kmsg.StringPtr("2"))), bt.ErrInvalidRequest)
+	bt.Want(t, "the same key twice", c.AlterTopic(topic.Name, bt.Change("retention.ms", 0, kmsg.StringPtr("1")),
+		bt.Change("retention.ms", 0, kmsg.StringPtr("2"))), bt.ErrInvalidRequest)
 }
 
 func TestM21FirstUseAfterCreate(t *testing.T) {

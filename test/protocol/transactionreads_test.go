@@ -105,7 +105,8 @@ func TestT33BytesOfMarkers(t *testing.T) {
 		m := x.Conn.Batches(x.Topic, 0, offset)[0]
 		r := m.Records[0]
 		bt.Want(t, "attributes, records, sequence, epoch, key, version and length of the value, headers",
-			fmt.Sprintf("%#x %d %d %d %x %x %d %d", m.Attributes, len(m.Records), m.BaseSequence, m.ProducerEpoch, r.Key, r.Value[:2], len(r.Value), len(r.Headers)), want)
+			fmt.Sprintf("%#x %d %d %d %x %x %d %d", m.Attributes, len(m.Records), m.BaseSequence,
+				m.ProducerEpoch, r.Key, r.Value[:2], len(r.Value), len(r.Headers)), want)
 		bt.Want(t, "producer", m.ProducerID, x.ProducerID)
 	}
 }
@@ -133,7 +134,8 @@ func TestT34ListOffsetsByIsolationLevel(t *testing.T) {
 func TestT35DeleteRecordsInsideATransaction(t *testing.T) {
 	x := newTransactor(t)
 	trim := func(to int64) string {
-		start := x.Conn.Request(bt.DeleteRecordsRequest(x.Topic, 0, to), 2).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].LowWatermark
+		deletion := x.Conn.Request(bt.DeleteRecordsRequest(x.Topic, 0, to), 2).(*kmsg.DeleteRecordsResponse)
+		start := deletion.Topics[0].Partitions[0].LowWatermark
 		return fmt.Sprint(start, x.Conn.Fetch(x.Topic, 0, start).LastStableOffset)
 	}
 	codes(t, "produce", "[0 0 0]", x.Produce(12, "a"), x.Produce(12, "b"), x.Produce(12, "c"))
@@ -195,7 +197,8 @@ func TestT38DescribeProducersShowsTheTransaction(t *testing.T) {
 	f := func(want string) {
 		t.Helper()
 		p := producers(x)[0]
-		bt.Want(t, "epoch, sequence, start, has a coordinator", fmt.Sprint(p.ProducerEpoch, p.LastSequence, p.CurrentTxnStartOffset, p.CoordinatorEpoch >= 0), want)
+		bt.Want(t, "epoch, sequence, start, has a coordinator",
+			fmt.Sprint(p.ProducerEpoch, p.LastSequence, p.CurrentTxnStartOffset, p.CoordinatorEpoch >= 0), want)
 	}
 	x.Conn.MustProduce(x.Topic, 0, bt.BatchOf("plain"))
 	codes(t, "produce", "[0 0]", x.Produce(12, "a"), x.Produce(12, "b"))
@@ -215,7 +218,8 @@ func TestT39WriteTxnMarkersChecksEpochs(t *testing.T) {
 	}
 	codes(t, "open", "[0 0]", x.Init(60_000), x.Produce(12, "a"))
 	codes(t, "behind, not bumped, no partition", "[47 47 3]", abort(strangers(x)[0], 5, 0, 0), abort(x, 5, 2, 0), abort(x, 5, 0, 1))
-	codes(t, "abort, older coordinator, again, unknown producer", "[0 52 0 0]", abort(x, 5, 0, 0), abort(x, 4, 0, 0), abort(x, 5, 0, 0), abort(strangers(x)[2], 0, 0, 0))
+	codes(t, "abort, older coordinator, again, unknown producer", "[0 52 0 0]",
+		abort(x, 5, 0, 0), abort(x, 4, 0, 0), abort(x, 5, 0, 0), abort(strangers(x)[2], 0, 0, 0))
 	bt.Want(t, "log", committed(t, x), "4 batches, stable 4, high 4, aborted from [0]")
 	wantState(t, x, "Ongoing 1 1")
 }
@@ -223,10 +227,12 @@ func TestT39WriteTxnMarkersChecksEpochs(t *testing.T) {
 func TestT40VersionsOfTransactions(t *testing.T) {
 	x := newTransactor(t)
 	versions := x.Conn.Versions()
-	for key, want := range map[int16][2]int16{22: {0, 5}, 24: {0, 5}, 25: {0, 4}, 26: {0, 5}, 27: {1, 2}, 28: {0, 6}, 61: {0, 0}, 65: {0, 0}, 66: {0, 2}} {
+	for key, want := range map[int16][2]int16{22: {0, 5}, 24: {0, 5}, 25: {0, 4},
+		26: {0, 5}, 27: {1, 2}, 28: {0, 6}, 61: {0, 0}, 65: {0, 0}, 66: {0, 2}} {
 		bt.Want(t, kmsg.NameForKey(key), versions[key], want)
 	}
-	lower := &kmsg.UpdateFeaturesRequest{FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "transaction.version", MaxVersionLevel: 1, UpgradeType: 2}}}
+	lower := &kmsg.UpdateFeaturesRequest{FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "transaction.version",
+		MaxVersionLevel: 1, UpgradeType: 2}}}
 	bt.Want(t, "a downgrade is refused", x.Conn.Request(lower, 2).(*kmsg.UpdateFeaturesResponse).ErrorCode != bt.ErrNone, true)
 	resp := x.Conn.Request(&kmsg.ApiVersionsRequest{ClientSoftwareName: "t", ClientSoftwareVersion: "1"}, 4).(*kmsg.ApiVersionsResponse)
 	for _, want := range []string{"{transaction.version 0 2 ", "{transaction.version 2 2 "} {
@@ -240,7 +246,9 @@ func TestT41IdleTransactionalIDExpires(t *testing.T) {
 	b := bt.Start(t, map[string]string{"transactional.id.expiration.ms": "300"})
 	c, topic := bt.Dial(t, b.Addr), b.NewTopic(t, 1, nil)
 	open := c.NewTransactor(topic)
-	bt.Eventually(t, "a transaction opens before its id expires", func() bool { return open.Init(600_000) == 0 && open.Produce(12, "a") == 0 })
+	bt.Eventually(t, "a transaction opens before its id expires", func() bool {
+		return open.Init(600_000) == 0 && open.Produce(12, "a") == 0
+	})
 	x := c.NewTransactor(topic)
 	bt.Eventually(t, "the id expires", func() bool { return x.Describe().ErrorCode == 105 })
 	codes(t, "expired", "[49 49 49 49]", x.Produce(12, "a"), x.Add(), x.Stage(5, "g", 1), x.End(5, false))

@@ -49,7 +49,8 @@ func wantState(t *testing.T, x *bt.Transactor, want string) {
 
 // produced sends a request and returns the code of each partition.
 func produced(x *bt.Transactor, version int16, req *kmsg.ProduceRequest) []int16 {
-	return each(x.Conn.Request(req, version).(*kmsg.ProduceResponse).Topics[0].Partitions, func(p kmsg.ProduceResponseTopicPartition) int16 { return p.ErrorCode })
+	return each(x.Conn.Request(req, version).(*kmsg.ProduceResponse).Topics[0].Partitions,
+		func(p kmsg.ProduceResponseTopicPartition) int16 { return p.ErrorCode })
 }
 
 func TestT15InitProducerIDBumpsTheEpoch(t *testing.T) {
@@ -105,7 +106,8 @@ func TestT17LastEpochGivesWayToANewProducerID(t *testing.T) {
 	}
 	codes(t, "produce", "[0]", x.Produce(12, "a"))
 	old, again := *x, *x
-	codes(t, "commit; the old id produces, and repeats its commit", "[0 47 0]", completed(x, 5), old.Produce(12, "late"), again.End(5, true))
+	codes(t, "commit; the old id produces, and repeats its commit", "[0 47 0]",
+		completed(x, 5), old.Produce(12, "late"), again.End(5, true))
 	bt.Want(t, "new id", x.ProducerID != old.ProducerID && x.Epoch == 0 && again.ProducerID == x.ProducerID, true)
 	codes(t, "goes on", "[0 0]", x.Produce(12, "b"), x.End(5, true))
 	wantState(t, x, "CompleteCommit 1 0")
@@ -166,7 +168,8 @@ func TestT19StrangersAreRefused(t *testing.T) {
 	f("TxnOffsetCommit", older, func(y *bt.Transactor) int16 { return y.Stage(5, group, 1) })
 	for _, version := range []int16{9, 11, 12} {
 		f("Produce to another partition", older, func(y *bt.Transactor) int16 { return y.Produce(version, "b", 1) })
-		codes(t, "Produce to its partition", "[47 47 49]", each(strangers(x)[:3], func(y *bt.Transactor) int16 { return y.Produce(version, "b") })...)
+		codes(t, "Produce to its partition", "[47 47 49]",
+			each(strangers(x)[:3], func(y *bt.Transactor) int16 { return y.Produce(version, "b") })...)
 	}
 	wantState(t, x, "Ongoing 1 1")
 	bt.Want(t, "log", committed(t, x), "0 batches, stable 0, high 1, aborted from []")
@@ -174,7 +177,8 @@ func TestT19StrangersAreRefused(t *testing.T) {
 
 func TestT20ProduceEnrolsItsPartitions(t *testing.T) {
 	x := newWideTransactor(t, 64)
-	codes(t, "by name, by id, no partition", "[0 0 3]", x.Produce(12, "a", 0), x.Produce(13, "a", 1), produced(x, 12, unknownPartition(x))[0])
+	codes(t, "by name, by id, no partition", "[0 0 3]", x.Produce(12, "a", 0),
+		x.Produce(13, "a", 1), produced(x, 12, unknownPartition(x))[0])
 	missing := unlike(x, func(y *bt.Transactor) { y.Topic = bt.Topic{Name: bt.FreshName("missing"), ID: [16]byte{1}} })
 	codes(t, "no topic", "[3 100]", missing.Produce(12, "a"), missing.Produce(13, "a"))
 	wantState(t, x, "Ongoing 0 2")
@@ -242,7 +246,8 @@ func TestT22BatchesThatDoNotFitTheTransaction(t *testing.T) {
 	anonymous := x.ProduceRequest("a")
 	anonymous.TransactionID = nil
 	codes(t, "no transactional id", "[53]", produced(x, 12, anonymous)...)
-	codes(t, "two producers", "[49 49]", send(batch(x.ProducerID, 0, bt.TransactionalBit), batch(x.ProducerID+1, 0, bt.TransactionalBit))...)
+	codes(t, "two producers", "[49 49]",
+		send(batch(x.ProducerID, 0, bt.TransactionalBit), batch(x.ProducerID+1, 0, bt.TransactionalBit))...)
 	codes(t, "no producer id", "[87]", send(batch(-1, -1, bt.TransactionalBit))...)
 	codes(t, "markers", "[87 87]", send(batch(x.ProducerID, 0, bt.TransactionalBit|bt.ControlBit), batch(-1, -1, bt.ControlBit))...)
 	codes(t, "idempotent, before", "[0]", send(batch(x.ProducerID, 0, 0))...)
@@ -275,7 +280,8 @@ func TestT23SequencesAcrossTransactions(t *testing.T) {
 func TestT24EndTxnWithABump(t *testing.T) {
 	x := newTransactor(t)
 	at := func(epoch int16) *bt.Transactor { return unlike(x, func(y *bt.Transactor) { y.Epoch = epoch }) }
-	codes(t, "nothing written: commit, abort, abort, that again", "[48 0 0 0]", x.End(5, true), x.End(5, false), x.End(5, false), at(1).End(5, false))
+	codes(t, "nothing written: commit, abort, abort, that again", "[48 0 0 0]",
+		x.End(5, true), x.End(5, false), x.End(5, false), at(1).End(5, false))
 	wantState(t, x, "CompleteAbort 2 0")
 	again := at(2)
 	codes(t, "commit, again", "[0 0 0]", x.Produce(12, "a"), x.End(5, true), again.End(5, true))
@@ -288,7 +294,8 @@ func TestT24EndTxnWithABump(t *testing.T) {
 func TestT25EndTxnWithoutABump(t *testing.T) {
 	x := newTransactor(t)
 	codes(t, "nothing written", "[48 48]", x.End(4, true), x.End(4, false))
-	codes(t, "commit, twice again, abort", "[0 0 0 0 0 48]", x.Add(), x.Produce(9, "a"), x.End(0, true), x.End(3, true), x.End(4, true), x.End(4, false))
+	codes(t, "commit, twice again, abort", "[0 0 0 0 0 48]", x.Add(), x.Produce(9, "a"),
+		x.End(0, true), x.End(3, true), x.End(4, true), x.End(4, false))
 	wantState(t, x, "CompleteCommit 0 0")
 	bt.Want(t, "log", committed(t, x), "2 batches, stable 2, high 2, aborted from []")
 	bt.Want(t, "the marker's epoch", x.Conn.Batches(x.Topic, 0, 1)[0].ProducerEpoch, 0)
@@ -317,7 +324,8 @@ func TestT27OffsetsOfSeveralGroupsEndWithTheRecords(t *testing.T) {
 		return fmt.Sprint(x.Conn.Committed(a, x.Topic).Offset, x.Conn.Committed(b, x.Topic).Offset)
 	}
 	for _, commit := range []bool{false, true} {
-		codes(t, "stage", "[0 0 0 0 0]", x.Produce(12, "a", 0, 1, 2), x.AddGroup(3, a), x.Stage(3, a, 4), x.Stage(0, a, 3), x.Stage(5, b, 2))
+		codes(t, "stage", "[0 0 0 0 0]", x.Produce(12, "a", 0, 1, 2),
+			x.AddGroup(3, a), x.Stage(3, a, 4), x.Stage(0, a, 3), x.Stage(5, b, 2))
 		wantState(t, x, fmt.Sprint("Ongoing ", x.Epoch, 3))
 		bt.Want(t, "while open", offsets(), "-1 -1")
 		codes(t, "end", "[0]", x.End(5, commit))
@@ -326,7 +334,8 @@ func TestT27OffsetsOfSeveralGroupsEndWithTheRecords(t *testing.T) {
 	codes(t, "a group without offsets", "[0 0]", x.AddGroup(4, a), x.End(4, true))
 	plain := &bt.Member{Conn: x.Conn, Group: a, Generation: -1}
 	codes(t, "stage", "[0 0]", x.Stage(5, a, 10), x.Stage(5, b, 10))
-	codes(t, "a plain commit after the staged one", "[0 0]", x.Conn.Request(plain.CommitRequest(x.Topic, 20, nil), 8).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode, x.End(5, true))
+	plainCommit := x.Conn.Request(plain.CommitRequest(x.Topic, 20, nil), 8).(*kmsg.OffsetCommitResponse)
+	codes(t, "a plain commit after the staged one", "[0 0]", plainCommit.Topics[0].Partitions[0].ErrorCode, x.End(5, true))
 	bt.Want(t, "the later one wins", offsets(), "20 10")
 }
 
@@ -357,7 +366,8 @@ func TestT28OnlyCurrentMembersStageOffsets(t *testing.T) {
 	}
 	f(classic.Group, classic.ID, classic.Generation)
 	f(consumer.Group, consumer.ID, consumer.Epoch)
-	codes(t, "another's instance; no group", "[82 22]", as(classic.Group, "stranger", classic.Generation, classic.Instance), as(bt.FreshName("group"), "", 3, nil))
+	codes(t, "another's instance; no group", "[82 22]",
+		as(classic.Group, "stranger", classic.Generation, classic.Instance), as(bt.FreshName("group"), "", 3, nil))
 }
 
 func TestT29BadOffsetsInATransaction(t *testing.T) {

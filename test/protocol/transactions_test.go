@@ -72,10 +72,12 @@ func TestT04T05ZombiesAreFenced(t *testing.T) {
 	codes(t, "produce", "[0]", x.Produce(12, "a"))
 	zombie := *x
 	codes(t, "take over", "[0]", x.Init(50))
-	codes(t, "zombie", "[47 90 47 90 47]", zombie.Produce(12, "b"), zombie.Add(), zombie.Stage(5, "g", 1), zombie.End(5, true), zombie.End(1, true))
+	codes(t, "zombie", "[47 90 47 90 47]", zombie.Produce(12, "b"), zombie.Add(),
+		zombie.Stage(5, "g", 1), zombie.End(5, true), zombie.End(1, true))
 	codes(t, "until the timeout", "[0]", x.Add())
 	x.AwaitState("CompleteAbort")
-	codes(t, "after the timeout", "[47 47 90 90 90 47]", x.Produce(12, "c"), x.Stage(5, "g", 1), x.Add(), x.End(5, true), x.End(4, true), x.End(1, true))
+	codes(t, "after the timeout", "[47 47 90 90 90 47]", x.Produce(12, "c"),
+		x.Stage(5, "g", 1), x.Add(), x.End(5, true), x.End(4, true), x.End(1, true))
 	again := *x
 	codes(t, "abort, or a bump with its epoch", "[0 0 3 3]", x.End(5, false), again.Bump(5), x.Epoch, again.Epoch)
 	bt.Want(t, "log", committed(t, x), "3 batches, stable 3, high 3, aborted from [0]")
@@ -84,7 +86,11 @@ func TestT04T05ZombiesAreFenced(t *testing.T) {
 func TestT06OffsetsWaitForTheCommit(t *testing.T) {
 	x, group := newTransactor(t), bt.FreshName("group")
 	stable := func() string {
-		req := &kmsg.OffsetFetchRequest{Group: group, RequireStable: true, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: x.Topic.Name, Partitions: []int32{0}}}}
+		req := &kmsg.OffsetFetchRequest{
+			Group:         group,
+			RequireStable: true,
+			Topics:        []kmsg.OffsetFetchRequestTopic{{Topic: x.Topic.Name, Partitions: []int32{0}}},
+		}
 		p := x.Conn.Request(req, 7).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
 		return fmt.Sprint(p.ErrorCode, p.Offset)
 	}

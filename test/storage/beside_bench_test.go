@@ -48,7 +48,11 @@ func BenchmarkProduceBesideCommits(b *testing.B) {
 func BenchmarkProduceBesideCompaction(b *testing.B) {
 	for _, upkeep := range []string{"none", "compaction", "compaction+retention", "compaction+retention-elsewhere"} {
 		b.Run("upkeep="+upkeep, func(b *testing.B) {
-			settings := map[string]string{"log.cleaner.backoff.ms": "20", "log.retention.check.interval.ms": "20", "log.segment.delete.delay.ms": "0"}
+			settings := map[string]string{
+				"log.cleaner.backoff.ms":          "20",
+				"log.retention.check.interval.ms": "20",
+				"log.segment.delete.delay.ms":     "0",
+			}
 			broker := bt.Start(b, settings)
 			busy := broker
 			if strings.HasSuffix(upkeep, "elsewhere") {
@@ -70,7 +74,11 @@ func BenchmarkProduceBesideCompaction(b *testing.B) {
 					c.MustProduce(topic, 0, batch)
 				}
 			}
-			keyed := busy.NewTopic(b, 1, map[string]string{"segment.bytes": "67108864", "min.cleanable.dirty.ratio": "0", "retention.ms": "-1"})
+			keyed := busy.NewTopic(b, 1, map[string]string{
+				"segment.bytes":             "67108864",
+				"min.cleanable.dirty.ratio": "0",
+				"retention.ms":              "-1",
+			})
 			old := busy.NewTopic(b, 1, map[string]string{"segment.bytes": fmt.Sprint(trimBytes), "retention.ms": "-1"})
 			fill(keyed, 1000)
 			if strings.Contains(upkeep, "retention") {

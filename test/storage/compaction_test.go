@@ -77,7 +77,8 @@ func (c *compacted) read() (records int, tombstones int) {
 		if got == nil && want.Value == nil {
 			continue
 		}
-		if got == nil || got.Offset != want.Offset || string(got.Value) != string(want.Value) || (got.Value == nil) != (want.Value == nil) ||
+		if got == nil || got.Offset != want.Offset || string(got.Value) != string(want.Value) ||
+			(got.Value == nil) != (want.Value == nil) ||
 			got.Timestamp.UnixMilli() != want.Timestamp.UnixMilli() || fmt.Sprint(got.Headers) != fmt.Sprint(want.Headers) {
 			c.t.Fatalf("key %s: %+v, want %+v", key, got, want)
 		}
@@ -178,7 +179,8 @@ func TestCompactionByRequest(t *testing.T) {
 	}
 	value := "compact,delete"
 	ratio := "0"
-	bt.Want(t, "alter", c.AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, &value), bt.Change("min.cleanable.dirty.ratio", 0, &ratio)), bt.ErrNone)
+	bt.Want(t, "alter", c.AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, &value),
+		bt.Change("min.cleanable.dirty.ratio", 0, &ratio)), bt.ErrNone)
 	bt.Eventually(t, "compacted", func() bool {
 		batch := bt.BatchOf("tick")
 		batch.Records[0].Key = []byte("tick")

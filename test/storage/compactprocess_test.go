@@ -19,7 +19,11 @@ import (
 // survives signals that are meant for the broker, and exits with the broker, even after SIGKILL.
 func TestCompactionHasItsOwnProcess(t *testing.T) {
 	broker := bt.Start(t, map[string]string{"log.cleaner.backoff.ms": "20", "log.cleaner.io.max.bytes.per.second": "1024"})
-	topic := broker.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "1048576", "min.cleanable.dirty.ratio": "0"})
+	topic := broker.NewTopic(t, 1, map[string]string{
+		"cleanup.policy":            "compact",
+		"segment.bytes":             "1048576",
+		"min.cleanable.dirty.ratio": "0",
+	})
 	c := bt.Dial(t, broker.Addr)
 	for range 12 {
 		batch := bt.NewBatch(bt.Record{Key: []byte("k"), Value: bytes.Repeat([]byte("v"), 900_000)})

@@ -74,10 +74,12 @@ func TestConfigsChangeUnderLoad(t *testing.T) {
 		bt.Want(t, config[0], code, bt.ErrNone)
 	}
 	for _, config := range configs {
-		for _, code := range []int16{c.AlterBroker("1", config[1], nil), c.AlterBroker("", config[1], nil), c.AlterTopic(topic.Name, bt.Change(config[0], 1, nil))} {
+		for _, code := range []int16{c.AlterBroker("1", config[1], nil),
+			c.AlterBroker("", config[1], nil), c.AlterTopic(topic.Name, bt.Change(config[0], 1, nil))} {
 			bt.Want(t, config[0]+" deleted", code, bt.ErrNone)
 		}
-		if got := c.TopicConfig(t, topic.Name, config[0]); got.Source != kmsg.ConfigSourceDefaultConfig && got.Source != kmsg.ConfigSourceStaticBrokerConfig {
+		if got := c.TopicConfig(t, topic.Name, config[0]); got.Source != kmsg.ConfigSourceDefaultConfig &&
+			got.Source != kmsg.ConfigSourceStaticBrokerConfig {
 			t.Errorf("%s is %s from %v in the end", config[0], *got.Value, got.Source)
 		}
 	}

@@ -46,7 +46,10 @@ func TestCordon(t *testing.T) {
 	move := func(wantCode int16) {
 		t.Helper()
 		req := kmsg.NewPtrAlterReplicaLogDirsRequest()
-		req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: second, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic.Name, Partitions: []int32{0}}}}}
+		req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
+			Dir:    second,
+			Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic.Name, Partitions: []int32{0}}},
+		}}
 		got := c.Request(req, 2).(*kmsg.AlterReplicaLogDirsResponse).Topics[0].Partitions[0].ErrorCode
 		bt.Want(t, "code of a move", got, wantCode)
 	}
@@ -63,10 +66,12 @@ func TestCordon(t *testing.T) {
 	more := kmsg.NewPtrCreatePartitionsRequest()
 	more.TimeoutMillis = 10_000
 	more.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: topic.Name, Count: 7}}
-	bt.Want(t, "code of more partitions", c.Request(more, 3).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode, kerr.InvalidReplicationFactor.Code)
+	bt.Want(t, "code of more partitions", c.Request(more, 3).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode,
+		kerr.InvalidReplicationFactor.Code)
 	auto := bt.MetadataRequest(name)
 	auto.AllowAutoTopicCreation = true
-	bt.Want(t, "code of a topic made by Metadata", c.Request(auto, 12).(*kmsg.MetadataResponse).Topics[0].ErrorCode, kerr.InvalidReplicationFactor.Code)
+	bt.Want(t, "code of a topic made by Metadata",
+		c.Request(auto, 12).(*kmsg.MetadataResponse).Topics[0].ErrorCode, kerr.InvalidReplicationFactor.Code)
 	c.MustProduce(topic, 0, bt.BatchOf("a"))
 
 	cordon("", bt.ErrNone) // deletes

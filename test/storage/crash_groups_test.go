@@ -55,9 +55,12 @@ func (s *offsetSet) without(other *offsetSet) (first, n int64) {
 
 // member reads until ctx is canceled, and commits after each poll.
 func (g *readers) member(t *testing.T, ctx context.Context, b *bt.Broker, topic bt.Topic) {
-	c, err := kgo.NewClient(append(g.protocol, kgo.SeedBrokers(b.Addr), kgo.AlwaysRetryEOF(), kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(topic.Name),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.HeartbeatInterval(100*time.Millisecond),
-		kgo.SessionTimeout(3*time.Second), kgo.MetadataMinAge(100*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))...)
+	c, err := kgo.NewClient(append(g.protocol, kgo.SeedBrokers(b.Addr),
+		kgo.AlwaysRetryEOF(), kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(topic.Name),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(),
+		kgo.BlockRebalanceOnPoll(), kgo.HeartbeatInterval(100*time.Millisecond),
+		kgo.SessionTimeout(3*time.Second), kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))...)
 	if err != nil {
 		t.Error(err)
 		return

@@ -51,7 +51,8 @@ func (n *numbered) numberIn(value []byte) (number int64, err error) {
 
 // produce sends about 500 records a second until over is set.
 func (n *numbered) produce(t *testing.T, ctx context.Context, addr, topic string, over *atomic.Bool) {
-	opts := []kgo.Opt{kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(500), kgo.AlwaysRetryEOF(),
+	opts := []kgo.Opt{kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerLinger(0), kgo.MaxBufferedRecords(500), kgo.AlwaysRetryEOF(),
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })}
 	if !n.idempotent {
 		opts = append(opts, kgo.DisableIdempotentWrite())
@@ -136,7 +137,8 @@ type comings struct {
 }
 
 func (k *comings) run(t *testing.T, ctx context.Context, addr string) {
-	c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.AlwaysRetryEOF(), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
+	c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.AlwaysRetryEOF(),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
 	if err != nil {
 		t.Error(err)
 		return

@@ -48,7 +48,12 @@ type dues struct {
 // with three members and a fourth that joins and leaves, standalone commits, and topic creations and deletions.
 func newCrashMachine(t *testing.T, b *bt.Broker) *crashMachine {
 	const partitions, members = 9, 3
-	m := &crashMachine{t: t, b: b, topic: b.NewTopic(t, partitions, map[string]string{"segment.bytes": "1048576", bt.KeepCompressed: "true"}), topics: comings{gone: map[string]bool{}}}
+	m := &crashMachine{
+		t:      t,
+		b:      b,
+		topic:  b.NewTopic(t, partitions, map[string]string{"segment.bytes": "1048576", bt.KeepCompressed: "true"}),
+		topics: comings{gone: map[string]bool{}},
+	}
 	m.ctx, m.stop = context.WithCancel(t.Context())
 	for p := range int32(partitions) {
 		n := &numbered{partition: p, idempotent: p%3 != 0}
@@ -78,7 +83,8 @@ func newCrashMachine(t *testing.T, b *bt.Broker) *crashMachine {
 
 // commit commits rising offsets of one partition, one after the other.
 func (m *crashMachine) commit() {
-	c, err := kgo.NewClient(kgo.SeedBrokers(m.b.Addr), kgo.AlwaysRetryEOF(), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
+	c, err := kgo.NewClient(kgo.SeedBrokers(m.b.Addr), kgo.AlwaysRetryEOF(),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
 	if err != nil {
 		m.t.Error(err)
 		return
@@ -204,7 +210,8 @@ func (m *crashMachine) end(round int) {
 // crashSettings returns the settings for a crashMachine's broker. Members learn of a rebalance quickly. A member that left
 // while the broker was down stays in its group until its session expires.
 func crashSettings(name, value string) map[string]string {
-	return bt.ConsumerSettings("group.consumer.session.timeout.ms", "3000", "group.consumer.heartbeat.interval.ms", "100", "auto.create.topics.enable", "false", name, value)
+	return bt.ConsumerSettings("group.consumer.session.timeout.ms", "3000",
+		"group.consumer.heartbeat.interval.ms", "100", "auto.create.topics.enable", "false", name, value)
 }
 
 // crashRounds calls round MILLRACE_TEST_CRASH_ROUNDS times (default few), stopping early if MILLRACE_TEST_TIME has passed. It

@@ -40,7 +40,8 @@ func TestK10SegmentIsCutUnderReaders(t *testing.T) {
 	for range 2 {
 		readers.Go(func() {
 			for ctx.Err() == nil {
-				r, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic.Name: {0: kgo.NewOffset().AtStart()}}))
+				r, err := kgo.NewClient(kgo.SeedBrokers(b.Addr),
+					kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic.Name: {0: kgo.NewOffset().AtStart()}}))
 				if err != nil {
 					t.Error(err)
 					return

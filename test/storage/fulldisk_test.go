@@ -125,7 +125,9 @@ func TestK09DiskFilledByOthers(t *testing.T) {
 		if err := os.Remove(hog); err != nil {
 			t.Fatal(err)
 		}
-		bt.Eventually(t, "produce goes on", func() bool { return c.Produce(topic, 0, bt.BatchOf("after").Encode()).ErrorCode == bt.ErrNone })
+		bt.Eventually(t, "produce goes on", func() bool {
+			return c.Produce(topic, 0, bt.BatchOf("after").Encode()).ErrorCode == bt.ErrNone
+		})
 		end++
 		bt.Want(t, "a commit when there is room", m.Commit(8, topic, 1, nil), bt.ErrNone)
 	}
@@ -160,7 +162,8 @@ func TestK09StartOnAFullDisk(t *testing.T) {
 	}()
 	b.Restart(t)
 	page := <-said
-	if !regexp.MustCompile(`^503 recovering since 20\S+Z\n(?s:.*)waits for room since 20\S+Z: .*` + regexp.QuoteMeta(b.DataDir) + `/(meta|index)/`).MatchString(page) {
+	if !regexp.MustCompile(`^503 recovering since 20\S+Z\n(?s:.*)waits for room since 20\S+Z: .*` +
+		regexp.QuoteMeta(b.DataDir) + `/(meta|index)/`).MatchString(page) {
 		t.Errorf("/readyz: %s", page)
 	}
 	_, page = adminPage(t, b, "/readyz")
@@ -217,7 +220,8 @@ func TestK17FewDescriptors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(script, "serve", "--data-dir", filepath.Join(t.TempDir(), "data"), "--listen", addrs[0], "--set", "millrace.admin.listen=")
+	cmd := exec.Command(script, "serve", "--data-dir", filepath.Join(t.TempDir(), "data"),
+		"--listen", addrs[0], "--set", "millrace.admin.listen=")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	var log strings.Builder
 	cmd.Stderr = &log

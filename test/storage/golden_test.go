@@ -128,7 +128,11 @@ func fillGolden(t *testing.T, b *bt.Broker) {
 		}
 	}
 	compact, segment, ratio := "compact", "1048576", "0.01"
-	made, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &compact, "segment.bytes": &segment, "min.cleanable.dirty.ratio": &ratio}, "states")
+	made, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{
+		"cleanup.policy":            &compact,
+		"segment.bytes":             &segment,
+		"min.cleanable.dirty.ratio": &ratio,
+	}, "states")
 	if errors.Is(err, kerr.InvalidConfig) {
 		return // the program does not compact yet
 	}
@@ -197,7 +201,11 @@ func checkGolden(t *testing.T, b *bt.Broker, version int, more int64) {
 		}
 	}
 	config := kmsg.NewPtrDescribeConfigsRequest()
-	config.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "plain", ConfigNames: []string{"max.message.bytes"}}}
+	config.Resources = []kmsg.DescribeConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic,
+		ResourceName: "plain",
+		ConfigNames:  []string{"max.message.bytes"},
+	}}
 	bt.Want(t, "a config", *c.Request(config, 4).(*kmsg.DescribeConfigsResponse).Resources[0].Configs[0].Value, "500000")
 }
 

@@ -55,7 +55,8 @@ func measureGrowth(b *testing.B, partitions int, sum map[string]time.Duration) {
 	}
 	client := growthClient(b, broker)
 	for some := range slices.Chunk(topics, 50) {
-		if r, err := kadm.NewClient(client).CreateTopics(b.Context(), growthTopicPartitions, 1, nil, some...); err != nil || r.Error() != nil {
+		if r, err := kadm.NewClient(client).CreateTopics(b.Context(), growthTopicPartitions, 1, nil, some...); err != nil ||
+			r.Error() != nil {
 			b.Fatal(err, r.Error())
 		}
 	}

@@ -36,7 +36,8 @@ func TestMoveBetweenDirectories(t *testing.T) {
 	b, second := twoDirs(t, "")
 	c := bt.Dial(t, b.Addr)
 	topic := b.NewTopic(t, 2, nil)
-	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.DefaultProduceTopic(topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr),
+		kgo.DefaultProduceTopic(topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}

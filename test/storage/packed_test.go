@@ -22,7 +22,8 @@ func fetchedCodecs(c *bt.Conn, topic bt.Topic) (codecs string) {
 func TestPackedCodecsByCompressionType(t *testing.T) {
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)
-	for name, codecs := range map[string]string{"producer": "01234", "uncompressed": "00000", "gzip": "11111", "snappy": "22222", "lz4": "33333", "zstd": "44444"} {
+	for name, codecs := range map[string]string{"producer": "01234", "uncompressed": "00000",
+		"gzip": "11111", "snappy": "22222", "lz4": "33333", "zstd": "44444"} {
 		topic := b.NewPackedTopic(t, "compression.type="+name, "retention.ms=-1")
 		for codec := bt.None; codec <= bt.Zstd; codec++ {
 			base := 100 * int64(codec)
@@ -86,7 +87,8 @@ func TestPackedBatchesAreValidated(t *testing.T) {
 	bt.Want(t, "max timestamp", c.Batches(topic, 0, 0)[0].MaxTimestamp, goldenTime+99)
 
 	topic = b.NewPackedTopic(t, "compression.type=snappy", "max.message.bytes=5000", "message.timestamp.type=LogAppendTime")
-	bt.WantRefused(t, c, topic, "too large in the topic's codec", bt.BatchOf(string(make([]byte, 500_000))).Compressed(bt.Zstd).Encode(), bt.ErrMessageTooLarge)
+	bt.WantRefused(t, c, topic, "too large in the topic's codec",
+		bt.BatchOf(string(make([]byte, 500_000))).Compressed(bt.Zstd).Encode(), bt.ErrMessageTooLarge)
 	at := c.Produce(topic, 0, bt.LogBatch(bt.Snappy, 0).Encode()).LogAppendTime
 	bt.Want(t, "log append time", c.Batches(topic, 0, 0)[0].MaxTimestamp, at)
 	bt.Want(t, "offset after it", c.ListOffset(topic, 0, at+1).Offset, -1)

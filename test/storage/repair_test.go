@@ -61,7 +61,8 @@ func (l *stoppedLog) inspect(t *testing.T, code int, wants string, args ...strin
 // consume returns the offsets that a client reads from an offset to the end.
 func (l *stoppedLog) consume(t *testing.T, from int64) string {
 	t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(l.Addr), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{l.topic.Name: {0: kgo.NewOffset().At(from)}}))
+	c, err := kgo.NewClient(kgo.SeedBrokers(l.Addr),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{l.topic.Name: {0: kgo.NewOffset().At(from)}}))
 	if err != nil {
 		t.Fatal(err)
 	}

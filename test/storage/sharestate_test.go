@@ -18,7 +18,10 @@ func wantShare(t *testing.T, want string, got ...string) {
 
 // startWithLongLocks runs a broker on which no acquisition lock expires during a test.
 func startWithLongLocks(t *testing.T) *bt.Broker {
-	return bt.Start(t, map[string]string{"group.share.record.lock.duration.ms": "3600000", "group.share.max.record.lock.duration.ms": "3600000"})
+	return bt.Start(t, map[string]string{
+		"group.share.record.lock.duration.ms":     "3600000",
+		"group.share.max.record.lock.duration.ms": "3600000",
+	})
 }
 
 func TestW35AcknowledgementsSurviveRestarts(t *testing.T) {
@@ -119,7 +122,8 @@ func TestW38DeletedGroupLeavesTombstones(t *testing.T) {
 	}
 	bt.Want(t, "delete", member.Leave()+member.DeleteGroup(gone), 0)
 	state := bt.Topic{Name: "__share_group_state"}
-	state.ID = member.Request(&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &state.Name}}}, 12).(*kmsg.MetadataResponse).Topics[0].TopicID
+	lookup := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &state.Name}}}
+	state.ID = member.Request(lookup, 12).(*kmsg.MetadataResponse).Topics[0].TopicID
 	for p := range int32(8) {
 		bt.Eventually(t, "one tombstone", func() bool {
 			live := map[string]bool{}

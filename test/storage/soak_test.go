@@ -25,7 +25,8 @@ type usage struct {
 }
 
 func (u usage) String() string {
-	return fmt.Sprintf("%d MiB on disk, %d MiB of anonymous memory, %d descriptors, %d goroutines", u.disk>>20, u.memory>>20, u.files, u.goroutines)
+	return fmt.Sprintf("%d MiB on disk, %d MiB of anonymous memory, %d descriptors, %d goroutines",
+		u.disk>>20, u.memory>>20, u.files, u.goroutines)
 }
 
 func (u *usage) raise(to usage) {
@@ -200,7 +201,8 @@ func TestSoak(t *testing.T) {
 	}
 	last := quarters[3]
 	defer func() {
-		t.Logf("at the end: %s; %d and %d records, %d topics came and went", last, s.writers[0].acked.Load()*int64(len(s.writers)), s.keyed.count, len(gone))
+		t.Logf("at the end: %s; %d and %d records, %d topics came and went",
+			last, s.writers[0].acked.Load()*int64(len(s.writers)), s.keyed.count, len(gone))
 	}()
 	bt.Eventually(t, "clients' goroutines and descriptors are given back", func() bool {
 		last = usageOf(t, b)

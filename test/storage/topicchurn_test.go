@@ -30,7 +30,8 @@ func TestTopicsComeAndGoUnderLoad(t *testing.T) {
 	var produced, fetched, altered, made atomic.Int64
 	for range 2 {
 		all.Go(func() {
-			c, _ := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.RecordRetries(2), kgo.UnknownTopicRetries(1), kgo.MetadataMinAge(50*time.Millisecond))
+			c, _ := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.RecordRetries(2),
+				kgo.UnknownTopicRetries(1), kgo.MetadataMinAge(50*time.Millisecond))
 			defer c.Close()
 			for i := 0; ctx.Err() == nil; i++ {
 				c.Produce(ctx, &kgo.Record{Topic: names[i%3], Value: make([]byte, rand.IntN(5000))}, func(_ *kgo.Record, err error) {
@@ -44,7 +45,8 @@ func TestTopicsComeAndGoUnderLoad(t *testing.T) {
 			}
 		})
 		all.Go(func() {
-			c, _ := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.ConsumeTopics(names...), kgo.MetadataMinAge(50*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond))
+			c, _ := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.ConsumeTopics(names...),
+				kgo.MetadataMinAge(50*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond))
 			defer c.Close()
 			for ctx.Err() == nil {
 				fetched.Add(int64(c.PollFetches(ctx).NumRecords()))
@@ -72,8 +74,10 @@ func TestTopicsComeAndGoUnderLoad(t *testing.T) {
 		for ctx.Err() == nil {
 			set := func(k, v string) kadm.AlterConfig { return kadm.AlterConfig{Op: kadm.SetConfig, Name: k, Value: &v} }
 			codecs := []string{"gzip", "zstd", "lz4", "snappy", "producer", "uncompressed"}
-			r, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{set("compression.type", codecs[rand.IntN(6)]), set(bt.KeepCompressed, fmt.Sprint(rand.IntN(2) == 0)),
-				set("segment.bytes", fmt.Sprint(1<<20+rand.IntN(1<<20))), set("retention.ms", fmt.Sprint(1+rand.IntN(1000))), set("retention.bytes", fmt.Sprint(rand.IntN(1<<22)))}, names[rand.IntN(3)])
+			r, err := adm.AlterTopicConfigs(ctx,
+				[]kadm.AlterConfig{set("compression.type", codecs[rand.IntN(6)]), set(bt.KeepCompressed, fmt.Sprint(rand.IntN(2) == 0)),
+					set("segment.bytes", fmt.Sprint(1<<20+rand.IntN(1<<20))), set("retention.ms", fmt.Sprint(1+rand.IntN(1000))),
+					set("retention.bytes", fmt.Sprint(rand.IntN(1<<22)))}, names[rand.IntN(3)])
 			if err == nil && len(r) == 1 && r[0].Err == nil {
 				altered.Add(1)
 			}

@@ -21,7 +21,9 @@ func startReplicated(t *testing.T, newBucket func(testing.TB) *objstoretest.Buck
 	return startReplicatedWith(t, newBucket, "broker.session.timeout.ms=60000", replicas, pairs...)
 }
 
-func startReplicatedWith(t *testing.T, newBucket func(testing.TB) *objstoretest.Bucket, setting string, replicas []int32, pairs ...string) replicated {
+func startReplicatedWith(
+	t *testing.T, newBucket func(testing.TB) *objstoretest.Bucket, setting string, replicas []int32, pairs ...string,
+) replicated {
 	bt.Long(t)
 	t.Parallel()
 	r := replicated{fixture: &fixture{T: t, bucket: newBucket(t)}}
@@ -48,8 +50,9 @@ func (r replicated) failOver(old *bt.Node) *bt.Node {
 
 func (r replicated) reassign(replicas ...int32) *bt.Node {
 	r.Helper()
-	req := &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 60_000, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: r.topic.Name,
-		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}}}}}
+	req := &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 60_000,
+		Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: r.topic.Name,
+			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}}}}}
 	bt.Want(r.T, "reassign", r.conn.Request(req, 0).(*kmsg.AlterPartitionAssignmentsResponse).Topics[0].Partitions[0].ErrorCode, 0)
 	return r.follow(r.cluster.Node(replicas[0]), func(p bt.Partition) bool { return slices.Equal(p.Replicas, replicas) && bt.InSync(p) })
 }

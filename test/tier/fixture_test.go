@@ -310,23 +310,24 @@ func (f *fixture) holdPut(after bool) heldPut {
 	h := heldPut{make(chan string, 1), sync.OnceFunc(func() { close(released) }), make(chan struct{})}
 	f.Cleanup(h.resume)
 	f.bucket.Calm()
-	f.bucket.SetFault(objstoretest.When(ofTopics(objstore.OpPut), func(_ context.Context, r objstore.Request, send func() error) (err error) {
-		select {
-		case <-first:
-		default:
-			return send()
-		}
-		defer close(h.done)
-		if after {
-			err = send()
-		}
-		h.arrived <- r.Name
-		<-released
-		if !after {
-			err = send()
-		}
-		return err
-	}))
+	f.bucket.SetFault(objstoretest.When(ofTopics(objstore.OpPut),
+		func(_ context.Context, r objstore.Request, send func() error) (err error) {
+			select {
+			case <-first:
+			default:
+				return send()
+			}
+			defer close(h.done)
+			if after {
+				err = send()
+			}
+			h.arrived <- r.Name
+			<-released
+			if !after {
+				err = send()
+			}
+			return err
+		}))
 	return h
 }
 

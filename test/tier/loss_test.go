@@ -164,6 +164,7 @@ func TestO33CompactedPartitionGoesOnWithoutLostObjectsOnlyIfAllowed(t *testing.T
 	f.awaitServed()
 	f.mustAlter("unclean.leader.election.enable=false")
 	f.mustAlter(off...)
-	bt.Want(t, "next offset", f.conn.MustProduce(f.topic, 0, bt.NewBatch(bt.Record{Key: []byte("e"), Value: []byte("e"), Timestamp: bt.Now()})), 4)
+	bt.Want(t, "next offset",
+		f.conn.MustProduce(f.topic, 0, bt.NewBatch(bt.Record{Key: []byte("e"), Value: []byte("e"), Timestamp: bt.Now()})), 4)
 	bt.Want(t, "values", values(f.read(0, 1)), "a c e")
 }

@@ -85,7 +85,8 @@ func TestO04LookUpsByTimeAgreeWithAnUntieredTwin(t *testing.T) {
 		t.Helper()
 		for _, spec := range specs {
 			got, want := f.conn.ListOffset(f.topic, 0, spec), f.conn.ListOffset(twin.topic, 0, spec)
-			bt.Want(t, fmt.Sprint("at ", spec), [3]int64{int64(got.ErrorCode), got.Offset, got.Timestamp}, [3]int64{0, want.Offset, want.Timestamp})
+			bt.Want(t, fmt.Sprint("at ", spec), [3]int64{int64(got.ErrorCode), got.Offset, got.Timestamp},
+				[3]int64{0, want.Offset, want.Timestamp})
 		}
 	}
 	f.bucket.Calm()
@@ -318,7 +319,8 @@ func TestO25MQTTAndTheAdminPageReadEvictedRecords(t *testing.T) {
 	bt.Long(t)
 	f := start(t, objstoretest.NewBucket, "millrace.mqtt.listeners=127.0.0.1:0").with(1, evictAll, "mqtt.topics=tiered/#")
 	connect := func(id, answer string) *bt.MQTT {
-		c := bt.DialMQTT(t, f.broker.MQTTAddr(t, "mqtt"), packet.V311).Send(bt.MQTTConnect(packet.Connect{Version: packet.V311, ClientID: []byte(id)}))
+		c := bt.DialMQTT(t, f.broker.MQTTAddr(t, "mqtt"), packet.V311).
+			Send(bt.MQTTConnect(packet.Connect{Version: packet.V311, ClientID: []byte(id)}))
 		c.Expect(answer)
 		return c
 	}
@@ -351,7 +353,8 @@ func TestO26ShareGroupReadsEvictedRecords(t *testing.T) {
 	f.awaitEvicted()
 	for group, reset := range map[string]string{"first": "earliest", "second": "by_duration:PT1H"} {
 		bt.Want(t, "config", f.conn.SetGroupConfig(group, "share.auto.offset.reset", reset), 0)
-		client, err := kgo.NewClient(kgo.SeedBrokers(f.broker.Addr), kgo.ShareGroup(group), kgo.ConsumeTopics(f.topic.Name), kgo.FetchMaxWait(200*time.Millisecond))
+		client, err := kgo.NewClient(kgo.SeedBrokers(f.broker.Addr), kgo.ShareGroup(group),
+			kgo.ConsumeTopics(f.topic.Name), kgo.FetchMaxWait(200*time.Millisecond))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -57,14 +57,16 @@ func TestO34RecordsThatAreNotUploadedAreToldWithTheReason(t *testing.T) {
 	open := f.transactor()
 	f.write(open, "open")
 	f.fill(100)
-	told(`1\d\d\.\d kB to upload \([1-9]\w+ behind; 1 partition held by an open transaction\)`, `kB +[1-9]\w+, held by an open transaction`, "note")
+	told(`1\d\d\.\d kB to upload \([1-9]\w+ behind; 1 partition held by an open transaction\)`,
+		`kB +[1-9]\w+, held by an open transaction`, "note")
 	f.awaitMetric("pending_seconds", 1)
 	f.finish(open, true)
 	told(`(?m)nothing to upload(;|$)`, `0 B +0s`, "ok")
 
 	f.mustAlter("remote.log.copy.disable=true")
 	f.fill(200)
-	told(`2\d\d\.\d kB to upload \(uploads are disabled for 1 partition by remote.log.copy.disable\)`, `2\d\d\.\d kB +uploads are disabled`, "note")
+	told(`2\d\d\.\d kB to upload \(uploads are disabled for 1 partition by remote.log.copy.disable\)`,
+		`2\d\d\.\d kB +uploads are disabled`, "note")
 	bt.Want(t, "the age, which an alert watches", f.metric("pending_seconds"), 0)
 }
 
@@ -82,7 +84,8 @@ func TestO35LostObjectIsToldWithItsOffsets(t *testing.T) {
 		}
 		offsets := fmt.Sprintf("offsets %d to %d", o.Base, o.End-1)
 		f.awaitOutput([]string{"consume", f.topic.Name, "--from", fmt.Sprint(o.Base), "--timeout", "1s"},
-			"KAFKA_STORAGE_ERROR; these records are only in the object store, which fails: .*"+offsets, o.Name(o.Shard), "millrace cluster status")
+			"KAFKA_STORAGE_ERROR; these records are only in the object store, which fails: .*"+offsets,
+			o.Name(o.Shard), "millrace cluster status")
 		f.awaitOutput([]string{"cluster", "status"}, "object store fails on node 1.*"+offsets, o.Name(o.Shard))
 	}
 	told(objects[0], f.bucket.Store.Delete(t.Context(), objects[0].name)) // its footer is in memory
@@ -98,7 +101,8 @@ func TestO36ReadersAreToldOfAnOutageOnEveryNode(t *testing.T) {
 	r.await("a record is taken", func() bool { return r.conn.Produce(r.topic, 0, bt.BatchOf("a").Encode()).ErrorCode == 0 })
 	r.await("and evicted", func() bool { return r.conn.ListOffset(r.topic, 0, earliestLocal).Offset > 0 })
 	r.bucket.SetFault(objstoretest.Down())
-	r.awaitOutput([]string{"consume", r.topic.Name, "--timeout", "1s"}, "only in the object store, which fails: .*unavailable", "millrace cluster status")
+	r.awaitOutput([]string{"consume", r.topic.Name, "--timeout", "1s"},
+		"only in the object store, which fails: .*unavailable", "millrace cluster status")
 	for _, target := range []string{"records?offset=0", "records?time=1", "topic/records?order=oldest"} {
 		r.awaitText(func() string {
 			_, body := r.cluster.Node(2).AskAdmin(t, "GET", "/api/"+target+"&topic="+r.topic.Name)
