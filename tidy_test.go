@@ -15,18 +15,18 @@ import (
 	"testing"
 )
 
-// room is one row of the table of who may import whom. A package belongs to the row with the longest
-// matching directory. A package may always import its own directory's packages below it.
+// room is one row of the table of allowed imports. A package belongs to the row with the longest matching directory. A package
+// may always import the packages below its own directory.
 type room struct {
 	dir      string
-	may      []string // directories of this module, each with what lies below it unless it ends in "/."
+	may      []string // directories of this module, including subdirectories unless the entry ends in "/."
 	packages []string // third-party modules and packages, as prefixes
 	tests    []string // directories that only its tests may import as well
-	pure     bool     // decides only: no goroutine, clock, file or socket
+	pure     bool     // only makes decisions: no goroutine, clock, file or socket
 }
 
-// rooms says who may import whom, and who owns which third-party package. Tests may import more, see
-// testPackages and testMay.
+// rooms lists the imports that each directory is allowed, both within the module and from third parties. Tests may import more;
+// see testPackages and testMay.
 var rooms = []room{
 	{dir: "internal"},
 	{dir: "internal/fields", pure: true},
@@ -52,7 +52,8 @@ var rooms = []room{
 	{dir: "engine/inspect", may: []string{"packed", "diskio/.", "engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/model", may: []string{"perf"}, pure: true},
 	{dir: "engine/tailcache", may: []string{"perf"}},
-	{dir: "engine/tierformat", may: []string{"engine/model", "perf"}, packages: []string{"github.com/klauspost/compress/zstd"}, tests: []string{"packed"}, pure: true},
+	{dir: "engine/tierformat", may: []string{"engine/model", "perf"},
+		packages: []string{"github.com/klauspost/compress/zstd"}, tests: []string{"packed"}, pure: true},
 	{dir: "engine/topicconfig", pure: true},
 	{dir: "access/acl", pure: true},
 	{dir: "access/audit"},
@@ -60,38 +61,59 @@ var rooms = []room{
 	{dir: "access/sasl", pure: true},
 	{dir: "access/scram", may: []string{"access/sasl"}, pure: true},
 	{dir: "access/token", packages: []string{"github.com/go-jose/go-jose/v4"}},
-	{dir: "meta", may: []string{"diskio/.", "diskio/lsm", "engine/model", "perf"}, packages: []string{pebble, "go.etcd.io/raft/v3", "google.golang.org/protobuf"}},
-	{dir: "meta/cluster", may: []string{"access/acl", "access/scram", "engine/model", "engine/tierformat", "meta/config"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
+	{dir: "meta", may: []string{"diskio/.", "diskio/lsm", "engine/model", "perf"},
+		packages: []string{pebble, "go.etcd.io/raft/v3", "google.golang.org/protobuf"}},
+	{dir: "meta/cluster", may: []string{"access/acl", "access/scram", "engine/model", "engine/tierformat", "meta/config"},
+		packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
 	{dir: "meta/controller", may: []string{"engine/model", "meta/cluster"}, pure: true},
-	{dir: "meta/config", may: []string{"access/principal", "access/sasl", "access/scram", "engine/model", "engine/topicconfig"}, pure: true},
+	{dir: "meta/config", may: []string{"access/principal", "access/sasl", "access/scram", "engine/model", "engine/topicconfig"},
+		pure: true},
 	{dir: "node", may: []string{"objstore/.", "access", "packed", "netio", "engine", "meta", "perf"}},
 	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config"}},
 	{dir: "node/backup", may: []string{"engine/model", "meta/.", "meta/cluster", "node/datadir", "node/membership", "objstore/.", "perf"}},
-	{dir: "node/control", may: []string{"engine/.", "engine/model", "meta", "netio/peer", "node/rpc", "perf"}, tests: []string{"node/membership"}},
+	{dir: "node/control", may: []string{"engine/.", "engine/model", "meta", "netio/peer", "node/rpc", "perf"},
+		tests: []string{"node/membership"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
 	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
 	{dir: "node/queue", pure: true},
-	{dir: "node/tier", may: []string{"engine/.", "engine/model", "engine/tierformat", "meta/cluster", "meta/config", "objstore/.", "packed", "perf"},
-		tests: []string{"objstore"}},
+	{dir: "node/tier", may: []string{
+		"engine/.", "engine/model", "engine/tierformat", "meta/cluster", "meta/config", "objstore/.", "packed", "perf",
+	}, tests: []string{"objstore"}},
 	{dir: "node/work"},
 	{dir: "node/rpc", may: []string{"engine/model", "meta/cluster", "netio/peer", "node/work"}},
-	{dir: "node/partition", may: []string{"access/acl", "engine/.", "engine/model", "meta/cluster", "netio/.", "node/.", "node/rpc", "node/tier", "node/work", "packed", "perf"},
-		tests: []string{"engine/tailcache", "meta/config", "netio/peer", "node/datadir", "node/replication"}},
-	{dir: "node/replication", may: []string{"engine/.", "engine/model", "engine/tailcache", "meta/cluster", "meta/config", "netio/peer", "node/replica"}},
+	{dir: "node/partition", may: []string{
+		"access/acl", "engine/.", "engine/model", "meta/cluster", "netio/.", "node/.", "node/rpc", "node/tier",
+		"node/work", "packed", "perf",
+	}, tests: []string{"engine/tailcache", "meta/config", "netio/peer", "node/datadir", "node/replication"}},
+	{dir: "node/replication", may: []string{
+		"engine/.", "engine/model", "engine/tailcache", "meta/cluster", "meta/config", "netio/peer", "node/replica",
+	}},
 	{dir: "node/replica", may: []string{"engine/model", "meta/cluster", "meta/controller"}, pure: true},
 	{dir: "kafka", may: []string{"access", "packed", "node", "netio", "engine", "meta", "perf"}, packages: kmsg},
-	{dir: "kafka/errcode", may: []string{"node/.", "node/replication", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"}, packages: kmsg},
+	{dir: "kafka/errcode", may: []string{"node/.", "node/replication", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"},
+		packages: kmsg},
 	{dir: "kafka/call", may: []string{"access/acl", "node", "engine/.", "meta/cluster", "kafka/errcode"}, packages: kmsg},
-	{dir: "kafka/adminapi", may: []string{"access", "packed", "perf", "node", "engine", "meta", "kafka/call", "kafka/errcode"}, packages: kmsg},
+	{dir: "kafka/adminapi", may: []string{"access", "packed", "perf", "node", "engine", "meta", "kafka/call", "kafka/errcode"},
+		packages: kmsg},
 	{dir: "kafka/coordinator", may: []string{"node", "engine/model", "meta", "perf/.", "kafka/group", "kafka/txn"}, packages: kmsg},
-	{dir: "kafka/groupapi", may: []string{"access/acl", "node/.", "engine/model", "meta", "kafka/call", "kafka/coordinator", "kafka/errcode", "kafka/group"}, packages: kmsg},
+	{dir: "kafka/groupapi", may: []string{
+		"access/acl", "node/.", "engine/model", "meta", "kafka/call", "kafka/coordinator", "kafka/errcode",
+		"kafka/group",
+	}, packages: kmsg},
 	{dir: "kafka/offsetstopic", may: []string{"node", "engine/model", "meta", "kafka/group", "kafka/wire"}, packages: kmsg},
-	{dir: "kafka/delivery", may: []string{"packed", "node", "netio/.", "engine/.", "engine/model", "meta", "perf", "kafka/group", "kafka/recordbatch", "kafka/sharestate"}},
+	{dir: "kafka/delivery", may: []string{
+		"packed", "node", "netio/.", "engine/.", "engine/model", "meta", "perf", "kafka/group", "kafka/recordbatch",
+		"kafka/sharestate",
+	}},
 	{dir: "kafka/sharestate", may: []string{"node", "netio/.", "engine/.", "engine/model", "meta/cluster"},
 		tests: []string{"diskio/.", "meta/config", "perf"}},
-	{dir: "mirror", may: []string{"access/acl", "node", "engine/.", "engine/model", "meta", "packed", "perf", "kafka/errcode", "kafka/group", "kafka/recordbatch"}, packages: clients},
-	{dir: "kafka/txnapi", may: []string{"access/acl", "node", "engine", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"}, packages: kmsg},
+	{dir: "mirror", may: []string{
+		"access/acl", "node", "engine/.", "engine/model", "meta", "packed", "perf", "kafka/errcode", "kafka/group",
+		"kafka/recordbatch",
+	}, packages: clients},
+	{dir: "kafka/txnapi", may: []string{"access/acl", "node", "engine", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"},
+		packages: kmsg},
 	{dir: "kafka/txn", may: []string{"engine/model"}, packages: kmsg, pure: true},
 	{dir: "kafka/wire", pure: true},
 	{dir: "kafka/layout", may: []string{"kafka/wire"}, packages: kmsg, pure: true},
@@ -101,10 +123,13 @@ var rooms = []room{
 	{dir: "kafka/purgatory", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
-	{dir: "kafka/group/streams", may: []string{"engine/model", "kafka/group/consumer", "kafka/group/reconcile"}, packages: kmsg, pure: true},
+	{dir: "kafka/group/streams", may: []string{"engine/model", "kafka/group/consumer", "kafka/group/reconcile"},
+		packages: kmsg, pure: true},
 	{dir: "kafka/group/reconcile", pure: true},
-	{dir: "kafka/group/share", may: []string{"kafka/group/assignor", "kafka/group/consumer", "kafka/group/reconcile"}, packages: kmsg, pure: true},
-	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "kafka/group/reconcile"}, packages: kmsg, pure: true},
+	{dir: "kafka/group/share", may: []string{"kafka/group/assignor", "kafka/group/consumer", "kafka/group/reconcile"},
+		packages: kmsg, pure: true},
+	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "kafka/group/reconcile"},
+		packages: kmsg, pure: true},
 	{dir: "mqtt", may: []string{"meta/cluster", "netio/.", "node/.", "node/partition", "node/rpc", "node/work", "perf/."}},
 	{dir: "mqtt/client", may: mqttParts("access/acl", "mqtt/call", "mqtt/eventloop", "mqtt/fanout", "mqtt/metrics", "mqtt/offline/.",
 		"mqtt/rights", "mqtt/sys", "mqtt/topics", "netio/.", "node/auth", "node/partition", "node/quota", "node/rpc", "perf/.")},
@@ -127,21 +152,38 @@ var rooms = []room{
 	{dir: "mqtt/packet", pure: true},
 	{dir: "mqtt/sys", pure: true},
 	{dir: "mqtt/filter", packages: []string{"github.com/RaduBerinde/btreemap"}, pure: true},
-	{dir: "bench", may: []string{"perf", "bench/profile"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
+	{dir: "bench", may: []string{"perf", "bench/profile"},
+		packages: append([]string{
+			"github.com/HdrHistogram/hdrhistogram-go",
+			"golang.org/x/perf",
+			"github.com/klauspost/compress",
+			"github.com/pierrec/lz4/v4",
+			"golang.org/x/sys",
+		}, clients...)},
 	{dir: "bench/profile", may: []string{"perf/proc"}, packages: []string{"golang.org/x/exp/trace"}},
-	{dir: "cmd", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "bench", "cmd"}, packages: append([]string{
-		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...),
+	{dir: "cmd", may: []string{
+		"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt",
+		"mirror", "admin", "bench", "cmd",
+	}, packages: append([]string{
+		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd",
+		"github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...),
 		tests: []string{"test/brokertest"}},
-	{dir: "cmd/broker", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "cmd"},
-		packages: append([]string{"github.com/prometheus", "golang.org/x/sys"}, clients...), tests: []string{"test/brokertest"}},
+	{dir: "cmd/broker", may: []string{
+		"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt",
+		"mirror", "admin", "cmd",
+	}, packages: append([]string{"github.com/prometheus", "golang.org/x/sys"}, clients...), tests: []string{"test/brokertest"}},
 	{dir: "admin", may: []string{"objstore/.", "packed", "access", "perf", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror/."},
 		packages: append([]string{"github.com/prometheus", "golang.org/x/sys", "golang.org/x/text"}, clients...)},
 	{dir: "admin/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
-	{dir: "mirror/verify", packages: clients}, // shares no code with what it checks
+	{dir: "mirror/verify", packages: clients}, // shares no code with the mirror that it checks
 	{dir: "cmd/cli/placement", pure: true},
-	{dir: "test", may: []string{"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "bench", "cmd"},
-		packages: append([]string{"github.com/prometheus", "github.com/coreos/go-systemd"}, clients...)},
-	{dir: "test/brokertest", may: []string{"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd"}, packages: append(codecs(), clients...)},
+	{dir: "test", may: []string{
+		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror",
+		"admin", "bench", "cmd",
+	}, packages: append([]string{"github.com/prometheus", "github.com/coreos/go-systemd"}, clients...)},
+	{dir: "test/brokertest", may: []string{
+		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd",
+	}, packages: append(codecs(), clients...)},
 	{dir: "packaging/roots", packages: []string{"golang.org/x/crypto/x509roots/fallback"}},
 	{dir: "", packages: nil},
 }
@@ -151,12 +193,13 @@ const pebble = "github.com/cockroachdb/pebble/v2"
 var (
 	kmsg    = []string{"github.com/twmb/franz-go/pkg/kmsg", "github.com/twmb/franz-go/pkg/kerr", "github.com/twmb/franz-go/pkg/kversion"}
 	clients = []string{"github.com/twmb/franz-go"}
-	// testPackages are for tests everywhere; testMay are rooms that hold test doubles.
-	testPackages = []string{"go.uber.org/goleak", "github.com/gorilla/websocket", "github.com/cockroachdb/datadriven", "github.com/anishathalye/porcupine", "go.yaml.in/yaml/v3",
+	// testPackages are third-party packages that any test may import; testMay lists the directories of test doubles.
+	testPackages = []string{"go.uber.org/goleak", "github.com/gorilla/websocket",
+		"github.com/cockroachdb/datadriven", "github.com/anishathalye/porcupine", "go.yaml.in/yaml/v3",
 		"github.com/eclipse/paho.golang", "github.com/eclipse/paho.mqtt.golang", "golang.org/x/net/dns/dnsmessage",
 		"github.com/twmb/franz-go", pebble, "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}
 	testMay = []string{"access/certs/certstest", "objstore", "diskio", "perf"}
-	// impure is what a package that only decides must do without.
+	// impure lists the imports that are forbidden to a pure package.
 	impure = []string{"os", "net/http", "net/rpc", "syscall", "io/fs", "database", "golang.org/x/sys"}
 )
 
@@ -179,8 +222,8 @@ type source struct {
 	file *ast.File
 }
 
-// sources parses every Go file below the root. It opens the files itself, so that the test's cached result
-// is dropped when a file or a directory changes: what `go list` answers would be taken from the cache.
+// sources parses every Go file below the root. It opens the files itself so that go test invalidates its cached result when a
+// file or a directory changes, which it would not do for the output of `go list`.
 func sources(t *testing.T) (*token.FileSet, []source) {
 	t.Helper()
 	set := token.NewFileSet()
@@ -191,7 +234,8 @@ func sources(t *testing.T) (*token.FileSet, []source) {
 		}
 		base := entry.Name()
 		if entry.IsDir() {
-			if name != "." && (strings.HasPrefix(base, ".") || base == "testdata" || base == "node_modules" || base == "bin" || base == "data" || base == "tmp") {
+			if name != "." && (strings.HasPrefix(base, ".") || base == "testdata" ||
+				base == "node_modules" || base == "bin" || base == "data" || base == "tmp") {
 				return filepath.SkipDir
 			}
 			if name != "." && exists(filepath.Join(name, "go.mod")) {
@@ -238,7 +282,7 @@ func TestTidyImports(t *testing.T) {
 	}
 }
 
-// TestTidyTable tries the table itself: what must be refused is refused.
+// TestTidyTable tests the table itself, by checking that forbidden imports are refused.
 func TestTidyTable(t *testing.T) {
 	f := func(file, imported string, allowed bool) {
 		t.Helper()
@@ -320,7 +364,7 @@ func refuses(r room, s source, imported string) string {
 
 func refusesLocal(r room, s source, local string) string {
 	if s.dir != "" && inside(local, s.dir) {
-		return "" // what lies below a package is its own
+		return "" // a package may import its own subdirectories
 	}
 	if inside(local, "internal") {
 		return "" // These helpers import no room, so every room may import them.
@@ -383,13 +427,13 @@ func list(names []string) string {
 }
 
 var (
-	// clocks are what of package time looks at the clock.
+	// clocks lists the functions of package time that use the clock.
 	clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
-	// addresses are what of package net only takes texts apart.
+	// addresses lists the names in package net that only parse or format addresses.
 	addresses = []string{"SplitHostPort", "JoinHostPort", "ParseIP", "ParseCIDR", "IP", "AddrError"}
 )
 
-// TestTidyPure keeps goroutines and the clock out of the packages that only decide.
+// TestTidyPure keeps goroutines and the clock out of pure packages.
 func TestTidyPure(t *testing.T) {
 	set, all := sources(t)
 	for _, s := range all {
@@ -433,8 +477,8 @@ func TestTidyMQTTTouchesNoShard(t *testing.T) {
 	}
 }
 
-// TestTidyState refuses init functions and package variables that change: a variable is set where it is
-// declared and never again. Tests and packages of test doubles are free.
+// TestTidyState forbids init functions and mutable package variables: a variable is set where it is declared and never again.
+// Tests and packages of test doubles are exempt.
 func TestTidyState(t *testing.T) {
 	set, all := sources(t)
 	variables := map[string]map[string]bool{} // by directory and package
@@ -481,11 +525,12 @@ func TestTidyState(t *testing.T) {
 	}
 }
 
-// stateful says why a package variable is state: it has no value where it is declared, or a type that is
-// there to be changed.
+// stateful returns the reason why a package variable is mutable state: it is declared without a value, or its type exists to be
+// modified.
 func stateful(d *ast.GenDecl, v *ast.ValueSpec) string {
-	embedded := d.Doc != nil && strings.Contains(commentText(d.Doc), "//go:embed") || v.Doc != nil && strings.Contains(commentText(v.Doc), "//go:embed")
-	// A fixed array without a value is one of zeros to read from.
+	embedded := d.Doc != nil && strings.Contains(commentText(d.Doc), "//go:embed") ||
+		v.Doc != nil && strings.Contains(commentText(v.Doc), "//go:embed")
+	// A fixed-size array without a value is a read-only block of zeros.
 	array, ok := v.Type.(*ast.ArrayType)
 	zeros := ok && array.Len != nil
 	if len(v.Values) == 0 && !embedded && !zeros {
@@ -513,8 +558,7 @@ func commentText(group *ast.CommentGroup) string {
 	return b.String()
 }
 
-// checkAssignments reports assignments to a package variable. Names that the function defines itself are
-// taken for its own.
+// checkAssignments reports assignments to a package variable. Names that the function itself defines are assumed to be local.
 func checkAssignments(t *testing.T, set *token.FileSet, f *ast.FuncDecl, variables map[string]bool) {
 	own := map[string]bool{}
 	ast.Inspect(f, func(n ast.Node) bool {
