@@ -206,7 +206,7 @@ func TestUsagePer(t *testing.T) {
 	}
 }
 
-// TestChecker holds that each way in which records can be wrong is found.
+// TestChecker checks that each way in which records can be wrong is found.
 func TestChecker(t *testing.T) {
 	for _, codec := range Codecs() {
 		c, err := newContent(10, 100, codec)
@@ -264,7 +264,7 @@ func TestChecker(t *testing.T) {
 	}
 }
 
-// TestAcknowledged holds that an answer which does not fit makes the run fail.
+// TestAcknowledged checks that an unexpected produce response fails the run.
 func TestAcknowledged(t *testing.T) {
 	c, err := newContent(10, 100, "none")
 	if err != nil {

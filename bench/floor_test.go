@@ -17,11 +17,10 @@ import (
 	"millrace/perf"
 )
 
-// BenchmarkFloor tells what this host's kernel takes for the input and output of a broker when nothing is done between:
-// a server that is one thread on the first processor and a client on the second, blocking calls, one connection. It is
-// the limit of what a broker could reach here in the minute of the run: the like of P1, P5, P7, L1, F1 and F2. Where it is checked,
-// the thread does what a broker with a format of its own cannot leave out, with nothing decided on the way: it checks
-// what came, copies it once, and makes the checksum of what goes.
+// BenchmarkFloor measures the kernel's cost for a broker's I/O alone, which bounds what any broker can reach on this host in
+// the equivalents of P1, P5, P7, L1, F1 and F2. The server is one thread on the first CPU and the client one on the second,
+// with blocking calls on one connection. In the checked variants the server also does the minimum that a broker with its own
+// storage format must: it verifies the incoming checksum, copies the data once and computes the outgoing checksum.
 func BenchmarkFloor(b *testing.B) {
 	b.Run("produce/bare", func(b *testing.B) { floorProduce(b, floorLoad{frame: 100 << 10}) })
 	b.Run("produce/checked", func(b *testing.B) { floorProduce(b, floorLoad{frame: 100 << 10, checked: true}) })
@@ -40,11 +39,11 @@ func BenchmarkFloor(b *testing.B) {
 	})
 }
 
-// floorLoad is what comes and what is done with it.
+// floorLoad describes the requests and how the server processes them.
 type floorLoad struct {
 	frame   int // bytes of a request, and of what is written for it
 	checked bool
-	codec   string // it comes packed, by this or as one block of LZ4, and is decompressed
+	codec   string // Requests are compressed with this codec or as one LZ4 block.
 	unpack  func(packed, plain []byte) (int, error)
 	synced  bool
 }
@@ -82,7 +81,7 @@ func unpackZstd(b *testing.B) func(packed, plain []byte) (int, error) {
 	}
 }
 
-// floorProduce takes requests of P1, P5 or P7, as many a time as their window has, and writes them to a file.
+// floorProduce receives requests like those of P1, P5 or P7, a window at a time, and writes them to a file.
 func floorProduce(b *testing.B, load floorLoad) {
 	const window = 4
 	b.SetBytes(int64(load.frame))
@@ -141,7 +140,7 @@ func floorProduce(b *testing.B, load floorLoad) {
 	reportUsed(b, used, int64(b.N)*int64(load.frame))
 }
 
-// floorFetch sends a resident file, 1 MiB a time, each asked for. The read is the copy of one that is checked.
+// floorFetch sends a cached file in replies of 1 MiB, one per request. In the checked variant, the read is the one copy.
 func floorFetch(b *testing.B, sendfile, checked bool) {
 	const answer, size = 1 << 20, 64 << 20
 	b.SetBytes(answer)
@@ -180,7 +179,7 @@ func floorFetch(b *testing.B, sendfile, checked bool) {
 	reportUsed(b, used, int64(b.N)*answer)
 }
 
-// floorLatency answers L1's requests, by its clock.
+// floorLatency answers requests on L1's schedule.
 func floorLatency(b *testing.B) {
 	const frame, rate = 10 << 10, 2000
 	f := warmFile(b, int64(b.N)*frame)
@@ -200,7 +199,7 @@ func floorLatency(b *testing.B) {
 			due = due.Add(time.Second / rate)
 			for left := time.Until(due); left > 0; left = time.Until(due) {
 				spec := unix.NsecToTimespec(int64(left))
-				_ = unix.Nanosleep(&spec, nil) // looked at again
+				_ = unix.Nanosleep(&spec, nil) // The loop checks the time again.
 			}
 			must(b, frame, func() (int, error) { return unix.Write(conn, buf) })
 			receive(b, conn, buf[:64])
@@ -213,8 +212,8 @@ func floorLatency(b *testing.B) {
 	b.ReportMetric(float64(took[len(took)*99/100].Microseconds())/1000, "ms-p99")
 }
 
-// readCold lets another thread of the first processor send a file from the disk, 1 MiB a time, to one on the second, until
-// the function that it returns is called.
+// readCold sends an uncached file, 1 MiB at a time, from another thread on the first CPU to one on the second, until the
+// returned function is called.
 func readCold(b *testing.B) (stop func()) {
 	const answer, size = 1 << 20, 256 << 20
 	path := filepath.Join(b.TempDir(), "cold")
@@ -266,7 +265,7 @@ func reportUsed(b *testing.B, used time.Duration, bytes int64) {
 	b.ReportMetric(used.Seconds()/(float64(bytes)/1e9), "cpu-s/GB")
 }
 
-// warmFile is a new preallocated file, beside memory for it that the host has not taken back.
+// warmFile returns a new preallocated file, and keeps memory warm for its page cache.
 func warmFile(b *testing.B, size int64) int {
 	b.Helper()
 	pages := NewWarmPages()
@@ -285,8 +284,7 @@ func warmFile(b *testing.B, size int64) int {
 	return f
 }
 
-// measureServer runs both ends of a connection, each on a thread and processor of its own, and returns the processor
-// time of the server's.
+// measureServer runs both ends of a connection, each on its own thread and CPU, and returns the server's CPU time.
 func measureServer(b *testing.B, server, client func(conn int)) time.Duration {
 	b.Helper()
 	listener, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
@@ -350,7 +348,7 @@ func receive(b *testing.B, conn int, buf []byte) int {
 	return len(buf)
 }
 
-// must repeats a call that was interrupted, and fails where it fails or, with want, does less.
+// must retries an interrupted system call. It fails on an error, or if want is set and the call transfers less.
 func must(b *testing.B, want int, call func() (int, error)) int {
 	for {
 		n, err := call()

@@ -17,7 +17,7 @@ func TestWarmPages(t *testing.T) {
 		t.Fatalf("%v, with %d bytes held", err, w.held)
 	}
 	s := Settings{Rate: 1000, Batch: 1, Size: 8000, Duration: 500 * time.Millisecond, Warmup: 500 * time.Millisecond}
-	const want = besideLog*8_000_000 + aheadBytes/2 // which becomes old by itself in two seconds
+	const want = besideLog*8_000_000 + aheadBytes/2 // Released memory goes cold within two seconds.
 	if bytes := warmBytes(s); bytes != want {
 		t.Fatalf("%d bytes for a second at 8 MB/s", bytes)
 	}
@@ -28,7 +28,7 @@ func TestWarmPages(t *testing.T) {
 	if err := w.Hold(t.Context(), aheadBytes+2*warmChunk); err != nil {
 		t.Fatal(err)
 	}
-	w.giving.Wait() // it ends when all is given
+	w.giving.Wait() // It returns once everything is released.
 	if w.held != 0 {
 		t.Fatalf("%d bytes are left", w.held)
 	}

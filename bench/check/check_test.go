@@ -27,7 +27,7 @@ PASS
 	}
 }
 
-// TestTell holds that only what is worse by more than 15 % and by more than chance fails.
+// TestTell checks that only a significant slowdown of more than 15 % fails.
 func TestTell(t *testing.T) {
 	f := func(want string, fails bool, a, b []float64) {
 		t.Helper()
@@ -49,7 +49,7 @@ func TestTell(t *testing.T) {
 	}
 }
 
-// row is a figure that was so many times the base's, by round.
+// row returns a row with the given ratio to the base in each round.
 func row(part string, ratios ...float64) compare.Row {
 	r := compare.Row{Workload: "perf", Part: part, Metric: "time", Unit: "ns/op", Better: "lower", Noise: slowdownMax}
 	for i, ratio := range ratios {
@@ -60,8 +60,7 @@ func row(part string, ratios ...float64) compare.Row {
 	return r
 }
 
-// TestTwice holds that what looks bad is measured once more, that the second time counts, and that nothing else is judged
-// by it.
+// TestTwice checks that suspect rows are measured again, and that the second result counts only for those rows.
 func TestTwice(t *testing.T) {
 	f := func(name string, first, second []compare.Row, asked int, fails bool) {
 		t.Helper()

@@ -49,7 +49,7 @@ func sample() *Report {
 	return r
 }
 
-// TestPage holds the page's structure against a golden one; MILLRACE_TEST_UPDATE=1 writes it anew.
+// TestPage compares the page's structure with a golden file, which MILLRACE_TEST_UPDATE=1 rewrites.
 func TestPage(t *testing.T) {
 	r := sample()
 	if err := r.evaluate(); err != nil {
@@ -81,7 +81,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// outline lists elements with what tells them apart and their text, without the style.
+// outline lists the elements with their identifying attributes and their text, omitting the style sheet.
 func outline(t *testing.T, page string) string {
 	t.Helper()
 	d := xml.NewDecoder(strings.NewReader(page))

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestJudge holds verdicts and figures against values worked out by hand: p of the exact Mann-Whitney test of n
-// against n samples that do not overlap is 2 / (2n over n).
+// TestJudge compares verdicts and figures with independently derived values. For two samples of n that do not overlap, the
+// exact Mann-Whitney p is 2 / (2n choose n).
 func TestJudge(t *testing.T) {
 	f := func(better string, a, b []float64, want string) {
 		t.Helper()

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// TestChart holds the chart against a golden one; MILLRACE_TEST_UPDATE=1 writes it anew.
+// TestChart compares the chart with a golden file, which MILLRACE_TEST_UPDATE=1 rewrites.
 func TestChart(t *testing.T) {
 	r := sample()
 	if err := r.evaluate(); err != nil {
@@ -45,7 +45,7 @@ func TestChart(t *testing.T) {
 	}
 }
 
-// TestChartOfNothing holds that a report without figures makes a chart that says so by having none.
+// TestChartOfNothing checks that a report without figures yields an empty chart.
 func TestChartOfNothing(t *testing.T) {
 	r := sample()
 	r.Starts = nil

@@ -22,7 +22,7 @@ func TestParse(t *testing.T) {
 	f("-rounds 0", "-rounds", "0")
 }
 
-// TestExternal takes the last rate that a program tells, and says what it said where it fails.
+// TestExternal checks that the last printed rate is used, and that an error includes the program's output.
 func TestExternal(t *testing.T) {
 	f := func(rate *regexp.Regexp, script string, want float64, failure string) {
 		t.Helper()

@@ -19,7 +19,7 @@ func program(t *testing.T, dir, name, script string) {
 	}
 }
 
-// TestKafkaIsFound tells what is missing and the ways out, and finds or brings the jars where nothing is.
+// TestKafkaIsFound checks that errors name what is missing and the alternatives, and that the jars are found or downloaded.
 func TestKafkaIsFound(t *testing.T) {
 	programs, cache, home := t.TempDir(), t.TempDir(), t.TempDir()
 	t.Setenv("PATH", programs+":/bin:/usr/bin")

@@ -12,7 +12,7 @@ import (
 	"millrace/bench/compare"
 )
 
-// made are figures of one workload: a deciding one, where more is better, and one that is shown.
+// made returns the figures of one workload: one that counts toward the goal (higher is better) and one that is only shown.
 func made(throughput, cpu float64) []Measured {
 	return []Measured{
 		{"P3", "", compare.Metric{Name: compare.MetricThroughput, Unit: "MB/s", Better: "higher", Noise: 0.15, Value: throughput}, true},
@@ -49,8 +49,7 @@ func TestTrial(t *testing.T) {
 	}
 }
 
-// TestTrialOfSeveral holds that one figure for the worse outweighs others for the better, and that one which only is
-// shown does not.
+// TestTrialOfSeveral checks that one worse figure outweighs better ones, unless it does not count toward the goal.
 func TestTrialOfSeveral(t *testing.T) {
 	rows := func(first, second float64, decides bool) Trial {
 		var variant, defaults [][]Measured
@@ -168,7 +167,7 @@ func TestSearch(t *testing.T) {
 	f(host{factors: same, fails: map[string]error{"a=1": errCannotStart}}, Defaults)
 }
 
-// TestSearchOrder holds that no variant is always the first, and that what cannot start is tried once and told.
+// TestSearchOrder checks that the order rotates, and that a variant that cannot start is tried once and reported.
 func TestSearchOrder(t *testing.T) {
 	h := host{factors: map[string]float64{"a=1": 1, "a=2": 1, "b=1": 1},
 		fails: map[string]error{"a=2": fmt.Errorf("%w: no such ring", errCannotStart)}}
@@ -199,7 +198,7 @@ func TestSearchOrder(t *testing.T) {
 	}
 }
 
-// TestControl holds that nothing is believed where the defaults seem to differ from themselves.
+// TestControl checks that nothing is recommended if two runs of the defaults differ.
 func TestControl(t *testing.T) {
 	better := newTrial(Variant{Name: "a=1", Settings: []string{"a=1"}}, roundsOf(130, 131, 129, 130), roundsOf(100, 101, 99, 100))
 	control := better

@@ -43,7 +43,7 @@ func TestRefuse(t *testing.T) {
 	f(false)
 }
 
-// TestLoads holds that each goal's loads make sense, and that something decides in each.
+// TestLoads checks that each goal's loads are valid and have a metric that counts toward the goal.
 func TestLoads(t *testing.T) {
 	for _, goal := range Goals() {
 		for _, l := range goal.loads(DurationMin, bytesMin) {

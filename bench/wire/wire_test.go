@@ -102,7 +102,7 @@ func TestParseBatch(t *testing.T) {
 	f(len(b)-1, "checksum")
 }
 
-// FuzzRecords holds that no bytes make the walk panic or run on.
+// FuzzRecords checks that no input makes Records panic or loop forever.
 func FuzzRecords(f *testing.F) {
 	b, _ := AppendBatch(nil, values(3, 5), 5, nil)
 	f.Add(b[HeaderBytes:])
@@ -131,7 +131,7 @@ func TestNextSequenceWraps(t *testing.T) {
 	f(math.MaxInt32-3, 10, 6)
 }
 
-// TestProduceIsReadByKmsg holds that the request is what kmsg reads.
+// TestProduceIsReadByKmsg checks that the request is what kmsg reads.
 func TestProduceIsReadByKmsg(t *testing.T) {
 	batch, _ := AppendBatch(nil, values(3, 10), 5, nil)
 	p := NewProduce("topic", []int32{4, 7}, batch, -1, 1234)
@@ -220,7 +220,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// FuzzAnswers holds that no answer makes the parsers panic or take more than it has.
+// FuzzAnswers checks that no response makes the parsers panic or return more than it contains.
 func FuzzAnswers(f *testing.F) {
 	f.Add(bytes.Repeat([]byte{0}, 64))
 	f.Add(bytes.Repeat([]byte{0xff}, 64))

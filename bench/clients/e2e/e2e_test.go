@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// Bounds that only something broken reaches, also where others keep the machine busy.
+	// These limits are reached only if something is broken, even on a busy machine.
 	clientWithin = 10 * time.Minute
 	setUpWithin  = 15 * time.Minute
 	halfWithin   = 5 * time.Minute
@@ -27,7 +27,7 @@ const (
 	slowLines = 100_000 // lines of the source tree for a client that is not Whole
 )
 
-// run is what the tests share: the clients that are here, the inputs, the broker.
+// run is the state that the tests share: the available clients, the inputs and the broker.
 type run struct {
 	addr    string
 	broker  *broker.Process // nil for a broker from outside
@@ -116,7 +116,7 @@ func newRun(t *testing.T) *run {
 	return r
 }
 
-// setUp installs what the clients need, all parts at once, and notes what cannot be had.
+// setUp installs the clients concurrently, and notes those that are unavailable.
 func (r *run) setUp(t *testing.T, here string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), setUpWithin)
@@ -152,7 +152,7 @@ func (r *run) need(t *testing.T, client Client) {
 	}
 }
 
-// consumer returns the wanted consumer, or another one that is here, is not the producer, and for the whole input is fast.
+// consumer returns the wanted consumer, or else an available one that is not the producer and is fast enough for the input.
 func (r *run) consumer(producer, wanted Client, whole bool) Client {
 	fits := func(c Client) bool { _, gone := r.missing[c.Name]; return !gone && (c.Fast || !whole) }
 	if fits(wanted) {
@@ -326,7 +326,7 @@ func (r *run) kill(t *testing.T) {
 	}
 }
 
-// awaitHalf returns when so many topics are half full; a client that failed ends the test.
+// awaitHalf waits until the given number of topics are half full. It fails the test if a client fails.
 func (r *run) awaitHalf(t *testing.T, topics map[string]string, count int64, enough int, done chan error) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -337,7 +337,7 @@ func (r *run) awaitHalf(t *testing.T, topics map[string]string, count int64, eno
 			if err != nil {
 				t.Fatal(err)
 			}
-			done <- nil // for who counts the ends; it has room for all
+			done <- nil // Put it back for the caller; the channel has room for every client.
 		default:
 		}
 		half := 0
