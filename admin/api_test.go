@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// TestListBounds: a list ends where the names that clients chose would make it large.
+// TestListBounds checks that a list is truncated when client-chosen names would make it too large.
 func TestListBounds(t *testing.T) {
 	f := func(names []string, query string, wantMatches, wantRows int) {
 		t.Helper()
@@ -19,7 +19,8 @@ func TestListBounds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := listed(&parameters{values: values}, names, func(s *string) string { return *s }, func(a, b *string) int { return cmp.Compare(*a, *b) })
+		l := listed(&parameters{values: values}, names, func(s *string) string { return *s },
+			func(a, b *string) int { return cmp.Compare(*a, *b) })
 		if l.Total != len(names) || l.Matches != wantMatches || len(l.Rows) != wantRows {
 			t.Errorf("%d of %d, %d rows, want %d and %d", l.Matches, l.Total, len(l.Rows), wantMatches, wantRows)
 		}
@@ -31,7 +32,7 @@ func TestListBounds(t *testing.T) {
 	f([]string{strings.Repeat("x", listBytesMax+1)}, "", 1, 0)
 }
 
-// TestFaultOfAHandlerIsTold: a fault of this program is answered and logged.
+// TestFaultOfAHandlerIsTold checks that a panic in a handler gets a response and is logged.
 func TestFaultOfAHandlerIsTold(t *testing.T) {
 	var log strings.Builder
 	o := &Options{Listen: "127.0.0.1:1", Logger: slog.New(slog.NewTextHandler(&log, nil))}
@@ -43,7 +44,7 @@ func TestFaultOfAHandlerIsTold(t *testing.T) {
 	}
 }
 
-// TestBoardTakesItsTime: a look that takes long is believed for longer.
+// TestBoardTakesItsTime checks that rows which are slow to collect are reused for longer.
 func TestBoardTakesItsTime(t *testing.T) {
 	var b board[int]
 	looks := 0

@@ -85,12 +85,13 @@ func TestServer(t *testing.T) {
 	f("/debug/pprof/", 200, "goroutine")
 	f("/nothing", 404)
 
-	if _, err := Start(Options{Listen: s.Address(), Logger: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "millrace.admin.listen") {
+	if _, err := Start(Options{Listen: s.Address(), Logger: slog.New(slog.DiscardHandler)}); err == nil ||
+		!strings.Contains(err.Error(), "millrace.admin.listen") {
 		t.Errorf("a busy port: %v", err)
 	}
 }
 
-// A profile that goes on for an hour does not hold up a stop.
+// A profile that runs for an hour does not delay a stop.
 func TestCloseCutsProfiles(t *testing.T) {
 	well := func() error { return nil }
 	s, err := Start(Options{Listen: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler), Healthy: well, Ready: well})
@@ -113,7 +114,7 @@ func TestCloseCutsProfiles(t *testing.T) {
 	}
 }
 
-// Connections that are kept open without a request keep nobody out.
+// Idle connections do not lock out other clients.
 func TestIdleConnectionsGiveWay(t *testing.T) {
 	well := func() error { return nil }
 	s, err := Start(Options{Listen: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler), Healthy: well, Ready: well})

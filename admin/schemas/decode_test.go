@@ -46,31 +46,41 @@ func TestDecode(t *testing.T) {
 	f("\x00\x00\x00\x00\x00\x00\x00\x07", "raw")
 	f(mock.Add("j", JSON, `{}`, "absent")+`{"z": 12345678901234567890.50, "a": 1}`, `JSON {"z":12345678901234567890.50,"a":1}`)
 
-	mock.Add("geo.Place", Avro, `{"type":"record","name":"geo.Place","fields":[{"name":"zip","type":"int"},{"name":"city","type":"string"}]}`)
-	order := mock.Add("order", Avro, `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"to","type":["null","geo.Place"]},
+	mock.Add("geo.Place", Avro,
+		`{"type":"record","name":"geo.Place","fields":[{"name":"zip","type":"int"},{"name":"city","type":"string"}]}`)
+	order := mock.Add("order", Avro, `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},
+		{"name":"to","type":["null","geo.Place"]},
 		{"name":"total","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}},{"name":"f","type":"float"},
-		{"name":"state","type":{"type":"enum","name":"S","symbols":["NEW","PAID"]}},{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},
+		{"name":"state","type":{"type":"enum","name":"S","symbols":["NEW","PAID"]}},
+		{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},
 		{"name":"tags","type":{"type":"map","values":{"type":"array","items":"bytes"}}}]}`, "geo.Place")
 	f(order+"\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01\x02\x0e\x06<b>\x04\x04\xe2\x00\x00\xc0\x7f\x02\x0a\x02\x02k\x02\x02\xff\x00\x00",
-		`AVRO {"id":9223372036854775807,"to":{"zip":7,"city":"<b>"},"total":12.50,"f":"NaN","state":"PAID","at":"1970-01-01T00:00:00.005Z","tags":{"k":["/w=="]}}`)
+		`AVRO {"id":9223372036854775807,"to":{"zip":7,"city":"<b>"},"total":12.50,"f":"NaN","state":"PAID",`+
+			`"at":"1970-01-01T00:00:00.005Z","tags":{"k":["/w=="]}}`)
 	list := mock.Add("list", Avro, `{"type":"record","name":"L","fields":[{"name":"z","type":"int"},{"name":"next","type":["null","L"]}]}`)
 	f(list+"\x02\x02\x04\x00", `AVRO {"z":1,"next":{"z":2,"next":null}}`)
 	f(list+"\x02\x00rest", "error: 4 bytes follow the value")
-	f(mock.Add("nested", Avro, `{"type":"record","name":"A","namespace":"n","fields":[{"name":"b","type":{"type":"record","name":"B","fields":[
-		{"name":"y","type":{"type":"int","logicalType":"date"}},{"name":"x","type":{"type":"int","logicalType":"time-millis"}}]}}]}`)+"\x02\x02",
+	f(mock.Add("nested", Avro, `{"type":"record","name":"A","namespace":"n","fields":[
+		{"name":"b","type":{"type":"record","name":"B","fields":[
+		{"name":"y","type":{"type":"int","logicalType":"date"}},
+		{"name":"x","type":{"type":"int","logicalType":"time-millis"}}]}}]}`)+"\x02\x02",
 		`AVRO {"b":{"y":"1970-01-02","x":"00:00:00.001"}}`)
 	f(mock.Add("bytes", Avro, `"bytes"`)+"\xff", `AVRO "/w=="`)
 
 	mock.Add("geo/place.proto", Protobuf, proto3+`package geo; message Place { string city = 1; }`)
-	p := mock.Add("p", Protobuf, proto3+`import "geo/place.proto"; import "google/protobuf/timestamp.proto"; import "google/protobuf/any.proto";
-		import "confluent/meta.proto"; import "confluent/type/decimal.proto"; import "google/type/date.proto"; import "google/type/timeofday.proto"; import "google/type/money.proto";
-		message Order { int64 order_id = 1 [(confluent.field_meta) = {doc: "d"}]; geo.Place to = 2; google.protobuf.Timestamp at = 3; google.protobuf.Any more = 4; }
+	p := mock.Add("p", Protobuf, proto3+`import "geo/place.proto"; import "google/protobuf/timestamp.proto";
+		import "google/protobuf/any.proto";
+		import "confluent/meta.proto"; import "confluent/type/decimal.proto"; import "google/type/date.proto";
+		import "google/type/timeofday.proto"; import "google/type/money.proto";
+		message Order { int64 order_id = 1 [(confluent.field_meta) = {doc: "d"}]; geo.Place to = 2;
+			google.protobuf.Timestamp at = 3; google.protobuf.Any more = 4; }
 		message Outer { message Inner { repeated int32 n = 1; } }`, "geo/place.proto")
 	f(p+"\x00\x08\x07"+field(2, field(1, "Oslo"))+field(3, "\x08\x01")+field(4, field(1, "x/geo.Place")+field(2, field(1, "Rom"))),
 		`PROTOBUF {"order_id":"7","to":{"city":"Oslo"},"at":"1970-01-01T00:00:01Z","more":{"@type":"x/geo.Place","city":"Rom"}}`)
 	f(p+"\x04\x02\x00"+field(1, "\x01\x02"), `PROTOBUF {"n":[1,2]}`)
 	// message M { optional int32 n = 1; optional int32 o = 2; }
-	descriptor := field(4, field(1, "M")+field(2, field(1, "n")+"\x18\x01\x20\x01\x28\x05")+field(2, field(1, "o")+"\x18\x02\x20\x01\x28\x05"))
+	descriptor := field(4, field(1, "M")+field(2, field(1, "n")+"\x18\x01\x20\x01\x28\x05")+
+		field(2, field(1, "o")+"\x18\x02\x20\x01\x28\x05"))
 	f(mock.Add("serialized", Protobuf, base64.StdEncoding.EncodeToString([]byte(descriptor)))+"\x00\x08\x07", `PROTOBUF {"n":7}`)
 	for _, index := range []string{"", "\x01", "\x02", "\x02\x04", "\x02\x01", "\x7e\x00\x00"} {
 		f(p+index, "error: the message index names no message of the schema")
@@ -85,11 +95,12 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// avroChain is a union of n records, each of which has the fields with the one before it in the place of @.
+// avroChain returns a union of n records. Each has the given fields, with @ replaced by the name of the previous record.
 func avroChain(n int, fields string) string {
 	types := []string{`{"type":"record","name":"R0","fields":[]}`}
 	for i := range n {
-		types = append(types, fmt.Sprintf(`{"type":"record","name":"R%d","fields":[%s]}`, i+1, strings.ReplaceAll(fields, "@", fmt.Sprint("R", i))))
+		types = append(types, fmt.Sprintf(`{"type":"record","name":"R%d","fields":[%s]}`,
+			i+1, strings.ReplaceAll(fields, "@", fmt.Sprint("R", i))))
 	}
 	return "[" + strings.Join(types, ",") + "]"
 }
@@ -114,10 +125,13 @@ func TestHostileInputCostsLittle(t *testing.T) {
 	}
 	long := strings.Repeat("n", 400)
 	f("doubling records", mock.Add("", Avro, avroChain(60, `{"name":"a","type":"@"},{"name":"b","type":"@"}`))+"\x78", "expands")
-	f("doubling defaults", mock.Add("", Avro, avroChain(22, `{"name":"a","type":"@","default":{}},{"name":"b","type":"@","default":{}}`))+"\x2c", "")
+	f("doubling defaults", mock.Add("", Avro,
+		avroChain(22, `{"name":"a","type":"@","default":{}},{"name":"b","type":"@","default":{}}`))+"\x2c", "")
 	f("a long chain", mock.Add("", Avro, avroChain(3000, `{"name":"a","type":"@"}`))+"\x01", "")
-	f("nulls", mock.Add("", Avro, `{"type":"array","items":{"type":"array","items":"null"}}`)+"\x80\x80\x01"+strings.Repeat("\x80\x40\x00", 8192)+"\x00", "expands")
-	f("long decimals", mock.Add("", Avro, `{"type":"array","items":{"type":"bytes","logicalType":"decimal","precision":9000,"scale":9000}}`)+
+	f("nulls", mock.Add("", Avro, `{"type":"array","items":{"type":"array","items":"null"}}`)+
+		"\x80\x80\x01"+strings.Repeat("\x80\x40\x00", 8192)+"\x00", "expands")
+	f("long decimals", mock.Add("", Avro,
+		`{"type":"array","items":{"type":"bytes","logicalType":"decimal","precision":9000,"scale":9000}}`)+
 		"\x80\x80\x01"+strings.Repeat("\x02\x01", 8192)+"\x00", "expands")
 	f("a huge count", mock.Add("", Avro, `{"type":"array","items":"long"}`)+"\xfe\xff\xff\xff\x0f", "")
 	f("a huge length", mock.Add("", Avro, `"string"`)+"\xfe\xff\xff\xff\x0f", "")
@@ -140,8 +154,11 @@ func TestHostileInputCostsLittle(t *testing.T) {
 	f("a large value", tree+strings.Repeat("x", encodedBytesMax), "larger than")
 	f("an import of a file", mock.Add("", Protobuf, proto3+`import "decode_test.go";`), "not among its references")
 	f("deep types", mock.Add("", Protobuf, proto3+strings.Repeat("message M{", 1000)+strings.Repeat("}", 1000)), "nested too deep")
-	f("deep options", mock.Add("", Protobuf, proto3+"option (a) = "+strings.Repeat("{a", 1000)+"{}"+strings.Repeat("}", 1000)+";"), "nested too deep")
-	f("a message field without a type", mock.Add("", Protobuf, base64.StdEncoding.EncodeToString([]byte(field(4, field(1, "M")+field(2, field(1, "m")+"\x18\x01\x20\x01\x28\x0b")))))+"\x00\x0a\x02\x08\x01", "")
+	f("deep options", mock.Add("", Protobuf,
+		proto3+"option (a) = "+strings.Repeat("{a", 1000)+"{}"+strings.Repeat("}", 1000)+";"), "nested too deep")
+	untyped := field(4, field(1, "M")+field(2, field(1, "m")+"\x18\x01\x20\x01\x28\x0b"))
+	f("a message field without a type",
+		mock.Add("", Protobuf, base64.StdEncoding.EncodeToString([]byte(untyped)))+"\x00\x0a\x02\x08\x01", "")
 	f("deep JSON", mock.Add("", JSON, "{}")+strings.Repeat("[", 1<<20), "depth")
 	f("another format", mock.Add("", "XML", "<a/>"), "is not AVRO")
 }
@@ -151,10 +168,12 @@ func TestRegistryIsAskedAtItsAddressAlone(t *testing.T) {
 	value := mock.Add("", Avro, `"int"`) + "\x02"
 	redirecting := httptest.NewServer(http.RedirectHandler(mock.URL+"/schemas/ids/1", http.StatusFound))
 	defer redirecting.Close()
-	if got := outcome(t.Context(), New(redirecting.URL, schemastest.UserInfo), value); !strings.Contains(got, "302") || mock.Requests.Load() != 0 {
+	if got := outcome(t.Context(), New(redirecting.URL, schemastest.UserInfo), value); !strings.Contains(got, "302") ||
+		mock.Requests.Load() != 0 {
 		t.Errorf("a redirect: %s", got)
 	}
-	if got := outcome(t.Context(), New(mock.URL, "reader:mistyped"), value); !strings.Contains(got, "401") || strings.Contains(got, "mistyped") {
+	if got := outcome(t.Context(), New(mock.URL, "reader:mistyped"), value); !strings.Contains(got, "401") ||
+		strings.Contains(got, "mistyped") {
 		t.Errorf("a wrong password: %s", got)
 	}
 }

@@ -60,7 +60,8 @@ func TestRootLeavesADataDirectoryToItsUser(t *testing.T) {
 	for _, path := range manifests {
 		os.Truncate(path, 10)
 	}
-	if err := errors.Join(os.Mkdir(dir+"/lost+found", 0o700), os.WriteFile(dir+"/cluster.secret", nil, 0o600), os.WriteFile(outside+"/file", nil, 0o600),
+	if err := errors.Join(os.Mkdir(dir+"/lost+found", 0o700), os.WriteFile(dir+"/cluster.secret", nil, 0o600),
+		os.WriteFile(outside+"/file", nil, 0o600),
 		os.Symlink(outside, dir+"/meta.soft"), os.Link(outside+"/file", dir+"/meta.hard")); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +78,8 @@ func TestRootLeavesABrokersKeysToTheOwnerOfTheirDirectory(t *testing.T) {
 	needRoot(t)
 	dir := t.TempDir()
 	giveToService(t, dir)
-	for _, args := range [][]string{{"secure", "--cluster", "localhost:9193,localhost:9293", "--dir", dir}, {"cluster", "secret", dir + "/other.secret"}} {
+	for _, args := range [][]string{{"secure", "--cluster", "localhost:9193,localhost:9293", "--dir", dir},
+		{"cluster", "secret", dir + "/other.secret"}} {
 		if code, out, errOut := run(t, "", args...); code != 0 {
 			t.Fatalf("%s: code %d, %s%s", args, code, out, errOut)
 		}

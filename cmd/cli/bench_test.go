@@ -72,7 +72,7 @@ func TestBenchList(t *testing.T) {
 	}
 }
 
-// TestBenchRun runs every workload small, and holds that nothing is left.
+// TestBenchRun runs a small version of every workload, and checks that nothing is left behind.
 func TestBenchRun(t *testing.T) {
 	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"), "--set", "group.initial.rebalance.delay.ms=0")
@@ -80,7 +80,8 @@ func TestBenchRun(t *testing.T) {
 	rated := []string{"--duration", "200ms", "--warmup", "20ms"}
 	f := func(workload string, parts int, args ...string) []*bench.Figures {
 		t.Helper()
-		args = append([]string{"bench", "run", workload, "--json", "--broker", c.address, "--broker-pid", strconv.Itoa(c.cmd.Process.Pid)}, args...)
+		args = append([]string{"bench", "run", workload, "--json", "--broker", c.address,
+			"--broker-pid", strconv.Itoa(c.cmd.Process.Pid)}, args...)
 		code, out, errOut := run(t, "", args...)
 		var r bench.Result
 		if err := json.Unmarshal([]byte(out), &r); code != 0 || err != nil || errOut != "" {
@@ -90,7 +91,8 @@ func TestBenchRun(t *testing.T) {
 			t.Errorf("%s: %d parts, want %d; %+v", workload, len(r.Parts), parts, r.Host)
 		}
 		for _, p := range r.Parts {
-			if p.Seconds <= 0 || p.Broker == nil || p.Broker.MemoryPeakBytes == 0 || len(p.Latencies) == 0 && p.Settings.Readers == 0 && p.Settings.Acks != 0 {
+			if p.Seconds <= 0 || p.Broker == nil || p.Broker.MemoryPeakBytes == 0 ||
+				len(p.Latencies) == 0 && p.Settings.Readers == 0 && p.Settings.Acks != 0 {
 				t.Errorf("%s %s: %+v", workload, p.Part, p)
 			}
 			if p.Produced != nil && (p.Produced.Records == 0 || p.Verified == 0 || p.Durability == "") {
@@ -137,7 +139,8 @@ func TestBenchRun(t *testing.T) {
 	f("F1", 2, append(saturated, "--size", "100", "--batch", "100", "--partitions", "3", "--codec", "lz4")...)
 	f("F3", 1, saturated...)
 	f("F4", 2, append(saturated, "--readers", "2")...)
-	if p := f("F5", 1, append(saturated, "--readers", "2", "--size", "100", "--partitions", "3")...)[0]; p.Fetched.PayloadBytes < 32e6 || p.Extras[0].Value <= 0 {
+	small := append(saturated, "--readers", "2", "--size", "100", "--partitions", "3")
+	if p := f("F5", 1, small...)[0]; p.Fetched.PayloadBytes < 32e6 || p.Extras[0].Value <= 0 {
 		t.Errorf("F5: %+v %+v", p.Fetched, p.Extras)
 	}
 	if p := f("M1", 2, saturated...); p[1].Fetched == nil || p[0].Fetched != nil {
@@ -149,7 +152,8 @@ func TestBenchRun(t *testing.T) {
 	if p := f("S2", 2, append(saturated, "--partitions", "1100")...)[0]; len(p.Extras) != 4 {
 		t.Errorf("S2: %+v", p.Extras)
 	}
-	if p := f("G1", 1, append(rated, "--connections", "5", "--partitions", "6")...)[0]; len(p.Extras) != 4 || p.Extras[1].Value <= 0 || p.Extras[3].Value <= 0 || p.Fetched != nil {
+	if p := f("G1", 1, append(rated, "--connections", "5", "--partitions", "6")...)[0]; len(p.Extras) != 4 ||
+		p.Extras[1].Value <= 0 || p.Extras[3].Value <= 0 || p.Fetched != nil {
 		t.Errorf("G1: %+v", p)
 	}
 	for _, p := range f("X1", 2, "--duration", "300ms", "--warmup", "0s", "--connections", "3") {
@@ -188,7 +192,8 @@ func benchCold(t *testing.T, c *child) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if drops != 2 || len(r.Parts) != 3 || r.Parts[0].Fetched.PayloadBytes < 2_000_000 || r.Parts[2].Produced == nil || r.Parts[2].Fetched == nil {
+	if drops != 2 || len(r.Parts) != 3 || r.Parts[0].Fetched.PayloadBytes < 2_000_000 ||
+		r.Parts[2].Produced == nil || r.Parts[2].Fetched == nil {
 		t.Errorf("%d drops, %d parts: %+v", drops, len(r.Parts), r.Parts)
 	}
 	if !phases["warming memory"] {
@@ -227,7 +232,7 @@ func groupsOf(t *testing.T, address string) []string {
 	return listed.Groups()
 }
 
-// benchProcess runs bench in a process of its own, and ends it or the broker by do once a topic is there.
+// benchProcess runs bench in a separate process. Once a topic exists, it calls do, which stops bench or the broker.
 func benchProcess(t *testing.T, c *child, do func(cmd *exec.Cmd), args ...string) (code int, errOut string) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], append([]string{"bench", "run", "--broker", c.address}, args...)...)
@@ -254,7 +259,7 @@ func benchProcess(t *testing.T, c *child, do func(cmd *exec.Cmd), args ...string
 	return cmd.ProcessState.ExitCode(), e.String()
 }
 
-// TestBenchInterrupted holds that Ctrl-C leaves no topic.
+// TestBenchInterrupted checks that Ctrl-C leaves no topic behind.
 func TestBenchInterrupted(t *testing.T) {
 	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
@@ -267,7 +272,7 @@ func TestBenchInterrupted(t *testing.T) {
 			t.Errorf("%s: topics %v are left", workload, left)
 		}
 	}
-	// The kernel sends this one where a broker ended a connection that is written to, as S3 has it.
+	// The kernel sends this signal on a write to a connection that the broker closed, as happens in workload S3.
 	code, errOut := benchProcess(t, c, func(cmd *exec.Cmd) { cmd.Process.Signal(syscall.SIGPIPE) }, "L1", "--duration", "1s")
 	if code != 0 {
 		t.Errorf("a broken connection: code %d, %s", code, errOut)
@@ -275,8 +280,8 @@ func TestBenchInterrupted(t *testing.T) {
 	c.end(syscall.SIGTERM)
 }
 
-// TestBenchStall holds that a broker which stands still while a run ends is charged for all that was due meanwhile, also
-// for what had no place in the window.
+// TestBenchStall checks that if a broker stalls at the end of a run, the latency includes all requests that were due meanwhile,
+// even those that did not fit in the window.
 func TestBenchStall(t *testing.T) {
 	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
@@ -292,7 +297,8 @@ func TestBenchStall(t *testing.T) {
 				c.cmd.Process.Signal(syscall.SIGCONT)
 			}
 		}
-		r, err := bench.Run(t.Context(), bench.Options{Workload: workload, Broker: c.address, Given: []string{"rate", "duration", "warmup", "window"},
+		r, err := bench.Run(t.Context(), bench.Options{Workload: workload, Broker: c.address,
+			Given:    []string{"rate", "duration", "warmup", "window"},
 			Settings: bench.Settings{Rate: rate, Duration: seconds * time.Second, Window: 1}, Progress: stall})
 		if err != nil {
 			t.Fatal(err)
@@ -310,10 +316,11 @@ func TestBenchStall(t *testing.T) {
 	c.end(syscall.SIGTERM)
 }
 
-// TestBenchBrokerDies holds that a broker which dies under load is said to have.
+// TestBenchBrokerDies checks that a broker's death under load is reported.
 func TestBenchBrokerDies(t *testing.T) {
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
-	code, errOut := benchProcess(t, c, func(*exec.Cmd) { c.end(syscall.SIGKILL) }, "L1", "--warmup", "0s", "--duration", "3s", "--broker-pid", strconv.Itoa(c.cmd.Process.Pid))
+	code, errOut := benchProcess(t, c, func(*exec.Cmd) { c.end(syscall.SIGKILL) },
+		"L1", "--warmup", "0s", "--duration", "3s", "--broker-pid", strconv.Itoa(c.cmd.Process.Pid))
 	if code != 1 || !strings.Contains(errOut, "the broker has died") && !strings.Contains(errOut, "the process has ended") {
 		t.Errorf("code %d, %s", code, errOut)
 	}
@@ -333,7 +340,8 @@ func TestBenchCompareOpensMQTTAndTLSListeners(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(binary, "bench", "compare", "--against", "millrace", "--workloads", "MQ1,MQ3,T1", "--rounds", "1", "--bytes", "2MB",
+	out, err := exec.Command(binary, "bench", "compare", "--against", "millrace",
+		"--workloads", "MQ1,MQ3,T1", "--rounds", "1", "--bytes", "2MB",
 		"--warm", "0s", "--unpinned", "--out", t.TempDir()).CombinedOutput()
 	if err != nil || strings.Count(string(out), "us/delivery") != 3 || !strings.Contains(string(out), "s/GB") {
 		t.Errorf("%v\n%s", err, out)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// liar passes on what goes to a broker, and changes the large answers that come back.
+// liar is a proxy to a broker that corrupts large responses.
 type liar struct {
 	listener net.Listener
 	mu       sync.Mutex
@@ -19,7 +19,7 @@ type liar struct {
 	change   func(frame []byte)
 }
 
-// large is the size above which an answer must be a fetch.
+// large is the size above which a response must be a Fetch response.
 const large = 50_000
 
 func newLiar(t *testing.T) *liar {
@@ -78,12 +78,11 @@ func (l *liar) answers(client io.Writer, broker io.Reader) {
 	}
 }
 
-// TestBenchWrongRecords holds that records which are not what was produced, or are missing, make a run fail,
-// whether they are fetched or read back.
+// TestBenchWrongRecords checks that wrong or missing records make a run fail, whether they are fetched or read back.
 func TestBenchWrongRecords(t *testing.T) {
 	l := newLiar(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"), "--advertise", l.listener.Addr().String())
-	// firstBatch is behind correlation, throttle time, code, session, topic and the partition's fields.
+	// firstBatch is the position after the correlation id, throttle time, error code, session id, topic and partition fields.
 	firstBatch := func(frame []byte) []byte {
 		const topic = 4 + 4 + 4 + 2 + 4 + 4
 		name := int(binary.BigEndian.Uint16(frame[topic:]))
@@ -95,7 +94,8 @@ func TestBenchWrongRecords(t *testing.T) {
 		l.broker, l.change = c.address, change
 		l.mu.Unlock()
 		for _, workload := range []string{"P1", "F1", "F3"} {
-			code, out, errOut := run(t, "", "bench", "run", workload, "--broker", l.listener.Addr().String(), "--bytes", "1MB", "--warmup", "0s")
+			code, out, errOut := run(t, "", "bench", "run", workload, "--broker", l.listener.Addr().String(),
+				"--bytes", "1MB", "--warmup", "0s")
 			wrong := want != "" && (code != 1 || out != "" || !strings.Contains(errOut, want))
 			if wrong || want == "" && code != 0 {
 				t.Errorf("%s: code %d, want %q, got %s%s", workload, code, want, out, errOut)

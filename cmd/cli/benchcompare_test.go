@@ -52,9 +52,10 @@ func TestBenchCompareUsage(t *testing.T) {
 	f("--warm -1s", "--against", "millrace", "--warm", "-1s")
 }
 
-// TestBenchCompareCannotWrite holds that no broker is started for a report that has no place.
+// TestBenchCompareCannotWrite checks that no broker is started if the report cannot be written.
 func TestBenchCompareCannotWrite(t *testing.T) {
-	code, out, errOut := run(t, "", "bench", "compare", "--against", "millrace", "--workloads", "P1", "--unpinned", "--bytes", "2MB", "--out", "/proc/self", "--dir", t.TempDir())
+	code, out, errOut := run(t, "", "bench", "compare", "--against", "millrace", "--workloads", "P1",
+		"--unpinned", "--bytes", "2MB", "--out", "/proc/self", "--dir", t.TempDir())
 	if code != 1 || out != "" || strings.Contains(errOut, "starting") {
 		t.Errorf("code %d, %s%s", code, out, errOut)
 	}
@@ -63,7 +64,8 @@ func TestBenchCompareCannotWrite(t *testing.T) {
 // comparing starts bench compare in a process of its own.
 func comparing(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
-	cmd := exec.Command(os.Args[0], append([]string{"bench", "compare", "--against", "millrace", "--warm", "0s", "--bytes", "2MB"}, args...)...)
+	cmd := exec.Command(os.Args[0],
+		append([]string{"bench", "compare", "--against", "millrace", "--warm", "0s", "--bytes", "2MB"}, args...)...)
 	cmd.Env = append(os.Environ(), childVariable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
@@ -82,7 +84,8 @@ func names(t *testing.T, dir string) []string {
 	return all
 }
 
-// TestBenchCompare compares millrace with itself: the report is whole, goes on, and nothing else is left.
+// TestBenchCompare compares millrace with itself. The report must be complete and resumable, and nothing else may be left
+// behind.
 func TestBenchCompare(t *testing.T) {
 	brokertest.Long(t)
 	out := filepath.Join(t.TempDir(), "out")
@@ -103,7 +106,8 @@ func TestBenchCompare(t *testing.T) {
 	if len(r.Starts) != 4 || !r.Complete || len(r.Latencies) != 1 || r.Host.FileSystem == "" || r.Brokers[1].Name != "millrace again" {
 		t.Errorf("%d starts, %d latencies, %+v %+v", len(r.Starts), len(r.Latencies), r.Host, r.Brokers)
 	}
-	if sides := r.Latencies[0].Sides; sides[0].Count < 2*r.Starts[0].Results[1].Parts[0].Latencies[0].Count/2 || sides[0].P9999 == 0 || sides[1].Count == 0 {
+	if sides := r.Latencies[0].Sides; sides[0].Count < 2*r.Starts[0].Results[1].Parts[0].Latencies[0].Count/2 ||
+		sides[0].P9999 == 0 || sides[1].Count == 0 {
 		t.Errorf("latencies are not pooled: %+v", sides)
 	}
 	seen := map[string]bool{}
@@ -113,7 +117,8 @@ func TestBenchCompare(t *testing.T) {
 		}
 		seen[row.Workload+" "+row.Metric] = true
 	}
-	for _, want := range []string{"P1 throughput", "P1 broker CPU", "P1 memory, peak", "L1 produce p99", "S3 ready after SIGKILL", "start start to ready, empty"} {
+	for _, want := range []string{"P1 throughput", "P1 broker CPU", "P1 memory, peak",
+		"L1 produce p99", "S3 ready after SIGKILL", "start start to ready, empty"} {
 		if !seen[want] {
 			t.Errorf("no row %q in %v", want, seen)
 		}
@@ -129,24 +134,26 @@ func TestBenchCompare(t *testing.T) {
 	if code != 2 || !strings.Contains(stderr, "rounds: 2 then, 3 now") {
 		t.Errorf("another plan: code %d, %s", code, stderr)
 	}
-	// One start is taken away; it alone is done again.
+	// Remove one start from the report; only that one is repeated.
 	r.Starts = r.Starts[:3]
 	raw, _ := json.Marshal(r)
 	if err := os.WriteFile(filepath.Join(out, compare.ReportFile), raw, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	code, stdout, stderr = do(append(plan, "--resume")...)
-	if code != 0 || strings.Count(stderr, "starting") != 1 || !strings.Contains(stdout, "too few rounds for a verdict") || !strings.Contains(stdout, "acknowledged means") {
+	if code != 0 || strings.Count(stderr, "starting") != 1 || !strings.Contains(stdout, "too few rounds for a verdict") ||
+		!strings.Contains(stdout, "acknowledged means") {
 		t.Errorf("code %d, %s%s", code, stdout, stderr)
 	}
 }
 
-// TestBenchCompareRunning compares with a broker that runs already, and leaves it as it was.
+// TestBenchCompareRunning compares with a broker that is already running, and leaves it unchanged.
 func TestBenchCompareRunning(t *testing.T) {
 	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
 	out := filepath.Join(t.TempDir(), "out")
-	cmd := comparing(t, "--against", c.address, "--against-pid", strconv.Itoa(c.cmd.Process.Pid), "--workloads", "P1", "--rounds", "2", "--warm", "60ms", "--bytes", "20MB", "--out", out, "--json")
+	cmd := comparing(t, "--against", c.address, "--against-pid", strconv.Itoa(c.cmd.Process.Pid),
+		"--workloads", "P1", "--rounds", "2", "--warm", "60ms", "--bytes", "20MB", "--out", out, "--json")
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	_ = cmd.Run() // the code says it
@@ -185,8 +192,7 @@ func processesOf(t *testing.T, dir string) []int {
 	return all
 }
 
-// TestBenchCompareEnds holds that nothing is left of brokers and files after Ctrl-C, after the terminal was closed, and after
-// a broker died.
+// TestBenchCompareEnds checks that no brokers or files are left after Ctrl-C, a closed terminal or the death of a broker.
 func TestBenchCompareEnds(t *testing.T) {
 	f := func(want string, do func(cmd *exec.Cmd, brokers []int)) {
 		t.Helper()
@@ -233,7 +239,7 @@ func TestBenchCompareEnds(t *testing.T) {
 	})
 }
 
-// TestBenchChart draws from a report, and says what is none.
+// TestBenchChart draws a chart from a report, and checks the errors for files that are not reports.
 func TestBenchChart(t *testing.T) {
 	dir := t.TempDir()
 	file, out := filepath.Join(dir, "compare.json"), filepath.Join(dir, "x.svg")
@@ -245,7 +251,8 @@ func TestBenchChart(t *testing.T) {
 	}
 	f := func(want int, say string, args ...string) {
 		t.Helper()
-		if code, stdout, errOut := run(t, "", append([]string{"bench", "chart"}, args...)...); code != want || !strings.Contains(stdout+errOut, say) {
+		if code, stdout, errOut := run(t, "", append([]string{"bench", "chart"}, args...)...); code != want ||
+			!strings.Contains(stdout+errOut, say) {
 			t.Errorf("%q: code %d, %s%s; want %d, %q", args, code, stdout, errOut, want, say)
 		}
 	}
@@ -254,7 +261,8 @@ func TestBenchChart(t *testing.T) {
 	write(`{"format": 1}`)
 	f(1, "is not a comparison of two brokers", file)
 	write(`{"format": 1, "plan": {"placements": ["pinned"], "rounds": 3}, "brokers": [{"name": "one"}, {"name": "two"}],
-		"rows": [{"workload": "P1", "placement": "pinned", "metric": "throughput", "unit": "MB/s", "median_a": 2, "median_b": 1, "ratio": 2, "ratio_low": 1, "ratio_high": 3}]}`)
+		"rows": [{"workload": "P1", "placement": "pinned", "metric": "throughput", "unit": "MB/s",
+		"median_a": 2, "median_b": 1, "ratio": 2, "ratio_low": 1, "ratio_high": 3}]}`)
 	f(0, "2 (1-3)", file)
 	f(0, "", file, "--out", out)
 	if raw, err := os.ReadFile(out); err != nil || !strings.HasPrefix(string(raw), "<svg") {

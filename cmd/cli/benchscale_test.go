@@ -45,7 +45,7 @@ func TestBenchScaleUsage(t *testing.T) {
 	f("GOMAXPROCS is set")
 }
 
-// TestBenchScale runs on a host without Java: the report is whole, says so, and nothing else is left.
+// TestBenchScale runs on a host without Java. The report must be complete and note that, and nothing else may be left behind.
 func TestBenchScale(t *testing.T) {
 	brokertest.Long(t)
 	out := filepath.Join(t.TempDir(), "out")
@@ -57,7 +57,8 @@ func TestBenchScale(t *testing.T) {
 		return cmd.ProcessState.ExitCode(), string(raw)
 	}
 	code, text := do()
-	if code != 0 || !strings.Contains(text, "note: Apache Kafka cannot run") || !strings.Contains(text, "the load shared") || strings.Contains(text, "RATIO") {
+	if code != 0 || !strings.Contains(text, "note: Apache Kafka cannot run") || !strings.Contains(text, "the load shared") ||
+		strings.Contains(text, "RATIO") {
 		t.Fatalf("code %d\n%s", code, text)
 	}
 	raw, _ := os.ReadFile(filepath.Join(out, scale.ReportFile))

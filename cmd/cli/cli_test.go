@@ -52,25 +52,28 @@ func TestUsage(t *testing.T) {
 	f(2, "name a subcommand", "topic")
 	f(2, `there is no command "topic bogus"; there are alter, create, delete, delete-records, describe, elect, list`, "topic", "bogus")
 	f(2, `there is no command "topic creat"; did you mean "create"?`, "topic", "creat")
-	f(2, `--partitions "foo" is not a whole number up to 2147483647`+"\nTry: millrace topic create --help", "topic", "create", "a", "--partitions", "foo")
+	f(2, `--partitions "foo" is not a whole number up to 2147483647`+"\nTry: millrace topic create --help",
+		"topic", "create", "a", "--partitions", "foo")
 	f(2, `--timeout "5" is not a duration like 500ms`, "topic", "list", "--timeout", "5")
 	f(1, "no broker answers at 127.0.0.1:1", "topic", "list", "--broker", "127.0.0.1:1", "--timeout", "1s")
 	f(1, "no such file", "produce", "a", "--file", "/does/not/exist")
 }
 
-// TestProduceStalled holds that a broker which stops to answer ends the work after the timeout.
+// TestProduceStalled checks that produce fails after the timeout if the broker stops answering.
 func TestProduceStalled(t *testing.T) {
 	c := serve(t, t.TempDir())
 	done := make(chan string)
 	in, out := io.Pipe()
 	go func() {
 		var e bytes.Buffer
-		a := &App{Args: []string{"produce", "a", "--broker", c.address, "--timeout", "500ms"}, In: in, Out: io.Discard, Err: &e, Context: t.Context()}
+		a := &App{Args: []string{"produce", "a", "--broker", c.address, "--timeout", "500ms"},
+			In: in, Out: io.Discard, Err: &e, Context: t.Context()}
 		done <- fmt.Sprint(a.Run(), " ", e.String())
 	}()
 	io.WriteString(out, "one\n")
 	deadline := time.After(2 * time.Minute)
-	for _, got, _ := run(t, "", "consume", "a", "--broker", c.address); got != "one\n"; _, got, _ = run(t, "", "consume", "a", "--broker", c.address) {
+	consume := []string{"consume", "a", "--broker", c.address}
+	for _, got, _ := run(t, "", consume...); got != "one\n"; _, got, _ = run(t, "", consume...) {
 		select {
 		case <-deadline:
 			t.Fatalf("the first record does not arrive: %q", got)
@@ -99,7 +102,7 @@ func TestProduceStalled(t *testing.T) {
 	c.end(syscall.SIGTERM)
 }
 
-// stopped tells whether every thread of a process stands still.
+// stopped reports whether every thread of a process is stopped.
 func stopped(t *testing.T, pid int) bool {
 	t.Helper()
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
@@ -129,7 +132,7 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestJSONRecordRoundTrip holds that nothing is lost on the way through JSON.
+// TestJSONRecordRoundTrip checks that a record survives conversion to JSON and back.
 func TestJSONRecordRoundTrip(t *testing.T) {
 	f := func(r *kgo.Record, want string) {
 		t.Helper()
@@ -162,9 +165,11 @@ func TestJSONRecordRoundTrip(t *testing.T) {
 	f(record([]byte("k"), nil), head+`"key":"k","value":null}`)
 	f(record([]byte{0xff}, []byte{0xfe, 0}), head+`"key_base64":"/w==","value_base64":"/gA="}`)
 	f(record([]byte("<&>"), []byte("é\n")), head+`"key":"<&>","value":"é\n"}`)
-	f(record(nil, []byte("v"), kgo.RecordHeader{Key: "h", Value: []byte("1")}, kgo.RecordHeader{Key: "h"}, kgo.RecordHeader{Key: "\xff", Value: []byte{0xff}},
+	f(record(nil, []byte("v"), kgo.RecordHeader{Key: "h", Value: []byte("1")}, kgo.RecordHeader{Key: "h"},
+		kgo.RecordHeader{Key: "\xff", Value: []byte{0xff}},
 		kgo.RecordHeader{Key: "", Value: []byte{}}),
-		head+`"key":null,"value":"v","headers":[{"key":"h","value":"1"},{"key":"h","value":null},{"key_base64":"/w==","value_base64":"/w=="},{"key":"","value":""}]}`)
+		head+`"key":null,"value":"v","headers":[{"key":"h","value":"1"},{"key":"h","value":null},`+
+			`{"key_base64":"/w==","value_base64":"/w=="},{"key":"","value":""}]}`)
 }
 
 func TestJSONReaderFaults(t *testing.T) {

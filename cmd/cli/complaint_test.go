@@ -90,13 +90,14 @@ func (r *refuser) answer(key, version int16, body []byte) kmsg.Response {
 			return nil
 		}
 		answer := kmsg.NewProduceResponse()
-		answer.Topics = []kmsg.ProduceResponseTopic{{Topic: "a", Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: r.code, BaseOffset: -1}}}}
+		partitions := []kmsg.ProduceResponseTopicPartition{{ErrorCode: r.code, BaseOffset: -1}}
+		answer.Topics = []kmsg.ProduceResponseTopic{{Topic: "a", Partitions: partitions}}
 		return &answer
 	}
 	return nil
 }
 
-// TestProduceRefused holds that the error which the client retried is the one that is named in the end.
+// TestProduceRefused checks that the final message names the error that the client retried.
 func TestProduceRefused(t *testing.T) {
 	f := func(code int16, want string) {
 		t.Helper()
@@ -113,7 +114,7 @@ func TestProduceRefused(t *testing.T) {
 	f(kerr.InvalidTimestamp.Code, "topic a: INVALID_TIMESTAMP; a record's timestamp is too far from the broker's clock")
 }
 
-// TestProduceRequestTooLarge holds that a connection which the broker closes is named, with the remedy.
+// TestProduceRequestTooLarge checks that a connection closed by the broker is reported, with the remedy.
 func TestProduceRequestTooLarge(t *testing.T) {
 	c := serve(t, t.TempDir(), "--set", "socket.request.max.bytes=10000")
 	code, _, errOut := run(t, strings.Repeat("x", 50_000)+"\n", "produce", "a", "--timeout", "1s", "--broker", c.address)

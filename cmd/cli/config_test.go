@@ -37,7 +37,8 @@ func TestConfigCommands(t *testing.T) {
 		f(0, value, with("describe")...)
 		f(1, name, with("set", name+"=soon")...)
 		var entries []configEntry
-		if err := json.Unmarshal([]byte(f(0, "", with("describe", name, "--json", "--docs")...)), &entries); err != nil || len(entries) != 1 ||
+		if err := json.Unmarshal([]byte(f(0, "", with("describe", name, "--json", "--docs")...)), &entries); err != nil ||
+			len(entries) != 1 ||
 			*entries[0].Value != value || entries[0].Documentation == nil {
 			t.Errorf("%v: %+v, %v", at, entries, err)
 		}

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// A run of consume --group goes on where the last one stopped, under both protocols, and what it did not print comes
-// to the next.
+// Under both protocols, a run of consume --group resumes where the last one stopped, and leaves unprinted records to the next.
 func TestConsumeInGroup(t *testing.T) {
 	b := serve(t, t.TempDir(), "--set", "group.initial.rebalance.delay.ms=0")
 	defer b.end(syscall.SIGTERM)
@@ -42,7 +41,8 @@ func TestConsumeInGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		d := described[0]
-		if d.Type != protocol || d.State != "Empty" || len(d.Partitions) != 1 || *d.Partitions[0].Current != 3 || *d.Partitions[0].Lag != 0 {
+		if d.Type != protocol || d.State != "Empty" || len(d.Partitions) != 1 ||
+			*d.Partitions[0].Current != 3 || *d.Partitions[0].Lag != 0 {
 			t.Errorf("%s: %+v", protocol, d)
 		}
 		if out := f("", "", "consume", "orders", "--group", group+"-new", "--group-protocol", protocol, "--from", "end"); out != "" {
@@ -53,7 +53,8 @@ func TestConsumeInGroup(t *testing.T) {
 
 func TestConsumeInGroupRefuses(t *testing.T) {
 	for _, args := range [][]string{
-		{"--group-instance", "i"}, {"--group-protocol", "consumer"}, {"--group", "g", "--group-protocol", "raft"}, {"--group", "g", "--partition", "0"},
+		{"--group-instance", "i"}, {"--group-protocol", "consumer"},
+		{"--group", "g", "--group-protocol", "raft"}, {"--group", "g", "--partition", "0"},
 		{"--group", "g", "--from", "7"}, {"--group", "g", "--from", "-7"},
 	} {
 		if code, _, errOut := run(t, "", append([]string{"consume", "orders"}, args...)...); code != 2 || errOut == "" {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// A log whose last records compaction has removed is read to its end, alone and in a group: no record comes to tell.
+// A log whose last records compaction has removed is read to its end, with and without a group, although no record marks the
+// end.
 func TestConsumeToRemovedRecords(t *testing.T) {
 	b := serve(t, t.TempDir(), "--set", "log.cleaner.backoff.ms=10", "--set", "group.initial.rebalance.delay.ms=0")
 	defer b.end(syscall.SIGTERM)

@@ -13,7 +13,8 @@ func TestConsumeDecodesBySchemas(t *testing.T) {
 	registry, b := schemastest.Start(t), brokertest.Start(t, nil)
 	topic := b.NewTopic(t, 1, nil)
 	const unknown = "\x00\x00\x00\x00\x63x"
-	batch := brokertest.BatchOf(registry.Add("v", "AVRO", `{"type":"record","name":"R","fields":[{"name":"n","type":"long"}]}`)+"\x0e", "plain", unknown, unknown)
+	header := registry.Add("v", "AVRO", `{"type":"record","name":"R","fields":[{"name":"n","type":"long"}]}`)
+	batch := brokertest.BatchOf(header+"\x0e", "plain", unknown, unknown)
 	batch.Records[0].Key = []byte(registry.Add("k", "AVRO", `"string"`) + "\x02k")
 	brokertest.Dial(t, b.Addr).MustProduce(topic, 0, batch)
 	consume := func(args ...string) (string, string) {
@@ -38,7 +39,8 @@ func TestConsumeDecodesBySchemas(t *testing.T) {
 		t.Errorf("produce does not take what consume prints: %s", errOut)
 	}
 	for _, address := range []string{"localhost:8081", "file:///schemas", "http://user:secret@localhost", "http://a,http://b"} {
-		if code, _, errOut := run(t, "", "consume", topic.Name, "--broker", b.Addr, "--schema-registry", address); code != 2 || strings.Contains(errOut, "secret") {
+		if code, _, errOut := run(t, "", "consume", topic.Name, "--broker", b.Addr, "--schema-registry", address); code != 2 ||
+			strings.Contains(errOut, "secret") {
 			t.Errorf("%s: code %d, %s", address, code, errOut)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// backgroundConsume collects what a consume prints while the test goes on.
+// backgroundConsume collects the output of a consume that runs in the background.
 type backgroundConsume struct {
 	t       *testing.T
 	mu      sync.Mutex
@@ -19,7 +19,8 @@ type backgroundConsume struct {
 func startConsume(t *testing.T, address, args string) *backgroundConsume {
 	c := &backgroundConsume{t: t}
 	ctx, cancel := context.WithCancel(t.Context())
-	a := &App{Args: strings.Fields("consume " + args + " --broker " + address + " --timeout " + bt.Patience.String()), Out: c, Err: c, Context: ctx}
+	a := &App{Args: strings.Fields("consume " + args + " --broker " + address + " --timeout " + bt.Patience.String()),
+		Out: c, Err: c, Context: ctx}
 	var running sync.WaitGroup
 	running.Go(func() { a.Run() })
 	t.Cleanup(func() {

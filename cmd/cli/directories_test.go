@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestDirectories holds that what looks at data directories takes several, or says which one it looks at.
+// TestDirectories checks that each command on data directories either accepts several or says which one it reads.
 func TestDirectories(t *testing.T) {
 	dir := t.TempDir()
 	first, second := filepath.Join(dir, "first"), filepath.Join(dir, "second")
@@ -28,8 +28,10 @@ func TestDirectories(t *testing.T) {
 		}
 	}
 	f(0, "the first data directory of its broker; more partitions are in "+second+"\ntopic a partition ", "inspect", "--data-dir", first)
-	f(0, "a further data directory of broker 1, whose topics, settings and groups are in "+first+"\ntopic a partition ", "inspect", "--data-dir", second)
-	f(0, `{"type":"directory","path":"`+second+`","role":"further","first":"`+first+`","node_id":1}`, "inspect", "--data-dir", second, "--json")
+	f(0, "a further data directory of broker 1, whose topics, settings and groups are in "+first+"\ntopic a partition ",
+		"inspect", "--data-dir", second)
+	f(0, `{"type":"directory","path":"`+second+`","role":"further","first":"`+first+`","node_id":1}`,
+		"inspect", "--data-dir", second, "--json")
 	f(0, "nothing to repair", "inspect", "--data-dir", second, "--repair")
 	f(2, "one directory at a time", "inspect", "--data-dir", both)
 

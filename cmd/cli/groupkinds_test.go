@@ -14,8 +14,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// commandsAt returns what runs a command against a broker, and demands its exit code and a text in what it prints, with runs of
-// blanks as one.
+// commandsAt returns a function that runs a command against a broker, and checks its exit code and that its output contains a
+// text. Runs of spaces count as one.
 func commandsAt(t *testing.T, address string) func(code int, wants, command string) string {
 	return func(code int, wants, command string) string {
 		t.Helper()

@@ -56,7 +56,8 @@ func TestHostileGroupIDsStayApart(t *testing.T) {
 	if left := b.must("", "group", "list"); strings.Count(left, "\n") != 2 || !strings.Contains(left, `g\x5cxff`) {
 		t.Errorf("after deleting the other groups: %q", left)
 	}
-	for _, command := range []string{"group describe", "group delete", "topic create", "topic describe", "topic delete", "config describe topic"} {
+	for _, command := range []string{"group describe", "group delete", "topic create",
+		"topic describe", "topic delete", "config describe topic"} {
 		_, out, errOut := run(t, "", append(strings.Fields(command), hostileID, "--broker", b.Listeners)...)
 		harmless(t, out+errOut, `\x1b[2J`)
 	}
@@ -80,7 +81,8 @@ func TestHostileMemberIsEscaped(t *testing.T) {
 	b := servePiped(t, t.TempDir(), "--set", "group.initial.rebalance.delay.ms=0")
 	b.must("", "topic", "create", "a")
 	b.must("one\n", "produce", "a")
-	member, err := kgo.NewClient(kgo.SeedBrokers(b.Listeners), kgo.ConsumeTopics("a"), kgo.ConsumerGroup(hostileID), kgo.ClientID(hostileID), kgo.InstanceID(hostileID))
+	member, err := kgo.NewClient(kgo.SeedBrokers(b.Listeners), kgo.ConsumeTopics("a"),
+		kgo.ConsumerGroup(hostileID), kgo.ClientID(hostileID), kgo.InstanceID(hostileID))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +112,8 @@ func TestHostilePayloadIsEscapedOnTerminalOnly(t *testing.T) {
 	harmless(t, b.http("GET", "/api/records?topic=a", ""), `\u009b`)
 	for _, flag := range []string{"--key-separator==", "--format=json"} {
 		var out bytes.Buffer
-		(&App{Args: []string{"consume", "a", flag, "--broker", b.Listeners, "--timeout", "1m"}, Out: &out, Err: io.Discard, OutTerminal: true}).Run()
+		(&App{Args: []string{"consume", "a", flag, "--broker", b.Listeners, "--timeout", "1m"},
+			Out: &out, Err: io.Discard, OutTerminal: true}).Run()
 		harmless(t, out.String(), `\u009b`, `\u202e`)
 	}
 }
@@ -133,7 +136,8 @@ func TestHostileDirectoryName(t *testing.T) {
 func TestCmdlineHidesSecrets(t *testing.T) {
 	t.Parallel()
 	b := servePiped(t, t.TempDir(), "--set=num.partitions=7654")
-	if got := b.http("GET", "/debug/pprof/cmdline", ""); strings.Contains(got, pipedToken) || strings.Contains(got, "=7654") || !strings.Contains(got, "\x00serve\x00") {
+	if got := b.http("GET", "/debug/pprof/cmdline", ""); strings.Contains(got, pipedToken) || strings.Contains(got, "=7654") ||
+		!strings.Contains(got, "\x00serve\x00") {
 		t.Errorf("the command line is %q", got)
 	}
 }

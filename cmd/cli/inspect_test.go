@@ -14,7 +14,8 @@ import (
 func TestInspect(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	c := serve(t, dir)
-	run(t, `{"key":"k","value":null,"headers":[{"key":"h","value":"x"},{"key":"h","value":null}],"timestamp":5}{"key":"","value_base64":"/w==","timestamp":6}`,
+	run(t, `{"key":"k","value":null,"headers":[{"key":"h","value":"x"},{"key":"h","value":null}],"timestamp":5}`+
+		`{"key":"","value_base64":"/w==","timestamp":6}`,
 		"produce", "a", "-f", "json", "--broker", c.address)
 	run(t, "other\n", "produce", "b", "--broker", c.address)
 	f := func(code int, args []string, holds ...string) string {
@@ -30,15 +31,18 @@ func TestInspect(t *testing.T) {
 		}
 		return out
 	}
-	f(0, nil, "topic a partition 0: 1 segment", "topic b partition 0", "offsets 0 to 1, 1 append, 2 records", "2 shards, 2 segments, 2 appends, 3 records", "0 damages")
+	f(0, nil, "topic a partition 0: 1 segment", "topic b partition 0", "offsets 0 to 1, 1 append, 2 records",
+		"2 shards, 2 segments, 2 appends, 3 records", "0 damages")
 	if err := c.end(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	f(0, []string{"--topic", "b"}, "1 shard, 1 segment, 1 append, 1 record,")
-	f(0, []string{"--topic", "a", "--state"}, "epochs: epoch 0 from offset 0", "index: offsets 0-1: largest timestamp 6", "sequences 0-1 at offset 0")
+	f(0, []string{"--topic", "a", "--state"},
+		"epochs: epoch 0 from offset 0", "index: offsets 0-1: largest timestamp 6", "sequences 0-1 at offset 0")
 	f(0, []string{"--state", "--json"}, `{"type":"state","kind":"epochs","text":"epoch 0 from offset 0"}`)
 	f(1, []string{"--partition", "7"}, "0 shards")
-	f(0, []string{"--topic", "a", "--records"}, `record 0: timestamp 5, key "k", value null`, `record 1: timestamp 6, key "", value "\xff"`, "append at ")
+	f(0, []string{"--topic", "a", "--records"},
+		`record 0: timestamp 5, key "k", value null`, `record 1: timestamp 6, key "", value "\xff"`, "append at ")
 
 	out := f(0, []string{"--topic", "a", "--records", "--json"},
 		`{"type":"record","offset":0,"timestamp":5,"key":"k","value":null,"headers":[{"key":"h","value":"x"},{"key":"h","value":null}]}`,
@@ -56,18 +60,20 @@ func TestInspect(t *testing.T) {
 	flipLast(t, path)
 	f(1, []string{"--topic", "a"}, "DAMAGE "+path+" at ", "1 damage")
 	f(0, []string{"--topic", "b"}, "0 damages")
-	for want, args := range map[string][]string{"name the data directory": {"inspect"}, "no such file": {"inspect", "--data-dir", "/does/not/exist"}} {
+	for want, args := range map[string][]string{"name the data directory": {"inspect"},
+		"no such file": {"inspect", "--data-dir", "/does/not/exist"}} {
 		if code, _, errOut := run(t, "", args...); code == 0 || !strings.Contains(errOut, want) {
 			t.Errorf("%q: code %d, %s", args, code, errOut)
 		}
 	}
 }
 
-// TestInspectNothing holds that nothing to read is an error, but for a broker that has no topic yet.
+// TestInspectNothing checks that finding nothing to read is an error, except for a broker that has no topic yet.
 func TestInspectNothing(t *testing.T) {
 	f := func(code int, want, dir string, args ...string) {
 		t.Helper()
-		if got, _, errOut := run(t, "", append([]string{"inspect", "--data-dir", dir}, args...)...); got != code || !strings.Contains(errOut, want) {
+		if got, _, errOut := run(t, "", append([]string{"inspect", "--data-dir", dir}, args...)...); got != code ||
+			!strings.Contains(errOut, want) {
 			t.Errorf("code %d, want %d, %s, want %q", got, code, errOut, want)
 		}
 	}
@@ -81,7 +87,7 @@ func TestInspectNothing(t *testing.T) {
 	c.end(syscall.SIGTERM)
 }
 
-// flipLast changes the last byte of a file that is not zero: one of the last record.
+// flipLast changes the last non-zero byte of a file, which belongs to the last record.
 func flipLast(t *testing.T, path string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -113,7 +119,7 @@ func largest(t *testing.T, paths []string) string {
 	return best
 }
 
-// A broken shard file hid its shard from --topic, and the damage.
+// A corrupt shard file must not hide its shard, or the damage, from --topic.
 func TestInspectTopicWithBrokenShardFile(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	c := serve(t, dir)

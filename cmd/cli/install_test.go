@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// A service manager that waits for the broker hears when it is ready, and when it stops.
+// A service manager that waits for the broker is notified when it is ready and when it stops.
 func TestServiceManagerIsTold(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -48,7 +48,8 @@ func TestManPages(t *testing.T) {
 	if code, _, errOut := run(t, "", "docs", "man", dir); code != 0 {
 		t.Fatal(errOut)
 	}
-	for page, want := range map[string]string{"millrace.1": "SEE ALSO", "millrace-serve.1": "print-config", "millrace-group-reset-offsets.1": "to-earliest"} {
+	for page, want := range map[string]string{"millrace.1": "SEE ALSO", "millrace-serve.1": "print-config",
+		"millrace-group-reset-offsets.1": "to-earliest"} {
 		raw, err := os.ReadFile(filepath.Join(dir, page))
 		if err != nil || !strings.Contains(strings.ReplaceAll(string(raw), `\-`, "-"), want) {
 			t.Errorf("%s: no %q in it, %v", page, want, err)

@@ -65,7 +65,8 @@ func TestKafkaHabits(t *testing.T) {
 }
 
 func TestTypedValues(t *testing.T) {
-	for _, text := range []string{"1769817600000", "2026-01-31", "2026-01-31 00:00", "2026-01-31T00:00:00.000", "2026-01-31T01:00:00.000+01",
+	for _, text := range []string{"1769817600000", "2026-01-31", "2026-01-31 00:00", "2026-01-31T00:00:00.000",
+		"2026-01-31T01:00:00.000+01",
 		"2026-01-31T01:00:00+0100", "2026-01-30T23:00:00-01:00", "2026-01-31 00:00:00,000", "2026-01-31 00:00:00 UTC"} {
 		if got, err := parseTime(text); err != nil || got.UnixMilli() != 1769817600000 {
 			t.Errorf("%s: %v, %v", text, got, err)
@@ -77,7 +78,8 @@ func TestTypedValues(t *testing.T) {
 			t.Errorf("%s: %v, %v; want %q", text, got, err, want)
 		}
 	}
-	for text, want := range map[string]string{`\t`: "\t", `\\t`: `\t`, `\`: `\`, `\|`: `\|`, `\0`: "\x00", `\001`: "\x01", `:\x1f`: ":\x1f"} {
+	for text, want := range map[string]string{`\t`: "\t", `\\t`: `\t`, `\`: `\`, `\|`: `\|`, `\0`: "\x00",
+		`\001`: "\x01", `:\x1f`: ":\x1f"} {
 		if got := unescapeSeparator(text); got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}

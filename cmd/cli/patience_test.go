@@ -13,11 +13,14 @@ import (
 
 func TestPatience(t *testing.T) {
 	remote := map[int64]string{8: "only in the object store"}
-	p := newPatience("a", time.Second, map[int32]int64{0: 5, 1: 7}, func(_ string, _ int32, offset int64) (string, bool) { return remote[offset], false })
+	p := newPatience("a", time.Second, map[int32]int64{0: 5, 1: 7},
+		func(_ string, _ int32, offset int64) (string, bool) { return remote[offset], false })
 	if err := p.failed(0, kerr.KafkaStorageError); err != nil {
 		t.Errorf("gives up at once: %v", err)
 	}
-	if err := p.failed(1, kerr.CorruptMessage); err == nil || !strings.Contains(err.Error(), "topic a partition 1 offset 7: CORRUPT_MESSAGE; ") || !strings.Contains(err.Error(), "millrace inspect") {
+	if err := p.failed(1, kerr.CorruptMessage); err == nil ||
+		!strings.Contains(err.Error(), "topic a partition 1 offset 7: CORRUPT_MESSAGE; ") ||
+		!strings.Contains(err.Error(), "millrace inspect") {
 		t.Errorf("%v", err)
 	}
 	missing := map[int32]int64{0: 9}
@@ -36,7 +39,8 @@ func TestPatience(t *testing.T) {
 		t.Errorf("gives up though it got on: %v", err)
 	}
 	p.waited = time.Second
-	if err := p.over(missing); err == nil || !strings.Contains(err.Error(), "offset 6: the broker has returned no records") || !strings.Contains(err.Error(), "cluster status") {
+	if err := p.over(missing); err == nil || !strings.Contains(err.Error(), "offset 6: the broker has returned no records") ||
+		!strings.Contains(err.Error(), "cluster status") {
 		t.Errorf("%v", err)
 	}
 	p.advance(0, 8)
@@ -67,7 +71,7 @@ func TestOnlyAFailingStoreCountsAsAStall(t *testing.T) {
 	f("<nil>", map[int32]int64{1: 9})
 }
 
-// TestConsumeDamaged holds that damage ends consuming with what came before it and the place.
+// TestConsumeDamaged checks that consume prints the records before the damage and then fails, naming its offset.
 func TestConsumeDamaged(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	c := serve(t, dir)
@@ -84,7 +88,8 @@ func TestConsumeDamaged(t *testing.T) {
 	flipLast(t, largest(t, segments))
 	c = serve(t, dir)
 	code, out, errOut := run(t, "", "consume", "a", "--broker", c.address, "--timeout", "2s")
-	if code != 1 || !strings.Contains(errOut, "topic a partition 0 offset 1: ") || !strings.Contains(errOut, "millrace inspect --data-dir DIR --topic a --partition 0") || len(out) != 300<<10+1 {
+	if code != 1 || !strings.Contains(errOut, "topic a partition 0 offset 1: ") ||
+		!strings.Contains(errOut, "millrace inspect --data-dir DIR --topic a --partition 0") || len(out) != 300<<10+1 {
 		t.Errorf("code %d, %d bytes, %s", code, len(out), errOut)
 	}
 	c.end(syscall.SIGTERM)

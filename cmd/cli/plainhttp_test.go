@@ -15,7 +15,8 @@ func TestPlainHTTPIsToldToUseHTTPS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if text, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusBadRequest || !strings.Contains(string(text), "use https://") {
+	if text, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusBadRequest ||
+		!strings.Contains(string(text), "use https://") {
 		t.Errorf("%s: %q, %v", resp.Status, text, err)
 	}
 }

@@ -32,7 +32,8 @@ func (c *child) logged(parts ...string) {
 	c.t.Fatalf("%q is not logged:\n%s", parts, c.text())
 }
 
-// serveFile starts a broker whose settings are text in a file, and returns what writes others there and has them read.
+// serveFile starts a broker with text as its settings file. It returns a function that replaces the file and makes the broker
+// reload it.
 func serveFile(t *testing.T, text string) (c *child, read func(text string)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -52,8 +53,8 @@ func serveFile(t *testing.T, text string) (c *child, read func(text string)) {
 	}
 }
 
-// TestReload has a running broker read its settings again: dynamic ones take effect, faulty ones change nothing, and
-// the configs of the cluster count before them.
+// TestReload makes a running broker reload its settings. Dynamic ones take effect, invalid ones change nothing, and the
+// cluster's dynamic configs take precedence.
 func TestReload(t *testing.T) {
 	c, read := serveFile(t, "num.partitions=2\n")
 	defer c.end(syscall.SIGTERM)
@@ -63,7 +64,7 @@ func TestReload(t *testing.T) {
 			t.Fatalf("%q: code %d, %q, %q; want %q", args, code, out, errOut, want)
 		}
 	}
-	// closed has a connection closed for what it sends, which netio logs with level debug.
+	// closed sends bytes that make the broker close the connection, which netio logs at debug level.
 	closed := func() {
 		t.Helper()
 		conn, err := net.Dial("tcp", c.address)
@@ -104,8 +105,8 @@ func TestReload(t *testing.T) {
 	closed()
 }
 
-// TestReloadCompaction has the settings of compaction read again: it begins at once instead of in an hour, a rate that is
-// none changes nothing, and what is fixed at the start waits.
+// TestReloadCompaction reloads the compaction settings. Compaction starts at once instead of in an hour, an invalid rate
+// changes nothing, and static settings wait for a restart.
 func TestReloadCompaction(t *testing.T) {
 	c, read := serveFile(t, "log.cleaner.backoff.ms=3600000\n")
 	defer c.end(syscall.SIGTERM)
@@ -115,7 +116,8 @@ func TestReloadCompaction(t *testing.T) {
 			t.Fatalf("%q: code %d, %.200q, %q; want %q", args, code, out, errOut, want)
 		}
 	}
-	f("", "created a", "topic", "create", "a", "-c", "cleanup.policy=compact", "-c", "segment.bytes=1048576", "-c", "min.cleanable.dirty.ratio=0")
+	f("", "created a", "topic", "create", "a", "-c", "cleanup.policy=compact",
+		"-c", "segment.bytes=1048576", "-c", "min.cleanable.dirty.ratio=0")
 	fill := func() {
 		f(strings.Repeat("k:"+strings.Repeat("x", 600_000)+"\n", 4), "produced 4 records", "produce", "a", "-K", ":")
 	}
@@ -126,7 +128,8 @@ func TestReloadCompaction(t *testing.T) {
 	if strings.Contains(c.text(), "shard compacted") {
 		t.Fatal("compacted within the hour")
 	}
-	read("log.cleaner.backoff.ms=20\nlog.cleaner.io.max.bytes.per.second=1e9\nlog.cleaner.dedupe.buffer.size=1048576\nlog.cleaner.enable=false\n")
+	read("log.cleaner.backoff.ms=20\nlog.cleaner.io.max.bytes.per.second=1e9\n" +
+		"log.cleaner.dedupe.buffer.size=1048576\nlog.cleaner.enable=false\n")
 	c.logged("next start", `"settings":"log.cleaner.enable"`)
 	compacted()
 	f("", "1048576", "config", "describe", "broker", "1", "log.cleaner.dedupe.buffer.size")

@@ -27,7 +27,7 @@ func TestRepair(t *testing.T) {
 		t.Fatal(err)
 	}
 	f(0, "nothing to repair")
-	// Main gives no context, and repair ended in a panic for want of one.
+	// Main passes no context, and repair must not panic without one.
 	if a := (&App{Args: []string{"inspect", "--data-dir", dir, "--repair"}, Out: io.Discard, Err: io.Discard}); a.Run() != 0 {
 		t.Error("repair without a context fails")
 	}
@@ -60,6 +60,7 @@ func TestRepair(t *testing.T) {
 		t.Fatal(err)
 	}
 	f(1, "no cluster state says which topics")
-	run(t, "", "serve", "--data-dir", dir, "--listen", "127.0.0.1:0", "--set", "millrace.admin.listen=") // is refused, and leaves a new state
+	// This start is refused, and leaves a new state.
+	run(t, "", "serve", "--data-dir", dir, "--listen", "127.0.0.1:0", "--set", "millrace.admin.listen=")
 	f(1, "no cluster state says which topics")
 }

@@ -30,7 +30,8 @@ func newSecured(t *testing.T) *secured {
 }
 
 func (s *secured) serve(args ...string) *child {
-	return serve(s.T, s.dir+"/data", append([]string{"--config", s.dir + "/broker.properties", "--listen", "SASL_SSL://" + s.host + ":21092"}, args...)...)
+	return serve(s.T, s.dir+"/data",
+		append([]string{"--config", s.dir + "/broker.properties", "--listen", "SASL_SSL://" + s.host + ":21092"}, args...)...)
 }
 
 // want runs a command line in which @NAME stands for that user's client config.
@@ -66,10 +67,12 @@ func TestSecureReplacesOnlyWhatItRenews(t *testing.T) {
 	s.want(1, "already exists", "", "secure --dir DIR --cluster a,b,c")
 	s.want(0, "broker.pem", "", "secure --dir DIR --renew --host b.invalid")
 	pair, err := tls.LoadX509KeyPair(keystore, keystore)
-	if err != nil || pair.Leaf.VerifyHostname(s.host) != nil || pair.Leaf.VerifyHostname("b.invalid") != nil || kept != s.read("admin.properties")+s.read("ca.key") {
+	if err != nil || pair.Leaf.VerifyHostname(s.host) != nil || pair.Leaf.VerifyHostname("b.invalid") != nil ||
+		kept != s.read("admin.properties")+s.read("ca.key") {
 		t.Errorf("a renewal must add the name and change nothing else: %v", err)
 	}
-	for name, mode := range map[string]os.FileMode{"broker.pem": 0o640, "ca.key": 0o600, "admin.properties": 0o600, "broker.properties": 0o600, "ca.pem": 0o644} {
+	for name, mode := range map[string]os.FileMode{"broker.pem": 0o640, "ca.key": 0o600, "admin.properties": 0o600,
+		"broker.properties": 0o600, "ca.pem": 0o644} {
 		if info, err := os.Stat(filepath.Join(s.dir, name)); err != nil || info.Mode() != mode {
 			t.Errorf("%s must have mode %v: %v", name, mode, err)
 		}
@@ -114,7 +117,8 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s.want(1, "uses TLS: add --client-config", "", "topic list --broker "+s.host+":21092")
 
 	s.want(2, "one line", "", "user create anna @admin")
-	for name, hint := range map[string]string{"*": "all users", "ANONYMOUS": "without a login", "User:anna": "without User:", "a\x1b": "control", "a\xff": "UTF-8"} {
+	for name, hint := range map[string]string{"*": "all users", "ANONYMOUS": "without a login",
+		"User:anna": "without User:", "a\x1b": "control", "a\xff": "UTF-8"} {
 		s.want(2, hint, "x", "user create "+name+" @admin")
 	}
 	s.want(0, "created user anna", "first\n", "user create anna @admin")
@@ -127,7 +131,8 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s.want(0, "orders", "", "topic create orders @admin")
 	s.want(1, "acl allow", "a\n", "produce orders @anna")
 	s.want(2, "a rule needs", "", "acl allow --user anna --topic orders @admin")
-	s.want(0, `User:anna +ALLOW +WRITE +TOPIC +ord\*`, "", "acl allow --user anna --producer --consumer --topic ord* --group g --mqtt d/%u/# @admin")
+	s.want(0, `User:anna +ALLOW +WRITE +TOPIC +ord\*`, "",
+		"acl allow --user anna --producer --consumer --topic ord* --group g --mqtt d/%u/# @admin")
 	s.want(0, "", "hello\n", "produce orders @anna")
 	s.want(0, "hello", "", "consume orders @anna")
 	s.want(0, "(?s)PARTITION.*need the DESCRIBE_CONFIGS permission", "", "topic describe orders @anna")

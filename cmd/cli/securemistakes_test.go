@@ -14,7 +14,8 @@ import (
 func TestForgottenUpgradeDoesNotLockOut(t *testing.T) {
 	s := newSecured(t)
 	os.Mkdir(s.dir+"/data", 0o750)
-	if out, err := exec.Command("tar", "-xzf", "../../test/storage/testdata/data-1.tar.gz", "-C", s.dir+"/data").CombinedOutput(); err != nil {
+	if out, err := exec.Command("tar", "-xzf", "../../test/storage/testdata/data-1.tar.gz",
+		"-C", s.dir+"/data").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	c := s.serve("--set", "millrace.clock.check=false")

@@ -18,7 +18,8 @@ func TestTopAndPageOverHTTPS(t *testing.T) {
 	if !strings.Contains(s.read("broker.properties"), listen+"\n") {
 		t.Errorf("broker.properties lacks %s", listen)
 	}
-	c := s.serve("--set", listen, "--set", "listener.name.https.ssl.client.auth=requested", "--set", "ssl.truststore.location="+s.dir+"/ca.pem",
+	c := s.serve("--set", listen, "--set", "listener.name.https.ssl.client.auth=requested",
+		"--set", "ssl.truststore.location="+s.dir+"/ca.pem",
 		"--set", "listener.name.https.ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/")
 	s.want(0, "", "", "secure --dir DIR --client anna")
 	s.write("anna.properties", s.read("client.properties"), "security.protocol=SSL", "ssl.keystore.location="+s.dir+"/client-anna.pem")
@@ -44,7 +45,8 @@ func TestTopAndPageOverHTTPS(t *testing.T) {
 	c.cmd.Process.Signal(syscall.SIGHUP)
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: admin.TLS, DisableKeepAlives: true}}
 	brokertest.Eventually(t, "the renewed certificate", func() bool {
-		resp, err := client.Post("https://"+address+"/api/login", "application/json", strings.NewReader(`{"user":"admin","password":"`+string(admin.Password)+`"}`))
+		resp, err := client.Post("https://"+address+"/api/login", "application/json",
+			strings.NewReader(`{"user":"admin","password":"`+string(admin.Password)+`"}`))
 		if err != nil || !strings.Contains(resp.Header.Get("Set-Cookie"), "HttpOnly; Secure; SameSite=Strict") {
 			t.Fatal(resp, err)
 		}
@@ -54,7 +56,8 @@ func TestTopAndPageOverHTTPS(t *testing.T) {
 }
 
 func TestPasswordLeavesTheHostOnlyEncrypted(t *testing.T) {
-	for address, want := range map[string]string{"[::1]:1": "http://[::1]:1", "b.invalid:1": "https://b.invalid:1", "http://b.invalid:1/#/": "http://b.invalid:1"} {
+	for address, want := range map[string]string{"[::1]:1": "http://[::1]:1", "b.invalid:1": "https://b.invalid:1",
+		"http://b.invalid:1/#/": "http://b.invalid:1"} {
 		if got := (&adminClient{address: address, config: clientconfig.Config{User: "anna"}}).base(); got != want {
 			t.Errorf("%s: got %s, want %s", address, got, want)
 		}

@@ -54,7 +54,8 @@ func runScript(t *testing.T, script string) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), brokertest.Patience)
 	defer cancel()
-	shell := exec.CommandContext(ctx, "bash", "-ec", "exec >>log 2>&1\ntrap 'kill -9 $(jobs -p); wait' EXIT\n"+strings.ReplaceAll(script, "localhost", ownHost(t)))
+	shell := exec.CommandContext(ctx, "bash", "-ec",
+		"exec >>log 2>&1\ntrap 'kill -9 $(jobs -p); wait' EXIT\n"+strings.ReplaceAll(script, "localhost", ownHost(t)))
 	shell.Dir, shell.SysProcAttr = dir, &syscall.SysProcAttr{Setpgid: true}
 	shell.Env = []string{childVariable + "=1", "PATH=" + dir + ":" + os.Getenv("PATH"), "MILLRACE_ADMIN_LISTEN=127.0.0.1:0"}
 	shell.Cancel = func() error { return syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }

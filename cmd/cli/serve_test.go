@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// childVariable makes this test binary a millrace: its arguments are a command line.
+// childVariable makes this test binary act as millrace, with its arguments as the command line.
 const childVariable = "MILLRACE_TEST_CHILD"
 
 func TestMain(m *testing.M) {
@@ -40,7 +40,7 @@ type child struct {
 	address string
 }
 
-// serve starts a broker on dir and returns when it says that it is ready. It ends with the test.
+// serve starts a broker on dir and returns once it reports that it is ready. The broker is stopped when the test ends.
 func serve(t *testing.T, dir string, args ...string) *child {
 	t.Helper()
 	c := &child{t: t, ready: make(chan struct{}), done: make(chan struct{})}
@@ -94,7 +94,7 @@ func (c *child) text() string {
 	return c.log.String()
 }
 
-// end sends a signal and returns what the process ended with.
+// end sends a signal and returns the process's exit status.
 func (c *child) end(signal syscall.Signal) error {
 	c.t.Helper()
 	if err := c.cmd.Process.Signal(signal); err != nil {
@@ -109,8 +109,8 @@ func (c *child) end(signal syscall.Signal) error {
 	return c.cmd.Wait()
 }
 
-// TestServeKilled kills the broker while a producer runs: after the next start all that was acknowledged is
-// there, once, in order and without a gap.
+// TestServeKilled kills the broker while a producer runs. After a restart, every acknowledged record must be present once, in
+// order and without gaps.
 func TestServeKilled(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	acknowledged := 0
@@ -141,8 +141,8 @@ func TestServeKilled(t *testing.T) {
 	}
 }
 
-// produceUntilKilled appends numbers in the order of their offsets, kills the broker after so many
-// acknowledgements, and returns how many records the log is known to hold.
+// produceUntilKilled produces each offset's number as its value, kills the broker after the given number of acknowledgements,
+// and returns how many records the log is known to hold.
 func produceUntilKilled(t *testing.T, c *child, kill int64) int {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.address), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("numbers"),
@@ -182,7 +182,8 @@ func checkNumbers(t *testing.T, address string, acknowledged int) {
 	if acknowledged == 0 {
 		return
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"numbers": {0: kgo.NewOffset().AtStart()}}))
+	client, err := kgo.NewClient(kgo.SeedBrokers(address),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"numbers": {0: kgo.NewOffset().AtStart()}}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -229,9 +230,11 @@ func TestCommands(t *testing.T) {
 	f(0, "", "TOPIC  PARTITIONS  REPLICAS\na      4           1\n", "", "topic", "list")
 
 	f(0, "one\ntwo\n", "", "produced 2 records", "produce", "a", "-p", "1")
-	f(0, "k:three\n", "", "produced 1 record", "produce", "a", "-p", "1", "-K", ":", "-H", "h=x", "-H", "h=", "--timestamp", "1700000000123", "--codec", "zstd")
+	f(0, "k:three\n", "", "produced 1 record", "produce", "a", "-p", "1", "-K", ":",
+		"-H", "h=x", "-H", "h=", "--timestamp", "1700000000123", "--codec", "zstd")
 	f(1, "x\n", "", "topic a has no partition 9: it has 4 partitions", "produce", "a", "-p", "9")
-	f(0, `{"key":null,"value":"","partition":2,"timestamp":5}{"key":"","value_base64":"/w==","partition":2,"timestamp":6}`, "", "produced 2", "produce", "a", "-f", "json", "--acks", "1")
+	f(0, `{"key":null,"value":"","partition":2,"timestamp":5}{"key":"","value_base64":"/w==","partition":2,"timestamp":6}`,
+		"", "produced 2", "produce", "a", "-f", "json", "--acks", "1")
 	f(1, `{"value":"x","partition":3}{"value":`, "", "input record 2, line 1", "produce", "a", "-f", "json")
 	f(0, "", "one\ntwo\nthree\n", "", "consume", "a", "-p", "1")
 	f(0, "", "|two\n", "", "consume", "a", "-p", "1", "--from", "1", "-n", "1", "-K", "|")
@@ -241,9 +244,11 @@ func TestCommands(t *testing.T) {
 	f(1, "", "", "topic a partition 1 has offsets 0 to 3, not 4", "consume", "a", "-p", "1", "--from", "4")
 	f(1, "", "", "topic a has no partition 7", "consume", "a", "-p", "7")
 	f(1, "", "", "topic none: UNKNOWN_TOPIC_OR_PARTITION", "consume", "none")
-	f(0, "", `{"topic":"a","partition":1,"offset":2,"leader_epoch":0,"timestamp":1700000000123,"timestamp_type":"create","key":"k","value":"three","headers":[{"key":"h","value":"x"},{"key":"h","value":""}]}`+"\n",
+	f(0, "", `{"topic":"a","partition":1,"offset":2,"leader_epoch":0,"timestamp":1700000000123,"timestamp_type":"create",`+
+		`"key":"k","value":"three","headers":[{"key":"h","value":"x"},{"key":"h","value":""}]}`+"\n",
 		"", "consume", "a", "-p", "1", "--from", "2", "-f", "json")
-	f(0, "", `{"topic":"a","partition":2,"offset":1,"leader_epoch":0,"timestamp":6,"timestamp_type":"create","key":"","value_base64":"/w=="}`+"\n",
+	f(0, "", `{"topic":"a","partition":2,"offset":1,"leader_epoch":0,"timestamp":6,"timestamp_type":"create",`+
+		`"key":"","value_base64":"/w=="}`+"\n",
 		"", "consume", "a", "-p", "2", "--from", "time:6", "-f", "json")
 
 	f(2, "", "", "--before end", "topic", "delete-records", "a")
@@ -280,13 +285,14 @@ func TestDescribeJSON(t *testing.T) {
 		t.Fatalf("%v: %s%s", err, out, errOut)
 	}
 	d := topics[0]
-	if d.Topic != "a" || len(d.ID) != 22 || len(d.Partitions) != 1 || d.Partitions[0].EndOffset != 1 || len(d.Configs) != 1 || *d.Configs[0].Value != "5" {
+	if d.Topic != "a" || len(d.ID) != 22 || len(d.Partitions) != 1 || d.Partitions[0].EndOffset != 1 ||
+		len(d.Configs) != 1 || *d.Configs[0].Value != "5" {
 		t.Errorf("%s", out)
 	}
 	c.end(syscall.SIGTERM)
 }
 
-// TestFollow holds that an interrupt ends following as done, after records that came later were printed.
+// TestFollow checks that --follow prints records that arrive later, and that an interrupt ends it with success.
 func TestFollow(t *testing.T) {
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
 	run(t, "first\n", "produce", "a", "--broker", c.address)
@@ -317,7 +323,7 @@ func TestFollow(t *testing.T) {
 	c.end(syscall.SIGTERM)
 }
 
-// TestServeSignalledTwice holds that a signal that comes twice at once is one stop, and a clean one.
+// TestServeSignalledTwice checks that two signals in quick succession cause one clean stop.
 func TestServeSignalledTwice(t *testing.T) {
 	c := serve(t, t.TempDir())
 	if err := c.cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -363,7 +369,8 @@ func TestPrintConfig(t *testing.T) {
 			t.Errorf("%s has no meaning", r["name"])
 		}
 	}
-	if found["num.partitions"] != "7 1 --set" || found["log.dirs"] != "/d  --data-dir" || found["auto.create.topics.enable"] != "true true default" {
+	if found["num.partitions"] != "7 1 --set" || found["log.dirs"] != "/d  --data-dir" ||
+		found["auto.create.topics.enable"] != "true true default" {
 		t.Errorf("%v", found)
 	}
 	if code, out, _ := run(t, "", "serve", "--print-config"); code != 0 || !strings.HasPrefix(out, "SETTING ") {

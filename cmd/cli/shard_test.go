@@ -22,10 +22,12 @@ func TestShardList(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &rows); err != nil || len(rows) != 2 {
 		t.Fatalf("%v: %s%s", err, out, errOut)
 	}
-	if rows[0].Directory == rows[1].Directory || rows[1].EndOffset != 2 || rows[1].StartOffset != 0 || rows[1].Bytes < 100 || rows[0].Bytes != 0 {
+	if rows[0].Directory == rows[1].Directory || rows[1].EndOffset != 2 || rows[1].StartOffset != 0 ||
+		rows[1].Bytes < 100 || rows[0].Bytes != 0 {
 		t.Errorf("%s", out)
 	}
-	if _, out, _ := run(t, "", "shard", "list", "a", "--broker", c.address); strings.Count(out, "\n") != 3 || !strings.Contains(out, second) {
+	if _, out, _ := run(t, "", "shard", "list", "a", "--broker", c.address); strings.Count(out, "\n") != 3 ||
+		!strings.Contains(out, second) {
 		t.Errorf("%s", out)
 	}
 	if code, _, errOut := run(t, "", "shard", "list", "none", "--broker", c.address); code != 1 || !strings.Contains(errOut, "none") {

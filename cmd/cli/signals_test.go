@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// An output that nobody reads any more is told from one that is read, and from a file.
+// An output whose reader has gone is distinguished from one that is still read, and from a file.
 func TestUnread(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {

@@ -9,14 +9,15 @@ import (
 	"testing"
 )
 
-// TestTop shows what a broker's admin endpoint tells, here one whose clients mean ill.
+// TestTop runs top against an admin endpoint that reports hostile client names.
 func TestTop(t *testing.T) {
 	answers := map[string]string{
 		"/api/overview": `{"node_id":7,"topics":1,"partitions":3,"groups":1,"connections":2,"health":"disk \u001b[2J"}`,
 		"/api/history":  `{"columns":["time","cpus","produce_p99_seconds"],"rows":[[1,0.5,-1]]}`,
-		"/api/topics":   `{"rows":[{"name":"orders","partitions":3,"offsets":40,"bytes":2000,"records_in_per_second":12.4,"bytes_growth_per_second":null}]}`,
-		"/api/clients":  `{"rows":[{"id":"\u001b[31mred\n","connections":1,"produced_bytes_per_second":1500}]}`,
-		"/api/groups":   `{"rows":[{"id":"g\u202e","state":"Stable","members":1,"lag":9,"lag_growth_per_second":-3}]}`,
+		"/api/topics": `{"rows":[{"name":"orders","partitions":3,"offsets":40,"bytes":2000,` +
+			`"records_in_per_second":12.4,"bytes_growth_per_second":null}]}`,
+		"/api/clients": `{"rows":[{"id":"\u001b[31mred\n","connections":1,"produced_bytes_per_second":1500}]}`,
+		"/api/groups":  `{"rows":[{"id":"g\u202e","state":"Stable","members":1,"lag":9,"lag_growth_per_second":-3}]}`,
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer a token of some length" {
@@ -33,7 +34,8 @@ func TestTop(t *testing.T) {
 	}
 	with := func(args ...string) (int, string, string) {
 		var o, e strings.Builder
-		a := &App{Args: append([]string{"top", "--admin", address, "--interval", "1s"}, args...), Out: &o, Err: &e, Environ: []string{"MILLRACE_ADMIN_TOKEN=a token of some length"}, Context: t.Context()}
+		a := &App{Args: append([]string{"top", "--admin", address, "--interval", "1s"}, args...), Out: &o, Err: &e,
+			Environ: []string{"MILLRACE_ADMIN_TOKEN=a token of some length"}, Context: t.Context()}
 		return a.Run(), o.String(), e.String()
 	}
 	code, out, errOut := with()
@@ -48,7 +50,8 @@ func TestTop(t *testing.T) {
 	}
 	code, out, errOut = with("--json")
 	var look busiest
-	if err := json.Unmarshal([]byte(out), &look); code != exitDone || err != nil || look.Topics[0].Name != "orders" || look.Figures["cpus"] != 0.5 {
+	if err := json.Unmarshal([]byte(out), &look); code != exitDone || err != nil ||
+		look.Topics[0].Name != "orders" || look.Figures["cpus"] != 0.5 {
 		t.Errorf("--json: %d %v %s\n%s", code, err, errOut, out)
 	}
 	nobody, err := net.Listen("tcp", "127.0.0.1:0")

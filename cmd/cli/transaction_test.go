@@ -162,13 +162,15 @@ func testLiveTransaction(o operator, address string) {
 	o.listed(id + ",done")
 
 	o.want(0, "pending", "consume", "orders", "--isolation-level", "read_uncommitted")
-	for _, spelling := range []string{"--read-committed", "--isolation-level=READ-COMMITTED", "--isolation=committed", "--isolation.level=read_committed"} {
+	for _, spelling := range []string{"--read-committed", "--isolation-level=READ-COMMITTED",
+		"--isolation=committed", "--isolation.level=read_committed"} {
 		bt.Want(t, spelling, o.want(0, "", "consume", "orders", "--quiet", spelling), "kept\n")
 	}
 	o.await("orders:0,2 are held up by transaction "+shown, "consume", "orders", "--read-committed")
 	o.listed(id, "--older-than", "500ms")
 	o.want(0, `"last_stable_offset": 2`, "group", "describe", "billing", "--json")
-	o.paste(o.want(0, "orders:0 are held up by transaction "+shown, "group", "describe", "billing"), "in 2 partitions, and fenced its producer")
+	o.paste(o.want(0, "orders:0 are held up by transaction "+shown, "group", "describe", "billing"),
+		"in 2 partitions, and fenced its producer")
 	if open.EndTransaction(t.Context(), kgo.TryCommit) == nil {
 		t.Error("the aborted transaction could commit")
 	}
@@ -216,7 +218,8 @@ func TestHangingTransactionIsFoundAndAborted(t *testing.T) {
 	o.want(0, "held up by a hanging transaction", "consume", topic.Name, "--read-committed")
 	o.want(1, `"hanging": true`, "transaction", "find-hanging", "--json")
 	_, out := operator{T: t}.run("doctor", "--data-dir", b.DataDir) // its exit code is the host's
-	if want := "only then: millrace transaction abort --topic " + topic.Name + " --partition 0 --start-offset 0 --broker " + b.Addr; !strings.Contains(out, want) {
+	want := "only then: millrace transaction abort --topic " + topic.Name + " --partition 0 --start-offset 0 --broker " + b.Addr
+	if !strings.Contains(out, want) {
 		t.Errorf("doctor does not say %q:\n%s", want, out)
 	}
 	o.paste(o.want(1, topic.Name, "transaction", "find-hanging"), "aborted the transaction of producer")
@@ -224,7 +227,7 @@ func TestHangingTransactionIsFoundAndAborted(t *testing.T) {
 	bt.Want(t, "after the abort", o.want(0, "", "consume", topic.Name, "--read-committed"), "behind\n")
 }
 
-// The last stable offset lies between aborted records and their marker, so no record tells that the end is reached.
+// The last stable offset lies between aborted records and their marker, so no record shows that the end is reached.
 func TestConsumeEndsAfterAbortedRecords(t *testing.T) {
 	b := bt.Start(t, nil)
 	topic, conn := b.NewTopic(t, 1, nil), bt.Dial(t, b.Addr)
@@ -265,10 +268,12 @@ func TestDoctorWarnsOfOldTransactions(t *testing.T) {
 	for i, age := range []int64{1000, 400_000} {
 		at := topicPartition{"orders", int32(i)}
 		scan.open = append(scan.open, openTransaction{topicPartition: at, ProducerID: int64(i),
-			Transaction: &transactionView{ID: fmt.Sprint("job ", i), State: "Ongoing", TimeoutMillis: 900_000, AgeMillis: &age, Partitions: []topicPartition{at}}})
+			Transaction: &transactionView{ID: fmt.Sprint("job ", i), State: "Ongoing", TimeoutMillis: 900_000,
+				AgeMillis: &age, Partitions: []topicPartition{at}}})
 	}
 	want := doctor.Finding{Check: "transactions", Level: doctor.Warning, Found: "transaction job 1, open for 6m40s of its timeout of 15m0s",
-		Says: "it holds up the read_committed consumers and MQTT subscribers of orders:1", Repair: "millrace transaction abort --transactional-id 'job 1'"}
+		Says:   "it holds up the read_committed consumers and MQTT subscribers of orders:1",
+		Repair: "millrace transaction abort --transactional-id 'job 1'"}
 	if found := transactionFindings(&clientFlags{}, scan); !slices.Equal(found, []doctor.Finding{want}) {
 		t.Errorf("%+v", found)
 	}

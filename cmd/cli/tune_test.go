@@ -16,7 +16,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// tuning starts tune, as short as it can be, in a process of its own.
+// tuning starts the shortest possible run of tune in a separate process.
 func tuning(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], append([]string{"tune", "--for", "durability", "--rounds", "1", "--seconds", "0.1"}, args...)...)
@@ -55,7 +55,8 @@ func TestTuneUsage(t *testing.T) {
 	f("a broker is running in", "--data-dir", filepath.Join(dir, "data"))
 }
 
-// TestTune tunes with one short round: the report is whole, the file is one that serve takes, nothing else is left.
+// TestTune runs one short round. The report must be complete, serve must accept the settings file, and nothing else may be left
+// behind.
 func TestTune(t *testing.T) {
 	brokertest.Long(t)
 	dir := t.TempDir()
@@ -71,7 +72,8 @@ func TestTune(t *testing.T) {
 	if err := json.Unmarshal(stdout.Bytes(), &r); cmd.ProcessState.ExitCode() != 0 || err != nil {
 		t.Fatalf("code %d, %v\n%s", cmd.ProcessState.ExitCode(), err, stderr.String())
 	}
-	if r.Outcome != tune.FewRounds || len(r.Settings) != 0 || r.Host.FileSystem == "" || len(r.Measured.Figures) < 15 || len(r.Control.Rows) != 6 {
+	if r.Outcome != tune.FewRounds || len(r.Settings) != 0 || r.Host.FileSystem == "" ||
+		len(r.Measured.Figures) < 15 || len(r.Control.Rows) != 6 {
 		t.Errorf("%+v", r)
 	}
 	swept := 0
@@ -84,7 +86,8 @@ func TestTune(t *testing.T) {
 	if !strings.Contains(stderr.String(), "left)") {
 		t.Errorf("no time left is told: %s", stderr.String())
 	}
-	if code, out, errOut := run(t, "", "serve", "--config", file, "--data-dir", data, "--print-config"); code != 0 || !strings.Contains(out, "millrace.net.loops") {
+	if code, out, errOut := run(t, "", "serve", "--config", file, "--data-dir", data, "--print-config"); code != 0 ||
+		!strings.Contains(out, "millrace.net.loops") {
 		t.Errorf("code %d, %s", code, errOut)
 	}
 	if got := names(t, dir); len(got) != 1 {
@@ -92,7 +95,7 @@ func TestTune(t *testing.T) {
 	}
 }
 
-// TestTuneEnds holds that nothing is left of brokers and files after Ctrl-C and after a broker died.
+// TestTuneEnds checks that no brokers or files are left after Ctrl-C or the death of a broker.
 func TestTuneEnds(t *testing.T) {
 	brokertest.Long(t)
 	f := func(want string, do func(cmd *exec.Cmd, brokers []int)) {

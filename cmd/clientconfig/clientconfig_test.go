@@ -44,7 +44,8 @@ func TestLogins(t *testing.T) {
 	}
 	f("\x00anna\x00a \"b\"; c=d", "PLAIN", `sasl.jaas.config=M required \`, `  username='anna' password = "a \\"b\\"; c=d";`)
 	f("n=anna", "SCRAM-SHA-256", "sasl.username=anna", "sasl.password=x")
-	f("Bearer a.b.c", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url="+provider.URL, `sasl.jaas.config=M required clientId=a clientSecret="b" scope=c;`)
+	f("Bearer a.b.c", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url="+provider.URL,
+		`sasl.jaas.config=M required clientId=a clientSecret="b" scope=c;`)
 	f("Bearer t\x01", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url=file:"+write(t, "t", ""))
 	f("needs username", "PLAIN")
 	f(`"GSSAPI" is not`, "GSSAPI")
@@ -59,7 +60,8 @@ func TestUncheckedNameStillNeedsTheAuthority(t *testing.T) {
 	defer server.Close()
 	f := func(trusted, algorithm string, want bool) {
 		t.Helper()
-		c, err := Load(write(t, "security.protocol=SSL", "ssl.ca.location="+trusted, "ssl.endpoint.identification.algorithm="+algorithm), nil)
+		c, err := Load(write(t, "security.protocol=SSL", "ssl.ca.location="+trusted,
+			"ssl.endpoint.identification.algorithm="+algorithm), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 	"millrace/diskio"
 )
 
-// healthy is a host with nothing to find.
+// healthy returns a host on which every check passes.
 func healthy() (Host, map[string]string) {
 	files := map[string]string{
 		"/proc/sys/vm/max_map_count":                                       "65530",
@@ -33,7 +33,8 @@ func healthy() (Host, map[string]string) {
 		},
 		Kernel: "6.18.4-arch1", VectorKernels: true, OpenFiles: Limit{1 << 20, 1 << 20}, LockedMemory: Limit{8 << 20, Infinity},
 		Directories: []Directory{{ProbedDir: "/d", FreeBytes: 100 << 30, TotalBytes: 200 << 30, FreeFiles: 1e6, TotalFiles: 2e6, Device: 1,
-			Probe: diskio.Report{Dir: "/d", Mount: diskio.Mount{FileSystem: "xfs", Point: "/d", Options: "rw,noatime"}, Uring: true, Cachestat: true,
+			Probe: diskio.Report{Dir: "/d", Mount: diskio.Mount{FileSystem: "xfs", Point: "/d", Options: "rw,noatime"},
+				Uring: true, Cachestat: true,
 				NowaitWrites: true, RingWrites: true, Backend: "ring"}}},
 		Now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), SynchronizedKnown: true, Synchronized: true,
 	}
@@ -78,19 +79,23 @@ func TestCheck(t *testing.T) {
 	f("file system", Serious, "mkdir -p /d", func(h *Host, _ map[string]string) { h.Directories[0].Probe.Err = errors.New("not writable") })
 	f("file system", Warning, "disk", func(h *Host, _ map[string]string) { h.Directories[0].Probe.FileSystem = "tmpfs" })
 	f("file system", Warning, "local", func(h *Host, _ map[string]string) { h.Directories[0].Probe.FileSystem = "nfs4" })
-	f("file system", Warning, "remount,barrier", func(h *Host, _ map[string]string) { h.Directories[0].Probe.Options = "rw,noatime,nobarrier" })
+	f("file system", Warning, "remount,barrier", func(h *Host, _ map[string]string) {
+		h.Directories[0].Probe.Options = "rw,noatime,nobarrier"
+	})
 	f("file system", Note, "noatime", func(h *Host, _ map[string]string) { h.Directories[0].Probe.Options = "rw" })
 	f("free space", Serious, "du", func(h *Host, _ map[string]string) { h.Directories[0].FreeBytes = 1 << 20 })
 	f("free space", Warning, "retention.bytes", func(h *Host, _ map[string]string) { h.Directories[0].FreeBytes = 5 << 30 })
 	f("free inodes", Warning, "inodes", func(h *Host, _ map[string]string) { h.Directories[0].FreeFiles = 100 })
 	f("open files", Serious, "LimitNOFILE", func(h *Host, _ map[string]string) { h.OpenFiles = Limit{1024, 1024} })
 	f("open files", Note, "ulimit -n", func(h *Host, _ map[string]string) { h.OpenFiles = Limit{1024, 20000} })
-	f("vm.max_map_count", Warning, "sysctl -w vm.max_map_count", func(_ *Host, files map[string]string) { files["/proc/sys/vm/max_map_count"] = "1000" })
+	f("vm.max_map_count", Warning, "sysctl -w vm.max_map_count",
+		func(_ *Host, files map[string]string) { files["/proc/sys/vm/max_map_count"] = "1000" })
 	f("transparent huge pages", Note, "echo madvise", func(_ *Host, files map[string]string) {
 		files["/sys/kernel/mm/transparent_hugepage/enabled"] = "[always] madvise never"
 	})
 	f("dirty ratios", Warning, "vm.dirty_ratio=40", func(_ *Host, files map[string]string) { files["/proc/sys/vm/dirty_ratio"] = "5" })
-	f("vm.swappiness", Note, "swappiness=1", func(_ *Host, files map[string]string) { files["/proc/swaps"] += "\n/dev/sda2 partition 1 0 -2" })
+	f("vm.swappiness", Note, "swappiness=1",
+		func(_ *Host, files map[string]string) { files["/proc/swaps"] += "\n/dev/sda2 partition 1 0 -2" })
 	f("clock", Serious, "timedatectl", func(h *Host, _ map[string]string) { h.Now = time.Unix(0, 0) })
 	f("clock", Note, "timedatectl", func(h *Host, _ map[string]string) { h.Synchronized = false })
 	f("clock source", Note, "tsc", func(_ *Host, files map[string]string) {
@@ -111,7 +116,8 @@ func TestSystem(t *testing.T) {
 	}
 }
 
-// TestDirectories holds that each of several is checked, that what is found names it, and that two on one disk are told.
+// TestDirectories checks that each of several directories is examined and named in its findings, and that two on one disk are
+// reported.
 func TestDirectories(t *testing.T) {
 	h, _ := healthy()
 	first := h.Directories[0]

@@ -14,7 +14,8 @@ func TestClusterSettingsOnOneBrokerAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := append(Settings(b), Peers(t.Context(), b, true)...)
-	if len(found) != 2 || !strings.Contains(found[0].Says, "ZooKeeper") || !strings.Contains(found[1].Repair, "default.replication.factor=1") {
+	if len(found) != 2 || !strings.Contains(found[0].Says, "ZooKeeper") ||
+		!strings.Contains(found[1].Repair, "default.replication.factor=1") {
 		t.Errorf("%+v", found)
 	}
 }

@@ -33,7 +33,7 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
-// TestMeasureEnds ends with its context and leaves nothing.
+// TestMeasureEnds checks that Measure stops when its context is cancelled, and leaves no files.
 func TestMeasureEnds(t *testing.T) {
 	dir := t.TempDir()
 	cause := errors.New("enough")

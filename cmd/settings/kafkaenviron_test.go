@@ -11,7 +11,8 @@ import (
 	"millrace/meta/config"
 )
 
-// imageDir returns a directory with files given as name, content, and a function that puts it in place of DIR in variables.
+// imageDir creates a directory from pairs of file name and content. It returns a function that substitutes the directory for
+// DIR in variables.
 func imageDir(t *testing.T, files ...string) func(variables ...string) []string {
 	dir := t.TempDir()
 	for i := 0; i < len(files); i += 2 {
@@ -73,24 +74,29 @@ func TestKafkaVariablesAreNotIgnoredInSilence(t *testing.T) {
 			t.Errorf("%v: %s; want %s", variables, got, want)
 		}
 	}
-	noSettings := []string{"KAFKA_HEAP_OPTS=-Xmx1g", "KAFKA_OPTS=-Dx=y", "KAFKA_JMX_PORT=1", "KAFKA_LOG4J_ROOT_LOGLEVEL=WARN", "KAFKA_KRAFT_CLUSTER_ID=a",
-		"KAFKA_PORT=tcp://192.0.2.1:9092", "KAFKA_SERVICE_HOST=192.0.2.1", "KAFKA_SSL_PORT_9093_TCP_PORT=9093", "KAFKA_INTER_BROKER_PASSWORD=hunter2"}
+	noSettings := []string{"KAFKA_HEAP_OPTS=-Xmx1g", "KAFKA_OPTS=-Dx=y", "KAFKA_JMX_PORT=1",
+		"KAFKA_LOG4J_ROOT_LOGLEVEL=WARN", "KAFKA_KRAFT_CLUSTER_ID=a",
+		"KAFKA_PORT=tcp://192.0.2.1:9092", "KAFKA_SERVICE_HOST=192.0.2.1",
+		"KAFKA_SSL_PORT_9093_TCP_PORT=9093", "KAFKA_INTER_BROKER_PASSWORD=hunter2"}
 	f(true, "[]", noSettings...)
 	f(false, "[]", append(noSettings, "KAFKA_BROKERS=a:1")...)
 	f(false, "(environment KAFKA_CFG_NODE_ID, KAFKA_OPTS): ignored: these variables are read only with --kafka-env",
 		"KAFKA_CFG_NODE_ID=1", "KAFKA_OPTS=-Djava.security.auth.login.config=a")
 	f(true, "[]", "KAFKA_SECURITY_INTER_BROKER_PROTOCOL=SASL_SSL", "KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer")
 	f(true, "did you mean num.partitions", "KAFKA_NUM_PARTITION=3")
-	f(true, "ignored: there is no listener quorum", "KAFKA_CONTROLLER_LISTENER_NAMES=QUORUM", "KAFKA_LISTENER_NAME_QUORUM_SASL_ENABLED_MECHANISMS=PLAIN")
+	f(true, "ignored: there is no listener quorum",
+		"KAFKA_CONTROLLER_LISTENER_NAMES=QUORUM", "KAFKA_LISTENER_NAME_QUORUM_SASL_ENABLED_MECHANISMS=PLAIN")
 	f(true, "refused", "KAFKA_SSL_CLIENT_AUT=required")
 	f(true, "refused", "KAFKA_AUTHORIZER_CLASS_NAME=com.example.Authorizer")
 	f(true, "GSSAPI", "KAFKA_LISTENERS=SASL_PLAINTEXT://:1", "KAFKA_SASL_ENABLED_MECHANISMS=GSSAPI")
 	f(true, "refused: JAAS file", "KAFKA_OPTS=-Djava.security.auth.login.config=DIR/broken.conf")
 	f(true, "2 names and KAFKA_CLIENT_PASSWORDS 1", "KAFKA_CLIENT_USERS=a,b", "KAFKA_CLIENT_PASSWORDS=hunter2")
-	f(true, "forbids a listener", "ALLOW_PLAINTEXT_LISTENER=no", "KAFKA_CFG_LISTENERS=A://:1", "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT")
+	f(true, "forbids a listener", "ALLOW_PLAINTEXT_LISTENER=no",
+		"KAFKA_CFG_LISTENERS=A://:1", "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT")
 	f(true, "[]", "ALLOW_PLAINTEXT_LISTENER=no", "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1")
 	f(true, "each would run alone", "KAFKA_ZOOKEEPER_CONNECT=z:2181", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3")
-	quorum := []string{"KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:2,2@b:2", "KAFKA_LISTENERS=PLAINTEXT://:1,Q://:2", "KAFKA_CONTROLLER_LISTENER_NAMES=Q",
+	quorum := []string{"KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:2,2@b:2", "KAFKA_LISTENERS=PLAINTEXT://:1,Q://:2",
+		"KAFKA_CONTROLLER_LISTENER_NAMES=Q",
 		"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,Q:SASL_SSL"}
 	f(true, "MILLRACE_CLUSTER_SECRET", quorum...)
 	f(true, "[]", append(quorum, "MILLRACE_CLUSTER_SECRET=hunter2hunter2hunter2")...)
@@ -98,7 +104,8 @@ func TestKafkaVariablesAreNotIgnoredInSilence(t *testing.T) {
 }
 
 func TestJAASUsersBelongToTheirListener(t *testing.T) {
-	in := imageDir(t, "jaas.conf", "\ufeffKafkaServer { M required user_all=\"1\"; };\r\nb.KafkaServer { M required user_own=\"2\"; };\r\nClient { M required user_zk=\"3\"; };")
+	in := imageDir(t, "jaas.conf", "\ufeffKafkaServer { M required user_all=\"1\"; };\r\nb.KafkaServer { M required user_own=\"2\"; };\r\n"+
+		"Client { M required user_zk=\"3\"; };")
 	b, err := settings.Load(settings.Flags{KafkaEnv: true}, in("KAFKA_OPTS=-Xmx1g -Djava.security.auth.login.config=DIR/jaas.conf",
 		"KAFKA_LISTENERS=A://:1,B://:2,C://:3", "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT,C:SASL_PLAINTEXT",
 		"KAFKA_SASL_ENABLED_MECHANISMS=PLAIN", `KAFKA_LISTENER_NAME_C_PLAIN_SASL_JAAS_CONFIG=M required user_inline="4";`))

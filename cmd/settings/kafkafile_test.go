@@ -59,7 +59,8 @@ func TestValuesThatKafkaStartsWith(t *testing.T) {
 	f("num.partitions=2 ==== num.partitions=3", "num.partitions=3", "replaces")
 	f("broker.rack=Z\xfcrich", "broker.rack=Zürich", "")
 	f("controller.quorum.voters=1@a,2@b,3@c,4@d,5@e", "millrace.meta.voters=5", "")
-	f("process.roles=broker,controller controller.quorum.voters=1@a,2@b broker.heartbeat.interval.ms=2000", "broker.session.timeout.ms=9000", "")
+	f("process.roles=broker,controller controller.quorum.voters=1@a,2@b broker.heartbeat.interval.ms=2000",
+		"broker.session.timeout.ms=9000", "")
 	file := write(t, "k=z2")
 	f(provider+"EnvVarConfigProvider broker.rack=${p:ZONE}-${q:x}", "broker.rack=z1-${q:x}", "")
 	f(provider+"FileConfigProvider broker.rack=${p:"+file+":k}", "broker.rack=z2", "")

@@ -33,8 +33,10 @@ func TestSwappedKubernetesSecretIsReloaded(t *testing.T) {
 		return ca, pair
 	}
 	mount()
-	b, err := settings.Load(settings.Flags{Listen: "SSL://localhost:9092", Set: []string{"ssl.client.auth=required", "ssl.keystore.key.file=" + link + "/tls.key",
-		"ssl.keystore.certificate.chain.file=" + link + "/tls.crt", "listener.name.ssl.ssl.truststore.certificates.file=" + link + "/ca.crt"}}, nil)
+	b, err := settings.Load(settings.Flags{Listen: "SSL://localhost:9092", Set: []string{"ssl.client.auth=required",
+		"ssl.keystore.key.file=" + link + "/tls.key",
+		"ssl.keystore.certificate.chain.file=" + link + "/tls.crt",
+		"listener.name.ssl.ssl.truststore.certificates.file=" + link + "/ca.crt"}}, nil)
 	must(err)
 	server, static := new(certs.Server), config.NewResolver(b, nil, nil)
 	_, err = server.Load(static.TLS(b.Listeners[0]))
@@ -51,7 +53,8 @@ func TestSwappedKubernetesSecretIsReloaded(t *testing.T) {
 			t.Errorf("files gone: %v; the renewed secret is not served: %v", gone, err)
 		}
 	}
-	if files := static.With(false, map[string]string{"ssl.keystore.key": "-----END"}).TLS(b.Listeners[0]).Files; files.Key != "" || files.Chain == "" {
+	if files := static.With(false, map[string]string{"ssl.keystore.key": "-----END"}).TLS(b.Listeners[0]).Files; files.Key != "" ||
+		files.Chain == "" {
 		t.Errorf("a dynamic config does not override its own file alone: %+v", files)
 	}
 }
