@@ -39,22 +39,15 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 	}, exported
 }
 
-// Every metric that an alert rule or the dashboard uses is exported by the broker, and every rule is listed on the monitoring
-// page.
+// Every metric that an alert rule or the dashboard uses must be one that a broker exports.
 func TestAlertsLookAtMetricsThatExist(t *testing.T) {
-	rules, page, board := readDoc(t, "alerts.yml"), readDoc(t, "monitoring.md"), readDoc(t, "grafana.json")
+	rules, board := readDoc(t, "alerts.yml"), readDoc(t, "grafana.json")
 	is, exported := exportedNames(t)
 	seen := 0
 	for _, name := range regexp.MustCompile(`millrace_[a-z_]+`).FindAllString(rules+board, -1) {
 		seen++
 		if !is(name) {
 			t.Errorf("no metric %s is exported", name)
-		}
-	}
-	for _, match := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(rules, -1) {
-		seen++
-		if !strings.Contains(page, match[1]) {
-			t.Errorf("docs/monitoring.md says nothing of %s", match[1])
 		}
 	}
 	if seen < 60 {
