@@ -85,7 +85,7 @@ func (w *wills) stop() {
 // publishWill appends a session's will, and only then stores the session without it.
 func (co *coordinator) publishWill(id string, s session.Record, done func(call.Status)) {
 	finish := func(bool, int64) {
-		co.table.WillDone(id)
+		co.table.WillDone(id, &s)
 		if !co.closed {
 			co.store(id, s, done)
 		} else if done != nil {

@@ -191,8 +191,14 @@ func (r *Registry) TakeWill(id string, s *Record) (will []byte) {
 	return will
 }
 
-// WillDone records that the will is in the log, or never will be.
-func (r *Registry) WillDone(id string) { delete(r.publishing, id) }
+// WillDone records that the will is in the log, or never will be. s is the record that was passed to TakeWill, which the
+// caller stores next. If the offline queue has ended the session meanwhile, WillDone ends s too, so that it is not revived.
+func (r *Registry) WillDone(id string, s *Record) {
+	delete(r.publishing, id)
+	if current, ok := r.Get(id); ok && current.Token == 0 && current.Expiry == 0 {
+		s.Expiry, s.Body = 0, nil
+	}
+}
 
 // NodesChanged makes Tend examine all sessions again, because some holders may no longer be alive.
 func (r *Registry) NodesChanged() {

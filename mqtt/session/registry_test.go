@@ -43,3 +43,20 @@ func TestSessionSavedWithoutABodyIsNotResumed(t *testing.T) {
 		t.Errorf("the session is resumed as %+v", s)
 	}
 }
+
+func TestSessionEndedWhileItsWillIsAppendedStaysEnded(t *testing.T) {
+	const now = 1_800_000_000_000
+	r := &Registry{Table: NewTable(1)}
+	s := Record{Number: 1, Expiry: NeverExpires, Will: []byte("will"), Body: []byte("subscriptions")}
+	r.Store(now, "c", &s)
+	r.TakeWill("c", &s)
+
+	ended, _ := r.Get("c") // This is how the offline queue ends a session that has lost messages.
+	ended.Expiry, ended.Body = 0, nil
+	r.Store(now, "c", &ended)
+
+	r.WillDone("c", &s)
+	if r.Store(now, "c", &s) != nil {
+		t.Errorf("the session is back as %+v", s)
+	}
+}

@@ -289,8 +289,9 @@ func (s *simulation) leave() {
 		s.require((a.wills == 1) == wantsWill, "a client that stays away has its will, unless it said goodbye: %s", a.conn.name)
 		_, inTable := s.registry.Get(a.device.String())
 		_, inLog := s.logs.Session(a.device.String())
-		lasts := a.device.expiry == NeverExpires && !s.abandoned[a.conn.number]
-		s.require(inTable == lasts && inLog == inTable, "sessions end with their expiry, and only then: %s", a.device)
+		// An abandoned session may last after all, if the write that ended it was lost with the coordinator.
+		expected := inTable == (a.device.expiry == NeverExpires) || !inTable && s.abandoned[a.conn.number]
+		s.require(expected && inLog == inTable, "sessions end with their expiry, and only then: %s", a.device)
 	}
 	s.checkCopiesAreFreed()
 }

@@ -258,7 +258,7 @@ func (w *world) take(id string, d Decision, done func(Status)) {
 		name, payload, _ := strings.Cut(string(w.registry.TakeWill(id, &s)), " ")
 		w.steps = append(w.steps, step{lane: laneAppends, fail: retry, run: func() {
 			w.append(message{name: name, payload: payload, qos: 1, will: true})
-			w.registry.WillDone(id)
+			w.registry.WillDone(id, &s)
 			w.take(id, Decision{d.Status, Store, s}, done)
 		}})
 	case Store:
