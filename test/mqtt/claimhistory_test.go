@@ -13,15 +13,19 @@ import (
 func TestClaimSendsNoHistoryToOfflineSessions(t *testing.T) {
 	f := own(t)
 	f.broker.CreateTopic(t, "commands", 1, nil)
-	f.restart(f.broker.Stop) // a loop that sees creation and claim in one step takes the topic for one that was created with it
+	// A loop that saw the creation and the claim in one step would treat the topic as created with the claim.
+	f.restart(f.broker.Stop)
 	f.connect(persistent(v3, "device"), newSession).Subscribe("cmd/#", 1).Disconnect()
 	online := f.client(v3).Subscribe("cmd/#", 1)
 	old := record("cmd/x", "old")
 	old.Timestamp -= time.Minute.Milliseconds()
 	f.produce("commands", old)
 	k, _ := f.kafka("commands")
-	k.Request(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "commands",
-		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "mqtt.topics", Value: new("cmd/#")}}}}}, 2)
+	resource := kmsg.AlterConfigsRequestResource{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "commands",
+		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "mqtt.topics", Value: new("cmd/#")}},
+	}
+	k.Request(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{resource}}, 2)
 	f.client(v3).Publish(message("cmd/x", "new", 1))
 	online.Expect("cmd/x new q1")
 	f.restart(f.broker.Stop)

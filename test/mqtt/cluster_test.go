@@ -23,7 +23,8 @@ func startCluster(t *testing.T, withoutListener int32) *bt.Cluster {
 	for name, policy := range map[string]string{"mqtt": "delete", "mqtt.sessions": "compact", "mqtt.retained": "compact"} {
 		spec := bt.NewTopicSpec(name, -1, map[string]string{"cleanup.policy": policy})
 		spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 2}}}
-		if code := c.Node(1).Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode; code != 0 {
+		created := c.Node(1).Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse)
+		if code := created.Topics[0].ErrorCode; code != 0 {
 			t.Fatalf("create %s: error %d", name, code)
 		}
 	}
@@ -39,7 +40,8 @@ func TestSessionIsFoundAfterItsNodeDies(t *testing.T) {
 	third.disconnected(old, "8e")
 	send(moved, once).Expect("50 0001")
 
-	live, worker, wills := third.client(v3).Subscribe("a", 1), third.client(v3).Subscribe("$share/g/a", 1), third.client(v3).Subscribe("will", 0)
+	live, worker := third.client(v3).Subscribe("a", 1), third.client(v3).Subscribe("$share/g/a", 1)
+	wills := third.client(v3).Subscribe("will", 0)
 	first.client(v3).Subscribe("$share/g/a", 1)
 	first.connect(withWill(packet.Connect{Version: v5, KeepAlive: 1}, "will"), newSession)
 	c := third.client(v3).Publish(retained("r", "x"))

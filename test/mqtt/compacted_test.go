@@ -7,7 +7,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// produceNamed has a Kafka client write count records to partition 0, with the keys that name gives.
+// produceNamed has a Kafka client write count records to partition 0, with the keys that name returns.
 func produceNamed(t testing.TB, b *bt.Broker, topic bt.Topic, count int, name func(int) string, headers ...bt.Header) {
 	k := bt.Dial(t, b.Addr)
 	for i := 0; i < count; {

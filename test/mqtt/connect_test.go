@@ -96,7 +96,7 @@ func TestQ25WillDelay(t *testing.T) {
 }
 
 func TestQ26PipelinedPackets(t *testing.T) {
-	f := own(t) // among other traffic, the own message may come later
+	f := own(t) // Among other traffic, the client's own message might arrive later.
 	for _, v := range versions {
 		raw := slices.Concat(bt.MQTTConnect(packet.Connect{Version: v, CleanStart: true}), bt.MQTTSubscribe(v, "q26", 1),
 			new(message("q26", "x", 1)).Append(nil, v), bt.MQTTFrame(packet.TypePingreq), bt.MQTTFrame(packet.TypeDisconnect))
@@ -142,7 +142,8 @@ func TestWillAfterAKillIsForClientsThatStayAway(t *testing.T) {
 
 func TestLimitsAreAnnouncedAndEnforced(t *testing.T) {
 	f := own(t, "millrace.mqtt.sessions.max=1", "millrace.mqtt.filters.max=1", "millrace.mqtt.receive.max=1", "millrace.mqtt.alias.max=0",
-		"millrace.mqtt.keep.alive.max=255", "millrace.mqtt.session.expiry.max=255", "millrace.mqtt.retained.index.bytes.max=1", "message.max.bytes=1000")
+		"millrace.mqtt.keep.alive.max=255", "millrace.mqtt.session.expiry.max=255",
+		"millrace.mqtt.retained.index.bytes.max=1", "message.max.bytes=1000")
 	c := f.connect(persistent(v5, "a"), "20 0000101300ff11000000ff2700100000210001")
 	f.connect(persistent(v5, "b"), "20 009700", "closed")
 	c.Publish(retained("r/1", "x"), retained("r/2", "x")).Subscribe("r/#", 0).Expect("r/1*")

@@ -8,14 +8,14 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// smallRetention starts a broker that keeps about 2 MiB of mqtt.
+// smallRetention starts a broker that keeps about 2 MiB of the topic mqtt.
 func smallRetention(t *testing.T) *fixture {
 	f := own(t, "log.retention.check.interval.ms=20")
 	f.broker.CreateTopic(t, "mqtt", 1, map[string]string{"retention.bytes": "2097152", "segment.bytes": "1048576"})
 	return f
 }
 
-// pushOut publishes unrelated messages until retention has deleted the first of mqtt.
+// pushOut publishes unrelated messages until retention has deleted the first record of the topic mqtt.
 func (f *fixture) pushOut() {
 	k, topic := f.kafka("mqtt")
 	bt.Eventually(f, "retention", func() bool {
@@ -53,7 +53,7 @@ func TestEndedSessionIsNotBlamedOnBoundsThatItDidNotReach(t *testing.T) {
 	f := own(t)
 	slow := f.connect(narrow(persistent(v5, "slow")), newSession).Subscribe("a", 1)
 	f.publishRange(f.client(v3), "a", 0, 300)
-	f.awaitCopies(1 + 256) // all that a connected client gets
+	f.awaitCopies(1 + 256) // A connected client gets copies of no more than these.
 	f.publishRange(f.client(v3), "a", 300, 301)
 	f.emptyLog()
 	for p := slow.Expect("a 0 q1"); p.First != packet.TypeDisconnect && p.First != 0; p = slow.Next() {

@@ -97,7 +97,7 @@ func (f *fixture) losePowerAfter(text string) {
 	}
 }
 
-// A power failure can take records that a session has passed, and later messages get their offsets.
+// A power failure can lose records that a session has already read, and later messages then reuse their offsets.
 func TestSessionAheadOfATruncatedLogMissesNothingNew(t *testing.T) {
 	f := own(t, noQueues) // a copy would outlive the truncation
 	s, c := f.connect(persistent(v3, "s"), newSession).Subscribe("a", 1), f.client(v3)
@@ -167,8 +167,14 @@ func TestQ48IllegalPublish(t *testing.T) {
 
 func TestDamagedPacketsCostOnlyTheirSender(t *testing.T) {
 	f := own(t)
-	valid := slices.Concat(bt.MQTTConnect(withWill(persistent(v5, "c"), "a")), bt.MQTTSubscribe(v5, "$share/g/+", 1), bt.MQTTSubscribe(v5, "$kafka/mqtt/#", 2),
-		new(retained("a", "x", user("kafka.null.a", "")...)).Append(nil, v5), new(message("a", "x", 2)).Append(nil, v5), []byte("\x62\x02\x00\x01\x40\x02\x00\x01"))
+	valid := slices.Concat(
+		bt.MQTTConnect(withWill(persistent(v5, "c"), "a")),
+		bt.MQTTSubscribe(v5, "$share/g/+", 1),
+		bt.MQTTSubscribe(v5, "$kafka/mqtt/#", 2),
+		new(retained("a", "x", user("kafka.null.a", "")...)).Append(nil, v5),
+		new(message("a", "x", 2)).Append(nil, v5),
+		[]byte("\x62\x02\x00\x01\x40\x02\x00\x01"),
+	)
 	for i := range valid {
 		changed := slices.Clone(valid)
 		changed[i] ^= 1 << (i % 8)

@@ -24,7 +24,8 @@ func TestQ01PublishIsARecordKeyedByName(t *testing.T) {
 
 func TestQ02PropertiesAreHeaders(t *testing.T) {
 	f := shared(t)
-	properties := user("b", "1", "a", "2", "b", "3", "mqtt.retain", "1").WithValue(packet.ContentType, []byte("text/plain")).WithValue(packet.CorrelationData, []byte{0, 255})
+	properties := user("b", "1", "a", "2", "b", "3", "mqtt.retain", "1").
+		WithValue(packet.ContentType, []byte("text/plain")).WithValue(packet.CorrelationData, []byte{0, 255})
 	s := f.client(v5).Subscribe("q02", 0)
 	f.client(v5).Publish(message("q02", "x", 1, properties...))
 	f.equal(f.stored("mqtt", "q02"), "x b=1 a=2 b=3 mqtt.user.mqtt.retain=1 mqtt.content-type=text/plain mqtt.correlation-data=\x00\xff")
@@ -43,7 +44,8 @@ func TestQ03RecordReachesSubscribers(t *testing.T) {
 func TestQ05HeadersSurviveARoundTrip(t *testing.T) {
 	f := shared(t)
 	c := f.client(v5).Subscribe("q05/in", 0)
-	f.produce("mqtt", record("q05/in", "v", bt.Header{Key: "b", Value: []byte{0, 255}}, bt.Header{Key: "n"}, bt.Header{Key: "\xff%", Value: []byte{}}))
+	headers := []bt.Header{{Key: "b", Value: []byte{0, 255}}, {Key: "n"}, {Key: "\xff%", Value: []byte{}}}
+	f.produce("mqtt", record("q05/in", "v", headers...))
 	p := c.Expect("q05/in v q0 kafka.b64.b=AP8= kafka.null.n= kafka.b64.%FF%25=")
 	c.Publish(message("q05/out", "v", 1, p.Properties...))
 	f.equal(f.stored("mqtt", "q05/out"), f.stored("mqtt", "q05/in"))
@@ -79,7 +81,9 @@ func TestQ07ClaimMovesNewMessages(t *testing.T) {
 func TestQ08FilterIsClaimedOnce(t *testing.T) {
 	f := shared(t)
 	f.broker.CreateTopic(t, "q08-first", 1, map[string]string{"mqtt.topics": "q08/#"})
-	for claim, mention := range map[string]string{"q08/x, q08/#": "q08-first", "q08/#/x": "not a topic filter", "q08/a\x01b": "control characters"} {
+	for claim, mention := range map[string]string{
+		"q08/x, q08/#": "q08-first", "q08/#/x": "not a topic filter", "q08/a\x01b": "control characters",
+	} {
 		request := bt.CreateTopicsRequest(false, bt.NewTopicSpec("q08-second", 1, map[string]string{"mqtt.topics": claim}))
 		r := bt.Dial(t, f.broker.Addr).Request(request, 7).(*kmsg.CreateTopicsResponse).Topics[0]
 		f.equal(r.ErrorCode == kerr.InvalidConfig.Code && strings.Contains(*r.ErrorMessage, mention), true)
@@ -128,7 +132,10 @@ func TestQ12RetainedMessagesAreATable(t *testing.T) {
 func TestQ13ExpiredMessageIsOnlyInKafka(t *testing.T) {
 	f := shared(t)
 	f.connect(persistent(v5, "q13"), newSession).Subscribe("q13/#", 1).Disconnect()
-	f.client(v5).Publish(retained("q13/short", "x", none.WithNumber(packet.MessageExpiry, 1)...), message("q13/long", "x", 1, none.WithNumber(packet.MessageExpiry, 1000)...))
+	f.client(v5).Publish(
+		retained("q13/short", "x", none.WithNumber(packet.MessageExpiry, 1)...),
+		message("q13/long", "x", 1, none.WithNumber(packet.MessageExpiry, 1000)...),
+	)
 	time.Sleep(1100 * time.Millisecond)
 	left, _ := f.connect(persistent(v5, "q13"), oldSession).Expect("q13/long*").Properties.Number(packet.MessageExpiry)
 	f.equal(left > 800 && left < 1000, true)
@@ -191,7 +198,9 @@ func TestTheServersTopicsCannotClaimNames(t *testing.T) {
 		f.equal(altered.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode, kerr.InvalidConfig.Code)
 	}
 	k, _ := f.kafka("mqtt")
-	created := k.Request(&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "__consumer_offsets", NumPartitions: 1, ReplicationFactor: 1,
-		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "mqtt.topics", Value: new("unclaimable/#")}}}}}, 4)
+	created := k.Request(&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{
+		Topic: "__consumer_offsets", NumPartitions: 1, ReplicationFactor: 1,
+		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "mqtt.topics", Value: new("unclaimable/#")}},
+	}}}, 4)
 	f.equal(created.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, kerr.InvalidConfig.Code)
 }

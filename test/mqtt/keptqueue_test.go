@@ -29,8 +29,8 @@ func (f *fixture) awaitCopies(count int) {
 	})
 }
 
-// emptyLog deletes all records of mqtt, once the coordinator has read them. The mark that shows this stays, since sessions on
-// other loops may not have read it.
+// emptyLog deletes all records of the topic mqtt, once the coordinator has read them. It keeps the marker message that proves
+// this, because sessions on other loops may not have read it yet.
 func (f *fixture) emptyLog() {
 	k, topic := f.kafka("mqtt")
 	end := k.LogEnd(topic, 0)

@@ -16,7 +16,8 @@ import (
 // burst returns a CONNECT and publishes, each behind a SUBSCRIBE, for which the broker pauses reading and writes an answer.
 func burst(name string, count int) []byte {
 	p := message(name, "x", 0)
-	return append(bt.MQTTConnect(withWill(persistent(v3, name), name)), bytes.Repeat(p.Append(bt.MQTTSubscribe(v3, "quiet", 0), v3), count)...)
+	connect := bt.MQTTConnect(withWill(persistent(v3, name), name))
+	return append(connect, bytes.Repeat(p.Append(bt.MQTTSubscribe(v3, "quiet", 0), v3), count)...)
 }
 
 // abort resets a connection once the broker's kernel has all that was written.

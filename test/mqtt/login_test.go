@@ -24,7 +24,8 @@ func secured(t *testing.T, pairs ...string) *fixture {
 func (f *fixture) addUsers() *fixture {
 	f.conn = f.broker.DialLocal(f)
 	for _, name := range []string{"root", "anna", "bert"} {
-		f.equal(f.conn.Request(bt.SetPasswordRequest(name, "secret-"+name, scram.SHA256), 0).(*kmsg.AlterUserSCRAMCredentialsResponse).Results[0].ErrorCode, 0)
+		response := f.conn.Request(bt.SetPasswordRequest(name, "secret-"+name, scram.SHA256), 0)
+		f.equal(response.(*kmsg.AlterUserSCRAMCredentialsResponse).Results[0].ErrorCode, 0)
 	}
 	return f
 }
@@ -34,11 +35,15 @@ func (f *fixture) acl(rules ...string) {
 	f.Helper()
 	for _, rule := range rules {
 		w := strings.Fields(rule)
-		c := kmsg.CreateACLsRequestCreation{Principal: "User:" + w[1], ResourceName: w[4], Host: "127.0.0.0/8", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral}
+		c := kmsg.CreateACLsRequestCreation{
+			Principal: "User:" + w[1], Host: "127.0.0.0/8",
+			ResourceName: w[4], ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		}
 		c.PermissionType, _ = kmsg.ParseACLPermissionType(w[0])
 		c.Operation, _ = kmsg.ParseACLOperation(w[2])
 		c.ResourceType, _ = kmsg.ParseACLResourceType(w[3])
-		f.equal(f.conn.Request(&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{c}}, 3).(*kmsg.CreateACLsResponse).Results[0].ErrorCode, 0)
+		response := f.conn.Request(&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{c}}, 3)
+		f.equal(response.(*kmsg.CreateACLsResponse).Results[0].ErrorCode, 0)
 	}
 }
 
@@ -60,7 +65,8 @@ func (f *fixture) logged(text string) {
 }
 
 func TestSecuredBrokerHasNoOpenMQTTPort(t *testing.T) {
-	for name, setting := range map[string]string{"ACLs": authorizer, "users": "millrace.bootstrap.users=" + scram.FormatUser("u", scram.New(scram.SHA256, "p"))} {
+	users := "millrace.bootstrap.users=" + scram.FormatUser("u", scram.New(scram.SHA256, "p"))
+	for name, setting := range map[string]string{"ACLs": authorizer, "users": users} {
 		t.Run(name, func(t *testing.T) {
 			f := own(t, setting, "super.users=User:ANONYMOUS;User:root").addUsers()
 			f.connect(clean(v5), "20 008700", "closed")
@@ -89,8 +95,9 @@ func TestAdmittedAnonymousClientsFollowACLs(t *testing.T) {
 
 func TestLoginOverTLSAndSecureWebSocket(t *testing.T) {
 	ca := certstest.New(t)
-	f := secured(t, "millrace.mqtt.listeners=127.0.0.1:0,mqtts://127.0.0.1:0,wss://127.0.0.1:0", "ssl.keystore.location="+ca.Keystore(ca.Server()),
-		"ssl.truststore.location="+ca.File, "listener.name.mqtts.ssl.client.auth=requested", "listener.name.mqtts.ssl.principal.mapping.rules=RULE:^CN=(d.*)$/$1/")
+	f := secured(t, "millrace.mqtt.listeners=127.0.0.1:0,mqtts://127.0.0.1:0,wss://127.0.0.1:0",
+		"ssl.keystore.location="+ca.Keystore(ca.Server()), "ssl.truststore.location="+ca.File,
+		"listener.name.mqtts.ssl.client.auth=requested", "listener.name.mqtts.ssl.principal.mapping.rules=RULE:^CN=(d.*)$/$1/")
 	f.acl("allow * write topic mqtt:d/%u")
 	dial := func(p packet.Connect, want string, own ...tls.Certificate) *bt.MQTT {
 		socket, err := tls.Dial("tcp", f.broker.MQTTAddr(t, "mqtts"), ca.ClientConfig(own...))

@@ -143,7 +143,7 @@ func (f *fixture) disconnected(c *bt.MQTT, reason string) {
 	c.Expect("closed")
 }
 
-// nothingMore shows, by a message that must come next, that a subscriber of name has no other coming.
+// nothingMore checks that a subscriber of name has no other message pending, by publishing one that must arrive next.
 func (f *fixture) nothingMore(c *bt.MQTT, name string) {
 	f.Helper()
 	f.client(v3).Publish(message(name, "end", 1))

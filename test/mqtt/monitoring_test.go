@@ -44,13 +44,16 @@ func TestBacklogShowsInAPIMetricsAndTop(t *testing.T) {
 	leaveBacklog(f, f)
 	awaitAdmin(t, f.broker, "/api/mqtt", backlog)
 	awaitAdmin(t, f.broker, "/api/mqtt?prefix=aw", `"rows":\[{"id":"away"`)
-	for _, series := range []string{"clients 2", "sessions 3", "sessions_offline 1", "subscriptions 1", "queued_messages 3", "published_messages_total 3"} {
+	for _, series := range []string{
+		"clients 2", "sessions 3", "sessions_offline 1", "subscriptions 1", "queued_messages 3", "published_messages_total 3",
+	} {
 		awaitAdmin(t, f.broker, "/metrics", "\nmillrace_mqtt_"+series+"\n")
 	}
 	binary, _ := bt.Binary()
 	out, err := exec.Command(binary, "top", "--admin", f.broker.AdminAddr, "--interval", "1s", "--timeout", "1m").CombinedOutput()
 	t.Logf("%s", out)
-	if err != nil || !regexp.MustCompile(`(?s)MQTT: 2 clients.*offline: 1 subscription, 0 queued, lag 3 .*\nslow +connected +\S+ +1 +3 `).Match(out) {
+	summary := regexp.MustCompile(`(?s)MQTT: 2 clients.*offline: 1 subscription, 0 queued, lag 3 .*\nslow +connected +\S+ +1 +3 `)
+	if err != nil || !summary.Match(out) {
 		t.Errorf("top lacks the backlog: %v", err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // noQueues leaves all messages of offline sessions in the log, to be scanned for on their return.
 const noQueues = "millrace.mqtt.queue.messages.max=0"
 
-// queueSettings has a test run without queues and with the default ones.
+// queueSettings runs a test once without offline queues and once with the default ones.
 var queueSettings = []string{noQueues, "millrace.net.loops=2"}
 
 func TestQ51ReturningSessionEndsOnTheRetainedState(t *testing.T) {
@@ -44,7 +44,8 @@ func TestQ51ReturningSessionEndsOnTheRetainedState(t *testing.T) {
 func (f *fixture) growTo(partitions int32) {
 	time.Sleep(2 * time.Millisecond) // between partitions, timestamps decide
 	k, _ := f.kafka("mqtt")
-	grow := &kmsg.CreatePartitionsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "mqtt", Count: partitions}}}
+	grow := &kmsg.CreatePartitionsRequest{TimeoutMillis: 30_000}
+	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "mqtt", Count: partitions}}
 	f.equal(k.Request(grow, 1).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode, 0)
 }
 

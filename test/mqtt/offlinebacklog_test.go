@@ -9,8 +9,9 @@ import (
 
 func (f *fixture) awaitOffline(subscriptions, queued, lag, lagMax, overtaken int) {
 	f.Helper()
-	awaitAdmin(f.T, f.broker, "/metrics", fmt.Sprintf(`offline_lag_max_records %d\n.*offline_lag_records %d\n.*offline_overtaken_sessions %d\n`+
-		`.*offline_queued_messages %d\n.*offline_subscriptions %d\n`, lagMax, lag, overtaken, queued, subscriptions))
+	const pattern = `offline_lag_max_records %d\n.*offline_lag_records %d\n.*offline_overtaken_sessions %d\n` +
+		`.*offline_queued_messages %d\n.*offline_subscriptions %d\n`
+	awaitAdmin(f.T, f.broker, "/metrics", fmt.Sprintf(pattern, lagMax, lag, overtaken, queued, subscriptions))
 }
 
 func (f *fixture) deleteRecords(name string, before int64) {

@@ -26,7 +26,10 @@ func TestProxiedClientsAreKnownByTheirAddress(t *testing.T) {
 	bt.NewMQTT(t, dialFrom("192.0.2.1", "mqtt"), packet.V5).Send(stranger).Next()
 	f.logged("192.0.2.1")
 
-	dialer := websocket.Dialer{Subprotocols: []string{"mqtt"}, NetDial: func(_, _ string) (net.Conn, error) { return dialFrom("192.0.2.3", "ws"), nil }}
+	dialer := websocket.Dialer{
+		Subprotocols: []string{"mqtt"},
+		NetDial:      func(_, _ string) (net.Conn, error) { return dialFrom("192.0.2.3", "ws"), nil },
+	}
 	c, _, err := dialer.Dial("ws://"+f.broker.MQTTAddr(t, "ws"), nil)
 	if err == nil {
 		err = c.WriteMessage(websocket.BinaryMessage, stranger)

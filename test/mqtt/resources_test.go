@@ -24,7 +24,8 @@ import (
 // embedded runs a broker in this process, for tests that look at its memory or its figures. They are not parallel.
 func embedded(t *testing.T) (*fixture, *mqtt.Server) {
 	values := config.Settings{}
-	for name, value := range settings("log.dirs="+t.TempDir(), "listeners=PLAINTEXT://127.0.0.1:0", "millrace.admin.listen=", "millrace.net.slow.reader.ms=600000") {
+	for name, value := range settings("log.dirs="+t.TempDir(), "listeners=PLAINTEXT://127.0.0.1:0",
+		"millrace.admin.listen=", "millrace.net.slow.reader.ms=600000") {
 		values[name] = config.Setting{Value: value}
 	}
 	parsed, err := config.ParseBroker(values)

@@ -35,8 +35,11 @@ func TestDeviceIsHeldToItsOwnNames(t *testing.T) {
 	f.acl("allow * all topic mqtt:d/%u/#")
 	f.equal(createClaiming(f.conn, "orders", ""), 0)
 	anna, bert := f.login("anna"), f.login("bert").Publish(retained("d/bert", "x"))
-	f.equal(send(anna, retained("d/anna", "x")).Next(), "40 0001") // not 0x10, which tells of other users' subscriptions
-	forbidden := []string{"d/bert", "d", "$SYS/x", "$kafka/", "$kafka/mqtt/d/anna", "$kafka/orders", "$kafka/missing", "$kafka/mqtt.retained", "$kafka/mqtt.sessions"}
+	f.equal(send(anna, retained("d/anna", "x")).Next(), "40 0001") // The code 0x10 would reveal other users' subscriptions.
+	forbidden := []string{
+		"d/bert", "d", "$SYS/x", "$kafka/", "$kafka/mqtt/d/anna",
+		"$kafka/orders", "$kafka/missing", "$kafka/mqtt.retained", "$kafka/mqtt.sessions",
+	}
 	f.mayNotPublish(anna, forbidden...)
 	f.mayNotSubscribe(anna, forbidden...)
 	send(anna, message("d/bert", "y", 2)).Expect("50 000187")
@@ -65,7 +68,8 @@ func TestNameHasTheRightsOfItsKafkaTopic(t *testing.T) {
 	bert.Subscribe("#", 0).Expect("v/1 x q0 retain")
 
 	retain := bt.Header{Key: "mqtt.retain", Value: []byte("1")}
-	f.produce("vault", record("a", "forged", retain), record("v/2", "forged", retain, bt.Header{Key: "mqtt.topic", Value: []byte("a")}), record("v/3", "end"))
+	renamed := record("v/2", "forged", retain, bt.Header{Key: "mqtt.topic", Value: []byte("a")})
+	f.produce("vault", record("a", "forged", retain), renamed, record("v/3", "end"))
 	bert.Expect("v/3 end q0")
 	anna.Subscribe("#", 0).Expect("a x q0 retain")
 	f.conn.Request(bt.DeleteTopicsRequest("vault"), 5)
@@ -99,7 +103,8 @@ func TestWillNeedsTheRightAtConnectAndWhenPublished(t *testing.T) {
 	f.connect(as("anna", withWill(clean(v5), "other")), "20 008700")
 	f.connect(as("anna", withWill(clean(v5), "$kafka/missing")), "20 008700")
 	root := f.login("root").Subscribe("#", 0)
-	first, second := f.connect(as("anna", withWill(clean(v5), "w/1")), newSession), f.connect(as("anna", withWill(clean(v5), "w/2")), newSession)
+	first := f.connect(as("anna", withWill(clean(v5), "w/1")), newSession)
+	second := f.connect(as("anna", withWill(clean(v5), "w/2")), newSession)
 	f.acl("deny anna write topic mqtt:w/1")
 	first.Close()
 	f.logged("MQTT will dropped")
@@ -140,8 +145,10 @@ func TestRightsOnAllTopicsGiveNeitherClaimsNorInternalTopics(t *testing.T) {
 		f.equal(c.Fetch(topic, 0, 0).ErrorCode, 0)
 	}
 	set := func(name, value string) int16 {
-		request := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
-			ResourceName: "mine", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}}}}}
+		request := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "mine",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
+		}}}
 		return c.Request(request, 1).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode
 	}
 	f.equal(createClaiming(c, "mine", "#"), clusterDenied)

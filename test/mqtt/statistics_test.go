@@ -43,11 +43,13 @@ func TestSysFiguresCountPacketsAndPayloads(t *testing.T) {
 		}
 		return value
 	}
-	for name, want := range map[string]string{"publish/bytes/received": "5", "publish/bytes/sent": "10", "clients/maximum": "3", "clients/active": "2"} {
+	for name, want := range map[string]string{
+		"publish/bytes/received": "5", "publish/bytes/sent": "10", "clients/maximum": "3", "clients/active": "2",
+	} {
 		bt.Eventually(t, name, func() bool { return look(name) == want })
 	}
 	bt.Eventually(t, "messages/sent", func() bool {
-		want := strconv.Itoa(sent + 1) // with the SUBACK of this look
+		want := strconv.Itoa(sent + 1) // This subscription's SUBACK counts too.
 		return look("messages/sent") == want
 	})
 }

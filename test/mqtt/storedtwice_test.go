@@ -21,7 +21,8 @@ func startApart(t *testing.T, followers ...int32) (c *bt.Cluster, first, third *
 	}
 	c.Start(t)
 	quorum := kmsg.NewPtrDescribeQuorumRequest()
-	quorum.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
+	partitions := make([]kmsg.DescribeQuorumRequestTopicPartition, 1)
+	quorum.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: partitions}}
 	bt.Eventually(t, "there are three voters", func() bool {
 		topics := c.Node(1).Request(t, quorum, 1).(*kmsg.DescribeQuorumResponse).Topics
 		return len(topics) == 1 && len(topics[0].Partitions[0].CurrentVoters) == 3
@@ -30,7 +31,8 @@ func startApart(t *testing.T, followers ...int32) (c *bt.Cluster, first, third *
 	for name, replicas := range map[string][]int32{"mqtt": {2}, "mqtt.sessions": tables, "mqtt.retained": tables} {
 		spec := bt.NewTopicSpec(name, -1, nil)
 		spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
-		if code := c.Node(1).Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode; code != 0 {
+		created := c.Node(1).Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse)
+		if code := created.Topics[0].ErrorCode; code != 0 {
 			t.Fatalf("create %s: error %d", name, code)
 		}
 	}
@@ -88,7 +90,8 @@ func TestQoS2IsNotStoredAgainAfterItsNameMoves(t *testing.T) {
 	f.restart(f.broker.Kill) // before the session has noted that they are stored
 	f.broker.CreateTopic(t, "claim", 1, map[string]string{"mqtt.topics": "claimed"})
 	conn, _ := f.kafka("mqtt")
-	conn.Request(&kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "mqtt", Count: 3}}}, 2)
+	grown := []kmsg.CreatePartitionsRequestTopic{{Topic: "mqtt", Count: 3}}
+	conn.Request(&kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, Topics: grown}, 2)
 	watcher := f.client(v3).Subscribe("#", 0)
 	f.connect(device, oldSession).Publish(claimed, rehashed)
 	f.nothingMore(watcher, "a")

@@ -23,7 +23,9 @@ func TestQ31Wildcards(t *testing.T) {
 	f := own(t)
 	const all = "/f a/b s s/ s/a/b sa a s/end end"
 	wanted := map[*bt.MQTT]string{}
-	for filter, names := range map[string]string{"+/+": "/f a/b s/ s/end", "s/#": "s s/ s/a/b s/end", "+": "s sa a end", "#": all, "$x/#": "$x $x/y"} {
+	for filter, names := range map[string]string{
+		"+/+": "/f a/b s/ s/end", "s/#": "s s/ s/a/b s/end", "+": "s sa a end", "#": all, "$x/#": "$x $x/y",
+	} {
 		wanted[f.client(v3).Subscribe(filter, 0)] = names
 	}
 	c := f.client(v3)
@@ -83,14 +85,16 @@ func TestQ35NoLocal(t *testing.T) {
 func TestQ36Unsubscribe(t *testing.T) {
 	f := shared(t)
 	s := f.client(v5).Subscribe("q36", 0).Subscribe("$share/g/q36", 0).Subscribe("q36/b", 0)
-	s.Send(bt.MQTTFrame(packet.TypeUnsubscribe, []byte("\x00\x02\x00\x00\x01x\x00\x03q36\x00\x0c$share/g/q36\x00\x01y")...)).Expect("b0 00020011000011")
+	unsubscribe := []byte("\x00\x02\x00\x00\x01x\x00\x03q36\x00\x0c$share/g/q36\x00\x01y")
+	s.Send(bt.MQTTFrame(packet.TypeUnsubscribe, unsubscribe...)).Expect("b0 00020011000011")
 	f.nothingMore(s.Publish(message("q36", "x", 1)), "q36/b")
 }
 
 func TestQ37SharedSubscription(t *testing.T) {
 	f := shared(t)
 	c := f.client(v3).Publish(retained("q37/r", "x"))
-	a, b, all := f.client(v5).Subscribe("$share/g/q37/#", 1), f.client(v3).Subscribe("$share/g/q37/#", 1), f.client(v3).Subscribe("q37/#", 1)
+	a, b := f.client(v5).Subscribe("$share/g/q37/#", 1), f.client(v3).Subscribe("$share/g/q37/#", 1)
+	all := f.client(v3).Subscribe("q37/#", 1)
 	all.Expect("q37/r x q1 retain")
 	f.publishRange(c, "q37/a", 0, 6)
 	f.expectRange(all, "q37/a", 0, 6)

@@ -25,7 +25,8 @@ func (f *fixture) transactor() transactor {
 func (x transactor) begin(topic, key, value string) {
 	x.f.Helper()
 	x.f.equal(x.client.BeginTransaction(), nil)
-	r := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value), Headers: []kgo.RecordHeader{{Key: "mqtt.retain", Value: []byte("1")}}}
+	r := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value)}
+	r.Headers = []kgo.RecordHeader{{Key: "mqtt.retain", Value: []byte("1")}}
 	x.f.equal(x.client.ProduceSync(x.f.Context(), r).FirstErr(), nil)
 }
 
@@ -37,7 +38,8 @@ func (x transactor) end(how kgo.TransactionEndTry) {
 func TestSubscribersSeeOnlyCommittedRecords(t *testing.T) {
 	f := own(t)
 	f.connect(persistent(v3, "away"), newSession).Subscribe("a", 1).Disconnect()
-	live, viaKafka, member := f.client(v3).Subscribe("a", 0), f.client(v3).Subscribe("$kafka/mqtt/#", 0), f.client(v3).Subscribe("$share/g/a", 0)
+	live, viaKafka := f.client(v3).Subscribe("a", 0), f.client(v3).Subscribe("$kafka/mqtt/#", 0)
+	member := f.client(v3).Subscribe("$share/g/a", 0)
 	x := f.transactor()
 	x.begin("mqtt", "a", "committed")
 	x.end(kgo.TryCommit)

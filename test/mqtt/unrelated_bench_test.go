@@ -16,8 +16,8 @@ type site struct {
 	mqtt   bt.Topic
 }
 
-// BenchmarkUnrelated measures what clients cost a broker beside some data that they are not owed, and beside ten times
-// as much. The ratio should be 2 at most. For the storm, it is the number of returning sessions that grows.
+// BenchmarkUnrelated measures what clients cost a broker that also holds data which they are not owed, and again with ten times
+// as much of that data. The ratio should be 2 at most. In the storm case, the number of returning sessions grows instead.
 func BenchmarkUnrelated(b *testing.B) {
 	for _, c := range []struct {
 		name, unit string
@@ -76,7 +76,7 @@ func (s *site) cpu(work func()) float64 {
 	return (after - before).Seconds() * 1000
 }
 
-// subscribeBesideTable is the first 100 subscribers after a restart.
+// subscribeBesideTable measures the first 100 subscribers after a restart.
 func (s *site) subscribeBesideTable(keys int) float64 {
 	table := s.broker.CreateTopic(s, "table", 1, map[string]string{"mqtt.topics": "n/#", "cleanup.policy": "compact"})
 	produceNamed(s, s.broker, table, keys, numbered("n/"))
@@ -90,7 +90,7 @@ func (s *site) subscribeBesideTable(keys int) float64 {
 	})
 }
 
-// comeBack is the return of sessions that are owed one message each, behind unrelated records.
+// comeBack measures the return of sessions that are owed one message each, behind unrelated records.
 func (s *site) comeBack(sessions, records int) float64 {
 	device := func(i int) string { return fmt.Sprint("dev", i) }
 	for i := range sessions {
@@ -114,7 +114,7 @@ func (s *site) comeBack(sessions, records int) float64 {
 	})
 }
 
-// lookUpRetained is 500 look-ups that find ten names each.
+// lookUpRetained measures 500 lookups that find ten names each.
 func (s *site) lookUpRetained(names int) float64 {
 	name := func(i int) string { return fmt.Sprintf("site/%d/dev%d/config", i%(names/100), i/10) }
 	produceNamed(s, s.broker, s.mqtt, names, name, bt.Header{Key: "mqtt.retain", Value: []byte("1")})
@@ -130,7 +130,7 @@ func (s *site) lookUpRetained(names int) float64 {
 	})
 }
 
-// idleBesidePartitions is the growth of the broker's resident memory with 2,000 subscribers.
+// idleBesidePartitions measures the growth of the broker's resident memory with 2,000 subscribers.
 func (s *site) idleBesidePartitions(partitions int) float64 {
 	s.broker.CreateTopic(s, "wide", int32(partitions), map[string]string{"mqtt.topics": "wide/#"})
 	s.settle()
