@@ -1,5 +1,5 @@
 # For `promtool test rules`.
-rule_files: [../../../../docs/alerts.yml]
+rule_files: [../../../docs/alerts.yml]
 tests:
   - name: only a queue with lag whose start offset stands still is stuck
     interval: 1m

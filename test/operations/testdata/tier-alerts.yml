@@ -1,5 +1,5 @@
 # For promtool test rules. Each instance is one situation.
-rule_files: [../../../../docs/alerts.yml]
+rule_files: [../../../docs/alerts.yml]
 evaluation_interval: 1m
 tests:
   - interval: 1m
