@@ -10,11 +10,11 @@ groups:
       - alert: MillraceDiskFailed
         expr: increase(millrace_engine_sync_errors_total[5m]) > 0 or increase(millrace_engine_write_errors_total[5m]) > 0 or millrace_engine_failed == 1
         labels: {severity: critical}
-        annotations: {summary: "A write or sync failed on {{ $labels.instance }}: its directory takes no more writes"}
+        annotations: {summary: "A write or fsync failed on {{ $labels.instance }}: its directory accepts no more writes"}
       - alert: MillraceSpaceLow
         expr: millrace_engine_space_low == 1
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} refuses records for want of space"}
+        annotations: {summary: "{{ $labels.instance }} rejects records because its disk is full"}
       - alert: MillraceDiskFilling
         expr: millrace_disk_free_bytes / millrace_disk_size_bytes < 0.1
         for: 5m
@@ -33,20 +33,20 @@ groups:
         expr: rate(millrace_engine_sync_seconds_sum[5m]) / rate(millrace_engine_sync_seconds_count[5m]) > 0.1
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "A batch of syncs takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"}
+        annotations: {summary: "A batch of fsyncs takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"}
       - alert: MillraceBackpressure
         expr: rate(millrace_engine_backpressure_total[5m]) > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} is written to faster than its disk takes it"}
+        annotations: {summary: "{{ $labels.instance }} receives records faster than its disk can write them"}
       - alert: MillraceConnectionsRefused
         expr: increase(millrace_net_connections_refused_total[5m]) > 0 or increase(millrace_net_connections_refused_address_total[5m]) > 0 or increase(millrace_net_connections_refused_rate_total[5m]) > 0 or increase(millrace_net_accept_pauses_total[5m]) > 0
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} turns connections away"}
+        annotations: {summary: "{{ $labels.instance }} rejects connections"}
       - alert: MillraceGroupsRefused
         expr: increase(millrace_group_refused_total[5m]) > 0
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} refuses members: a limit of groups is reached"}
+        annotations: {summary: "{{ $labels.instance }} rejects group members because a limit is reached"}
       - alert: MillraceCompactionBehind
         expr: increase(millrace_engine_clean_errors_total[1h]) > 0 or increase(millrace_engine_clean_keys_full_total[1h]) > 10
         labels: {severity: warning}
@@ -64,7 +64,7 @@ groups:
         expr: millrace_cluster_brokers_unprotected > 0
         for: 15m
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} sees {{ $value }} nodes that let clients around the cluster's logins or ACLs"}
+        annotations: {summary: "{{ $labels.instance }} sees {{ $value }} nodes that let clients bypass the cluster's logins or ACLs"}
       - alert: MillraceLogDropped
         expr: increase(millrace_log_lines_dropped_total[10m]) > 0
         labels: {severity: warning}
@@ -150,7 +150,7 @@ groups:
       - alert: MillraceTransactionCannotEnd
         expr: millrace_transactions_oldest_owed_seconds > 60
         labels: {severity: critical}
-        annotations: {summary: "A decided transaction has waited {{ $value | humanizeDuration }} for a partition to take its marker"}
+        annotations: {summary: "A decided transaction has waited {{ $value | humanizeDuration }} for its marker to be written"}
       - alert: MillraceTransactionsTimingOut
         expr: increase(millrace_transactions_ended_total{outcome="timeout"}[15m]) > 5
         labels: {severity: warning}
@@ -162,7 +162,7 @@ groups:
         expr: millrace_mirror_behind_seconds > 300 or millrace_mirror_sync_age_seconds > 300
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "The mirror on {{ $labels.instance }} was last level with its source {{ $value | humanizeDuration }} ago"}
+        annotations: {summary: "The mirror on {{ $labels.instance }} last caught up with its source {{ $value | humanizeDuration }} ago"}
       - alert: MillraceMirrorDiffers
         expr: millrace_mirror_topics{state="stopped"} > 0 or millrace_mirror_missed_records > 0 or millrace_mirror_stray_records > 0
         for: 1m

@@ -70,7 +70,7 @@ func TestN62RollingUpgradeFromPlainLinks(t *testing.T) {
 		brokertest.Eventually(t, "plain links are refused", func() bool { return !takesPlainLinks(t, n) })
 	}
 
-	// The cluster then gets a secured listener beside the open one, as docs/security.md describes.
+	// The cluster then gets a secured listener beside the open one, as docs/reference/security.md describes.
 	ca := certstest.New(t)
 	for _, n := range o.Nodes {
 		host, _, _ := net.SplitHostPort(n.Addr)
