@@ -295,7 +295,7 @@ function overviewView() {
   ], (d) => d.directory);
   const busiest = table("Busiest topics", topicColumns, (t) => t.id);
   const bounded = table("Limits", [
-    { title: "Resource", text: (g) => g.name }, { title: "Now", number: true, text: (g) => g.bytes ? bytes(g.value) : whole(g.value) },
+    { title: "Resource", text: (g) => g.label ?? g.name }, { title: "Now", number: true, text: (g) => g.bytes ? bytes(g.value) : whole(g.value) },
     { title: "Limit", number: true, text: (g) => g.limit === 0 ? "–" : g.bytes ? bytes(g.limit) : whole(g.limit) }, { title: "Used", meter: (g) => g.limit > 0 ? g.value / g.limit : null },
   ], (g) => g.name);
   const brokers = table("Brokers", [

@@ -74,7 +74,8 @@ func (v *view) limit(of func(engine.Limits) int64) (sum int64) {
 
 // Gauge is the current use of a limited resource.
 type Gauge struct {
-	Name  string `json:"name"`
+	Name  string `json:"name"`            // Programs select by it, so it never changes.
+	Label string `json:"label,omitempty"` // What the page shows, if that differs from Name.
 	Value int64  `json:"value"`
 	Limit int64  `json:"limit"` // 0 if there is no limit.
 	Bytes bool   `json:"bytes"`
@@ -141,19 +142,22 @@ func (v *view) describeBroker(out *Overview) {
 	unwritten := v.engine(func(m *engine.Metrics) int64 { return m.GatheredBytes.Load() })
 	segments := v.engine(func(m *engine.Metrics) int64 { return m.SegmentsOpen.Load() })
 	out.Bounded = []Gauge{
-		{"connections", v.Net.ConnectionsOpen.Load(), v.Net.ConnectionsMax.Load(), false},
-		{"bytes of requests in flight", v.Net.InflightBytes.Load(), v.Config.QueuedRequestBytesMax, true},
-		{"fetch sessions", int64(v.Kafka.SessionCount()), int64(v.Config.FetchSessionSlots), false},
-		{"bytes of responses waiting to be sent", v.Net.OutboundBytes.Load(), 0, true},
-		{"bytes waiting to be written", unwritten, v.limit(func(l engine.Limits) int64 { return l.GatheredBytes }), true},
-		{"open segment files", segments, v.limit(func(l engine.Limits) int64 { return l.SegmentsOpen }), false},
-		{"pooled buffers in use", v.Pool.Leased(), 0, true},
+		{Name: "connections", Value: v.Net.ConnectionsOpen.Load(), Limit: v.Net.ConnectionsMax.Load()},
+		{Name: "bytes of requests in flight", Value: v.Net.InflightBytes.Load(), Limit: v.Config.QueuedRequestBytesMax, Bytes: true},
+		{Name: "fetch sessions", Value: int64(v.Kafka.SessionCount()), Limit: int64(v.Config.FetchSessionSlots)},
+		{Name: "bytes of replies that wait", Label: "bytes waiting to be sent", Value: v.Net.OutboundBytes.Load(), Bytes: true},
+		{Name: "bytes that wait for the disk", Label: "bytes waiting to be written", Value: unwritten, Bytes: true,
+			Limit: v.limit(func(l engine.Limits) int64 { return l.GatheredBytes })},
+		{Name: "segment files open", Value: segments, Limit: v.limit(func(l engine.Limits) int64 { return l.SegmentsOpen })},
+		{Name: "pooled buffers in use", Value: v.Pool.Leased(), Bytes: true},
 	}
 	for i := range out.Disks {
 		out.Disks[i].Directory = escape.ID(out.Disks[i].Directory)
 	}
 	for _, w := range v.Work.Loads() {
-		out.Bounded = append(out.Bounded, Gauge{workersLabel(w.Kind), int64(w.Running + w.Waiting), int64(w.Max), false})
+		out.Bounded = append(out.Bounded, Gauge{
+			Name: w.Kind + " workers", Label: workersLabel(w.Kind), Value: int64(w.Running + w.Waiting), Limit: int64(w.Max),
+		})
 	}
 	if err := v.Healthy(); err != nil {
 		out.Health = err.Error()
