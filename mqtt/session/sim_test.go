@@ -234,7 +234,11 @@ func (s *simulation) checkWill(a *attempt) {
 	s.require(c.closed, "a connected client has no will: %s", c.name)
 	s.require(!a.disconnected || c.dead || c.Fenced(), "DISCONNECT discards the will: %s", c.name)
 	s.require(a.wills == 0 || a.elections < s.elections, "a coordinator publishes a will once: %s", c.name)
-	s.require(!a.served || d.served[len(d.served)-1] == c, "no will follows the next CONNACK: %s", c.name)
+	// A single broker accepts a client without a will or an expiry before the log is written. A crash can then lose the write
+	// that removed the last will, which is published a second time.
+	unlogged := func(later *conn) bool { return !s.attempts[later.name].hasWill && d.expiry == 0 }
+	repeated := a.served && a.wills > 0 && !s.clustered && unlogged(d.served[len(d.served)-1])
+	s.require(!a.served || repeated || d.served[len(d.served)-1] == c, "no will follows the next CONNACK: %s", c.name)
 	endedEarly := d.connect.CleanStart || s.abandoned[c.number] || !a.served && len(s.abandoned) > 0
 	s.require(endedEarly || s.now-c.heard >= 1000*int64(min(d.delay, d.expiry)), "a will waits for its delay: %s", c.name)
 	a.wills, a.elections = a.wills+1, s.elections
