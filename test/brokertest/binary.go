@@ -29,16 +29,17 @@ func buildBinary() (string, error) {
 	if err := dependOnSources(root); err != nil {
 		return "", err
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := os.Mkdir(filepath.Dir(path), 0o755); err != nil && !os.IsExist(err) {
 		return "", err
 	}
-	lock, err := os.Open(filepath.Join(root, "go.mod")) // Any file serves as the lock, but one that changes would void cached results.
+	// The directory is the lock. It is not opened through package os, or go test would make cached results depend on its content.
+	lock, err := syscall.Open(filepath.Dir(path), syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("open %s: %w", filepath.Dir(path), err)
 	}
-	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
+	defer syscall.Close(lock)
+	if err := syscall.Flock(lock, syscall.LOCK_EX); err != nil {
+		return "", fmt.Errorf("lock %s: %w", filepath.Dir(path), err)
 	}
 	// Other tests may be starting the old binary, so it is replaced by a rename. The go command leaves an up-to-date output
 	// alone, and unlinks any other.
