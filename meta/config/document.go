@@ -58,7 +58,7 @@ Settings carry the names, defaults and types of Apache Kafka 4.4 where it has th
 with ` + "`millrace.`" + `. They come from a properties file (` + "`--config FILE`" + `), from the environment (` + "`MILLRACE_NODE_ID`" + `
 is ` + "`node.id`, `MILLRACE_IO_BACKEND` is `millrace.io.backend`" + `) and from ` + "`--set KEY=VALUE`" + `. An invalid value prevents
 startup. So does an unknown name on the command line; in the file or the environment it usually only causes a warning
-([details](migration.md#settings)). ` + "`millrace serve --print-config`" + ` shows every setting with its value and its source.
+([details](../migration.md#settings)). ` + "`millrace serve --print-config`" + ` shows every setting with its value and its source.
 
 A topic's value is the first one found in: the topic's configs, the broker's dynamic configs, the cluster-wide dynamic
 configs, the broker's static settings, the default below. *Dynamic* settings can be altered while the broker runs.
