@@ -238,7 +238,7 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 // open finds the broker's process.
 func (r *runner) open(o Options) error {
 	if o.BrokerPID == 0 || r.workload.ID == "S3" {
-		return nil // In S3 the process is replaced.
+		return nil // The restart workload, S3, replaces the process, so there is no fixed pid to watch.
 	}
 	if o.BrokerPID < 0 || o.BrokerPID == os.Getpid() {
 		return fmt.Errorf("--broker-pid %d cannot be a broker's process", o.BrokerPID)

@@ -25,8 +25,8 @@ func (s *Stored) Next() int64 { return s.tail.next }
 // Bytes returns the mapped bytes, and blocks to load cold ones. Pass them to a system call or touch them under Guard.
 func (s *Stored) Bytes() []byte {
 	if !s.span.Resident() {
-		_ = s.span.Load() // only read-ahead: touching the bytes reports the failure
-	} // best effort: accessing the bytes reports any failure
+		_ = s.span.Load() // This only reads ahead; accessing the bytes reports any failure.
+	}
 	return s.span.Bytes()
 }
 

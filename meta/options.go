@@ -109,7 +109,7 @@ func (o *Options) Validate() error {
 		faults = append(faults, fmt.Errorf("node id %d is negative", o.NodeID))
 	}
 	if len(o.Machines) == 0 {
-		faults = append(faults, errors.New("no machine"))
+		faults = append(faults, errors.New("no state machine is registered"))
 	}
 	if o.Machines[rosterMachine] != nil {
 		faults = append(faults, fmt.Errorf("machine number %d is reserved", rosterMachine))

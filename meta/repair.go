@@ -1,4 +1,3 @@
-// Repair describes the repair that was, or would be, applied to a directory.
 package meta
 
 import (
@@ -18,16 +17,15 @@ import (
 	"millrace/diskio/lsm"
 )
 
-// Repair says what became, or would become, of a directory.
-type Repair struct { // Why Open refuses the directory; nil if no repair is needed.
-	Damage error  // Describes the source that the directory is rebuilt from.
-	From   string // Where the damaged files are kept.
+// Repair describes the repair that was, or would be, applied to a directory.
+type Repair struct {
+	Damage error  // Why Open refuses the directory; nil if no repair is needed.
+	From   string // Describes the source that the directory is rebuilt from.
+	Aside  string // Where the damaged files are kept.
 	// Rejoin means that nothing is rebuilt, because the node is a member and gets the state from its cluster.
-	Aside string
+	Rejoin bool
 
-	Rejoin bool // Index of the entry to drop, or 0.
-
-	skip uint64 // index of the entry to drop; 0: none
+	skip uint64 // Index of the entry to drop, or 0.
 }
 
 // RepairDir checks whether Open would refuse the directory as damaged. If so and apply is set, it rebuilds the directory from

@@ -40,8 +40,9 @@ const (
 type Options struct {
 	Node       *node.Node
 	Partitions *partition.Service
-	// Listeners need no Framing or Handler. Each is named like its config.MQTTListener, followed by a number. A cluster
-	// node without listeners may still become the coordinator, and starts nothing until another node calls it.
+	// Listeners are the MQTT ports. The server fills in their Framing and Handler. Each has the name of its config.MQTTListener,
+	// followed by a number. The list may be empty in a cluster, where this node may still have to coordinate the sessions of
+	// others; the server then starts at the first call from another node.
 	Listeners []netio.Listener
 	// Beside is the broker's Kafka server, whose connection limits this server shares.
 	Beside  *netio.Server

@@ -81,7 +81,8 @@ func NewS3(o S3Options) (*S3, error) {
 		lookup = minio.BucketLookupPath
 	case VirtualHost:
 		if net.ParseIP(endpoint.Hostname()) != nil {
-			return nil, fmt.Errorf("millrace.tier.addressing=virtual puts the bucket before a host name, and %s has none", o.Endpoint)
+			return nil, fmt.Errorf("millrace.tier.addressing=virtual needs a host name, but endpoint %s is an IP address: "+
+				"use path addressing", o.Endpoint)
 		}
 		lookup = minio.BucketLookupDNS
 	}

@@ -17,7 +17,7 @@ type Form uint8
 const (
 	// Usual streams are readable by every client.
 	Usual Form = iota
-	// Bare is a snappy block without framing. It becomes Usual when prefixed by AppendFraming.
+	// Bare is a raw snappy block, which not all clients read. AppendFraming returns the header that makes it readable by all.
 	Bare
 	// Unusual streams must be compressed again.
 	Unusual

@@ -17,8 +17,8 @@ import (
 	"millrace/bench/profile"
 )
 
-const ( // Load before the recording starts, during which the partitions' files are created.
-	leadIn    = 2 * time.Second // of load before the recording, in which the partitions' files are made
+const (
+	leadIn    = 2 * time.Second // Load before the recording starts, during which the partitions' files are created.
 	formTime  = time.Minute
 	pollEvery = 50 * time.Millisecond
 )

@@ -16,13 +16,13 @@ import (
 const profileSeconds = 1
 
 // observer watches the host and one broker during the parts of a workload.
-type observer struct { // Two for each part: its start and its end.
+type observer struct {
 	broker     *peer.Process
 	dir        string
 	cpus, load []int
 	warmup     time.Duration
 
-	marks      []mark               // two for each part
+	marks      []mark               // Two for each part: its start and its end.
 	recordings []*profile.Recording // one for each part, or none
 }
 

@@ -223,8 +223,8 @@ func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commi
 		}
 		move, err := f.targetOf(tp).Apply(row.Before, log)
 		if err != nil {
-			return nil, fmt.Errorf("group %s has committed nothing for %s:%d that --shift-by could begin at; "+
-				"give --to-earliest, --to-latest or --to-offset", escape.Label(group), tp.Topic, tp.Partition)
+			return nil, fmt.Errorf("cannot shift %s:%d, where group %s has no committed offset: name the other partitions, as in "+
+				"--topic %[1]s:0,1, or give --to-earliest, --to-latest or --to-offset", tp.Topic, tp.Partition, escape.Label(group))
 		}
 		row.After = move.Offset
 		if move.Offset != move.Requested {

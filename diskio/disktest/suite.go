@@ -380,7 +380,7 @@ func suiteConcurrent(t *testing.T, disk diskio.FS, dir string) {
 			for _, f := range []diskio.File{a, b} {
 				got := make([]byte, len(want))
 				if _, err := f.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
-					t.Errorf("%s: error %v, or other bytes than were written", f.Name(), err)
+					t.Errorf("%s does not read back as written (error: %v)", f.Name(), err)
 				}
 				if err := f.Close(); err != nil {
 					t.Error(err)
@@ -438,7 +438,7 @@ func suiteMapping(t *testing.T, disk diskio.FS, dir string) {
 	empty, err := f.Map(0)
 	noError(t, err)
 	if empty.Len() != 0 || len(empty.Slice(0, 0)) != 0 || !empty.Resident(0, 0) || empty.Load(0, 0) != nil {
-		t.Error("an empty mapping is not empty")
+		t.Error("a mapping of length 0 must be empty and resident, and load without an error")
 	}
 	noError(t, empty.Unmap())
 
@@ -509,7 +509,7 @@ func suiteMappingBeyondEnd(t *testing.T, disk diskio.FS, dir string) {
 	noError(t, err)
 	defer func() { noError(t, m.Unmap()) }()
 	if m.Resident(0, 1<<20) || m.Resident(1<<19, 1<<19+1) {
-		t.Error("bytes beyond the end are resident")
+		t.Error("Resident reports true for a range beyond the end of the file")
 	}
 	wantError(t, m.Load(0, 1<<20), io.EOF)
 	wantError(t, m.Load(1<<19, 1<<20), io.EOF)

@@ -87,7 +87,7 @@ func (p *cleanPass) change(position int64) error {
 	return p.output.copyPrefix(&p.group[0], position)
 }
 
-// verdict summarises the retained records of an append.
+// verdict describes the records of one batch that survive compaction.
 type verdict struct {
 	kept       int
 	tombstones bool  // a kept record in the compacted range is a tombstone

@@ -10,7 +10,7 @@
 //
 // An id names one group of one kind: classic, or one of the managed kinds that kinds.go lists (consumer, share, streams).
 //
-// A panic in a group's rules, or a change that the store refuses, affects only that group: it is set aside (aside.go).
+// A panic in a group's rules, or a change that the store refuses, affects only that group: it is set aside (panics.go).
 //
 // The rules and the order of checks are those of Apache Kafka 4.4 (KIP-134, KIP-211, KIP-345, KIP-394, KIP-447,
 // KIP-800, KIP-814).

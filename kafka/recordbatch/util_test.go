@@ -61,7 +61,7 @@ func testRecords(records []testRecord) (raw []byte, base, most int64) {
 	return raw, base, most
 }
 
-// testHeaderFields is what a test may change of a batch.
+// testBatch holds the header fields that a test may change.
 type testBatch struct {
 	baseOffset    int64
 	epoch         int32

@@ -1,4 +1,3 @@
-// Listener is an address that the broker listens on, together with the address that it advertises for it.
 package config
 
 import (
@@ -9,7 +8,7 @@ import (
 	"time"
 )
 
-// Listener is one address that the broker listens on, and the address it is known by.
+// Listener is an address that the broker listens on, together with the address that it advertises for it.
 type Listener struct {
 	Name           string // for example PLAINTEXT
 	Protocol       string // PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.

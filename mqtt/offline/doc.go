@@ -2,7 +2,7 @@
 // the retention of their topics. The package is pure: events and the time come in as method calls, facts about the logs
 // are read through Logs, and everything to be done goes out through Effects. Nothing here is safe for concurrent use.
 //
-// An Office runs on the coordinator for one term (office.go). It gives each offline session a Mailbox, which queues the
+// An Office runs on the coordinator for one term (queues.go). It gives each offline session a Mailbox, which queues the
 // messages that the session is owed (mailbox.go). Their records are copied to mqtt.sessions, which is compacted and has no
 // retention (copies.go). A checkpoint spares idle mailboxes from being saved as the logs grow (checkpoint.go).
 //

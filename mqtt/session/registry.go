@@ -38,7 +38,8 @@ const (
 	PublishWill      // Call Registry.TakeWill, append the will, call Registry.WillDone, and continue as for Store.
 )
 
-// Decision is the outcome of a rule. The bytes of Record are valid until the table changes.
+// Decision is the Registry's answer to a request: its status, and the step that the caller must take next. Record refers to the
+// Registry's memory and is valid until the next change of any session.
 type Decision struct {
 	Status Status
 	Step   Step

@@ -25,7 +25,7 @@ type summary struct {
 	keys       filter.Summary
 }
 
-// Query is what a reader looks for in the summaries.
+// Query holds the topic filters of a reader. It lets Skip pass over ranges of the log whose summaries show that no message matches.
 type Query struct {
 	Filters [][]uint32 // The result of filter.AppendKeys for each filter.
 	End     int64      // The query only applies below this offset.

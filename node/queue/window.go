@@ -226,8 +226,8 @@ func (w *Window) detach(from int) []run {
 	return tail
 }
 
-// finishRewrite drops a trailing fresh run, and keeps the slice that detach returned for reuse, unless the window has shrunk
-// far below that size.
+// finishRewrite completes a rewrite of the window's runs. A last run of never-delivered records is dropped, since records beyond the
+// window have that state anyway. The slice from detach is kept for the next rewrite, unless it is far larger than needed.
 func (w *Window) finishRewrite(detached []run) {
 	if last := len(w.runs) - 1; last >= 0 && w.runs[last].fresh() {
 		w.runs = w.runs[:last]

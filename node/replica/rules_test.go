@@ -91,10 +91,10 @@ var rules = []rule{
 	{"reassignment waits for the handover", 3, inCluster + "reassign.go", "slices.Contains(removing, d.Leader)", asFalse},
 	{"new epoch after a removal", 32, inCluster + "reassign.go", "len(removing) > 0", asFalse},
 
-	{"comparison waits for the ELR", 0, inController + "longest.go", "len(p.ELR()) == 0", asTrue},
-	{"comparison waits for the last known ELR", 55, inController + "longest.go", "!image.Live(id)", asFalse},
-	{"comparison waits for every tail", 365, inController + "longest.go", "t.Session == image.Broker(id).Session()", asTrue},
-	{"comparison by epoch", 396, inController + "longest.go", "t.LastEpoch < 0", asTrue},
+	{"comparison waits for the ELR", 0, inController + "longestlog.go", "len(p.ELR()) == 0", asTrue},
+	{"comparison waits for the last known ELR", 55, inController + "longestlog.go", "!image.Live(id)", asFalse},
+	{"comparison waits for every tail", 365, inController + "longestlog.go", "t.Session == image.Broker(id).Session()", asTrue},
+	{"comparison by epoch", 396, inController + "longestlog.go", "t.LastEpoch < 0", asTrue},
 }
 
 // TestRulesAreNeeded builds the simulation once, from an overlay that puts a switch around every rule.

@@ -101,7 +101,8 @@ type replay struct {
 	done  chan error
 }
 
-// storeChunk appends a chunk of the object f and, if it is the backup's last, the markers that are missing.
+// storeChunk appends one downloaded chunk of object f to the local log. After the last chunk of a restore, it also appends markers
+// for the transactions that are still open.
 func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer, epoch int32, last bool) error {
 	if c.empty() {
 		if err := r.store(ctx, r.lostAborts(c)); err != nil {
@@ -129,7 +130,7 @@ func (r *replay) lostAborts(c *chunk) (markers []byte) {
 	return markers
 }
 
-// take returns those appends of a chunk that the log does not have yet, and tracks their transactions.
+// take drops the leading batches that the local log already has, and returns the rest. It notes which transactions they open or end.
 func (r *replay) take(appends []byte) []byte {
 	var h model.AppendHeader
 	skipped := 0

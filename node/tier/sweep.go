@@ -257,8 +257,9 @@ func (s *Service) purgeTopics(delay time.Duration) (first error) {
 	return first
 }
 
+// forget removes a deleted topic from the cluster state, once a listing has shown none of its objects.
 func (s *Service) forget(id model.TopicID) error {
-	// A directory that is not mounted is empty too.
+	// An unmounted store directory lists as empty too, so check first that the store is really there.
 	if err := s.o.Bucket.Confirm(s.ctx); err != nil {
 		return err
 	}

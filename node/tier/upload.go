@@ -80,7 +80,8 @@ func (s *Service) renewsLocked(l lead) bool {
 // uploadDueLocked reports whether the partition should be uploaded now. It also tracks the leader epoch, and how long records
 // have been pending.
 func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) bool {
-	if s.uploads.stopping && !s.o.Alone { // see startUncommitted
+	if s.uploads.stopping && !s.o.Alone {
+		// A stopping cluster member cannot commit uploads. startUncommitted makes its last ones.
 		return false
 	}
 	now, from := time.Now(), l.uploadFrom()

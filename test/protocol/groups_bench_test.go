@@ -71,7 +71,8 @@ func BenchmarkRebalance(b *testing.B) {
 		for i := first; i < members; i++ {
 			waits[i] = all[i].Enter()
 			for i == 0 && all[1].Heartbeat() == 0 {
-			} // until the generation has ended; a member that joins earlier gets the old one again
+				// Wait until the generation has ended. A member that joins earlier gets the old one again.
+			}
 		}
 		for i := range first {
 			waits[i] = all[i].Enter()

@@ -18,7 +18,6 @@ const (
 // with no partition has no entry.
 type Assignment map[model.TopicID][]int32
 
-// Member is what an assignor knows of one member.
 // Member is an assignor's input for one member.
 type Member struct {
 	ID         string          // unique in the group
@@ -164,7 +163,7 @@ func (p *plan) keep() {
 	}
 }
 
-// result is the plan as assignments in the order of the caller's members.
+// result returns one assignment per member, in the order in which the caller passed the members.
 func (p *plan) result() []Assignment {
 	byRank := make([]Assignment, len(p.members))
 	for rank := range byRank {
