@@ -34,6 +34,10 @@ var rooms = []room{
 	{dir: "internal/throttle", packages: []string{"golang.org/x/time/rate"}},
 	{dir: "internal/transfer", packages: []string{"golang.org/x/sys"}},
 	{dir: "internal/textfile", packages: []string{"golang.org/x/text"}},
+	{dir: "internal/sys", may: []string{"sim/kernel"},
+		packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys", pebble + "/vfs"}},
+	{dir: "sim"},
+	{dir: "sim/kernel", packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys", pebble + "/vfs"}},
 	{dir: "perf", packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio", may: []string{"perf"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio/disktest", may: []string{"diskio", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sys"}},
@@ -163,7 +167,7 @@ var rooms = []room{
 	{dir: "bench/profile", may: []string{"perf/proc"}, packages: []string{"golang.org/x/exp/trace"}},
 	{dir: "cmd", may: []string{
 		"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt",
-		"mirror", "admin", "bench", "cmd",
+		"mirror", "admin", "bench", "cmd", "sim",
 	}, packages: append([]string{
 		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd",
 		"github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...),
@@ -179,10 +183,10 @@ var rooms = []room{
 	{dir: "cmd/cli/placement", pure: true},
 	{dir: "test", may: []string{
 		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror",
-		"admin", "bench", "cmd",
+		"admin", "bench", "cmd", "sim",
 	}, packages: append([]string{"github.com/prometheus", "github.com/coreos/go-systemd"}, clients...)},
 	{dir: "test/brokertest", may: []string{
-		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd",
+		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd", "sim",
 	}, packages: append(codecs(), clients...)},
 	{dir: "packaging/roots", packages: []string{"golang.org/x/crypto/x509roots/fallback"}},
 	{dir: "", packages: nil},
@@ -200,7 +204,7 @@ var (
 		"github.com/twmb/franz-go", pebble, "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}
 	testMay = []string{"access/certs/certstest", "objstore", "diskio", "perf"}
 	// impure lists the imports that are forbidden to a pure package.
-	impure = []string{"os", "net/http", "net/rpc", "syscall", "io/fs", "database", "golang.org/x/sys"}
+	impure = []string{"os", "net/http", "net/rpc", "syscall", "io/fs", "database", "golang.org/x/sys", "millrace/internal/sys"}
 )
 
 // codecs are the compression libraries.
@@ -345,8 +349,8 @@ func refuses(r room, s source, imported string) string {
 	switch {
 	case imported == "C":
 		return "cgo is not used here"
-	case imported == "unsafe" && !inside(s.dir, "diskio") && !inside(s.dir, "perf"):
-		return "unsafe belongs to diskio and perf"
+	case imported == "unsafe" && !anyInside([]string{"diskio", "perf", "internal/sys", "sim/kernel"}, s.dir):
+		return "unsafe belongs to diskio, perf and the doors to the kernel"
 	case r.pure && !s.test && anyPrefix(impure, imported):
 		return r.dir + " only decides: no file, socket or clock of its own"
 	}
@@ -478,11 +482,11 @@ func TestTidyMQTTTouchesNoShard(t *testing.T) {
 }
 
 // TestTidyState forbids init functions and mutable package variables: a variable is set where it is declared and never again.
-// Tests and packages of test doubles are exempt.
+// Tests, packages of test doubles and the simulation are exempt.
 func TestTidyState(t *testing.T) {
 	set, all := sources(t)
 	variables := map[string]map[string]bool{} // by directory and package
-	free := func(s source) bool { return s.test || strings.HasSuffix(s.dir, "test") }
+	free := func(s source) bool { return s.test || strings.HasSuffix(s.dir, "test") || inside(s.dir, "sim") }
 	for _, s := range all {
 		if free(s) {
 			continue

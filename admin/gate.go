@@ -135,7 +135,7 @@ func (l *bounded) Accept() (net.Conn, error) {
 	}
 	// At shutdown, closing the read side ends idle connections, half-sent requests and running profiles. Responses are still
 	// sent.
-	unwatch := context.AfterFunc(l.stopping, func() { _ = c.(*net.TCPConn).CloseRead() })
+	unwatch := context.AfterFunc(l.stopping, func() { _ = c.(interface{ CloseRead() error }).CloseRead() })
 	return &placed{Conn: c, free: sync.OnceFunc(func() { unwatch(); <-l.places })}, nil
 }
 

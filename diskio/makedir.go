@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+
+	"millrace/internal/sys"
 )
 
 // Maker is the part of FS that MakeDir needs.
@@ -36,4 +38,9 @@ func MakeDir(fsys Maker, dir string) error {
 }
 
 // MakeHostDir is MakeDir on the operating system's file system, for use before an FS is open.
-func MakeHostDir(dir string) error { return MakeDir(tree{}, dir) }
+func MakeHostDir(dir string) error {
+	if disk, _ := sys.SimulatedDisk(); sys.Simulated {
+		return MakeDir(disk.(FS), dir)
+	}
+	return MakeDir(tree{}, dir)
+}

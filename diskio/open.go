@@ -3,11 +3,16 @@ package diskio
 import (
 	"fmt"
 	"math"
+
+	"millrace/internal/sys"
 )
 
 // Open probes dir, which must exist, and returns the FS for the tree below it. It logs which backend it chose and why. If
 // Options force the ring backend and the host refuses io_uring, the error wraps ErrRingRefused and names the remedy.
 func Open(dir string, o Options) (FS, error) {
+	if disk, _ := sys.SimulatedDisk(); sys.Simulated {
+		return disk.(FS), nil
+	}
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
 		return nil, fmt.Errorf("options of disk access: %w", err)

@@ -7,11 +7,16 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 // PageCacheID returns a value that changes whenever unsynced writes below dir may have been dropped: by a reboot, or by a
 // remount of the file system, as after a device failure. It is "" if that cannot be determined.
 func PageCacheID(dir string) string {
+	if _, boot := sys.SimulatedDisk(); sys.Simulated {
+		return boot
+	}
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if mount := mountInstance(dir); err == nil && mount != "" {
 		return strings.TrimSpace(string(boot)) + "/" + mount

@@ -7,14 +7,15 @@ import (
 	"math"
 	"os/exec"
 	"runtime"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/diskio"
+	"millrace/diskio/lsm"
 	"millrace/engine/tailcache"
 	"millrace/engine/topicconfig"
+	"millrace/internal/sys"
 	"millrace/perf"
 )
 
@@ -126,7 +127,7 @@ func (o *Options) EnsureDefaults() {
 		o.Now = time.Now
 	}
 	if o.IndexFS == nil {
-		o.IndexFS = vfs.Default
+		o.IndexFS = lsm.HostFS()
 	}
 	if o.Cache == nil {
 		o.Cache = tailcache.New(0)
@@ -158,11 +159,11 @@ func fill[T int | int64 | time.Duration](v *T, value T) {
 // openSegmentsLimit returns the default of OpenSegmentsMax. It leaves three quarters of the process's file descriptors for
 // sockets, the index store, other files, and segments that briefly exceed the limit.
 func openSegmentsLimit() int {
-	var limit syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+	limit, err := sys.OpenFilesMax()
+	if err != nil {
 		return 512
 	}
-	return int(max(16, min(limit.Cur/4, openSegmentsDefault)))
+	return int(max(16, min(limit/4, openSegmentsDefault)))
 }
 
 // Validate reports all invalid options at once.

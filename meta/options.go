@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"millrace/diskio/lsm"
 )
 
 // Machine is a state machine that is replicated by the group. It must be deterministic: the same commands
@@ -81,7 +83,7 @@ type Enrollment struct {
 // EnsureDefaults sets the fields that are zero to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
-		o.FS = vfs.Default
+		o.FS = lsm.HostFS()
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

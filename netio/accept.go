@@ -12,6 +12,8 @@ import (
 
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 const (
@@ -51,14 +53,8 @@ func (s *Server) listen(n Listener) (*acceptor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listener %s on %s: %w%s", n.Name, n.Address, err, remedy(err))
 	}
-	defer ln.Close()
-	a := &acceptor{server: s, listener: &n, address: ln.Addr().String(), fd: -1}
-	rc, err := ln.(*net.TCPListener).SyscallConn()
-	if err == nil {
-		var dupErr error
-		err = rc.Control(func(fd uintptr) { a.fd, dupErr = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 3) })
-		err = errors.Join(err, dupErr)
-	}
+	a := &acceptor{server: s, listener: &n, address: ln.Addr().String()}
+	a.fd, err = sys.Detach(ln)
 	if err != nil {
 		return nil, fmt.Errorf("listener %s on %s: %w", n.Name, n.Address, err)
 	}
@@ -67,12 +63,12 @@ func (s *Server) listen(n Listener) (*acceptor, error) {
 
 func setSocketOptions(fd int) error {
 	return errors.Join(
-		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1),
-		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1),
-		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytesMax),
-		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepAliveIdleSec),
-		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepAliveEverySec),
-		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAliveProbes),
+		sys.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1),
+		sys.SetOption(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1),
+		sys.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytesMax),
+		sys.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepAliveIdleSec),
+		sys.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepAliveEverySec),
+		sys.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAliveProbes),
 	)
 }
 
@@ -107,7 +103,7 @@ func (a *acceptor) accept() {
 			a.pause(proxiedPause)
 			return
 		}
-		fd, sa, err := unix.Accept4(a.fd, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
+		fd, sa, err := sys.Accept(a.fd)
 		switch err {
 		case nil:
 		case unix.EINTR, unix.ECONNABORTED:
@@ -136,7 +132,7 @@ func (a *acceptor) accept() {
 // admit assigns c to a loop, or closes it if a limit is exceeded. It runs on loop 0.
 func (s *Server) admit(c *Conn) {
 	if !s.entered(c) {
-		_ = unix.Close(c.socket.fd)
+		_ = sys.Close(c.socket.fd)
 		return
 	}
 	c.loop = s.leastLoaded()
@@ -174,10 +170,10 @@ func (a *acceptor) retry(now time.Time) {
 
 func (a *acceptor) close() {
 	if a.fd >= 0 {
-		_ = unix.Close(a.fd)
+		_ = sys.Close(a.fd)
 		a.fd = -1
 		if a.listener.Unix {
-			_ = unix.Unlink(a.address)
+			_ = sys.Remove(a.address)
 		}
 	}
 }

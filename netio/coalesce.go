@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 const coalesceDelayMax = 10 * time.Millisecond
@@ -38,5 +40,5 @@ func (l *Loop) EndCoalescing() {
 }
 
 func (s *socket) setLowWater(bytes int) {
-	_ = unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, bytes)
+	_ = sys.SetOption(s.fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, bytes)
 }

@@ -1,15 +1,17 @@
 package netio
 
-import "time"
+import (
+	"time"
+
+	"millrace/internal/sys"
+)
 
 // Instant is a reading of the monotonic clock. It is a third of the size of a time.Time, which matters in per-connection state.
 // The zero Instant precedes every reading and means "not set".
 type Instant int64
 
-var clockOrigin = time.Now().Add(-time.Second)
-
 // InstantOf converts a time that derives from time.Now.
-func InstantOf(t time.Time) Instant { return Instant(t.Sub(clockOrigin)) }
+func InstantOf(t time.Time) Instant { return Instant(t.Sub(sys.ProcessStart()) + time.Second) }
 
 // Age returns the time from i to now.
 func (i Instant) Age(now time.Time) time.Duration { return time.Duration(InstantOf(now) - i) }

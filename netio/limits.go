@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"golang.org/x/sys/unix"
+	"millrace/internal/sys"
 )
 
 // limits enforces the total and per-address connection limits.
@@ -31,14 +31,14 @@ func newLimits(o *Options) (*limits, error) {
 
 // set changes the limits. They apply only to new connections.
 func (n *limits) set(most, perAddress int, overrides map[string]int) error {
-	var r unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {
+	files, err := sys.OpenFilesMax()
+	if err != nil {
 		return fmt.Errorf("read limit of open files: %w", err)
 	}
-	if kept := descriptorsKept(r.Cur); r.Cur <= kept {
+	if kept := descriptorsKept(files); files <= kept {
 		most = 1
-	} else if r.Cur-kept < uint64(most) {
-		most = int(r.Cur - kept)
+	} else if files-kept < uint64(most) {
+		most = int(files - kept)
 	}
 	byAddress := make(map[netip.Addr]int, len(overrides))
 	for name, limit := range overrides {

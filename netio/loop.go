@@ -12,7 +12,8 @@ import (
 
 	gneterrors "github.com/panjf2000/gnet/v2/pkg/errors"
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
-	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 // Loop is one event loop: a goroutine that runs gnet's poller and does all the work of its connections.
@@ -23,7 +24,7 @@ import (
 type Loop struct {
 	server *Server
 	index  int
-	poller *netpoll.Poller
+	poller *sys.Poller
 	wakeFD int // edge-triggered eventfd: each write is an event, so it is never read
 	timer  timer
 	wake   [8]byte
@@ -80,7 +81,7 @@ const (
 )
 
 func newLoop(s *Server, index int) (*Loop, error) {
-	p, err := netpoll.OpenPoller()
+	p, err := sys.OpenPoller()
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +89,7 @@ func newLoop(s *Server, index int) (*Loop, error) {
 	l.timer.fd = -1
 	binary.NativeEndian.PutUint64(l.wake[:], 1)
 	l.chunk, l.outChunk = make([]byte, chunkBytes), make([]byte, 0, chunkBytes)
-	l.wakeFD, err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
+	l.wakeFD, err = sys.Eventfd()
 	if err == nil {
 		err = p.AddRead(&netpoll.PollAttachment{FD: l.wakeFD}, true)
 	}
@@ -110,7 +111,7 @@ func (l *Loop) release() {
 	l.posted, l.spare = nil, nil
 	_ = l.poller.Close()
 	if l.wakeFD >= 0 {
-		_ = unix.Close(l.wakeFD)
+		_ = sys.Close(l.wakeFD)
 	}
 	l.timer.close()
 }
@@ -136,7 +137,7 @@ func (l *Loop) wakeLocked() {
 		l.woken = true
 		// Non-blocking, and it cannot fail: the counter would need 2^64 wakes to overflow. It is written
 		// under the mutex so that the descriptor cannot be closed meanwhile.
-		_, _ = unix.Write(l.wakeFD, l.wake[:])
+		_, _ = sys.Write(l.wakeFD, l.wake[:])
 	}
 }
 

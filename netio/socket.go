@@ -4,6 +4,7 @@ import (
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
 
+	"millrace/internal/sys"
 	"millrace/perf"
 )
 
@@ -65,18 +66,15 @@ func (s *socket) note(event netpoll.IOEvent) {
 	if event&unix.EPOLLRDHUP != 0 {
 		s.peer = max(s.peer, peerShut)
 	}
-	if event&hangUp != 0 {
-		now := []unix.PollFd{{Fd: int32(s.fd)}}
-		if n, err := unix.Poll(now, 0); err == nil && n == 1 && now[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0 {
-			s.peer = s.peer.afterHangUp()
-		}
+	if event&hangUp != 0 && sys.Poll(s.fd, 0)&(unix.POLLERR|unix.POLLHUP) != 0 {
+		s.peer = s.peer.afterHangUp()
 	}
 }
 
 // readKernel reads directly from the kernel, bypassing all layers.
 func (s *socket) readKernel(p []byte) (int, error) {
 	for {
-		n, err := perf.Read(s.fd, p)
+		n, err := sys.RawRead(s.fd, p)
 		switch {
 		case n > 0:
 			if !s.heard {
@@ -107,7 +105,7 @@ func (s *socket) readKernel(p []byte) (int, error) {
 
 // peek returns the start of the unread input, in p, and leaves it in the kernel.
 func (s *socket) peek(p []byte) ([]byte, error) {
-	n, _, err := unix.Recvfrom(s.fd, p, unix.MSG_PEEK)
+	n, err := sys.Peek(s.fd, p)
 	if err == unix.EAGAIN {
 		err = nil
 	}
@@ -115,15 +113,12 @@ func (s *socket) peek(p []byte) ([]byte, error) {
 }
 
 // shut asks the kernel whether the peer has stopped sending.
-func (s *socket) shut() bool {
-	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(s.fd), Events: unix.POLLRDHUP}}, 0)
-	return n == 1
-}
+func (s *socket) shut() bool { return sys.Poll(s.fd, unix.POLLRDHUP) != 0 }
 
 // writeKernel writes directly to the kernel, bypassing all layers.
 func (s *socket) writeKernel(p []byte) (int, error) {
 	for {
-		n, err := perf.Write(s.fd, p)
+		n, err := sys.RawWrite(s.fd, p)
 		switch {
 		case err == nil:
 			return n, nil
@@ -150,22 +145,22 @@ func (s *socket) writeVector(v *perf.Vector) (int, error) {
 
 // delivered reports whether the peer has acknowledged everything that was written.
 func (s *socket) delivered() bool {
-	n, err := unix.IoctlGetInt(s.fd, unix.SIOCOUTQ)
+	n, err := sys.Unacknowledged(s.fd)
 	return err != nil || n == 0
 }
 
 func (s *socket) closeWrite() {
 	s.endLayers()
-	_ = unix.Shutdown(s.fd, unix.SHUT_WR)
+	_ = sys.CloseWrite(s.fd)
 }
 
 // resetOnClose makes close send a reset and drop the unsent bytes.
 func (s *socket) resetOnClose() {
-	_ = unix.SetsockoptLinger(s.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+	_ = sys.ResetOnClose(s.fd)
 }
 
 // close closes the file descriptor. That also removes it from the poller, since it has no duplicates.
 func (s *socket) close() {
 	s.endLayers()
-	_ = unix.Close(s.fd)
+	_ = sys.Close(s.fd)
 }

@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
-	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 // timer is a loop's single timer: a timerfd on its poller, set to the earliest of the handlers' times and the loop's own
@@ -26,8 +27,8 @@ type handlerTimer struct {
 	at      time.Time // zero: not set
 }
 
-func (t *timer) open(p *netpoll.Poller) (err error) {
-	t.fd, err = unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+func (t *timer) open(p *sys.Poller) (err error) {
+	t.fd, err = sys.Timerfd()
 	if err != nil {
 		return err
 	}
@@ -36,7 +37,7 @@ func (t *timer) open(p *netpoll.Poller) (err error) {
 
 func (t *timer) close() {
 	if t.fd >= 0 {
-		_ = unix.Close(t.fd)
+		_ = sys.Close(t.fd)
 	}
 }
 
@@ -69,8 +70,7 @@ func (t *timer) arm() {
 	}
 	t.armed = at
 	in := max(time.Until(at), 1) // zero would disarm
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(in))}
-	if err := unix.TimerfdSettime(t.fd, 0, &spec, nil); err != nil {
+	if err := sys.SetTimerfd(t.fd, in); err != nil {
 		panic("netio: timerfd_settime: " + err.Error()) // only a bad descriptor or value: our bug
 	}
 }

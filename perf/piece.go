@@ -1,10 +1,6 @@
 package perf
 
-import (
-	"unsafe"
-
-	"golang.org/x/sys/unix"
-)
+import "millrace/internal/sys"
 
 // Share adds a reference to the buffer, which needs its own call of Release. The bytes of a shared buffer must not change.
 func (b *Buffer) Share() { b.shares.Add(1) }
@@ -43,7 +39,7 @@ const vectorMax = 256
 // Vector is a reusable list of slices for writev.
 type Vector struct {
 	Slices [][]byte
-	iovecs []unix.Iovec
+	iovecs sys.Iovecs
 }
 
 // Fill sets Slices to the content of b, splices included, from position skip on: at most limit bytes, and only up to
@@ -84,22 +80,5 @@ func (v *Vector) Reset() {
 	v.Slices = v.Slices[:0]
 }
 
-// Write calls writev once. Unlike unix.Writev it does not allocate. The iovecs hold typed pointers, so the bytes stay alive.
-//
-// fd must be non-blocking, and the bytes should not exceed a megabyte, because the call is a raw system call that keeps its P.
-// As an ordinary system call, a copy that long would lose the P to another thread and keep the runtime's sysmon polling.
-func (v *Vector) Write(fd int) (int, error) {
-	v.iovecs = v.iovecs[:0]
-	for _, p := range v.Slices {
-		iovec := unix.Iovec{Base: unsafe.SliceData(p)}
-		iovec.SetLen(len(p))
-		v.iovecs = append(v.iovecs, iovec)
-	}
-	n, _, errno := unix.RawSyscall(unix.SYS_WRITEV,
-		uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(v.iovecs))), uintptr(len(v.iovecs)))
-	clear(v.iovecs)
-	if errno != 0 {
-		return 0, errno
-	}
-	return int(n), nil
-}
+// Write calls sys.Writev once.
+func (v *Vector) Write(fd int) (int, error) { return sys.Writev(fd, v.Slices, &v.iovecs) }

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"millrace/internal/sys"
 )
 
 const (
@@ -14,13 +16,11 @@ const (
 	stepProbation = 10 * time.Minute
 )
 
-// processStart holds both a wall clock and a monotonic reading.
-var processStart = time.Now()
-
 // ClockSteps returns the net amount by which the wall clock was stepped between the start of the process and now, a result of
 // time.Now. Suspending the host looks like a step forward. For a time without a monotonic reading it returns 0.
 func ClockSteps(now time.Time) time.Duration {
-	return now.Round(0).Sub(processStart.Round(0)) - now.Sub(processStart)
+	start := sys.ProcessStart()
+	return now.Round(0).Sub(start.Round(0)) - now.Sub(start)
 }
 
 // SteadyClock is a wall clock for expiry decisions that ignores short-lived jumps. After a step it continues from the old time
@@ -33,12 +33,12 @@ type SteadyClock struct {
 
 	mu      sync.Mutex
 	doubted time.Duration // the ClockSteps on probation
-	since   time.Duration // when the probation began, relative to processStart
+	since   time.Duration // when the probation began, relative to the start of the process
 }
 
 // Millis converts a result of time.Now to steady Unix milliseconds. It does not allocate.
 func (c *SteadyClock) Millis(now time.Time) int64 {
-	return now.Add(-c.unbelieved(ClockSteps(now), now.Sub(processStart))).UnixMilli()
+	return now.Add(-c.unbelieved(ClockSteps(now), now.Sub(sys.ProcessStart()))).UnixMilli()
 }
 
 // Earliest returns the lesser of Millis and the wall clock. Anything that has expired by this time has expired by both.

@@ -18,6 +18,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/tailcache"
 	"millrace/internal/logs"
+	"millrace/internal/sys"
 	"millrace/kafka"
 	"millrace/kafka/group"
 	"millrace/kafka/offsetstopic"
@@ -175,6 +176,9 @@ func (b *Broker) openStores(ctx context.Context) error {
 	engineOptions.Cache = b.cache
 	engineOptions.Pool, engineOptions.Logger, engineOptions.Watch = b.pool, logs.For(b.log, "engine"), b.start.watch
 	engineOptions.CompactCommand = b.program.Compact
+	if sys.Simulated {
+		varyThresholds(&engineOptions, &metaOptions)
+	}
 	if b.simulate != nil {
 		b.simulate(&engineOptions, &metaOptions)
 	}

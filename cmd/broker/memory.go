@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine/tailcache"
+	"millrace/internal/sys"
 	"millrace/perf"
 )
 
@@ -63,6 +64,9 @@ func (k *memoryTrimmer) look() {
 	k.cache.Sweep()
 	if k.pool.Trim() > memorySlack/8 { // the last collection counted these buffers as live
 		k.collected = false
+	}
+	if sys.Simulated { // All nodes share one heap.
+		return
 	}
 	metrics.Read(k.samples)
 	value := func(i int) uint64 { return k.samples[i].Value.Uint64() }

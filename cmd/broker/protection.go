@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"millrace/cmd/offline"
+	"millrace/internal/sys"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node/datadir"
@@ -60,7 +60,7 @@ func (b *Broker) protectionPath() string {
 // checkProtection refuses settings that enforce less than those of the last run.
 func (b *Broker) checkProtection() error {
 	path, last := b.protectionPath(), &b.access.lastRun
-	text, err := os.ReadFile(path)
+	text, err := sys.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -130,7 +130,7 @@ func (b *Broker) recordProtection() {
 	switch {
 	case now == last, lost == "" && beingClosed(b.config):
 	case now == protection{}:
-		err = os.Remove(path)
+		err = sys.Remove(path)
 	default:
 		err = datadir.WriteJSON(path, now)
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"millrace/cmd/broker"
 	"millrace/cmd/offline"
 	"millrace/internal/escape"
+	"millrace/internal/sys"
 	"millrace/meta"
 	"millrace/node/datadir"
 )
@@ -61,7 +61,7 @@ retention settings, so the command creates the file retention.hold. Remove it on
 					"This node is now the only voter. Start it; on every other node, move the meta directory away before starting.")
 			}
 			hold := filepath.Join(dir, datadir.HoldName)
-			if _, err := os.Stat(hold); err == nil && !dryRun {
+			if _, err := sys.Stat(hold); err == nil && !dryRun {
 				escape.Fprintf(a.Out, "Retention and compaction are paused, since this state may have older configs. "+
 					"Check the topics' retention, then remove %s. "+
 					"In a cluster, create that file on every other node too before it starts.\n", hold)
@@ -75,7 +75,7 @@ retention settings, so the command creates the file retention.hold. Remove it on
 }
 
 func holdsClusterState(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, datadir.StateName))
+	_, err := sys.Stat(filepath.Join(dir, datadir.StateName))
 	return err == nil || broker.IsMember([]string{dir})
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 // repeatGrace is how long further signals count as duplicates of the first. A terminal, GNU timeout and service managers send
@@ -19,6 +21,9 @@ const repeatGrace = time.Second
 // ignored for repeatGrace. After that they have their default effect, so that another one kills the process.
 func interruptible(parent context.Context, others ...os.Signal) (context.Context, context.CancelFunc) {
 	ctx, stop := context.WithCancel(parent)
+	if sys.Simulated { // Simulated processes get no signals.
+		return ctx, stop
+	}
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, append(others, os.Interrupt, syscall.SIGTERM)...)
 	go func() {

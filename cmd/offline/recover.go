@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"millrace/internal/sys"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/node/datadir"
@@ -19,7 +19,7 @@ import (
 // changes nothing unless apply is set. An old copy of a node or of a single broker also uses it to take over its object store.
 // It fails if enough voters are running to form a majority with this node.
 func Recover(ctx context.Context, dir string, apply bool, report func(*meta.Survivor)) error {
-	if _, err := os.Stat(filepath.Join(dir, datadir.LockName)); err != nil {
+	if _, err := sys.Stat(filepath.Join(dir, datadir.LockName)); err != nil {
 		return fmt.Errorf("%s is not a broker's data directory: %w", dir, err)
 	}
 	unlock, err := lockOffline(dir)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
+	"millrace/internal/sys"
 	"millrace/kafka/group"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -122,7 +122,7 @@ func replicationFactors(image *cluster.Image) map[string]int {
 }
 
 func checkUnused(dir string) error {
-	entries, err := os.ReadDir(dir)
+	entries, err := sys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("data directory: %w", err)
 	}
@@ -270,7 +270,7 @@ func (r *Restoration) findEnd(ctx context.Context, id model.ShardID) (newest clu
 // is written just before the final rename, so a directory that cannot be written leaves the old cluster running.
 func (r *Restoration) Apply(ctx context.Context) (err error) {
 	dir, claim := r.o.DataDirs[0], r.Image.Store
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+	if err := sys.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	unlock, err := lockOffline(dir)
@@ -283,8 +283,8 @@ func (r *Restoration) Apply(ctx context.Context) (err error) {
 	}
 	defer func() {
 		if err != nil { // the next attempt needs an empty directory
-			_ = os.Remove(filepath.Join(dir, ProtectionName))
-			_ = os.Remove(filepath.Join(dir, factorsName))
+			_ = sys.Remove(filepath.Join(dir, ProtectionName))
+			_ = sys.Remove(filepath.Join(dir, factorsName))
 		}
 	}()
 	if r.State.Protection != (membership.Protection{}) {

@@ -14,9 +14,8 @@ const SectorBytes = 512
 const (
 	pageBytes = 4096
 	// fileBytesMax bounds one simulated file.
-	// capacityDefault is the size of a disk on which no capacity was set.
 	fileBytesMax = 4 << 30
-	// capacityDefault is the size of a disk without a limit of its own.
+	// capacityDefault is the size of a disk on which no capacity was set.
 	capacityDefault = 1 << 40
 )
 
@@ -39,6 +38,7 @@ type Disk struct {
 
 	counts  [kinds]int64
 	faults  []*Fault
+	before  func(Kind)
 	cutLeft int64 // mutating operations left until the power is cut; negative for never
 	cut     bool
 }
@@ -107,18 +107,27 @@ func (d *Disk) FlipBit(path string, pos int64, bit uint, once bool) error {
 func (d *Disk) ClearFlips() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	seen := make(map[*node]bool)
-	var clearAll func(n *node)
-	clearAll = func(n *node) {
-		if seen[n] {
-			return
-		}
-		seen[n] = true
+	d.root.walk(func(n *node) {
 		n.flips = nil
 		n.flipped.Store(false)
-		for _, child := range n.entries {
-			clearAll(child)
-		}
+	})
+}
+
+// EndProcess releases the locks and mappings of a process that was killed. What it has not fsynced is still not durable.
+func (d *Disk) EndProcess() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.locked)
+	d.root.walk(func(n *node) {
+		clear(n.views)
+		n.opens = 0
+	})
+}
+
+// walk visits n and everything below it. A file with several names is visited for each.
+func (n *node) walk(visit func(*node)) {
+	visit(n)
+	for _, child := range n.entries {
+		child.walk(visit)
 	}
-	clearAll(d.root)
 }

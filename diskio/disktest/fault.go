@@ -68,6 +68,13 @@ func (d *Disk) Inject(f Fault) {
 	d.faults = append(d.faults, &f)
 }
 
+// Before makes the disk call f before each operation that can affect what a crash leaves behind. f may block.
+func (d *Disk) Before(f func(Kind)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.before = f
+}
+
 // ClearFaults removes all faults.
 func (d *Disk) ClearFaults() {
 	d.mu.Lock()
@@ -120,6 +127,11 @@ func (d *Disk) IsCut() bool {
 
 // admitLocked counts an operation and returns the fault that is due, if any.
 func (d *Disk) admitLocked(k Kind, path string) *Fault {
+	if before := d.before; before != nil && k.changing() {
+		d.mu.Unlock()
+		before(k)
+		d.mu.Lock()
+	}
 	if !d.cut && k.changing() {
 		if d.cutLeft == 0 {
 			d.cut = true

@@ -4,6 +4,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"millrace/diskio"
+	"millrace/internal/sys"
 )
 
 // ringBytesMin is low, so that the appends of tests take both paths.
@@ -14,7 +15,7 @@ func (d *Disk) RingBytesMin() int64 { return ringBytesMin }
 
 // OpenRing implements diskio.FS. Each write runs on its own goroutine and is subject to faults of KindWrite.
 func (d *Disk) OpenRing() (diskio.Ring, error) {
-	fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
+	fd, err := sys.Eventfd()
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +61,7 @@ func (r *ring) Reap(wait bool) (slot int, ok bool) {
 func (r *ring) Close() {
 	r.disk.mu.Lock()
 	defer r.disk.mu.Unlock()
-	_ = unix.Close(r.fd)
+	_ = sys.Close(r.fd)
 }
 
 // EventLoop simulates the loop that drives a ring. Embedding it in a test's sink makes the sink an engine.EventLoop.
@@ -98,10 +99,10 @@ func (EventLoop) Attach(fd int, run, _ func()) (wake, detach func(), err error) 
 
 func signal(eventFD int) {
 	one := [8]byte{0: 1}
-	_, _ = unix.Write(eventFD, one[:])
+	_, _ = sys.Write(eventFD, one[:])
 }
 
 func drain(eventFD int) {
 	var count [8]byte
-	_, _ = unix.Read(eventFD, count[:])
+	_, _ = sys.Read(eventFD, count[:])
 }

@@ -5,7 +5,6 @@ package footprint
 
 import (
 	"cmp"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/topicconfig"
+	"millrace/internal/sys"
 )
 
 // Each log is sampled at 2 to 16 positions; the more logs there are, the fewer.
@@ -76,7 +76,7 @@ func Estimate(logs []Log, deadline time.Time) {
 
 func (l *Log) list() {
 	dir := filepath.Join(l.DataDir, l.ID.String())
-	entries, _ := os.ReadDir(dir) // a shard without records has no directory
+	entries, _ := sys.ReadDir(dir) // a shard without records has no directory
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && filepath.Ext(e.Name()) == ".msg" && info.Size() > ondisk.SegmentHeaderSize {
 			l.segments = append(l.segments, segment{filepath.Join(dir, e.Name()), info.Size()})

@@ -1,12 +1,12 @@
 package footprint
 
 import (
-	"os"
 	"slices"
 
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/topicconfig"
+	"millrace/internal/sys"
 	"millrace/packed"
 	"millrace/perf"
 )
@@ -25,7 +25,7 @@ type sampler struct {
 	config     *topicconfig.Topic
 	lastPacked bool // the last compressed batch seen was stored packed
 
-	file                  *os.File
+	file                  sys.File
 	buffer, content, body []byte
 	reader                packed.Reader
 	packer                packed.Packer
@@ -36,7 +36,7 @@ type sampler struct {
 func (s *sampler) probe(path string, from, to int64) (sum Size) {
 	perf.GiveWay()
 	var err error
-	s.file, err = os.Open(path)
+	s.file, err = sys.Open(path)
 	if err != nil {
 		return sum
 	}

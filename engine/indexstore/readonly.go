@@ -39,7 +39,7 @@ func tryReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err err
 		}
 	}()
 	db, err := lsm.Open(dir, lsm.Options{
-		Fence:             lsm.NewFence(readOnlyFS{vfs.Default}, silent, "index store", func(error) {}),
+		Fence:             lsm.NewFence(readOnlyFS{lsm.HostFS()}, silent, "index store", func(error) {}),
 		ReadOnly:          true,
 		OnDamage:          func(pebble.DataCorruptionInfo) {}, // the failing read returns the error
 		OnCompactionError: func(error) {},

@@ -2,9 +2,12 @@ package peer
 
 import (
 	"net"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 // The timeouts of established links measure lack of progress, not the time per frame, so a slow link is never closed for being
@@ -19,9 +22,16 @@ const (
 	tcpRTOMaxMS = 44
 )
 
+// tcpConn is a net.TCPConn, real or simulated.
+type tcpConn interface {
+	syscall.Conn
+	SetKeepAliveConfig(net.KeepAliveConfig) error
+	SetLinger(seconds int) error
+}
+
 // probePeer sets keepalive and timeouts, as far as the kernel supports them. The link works without them.
 func probePeer(socket net.Conn) {
-	if tcp, ok := socket.(*net.TCPConn); ok {
+	if tcp, ok := socket.(tcpConn); ok {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second})
 		control(tcp, func(fd uintptr) {
 			setTCPOption(fd, unix.TCP_USER_TIMEOUT, int(fullPeerTimeout.Milliseconds()))
@@ -40,7 +50,7 @@ func (n *Network) closeDeadLinks() {
 			return
 		}
 		for _, c := range n.links() {
-			if tcp, ok := c.socket.(*net.TCPConn); ok && hostIsDead(tcpInfo(tcp)) {
+			if tcp, ok := c.socket.(tcpConn); ok && hostIsDead(tcpInfo(tcp)) {
 				_ = tcp.SetLinger(0) // Otherwise the kernel would deliver stale data when the host returns.
 				c.Close()
 			}
@@ -56,23 +66,23 @@ func hostIsDead(info unix.TCPInfo) bool {
 }
 
 // tcpInfo returns zeros for a closed socket.
-func tcpInfo(tcp *net.TCPConn) (info unix.TCPInfo) {
+func tcpInfo(tcp tcpConn) (info unix.TCPInfo) {
 	control(tcp, func(fd uintptr) {
-		if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+		if got, err := sys.TCPInfo(int(fd)); err == nil {
 			info = *got
 		}
 	})
 	return info
 }
 
-func control(tcp *net.TCPConn, f func(fd uintptr)) {
+func control(tcp tcpConn, f func(fd uintptr)) {
 	if raw, err := tcp.SyscallConn(); err == nil {
 		_ = raw.Control(f)
 	}
 }
 
 func setTCPOption(fd uintptr, option, value int) {
-	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, value)
+	_ = sys.SetOption(int(fd), unix.IPPROTO_TCP, option, value)
 }
 
 // watchedReader reads from a socket and fails if nothing arrives for the duration silence.

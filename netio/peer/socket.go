@@ -7,6 +7,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 // eagerWriter writes as much as a socket accepts without blocking.
@@ -23,7 +25,7 @@ func newEagerWriter(socket net.Conn) *eagerWriter {
 		w.raw, _ = conn.SyscallConn()
 	}
 	w.attempt = func(fd uintptr) bool {
-		w.taken, _ = unix.Write(int(fd), w.bytes)
+		w.taken, _ = sys.Write(int(fd), w.bytes)
 		return true
 	}
 	return w

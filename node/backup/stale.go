@@ -3,8 +3,8 @@ package backup
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 
+	"millrace/internal/sys"
 	"millrace/node/datadir"
 )
 
@@ -30,12 +30,12 @@ func recordStale(path string, epoch uint64, finding string) error {
 // recallStale returns the finding that recordStale wrote for an epoch. It removes a file written for another epoch.
 func recallStale(path string, epoch uint64) (finding string, found bool) {
 	var record staleRecord
-	text, err := os.ReadFile(path)
+	text, err := sys.ReadFile(path)
 	if err != nil || json.Unmarshal(text, &record) != nil {
 		return "", false
 	}
 	if record.Owner != ownerName(epoch) {
-		_ = os.Remove(path) // It has no effect if it stays.
+		_ = sys.Remove(path) // It has no effect if it stays.
 		return "", false
 	}
 	return record.Finding, true

@@ -4,8 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
+
+	"millrace/internal/sys"
 )
 
 // Both files are stored next to the cluster state, not in it, so that they survive when it is replaced by an older copy.
@@ -25,7 +26,7 @@ func (d *Set) HoldPath() string { return filepath.Join(d.list[0].path, HoldName)
 
 // RetentionHeld reports whether the file at HoldPath exists. It may block.
 func (d *Set) RetentionHeld() bool {
-	_, err := os.Lstat(d.HoldPath())
+	_, err := sys.Lstat(d.HoldPath())
 	return err == nil
 }
 
@@ -43,7 +44,7 @@ func (d *Set) NoteConfigChange(stateVersion uint64) error {
 // HoldIfConfigsWereLost stops retention and compaction if the cluster state is older than the last config change, or if that
 // cannot be determined. Otherwise an older retention limit or cleanup policy would apply again and could delete records.
 func (d *Set) HoldIfConfigsWereLost(stateVersion uint64) error {
-	content, err := os.ReadFile(filepath.Join(d.list[0].path, configsName))
+	content, err := sys.ReadFile(filepath.Join(d.list[0].path, configsName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"millrace/internal/sys"
 )
 
 // These files tie a broker's data directories together. The "first" directory is the one that holds the cluster state, whatever
@@ -57,7 +59,7 @@ func RoleOf(path string) (r Role, err error) {
 		return Role{First: id.First, NodeID: id.NodeID}, err
 	}
 	for _, name := range []string{LockName, StateName} {
-		if _, err := os.Stat(filepath.Join(path, name)); err != nil {
+		if _, err := sys.Stat(filepath.Join(path, name)); err != nil {
 			return r, err
 		}
 	}
@@ -176,7 +178,7 @@ func checkListed(further []furtherEntry, paths []string, first string) error {
 // whose inspects a directory. id is its identity file, or zero if that is missing or damaged. empty reports that it holds no
 // broker data, and further that its contents look like those of a further directory.
 func whose(path string) (id identityFile, empty, further bool, err error) {
-	entries, err := os.ReadDir(path)
+	entries, err := sys.ReadDir(path)
 	if err != nil {
 		return id, false, false, fmt.Errorf("data directory: %w", err)
 	}
@@ -209,7 +211,7 @@ func absolute(path string) string {
 }
 
 func readJSON(path string, into any) error {
-	b, err := os.ReadFile(path)
+	b, err := sys.ReadFile(path)
 	if err != nil {
 		return err
 	}
@@ -225,20 +227,5 @@ func writeJSON(path string, content any) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.Create(path + ".new")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(b, '\n'))
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return sys.ReplaceFile(path, append(b, '\n'))
 }

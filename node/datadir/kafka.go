@@ -2,8 +2,9 @@ package datadir
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
+
+	"millrace/internal/sys"
 )
 
 // CheckNotKafka refuses a log directory of Apache Kafka, on which the broker would start without any of the topics. A directory
@@ -27,7 +28,7 @@ func CheckNotKafka(dir string) error {
 // kafkaFile returns the name of a file in dir that only Kafka writes, or "". It ignores read errors, which are reported when
 // the directory is opened.
 func kafkaFile(dir string) string {
-	entries, _ := os.ReadDir(dir)
+	entries, _ := sys.ReadDir(dir)
 	for _, e := range entries {
 		switch e.Name() {
 		case "meta.properties", "bootstrap.checkpoint", "recovery-point-offset-checkpoint", "replication-offset-checkpoint",
@@ -37,7 +38,7 @@ func kafkaFile(dir string) string {
 	}
 	for _, e := range entries { // partitions that were copied without the rest
 		for _, name := range []string{"partition.metadata", "leader-epoch-checkpoint", "00000000000000000000.timeindex"} {
-			if _, err := os.Lstat(filepath.Join(dir, e.Name(), name)); err == nil {
+			if _, err := sys.Lstat(filepath.Join(dir, e.Name(), name)); err == nil {
 				return filepath.Join(e.Name(), name)
 			}
 		}

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"millrace/internal/sys"
 )
 
 // MemberName is the file that marks a member of a cluster. It is stored next to the cluster state, not in it, so that it
@@ -37,7 +38,7 @@ func holdsState(path string) (bool, error) {
 		return false, nil
 	}
 	for _, name := range []string{StateName, StateName + ".copy", furtherName, MemberName} {
-		if _, err := os.Lstat(filepath.Join(path, name)); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+		if _, err := sys.Lstat(filepath.Join(path, name)); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 			return err == nil, err
 		}
 	}
@@ -59,7 +60,11 @@ func CheckNoShards(dir string) error {
 	if further, _ := readIdentity(dir); further.First != "" {
 		return nil // the state is in the first directory
 	}
-	shards, _ := filepath.Glob(filepath.Join(dir, "*", "shard.json"))
+	entries, _ := sys.ReadDir(dir)
+	shards := slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		_, err := sys.Lstat(filepath.Join(dir, e.Name(), "shard.json"))
+		return err != nil
+	})
 	if len(shards) == 0 {
 		return nil
 	}

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 
 	"millrace/access/audit"
+	"millrace/internal/sys"
 	"millrace/meta"
 	"millrace/meta/config"
 	"millrace/netio/peer"
@@ -20,7 +20,7 @@ func Secret(c config.Cluster) ([]byte, error) {
 	if c.Secret == "" {
 		return peer.ReadSecret(c.SecretFile)
 	}
-	if _, err := os.Stat(c.Secret.Reveal()); err == nil {
+	if _, err := sys.Stat(c.Secret.Reveal()); err == nil {
 		return nil, errors.New("millrace.cluster.secret is the secret itself, but names a file: " +
 			"use millrace.cluster.secret.file (MILLRACE_CLUSTER_SECRET_FILE)")
 	}

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 
+	"millrace/internal/sys"
 	"millrace/meta"
 	"millrace/node/datadir"
 )
@@ -28,7 +28,7 @@ type record struct {
 
 // IsMember reports whether a data directory has run in a cluster.
 func IsMember(dataDir string) bool {
-	_, err := os.Stat(filepath.Join(dataDir, datadir.MemberName))
+	_, err := sys.Stat(filepath.Join(dataDir, datadir.MemberName))
 	return err == nil
 }
 
@@ -38,7 +38,7 @@ func (a *Agent) recordPath() string { return filepath.Join(a.dataDir(), datadir.
 
 // readRecord returns the zero record if there is no file.
 func readRecord(path string) (r record, err error) {
-	b, err := os.ReadFile(path)
+	b, err := sys.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}

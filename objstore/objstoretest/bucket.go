@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/internal/sys"
 	"millrace/objstore"
 )
 
@@ -65,14 +66,18 @@ func NewBucket(t testing.TB) *Bucket {
 // brokers, so that cleanup stops them first.
 func NewS3(t testing.TB) *Bucket {
 	t.Helper()
-	b := &Bucket{prefix: "test/" + rand.Text(), Credentials: filepath.Join(t.TempDir(), "credentials"), noise: Chain(), fault: Chain()}
+	b := &Bucket{prefix: "test/" + rand.Text(), noise: Chain(), fault: Chain()}
 	b.URL = "s3://" + BucketName + "/" + b.prefix
-	if err := os.WriteFile(b.Credentials, []byte("aws_access_key_id="+KeyID+"\naws_secret_access_key="+KeySecret+"\n"), 0o600); err != nil {
-		t.Fatal(err)
+	if !sys.Simulated { // Simulated brokers have the key in their environment.
+		b.Credentials = filepath.Join(t.TempDir(), "credentials")
+		text := "aws_access_key_id=" + KeyID + "\naws_secret_access_key=" + KeySecret + "\n"
+		if err := os.WriteFile(b.Credentials, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if RealS3() == "" {
-		dir := objstore.Dir(t.TempDir())
-		b.Store, b.upstream = objstore.Sub(dir, b.prefix), dirServer{dir}
+		s := newServer(t)
+		b.Store, b.upstream = objstore.Sub(s.store, b.prefix), s
 	} else {
 		target, err := url.Parse(RealS3())
 		if err != nil || target.Hostname() != "127.0.0.1" {
@@ -110,7 +115,10 @@ func (b *Bucket) client(t testing.TB, endpoint string) objstore.Store {
 func (b *Bucket) Settings(more ...string) []string {
 	all := []string{"millrace.tier.url=" + b.URL}
 	if b.Endpoint != "" {
-		all = append(all, "millrace.tier.endpoint="+b.Endpoint, "millrace.tier.credentials="+b.Credentials)
+		all = append(all, "millrace.tier.endpoint="+b.Endpoint)
+	}
+	if b.Credentials != "" {
+		all = append(all, "millrace.tier.credentials="+b.Credentials)
 	}
 	return append(all, more...)
 }

@@ -1,6 +1,7 @@
 package objstoretest
 
 import (
+	"bytes"
 	"crypto/md5"
 	"encoding/xml"
 	"fmt"
@@ -9,18 +10,33 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"testing"
 	"time"
 
+	"millrace/internal/sys"
 	"millrace/objstore"
 )
 
 // pageObjects is small, so that listings have several pages.
 const pageObjects = 100
 
-// dirServer answers the four requests of objstore.S3 from a directory. It checks no signature.
-type dirServer struct{ dir objstore.Dir }
+// server answers the four requests of objstore.S3 from another store. It checks no signature.
+type server struct {
+	store objstore.Store
+	read  func(name string) ([]byte, error)
+}
 
-func (s dirServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// newServer returns a server for an empty store.
+func newServer(t testing.TB) server {
+	if sys.Simulated {
+		m := &memory{objects: map[string]storedObject{}}
+		return server{m, m.read}
+	}
+	dir := t.TempDir()
+	return server{objstore.Dir(dir), func(name string) ([]byte, error) { return os.ReadFile(filepath.Join(dir, name)) }}
+}
+
+func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	bucket, name, _ := strings.Cut(r.URL.Path[1:], "/")
 	var err error
 	switch {
@@ -30,32 +46,31 @@ func (s dirServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		Refuse(w, http.StatusForbidden, "InvalidAccessKeyId")
 	case r.Method == http.MethodPut:
 		body, _ := io.ReadAll(r.Body) // it is in memory
-		err = objstore.PutBytes(r.Context(), s.dir, name, body)
+		err = objstore.PutBytes(r.Context(), s.store, name, body)
 		if err == nil {
 			w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body)))
 		}
 	case r.Method == http.MethodDelete:
-		err = s.dir.Delete(r.Context(), name)
+		err = s.store.Delete(r.Context(), name)
 		if err == nil {
 			w.WriteHeader(http.StatusNoContent)
 		}
 	case name == "":
 		err = s.list(w, r)
 	default:
-		f, err := os.Open(filepath.Join(string(s.dir), name))
+		data, err := s.read(name)
 		if err != nil {
 			Refuse(w, http.StatusNotFound, "NoSuchKey")
 			return
 		}
-		defer f.Close()
-		http.ServeContent(w, r, "", time.Now(), f)
+		http.ServeContent(w, r, "", time.Now(), bytes.NewReader(data))
 	}
 	if err != nil {
 		Refuse(w, http.StatusInternalServerError, "InternalError")
 	}
 }
 
-func (s dirServer) list(w http.ResponseWriter, r *http.Request) error {
+func (s server) list(w http.ResponseWriter, r *http.Request) error {
 	type entry struct {
 		Key          string
 		Size         int64
@@ -68,7 +83,7 @@ func (s dirServer) list(w http.ResponseWriter, r *http.Request) error {
 		NextContinuationToken string
 	}
 	query := r.URL.Query()
-	for o, err := range s.dir.List(r.Context(), query.Get("prefix"), max(query.Get("start-after"), query.Get("continuation-token"))) {
+	for o, err := range s.store.List(r.Context(), query.Get("prefix"), max(query.Get("start-after"), query.Get("continuation-token"))) {
 		if err != nil {
 			return err
 		}
