@@ -125,7 +125,7 @@ func (w *witness) load(blind bool, dirs map[model.ShardID]string) error {
 	case blind:
 		level = Lost
 	case s.cleanMark.Load():
-	case f.Inode != s.place.Inode: // a copy of a running broker's directory
+	case f.Inode != s.place.Inode, s.opts.MayBeRestored: // a copy of a running broker's directory
 		level = Lost
 	case sameCache:
 		w.killed = true

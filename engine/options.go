@@ -59,6 +59,9 @@ type Options struct {
 	Held func() bool
 	// BootID changes whenever the page cache is lost. If it is empty, the Evidence is Intact only after a clean stop.
 	BootID string
+	// MayBeRestored says that the directory may be an old copy. Its Evidence is then Lost unless the last stop was clean, because a
+	// snapshot of a running broker that is put back in place cannot be told from a crash.
+	MayBeRestored bool
 	// Sinks receive completed appends, one Sink per event loop. They may also be set later with SetSinks.
 	Sinks []Sink
 

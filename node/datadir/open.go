@@ -13,6 +13,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine"
+	"millrace/internal/sys"
 	"millrace/meta/config"
 )
 
@@ -113,6 +114,9 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 
 // Open opens the stores in parallel. Only a failure of the first directory is fatal; another one goes offline.
 func (d *Set) Open(ctx context.Context, o engine.Options) error {
+	// The operator of a restored node moves its cluster state away.
+	_, err := sys.Stat(d.StateDir())
+	o.MayBeRestored = errors.Is(err, os.ErrNotExist)
 	errs := make([]error, len(d.list))
 	var opening sync.WaitGroup
 	for i, at := range d.list {
