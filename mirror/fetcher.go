@@ -47,7 +47,8 @@ type fetcher struct {
 
 	unwritten atomic.Int64 // appends that are submitted and not yet written
 	written   signal
-	submitted int64 // appends submitted so far
+	dialed    atomic.Bool // the last Fetch went over a new connection
+	submitted int64       // appends submitted so far
 
 	cursors map[topicPartition]*cursor
 	names   map[model.TopicID]string // by the source's id
@@ -112,10 +113,9 @@ func (f *fetcher) round(ctx context.Context) {
 		sleep.For(ctx, min(wait, tick/5))
 		return
 	}
-	connections := f.source.traffic.connections(f.broker)
 	response, err := f.fetch(ctx, wanted, wait)
 	took := time.Since(asked)
-	if err != nil || f.source.traffic.connections(f.broker) != connections {
+	if f.dialed.Swap(false) || err != nil {
 		f.distrust()
 	}
 	if err != nil {
@@ -172,7 +172,7 @@ func (f *fetcher) fail(cursors []*cursor, err error) {
 func (f *fetcher) fetch(ctx context.Context, wanted []*cursor, wait time.Duration) (*kmsg.FetchResponse, error) {
 	request := f.session.request(wanted)
 	request.MinBytes, request.MaxBytes, request.MaxWaitMillis = 1, min(int32(f.size), f.limiter.fetchBytes()), int32(wait.Milliseconds())
-	response, err := ask[*kmsg.FetchResponse](ctx, f.source.broker(f.broker), request)
+	response, err := ask[*kmsg.FetchResponse](context.WithValue(ctx, dialedKey{}, &f.dialed), f.source.broker(f.broker), request)
 	if err != nil {
 		return nil, err
 	}

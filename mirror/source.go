@@ -52,11 +52,12 @@ func (s *Service) connect(settings cluster.MirrorSource, options ...kgo.Opt) (*s
 	if err != nil {
 		return nil, fmt.Errorf("node %d cannot use the source's client config: %w", s.node.ID, err)
 	}
-	watched := &traffic{opened: map[int32]int{}}
+	watched := new(traffic)
 	options = append(options, kgo.SeedBrokers(settings.Addresses...), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
 		kgo.RequestRetries(2), kgo.RetryTimeout(dialTimeout), kgo.MetadataMinAge(time.Second),
 		kgo.ConnIdleTimeout(idleTimeout), kgo.WithHooks(watched),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			noteDial(ctx)
 			access, err := load()
 			if err != nil {
 				return nil, err

@@ -2,8 +2,7 @@ package mirror
 
 import (
 	"context"
-	"net"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,12 +12,7 @@ import (
 )
 
 // traffic watches a client's connections to the source. It is safe for concurrent use.
-type traffic struct {
-	transfer.Meter
-
-	mu     sync.Mutex
-	opened map[int32]int // connections so far, by broker
-}
+type traffic struct{ transfer.Meter }
 
 // OnBrokerThrottle implements kgo.HookBrokerThrottle. Time that the client spends waiting out a quota does not count towards a
 // timeout.
@@ -28,20 +22,13 @@ func (t *traffic) OnBrokerThrottle(_ kgo.BrokerMetadata, pause time.Duration, cl
 	}
 }
 
-// OnBrokerConnect implements kgo.HookBrokerConnect.
-func (t *traffic) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err == nil {
-		t.opened[broker.NodeID]++
-	}
-}
+// dialedKey is the context key of an *atomic.Bool that is set if the request has to open a connection.
+type dialedKey struct{}
 
-// connections returns how many connections were ever opened to a broker.
-func (t *traffic) connections(broker int32) int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.opened[broker]
+func noteDial(ctx context.Context) {
+	if dialed, ok := ctx.Value(dialedKey{}).(*atomic.Bool); ok {
+		dialed.Store(true)
+	}
 }
 
 // watchedRequestor cancels a request after requestTimeout without progress.
