@@ -95,8 +95,9 @@ lint: export CGO_ENABLED = 0
 lint:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
-	$(GO) vet -tags invariants ./...
+	$(GO) vet -tags invariants,sim ./...
 	$(GO) run $(STATICCHECK) ./...
+	$(GO) run $(STATICCHECK) -tags sim ./internal/sys ./test/brokertest ./test/cluster
 	$(GO) test -run '^TestTidy' .
 	.ci/lint-scripts
 
@@ -133,7 +134,12 @@ simulate:
 	MILLRACE_TEST_HISTORIES=$(HISTORIES) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./node/replica
 	MILLRACE_TEST_HISTORIES=$$(($(HISTORIES) / 20)) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./mqtt/session
 
-# The simulation must fail with any one rule switched off.
+# Whole clusters on virtual time: fixed seeds, replays and the scripted tests. ARGS=-help lists the options.
+.PHONY: sim
+sim:
+	CGO_ENABLED=0 $(GO) run ./sim $(ARGS)
+
+# The simulation of replication must fail with any one rule switched off.
 test-rules:
 	MILLRACE_TEST_RULES=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestRulesAreNeeded$$' ./node/replica
 

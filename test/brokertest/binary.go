@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"millrace/internal/sys"
 )
 
 // Binary builds the broker's command once per run of the test binary and returns its path.
@@ -18,6 +20,9 @@ var built = sync.OnceValues(buildBinary)
 
 // buildBinary brings tmp/millrace up to date. Concurrent test binaries serialize on a file lock, so only the first one links.
 func buildBinary() (string, error) {
+	if sys.Simulated {
+		return "millrace", nil
+	}
 	if path := os.Getenv("MILLRACE_TEST_BINARY"); path != "" {
 		return path, nil
 	}

@@ -3,13 +3,13 @@ package brokertest
 import (
 	"fmt"
 	"maps"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"millrace/internal/sys"
 )
 
 // Every node has its own IP address and uses these ports. They lie below the ephemeral range, so no outgoing connection can
@@ -49,7 +49,7 @@ func NewCluster(t testing.TB, n int, settings ...string) *Cluster {
 func NewClusterIn(t testing.TB, subnet string, n int, settings ...string) *Cluster {
 	t.Helper()
 	skipOutside(t, "a cluster")
-	c := &Cluster{dir: t.TempDir(), subnet: subnet, settings: map[string]string{}}
+	c := &Cluster{dir: tempDir(t), subnet: subnet, settings: map[string]string{}}
 	for _, setting := range settings {
 		key, value, _ := strings.Cut(setting, "=")
 		c.settings[key] = value
@@ -64,23 +64,6 @@ func NewClusterIn(t testing.TB, subnet string, n int, settings ...string) *Clust
 	}
 	t.Cleanup(func() { c.end(t) })
 	return c
-}
-
-// claimSubnet reserves 127.x.y.0/24 against other tests, in any process, by listening on its last address.
-func claimSubnet(t testing.TB) string {
-	t.Helper()
-	const triesMax = 5
-	for try := 1; ; try++ {
-		subnet := fmt.Sprintf("127.%d.%d", 1+rand.IntN(254), rand.IntN(256))
-		claim, err := net.Listen("tcp", subnet+".254"+peerPort)
-		if err == nil {
-			t.Cleanup(func() { claim.Close() })
-			return subnet
-		}
-		if try == triesMax {
-			t.Fatal(err)
-		}
-	}
 }
 
 // NewNode prepares one more node, with the founding nodes' --cluster list, and does not start it.
@@ -148,7 +131,7 @@ func (c *Cluster) end(t testing.TB) {
 	for _, n := range c.Nodes {
 		n.CheckLog(t)
 	}
-	if !t.Failed() {
+	if !t.Failed() || sys.Simulated { // A replay of the simulation shows the logs.
 		return
 	}
 	for i, n := range c.Nodes {

@@ -3,8 +3,6 @@ package brokertest
 import (
 	"cmp"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -74,16 +72,7 @@ func (n *Node) Restart(t testing.TB) {
 func (n *Node) Pause(t testing.TB) {
 	t.Helper()
 	n.signal(t, syscall.SIGSTOP)
-	Eventually(t, fmt.Sprintf("node %d is paused", n.ID), func() bool {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", n.Pid))
-		for _, path := range threads {
-			stat, err := os.ReadFile(path)
-			if err == nil && !strings.Contains(string(stat), ") T ") && !strings.Contains(string(stat), "(iou-") {
-				return false
-			}
-		}
-		return true
-	})
+	Eventually(t, fmt.Sprintf("node %d is paused", n.ID), n.stopped)
 }
 
 // Resume undoes Pause.
@@ -104,11 +93,8 @@ func (n *Node) Wipe(t testing.TB) {
 	t.Helper()
 	n.End()
 	for dir := range strings.SplitSeq(cmp.Or(n.Settings["log.dirs"], n.DataDir), ",") {
-		entries, _ := os.ReadDir(dir)
-		for _, entry := range entries {
-			if err := os.RemoveAll(filepath.Join(dir, entry.Name())); err != nil {
-				t.Fatal(err)
-			}
+		if err := n.empty(dir); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

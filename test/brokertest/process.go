@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"millrace/internal/launch"
 )
@@ -19,12 +21,20 @@ type Broker struct {
 	Pid       int    // of the running process; 0 for an external broker
 
 	settings map[string]string
-	process  *launch.Process
+	process  process
 	wrapper  []string // a command that executes the broker
+	machine
 }
 
-// FreeAddrs returns n loopback addresses that no other test, in any process, gets until this process exits.
-func FreeAddrs(n int) ([]string, error) { return launch.FreeAddrs(n) }
+// process is a launch.Process, or a simulated one.
+type process interface {
+	Alive() bool
+	ExitCode() int
+	AwaitReadyz(adminAddr string, timeout time.Duration) error
+	Signal(syscall.Signal) error
+	Stop(grace time.Duration) error
+	Kill()
+}
 
 // Outside returns the address of the external broker that the tests should use, or "".
 func Outside() string { return os.Getenv("MILLRACE_TEST_BROKER") }
@@ -38,7 +48,7 @@ func Start(t testing.TB, settings map[string]string) *Broker {
 		skipUnlessSet(t, settings)
 		return &Broker{Addr: addr}
 	}
-	b, err := Launch(t.TempDir(), settings)
+	b, err := Launch(tempDir(t), settings)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,15 +102,10 @@ func (b *Broker) spawn(binary string, flags ...string) error {
 	for key, value := range b.settings {
 		settings = append(settings, key+"="+value)
 	}
-	if err := os.MkdirAll(b.DataDir, 0o755); err != nil {
-		return err
-	}
 	argv := slices.Concat(b.wrapper, []string{binary, "serve"}, flags, launch.ServeFlags(b.DataDir, b.Addr, b.AdminAddr, settings))
-	p, err := launch.Start(launch.Options{Argv: argv, LogFile: b.DataDir + ".log"})
-	if err != nil {
+	if err := b.exec(argv); err != nil {
 		return fmt.Errorf("start %s: %w", binary, err)
 	}
-	b.process, b.Pid = p, p.PID()
 	return nil
 }
 
@@ -175,16 +180,4 @@ func skipOutside(t testing.TB, what string) {
 	if Outside() != "" {
 		t.Skipf("needs %s, and the broker is external", what)
 	}
-}
-
-// LogTail returns the last bytes of what the broker wrote to its log.
-func (b *Broker) LogTail(bytesMax int) string { return launch.LogTail(b.DataDir+".log", bytesMax) }
-
-// Log returns what the broker has logged in all its runs.
-func (b *Broker) Log() string {
-	raw, err := os.ReadFile(b.DataDir + ".log")
-	if err != nil {
-		return err.Error()
-	}
-	return string(raw)
 }

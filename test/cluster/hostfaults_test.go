@@ -4,40 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/test/brokertest"
 )
-
-func TestN59ClockJumpMovesNoLeaderAndExpiresNothing(t *testing.T) {
-	inLab(t, 3, func(l *lab) {
-		l.need(l.addClocks())
-		l.set("log.retention.check.interval.ms", "50")
-		l.set("broker.session.timeout.ms", "60000") // so that only the jump, not a busy host, could end a session
-		l.forBothRoles(func(n *brokertest.Node) {
-			led := l.newPartition(n, "message.timestamp.type", "LogAppendTime")
-			followed := l.newPartition(l.Others(n)[0], "retention.ms", "1800000")
-			for _, jump := range []time.Duration{time.Hour, -time.Hour, 0} {
-				l.setClock(n, jump)
-				p := n.Request(t, led.produceRequest(-1, "x"), 9).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-				ahead := time.Until(time.UnixMilli(p.LogAppendTime)).Round(time.Hour)
-				if p.ErrorCode != 0 || jump > 0 && ahead != jump {
-					t.Fatalf("after a jump of %v: error %d, the node's clock is %v ahead", jump, p.ErrorCode, ahead)
-				}
-				time.Sleep(700 * time.Millisecond) // a heartbeat and many retention checks
-			}
-			led.awaitEverywhere("first x x x")
-			followed.awaitEverywhere("first")
-			for _, p := range []labPartition{led, followed} {
-				if state := n.AwaitPartition(t, p.topic, 0, nil); state.LeaderEpoch != 0 {
-					t.Errorf("leadership moved: %+v", state)
-				}
-			}
-		})
-	})
-}
 
 func TestN60FollowerWithAFullDiskLeavesTheISR(t *testing.T) {
 	inLab(t, 3, func(l *lab) {

@@ -21,12 +21,11 @@ import (
 
 const (
 	isolatedVariable = "MILLRACE_TEST_ISOLATED" // set for the process that inLab starts
-	builtVariable    = "MILLRACE_TEST_BUILT"    // equals MILLRACE_TEST_BINARY unless the user chose the binary
 	labSubnet        = "10.21.0"
 	labHost          = labSubnet + ".254" // the test and its clients
 )
 
-// lab is a cluster whose network, disks and clocks a test can break.
+// lab is a cluster whose network and disks a test can break.
 type lab struct {
 	*brokertest.Cluster
 	t        *testing.T
@@ -36,6 +35,7 @@ type lab struct {
 	renumbered atomic.Int32                     // how often all addresses have changed
 	postpone   func(format string, args ...any) // if set, defers a failure to the end of a long run
 	unaware    sync.Map                         // a set of nodes; see upToDate
+	mqttPause  time.Duration                    // how long an MQTT publisher rests after about 8 messages; 0 means 15 ms
 }
 
 // inLab runs body with a cluster that is not started yet. It must be the only statement of a top-level test, which is run
@@ -75,9 +75,6 @@ func runIsolated(t *testing.T) {
 	dir := t.TempDir()
 	cmd := isolatedCommand("/proc/self/exe", "-test.v", "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), isolatedVariable+"=1", "TMPDIR="+dir, "GOTMPDIR="+dir, "MILLRACE_TEST_BINARY="+binary)
-	if os.Getenv("MILLRACE_TEST_BINARY") == "" {
-		cmd.Env = append(cmd.Env, builtVariable+"="+binary)
-	}
 	out := &labOutput{t: t}
 	cmd.Stdout, cmd.Stderr = out, out
 	if err := cmd.Run(); err != nil {
@@ -171,13 +168,23 @@ func (l *lab) start() {
 	})
 }
 
-func (l *lab) quorum(asked *brokertest.Node) (q kmsg.DescribeQuorumResponseTopicPartition) {
+// startAlone starts the only node as a single broker.
+func (l *lab) startAlone() {
+	l.Nodes[0].PeerAddr, l.Nodes[0].List = "", ""
+	l.Start(l.t)
+}
+
+func quorumRequest() *kmsg.DescribeQuorumRequest {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{
 		Topic:      "__cluster_metadata",
 		Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1),
 	}}
-	if resp := asked.Request(l.t, req, 1).(*kmsg.DescribeQuorumResponse); len(resp.Topics) == 1 {
+	return req
+}
+
+func (l *lab) quorum(asked *brokertest.Node) (q kmsg.DescribeQuorumResponseTopicPartition) {
+	if resp := asked.Request(l.t, quorumRequest(), 1).(*kmsg.DescribeQuorumResponse); len(resp.Topics) == 1 {
 		q = resp.Topics[0].Partitions[0]
 	}
 	return q

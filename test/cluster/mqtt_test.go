@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -58,14 +59,9 @@ func checkMQTT(t *testing.T, nodes int) {
 // mqttRound injects every fault in each pass, and adds passes until the given time.
 func mqttRound(l *lab, passes int, until time.Time) {
 	t, nodes := l.t, len(l.Nodes)
-	l.set("num.partitions", fmt.Sprint(mqttPartitions))
-	l.set("millrace.net.loops", "2")
-	for _, n := range l.Nodes {
-		n.Settings["millrace.mqtt.listeners"] = mqttAddr(n)
-	}
-	if n := l.Nodes[0]; nodes == 1 {
-		n.PeerAddr, n.List = "", ""
-		l.Start(t)
+	l.serveMQTT()
+	if nodes == 1 {
+		l.startAlone()
 	} else {
 		l.start()
 	}
@@ -99,6 +95,14 @@ func mqttRound(l *lab, passes int, until time.Time) {
 	t.Logf("no anomaly among %d acknowledged messages and %d retained names after %d faults", len(log.slots), len(log.retained), m.injected)
 }
 
+func (l *lab) serveMQTT() {
+	l.set("num.partitions", fmt.Sprint(mqttPartitions))
+	l.set("millrace.net.loops", "2")
+	for _, n := range l.Nodes {
+		n.Settings["millrace.mqtt.listeners"] = mqttAddr(n)
+	}
+}
+
 func mqttAddr(n *brokertest.Node) string {
 	host, _, _ := net.SplitHostPort(n.Addr)
 	return host + ":21883"
@@ -116,6 +120,7 @@ type mqttLoad struct {
 // mqttSource numbers the messages of one publisher.
 type mqttSource struct {
 	acked atomic.Uint32
+	pause time.Duration
 
 	mu      sync.Mutex
 	id      recordID // of the next message
@@ -125,7 +130,7 @@ type mqttSource struct {
 // next paces the publisher. Names go out of use quickly, so that later messages do not repair a wrong retained one.
 func (s *mqttSource) next() (m packet.Publish, ok bool) {
 	if rand.IntN(8) == 0 {
-		time.Sleep(15 * time.Millisecond)
+		time.Sleep(s.pause)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -182,7 +187,7 @@ func (w *mqttLoad) session(role string, i int, qos byte) mqttSession {
 }
 
 func (w *mqttLoad) source(g guarantee) *mqttSource {
-	s := &mqttSource{id: recordID{Producer: uint8(len(w.sources)), Guarantee: g}}
+	s := &mqttSource{pause: cmp.Or(w.l.mqttPause, 15*time.Millisecond), id: recordID{Producer: uint8(len(w.sources)), Guarantee: g}}
 	w.sources = append(w.sources, s)
 	return s
 }

@@ -133,15 +133,3 @@ func (m *nemesis) volumeFaults(disks map[*brokertest.Node]*labDisk) []nemesisFau
 		{"old snapshot", losesData, 2 * time.Second, func(n *brokertest.Node) func() { return m.restoreSnapshot(n, disks[n]) }},
 	}
 }
-
-// clockFaults leave the clock wrong for the faults that follow. Jumps stay below a day, after which idempotent producers
-// expire and a start is refused.
-func (m *nemesis) clockFaults() []nemesisFault {
-	if !m.addClocks() {
-		return nil
-	}
-	return []nemesisFault{{"clock jump", keepsData, time.Second, func(n *brokertest.Node) func() {
-		m.setClock(n, time.Duration(m.random.IntN(12*3600)-6*3600)*time.Second)
-		return func() {}
-	}}}
-}

@@ -35,9 +35,16 @@ func (m *nemesis) operatorFaults() []nemesisFault {
 
 // reassign asks a node to reassign the replicas of every partition, and reports whether it accepted.
 func (m *nemesis) reassign(asked *brokertest.Node, target func(original []int32) []int32) bool {
+	ctx, cancel := context.WithTimeout(m.t.Context(), 2*beyondSession)
+	defer cancel()
+	resp, err := reassignment(m.workloads(), target).RequestWith(ctx, m.load.direct(asked))
+	return err == nil && reassigned(resp)
+}
+
+func reassignment(workloads []*workload, target func(original []int32) []int32) *kmsg.AlterPartitionAssignmentsRequest {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 3000
-	for _, w := range m.workloads() {
+	for _, w := range workloads {
 		topic := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: w.topic.Name}
 		for p, replicas := range w.replicas {
 			topic.Partitions = append(topic.Partitions,
@@ -45,10 +52,11 @@ func (m *nemesis) reassign(asked *brokertest.Node, target func(original []int32)
 		}
 		req.Topics = append(req.Topics, topic)
 	}
-	ctx, cancel := context.WithTimeout(m.t.Context(), 2*beyondSession)
-	defer cancel()
-	resp, err := req.RequestWith(ctx, m.load.direct(asked))
-	return err == nil && resp.ErrorCode == 0 && !slices.ContainsFunc(resp.Topics, func(t kmsg.AlterPartitionAssignmentsResponseTopic) bool {
+	return req
+}
+
+func reassigned(resp *kmsg.AlterPartitionAssignmentsResponse) bool {
+	return resp.ErrorCode == 0 && !slices.ContainsFunc(resp.Topics, func(t kmsg.AlterPartitionAssignmentsResponseTopic) bool {
 		return slices.ContainsFunc(t.Partitions,
 			func(p kmsg.AlterPartitionAssignmentsResponseTopicPartition) bool { return p.ErrorCode != 0 })
 	})
@@ -59,15 +67,17 @@ func (m *nemesis) restoreAssignments() {
 	m.await("the replicas are assigned as before", func() bool { return m.reassign(m.Nodes[0], slices.Clone) })
 }
 
+// someOf returns the ids of up to three of the nodes, in random order.
+func someOf(perm func(int) []int, nodes []*brokertest.Node) (ids []int32) {
+	for _, i := range perm(len(nodes))[:min(3, len(nodes))] {
+		ids = append(ids, nodes[i].ID)
+	}
+	return ids
+}
+
 // evacuate takes a node's replicas away. They go to other nodes where there are more than three.
 func (m *nemesis) evacuate(n *brokertest.Node) (undo func()) {
-	agreed := m.reassign(n, func([]int32) (ids []int32) {
-		others := m.Others(n)
-		for _, i := range m.random.Perm(len(others))[:min(3, len(others))] {
-			ids = append(ids, others[i].ID)
-		}
-		return ids
-	})
+	agreed := m.reassign(n, func([]int32) []int32 { return someOf(m.random.Perm, m.Others(n)) })
 	m.t.Log("  agreed:", agreed)
 	return func() { m.repairs = append(m.repairs, m.restoreAssignments) }
 }

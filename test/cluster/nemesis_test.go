@@ -89,7 +89,7 @@ func (m *nemesis) prepare() {
 	m.addStore()
 	m.allowShortLocks()
 	disks := m.addDisks()
-	faults := slices.Concat(m.processFaults(), m.fileFaults(), m.oldCopyFaults(), m.networkFaults(), m.diskFaults(disks), m.clockFaults())
+	faults := slices.Concat(m.processFaults(), m.fileFaults(), m.oldCopyFaults(), m.networkFaults(), m.diskFaults(disks))
 	m.set("log.cleaner.backoff.ms", "2000")
 	if m.full {
 		m.postpone = m.pauses.complain

@@ -23,7 +23,7 @@ const (
 // masked reports whether the cluster hides a fault from clients while it lasts, provided that it is the only fault. The cluster
 // cannot hide a node that accepts requests and never answers them.
 func masked(fault string) bool {
-	return slices.Contains([]string{"kill", "clean stop", "cut off", "cut one way", "reject", "full disk", "failed disk", "clock jump",
+	return slices.Contains([]string{"kill", "clean stop", "cut off", "cut one way", "reject", "full disk", "failed disk",
 		"reassignment", "removal"}, fault)
 }
 

@@ -174,6 +174,9 @@ type shareConsumer struct {
 
 // step sends the last verdicts with a fetch, or by themselves. After any error it begins a new session at the next node.
 func (c *shareConsumer) step() {
+	if len(c.held) > 0 && rand.IntN(100) == 0 {
+		time.Sleep(1200 * time.Millisecond) // The locks expire meanwhile.
+	}
 	ctx, cancel := context.WithTimeout(c.whileOpen, 2*time.Second)
 	defer cancel()
 	verdicts, sent := c.held, time.Now()
@@ -321,13 +324,17 @@ func (w *shareLoad) firstDelivery(by string, partition int32) (at time.Time) {
 	return at
 }
 
-// awaitRecovery waits until all partitions are consumed, and one more node may lose its data.
-func (w *shareLoad) awaitRecovery() {
-	w.l.t.Helper()
+func (w *shareLoad) awaitDeliveries() {
 	w.watchDeliveries()
 	for p := range int32(len(w.replicas)) {
 		w.firstDelivery(rawConsumer, p)
 	}
+}
+
+// awaitRecovery waits until all partitions are consumed, and one more node may lose its data.
+func (w *shareLoad) awaitRecovery() {
+	w.l.t.Helper()
+	w.awaitDeliveries()
 	w.awaitInSync()
 	w.letters.awaitInSync()
 	for _, n := range w.l.Nodes {

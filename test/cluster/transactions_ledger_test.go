@@ -48,7 +48,7 @@ func (e *ledgerEntry) name() string { return fmt.Sprintf("%s/%d", e.producer, e.
 // ledgerView holds the records that one reader received.
 type ledgerView struct {
 	by    string
-	seen  map[*ledgerEntry][]int32
+	seen  map[string][]int32 // partitions, by the name of the transaction
 	last  []map[string]int64 // serial number, by partition and producer
 	reach []int64            // by partition, the offset after the last record
 }
@@ -74,7 +74,7 @@ func (l *lab) startLedgerOn(w *workload) *ledger {
 }
 
 func (d *ledger) newView(by string) *ledgerView {
-	v := &ledgerView{by: by, seen: map[*ledgerEntry][]int32{}, reach: make([]int64, len(d.replicas))}
+	v := &ledgerView{by: by, seen: map[string][]int32{}, reach: make([]int64, len(d.replicas))}
 	for range d.replicas {
 		v.last = append(v.last, map[string]int64{})
 	}
@@ -171,7 +171,7 @@ func (d *ledger) see(v *ledgerView, partition int32, offset int64, value []byte)
 	if last := v.last[partition][e.producer]; e.serial <= last {
 		d.report("repeated or reordered", "%s got %s after %d at offset %d of partition %d", v.by, value, last, offset, partition)
 	}
-	v.seen[e], v.last[partition][e.producer] = append(v.seen[e], partition), e.serial
+	v.seen[e.name()], v.last[partition][e.producer] = append(v.seen[e.name()], partition), e.serial
 }
 
 // verify waits out the transactions that were left open, and then reads every replica.
@@ -230,13 +230,13 @@ func (d *ledger) compare(views []*ledgerView) map[string]int64 {
 	last := map[string]int64{}
 	for name, e := range d.entries {
 		var want []int32
-		if !e.unchecked && (e.outcome == committed || e.outcome == inDoubt && views[0].seen[e] != nil) {
+		if !e.unchecked && (e.outcome == committed || e.outcome == inDoubt && views[0].seen[name] != nil) {
 			want, last[e.producer] = slices.Sorted(slices.Values(e.partitions)), max(last[e.producer], e.serial)
 		}
 		for _, v := range views {
-			slices.Sort(v.seen[e])
-			if !slices.Equal(v.seen[e], want) {
-				d.report("lost or torn", "%s got %s from partitions %v, not %v", v.by, name, v.seen[e], want)
+			slices.Sort(v.seen[name])
+			if !slices.Equal(v.seen[name], want) {
+				d.report("lost or torn", "%s got %s from partitions %v, not %v", v.by, name, v.seen[name], want)
 			}
 		}
 	}

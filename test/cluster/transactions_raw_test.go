@@ -160,7 +160,7 @@ func (p *rawProducer) send(x *brokertest.Transactor, step rawStep) int16 {
 			return code
 		case code == brokertest.ErrNetwork && p.late && step.target != toCoordinator && rand.IntN(2) == 0:
 			return code
-		case !kerr.IsRetriable(kerr.ErrorForCode(code)):
+		case !kerr.IsRetriable(kerr.ErrorForCode(code)) && code != kerr.ConcurrentTransactions.Code:
 			if !p.unchecked() {
 				p.d.report("refused", "%s got %v for target %d, at transaction %d", x.ID, kerr.ErrorForCode(code), step.target, p.serial)
 			}

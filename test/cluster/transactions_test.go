@@ -25,9 +25,8 @@ func killUnderTransactions(t *testing.T, nodes int) {
 	l := &lab{Cluster: brokertest.NewCluster(t, nodes), t: t}
 	l.allowShortSessions()
 	l.set("log.cleaner.backoff.ms", "200")
-	if n := l.Nodes[0]; nodes == 1 {
-		n.PeerAddr, n.List = "", ""
-		l.Start(t)
+	if nodes == 1 {
+		l.startAlone()
 	} else {
 		l.start()
 	}
@@ -93,11 +92,15 @@ type transactionLoad struct {
 
 func (l *lab) startTransactions() *transactionLoad {
 	w := &transactionLoad{l.startLedger(), l.startChain()}
-	for _, old := range []bool{false, true} {
-		w.ledger.startRaw(rawProducer{old: old, late: true})
-		w.ledger.startRaw(rawProducer{old: old})
-	}
+	w.ledger.startRawProducers()
 	return w
+}
+
+func (d *ledger) startRawProducers() {
+	for _, old := range []bool{false, true} {
+		d.startRaw(rawProducer{old: old, late: true})
+		d.startRaw(rawProducer{old: old})
+	}
 }
 
 func (w *transactionLoad) workloads() []*workload {
@@ -118,13 +121,17 @@ func (w *transactionLoad) verify() {
 	w.chain.stopProducing()
 	w.ledger.verify()
 	w.chain.verify()
-	// That repair is meant for unclean elections; here it would hide a bug.
-	for _, n := range w.ledger.l.Nodes {
+	w.ledger.checkNoneHung()
+	w.ledger.l.t.Logf("no anomaly in transactions: %v, %v", w.ledger.counted(), w.chain.counted())
+}
+
+// checkNoneHung fails if a node had to end a transaction. That repair is meant for unclean elections; here it would hide a bug.
+func (d *ledger) checkNoneHung() {
+	for _, n := range d.l.Nodes {
 		if strings.Contains(n.Log(), "a hanging transaction was ended in one partition: its marker or its enrolment had been lost") {
-			w.ledger.l.t.Fatalf("node %d had to end a hanging transaction", n.ID)
+			d.l.t.Fatalf("node %d had to end a hanging transaction", n.ID)
 		}
 	}
-	w.ledger.l.t.Logf("no anomaly in transactions: %v, %v", w.ledger.counted(), w.chain.counted())
 }
 
 // transactional returns the options of a transactional producer, using the protocol from before KIP-890 if old is set. Such a

@@ -23,14 +23,14 @@ func (l *lab) startTrimmed(with func(map[string]string) map[string]string) *work
 	w.startProducer(recordID{Guarantee: atLeastOnce}, func(id recordID) *kgo.Record {
 		return &kgo.Record{Value: id.value(), Timestamp: time.UnixMilli(id.day() * oneDay.Milliseconds())}
 	})
-	admin := kadm.NewClient(w.client())
+	client := w.client()
 	repeatUntilDone(w.whileProducing, &w.producing, time.Second, func() {
 		ctx, cancel := context.WithTimeout(w.whileProducing, beyondSession)
 		defer cancel()
 		if rand.IntN(2) == 0 {
-			w.deleteRecords(ctx, admin)
+			w.deleteRecords(ctx, client)
 		} else {
-			w.shortenRetention(ctx, admin)
+			w.shortenRetention(ctx, kadm.NewClient(client))
 		}
 	})
 	for _, n := range l.Nodes {
@@ -40,16 +40,31 @@ func (l *lab) startTrimmed(with func(map[string]string) map[string]string) *work
 }
 
 // deleteRecords skips partition 0, which only retention trims.
-func (w *workload) deleteRecords(ctx context.Context, admin *kadm.Client) {
+func (w *workload) deleteRecords(ctx context.Context, client *kgo.Client) {
 	partition := 1 + rand.Int32N(int32(len(w.replicas)-1))
 	below := logSlot{partition, max(0, w.mark().ends[partition]-rand.Int64N(100))}
 	w.allowDeletion(below)
-	resp, err := admin.DeleteRecords(ctx,
+	epoch := w.healthyEpoch(ctx, client, partition)
+	resp, err := kadm.NewClient(client).DeleteRecords(ctx,
 		kadm.Offsets{w.topic.Name: {partition: {Topic: w.topic.Name, Partition: partition, At: below.offset}}})
-	if p, ok := resp.Lookup(w.topic.Name, partition); err == nil && ok && p.Err == nil {
+	// As in Kafka, only live replicas are waited for. Below min.insync.replicas, one that is down may lead later.
+	if p, ok := resp.Lookup(w.topic.Name, partition); err == nil && ok && p.Err == nil &&
+		epoch >= 0 && epoch == w.healthyEpoch(ctx, client, partition) {
 		w.deleted(below)
 		w.count("DeleteRecords acknowledged", 1)
 	}
+}
+
+// healthyEpoch returns the leader epoch of a partition that has two in-sync replicas, or -1.
+func (w *workload) healthyEpoch(ctx context.Context, client *kgo.Client, partition int32) int32 {
+	if resp, err := brokertest.MetadataRequest(w.topic.Name).RequestWith(ctx, client); err == nil {
+		for _, p := range resp.Topics[0].Partitions {
+			if p.Partition == partition && p.Leader >= 0 && len(p.ISR) >= 2 {
+				return p.LeaderEpoch
+			}
+		}
+	}
+	return -1
 }
 
 // shortenRetention puts the retention limit at noon, further from every record's timestamp than any clock error.

@@ -92,12 +92,12 @@ func (l *lab) startWorkload() *workload {
 }
 
 func (w *workload) options(more ...kgo.Opt) []kgo.Opt {
-	return append([]kgo.Opt{
+	return slices.Concat(brokertest.ClientOptions(), []kgo.Opt{
 		kgo.SeedBrokers(w.l.Addrs()...), kgo.MetadataMinAge(200 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 		// Otherwise the client assumes that a node killed before its first response requires SASL.
 		kgo.AlwaysRetryEOF(),
-	}, more...)
+	}, more)
 }
 
 // client returns a client that is closed with the workload.

@@ -14,6 +14,10 @@ const earliestLocal = -4 // a special timestamp of ListOffsets
 // addStore gives the nodes a directory as their object store, to which they upload every two seconds.
 func (l *lab) addStore() {
 	l.set("millrace.tier.url", "file://"+l.t.TempDir())
+	l.uploadOften()
+}
+
+func (l *lab) uploadOften() {
 	l.set("millrace.tier.upload.interval.ms", "2000")
 	l.set("millrace.tier.delete.delay.ms", "1000")
 	l.set("log.retention.check.interval.ms", "2000")
@@ -33,12 +37,16 @@ type tieredLoad struct {
 }
 
 func (l *lab) startTiered() *tieredLoad {
-	w := l.newWorkload(1, tiered(nil))
+	return &tieredLoad{l.startProducing(l.newWorkload(1, tiered(nil))), l.startLedgerOn(l.newWorkload(2, tiered(nil)))}
+}
+
+// startProducing gives a topic two producers and a group.
+func (l *lab) startProducing(w *workload) *workload {
 	for i, g := range []guarantee{exactlyOnce, atLeastOnce} {
 		w.startProducer(recordID{Producer: uint8(i), Guarantee: g}, func(id recordID) *kgo.Record { return &kgo.Record{Value: id.value()} })
 	}
 	w.startGroup(w.whileOpen, "classic", kgo.WithContext(w.whileOpen))
-	return &tieredLoad{w, l.startLedgerOn(l.newWorkload(2, tiered(nil)))}
+	return w
 }
 
 func (t *tieredLoad) workloads() []*workload { return []*workload{t.records, t.ledger.workload} }

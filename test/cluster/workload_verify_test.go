@@ -82,8 +82,8 @@ func (w *workload) seal(partition int32) (end int64) {
 	return end
 }
 
-// verify stops the producers and checks the history against every replica. All nodes must be up.
-func (w *workload) verify() {
+// finishProducing stops the producers, and waits until all their records are acknowledged.
+func (w *workload) finishProducing() {
 	w.l.t.Helper()
 	w.stopProducing()
 	w.producing.Wait()
@@ -92,6 +92,12 @@ func (w *workload) verify() {
 	for _, producer := range w.producers {
 		w.l.check(producer.Flush(ctx))
 	}
+}
+
+// verify stops the producers and checks the history against every replica. All nodes must be up.
+func (w *workload) verify() {
+	w.l.t.Helper()
+	w.finishProducing()
 	for p := range w.replicas {
 		end := w.seal(int32(p))
 		w.verifyReplicas(int32(p), end)

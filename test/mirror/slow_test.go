@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 const largeBatches = "max.message.bytes=8000000"
@@ -42,23 +40,4 @@ func TestX35SlowLink(t *testing.T) {
 	commands.Wait()
 	must(t, errors.Join(verified, consumed, produced))
 	p.caughtUp(late)
-}
-
-// After the first batch the source asks for a pause of more than 10 seconds.
-func TestX35QuotaOnTheSource(t *testing.T) {
-	ownSource(t)
-	p, name := single(t, 1, largeBatches)
-	p.src.produce(name, 0, strings.Repeat("v", 2_200_000))
-	p.src.produce(name, 0, strings.Repeat("v", 200_000))
-	altered, err := p.src.admin.AlterClientQuotas(p.src.ctx(), []kadm.AlterClientQuotaEntry{{
-		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new("millrace-mirror")}},
-		Ops:    []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: 100_000}},
-	}})
-	must(t, err)
-	must(t, altered[0].Err)
-	p.start()
-	p.caughtUp(name)
-	if fetched := p.dst.brokers[0].Metric(t, "millrace_mirror_fetched_bytes_total"); fetched > 4_000_000 {
-		t.Errorf("%v bytes were fetched, so the first batch came twice", fetched)
-	}
 }

@@ -1,3 +1,5 @@
+//go:build sim
+
 package cluster
 
 import (
@@ -79,25 +81,56 @@ func (e *expiring) check() {
 }
 
 func TestK25ClockThatJumpsAndReturnsExpiresNothing(t *testing.T) {
-	t.Parallel()
-	const producerCheck = 3 * time.Second // a sixteenth of the expiration
-	l := &lab{Cluster: bt.NewCluster(t, 1, "log.retention.check.interval.ms=50", "log.cleaner.backoff.ms=50",
-		"offsets.retention.check.interval.ms=50", fmt.Sprint("producer.id.expiration.ms=", 16*producerCheck.Milliseconds())), t: t}
-	n := l.Nodes[0]
-	n.PeerAddr, n.List, n.Settings["millrace.mqtt.listeners"] = "", "", mqttAddr(n)
-	l.need(l.addClocks())
-	l.Start(t)
+	simulate(t, nodes(1), jumpAndReturn)
+}
 
-	l.setClock(n, -9*oneDay)
+func jumpAndReturn(s *simulation) {
+	const producerCheck = 3 * time.Second // a sixteenth of the expiration
+	t, n := s.t, s.Nodes[0]
+	for _, name := range []string{"log.retention.check.interval.ms", "log.cleaner.backoff.ms", "offsets.retention.check.interval.ms"} {
+		s.set(name, "50")
+	}
+	s.set("producer.id.expiration.ms", fmt.Sprint(16*producerCheck.Milliseconds()))
+	s.set("millrace.mqtt.listeners", mqttAddr(n))
+	s.startAlone()
+
+	n.Host().SetClock(-9 * oneDay)
 	early := newExpiring(t, n, "made-while-behind")
-	l.setClock(n, 0)
+	n.Host().SetClock(0)
 	late := newExpiring(t, n, "made-on-time")
-	l.setClock(n, 9*oneDay)
+	n.Host().SetClock(9 * oneDay)
 	probe := n.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
 	stamped := n.Request(t, bt.ProduceRequest(9, -1, probe, bt.Part{Records: oneRecord().Encode()}), 9).(*kmsg.ProduceResponse)
 	sees(t, "the jump", "216h0m0s", time.Until(time.UnixMilli(producedPart(stamped).LogAppendTime)).Round(time.Hour))
-	time.Sleep(producerCheck + time.Second/2) // a check that finds nothing cannot be observed
-	l.setClock(n, 0)
+	time.Sleep(3 * producerCheck) // a check that finds nothing cannot be observed
+	n.Host().SetClock(0)
 	early.check()
 	late.check()
+}
+
+func TestN59ClockJumpMovesNoLeaderAndExpiresNothing(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		t, l := s.t, s.lab
+		l.set("log.retention.check.interval.ms", "50")
+		l.forBothRoles(func(n *bt.Node) {
+			led := l.newPartition(n, "message.timestamp.type", "LogAppendTime")
+			followed := l.newPartition(l.Others(n)[0], "retention.ms", "1800000")
+			for _, jump := range []time.Duration{time.Hour, -time.Hour, 0} {
+				n.Host().SetClock(jump)
+				p := n.Request(t, led.produceRequest(-1, "x"), 9).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+				ahead := time.Until(time.UnixMilli(p.LogAppendTime)).Round(time.Hour)
+				if p.ErrorCode != 0 || jump > 0 && ahead != jump {
+					t.Fatalf("after a jump of %v: error %d, the node's clock is %v ahead", jump, p.ErrorCode, ahead)
+				}
+				time.Sleep(2 * beyondSession) // many heartbeats and retention checks
+			}
+			led.awaitEverywhere("first x x x")
+			followed.awaitEverywhere("first")
+			for _, p := range []labPartition{led, followed} {
+				if state := n.AwaitPartition(t, p.topic, 0, nil); state.LeaderEpoch != 0 {
+					t.Errorf("leadership moved: %+v", state)
+				}
+			}
+		})
+	})
 }

@@ -1,9 +1,9 @@
+//go:build sim
+
 package cluster
 
 import (
 	"context"
-	"fmt"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -17,10 +17,9 @@ import (
 // The follower is twelve seconds behind, and a call that writes a marker times out after three. If each retry wrote another
 // marker, a follower that stays behind would keep the transaction from ending.
 func TestT44MarkerWaitsForASlowFollower(t *testing.T) {
-	brokertest.Long(t)
-	inLab(t, 3, func(l *lab) {
-		const recordBytes, backlog, limit = 50_000, 60, "tc qdisc add dev %s root tbf rate 2mbit burst 8k latency 200ms"
-		l.need(l.isolated && exec.Command("sh", "-ec", fmt.Sprintf(limit+"; tc qdisc del dev br0 root", "br0")).Run() == nil)
+	simulate(t, nodes(3), func(s *simulation) {
+		t, l := s.t, s.lab
+		const recordBytes, backlog = 50_000, 60
 		l.set("replica.lag.time.max.ms", "600000")
 		l.start()
 		leader := l.Controller(t, l.Nodes[0])
@@ -41,7 +40,7 @@ func TestT44MarkerWaitsForASlowFollower(t *testing.T) {
 		l.check(producer.BeginTransaction())
 		l.check(producer.ProduceSync(ctx, kgo.StringRecord("a")).FirstErr())
 
-		l.run("sh", "-ec", fmt.Sprintf(limit, fmt.Sprint("node", slow.ID)))
+		slow.Host().BytesPerSecond = 250_000
 		writer := newClient(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 		write := func() (offset int64) {
 			record, err := writer.ProduceSync(ctx, kgo.SliceRecord(make([]byte, recordBytes))).First()

@@ -1,3 +1,5 @@
+//go:build sim
+
 package cluster
 
 import (
@@ -13,23 +15,22 @@ import (
 )
 
 func TestT53WorkerExpelledDuringItsJoinRepeatsNothing(t *testing.T) {
-	t.Parallel()
-	brokertest.Want(t, "output", copyAcrossAnExpulsion(t), "1 2 3")
+	simulate(t, nodes(1), func(s *simulation) { brokertest.Want(s.t, "output", copyAcrossAnExpulsion(s.lab), "1 2 3") })
 }
 
 // Once this fails with "1 2 3", franz-go is fixed, and the manual's warning and the eager balancers can be removed.
 func TestT53CooperativeWorkerOfFranzGoRepeats(t *testing.T) {
-	t.Parallel()
-	brokertest.Want(t, "output", copyAcrossAnExpulsion(t, kgo.Balancers(kgo.CooperativeStickyBalancer())), "1 2 2 3")
+	simulate(t, nodes(1), func(s *simulation) {
+		brokertest.Want(s.t, "output", copyAcrossAnExpulsion(s.lab, kgo.Balancers(kgo.CooperativeStickyBalancer())), "1 2 2 3")
+	})
 }
 
 // copyAcrossAnExpulsion lets a worker of the chain copy 1. Its next JoinGroup is delayed until it has been expelled, and another
 // worker has copied 2 and left. Then 3 arrives. The result is the committed output.
-func copyAcrossAnExpulsion(t *testing.T, more ...kgo.Opt) string {
-	l := &lab{Cluster: brokertest.NewCluster(t, 1), t: t}
+func copyAcrossAnExpulsion(l *lab, more ...kgo.Opt) string {
+	t := l.t
 	l.allowShortSessions()
-	l.Nodes[0].PeerAddr, l.Nodes[0].List = "", ""
-	l.Start(t)
+	l.startAlone()
 	in, out := l.newWorkload(1, nil), l.newWorkload(1, nil)
 	defer in.close()
 	defer out.close()

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+)
+
+// coveringSeeds is the least batch that must reach every rule but the rare ones.
+const coveringSeeds = 100
+
+// batch runs many seeds, replays some, and prints what they have done.
+func (r runner) batch(ctx context.Context, template job, first, seeds, replays uint64) error {
+	var all []outcome
+	failed, reported := 0, time.Now()
+	r.runAll(ctx, seeded(template, first, seeds), func(o outcome) bool {
+		all = append(all, o)
+		if o.failure != "" {
+			failed++
+			reportFailure(o)
+		}
+		if time.Since(reported) > 30*time.Second {
+			reported = time.Now()
+			fmt.Printf("%d of %d seeds, %d failed\n", len(all), seeds, failed)
+		}
+		return true
+	})
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	printSpeeds(all)
+	fmt.Println("\nfaults:", formatCounts(sum(all, func(o outcome) map[string]int { return o.Faults })))
+	fmt.Println("\nclients:", formatCounts(sum(all, func(o outcome) map[string]int { return o.Counts })))
+	reached := sum(all, func(o outcome) map[string]int { return o.Rules })
+	fmt.Printf("\nrules that made a difference: %s\n\n", formatCounts(reached))
+	errs := []error{r.replay(ctx, all[:min(replays, seeds)])}
+	if seeds >= coveringSeeds && template == (job{test: randomTest}) {
+		errs = append(errs, checkReached(reached))
+	}
+	fmt.Printf("%d of %d seeds have passed\n", len(all)-failed, len(all))
+	if failed > 0 {
+		errs = append(errs, fmt.Errorf("%d seeds have failed", failed))
+	}
+	return errors.Join(errs...)
+}
+
+// replay runs seeds again, and checks that nothing but the seed has decided their course.
+func (r runner) replay(ctx context.Context, first []outcome) error {
+	var jobs []job
+	for _, o := range first {
+		o.replay = true
+		jobs = append(jobs, o.job)
+	}
+	var differ []uint64
+	i := 0
+	r.runAll(ctx, jobs, func(o outcome) bool {
+		if o.Trace != first[i].Trace {
+			differ = append(differ, o.seed)
+		}
+		i++
+		return true
+	})
+	fmt.Printf("%d of %d seeds have the same trace under another GOGC and with logging\n", i-len(differ), len(jobs))
+	if differ != nil {
+		return fmt.Errorf("seeds %v do not replay: something other than the seed decides their course", differ)
+	}
+	return ctx.Err()
+}
+
+func checkReached(counts map[string]int) error {
+	var missed []string
+	for _, rule := range rules {
+		if counts[rule.name] == 0 && !slices.Contains(rare, rule.name) {
+			missed = append(missed, rule.name)
+		}
+	}
+	if missed != nil {
+		return fmt.Errorf("no seed has reached %q: the workloads or faults no longer lead there", missed)
+	}
+	return nil
+}
+
+func printSpeeds(all []outcome) {
+	groups := map[string][]outcome{"all": all}
+	for _, o := range all {
+		if o.Workload != "" { // It is empty after a crash.
+			name := fmt.Sprintf("%s on %d", o.Workload, o.Nodes)
+			groups[name] = append(groups[name], o)
+		}
+	}
+	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
+	fmt.Fprintln(w, "workload on nodes\tseeds\tCPU s\tvirtual s per CPU s\tfaults per CPU minute\t")
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		var virtual, cpu time.Duration
+		faults := 0
+		for _, o := range groups[name] {
+			virtual, cpu = virtual+o.Virtual, cpu+o.cpu
+			for _, n := range o.Faults {
+				faults += n
+			}
+		}
+		fmt.Fprintf(w, "%s\t%d\t%.0f\t%.1f\t%.0f\t\n",
+			name, len(groups[name]), cpu.Seconds(), virtual.Seconds()/cpu.Seconds(), float64(faults)/cpu.Minutes())
+	}
+	w.Flush()
+}
+
+func sum(all []outcome, counts func(outcome) map[string]int) map[string]int {
+	total := map[string]int{}
+	for _, o := range all {
+		for name, n := range counts(o) {
+			total[name] += n
+		}
+	}
+	return total
+}
+
+func formatCounts(counts map[string]int) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprint(name, " ", counts[name]))
+	}
+	return strings.Join(parts, ", ")
+}

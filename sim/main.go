@@ -1,0 +1,73 @@
+// Command sim runs whole clusters and their clients on virtual time, each under a seed that replays it.
+// docs/contributing/simulation.md is its manual.
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime"
+	"syscall"
+)
+
+type options struct {
+	first, seeds, replays uint64
+	seed                  uint64
+	test, workload        string
+	faults, off, rules    string
+	seconds, jobs         int
+}
+
+func main() {
+	var o options
+	flag.Uint64Var(&o.first, "first", 1, "first seed of the batch")
+	flag.Uint64Var(&o.seeds, "seeds", 0, "how many seeds to run (default 100; 3 with -test; 500 with -rules)")
+	flag.Uint64Var(&o.replays, "replays", 10, "how many of them to run again under another GOGC and with logging")
+	flag.Uint64Var(&o.seed, "seed", 0, "run only this seed, and print the merged log of nodes and clients")
+	flag.StringVar(&o.test, "test", "", "run only the scripted tests that match this `regexp`")
+	flag.StringVar(&o.workload, "workload", "", "use this workload for all seeds, instead of each in turn")
+	flag.StringVar(&o.faults, "faults", "", "inject only the faults that match this `regexp`")
+	flag.IntVar(&o.seconds, "seconds", 0, "virtual seconds of faults per seed (default 30)")
+	flag.StringVar(&o.rules, "rules", "", "switch the rules that match this `regexp` off in turn, and search -seeds seeds for a failure")
+	flag.StringVar(&o.off, "off", "", "switch this `rule` off")
+	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds run at once; each takes up to 1 GB")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := o.run(ctx); err != nil {
+		fmt.Fprintln(os.Stderr, "sim:", err)
+		os.Exit(1)
+	}
+}
+
+func (o options) run(ctx context.Context) error {
+	if flag.NArg() > 0 || o.jobs < 1 || o.seconds < 0 {
+		return errors.New("-jobs must be positive, -seconds not negative, and there are no arguments; see -help")
+	}
+	if o.off != "" && ruleNamed(o.off) == nil {
+		return fmt.Errorf("there is no rule %q in sim/rules.go", o.off)
+	}
+	r, err := build(ctx, o.jobs)
+	if err != nil {
+		return err
+	}
+	template := job{test: randomTest, workload: o.workload, faults: o.faults, off: o.off, seconds: o.seconds}
+	switch {
+	case o.rules != "":
+		return r.proveRules(ctx, template, o.rules, o.first, cmp.Or(o.seeds, 500))
+	case o.test != "":
+		return r.scripted(ctx, template, o.test, o.seed, cmp.Or(o.seeds, scriptedSeeds))
+	case o.seed != 0:
+		template.seed = o.seed
+		return r.show(ctx, template)
+	}
+	err = r.batch(ctx, template, o.first, cmp.Or(o.seeds, coveringSeeds), o.replays)
+	if flag.NFlag() == 0 {
+		err = errors.Join(err, r.scripted(ctx, template, ".", 0, scriptedSeeds))
+	}
+	return err
+}

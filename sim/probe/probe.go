@@ -1,0 +1,22 @@
+// Package probe counts how often rules of the broker take effect in a simulation, and switches one of them off. The calls are
+// not in the broker's source: sim/rules.go inserts them when the simulation is built.
+package probe
+
+import (
+	"maps"
+	"os"
+)
+
+var (
+	off    = os.Getenv("MILLRACE_SIM_RULE_OFF")
+	counts = map[string]int{}
+)
+
+// Rule is called where the named rule makes a difference, and reports whether it is switched on.
+func Rule(name string) bool {
+	counts[name]++
+	return name != off
+}
+
+// Counts returns how often each rule has made a difference.
+func Counts() map[string]int { return maps.Clone(counts) }

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"millrace/sim/overlay"
+)
+
+// rule is a piece of the broker's source that guards data. Every simulation counts how often it makes a difference, and can switch
+// it off.
+type rule struct {
+	name string
+	aim  aim
+	file string
+	code string // occurs once in the file
+	off  string // a format that wraps the code, %[1]s, in a call of the probe, %[2]s
+}
+
+// aim is the workload that notices when a rule is off, and the faults that lead there soonest.
+type aim struct{ workload, faults string }
+
+// The ways to switch code off.
+const (
+	asFalse = "((%[1]s) && %[2]s)"
+	asTrue  = "(%[1]s || !%[2]s)"
+	skipped = "if %[2]s { %[1]s }"
+)
+
+func ruleNamed(name string) *rule {
+	if i := slices.IndexFunc(rules, func(r rule) bool { return r.name == name }); i >= 0 {
+		return &rules[i]
+	}
+	return nil
+}
+
+var packageClause = regexp.MustCompile(`(?m)^package \w+$`)
+
+// insertProbes adds the probes of all rules to the overlay.
+func insertProbes(o overlay.Overlay, root string) error {
+	for _, r := range rules {
+		path := filepath.Join(root, r.file)
+		_, imported := o[path]
+		probed := fmt.Sprintf(r.off, r.code, fmt.Sprintf("simprobe.Rule(%q)", r.name))
+		if err := o.Apply(root, overlay.Edit{File: r.file, Old: r.code, New: probed}); err != nil {
+			return fmt.Errorf("rule %q: %w; adapt sim/rules.go", r.name, err)
+		}
+		if !imported {
+			o[path] = packageClause.ReplaceAllString(o[path], `$0; import simprobe "millrace/sim/probe"`)
+		}
+	}
+	return nil
+}

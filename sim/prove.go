@@ -1,0 +1,61 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+)
+
+// proveRules switches rules off in turn, and searches for a seed that then fails but passes with the rule on.
+func (r runner) proveRules(ctx context.Context, template job, pattern string, first, seeds uint64) error {
+	chosen, err := regexp.Compile(pattern)
+	if err != nil {
+		return fmt.Errorf("-rules: %w", err)
+	}
+	tried, missed := 0, 0
+	for _, rule := range rules {
+		if !chosen.MatchString(rule.name) {
+			continue
+		}
+		j := template
+		j.off, j.workload, j.faults = rule.name, cmp.Or(j.workload, rule.aim.workload), cmp.Or(j.faults, rule.aim.faults)
+		found, reached := r.search(ctx, seeded(j, first, seeds))
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		tried++
+		if found == nil {
+			missed++
+			fmt.Printf("MISSED %s: in %d seeds, where it made a difference %d times\n", rule.name, seeds, reached)
+			continue
+		}
+		symptom := found.failure[strings.LastIndexByte(strings.TrimSpace(found.failure), '\n')+1:]
+		fmt.Printf("found  %s: after %d seeds: %.150s\n", rule.name, found.seed-first+1, strings.TrimSpace(symptom))
+	}
+	fmt.Printf("%d of %d rules were found missing\n", tried-missed, tried)
+	if missed > 0 || tried == 0 {
+		return fmt.Errorf("%d rules match %q, and %d of them were missed", tried, pattern, missed)
+	}
+	return nil
+}
+
+func (r runner) search(ctx context.Context, jobs []job) (found *outcome, reached int) {
+	r.runAll(ctx, jobs, func(o outcome) bool {
+		reached += o.Rules[o.off]
+		if o.failure == "" {
+			return true
+		}
+		on := o.job
+		on.off = ""
+		if control := r.run(ctx, on, io.Discard); control.failure != "" {
+			reportFailure(control)
+			return true
+		}
+		found = &o
+		return false
+	})
+	return found, reached
+}

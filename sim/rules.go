@@ -1,0 +1,94 @@
+package main
+
+const (
+	leader = "node/replica/leader.go"
+	draft  = "meta/cluster/draft.go"
+)
+
+var (
+	logAny            = aim{"log", ""}
+	logCuts           = aim{"log", "^cut|pause|resets|^kill after"}
+	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
+	logPower          = aim{"log", "^power cut"}
+	logOldCopy        = aim{"log", "old copy|pause"}
+	logMoves          = aim{"log", "reassignment|^kill$|cut off"}
+	chainDelays       = aim{"chain", "slow|late frames"}
+	ledgerCrashes     = aim{"ledger", "^kill|cut off"}
+	ledgerCopies      = aim{"ledger", "wipe|preferred"}
+	ledgerDelays      = aim{"ledger", "slow|lossy|late frames"}
+	compactionOldCopy = aim{"compaction", "old copy|preferred"}
+	queueCrashes      = aim{"queue", "^kill|cut off"}
+	queueCuts         = aim{"queue", "cut one|full disk"}
+	growth            = aim{"growth", ""}
+	mqttCrashes       = aim{"mqtt", "^kill"}
+	storeFaults       = aim{"tiering", "store"}
+	sourceFaults      = aim{"mirror", "source|slow link"}
+)
+
+var rules = []rule{
+	// Replication and elections.
+	{"acks wait for the ISR", logAny, leader, "slices.Contains(l.state.ISR, f.NodeID)", asFalse},
+	{"the watermark stands below min.insync", logAny, leader, "l.UnderMinISR()", asFalse},
+	{"followers truncate", logAny, leader, "epoch != p.LastEpoch || epochEnd < p.Next", asFalse},
+	{"the ELR keeps complete replicas", logLoss, draft, "d.transition.elr = without(union(d.transition.elr, d.ISR), isr...)", skipped},
+	{"a replica that lost data is not eligible", logLoss, "meta/cluster/member.go", "d.disqualify(c.NodeID)", skipped},
+	{"a restart begins a new leader epoch", logPower, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
+	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
+	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
+	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
+	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
+
+	// Idempotent producers and groups.
+	{"a repeated batch is not stored", logAny, "engine/gather.go", "repeated != nil", asFalse},
+	{"a repeated batch waits for the watermark", logCuts, "engine/watermark.go",
+		"e.last < high", "(%[1]s || e.append.Duplicate && !%[2]s)"},
+	{"sequences have no gaps", logCuts, "engine/producers.go", "h.BaseSequence != nextSequence(last, 1)", asFalse},
+	{"OffsetFetch asks a quorum", logCuts, "kafka/coordinator/term.go", "s.node.Raft.Barrier(ctx) == nil", asTrue},
+
+	// Transactions.
+	{"OffsetFetch is stable", chainDelays, "kafka/groupapi/09_offset_fetch.go", "s.store.Unstable(id, p)", asFalse},
+	{"a zombie cannot commit offsets", chainDelays, "kafka/group/txncommit.go",
+		"func (g *classic) transactionalCommitter(req *Commit) error {",
+		"%[1]s err := g.checked(req); if err != nil && !%[2]s { return nil }; return err };" +
+			"func (g *classic) checked(req *Commit) error {"},
+	{"a new coordinator resumes markers", ledgerCrashes, "kafka/txn/coordinator.go", "else if e.Phase.Decided()", "%[1]s && %[2]s"},
+	{"markers follow the decision", ledgerCrashes, "kafka/txn/end.go", "c.log.Settle(func() {\n\t\tapplied()",
+		"if !%[2]s { applied(); c.writeMarkers(e); return }; %[1]s"},
+	{"markers void tickets", ledgerDelays, "engine/enrolment.go", "ticket.markers >= sh.producers.lastMarker(p)", asTrue},
+	{"truncation reopens transactions", ledgerCrashes, "engine/transactions.go", "x.first < end", asFalse},
+	{"read_committed ends at the stable offset", ledgerCrashes, "kafka/01_fetch.go", "s.upTo = s.state.LastStable",
+		"if s.upTo == s.state.LastStable || %[2]s { %[1]s }"},
+
+	// Compaction, and old copies of compacted logs.
+	{"compaction keeps the markers of kept records", ledgerCopies, "engine/compact/transactions.go",
+		"p.transactions.retained[h.ProducerID] || p.transactions.isAborted(h)", asFalse},
+	{"an old copy that missed tombstones is copied again", compactionOldCopy, leader, "p.Next < l.log.Purged()", asFalse},
+	{"a follower below the log start begins again", compactionOldCopy, leader, "p.Next < start", asFalse},
+
+	// Queues.
+	{"an acknowledgement waits until it is stored", queueCrashes, "kafka/delivery/partition.go", "p.durable >= int64(t)", asTrue},
+	{"only the holder of a record may acknowledge it", queueCrashes, "node/queue/acknowledge.go",
+		"(r.state != acquired || r.owner != owner)", asFalse},
+	{"a record waits for its dead letter", queueCuts, "kafka/delivery/deadletters.go", "case err != nil", "%[1]s && %[2]s"},
+	{"an added partition begins at its first record", growth, "kafka/group/shareoffsets.go",
+		"func (g *shareGroup) followGrowth(c *Coordinator) {", "%[1]s if len(g.entries) > 0 && !%[2]s { return };"},
+
+	// MQTT.
+	{"a QoS 2 message in doubt is looked up", mqttCrashes, "mqtt/client/exactlyonce.go", "recognition != session.InDoubt", asTrue},
+	{"PUBCOMP waits until the session is stored", mqttCrashes, "mqtt/session/inbound.go", "c.Gate()", skipped},
+
+	// Tiering and the object store.
+	{"only uploaded records are evicted", storeFaults, "node/tier/retention.go", "segment.End <= min(wish, t.End)",
+		"(%[1]s || segment.End <= wish && !%[2]s)"},
+	{"an upload needs the store's receipt", storeFaults, "objstore/s3.go", "etagIs(receipt.ETag, sum)", asTrue},
+
+	// The mirror.
+	{"a promotion waits for the copy", sourceFaults, "mirror/await.go",
+		"why = lacks(t, r)", "if %[1]s; why != \"\" && !%[2]s { why = \"\" }"},
+}
+
+// rare lists the rules that a batch of 100 seeds does not reliably reach.
+var rare = []string{
+	"sequences have no gaps", "a zombie cannot commit offsets", "markers void tickets", "a record waits for its dead letter",
+	"an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"time"
+)
+
+// scriptedSeeds is how many seeds each scripted test gets, unless -seeds is given.
+const scriptedSeeds = 3
+
+var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+
+// scriptedTests returns the tests in test/cluster/sim_*_test.go that match a pattern, apart from randomTest.
+func scriptedTests(root, pattern string) (names []string, err error) {
+	chosen, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, fmt.Errorf("-test: %w", err)
+	}
+	paths, _ := fs.Glob(os.DirFS(root), "test/cluster/sim_*_test.go")
+	for _, path := range paths {
+		source, err := os.ReadFile(filepath.Join(root, path))
+		if err != nil {
+			return nil, err
+		}
+		for _, match := range testFunction.FindAllSubmatch(source, -1) {
+			if name := string(match[1]); name != randomTest && chosen.MatchString(name) {
+				names = append(names, name)
+			}
+		}
+	}
+	if names == nil {
+		return nil, fmt.Errorf("no scripted test matches %q", pattern)
+	}
+	return names, nil
+}
+
+// scripted runs the scripted tests that match a pattern with a few seeds, or with one seed and the merged log.
+func (r runner) scripted(ctx context.Context, template job, pattern string, seed, seeds uint64) error {
+	names, err := scriptedTests(r.root, pattern)
+	if err != nil {
+		return err
+	}
+	if seed != 0 {
+		if len(names) > 1 {
+			return fmt.Errorf("-seed needs one test, and %d match %q", len(names), pattern)
+		}
+		template.test, template.seed = names[0], seed
+		return r.show(ctx, template)
+	}
+	var jobs []job
+	for _, template.test = range names {
+		jobs = append(jobs, seeded(template, 1, seeds)...)
+	}
+	var virtual, cpu time.Duration
+	failed := 0
+	r.runAll(ctx, jobs, func(o outcome) bool {
+		virtual, cpu = virtual+o.Virtual, cpu+o.cpu
+		if o.failure != "" {
+			failed++
+			reportFailure(o)
+		}
+		return true
+	})
+	fmt.Printf("%d scripted tests with %d seeds each: %.0f virtual seconds in %.1f CPU seconds\n",
+		len(names), seeds, virtual.Seconds(), cpu.Seconds())
+	if failed > 0 {
+		return fmt.Errorf("%d runs of scripted tests have failed", failed)
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,115 @@
+//go:build sim
+
+package cluster
+
+import (
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"millrace/diskio/disktest"
+	bt "millrace/test/brokertest"
+)
+
+func (s *simulation) takeBackups() {
+	s.backups = map[*bt.Node]*disktest.Disk{}
+	for _, n := range s.Nodes {
+		s.backups[n] = n.Disk().Crash(disktest.CrashKeep)
+	}
+}
+
+func (s *simulation) diskFaults() []simFault {
+	whileDown := func(name string, damage func(*bt.Node)) simFault {
+		return simFault{name, needsNode | needsReplicas, func(n *bt.Node) func() {
+			n.End()
+			damage(n)
+			return func() { n.Spawn(s.t) }
+		}}
+	}
+	return []simFault{
+		whileDown("wipe", func(n *bt.Node) { n.Wipe(s.t) }),
+		whileDown("lost meta directory", s.removeState),
+		whileDown("repaired state", s.repairState),
+		whileDown("flipped bit", s.flipBit),
+		whileDown(oldCopy, s.putBackOldCopy),
+		{"failed disk", needsNode | needsReplicas, s.failDisk},
+		{"full disk", needsNode, func(n *bt.Node) func() {
+			n.Disk().SetCapacity(n.Disk().Used() + 1 + rand.Int64N(4096))
+			return func() { n.Disk().SetCapacity(0) }
+		}},
+		{"hung disk", needsNode, func(n *bt.Node) func() {
+			released := make(chan struct{})
+			n.BeforeDiskOperation = func(disktest.Kind) { <-released }
+			return func() { close(released) }
+		}},
+		{"slow disk", 0, func(n *bt.Node) func() {
+			n.SlowDisk = bt.Pick[time.Duration](20, 300, 2000) * time.Millisecond
+			return func() { n.SlowDisk = 0 }
+		}},
+		{"cold pages", 0, func(n *bt.Node) func() {
+			for _, path := range segmentsOf(n) {
+				_ = n.Disk().Evict(path) // The file may be gone already.
+			}
+			return func() {}
+		}},
+	}
+}
+
+func (s *simulation) removeState(n *bt.Node) {
+	s.check(n.Disk().RemoveAll(filepath.Join(n.DataDir, "meta")))
+	s.check(n.Disk().SyncDir(n.DataDir))
+}
+
+// putBackOldCopy restores a node without its cluster state, as the manual describes.
+func (s *simulation) putBackOldCopy(n *bt.Node) {
+	n.SetDisk(s.backups[n].Crash(disktest.CrashKeep))
+	s.removeState(n)
+}
+
+// failDisk makes writes or fsyncs fail. The operator then reboots the host, and what was not durable is gone.
+func (s *simulation) failDisk(n *bt.Node) (end func()) {
+	kind := bt.Pick(disktest.KindWrite, disktest.KindSync)
+	n.Disk().Inject(disktest.Fault{Kind: kind, After: rand.Int64N(10), Times: bt.Pick[int64](1, -1)})
+	return func() {
+		s.cutPower(n)
+		n.Spawn(s.t)
+	}
+}
+
+// flipBit damages a segment. Only a read finds that, so no other node may lose data for the rest of the run.
+func (s *simulation) flipBit(n *bt.Node) {
+	paths := segmentsOf(n)
+	if len(paths) == 0 {
+		return
+	}
+	s.latent = true
+	path := bt.Pick(paths...)
+	size, err := n.Disk().Size(path)
+	s.check(err)
+	f, err := n.Disk().PebbleFS().OpenReadWrite(path, "")
+	s.check(err)
+	defer f.Close()
+	b, at := make([]byte, 1), rand.Int64N(size)
+	bt.Note("byte %d of %d in %s", at, size, path)
+	_, err = f.ReadAt(b, at)
+	s.check(err)
+	b[0] ^= 1 << rand.IntN(8)
+	_, err = f.WriteAt(b, at)
+	s.check(err)
+}
+
+// segmentsOf lists the segments of a node that are not empty.
+func segmentsOf(n *bt.Node) (paths []string) {
+	shards, _ := n.Disk().List(n.DataDir)
+	for _, shard := range shards {
+		names, _ := n.Disk().List(filepath.Join(n.DataDir, shard))
+		for _, name := range names {
+			path := filepath.Join(n.DataDir, shard, name)
+			if size, _ := n.Disk().Size(path); size > 0 && strings.HasSuffix(name, ".msg") && filepath.Ext(shard) == "" {
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
+}

@@ -1,0 +1,163 @@
+//go:build sim
+
+package cluster
+
+import (
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	bt "millrace/test/brokertest"
+)
+
+// needs says what a fault must have to itself.
+type needs uint8
+
+const (
+	needsNode     needs = 1 << iota // It controls the node's process or disk.
+	needsAllNodes                   // It controls those of all nodes.
+	needsReplicas                   // It takes a node's copy of the data away, so the other copies must be whole.
+)
+
+// simFault is something that happens to a node. begin may block, and so may the function that ends the fault.
+type simFault struct {
+	name  string
+	needs needs
+	begin func(*bt.Node) (end func())
+}
+
+// injectFaults injects overlapping faults for a while, and returns when all have ended.
+func (s *simulation) injectFaults(span time.Duration) {
+	faults, gap := s.drawFaults(), bt.Pick(500*time.Millisecond, time.Second, 2*time.Second, 4*time.Second)
+	var active sync.WaitGroup
+	before := s.acknowledged()
+	for began := time.Now(); time.Since(began) < span; time.Sleep(rand.N(gap)) {
+		f, n := bt.Pick(faults...), s.victim()
+		if !s.reserve(f.needs, n) {
+			continue
+		}
+		length := rand.N(8*time.Second) >> bt.Pick(0, 1, 2, 3, 5)
+		active.Go(func() {
+			end := s.begin(f, n)
+			time.Sleep(length)
+			end()
+			s.release(f.needs, n)
+			if f.needs&needsReplicas != 0 {
+				go s.awaitRepair(n)
+			}
+		})
+	}
+	s.run.Counts["records acknowledged during faults"] += s.acknowledged() - before
+	active.Wait()
+}
+
+func (s *simulation) acknowledged() (records int) {
+	for _, w := range s.topics() {
+		records += w.mark().acked
+	}
+	return records
+}
+
+// drawFaults often leaves most kinds out, so that the rest meet each other more often.
+func (s *simulation) drawFaults() []simFault {
+	pattern := os.Getenv("MILLRACE_TEST_FAULTS")
+	chosen, err := regexp.Compile(pattern)
+	s.check(err)
+	unwanted := func(f simFault) bool { return !chosen.MatchString(f.name) }
+	faults := slices.DeleteFunc(slices.Clone(s.faults), unwanted)
+	if rand.IntN(3) > 0 {
+		rand.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
+		faults = faults[:min(len(faults), 3+rand.IntN(6))]
+	}
+	faults = slices.DeleteFunc(append(faults, s.special...), unwanted)
+	if len(faults) == 0 {
+		s.t.Fatalf("no fault of this workload matches %q", pattern)
+	}
+	return faults
+}
+
+// victim prefers the controller, which also coordinates groups and transactions.
+func (s *simulation) victim() *bt.Node {
+	if s.controller != nil && rand.IntN(4) == 0 {
+		return s.controller
+	}
+	return bt.Pick(s.Nodes...)
+}
+
+func (s *simulation) followController() {
+	noTopics := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	for ; ; time.Sleep(500 * time.Millisecond) {
+		if resp, _ := s.ask(bt.Pick(s.Nodes...), noTopics).(*kmsg.MetadataResponse); resp != nil {
+			s.controller = s.Node(resp.ControllerID)
+		}
+	}
+}
+
+func (s *simulation) controlled(what needs, n *bt.Node) []*bt.Node {
+	switch {
+	case what&needsAllNodes != 0:
+		return s.Nodes
+	case what&needsNode != 0:
+		return []*bt.Node{n}
+	}
+	return nil
+}
+
+func (s *simulation) reserve(what needs, n *bt.Node) bool {
+	nodes := s.controlled(what, n)
+	if what&needsReplicas != 0 && s.weakened || slices.ContainsFunc(nodes, func(n *bt.Node) bool { return s.busy[n] }) {
+		return false
+	}
+	s.weakened = s.weakened || what&needsReplicas != 0
+	for _, n := range nodes {
+		s.busy[n] = true
+	}
+	return true
+}
+
+func (s *simulation) release(what needs, n *bt.Node) {
+	for _, n := range s.controlled(what, n) {
+		s.busy[n] = false
+	}
+}
+
+// awaitRepair allows the next loss of data once a node has caught up.
+func (s *simulation) awaitRepair(n *bt.Node) {
+	for s.latent || s.lacks(n) != "" {
+		time.Sleep(300 * time.Millisecond)
+	}
+	s.weakened = false
+}
+
+func (s *simulation) begin(f simFault, n *bt.Node) (end func()) {
+	s.run.Faults[f.name]++
+	bt.Note("FAULT %s: node %d", f.name, n.ID)
+	undo := f.begin(n)
+	return func() {
+		bt.Note("END of %s: node %d", f.name, n.ID)
+		undo()
+	}
+}
+
+// outlastFault breaks one node of a healthy cluster, and leaves it so until every workload has gone on without it. A fault that
+// heals would hide a livelock.
+func (s *simulation) outlastFault() {
+	if s.run.Faults[removal] > 0 { // It may have left internal topics with two replicas.
+		return
+	}
+	name, n := bt.Pick("kill", "pause", "cut off", "cut one way", "cut one link"), s.victim()
+	f := s.faults[slices.IndexFunc(s.faults, func(f simFault) bool { return f.name == name })]
+	s.reserve(f.needs, n)
+	end := s.begin(f, n)
+	time.Sleep(beyondSession)
+	s.lasting = true
+	s.awaitProgress()
+	s.lasting = false
+	end()
+	s.release(f.needs, n)
+}
