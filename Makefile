@@ -91,11 +91,13 @@ race:
 	@! cat bin/race.* 2>/dev/null
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
 
+# With the tag sim, test/brokertest imports these packages, so their own tests cannot be built with it.
+UNSIMULATED := /cmd/(broker|cli)$$
 lint: export CGO_ENABLED = 0
 lint:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
-	$(GO) vet -tags invariants,sim ./...
+	$(GO) vet -tags invariants,sim $$($(GO) list ./... | grep -Ev '$(UNSIMULATED)')
 	$(GO) run $(STATICCHECK) ./...
 	$(GO) run $(STATICCHECK) -tags sim ./internal/sys ./test/brokertest ./test/cluster
 	$(GO) test -run '^TestTidy' .
