@@ -83,7 +83,7 @@ func (b *Broker) awaitUnlocked() {
 }
 
 // empty removes the content of a directory, which may be a mount point.
-func (b *Broker) empty(dir string) error {
+func (machine) empty(dir string) error {
 	entries, _ := os.ReadDir(dir)
 	for _, entry := range entries {
 		if err := os.RemoveAll(filepath.Join(dir, entry.Name())); err != nil {
