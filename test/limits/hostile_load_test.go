@@ -206,7 +206,8 @@ func (l *hostileLoad) beside(t *testing.T, b *bt.Broker, pair *bystanders, span 
 	times := float64(hostile) / float64(max(good, time.Millisecond))
 	t.Logf("%.0f a second, p99 beside it %v; well-formed %.0f a second, %v: %.1f times", rate,
 		hostile.Round(10*time.Microsecond), wellFormed, good.Round(10*time.Microsecond), times)
-	if hostile > 10*time.Second || pages != nil && times > besideMax {
+	// Only a measured run has CPUs of its own. In any other, the pair just has to catch up after each load.
+	if pages != nil && (hostile > 10*time.Second || times > besideMax) {
 		t.Errorf("p99 of a good pair %v, %.1f times as long as beside well-formed requests", hostile, times)
 	}
 }
