@@ -192,7 +192,7 @@ func TestO56EncryptionAndVersions(t *testing.T) {
 			})
 			doctor := withStore(s.bucket, t.TempDir(), "doctor")
 			want(t, millrace(t, doctor...), "policy demands another millrace.tier.encryption", "exit 1")
-			want(t, millrace(t, append(doctor, "--set", "millrace.tier.addressing=virtual")...), "before a host name", "exit 1")
+			want(t, millrace(t, append(doctor, "--set", "millrace.tier.addressing=virtual")...), "needs a host name", "exit 1")
 			for _, setting := range settings {
 				doctor = append(doctor, "--set", setting)
 			}
