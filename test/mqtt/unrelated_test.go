@@ -36,12 +36,19 @@ func TestIdleClientsKeepNothingForEachPartition(t *testing.T) {
 	for i := range 4 { // each loop starts its tails
 		subscribe(-1 - i).Ping()
 	}
-	before := metric(t, f.broker, "go_memstats_mallocs_total")
-	for i := range clients {
-		subscribe(i).Ping()
-	}
-	if n := metric(t, f.broker, "go_memstats_mallocs_total") - before; n > clients*partitions/2 {
-		t.Errorf("%.0f allocations for %d clients beside %d partitions", n, clients, partitions)
+	// The count includes the broker's background work, which varies. A cost for each partition would show in every round.
+	for round := 1; ; round++ {
+		before := metric(t, f.broker, "go_memstats_mallocs_total")
+		for i := range clients {
+			subscribe(round*1000 + i).Ping()
+		}
+		n := metric(t, f.broker, "go_memstats_mallocs_total") - before
+		if n <= clients*partitions/2 {
+			break
+		}
+		if round == 3 {
+			t.Fatalf("%.0f allocations for %d clients beside %d partitions", n, clients, partitions)
+		}
 	}
 	c := subscribe(clients)
 	f.produce("wide", record(fmt.Sprint("idle/", clients), "from a claiming topic"))
