@@ -213,6 +213,12 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 	c.counter("engine_reads_not_resident_total", "Reads that had to wait for the disk.", &m.ReadsNotResident)
 	c.value("engine_recovery_seconds", "Duration of log recovery at startup.", prometheus.GaugeValue, 1e-9, &m.RecoveryNanos)
 	c.gauge("engine_recovered_bytes", "Bytes scanned by log recovery at startup.", &m.RecoveredBytes)
+	c.addCompaction(m, limits)
+	c.gauge("engine_quarantined_shards", "Partition logs that are not served because their files are damaged.", &m.QuarantinedShards)
+	return c
+}
+
+func (c *collector) addCompaction(m *engine.Metrics, limits func() engine.Limits) {
 	c.counter("engine_cleanings_total", "Completed compactions of partition logs.", &m.Cleanings)
 	c.counter("engine_clean_errors_total", "Compactions that failed.", &m.CleanErrors)
 	c.value("engine_clean_seconds_total", "Time spent in compactions.", prometheus.CounterValue, 1e-9, &m.CleanNanos)
@@ -222,13 +228,11 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 	c.counter("engine_clean_keys_full_total",
 		"Compactions cut short because their keys filled log.cleaner.dedupe.buffer.size.", &m.CleanMapFull)
 	c.gauge("engine_clean_keys_bytes", "Memory for the keys of the running compaction.", &m.CleanMapBytes)
-	limit("engine_clean_keys_limit_bytes", "Limit of memory for the keys of a compaction.",
-		func(l engine.Limits) int64 { return l.CleanMapBytes })
+	c.gauge("engine_clean_keys_limit_bytes", "Limit of memory for the keys of a compaction.",
+		function(func() int64 { return limits().CleanMapBytes }))
 	c.gauge("engine_uncleanable_shards", "Partition logs that are no longer compacted because they are damaged.", &m.UncleanableShards)
 	c.value("engine_dirtiest_ratio", "Highest fraction of a partition log that was written since its last compaction.",
 		prometheus.GaugeValue, 1e-3, &m.DirtiestPermille)
-	c.gauge("engine_quarantined_shards", "Partition logs that are not served because their files are damaged.", &m.QuarantinedShards)
-	return c
 }
 
 // Meta exports the Raft group and the size of the cluster state.

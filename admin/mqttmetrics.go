@@ -57,6 +57,12 @@ func MQTT(s *mqtt.Server, sessionsMax int) prometheus.Collector {
 		func() int64 { return s.Metrics().Unnamed })
 	counter("retained_overflows", "Retained messages beyond millrace.mqtt.retained.index.bytes.max.",
 		func() int64 { return s.Metrics().RetainedOverflow })
+	c.addMQTTTraffic(s)
+	return c
+}
+
+// addMQTTTraffic adds the counters that are read together, from one snapshot of the server's metrics.
+func (c *collector) addMQTTTraffic(s *mqtt.Server) {
 	skipped := c.describe("mqtt_skipped_messages_total",
 		"Messages not delivered: QoS 0 to a subscriber far behind (stale), expired, or too large for the client.", "reason")
 	disconnects := c.describe("mqtt_disconnects_total", "Connections that the broker refused or closed.", "reason")
@@ -81,5 +87,4 @@ func MQTT(s *mqtt.Server, sessionsMax int) prometheus.Collector {
 			emit(sent, m.Net.BytesOut.Load())
 		}
 	})
-	return c
 }

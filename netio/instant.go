@@ -10,7 +10,7 @@ import (
 // The zero Instant precedes every reading and means "not set".
 type Instant int64
 
-// InstantOf converts a time that derives from time.Now.
+// InstantOf converts a time that derives from time.Now. It counts from a second before the process began, so that no reading is zero.
 func InstantOf(t time.Time) Instant { return Instant(t.Sub(sys.ProcessStart()) + time.Second) }
 
 // Age returns the time from i to now.

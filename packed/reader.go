@@ -105,7 +105,8 @@ func (r *Reader) parse() (err error) {
 		var delta int64
 		delta, n = ParseRecord(r.records, record)
 		if delta == BadRecord {
-			return fmt.Errorf("append at offset %d: %w: a record's length does not match its content", h.BaseOffset, model.ErrMalformed)
+			return fmt.Errorf("append at offset %d: %w: a record's length does not match its content",
+				h.BaseOffset, model.ErrMalformed)
 		}
 		record.Offset = h.BaseOffset + delta
 		if h.Flags&model.FlagLogAppendTime != 0 {

@@ -90,6 +90,7 @@ type Failure struct {
 	Corrupt bool // ErrCorrupt, or else ErrStorage
 }
 
+// Error implements error.
 func (f *Failure) Error() string { return f.Text }
 
 // Is implements the interface that errors.Is looks for.

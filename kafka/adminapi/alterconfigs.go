@@ -192,8 +192,7 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	if err == nil {
 		err = s.node.CheckLevel(configs)
 	}
-	fill := configs[config.FillOffsetsTopic]
-	if err == nil && fill != current[config.FillOffsetsTopic] && strings.EqualFold(strings.TrimSpace(fill), "true") {
+	if err == nil && startsFilling(current, configs) {
 		err = node.CheckOffsetsTopic(image)
 	}
 	if err == nil && scope == config.ScopeTopic {
@@ -215,4 +214,10 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	}
 	out.Configs = configs
 	return out, true
+}
+
+// startsFilling reports whether a change of configs turns on the copying of offsets to __consumer_offsets.
+func startsFilling(current, next map[string]string) bool {
+	fill := next[config.FillOffsetsTopic]
+	return fill != current[config.FillOffsetsTopic] && strings.EqualFold(strings.TrimSpace(fill), "true")
 }

@@ -19,7 +19,8 @@ func AppendSlice(dst []byte, in *Input, content []byte) (_ []byte, next int64, e
 	for at < len(content) {
 		delta, size := packed.ParseRecord(content[at:], &r)
 		if delta == packed.BadRecord {
-			return dst, in.From, fmt.Errorf("append at offset %d: %w: a record's length does not match its content", h.BaseOffset, model.ErrMalformed)
+			return dst, in.From, fmt.Errorf("append at offset %d: %w: a record's length does not match its content",
+				h.BaseOffset, model.ErrMalformed)
 		}
 		offset := h.BaseOffset + delta
 		if offset < in.From {

@@ -205,8 +205,6 @@ func brokerGroups() []*Definition {
 
 func brokerOwn() []*Definition {
 	backend, backendValid := oneOf("auto", "ring", "posix")
-	format, formatValid := oneOf("auto", "text", "json")
-	slow, slowValid := between(0, math.MaxInt32)
 	token := func(v Parsed) error {
 		if v.Text != "" && len(v.Text) < 16 {
 			return errors.New("fewer than 16 characters can be guessed")
@@ -268,6 +266,18 @@ func brokerOwn() []*Definition {
 		{Name: "millrace.meta.fsync", Type: Bool, Default: "true",
 			Doc: "Whether changes to topics and settings are fsynced before they are acknowledged. " +
 				"If false, a power failure may lose the latest changes; killing the process does not."},
+	}
+	list = append(list, brokerLogging()...)
+	for _, d := range list {
+		d.Importance = Low
+	}
+	return list
+}
+
+func brokerLogging() []*Definition {
+	format, formatValid := oneOf("auto", "text", "json")
+	slow, slowValid := between(0, math.MaxInt32)
+	return []*Definition{
 		checked(&Definition{Name: "millrace.log.level", Type: String, Default: "info", Dynamic: true,
 			Doc: "The minimum log level, optionally followed by levels for individual components, as in " +
 				"warn,engine=debug."}, logLevel, logLevelValid),
@@ -279,10 +289,6 @@ func brokerOwn() []*Definition {
 		checked(&Definition{Name: "millrace.log.format", Type: String, Default: "auto",
 			Doc: "The log format: 'auto' means text on a terminal and JSON otherwise."}, format, formatValid),
 	}
-	for _, d := range list {
-		d.Importance = Low
-	}
-	return list
 }
 
 // parseOverrides parses ADDRESS:COUNT,... The count follows the last colon, so IPv6 addresses need no brackets.

@@ -114,7 +114,7 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 
 // Open opens the stores in parallel. Only a failure of the first directory is fatal; another one goes offline.
 func (d *Set) Open(ctx context.Context, o engine.Options) error {
-	// The operator of a restored node moves its cluster state away.
+	// The manual has the operator move the cluster state out of a restored directory, so its absence is the sign of a restore.
 	_, err := sys.Stat(d.StateDir())
 	o.MayBeRestored = errors.Is(err, os.ErrNotExist)
 	errs := make([]error, len(d.list))

@@ -102,7 +102,7 @@ func jumpAndReturn(s *simulation) {
 	probe := n.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
 	stamped := n.Request(t, bt.ProduceRequest(9, -1, probe, bt.Part{Records: oneRecord().Encode()}), 9).(*kmsg.ProduceResponse)
 	sees(t, "the jump", "216h0m0s", time.Until(time.UnixMilli(producedPart(stamped).LogAppendTime)).Round(time.Hour))
-	time.Sleep(3 * producerCheck) // a check that finds nothing cannot be observed
+	time.Sleep(3 * producerCheck) // Virtual time passes for several checks, which must expire nothing.
 	n.Host().SetClock(0)
 	early.check()
 	late.check()

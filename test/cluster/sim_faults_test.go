@@ -89,6 +89,7 @@ func (s *simulation) victim() *bt.Node {
 	return bt.Pick(s.Nodes...)
 }
 
+// followController keeps s.controller current, for victim.
 func (s *simulation) followController() {
 	noTopics := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
 	for ; ; time.Sleep(500 * time.Millisecond) {
