@@ -11,16 +11,20 @@ var (
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
 	logPower          = aim{"log", "^power cut"}
 	logOldCopy        = aim{"log", "old copy|pause"}
-	logMoves          = aim{"log", "reassignment|^kill$|cut off"}
+	logMoves          = aim{"log", "reassignment"}
+	logLastReplica    = aim{"log", "last in-sync"}
+	logOnlyReplica    = aim{"log", "only replica"}
+	logPauses         = aim{"log", "^pause"}
+	ledgerDisks       = aim{"ledger", "hung disk|slow disk"}
 	chainDelays       = aim{"chain", "slow|late frames"}
 	ledgerCrashes     = aim{"ledger", "^kill|cut off"}
 	ledgerCopies      = aim{"ledger", "wipe|preferred"}
-	ledgerDelays      = aim{"ledger", "slow|lossy|late frames"}
+	ledgerDelays      = aim{"ledger", "late frames"}
 	compactionOldCopy = aim{"compaction", "old copy|preferred"}
 	queueCrashes      = aim{"queue", "^kill|cut off"}
-	queueCuts         = aim{"queue", "cut one|full disk"}
+	queueRefusals     = aim{"queue", "dead letters"}
 	growth            = aim{"growth", ""}
-	mqttCrashes       = aim{"mqtt", "^kill"}
+	mqttCrashes       = aim{"mqtt", "^kill|slow disk"}
 	storeFaults       = aim{"tiering", "store"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
 )
@@ -30,9 +34,9 @@ var rules = []rule{
 	{"acks wait for the ISR", logAny, leader, "slices.Contains(l.state.ISR, f.NodeID)", asFalse},
 	{"the watermark stands below min.insync", logAny, leader, "l.UnderMinISR()", asFalse},
 	{"followers truncate", logAny, leader, "epoch != p.LastEpoch || epochEnd < p.Next", asFalse},
-	{"the ELR keeps complete replicas", logLoss, draft, "d.transition.elr = without(union(d.transition.elr, d.ISR), isr...)", skipped},
+	{"the ELR keeps complete replicas", logLastReplica, draft, "d.transition.elr = without(union(d.transition.elr, d.ISR), isr...)", skipped},
 	{"a replica that lost data is not eligible", logLoss, "meta/cluster/member.go", "d.disqualify(c.NodeID)", skipped},
-	{"a restart begins a new leader epoch", logPower, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
+	{"a restart begins a new leader epoch", logOnlyReplica, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
@@ -43,7 +47,7 @@ var rules = []rule{
 	{"a repeated batch waits for the watermark", logCuts, "engine/watermark.go",
 		"e.last < high", "(%[1]s || e.append.Duplicate && !%[2]s)"},
 	{"sequences have no gaps", logCuts, "engine/producers.go", "h.BaseSequence != nextSequence(last, 1)", asFalse},
-	{"OffsetFetch asks a quorum", logCuts, "kafka/coordinator/term.go", "s.node.Raft.Barrier(ctx) == nil", asTrue},
+	{"OffsetFetch asks a quorum", logPauses, "kafka/coordinator/term.go", "s.node.Raft.Barrier(ctx) == nil", asTrue},
 
 	// Transactions.
 	{"OffsetFetch is stable", chainDelays, "kafka/groupapi/09_offset_fetch.go", "s.store.Unstable(id, p)", asFalse},
@@ -52,7 +56,7 @@ var rules = []rule{
 		"%[1]s err := g.checked(req); if err != nil && !%[2]s { return nil }; return err };" +
 			"func (g *classic) checked(req *Commit) error {"},
 	{"a new coordinator resumes markers", ledgerCrashes, "kafka/txn/coordinator.go", "else if e.Phase.Decided()", "%[1]s && %[2]s"},
-	{"markers follow the decision", ledgerCrashes, "kafka/txn/end.go", "c.log.Settle(func() {\n\t\tapplied()",
+	{"markers follow the decision", ledgerDisks, "kafka/txn/end.go", "c.log.Settle(func() {\n\t\tapplied()",
 		"if !%[2]s { applied(); c.writeMarkers(e); return }; %[1]s"},
 	{"markers void tickets", ledgerDelays, "engine/enrolment.go", "ticket.markers >= sh.producers.lastMarker(p)", asTrue},
 	{"truncation reopens transactions", ledgerCrashes, "engine/transactions.go", "x.first < end", asFalse},
@@ -69,9 +73,9 @@ var rules = []rule{
 	{"an acknowledgement waits until it is stored", queueCrashes, "kafka/delivery/partition.go", "p.durable >= int64(t)", asTrue},
 	{"only the holder of a record may acknowledge it", queueCrashes, "node/queue/acknowledge.go",
 		"(r.state != acquired || r.owner != owner)", asFalse},
-	{"a record waits for its dead letter", queueCuts, "kafka/delivery/deadletters.go", "case err != nil", "%[1]s && %[2]s"},
+	{"a record waits for its dead letter", queueRefusals, "kafka/delivery/deadletters.go", "case err != nil", "%[1]s && %[2]s"},
 	{"an added partition begins at its first record", growth, "kafka/group/shareoffsets.go",
-		"func (g *shareGroup) followGrowth(c *Coordinator) {", "%[1]s if len(g.entries) > 0 && !%[2]s { return };"},
+		"func fromFirstRecord(consumer.Topic, int32) int64 {", "%[1]s if !%[2]s { return -1 };"},
 
 	// MQTT.
 	{"a QoS 2 message in doubt is looked up", mqttCrashes, "mqtt/client/exactlyonce.go", "recognition != session.InDoubt", asTrue},

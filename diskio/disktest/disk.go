@@ -38,7 +38,7 @@ type Disk struct {
 
 	counts  [kinds]int64
 	faults  []*Fault
-	before  func(Kind)
+	before  func(Kind, string)
 	cutLeft int64 // mutating operations left until the power is cut; negative for never
 	cut     bool
 }

@@ -69,7 +69,7 @@ func (d *Disk) Inject(f Fault) {
 }
 
 // Before makes the disk call f before each operation that can affect what a crash leaves behind. f may block.
-func (d *Disk) Before(f func(Kind)) {
+func (d *Disk) Before(f func(k Kind, path string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.before = f
@@ -129,7 +129,7 @@ func (d *Disk) IsCut() bool {
 func (d *Disk) admitLocked(k Kind, path string) *Fault {
 	if before := d.before; before != nil && k.changing() {
 		d.mu.Unlock()
-		before(k)
+		before(k, path)
 		d.mu.Lock()
 	}
 	if !d.cut && k.changing() {

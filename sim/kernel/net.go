@@ -26,20 +26,6 @@ func opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Err: err}
 }
 
-// resolve parses an address. localhost and the unspecified address mean the host itself, and no name is known.
-func (h *Host) resolve(address string) (netip.AddrPort, error) {
-	name, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return netip.AddrPort{}, err
-	}
-	if ip, err := netip.ParseAddr(name); name == "" || name == "localhost" || name == "127.0.0.1" || ip.IsUnspecified() {
-		name = h.Addr.String()
-	} else if err != nil {
-		return netip.AddrPort{}, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
-	}
-	return netip.ParseAddrPort(net.JoinHostPort(name, port))
-}
-
 func (h *Host) ephemeralAddress() netip.AddrPort {
 	h.lastPort = max(h.lastPort+1, firstEphemeralPort)
 	return netip.AddrPortFrom(h.Addr, h.lastPort)
@@ -47,7 +33,7 @@ func (h *Host) ephemeralAddress() netip.AddrPort {
 
 func listen(address string) (net.Listener, error) {
 	p := Self()
-	at, err := p.Host.resolve(address)
+	at, err := p.Host.resolve(address, nil)
 	switch {
 	case err != nil:
 		return nil, opError("listen", err)
@@ -89,7 +75,7 @@ func (l listener) Accept() (net.Conn, error) {
 
 func dial(ctx context.Context, address string) (net.Conn, error) {
 	p := Self()
-	at, err := p.Host.resolve(address)
+	at, err := p.Host.resolve(address, world.wrongNames)
 	if err != nil {
 		return nil, opError("dial", err)
 	}

@@ -10,10 +10,11 @@ import (
 const retransmitAfter = 200 * time.Millisecond
 
 type network struct {
-	latency   time.Duration // the mean one-way delay between healthy hosts
-	listeners map[netip.AddrPort]*file
-	cuts      map[route]*cut
-	blocked   []func() // deliveries that wait for a route to open
+	latency           time.Duration // the mean one-way delay between healthy hosts
+	listeners         map[netip.AddrPort]*file
+	names, wrongNames map[string]*Host
+	cuts              map[route]*cut
+	blocked           []func() // deliveries that wait for a route to open
 }
 
 // route is one direction between two hosts.
@@ -106,6 +107,15 @@ func (h *Host) ResetConnections(oneIn int) {
 func (h *Host) StallConnections(oneIn int, d time.Duration) {
 	for _, s := range h.someSockets(oneIn) {
 		s.peer.stalledUntil = Now() + d
+	}
+}
+
+// LoseConnections makes the connections to a port of the host go silent for good, as when its address has changed.
+func (h *Host) LoseConnections(port uint16) {
+	for _, s := range h.someSockets(1) {
+		if s.local.Port() == port && s.lostAt == 0 {
+			s.lostAt, s.peer.lostAt = Now(), Now()
+		}
 	}
 }
 

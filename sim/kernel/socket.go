@@ -33,6 +33,7 @@ type socket struct {
 	sending      bool // a call of deliver is pending
 	wantsRoom    bool // a write has hit the window
 	stalledUntil time.Duration
+	lostAt       time.Duration // since when no packet arrives in either direction, or 0
 
 	gotFIN, sentFIN, gotReset bool
 	resetOnClose, closed      bool
@@ -59,6 +60,8 @@ func (s *socket) deliver() {
 	for len(s.output) > 0 {
 		g := s.output[0]
 		switch due := max(g.arrives, s.stalledUntil); {
+		case s.lostAt != 0:
+			return
 		case s.boot != s.host.boots && !g.reset, s.closed && Now()-s.closedAt > orphanTimeout && !g.reset:
 			s.output[0] = segment{arrives: g.arrives, reset: true} // The rest is lost, and the peer must not see a gap.
 			s.output, s.outputBytes = s.output[:1], 0

@@ -55,6 +55,9 @@ func Unacknowledged(fd int) int { return fileOf(fd).socket.outputBytes }
 // Silence returns how long the other host of a socket has not answered, which TCP_INFO tells.
 func Silence(fd int) time.Duration {
 	s := fileOf(fd).socket
+	if s.lostAt != 0 {
+		return Now() - s.lostAt
+	}
 	return silence(s.host, s.peer.host)
 }
 

@@ -28,6 +28,7 @@ func Boot(address string) *Host {
 	world.began, world.wake = trueTime(), make(chan struct{}, 1)
 	world.hosts, world.files = map[netip.Addr]*Host{}, make([]*file, firstDescriptor)
 	world.listeners, world.cuts = map[netip.AddrPort]*file{}, map[route]*cut{}
+	world.names, world.wrongNames = map[string]*Host{}, map[string]*Host{}
 	world.latency = []time.Duration{100 * time.Microsecond, 500 * time.Microsecond, 3 * time.Millisecond}[rand.IntN(3)]
 	h := NewHost(address)
 	world.processes = []*Process{nil, {Host: h, Started: time.Now(), id: 1}}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"runtime"
 	"runtime/pprof"
 	"syscall"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
 
 	"millrace/diskio/disktest"
 	"millrace/sim/kernel"
@@ -38,6 +40,7 @@ type Simulation struct {
 // needs a program run of its own, which `go run ./sim` gives it.
 func Simulate(t *testing.T, body func(t *testing.T, s *Simulation)) {
 	s := &Simulation{Run: result.Run{Seed: Number(t, "MILLRACE_TEST_SEED", 1), Faults: map[string]int{}, Counts: map[string]int{}}}
+	useHugePages()
 	time.Local = time.UTC
 	http.DefaultTransport.(*http.Transport).DisableKeepAlives = true // Processes must not share connections.
 	cryptotest.SetGlobalRandom(t, s.Seed)
@@ -48,6 +51,12 @@ func Simulate(t *testing.T, body func(t *testing.T, s *Simulation)) {
 		t.Cleanup(s.End)
 		body(t, s)
 	})
+}
+
+// useHugePages marks the addresses that the heap will take. A run otherwise spends much of its time on page faults and TLB misses.
+func useHugePages() {
+	_ = unix.Madvise(make([]byte, 1<<30), unix.MADV_HUGEPAGE) // The kernel may have none.
+	runtime.GC()
 }
 
 // End prints the result and exits. Any goroutine may call it.

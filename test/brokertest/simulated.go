@@ -32,7 +32,7 @@ type machine struct {
 	// SlowDisk is added to each fsync, and an eighth of it to some writes.
 	SlowDisk time.Duration
 	// BeforeDiskOperation, if set, is called by the broker's process, and may kill it.
-	BeforeDiskOperation func(disktest.Kind)
+	BeforeDiskOperation func(k disktest.Kind, path string)
 }
 
 func tempDir(testing.TB) string { return "/simulated" }
@@ -78,12 +78,12 @@ func (b *Broker) Disk() *disktest.Disk {
 func (b *Broker) SetDisk(d *disktest.Disk) {
 	b.Host().Disk, b.disk = d, d
 	host := b.host
-	d.Before(func(k disktest.Kind) {
+	d.Before(func(k disktest.Kind, path string) {
 		if kernel.Self().Host != host { // The test itself is at work.
 			return
 		}
 		if b.BeforeDiskOperation != nil {
-			b.BeforeDiskOperation(k)
+			b.BeforeDiskOperation(k, path)
 		}
 		if k == disktest.KindSync || k == disktest.KindSyncDir {
 			time.Sleep(200*time.Microsecond + rand.N(2*time.Millisecond) + b.SlowDisk)

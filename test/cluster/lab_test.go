@@ -36,6 +36,7 @@ type lab struct {
 	postpone   func(format string, args ...any) // if set, defers a failure to the end of a long run
 	unaware    sync.Map                         // a set of nodes; see upToDate
 	mqttPause  time.Duration                    // how long an MQTT publisher rests after about 8 messages; 0 means 15 ms
+	slowdown   time.Duration                    // a factor for the pauses of all clients; 0 means 1
 }
 
 // inLab runs body with a cluster that is not started yet. It must be the only statement of a top-level test, which is run
@@ -150,6 +151,9 @@ func (l *lab) heal() {
 		}
 	}
 }
+
+// paced returns how long a client rests between two steps.
+func (l *lab) paced(pause time.Duration) time.Duration { return pause * max(l.slowdown, 1) }
 
 // set gives all nodes a setting.
 func (l *lab) set(name, value string) {

@@ -89,6 +89,9 @@ func (s *mqttSession) ack(kind byte, id uint16) {
 	s.out = packet.AppendAck(s.out, s.version, kind, id, packet.Success)
 }
 
+// mqttWindow is how many messages a publisher has in flight.
+const mqttWindow = 8
+
 // mqttPublisher repeats each message until it is acknowledged. It reuses packet identifiers as early as it may.
 type mqttPublisher struct {
 	mqttSession
@@ -106,7 +109,6 @@ func (s *mqttPublisher) find(id uint16) int {
 }
 
 func (s *mqttPublisher) handle(p brokertest.MQTTPacket) {
-	const window = 8
 	switch i := s.find(p.ID); {
 	case p.First == packet.TypeConnack:
 		for _, f := range s.inflight {
@@ -126,7 +128,7 @@ func (s *mqttPublisher) handle(p brokertest.MQTTPacket) {
 		s.inflight = slices.Delete(s.inflight, i, i+1)
 		s.acked.Add(1)
 	}
-	for id := uint16(1); id <= window; id++ {
+	for id := uint16(1); id <= mqttWindow; id++ {
 		if s.find(id) < 0 {
 			if m, ok := s.next(); ok {
 				m.QoS, m.ID = s.qos, id

@@ -121,6 +121,8 @@ type mqttLoad struct {
 type mqttSource struct {
 	acked atomic.Uint32
 	pause time.Duration
+	// ticks makes all messages equal, so that only their number tells a new one from a retransmission.
+	ticks bool
 
 	mu      sync.Mutex
 	id      recordID // of the next message
@@ -138,8 +140,15 @@ func (s *mqttSource) next() (m packet.Publish, ok bool) {
 		return m, false
 	}
 	m.Name, m.Payload, m.Retain = fmt.Appendf(nil, "load/%d/%d", time.Now().UnixMilli()/250, rand.IntN(6)), s.id.value(), rand.IntN(3) == 0
+	if s.ticks {
+		m.Name, m.Payload, m.Retain = []byte("load/tick/0"), s.tick().value(), false
+	}
 	s.id.Number++
 	return m, true
+}
+
+func (s *mqttSource) tick() recordID {
+	return recordID{Producer: s.id.Producer, Guarantee: atLeastOnce}
 }
 
 // stop returns the first id that was not sent.
@@ -162,11 +171,12 @@ func (l *lab) startMQTTLoad() *mqttLoad {
 	})
 	l.t.Cleanup(w.close)
 	w.startSubscribers(ctx)
-	for i, qos := range []byte{1, 1, 1, 2, 2, 2, 2, 2} {
+	for i, qos := range []byte{1, 1, 1, 2, 2, 2, 2, 2, 2} {
 		p := &mqttPublisher{
 			mqttSession: w.session("publisher", i, qos),
 			mqttSource:  w.source([]guarantee{1: atLeastOnce, 2: exactlyOnce}[qos]),
 		}
+		p.ticks = i == 6
 		p.run(ctx, p.handle)
 		if p.roams {
 			w.roaming = append(w.roaming, p.mqttSource)
@@ -232,7 +242,7 @@ func (w *mqttLoad) startKafkaClients(ctx context.Context) {
 		}
 	})
 	consumer, inbox := w.client(kgo.ConsumeTopics("mqtt"), kgo.FetchMaxWait(time.Second/4)), w.inbox("the Kafka consumer", true, true)
-	repeatUntilDone(ctx, &w.running, 20*time.Millisecond, func() {
+	repeatUntilDone(ctx, &w.running, w.l.paced(20*time.Millisecond), func() {
 		for r := range consumer.PollFetches(ctx).RecordsAll() {
 			if r.Key != nil {
 				inbox.add(w.decode(r.Value))
@@ -261,7 +271,7 @@ func (w *mqttLoad) awaitAcks(sources []*mqttSource) {
 		acked = append(acked, s.acked.Load())
 	}
 	for i, s := range sources {
-		w.await(fmt.Sprintf("publisher %d gets acknowledgements", s.id.Producer), func() bool { return s.acked.Load() > acked[i]+20 })
+		w.await(fmt.Sprintf("publisher %d gets acknowledgements", s.id.Producer), func() bool { return s.acked.Load() > acked[i]+mqttWindow })
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 // mqttLog is the topic as a Kafka client reads it after the last fault.
 type mqttLog struct {
 	slots    map[recordID]logSlot // the first occurrence of each message
+	copies   map[recordID]uint32
 	retained map[string]recordID
 }
 
@@ -28,7 +29,13 @@ func (w *mqttLoad) verifyDeliveries() *mqttLog {
 		w.await(fmt.Sprintf("all messages of publisher %d are acknowledged", i), func() bool { return s.acked.Load() == ends[i].Number })
 	}
 	log := w.readLog()
-	for _, id := range ends {
+	for i, id := range ends {
+		if s := w.sources[i]; s.ticks {
+			if stored := log.copies[s.tick()]; stored != id.Number {
+				w.report("not exactly once", "%d equal messages were acknowledged, and %d are stored", id.Number, stored)
+			}
+			continue
+		}
 		for id.Number = range id.Number {
 			if _, ok := log.slots[id]; !ok {
 				w.report("lost", "%+v was acknowledged", id)
@@ -59,7 +66,7 @@ func (w *mqttLoad) readLog() *mqttLog {
 		expired := []kgo.RecordHeader{{Key: "mqtt.expires-at", Value: []byte("1")}}
 		w.l.check(client.ProduceSync(ctx, &kgo.Record{Topic: "mqtt", Partition: p, Headers: expired}).FirstErr())
 	}
-	log := &mqttLog{map[recordID]logSlot{}, map[string]recordID{}}
+	log := &mqttLog{map[recordID]logSlot{}, map[recordID]uint32{}, map[string]recordID{}}
 	var last [mqttPartitions][256]uint32 // by publisher
 	for open := mqttPartitions; open > 0; w.l.check(ctx.Err()) {
 		for r := range client.PollFetches(ctx).RecordsAll() {
@@ -68,6 +75,7 @@ func (w *mqttLoad) readLog() *mqttLog {
 				continue
 			}
 			id, at := w.decode(r.Value), logSlot{r.Partition, r.Offset}
+			log.copies[id]++
 			if len(r.Headers) > 0 {
 				log.retained[string(r.Key)] = id
 			}

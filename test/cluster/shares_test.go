@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -76,7 +77,8 @@ const (
 // shareLoad is a share group with a dead-letter topic, whose consumers accept, release, reject and forget records.
 type shareLoad struct {
 	*workload
-	letters *workload
+	letters      *workload
+	stalledUntil atomic.Int64 // Unix nanoseconds; see awaitDatabase
 
 	mu      sync.Mutex
 	fates   map[logSlot]*fate
@@ -109,10 +111,10 @@ func (l *lab) startShares() *shareLoad {
 	w.startKgoConsumer()
 	for i := range 2 * len(w.replicas) {
 		c := &shareConsumer{shareLoad: w, id: fmt.Sprint("raw-", i), partition: int32(i / 2), nodes: w.client().SeedBrokers()}
-		repeatUntilDone(w.whileOpen, &w.reading, 20*time.Millisecond, c.step)
+		repeatUntilDone(w.whileOpen, &w.reading, l.paced(20*time.Millisecond), c.step)
 	}
 	letters := w.letters.client(kgo.ConsumeTopics(w.letters.topic.Name), kgo.FetchMaxWait(time.Second/2))
-	repeatUntilDone(w.letters.whileOpen, &w.letters.reading, 100*time.Millisecond, func() {
+	repeatUntilDone(w.letters.whileOpen, &w.letters.reading, l.paced(100*time.Millisecond), func() {
 		letters.PollFetches(w.letters.whileOpen).EachRecord(w.readLetter)
 	})
 	return w
@@ -153,14 +155,18 @@ func (w *shareLoad) judge(by string, at logSlot, value []byte) (verdict kgo.AckS
 // startKgoConsumer runs the group's one real member. It fetches ahead, so it cannot tell whether a delivery came too late.
 func (w *shareLoad) startKgoConsumer() {
 	c := w.client(kgo.WithContext(w.whileOpen), kgo.ShareGroup(w.topic.Name),
-		kgo.ConsumeTopics(w.topic.Name), kgo.FetchMaxWait(100*time.Millisecond))
-	repeatUntilDone(w.whileOpen, &w.reading, 10*time.Millisecond, func() {
+		kgo.ConsumeTopics(w.topic.Name), kgo.FetchMaxWait(w.l.paced(100*time.Millisecond)))
+	repeatUntilDone(w.whileOpen, &w.reading, w.l.paced(10*time.Millisecond), func() {
+		w.awaitDatabase()
 		c.PollFetches(w.whileOpen).EachRecord(func(r *kgo.Record) {
 			r.Ack(w.judge(kgoConsumer, logSlot{r.Partition, r.Offset}, r.Value))
 			w.delivered(kgoConsumer, r.Partition, r.Timestamp)
 		})
 	})
 }
+
+// awaitDatabase stalls all consumers together, as a database that they share would. Their records then have no holder.
+func (w *shareLoad) awaitDatabase() { time.Sleep(time.Until(time.Unix(0, w.stalledUntil.Load()))) }
 
 // shareConsumer sends raw requests, so it knows when each was sent and the outcome of each acknowledgement.
 type shareConsumer struct {
@@ -175,8 +181,14 @@ type shareConsumer struct {
 // step sends the last verdicts with a fetch, or by themselves. After any error it begins a new session at the next node.
 func (c *shareConsumer) step() {
 	if len(c.held) > 0 && rand.IntN(100) == 0 {
-		time.Sleep(1200 * time.Millisecond) // The locks expire meanwhile.
+		const beyondLock = 1200 * time.Millisecond
+		if rand.IntN(3) == 0 {
+			c.stalledUntil.Store(time.Now().Add(beyondLock).UnixNano())
+		} else {
+			time.Sleep(beyondLock)
+		}
 	}
+	c.awaitDatabase()
 	ctx, cancel := context.WithTimeout(c.whileOpen, 2*time.Second)
 	defer cancel()
 	verdicts, sent := c.held, time.Now()
@@ -230,7 +242,7 @@ func (c *shareConsumer) send(
 		return got, true
 	}
 	resp, err := (&kmsg.ShareFetchRequest{GroupID: &c.topic.Name, MemberID: &c.id,
-		ShareSessionEpoch: c.epoch, MaxWaitMillis: 100, MinBytes: 1, MaxBytes: 1 << 20,
+		ShareSessionEpoch: c.epoch, MaxWaitMillis: int32(c.l.paced(100)), MinBytes: 1, MaxBytes: 1 << 20,
 		MaxRecords: 1 + rand.Int32N(40), BatchSize: 40, ShareAcquireMode: int8(rand.IntN(2)),
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.topic.ID,
 			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: c.partition,

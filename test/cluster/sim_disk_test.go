@@ -38,11 +38,8 @@ func (s *simulation) diskFaults() []simFault {
 			n.Disk().SetCapacity(n.Disk().Used() + 1 + rand.Int64N(4096))
 			return func() { n.Disk().SetCapacity(0) }
 		}},
-		{"hung disk", needsNode, func(n *bt.Node) func() {
-			released := make(chan struct{})
-			n.BeforeDiskOperation = func(disktest.Kind) { <-released }
-			return func() { close(released) }
-		}},
+		{"old snapshot", needsAllNodes | needsReplicas, s.restoreSnapshot},
+		{"hung disk", needsNode, func(n *bt.Node) func() { return hang(n, "") }},
 		{"slow disk", 0, func(n *bt.Node) func() {
 			n.SlowDisk = bt.Pick[time.Duration](20, 300, 2000) * time.Millisecond
 			return func() { n.SlowDisk = 0 }
@@ -53,6 +50,32 @@ func (s *simulation) diskFaults() []simFault {
 			}
 			return func() {}
 		}},
+	}
+}
+
+// hang blocks a node's changes to the files whose path contains a text.
+func hang(n *bt.Node, text string) (release func()) {
+	released := make(chan struct{})
+	n.BeforeDiskOperation = func(_ disktest.Kind, path string) {
+		if strings.Contains(path, text) {
+			<-released
+		}
+	}
+	return func() { close(released) }
+}
+
+// restoreSnapshot restarts a node on an old copy with its cluster state. The operator moves that away only if the node asks for it.
+func (s *simulation) restoreSnapshot(n *bt.Node) (end func()) {
+	s.awaitInSync()
+	s.kill(n)
+	n.SetDisk(s.backups[n].Crash(disktest.CrashKeep))
+	return func() {
+		n.Spawn(s.t)
+		s.await("the restored node is ready or refuses", func() bool { return n.Ready() || !n.Alive() })
+		if !n.Alive() && adviceToRejoin.MatchString(lastLine(n)) {
+			s.removeState(n)
+			n.Spawn(s.t)
+		}
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *simulation) injectFaults(span time.Duration) {
 	faults, gap := s.drawFaults(), bt.Pick(500*time.Millisecond, time.Second, 2*time.Second, 4*time.Second)
 	var active sync.WaitGroup
 	before := s.acknowledged()
-	for began := time.Now(); time.Since(began) < span; time.Sleep(rand.N(gap)) {
+	for began := time.Now(); len(faults) > 0 && time.Since(began) < span; time.Sleep(rand.N(gap)) {
 		f, n := bt.Pick(faults...), s.victim()
 		if !s.reserve(f.needs, n) {
 			continue
@@ -65,20 +65,19 @@ func (s *simulation) acknowledged() (records int) {
 
 // drawFaults often leaves most kinds out, so that the rest meet each other more often.
 func (s *simulation) drawFaults() []simFault {
-	pattern := os.Getenv("MILLRACE_TEST_FAULTS")
-	chosen, err := regexp.Compile(pattern)
-	s.check(err)
-	unwanted := func(f simFault) bool { return !chosen.MatchString(f.name) }
-	faults := slices.DeleteFunc(slices.Clone(s.faults), unwanted)
+	faults := s.chosen(s.faults)
 	if rand.IntN(3) > 0 {
 		rand.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 		faults = faults[:min(len(faults), 3+rand.IntN(6))]
 	}
-	faults = slices.DeleteFunc(append(faults, s.special...), unwanted)
-	if len(faults) == 0 {
-		s.t.Fatalf("no fault of this workload matches %q", pattern)
-	}
-	return faults
+	return append(faults, s.chosen(s.special)...)
+}
+
+// chosen returns the faults that match the pattern of the run.
+func (s *simulation) chosen(faults []simFault) []simFault {
+	pattern, err := regexp.Compile(os.Getenv("MILLRACE_TEST_FAULTS"))
+	s.check(err)
+	return slices.DeleteFunc(slices.Clone(faults), func(f simFault) bool { return !pattern.MatchString(f.name) })
 }
 
 // victim prefers the controller, which also coordinates groups and transactions.
@@ -143,22 +142,4 @@ func (s *simulation) begin(f simFault, n *bt.Node) (end func()) {
 		bt.Note("END of %s: node %d", f.name, n.ID)
 		undo()
 	}
-}
-
-// outlastFault breaks one node of a healthy cluster, and leaves it so until every workload has gone on without it. A fault that
-// heals would hide a livelock.
-func (s *simulation) outlastFault() {
-	if s.run.Faults[removal] > 0 { // It may have left internal topics with two replicas.
-		return
-	}
-	name, n := bt.Pick("kill", "pause", "cut off", "cut one way", "cut one link"), s.victim()
-	f := s.faults[slices.IndexFunc(s.faults, func(f simFault) bool { return f.name == name })]
-	s.reserve(f.needs, n)
-	end := s.begin(f, n)
-	time.Sleep(beyondSession)
-	s.lasting = true
-	s.awaitProgress()
-	s.lasting = false
-	end()
-	s.release(f.needs, n)
 }

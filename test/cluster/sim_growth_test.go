@@ -51,7 +51,7 @@ func (s *simulation) startGrowth() {
 			producer.ForceMetadataRefresh()
 		}
 	})
-	repeatUntilDone(q.whileProducing, &q.producing, 50*time.Millisecond, func() {
+	repeatUntilDone(q.whileProducing, &q.producing, s.paced(50*time.Millisecond), func() {
 		id.Number++
 		sent := id
 		// The client refuses a partition that it does not know yet.

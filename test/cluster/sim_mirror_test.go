@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -69,12 +70,15 @@ func (s *simulation) awaitCopy(w *workload) {
 }
 
 func (s *simulation) promote(w *workload) {
+	lagging, _ := routes(bt.Pick(s.Nodes...), w.l.Nodes[0])
+	time.AfterFunc(rand.N(6*time.Second), block(kernel.Drop, lagging...))
+	time.Sleep(time.Second)
 	w.finishProducing()
 	w.close()
 	promoted := make(chan struct{})
 	go func() {
 		defer close(promoted)
-		time.Sleep(2 * time.Second)
+		time.Sleep(rand.N(time.Second))
 		s.await("the topic is promoted", func() bool {
 			out, err := s.mirrorCommand("promote", w.topic.Name)
 			return err == nil || strings.Contains(out, "not a mirror topic")

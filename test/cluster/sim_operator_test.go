@@ -35,7 +35,6 @@ func (s *simulation) operatorFaults() []simFault {
 			return func() {}
 		}},
 		{removal, needsNode | needsReplicas, s.remove},
-		{"recreated topic", 0, s.recreateTopic},
 	}
 }
 
@@ -57,40 +56,6 @@ func (s *simulation) remove(n *bt.Node) (end func()) {
 	return func() {
 		n.Wipe(s.t)
 		n.Spawn(s.t)
-	}
-}
-
-// recreateTopic creates a topic under a name that is used again and again, writes the topic's id to it, and deletes it. No replica
-// may serve a record of an earlier topic.
-func (s *simulation) recreateTopic(*bt.Node) (end func()) {
-	const name = "recreated"
-	spec := bt.NewTopicSpec(name, 1, nil)
-	spec.ReplicationFactor = 3
-	s.ask(bt.Pick(s.Nodes...), bt.CreateTopicsRequest(false, spec))
-	metadata, _ := s.ask(bt.Pick(s.Nodes...), bt.MetadataRequest(name)).(*kmsg.MetadataResponse)
-	if metadata == nil || metadata.Topics[0].ErrorCode != 0 {
-		return func() {}
-	}
-	topic := bt.Topic{Name: name, ID: metadata.Topics[0].TopicID}
-	id := fmt.Sprintf("%x", topic.ID)
-	for _, n := range s.Nodes {
-		s.ask(n, bt.ProduceRequest(13, -1, topic, bt.Part{Records: bt.BatchOf(id).Encode()}))
-	}
-	return func() {
-		for _, n := range s.Nodes {
-			resp, _ := s.ask(n, bt.FetchRequest(16, 0, topic, bt.FetchFrom{})).(*kmsg.FetchResponse)
-			if resp == nil || len(resp.Topics) == 0 {
-				continue
-			}
-			records, _, err := bt.Delivered(resp.Topics[0].Partitions[0], 0)
-			s.run.Counts["records read from recreated topics"] += len(records)
-			if resp.Topics[0].Partitions[0].ErrorCode == 0 && err != nil ||
-				slices.ContainsFunc(records, func(r bt.Record) bool { return string(r.Value) != id }) {
-				s.t.Errorf("node %d serves topic %s with %v, %v", n.ID, id, records, err)
-			}
-		}
-		byID := []kmsg.DeleteTopicsRequestTopic{{TopicID: topic.ID}}
-		s.ask(bt.Pick(s.Nodes...), &kmsg.DeleteTopicsRequest{TimeoutMillis: 3000, Topics: byID})
 	}
 }
 

@@ -97,7 +97,7 @@ func (s *simulation) crashAtDiskOperation(crash func(*bt.Node)) func(*bt.Node) f
 			n.Spawn(s.t)
 		}
 		return s.crashWhen(crash, n, func(event func()) {
-			n.BeforeDiskOperation = func(disktest.Kind) { event() }
+			n.BeforeDiskOperation = func(disktest.Kind, string) { event() }
 		})
 	}
 }

@@ -41,6 +41,7 @@ type simulation struct {
 	// latent is set by damage that the cluster cannot be seen to have repaired. It keeps weakened set.
 	latent  bool
 	repairs []func() // what the operator does once no fault is left
+	named   bool     // the nodes know each other by name
 	lasting bool     // a fault stays until the workloads have gone on
 	bucket  *objstoretest.Bucket
 	backups map[*bt.Node]*disktest.Disk // snapshots of the running nodes from before the faults
@@ -71,7 +72,7 @@ func TestRandomFaults(t *testing.T) {
 	simulate(t, func() int { return bt.Pick(3, 3, 3, 3, 3, 3, 4, 5) }, func(s *simulation) {
 		w := s.chooseWorkload()
 		s.drawSettings()
-		s.faults = slices.Concat(s.processFaults(), s.diskFaults(), s.networkFaults(), s.operatorFaults())
+		s.faults = slices.Concat(s.processFaults(), s.diskFaults(), s.networkFaults(), s.nameFaults(), s.operatorFaults(), s.scratchFaults())
 		w.prepare(s)
 		s.start()
 		s.openAdmin()
@@ -85,10 +86,13 @@ func TestRandomFaults(t *testing.T) {
 		s.injectFaults(s.faultTime())
 		s.phase("recovery")
 		s.recover()
-		if rand.IntN(3) == 0 {
+		if lasting := s.chosen(s.lastingFaults()); len(lasting) > 0 && (rand.IntN(3) == 0 || len(s.run.Faults) == 0) {
 			s.phase("a lasting fault")
-			s.outlastFault()
+			s.outlast(bt.Pick(lasting...))
 			s.recover()
+		}
+		if len(s.run.Faults) == 0 && os.Getenv("MILLRACE_TEST_FAULTS") != "" && len(s.chosen(append(s.faults, s.special...))) == 0 {
+			s.t.Fatal("no fault of this seed matches -faults")
 		}
 		s.phase("verification")
 		for _, l := range s.loads {
@@ -119,12 +123,14 @@ func (s *simulation) chooseWorkload() simWorkload {
 }
 
 func (s *simulation) drawSettings() {
+	s.slowdown = bt.Pick[time.Duration](1, 2, 4, 4, 6, 6, 6, 6, 8, 8, 8, 8, 8, 8, 8, 8) // Light traffic leaves the CPU to more faults.
 	s.durable = rand.IntN(2) == 0
 	if s.durable {
 		s.set("log.flush.interval.messages", "1")
 	}
 	if rand.IntN(4) == 0 { // The nodes then use TLS.
 		s.set("millrace.cluster.secret", "the-secret-of-the-simulated-cluster")
+		s.useNames()
 	}
 	s.set("min.insync.replicas", "2")
 	s.set("group.initial.rebalance.delay.ms", "0")

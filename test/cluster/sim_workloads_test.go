@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	bt "millrace/test/brokertest"
 )
 
@@ -27,7 +29,7 @@ type simWorkload struct {
 func simWorkloads() []simWorkload {
 	nothing := func(*simulation) {}
 	return []simWorkload{
-		{"log", nothing, func(s *simulation) { s.addRecords(s.startWorkload()) }},
+		{"log", nothing, (*simulation).startLog},
 		{"chain", (*simulation).allowShortSessions, (*simulation).startLogAndChain},
 		{"ledger", (*simulation).compactOften, (*simulation).startRawLedger},
 		{"queue", (*simulation).allowShortLocks, (*simulation).startQueue},
@@ -44,9 +46,17 @@ func (s *simulation) addRecords(w *workload) {
 	s.loads = append(s.loads, load{[]*workload{w}, w.awaitProgress, w.verify})
 }
 
+func (s *simulation) startLog() {
+	w := s.startWorkload()
+	w.startOvertakingProducer()
+	w.startPatientObserver()
+	s.addRecords(w)
+}
+
 func (s *simulation) startLogAndChain() {
 	s.addRecords(s.startProducing(s.newWorkload(1, nil)))
 	c := s.startChain()
+	c.startExpelledMembers()
 	s.loads = append(s.loads, load{c.topics, c.awaitOutput, func() {
 		c.stopProducing()
 		c.verify()
@@ -75,13 +85,23 @@ func (s *simulation) addLedger(d *ledger) {
 func (s *simulation) startQueue() {
 	w := s.startShares()
 	s.loads = append(s.loads, load{w.workloads(), w.awaitDeliveries, w.verify})
+	consent := func(value string) bool {
+		req := bt.AlterTopicRequest(w.letters.topic.Name, bt.Change("errors.deadletterqueue.group.enable", 0, &value))
+		resp, _ := s.ask(bt.Pick(s.Nodes...), req).(*kmsg.IncrementalAlterConfigsResponse)
+		return resp != nil && resp.Resources[0].ErrorCode == 0
+	}
+	s.special = append(s.special, simFault{"dead letters are refused", 0, func(*bt.Node) func() {
+		consent("false")
+		s.repairs = append(s.repairs, func() { s.await("dead letters are accepted", func() bool { return consent("true") }) })
+		return func() { consent("true") }
+	}})
 }
 
 func (s *simulation) addMQTT() {
 	s.serveMQTT()
 	// A full disk refuses messages, and these publishers do not send a refused one again.
 	s.faults = slices.DeleteFunc(s.faults, func(f simFault) bool { return f.name == "full disk" })
-	s.mqttPause = 400 * time.Millisecond
+	s.mqttPause = 400*time.Millisecond + s.paced(100*time.Millisecond)
 }
 
 func (s *simulation) startMQTT() {

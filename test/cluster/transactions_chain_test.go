@@ -56,7 +56,7 @@ func (l *lab) startChain() *chain {
 		c.startWorkers(1, i, false, kgo.ServerSideBalancer())
 	}
 	source := c.client(kgo.DefaultProduceTopic(c.topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
-	repeatUntilDone(c.whileProducing, &c.producing, 30*time.Millisecond, func() {
+	repeatUntilDone(c.whileProducing, &c.producing, l.paced(30*time.Millisecond), func() {
 		p := rand.IntN(len(c.sent))
 		c.sent[p]++
 		source.Produce(c.whileOpen, &kgo.Record{Partition: int32(p), Value: fmt.Append(nil, c.sent[p])}, nil)
@@ -112,7 +112,7 @@ func (c *chain) startWorkers(stage, index int, old bool, more ...kgo.Opt) {
 		}
 		defer s.Close()
 		for w.copy(s) {
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(c.l.paced(50 * time.Millisecond))
 		}
 		w.kill()
 	})

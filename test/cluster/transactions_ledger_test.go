@@ -111,7 +111,7 @@ func (d *ledger) startClients(old bool) {
 			return
 		}
 		defer c.Close()
-		for ok := true; ok && d.whileProducing.Err() == nil; time.Sleep(30 * time.Millisecond) {
+		for ok := true; ok && d.whileProducing.Err() == nil; time.Sleep(d.l.paced(30 * time.Millisecond)) {
 			serial++
 			ok = d.transact(c, d.begin(ledgerEntry{producer: id, serial: serial}), serial%3 != 0)
 		}

@@ -62,7 +62,7 @@ func (p *rawProducer) useOneID() {
 	takeOver := rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.Init(2000) }}
 	ok, haunt := p.run(x, takeOver), func() {}
 	for n := 1 + rand.IntN(6); ok && n > 0 && p.d.whileProducing.Err() == nil; n-- {
-		time.Sleep(60 * time.Millisecond)
+		time.Sleep(p.d.l.paced(60 * time.Millisecond))
 		e, steps := p.plan()
 		at := rand.IntN(len(steps))
 		ok = p.run(x, steps[:at]...)
@@ -116,6 +116,7 @@ func (p *rawProducer) end(commit bool) rawStep {
 
 // commit treats a refusal as final, like an application that then repeats the work.
 func (p *rawProducer) commit(x *brokertest.Transactor, e *ledgerEntry, step rawStep) bool {
+	time.Sleep(rand.N(p.d.l.paced(30 * time.Millisecond))) // A fault may begin right before the decision.
 	p.d.settle(e, inDoubt)
 	code := p.send(x, step)
 	if code == brokertest.ErrNone {
@@ -206,10 +207,14 @@ func (c ownedConn) Close() error {
 
 // lateProxy sits between a node and a client that writes whole frames. It delivers some Produce and EndTxn requests late, on
 // another connection. The late request is either a duplicate or the only copy; in the second case the client's connection
-// breaks.
+// breaks. It also breaks if a response takes long.
 type lateProxy struct {
 	net.Conn
 	d *ledger
+}
+
+func (c lateProxy) SetReadDeadline(time.Time) error {
+	return c.Conn.SetReadDeadline(time.Now().Add(time.Second))
 }
 
 func (c lateProxy) Write(frame []byte) (int, error) {

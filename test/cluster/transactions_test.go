@@ -173,7 +173,7 @@ func produceAll(ctx context.Context, c *kgo.Client, records []*kgo.Record) bool 
 func (w *workload) readCommitted(each func(*kgo.Record)) {
 	c := w.client(kgo.ConsumeTopics(w.topic.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.FetchMaxPartitionBytes(8000), kgo.FetchMaxWait(time.Second/2))
-	repeatUntilDone(w.whileOpen, &w.reading, 20*time.Millisecond, func() { c.PollFetches(w.whileOpen).EachRecord(each) })
+	repeatUntilDone(w.whileOpen, &w.reading, w.l.paced(20*time.Millisecond), func() { c.PollFetches(w.whileOpen).EachRecord(each) })
 }
 
 func (w *workload) awaitCounts(kinds ...string) {

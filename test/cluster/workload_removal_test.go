@@ -80,7 +80,7 @@ func (w *workload) shortenRetention(ctx context.Context, admin *kadm.Client) {
 
 func (w *workload) watchLogStarts(n *brokertest.Node) {
 	by, node := fmt.Sprint("node ", n.ID), w.direct(n)
-	repeatUntilDone(w.whileOpen, &w.reading, 300*time.Millisecond, func() {
+	repeatUntilDone(w.whileOpen, &w.reading, w.l.paced(300*time.Millisecond), func() {
 		before := w.mark()
 		resp, err := w.listOffsetsRequest(-2).RequestWith(w.whileOpen, node)
 		if err != nil {

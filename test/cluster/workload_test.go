@@ -150,7 +150,7 @@ func (w *workload) startProducer(next recordID, record func(recordID) *kgo.Recor
 	}
 	client := w.client(options...)
 	w.producers = append(w.producers, client)
-	repeatUntilDone(w.whileProducing, &w.producing, 40*time.Millisecond, func() {
+	repeatUntilDone(w.whileProducing, &w.producing, w.l.paced(40*time.Millisecond), func() {
 		partition := rand.Int32N(int32(len(w.replicas)))
 		for range 1 + rand.IntN(10) {
 			next.Number++
@@ -173,7 +173,7 @@ func (w *workload) startGroup(ctx context.Context, protocol string, options ...k
 	client := w.client(append(options, kgo.ConsumerGroup(w.topic.Name+protocol), kgo.ConsumeTopics(w.topic.Name),
 		kgo.AutoCommitInterval(time.Second), kgo.FetchMaxWait(time.Second),
 		kgo.SessionTimeout(10*time.Second), kgo.RebalanceTimeout(10*time.Second))...)
-	repeatUntilDone(ctx, &w.reading, 200*time.Millisecond, func() {
+	repeatUntilDone(ctx, &w.reading, w.l.paced(200*time.Millisecond), func() {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) {
 			if _, ok := errors.AsType[*kgo.ErrDataLoss](err); ok {
@@ -203,7 +203,7 @@ func (w *workload) startCommitter(ctx context.Context) {
 		nodes = append(nodes, w.direct(n))
 	}
 	at, offset := 0, int64(0)
-	repeatUntilDone(ctx, &w.reading, 100*time.Millisecond, func() {
+	repeatUntilDone(ctx, &w.reading, w.l.paced(100*time.Millisecond), func() {
 		offset++
 		req := kmsg.NewPtrOffsetCommitRequest()
 		req.Group = w.topic.Name
@@ -226,15 +226,11 @@ func (w *workload) startObserver(ctx context.Context, n *brokertest.Node) {
 		from[p].Partition = int32(p)
 	}
 	latest := w.listOffsetsRequest(-1)
-	commits := kmsg.NewPtrOffsetFetchRequest()
-	commits.Groups = []kmsg.OffsetFetchRequestGroup{{Group: w.topic.Name, MemberEpoch: -1,
-		Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: w.topic.Name, TopicID: w.topic.ID, Partitions: []int32{0}}}}}
-	repeatUntilDone(ctx, &w.reading, 150*time.Millisecond, func() {
+	commits := w.offsetFetchRequest()
+	repeatUntilDone(ctx, &w.reading, w.l.paced(150*time.Millisecond), func() {
 		before := w.mark()
-		if resp, err := commits.RequestWith(ctx, node); err == nil && resp.Groups[0].ErrorCode == 0 {
-			if p := resp.Groups[0].Topics[0].Partitions[0]; p.ErrorCode == 0 {
-				w.fetchedCommit(by, before, p.Offset)
-			}
+		if resp, err := commits.RequestWith(ctx, node); err == nil {
+			w.checkFetchedCommit(n, before, resp)
 		}
 		if resp, err := latest.RequestWith(ctx, node); err == nil {
 			for _, p := range resp.Topics[0].Partitions {
@@ -249,6 +245,23 @@ func (w *workload) startObserver(ctx context.Context, n *brokertest.Node) {
 			}
 		}
 	})
+}
+
+// offsetFetchRequest asks for the committer's offset.
+func (w *workload) offsetFetchRequest() *kmsg.OffsetFetchRequest {
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.Groups = []kmsg.OffsetFetchRequestGroup{{Group: w.topic.Name, MemberEpoch: -1,
+		Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: w.topic.Name, TopicID: w.topic.ID, Partitions: []int32{0}}}}}
+	return req
+}
+
+func (w *workload) checkFetchedCommit(n *brokertest.Node, before historyMark, resp *kmsg.OffsetFetchResponse) {
+	if resp == nil || resp.Groups[0].ErrorCode != 0 {
+		return
+	}
+	if p := resp.Groups[0].Topics[0].Partitions[0]; p.ErrorCode == 0 {
+		w.fetchedCommit(fmt.Sprint("node ", n.ID), before, p.Offset)
+	}
 }
 
 // upToDate reports whether a node's answers as a leader must be fresh. They may be stale for up to a session timeout in two

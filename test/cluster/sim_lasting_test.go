@@ -1,0 +1,57 @@
+//go:build sim
+
+package cluster
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	bt "millrace/test/brokertest"
+)
+
+// lastingFaults are those that the cluster must get around. A fault that heals would hide a livelock.
+func (s *simulation) lastingFaults() (faults []simFault) {
+	for _, f := range s.faults {
+		if slices.Contains([]string{"kill", "pause", "cut off", "cut one way", "cut one link"}, f.name) {
+			faults = append(faults, simFault{"lasting " + f.name, f.needs, f.begin})
+		}
+	}
+	if !s.latent {
+		faults = append(faults, simFault{"lasting loss of the last in-sync replica", needsAllNodes, s.killLastInSync})
+	}
+	return faults
+}
+
+// outlast breaks one node of a healthy cluster, and leaves it so until every workload has gone on without it.
+func (s *simulation) outlast(f simFault) {
+	if s.run.Faults[removal] > 0 { // It may have left internal topics with two replicas.
+		return
+	}
+	n := s.victim()
+	s.reserve(f.needs, n)
+	end := s.begin(f, n)
+	time.Sleep(beyondSession)
+	s.lasting = true
+	s.awaitProgress()
+	s.lasting = false
+	end()
+	s.release(f.needs, n)
+}
+
+// killLastInSync lets the ISRs shrink to one node, and then kills that one. The replica that left last is still eligible to lead.
+func (s *simulation) killLastInSync(last *bt.Node) (restart func()) {
+	others := someOf(rand.Perm, s.Others(last))
+	lagging, eligible := s.Node(others[0]), s.Node(others[1])
+	release := hang(lagging, ".msg")
+	s.kill(lagging)
+	time.Sleep(beyondSession)
+	lagging.Spawn(s.t)
+	time.Sleep(beyondSession)
+	s.kill(eligible)
+	time.Sleep(beyondSession)
+	s.kill(last)
+	release()
+	eligible.Spawn(s.t)
+	return func() { last.Spawn(s.t) }
+}
