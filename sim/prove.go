@@ -17,7 +17,7 @@ func (r runner) proveRules(ctx context.Context, template job, pattern string, fi
 	}
 	tried, missed := 0, 0
 	for _, rule := range rules {
-		if !chosen.MatchString(rule.name) {
+		if !chosen.MatchString(rule.name) || rule.aim == sameRule {
 			continue
 		}
 		j := template

@@ -6,6 +6,9 @@ const (
 )
 
 var (
+	// sameRule marks a second place that enforces the rule of the row above. Each would make up for the other.
+	sameRule = aim{}
+
 	logAny            = aim{"log", ""}
 	logCuts           = aim{"log", "^cut|pause|resets|^kill after"}
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
@@ -15,7 +18,7 @@ var (
 	logLastReplica    = aim{"log", "last in-sync"}
 	logOnlyReplica    = aim{"log", "only replica"}
 	logPauses         = aim{"log", "^pause"}
-	ledgerDisks       = aim{"ledger", "hung disk|slow disk"}
+	ledgerDisks       = aim{"ledger", "hung disk|slow disk|^kill$"}
 	chainDelays       = aim{"chain", "slow|late frames"}
 	ledgerCrashes     = aim{"ledger", "^kill|cut off"}
 	ledgerCopies      = aim{"ledger", "wipe|preferred"}
@@ -73,7 +76,8 @@ var rules = []rule{
 	{"an acknowledgement waits until it is stored", queueCrashes, "kafka/delivery/partition.go", "p.durable >= int64(t)", asTrue},
 	{"only the holder of a record may acknowledge it", queueCrashes, "node/queue/acknowledge.go",
 		"(r.state != acquired || r.owner != owner)", asFalse},
-	{"a record waits for its dead letter", queueRefusals, "kafka/delivery/deadletters.go", "case err != nil", "%[1]s && %[2]s"},
+	{"a record waits for its dead letter", queueRefusals, "kafka/delivery/deadletters.go",
+		"due, err = p.sendLetters(due, c)", "all := due; %[1]s; if err != nil && !%[2]s { due, err = all, nil }"},
 	{"an added partition begins at its first record", growth, "kafka/group/shareoffsets.go",
 		"func fromFirstRecord(consumer.Topic, int32) int64 {", "%[1]s if !%[2]s { return -1 };"},
 
@@ -89,6 +93,8 @@ var rules = []rule{
 	// The mirror.
 	{"a promotion waits for the copy", sourceFaults, "mirror/await.go",
 		"why = lacks(t, r)", "if %[1]s; why != \"\" && !%[2]s { why = \"\" }"},
+	{"a promotion waits for the copy", sameRule, "mirror/promote.go", "last.matches(p.topics, leaders)",
+		"func() error { err := %[1]s; if err != nil && !%[2]s { return nil }; return err }()"},
 }
 
 // rare lists the rules that a batch of 100 seeds does not reliably reach.

@@ -50,7 +50,7 @@ func (s *mqttSession) run(ctx context.Context, handle func(brokertest.MQTTPacket
 
 func (s *mqttSession) serve(c net.Conn, patience time.Duration, handle func(brokertest.MQTTPacket)) (packets int) {
 	s.out = brokertest.MQTTConnect(packet.Connect{Version: s.version, ClientID: []byte(s.name),
-		Properties: packet.Properties{}.WithNumber(packet.SessionExpiry, 3600).WithNumber(packet.ReceiveMaximum, 100+rand.Uint32N(400))})
+		Properties: packet.Properties{}.WithNumber(packet.SessionExpiry, 86400).WithNumber(packet.ReceiveMaximum, 100+rand.Uint32N(400))})
 	for in, leave := bufio.NewReader(c), time.Now().Add(rand.N(4*patience)); !s.roams || time.Now().Before(leave); packets++ {
 		if s.roams {
 			c.SetDeadline(time.Now().Add(patience))

@@ -55,7 +55,11 @@ func (s *simulation) startGrowth() {
 		id.Number++
 		sent := id
 		// The client refuses a partition that it does not know yet.
-		producer.TryProduce(context.Background(), &kgo.Record{Partition: rand.Int32N(int32(partitions)), Value: sent.value()},
+		r := &kgo.Record{Partition: rand.Int32N(int32(partitions)), Value: sent.value()}
+		if int(r.Partition) >= first { // The event may be older than its partition.
+			r.Timestamp = time.Now().Add(-time.Minute)
+		}
+		producer.TryProduce(context.Background(), r,
 			func(r *kgo.Record, err error) {
 				if err == nil {
 					q.ack(logSlot{r.Partition, r.Offset}, sent)

@@ -106,7 +106,9 @@ func (w *workload) joinAlone(client *kgo.Client, group string) *bt.Member {
 		}
 		m.ID, m.Generation = joined.MemberID, joined.Generation
 	}
-	if synced, err := m.SyncRequest(nil).RequestWith(w.whileOpen, client); err != nil || synced.ErrorCode != 0 {
+	req := m.SyncRequest(nil)
+	req.ProtocolType, req.Protocol = &m.Kind, &m.Protocols[0]
+	if synced, err := req.RequestWith(w.whileOpen, client); err != nil || synced.ErrorCode != 0 {
 		return nil
 	}
 	return m

@@ -29,11 +29,11 @@ const (
 type rawProducer struct {
 	old, late bool
 
-	d      *ledger
-	name   string
-	serial int64
-	conns  []*brokertest.Conn // by node; nil if not connected
-	routes map[int32]int      // the node that last served a step's target
+	d                 *ledger
+	name              string
+	serial, committed int64              // of the last transaction, and of the last acknowledged commit
+	conns             []*brokertest.Conn // by node; nil if not connected
+	routes            map[int32]int      // the node that last served a step's target
 }
 
 // rawStep is one request of a transaction.
@@ -81,10 +81,31 @@ func (p *rawProducer) useOneID() {
 		case ok && p.run(x, steps[at:len(steps)-1]...) && p.serial%3 != 0:
 			ok = p.commit(x, e, steps[len(steps)-1])
 		default:
-			ok = p.run(x, p.end(false))
+			ok = p.run(x, p.end(false)) && (!p.late || rand.IntN(2) == 0)
 		}
 	}
 	haunt()
+	if !p.unchecked() {
+		p.send(x, rawStep{toCoordinator, p.checkOffset})
+	}
+}
+
+// checkOffset verifies that the offset of the last committed transaction is there, before a later one can hide its loss.
+func (p *rawProducer) checkOffset(x *brokertest.Transactor) int16 {
+	req := p.d.offsetFetchRequest()
+	req.Groups[0].Group, req.RequireStable = p.name, true
+	resp, _ := x.Conn.Try(req, 8).(*kmsg.OffsetFetchResponse)
+	if resp == nil {
+		return brokertest.ErrNetwork
+	}
+	if code := resp.Groups[0].ErrorCode; code != brokertest.ErrNone {
+		return code
+	}
+	got := resp.Groups[0].Topics[0].Partitions[0]
+	if got.ErrorCode == brokertest.ErrNone && max(got.Offset, 0) < p.committed {
+		p.d.report("offset", "%s has offset %d after the commit of transaction %d", p.name, got.Offset, p.committed)
+	}
+	return got.ErrorCode
 }
 
 // plan returns the next transaction, whose last step commits.
@@ -121,6 +142,7 @@ func (p *rawProducer) commit(x *brokertest.Transactor, e *ledgerEntry, step rawS
 	code := p.send(x, step)
 	if code == brokertest.ErrNone {
 		p.d.settle(e, committed)
+		p.committed = e.serial
 	} else if fenced(code) {
 		p.d.settle(e, notCommitted)
 	}
