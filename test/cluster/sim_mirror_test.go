@@ -71,7 +71,7 @@ func (s *simulation) awaitCopy(w *workload) {
 
 func (s *simulation) promote(w *workload) {
 	lagging, _ := routes(bt.Pick(s.Nodes...), w.l.Nodes[0])
-	time.AfterFunc(rand.N(6*time.Second), block(kernel.Drop, lagging...))
+	time.AfterFunc(rand.N(20*time.Second), block(kernel.Drop, lagging...))
 	time.Sleep(time.Second)
 	w.finishProducing()
 	w.close()
