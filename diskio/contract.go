@@ -67,6 +67,9 @@ type Ring interface {
 	// Submit passes the started writes to the kernel. Call Reap next, because a write that the kernel refused does not make FD
 	// readable.
 	Submit()
+	// Cancel asks the kernel to give up a submitted write that it has not begun, which Reap then returns with ErrUnfinished. It
+	// takes effect with the next Submit.
+	Cancel(slot int)
 	// Reap returns the slot of a completed write and sets its Err. If that is ErrUnfinished, the caller must repeat the write
 	// with FS.Write. If wait is true, Reap blocks until a write completes; nothing else in a Ring blocks.
 	Reap(wait bool) (slot int, ok bool)

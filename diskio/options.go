@@ -37,6 +37,8 @@ type Options struct {
 	RingEntries int
 	// RingBytesMin is FS.RingBytesMin for the backend auto; 0 means RingBytesMinDefault.
 	RingBytesMin int64
+	// BesideOthers says that the process also writes to other disks, which must go on if this one hangs.
+	BesideOthers bool
 	// Logger receives the line that reports the chosen backend. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }

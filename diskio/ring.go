@@ -30,6 +30,10 @@ func newRingFS(first *ring, report *Report, o *Options) *ringFS {
 	if report.NowaitWrites {
 		r.inlineMax = inlineBytesMax
 	}
+	if o.BesideOthers {
+		r.syncers.workers += hashedWorkersMax
+		first.limitWorkers(r.syncers.workers)
+	}
 	r.syncers.idle = append(r.syncers.idle, newLane(first))
 	return r
 }
@@ -82,6 +86,7 @@ func (r *ringFS) Close() error {
 // lanePool lends out a limited number of lanes, and creates them on demand.
 type lanePool struct {
 	entries int
+	workers uint32        // see ring.limitWorkers
 	turns   chan struct{} // semaphore with one token per lane in use
 	mu      sync.Mutex
 	closed  bool
@@ -89,7 +94,7 @@ type lanePool struct {
 }
 
 func newLanePool(entries int) *lanePool {
-	return &lanePool{entries: entries, turns: make(chan struct{}, max(lanesMin, runtime.GOMAXPROCS(0)/2))}
+	return &lanePool{entries: entries, workers: ringWorkersMax, turns: make(chan struct{}, max(lanesMin, runtime.GOMAXPROCS(0)/2))}
 }
 
 // take waits for a lane. It returns nil if no ring can be opened now, because descriptors or memory are short or the backend is
@@ -102,6 +107,7 @@ func (p *lanePool) take() *lane {
 	}
 	if !closed {
 		if fresh, err := openRing(p.entries); err == nil {
+			fresh.limitWorkers(p.workers)
 			return newLane(fresh)
 		}
 	}

@@ -7,6 +7,7 @@ package diskio
 const (
 	opWritev = 2
 	opFsync  = 3
+	opCancel = 14
 )
 
 const (

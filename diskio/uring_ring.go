@@ -46,6 +46,10 @@ type ring struct {
 // faster in most pairs of runs (11.6 against 13.3 ms) and uses a tenth less CPU. Idle workers exit.
 const ringWorkersMax = 32
 
+// hashedWorkersMax is how many of a thread's workers can be inside buffered writes, which the kernel runs one at a time for each
+// bucket of its file hash. The workers serve all rings of the thread, so a disk that hangs can take that many from other disks.
+const hashedWorkersMax = 64
+
 // errRingTooOld means that the kernel's io_uring lacks what this package uses.
 var errRingTooOld = errors.New("io_uring of this kernel is too old")
 
@@ -64,11 +68,15 @@ func openRing(size int) (*ring, error) {
 		r.close()
 		return nil, err
 	}
-	// Older kernels reject this call, which only costs speed.
-	workers := [2]uint32{ringWorkersMax, 0}
+	r.limitWorkers(ringWorkersMax)
+	return r, nil
+}
+
+// limitWorkers sets the limit of every thread that submits to the ring. Older kernels reject the call, which only costs speed.
+func (r *ring) limitWorkers(n uint32) {
+	workers := [2]uint32{n, 0}
 	_, _, _ = unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerWorkers,
 		uintptr(unsafe.Pointer(&workers)), 2, 0, 0)
-	return r, nil
 }
 
 func (r *ring) attach(params *ringParams) error {

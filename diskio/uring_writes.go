@@ -55,6 +55,15 @@ func (w *writeRing) Start(slot int, op *WriteOp) {
 	}
 }
 
+// cancellation is the user data of a cancel request.
+const cancellation = RingSlots
+
+// Cancel implements Ring.
+func (w *writeRing) Cancel(slot int) {
+	entry := w.ring.push()
+	entry.opcode, entry.fd, entry.addr, entry.userData = opCancel, -1, uint64(slot), cancellation
+}
+
 // Submit implements Ring.
 func (w *writeRing) Submit() {
 	if w.ring.unsubmitted() == 0 {
@@ -62,7 +71,9 @@ func (w *writeRing) Submit() {
 	}
 	_ = w.ring.submit(0) // on any error, the entries that the kernel did not accept are retracted below
 	for slot, ok := w.ring.retract(); ok; slot, ok = w.ring.retract() {
-		w.refused = append(w.refused, int(slot))
+		if slot != cancellation {
+			w.refused = append(w.refused, int(slot))
+		}
 	}
 }
 
@@ -74,8 +85,10 @@ func (w *writeRing) Reap(wait bool) (slot int, ok bool) {
 		return slot, true
 	}
 	done, ok := w.ring.reap()
-	for ; !ok && wait; done, ok = w.ring.reap() {
-		w.ring.await()
+	for ; !ok && wait || ok && done.userData == cancellation; done, ok = w.ring.reap() {
+		if !ok {
+			w.ring.await()
+		}
 	}
 	if ok {
 		w.finish(int(done.userData), done.res)
@@ -106,5 +119,6 @@ func (r *ringFS) OpenRing() (Ring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ring for writes: %w", err)
 	}
+	opened.limitWorkers(r.syncers.workers)
 	return &writeRing{ring: opened, inlineMax: r.inlineMax}, nil
 }

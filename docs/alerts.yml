@@ -11,6 +11,10 @@ groups:
         expr: increase(millrace_engine_sync_errors_total[5m]) > 0 or increase(millrace_engine_write_errors_total[5m]) > 0 or millrace_engine_failed == 1
         labels: {severity: critical}
         annotations: {summary: "A write or fsync failed on {{ $labels.instance }}: its directory accepts no more writes"}
+      - alert: MillraceDiskStalled
+        expr: millrace_disk_stalled == 1 or millrace_disk_evacuated == 1
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.directory }} on {{ $labels.instance }} does not respond"}
       - alert: MillraceSpaceLow
         expr: millrace_engine_space_low == 1
         labels: {severity: critical}
@@ -112,6 +116,16 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} partitions have replicas out of sync"}
+      - alert: MillraceFollowerStalled
+        expr: millrace_replication_stalled_follower_partitions > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Node {{ $labels.replica }} stalls, and has left the ISR of {{ $value }} partitions led by {{ $labels.instance }}"}
+      - alert: MillraceClockSkewed
+        expr: millrace_cluster_clock_skewed == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The clock of {{ $labels.instance }} differs from those of the other nodes"}
       - alert: MillraceBrokerFenced
         expr: max without (instance, pod) (millrace_cluster_brokers_fenced and millrace_cluster_lease == 1) > 0
         for: 5m

@@ -1,6 +1,10 @@
 package engine
 
-import "millrace/engine/model"
+import (
+	"time"
+
+	"millrace/engine/model"
+)
 
 // Append carries one batch through a shard and then holds its result. The owner may reuse it once the Sink has received it.
 // The stages, in order:
@@ -30,6 +34,8 @@ type Append struct {
 	Header model.AppendHeader
 	// Ticket is needed by the first append of a transaction.
 	Ticket *Ticket
+	// Deadline is when the caller stops waiting for a slow disk, or zero. The shard does not look at it; see AbandonUnwritten.
+	Deadline time.Time
 	// Owner and Slot are for the caller's use. For fair scheduling, appends with the same Owner count as one request.
 	Owner Owner
 	Slot  int32

@@ -16,7 +16,7 @@ const (
 
 // entry is one append in a chunk. A duplicate has no bytes.
 type entry struct {
-	append       *Append // nil on a follower, and once holdLocked has taken it
+	append       *Append // nil on a follower, and once holdLocked has taken it or it is abandoned
 	at           int64   // the shard's next offset before this entry was added
 	base, last   int64
 	maxTimestamp int64

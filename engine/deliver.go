@@ -173,7 +173,7 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 	sh.states.confirm(logEnd)
 	sh.logEnd.Store(logEnd)
 	advanced = sh.raiseHighWatermarkLocked(d)
-	sh.holdLocked(d, c)
+	sh.holdLocked(c)
 	sh.finishLocked(c)
 	return advanced
 }

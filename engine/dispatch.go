@@ -31,7 +31,7 @@ func (sh *Shard) unlockAndDispatch() {
 		s.writerOf(sh).enqueue(sh)
 		return
 	}
-	if large {
+	if large && !s.stall.avoidsRings.Load() {
 		if loops := s.loopList(); loop < len(loops) && loops[loop].ring.enqueue(sh) {
 			return
 		}

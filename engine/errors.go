@@ -11,6 +11,8 @@ var (
 	// ErrStorage means that a read or write failed: the disk is full or has failed, or the shard's files are damaged or
 	// missing. Nothing was appended.
 	ErrStorage = ondisk.ErrStorage
+	// ErrStalled means that the disk of the data directory does not respond. The append may still be written.
+	ErrStalled = errors.New("the data directory is stalled")
 	// ErrNotLeader means that the shard is a follower.
 	ErrNotLeader = errors.New("this replica is not the leader")
 	// ErrDiverged means that the leader's appends do not continue the follower's log.

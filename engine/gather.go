@@ -9,10 +9,13 @@ import (
 // Submit adds an append to the shard's next write. It is called on event loops: it encodes under the shard's lock and never
 // waits for the disk. If it returns nil, the shard owns the append until it is passed to its Sink. A retry of one of the
 // producer's last five batches completes the same way, with the original offsets. An error means that nothing was added:
-// ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted, ErrClosed, ErrBackpressure,
+// ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted, ErrClosed, ErrBackpressure, ErrStalled,
 // ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction, ErrDiverged, or the encoder's error.
 func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if err := sh.store.refusal(); err != nil {
+		return err
+	}
+	if err := sh.store.Stalled(); err != nil {
 		return err
 	}
 	sh.mu.Lock()

@@ -24,7 +24,7 @@ type ringWriter struct {
 	retryAt      time.Time
 	closed       bool
 
-	running sync.Mutex // held by run and close; guards the fields below
+	running sync.Mutex // held by run, rescue and close; guards the fields below
 	ended   bool
 	taken   []*Shard // swapped with queue
 	writes  []ringWrite
@@ -84,7 +84,7 @@ func (r *ringWriter) openLocked() bool {
 
 // run publishes the completed writes and submits the queued ones.
 func (r *ringWriter) run() {
-	if !r.running.TryLock() { // held by close
+	if !r.running.TryLock() { // held by close or rescue
 		return
 	}
 	defer r.running.Unlock()
@@ -150,6 +150,32 @@ func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 		}
 	}
 	r.round.end()
+}
+
+// rescue cancels the writes that began before a time, and reports whether there are any. It runs off the loop.
+func (r *ringWriter) rescue(before time.Time) (found bool) {
+	if r == nil || !r.running.TryLock() {
+		return false
+	}
+	r.mu.Lock()
+	ring := r.ring
+	r.mu.Unlock()
+	for slot, write := range r.writes {
+		if write.chunk != nil && write.started.Before(before) {
+			ring.Cancel(slot)
+			found = true
+		}
+	}
+	if found {
+		ring.Submit()
+	}
+	r.running.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ring != nil { // The loop may have found running locked.
+		r.wake()
+	}
+	return found
 }
 
 // settleOffLoop finishes a ring write on a separate goroutine, for the cases in which that may block.

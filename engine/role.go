@@ -73,6 +73,7 @@ func (sh *Shard) Follow(epoch int32) {
 		sh.epochsLocked().undo(sh.next)
 		sh.replicatedEnd, sh.holdAcks = 0, false
 		sh.failWaitingLocked(d, ErrNotLeader, nil)
+		sh.abandonUnwrittenLocked(d, ErrNotLeader, nil)
 		d.advanced(sh)
 	})
 }

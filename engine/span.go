@@ -77,7 +77,7 @@ func (sp *Span) Load() error {
 	if sp.handle == nil {
 		return nil
 	}
-	if err := sp.mapping.Load(sp.start, sp.end); err != nil {
+	if err := sp.handle.segment.shard.store.load(sp.mapping, sp.start, sp.end); err != nil {
 		return fmt.Errorf("load segment %s at %d: %w: %w", sp.handle.segment.path, sp.start, ErrStorage, err)
 	}
 	return nil

@@ -58,7 +58,10 @@ type Store struct {
 	expirer      *expirer
 	compaction   *compactionScheduler
 	space        *spaceMonitor
+	verifier     *verifier
 	progress     progress
+	loads        loads
+	stall        stall
 	deliverers   sync.Pool      // for callers without a deliverer of their own
 	tasks        sync.WaitGroup // the goroutines that write
 	helpers      sync.WaitGroup // all other goroutines
@@ -157,7 +160,7 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.flushTimer, s.fileReaper, s.indexer = newFlushTimer(s), newFileReaper(s), newIndexer(s)
 	s.preallocator, s.writeback = newPreallocator(s.jobsStop), newWriteback(s.jobsStop)
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
-	s.compaction, s.space = newCompactionScheduler(s), newSpaceMonitor(s)
+	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
 	return s
 }
 
@@ -189,6 +192,7 @@ func (s *Store) backgroundTasks() []backgroundTask {
 		{s.expirer.run, s.expirer.stop},
 		{s.compaction.run, s.compaction.stop},
 		{s.space.run, s.space.stop},
+		{s.verifier.run, s.verifier.stop},
 	}
 	for _, c := range s.committers {
 		tasks = append(tasks, backgroundTask{c.run, c.stop})

@@ -220,7 +220,7 @@ func (t *timeSearch) load(from, end int64) error {
 	}
 	from = max(from, t.loaded)
 	to := min(max(end, from+residencyStep), t.limit)
-	if err := t.mapping.Load(from, to); err != nil {
+	if err := t.segment.shard.store.load(t.mapping, from, to); err != nil {
 		return fmt.Errorf("load segment %s at %d: %w: %w", t.segment.path, from, ErrStorage, err)
 	}
 	t.loaded = to

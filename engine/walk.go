@@ -84,7 +84,7 @@ func (w *walk) bytes(pos, n int64) ([]byte, error) {
 					return nil, ErrNeedsLoad
 				}
 				ahead = min(w.limit, max(end, pos+residencyStep))
-				if err := w.mapping.Load(pos, ahead); err != nil {
+				if err := w.segment.shard.store.load(w.mapping, pos, ahead); err != nil {
 					return nil, fmt.Errorf("load segment %s at %d: %w: %w", w.segment.path, pos, ErrStorage, err)
 				}
 			}

@@ -58,25 +58,20 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 	return true
 }
 
-// holdLocked moves the appends of a published chunk that still need replication to sh.waiting, in offset order. On a follower
-// it fails them instead.
-func (sh *Shard) holdLocked(d *deliverer, c *chunk) {
-	high, deposed := sh.highWatermark.Load(), sh.following.Load()
-	if high == sh.logEnd.Load() && !deposed {
+// holdLocked moves the appends of a published chunk that still need replication to sh.waiting, in offset order.
+func (sh *Shard) holdLocked(c *chunk) {
+	high := sh.highWatermark.Load()
+	if high == sh.logEnd.Load() {
 		return
 	}
 	for i := range c.entries[:c.good] {
 		e := &c.entries[i]
-		if e.append == nil || !deposed && (e.last < high || !e.append.RequireHighWatermark && !sh.holdAcks) {
+		if e.append == nil || e.last < high || !e.append.RequireHighWatermark && !sh.holdAcks {
 			continue
 		}
-		if deposed {
-			d.complete(sh, e.append, ErrNotLeader)
-		} else { // inserted at the end, unless it is a duplicate
-			at := sort.Search(len(sh.waiting), func(i int) bool { return sh.waiting[i].LastOffset > e.last })
-			sh.waiting = slices.Insert(sh.waiting, at, e.append)
-		}
-		e.append = nil
+		// It is inserted at the end, unless it is a duplicate.
+		at := sort.Search(len(sh.waiting), func(i int) bool { return sh.waiting[i].LastOffset > e.last })
+		sh.waiting, e.append = slices.Insert(sh.waiting, at, e.append), nil
 	}
 }
 

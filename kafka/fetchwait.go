@@ -1,10 +1,12 @@
 package kafka
 
 import (
+	"slices"
 	"time"
 
 	"millrace/kafka/fetchsession"
 	"millrace/netio"
+	"millrace/node/health"
 	"millrace/node/work"
 	"millrace/perf"
 )
@@ -134,8 +136,27 @@ func (l *loop) fetchOnWorker(f *fetchRequest, of work.Class) {
 	f.e.conn.fetching = true
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.chargeReply(f, f.askedBytes(), f.e.conn.credit())
+	l.watchWorker(f)
 	q := f.e.conn.quota
 	l.server.node.Work.Run(of, func() { q.During(func() { f.runOnWorker(of) }) })
+}
+
+// workerFetch is the wait of a fetch that a worker has. Nothing else of the request may be touched meanwhile.
+type workerFetch fetchRequest
+
+func (l *loop) watchWorker(f *fetchRequest) {
+	f.wait.Owner = (*workerFetch)(f)
+	l.polls.Add(&f.wait, l.now()+int64(l.server.node.Config.Cluster.StallMax()+roleRetry), nil)
+	l.armTimer()
+}
+
+// workerLate closes the connection of a fetch that is probably stuck on a disk, since a worker cannot be interrupted.
+func (l *loop) workerLate(f *fetchRequest) {
+	if slices.ContainsFunc(l.server.node.Health.Report().Disks, func(d health.DiskReport) bool { return d.ReadsStalled }) {
+		f.e.conn.net.Close("a fetch waits for a stalled data directory")
+	} else {
+		l.watchWorker(f)
+	}
 }
 
 // askedBytes returns an upper bound of the record bytes in the response.
@@ -193,6 +214,7 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	f.e.conn.fetching = true
 	f.e.conn.alone++
 	l.server.metrics.FetchesBlocking.Add(1)
+	l.watchWorker(f)
 	q, credit := f.e.conn.quota, f.e.conn.credit()
 	l.server.node.Work.Run(work.Large, func() { q.During(func() { f.runWide(hurried, credit) }) })
 }
@@ -224,6 +246,7 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 	l, c := f.loop, f.e.conn
 	c.fetching = false
+	l.polls.Remove(&f.wait)
 	if f.wide {
 		c.alone--
 	}

@@ -78,6 +78,8 @@ func (l *loop) onTimer() {
 		switch request := w.Owner.(type) {
 		case *fetchRequest:
 			l.retryPoll(request)
+		case *workerFetch:
+			l.workerLate((*fetchRequest)(request))
 		case *produceRequest:
 			l.review(request, now)
 		case *shareRequest:

@@ -40,8 +40,8 @@ func (l *loop) scheduleReview(p *produceRequest, now int64) {
 	l.polls.Add(&p.wait, now+min(max(p.deadline-now, int64(produceReviewMin)), int64(produceReviewMax)), nil)
 }
 
-// review fails the appends that should stop waiting for replication; their results arrive through Appended. Appends that are
-// still being written are left to the next review.
+// review fails the appends that should stop waiting for replication; their results arrive through Appended. The timeout of
+// appends that wait for the disk is enforced by node/health, also on a single broker.
 func (l *loop) review(p *produceRequest, now int64) {
 	c := p.e.conn
 	over := now >= p.deadline || c.net.Closed() || c.draining
@@ -54,7 +54,7 @@ func (l *loop) review(p *produceRequest, now int64) {
 		}
 		written = written && s.lastOffset < s.shard.Current().State().LogEnd
 		if l.deposed(s.shard) { // A lease expires without any event.
-			s.shard.FailWaiting(engine.ErrNotLeader, own)
+			s.shard.Abandon(engine.ErrNotLeader, own)
 		} else if over {
 			s.shard.FailWaiting(errNotReplicated, own)
 		}

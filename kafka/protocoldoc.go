@@ -58,6 +58,9 @@ func privateTags() []privateTag {
 		{"DescribeCluster", "response", adminapi.TagUnprotected, "JSON",
 			"by node id, the security measures that a broker lacks although another enforces them; " +
 				"sent only if there are any and the client may describe the cluster"},
+		{"DescribeCluster", "request", adminapi.TagFindings, "empty", "asks what ails the nodes; needs DESCRIBE on the cluster"},
+		{"DescribeCluster", "response", adminapi.TagFindings, "JSON",
+			"by node id, the stalled disks, followers and links and the clock skew that it reports"},
 		{streams, "request", groupapi.StreamsStatusTag, "empty", "asks for the status of each group"},
 		{streams, "response, each group", groupapi.StreamsStatusTag, "text", "why the group is NotReady; empty in other states"},
 		{shares, "request, each group", QueueStatusTag, "empty", "asks for the delivery status"},

@@ -206,6 +206,8 @@ func (l *loop) persist(ready *raft.Ready) error {
 		return nil
 	}
 	defer l.watchDisk()()
+	l.node.writing.Store(new(time.Now()))
+	defer l.node.writing.Store(nil)
 	if err := l.store.append(l.hard, ready.Entries, l.lastIndex()); err != nil {
 		return fmt.Errorf("write %d entries: %w", len(ready.Entries), err)
 	}
@@ -217,6 +219,14 @@ func (l *loop) persist(ready *raft.Ready) error {
 		l.logBytes += int64(len(e.Data)) + payloadHeaderBytes
 	}
 	return l.memory.Append(ready.Entries)
+}
+
+// WriteDelay returns how long the write to the log that is in progress has taken so far, or 0.
+func (n *Node) WriteDelay() time.Duration {
+	if began := n.writing.Load(); began != nil {
+		return time.Since(*began)
+	}
+	return 0
 }
 
 func changesMembers(e *raftpb.Entry) bool { return e.GetType() != raftpb.EntryNormal }

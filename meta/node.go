@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -26,7 +27,8 @@ const (
 // Node is this process's member of the group. All methods are safe for concurrent use.
 type Node struct {
 	options    Options
-	fence      *lsm.Fence // Wraps the store's files; frozen exactly when the node has failed.
+	writing    atomic.Pointer[time.Time] // When the log write in progress began, or nil.
+	fence      *lsm.Fence                // Wraps the store's files; frozen exactly when the node has failed.
 	id         identity
 	events     chan func(*loop) // run by the loop
 	proposals  chan *proposal

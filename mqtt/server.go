@@ -97,6 +97,7 @@ func (s *Server) start() error {
 			InflightBytesMax: int64(max(64<<20, 4*packetBytesMax)),
 			SmallFrameBytes:  smallPacketBytes,
 			StallTimeout:     min(stallTimeout, n.Config.SlowReader),
+			ShedSlowFrames:   true,
 			IdleTimeout:      math.MaxInt64,
 			SlowTimeout:      n.Config.SlowReader,
 			HandshakeTimeout: n.Settings().HandshakeTimeout(),

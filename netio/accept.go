@@ -120,7 +120,8 @@ func (a *acceptor) accept() {
 		now := time.Now()
 		a.rate.take(now)
 		s.rate.take(now)
-		c := &Conn{socket: socket{fd: fd}, listener: a.listener, asm: assembler{framing: a.listener.Framing}, address: addressOf(sa)}
+		c := &Conn{socket: socket{fd: fd}, listener: a.listener, address: addressOf(sa)}
+		c.asm = assembler{framing: a.listener.Framing, frugal: s.options.ShedSlowFrames}
 		if a.listener.expectsHeaderFrom(c.address.Addr()) {
 			s.loops[0].awaitHeader(c)
 		} else {

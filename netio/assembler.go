@@ -14,6 +14,7 @@ const (
 // buffer that grows with the bytes received, not with the announced length, so a peer that sends only a length costs no memory.
 type assembler struct {
 	framing Framing
+	frugal  bool // The room at most doubles; see Options.ShedSlowFrames.
 
 	body  *perf.Buffer // the part of the frame received so far; nil until bytes must be kept
 	room  int          // bytes of body that may be filled; at most size
@@ -99,6 +100,8 @@ func (a *assembler) step() int {
 	switch {
 	case received < bodyBytesSmall:
 		room = max(bodyBytesMin, 4*received)
+	case a.frugal && received < bodyBytesMiddle:
+		room = 2 * received
 	case received < bodyBytesMiddle:
 		room = bodyBytesMiddle
 	case received < bodyBytesStep:
@@ -151,5 +154,5 @@ func (a *assembler) complete() (frame []byte, owned *perf.Buffer) {
 // reset drops what was gathered.
 func (a *assembler) reset() {
 	a.body.Release()
-	*a = assembler{framing: a.framing}
+	*a = assembler{framing: a.framing, frugal: a.frugal}
 }

@@ -21,6 +21,7 @@ type budget struct {
 	frameBytesMax atomic.Int64 // the longest frame that is allowed
 	frameFitsMax  atomic.Int64 // the longest frame that is guaranteed to be admitted eventually
 	overdraft     int64        // bytes that a connection may hold unreserved; see Options.SmallFrameBytes
+	shedsSlow     bool         // see Options.ShedSlowFrames
 	metrics       *Metrics     // InflightBytes is the amount in use, ConnectionsWaiting the length of all queues
 
 	queued atomic.Int64 // the combined length of begun and fresh
@@ -152,6 +153,9 @@ func (b *budget) push(c *Conn, q *line) {
 	after := q.last
 	for q == &b.begun && after != nil && after.wait.need > c.wait.need {
 		after = after.wait.previous
+	}
+	if q == &b.begun && b.shedsSlow && b.permitBytes > 0 && c.wait.permitBytes == 0 {
+		after = nil // Those before it may all be slow, and each takes slowFrameAge to find out.
 	}
 	c.wait.line = q
 	q.insert(c, after)

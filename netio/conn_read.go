@@ -119,11 +119,18 @@ func (c *Conn) admitted() bool {
 		return true
 	}
 	if c.asm.gathering() {
-		c.waitFor(int64(c.asm.size)-c.bodyCharge, true)
+		c.waitForRest()
 	} else {
 		c.waitFor(chunkBytes, false)
 	}
 	return false
+}
+
+// waitForRest queues c for all that its frame still lacks.
+func (c *Conn) waitForRest() {
+	if !c.shedIfSlow() {
+		c.waitFor(int64(c.asm.size)-c.bodyCharge, true)
+	}
 }
 
 func (c *Conn) waitFor(n int64, begun bool) {
@@ -136,13 +143,15 @@ func (c *Conn) widen() bool {
 	if len(c.asm.tail()) > 0 {
 		return true
 	}
-	// Expect this frame to fill as much room as the previous one.
-	room := max(c.asm.step(), min(c.asm.last, c.asm.size, bodyBytesMiddle))
+	room := c.asm.step()
+	if !c.asm.frugal { // Expect this frame to fill as much room as the previous one.
+		room = max(room, min(c.asm.last, c.asm.size, bodyBytesMiddle))
+	}
 	if more := int64(room) - c.bodyCharge; more > 0 {
 		if c.asm.size <= c.loop.server.options.SmallFrameBytes {
 			c.loop.server.budget.add(more)
 		} else if !c.loop.server.budget.reserve(more) {
-			c.waitFor(int64(c.asm.size)-c.bodyCharge, true)
+			c.waitForRest()
 			return false
 		}
 		c.bodyCharge += more

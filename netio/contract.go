@@ -51,6 +51,10 @@ type Options struct {
 	// StallTimeout closes a connection whose partial frame grows by less than 4 KiB in that time while others wait for memory.
 	// It defaults to SlowTimeout, which is also the time that a slow frame has to complete if there is no room to park it.
 	StallTimeout time.Duration
+	// ShedSlowFrames is for many untrusted peers. A frame is then charged at most twice what has arrived, at the price of more
+	// copying. A slow one that cannot be parked is closed as soon as memory is short, and while there are slow frames the newest
+	// waiting frame is admitted first.
+	ShedSlowFrames bool
 	// OutboundBytesMax is the number of unsent reply bytes above which no more requests are read from a connection. A single
 	// reply may exceed it. The default is 4 MiB.
 	OutboundBytesMax int64

@@ -50,6 +50,7 @@ func Start(o Options) (*Server, error) {
 	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
 	s.budget.overdraft = 2 * int64(min(o.SmallFrameBytes, smallReadBytes)) // the start of a frame, and a stash
+	s.budget.shedsSlow = o.ShedSlowFrames
 	var err error
 	if o.Beside != nil {
 		s.limits, s.handshakeCPU = o.Beside.limits, o.Beside.handshakeCPU

@@ -10,7 +10,7 @@ import (
 // connection is waiting for the budget, each slow frame therefore needs a permit, and permits are limited to half of the soft
 // limit. A frame without a permit is parked: it keeps only the bytes received so far, outside the budget, and is not read until
 // it gets a permit. A sender that is still making progress is closed, after SlowTimeout, only if there is no room left to park
-// it either.
+// it either. Options.ShedSlowFrames closes it at once.
 
 const (
 	slowFrameAge   = 500 * time.Millisecond // a frame is slow if it takes longer, not counting its wait for the budget
@@ -58,11 +58,25 @@ func (l *Loop) sweepSlowFrames(now time.Time) {
 		return c.park()
 	})
 	for _, c := range slices.Backward(slow) {
-		if b.queued.Load() > 0 && c.receivingSince().Age(now) >= o.SlowTimeout {
+		if b.queued.Load() > 0 && (o.ShedSlowFrames || c.receivingSince().Age(now) >= o.SlowTimeout) {
 			l.logClose(c, "slow frame while memory is short")
 			l.reset(c, CauseStalled)
 		}
 	}
+}
+
+// shedIfSlow parks or closes a slow frame that has run out of room, and reports whether it did. In the budget's queue it would
+// keep its bytes, and no sweep could take them.
+func (c *Conn) shedIfSlow() bool {
+	l := c.loop
+	if !l.server.options.ShedSlowFrames || c.receivingSince().Age(l.now()) < slowFrameAge || l.server.budget.permit(c) {
+		return false
+	}
+	if !c.park() {
+		l.logClose(c, "slow frame while memory is short")
+		l.reset(c, CauseStalled)
+	}
+	return true
 }
 
 // park releases the frame's budget and moves c to the parked queue. It reports whether there was room to park it.

@@ -116,3 +116,26 @@ func noSlowFrames(t *testing.T, s *Server) {
 		t.Errorf("%d bytes of permits, %d parked, %d connections in line", b.permitBytes, b.parkedBytes, b.queued.Load())
 	}
 }
+
+// The slow senders outnumber what permits and parking can hold, and neither timeout ever expires.
+func TestShedSlowFramesLetALargeFramePass(t *testing.T) {
+	t.Parallel()
+	s := start(t, Options{Loops: 1, FrameBytesMax: 1 << 20, InflightBytesMax: 8 << 20, SmallFrameBytes: 64 << 10,
+		StallTimeout: time.Hour, SlowTimeout: time.Hour, ShedSlowFrames: true})
+	frame := appendFrame(nil, make([]byte, 1_000_000))
+	var slow []*net.TCPConn
+	for range 100 {
+		slow = append(slow, dial(t, s))
+		send(t, slow[len(slow)-1], frame[:70_000])
+	}
+	eventually(t, "a sender is closed", func() bool { return s.metrics.Closed(CauseStalled) > 0 })
+	other := dial(t, s)
+	send(t, other, frame)
+	if got := receive(t, other); len(got) != 1_000_000 {
+		t.Errorf("got %d bytes", len(got))
+	}
+	for _, c := range slow {
+		c.Close()
+	}
+	balanced(t, s)
+}

@@ -49,6 +49,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 			Address: n.peerAddress, Shard: n.reconciler.shard, Tier: n.Tier, Controller: n.Controller, Logger: n.Logger})
 		n.Replication.Apply(everyTopic(image), n.Settings())
 	})
+	n.Health.Join(n.Replication)
 	return nil
 }
 

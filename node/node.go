@@ -18,6 +18,7 @@ import (
 	"millrace/node/backup"
 	"millrace/node/control"
 	"millrace/node/datadir"
+	"millrace/node/health"
 	"millrace/node/quota"
 	"millrace/node/replication"
 	"millrace/node/rpc"
@@ -50,6 +51,7 @@ type Node struct {
 	Work        *work.Scheduler
 	RPC         *rpc.Endpoint
 	Tier        *tier.Service
+	Health      *health.Monitor
 
 	// Set by Join; nil for a standalone broker.
 	Control     *control.Agent
@@ -90,6 +92,8 @@ func New(o Options) *Node {
 	n.Tier = tier.New(tier.Options{Config: o.Config, Bucket: bucket, Alone: !n.Clustered(), Controller: o.Controller,
 		Controls: func() bool { return n.ControllerID() == n.ID }, Held: o.Dirs.RetentionHeld,
 		Settings: n.Settings, Shard: n.reconciler.shard, Logger: o.Logger})
+	n.Health = health.New(health.Options{NodeID: n.ID, Config: o.Config.Cluster, Stores: o.Dirs.Stores(), Raft: o.Raft, Image: n.Image,
+		RPC: n.RPC, Work: n.Work, Logger: o.Logger})
 	o.Cluster.OnChange(n.onChange)
 	return n
 }
@@ -122,6 +126,7 @@ func everyTopic(image *cluster.Image) cluster.Delta {
 
 // Close waits for queued deletions of shards. Call it before the directories are closed.
 func (n *Node) Close() {
+	n.Health.Close()
 	n.Tier.Close()
 	n.reconciler.close()
 	n.Access.Close()

@@ -17,6 +17,10 @@ var (
 	logMoves          = aim{"log", "reassignment"}
 	logLastReplica    = aim{"log", "last in-sync"}
 	logOnlyReplica    = aim{"log", "only replica"}
+	logSickLinks      = aim{"log", "sick: lost link"}
+	logSickDisks      = aim{"log", "sick: hung data"}
+	logAllSlow        = aim{"log", "all disks"}
+	queueSickLinks    = aim{"queue", "sick: lost link"}
 	logPauses         = aim{"log", "^pause"}
 	ledgerDisks       = aim{"ledger", "hung disk|slow disk|^kill$"}
 	chainDelays       = aim{"chain", "slow|late frames"}
@@ -44,6 +48,14 @@ var rules = []rule{
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
+
+	// Sick nodes.
+	{"a stalled follower leaves early", logSickLinks, "node/replica/isr.go", "l.oddOneOut(f, now)", asFalse},
+	{"a stalled directory is evacuated", logSickDisks, "node/health/verdict/verdict.go", "d.Evacuated = true",
+		"if !%[2]s { return nil }; %[1]s"},
+	{"a stall that all share moves nothing", logAllSlow, "node/health/verdict/verdict.go", "if p.DisksHealthy", "%[1]s || !%[2]s"},
+	{"calls go around a lost link", queueSickLinks, "node/rpc/relay.go", "c, err := e.dialRelay(ctx, nodeID)",
+		"%[1]s; if err == nil && !%[2]s { c.Close(); c, err = nil, context.Canceled }"},
 
 	// Idempotent producers and groups.
 	{"a repeated batch is not stored", logAny, "engine/gather.go", "repeated != nil", asFalse},
@@ -99,6 +111,6 @@ var rules = []rule{
 
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
-	"sequences have no gaps", "a zombie cannot commit offsets", "markers void tickets", "a record waits for its dead letter",
-	"an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
+	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
+	"a stall that all share moves nothing",
 }

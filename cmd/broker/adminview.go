@@ -55,7 +55,12 @@ func (b *Broker) showAdmin() error {
 		Version: b.program.Version, Started: time.Now(),
 		Schemas: schemas.New(b.config.SchemaRegistryURL, b.config.SchemaRegistryUserInfo),
 		TLS:     b.certificates.servers[config.AdminListener],
-		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected()) },
+		Healthy: func() error {
+			if b.stalled() != nil { // The stall is the cause of a lost lease.
+				return errors.Join(b.Impaired(), b.meta.Failed())
+			}
+			return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected())
+		},
 	}
 	if b.node.Clustered() {
 		admin.AnswerPeers(source)
@@ -76,6 +81,7 @@ func (b *Broker) showAdmin() error {
 		admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
 		admin.Limits(b.config, b.dirs.Disks),
 		admin.Cluster(b.node),
+		admin.Health(b.node),
 		admin.Store(b.node),
 		admin.Access(&b.node.Access.Metrics, b.access.auditDropped),
 		admin.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers),

@@ -10,6 +10,8 @@ import (
 	"math"
 	"os/exec"
 	"runtime"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +33,7 @@ import (
 	"millrace/netio/peer"
 	"millrace/node"
 	"millrace/node/datadir"
+	"millrace/node/health"
 	"millrace/node/membership"
 	"millrace/node/partition"
 	"millrace/perf"
@@ -329,9 +332,18 @@ func orNever(d time.Duration) time.Duration {
 // Ready returns nil while the broker serves clients, and otherwise the reason why it does not.
 func (b *Broker) Ready() error {
 	if b.ready.Load() {
-		return cmp.Or(b.Healthy(), b.node.Disconnected())
+		return cmp.Or(b.Healthy(), b.stalled(), b.node.Disconnected())
 	}
 	return b.start.why()
+}
+
+// stalled returns the findings if all data directories are stalled, or if the stall of the Raft log has cost the node its lease.
+func (b *Broker) stalled() error {
+	r := b.node.Health.Report()
+	if r.Disks[0].Stalled && (b.node.CutOff() || !slices.ContainsFunc(r.Disks, func(d health.DiskReport) bool { return !d.Stalled })) {
+		return errors.New(strings.Join(r.Texts(), "\n"))
+	}
+	return nil
 }
 
 // Healthy returns an error if the Raft log or all data directories have failed, and otherwise nil.
@@ -346,7 +358,7 @@ func (b *Broker) Healthy() error {
 }
 
 // Impaired returns the faults under which the broker keeps running: failed data directories, writes that wait for disk space,
-// and an unusable object store. It returns nil if there are none.
+// an unusable object store, stalls and clock skew. It returns nil if there are none.
 func (b *Broker) Impaired() error {
 	if !b.ready.Load() {
 		return nil
@@ -354,6 +366,9 @@ func (b *Broker) Impaired() error {
 	errs, _ := b.dirs.Failed()
 	for _, s := range b.dirs.Stores() {
 		errs = append(errs, s.Waiting())
+	}
+	for _, text := range b.node.Health.Report().Texts() {
+		errs = append(errs, errors.New(text))
 	}
 	if err := b.node.StoreTrouble(); err != nil {
 		errs = append(errs, fmt.Errorf("object store: %w", err))

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
+	"millrace/kafka/adminapi"
 )
 
 type clusterStatus struct {
@@ -47,7 +49,8 @@ type nodeStatus struct {
 	Leaders  int    `json:"leaders"`
 	Replicas int    `json:"replicas"`
 
-	Lacks string `json:"lacks,omitempty"` // The logins or ACLs that other nodes enforce and this one does not.
+	Lacks    string   `json:"lacks,omitempty"`    // The logins or ACLs that other nodes enforce and this one does not.
+	Findings []string `json:"findings,omitempty"` // The stalls and the clock skew that the node reports.
 }
 
 type partitionStatus struct {
@@ -86,7 +89,8 @@ unlisted (it has no listener of the name that this command reached) or unregiste
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().BoolVar(&check, "check", false, "exit with 1 unless there is a controller, all nodes are up and all replicas in sync")
+	cmd.Flags().BoolVar(&check, "check", false,
+		"exit with 1 unless there is a controller, all nodes are up and report no stall or clock skew, and all replicas are in sync")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -119,12 +123,32 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	slices.SortStableFunc(c.Affected, func(a, b partitionStatus) int {
 		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
 	})
+	s.addFindings(ctx, c.Nodes)
 	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
 	c.advise()
 	if c.Store != nil { // still healthy: a rolling restart must not wait for the store
 		c.Advice = append(c.Advice, c.Store.advice()...)
 	}
 	return c, nil
+}
+
+// addFindings does nothing if the broker does not know the tag.
+func (s *session) addFindings(ctx context.Context, nodes []nodeStatus) {
+	req := &kmsg.DescribeClusterRequest{EndpointType: 1}
+	req.UnknownTags.Set(adminapi.TagFindings, nil)
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return
+	}
+	var findings map[int32][]string
+	resp.UnknownTags.Each(func(tag uint32, text []byte) {
+		if tag == adminapi.TagFindings {
+			_ = json.Unmarshal(text, &findings) // Another implementation may use this tag for something else.
+		}
+	})
+	for i := range nodes {
+		nodes[i].Findings = findings[nodes[i].ID]
+	}
 }
 
 func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (list []nodeStatus) {
@@ -199,6 +223,11 @@ func (c *clusterStatus) add(p partitionView, minISR int) {
 
 func (c *clusterStatus) advise() {
 	say := func(format string, args ...any) { c.Advice = append(c.Advice, fmt.Sprintf(format, args...)) }
+	for _, n := range c.Nodes {
+		for _, finding := range n.Findings {
+			say("Node %d: %s.", n.ID, escape.Text(finding))
+		}
+	}
 	if c.Controller < 0 {
 		say("No controller, so this may be out of date. %d of the voters %v must run and reach each other; "+
 			"if they are lost for good, see `millrace cluster recover --help`.", len(c.Voters)/2+1, c.Voters)
@@ -214,6 +243,9 @@ func (c *clusterStatus) advise() {
 			say("Node %d is unregistered, or has no listener of this name. If it is gone for good, run `millrace cluster remove %d`.",
 				n.ID, n.ID)
 		default:
+			if n.Findings != nil {
+				break
+			}
 			say("Node %d is %s: start or reconnect it, or run `millrace cluster remove %d` if it is gone for good.", n.ID, n.State, n.ID)
 		}
 		upgradable = upgradable && n.LevelMax != nil && *n.LevelMax > int32(c.Level)

@@ -17,8 +17,11 @@ type clusterHealth struct {
 		UnderReplicated int `json:"under_replicated"`
 	} `json:"partitions"`
 	Nodes []struct {
-		ID    int32  `json:"node_id"`
-		State string `json:"state"`
+		ID     int32  `json:"node_id"`
+		State  string `json:"state"`
+		Report struct {
+			Health string `json:"health"`
+		} `json:"report"`
 	} `json:"nodes"`
 }
 
@@ -38,6 +41,13 @@ func (c *clusterHealth) write(out io.Writer, health string) {
 	fmt.Fprintf(out, "cluster: %d of %d nodes up; partitions: %s\n", len(c.Nodes)-len(down), len(c.Nodes), partitions)
 	if len(down) > 0 {
 		escape.Fprintf(out, "UNHEALTHY: %s\n", strings.Join(down, ", "))
+	}
+	for _, n := range c.Nodes {
+		for line := range strings.Lines(n.Report.Health) {
+			if line = strings.TrimSpace(line); !strings.Contains(health, line) {
+				escape.Fprintf(out, "UNHEALTHY: node %d: %s\n", n.ID, line)
+			}
+		}
 	}
 	if !strings.Contains(health, c.Disconnected) {
 		escape.Fprintf(out, "UNHEALTHY: %s\n", c.Disconnected)

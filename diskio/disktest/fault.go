@@ -68,7 +68,7 @@ func (d *Disk) Inject(f Fault) {
 	d.faults = append(d.faults, &f)
 }
 
-// Before makes the disk call f before each operation that can affect what a crash leaves behind. f may block.
+// Before makes the disk call f before each read, and each operation that can affect what a crash leaves behind. f may block.
 func (d *Disk) Before(f func(k Kind, path string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -127,7 +127,7 @@ func (d *Disk) IsCut() bool {
 
 // admitLocked counts an operation and returns the fault that is due, if any.
 func (d *Disk) admitLocked(k Kind, path string) *Fault {
-	if before := d.before; before != nil && k.changing() {
+	if before := d.before; before != nil && (k.changing() || k == KindRead) {
 		d.mu.Unlock()
 		before(k, path)
 		d.mu.Lock()

@@ -50,6 +50,9 @@ func (r *ring) Submit() {
 	r.started = nil
 }
 
+// Cancel does nothing, since every write has begun.
+func (r *ring) Cancel(int) {}
+
 func (r *ring) Reap(wait bool) (slot int, ok bool) {
 	drain(r.fd)
 	if !wait && len(r.done) == 0 {

@@ -49,5 +49,7 @@ func Writev(fd int, slices [][]byte, _ *Iovecs) (int, error) {
 func TCPInfo(fd int) (*unix.TCPInfo, error) {
 	silence := kernel.Silence(fd)
 	ms := uint32(silence.Milliseconds())
-	return &unix.TCPInfo{Last_ack_recv: ms, Last_data_recv: ms, Probes: uint8(min(silence/time.Second, 9))}, nil
+	received, acknowledged, unsent := kernel.Traffic(fd)
+	return &unix.TCPInfo{Last_ack_recv: ms, Last_data_recv: ms, Probes: uint8(min(silence/time.Second, 9)),
+		Bytes_received: received, Bytes_acked: acknowledged, Notsent_bytes: uint32(unsent)}, nil
 }

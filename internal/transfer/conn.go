@@ -4,9 +4,12 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 // pollInterval is how often the kernel's traffic counters are read while a deadline is set.
@@ -23,7 +26,7 @@ func (m *Meter) Watch(c net.Conn) net.Conn {
 	if secured, ok := c.(*tls.Conn); ok {
 		socket = secured.NetConn()
 	}
-	tcp, ok := socket.(*net.TCPConn)
+	tcp, ok := socket.(syscall.Conn)
 	if !ok {
 		return c
 	}
@@ -57,7 +60,7 @@ func (c *conn) SetDeadline(t time.Time) error {
 // arrive before its request has been sent.
 type deadline struct {
 	meter  *Meter
-	socket *net.TCPConn
+	socket syscall.Conn
 	apply  func(time.Time) error // sets the real deadline
 
 	mu      sync.Mutex
@@ -117,13 +120,13 @@ type traffic struct {
 	sending                bool   // some written bytes are not acknowledged yet
 }
 
-func trafficOf(socket *net.TCPConn) (t traffic, err error) {
+func trafficOf(socket syscall.Conn) (t traffic, err error) {
 	raw, err := socket.SyscallConn()
 	if err != nil {
 		return t, err
 	}
 	var info *unix.TCPInfo
-	closed := raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
+	closed := raw.Control(func(fd uintptr) { info, err = sys.TCPInfo(int(fd)) })
 	if closed != nil {
 		return t, closed
 	}

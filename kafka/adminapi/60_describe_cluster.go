@@ -26,6 +26,9 @@ const (
 // JSON, and is sent only if that is not empty and the client may describe the cluster.
 const TagUnprotected = 10_000
 
+// TagFindings in a request asks for health.Monitor.AllFindings, which the response then holds as JSON.
+const TagFindings = 10_001
+
 // DescribeCluster lists the brokers with their addresses for the listener that the client connected to.
 func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeClusterRequest)
@@ -56,6 +59,12 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 		text, _ := json.Marshal(gaps) // Numbers and strings always marshal.
 		resp.UnknownTags.Set(TagUnprotected, text)
 	}
+	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == TagFindings && r.Session.Rights().Allows(acl.Describe, acl.Cluster, acl.ClusterName) {
+			text, _ := json.Marshal(s.node.Health.AllFindings())
+			resp.UnknownTags.Set(TagFindings, text)
+		}
+	})
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = call.Operations(r.Session.Rights(), acl.Cluster, acl.ClusterName)
 	}

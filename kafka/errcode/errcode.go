@@ -154,7 +154,7 @@ func ofWrapped(err error) int16 {
 		return UnknownTopicOrPartition
 	case is(engine.ErrBackpressure, recordbatch.ErrMemory, context.DeadlineExceeded, meta.ErrUnknownOutcome):
 		return RequestTimedOut // retriable
-	case is(engine.ErrClosed, engine.ErrNotLeader, node.ErrNotLeader):
+	case is(engine.ErrClosed, engine.ErrNotLeader, engine.ErrStalled, node.ErrNotLeader):
 		return NotLeaderOrFollower
 	case is(node.ErrUnderMinISR):
 		return NotEnoughReplicas

@@ -42,7 +42,19 @@ type Cluster struct {
 	AutoLeaderRebalance bool
 	RackAwareSelector   bool
 	ControlledShutdown  bool
+	StallFailover       bool
 }
+
+// StallMax returns how long a disk or a follower may hold up appends before it counts as stalled. A sick node gets as much time
+// as a silent one, but no less than the cluster's default, because stalls are found by sampling.
+func (c Cluster) StallMax() time.Duration {
+	if !c.Enabled {
+		return stallMin
+	}
+	return max(c.SessionTimeout, stallMin)
+}
+
+const stallMin = 3 * time.Second
 
 // HasSecret reports whether the node has a cluster secret.
 func (c Cluster) HasSecret() bool { return c.SecretFile != "" || c.Secret != "" }
@@ -109,6 +121,7 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		AutoLeaderRebalance:  p.value("auto.leader.rebalance.enable").Bool,
 		RackAwareSelector:    p.isSet("replica.selector.class"),
 		ControlledShutdown:   p.value("controlled.shutdown.enable").Bool,
+		StallFailover:        p.value("millrace.stall.failover.enable").Bool,
 	}
 	if c.Enabled {
 		c.Addresses = p.peerAddresses()

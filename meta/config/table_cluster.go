@@ -77,6 +77,9 @@ func brokerCluster() []*Definition {
 			Doc: "How often the controller looks for partitions to return to their preferred replica."},
 		{Name: "replica.lag.time.max.ms", Type: Long, Default: "30000",
 			Doc: "How long a follower may lag behind its leader before it leaves the in-sync replicas."},
+		{Name: "millrace.stall.failover.enable", Type: Bool, Default: "true",
+			Doc: "Whether a replica whose disk or link stalls for broker.session.timeout.ms leaves the ISR and hands over its " +
+				"leadership, if enough other replicas are healthy. With false, stalls are only reported. Set it alike on all nodes."},
 		{Name: "replica.selector.class", Type: String, Null: true, Check: selector, Valid: selectorValid,
 			Doc: "If set, consumers are sent to an in-sync replica whose broker.rack matches their client.rack. " +
 				"This selector is built in; other classes cannot be loaded."},

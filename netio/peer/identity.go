@@ -18,14 +18,15 @@ const (
 	Query // one query on a link of its own
 	MQTT  // calls below feature level 6
 	RPC
+	Relay // calls to a third node
 )
 
 // String returns the lower-case name.
 func (s Service) String() string {
-	if s < Discovery || s > RPC {
+	if s < Discovery || s > Relay {
 		return "service " + strconv.Itoa(int(s))
 	}
-	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query", "mqtt", "rpc"}[s-1]
+	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query", "mqtt", "rpc", "relay"}[s-1]
 }
 
 // Identity identifies a node in the handshake.

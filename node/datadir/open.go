@@ -62,7 +62,8 @@ func (at *directory) open(settings *config.Broker, further bool, log *slog.Logge
 	if err := diskio.MakeHostDir(dir); err != nil {
 		return fmt.Errorf("data directory: %w; set log.dirs (--data-dir) to one that can be written", err)
 	}
-	fs, err := diskio.Open(dir, diskio.Options{Backend: settings.IOBackend, RingBytesMin: settings.RingBytesMin, Logger: log})
+	fs, err := diskio.Open(dir, diskio.Options{Backend: settings.IOBackend, RingBytesMin: settings.RingBytesMin,
+		BesideOthers: len(settings.DataDirs) > 1, Logger: log})
 	if err != nil {
 		return unwritable(dir, fmt.Errorf("data directory: %w", err))
 	}

@@ -60,7 +60,10 @@ func (at *directory) look(segmentBytes int64) {
 		at.looked = now
 		shards, unwritten := at.store.Count()
 		at.shards = shards
-		free, err := at.store.Free()
+		free, err := int64(0), at.store.Stalled()
+		if err == nil {
+			free, err = at.store.Free()
+		}
 		if err != nil {
 			at.room = math.MinInt64 / 2
 			return

@@ -135,7 +135,7 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 	switch settled := a.settled(answers, own); {
 	case settled != "":
 		return settled, nil
-	case len(own) > 1:
+	case len(own) > 1 && a.record.Address == "": // For a member, one of them is the stale name of another.
 		return "", fmt.Errorf("%s in --cluster are the same node: list each node once", strings.Join(own, " and "))
 	case len(own) == 1:
 		return own[0], nil

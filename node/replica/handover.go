@@ -14,6 +14,7 @@ const HandoverWait = time.Second
 // duplicated, whatever its acks setting.
 type handover struct {
 	stopping bool
+	healthy  []int32 // see Yield
 	holding  bool
 	began    time.Duration
 	barrier  int64
@@ -43,6 +44,9 @@ func (l *Leader) ReadLimit() int64 {
 // reviewHandover starts or ends a handover as needed, and returns the broker that should lead now.
 func (l *Leader) reviewHandover(now time.Duration) int32 {
 	h, successor := &l.handover, l.state.Successor(l.minISR)
+	if heir := l.heir(); heir != cluster.NoLeader {
+		successor = heir
+	}
 	// A higher min.insync.replicas can withdraw the successor without invalidating the proposal that names it.
 	proposed := l.proposed != nil && l.proposed.Leader != l.state.Leader
 	if wanted := h.stopping || proposed || successor != cluster.NoLeader; wanted != h.holding {
@@ -56,3 +60,6 @@ func (l *Leader) reviewHandover(now time.Duration) int32 {
 	}
 	return l.state.Leader
 }
+
+// heir returns the broker to which a sick leader hands over, or NoLeader.
+func (l *Leader) heir() int32 { return heir(&l.state, l.minISR, l.state.Leader, l.handover.healthy) }

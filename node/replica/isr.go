@@ -28,11 +28,19 @@ func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRCha
 		if f.LogEnd >= end {
 			f.CaughtUp = now
 		}
-		if l.mayJoin(image, f) && l.join(f, now) {
+		l.noteDelay(f, now)
+	}
+	for _, f := range l.followers {
+		if l.mayJoin(image, f) && !l.onProbation(f, now) && l.join(f, now) {
 			change.Add = append(change.Add, f.Session)
 		} else if now-f.CaughtUp > l.lagMax && slices.Contains(l.state.ISR, f.NodeID) {
 			change.Remove, change.Leader = append(change.Remove, f.NodeID), l.state.Leader
+		} else if l.heir() == cluster.NoLeader && l.oddOneOut(f, now) {
+			change.Remove, change.Leader, f.Ejected = append(change.Remove, f.NodeID), l.state.Leader, true
 		}
+	}
+	if change.Leader == l.heir() {
+		change.Remove = append(change.Remove, l.state.Leader)
 	}
 	if len(change.Add)+len(change.Remove) > 0 || change.Leader != l.state.Leader {
 		l.proposed = new(change)

@@ -19,14 +19,17 @@ type Progress struct {
 	LogStart  int64
 	Connected bool          // it is pulling
 	CaughtUp  time.Duration // it has every record that the leader had at this time
+	Ejected   bool          // it was removed from the ISR for stalling, and is not back
 
-	number    uint64 // the number of its last pull
-	cleaned   int64
-	target    int64 // the leader's log end at targetAt
-	targetAt  time.Duration
-	near      bool // it reached the last target within joinLag
-	joining   bool // outside the ISR, but the high watermark waits for it
-	joinBegan time.Duration
+	connectedAt time.Duration
+	healthyFrom time.Duration // see Stall.Probation
+	number      uint64        // the number of its last pull
+	cleaned     int64
+	target      int64 // the leader's log end at targetAt
+	targetAt    time.Duration
+	near        bool // it reached the last target within joinLag
+	joining     bool // outside the ISR, but the high watermark waits for it
+	joinBegan   time.Duration
 }
 
 // Leader is the leader's side of one partition in one leader epoch.
@@ -35,6 +38,7 @@ type Leader struct {
 	log        Log
 	epochStart int64
 	lagMax     time.Duration
+	stall      Stall
 
 	state     cluster.Partition
 	minISR    int
@@ -45,8 +49,8 @@ type Leader struct {
 
 // NewLeader begins a leader epoch at the offset epochStart. The log's high watermark must be held back, and Update must be
 // called next.
-func NewLeader(id model.ShardID, log Log, epochStart int64, lagMax time.Duration) *Leader {
-	return &Leader{id: id, log: log, epochStart: epochStart, lagMax: lagMax}
+func NewLeader(id model.ShardID, log Log, epochStart int64, lagMax time.Duration, stall Stall) *Leader {
+	return &Leader{id: id, log: log, epochStart: epochStart, lagMax: lagMax, stall: stall}
 }
 
 // Update reads the partition's state from an image in which the leader epoch is still current.
@@ -59,12 +63,13 @@ func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 	for _, id := range state.Replicas { // a removal would have ended the epoch
 		if id != state.Leader && l.Follower(id) == nil {
 			l.followers = append(l.followers, &Progress{
-				Session: cluster.Session{NodeID: id}, LogEnd: -1, CaughtUp: now, joinBegan: now - joinPause,
+				Session: cluster.Session{NodeID: id}, LogEnd: -1, CaughtUp: now, connectedAt: now, joinBegan: now - joinPause,
 			})
 		}
 	}
 	for _, f := range l.followers {
 		f.joining = f.joining && l.mayJoin(image, f)
+		l.reviewEjection(image, f)
 	}
 	l.bound()
 }
@@ -121,6 +126,7 @@ func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now ti
 	if f.Session != from { // it may be back with another disk
 		f.Session, f.LogEnd = from, -1
 	}
+	l.noteDelay(f, now)
 	f.number, f.Connected = p.Number, true
 	a = l.match(f, p)
 	if a.Kind == Records {

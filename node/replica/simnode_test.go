@@ -135,7 +135,7 @@ func (n *node) assumeRole() {
 		if p.Leader == n.id {
 			n.log.lead(n.epoch)
 			w.checkNewLeader(n)
-			n.leader = NewLeader(shard, n.log, n.log.end, lagMax)
+			n.leader = NewLeader(shard, n.log, n.log.end, lagMax, 0)
 		} else {
 			n.log.follow()
 		}

@@ -59,12 +59,13 @@ func (p *partition) checkFault(image *cluster.Image) {
 // Resigning reports whether this broker has asked to give up a replica and has no answer yet. Another broker may lead
 // already: the disk fault behind the request can also keep this one from applying the outcome.
 func (r *Replicator) Resigning(id model.ShardID) bool {
-	if !r.anyResigning.Load() {
+	if !r.anyResigning.Load() && r.evacuation.Load() == nil {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.resigning[r.partition(id)]
+	p := r.partition(id)
+	return r.resigning[p] || r.yieldingLocked(p)
 }
 
 func (p *partition) heal() {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/engine"
 	"millrace/internal/fields"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
@@ -24,6 +25,7 @@ type route struct {
 	leader int32
 	lane   lane
 	stripe int
+	store  *engine.Store // Writes that hang hold their frames, and so the link.
 }
 
 // fetcher is the follower's end of a link, which it redials for as long as a partition needs it. One goroutine receives the
@@ -85,7 +87,7 @@ func (r *Replicator) assign(p *partition, leader int32) {
 	if leader == cluster.NoLeader {
 		return
 	}
-	to := route{leader, p.lane, p.stripe}
+	to := route{leader, p.lane, p.stripe, p.shard().Store()}
 	if p.lane == throttledLane { // its rate is per link
 		to.stripe = 0
 	}

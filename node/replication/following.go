@@ -32,10 +32,10 @@ type following struct {
 
 // pull queues a pull that reports the log end offset to the leader, unless the replica cannot follow now.
 func (p *partition) pull() {
-	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.fault.err != nil {
+	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.fault.err != nil || p.evacuated {
 		return
 	}
-	if p.fetcher == nil || p.fetcher.lane != p.lane {
+	if p.fetcher == nil || p.fetcher.lane != p.lane || p.fetcher.store != p.shard().Store() {
 		p.r.assign(p, p.state.Leader)
 	}
 	_, lastEpoch, settled := p.shard().Tail()

@@ -40,7 +40,7 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 		if stopping { // Lead would acknowledge the appends that Drain holds
 			p.shard().Follow(p.state.LeaderEpoch)
 		}
-		p.leader = replica.NewLeader(p.id, p.log, p.shard().Lead(p.state.LeaderEpoch, 0), r.o.Config.ReplicaLagMax)
+		p.leader = replica.NewLeader(p.id, p.log, p.shard().Lead(p.state.LeaderEpoch, 0), r.o.Config.ReplicaLagMax, r.stall())
 	} else if grown := int64(len(p.state.ISR) - len(previous.ISR)); grown != 0 {
 		r.Metrics.ISRExpands.Add(max(grown, 0))
 		r.Metrics.ISRShrinks.Add(max(-grown, 0))

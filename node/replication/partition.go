@@ -24,7 +24,8 @@ type partition struct {
 
 	leading
 	following
-	fault fault
+	fault     fault
+	evacuated bool // it does not pull, because its directory is sick
 }
 
 // shardLog adapts a shard to replica.Log, following it across moves between directories.
@@ -68,11 +69,13 @@ func (p *partition) locked(f func()) {
 // diskJob runs job without the lock, and then done with it.
 func (p *partition) diskJob(job func() error, done func(error)) {
 	r := p.r
+	found, _ := r.diskJobs.LoadOrStore(p.shard().Store(), make(chan struct{}, diskJobsMax))
+	turns := found.(chan struct{})
 	r.spawn(func() {
 		select {
-		case r.diskJobs <- struct{}{}:
+		case turns <- struct{}{}:
 			err := job()
-			<-r.diskJobs
+			<-turns
 			p.locked(func() { done(err) })
 		case <-r.ctx.Done():
 		}
@@ -140,6 +143,7 @@ func (p *partition) sweep() {
 		return
 	}
 	p.checkFault(image)
+	p.evacuate(image)
 	if p.leader != nil {
 		p.review(image)
 	} else if p.fetcher == nil || p.log.Cleaned() != p.cleaned {

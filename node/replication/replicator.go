@@ -14,7 +14,6 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
-	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
@@ -27,7 +26,7 @@ const (
 	retryPause   = 100 * time.Millisecond
 	prepareRetry = time.Second
 	sweepEvery   = 500 * time.Millisecond
-	diskJobsMax  = 16 // concurrent truncations and log start updates; they mostly wait for fsyncs
+	diskJobsMax  = 16 // concurrent truncations and log start updates per directory; they mostly wait for fsyncs
 	stripesMax   = 8  // links per lane and leader; more links mean smaller frames
 )
 
@@ -65,7 +64,8 @@ type Replicator struct {
 	ctx      context.Context
 	stop     context.CancelFunc
 	workers  sync.WaitGroup
-	diskJobs chan struct{}
+	diskJobs sync.Map // *engine.Store to its semaphore, so that a stalled directory delays no other
+	sweepNow signal
 	propose  signal
 	retry    signal    // early pulls may be due
 	frames   sync.Pool // of *frame
@@ -75,6 +75,8 @@ type Replicator struct {
 	partitions   sync.Map      // model.ShardID to *partition
 	pulls        atomic.Uint64 // the number of the last pull
 	stopping     atomic.Bool
+	evacuation   atomic.Pointer[Evacuation]
+	stalls       atomic.Pointer[Stalls]
 	anyResigning atomic.Bool // resigning is not empty; written under mu
 	sendLimit    throttle
 	followerRate atomic.Int64
@@ -89,11 +91,12 @@ type Replicator struct {
 
 // New returns a replicator for a registered broker. The first Apply must name every topic.
 func New(o Options) *Replicator {
-	r := &Replicator{o: o, began: time.Now(), diskJobs: make(chan struct{}, diskJobsMax), propose: newSignal(),
+	r := &Replicator{o: o, began: time.Now(), sweepNow: newSignal(), propose: newSignal(),
 		retry: newSignal(), stripes: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
 		feeds: map[*feed]bool{}, fetchers: map[route]*fetcher{}, nextStripe: map[int32]int{},
 		proposals: map[*partition]*cluster.ISRChange{}, resigning: map[*partition]bool{}}
 	r.image.Store(o.Controller.Image())
+	r.stalls.Store(new(Stalls))
 	r.frames.New = func() any { return new(frame) }
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.workers.Go(r.runProposals)
@@ -151,8 +154,19 @@ func (r *Replicator) eachPartition(f func(*partition)) {
 
 // runSweeps polls for conditions that raise no event: lagging followers, disk faults and progress of compaction.
 func (r *Replicator) runSweeps() {
-	for sleep.For(r.ctx, sweepEvery) {
-		r.eachPartition((*partition).sweep)
+	for timer := time.NewTimer(sweepEvery); ; timer.Reset(sweepEvery) {
+		select {
+		case <-timer.C:
+		case <-r.sweepNow:
+		case <-r.ctx.Done():
+			return
+		}
+		stalls := new(Stalls)
+		r.eachPartition(func(p *partition) {
+			p.sweep()
+			p.countStalls(stalls)
+		})
+		r.stalls.Store(stalls)
 	}
 }
 

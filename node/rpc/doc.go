@@ -1,4 +1,5 @@
-// Package rpc carries calls between the nodes of a cluster, over one persistent link per peer.
+// Package rpc carries calls between the nodes of a cluster, over one persistent link per peer, or through a third node if
+// that link is lost.
 //
 // A Method names a call and its types. The callee serves it on a work.Loop (Handle) or on goroutines (Serve). The caller names
 // a Target, and gets the result on its loop (Call, Ask) or waits for it (Await). A call to the local node uses no link and is

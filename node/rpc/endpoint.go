@@ -54,6 +54,7 @@ func (e *Endpoint) Join(epoch int64) {
 	defer e.mu.Unlock()
 	e.newest.From, e.links = Sender{Node: e.o.NodeID, Epoch: epoch}, map[int32]*link{}
 	e.o.Peers.Handle(peer.RPC, func(c *peer.Conn) { e.serveLink(c, native{}) })
+	e.o.Peers.Handle(peer.Relay, e.serveRelay)
 	e.o.Peers.Handle(peer.Query, e.serveQueryLink)
 }
 

@@ -85,14 +85,23 @@ func (e *Endpoint) openLocked(nodeID int32, now standing) *link {
 	e.newest.Serial++
 	k := &link{endpoint: e, id: e.newest, node: nodeID, standing: now, outbox: newOutbox(), cancel: cancel, pending: map[uint64]pending{}}
 	k.watchdog, e.links[nodeID] = time.AfterFunc(silenceTimeout, k.checkSilence), k
-	service, codec := peer.RPC, Codec(native{})
+	codec := Codec(native{})
 	if now.legacy {
-		service, codec = peer.MQTT, e.legacy
+		codec = e.legacy
 	}
 	e.running.Go(func() {
-		c, err := e.o.Peers.DialNode(ctx, nodeID, e.o.Address(nodeID), service)
+		var d dialed
+		if now.legacy {
+			d.conn, d.err = e.o.Peers.DialNode(ctx, nodeID, e.o.Address(nodeID), peer.MQTT)
+		} else {
+			d = e.dial(ctx, nodeID)
+		}
+		if d.relayed {
+			e.running.Go(func() { e.closeWhenDirect(ctx, nodeID, d.conn) })
+		}
+		err := d.err
 		if err == nil {
-			err = exchange(ctx, c, k.outbox, codec.WriteRequest, codec.ReadResponse, k.receive, k.noteProgress)
+			err = exchange(ctx, d.conn, k.outbox, codec.WriteRequest, codec.ReadResponse, k.receive, k.noteProgress)
 			err = fmt.Errorf("the link ended: %w", err)
 		}
 		e.mu.Lock()

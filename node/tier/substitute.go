@@ -71,10 +71,14 @@ func (l Log) substituted(offset int64) bool {
 // FallBack is called by a reader whose span from Read has failed at offset. It reports whether the object store has the
 // records; if so, the next Read of that offset gets them from there. It does not block.
 func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
-	if l.tiers == nil || cause == nil || sp.Borrowed() || !unreadable(cause) {
+	if cause == nil || sp.Borrowed() || !unreadable(cause) {
 		return false
 	}
+	l.Shard.Suspect(offset) // A damaged replica must give way to a whole one.
 	s := l.tiers
+	if s == nil {
+		return false
+	}
 	if e := s.cache.substitutes.find(l.Shard, offset); e != nil {
 		return !e.absent
 	}
@@ -90,7 +94,6 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 	if p := s.partitions[at.id]; p != nil && !known {
 		s.o.Logger.Error("local records cannot be read: trying their copy in the object store", "topic", p.topic,
 			"partition", p.id.Partition, "offset", offset, "err", cause)
-		s.goLocked(func() { l.Shard.Reader().Verify(offset) }) // so that a damaged replica is replaced
 	}
 	return true
 }

@@ -23,16 +23,20 @@ const (
 // String returns the class's label in metrics.
 func (c Class) String() string { return [classes]string{"ordinary", "large", "busy", "replies"}[c] }
 
-const ordinaryMax = 64
+const (
+	ordinaryMax = 64
+	replacedMax = 1024 // each is a thread
+)
 
 // Scheduler is a broker's one pool of workers. It is safe for concurrent use.
 type Scheduler struct {
 	heavyMax int // CPU-heavy jobs at once
 	workers  sync.WaitGroup
 
-	mu      sync.Mutex
-	running [classes]int
-	queues  [classes][]func()
+	mu       sync.Mutex
+	replaced int // see Replace
+	running  [classes]int
+	queues   [classes][]func()
 }
 
 // New returns a scheduler that leaves about half of the CPUs to event loops and writers.
@@ -42,7 +46,7 @@ func New() *Scheduler { return &Scheduler{heavyMax: max(1, runtime.GOMAXPROCS(0)
 // cannot stall the other classes.
 func (s *Scheduler) classMax(c Class) int {
 	if c == Ordinary {
-		return ordinaryMax
+		return ordinaryMax + s.replaced
 	}
 	return s.heavyMax - 1
 }
@@ -63,6 +67,19 @@ func (s *Scheduler) Run(c Class, job func()) {
 	s.running[c]++
 	s.workers.Add(1)
 	go s.work(c, job)
+}
+
+// Replace allows so many more Ordinary jobs at once, because as many are stuck on a disk.
+func (s *Scheduler) Replace(stuck int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.replaced = min(stuck, replacedMax)
+	for ; len(s.queues[Ordinary]) > 0 && s.hasRoomLocked(Ordinary); s.queues[Ordinary] = s.queues[Ordinary][1:] {
+		s.running[Ordinary]++
+		s.workers.Add(1)
+		go s.work(Ordinary, s.queues[Ordinary][0])
+		s.queues[Ordinary][0] = nil
+	}
 }
 
 func (s *Scheduler) work(c Class, job func()) {

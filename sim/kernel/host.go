@@ -25,6 +25,8 @@ type Host struct {
 	Delay          time.Duration
 	Loss           float64 // The share of segments that need a retransmission.
 	BytesPerSecond int     // 0 means no limit.
+	// Spared, if set, is a host that it reaches over another link, which has none of these faults.
+	Spared *Host
 	// OnSend, if set, is called after a process of the host has written to a socket. It may kill or pause that process.
 	OnSend func(to netip.AddrPort)
 

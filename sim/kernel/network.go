@@ -82,6 +82,9 @@ func retransmit() {
 func arrival(from, to *Host, bytes int) time.Duration {
 	at := Now()
 	for _, h := range []*Host{from, to} {
+		if h.Spared == from || h.Spared == to {
+			continue
+		}
 		if h.BytesPerSecond > 0 {
 			h.busyUntil = max(h.busyUntil, Now()) + time.Duration(bytes)*time.Second/time.Duration(h.BytesPerSecond)
 			at = max(at, h.busyUntil)

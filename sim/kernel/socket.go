@@ -13,6 +13,8 @@ import (
 const (
 	// windowBytes limits what a socket has sent and its peer's process has not read.
 	windowBytes = 256 << 10
+	// slowSegmentBytes limits a segment on a slow link, where the receiver must see progress.
+	slowSegmentBytes = 16 << 10
 	// orphanTimeout is how long a closed socket tries to deliver the rest of its output.
 	orphanTimeout = time.Minute
 	// keepAliveMax bounds the time until an idle connection notices that the other host has rebooted.
@@ -27,13 +29,14 @@ type socket struct {
 	peer          *socket
 	file          *file // nil while the connection waits to be accepted
 
-	input        []byte
-	output       []segment
-	outputBytes  int
-	sending      bool // a call of deliver is pending
-	wantsRoom    bool // a write has hit the window
-	stalledUntil time.Duration
-	lostAt       time.Duration // since when no packet arrives in either direction, or 0
+	input         []byte
+	output        []segment
+	outputBytes   int
+	receivedBytes uint64
+	sending       bool // a call of deliver is pending
+	wantsRoom     bool // a write has hit the window
+	stalledUntil  time.Duration
+	lostAt        time.Duration // since when no packet arrives in either direction, or 0
 
 	gotFIN, sentFIN, gotReset bool
 	resetOnClose, closed      bool
@@ -97,6 +100,7 @@ func (s *socket) receive(g segment) {
 	default:
 		ports := uint64(s.local.Port())<<48 | uint64(s.remote.Port())<<32
 		world.traffic = mix(mix(world.traffic, uint64(Now())), ports|uint64(crc32.ChecksumIEEE(g.data)))
+		s.receivedBytes += uint64(len(g.data))
 		if len(s.input) == 0 {
 			s.input = g.data
 		} else {
@@ -166,6 +170,10 @@ func (s *socket) write(p []byte) (int, error) {
 		at := 1 + rand.IntN(n-1)
 		s.send(segment{data: data[:at:at]})
 		data = data[at:]
+	}
+	for s.host.BytesPerSecond+s.peer.host.BytesPerSecond > 0 && len(data) > slowSegmentBytes {
+		s.send(segment{data: data[:slowSegmentBytes:slowSegmentBytes]})
+		data = data[slowSegmentBytes:]
 	}
 	s.send(segment{data: data})
 	if s.host.OnSend != nil {

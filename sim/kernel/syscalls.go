@@ -61,6 +61,12 @@ func Silence(fd int) time.Duration {
 	return silence(s.host, s.peer.host)
 }
 
+// Traffic returns the bytes that a socket has received, that its peer has, and that are still on their way there.
+func Traffic(fd int) (received, acknowledged uint64, unsent int) {
+	s := fileOf(fd).socket
+	return s.receivedBytes, s.peer.receivedBytes, s.outputBytes
+}
+
 // Accept returns a connection of a listener, and the address of its other end.
 func Accept(fd int) (int, unix.Sockaddr, error) {
 	f := fileOf(fd).accept()

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -171,10 +172,13 @@ func RunOn(h *kernel.Host, main func() error) (err error) {
 }
 
 // Command runs millrace with arguments on a host, and returns its output. A failure takes a second, which paces retries.
-func Command(h *kernel.Host, args ...string) (string, error) {
+func Command(h *kernel.Host, args ...string) (string, error) { return CommandWithInput(h, "", args...) }
+
+// CommandWithInput is Command with a standard input.
+func CommandWithInput(h *kernel.Host, input string, args ...string) (string, error) {
 	var out bytes.Buffer
 	err := RunOn(h, func() error {
-		exitCode := (&cli.App{Args: args, In: new(bytes.Buffer), Out: &out, Err: &out, Environ: simulatedEnviron}).Run()
+		exitCode := (&cli.App{Args: args, In: strings.NewReader(input), Out: &out, Err: &out, Environ: simulatedEnviron}).Run()
 		Note("millrace %q exited with %d: %s", args, exitCode, &out)
 		if exitCode == 0 {
 			return nil

@@ -21,10 +21,10 @@ const (
 )
 
 // masked reports whether the cluster hides a fault from clients while it lasts, provided that it is the only fault. The cluster
-// cannot hide a node that accepts requests and never answers them.
+// cannot hide a frozen process, which accepts requests and never answers them.
 func masked(fault string) bool {
-	return slices.Contains([]string{"kill", "clean stop", "cut off", "cut one way", "reject", "full disk", "failed disk",
-		"reassignment", "removal"}, fault)
+	return slices.Contains([]string{"kill", "clean stop", "cut off", "cut one way", "cut one link", "reject", "reject one link",
+		"full disk", "failed disk", "hung disk", "reassignment", "removal"}, fault)
 }
 
 type clientPartition struct {

@@ -3,12 +3,16 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/cmd/broker"
 	"millrace/diskio/disktest"
+	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 )
 
@@ -117,5 +121,51 @@ func TestN68LeaderRestoredInPlaceLosesNoRecord(t *testing.T) {
 		}
 		s.start()
 		p.awaitEverywhere("first second")
+	})
+}
+
+func TestW59DamagedDeliveryStateGivesWayToAWholeReplica(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		n := s.Controller(s.t, s.Nodes[0])
+		topic := s.NewTopic(s.t, nil, []int32{n.ID})
+		group, _ := n.NewQueue(s.t, topic)
+		bt.Dial(s.t, n.Addr).MustProduce(topic, 0, bt.Numbered(0, 2))
+		c := n.NewShareConsumer(s.t, group, topic)
+		sees(s.t, "the first record", "0-0#1 ok", c.Take(bt.Limit(1)), c.Ack("0a"))
+		state := n.Metadata(s.t, shareStateTopic).Topics[0]
+		for _, stopped := range s.Nodes {
+			stopped.Stop(s.t)
+		}
+		for _, p := range state.Partitions {
+			for _, path := range segmentsOf(s.Node(p.Replicas[0])) {
+				if strings.Contains(path, fmt.Sprintf("%x-%d/", state.TopicID, p.Partition)) {
+					s.flipBitAt(s.Node(p.Replicas[0]), path, 128+20)
+				}
+			}
+		}
+		s.start()
+		s.await("the damaged replicas lead", func() bool {
+			n.Request(s.t, kmsg.NewPtrElectLeadersRequest(), 2)
+			return strings.Contains(s.Nodes[0].Log()+s.Nodes[1].Log()+s.Nodes[2].Log(), "cannot load their state")
+		})
+		s.await("the second record is delivered", func() bool { return n.NewShareConsumer(s.t, group, topic).Poll() == "1-1#1" })
+	})
+}
+
+// The node joins while its name is wrong, and so under its IP address.
+func TestN74MemberStartsWhileTheNameOfAnotherLeadsToIt(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.set("millrace.cluster.secret", "the-secret-of-the-simulated-cluster")
+		s.useNames()
+		s.start()
+		n, other := s.Nodes[2], s.Nodes[1]
+		s.kill(n)
+		undo := kernel.Misresolve(nameOf(n), other.Host())
+		n.Restart(s.t)
+		undo()
+		s.kill(n)
+		defer kernel.Misresolve(nameOf(other), n.Host())()
+		n.Restart(s.t)
 	})
 }

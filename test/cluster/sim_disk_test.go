@@ -40,6 +40,7 @@ func (s *simulation) diskFaults() []simFault {
 		}},
 		{"old snapshot", needsAllNodes | needsReplicas, s.restoreSnapshot},
 		{"hung disk", needsNode, func(n *bt.Node) func() { return hang(n, "") }},
+		{"hung data disk", needsNode, func(n *bt.Node) func() { return delayData(n, time.Hour) }},
 		{"slow disk", 0, func(n *bt.Node) func() {
 			n.SlowDisk = bt.Pick[time.Duration](20, 300, 2000) * time.Millisecond
 			return func() { n.SlowDisk = 0 }
@@ -110,11 +111,15 @@ func (s *simulation) flipBit(n *bt.Node) {
 	path := bt.Pick(paths...)
 	size, err := n.Disk().Size(path)
 	s.check(err)
+	s.flipBitAt(n, path, rand.Int64N(size))
+}
+
+func (s *simulation) flipBitAt(n *bt.Node, path string, at int64) {
 	f, err := n.Disk().PebbleFS().OpenReadWrite(path, "")
 	s.check(err)
 	defer f.Close()
-	b, at := make([]byte, 1), rand.Int64N(size)
-	bt.Note("byte %d of %d in %s", at, size, path)
+	b := make([]byte, 1)
+	bt.Note("byte %d in %s", at, path)
 	_, err = f.ReadAt(b, at)
 	s.check(err)
 	b[0] ^= 1 << rand.IntN(8)

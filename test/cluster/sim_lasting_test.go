@@ -5,6 +5,7 @@ package cluster
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	bt "millrace/test/brokertest"
@@ -13,14 +14,17 @@ import (
 // lastingFaults are those that the cluster must get around. A fault that heals would hide a livelock.
 func (s *simulation) lastingFaults() (faults []simFault) {
 	for _, f := range s.faults {
-		if slices.Contains([]string{"kill", "pause", "cut off", "cut one way", "cut one link"}, f.name) {
+		if slices.Contains([]string{"kill", "pause", "cut off", "cut one way"}, f.name) {
 			faults = append(faults, simFault{"lasting " + f.name, f.needs, f.begin})
 		}
 	}
-	if !s.latent {
-		faults = append(faults, simFault{"lasting loss of the last in-sync replica", needsAllNodes, s.killLastInSync})
+	if s.latent {
+		return faults
 	}
-	return faults
+	return slices.Concat(faults, s.sicknesses(), []simFault{
+		{"lasting loss of the last in-sync replica", needsAllNodes, s.killLastInSync},
+		{"all disks slow", needsAllNodes, s.slowAllDisks},
+	})
 }
 
 // outlast breaks one node of a healthy cluster, and leaves it so until every workload has gone on without it.
@@ -29,6 +33,10 @@ func (s *simulation) outlast(f simFault) {
 		return
 	}
 	n := s.victim()
+	if strings.HasPrefix(f.name, "sick") {
+		s.outlastSickness(f, n)
+		return
+	}
 	s.reserve(f.needs, n)
 	end := s.begin(f, n)
 	time.Sleep(beyondSession)

@@ -38,7 +38,7 @@ func (s *simulation) mirror(source *lab, flags ...string) {
 // The promoted log must then hold all that the source has acknowledged or served.
 func (s *simulation) startMirror() {
 	source := s.newSource()
-	w, origin := source.startProducing(source.newWorkload(1, nil)), source.Nodes[0]
+	w, origin := source.startProducing(source.newWorkload(1, withMinISR(2))), source.Nodes[0]
 	s.mirror(source)
 	s.special = append(s.special,
 		simFault{"kill the source", 0, func(*bt.Node) func() {

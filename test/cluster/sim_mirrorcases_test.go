@@ -37,3 +37,60 @@ func TestX35QuotaOnTheSource(t *testing.T) {
 		}
 	})
 }
+
+// One batch takes 12 seconds, and every timeout is 10.
+func TestX35SlowLink(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		s.startAlone()
+		source := s.newSource()
+		from, to := source.Nodes[0], s.Nodes[0]
+		const batchBytes = 3_000_000
+		large, value := map[string]string{"max.message.bytes": "8000000"}, strings.Repeat("v", batchBytes)
+		topic, conn := from.NewTopic(s.t, 1, large), bt.Dial(s.t, from.Addr)
+		s.mirror(source)
+		s.await("the topic is mirrored", func() bool { return bt.Dial(s.t, to.Addr).TopicExists(topic.Name) })
+		from.Host().BytesPerSecond = batchBytes / 12
+		conn.MustProduce(topic, 0, bt.BatchOf(value))
+		s.await("the batch is copied", func() bool { return wireClient{s.t, to, topic}.logEnd() == 1 })
+		if out, err := s.mirrorCommand("status", "--verify"); err != nil || !strings.Contains(out, "verified: 1 record") {
+			s.t.Errorf("%v: %s", err, out)
+		}
+		out, err := s.command("consume", topic.Name, "--broker", from.Addr)
+		s.check(err)
+		bt.Want(s.t, "the record was consumed", strings.Contains(out, value), true)
+		written := from.NewTopic(s.t, 1, large)
+		_, err = bt.CommandWithInput(s.run.Clients, value, "produce", written.Name, "--batch-bytes", "4000000", "--codec", "none",
+			"--broker", from.Addr)
+		s.check(err)
+	})
+}
+
+func TestX13PauseBeyondDeleteRetention(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		s.startAlone()
+		source := s.newSource()
+		from, to := source.Nodes[0], s.Nodes[0]
+		topic := from.NewTopic(s.t, 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1000",
+			"delete.retention.ms": "10000"})
+		conn := bt.Dial(s.t, from.Addr)
+		put := func(value []byte) {
+			conn.MustProduce(topic, 0, bt.NewBatch(bt.Record{Key: []byte("key"), Value: value, Timestamp: bt.Now()}))
+		}
+		put([]byte("value"))
+		s.mirror(source)
+		s.await("the record is copied", func() bool { return wireClient{s.t, to, topic}.logEnd() == 1 })
+		s.kill(to)
+		put(nil)
+		s.await("the tombstone is gone", func() bool { return len(conn.Records(topic, 0, 0)) == 0 })
+		to.Restart(s.t)
+		for flag, want := range map[string]string{"--check": "compacted its log from offset 1 on",
+			"--verify": "only the copy has a record at offset 0, the last value of its key"} {
+			s.await("the status says: "+want, func() bool {
+				out, err := s.mirrorCommand("status", flag)
+				return err != nil && strings.Contains(out, want)
+			})
+		}
+		kept := bt.Dial(s.t, to.Addr).Records(bt.Topic{Name: topic.Name}, 0, 0)
+		sees(s.t, "the copy", "1 value", len(kept), string(kept[0].Value))
+	})
+}

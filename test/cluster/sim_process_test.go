@@ -97,7 +97,11 @@ func (s *simulation) crashAtDiskOperation(crash func(*bt.Node)) func(*bt.Node) f
 			n.Spawn(s.t)
 		}
 		return s.crashWhen(crash, n, func(event func()) {
-			n.BeforeDiskOperation = func(disktest.Kind, string) { event() }
+			n.BeforeDiskOperation = func(k disktest.Kind, _ string) {
+				if k != disktest.KindRead {
+					event()
+				}
+			}
 		})
 	}
 }

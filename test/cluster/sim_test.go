@@ -39,12 +39,13 @@ type simulation struct {
 	// weakened is set from a fault that loses a node's data until that node has caught up. No other may lose data meanwhile.
 	weakened bool
 	// latent is set by damage that the cluster cannot be seen to have repaired. It keeps weakened set.
-	latent  bool
-	repairs []func() // what the operator does once no fault is left
-	named   bool     // the nodes know each other by name
-	lasting bool     // a fault stays until the workloads have gone on
-	bucket  *objstoretest.Bucket
-	backups map[*bt.Node]*disktest.Disk // snapshots of the running nodes from before the faults
+	latent    bool
+	repairs   []func()      // what the operator does once no fault is left
+	named     bool          // the nodes know each other by name
+	lasting   bool          // a fault stays until the workloads have gone on
+	allowance time.Duration // see runFor
+	bucket    *objstoretest.Bucket
+	backups   map[*bt.Node]*disktest.Disk // snapshots of the running nodes from before the faults
 }
 
 func nodes(n int) func() int { return func() int { return n } }
@@ -60,6 +61,9 @@ func simulate(t *testing.T, size func() int, body func(*simulation)) {
 		body(s)
 	})
 }
+
+// runFor allows a test to take much virtual time.
+func (s *simulation) runFor(span time.Duration) { s.allowance = span }
 
 // command runs millrace on the clients' host.
 func (s *simulation) command(args ...string) (string, error) {
@@ -171,7 +175,7 @@ func (s *simulation) describe(name string) (topic kmsg.MetadataResponseTopic) {
 // watch ends the run at the first anomaly, so that the merged log ends with it.
 func (s *simulation) watch() {
 	for ; !s.t.Failed(); time.Sleep(100 * time.Millisecond) {
-		if kernel.Now() > s.faultTime()+10*bt.Patience {
+		if kernel.Now() > s.faultTime()+s.allowance+10*bt.Patience {
 			s.t.Error("the test waits for something that does not come")
 		}
 		for _, w := range s.topics() {

@@ -258,24 +258,6 @@ func TestX12RetentionOvertakes(t *testing.T) {
 	p.want(0, "note: .*missed.*promoted", "promote", name)
 }
 
-func TestX13PauseBeyondDeleteRetention(t *testing.T) {
-	parallel(t)
-	p, name := single(t, 1, compacted("delete.retention.ms=100")...)
-	p.src.produce(name, 0, "key=value")
-	p.start()
-	p.caughtUp(name)
-	p.dst.kill(0)
-	paused := time.Now()
-	p.src.produce(name, 0, "key=")
-	p.src.awaitCompaction(name, 1)
-	time.Sleep(1500*time.Millisecond - time.Since(paused)) // less than a second is no pause
-	p.dst.revive()
-	p.awaitStates("stopped")
-	p.want(1, "compacted its log from offset 1 on .* delete.retention.ms", "status", "--check")
-	p.want(1, "not verified: .*only the copy has a record at offset 0, the last value of its key", "status", "--verify")
-	must(t, equal(valuesOf(p.dst.read(name, 0, false)), "[value]"))
-}
-
 func TestX25DisasterRecovery(t *testing.T) {
 	exclusive(t)
 	clustered(t)

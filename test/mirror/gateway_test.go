@@ -2,12 +2,9 @@ package mirror
 
 import (
 	"bytes"
-	"io"
 	"net"
 	"sync"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	bt "millrace/test/brokertest"
 )
@@ -15,9 +12,8 @@ import (
 // gateway sits in front of a source that advertises the gateway's address. Unlike a proxy, it keeps its clients connected while
 // the source restarts.
 type gateway struct {
-	bytesPerSecond atomic.Int64 // limit for each connection of the mirror and the commands, or 0 for none
-	closed         sync.RWMutex // while it is locked, requests wait
-	source         string
+	closed sync.RWMutex // while it is locked, requests wait
+	source string
 }
 
 func sourceBehindGateway(t *testing.T) (*side, *gateway) {
@@ -34,14 +30,13 @@ func sourceBehindGateway(t *testing.T) (*side, *gateway) {
 			if err != nil {
 				return
 			}
-			_ = client.(*net.TCPConn).SetReadBuffer(32 << 10) // or the kernel would take a whole request at once
-			go g.serve(&slowConn{Conn: client, bytesPerSecond: &g.bytesPerSecond})
+			go g.serve(client)
 		}
 	}()
 	return src, g
 }
 
-func (g *gateway) serve(client *slowConn) {
+func (g *gateway) serve(client net.Conn) {
 	defer client.Close()
 	var server net.Conn
 	defer func() {
@@ -65,8 +60,8 @@ func (g *gateway) serve(client *slowConn) {
 			return
 		}
 		const clientIDAt = 14
-		client.limited = bytes.HasPrefix(request[clientIDAt:], []byte("millrace-"))
-		if client.limited {
+		ours := bytes.HasPrefix(request[clientIDAt:], []byte("millrace-"))
+		if ours {
 			g.closed.RLock()
 		}
 		response, err := exchange(request)
@@ -75,30 +70,14 @@ func (g *gateway) serve(client *slowConn) {
 			server = nil
 			response, err = exchange(request)
 		}
-		if client.limited {
+		if ours {
 			g.closed.RUnlock()
 		}
 		if err != nil {
 			return
 		}
-		if _, err := io.Copy(client, struct{ io.Reader }{bytes.NewReader(response)}); err != nil { // in pieces
+		if _, err := client.Write(response); err != nil {
 			return
 		}
 	}
 }
-
-type slowConn struct {
-	net.Conn
-	bytesPerSecond *atomic.Int64
-	limited        bool
-}
-
-func (c *slowConn) pace(bytes int, err error) (int, error) {
-	if rate := c.bytesPerSecond.Load(); rate > 0 && c.limited {
-		time.Sleep(time.Duration(bytes) * time.Second / time.Duration(rate))
-	}
-	return bytes, err
-}
-
-func (c *slowConn) Read(p []byte) (int, error)  { return c.pace(c.Conn.Read(p)) }
-func (c *slowConn) Write(p []byte) (int, error) { return c.pace(c.Conn.Write(p)) }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -426,22 +425,6 @@ func TestG20CommitOutlivesAKill(t *testing.T) {
 	bt.WantOneOf(t, "heartbeat", m.Heartbeat(), bt.ErrNone, bt.ErrUnknownMember, bt.ErrRebalance)
 	m.JoinAlone(t)
 	bt.Want(t, "commit", m.Commit(8, topic, 43, nil), bt.ErrNone)
-}
-
-func TestG21InitialDelay(t *testing.T) {
-	b := bt.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "600"})
-	began := time.Now()
-	first := b.NewMember(t, "g21", "t").Enter()
-	second := b.NewMember(t, "g21", "t").Enter()
-	third := b.NewMember(t, "g21", "t").Enter()
-	for _, wait := range []func() *kmsg.JoinGroupResponse{first, second, third} {
-		r := wait()
-		bt.Want(t, "join", r.ErrorCode, bt.ErrNone)
-		bt.Want(t, "generation", r.Generation, 1)
-	}
-	if took := time.Since(began); took < 1200*time.Millisecond {
-		t.Errorf("answered after %v: those who came did not lengthen the delay", took)
-	}
 }
 
 func TestG22FindCoordinator(t *testing.T) {

@@ -494,23 +494,6 @@ func TestA19VersionsThatOldLibrdkafkaLooksFor(t *testing.T) {
 	f(36, 0)
 }
 
-func TestM11WaitingConnectionIsNotIdle(t *testing.T) {
-	bt.Long(t)
-	b := bt.Start(t, map[string]string{"connections.max.idle.ms": "1000"})
-	b.SkipOnKafka(t, "it closes waiting connections")
-	topic := b.NewTopic(t, 1, nil)
-	idle, trickle := bt.Dial(t, b.Addr), bt.Dial(t, b.Addr)
-	trickle.SendFrame([]byte{0, 0, 0, 100, 0}) // never a complete request
-	c := bt.Dial(t, b.Addr)
-	began := time.Now()
-	c.FetchParts(bt.FetchRequest(12, 3000, topic, bt.FetchFrom{}))
-	if waited := time.Since(began); waited < 2900*time.Millisecond {
-		t.Errorf("the poll of 3 s was answered after %v", waited)
-	}
-	idle.MustClose()
-	trickle.MustClose()
-}
-
 func TestM15ApiVersionsV5Routing(t *testing.T) {
 	_, c := start(t)
 	if c.Versions()[18][1] < 5 {

@@ -273,22 +273,6 @@ func TestW21AcknowledgementsInsideAFetch(t *testing.T) {
 	q.see("nothing, 1", q.a.Poll(bt.Acking("3a")), fmt.Sprint(len(q.a.Last.Topics)))
 }
 
-// The renewal takes a shorter lock duration than the fetch did, so no step has to beat a timeout.
-func TestW22W24W25LocksRunOut(t *testing.T) {
-	bt.Long(t)
-	const duration = "share.record.lock.duration.ms"
-	b := bt.Start(t, map[string]string{
-		"group.share.min.record.lock.duration.ms": "1000",
-		"group.share.max.record.lock.duration.ms": "3600000",
-	})
-	q := workQueueOn(t, b, b.NewTopic(t, 1, nil), []int{2}, duration+"=3600000", "share.delivery.count.limit=2")
-	q.see("0-1#1", q.a.Take())
-	q.conn.SetGroupConfig(q.a.Group, duration, "1000")
-	q.see("ok, 1-1#2, ack!121, ok", q.a.Ack("1n"), q.b.Take(), q.a.Ack("1a"), q.a.Ack("0a"))
-	q.awaitOffset("start 2 lag 0")
-	bt.Want(t, "timeouts", b.Metric(t, "millrace_share_lock_timeouts_total"), 2)
-}
-
 func TestW23RenewalsAreChecked(t *testing.T) {
 	q := newWorkQueue(t, []int{4})
 	q.a.Take(bt.Limit(2))

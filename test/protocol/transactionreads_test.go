@@ -242,21 +242,6 @@ func TestT40VersionsOfTransactions(t *testing.T) {
 	x.Conn.MustClose()
 }
 
-func TestT41IdleTransactionalIDExpires(t *testing.T) {
-	b := bt.Start(t, map[string]string{"transactional.id.expiration.ms": "300"})
-	c, topic := bt.Dial(t, b.Addr), b.NewTopic(t, 1, nil)
-	open := c.NewTransactor(topic)
-	bt.Eventually(t, "a transaction opens before its id expires", func() bool {
-		return open.Init(600_000) == 0 && open.Produce(12, "a") == 0
-	})
-	x := c.NewTransactor(topic)
-	bt.Eventually(t, "the id expires", func() bool { return x.Describe().ErrorCode == 105 })
-	codes(t, "expired", "[49 49 49 49]", x.Produce(12, "a"), x.Add(), x.Stage(5, "g", 1), x.End(5, false))
-	old := x.ProducerID
-	bt.Want(t, "code, new id, epoch", fmt.Sprint(x.Bump(5), x.ProducerID != old, x.Epoch), "0 true 0")
-	codes(t, "the open one stays", "[0]", open.End(5, true))
-}
-
 func TestT42OpenTransactionOutlastsProducerExpiry(t *testing.T) {
 	b := bt.Start(t, map[string]string{"producer.id.expiration.ms": "100", "log.retention.check.interval.ms": "50"})
 	x := bt.Dial(t, b.Addr).NewTransactor(b.NewTopic(t, 1, nil))

@@ -1,0 +1,129 @@
+package engine
+
+import (
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"millrace/diskio"
+	"millrace/engine/ondisk"
+)
+
+// busyBytesPerSecond is the throughput from which a disk with long queues is overloaded rather than stalled.
+const busyBytesPerSecond = 8 << 20
+
+// Delay is how long the oldest unfinished work that a client may wait for has taken so far, to within the interval between two
+// measurements.
+type Delay struct {
+	Write time.Duration // of appends, including their fsyncs
+	Read  time.Duration // of reads that miss the page cache
+	// Busy means that the disk has moved much data meanwhile.
+	Busy bool
+}
+
+// DelayMeter measures a store's Delay by sampling, so that appends pay nothing for it. It is not safe for concurrent use.
+type DelayMeter struct {
+	store  *Store
+	writes map[*Shard]pendingWork
+	reads  pendingWork
+}
+
+// pendingWork is work that was found unfinished.
+type pendingWork struct {
+	since time.Time
+	bytes int64 // that the disk had moved until then
+	end   int64 // the log end that finishes it
+}
+
+func (w pendingWork) delay(now time.Time, bytes int64) (delay time.Duration, busy bool) {
+	delay = now.Sub(w.since)
+	return delay, float64(bytes-w.bytes) > delay.Seconds()*busyBytesPerSecond
+}
+
+// NewDelayMeter returns the meter of a store, which can have only one.
+func NewDelayMeter(s *Store) *DelayMeter {
+	return &DelayMeter{store: s, writes: map[*Shard]pendingWork{}}
+}
+
+// Measure takes a sample. It does not wait for the disk.
+func (m *DelayMeter) Measure(now time.Time) Delay {
+	write, writesBusy := m.measureWrites(now)
+	read, readsBusy := m.measureReads(now)
+	if read > write {
+		return Delay{write, read, readsBusy}
+	}
+	return Delay{write, read, writesBusy}
+}
+
+func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, busy bool) {
+	metrics := m.store.metrics
+	if metrics.GatheredBytes.Load() == 0 {
+		clear(m.writes)
+		return 0, false
+	}
+	bytes := metrics.AppendBytes.Load()
+	oldest, pending := pendingWork{since: now, bytes: bytes}, make(map[*Shard]pendingWork, len(m.writes))
+	for _, sh := range m.store.all() {
+		next, end := sh.NextOffset(), sh.logEnd.Load()
+		if end >= next {
+			continue
+		}
+		w, known := m.writes[sh]
+		if !known || end >= w.end || next < w.end { // The appends were published, or have failed.
+			w = pendingWork{now, bytes, next}
+		}
+		pending[sh] = w
+		if w.since.Before(oldest.since) {
+			oldest = w
+		}
+	}
+	m.writes = pending
+	return oldest.delay(now, bytes)
+}
+
+func (m *DelayMeter) measureReads(now time.Time) (delay time.Duration, busy bool) {
+	loads := &m.store.loads
+	if older := 1 - loads.current.Load(); loads.running[older].Load() == 0 {
+		loads.current.Store(older)
+		m.reads = pendingWork{since: now, bytes: loads.bytes.Load()}
+	}
+	return m.reads.delay(now, loads.bytes.Load())
+}
+
+// loads counts the reads that wait for the disk, in two generations. A new one begins once the older has ended, so the age of
+// the older one shows the slowest read.
+type loads struct {
+	current atomic.Int32
+	running [2]atomic.Int64
+	bytes   atomic.Int64
+}
+
+// load is Mapping.Load for a read that a client waits for.
+func (s *Store) load(m diskio.Mapping, from, to int64) error {
+	running := &s.loads.running[s.loads.current.Load()]
+	running.Add(1)
+	defer running.Add(-1)
+	defer s.loads.bytes.Add(to - from)
+	return m.Load(from, to)
+}
+
+// ReadsInProgress returns how many reads wait for the disk.
+func (s *Store) ReadsInProgress() int {
+	return int(s.loads.running[0].Load() + s.loads.running[1].Load())
+}
+
+// Probe writes a byte and fsyncs it, to show whether an idle disk responds. It blocks.
+func (s *Store) Probe() error {
+	if err := s.Failed(); err != nil {
+		return err
+	}
+	f, err := s.fs.Open(filepath.Join(s.opts.Dir, ondisk.LockName)) // Its content means nothing.
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err := f.WriteAt([]byte{'\n'}, 0); err != nil {
+		return err
+	}
+	return f.Sync()
+}

@@ -1,0 +1,74 @@
+package engine
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// stall is what a store has been told about its disk, by whoever measures its Delay.
+type stall struct {
+	refuses, reads, avoidsRings atomic.Bool
+}
+
+// RefuseAppends makes Submit return ErrStalled, or ends that.
+func (s *Store) RefuseAppends(on bool) { s.stall.refuses.Store(on) }
+
+// Stalled returns ErrStalled while the store refuses appends, and otherwise nil.
+func (s *Store) Stalled() error {
+	if s.stall.refuses.Load() {
+		return ErrStalled
+	}
+	return nil
+}
+
+// SetReadsStalled sets what ReadsStalled returns.
+func (s *Store) SetReadsStalled(on bool) { s.stall.reads.Store(on) }
+
+// ReadsStalled reports whether a read that misses the page cache would hold up its caller. The store still carries it out.
+func (s *Store) ReadsStalled() bool { return s.stall.reads.Load() }
+
+// AbandonUnwritten completes with err the matching appends of all shards that wait for the disk. See Shard.Abandon.
+func (s *Store) AbandonUnwritten(err error, match func(*Append) bool) {
+	for _, sh := range s.all() {
+		sh.changeRole(func(sh *Shard, d *deliverer) { sh.abandonUnwrittenLocked(d, err, match) })
+	}
+}
+
+// Abandon is FailWaiting that also completes the appends that wait for the disk. Their records are still written if it recovers,
+// so an idempotent retry finds them.
+func (sh *Shard) Abandon(err error, match func(*Append) bool) {
+	sh.changeRole(func(sh *Shard, d *deliverer) {
+		sh.failWaitingLocked(d, err, match)
+		sh.abandonUnwrittenLocked(d, err, match)
+	})
+}
+
+func (sh *Shard) abandonUnwrittenLocked(d *deliverer, err error, match func(*Append) bool) {
+	abandon := func(c *chunk) {
+		for i := range c.entries {
+			if e := &c.entries[i]; e.append != nil && (match == nil || match(e.append)) {
+				d.complete(sh, e.append, err)
+				e.append = nil
+			}
+		}
+	}
+	for _, c := range sh.pending {
+		abandon(c)
+	}
+	if sh.gather != nil {
+		abandon(sh.gather)
+	}
+}
+
+// AvoidRings makes the store use ordinary system calls, or ends that. The workers of io_uring and their file hash belong to the
+// submitting thread and not to the ring, so writes to a healthy disk may queue behind those to one that hangs.
+func (s *Store) AvoidRings(on bool) { s.stall.avoidsRings.Store(on) }
+
+// RescueRingWrites has the writes that went to io_uring before a time repeated with ordinary system calls, unless the kernel has
+// begun them. It reports whether there are any such writes, and does not wait for the disk.
+func (s *Store) RescueRingWrites(before time.Time) (found bool) {
+	for _, l := range s.loopList() {
+		found = l.ring.rescue(before) || found
+	}
+	return found
+}

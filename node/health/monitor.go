@@ -1,0 +1,161 @@
+package health
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine"
+	"millrace/internal/sleep"
+	"millrace/meta"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/node/health/verdict"
+	"millrace/node/replica"
+	"millrace/node/replication"
+	"millrace/node/rpc"
+	"millrace/node/work"
+)
+
+// sampleEvery is the interval between two looks at the disks.
+const sampleEvery = 500 * time.Millisecond
+
+// Options holds the dependencies of a Monitor. All are required.
+type Options struct {
+	NodeID int32
+	Config config.Cluster
+	Stores []*engine.Store // The first one is beside the Raft log.
+	Raft   *meta.Node
+	Image  func() *cluster.Image
+	RPC    *rpc.Endpoint
+	Work   *work.Scheduler
+	Logger *slog.Logger
+}
+
+// Monitor watches one node. It is safe for concurrent use.
+type Monitor struct {
+	o       Options
+	stall   replica.Stall
+	began   time.Time
+	ctx     context.Context
+	stop    context.CancelFunc
+	workers sync.WaitGroup
+	probes  sync.WaitGroup
+	report  atomic.Pointer[Report]
+
+	mu          sync.Mutex
+	disks       []*disk
+	replication *replication.Replicator // nil until Join, and on a single broker
+	asking      bool                    // a survey of the peers is in progress
+	linksUntil  time.Duration           // when the verdict in links expires
+	links       []int32                 // see replication.Evacuation
+	clocks      []Clock
+}
+
+// New starts to watch the disks. Until Join, their stalls are only reported.
+func New(o Options) *Monitor {
+	m := &Monitor{o: o, stall: replica.Stall(o.Config.StallMax()), began: time.Now()}
+	m.ctx, m.stop = context.WithCancel(context.Background())
+	for _, s := range o.Stores {
+		m.disks = append(m.disks, &disk{Disk: verdict.Disk{Stall: m.stall}, store: s, meter: engine.NewDelayMeter(s)})
+	}
+	m.sample()
+	m.workers.Go(func() {
+		for sleep.For(m.ctx, sampleEvery) {
+			m.sample()
+		}
+	})
+	return m
+}
+
+// Join makes a member of a cluster compare itself with its peers, and answer them.
+func (m *Monitor) Join(r *replication.Replicator) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.replication = r
+	pingQuery.Answer(m.o.RPC, answerPing)
+	checkQuery.Answer(m.o.RPC, m.answerCheck)
+	findingsQuery.Answer(m.o.RPC, func(context.Context, struct{}) ([]string, error) { return m.Report().Texts(), nil })
+	m.workers.Go(m.compareClocks)
+}
+
+// Close stops the monitor. It waits for probes, so call it before the stores are closed.
+func (m *Monitor) Close() {
+	m.mu.Lock()
+	m.stop()
+	m.mu.Unlock()
+	m.workers.Wait()
+	m.probes.Wait()
+}
+
+func (m *Monitor) now() time.Duration { return time.Since(m.began) }
+
+func (m *Monitor) sample() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	stalled, stuckReads := false, 0
+	for _, d := range m.disks {
+		m.observeLocked(d)
+		stalled = stalled || d.Stalled
+		if d.delay.Read > 0 {
+			stuckReads += d.store.ReadsInProgress()
+		}
+	}
+	m.o.Work.Replace(stuckReads)
+	m.separateRingsLocked()
+	if r := m.replication; r != nil && m.o.Config.StallFailover && !m.asking {
+		if stranded := r.Stalls().Stranded > 0; stalled || stranded {
+			m.asking = true
+			m.workers.Go(func() { m.compare(stranded) })
+		}
+	}
+	m.actLocked()
+}
+
+// compare asks the peers whether they share this node's stall.
+func (m *Monitor) compare(links bool) {
+	reaches, peers := m.survey(links)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.asking = false
+	for _, d := range m.disks {
+		m.observeLocked(d) // The disk may have recovered while the peers were asked, and theirs with it.
+		if d.Stalled {
+			d.alternatives = d.Compare(peers)
+		}
+	}
+	if better := verdict.BetterConnected(reaches, peers); links && better != nil {
+		m.links, m.linksUntil = better, m.now()+m.stall.Probation()
+	}
+	m.actLocked()
+}
+
+// actLocked applies the verdicts, and publishes them.
+func (m *Monitor) actLocked() {
+	if m.now() > m.linksUntil {
+		m.links = nil
+	}
+	var e *replication.Evacuation
+	if m.links != nil {
+		e = &replication.Evacuation{Links: m.links}
+	}
+	for _, d := range m.disks {
+		m.answerWaitingLocked(d)
+		if !d.Evacuated {
+			continue
+		}
+		if e == nil {
+			e = new(replication.Evacuation)
+		}
+		if e.Dirs == nil {
+			e.Dirs = map[*engine.Store][]int32{}
+		}
+		e.Dirs[d.store] = d.alternatives
+	}
+	if m.replication != nil {
+		m.replication.Evacuate(e)
+	}
+	m.publishLocked()
+}

@@ -1,0 +1,92 @@
+// Package verdict decides whether a node's disk, links or clock are the odd ones out in its cluster. It is pure. Times are readings
+// of one monotonic clock.
+package verdict
+
+import (
+	"slices"
+	"time"
+
+	"millrace/node/replica"
+)
+
+// peersMin is how many healthy peers show that a stall is this node's own. No partition can move with fewer.
+const peersMin = 2
+
+// Disk is the state of one data directory. Set Stall before use.
+type Disk struct {
+	Stall replica.Stall
+	// Stalled means that one operation, or one slow operation after another, has taken longer than Stall.
+	Stalled bool
+	// Evacuated is set from a stall that the peers did not share until the end of the probation.
+	Evacuated bool
+
+	healthyFrom       time.Duration
+	slowSince, slowAt time.Duration // the last run of slow operations
+}
+
+// Observe takes the age of the oldest pending operation. A disk that is busy has long queues without being sick.
+func (d *Disk) Observe(now, delay time.Duration, busy bool) {
+	if delay > d.Stall.Slow() {
+		d.healthyFrom = now + d.Stall.Probation()
+	}
+	slow := delay > d.Stall.Slow() && !busy
+	if began := now - delay; slow && began-d.slowAt > d.Stall.Slow() {
+		d.slowSince = began
+	}
+	if slow {
+		d.slowAt = now
+	}
+	d.Stalled = slow && now-d.slowSince > time.Duration(d.Stall)
+	d.Evacuated = d.Evacuated && !d.Healthy(now)
+}
+
+// Healthy reports whether the disk has not been slow lately.
+func (d *Disk) Healthy(now time.Duration) bool { return now >= d.healthyFrom }
+
+// Compare evacuates a stalled disk if enough peers are healthy, and then returns those.
+func (d *Disk) Compare(peers []Peer) (healthy []int32) {
+	for _, p := range peers {
+		if p.DisksHealthy {
+			healthy = append(healthy, p.NodeID)
+		}
+	}
+	if !d.Stalled || len(healthy) < peersMin {
+		return nil
+	}
+	d.Evacuated = true
+	return healthy
+}
+
+// Peer is what another node has just answered.
+type Peer struct {
+	NodeID       int32
+	DisksHealthy bool
+	Reaches      []int32 // the nodes to which its link is fast
+}
+
+// BetterConnected returns the healthy peers that this node does not reach quickly, although they so reach each other.
+func BetterConnected(reaches []int32, peers []Peer) (better []int32) {
+	far := slices.DeleteFunc(slices.Clone(peers), func(p Peer) bool { return !p.DisksHealthy || slices.Contains(reaches, p.NodeID) })
+	for _, p := range far {
+		if slices.ContainsFunc(far, func(other Peer) bool { return slices.Contains(p.Reaches, other.NodeID) }) {
+			better = append(better, p.NodeID)
+		}
+	}
+	if len(better) < peersMin {
+		return nil
+	}
+	return better
+}
+
+// SkewMax is the clock offset from which a node is reported. Producers' timestamps are refused only from an hour, by default.
+const SkewMax = 10 * time.Second
+
+// Skew returns how far this node's clock is ahead of most of its peers', or 0 if it agrees with half of them.
+func Skew(ahead []time.Duration) time.Duration {
+	skewed := slices.DeleteFunc(slices.Clone(ahead), func(d time.Duration) bool { return d.Abs() < SkewMax })
+	if 2*len(skewed) <= len(ahead) {
+		return 0
+	}
+	slices.Sort(skewed)
+	return skewed[len(skewed)/2]
+}

@@ -1,0 +1,65 @@
+package verdict
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"millrace/node/replica"
+)
+
+func TestDiskIsEvacuatedOnlyByContrastAndReturnsAfterItsProbation(t *testing.T) {
+	const s = time.Second
+	d := Disk{Stall: replica.Stall(3 * s)}
+	two, one := []Peer{{NodeID: 2, DisksHealthy: true}, {NodeID: 3, DisksHealthy: true}}, []Peer{{NodeID: 2, DisksHealthy: true}, {NodeID: 3}}
+	f := func(now, delay time.Duration, busy bool, peers []Peer, want string) {
+		t.Helper()
+		d.Observe(now, delay, busy)
+		healthy := d.Compare(peers)
+		if got := fmt.Sprint(d.Stalled, d.Evacuated, d.Healthy(now), healthy); got != want {
+			t.Errorf("at %v: stalled, evacuated, healthy and the alternatives are %s, want %s", now, got, want)
+		}
+	}
+	f(10*s, s, false, two, "false false true []")
+	f(12*s, 3*s, false, two, "false false false []")
+	f(13*s, 4*s, true, two, "false false false []")
+	f(14*s, 5*s, false, one, "true false false []")
+	f(15*s, 6*s, false, two, "true true false [2 3]")
+	f(23*s, 0, false, two, "false true false []")
+	f(23*s, 2*s, false, two, "false true false []")
+	f(31*s, 0, false, two, "false true false []")
+	f(32*s, 0, false, two, "false false true []")
+
+	f(42*s, 2*s, false, two, "false false false []")
+	f(46*s, 2*s, false, two, "false false false []")
+	f(48*s, 2*s, false, two, "true true false [2 3]")
+}
+
+func TestBetterConnected(t *testing.T) {
+	f := func(want string, reaches []int32, peers ...Peer) {
+		t.Helper()
+		if got := fmt.Sprint(BetterConnected(reaches, peers)); got != want {
+			t.Errorf("reaching %v of %+v: %s, want %s", reaches, peers, got, want)
+		}
+	}
+	two, three := Peer{2, true, []int32{3}}, Peer{3, true, []int32{2}}
+	f("[2 3]", nil, two, three)
+	f("[]", []int32{2}, two, three)
+	f("[]", nil, two, Peer{3, false, []int32{2}})
+	f("[]", nil, Peer{2, true, nil}, Peer{3, true, nil})
+	f("[]", nil, two)
+}
+
+func TestSkewBlamesTheMinority(t *testing.T) {
+	f := func(want time.Duration, ahead ...time.Duration) {
+		t.Helper()
+		if got := Skew(ahead); got != want {
+			t.Errorf("%v: %v, want %v", ahead, got, want)
+		}
+	}
+	f(0)
+	f(0, time.Second, -time.Second)
+	f(0, 2*time.Hour, 0)
+	f(-2*time.Hour, -2*time.Hour, -2*time.Hour)
+	f(time.Minute, time.Minute)
+}

@@ -1,0 +1,119 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+)
+
+// The rules in this file take a sick replica out of the ISR long before replica.lag.time.max.ms. They act only on a contrast
+// between replicas, so that nothing moves when all are slow, and they always leave spareMin replicas and min.insync.replicas.
+
+const spareMin = 2
+
+// Stall is the delay from which a disk, a link or a follower counts as stalled. Zero switches the rules off.
+type Stall time.Duration
+
+// Slow returns the delay from which something is no better alternative to what has stalled.
+func (s Stall) Slow() time.Duration { return time.Duration(s) / 3 }
+
+// Probation returns how long something must not have been slow in order to count as healthy.
+func (s Stall) Probation() time.Duration { return 3 * time.Duration(s) }
+
+// delay returns how long a follower has held up the high watermark, or would have if there had been an append.
+func (f *Progress) delay(now time.Duration) time.Duration {
+	return now - min(f.CaughtUp, f.connectedAt)
+}
+
+func (l *Leader) noteDelay(f *Progress, now time.Duration) {
+	if f.Connected {
+		f.connectedAt = now
+	}
+	if f.delay(now) > l.stall.Slow() {
+		f.healthyFrom = now + l.stall.Probation()
+	}
+}
+
+func (l *Leader) stalled(f *Progress, now time.Duration) bool {
+	return l.stall > 0 && f.delay(now) > time.Duration(l.stall) && slices.Contains(l.state.ISR, f.NodeID)
+}
+
+// oddOneOut reports whether an in-sync follower has stalled while enough others keep up.
+func (l *Leader) oddOneOut(f *Progress, now time.Duration) bool {
+	if !l.stalled(f, now) {
+		return false
+	}
+	healthy := 1 // The leader itself.
+	for _, other := range l.followers {
+		if now >= other.healthyFrom && slices.Contains(l.state.ISR, other.NodeID) {
+			healthy++
+		}
+	}
+	return healthy >= max(spareMin, l.minISR)
+}
+
+// onProbation reports whether a follower that had stalled must first show that it keeps up. That is waived if it is needed.
+func (l *Leader) onProbation(f *Progress, now time.Duration) bool {
+	return f.Ejected && now < f.healthyFrom && len(l.state.ISR) >= max(spareMin, l.minISR)
+}
+
+// reviewEjection forgets an ejection that was refused or is over. A broker that was fenced has failed in another way, and may
+// return at once.
+func (l *Leader) reviewEjection(image *cluster.Image, f *Progress) {
+	inSync := l.proposed == nil && slices.Contains(l.state.ISR, f.NodeID)
+	f.Ejected = f.Ejected && !inSync && image.Live(f.NodeID)
+}
+
+// Stranded reports whether all of several in-sync followers have stalled. The leader's own link may then be at fault.
+func (l *Leader) Stranded(now time.Duration) bool {
+	stalled := 0
+	for _, f := range l.followers {
+		if l.stalled(f, now) {
+			stalled++
+		}
+	}
+	return stalled >= spareMin && stalled == len(l.state.ISR)-1
+}
+
+// Yield tells a sick leader which brokers are healthy, so that it hands over and leaves the ISR if they suffice. nil ends that.
+func (l *Leader) Yield(healthy []int32) { l.handover.healthy = healthy }
+
+// Withdrawal returns the change by which a sick replica leaves the ISR, or nil if it is not in it or cannot be spared. A leader
+// must use Yield instead, which drains first.
+func Withdrawal(image *cluster.Image, id model.ShardID, self int32, healthy []int32) *cluster.ISRChange {
+	topic, state := image.Partition(id)
+	if state == nil {
+		return nil
+	}
+	leader := heir(state, image.MinISR(topic), self, healthy)
+	if leader == cluster.NoLeader {
+		return nil
+	}
+	return &cluster.ISRChange{ID: id, PartitionEpoch: state.PartitionEpoch, Remove: []int32{self}, Leader: leader}
+}
+
+// heir returns who leads once a sick replica has left the ISR, or NoLeader if it has to stay.
+func heir(state *cluster.Partition, minISR int, sick int32, healthy []int32) int32 {
+	var others []int32
+	for _, id := range healthy {
+		if id != sick && slices.Contains(state.ISR, id) {
+			others = append(others, id)
+		}
+	}
+	switch {
+	case len(others) < max(spareMin, minISR) || !slices.Contains(state.ISR, sick):
+		return cluster.NoLeader
+	case state.Leader != sick:
+		return state.Leader
+	}
+	// The order of the replicas spreads the partitions over the remaining brokers.
+	return state.ISR[slices.IndexFunc(state.ISR, func(id int32) bool { return slices.Contains(others, id) })]
+}
+
+// Spared reports whether a partition has enough in-sync replicas without one that is not among them.
+func Spared(image *cluster.Image, id model.ShardID, self int32) bool {
+	topic, state := image.Partition(id)
+	return state != nil && !slices.Contains(state.ISR, self) && len(state.ISR) >= max(spareMin, image.MinISR(topic))
+}

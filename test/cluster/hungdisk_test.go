@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	bt "millrace/test/brokertest"
+)
+
+// The appends are large enough for io_uring, whose workers serve all disks of a thread.
+func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
+	inLab(t, 1, func(l *lab) {
+		healthy, frozen := l.newDisk(), l.newDisk()
+		l.need(healthy != nil && frozen != nil)
+		n := l.Nodes[0]
+		n.Settings["log.dirs"], n.Settings["millrace.net.loops"] = healthy.dataDir+","+frozen.dataDir, "1"
+		l.startAlone()
+		topic, partitions := n.NewTopic(t, 64, map[string]string{"segment.bytes": "1048576"}), map[string][]bt.Part{}
+		records := bt.BatchOf(strings.Repeat("v", 100_000)).Encode()
+		for _, dir := range n.Request(t, &kmsg.DescribeLogDirsRequest{}, 4).(*kmsg.DescribeLogDirsResponse).Dirs {
+			for _, p := range dir.Topics[0].Partitions {
+				partitions[dir.Dir] = append(partitions[dir.Dir], bt.Part{Partition: p.Partition, Records: records})
+			}
+		}
+		produce := func(disk *labDisk) {
+			t.Helper()
+			for _, p := range bt.Dial(t, n.Addr).ProduceParts(12, 1, topic, partitions[disk.dataDir]...) {
+				bt.Want(t, "the code", p.ErrorCode, bt.ErrNone)
+			}
+		}
+		produce(healthy)
+		produce(frozen)
+
+		defer frozen.hang()()
+		req := bt.ProduceRequest(12, 1, topic, partitions[frozen.dataDir]...)
+		req.TimeoutMillis = 4000
+		stuck := bt.Dial(t, n.Addr)
+		correlation := stuck.Send(req, 12)
+		for range 3 {
+			produce(healthy)
+		}
+		sees(t, "the Produce to the frozen disk", "7", producedPart(stuck.Receive(req, correlation)).ErrorCode)
+		l.await("/readyz names the directory", func() bool {
+			_, body := n.AskAdmin(t, "GET", "/readyz")
+			return strings.Contains(body, "data directory "+frozen.dataDir+" is stalled")
+		})
+		produce(healthy)
+	})
+}

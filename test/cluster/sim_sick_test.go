@@ -1,0 +1,170 @@
+//go:build sim
+
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/diskio/disktest"
+	"millrace/sim/kernel"
+	bt "millrace/test/brokertest"
+)
+
+// probation is how long a node that was slow does not count as a healthy alternative.
+const probation = 10 * time.Second
+
+// sicknesses are the faults of one node's disk, CPU or links to its peers. None may hold up a client for longer than pauseMax.
+func (s *simulation) sicknesses() []simFault {
+	return []simFault{
+		{"sick: hung disk", needsNode, func(n *bt.Node) func() { return hang(n, "") }},
+		{"sick: hung data disk", needsNode, func(n *bt.Node) func() { return delayData(n, time.Hour) }},
+		{"sick: stalling data disk", needsNode, func(n *bt.Node) func() { return delayData(n, 2*time.Second) }},
+		{"sick: lost link", 0, func(n *bt.Node) func() { return isolate(n, bt.Pick(s.Others(n)...)) }},
+		{"sick: slow links", 0, func(n *bt.Node) func() {
+			h := n.Host()
+			h.Spared, h.BytesPerSecond = s.run.Clients, 16<<10
+			return func() { h.Spared, h.BytesPerSecond = nil, 0 }
+		}},
+		{"sick: starved CPU", needsNode, s.starve},
+	}
+}
+
+// delayData delays every operation of a node's disk, except those on the cluster state.
+func delayData(n *bt.Node, delay time.Duration) (end func()) {
+	ended := make(chan struct{})
+	n.BeforeDiskOperation = func(_ disktest.Kind, path string) {
+		if !strings.Contains(path, "/meta") {
+			select {
+			case <-ended:
+			case <-time.After(delay):
+			}
+		}
+	}
+	return func() { close(ended) }
+}
+
+// starve lets a node run for a twentieth of the time, as a CPU quota would.
+func (s *simulation) starve(n *bt.Node) (end func()) {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var running sync.WaitGroup
+	repeatUntilDone(ctx, &running, 20*time.Millisecond, func() {
+		n.Pause(s.t)
+		time.Sleep(380 * time.Millisecond)
+		n.Resume(s.t)
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// defaultClient writes to every partition of a topic, and reads them, with the default settings of franz-go.
+type defaultClient struct {
+	*workload
+	pending map[string]time.Duration // when each record was sent that has not been read back
+}
+
+func (s *simulation) startDefaultClient() *defaultClient {
+	c := &defaultClient{s.newWorkload(1, nil), map[string]time.Duration{}}
+	c.awaitInSync()
+	client, err := kgo.NewClient(append(bt.ClientOptions(), kgo.SeedBrokers(s.Addrs()...), kgo.ConsumeTopics(c.topic.Name),
+		kgo.DefaultProduceTopic(c.topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	s.check(err)
+	c.clients = append(c.clients, client)
+	number := 0
+	repeatUntilDone(c.whileProducing, &c.producing, 500*time.Millisecond, func() {
+		for p := range c.replicas {
+			number++
+			name := fmt.Sprintf("record %d of partition %d", number, p)
+			c.pending[name] = kernel.Now()
+			client.Produce(c.whileOpen, &kgo.Record{Partition: int32(p), Value: []byte(name)}, nil)
+		}
+	})
+	repeatUntilDone(c.whileOpen, &c.reading, 0, func() {
+		for r := range client.PollFetches(c.whileOpen).RecordsAll() {
+			if _, sent := c.pending[string(r.Value)]; !sent {
+				s.t.Errorf("the default client has read %s twice", r.Value)
+			}
+			delete(c.pending, string(r.Value))
+		}
+	})
+	time.Sleep(time.Second)
+	return c
+}
+
+// watch fails the test if a record takes longer than pauseMax from the producer to the consumer.
+func (c *defaultClient) watch(span time.Duration) {
+	for began := time.Now(); time.Since(began) < span; time.Sleep(100 * time.Millisecond) {
+		for name, sent := range c.pending {
+			if kernel.Now()-sent > pauseMax {
+				c.l.t.Fatalf("the default client has waited for %v for %s", pauseMax, name)
+			}
+		}
+	}
+}
+
+// outlastSickness leaves one node of a healthy cluster sick, and checks that all clients go on within pauseMax.
+func (s *simulation) outlastSickness(f simFault, n *bt.Node) {
+	time.Sleep(probation)
+	c := s.startDefaultClient()
+	s.reserve(f.needs, n)
+	end := s.begin(f, n)
+	var watching sync.WaitGroup
+	watching.Go(func() { c.watch(pauseMax + 2*time.Second) })
+	time.Sleep(pauseMax)
+	s.lasting = true
+	began := time.Now()
+	s.awaitProgress()
+	// The workloads rest, freeze and wait for timeouts of their own.
+	if took := time.Since(began); took > pauseMax+s.paced(time.Second) {
+		s.t.Errorf("the workloads have gone on only after %v", pauseMax+took)
+	}
+	s.lasting = false
+	watching.Wait()
+	end()
+	s.release(f.needs, n)
+	c.stopProducing()
+	s.await("the default client has read everything", func() bool { return len(c.pending) == 0 })
+	c.close()
+}
+
+// slowAllDisks checks that no leader and no ISR changes when the data disks of all nodes are slow or hang together.
+func (s *simulation) slowAllDisks(*bt.Node) (end func()) {
+	s.recover()
+	time.Sleep(probation)
+	before, delay := s.partitionStates(), bt.Pick(2*time.Second, time.Hour)
+	var ends []func()
+	for _, n := range s.Nodes {
+		ends = append(ends, delayData(n, delay))
+	}
+	time.Sleep(pauseMax)
+	for _, end := range ends {
+		end()
+		time.Sleep(100 * time.Millisecond)
+	}
+	time.Sleep(beyondSession)
+	for name, state := range s.partitionStates() {
+		if was, existed := before[name]; existed && state != was {
+			s.t.Errorf("%s has changed from %s to %s", name, was, state)
+		}
+	}
+	return func() {}
+}
+
+// partitionStates returns the leader, the leader epoch and the ISR of every partition.
+func (s *simulation) partitionStates() map[string]string {
+	states := map[string]string{}
+	for _, topic := range s.Nodes[0].Request(s.t, kmsg.NewPtrMetadataRequest(), 12).(*kmsg.MetadataResponse).Topics {
+		for _, p := range topic.Partitions {
+			states[fmt.Sprint(*topic.Topic, "-", p.Partition)] = fmt.Sprint(p.Leader, p.LeaderEpoch, p.ISR)
+		}
+	}
+	return states
+}
