@@ -68,9 +68,9 @@ test-e2e: build
 test-paho: build
 	GO='$(GO)' MILLRACE=$(CURDIR)/bin/millrace bench/clients/paho.sh
 
-# Both disk backends, on this host's file system and on XFS; needs root for the loop device.
+# Both disk backends, on this host's file system and on XFS; needs root for the loop device. ARGS=short runs half of the pairs.
 test-backends:
-	CGO_ENABLED=0 .ci/test-backends
+	CGO_ENABLED=0 .ci/test-backends $(ARGS)
 
 # These packages drive a broker in another process. The detector sees it only where that program is built with it.
 BLACKBOX := ^millrace/test/

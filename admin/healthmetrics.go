@@ -2,10 +2,10 @@ package admin
 
 import (
 	"strconv"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"millrace/internal/escape"
 	"millrace/node"
 )
 
@@ -28,7 +28,7 @@ func Health(n *node.Node) prometheus.Collector {
 		}
 		r := m.Report()
 		for _, d := range r.Disks {
-			dir := strings.ToValidUTF8(d.Dir, "?")
+			dir := escape.Text(d.Dir)
 			gauge(delay, d.WriteDelay.Seconds(), dir, "write")
 			gauge(delay, d.ReadDelay.Seconds(), dir, "read")
 			gauge(stalled, float64(oneIf(d.Stalled)), dir)

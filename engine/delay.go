@@ -26,6 +26,10 @@ type DelayMeter struct {
 	store  *Store
 	writes map[*Shard]pendingWork
 	reads  pendingWork
+
+	// Scratch space.
+	shards []*Shard
+	spare  map[*Shard]pendingWork
 }
 
 // pendingWork is work that was found unfinished.
@@ -42,7 +46,7 @@ func (w pendingWork) delay(now time.Time, bytes int64) (delay time.Duration, bus
 
 // NewDelayMeter returns the meter of a store, which can have only one.
 func NewDelayMeter(s *Store) *DelayMeter {
-	return &DelayMeter{store: s, writes: map[*Shard]pendingWork{}}
+	return &DelayMeter{store: s, writes: map[*Shard]pendingWork{}, spare: map[*Shard]pendingWork{}}
 }
 
 // Measure takes a sample. It does not wait for the disk.
@@ -62,8 +66,10 @@ func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, busy boo
 		return 0, false
 	}
 	bytes := metrics.AppendBytes.Load()
-	oldest, pending := pendingWork{since: now, bytes: bytes}, make(map[*Shard]pendingWork, len(m.writes))
-	for _, sh := range m.store.all() {
+	oldest, pending := pendingWork{since: now, bytes: bytes}, m.spare
+	m.shards = m.store.appendAll(m.shards[:0])
+	defer clear(m.shards)
+	for _, sh := range m.shards {
 		next, end := sh.NextOffset(), sh.logEnd.Load()
 		if end >= next {
 			continue
@@ -77,7 +83,8 @@ func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, busy boo
 			oldest = w
 		}
 	}
-	m.writes = pending
+	clear(m.writes)
+	m.writes, m.spare = pending, m.writes
 	return oldest.delay(now, bytes)
 }
 

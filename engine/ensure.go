@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"slices"
 
 	"millrace/engine/model"
 )
@@ -75,10 +76,12 @@ func (s *Store) Orphans() []model.ShardID {
 }
 
 // all lists every shard, ensured or not.
-func (s *Store) all() []*Shard {
+func (s *Store) all() []*Shard { return s.appendAll(nil) }
+
+func (s *Store) appendAll(out []*Shard) []*Shard {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	out := make([]*Shard, 0, len(s.shards)+len(s.orphans))
+	out = slices.Grow(out, len(s.shards)+len(s.orphans))
 	for _, sh := range s.shards {
 		out = append(out, sh)
 	}

@@ -7,8 +7,14 @@ import (
 
 // stall is what a store has been told about its disk, by whoever measures its Delay.
 type stall struct {
-	refuses, reads, avoidsRings atomic.Bool
+	slow, refuses, reads, avoidsRings atomic.Bool
 }
+
+// SetSlow sets what Slow returns.
+func (s *Store) SetSlow(on bool) { s.stall.slow.Store(on) }
+
+// Slow reports whether an operation of the disk is taking long.
+func (s *Store) Slow() bool { return s.stall.slow.Load() }
 
 // RefuseAppends makes Submit return ErrStalled, or ends that.
 func (s *Store) RefuseAppends(on bool) { s.stall.refuses.Store(on) }

@@ -46,7 +46,8 @@ type produceRequest struct {
 	recordErrors   int         // The number of bad records listed so far.
 	throttled      int32       // The throttle time in milliseconds.
 
-	timeout time.Duration
+	timeout      time.Duration
+	diskDeadline time.Time // See engine.Append.Deadline.
 
 	// These fields are used only with a transactional ID; see producetxn.go.
 	transactional   bool
@@ -102,6 +103,10 @@ func (l *loop) produce(e *exchange) {
 	id, transactional := p.rest.NullableString()
 	p.acks = p.rest.Int16()
 	p.timeout = time.Duration(p.rest.Int32()) * time.Millisecond
+	p.diskDeadline = e.Received.Add(p.timeout)
+	if p.acks != -1 { // These clients do not expect a short timeout to apply.
+		p.diskDeadline = e.Received.Add(max(p.timeout, l.server.node.Config.Cluster.StallMax()))
+	}
 	switch {
 	case p.acks < -1 || p.acks > 1:
 		p.refusal = errcode.InvalidRequiredAcks

@@ -134,7 +134,7 @@ func (c *producer) partition(p *produceRequest) bool {
 // append checks one batch and hands it to its shard.
 func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, records []byte) bool {
 	a := c.newAppend(p)
-	a.Owner, a.Slot, a.Deadline = p, int32(len(p.slots)), p.e.Received.Add(p.timeout)
+	a.Owner, a.Slot, a.Deadline = p, int32(len(p.slots)), p.diskDeadline
 	// Without a lease another broker may be about to lead, so acks=1 is treated as acks=all.
 	a.RequireHighWatermark = p.acks == -1 || p.acks == 1 && c.server.node.CutOff()
 	err := c.submit(p, s, to, records, a)

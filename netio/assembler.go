@@ -14,13 +14,13 @@ const (
 // buffer that grows with the bytes received, not with the announced length, so a peer that sends only a length costs no memory.
 type assembler struct {
 	framing Framing
-	frugal  bool // The room at most doubles; see Options.ShedSlowFrames.
 
-	body  *perf.Buffer // the part of the frame received so far; nil until bytes must be kept
-	room  int          // bytes of body that may be filled; at most size
-	size  int          // announced length, valid while sized
-	sized bool         // the head is complete
-	head  [HeadBytesMax]byte
+	body   *perf.Buffer // the part of the frame received so far; nil until bytes must be kept
+	room   int          // bytes of body that may be filled; at most size
+	size   int          // announced length, valid while sized
+	sized  bool         // the head is complete
+	frugal bool         // the room at most doubles; see Options.ShedSlowFrames
+	head   [HeadBytesMax]byte
 	// headLength is the number of bytes in head. It is reset after each frame.
 	headLength uint8
 	last       int // size of the previous frame, if that was gathered

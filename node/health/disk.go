@@ -65,10 +65,11 @@ func (m *Monitor) observeLocked(d *disk) {
 	if d.probe.running() {
 		d.delay.Write = max(d.delay.Write, time.Since(d.probe.began))
 	}
-	if d == m.disks[0] {
+	if d == m.disks[0] && m.o.Raft != nil {
 		d.delay.Write = max(d.delay.Write, m.o.Raft.WriteDelay())
 	}
 	d.Observe(m.now(), max(d.delay.Write, d.delay.Read), d.delay.Busy)
+	d.store.SetSlow(max(d.delay.Write, d.delay.Read) > m.stall.Slow())
 	if d.Stalled {
 		d.stalledAt = m.now()
 	} else if m.now()-d.stalledAt > time.Duration(m.stall) {
@@ -85,10 +86,11 @@ func (m *Monitor) answerWaitingLocked(d *disk) {
 	refuses := d.Evacuated && d.Stalled
 	d.store.RefuseAppends(refuses)
 	d.store.SetReadsStalled(d.Stalled && d.delay.Read > time.Duration(m.stall))
-	switch now := time.Now(); {
+	switch {
 	case refuses:
 		d.store.AbandonUnwritten(engine.ErrStalled, nil)
 	case d.delay.Write > m.stall.Slow():
+		now := time.Now()
 		d.store.AbandonUnwritten(errTimedOut, func(a *engine.Append) bool { return !a.Deadline.IsZero() && now.After(a.Deadline) })
 	}
 }

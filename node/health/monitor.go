@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"millrace/engine"
-	"millrace/internal/sleep"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -22,7 +21,7 @@ import (
 // sampleEvery is the interval between two looks at the disks.
 const sampleEvery = 500 * time.Millisecond
 
-// Options holds the dependencies of a Monitor. All are required.
+// Options holds the dependencies of a Monitor. All but Raft are required.
 type Options struct {
 	NodeID int32
 	Config config.Cluster
@@ -52,6 +51,7 @@ type Monitor struct {
 	linksUntil  time.Duration           // when the verdict in links expires
 	links       []int32                 // see replication.Evacuation
 	clocks      []Clock
+	draft       Report // reused, so that a healthy node allocates nothing
 }
 
 // New starts to watch the disks. Until Join, their stalls are only reported.
@@ -61,13 +61,23 @@ func New(o Options) *Monitor {
 	for _, s := range o.Stores {
 		m.disks = append(m.disks, &disk{Disk: verdict.Disk{Stall: m.stall}, store: s, meter: engine.NewDelayMeter(s)})
 	}
+	m.report.Store(new(Report))
 	m.sample()
-	m.workers.Go(func() {
-		for sleep.For(m.ctx, sampleEvery) {
-			m.sample()
-		}
-	})
+	m.workers.Go(m.run)
 	return m
+}
+
+func (m *Monitor) run() {
+	ticker := time.NewTicker(sampleEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			m.sample()
+		case <-m.ctx.Done():
+			return
+		}
+	}
 }
 
 // Join makes a member of a cluster compare itself with its peers, and answer them.

@@ -45,12 +45,18 @@ func (r *Report) Texts() (texts []string) {
 	return texts
 }
 
+func (r *Report) equal(other *Report) bool {
+	return slices.Equal(r.Disks, other.Disks) && maps.Equal(r.Ejected, other.Ejected) && slices.Equal(r.Clocks, other.Clocks) &&
+		slices.Equal(r.Findings, other.Findings)
+}
+
 func (r *Report) add(subject, state, format string, args ...any) {
 	r.Findings = append(r.Findings, Finding{subject, state, subject + " " + fmt.Sprintf(format, args...)})
 }
 
 func (m *Monitor) publishLocked() {
-	r := &Report{Clocks: m.clocks}
+	r := &m.draft
+	*r = Report{Disks: r.Disks[:0], Clocks: m.clocks}
 	for _, d := range m.disks {
 		r.Disks = append(r.Disks, DiskReport{d.store.Dir(), d.delay.Write, d.delay.Read, d.Stalled, d.Evacuated,
 			d.store.ReadsStalled()})
@@ -60,10 +66,13 @@ func (m *Monitor) publishLocked() {
 		r.Ejected = m.replication.Stalls().Ejected
 		m.describePeersLocked(r)
 	}
-	before := m.report.Swap(r)
-	if before == nil {
+	before := m.report.Load()
+	if before.equal(r) {
 		return
 	}
+	published := *r
+	published.Disks = slices.Clone(r.Disks)
+	m.report.Store(&published)
 	for _, f := range r.Findings {
 		if !slices.ContainsFunc(before.Findings, func(old Finding) bool { return old.subject == f.subject && old.state == f.state }) {
 			m.o.Logger.Warn("sick node or link", "finding", f.Text)
@@ -113,7 +122,7 @@ func (m *Monitor) describePeersLocked(r *Report) {
 		r.add("the link to nodes "+fmt.Sprint(m.links), "", "is slow, unlike those between them; "+
 			"the partitions that it holds up are handed over")
 	}
-	var ahead []time.Duration
+	ahead := make([]time.Duration, 0, len(m.clocks))
 	for _, c := range m.clocks {
 		ahead = append(ahead, c.Ahead)
 	}

@@ -45,6 +45,7 @@ type Leader struct {
 	followers []*Progress
 	proposed  *cluster.ISRChange // may take effect until the partition epoch rises
 	handover  handover
+	slowDisk  bool
 }
 
 // NewLeader begins a leader epoch at the offset epochStart. The log's high watermark must be held back, and Update must be

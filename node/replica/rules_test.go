@@ -66,6 +66,7 @@ var rules = []rule{
 	{"probation", scripted, "isr.go", "l.onProbation(f, now)", asFalse},
 	{"no probation for a needed follower", scripted, "stall.go", "len(l.state.ISR) >= max(spareMin, l.minISR)", asTrue},
 	{"others must have kept up", scripted, "stall.go", "now >= other.healthyFrom", "(%[2]s || ruleOff == %[1]q && other != f)"},
+	{"a slow leader ejects nobody", scripted, "stall.go", "|| l.slowDisk", "%[2]s && ruleOff != %[1]q"},
 	{"an ejection leaves enough replicas", scripted, "stall.go", "healthy >= max(spareMin, l.minISR)", asTrue},
 	{"a withdrawal leaves enough replicas", scripted, "stall.go", "len(others) < max(spareMin, minISR)",
 		"(len(others) == 0 || ruleOff != %q && %s)"},

@@ -42,7 +42,7 @@ func (l *Leader) stalled(f *Progress, now time.Duration) bool {
 
 // oddOneOut reports whether an in-sync follower has stalled while enough others keep up.
 func (l *Leader) oddOneOut(f *Progress, now time.Duration) bool {
-	if !l.stalled(f, now) {
+	if !l.stalled(f, now) || l.slowDisk {
 		return false
 	}
 	healthy := 1 // The leader itself.
@@ -76,6 +76,9 @@ func (l *Leader) Stranded(now time.Duration) bool {
 	}
 	return stalled >= spareMin && stalled == len(l.state.ISR)-1
 }
+
+// SetSlowDisk tells the leader whether its own disk is slow. Its followers then get few records, so one may only seem to keep up.
+func (l *Leader) SetSlowDisk(slow bool) { l.slowDisk = slow }
 
 // Yield tells a sick leader which brokers are healthy, so that it hands over and leaves the ISR if they suffice. nil ends that.
 func (l *Leader) Yield(healthy []int32) { l.handover.healthy = healthy }

@@ -98,6 +98,8 @@ func TestScriptedNoFollowerLeavesEarlyWhenAllAreSlow(t *testing.T) {
 		w.run(10*time.Second, lags{2: 2 * time.Second, 3: 5 * time.Second})
 		w.run(4*time.Second, lags{2: 0, 3: 5 * time.Second})
 	}
+	w.leader.SetSlowDisk(true)
+	w.run(20*time.Second, lags{2: 0, 3: 5 * time.Second})
 	if w.partition().PartitionEpoch != 0 {
 		t.Errorf("the ISR has changed: %+v", w.partition())
 	}

@@ -40,7 +40,7 @@ func TestPartitionsShareSeveralLinksThatBreakAndTurnAround(t *testing.T) {
 	load(leader)
 	follower.replicator.locked(func() {
 		for stripe := range testStripes {
-			if f := follower.replicator.fetchers[route{0, liveLane, stripe}]; f == nil || f.partitions != partitions/testStripes {
+			if f := follower.replicator.fetchers[route{0, liveLane, stripe, follower.shard.Store()}]; f == nil || f.partitions != partitions/testStripes {
 				t.Errorf("link %d has not its share of the partitions", stripe)
 			}
 		}

@@ -193,7 +193,7 @@ func TestFarBehindReplicaUsesTheBulkLaneAndReturns(t *testing.T) {
 	follower.locked(func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.fetchers[route{0, bulkLane, 0}] == nil || follower.lane != liveLane {
+		if r.fetchers[route{0, bulkLane, 0, follower.shard().Store()}] == nil || follower.lane != liveLane {
 			t.Errorf("links %v, lane now %d", r.fetchers, follower.lane)
 		}
 	})

@@ -79,6 +79,7 @@ func (p *partition) evacuate(image *cluster.Image) {
 			healthy = e.Links
 		}
 		p.leader.Yield(healthy)
+		p.leader.SetSlowDisk(p.shard().Store().Slow())
 		return
 	}
 	var change *cluster.ISRChange

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sys/unix"
 
 	"millrace/diskio/disktest"
 	"millrace/sim/kernel"
@@ -55,7 +54,7 @@ func Simulate(t *testing.T, body func(t *testing.T, s *Simulation)) {
 
 // useHugePages marks the addresses that the heap will take. A run otherwise spends much of its time on page faults and TLB misses.
 func useHugePages() {
-	_ = unix.Madvise(make([]byte, 1<<30), unix.MADV_HUGEPAGE) // The kernel may have none.
+	_ = syscall.Madvise(make([]byte, 1<<30), syscall.MADV_HUGEPAGE) // The kernel may have none.
 	runtime.GC()
 }
 

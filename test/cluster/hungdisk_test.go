@@ -16,6 +16,7 @@ func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
 		l.need(healthy != nil && frozen != nil)
 		n := l.Nodes[0]
 		n.Settings["log.dirs"], n.Settings["millrace.net.loops"] = healthy.dataDir+","+frozen.dataDir, "1"
+		delete(n.Settings, "millrace.cluster.secret.file")
 		l.startAlone()
 		topic, partitions := n.NewTopic(t, 64, map[string]string{"segment.bytes": "1048576"}), map[string][]bt.Part{}
 		records := bt.BatchOf(strings.Repeat("v", 100_000)).Encode()

@@ -40,7 +40,7 @@ func (s *simulation) sicknesses() []simFault {
 func delayData(n *bt.Node, delay time.Duration) (end func()) {
 	ended := make(chan struct{})
 	n.BeforeDiskOperation = func(_ disktest.Kind, path string) {
-		if !strings.Contains(path, "/meta") {
+		if !strings.Contains(path, "/meta") && path != n.DataDir { // A Raft snapshot fsyncs that directory.
 			select {
 			case <-ended:
 			case <-time.After(delay):
