@@ -131,8 +131,9 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 // reap settles the writes that have completed. If wait is true, it waits for all of them.
 func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 	s := r.store
-	for len(r.free) < len(r.writes) {
-		slot, ok := ring.Reap(wait)
+	for {
+		// Reap is called also with nothing in flight, since the answer to a cancellation would keep the ring readable.
+		slot, ok := ring.Reap(wait && len(r.free) < len(r.writes))
 		if !ok {
 			break
 		}

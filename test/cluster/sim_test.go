@@ -132,7 +132,7 @@ func (s *simulation) drawSettings() {
 	if s.durable {
 		s.set("log.flush.interval.messages", "1")
 	}
-	if rand.IntN(4) == 0 { // The nodes then use TLS.
+	if rand.IntN(8) == 0 { // The nodes then use TLS, whose handshakes take much CPU.
 		s.set("millrace.cluster.secret", "the-secret-of-the-simulated-cluster")
 		s.useNames()
 	}

@@ -99,6 +99,7 @@ func (s *simulation) startQueue() {
 
 func (s *simulation) addMQTT() {
 	s.serveMQTT()
+	s.set("log.message.timestamp.after.max.ms", "86400000") // A node may start with its clock behind.
 	// A full disk refuses messages, and these publishers do not send a refused one again.
 	s.faults = slices.DeleteFunc(s.faults, func(f simFault) bool { return f.name == "full disk" })
 	s.mqttPause = 400*time.Millisecond + s.paced(100*time.Millisecond)
