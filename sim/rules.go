@@ -20,7 +20,7 @@ var (
 	logSickLinks      = aim{"log", "sick: lost link"}
 	logSickDisks      = aim{"log", "sick: hung data"}
 	logAllSlow        = aim{"log", "all disks"}
-	queueSickLinks    = aim{"queue", "sick: lost link"}
+	mqttSickLinks     = aim{"mqtt", "sick: lost link"}
 	logPauses         = aim{"log", "^pause"}
 	ledgerDisks       = aim{"ledger", "hung disk|slow disk|^kill$"}
 	chainDelays       = aim{"chain", "slow|late frames"}
@@ -54,7 +54,7 @@ var rules = []rule{
 	{"a stalled directory is evacuated", logSickDisks, "node/health/verdict/verdict.go", "d.Evacuated = true",
 		"if !%[2]s { return nil }; %[1]s"},
 	{"a stall that all share moves nothing", logAllSlow, "node/health/verdict/verdict.go", "if p.DisksHealthy", "%[1]s || !%[2]s"},
-	{"calls go around a lost link", queueSickLinks, "node/rpc/relay.go", "c, err := e.dialRelay(ctx, nodeID)",
+	{"calls go around a lost link", mqttSickLinks, "node/rpc/relay.go", "c, err := e.dialRelay(ctx, nodeID)",
 		"%[1]s; if err == nil && !%[2]s { c.Close(); c, err = nil, context.Canceled }"},
 
 	// Idempotent producers and groups.
