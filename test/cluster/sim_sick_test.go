@@ -104,7 +104,8 @@ func (c *defaultClient) watch(span time.Duration) {
 	for began := time.Now(); time.Since(began) < span; time.Sleep(100 * time.Millisecond) {
 		for name, sent := range c.pending {
 			if kernel.Now()-sent > pauseMax {
-				c.l.t.Fatalf("the default client has waited for %v for %s", pauseMax, name)
+				c.l.t.Errorf("the default client has waited for %v for %s", pauseMax, name)
+				return
 			}
 		}
 	}
