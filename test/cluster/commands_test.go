@@ -89,12 +89,17 @@ func (o operated) load(topic string) (verify func()) {
 	o.Cleanup(client.Close)
 	var stop atomic.Bool
 	var sent []string
+	produce := func() error {
+		sent = append(sent, fmt.Sprintf("%07d", len(sent)))
+		return client.ProduceSync(o.Context(), &kgo.Record{Topic: topic, Value: []byte(sent[len(sent)-1])}).FirstErr()
+	}
+	// The client does not retry its InitProducerId if a node that stops closes the new connection.
+	o.is("the first record", produce(), nil)
 	done := make(chan error, 1)
 	go func() {
 		var err error
 		for ; err == nil && !stop.Load(); time.Sleep(5 * time.Millisecond) {
-			sent = append(sent, fmt.Sprintf("%07d", len(sent)))
-			err = client.ProduceSync(o.Context(), &kgo.Record{Topic: topic, Value: []byte(sent[len(sent)-1])}).FirstErr()
+			err = produce()
 		}
 		done <- err
 	}()
