@@ -10,7 +10,7 @@ type stall struct {
 	slow, refuses, reads, avoidsRings atomic.Bool
 }
 
-// SetSlow sets what Slow returns.
+// SetSlow records whether an operation of the disk is taking long.
 func (s *Store) SetSlow(on bool) { s.stall.slow.Store(on) }
 
 // Slow reports whether an operation of the disk is taking long.
@@ -27,7 +27,7 @@ func (s *Store) Stalled() error {
 	return nil
 }
 
-// SetReadsStalled sets what ReadsStalled returns.
+// SetReadsStalled records whether reads from the disk hang.
 func (s *Store) SetReadsStalled(on bool) { s.stall.reads.Store(on) }
 
 // ReadsStalled reports whether a read that misses the page cache would hold up its caller. The store still carries it out.

@@ -75,7 +75,7 @@ func (m *Monitor) observeLocked(d *disk) {
 	} else if m.now()-d.stalledAt > time.Duration(m.stall) {
 		d.alternatives = nil
 	}
-	if d.Evacuated { // It has no other work by which to prove itself.
+	if d.Evacuated { // It gets no appends, so only a probe can show that it has recovered.
 		m.probeLocked(d)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // Evacuation says which of this broker's replicas are sick, and where their work can go.
 type Evacuation struct {
 	// Dirs holds the data directories that are stalled or on probation, each with the brokers that are healthy by contrast.
-	// There are none while it responds.
+	// That list is empty while the directory responds.
 	Dirs map[*engine.Store][]int32
 	// Links lists the brokers that reach each other well, and this one badly.
 	Links []int32
@@ -26,7 +26,7 @@ func (r *Replicator) Evacuate(e *Evacuation) {
 
 // Stalls is what the last sweep has found in the partitions that this broker leads.
 type Stalls struct {
-	Stranded int               // how many are; see replica.Leader.Stranded
+	Stranded int               // partitions whose in-sync followers have all stalled
 	Ejected  map[int32]Ejected // by follower
 }
 
