@@ -294,12 +294,7 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 		if full || s.spanOffset >= s.upTo {
 			continue
 		}
-		stalled := s.found.Shard.Store().ReadsStalled()
-		err := s.found.Log().Read(&s.span, s.spanOffset, s.upTo, limit, block && !stalled)
-		if stalled && (errors.Is(err, engine.ErrNeedsLoad) || err == nil && !s.span.Resident()) {
-			s.span.Release()
-			err = engine.ErrStalled
-		}
+		err := s.found.Log().ReadUnlessStalled(&s.span, s.spanOffset, s.upTo, limit, block)
 		if errors.Is(err, engine.ErrNeedsLoad) {
 			f.releaseSpans()
 			return 0, true

@@ -172,10 +172,15 @@ func (l *loop) shareOnWorker(f *shareRequest, effort delivery.Effort) {
 		class = work.Busy
 	}
 	l.server.metrics.FetchesBlocking.Add(1)
+	l.watchWorker(&f.wait, f.e.conn)
 	l.server.node.Work.Run(class, func() {
 		var needs delivery.Effort
 		q.During(func() { needs = f.take(&delivery.Reader{Pool: l.server.o.Pool}, effort) })
-		l.shares.Post(func() { l.tookShare(f, needs) })
+		l.shares.Post(func() {
+			l.polls.Remove(&f.wait)
+			f.wait.Owner = f
+			l.tookShare(f, needs)
+		})
 	})
 }
 

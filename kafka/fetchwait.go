@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"millrace/engine"
 	"millrace/kafka/fetchsession"
+	"millrace/kafka/purgatory"
 	"millrace/netio"
 	"millrace/node/health"
 	"millrace/node/work"
@@ -136,26 +138,26 @@ func (l *loop) fetchOnWorker(f *fetchRequest, of work.Class) {
 	f.e.conn.fetching = true
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.chargeReply(f, f.askedBytes(), f.e.conn.credit())
-	l.watchWorker(f)
+	l.watchWorker(&f.wait, f.e.conn)
 	q := f.e.conn.quota
 	l.server.node.Work.Run(of, func() { q.During(func() { f.runOnWorker(of) }) })
 }
 
-// workerFetch is the wait of a fetch that a worker has. Nothing else of the request may be touched meanwhile.
-type workerFetch fetchRequest
+// workerWait owns the wait of a fetch or share fetch that a worker has. Nothing else of the request may be touched meanwhile.
+type workerWait conn
 
-func (l *loop) watchWorker(f *fetchRequest) {
-	f.wait.Owner = (*workerFetch)(f)
-	l.polls.Add(&f.wait, l.now()+int64(l.server.node.Config.Cluster.StallMax()+roleRetry), nil)
+func (l *loop) watchWorker(w *purgatory.Wait[*engine.Shard], c *conn) {
+	w.Owner = (*workerWait)(c)
+	l.polls.Add(w, l.now()+int64(l.server.node.Config.Cluster.StallMax()+roleRetry), nil)
 	l.armTimer()
 }
 
 // workerLate closes the connection of a fetch that is probably stuck on a disk, since a worker cannot be interrupted.
-func (l *loop) workerLate(f *fetchRequest) {
+func (l *loop) workerLate(w *purgatory.Wait[*engine.Shard], c *conn) {
 	if slices.ContainsFunc(l.server.node.Health.Report().Disks, func(d health.DiskReport) bool { return d.ReadsStalled }) {
-		f.e.conn.net.Close("a fetch waits for a stalled data directory")
+		c.net.Close("a fetch waits for a stalled data directory")
 	} else {
-		l.watchWorker(f)
+		l.watchWorker(w, c)
 	}
 }
 
@@ -214,7 +216,7 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	f.e.conn.fetching = true
 	f.e.conn.alone++
 	l.server.metrics.FetchesBlocking.Add(1)
-	l.watchWorker(f)
+	l.watchWorker(&f.wait, f.e.conn)
 	q, credit := f.e.conn.quota, f.e.conn.credit()
 	l.server.node.Work.Run(work.Large, func() { q.During(func() { f.runWide(hurried, credit) }) })
 }

@@ -78,8 +78,8 @@ func (l *loop) onTimer() {
 		switch request := w.Owner.(type) {
 		case *fetchRequest:
 			l.retryPoll(request)
-		case *workerFetch:
-			l.workerLate((*fetchRequest)(request))
+		case *workerWait:
+			l.workerLate(w, (*conn)(request))
 		case *produceRequest:
 			l.review(request, now)
 		case *shareRequest:

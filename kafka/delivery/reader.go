@@ -241,7 +241,7 @@ func (r *Reader) read(next int64) (upTo int64, err error) {
 	}
 	size := int(min((upTo-r.at)*(recordBytes+recordBytes/2), int64(r.f.Bytes)))
 	if err == nil {
-		err = log.Read(&r.span, r.at, upTo, size, block)
+		err = log.ReadUnlessStalled(&r.span, r.at, upTo, size, block)
 	}
 	if errors.Is(err, engine.ErrNeedsLoad) {
 		err = ErrNeedsDisk

@@ -83,6 +83,17 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 	return nil
 }
 
+// ReadUnlessStalled is Read for a request that a client waits for. It fails with engine.ErrStalled rather than wait for a disk
+// whose reads hang.
+func (l Log) ReadUnlessStalled(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) error {
+	stalled := l.Shard.Store().ReadsStalled()
+	err := l.Read(sp, offset, upTo, maxBytes, block && !stalled)
+	if stalled && errors.Is(err, engine.ErrNeedsLoad) {
+		return engine.ErrStalled
+	}
+	return err
+}
+
 func (l Log) readLocal(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) error {
 	if block {
 		return l.Shard.Reader().ReadLoaded(sp, offset, upTo, maxBytes)

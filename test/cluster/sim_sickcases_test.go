@@ -91,17 +91,21 @@ func TestN71FetchFromAHungDiskEndsAndItsLeaderHandsOver(t *testing.T) {
 		s.start()
 		leader := bt.Pick(s.Nodes...)
 		p := s.newPartition(leader)
+		group, _ := s.Controller(s.t, leader).NewQueue(s.t, p.topic)
 		for _, path := range segmentsOf(leader) {
 			s.check(leader.Disk().Evict(path))
 		}
 		leader.BeforeDiskOperation = func(k disktest.Kind, path string) {
-			if k == disktest.KindRead && strings.HasSuffix(path, ".msg") {
+			if k == disktest.KindRead && strings.HasSuffix(path, ".msg") && strings.Contains(path, fmt.Sprintf("%x", p.topic.ID)) {
 				select {}
 			}
 		}
 		conn, began := bt.Dial(s.t, leader.Addr), time.Now()
 		conn.Send(bt.FetchRequest(12, 500, p.topic, bt.FetchFrom{}), 12)
+		member := leader.NewShareConsumer(s.t, group, p.topic)
+		member.Send(member.FetchRequest(bt.Waiting), 2)
 		conn.MustClose()
+		member.MustClose()
 		wireClient{s.t, leader, p.topic}.awaitLeader(s.Others(leader)[0].ID)
 		if took := time.Since(began); took > 7*time.Second {
 			s.t.Errorf("the handover took %v", took)
