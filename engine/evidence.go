@@ -49,6 +49,8 @@ type witness struct {
 	active atomic.Bool // the directory has been registered, in this run or before
 	open   atomic.Bool // recovery is over
 	killed bool        // the last stop was not clean, but the page cache survived it
+	// revoked means that the directory was registered, but has no evidence file, as after a failure of its disk.
+	revoked bool
 
 	mu         sync.Mutex // held over I/O
 	file       evidenceFile
@@ -112,6 +114,8 @@ func (w *witness) load(blind bool, dirs map[model.ShardID]string) error {
 	s, f := w.store, &w.file
 	b, err := ondisk.ReadFile(s.fs, w.path(ondisk.EvidenceName), evidenceBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
+		_, err = s.fs.List(w.path(writtenName))
+		w.revoked = err == nil
 		return nil
 	} else if diskio.Short(err) {
 		return err

@@ -301,6 +301,21 @@ func TestLostFirstSegmentIsFetchedAgain(t *testing.T) {
 	wantLog(t, r.Shard, keyedLog(t, leader.Shard))
 }
 
+func TestLostFirstSegmentIsDamageAfterADiskFailure(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{SegmentBytes: 200})
+	r.must(r.s.Registered(1))
+	leader.put("a=1")
+	leader.put("b=2")
+	r.catchUp(leader)
+	r.s.witness.revoke()
+	r.crash(disktest.CrashKeep)
+	r.must(r.disk.Remove(r.list.Load().segments[0].path))
+	r.open()
+	if r.damaged() == nil {
+		t.Errorf("the log counts as whole from offset %d on", r.State().LogStart)
+	}
+}
+
 func TestScanOfCompactedLogKeepsEpochBoundaries(t *testing.T) {
 	r := newReplica(t, 1, ShardConfig{CleanupCompact: true})
 	r.must(r.s.Registered(1))

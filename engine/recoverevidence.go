@@ -68,7 +68,7 @@ func (r *shardRecovery) clearTraces() {
 func (r *shardRecovery) cutAtLeadingHole() error {
 	sh, start := r.shard, max(r.known.LogStart, r.fileStart, 0)
 	w := &sh.store.witness
-	if !w.active.Load() || r.known.Checkpoint != nil || len(r.segments) == 0 ||
+	if !w.active.Load() && !w.revoked || r.known.Checkpoint != nil || len(r.segments) == 0 ||
 		slices.ContainsFunc(r.segments, func(s *segment) bool { return s.base <= start }) {
 		return nil
 	}
