@@ -155,8 +155,17 @@ func (a *Agent) admit(join meta.Admission) (meta.Member, error) {
 		}
 		join.Member.NodeID, join.Replaces = old.NodeID, old.ID
 	}
-	return a.Meta.Admit(ctx, join)
+	m, err = a.Meta.Admit(ctx, join)
+	// An attempt that this node made before a restart may have taken the seat since the members were listed.
+	if errors.Is(err, meta.ErrRefused) && join.Replaces != 0 {
+		if now, failed := a.Meta.Quorum(ctx); failed != nil || !slices.EqualFunc(now.Members, q.Members, sameMember) {
+			return m, errors.New("the members have changed meanwhile")
+		}
+	}
+	return m, err
 }
+
+func sameMember(a, b meta.MemberProgress) bool { return a.ID == b.ID }
 
 func sendJSON(c *peer.Conn, value any) error {
 	b, err := json.Marshal(value)
