@@ -27,6 +27,9 @@ func (n *Node) Clustered() bool { return n.Peers != nil }
 // broker leads no partition.
 func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker) error {
 	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
+	if err := n.fencePreviousRun(ctx, client); err != nil {
+		return fmt.Errorf("fence the broker's previous run: %w", err)
+	}
 	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, image) })
 	registered, err := client.RegisterMember(ctx, registration)
 	for errors.Is(err, meta.ErrUnknownOutcome) { // the command is idempotent
@@ -51,6 +54,22 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	})
 	n.Health.Join(n.Replication)
 	return nil
+}
+
+// fencePreviousRun takes a broker that is back before the controller has missed it out of its ISRs. A snapshot that was put back
+// with its cluster state looks like a crash, and as a leader it would make its followers truncate acknowledged records. If another
+// broker does not answer, this one may have the only logs that return, and keeps its place.
+func (n *Node) fencePreviousRun(ctx context.Context, client *cluster.Client) error {
+	previous := n.Image().Broker(n.ID)
+	if previous == nil || previous.Fenced || !n.Health.PeersServe(ctx, n.Peers, n.peerAddress) {
+		return nil
+	}
+	fence := cluster.FenceBrokers{Brokers: []cluster.Session{previous.Session()}, Stopped: true}
+	_, err := client.Operate(ctx, fence)
+	for errors.Is(err, meta.ErrUnknownOutcome) { // the command is idempotent
+		_, err = client.Operate(ctx, fence)
+	}
+	return err
 }
 
 // addEvidence records in r which logs still hold every record that this broker acknowledged in its previous run.

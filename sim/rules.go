@@ -46,6 +46,8 @@ var rules = []rule{
 	{"a restart begins a new leader epoch", logOnlyReplica, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
+	{"a node that returns unfenced leaves its ISRs", logOldCopy, "node/member.go",
+		"n.Health.PeersServe(ctx, n.Peers, n.peerAddress)", asFalse},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
 
@@ -112,5 +114,5 @@ var rules = []rule{
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
-	"a stall that all share moves nothing",
+	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs",
 }

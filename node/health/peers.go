@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/internal/sleep"
+	"millrace/netio/peer"
 	"millrace/node/health/verdict"
 	"millrace/node/rpc"
 )
@@ -39,6 +40,15 @@ func (m *Monitor) livePeers() (ids []int32) {
 		}
 	}
 	return ids
+}
+
+// PeersServe reports whether there are other unfenced brokers, and all of them answer. It works before this node has joined.
+func (m *Monitor) PeersServe(ctx context.Context, peers *peer.Network, address func(nodeID int32) string) bool {
+	ids := m.livePeers()
+	answers := askEach(ctx, time.Second, ids, func(ctx context.Context, id int32) (time.Time, error) {
+		return pingQuery.AskAt(ctx, peers, address(id), "")
+	})
+	return len(ids) > 0 && len(answers) == len(ids)
 }
 
 // askEach calls ask for several nodes at once, and returns the successful results in the order of the nodes.

@@ -124,6 +124,20 @@ func TestN68LeaderRestoredInPlaceLosesNoRecord(t *testing.T) {
 	})
 }
 
+func TestN76ControllerRestoredWithItsStateLosesNoRecord(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.set("broker.session.timeout.ms", "60000")
+		s.start()
+		leader := s.Controller(s.t, s.Nodes[0])
+		p := s.newPartition(leader)
+		s.takeBackups()
+		p.write(leader, "second")
+		s.restoreSnapshot(leader)()
+		s.start()
+		p.awaitEverywhere("first second")
+	})
+}
+
 func TestW59DamagedDeliveryStateGivesWayToAWholeReplica(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.start()
