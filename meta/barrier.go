@@ -11,6 +11,7 @@ type barrier struct {
 	ctx     context.Context
 	passed  chan struct{}
 	askedIn uint64 // Term in which the leader was last asked.
+	askedAt int64  // Tick at which that leader was first asked.
 	retryAt int64  // Tick at which to ask again.
 	index   uint64 // Index that must be applied; 0 until the leader has answered.
 }
@@ -41,12 +42,25 @@ func (l *loop) advanceBarriers() {
 			delete(l.barriers, id)
 			close(b.passed)
 		case b.index == 0 && status.Lead != raft.None && (b.askedIn != status.GetTerm() || b.retryAt <= l.ticks):
+			if b.askedIn != status.GetTerm() {
+				b.askedAt = l.ticks
+			}
 			b.askedIn, b.retryAt = status.GetTerm(), l.ticks+retryTicks
 			if !l.unsureOfCommit() {
 				l.raft.ReadIndex(appendWords(nil, id))
 			}
 		}
 	}
+}
+
+// barrierOverdue reports whether the leader of a term has left a barrier unanswered for slowLeaderTicks.
+func (l *loop) barrierOverdue(term uint64) bool {
+	for _, b := range l.barriers {
+		if b.index == 0 && b.askedIn == term && l.ticks-b.askedAt >= slowLeaderTicks {
+			return true
+		}
+	}
+	return false
 }
 
 // unsureOfCommit works around a gap in the Raft library: a single voter answers ReadIndex before it has committed an entry of

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -14,14 +15,20 @@ const (
 	heartbeatTicks = 2
 	// campaignStagger is the delay between the early campaigns of different voters, which avoids split votes.
 	campaignStagger = 15 * time.Millisecond
+	// slowLeaderTicks is how long a leader may take to confirm a barrier. Beyond that, brokers lose their leases.
+	slowLeaderTicks = 15
 )
 
-// election is the state of an election that began early, because the leader's process is known to be gone.
+// election is the state of an election that began early, because the leader is slow or its process is known to be gone.
 type election struct {
 	due   <-chan time.Time     // Fires for the next campaign; nil if there is no early election.
 	term  uint64               // Term of the lost leader.
 	until time.Time            // After this time, only the regular election timeout applies.
 	down  map[uint64]time.Time // When each member was last reported down.
+
+	slowIn        uint64 // Term whose leader was last found slow.
+	slowUntil     int64  // Tick at which that finding expires.
+	nextChallenge int64  // Tick from which a slow leader may be challenged again.
 }
 
 // MemberDown reports that a member's process is gone, for example because its port refuses connections. If it was the leader, an
@@ -69,15 +76,37 @@ func (l *loop) campaignEarly() {
 	}
 }
 
+// challengeSlowLeader starts a pre-vote against a leader whose heartbeats still arrive, but whose answers are late. It succeeds
+// only if a majority finds the same, and says so before the next heartbeat ends the campaign. Nothing changes, therefore, if it
+// is this node's link that is slow, or if all links are.
+func (l *loop) challengeSlowLeader(status raft.BasicStatus) {
+	e := &l.election
+	if l.barrierOverdue(status.GetTerm()) {
+		e.slowIn, e.slowUntil = status.GetTerm(), l.ticks+electionTicks
+	}
+	if l.leaderSlow() && l.ticks >= e.nextChallenge && slices.Contains(l.conf.Voters, l.self()) && l.node.Waiting() == nil {
+		e.nextChallenge = l.ticks + electionTicks/2 + rand.Int64N(electionTicks/2)
+		l.node.challenged.Store(status.GetTerm())
+		_ = l.raft.Campaign()
+	}
+}
+
+func (l *loop) leaderSlow() bool {
+	return l.ticks < l.election.slowUntil && l.election.slowIn == l.raft.BasicStatus().GetTerm()
+}
+
 // outranks breaks the tie between early candidates with equal logs, who would grant each other's pre-vote and split the vote.
 func (l *loop) outranks(other uint64, preVote *raftpb.Message) bool {
 	term, _ := l.memory.Term(l.lastIndex())
 	return l.election.due != nil && l.self() < other && preVote.GetIndex() == l.lastIndex() && preVote.GetLogTerm() == term
 }
 
-// SilenceBeforeElection returns the minimum time that the previous leader was without a quorum before another is elected. It
-// does not apply if that leader transferred leadership or was reported down.
-func (n *Node) SilenceBeforeElection() time.Duration {
+// SilenceBeforeElection returns the minimum time that the previous leader was without a quorum before this node was elected
+// in a term. It does not apply if that leader transferred leadership or was reported down.
+func (n *Node) SilenceBeforeElection(term uint64) time.Duration {
+	if n.challenged.Load() == term-1 {
+		return 0
+	}
 	return (electionTicks - 1) * n.options.Cluster.Tick
 }
 

@@ -156,6 +156,8 @@ func (l *loop) tick() {
 		_ = l.raft.Campaign()
 	case status.Lead != raft.None && l.silence(status.Lead) > 2*l.electionTimeout():
 		_ = l.raft.ForgetLeader() // a learner never campaigns, and would name a dead leader for ever
+	case status.Lead != raft.None && l.node.options.Cluster.ReplaceSlowLeader:
+		l.challengeSlowLeader(status)
 	}
 }
 

@@ -89,6 +89,9 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 		drop = l.node.Waiting() != nil
 	case raftpb.MsgPreVote:
 		drop = l.outranks(from, m)
+		if l.leaderSlow() {
+			_ = l.raft.ForgetLeader() // Raft ignores a pre-vote while it hears from a leader.
+		}
 	case raftpb.MsgHeartbeat:
 		// A heartbeat commits only what this member has acknowledged.
 		drop = m.GetCommit() > l.lastIndex()

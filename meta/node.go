@@ -45,9 +45,10 @@ type Node struct {
 	foundTerm  uint64
 	closeErr   error // written before done is closed
 
-	view     atomic.Pointer[view]
-	viewMu   sync.Mutex    // serializes writers of view
-	resigned atomic.Uint64 // a term in which this node no longer acts as leader
+	view       atomic.Pointer[view]
+	viewMu     sync.Mutex    // serializes writers of view
+	resigned   atomic.Uint64 // a term in which this node no longer acts as leader
+	challenged atomic.Uint64 // the last term whose leader this node has tried to replace for being slow
 
 	majorityDown atomic.Bool
 }

@@ -69,6 +69,9 @@ type ClusterOptions struct {
 	Tick          time.Duration // Default 100 ms. An election begins after 10 to 20 ticks.
 	SilenceMax    time.Duration // How long a voter may be silent before a learner replaces it; default 5 minutes.
 	AuditInterval time.Duration // Time between comparisons of the nodes' states; default 1 minute.
+
+	// ReplaceSlowLeader starts an election if the leader's answers are late, although its heartbeats arrive.
+	ReplaceSlowLeader bool
 }
 
 // Enrollment identifies a node within its cluster. For a new directory it holds the result of Admit or, to found a cluster,

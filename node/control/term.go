@@ -52,7 +52,7 @@ func (t *term) run() {
 	// at about the same time as this broker's, unless a lossy link has left this broker's much older.
 	last := a.lease.Load()
 	if b := t.client.Image().Broker(last.grantor); b != nil {
-		atMost := max(config.SessionTimeout-a.o.Raft.SilenceBeforeElection(), 2*config.HeartbeatInterval)
+		atMost := max(config.SessionTimeout-a.o.Raft.SilenceBeforeElection(t.number), 2*config.HeartbeatInterval)
 		t.sessions.ExpireAt(b.Session(), max(last.until+config.HeartbeatInterval, a.now()+atMost))
 	}
 	a.term.Store(t)

@@ -116,6 +116,7 @@ func (a *Agent) start(ctx context.Context) (err error) {
 		e, refusal = a.enroll(ctx, stored)
 		return e, refusal
 	}}
+	o.Cluster.ReplaceSlowLeader = a.options.Settings.Cluster.StallFailover
 	a.Meta, err = meta.Open(ctx, o)
 	if err != nil {
 		return cmp.Or(refusal, err)
