@@ -131,6 +131,13 @@ else
 	$(MAKE) simulate
 endif
 
+# One node at a time has a sick disk, CPU or link, for TORTURE_SECONDS. No client of Java or librdkafka may wait over 10 s. Needs root.
+.PHONY: torture-sick
+torture-sick:
+	bench/clients/setup/setup.sh java python
+	MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestSickNemesis$$' $(CLUSTERTEST)
+
 # The deterministic simulations of replication and elections, and of MQTT sessions, whose histories take longer.
 simulate:
 	MILLRACE_TEST_HISTORIES=$(HISTORIES) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./node/replica

@@ -14,9 +14,18 @@ import (
 	"millrace/test/brokertest"
 )
 
-const labDiskBytes = 256 << 20
+// fileSystem is the command that makes one, and its size.
+type fileSystem struct {
+	mkfs  string
+	bytes int64
+}
 
-// labDisk is an ext4 file system on a loop device in memory.
+var (
+	ext4 = fileSystem{"mkfs.ext4 -q -b 4096 -m 0", 256 << 20}
+	xfs  = fileSystem{"mkfs.xfs -q", 512 << 20}
+)
+
+// labDisk is a file system on a loop device in memory. Only ext4 can be filled or failed.
 type labDisk struct {
 	l            *lab
 	image, mount string
@@ -25,7 +34,9 @@ type labDisk struct {
 }
 
 // newDisk returns nil where loop devices are not available.
-func (l *lab) newDisk() *labDisk {
+func (l *lab) newDisk() *labDisk { return l.newDiskOf(ext4) }
+
+func (l *lab) newDiskOf(fs fileSystem) *labDisk {
 	if !l.isolated {
 		return nil
 	}
@@ -35,10 +46,9 @@ func (l *lab) newDisk() *labDisk {
 	d := &labDisk{l: l, image: dir + "/image", mount: dir + "/disk", dataDir: dir + "/disk/data"}
 	l.check(os.Mkdir(d.mount, 0o755))
 	l.check(os.WriteFile(d.image, nil, 0o600))
-	l.check(os.Truncate(d.image, labDiskBytes))
-	if out, err := exec.Command("sh", "-ec", `mkfs.ext4 -q -b 4096 -m 0 "$0"; mount -o loop "$0" "$1"`,
-		d.image, d.mount).CombinedOutput(); err != nil {
-		l.t.Logf("NOT RUN: full and failed disks, which need mkfs.ext4 and loop devices: %v %s", err, out)
+	l.check(os.Truncate(d.image, fs.bytes))
+	if out, err := exec.Command("sh", "-ec", fs.mkfs+` "$0"; mount -o loop "$0" "$1"`, d.image, d.mount).CombinedOutput(); err != nil {
+		l.t.Logf("NOT RUN: disk faults, which need loop devices and %s: %v %s", fs.mkfs, err, out)
 		return nil
 	}
 	return d
@@ -49,7 +59,7 @@ func (d *labDisk) fill() (free func()) {
 	filler, err := os.Create(filepath.Join(d.mount, "filler"))
 	d.l.check(err)
 	defer filler.Close()
-	if err := unix.Fallocate(int(filler.Fd()), 0, 0, labDiskBytes); err != unix.ENOSPC { // ext4 keeps what it could allocate
+	if err := unix.Fallocate(int(filler.Fd()), 0, 0, ext4.bytes); err != unix.ENOSPC { // ext4 keeps what it could allocate
 		d.l.t.Fatalf("fill the disk: %v", err)
 	}
 	return func() { d.l.check(os.Remove(filler.Name())) }

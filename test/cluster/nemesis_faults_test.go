@@ -21,6 +21,9 @@ const (
 // beyondSession is long enough for a silent node to be fenced.
 const beyondSession = 4 * time.Second
 
+// lastingFault is long enough to show whether clients get around a fault, or wait for its end.
+const lastingFault = pauseMax + beyondSession
+
 type nemesisFault struct {
 	name    string
 	scope   faultScope

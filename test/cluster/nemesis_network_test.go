@@ -31,13 +31,15 @@ func (m *nemesis) networkFaults() []nemesisFault {
 			}
 			return m.heal
 		}},
-		{"cut one link", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			other := m.anotherThan(n)
-			m.drop(n, other)
-			m.drop(other, n)
-			return m.heal
-		}},
+		{"cut one link", keepsData, beyondSession, m.cutOneLink},
 	}
+}
+
+func (m *nemesis) cutOneLink(n *brokertest.Node) (heal func()) {
+	other := m.anotherThan(n)
+	m.drop(n, other)
+	m.drop(other, n)
+	return m.heal
 }
 
 func (m *nemesis) firewallFaults() []nemesisFault {

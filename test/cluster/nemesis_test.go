@@ -232,18 +232,16 @@ func (m *nemesis) step(fault nemesisFault) (names []string) {
 		faults = slices.Insert(faults, m.random.IntN(2), second)
 	}
 	controller := m.Controller(m.t, m.Nodes[0])
+	m.t.Log("the controller is node", controller.ID)
 	victims := append(m.Others(controller), controller)
 	order := m.random.Perm(len(victims))
 	var undo []func()
 	for i, f := range faults {
 		n, hold := victims[order[i]], m.duration(f.typical)
 		if lasting {
-			hold = pauseMax + beyondSession
+			hold = lastingFault
 		}
-		m.t.Logf("%s %s: node %d for %v (controller %d)", time.Now().Format("15:04:05.000"), f.name, n.ID, hold, controller.ID)
-		undo = slices.Insert(undo, m.random.IntN(i+1), f.inject(n))
-		m.injected++
-		m.kinds[f.name]++
+		undo = slices.Insert(undo, m.random.IntN(i+1), m.inject(f, n, hold))
 		names = append(names, f.name)
 		time.Sleep(hold)
 	}
@@ -253,6 +251,16 @@ func (m *nemesis) step(fault nemesisFault) (names []string) {
 	}
 	return names
 }
+
+func (m *nemesis) inject(f nemesisFault, n *brokertest.Node, hold time.Duration) (undo func()) {
+	m.t.Logf("%s %s: node %d for %v", time.Now().Format("15:04:05.000"), f.name, n.ID, hold)
+	m.injected++
+	m.kinds[f.name]++
+	return f.inject(n)
+}
+
+// electPreferred keeps the node that was spared longest from leading everything. It also adds planned handovers to the mix.
+func (m *nemesis) electPreferred() { m.Nodes[0].Request(m.t, kmsg.NewPtrElectLeadersRequest(), 2) }
 
 // duration returns a random fault duration, often short enough to end in the middle of a failover. After the first round it may
 // be very long.
@@ -292,8 +300,7 @@ func (m *nemesis) awaitRecovery(dataLost bool) {
 		}
 		m.load.awaitInSync()
 	}
-	// Without this, the node that was spared longest would lead everything. It also adds planned handovers to the mix.
-	m.Nodes[0].Request(m.t, kmsg.NewPtrElectLeadersRequest(), 2)
+	m.electPreferred()
 	for _, w := range append([]*workload{m.load}, m.removing...) {
 		w.awaitProgress()
 	}

@@ -24,7 +24,7 @@ const (
 // cannot hide a frozen process, which accepts requests and never answers them.
 func masked(fault string) bool {
 	return slices.Contains([]string{"kill", "clean stop", "cut off", "cut one way", "cut one link", "reject", "reject one link",
-		"full disk", "failed disk", "hung disk", "reassignment", "removal"}, fault)
+		"full disk", "failed disk", "hung disk", "reassignment", "removal"}, fault) || strings.HasPrefix(fault, "sick: ")
 }
 
 type clientPartition struct {

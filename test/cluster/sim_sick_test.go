@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"sync"
@@ -17,9 +16,6 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// probation is how long a node that was slow does not count as a healthy alternative.
-const probation = 10 * time.Second
-
 // sicknesses are the faults of one node's disk, CPU or links to its peers. None may hold up a client for longer than pauseMax.
 func (s *simulation) sicknesses() []simFault {
 	return []simFault{
@@ -27,13 +23,16 @@ func (s *simulation) sicknesses() []simFault {
 		{"sick: hung data disk", needsNode, func(n *bt.Node) func() { return delayData(n, time.Hour) }},
 		{"sick: stalling data disk", needsNode, func(n *bt.Node) func() { return delayData(n, 2*time.Second) }},
 		{"sick: lost link", 0, func(n *bt.Node) func() { return isolate(n, bt.Pick(s.Others(n)...)) }},
-		{"sick: slow links", 0, func(n *bt.Node) func() {
-			h := n.Host()
-			h.Spared, h.BytesPerSecond = s.run.Clients, 16<<10
-			return func() { h.Spared, h.BytesPerSecond = nil, 0 }
-		}},
+		{"sick: slow links", 0, s.throttleLinks},
 		{"sick: starved CPU", needsNode, s.starve},
 	}
+}
+
+// throttleLinks limits the traffic between a node and its peers, but not that of clients.
+func (s *simulation) throttleLinks(n *bt.Node) (end func()) {
+	h := n.Host()
+	h.Spared, h.BytesPerSecond = s.run.Clients, 16<<10
+	return func() { h.Spared, h.BytesPerSecond = nil, 0 }
 }
 
 // delayData delays every operation of a node's disk, except those on the cluster state.
@@ -48,21 +47,6 @@ func delayData(n *bt.Node, delay time.Duration) (end func()) {
 		}
 	}
 	return func() { close(ended) }
-}
-
-// starve lets a node run for a twentieth of the time, as a CPU quota would.
-func (s *simulation) starve(n *bt.Node) (end func()) {
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var running sync.WaitGroup
-	repeatUntilDone(ctx, &running, 20*time.Millisecond, func() {
-		n.Pause(s.t)
-		time.Sleep(380 * time.Millisecond)
-		n.Resume(s.t)
-	})
-	return func() {
-		cancel()
-		running.Wait()
-	}
 }
 
 // defaultClient writes to every partition of a topic, and reads them, with the default settings of franz-go.

@@ -160,3 +160,16 @@ func TestN73LostLinkAndWrongClockAreNamed(t *testing.T) {
 		s.awaitHealthy()
 	})
 }
+
+func TestN75ControllerWithSlowLinksGivesWay(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.slowdown = bt.Pick[time.Duration](1, 2, 4, 8)
+		s.start()
+		s.startWorkload().awaitInSync()
+		time.Sleep(probation)
+		c := s.startDefaultClient()
+		s.throttleLinks(s.Controller(s.t, s.Nodes[0]))
+		s.phase("throttled")
+		c.watch(2 * pauseMax)
+	})
+}
