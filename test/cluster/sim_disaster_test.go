@@ -99,6 +99,14 @@ func (s *simulation) repairState(n *bt.Node) {
 
 // The other nodes are frozen meanwhile, so that they do not notice the leader's absence.
 func TestN68LeaderRestoredInPlaceLosesNoRecord(t *testing.T) {
+	restoreLeaderUnnoticed(t, (*simulation).putBackOldCopy)
+}
+
+func TestN76LeaderRestoredWithItsStateLosesNoRecord(t *testing.T) {
+	restoreLeaderUnnoticed(t, func(s *simulation, n *bt.Node) { n.SetDisk(s.backups[n].Crash(disktest.CrashKeep)) })
+}
+
+func restoreLeaderUnnoticed(t *testing.T, restore func(*simulation, *bt.Node)) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.set("broker.session.timeout.ms", "60000")
 		s.start()
@@ -110,7 +118,7 @@ func TestN68LeaderRestoredInPlaceLosesNoRecord(t *testing.T) {
 			n.Pause(s.t)
 		}
 		s.kill(leader)
-		s.putBackOldCopy(leader)
+		restore(s, leader)
 		leader.Spawn(s.t)
 		s.await("the peer port is open", func() bool {
 			c, err := bt.DialTCP(leader.PeerAddr)
@@ -119,20 +127,6 @@ func TestN68LeaderRestoredInPlaceLosesNoRecord(t *testing.T) {
 		for _, n := range s.Others(leader) {
 			n.Resume(s.t)
 		}
-		s.start()
-		p.awaitEverywhere("first second")
-	})
-}
-
-func TestN76ControllerRestoredWithItsStateLosesNoRecord(t *testing.T) {
-	simulate(t, nodes(3), func(s *simulation) {
-		s.set("broker.session.timeout.ms", "60000")
-		s.start()
-		leader := s.Controller(s.t, s.Nodes[0])
-		p := s.newPartition(leader)
-		s.takeBackups()
-		p.write(leader, "second")
-		s.restoreSnapshot(leader)()
 		s.start()
 		p.awaitEverywhere("first second")
 	})
