@@ -61,7 +61,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 // broker does not answer, this one may have the only logs that return, and keeps its place.
 func (n *Node) fencePreviousRun(ctx context.Context, client *cluster.Client) error {
 	previous := n.Image().Broker(n.ID)
-	if previous == nil || previous.Fenced || !n.Health.PeersServe(ctx, n.Peers, n.peerAddress) {
+	if previous == nil || previous.Fenced || !n.Health.PeersServe(ctx) {
 		return nil
 	}
 	fence := cluster.FenceBrokers{Brokers: []cluster.Session{previous.Session()}, Stopped: true}

@@ -46,8 +46,7 @@ var rules = []rule{
 	{"a restart begins a new leader epoch", logOnlyReplica, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
-	{"a node that returns unfenced leaves its ISRs", logOldCopy, "node/member.go",
-		"n.Health.PeersServe(ctx, n.Peers, n.peerAddress)", asFalse},
+	{"a node that returns unfenced leaves its ISRs", logOldCopy, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
 

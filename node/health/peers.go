@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"millrace/internal/sleep"
-	"millrace/netio/peer"
 	"millrace/node/health/verdict"
 	"millrace/node/rpc"
 )
@@ -43,10 +42,10 @@ func (m *Monitor) livePeers() (ids []int32) {
 }
 
 // PeersServe reports whether there are other unfenced brokers, and all of them answer. It works before this node has joined.
-func (m *Monitor) PeersServe(ctx context.Context, peers *peer.Network, address func(nodeID int32) string) bool {
+func (m *Monitor) PeersServe(ctx context.Context) bool {
 	ids := m.livePeers()
 	answers := askEach(ctx, time.Second, ids, func(ctx context.Context, id int32) (time.Time, error) {
-		return pingQuery.AskAt(ctx, peers, address(id), "")
+		return pingQuery.AskBeforeJoin(ctx, m.o.RPC, id, "")
 	})
 	return len(ids) > 0 && len(answers) == len(ids)
 }

@@ -64,6 +64,11 @@ func (name Query[Q, R]) Ask(ctx context.Context, e *Endpoint, nodeID int32, requ
 	return response, err
 }
 
+// AskBeforeJoin is Ask for a member that has not joined yet.
+func (name Query[Q, R]) AskBeforeJoin(ctx context.Context, e *Endpoint, nodeID int32, request Q) (R, error) {
+	return name.AskAt(ctx, e.o.Peers, e.o.Address(nodeID), request)
+}
+
 // AskAt is Ask for a program that is not a member.
 func (name Query[Q, R]) AskAt(ctx context.Context, peers *peer.Network, address string, request Q) (R, error) {
 	return name.via(request, func(q envelope) (envelope, error) {
