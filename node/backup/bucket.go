@@ -104,17 +104,18 @@ func (b *Bucket) Wake() {
 	}
 }
 
-// Close stops the background work. The controller uploads the state once more, unless the store is failing.
+// Close stops the background work. The controller uploads the state once more. No later round makes up for a failure of that
+// upload, so it is retried, also if the store has just failed another request.
 func (b *Bucket) Close() {
 	if b.stop == nil {
 		return
 	}
 	b.stop()
 	b.ended.Wait()
-	if b.o.Raft.IsLeader() && b.Writable() == nil && b.Monitor.Failure() == nil {
+	if b.o.Raft.IsLeader() && b.Writable() == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), lastSaveTimeout)
 		defer cancel()
-		if err := b.saveState(ctx); err != nil {
+		if err := objstore.Retry(ctx, func() error { return b.saveState(ctx) }); err != nil {
 			b.o.Logger.Warn("the cluster state was not backed up at the stop", "err", err)
 		}
 	}

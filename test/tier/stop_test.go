@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,6 +93,22 @@ func TestO65StopUploadsWhatWaits(t *testing.T) {
 	restored := f.drill()
 	restored.wantLog(0, end)
 	restored.wantQueueAt40(group)
+}
+
+func TestO65StopRetriesTheBackupOfTheState(t *testing.T) {
+	bt.Long(t)
+	f := start(t, objstoretest.NewS3, seldom).with(1)
+	f.fillWaiting(300)
+	group := f.queue()
+	var puts atomic.Int32
+	f.bucket.SetFault(objstoretest.When(func(r objstore.Request) bool {
+		return r.Op == objstore.OpPut && strings.Contains(r.Name, "state/") && puts.Add(1) <= 2
+	}, objstoretest.Fail(objstore.ErrThrottled)))
+	f.broker.Stop(t)
+	if log := f.broker.Log(); puts.Load() < 3 || strings.Contains(log, "not backed up") {
+		t.Fatalf("the state was sent %d times:\n%s", puts.Load(), log)
+	}
+	f.drill().wantQueueAt40(group)
 }
 
 func TestO65StopSaysWhatItLeaves(t *testing.T) {
