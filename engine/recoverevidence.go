@@ -11,7 +11,7 @@ import (
 func (r *shardRecovery) judge() {
 	sh, c := r.shard, r.known.Checkpoint
 	w := &sh.store.witness
-	if !w.active.Load() {
+	if !w.active.Load() && !w.revoked {
 		return
 	}
 	traces := r.garbled || len(r.headless) > 0 || len(r.segments) == 0 && r.marked()
@@ -19,6 +19,9 @@ func (r *shardRecovery) judge() {
 		w.mu.Lock()
 		w.traces = append(w.traces, r)
 		w.mu.Unlock()
+	}
+	if !w.active.Load() { // The missing evidence file already says that every shard may have lost records.
+		return
 	}
 	// A kill can only leave a short last append, which was never published.
 	lost := w.killed && traces
