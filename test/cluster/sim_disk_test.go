@@ -65,12 +65,18 @@ func hang(n *bt.Node, text string) (release func()) {
 	return func() { close(released) }
 }
 
-// restoreSnapshot restarts a node on an old copy with its cluster state. The operator moves that away only if the node asks for it.
+// restoreSnapshot restarts a node on an old copy with its cluster state. The operator moves that away if the node asks for it, or
+// if another fault has come meanwhile: a voter that has forgotten its votes is safe only while the others hear each other.
 func (s *simulation) restoreSnapshot(n *bt.Node) (end func()) {
 	s.awaitInSync()
+	alone, begun := s.begun-s.ended == 1, s.begun
 	s.kill(n)
 	n.SetDisk(s.backups[n].Crash(disktest.CrashKeep))
 	return func() {
+		if s.truce = alone && s.begun == begun; !s.truce {
+			s.removeState(n)
+		}
+		defer func() { s.truce = false }()
 		n.Spawn(s.t)
 		s.await("the restored node is ready or refuses", func() bool { return n.Ready() || !n.Alive() })
 		if !n.Alive() && adviceToRejoin.MatchString(lastLine(n)) {

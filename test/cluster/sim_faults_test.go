@@ -38,7 +38,7 @@ func (s *simulation) injectFaults(span time.Duration) {
 	before := s.acknowledged()
 	for began := time.Now(); len(faults) > 0 && time.Since(began) < span; time.Sleep(rand.N(gap)) {
 		f, n := bt.Pick(faults...), s.victim()
-		if !s.reserve(f.needs, n) {
+		if s.truce || !s.reserve(f.needs, n) {
 			continue
 		}
 		length := rand.N(8*time.Second) >> bt.Pick(0, 1, 2, 3, 5)
@@ -136,10 +136,12 @@ func (s *simulation) awaitRepair(n *bt.Node) {
 
 func (s *simulation) begin(f simFault, n *bt.Node) (end func()) {
 	s.run.Faults[f.name]++
+	s.begun++
 	bt.Note("FAULT %s: node %d", f.name, n.ID)
 	undo := f.begin(n)
 	return func() {
 		bt.Note("END of %s: node %d", f.name, n.ID)
 		undo()
+		s.ended++
 	}
 }

@@ -36,6 +36,9 @@ type simulation struct {
 	special []simFault // of the workload's object store or source; every seed has them all
 	// busy holds the nodes whose process or disk a fault controls. The others must be running.
 	busy map[*bt.Node]bool
+	// begun and ended count the faults. No new one begins during a truce.
+	begun, ended int
+	truce        bool
 	// weakened is set from a fault that loses a node's data until that node has caught up. No other may lose data meanwhile.
 	weakened bool
 	// latent is set by damage that the cluster cannot be seen to have repaired. It keeps weakened set.
