@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"runtime/pprof"
 	"syscall"
 	"testing"
@@ -48,8 +49,16 @@ func Simulate(t *testing.T, body func(t *testing.T, s *Simulation)) {
 		s.t, s.Clients = t, kernel.Boot("127.2.0.1")
 		s.Clients.Disk = disktest.New(0)
 		t.Cleanup(s.End)
+		defer failOnPanic(t)
 		body(t, s)
 	})
+}
+
+// failOnPanic is needed because cleanups run before a panic fails the test, so that End would report it as passed.
+func failOnPanic(t *testing.T) {
+	if cause := recover(); cause != nil {
+		t.Errorf("panic: %v\n%s", cause, debug.Stack())
+	}
 }
 
 // useHugePages marks the addresses that the heap will take. A run otherwise spends much of its time on page faults and TLB misses.
