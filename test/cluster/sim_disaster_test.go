@@ -4,9 +4,11 @@ package cluster
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -175,5 +177,23 @@ func TestN74MemberStartsWhileTheNameOfAnotherLeadsToIt(t *testing.T) {
 		s.kill(n)
 		defer kernel.Misresolve(nameOf(other), n.Host())()
 		n.Restart(s.t)
+	})
+}
+
+func TestN77NodeRestartedDuringItsAdmissionJoins(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		controller := s.Controller(s.t, s.Nodes[0])
+		n := s.Others(controller)[0]
+		controller.SlowDisk = 300 * time.Millisecond
+		for range 5 {
+			s.kill(n)
+			n.Wipe(s.t)
+			n.Spawn(s.t)
+			time.Sleep(rand.N(500 * time.Millisecond))
+			s.kill(n)
+			n.Restart(s.t)
+			time.Sleep(beyondSession)
+		}
 	})
 }
