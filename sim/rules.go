@@ -14,6 +14,7 @@ var (
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
 	logPower          = aim{"log", "^power cut"}
 	logOldCopy        = aim{"log", "old copy|pause"}
+	logFailedDisks    = aim{"log", "failed disk"}
 	logMoves          = aim{"log", "reassignment"}
 	logLastReplica    = aim{"log", "last in-sync"}
 	logOnlyReplica    = aim{"log", "only replica"}
@@ -31,6 +32,7 @@ var (
 	queueCrashes      = aim{"queue", "^kill|cut off"}
 	queueRefusals     = aim{"queue", "dead letters"}
 	growth            = aim{"growth", ""}
+	mqttDamage        = aim{"mqtt", "flipped bit|preferred"}
 	mqttCrashes       = aim{"mqtt", "^kill|slow disk"}
 	storeFaults       = aim{"tiering", "store"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
@@ -47,6 +49,8 @@ var rules = []rule{
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
 	{"a node that returns unfenced leaves its ISRs", logOldCopy, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
+	{"a lost first segment is damage", logFailedDisks, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
+		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
 
@@ -97,6 +101,7 @@ var rules = []rule{
 	// MQTT.
 	{"a QoS 2 message in doubt is looked up", mqttCrashes, "mqtt/client/exactlyonce.go", "recognition != session.InDoubt", asTrue},
 	{"PUBCOMP waits until the session is stored", mqttCrashes, "mqtt/session/inbound.go", "c.Gate()", skipped},
+	{"subscribers wait for a whole replica", mqttDamage, "node/partition/leader.go", "l.client.replaceable(log.Shard)", asFalse},
 
 	// Tiering and the object store.
 	{"only uploaded records are evicted", storeFaults, "node/tier/retention.go", "segment.End <= min(wish, t.End)",
@@ -113,5 +118,6 @@ var rules = []rule{
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
-	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs",
+	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
+	"subscribers wait for a whole replica",
 }

@@ -48,6 +48,11 @@ func (p *Partition) Eligible(id int32) bool {
 	return slices.Contains(p.ISR, id) || slices.Contains(p.ELR(), id)
 }
 
+// OtherEligible reports whether a broker other than the given one is in the ISR or the ELR.
+func (p *Partition) OtherEligible(id int32) bool {
+	return slices.ContainsFunc(p.Replicas, func(other int32) bool { return other != id && p.Eligible(other) })
+}
+
 // Reassigning reports whether a reassignment is under way.
 func (p *Partition) Reassigning() bool { return p.pending().to != nil }
 

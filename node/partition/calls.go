@@ -31,7 +31,7 @@ type AppendRequest struct {
 type AppendResponse struct {
 	Offset int64 // The offset of the first record, unless the batch was refused.
 	// The reasons for which a batch can be refused.
-	Full       bool // a disk is full or has failed
+	Full       bool // a disk is full or has failed, and no other replica can take over
 	OutOfOrder bool // the leader does not accept the producer's epoch or sequence
 }
 

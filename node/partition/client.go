@@ -78,6 +78,13 @@ func (c *Client) readable(id model.ShardID) *engine.Shard {
 	return nil
 }
 
+// replaceable reports whether a faulty replica has a peer that is eligible to lead in its place. Callers then wait for that peer,
+// rather than refuse or skip records.
+func (c *Client) replaceable(shard *engine.Shard) bool {
+	_, p := c.node.Image().Partition(shard.ID())
+	return shard.Fault() != nil && p != nil && p.OtherEligible(c.node.ID)
+}
+
 // TryRead reads a page into buffer. It succeeds only if this node leads the partition and can read the page without waiting for
 // the disk or decompressing much. Otherwise use Read.
 func (c *Client) TryRead(id model.ShardID, offset int64, isolation Isolation, buffer []byte) (Page, bool) {

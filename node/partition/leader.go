@@ -94,16 +94,27 @@ func (l *leader) load(shard *engine.Shard, q ReadRequest, unpackBytesMax int64, 
 	if errors.Is(err, tier.ErrLoading) { // a call that waited would keep its caller from reading other partitions
 		err = rpc.ErrRetry
 	} else if err != nil {
-		if !errors.Is(err, engine.ErrOffsetOutOfRange) && !shard.Gone() {
-			l.service.warnUnreadable(q, err)
-		}
-		if next, failed := log.NextGoodOffset(p.Next); failed == nil && next > q.Offset {
-			p.Next, err = min(next, p.Limit), nil
-		} else {
-			err = rpc.ErrRetry
-		}
+		p.Next, err = l.skipUnreadable(log, q, p, err)
 	}
 	l.serial.Post(func() { reply(p, err) })
+}
+
+// skipUnreadable returns the offset after the records that could not be read. While another replica may have them whole, it
+// returns rpc.ErrRetry instead. It blocks.
+func (l *leader) skipUnreadable(log tier.Log, q ReadRequest, p Page, cause error) (int64, error) {
+	if !errors.Is(cause, engine.ErrOffsetOutOfRange) && !log.Shard.Gone() {
+		if !log.Remote(p.Next) {
+			log.Shard.Reader().Verify(p.Next)
+		}
+		if l.client.replaceable(log.Shard) {
+			return p.Next, rpc.ErrRetry
+		}
+		l.service.warnUnreadable(q, cause)
+	}
+	if next, err := log.NextGoodOffset(p.Next); err == nil && next > q.Offset {
+		return min(next, p.Limit), nil
+	}
+	return p.Next, rpc.ErrRetry
 }
 
 func (l *leader) park(p poll) {

@@ -59,7 +59,7 @@ func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
 	err = p.Shard.Submit(&s.append, s)
 	s.records = nil
 	if err != nil {
-		s.done(outcomeOf(err, -1))
+		s.done(s.outcomeOf(err, -1))
 	} else if c.net != nil {
 		c.net.Yield()
 	}
@@ -79,13 +79,13 @@ func (s *Submission) EncodeAppend(b *model.Builder, offset int64) error {
 }
 
 // Appended implements engine.Owner.
-func (s *Submission) Appended(a *engine.Append) { s.done(outcomeOf(a.Err, a.BaseOffset)) }
+func (s *Submission) Appended(a *engine.Append) { s.done(s.outcomeOf(a.Err, a.BaseOffset)) }
 
-func outcomeOf(err error, offset int64) (AppendResponse, error) {
+func (s *Submission) outcomeOf(err error, offset int64) (AppendResponse, error) {
 	switch {
 	case err == nil:
 		return AppendResponse{Offset: offset}, nil
-	case errors.Is(err, engine.ErrStorage):
+	case errors.Is(err, engine.ErrStorage) && !s.client.replaceable(s.shard):
 		return AppendResponse{Full: true}, nil
 	case errors.Is(err, engine.ErrOutOfOrderSequence), errors.Is(err, engine.ErrInvalidProducerEpoch):
 		return AppendResponse{OutOfOrder: true}, nil
