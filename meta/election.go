@@ -16,7 +16,7 @@ const (
 	// campaignStagger is the delay between the early campaigns of different voters, which avoids split votes.
 	campaignStagger = 15 * time.Millisecond
 	// slowLeaderTicks is how long a leader may take to confirm a barrier. Beyond that, brokers lose their leases.
-	slowLeaderTicks = 15
+	slowLeaderTicks = 10
 )
 
 // election is the state of an election that began early, because the leader is slow or its process is known to be gone.
@@ -82,7 +82,7 @@ func (l *loop) campaignEarly() {
 func (l *loop) challengeSlowLeader(status raft.BasicStatus) {
 	e := &l.election
 	if l.barrierOverdue(status.GetTerm()) {
-		e.slowIn, e.slowUntil = status.GetTerm(), l.ticks+electionTicks
+		e.slowIn, e.slowUntil = status.GetTerm(), l.ticks+2*electionTicks
 	}
 	if l.leaderSlow() && l.ticks >= e.nextChallenge && slices.Contains(l.conf.Voters, l.self()) && l.node.Waiting() == nil {
 		e.nextChallenge = l.ticks + electionTicks/2 + rand.Int64N(electionTicks/2)

@@ -58,6 +58,7 @@ func New(o Options) *Agent {
 func (a *Agent) Start() {
 	a.workers.Go(a.runHeartbeats)
 	a.workers.Go(a.reportLease)
+	a.workers.Go(a.timeController)
 }
 
 // Close stops the agent.

@@ -110,6 +110,19 @@ func (a *Agent) serveHeartbeats(conn *peer.Conn) {
 	}
 }
 
+// timeController keeps a Raft barrier pending while heartbeats are late. Raft tells a slow controller by its barriers, and a
+// heartbeat that cannot even connect in time never gets to its own.
+func (a *Agent) timeController() {
+	config := a.o.Config
+	for sleep.For(a.ctx, config.HeartbeatInterval/2) {
+		if renewed := a.lease.Load().until - config.SessionTimeout; a.now()-renewed > 2*config.HeartbeatInterval {
+			ctx, cancel := context.WithTimeout(a.ctx, config.SessionTimeout)
+			_ = a.o.Raft.Barrier(ctx)
+			cancel()
+		}
+	}
+}
+
 // reportLease logs the loss of the lease and its return.
 func (a *Agent) reportLease() {
 	for leased := true; sleep.For(a.ctx, a.o.Config.HeartbeatInterval); {
