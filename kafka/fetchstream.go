@@ -29,6 +29,7 @@ const (
 type hole struct {
 	offset int64
 	bytes  int
+	loaded int  // The stored bytes from offset on that the fetch has made resident.
 	padded bool // Whether the records have ended and only padding follows.
 }
 
@@ -40,14 +41,15 @@ type fetchStream struct {
 	noZstd  bool
 }
 
-// streams reports whether the span of s is sent while it is encoded.
+// streams reports whether the span of s is sent while it is encoded. A loaded span does not count as resident on a file system that
+// cannot tell, and all of its hole would be padding.
 func (f *fetchRequest) streams(s *fetchSlot) bool {
 	h := &s.span.Header
 	if f.planned <= streamReplyMin || f.wide || s.spanBytes < streamSpanMin || h.Packed() || s.span.Borrowed() {
 		return false
 	}
 	perOffset := float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)
-	return perOffset <= streamRecordMax && perOffset*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+nearEndBytes)
+	return perOffset <= streamRecordMax && perOffset*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+nearEndBytes) && s.span.Resident()
 }
 
 // streamedBytes estimates how much of the planned response will be encoded while it is sent.
@@ -67,7 +69,7 @@ func (f *fetchRequest) leaveHole(c *fetchEncoder, s *fetchSlot, consumed, encode
 	if size <= 0 {
 		return
 	}
-	s.hole = hole{offset: c.result.NextOffset, bytes: size}
+	s.hole = hole{offset: c.result.NextOffset, bytes: size, loaded: s.spanBytes - consumed}
 	f.stream = fetchStream{request: f, conn: f.e.conn, noZstd: c.in.NoZstd}
 	c.pieces = append(c.pieces, perf.Piece{To: size})
 	s.recordBytes += size
@@ -89,7 +91,9 @@ func (t *fetchStream) Next() (b *perf.Buffer) {
 		b = f.loop.encoder.pool.Get(min(h.bytes, streamPieceBytes))
 	}
 	if len(b.B) == 0 || h.bytes-len(b.B) <= streamPadMax && h.bytes <= cap(b.B) {
+		records := len(b.B)
 		b.B = h.pad(b.B)
+		f.loop.server.metrics.FetchPadding.Add(int64(len(b.B) - records))
 	}
 	b.B = b.B[:min(len(b.B), h.bytes)]
 	h.bytes -= len(b.B)
@@ -110,12 +114,20 @@ func (h *hole) pad(b []byte) []byte {
 	return b[:len(b)+len(padding)]
 }
 
+// lease reads the next piece of the hole of s into its span, and reports whether that piece is resident.
+func (s *fetchSlot) lease() bool {
+	h, reader := &s.hole, s.found.Shard.Reader()
+	read := func(bytes int) bool { return reader.Read(&s.span, h.offset, s.upTo, bytes) == nil && s.span.Resident() }
+	// It asks for a little more than the hole, since records are larger when they are stored. That excess may be on disk.
+	wanted := min(h.bytes+streamHeadBytes, streamPieceBytes)
+	return read(wanted) || h.loaded > 0 && h.loaded < wanted && read(h.loaded)
+}
+
 // encode returns the next batches of s, or nil if they cannot be read without blocking.
 func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	l, h, shard := t.request.loop, &s.hole, s.found.Shard
 	defer s.span.Release()
-	// A little more than the hole, since records are larger when they are stored.
-	if shard.Reader().Read(&s.span, h.offset, s.upTo, min(h.bytes+streamHeadBytes, streamPieceBytes)) != nil || !s.span.Resident() {
+	if !s.lease() {
 		return nil
 	}
 	if s.span.Len() > loopReplyMax {
@@ -138,7 +150,7 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	if len(b.B) <= h.bytes {
 		l.server.metrics.FetchedRecords.Add(int64(c.result.Records))
 	}
-	h.offset = c.result.NextOffset
+	h.offset, h.loaded = c.result.NextOffset, h.loaded-c.result.Consumed
 	return b
 }
 

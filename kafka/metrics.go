@@ -17,6 +17,7 @@ type Metrics struct {
 	ProducesLeft    atomic.Int64 // Produce requests that were handed to a worker.
 	FetchedBytes    perf.Counter // bytes of batches sent
 	FetchedRecords  perf.Counter
+	FetchPadding    perf.Counter                                    // bytes of FetchedBytes that hold no records
 	FetchesBlocking atomic.Int64                                    // fetches that had to leave the event loop
 	FetchesWaited   perf.Counter                                    // fetches that became long polls
 	Throttled       [cluster.ConnectionCreationRate]ThrottleMetrics // by quota
