@@ -32,10 +32,15 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 		return true
 	})
 	if ctx.Err() != nil {
+		fmt.Printf("%d of %d seeds, %d failed\n", len(all), seeds, failed)
 		return ctx.Err()
 	}
 	printSpeeds(all)
-	fmt.Println("\nfaults:", formatCounts(sum(all, func(o outcome) map[string]int { return o.Faults })))
+	faults := sum(all, func(o outcome) map[string]int { return o.Faults })
+	if template.faults != "" && len(faults) == 0 && failed == 0 {
+		return fmt.Errorf("no seed had a fault that matches %q; a batch without -faults prints their names", template.faults)
+	}
+	fmt.Println("\nfaults:", formatCounts(faults))
 	fmt.Println("\nclients:", formatCounts(sum(all, func(o outcome) map[string]int { return o.Counts })))
 	reached := sum(all, func(o outcome) map[string]int { return o.Rules })
 	fmt.Printf("\nrules that made a difference: %s\n\n", formatCounts(reached))

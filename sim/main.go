@@ -10,8 +10,13 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"regexp"
 	"runtime"
+	"slices"
+	"strings"
 	"syscall"
+
+	"millrace/sim/result"
 )
 
 type options struct {
@@ -20,6 +25,7 @@ type options struct {
 	test, workload        string
 	faults, off, rules    string
 	seconds, jobs         int
+	given                 []string // the names of the flags on the command line
 }
 
 func main() {
@@ -36,20 +42,50 @@ func main() {
 	flag.StringVar(&o.off, "off", "", "switch this `rule` off")
 	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds run at once; each takes up to 1 GB")
 	flag.Parse()
+	flag.Visit(func(f *flag.Flag) { o.given = append(o.given, f.Name) })
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := o.run(ctx); err != nil {
+		if ctx.Err() != nil {
+			err = errors.New("interrupted")
+		}
 		fmt.Fprintln(os.Stderr, "sim:", err)
 		os.Exit(1)
 	}
 }
 
-func (o options) run(ctx context.Context) error {
-	if flag.NArg() > 0 || o.jobs < 1 || o.seconds < 0 {
-		return errors.New("-jobs must be positive, -seconds not negative, and there are no arguments; see -help")
+// check refuses what can be known to be wrong before the build.
+func (o options) check() error {
+	gave := func(name string) bool { return slices.Contains(o.given, name) }
+	if o.jobs < 1 || o.seconds < 0 || o.first == 0 || gave("seed") && o.seed == 0 || gave("seeds") && o.seeds == 0 {
+		return errors.New("-jobs, -first, -seed and -seeds must be positive, and -seconds not negative")
+	}
+	for _, pair := range [][2]string{
+		{"seed", "first"}, {"seed", "seeds"}, {"seed", "rules"}, {"rules", "off"},
+		{"test", "rules"}, {"test", "workload"}, {"test", "faults"}, {"test", "seconds"},
+	} {
+		if gave(pair[0]) && gave(pair[1]) {
+			return fmt.Errorf("-%s has no effect with -%s", pair[1], pair[0])
+		}
+	}
+	if _, err := regexp.Compile(o.faults); err != nil {
+		return fmt.Errorf("-faults: %w", err)
+	}
+	if o.workload != "" && !slices.Contains(result.Workloads, o.workload) {
+		return fmt.Errorf("there is no workload %q: choose one of %s", o.workload, strings.Join(result.Workloads, ", "))
 	}
 	if o.off != "" && ruleNamed(o.off) == nil {
 		return fmt.Errorf("there is no rule %q in sim/rules.go", o.off)
+	}
+	return nil
+}
+
+func (o options) run(ctx context.Context) error {
+	if flag.NArg() > 0 {
+		return errors.New("there are no arguments; see -help")
+	}
+	if err := o.check(); err != nil {
+		return err
 	}
 	r, err := build(ctx, o.jobs)
 	if err != nil {
@@ -60,14 +96,14 @@ func (o options) run(ctx context.Context) error {
 	case o.rules != "":
 		return r.proveRules(ctx, template, o.rules, o.first, cmp.Or(o.seeds, 500))
 	case o.test != "":
-		return r.scripted(ctx, template, o.test, o.seed, cmp.Or(o.seeds, scriptedSeeds))
+		return r.scripted(ctx, template, o.test, o.seed, o.first, cmp.Or(o.seeds, scriptedSeeds))
 	case o.seed != 0:
 		template.seed = o.seed
 		return r.show(ctx, template)
 	}
 	err = r.batch(ctx, template, o.first, cmp.Or(o.seeds, coveringSeeds), o.replays)
-	if flag.NFlag() == 0 {
-		err = errors.Join(err, r.scripted(ctx, template, ".", 0, scriptedSeeds))
+	if len(o.given) == 0 || slices.Equal(o.given, []string{"jobs"}) {
+		err = errors.Join(err, r.scripted(ctx, template, ".", 0, 1, scriptedSeeds))
 	}
 	return err
 }

@@ -34,9 +34,13 @@ func (r runner) proveRules(ctx context.Context, template job, pattern string, fi
 		}
 		symptom := found.failure[strings.LastIndexByte(strings.TrimSpace(found.failure), '\n')+1:]
 		fmt.Printf("found  %s: after %d seeds: %.150s\n", rule.name, found.seed-first+1, strings.TrimSpace(symptom))
+		fmt.Println("       replay:", found.command())
+	}
+	if tried == 0 {
+		return fmt.Errorf("no rule in sim/rules.go matches %q", pattern)
 	}
 	fmt.Printf("%d of %d rules were found missing\n", tried-missed, tried)
-	if missed > 0 || tried == 0 {
+	if missed > 0 {
 		return fmt.Errorf("%d rules match %q, and %d of them were missed", tried, pattern, missed)
 	}
 	return nil

@@ -40,7 +40,7 @@ func scriptedTests(root, pattern string) (names []string, err error) {
 }
 
 // scripted runs the scripted tests that match a pattern with a few seeds, or with one seed and the merged log.
-func (r runner) scripted(ctx context.Context, template job, pattern string, seed, seeds uint64) error {
+func (r runner) scripted(ctx context.Context, template job, pattern string, seed, first, seeds uint64) error {
 	names, err := scriptedTests(r.root, pattern)
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func (r runner) scripted(ctx context.Context, template job, pattern string, seed
 	}
 	var jobs []job
 	for _, template.test = range names {
-		jobs = append(jobs, seeded(template, 1, seeds)...)
+		jobs = append(jobs, seeded(template, first, seeds)...)
 	}
 	var virtual, cpu time.Duration
 	failed := 0
@@ -66,10 +66,13 @@ func (r runner) scripted(ctx context.Context, template job, pattern string, seed
 		}
 		return true
 	})
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
 	fmt.Printf("%d scripted tests with %d seeds each: %.0f virtual seconds in %.1f CPU seconds\n",
 		len(names), seeds, virtual.Seconds(), cpu.Seconds())
 	if failed > 0 {
 		return fmt.Errorf("%d runs of scripted tests have failed", failed)
 	}
-	return ctx.Err()
+	return nil
 }

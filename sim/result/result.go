@@ -17,3 +17,6 @@ type Run struct {
 	Counts   map[string]int // what the clients have done
 	Rules    map[string]int // how often each rule has made a difference
 }
+
+// Workloads holds the names of the workloads, which the seeds take in turn.
+var Workloads = []string{"log", "chain", "ledger", "queue", "growth", "mqtt", "compaction", "tiering", "disaster", "mirror"}

@@ -19,6 +19,7 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/objstore/objstoretest"
 	"millrace/sim/kernel"
+	"millrace/sim/result"
 	bt "millrace/test/brokertest"
 )
 
@@ -98,9 +99,6 @@ func TestRandomFaults(t *testing.T) {
 			s.outlast(bt.Pick(lasting...))
 			s.recover()
 		}
-		if len(s.run.Faults) == 0 && os.Getenv("MILLRACE_TEST_FAULTS") != "" && len(s.chosen(append(s.faults, s.special...))) == 0 {
-			s.t.Fatal("no fault of this seed matches -faults")
-		}
 		s.phase("verification")
 		for _, l := range s.loads {
 			l.verify()
@@ -117,11 +115,8 @@ func (s *simulation) phase(name string) {
 }
 
 func (s *simulation) chooseWorkload() simWorkload {
-	all, name := simWorkloads(), os.Getenv("MILLRACE_SIM_WORKLOAD")
-	i := int(s.run.Seed % uint64(len(all)))
-	if name != "" {
-		i = slices.IndexFunc(all, func(w simWorkload) bool { return w.name == name })
-	}
+	all, name := simWorkloads(), cmp.Or(os.Getenv("MILLRACE_SIM_WORKLOAD"), result.Workloads[s.run.Seed%uint64(len(result.Workloads))])
+	i := slices.IndexFunc(all, func(w simWorkload) bool { return w.name == name })
 	if i < 0 {
 		s.t.Fatalf("there is no workload %q; simWorkloads in test/cluster lists them", name)
 	}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWrongFlagsAreRefusedBeforeTheBuild(t *testing.T) {
+	f := func(want string, change func(*options), given ...string) {
+		t.Helper()
+		o := options{first: 1, jobs: 1, given: given}
+		change(&o)
+		if err := o.check(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got %v, want %q", o, err, want)
+		}
+	}
+	f("", func(o *options) { o.workload, o.faults, o.seed = "mqtt", "^kill", 7 }, "workload", "faults", "seed")
+	f("must be positive", func(o *options) { o.first = 0 }, "first")
+	f("must be positive", func(*options) {}, "seeds")
+	f("-workload has no effect with -test", func(o *options) { o.test, o.workload = "N68", "log" }, "test", "workload")
+	f("-faults: ", func(o *options) { o.faults = "(" }, "faults")
+	f("choose one of log, chain", func(o *options) { o.workload = "nope" }, "workload")
+	f("no rule", func(o *options) { o.off = "nope" }, "off")
+}
