@@ -14,6 +14,7 @@ var (
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
 	logPower          = aim{"log", "^power cut"}
 	logOldCopy        = aim{"log", "old copy|pause"}
+	logOldSnapshot    = aim{"log", "old snapshot"}
 	logFailedDisks    = aim{"log", "failed disk"}
 	logMoves          = aim{"log", "reassignment"}
 	logLastReplica    = aim{"log", "last in-sync"}
@@ -48,7 +49,7 @@ var rules = []rule{
 	{"a restart begins a new leader epoch", logOnlyReplica, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
-	{"a node that returns unfenced leaves its ISRs", logOldCopy, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
+	{"a node that returns unfenced leaves its ISRs", logOldSnapshot, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
 	{"a lost first segment is damage", logFailedDisks, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
 		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
