@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/node/rpc"
@@ -86,7 +85,7 @@ func TestFullDiskShedsOnlyWhatIsExpendable(t *testing.T) {
 	c.nodes[0].intercept(func(serve func(appendReply), reply appendReply) {
 		if full {
 			full = false
-			reply(outcomeOf(engine.ErrStorage, -1))
+			reply(AppendResponse{Full: true}, nil)
 		} else {
 			serve(reply)
 		}
