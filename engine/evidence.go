@@ -183,7 +183,7 @@ func (w *witness) mark(id model.ShardID) {
 }
 
 func (w *witness) unmark(id model.ShardID) {
-	if w.active.Load() {
+	if w.active.Load() || w.revoked {
 		_ = w.store.fs.Remove(w.path(writtenName, id.String())) // a leftover marker can only lower the evidence, which is safe
 	}
 }
