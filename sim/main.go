@@ -71,8 +71,8 @@ func (o options) check() error {
 	if _, err := regexp.Compile(o.faults); err != nil {
 		return fmt.Errorf("-faults: %w", err)
 	}
-	if o.workload != "" && !slices.Contains(result.Workloads, o.workload) {
-		return fmt.Errorf("there is no workload %q: choose one of %s", o.workload, strings.Join(result.Workloads, ", "))
+	if o.workload != "" && !slices.Contains(result.Workloads(), o.workload) {
+		return fmt.Errorf("there is no workload %q: choose one of %s", o.workload, strings.Join(result.Workloads(), ", "))
 	}
 	if o.off != "" && ruleNamed(o.off) == nil {
 		return fmt.Errorf("there is no rule %q in sim/rules.go", o.off)

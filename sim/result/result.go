@@ -18,5 +18,7 @@ type Run struct {
 	Rules    map[string]int // how often each rule has made a difference
 }
 
-// Workloads holds the names of the workloads, which the seeds take in turn.
-var Workloads = []string{"log", "chain", "ledger", "queue", "growth", "mqtt", "compaction", "tiering", "disaster", "mirror"}
+// Workloads returns the names of the workloads, which the seeds take in turn.
+func Workloads() []string {
+	return []string{"log", "chain", "ledger", "queue", "growth", "mqtt", "compaction", "tiering", "disaster", "mirror"}
+}

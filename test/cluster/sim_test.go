@@ -115,7 +115,8 @@ func (s *simulation) phase(name string) {
 }
 
 func (s *simulation) chooseWorkload() simWorkload {
-	all, name := simWorkloads(), cmp.Or(os.Getenv("MILLRACE_SIM_WORKLOAD"), result.Workloads[s.run.Seed%uint64(len(result.Workloads))])
+	all, names := simWorkloads(), result.Workloads()
+	name := cmp.Or(os.Getenv("MILLRACE_SIM_WORKLOAD"), names[s.run.Seed%uint64(len(names))])
 	i := slices.IndexFunc(all, func(w simWorkload) bool { return w.name == name })
 	if i < 0 {
 		s.t.Fatalf("there is no workload %q; simWorkloads in test/cluster lists them", name)
