@@ -118,6 +118,8 @@ func collector() []Edit {
 		after("sync/pool.go", "func poolCleanup() {", " if true { return }"),
 		after("runtime/mfinal.go", "func SetFinalizer(obj any, finalizer any) {", " if getg().sim.process != 0 { return }"),
 		after("runtime/mcleanup.go", "cleanup func(S), arg S) Cleanup {", " if getg().sim.process != 0 { return Cleanup{} }"),
+		// Package unique takes a mutex only for a value that was collected, and taking one draws from the seed.
+		after("runtime/mheap.go", "func internal_weak_runtime_registerWeakPointer(p unsafe.Pointer) unsafe.Pointer {", " simKeep(p)"),
 	}
 }
 
