@@ -5,6 +5,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/topicconfig"
 	"millrace/kafka/recordbatch"
 	"millrace/packed"
 	"millrace/perf"
@@ -46,7 +47,7 @@ func (c *fetchEncoder) RunGuarded() (err error) {
 func (f *fetchRequest) needsCompressor(in *recordbatch.Input, s *fetchSlot) bool {
 	codec := packed.Configured(s.found.Config).Codec
 	// On a topic that stores decoded records, compression.type names the codec of every Fetch, whatever its version.
-	forcesZstd := codec == model.CodecZstd && !s.found.Config.KeepCompressed
+	forcesZstd := codec == model.CodecZstd && s.found.Config.Keep != topicconfig.KeepAlways
 	in.NoZstd = f.e.version < zstdFetchVersion && !forcesZstd
 	in.UpTo, in.PackedOnly = s.upTo, codec != model.CodecNone
 	return in.NeedsCompressor(&s.span.Header)

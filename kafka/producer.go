@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/topicconfig"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/kafka/wire"
@@ -207,8 +208,8 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if decoded.Bytes > c.server.node.Config.ProduceDecodedBytesMax {
 		c.limits.PlainBytesMax = decoded.Bytes
 	}
-	if config.KeepCompressed && c.server.node.Image().Level >= cluster.LevelPacked {
-		c.limits.Pack, c.limits.BatchBytesMax = packed.Kept(config, batch.Codec()), config.MessageBytesMax
+	if config.Keep > topicconfig.KeepNever && c.server.node.Image().Level >= cluster.LevelPacked {
+		c.limits.Pack, c.limits.BatchBytesMax = packed.Stored(config, to.Topic.Name, batch.Codec()), config.MessageBytesMax
 	}
 	c.charging = p.e
 	err := c.open(p, s)
@@ -230,6 +231,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	stored := int64(0)
 	if err == nil && batch.Codec() != model.CodecNone {
 		stored = min(int64(c.decoder.DecodedBytes()), int64(a.Header.Length))
+		c.server.keepAdvice.note(c.server.o.Logger, to, batch, c.decoder.DecodedBytes())
 	}
 	c.decoder.Close()
 	c.charging = nil

@@ -56,8 +56,9 @@ type Server struct {
 	wide      wideReplies
 	overdrawn atomic.Bool // Whether a request is running beyond queued.max.request.bytes.
 
-	damage damageLog
-	slow   slowLog
+	damage     damageLog
+	slow       slowLog
+	keepAdvice keepAdvice
 
 	// These limit log lines about things that clients retry.
 	refusedRequests, refusedTopics, largeBatches, largeRequests, offsetsFetches logs.Limiter

@@ -6,19 +6,21 @@ import (
 	"maps"
 	"slices"
 
+	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/packed"
 )
 
 // The source's retention.bytes, and the disks that were sized for it, count compressed bytes. So mirror topics keep their
 // batches compressed, unless the operator has set config.KeepCompressed on the topic or the brokers. The setting becomes a
 // topic config, which stays after the promotion and can be changed at any time.
 
-// brokersChooseCompression reports whether config.KeepCompressed is set as a default of the brokers, to either value.
+// brokersChooseCompression reports whether the brokers set config.KeepCompressed to true or false. Auto does not count, since
+// it would decompress compacted topics.
 func brokersChooseCompression(settings *config.Resolver) bool {
-	return slices.ContainsFunc(settings.DescribeTopic(nil), func(e config.Entry) bool {
-		return e.Name == config.KeepCompressed && e.Source != config.SourceDefault
-	})
+	keep := settings.Topic(nil).Keep
+	return keep == config.KeepNever || keep == config.KeepAlways
 }
 
 func choosesCompression(t *cluster.Topic) bool {
@@ -26,14 +28,13 @@ func choosesCompression(t *cluster.Topic) bool {
 	return set
 }
 
-// keepsCompressed reports whether the partition's batches are stored compressed. It also covers the first batches of a topic,
-// which are copied before keepCompression has set its config.
-func (c *cursor) keepsCompressed() bool {
-	f := c.fetcher
-	if settings := f.node.Settings(); settings != f.settings {
-		f.settings, f.brokersChoose = settings, brokersChooseCompression(settings)
+// packing returns how a batch of the partition is stored. It also covers the first batches of a topic, which are copied before
+// keepCompression has set its config.
+func (c *cursor) packing(sent model.Codec) packed.Method {
+	if choosesCompression(c.local.Topic) || brokersChooseCompression(c.fetcher.node.Settings()) {
+		return packed.Stored(c.local.Config, c.local.Topic.Name, sent)
 	}
-	return c.local.Config.KeepCompressed || !f.brokersChoose && !choosesCompression(c.local.Topic)
+	return packed.Kept(c.local.Config, sent)
 }
 
 // keepCompression sets config.KeepCompressed on the mirror topics for which neither the topic nor the brokers set it.

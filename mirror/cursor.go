@@ -15,7 +15,6 @@ import (
 	"millrace/kafka/recordbatch"
 	"millrace/meta/cluster"
 	"millrace/node"
-	"millrace/packed"
 )
 
 const (
@@ -236,12 +235,8 @@ func (c *cursor) takeBatch(b *recordbatch.Batch) error {
 }
 
 func (c *cursor) append(b *recordbatch.Batch) error {
-	var pack packed.Method
-	if c.keepsCompressed() {
-		pack = packed.Kept(c.local.Config, b.Codec())
-	}
 	batches, a := c.fetcher.batches, new(engine.Append)
-	if err := batches.Open(b, c.end, pack); err != nil {
+	if err := batches.Open(b, c.end, c.packing(b.Codec())); err != nil {
 		return err
 	}
 	if err := c.cover(b.BaseOffset); err != nil {

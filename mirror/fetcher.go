@@ -16,7 +16,6 @@ import (
 	"millrace/internal/sleep"
 	"millrace/kafka/recordbatch"
 	"millrace/meta/cluster"
-	"millrace/meta/config"
 	"millrace/node"
 )
 
@@ -56,9 +55,6 @@ type fetcher struct {
 	lookup  node.Lookup
 	batches *recordbatch.Copier
 	size    fetchSize
-
-	settings      *config.Resolver // the settings from which brokersChoose was computed
-	brokersChoose bool             // whether the brokers set a default for config.KeepCompressed
 }
 
 func startFetcher(c *copier, broker int32, list []assignment) *fetcher {

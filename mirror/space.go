@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 )
 
 // Space compares the data that remains to be copied with the free disk space.
@@ -85,7 +86,7 @@ func (s *Service) compareSpace(ctx context.Context, src *source, free map[int32]
 			notes = append(notes, TopicNote{Text: text})
 		}
 	}
-	if settings := s.node.Settings(); brokersChooseCompression(settings) && !settings.Topic(nil).KeepCompressed {
+	if s.node.Settings().Topic(nil).Keep == config.KeepNever {
 		notes = append(notes, TopicNote{Text: "the brokers have millrace.keep.compressed=false, " +
 			"so compressed batches take several times the space that they take on the source"})
 	}

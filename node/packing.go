@@ -28,16 +28,21 @@ func (n *Node) CheckLevel(configs map[string]string) error {
 	if config.Tiered(configs) && n.Image().Level < cluster.LevelTiering {
 		return n.Image().Require(cluster.LevelTiering, config.RemoteStorage)
 	}
-	if _, set := configs[config.KeepCompressed]; !set {
+	keep, set := configs[config.KeepCompressed]
+	if !set {
 		return nil
+	}
+	if config.KeepOf(keep) == config.KeepAuto {
+		return n.Image().Require(cluster.LevelKeepAuto, config.KeepCompressed+"=auto")
 	}
 	return n.Image().Require(cluster.LevelPacked, config.KeepCompressed)
 }
 
 // CheckStaticPacking is CheckLevel for a broker's own settings. A cluster that is being founded gets the highest level.
+// No older node reads these settings, so auto needs no higher level than true.
 func CheckStaticPacking(image *cluster.Image, static *config.Broker) error {
 	err := image.Require(cluster.LevelPacked, config.KeepCompressed)
-	if err == nil || image.ClusterID == "" || !config.NewResolver(static, nil, nil).Topic(nil).KeepCompressed {
+	if err == nil || image.ClusterID == "" || config.NewResolver(static, nil, nil).Topic(nil).Keep <= config.KeepNever {
 		return nil
 	}
 	return fmt.Errorf("%w; until then, start without the setting", err)

@@ -39,14 +39,19 @@ func known(c model.Codec) bool { return c != model.CodecNone && c <= model.Codec
 type Method struct {
 	Codec model.Codec
 	Level int
+	// IfHalved applies the method only to a batch that Halved accepts and that needs no new compression.
+	IfHalved bool
 }
+
+// Halved reports whether compression saves enough to be worth keeping.
+func Halved(compressedBytes, contentBytes int) bool { return 2*compressedBytes <= contentBytes }
 
 // Default returns a codec at its default level.
 func Default(c model.Codec) Method {
 	if !known(c) {
 		return Method{Codec: c}
 	}
-	return Method{c, codecs[c].defaultLevel}
+	return Method{Codec: c, Level: codecs[c].defaultLevel}
 }
 
 // Configured returns the method that a topic's compression.type selects. For "producer" and "uncompressed" that is no
@@ -54,16 +59,37 @@ func Default(c model.Codec) Method {
 func Configured(t *topicconfig.Topic) Method {
 	for c := model.CodecNone + 1; c <= model.CodecMax; c++ {
 		if codecs[c].setting == t.Compression {
-			return Method{c, codecs[c].level(t)}
+			return Method{Codec: c, Level: codecs[c].level(t)}
 		}
 	}
 	return Method{}
 }
 
-// Kept returns how a topic with millrace.keep.compressed stores a batch that its producer sent with the given codec.
+// Kept returns how a topic with millrace.keep.compressed=true stores a batch that its producer sent with the given codec.
 func Kept(t *topicconfig.Topic, sent model.Codec) Method {
 	if t.Compression == topicconfig.CompressionProducer {
 		return Default(sent)
 	}
 	return Configured(t)
+}
+
+// KeptByAuto is Kept for millrace.keep.compressed=auto, which never changes a batch's codec.
+func KeptByAuto(t *topicconfig.Topic, name string, sent model.Codec) Method {
+	m := Kept(t, sent)
+	if sent == model.CodecNone || m.Codec != sent || !t.SuitsAuto(name) {
+		return Method{}
+	}
+	m.IfHalved = true
+	return m
+}
+
+// Stored returns how the named topic stores a batch that its producer sent with the given codec.
+func Stored(t *topicconfig.Topic, name string, sent model.Codec) Method {
+	switch t.Keep {
+	case topicconfig.KeepAlways:
+		return Kept(t, sent)
+	case topicconfig.KeepAuto:
+		return KeptByAuto(t, name, sent)
+	}
+	return Method{}
 }

@@ -37,7 +37,7 @@ func TestOwnLZ4BlocksEndProperly(t *testing.T) {
 	var p Packer
 	for _, level := range []int{lz4LevelDefault, lz4LevelMax} {
 		for size := 1; size < 100; size++ {
-			body, err := p.Pack(nil, Method{model.CodecLZ4, level}, make([]byte, size))
+			body, err := p.Pack(nil, Method{Codec: model.CodecLZ4, Level: level}, make([]byte, size))
 			if err != nil {
 				t.Fatal(err)
 			}

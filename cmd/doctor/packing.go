@@ -38,7 +38,7 @@ func Packing(dataDirs []string, configOf func(topic string) *topicconfig.Topic) 
 	footprint.Estimate(logs, time.Now().Add(packingTimeMax))
 	sizes := footprint.ByTopic(logs)
 	for _, topic := range slices.Sorted(maps.Keys(sizes)) {
-		if s := sizes[topic]; s.Advice(topic) != "" && wouldPack(configOf(topic)) {
+		if s := sizes[topic]; s.Advice(topic) != "" && wouldPack(topic, configOf(topic)) {
 			found = append(found, Finding{Check: "size of topic " + topic, Level: Note, Repair: s.Advice(topic),
 				Found: fmt.Sprintf("%d bytes, stored decompressed although its producers compress", s.Bytes),
 				Says:  fmt.Sprintf("kept compressed, new records would take about %d%% of the disk and network", 100*s.Packed/s.Bytes)})
@@ -48,6 +48,6 @@ func Packing(dataDirs []string, configOf func(topic string) *topicconfig.Topic) 
 }
 
 // wouldPack reports whether setting millrace.keep.compressed can change anything.
-func wouldPack(t *topicconfig.Topic) bool {
-	return t == nil || !t.KeepCompressed && t.Compression != topicconfig.CompressionUncompressed
+func wouldPack(name string, t *topicconfig.Topic) bool {
+	return t == nil || !t.Keeps(name) && t.Compression != topicconfig.CompressionUncompressed
 }

@@ -89,6 +89,7 @@ func (l *Log) list() {
 func (l *Log) estimate(s *sampler, probes int64) {
 	var content, packed, found float64
 	s.identity, s.config, s.lastPacked = l.ID.Identity(), cmp.Or(l.Config, new(topicconfig.Topic)), false
+	s.keeps = s.config.Keeps(l.Topic)
 	width := min(l.bytes/probes, probeBytes)
 	for i := range probes {
 		position, in := (l.bytes-width)*i/(probes-1), l.segments

@@ -23,6 +23,7 @@ const (
 type sampler struct {
 	identity   uint32
 	config     *topicconfig.Topic
+	keeps      bool // the topic keeps compressed batches already
 	lastPacked bool // the last compressed batch seen was stored packed
 
 	file                  sys.File
@@ -87,7 +88,7 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 		return Size{}
 	}
 	size.Content = int64(len(s.content)) * all / seen
-	if codec := packed.Kept(s.config, h.Codec).Codec; codec != model.CodecNone && !s.config.KeepCompressed {
+	if codec := packed.Kept(s.config, h.Codec).Codec; codec != model.CodecNone && !s.keeps {
 		var err error
 		s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content)
 		if err == nil {

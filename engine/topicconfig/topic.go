@@ -9,8 +9,8 @@ import "time"
 // Topic holds the settings in force for a topic. It is immutable and shared by the topic's partitions. Every value is
 // literal: zero does not select a default.
 type Topic struct {
-	KeepCompressed       bool        // compressed batches are stored as packed appends
-	Compression          Compression // of fetched batches, and with KeepCompressed of stored ones
+	Keep                 Keep        // which compressed batches are stored as packed appends
+	Compression          Compression // of fetched batches, and with KeepAlways of stored ones
 	CompressionGzipLevel int
 	CompressionLZ4Level  int
 	CompressionZstdLevel int
@@ -46,6 +46,7 @@ type Topic struct {
 	MaxCompactionLag       time.Duration // older records are sealed and compacted whatever the dirty ratio
 
 	TakesDeadLetters bool // share groups may write dead letters to this topic
+	ClaimsMQTT       bool // mqtt.topics is set
 
 	MinInsyncReplicas     int         // as configured; a partition with fewer replicas needs all of them
 	UncleanLeaderElection bool        // an out-of-sync replica may lead when no other is left
@@ -53,10 +54,35 @@ type Topic struct {
 	FollowerThrottled     *ReplicaSet // replicas that pull at a limited rate while out of sync
 }
 
+// Keep is a value of millrace.keep.compressed.
+type Keep uint8
+
+// KeepUnset acts like KeepNever, but nobody has chosen it.
+const (
+	KeepUnset Keep = iota
+	KeepNever
+	KeepAuto
+	KeepAlways
+)
+
+// MQTTDefault names the topic that holds the MQTT messages which no other topic claims.
+const MQTTDefault = "mqtt"
+
+// SuitsAuto reports whether KeepAuto keeps any batches of the named topic. Compaction and MQTT read every record, and would
+// have to decompress it again.
+func (t *Topic) SuitsAuto(name string) bool {
+	return !t.CleanupCompact && !t.ClaimsMQTT && name != MQTTDefault
+}
+
+// Keeps reports whether the named topic keeps the batches that compress well.
+func (t *Topic) Keeps(name string) bool {
+	return t.Keep == KeepAlways || t.Keep == KeepAuto && t.SuitsAuto(name)
+}
+
 // Compression is a value of compression.type.
 type Compression uint8
 
-// The codecs. CompressionProducer keeps the producer's codec with KeepCompressed, and otherwise fetches uncompressed.
+// The codecs. CompressionProducer keeps the producer's codec for packed appends, and fetches others uncompressed.
 const (
 	CompressionProducer Compression = iota
 	CompressionUncompressed

@@ -116,6 +116,9 @@ func (d *Decoder) decompress() (err error) {
 	codec, most := d.batch.Codec(), cmp.Or(d.limits.UnpackBytesMax, d.limits.DecodedBytesMax)
 	d.unpacker.Yields, d.unpacker.ContentOnly = d.limits.Yields, !d.packs()
 	d.records, d.form, err = d.unpacker.Unpack(codec, d.batch.Records, most)
+	if d.limits.Pack.IfHalved && (d.Compresses() || !packed.Halved(len(d.batch.Records), len(d.records))) {
+		d.limits.Pack = packed.Method{}
+	}
 	switch {
 	case errors.Is(err, packed.ErrTooLarge):
 		return refuse(ErrTooLarge, "more than %d decompressed bytes (%s)", most, d.limits.DecodedSetting)

@@ -25,8 +25,9 @@ const (
 	LevelStreamsGroups Level = 8
 	LevelTiering       Level = 9
 	LevelMirror        Level = 10
+	LevelKeepAuto      Level = 11 // millrace.keep.compressed=auto in the cluster state
 
-	LevelMax = LevelMirror
+	LevelMax = LevelKeepAuto
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

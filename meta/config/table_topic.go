@@ -46,7 +46,6 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 	number := func(name string) int64 { return value(name).Number }
 	duration := func(name string) time.Duration { return milliseconds(number(name)) }
 	t := &Topic{
-		KeepCompressed:              value(KeepCompressed).Bool,
 		Compression:                 compressionOf(value("compression.type").Text),
 		CompressionGzipLevel:        int(number("compression.gzip.level")),
 		CompressionLZ4Level:         int(number("compression.lz4.level")),
@@ -69,10 +68,14 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		MinCompactionLag:            duration("min.compaction.lag.ms"),
 		MaxCompactionLag:            duration("max.compaction.lag.ms"),
 		TakesDeadLetters:            value(TakesDeadLetters).Bool,
+		ClaimsMQTT:                  overrides[MQTTTopics] != "",
 		MinInsyncReplicas:           int(number("min.insync.replicas")),
 		UncleanLeaderElection:       value("unclean.leader.election.enable").Bool,
 		LeaderThrottled:             replicaSetOf(value("leader.replication.throttled.replicas").List),
 		FollowerThrottled:           replicaSetOf(value("follower.replication.throttled.replicas").List),
+	}
+	if set := r.search(TopicDefinition(KeepCompressed), overrides); len(set) > 0 {
+		t.Keep = KeepOf(set[0].parsed.Text)
 	}
 	for _, policy := range value("cleanup.policy").List {
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"
@@ -118,13 +121,16 @@ func topicCompression() []*Definition {
 	lz4, lz4Valid := between(1, 17)
 	zstd, zstdValid := between(-131072, 22)
 	return []*Definition{
-		{Name: KeepCompressed, Type: Bool, Default: "false", Synonyms: same(KeepCompressed),
+		{Name: KeepCompressed, Type: String, Default: "false", Synonyms: same(KeepCompressed),
+			Check: checkKeep, Valid: "[false, auto, true]",
 			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little disk and " +
-				"network as Kafka does. Otherwise records are stored decoded. It applies to new records and needs feature level 3."},
+				"network as Kafka does. Otherwise records are stored decoded. 'auto' keeps the batches that were compressed to half " +
+				"or less, unless the topic is compacted or holds MQTT messages. It applies to new records and needs feature level 3, " +
+				"or 11 for 'auto' as a topic config or a dynamic setting."},
 		checked(&Definition{Name: "compression.type", Type: String, Default: "producer", Synonyms: same("compression.type"),
 			Doc: "The codec of the batches that consumers fetch. Records are stored decoded, so 'producer' and " +
 				"'uncompressed' both yield uncompressed batches, and a codec's name yields batches compressed with that " +
-				"codec. With millrace.keep.compressed, it determines how batches are stored, as in Kafka."},
+				"codec. With millrace.keep.compressed=true, it determines how batches are stored, as in Kafka."},
 			types, typesValid),
 		checked(&Definition{Name: "compression.gzip.level", Type: Int, Default: "-1", Synonyms: same("compression.gzip.level"),
 			Doc: "The compression level used if compression.type is gzip."}, gzip, "[1,...,9] or -1"),

@@ -1,9 +1,45 @@
 package config
 
-import "millrace/engine/topicconfig"
+import (
+	"errors"
+	"strings"
+
+	"millrace/engine/topicconfig"
+)
 
 // KeepCompressed is the topic config, and its broker-wide default, that enables packed appends.
 const KeepCompressed = "millrace.keep.compressed"
+
+// The values of KeepCompressed.
+const (
+	KeepUnset  = topicconfig.KeepUnset
+	KeepNever  = topicconfig.KeepNever
+	KeepAuto   = topicconfig.KeepAuto
+	KeepAlways = topicconfig.KeepAlways
+)
+
+// MQTTDefaultTopic holds the MQTT messages which no other topic claims.
+const MQTTDefaultTopic = topicconfig.MQTTDefault
+
+// KeepOf parses a value of KeepCompressed. It returns KeepUnset for any other text.
+func KeepOf(text string) topicconfig.Keep {
+	switch strings.ToLower(strings.TrimSpace(text)) {
+	case "false":
+		return KeepNever
+	case "auto":
+		return KeepAuto
+	case "true":
+		return KeepAlways
+	}
+	return KeepUnset
+}
+
+func checkKeep(v Parsed) error {
+	if KeepOf(v.Text) == KeepUnset {
+		return errors.New("expected true, false or auto")
+	}
+	return nil
+}
 
 // Topic holds the settings in force for a topic.
 type Topic = topicconfig.Topic

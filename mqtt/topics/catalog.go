@@ -22,7 +22,7 @@ import (
 
 // The Kafka topics that the server creates when the first client connects.
 const (
-	DefaultTopic  = "mqtt"
+	DefaultTopic  = config.MQTTDefaultTopic
 	SessionsTopic = acl.MQTTSessionsTopic
 	RetainedTopic = acl.MQTTRetainedTopic
 )

@@ -1,0 +1,84 @@
+package storage
+
+import (
+	"crypto/rand"
+	"slices"
+	"strings"
+	"testing"
+
+	bt "millrace/test/brokertest"
+)
+
+func TestAutoKeepsWhatCompressesWell(t *testing.T) {
+	t.Parallel()
+	b := bt.Start(t, map[string]string{bt.KeepCompressed: "Auto", "log.retention.ms": "-1"})
+	c := bt.Dial(t, b.Addr)
+	f := func(name, codecs string, configs map[string]string) bt.Topic {
+		t.Helper()
+		topic := b.CreateTopic(t, name, 1, configs)
+		for codec := bt.None; codec <= bt.Zstd; codec++ {
+			bt.WantRoundTrip(t, c, topic, name, bt.LogBatch(codec, 100*int64(codec)))
+		}
+		bt.Want(t, name, fetchedCodecs(c, topic), codecs)
+		return topic
+	}
+	f("compacted", "00000", map[string]string{"cleanup.policy": "compact,delete"})
+	f("claims", "00000", map[string]string{"mqtt.topics": "plant/#"})
+	f("mqtt", "00000", nil)
+	f("never", "00000", map[string]string{bt.KeepCompressed: "FALSE"})
+	f("uncompressed", "00000", map[string]string{"compression.type": "uncompressed"})
+	f("always", "01234", map[string]string{"cleanup.policy": "compact", bt.KeepCompressed: "TRUE"})
+	topic := f("logs", "01234", nil)
+
+	noise := make([]byte, 2000)
+	rand.Read(noise)
+	bt.WantRoundTrip(t, c, topic, "a third is saved", bt.BatchOf(string(noise)+strings.Repeat("x", 1000)).Compressed(bt.LZ4))
+	bt.WantRoundTrip(t, c, topic, "two thirds are saved", bt.BatchOf(string(noise)+strings.Repeat("x", 4000)).Compressed(bt.LZ4))
+	unusual, plain := bt.LogBatch(bt.Gzip, 0), bt.LogBatch(0, 0).EncodeRecords()
+	unusual.Payload = slices.Concat(bt.Compress(bt.Gzip, plain[:99]), bt.Compress(bt.Gzip, plain[99:]))
+	bt.WantRoundTrip(t, c, topic, "two streams", unusual)
+	bt.Want(t, "codecs", fetchedCodecs(c, topic), "01234030")
+
+	at := " --timeout 60s --broker " + b.Addr
+	commandPrints(t, "topic describe logs"+at, "!config set")
+	commandPrints(t, "topic describe compacted"+at, bt.KeepCompressed+"=true")
+	commandPrints(t, "config set topic logs "+bt.KeepCompressed+"=sometimes"+at, "expected true, false or auto")
+}
+
+func TestAutoIsAdvisedOnceBeforeRetentionDeletes(t *testing.T) {
+	t.Parallel()
+	b := bt.Start(t, map[string]string{"log.retention.ms": "-1", "log.retention.bytes": "200000"})
+	c := bt.Dial(t, b.Addr)
+	f := func(name string, codec int16, bytes, lines int, configs map[string]string) {
+		t.Helper()
+		topic, batch := b.CreateTopic(t, name, 1, configs), bt.LogBatch(codec, 0)
+		for range bytes / len(batch.EncodeRecords()) {
+			c.MustProduce(topic, 0, batch)
+		}
+		advised := func() int { return strings.Count(b.Log(), "config set topic "+name+" "+bt.KeepCompressed+"=auto") }
+		bt.Eventually(t, "the advice for "+name, func() bool { return advised() >= lines })
+		bt.Want(t, name, advised(), lines)
+	}
+	f("small", bt.LZ4, 90_000, 0, nil)
+	f("plain", bt.None, 400_000, 0, nil)
+	f("chosen", bt.LZ4, 400_000, 0, map[string]string{bt.KeepCompressed: "false"})
+	f("unlimited", bt.LZ4, 400_000, 0, map[string]string{"retention.bytes": "-1"})
+	f("half", bt.LZ4, 150_000, 1, nil)
+	f("full", bt.LZ4, 800_000, 1, nil)
+}
+
+func TestAutoIsRefusedUntilTheUpgrade(t *testing.T) {
+	t.Parallel()
+	b, err := launchGolden(t, "testdata/packed-1.tar.gz", "auto")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const wayOut = "millrace cluster upgrade"
+	c, at := bt.Dial(t, b.Addr), " --timeout 60s --broker "+b.Addr
+	topic := b.CreateTopic(t, "logs", 1, map[string]string{"retention.ms": "-1"})
+	c.MustProduce(topic, 0, bt.LogBatch(bt.Zstd, 0))
+	bt.Want(t, "the broker's own setting applies", fetchedCodecs(c, topic), "4")
+	commandPrints(t, "config set topic logs "+bt.KeepCompressed+"=auto"+at, wayOut, "level 11")
+	commandPrints(t, "cluster upgrade"+at, "raised")
+	commandPrints(t, "config set topic logs "+bt.KeepCompressed+"=auto"+at, "!"+wayOut)
+}
