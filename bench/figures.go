@@ -74,6 +74,7 @@ type Usage struct {
 	HasIO            bool    `json:"has_io"`
 	DiskReadBytes    int64   `json:"disk_read_bytes"`
 	DiskWrittenBytes int64   `json:"disk_written_bytes"`
+	ReadWriteCalls   int64   `json:"read_write_calls"`
 }
 
 // SendAfterDue names the load generator's own latency: how long after its scheduled time an open-loop request was sent. Unless

@@ -292,11 +292,15 @@ func (f *Figures) describe(part string, s Settings) {
 		return
 	}
 	f.Durability = s.durability()
-	if s.Rate > 0 && f.Produced.RequestsPerSecond < 0.98*s.Rate {
-		f.Notes = append(f.Notes, fmt.Sprintf("the rate of %.0f requests/s was not reached: the latencies reflect a growing queue", s.Rate))
+	reached, unit := f.Produced.RequestsPerSecond, "requests"
+	if s.Role == RoleProduction {
+		reached, unit = f.Produced.RecordsPerSecond, "records"
+	}
+	if s.Rate > 0 && reached < 0.98*s.Rate {
+		f.Notes = append(f.Notes, fmt.Sprintf("the rate of %.0f %s/s was not reached: the latencies reflect a growing queue", s.Rate, unit))
 	}
 	for _, l := range f.Latencies {
-		if l.Of == SendAfterDue && l.P99 > 1 {
+		if l.Of == SendAfterDue && l.P99 > 1+float64(s.Linger.Milliseconds())/2 {
 			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the requests were sent %.1f ms or more after they were due: "+
 				"this host is too busy, or the window too small, to measure lower latencies", l.P99))
 		}

@@ -176,6 +176,7 @@ func (m *measurement) mark() (mark, error) {
 	for _, p := range m.runner.peers {
 		usage, failed := p.Usage()
 		k.broker.CPU += usage.CPU
+		k.broker.ReadWriteCalls += usage.ReadWriteCalls
 		err = errors.Join(err, failed)
 	}
 	return k, err
@@ -224,6 +225,7 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 	f.LoadPerGB = ratio(f.LoadCPU, float64(all.payloadBytes)/gb)
 	if m.runner.process != nil {
 		u := &Usage{CPUSeconds: (end.broker.CPU - begin.broker.CPU).Seconds(), HasIO: end.broker.HasIO && begin.broker.HasIO,
+			ReadWriteCalls:   end.broker.ReadWriteCalls - begin.broker.ReadWriteCalls,
 			DiskReadBytes:    end.broker.ReadBytes - begin.broker.ReadBytes,
 			DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes}
 		u.MemoryPeakBytes, u.MappedPeakBytes = peak.own.Load(), peak.mapped.Load()

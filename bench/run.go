@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,6 +33,7 @@ type Options struct {
 	Admin     string   // HOST:PORT of millrace's admin endpoint for reading metrics; optional.
 	Given     []string // Flag names of the fields of Settings that override the workload's defaults.
 	Settings  Settings
+	Parts     []int       // The numbers of the parts to run, from 1; nil runs all.
 	Version   string      // This program's version, for the result.
 	Dialer    wire.Dialer // for the Kafka protocol
 	// Progress, if not nil, is called about twice a second from one goroutine.
@@ -131,6 +133,9 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	defer pages.Close()
 	result := &Result{Workload: w.ID, Summary: w.Summary, Broker: o.Broker, Began: time.Now().UTC(), Host: r.host()}
 	for i, s := range parts {
+		if o.Parts != nil && !slices.Contains(o.Parts, i+1) {
+			continue
+		}
 		r.part, r.number = w.partName(s), i+1
 		var figures []*Figures
 		if r.process != nil && !w.reads {
@@ -165,19 +170,24 @@ func (r *runner) reach(ctx context.Context) (err error) {
 	random := make([]byte, 4)
 	rand.Read(random)
 	prefix := fmt.Sprintf("millrace-bench-%s-%s-", strings.ToLower(r.workload.ID), hex.EncodeToString(random))
-	d := r.options.Dialer
-	options := []kgo.Opt{kgo.DialTLSConfig(d.TLS)}
 	switch {
 	case r.workload.Protocol == wire.MQTT:
 		r.admin = &admin{prefix: prefix}
 		return nil
-	case r.workload.Protocol == wire.KafkaTLS && d.TLS == nil:
+	case r.workload.Protocol == wire.KafkaTLS && r.options.Dialer.TLS == nil:
 		return &UsageError{fmt.Errorf("%s needs --client-config with security.protocol=SSL or SASL_SSL", r.workload.ID)}
-	case d.SASL != nil:
-		options = append(options, kgo.SASL(d.SASL))
 	}
-	r.admin, err = connect(ctx, r.options.Broker, prefix, options...)
+	r.admin, err = connect(ctx, r.options.Broker, prefix, r.clientOptions()...)
 	return err
+}
+
+// clientOptions returns the security options of a franz-go client.
+func (r *runner) clientOptions() []kgo.Opt {
+	options := []kgo.Opt{kgo.DialTLSConfig(r.options.Dialer.TLS)}
+	if mechanism := r.options.Dialer.SASL; mechanism != nil {
+		options = append(options, kgo.SASL(mechanism))
+	}
+	return options
 }
 
 // Feasible returns an error if this host cannot run a workload against any local broker.

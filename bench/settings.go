@@ -19,6 +19,7 @@ type Settings struct {
 	Bytes       int64         `json:"bytes,omitempty"`           // Payload that ends the measurement, or 0 for no limit.
 	Duration    time.Duration `json:"duration_ns,omitempty"`     // Time that ends the measurement, or 0 for no limit.
 	Warmup      time.Duration `json:"warmup_ns"`
+	Linger      time.Duration `json:"linger_ns,omitempty"`         // of a real client
 	Acks        int           `json:"acks"`                        // -1, 0 or 1
 	Codec       string        `json:"codec"`                       // none, gzip, snappy, lz4 or zstd
 	Idempotent  bool          `json:"idempotent"`                  // Batches carry sequence numbers.
@@ -238,7 +239,8 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 	refuse(s.Role == roleGroup && s.Duration > groupDurationMax, "--duration %v: %v at most, since members send no heartbeats",
 		s.Duration, groupDurationMax)
 	refuse(s.Role == roleEndToEnd && s.PerRequest > 1, "--per-request %d: end-to-end latency needs one batch per request", s.PerRequest)
-	fixedRateRoles := []string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside, roleBesideSaturation, roleBesideLarge}
+	fixedRateRoles := []string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside, roleBesideSaturation, roleBesideLarge,
+		RoleProduction}
 	refuse(slices.Contains(fixedRateRoles, s.Role) && s.Rate == 0, "--rate 0: latency is measured at a fixed rate")
 }
 

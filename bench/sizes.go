@@ -8,12 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
+const keepConfig = "millrace.keep.compressed"
+
 // keepCompressed adds the topic config that makes millrace store batches as Kafka does. Other brokers do not have it.
 func (a *admin) keepCompressed(ctx context.Context, configs map[string]string) error {
-	const name = "millrace.keep.compressed"
 	created, err := a.adm.ValidateCreateTopics(ctx, 1, -1, nil, a.prefix+"probe")
-	if _, has := created[a.prefix+"probe"].Configs[name]; has {
-		configs[name] = "true"
+	if _, has := created[a.prefix+"probe"].Configs[keepConfig]; has {
+		configs[keepConfig] = "true"
 	}
 	return err
 }
@@ -36,6 +37,6 @@ func runSizes(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	dirs.Each(func(d kadm.DescribedLogDir) { size = max(size, d.Topics[l.topic.name][0].Size) })
 	f.Extras = append(f.Extras,
 		Extra{"on disk", ratio(float64(size), float64(slices.Max(l.acknowledged()))), "B/record"},
-		Extra{"to a consumer", ratio(float64(l.readBack.ReceivedBytes), float64(l.readBack.Records)), "B/record"})
+		Extra{ExtraToConsumer, ratio(float64(l.readBack.ReceivedBytes), float64(l.readBack.Records)), "B/record"})
 	return []*Figures{f}, nil
 }

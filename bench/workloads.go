@@ -134,7 +134,7 @@ func logs(codec string, packed bool) Settings {
 
 // Workloads returns all workloads in the order of the documentation.
 func Workloads() []Workload {
-	return slices.Concat(produceWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(),
+	return slices.Concat(produceWorkloads(), productionWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(),
 		groupWorkloads(), transactionWorkloads(), shareWorkloads(), tlsWorkloads(), mqttWorkloads())
 }
 

@@ -53,9 +53,6 @@ func (c *cluster) payload() (int64, error) {
 
 func (c *cluster) produceCost(ctx context.Context) error {
 	f, err := c.produce(ctx)
-	if err == nil && c.system == kafka { // the first pass was for the JIT compiler
-		f, err = c.produce(ctx)
-	}
 	if err != nil {
 		return err
 	}
@@ -70,7 +67,7 @@ func (c *cluster) produce(ctx context.Context) (*bench.Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts, err := c.runWorkload(ctx, bench.Options{Workload: "P1", Given: []string{"bytes", "warmup"},
+	parts, err := c.warmed(ctx, bench.Options{Workload: "P1", Given: []string{"bytes", "warmup"},
 		Settings: bench.Settings{Bytes: bytes}})
 	if err != nil {
 		return nil, err
@@ -80,10 +77,7 @@ func (c *cluster) produce(ctx context.Context) (*bench.Figures, error) {
 
 func (c *cluster) transactions(ctx context.Context) error {
 	o := bench.Options{Workload: "X1", Given: []string{"duration"}, Settings: bench.Settings{Duration: transactionTime}}
-	parts, err := c.runWorkload(ctx, o)
-	if err == nil && c.system == kafka { // the first pass was for the JIT compiler
-		parts, err = c.runWorkload(ctx, o)
-	}
+	parts, err := c.warmed(ctx, o)
 	for _, f := range parts {
 		c.report("transactions/s, "+f.Part, f.Produced.RequestsPerSecond)
 		c.report("transactions, "+f.Part+": CPU of all nodes, us each", f.Broker.CPUMicrosPerReq)

@@ -9,10 +9,12 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/internal/command"
 	"millrace/bench/peer"
@@ -21,10 +23,11 @@ import (
 const (
 	single   = "single"
 	millrace = "millrace"
-	peerTLS  = "tls" // three millrace nodes with a cluster secret, and so with TLS between them
+	peerTLS  = "tls"   // three millrace nodes with a cluster secret, and so with TLS between them
+	other    = "other" // three nodes of the program that -other names
 	kafka    = "kafka"
 
-	rowTimeout = 5 * time.Minute
+	rowTimeout = 15 * time.Minute
 )
 
 // row is one experiment, which yields several figures.
@@ -36,24 +39,28 @@ type row struct {
 
 // rows returns the experiments. Those that write a lot come last, so that writeback does not disturb the others.
 func rows() []row {
-	all, clusters := []string{single, millrace, kafka}, []string{millrace, kafka}
+	all, clusters := []string{single, millrace, other, kafka}, []string{millrace, other, kafka}
+	secured := []string{millrace, peerTLS, other, kafka}
 	return []row{
 		{"start", all, (*cluster).startCost},
 		{"idle", all, (*cluster).idle},
 		{"kill", clusters, fault{"kill -9", syscall.SIGKILL, 1}.run},
 		{"freeze", clusters, fault{"freeze", syscall.SIGSTOP, 1}.run},
 		{"stop", clusters, fault{"clean stop", syscall.SIGTERM, batchRecords}.run},
+		{"production", secured, (*cluster).production},
+		{"rate", secured, (*cluster).highestRate},
 		{"transactions", all, (*cluster).transactions},
-		{"cpu", []string{single, millrace, peerTLS, kafka}, (*cluster).produceCost},
-		{"catchup", []string{millrace, peerTLS, kafka}, (*cluster).catchUp},
+		{"cpu", append([]string{single}, secured...), (*cluster).produceCost},
+		{"catchup", secured, (*cluster).catchUp},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
 	}
 }
 
 type options struct {
-	binary, kafkaHome             string
-	rows, systems, dirs, settings []string
-	rounds, megabytes, partitions int
+	binary, otherBinary, kafkaHome string
+	parts                          []int
+	rows, systems, dirs, settings  []string
+	rounds, megabytes, partitions  int
 }
 
 func parse(args []string) (*options, error) {
@@ -81,6 +88,14 @@ func parse(args []string) (*options, error) {
 		return nil
 	})
 	flags.StringVar(&o.binary, "binary", "bin/millrace", "the broker")
+	flags.StringVar(&o.otherBinary, "other", "", "another build of millrace, which adds a column")
+	flags.Func("part", "the `NUMBER` of a part of the row production, 1 to 4; may be repeated (default all)", func(text string) error {
+		n, err := strconv.Atoi(text)
+		if o.parts = append(o.parts, n); err != nil || n < 1 || n > len(bench.Find("R1").Parts(1)) {
+			return errors.New("there is no such part")
+		}
+		return nil
+	})
 	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
 	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu and catchup")
@@ -94,6 +109,9 @@ func parse(args []string) (*options, error) {
 		return nil, errors.New("-rounds, -mb and -partitions must be between 1 and 1000000")
 	case !slices.ContainsFunc(o.systems, func(system string) bool { return o.rowsOf(system, o.dirs[0]) != nil }):
 		return nil, fmt.Errorf("none of the rows %v applies to the systems %v", o.rows, o.systems)
+	}
+	if o.otherBinary != "" {
+		o.systems = append(o.systems, other)
 	}
 	return o, nil
 }
@@ -127,6 +145,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	specs := map[string]*peer.Spec{
 		single:   peer.Millrace(millrace, o.binary, "", o.settings),
 		millrace: peer.Millrace(millrace, o.binary, "", slices.Concat(common, o.settings)),
+		other:    peer.Millrace(millrace, o.otherBinary, "", common),
 		peerTLS: peer.Millrace(millrace, o.binary, "",
 			slices.Concat(common, []string{"millrace.cluster.secret.file=" + secret}, o.settings)),
 	}

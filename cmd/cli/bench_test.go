@@ -117,6 +117,11 @@ func TestBenchRun(t *testing.T) {
 	f("P5", 1, append(saturated, "--codec", "gzip")...)
 	f("P7", 2, "--bytes", "200kB", "--warmup", "20ms")
 	f("P3", 2, rated...)
+	for _, p := range f("R1", 3, "--duration", "500ms", "--warmup", "0s", "--partitions", "4") {
+		if p.Fetched.Records != 2*p.Produced.Records || p.Extras[0].Name != bench.ExtraCPU || p.Extras[0].Value <= 0 {
+			t.Errorf("R1 %s: fetched %+v of %+v; %+v", p.Part, p.Fetched, p.Produced, p.Extras)
+		}
+	}
 	if p := f("L1", 1, rated...)[0]; p.Produced.Requests == 0 || len(p.Latencies) != 2 {
 		t.Errorf("L1: %+v", p.Produced)
 	}

@@ -27,6 +27,7 @@ type Usage struct {
 	CPU time.Duration // user and system time of all threads, those of io_uring included
 	// ReadBytes and WrittenBytes count I/O that reached the storage device. They are valid only if HasIO is set.
 	ReadBytes, WrittenBytes int64
+	ReadWriteCalls          int64 // System calls of the read and write families, on files and sockets. Also valid only with HasIO.
 	HasIO                   bool
 }
 
@@ -62,6 +63,7 @@ func (p *Process) Usage() (Usage, error) {
 	u := Usage{CPU: cpu}
 	if io, err := p.values("io"); err == nil {
 		u.ReadBytes, u.WrittenBytes, u.HasIO = io["read_bytes"], io["write_bytes"], true
+		u.ReadWriteCalls = io["syscr"] + io["syscw"]
 	}
 	return u, nil
 }

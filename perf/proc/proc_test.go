@@ -111,9 +111,9 @@ func TestParsing(t *testing.T) {
 	if err != nil || u != (Usage{CPU: u.CPU}) {
 		t.Errorf("%+v, %v", u, err)
 	}
-	write("io", "rchar: 1\nread_bytes: 4096\nwrite_bytes: 8192\n")
+	write("io", "rchar: 1\nsyscr: 2\nsyscw: 3\nread_bytes: 4096\nwrite_bytes: 8192\n")
 	u, _ = p.Usage()
-	if u != (Usage{CPU: u.CPU, ReadBytes: 4096, WrittenBytes: 8192, HasIO: true}) {
+	if u != (Usage{CPU: u.CPU, ReadBytes: 4096, WrittenBytes: 8192, ReadWriteCalls: 5, HasIO: true}) {
 		t.Errorf("%+v", u)
 	}
 	if m, err := p.Memory(); err != nil || m != (Memory{Own: 13 << 10, MappedFile: 20 << 10}) {

@@ -1,0 +1,140 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// RoleProduction marks the load that most deployments have, which real clients generate. Its rate counts records.
+const RoleProduction = "production"
+
+// The names of the production load's own figures.
+const (
+	ExtraCPU         = "CPU per produced record"
+	ExtraCalls       = "read and write calls per produced record"
+	ExtraBatch       = "records per batch"
+	ExtraToConsumer  = "to a consumer"
+	ExtraHighestRate = "highest rate within the bound"
+)
+
+const (
+	// P99Bound is the acknowledgement latency that R2 must hold.
+	P99Bound = 100 * time.Millisecond
+	// R2 doubles the rate until the bound breaks, and then bisects.
+	bisections = 3
+)
+
+func productionWorkloads() []Workload {
+	small := Settings{Role: RoleProduction, Partitions: 48, Connections: 4, PerRequest: 1, Window: idempotentWindow, Batch: 1,
+		Size: logLineBytes, LogLines: true, Rate: 5000, Linger: 10 * time.Millisecond, Duration: 15 * time.Second, Warmup: 3 * time.Second,
+		Acks: -1, Codec: "lz4", Idempotent: true, Readers: 2}
+	wide := with(small, func(s *Settings) { s.Partitions = 1000 })
+	name := func(s Settings) string {
+		return fmt.Sprintf("%s, %.0f records/s%s", plural(s.Partitions, "partition"), s.Rate, map[bool]string{true: ", fsync"}[s.Flush])
+	}
+	accepts := []string{"partitions", "connections", "rate", "duration", "warmup", "readers"}
+	return []Workload{
+		{ID: "R1", Summary: "production: 4 idempotent lz4 producers of keyed log lines and 2 groups, small batches, with and without fsync",
+			name: name, accepts: accepts, run: runProduction, parts: []Settings{
+				small,
+				with(small, func(s *Settings) { s.Partitions, s.Rate, s.Linger = 24, 40_000, 50*time.Millisecond }),
+				wide,
+				with(wide, func(s *Settings) { s.Flush = true })}},
+		{ID: "R2", Summary: "production on 48 partitions: the highest rate with an acknowledgement p99 of " + P99Bound.String(),
+			accepts: accepts, run: runHighestRate, parts: []Settings{
+				with(small, func(s *Settings) { s.Rate, s.Duration, s.Warmup = 20_000, 4*time.Second, time.Second })}},
+	}
+}
+
+// keepAuto adds millrace.keep.compressed=auto, which the guides recommend, if the broker accepts it.
+func (a *admin) keepAuto(ctx context.Context, configs map[string]string) {
+	created, err := a.adm.ValidateCreateTopics(ctx, 1, -1, map[string]*string{keepConfig: kadm.StringPtr("auto")}, a.prefix+"probe")
+	if err == nil && created.Error() == nil {
+		configs[keepConfig] = "auto"
+	}
+}
+
+func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	r.phase = "preparing"
+	configs := map[string]string{}
+	if s.Flush {
+		configs["flush.messages"] = "1"
+	}
+	r.keepAuto(ctx, configs)
+	t, err := r.make(ctx, s.Partitions, configs)
+	if err != nil {
+		return nil, err
+	}
+	m := r.measurement(s)
+	load := newClientLoad(r, t, s, m.gate)
+	defer load.close()
+	if err := load.connect(ctx); err != nil {
+		return nil, err
+	}
+	m.producers, m.readers, m.produced, m.fetchName = workers(load.producers), workers(load.groups), load.produced, "due to received"
+	f, err := m.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.describe(r.part, s)
+	f.Verified = load.total.Load()
+	records := float64(f.Produced.Records)
+	if u := f.Broker; u != nil {
+		f.Extras = append(f.Extras, Extra{ExtraCPU, ratio(u.CPUSeconds*1e6, records), "us"})
+		if u.HasIO {
+			f.Extras = append(f.Extras, Extra{ExtraCalls, ratio(float64(u.ReadWriteCalls), records), "calls"})
+		}
+	}
+	f.Extras = append(f.Extras, Extra{ExtraBatch, ratio(records, float64(f.Produced.Batches)), ""},
+		Extra{ExtraToConsumer, ratio(float64(f.Fetched.ReceivedBytes), float64(f.Fetched.Records)), "B/record"})
+	if configs[keepConfig] != "" {
+		f.Notes = append(f.Notes, "the topic has "+keepConfig+"=auto")
+	}
+	return []*Figures{f}, nil
+}
+
+// runHighestRate returns the figures of the fastest run that held the bound, or of the slowest run if none did.
+func runHighestRate(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	var best *Figures
+	highest, err := searchRate(s.Rate, func(rate float64) (bool, error) {
+		parts, err := runProduction(ctx, r, with(s, func(s *Settings) { s.Rate = rate }))
+		if err != nil {
+			return false, err
+		}
+		f := parts[0]
+		held := len(f.Latencies) > 0 && f.Latencies[0].P99 <= float64(P99Bound.Milliseconds())
+		if held || best == nil || rate < best.Settings.Rate {
+			best = f
+		}
+		return held, r.clean(ctx)
+	})
+	if err != nil {
+		return nil, err
+	}
+	best.Extras = append(best.Extras, Extra{ExtraHighestRate, highest, UnitPerSecond})
+	return []*Figures{best}, nil
+}
+
+// searchRate returns the highest rate that it found to hold, or 0.
+func searchRate(rate float64, holds func(rate float64) (bool, error)) (float64, error) {
+	low, high := 0.0, math.Inf(1)
+	for left := bisections; left >= 0 && low < rateMax && rate >= rateMin; rate = min(math.Floor((low+high)/2), 2*rate, rateMax) {
+		held, err := holds(rate)
+		if err != nil {
+			return 0, err
+		}
+		if held {
+			low = rate
+		} else {
+			high = rate
+		}
+		if !math.IsInf(high, 1) {
+			left--
+		}
+	}
+	return low, nil
+}
