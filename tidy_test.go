@@ -183,6 +183,8 @@ var rooms = []room{
 	{dir: "admin/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
 	{dir: "mirror/verify", packages: clients}, // shares no code with the mirror that it checks
 	{dir: "cmd/cli/placement", pure: true},
+	{dir: "cmd/cli/strimzi", may: []string{"access/acl", "access/scram", "meta/cluster"}, packages: []string{"go.yaml.in/yaml/v3"},
+		pure: true},
 	{dir: "test", may: []string{
 		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror",
 		"admin", "bench", "cmd", "sim",

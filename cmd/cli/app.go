@@ -19,6 +19,7 @@ const (
 	exitDone   = 0
 	exitFailed = 1
 	exitUsage  = 2
+	exitDrift  = 3
 )
 
 // App is the environment in which a command line runs. Main fills it in from the process; tests build their own.
@@ -62,6 +63,8 @@ func (a *App) Run() int {
 		return exitDone
 	case errors.Is(err, errQuiet):
 		return exitFailed
+	case errors.Is(err, errDrift):
+		return exitDrift
 	}
 	printError(a.Err, err)
 	var usage *usageError
@@ -86,7 +89,7 @@ func (a *App) root() *cobra.Command {
 		Args:          noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return usagef("name a command: serve, secure, cluster, topic, shard, group, transaction, mirror, config, user, acl, " +
-				"quota, produce, consume, top, inspect, bench, tune, doctor, health or version")
+				"quota, apply, export, produce, consume, top, inspect, bench, tune, doctor, health or version")
 		},
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
@@ -96,7 +99,7 @@ func (a *App) root() *cobra.Command {
 		a.serveCommand(), a.clusterCommand(), a.topicCommand(), a.shardCommand(), a.groupCommand(), a.configCommand(),
 		a.produceCommand(), a.consumeCommand(), a.topCommand(), a.inspectCommand(), a.benchCommand(), a.tuneCommand(),
 		a.doctorCommand(), a.versionCommand(), a.docsCommand(), a.compactCommand(), a.secureCommand(), a.userCommand(),
-		a.aclCommand(), a.quotaCommand(), a.transactionCommand(), a.mirrorCommand(), a.healthCommand(),
+		a.aclCommand(), a.quotaCommand(), a.transactionCommand(), a.mirrorCommand(), a.healthCommand(), a.applyCommand(), a.exportCommand(),
 	)
 	addAliases(root)
 	markStarts(root)

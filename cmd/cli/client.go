@@ -149,10 +149,10 @@ func (f *clientFlags) consumer(ctx context.Context, opts ...kgo.Opt) (*kgo.Clien
 }
 
 // admin runs do with an admin session. If do fails because the cluster has no quorum, the error says so.
-func (f *clientFlags) admin(parent context.Context, do func(ctx context.Context, adm *session) error) error {
+func (f *clientFlags) admin(parent context.Context, do func(ctx context.Context, adm *session) error, opts ...kgo.Opt) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
-	client, err := f.client(ctx)
+	client, err := f.client(ctx, opts...)
 	if err != nil {
 		return err
 	}

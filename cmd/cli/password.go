@@ -29,11 +29,17 @@ func (a *App) readPassword(file string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("password: %w", err)
 	}
-	password := strings.TrimRight(string(text), "\r\n")
-	if password == "" || len(text) > passwordBytesMax || strings.ContainsAny(password, "\r\n\x00") {
+	password, ok := parsePassword(text)
+	if !ok {
 		return "", usagef("the password must be one line of 1 to %d bytes: type it, pipe it in, or use --password-file", passwordBytesMax)
 	}
 	return password, nil
+}
+
+// parsePassword drops the line end, and reports whether a password of one line remains.
+func parsePassword(text []byte) (string, bool) {
+	password := strings.TrimRight(string(text), "\r\n")
+	return password, password != "" && len(text) <= passwordBytesMax && !strings.ContainsAny(password, "\r\n\x00")
 }
 
 // askPassword prompts twice for a password. It uses raw mode, in which Ctrl-C is ordinary input and so cannot leave the

@@ -121,21 +121,26 @@ func (a *App) quotaDeleteCommand() *cobra.Command {
 func (a *App) alterQuotas(
 	ctx context.Context, s *session, entity quotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp, done string,
 ) error {
-	entry := kmsg.AlterClientQuotasRequestEntry{Ops: ops}
-	for kind, name := range entity {
-		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: name})
-	}
-	resp, err := (&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}}).RequestWith(ctx, s)
-	for i := 0; err == nil && i < len(resp.Entries); i++ {
-		err = refusal(resp.Entries[i].ErrorCode, resp.Entries[i].ErrorMessage)
-	}
-	if err != nil {
+	if err := s.alterQuotas(ctx, entity, ops, false); err != nil {
 		return fmt.Errorf("%s: %w", entity, err)
 	}
 	for _, op := range ops {
 		escape.Fprintf(a.Out, "%s %s of %s\n", done, op.Key, entity.String())
 	}
 	return nil
+}
+
+func (s *session) alterQuotas(ctx context.Context, entity quotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp, validate bool) error {
+	entry := kmsg.AlterClientQuotasRequestEntry{Ops: ops}
+	for kind, name := range entity {
+		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: name})
+	}
+	req := kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}, ValidateOnly: validate}
+	resp, err := req.RequestWith(ctx, s)
+	for i := 0; err == nil && i < len(resp.Entries); i++ {
+		err = refusal(resp.Entries[i].ErrorCode, resp.Entries[i].ErrorMessage)
+	}
+	return err
 }
 
 type quotaRow struct {

@@ -106,6 +106,11 @@ func (s *session) setPassword(ctx context.Context, name, password string, exists
 	case !exists && len(found) > 0:
 		return errors.New("it already exists; `millrace user passwd` changes its password")
 	}
+	return s.storePassword(ctx, name, password)
+}
+
+// storePassword sets the password for both mechanisms, so that no old one keeps working.
+func (s *session) storePassword(ctx context.Context, name, password string) error {
 	// A request may change only one credential of a user.
 	for i, m := range []scram.Mechanism{scram.SHA256, scram.SHA512} {
 		salt := []byte(rand.Text())
@@ -204,17 +209,7 @@ func (a *App) userDeleteCommand() *cobra.Command {
 					return fmt.Errorf("user %s is this command's login, which would be cut off halfway: "+
 						"use another user, or --data-dir on a broker's host", args[0])
 				}
-				found, err := s.users(ctx, args[0])
-				if err == nil && len(found) == 0 {
-					err = errNoUser
-				}
-				for i := 0; err == nil && i < len(found[0].Mechanisms); i++ {
-					mechanism := int8(scram.Named(found[0].Mechanisms[i]))
-					err = s.alterUser(ctx, &kmsg.AlterUserSCRAMCredentialsRequest{
-						Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: args[0], Mechanism: mechanism}},
-					})
-				}
-				if err != nil {
+				if err := s.deleteUser(ctx, args[0]); err != nil {
 					return fmt.Errorf("user %s: %w", args[0], err)
 				}
 				escape.Fprintf(a.Out, "deleted user %s\n", args[0])
@@ -224,6 +219,20 @@ func (a *App) userDeleteCommand() *cobra.Command {
 	}
 	flags.addLocal(cmd)
 	return cmd
+}
+
+func (s *session) deleteUser(ctx context.Context, name string) error {
+	found, err := s.users(ctx, name)
+	if err == nil && len(found) == 0 {
+		err = errNoUser
+	}
+	for i := 0; err == nil && i < len(found[0].Mechanisms); i++ {
+		mechanism := int8(scram.Named(found[0].Mechanisms[i]))
+		err = s.alterUser(ctx, &kmsg.AlterUserSCRAMCredentialsRequest{
+			Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: name, Mechanism: mechanism}},
+		})
+	}
+	return err
 }
 
 // warnOfUnknownUsers points out likely typos. It is silent where the client may not list users.

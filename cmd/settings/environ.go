@@ -45,8 +45,8 @@ func known(name string) bool {
 }
 
 // foreign reports whether NAME=VALUE only looks like a setting: it is a variable that Kubernetes sets for a Service whose name
-// begins with millrace or kafka, or an option of this project's tests.
+// begins with millrace or kafka, a password for `millrace apply`, or an option of this project's tests.
 func foreign(pair string) bool {
-	return regexp.MustCompile(`^MILLRACE_(TEST|CLIENTS)_|^\w+_(` +
+	return regexp.MustCompile(`^MILLRACE_(TEST|CLIENTS)_|^MILLRACE_SECRET_\w+_\w+=|^\w+_(` +
 		`SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`).MatchString(pair)
 }

@@ -22,7 +22,7 @@ func TestMergePrecedence(t *testing.T) {
 	file := write(t, "num.partitions=1\nlog.retention.ms=1\nnode.id=1\nmessage.max.bytes=7\n")
 	got, err := Merge(Flags{ConfigFile: file, Set: []string{"num.partitions=3", "listeners=PLAINTEXT://h:1"}, NodeID: "9"},
 		[]string{"MILLRACE_NUM_PARTITIONS=2", "MILLRACE_LOG_RETENTION_MS=2", "HOME=/", "MILLRACE_PORT=tcp://10.0.0.1:9092",
-			"MILLRACE_PORT_9092_TCP=x", "MILLRACE_SERVICE_HOST=10.0.0.1", "MILLRACE_TEST_BINARY=x"})
+			"MILLRACE_PORT_9092_TCP=x", "MILLRACE_SERVICE_HOST=10.0.0.1", "MILLRACE_TEST_BINARY=x", "MILLRACE_SECRET_ANNA_PASSWORD=x"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,185 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/cmd/cli/strimzi"
+)
+
+// describedTopicsMax limits the topics of one DescribeConfigs request, whose response has about 2 KB for each.
+const describedTopicsMax = 500
+
+// topicMetadata returns those of the named topics that exist, or all if names is nil.
+func (s *session) topicMetadata(ctx context.Context, names []string) (found []kmsg.MetadataResponseTopic, _ error) {
+	req := kmsg.NewPtrMetadataRequest()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.Topics {
+		switch err := kerr.ErrorForCode(t.ErrorCode); {
+		case err == nil:
+			found = append(found, t)
+		case !errors.Is(err, kerr.UnknownTopicOrPartition):
+			return nil, explain(deref(t.Topic), err)
+		}
+	}
+	return found, nil
+}
+
+func optionalTopicID(id [16]byte) string {
+	if id == [16]byte{} {
+		return ""
+	}
+	return topicID(id)
+}
+
+// describeTopics adds the named topics to c, or all if names is nil, but no internal ones.
+func (s *session) describeTopics(ctx context.Context, c *strimzi.Cluster, names []string) error {
+	found, err := s.topicMetadata(ctx, names)
+	if err != nil {
+		return err
+	}
+	leaving := s.leavingReplicas(ctx)
+	var resources []kmsg.DescribeConfigsRequestResource
+	for _, t := range found {
+		id := strimzi.ID{Kind: strimzi.Topic, Name: deref(t.Topic)}
+		if t.IsInternal || strimzi.IsInternal(id.Name) {
+			continue
+		}
+		replicas := math.MaxInt16
+		for _, p := range t.Partitions {
+			replicas = min(replicas, len(p.Replicas)-countIn(p.Replicas, leaving[id.Name][p.Partition]))
+		}
+		c.TopicIDs[id.Name] = optionalTopicID(t.TopicID)
+		c.Set(id, strimzi.Item{Type: strimzi.Partitions}, strconv.Itoa(len(t.Partitions)))
+		c.Set(id, strimzi.Item{Type: strimzi.Replicas}, strconv.Itoa(replicas))
+		resources = append(resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: id.Name})
+	}
+	for chunk := range slices.Chunk(resources, describedTopicsMax) {
+		resp, err := (&kmsg.DescribeConfigsRequest{Resources: chunk}).RequestWith(ctx, s)
+		if err != nil {
+			return err
+		}
+		for _, r := range resp.Resources {
+			if err := refusal(r.ErrorCode, r.ErrorMessage); err != nil {
+				return explain(r.ResourceName, err)
+			}
+			for _, config := range r.Configs {
+				if config.Source == kmsg.ConfigSourceDynamicTopicConfig && config.Value != nil {
+					c.Set(strimzi.ID{Kind: strimzi.Topic, Name: r.ResourceName}, strimzi.Item{Type: strimzi.Config, Name: config.Name}, *config.Value)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func countIn(ids, among []int32) (n int) {
+	for _, id := range ids {
+		if slices.Contains(among, id) {
+			n++
+		}
+	}
+	return n
+}
+
+// leavingReplicas returns the replicas that a reassignment is removing, which do not count towards the replication factor. It
+// returns none if the cluster does not tell this user.
+func (s *session) leavingReplicas(ctx context.Context) map[string]map[int32][]int32 {
+	leaving := map[string]map[int32][]int32{}
+	if resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, s); err == nil {
+		for _, t := range resp.Topics {
+			leaving[t.Topic] = map[int32][]int32{}
+			for _, p := range t.Partitions {
+				leaving[t.Topic][p.Partition] = p.RemovingReplicas
+			}
+		}
+	}
+	return leaving
+}
+
+// describeUsers adds all passwords, ACLs and quotas to c. It returns the users that have a password, and what it has left out
+// because no KafkaUser can express it. A cluster that lacks one of the APIs has nothing of that sort.
+func (s *session) describeUsers(ctx context.Context, c *strimzi.Cluster) (users []userRow, omitted []string, _ error) {
+	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, s.raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	offers := func(key kmsg.Key) bool {
+		return slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key.Int16() })
+	}
+	if offers(kmsg.DescribeUserSCRAMCredentials) {
+		if users, err = s.users(ctx); err != nil {
+			return nil, nil, fmt.Errorf("list the users: %w", err)
+		}
+	}
+	for _, user := range users {
+		c.Set(strimzi.ID{Kind: strimzi.User, Name: user.User}, passwordItem(), strimzi.PasswordMatches)
+	}
+	if c.NoACLs = !offers(kmsg.DescribeACLs); !c.NoACLs {
+		if omitted, err = s.describeRules(ctx, c); err != nil {
+			return nil, nil, fmt.Errorf("list the ACLs: %w", err)
+		}
+	}
+	var quotas []quotaRow
+	if offers(kmsg.DescribeClientQuotas) {
+		if quotas, err = s.quotas(ctx, nil, false); err != nil {
+			return nil, nil, fmt.Errorf("list the quotas: %w", err)
+		}
+	}
+	for _, q := range quotas {
+		name, ofUser := q.Entity["user"]
+		if !ofUser || len(q.Entity) > 1 || deref(name) == acl.Wildcard || !c.AddQuota(*cmp.Or(name, new(acl.Wildcard)), q.Quota, q.Value) {
+			omitted = append(omitted, fmt.Sprintf("quota %s of %s", q.Quota, q.Entity))
+		}
+	}
+	return users, omitted, nil
+}
+
+func (s *session) describeRules(ctx context.Context, c *strimzi.Cluster) (omitted []string, _ error) {
+	rules, err := describeACLs(ctx, s, []aclRule{{Permission: acl.Any, Operation: acl.Any, Resource: acl.Any, Pattern: acl.Any}})
+	if errors.Is(err, kerr.SecurityDisabled) || err == nil && len(rules) == 0 && s.lacksAuthorizer(ctx) {
+		c.NoACLs = true
+		return nil, nil
+	}
+	for _, r := range rules {
+		rule := acl.Rule{Principal: r.Principal, Host: r.Host, Name: r.Name, Resource: acl.Resource(r.Resource),
+			Pattern: acl.Pattern(r.Pattern), Operation: acl.Operation(r.Operation), Permission: acl.Permission(r.Permission)}
+		if !c.AddRule(rule) {
+			omitted = append(omitted, "ACL "+rule.String())
+		}
+	}
+	slices.Sort(omitted)
+	return omitted, err
+}
+
+// lacksAuthorizer reports whether a broker says that it has no authorizer. millrace then lists no ACLs, without an error.
+func (s *session) lacksAuthorizer(ctx context.Context) bool {
+	cluster, err := s.brokers(ctx)
+	if err != nil || len(cluster.Brokers) == 0 {
+		return false
+	}
+	described, err := s.DescribeBrokerConfigs(ctx, cluster.Brokers[0].NodeID)
+	for i := 0; err == nil && i < len(described); i++ {
+		for _, config := range described[i].Configs {
+			if config.Key == "authorizer.class.name" {
+				return !config.Sensitive && config.MaybeValue() == ""
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,78 @@
+package strimzi
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+)
+
+// ClaimsTopic is the compacted topic that stores the claims. A topic is the one place that every Kafka-compatible cluster offers.
+const ClaimsTopic = "_millrace_apply"
+
+// Claim records that an owner's files have declared a resource and some of its items. Nothing is deleted without one. An owner
+// is a name, or the absolute path of the files.
+type Claim struct {
+	claimKey
+	claimValue
+}
+
+type claimKey struct {
+	Owner string `json:"owner"`
+	ID
+}
+
+type claimValue struct {
+	TopicID string   `json:"topic_id,omitempty"` // A topic that was deleted and created again is not the claimed one.
+	Items   []string `json:"items,omitempty"`    // sorted
+	// Released takes the place of a tombstone. The last record of the topic then always remains, and shows readers the end.
+	Released bool `json:"released,omitempty"`
+}
+
+// Record returns the key and the value of the claim's record.
+func (c Claim) Record() (key, value []byte) {
+	key, _ = json.Marshal(c.claimKey) // Strings and booleans always encode.
+	value, _ = json.Marshal(c.claimValue)
+	return key, value
+}
+
+// ClaimLog collects the latest claims from the records of ClaimsTopic. The zero value is empty.
+type ClaimLog struct{ latest map[claimKey]Claim }
+
+// Add takes the next record. One whose value cannot be read releases the claim, which errs towards deleting nothing.
+func (l *ClaimLog) Add(key, value []byte) {
+	var c Claim
+	if json.Unmarshal(key, &c.claimKey) != nil || c.Owner == "" || c.Name == "" || c.Kind != Topic && c.Kind != User {
+		return
+	}
+	if json.Unmarshal(value, &c.claimValue) != nil || c.Released {
+		delete(l.latest, c.claimKey)
+		return
+	}
+	if l.latest == nil {
+		l.latest = map[claimKey]Claim{}
+	}
+	slices.Sort(c.Items)
+	l.latest[c.claimKey] = c
+}
+
+// Claims returns the claims that are not released.
+func (l *ClaimLog) Claims() (claims []Claim) {
+	for _, c := range l.latest {
+		claims = append(claims, c)
+	}
+	slices.SortFunc(claims, func(a, b Claim) int { return strings.Compare(a.Owner, b.Owner) })
+	return claims
+}
+
+func (c Claim) covers(item Item) bool {
+	_, found := slices.BinarySearch(c.Items, item.String())
+	return found
+}
+
+func (c Claim) released() Claim { return Claim{c.claimKey, claimValue{Released: true}} }
+
+// supersedes reports whether an owner that declares a resource ends another owner's claim on it. Without that, one run from a
+// laptop, or on a single file, would protect the resource from --prune for ever.
+func supersedes(owner, other string) bool {
+	return owner != "" && strings.HasPrefix(other, "/") && (!strings.HasPrefix(owner, "/") || strings.HasPrefix(other, owner+"/"))
+}

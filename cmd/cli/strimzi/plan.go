@@ -1,0 +1,294 @@
+package strimzi
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+)
+
+// Action is what happens to a resource or an item. Its value is its sign in a diff.
+type Action byte
+
+// The actions.
+const (
+	Add    Action = '+'
+	Alter  Action = '~'
+	Remove Action = '-'
+	Keep   Action = '!' // It differs from the files, and stays.
+)
+
+// Step is a difference in one item.
+type Step struct {
+	Action   Action
+	Item     Item
+	Old, New string
+	Reason   string // for Keep
+}
+
+// String returns the step's line in a diff.
+func (s Step) String() string {
+	text := fmt.Sprintf("%c %s", s.Action, s.Item)
+	switch {
+	case s.unchecked():
+		text += " (set again: only a listener with SCRAM can check it)"
+	case s.Item.Type == Password || s.Item.Type == ACL:
+	case s.Action == Add:
+		text += ": " + shown(s.New)
+	case s.Action == Alter:
+		text += ": " + shown(s.Old) + " -> " + shown(s.New)
+	default:
+		text += ": " + shown(s.Old)
+	}
+	if s.Reason != "" {
+		text += " (" + s.Reason + ")"
+	}
+	return text
+}
+
+func shown(value string) string { return cmp.Or(value, strconv.Quote(value)) }
+
+func (s Step) unchecked() bool {
+	return s.Item.Type == Password && s.Action == Alter && s.Old == PasswordUnchecked
+}
+
+// Change is the difference in one resource.
+type Change struct {
+	ID
+	Action   Action
+	Steps    []Step    // none if a topic is removed or kept whole
+	Reason   string    // why a topic is kept whole
+	Declared *Declared // nil if the resource has left the files
+}
+
+// Options are the choices of the command line.
+type Options struct {
+	Owner string // If it is empty, nothing is claimed or removed.
+	Prune bool
+	Login string // the user that runs the command, if known
+}
+
+// Plan is what makes a cluster match the files.
+type Plan struct {
+	// Changes are in the order of execution: declared topics, declared users, what has left the files, and last the login, whose
+	// new password would shut out the rest.
+	Changes   []Change
+	Unchanged int
+	Faults    []Note // differences that apply cannot remove; the plan must not be run
+
+	options  Options
+	cluster  *Cluster
+	declared map[ID]*Declared
+	claims   map[ID][]Claim
+	wanted   map[ID][]string // the items of the owner's claims, once the plan has run
+}
+
+// NewPlan compares the cluster with the files.
+func NewPlan(resources []*Declared, cluster *Cluster, options Options) *Plan {
+	p := &Plan{options: options, cluster: cluster, declared: map[ID]*Declared{}, claims: map[ID][]Claim{}, wanted: map[ID][]string{}}
+	for _, d := range resources {
+		if p.declared[d.ID] == nil || d.Mode != Unmanaged {
+			p.declared[d.ID] = d
+		}
+	}
+	for _, c := range cluster.Claims {
+		if p.isCurrent(c) {
+			p.claims[c.ID] = append(p.claims[c.ID], c)
+		}
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(p.declared), compareIDs) {
+		if d := p.declared[id]; d.Mode == Managed {
+			p.planDeclared(d)
+		}
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(p.claims), compareIDs) {
+		if _, owned := p.ownClaim(id); owned && p.declared[id] == nil {
+			p.planUndeclared(id)
+		}
+	}
+	if i := slices.IndexFunc(p.Changes, func(c Change) bool { return c.ID == ID{User, options.Login} }); i >= 0 {
+		login := p.Changes[i]
+		p.Changes = append(slices.Delete(p.Changes, i, i+1), login)
+	}
+	return p
+}
+
+func (p *Plan) isCurrent(c Claim) bool {
+	return c.Kind == User || p.cluster.Resources[c.ID] != nil && c.TopicID == p.cluster.TopicIDs[c.Name] && !IsInternal(c.Name)
+}
+
+func (p *Plan) ownClaim(id ID) (Claim, bool) {
+	for _, c := range p.claims[id] {
+		if c.Owner == p.options.Owner {
+			return c, true
+		}
+	}
+	return Claim{}, false
+}
+
+// otherOwner returns the owner of another claim on the resource that meets the condition and outlasts this run, or "".
+func (p *Plan) otherOwner(id ID, condition func(Claim) bool) string {
+	for _, c := range p.claims[id] {
+		if c.Owner != p.options.Owner && !p.ends(c) && condition(c) {
+			return c.Owner
+		}
+	}
+	return ""
+}
+
+// ends reports whether this run supersedes another owner's claim.
+func (p *Plan) ends(c Claim) bool {
+	d := p.declared[c.ID]
+	return d != nil && d.Mode == Managed && supersedes(p.options.Owner, c.Owner)
+}
+
+func (p *Plan) planDeclared(d *Declared) {
+	actual := p.cluster.Resources[d.ID]
+	change := Change{ID: d.ID, Action: Add, Declared: d}
+	p.wanted[d.ID] = []string{}
+	for _, item := range d.Items.sorted() {
+		step := Step{Item: item, Old: actual[item], New: d.Items[item]}
+		if item.Type > Replicas {
+			p.wanted[d.ID] = append(p.wanted[d.ID], item.String())
+		}
+		switch {
+		case !actual.Has(item):
+			step.Action = Add
+		case normalValue(step.Old) != normalValue(step.New):
+			step.Action = Alter
+		default:
+			continue
+		}
+		change.Steps = append(change.Steps, p.checked(d, step))
+	}
+	change.Steps = append(change.Steps, p.surplus(d.ID, d.Items)...)
+	if actual != nil || d.Kind == User && len(change.Steps) == 0 {
+		change.Action = actionOf(change.Steps, Alter)
+	}
+	if change.Action != Add && len(change.Steps) == 0 {
+		p.Unchanged++
+		return
+	}
+	p.Changes = append(p.Changes, change)
+}
+
+// actionOf returns action if any of the steps does something, and Keep otherwise.
+func actionOf(steps []Step, action Action) Action {
+	if slices.ContainsFunc(steps, func(s Step) bool { return s.Action != Keep }) {
+		return action
+	}
+	return Keep
+}
+
+// checked turns a step that apply cannot take into a fault.
+func (p *Plan) checked(d *Declared, s Step) Step {
+	var problem string
+	switch {
+	case s.Item.Type == ACL && p.cluster.NoACLs:
+		problem = "has ACLs, but the cluster enforces none: set authorizer.class.name on its brokers"
+	case s.Action != Alter:
+		return s
+	case s.Item.Type == Partitions && d.Items.Count(Partitions) < p.cluster.Resources[d.ID].Count(Partitions):
+		problem = fmt.Sprintf("has %s partitions, which cannot be lowered to %s: correct the file, or move to a new topic", s.Old, s.New)
+	case s.Item.Type == Replicas:
+		problem = fmt.Sprintf("has replication factor %s, not %s, and apply moves no data: correct the file, or run "+
+			"`millrace topic alter %s --replication-factor %s`", s.Old, s.New, d.Name, s.New)
+	default:
+		return s
+	}
+	fault := Note{d.PlaceOf(s.Item), d.ID.String() + " " + problem}
+	if len(p.Faults) == 0 || p.Faults[len(p.Faults)-1].Text != fault.Text {
+		p.Faults = append(p.Faults, fault)
+	}
+	if s.Action == Alter {
+		s.Action, s.Reason = Keep, "the files say "+s.New
+	}
+	return s
+}
+
+// surplus returns the steps for the items that a resource has beyond the declared ones, which are nil if it has left the files.
+func (p *Plan) surplus(id ID, declared Items) (steps []Step) {
+	own, _ := p.ownClaim(id)
+	actual := p.cluster.Resources[id]
+	for _, item := range actual.sorted() {
+		if item.Type <= Replicas || declared.Has(item) {
+			continue
+		}
+		step := Step{Action: Keep, Item: item, Old: actual[item]}
+		switch {
+		case p.otherOwner(id, func(c Claim) bool { return c.covers(item) }) != "":
+			continue
+		case !own.covers(item) && (declared == nil || item.Type == Password || isThrottle(item)):
+			continue // A KafkaUser without authentication says nothing about the password.
+		case !own.covers(item):
+			step.Reason = "not set by apply: add it to the files, or delete it by hand"
+		case !p.options.Prune:
+			step.Reason = prunable
+		case id == ID{User, p.options.Login} && declared == nil, id == ID{User, p.options.Login} && item.Type == Password:
+			step.Reason = "this command's login: prune as another user"
+		default:
+			step.Action = Remove
+		}
+		if step.Action == Keep && own.covers(item) {
+			p.wanted[id] = append(p.wanted[id], item.String())
+		}
+		steps = append(steps, step)
+	}
+	return steps
+}
+
+const prunable = "left the files: --prune deletes it"
+
+func (p *Plan) planUndeclared(id ID) {
+	change := Change{ID: id, Action: Remove}
+	switch other := p.otherOwner(id, func(Claim) bool { return true }); {
+	case id.Kind == User:
+		if change.Steps = p.surplus(id, nil); len(change.Steps) == 0 {
+			return
+		}
+		change.Action = actionOf(change.Steps, Remove)
+	case other != "":
+		change.Action, change.Reason = Keep, "left the files, and is handed over to "+other+", which has declared it too"
+	case !p.options.Prune:
+		own, _ := p.ownClaim(id)
+		change.Action, change.Reason, p.wanted[id] = Keep, prunable+", with all its records", own.Items
+	}
+	p.Changes = append(p.Changes, change)
+}
+
+// Drift reports whether the cluster differs from the files. A password that cannot be checked does not count.
+func (p *Plan) Drift() bool {
+	return slices.ContainsFunc(p.Changes, func(c Change) bool { return len(c.Steps) != 1 || !c.Steps[0].unchecked() })
+}
+
+// Claims returns the records to write, given how many of the changes are done. The caller has entered the IDs of new topics in
+// the cluster. A claim on a resource with a pending change stays as it is, so a run that failed can be repeated.
+func (p *Plan) Claims(done int) (records []Claim) {
+	if p.options.Owner == "" {
+		return nil
+	}
+	pending := map[ID]bool{}
+	for _, c := range p.Changes[done:] {
+		pending[c.ID] = true
+	}
+	for _, c := range p.cluster.Claims {
+		_, wanted := p.wanted[c.ID]
+		paused := p.declared[c.ID] != nil && p.declared[c.ID].Mode == Paused
+		if !pending[c.ID] && (p.ends(c) || c.Owner == p.options.Owner && !wanted && !paused) {
+			records = append(records, c.released())
+		}
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(p.wanted), compareIDs) {
+		c := Claim{claimKey{p.options.Owner, id}, claimValue{Items: slices.Sorted(slices.Values(p.wanted[id]))}}
+		if id.Kind == Topic {
+			c.TopicID = p.cluster.TopicIDs[id.Name]
+		}
+		if old, ok := p.ownClaim(id); !pending[id] && (!ok || !slices.Equal(old.Items, c.Items)) {
+			records = append(records, c)
+		}
+	}
+	// New claims go first, so that a topic is never without one.
+	slices.Reverse(records)
+	return records
+}

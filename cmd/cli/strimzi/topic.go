@@ -1,0 +1,64 @@
+package strimzi
+
+import (
+	"math"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"millrace/meta/cluster"
+)
+
+func (d *Declared) readTopic(name, f field) {
+	spec := f.mapping("topicName", "partitions", "replicas", "config")
+	if spec.get("topicName").present() {
+		name = spec.get("topicName")
+	}
+	d.ID = ID{Topic, name.name()}
+	if err := cluster.CheckTopicName(d.Name); err != nil && d.Name != "" {
+		name.fault("is wrong: %v", err)
+	}
+	if f := spec.get("partitions"); f.present() {
+		d.set(Item{Type: Partitions}, f.positive(math.MaxInt32, false), f)
+	}
+	if f := spec.get("replicas"); f.present() {
+		d.set(Item{Type: Replicas}, f.positive(math.MaxInt16, false), f)
+	}
+	configs := spec.get("config").mapping()
+	for _, key := range configs.keys() {
+		d.set(Item{Type: Config, Name: key}, configValue(configs.get(key)), configs.get(key))
+	}
+}
+
+func configValue(f field) string {
+	switch {
+	case !f.present():
+		f.fault(`has no value: give it one, write "" for an empty list, or leave it out for the default`)
+	case f.node.Kind == yaml.SequenceNode:
+		var elements []string
+		for _, element := range f.list() {
+			elements = append(elements, element.value())
+		}
+		return strings.Join(elements, ",")
+	}
+	return f.value()
+}
+
+// normalValue removes the differences between a config as it was set and as a broker describes it: spaces in lists, the form
+// of numbers, and the letter case of booleans.
+func normalValue(text string) string {
+	elements := strings.Split(text, ",")
+	for i, element := range elements {
+		element = strings.TrimSpace(element)
+		if whole, err := strconv.ParseInt(element, 10, 64); err == nil {
+			element = strconv.FormatInt(whole, 10)
+		} else if real, err := strconv.ParseFloat(element, 64); err == nil {
+			element = formatNumber(real)
+		} else if lower := strings.ToLower(element); lower == "true" || lower == "false" {
+			element = lower
+		}
+		elements[i] = element
+	}
+	return strings.Join(elements, ",")
+}
