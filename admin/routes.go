@@ -24,6 +24,7 @@ func (s *Server) routes() []route {
 	list := []route{
 		{"GET /healthz", public, plain(o.answer(o.Healthy))},
 		{"GET /readyz", public, plain(o.answer(o.Ready))},
+		{"GET /readyz/caught-up", public, plain(o.answer(o.CaughtUp))},
 		{"GET /metrics", scraper, func(w http.ResponseWriter, r *request) { s.metrics.ServeHTTP(w, r.Request) }},
 		{"GET /debug/pprof/", superUser, plain(pprof.Index)},
 		{"GET /debug/pprof/cmdline", superUser, plain(o.serveCmdline)},

@@ -35,6 +35,8 @@ type Options struct {
 	Healthy func() error
 	// Ready returns the reason why the broker is not accepting clients, or nil. It must not block.
 	Ready func() error
+	// CaughtUp is like Ready, but also fails while the replicas catch up after a start.
+	CaughtUp func() error
 	// Impaired returns a failure that affects only part of the broker, or nil. It must not block.
 	Impaired func() error
 	// Version is the program's version, for the metric build_info.

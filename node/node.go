@@ -59,6 +59,8 @@ type Node struct {
 	session     cluster.Session
 	newcomer    bool // this is its first run in a cluster
 
+	intent atomic.Int32 // see AwaitTurn
+
 	settings   atomic.Pointer[config.Resolver]
 	surveyed   atomic.Pointer[map[int32]config.Protection]
 	reconciler *reconciler
@@ -94,6 +96,7 @@ func New(o Options) *Node {
 		Settings: n.Settings, Shard: n.reconciler.shard, Logger: o.Logger})
 	n.Health = health.New(health.Options{NodeID: n.ID, Config: o.Config.Cluster, Stores: o.Dirs.Stores(), Raft: o.Raft, Image: n.Image,
 		RPC: n.RPC, Work: n.Work, Logger: o.Logger})
+	intentQuery.Answer(n.RPC, n.answerIntent)
 	o.Cluster.OnChange(n.onChange)
 	return n
 }

@@ -24,7 +24,7 @@ func (b *Broker) openAdmin() error {
 	}
 	o := admin.Options{
 		Listen: b.config.AdminListen, Token: b.config.AdminToken, Write: b.config.AdminWrite, Login: b.config.AdminLogin,
-		Healthy: b.Healthy, Ready: b.Ready, Impaired: b.Impaired,
+		Healthy: b.Healthy, Ready: b.Ready, CaughtUp: b.caughtUp, Impaired: b.Impaired,
 		Version: b.program.Version, Logger: logs.For(b.log, "admin"),
 	}
 	for _, l := range b.config.AdminListeners() {

@@ -53,6 +53,7 @@ type Broker struct {
 	log     *slog.Logger
 	levels  config.LogLevels // The levels from the settings, before any change by clients.
 	ready   atomic.Bool
+	synced  atomic.Bool // see caughtUp
 	start   starting
 	access  accessParts
 
@@ -337,6 +338,19 @@ func (b *Broker) Ready() error {
 	return b.start.why()
 }
 
+// caughtUp is like Ready, but also fails until all replicas have been in sync at once. A replica that lags later does not count:
+// under overload every node may have one, and a load balancer would be left without any.
+func (b *Broker) caughtUp() error {
+	if err := b.Ready(); err != nil || b.synced.Load() {
+		return err
+	}
+	if err := b.node.Image().CheckCaughtUp(b.node.ID); err != nil {
+		return err
+	}
+	b.synced.Store(true)
+	return nil
+}
+
 // stalled returns the findings if all data directories are stalled, or if the stall of the Raft log has cost the node its lease.
 func (b *Broker) stalled() error {
 	r := b.node.Health.Report()
@@ -392,6 +406,10 @@ func (b *Broker) AdminAddress() string {
 
 // ClusterID returns the cluster's id.
 func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
+
+// AwaitTurn blocks while the cluster cannot spare this broker, for millrace.shutdown.wait.ms at most. The broker keeps serving, and
+// the caller must then close it.
+func (b *Broker) AwaitTurn() { b.node.AwaitTurn() }
 
 // Close stops the broker. A cluster member first hands over the partitions that it leads. The broker then stops accepting
 // connections and requests, sends the pending responses, uploads the tiered records that no other replica will upload, and

@@ -100,6 +100,7 @@ func (a *App) root() *cobra.Command {
 		a.produceCommand(), a.consumeCommand(), a.topCommand(), a.inspectCommand(), a.benchCommand(), a.tuneCommand(),
 		a.doctorCommand(), a.versionCommand(), a.docsCommand(), a.compactCommand(), a.secureCommand(), a.userCommand(),
 		a.aclCommand(), a.quotaCommand(), a.transactionCommand(), a.mirrorCommand(), a.healthCommand(), a.applyCommand(), a.exportCommand(),
+		a.kubernetesCommand(),
 	)
 	addAliases(root)
 	markStarts(root)

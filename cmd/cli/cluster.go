@@ -21,6 +21,7 @@ func (a *App) clusterCommand() *cobra.Command {
 	}
 	cmd.AddCommand(a.clusterSecretCommand())
 	cmd.AddCommand(a.clusterRecoverCommand(), a.clusterRestoreCommand(), a.clusterUploadCommand())
-	cmd.AddCommand(a.clusterStatusCommand(), a.clusterBalanceCommand(), a.clusterRemoveCommand(), a.clusterUpgradeCommand())
+	cmd.AddCommand(a.clusterStatusCommand(), a.clusterBalanceCommand(), a.clusterRemoveCommand(), a.clusterShrinkCommand())
+	cmd.AddCommand(a.clusterUpgradeCommand())
 	return cmd
 }

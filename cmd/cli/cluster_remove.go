@@ -21,6 +21,9 @@ type removal struct {
 
 	throttle              rateFlag
 	lower, dryRun, asJSON bool
+
+	closed   []int32 // These nodes leave too, and take no replicas.
+	moveOnly bool    // The node stays registered and may keep running.
 }
 
 func (a *App) clusterRemoveCommand() *cobra.Command {
@@ -65,7 +68,7 @@ may already be down. If the command is interrupted, repeat it.`,
 // on the node as long as it runs.
 func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 	for first := true; ; first = false {
-		pl, err := s.planner(ctx)
+		pl, err := s.planner(ctx, r.closed...)
 		if err != nil {
 			return err
 		}
@@ -86,6 +89,8 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 			return err
 		case first || len(moves) > 0: // even without moves an earlier run may have left its throttle
 			err = a.reassign(ctx, s, pl.clusterView, moves, r.throttle)
+		case r.moveOnly:
+			return nil
 		case pl.up(r.Node):
 			err = a.await(ctx, func() (string, error) {
 				if v, err := s.view(ctx); err != nil || !v.up(r.Node) || slices.ContainsFunc(v.partitions, r.holds) {
@@ -112,7 +117,7 @@ func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
 	case len(others) == 0:
 		return nil, fmt.Errorf("node %d is the only voter, so removing it would stop the cluster: "+
 			"grow the cluster to three nodes first", r.Node)
-	case pl.up(r.Node) && len(others)-len(down) <= len(voters)/2:
+	case pl.up(r.Node) && !r.moveOnly && len(others)-len(down) <= len(voters)/2:
 		return nil, fmt.Errorf("the voters %v would have no majority once node %d stops: start or remove %v first", voters, r.Node, down)
 	}
 	pl.Evacuate(r.Node)
@@ -125,6 +130,9 @@ func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
 		case !r.holds(p):
 		case !slices.ContainsFunc(to, pl.up):
 			return nil, fmt.Errorf("no running broker can take %s from node %d: start or add one first", p.label(), r.Node)
+		case len(to) < len(p.target()) && r.closed != nil:
+			return nil, fmt.Errorf("%s has %d replicas, for which too few nodes would stay: keep more nodes, "+
+				"or run `millrace topic alter %s --replication-factor N` first", p.label(), len(p.target()), p.Topic)
 		case len(to) < len(p.target()) && !r.lower:
 			return nil, fmt.Errorf("%s would go from %d replicas to %d, since no other broker can take one: add a node first, "+
 				"or pass --lower-replication-factor", p.label(), len(p.target()), len(to))

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -62,6 +64,7 @@ func (a *App) clusterStatusCommand() *cobra.Command {
 	var (
 		flags         clientFlags
 		check, asJSON bool
+		wait          time.Duration
 	)
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -72,6 +75,11 @@ unlisted (it has no listener of the name that this command reached) or unregiste
 "At min ISR" counts under-replicated partitions that would refuse acks=all after one more failure.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if wait > 0 {
+				if err := a.awaitHealthy(cmd.Context(), &flags, wait); err != nil {
+					return err
+				}
+			}
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
 				status, err := s.status(ctx)
 				switch {
@@ -81,7 +89,7 @@ unlisted (it has no listener of the name that this command reached) or unregiste
 				default:
 					err = a.table(status.write)
 				}
-				if err == nil && check && !status.Healthy {
+				if err == nil && (check || wait > 0) && !status.Healthy {
 					return errQuiet
 				}
 				return err
@@ -91,8 +99,32 @@ unlisted (it has no listener of the name that this command reached) or unregiste
 	flags.add(cmd)
 	cmd.Flags().BoolVar(&check, "check", false,
 		"exit with 1 unless there is a controller, all nodes are up and report no stall or clock skew, and all replicas are in sync")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "like --check, but first wait this long for it to pass, also while no broker answers")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// awaitHealthy returns once the cluster is healthy or the time is over. It fails only if waiting is of no use.
+func (a *App) awaitHealthy(parent context.Context, flags *clientFlags, wait time.Duration) error {
+	ctx, stop := interruptible(parent)
+	defer stop()
+	end := time.Now().Add(wait)
+	return a.await(ctx, func() (string, error) {
+		err := flags.admin(ctx, func(ctx context.Context, s *session) error {
+			status, err := s.status(ctx)
+			if err == nil && !status.Healthy {
+				err = errors.New("a node is down or catching up")
+			}
+			return err
+		})
+		if _, usage := errors.AsType[*usageError](err); usage {
+			return "", err
+		}
+		if err == nil || time.Now().After(end) {
+			return "", nil
+		}
+		return "waiting: " + err.Error(), nil
+	})
 }
 
 func (s *session) status(ctx context.Context) (*clusterStatus, error) {

@@ -32,7 +32,8 @@ type planner struct {
 	storage storage
 }
 
-func (s *session) planner(ctx context.Context) (*planner, error) {
+// planner plans no new replicas on the closed brokers.
+func (s *session) planner(ctx context.Context, closed ...int32) (*planner, error) {
 	v, err := s.currentView(ctx)
 	if err != nil {
 		return nil, err
@@ -40,7 +41,8 @@ func (s *session) planner(ctx context.Context) (*planner, error) {
 	st := s.storage(ctx, v)
 	var brokers []placement.Broker
 	for _, b := range v.brokers {
-		brokers = append(brokers, placement.Broker{ID: b.NodeID, Rack: deref(b.Rack), Open: st.open[b.NodeID]})
+		open := st.open[b.NodeID] && !slices.Contains(closed, b.NodeID)
+		brokers = append(brokers, placement.Broker{ID: b.NodeID, Rack: deref(b.Rack), Open: open})
 	}
 	var partitions []placement.Partition
 	for _, p := range v.partitions {

@@ -204,6 +204,9 @@ func (a *App) serve(
 	}
 	tellManager(log, daemon.SdNotifyStopping)
 	log.Info("broker stopping")
+	if expelled == nil {
+		b.AwaitTurn()
+	}
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	stopped := time.Now()

@@ -47,6 +47,8 @@ func TestLogins(t *testing.T) {
 	f("Bearer a.b.c", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url="+provider.URL,
 		`sasl.jaas.config=M required clientId=a clientSecret="b" scope=c;`)
 	f("Bearer t\x01", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url=file:"+write(t, "t", ""))
+	f("\x00anna\x00a b<nil>", "PLAIN", "sasl.username=anna", "sasl.password.file="+write(t, "a b", ""))
+	f("sasl.password.file: open", "PLAIN", "sasl.username=anna", "sasl.password.file="+filepath.Join(t.TempDir(), "missing"))
 	f("needs username", "PLAIN")
 	f(`"GSSAPI" is not`, "GSSAPI")
 	f("need security.protocol", "PLAIN", "security.protocol=")

@@ -25,6 +25,13 @@ import (
 func (c *Config) loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {
 	jaas := access.JAASOptions(file["sasl.jaas.config"].Value)
 	user, password := cmp.Or(jaas["username"], file["sasl.username"].Value), cmp.Or(jaas["password"], file["sasl.password"].Value)
+	if path := file["sasl.password.file"].Value; password == "" && path != "" {
+		text, err := textfile.Read(path, fileBytesMax)
+		if err != nil {
+			return nil, fmt.Errorf("sasl.password.file: %w", err)
+		}
+		password = strings.TrimSpace(string(text))
+	}
 	switch name := strings.ToUpper(cmp.Or(file["sasl.mechanism"].Value, file["sasl.mechanisms"].Value)); name {
 	case "PLAIN":
 		m = plain.Auth{User: user, Pass: password}.AsMechanism()

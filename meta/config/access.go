@@ -57,15 +57,25 @@ type OAuth struct {
 	ClockSkew    time.Duration
 }
 
-// BootstrapUsers yields the names and credentials of millrace.bootstrap.users.
+// BootstrapUsers yields the names and credentials of millrace.bootstrap.users and millrace.bootstrap.admin.password.
 func (b *Broker) BootstrapUsers() iter.Seq2[string, scram.Credential] {
 	return func(yield func(string, scram.Credential) bool) {
+		const admin = "admin"
+		password := b.settings[bootstrapAdmin].Value
 		for element := range splitList(b.settings[bootstrapUsers].Value) {
-			if name, credential, err := scram.ParseUser(element); err == nil && !yield(name, credential) {
+			name, credential, err := scram.ParseUser(element)
+			if err == nil && (name != admin || password == "") && !yield(name, credential) {
 				return
 			}
 		}
+		if password != "" && yield(admin, scram.New(scram.SHA256, password)) {
+			yield(admin, scram.New(scram.SHA512, password))
+		}
 	}
+}
+
+func (p *brokerParser) hasBootstrapUsers() bool {
+	return p.value(bootstrapUsers).Text != "" || p.value(bootstrapAdmin).Text != ""
 }
 
 func (p *brokerParser) access(listeners []Listener) Access {
@@ -78,7 +88,7 @@ func (p *brokerParser) access(listeners []Listener) Access {
 		Logins:        map[string]Login{"": p.login(Listener{})},
 	}
 	a.AllowDowngrade = p.value(SecurityDowngrade).Bool
-	a.Enabled = a.Authorizer || a.AuditFile != "" || p.value(bootstrapUsers).Text != ""
+	a.Enabled = a.Authorizer || a.AuditFile != "" || p.hasBootstrapUsers()
 	for _, l := range listeners {
 		login := p.login(l)
 		clientAuth := p.value(p.loginSetting(l, "", "ssl.client.auth")).Text

@@ -43,7 +43,7 @@ func checkAdminAddress(v Parsed) error {
 func (p *brokerParser) admin(b *Broker) {
 	b.AdminListen, b.AdminTLS = splitAdminAddress(p.value(adminListen).Text)
 	p.schemaRegistry(b)
-	b.AdminLogin = b.Access.Authorizer || p.value(bootstrapUsers).Text != ""
+	b.AdminLogin = b.Access.Authorizer || p.hasBootstrapUsers()
 	for name, login := range b.Access.Logins {
 		b.AdminLogin = b.AdminLogin || name != "" && !login.Open
 	}

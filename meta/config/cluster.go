@@ -38,6 +38,7 @@ type Cluster struct {
 	SessionTimeout       time.Duration
 	ReplicaLagMax        time.Duration
 	LeaderImbalanceCheck time.Duration
+	ShutdownWait         time.Duration
 
 	AutoLeaderRebalance bool
 	RackAwareSelector   bool
@@ -118,6 +119,7 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		SessionTimeout:       duration(sessionTimeout, time.Millisecond),
 		ReplicaLagMax:        duration("replica.lag.time.max.ms", time.Millisecond),
 		LeaderImbalanceCheck: duration("leader.imbalance.check.interval.seconds", time.Second),
+		ShutdownWait:         milliseconds(p.value("millrace.shutdown.wait.ms").Number),
 		AutoLeaderRebalance:  p.value("auto.leader.rebalance.enable").Bool,
 		RackAwareSelector:    p.isSet("replica.selector.class"),
 		ControlledShutdown:   p.value("controlled.shutdown.enable").Bool,

@@ -24,6 +24,7 @@ const (
 	saslMechanisms = "sasl.enabled.mechanisms"
 	mappingRules   = "ssl.principal.mapping.rules"
 	bootstrapUsers = "millrace.bootstrap.users"
+	bootstrapAdmin = "millrace.bootstrap.admin.password"
 	oauth          = "sasl.oauthbearer."
 )
 
@@ -42,6 +43,9 @@ func brokerAccess() []*Definition {
 			Valid: "NAME:MECHANISM:ITERATIONS:SALT:STORED_KEY:SERVER_KEY,...",
 			Doc: "The initial users, as SCRAM verifiers. They are created at startup if the cluster has no users. " +
 				"'millrace secure' writes this setting."},
+		&Definition{Name: bootstrapAdmin, Type: Password, Null: true, Sensitive: true,
+			Doc: "The password of the initial user admin, who is created at startup if the cluster has no users. It replaces an entry " +
+				"of that name in millrace.bootstrap.users. List User:admin in super.users."},
 		&Definition{Name: SecurityDowngrade, Type: Bool, Default: "false",
 			Doc: "Whether the broker may start without the logins or the authorizer that it last ran with, or that its " +
 				"cluster enforces. It only needs to be set for one start."},

@@ -88,7 +88,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""},
 	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
-	"GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
+	"GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""}, "GET /readyz/caught-up": {"nothing", ""},
 
 	"POST /api/mirror/start":       {"alter cluster", ` {"addresses":[]}`},
 	"POST /api/mirror/promote":     {"alter cluster", ` {"all":true}`},

@@ -75,6 +75,12 @@ func (n *Node) Pause(t testing.TB) {
 	Eventually(t, fmt.Sprintf("node %d is paused", n.ID), n.stopped)
 }
 
+// Terminate sends SIGTERM and does not wait for the process to exit.
+func (n *Node) Terminate(t testing.TB) {
+	t.Helper()
+	n.signal(t, syscall.SIGTERM)
+}
+
 // Resume undoes Pause.
 func (n *Node) Resume(t testing.TB) {
 	t.Helper()

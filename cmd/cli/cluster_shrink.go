@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// shrunkNodesMin is the smallest cluster that tolerates a failure.
+const shrunkNodesMin = 3
+
+type shrinkFlags struct {
+	keep       []string
+	throttle   rateFlag
+	moveOnly   bool
+	ifResolves string
+}
+
+func (a *App) clusterShrinkCommand() *cobra.Command {
+	var (
+		client clientFlags
+		f      shrinkFlags
+	)
+	cmd := &cobra.Command{
+		Use:   "shrink --keep HOST:PORT,...",
+		Short: "Remove all nodes but the listed ones",
+		Long: `Like cluster remove, for every node whose peer address is not in --keep. If there is none, it does nothing, so a deployment
+tool can run it at every change: with --move-only before it stops nodes, and without afterwards. At least three nodes must
+stay, and no replication factor is lowered.`,
+		Example: "  millrace cluster shrink --keep a:9093,b:9093,c:9093 --move-only --throttle 50MB",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if len(f.keep) == 0 {
+				return usagef("list the nodes that stay with --keep; `millrace cluster status` shows their peer addresses")
+			}
+			if err := refuseEmpty(cmd, "if-resolves"); err != nil {
+				return err
+			}
+			if f.ifResolves != "" {
+				_, err := net.DefaultResolver.LookupHost(cmd.Context(), f.ifResolves)
+				if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsNotFound {
+					_, err = fmt.Fprintf(a.Out, "nothing to do: there is no host %q\n", f.ifResolves)
+					return err
+				} else if err != nil {
+					return fmt.Errorf("--if-resolves: %w", err)
+				}
+			}
+			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error { return a.shrink(ctx, s, f) })
+		},
+	}
+	client.add(cmd)
+	f.throttle.add(cmd)
+	cmd.Flags().StringSliceVar(&f.keep, "keep", nil, "the peer addresses of the nodes that stay, as `HOST:PORT,...`")
+	cmd.Flags().BoolVar(&f.moveOnly, "move-only", false, "move the replicas away, and leave the nodes running")
+	cmd.Flags().StringVar(&f.ifResolves, "if-resolves", "", "do nothing, not even connect, if DNS says that `HOST` does not exist")
+	return cmd
+}
+
+func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
+	q, err := s.quorum(ctx)
+	if err != nil {
+		return err
+	}
+	leaving, err := surplusNodes(q.peers, f.keep)
+	if err != nil {
+		return err
+	}
+	for _, id := range leaving {
+		if err := a.remove(ctx, s, &removal{Node: id, throttle: f.throttle, closed: leaving, moveOnly: true}); err != nil {
+			return err
+		}
+	}
+	// Take the nodes in the order in which they stop: one may wait until another's seat as a voter has been filled.
+	for len(leaving) > 0 && !f.moveOnly {
+		var stopped int32
+		if err := a.await(ctx, func() (string, error) {
+			v, err := s.view(ctx)
+			if err != nil {
+				return "", err
+			}
+			if down := slices.DeleteFunc(slices.Clone(leaving), v.up); len(down) > 0 {
+				stopped = down[0]
+				return "", nil
+			}
+			return fmt.Sprintf("the nodes %v have no replicas left: stop them now; waiting", leaving), nil
+		}); err != nil {
+			return err
+		}
+		if err := a.remove(ctx, s, &removal{Node: stopped, throttle: f.throttle, closed: leaving}); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.Out, "removed node %d\n", stopped)
+		leaving = except(leaving, stopped)
+	}
+	_, err = fmt.Fprintln(a.Out, "only the listed nodes have replicas")
+	return err
+}
+
+// surplusNodes returns the members whose peer address is not in keep. A listed address need not be a member's, as that node may
+// be about to join. But nothing is removed then, because a misspelled address would cost the cluster a node that was to stay.
+func surplusNodes(peers map[int32]string, keep []string) (surplus []int32, err error) {
+	unknown := slices.Clone(keep)
+	for _, id := range slices.Sorted(maps.Keys(peers)) {
+		same := func(address string) bool { return strings.EqualFold(strings.TrimSpace(address), peers[id]) }
+		if unknown = slices.DeleteFunc(unknown, same); !slices.ContainsFunc(keep, same) {
+			surplus = append(surplus, id)
+		}
+	}
+	switch staying := len(peers) - len(surplus); {
+	case len(surplus) == 0:
+	case len(unknown) > 0:
+		return nil, fmt.Errorf("no node has the peer address %q of --keep, so nothing was removed; "+
+			"`millrace cluster status` shows the addresses", unknown[0])
+	case staying < shrunkNodesMin:
+		return nil, fmt.Errorf("only %s would stay, and a cluster needs %d to survive a failure: keep more, "+
+			"or use `millrace cluster remove`", count(int64(staying), "node"), shrunkNodesMin)
+	}
+	return surplus, nil
+}

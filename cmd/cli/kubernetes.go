@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"crypto/rand"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"millrace/cmd/kubernetes"
+	"millrace/internal/escape"
+)
+
+func (a *App) kubernetesCommand() *cobra.Command {
+	var accountDir string
+	cmd := &cobra.Command{
+		Use:   "kubernetes",
+		Short: "Steps that the Helm chart runs in its Pods",
+		Args:  noArgs,
+		RunE:  func(*cobra.Command, []string) error { return usagef("name a subcommand: secret, rack") },
+	}
+	cmd.PersistentFlags().StringVar(&accountDir, "account", "", "`DIR` with the service account's token, ca.crt and namespace")
+	open := func() (*kubernetes.Client, error) {
+		if accountDir == "" {
+			return nil, usagef("name the directory of the service account's token with --account DIR")
+		}
+		return kubernetes.Open(accountDir, a.Environ)
+	}
+	cmd.AddCommand(a.kubernetesSecretCommand(open), a.kubernetesRackCommand(open))
+	return cmd
+}
+
+func (a *App) kubernetesSecretCommand(open func() (*kubernetes.Client, error)) *cobra.Command {
+	return &cobra.Command{
+		Use:   "secret NAME",
+		Short: "Create a Secret with random credentials, unless it exists",
+		Long:  "Create the Secret NAME with random values for cluster.secret, admin-token and admin-password. An existing one stays.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return usagef("name one Secret: %s NAME", cmd.CommandPath())
+			}
+			client, err := open()
+			if err != nil {
+				return err
+			}
+			created, err := client.CreateSecret(cmd.Context(), args[0], map[string]string{
+				"cluster.secret": rand.Text() + rand.Text(), "admin-token": rand.Text(), "admin-password": rand.Text(),
+			})
+			if created {
+				escape.Fprintf(a.Out, "created the Secret %s\n", args[0])
+			} else if err == nil {
+				escape.Fprintf(a.Out, "the Secret %s exists and was not changed\n", args[0])
+			}
+			return err
+		},
+	}
+}
+
+func (a *App) kubernetesRackCommand(open func() (*kubernetes.Client, error)) *cobra.Command {
+	return &cobra.Command{
+		Use:   "rack NODE LABEL FILE",
+		Short: "Write a Node's label to a file, for broker.rack.file",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 3 {
+				return usagef("name a Node, its label and the file to write: %s NODE LABEL FILE", cmd.CommandPath())
+			}
+			client, err := open()
+			if err != nil {
+				return err
+			}
+			rack, err := client.NodeLabel(cmd.Context(), args[0], args[1])
+			if err != nil {
+				return err
+			}
+			return os.WriteFile(args[2], []byte(rack+"\n"), 0o644)
+		},
+	}
+}

@@ -1,0 +1,92 @@
+package cluster
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"millrace/test/brokertest"
+)
+
+func (o operated) awaitWaitingStop(n *brokertest.Node, reason string) {
+	o.Helper()
+	brokertest.Eventually(o, "the stop waits: "+reason, func() bool {
+		_, after, found := strings.Cut(n.Log(), "the stop waits")
+		return found && strings.Contains(after, reason)
+	})
+}
+
+func TestStopWaitsForANodeThatCatchesUp(t *testing.T) {
+	o := operate(t, "millrace.shutdown.wait.ms=600000")
+	topic := o.NewTopic(t, map[string]string{"min.insync.replicas": "2", "leader.replication.throttled.replicas": "*"}, []int32{1, 2, 3})
+	o.cli(0, "config set brokers leader.replication.throttled.rate=1000")
+	o.Node(3).Stop(t)
+	o.fill(topic, 200, 20_000)
+	o.Node(3).Restart(t)
+	code, body := o.Node(3).AskAdmin(t, "GET", "/readyz/caught-up")
+	o.is(body, code == http.StatusServiceUnavailable && strings.Contains(body, topic.Name+"-0"), true)
+	o.cli(1, "cluster status --wait 200ms", "waiting: a node is down or catching up", "1 under-replicated")
+
+	o.Node(2).Terminate(t)
+	o.awaitWaitingStop(o.Node(2), topic.Name+"-0")
+	o.fill(topic, 5, 10)
+	o.cli(0, "config set brokers leader.replication.throttled.rate=1000000000")
+	o.is("exit code", o.Node(2).AwaitExit(t), 0)
+	brokertest.Eventually(t, "node 3 has caught up", func() bool {
+		code, _ := o.Node(3).AskAdmin(t, "GET", "/readyz/caught-up")
+		return code == http.StatusOK
+	})
+	o.Node(2).Spawn(t)
+	o.cli(0, "cluster status --wait 1m", "0 under-replicated")
+}
+
+func TestNodesTakeTurnsAndAllCanStop(t *testing.T) {
+	o := operate(t, "millrace.shutdown.wait.ms=600000")
+	first, second := o.Node(1), o.Node(2)
+	first.Terminate(t)
+	second.Terminate(t)
+	brokertest.Eventually(t, "one node stops", func() bool { return !first.Alive() || !second.Alive() })
+	if first.Alive() {
+		first, second = second, first
+	}
+	o.awaitWaitingStop(second, "voters would be left")
+	o.cli(0, "topic create orders")
+	first.Restart(t)
+	o.is("exit code", second.AwaitExit(t), 0)
+
+	first.Terminate(t)
+	o.Node(3).Terminate(t)
+	o.is("exit codes", []int{first.AwaitExit(t), o.Node(3).AwaitExit(t)}, "[0 0]")
+}
+
+func TestStopWaitsOnlySoLong(t *testing.T) {
+	o := operate(t, "millrace.shutdown.wait.ms=500")
+	o.Node(3).Kill(t)
+	o.Node(2).Stop(t)
+	o.is("warned", strings.Contains(o.Node(2).Log(), "stopping although the cluster needs this node"), true)
+}
+
+func TestShrinkFromFiveNodesToThree(t *testing.T) {
+	o := operate(t, "millrace.shutdown.wait.ms=600000")
+	o.Add(t)
+	o.Add(t)
+	o.cli(0, "topic create orders -p 10 -r 3")
+	o.cli(0, "topic create wide -r 4")
+	verify := o.load("orders")
+	two := "cluster shrink --keep " + o.Node(3).PeerAddr + "," + o.Node(4).PeerAddr
+	three := two + "," + o.Node(5).PeerAddr
+	o.cli(1, two, "only 2 nodes would stay")
+	o.cli(1, three+",misspelled:9093", `no node has the peer address "misspelled:9093"`)
+	o.cli(1, three, "wide-0 has 4 replicas")
+	o.cli(0, "topic delete wide")
+	o.cli(0, three+" --move-only", "only the listed nodes have replicas")
+	o.cli(0, "cluster status --check")
+
+	// Both are voters, so the second can stop only after the first has been replaced.
+	o.Node(1).Terminate(t)
+	o.Node(2).Terminate(t)
+	o.cli(0, three, "removed node 1", "removed node 2")
+	o.cli(0, "cluster status --wait 1m", "voters [3 4 5]")
+	o.cli(0, three+",joining:9093")
+	verify()
+}
