@@ -1,0 +1,51 @@
+{{/* The rules that span several values. The schema could only say that they are broken, not how to mend them. */}}
+{{- define "millrace.check" -}}
+{{- $values := .Values }}{{ $external := $values.external }}{{ $certManager := $values.tls.certManager }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,41}$" (include "millrace.name" .)) }}
+  {{- fail "the objects' name must begin with a letter and have up to 42 letters, digits and dashes: set fullnameOverride" }}
+{{- end }}
+{{- if eq (int $values.replicas) 2 }}
+  {{- fail "replicas: two nodes survive no more failures than one; use 1, or 3 and more" }}
+{{- end }}
+{{- if lt (int $values.replicas) 3 }}
+  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "millrace.name" .) }}
+    {{- if gt (int .spec.replicas) 1 }}
+      {{- fail "replicas: a cluster cannot shrink below three nodes; install another release and copy the topics with `millrace mirror`" }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- if and $values.tls.secretName $certManager.issuerRef }}
+  {{- fail "tls: set either secretName or certManager.issuerRef" }}
+{{- end }}
+{{- if and $values.auth.superUsers (not $values.auth.enabled) }}
+  {{- fail "auth.superUsers needs auth.enabled=true" }}
+{{- end }}
+{{- if and (or $values.apply.secrets $values.apply.prune) (not (or $values.apply.resources $values.apply.configMap)) }}
+  {{- fail "apply: there is nothing to apply; set apply.resources or apply.configMap, or unset apply.secrets and apply.prune" }}
+{{- end }}
+{{- with $values.tiering }}
+  {{- if and (not .url) (or .region .endpoint .credentialsSecret .podRole) }}
+    {{- fail "tiering: set tiering.url, such as s3://BUCKET/PREFIX" }}
+  {{- else if and .credentialsSecret .podRole }}
+    {{- fail "tiering: set either credentialsSecret or podRole" }}
+  {{- end }}
+{{- end }}
+{{- if $external.type }}
+  {{- if not (or $values.auth.enabled $external.allowAnonymous) }}
+    {{- fail "external: whoever reaches the port could read and delete everything; set auth.enabled=true, or external.allowAnonymous=true" }}
+  {{- end }}
+  {{- if and $external.sourceRanges (eq $external.type "NodePort") }}
+    {{- fail "external.sourceRanges works only with external.type=LoadBalancer" }}
+  {{- end }}
+  {{- range $i := until (int $values.replicas) }}
+    {{- if include "millrace.externalHost" (list $ $i) }}
+    {{- else if eq $external.type "LoadBalancer" }}
+      {{- fail (printf "external: Pod %d has no address to advertise; set external.domain, or external.nodes[%d].host" $i $i) }}
+    {{- else if and $certManager.issuerRef (not $certManager.extraNames) }}
+      {{- fail "external: the certificate would lack the hosts' addresses; list them in tls.certManager.extraNames, or set external.domain" }}
+    {{- end }}
+  {{- end }}
+{{- else if or $external.domain $external.nodes }}
+  {{- fail "external: set external.type to LoadBalancer or NodePort" }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,95 @@
+{{/* What all Pods share. Service links are off because MILLRACE_PORT and the like would be read as settings. */}}
+{{- define "millrace.pod" -}}
+enableServiceLinks: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "millrace.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* A container that runs one short command. */}}
+{{- define "millrace.step" -}}
+{{ include "millrace.container" . }}
+resources:
+  requests: {cpu: 10m, memory: 32Mi}
+  limits: {memory: 512Mi}
+{{- end }}
+
+{{/* A step that connects to the cluster as its administrator. More mounts may follow. */}}
+{{- define "millrace.clientStep" -}}
+{{ include "millrace.step" . }}
+env: [{name: MILLRACE_CLIENT_CONFIG, value: /etc/millrace/config/client.properties}]
+volumeMounts:
+  - {name: config, mountPath: /etc/millrace/config, readOnly: true}
+  {{- if .Values.auth.enabled }}
+  - {name: secret, mountPath: /etc/millrace/secret, readOnly: true}
+  {{- end }}
+  {{- if include "millrace.tlsSecret" . }}
+  - {name: tls, mountPath: /etc/millrace/tls, readOnly: true}
+  {{- end }}
+{{- end }}
+
+{{/*
+The Pod of such steps; more volumes may follow. It takes the root, and whether the volumes are optional: some tools run the hooks of
+an upgrade also before the first install, when there are none yet.
+*/}}
+{{- define "millrace.clientPod" -}}
+{{- $ := first . }}{{ $optional := last . -}}
+{{ include "millrace.pod" $ }}
+restartPolicy: Never
+automountServiceAccountToken: false
+volumes:
+  - name: config
+    configMap: {name: {{ include "millrace.name" $ }}, optional: {{ $optional }}}
+  {{- if $.Values.auth.enabled }}
+  - name: secret
+    secret:
+      secretName: {{ include "millrace.secret" $ | quote }}
+      items: [{key: admin-password, path: admin-password}]
+      optional: {{ $optional }}
+  {{- end }}
+  {{- with include "millrace.tlsSecret" $ }}
+  - name: tls
+    secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}], optional: {{ $optional }}}
+  {{- end }}
+{{- end }}
+
+{{/* Takes the root, a name, the events, a weight and the number of retries. The Pod's spec follows. */}}
+{{- define "millrace.hookJob" -}}
+{{- $ := first . -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "millrace.metadata" (list $ (print "-" (index . 1))) | nindent 2 }}
+  annotations:
+    helm.sh/hook: {{ index . 2 }}
+    helm.sh/hook-weight: {{ index . 3 | quote }}
+    helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: {{ index . 4 }}
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      labels:
+        {{- include "millrace.releaseLabels" $ | nindent 8 }}
+        app.kubernetes.io/component: {{ index . 1 }}
+{{- end }}

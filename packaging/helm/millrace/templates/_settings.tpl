@@ -1,0 +1,92 @@
+{{/* Takes the root and a Pod's number, and returns as YAML the settings that follow from the chart's other values. */}}
+{{- define "millrace.ownSettings" -}}
+{{- $ := first . }}{{ $i := last . }}{{ $values := $.Values -}}
+{{- $host := include "millrace.podHost" . }}{{ $protocol := include "millrace.protocol" $ }}{{ $tls := include "millrace.tlsSecret" $ -}}
+{{- $listeners := "INTERNAL://:9092,PEER://:9093" -}}
+{{- $advertised := printf "INTERNAL://%s:9092,PEER://%s:9093" $host $host -}}
+{{- $protocols := print "INTERNAL:" $protocol -}}
+{{- with $values.external.type }}
+  {{- $outside := include "millrace.externalHost" (list $ $i) | default "${env:HOST_IP}" }}
+  {{- if contains ":" $outside }}{{ $outside = printf "[%s]" $outside }}{{ end }}
+  {{- $port := ternary (add $values.external.nodePort 1 $i) 9094 (eq . "NodePort") }}
+  {{- $listeners = print $listeners ",EXTERNAL://:9094" }}
+  {{- $advertised = printf "%s,EXTERNAL://%s:%d" $advertised $outside $port }}
+  {{- $protocols = print $protocols ",EXTERNAL:" $protocol }}
+config.providers: env
+config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
+{{- end }}
+listeners: {{ $listeners | quote }}
+advertised.listeners: {{ $advertised | quote }}
+listener.security.protocol.map: {{ $protocols | quote }}
+log.dirs: /data/millrace
+# Further nodes join through the first three, so scaling restarts none.
+controller.quorum.bootstrap.servers: {{ include "millrace.addresses" (list $ (min $values.replicas 3) 9093) | quote }}
+millrace.cluster.secret.file: /etc/millrace/secret/cluster.secret
+millrace.admin.listen: {{ include "millrace.adminScheme" $ }}://:9644
+millrace.admin.token.file: /etc/millrace/secret/admin-token
+millrace.shutdown.wait.ms: {{ mul $values.shutdownWaitSeconds 1000 }}
+{{- if $tls }}
+ssl.keystore.type: PEM
+ssl.keystore.key.file: /etc/millrace/tls/tls.key
+ssl.keystore.certificate.chain.file: /etc/millrace/tls/tls.crt
+{{- end }}
+{{- if $values.auth.enabled }}
+millrace.bootstrap.admin.password.file: /etc/millrace/secret/admin-password
+super.users: {{ print "User:" (prepend $values.auth.superUsers "admin" | join ";User:") | quote }}
+{{- if $values.auth.acls }}
+authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
+{{- end }}
+{{- end }}
+{{- if $values.racks.enabled }}
+broker.rack.file: /etc/millrace/rack/rack
+{{- end }}
+{{- if $values.mqtt.enabled }}
+millrace.mqtt.listeners: "{{ if $tls }}mqtts://{{ end }}:{{ include "millrace.mqttPort" $ }}"
+{{- end }}
+{{- range $name, $value := pick $values.tiering "url" "region" "endpoint" }}
+{{- if $value }}
+millrace.tier.{{ $name }}: {{ $value | quote }}
+{{- end }}
+{{- end }}
+{{- if $values.tiering.podRole }}
+millrace.tier.credentials: instance
+{{- end }}
+{{- end }}
+
+{{/* Takes the root and a Pod's number. Numbers go through JSON, since Helm would print 86400000 as 8.64e+07. */}}
+{{- define "millrace.brokerProperties" -}}
+{{- $own := include "millrace.ownSettings" . | fromYaml }}{{ $settings := (first .).Values.settings | default dict -}}
+{{- range $name, $_ := $settings }}
+  {{- if or (hasKey $own $name) (hasKey $own (print $name ".file")) (has $name (list "node.id" "broker.id" "log.dir")) }}
+    {{- fail (printf "settings.%s: the chart sets this from its other values; remove it, and see docs/kubernetes.md" $name) }}
+  {{- end }}
+{{- end }}
+{{- range $name, $value := merge $own $settings }}
+  {{- if kindIs "string" $value }}
+{{ $name }}={{ $value | replace "\\" "\\\\" | replace "\r" "\\r" | replace "\n" "\\n" }}
+  {{- else if not (kindIs "invalid" $value) }}
+{{ $name }}={{ toJson $value }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The nodes' own names work even while no Pod is ready. */}}
+{{- define "millrace.clientProperties" -}}
+bootstrap.servers={{ include "millrace.addresses" (list . (min .Values.replicas 3) 9092) }}
+security.protocol={{ include "millrace.protocol" . }}
+{{- if include "millrace.tlsSecret" . }}
+ssl.truststore.type=PEM
+ssl.truststore.location=/etc/millrace/tls/ca.crt
+{{- end }}
+{{- if .Values.auth.enabled }}
+sasl.mechanism=SCRAM-SHA-512
+sasl.username=admin
+sasl.password.file=/etc/millrace/secret/admin-password
+{{- end }}
+{{- end }}
+
+{{/* Takes the container's limit. The rest of it is for the compaction process, mapped buffers and the page cache. */}}
+{{- define "millrace.goMemoryLimit" -}}
+{{- $unit := get (dict "M" 1e6 "G" 1e9 "Mi" 1048576 "Gi" 1073741824) (regexFind "[MG]i?" .) -}}
+{{ div (mulf (regexFind "[0-9.]+" .) $unit 0.7 | int64) 1048576 }}MiB
+{{- end }}

@@ -1,0 +1,21 @@
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "millrace.metadata" (list . "") | nindent 2 }}
+  annotations: {{ toJson .Values.serviceAccountAnnotations }}
+{{- if .Values.racks.enabled }}
+{{- $role := printf "%s:%s:racks" .Release.Namespace (include "millrace.name" .) | quote }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $role }}
+rules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $role }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role }}}
+subjects: [{kind: ServiceAccount, name: {{ include "millrace.name" . }}, namespace: {{ quote .Release.Namespace }}}]
+{{- end }}

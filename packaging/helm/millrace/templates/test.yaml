@@ -1,0 +1,31 @@
+{{- $topic := "millrace-helm-test" -}}
+apiVersion: v1
+kind: Pod
+metadata:
+  {{- include "millrace.metadata" (list . "-test") | nindent 2 }}
+    app.kubernetes.io/component: test
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  {{- include "millrace.clientPod" (list . false) | nindent 2 }}
+  activeDeadlineSeconds: 240
+  # The image has no shell, so each command is a container. The records are the lines of a file that holds no secret.
+  initContainers:
+    - name: status
+      {{- include "millrace.clientStep" . | nindent 6 }}
+      args: [cluster, status, --wait=1m, "--broker={{ include "millrace.serviceHost" . }}"]
+    - name: create
+      {{- include "millrace.clientStep" . | nindent 6 }}
+      args: [topic, create, {{ $topic }}, --if-not-exists, --config=cleanup.policy=delete, --config=retention.ms=3600000]
+    - name: produce
+      {{- include "millrace.clientStep" . | nindent 6 }}
+      args: [produce, {{ $topic }}, --file=/etc/millrace/config/client.properties]
+    - name: consume
+      {{- include "millrace.clientStep" . | nindent 6 }}
+      args: [consume, {{ $topic }}, --follow, --count=2]
+  containers:
+    - name: delete
+      {{- include "millrace.clientStep" . | nindent 6 }}
+      args: [topic, delete, {{ $topic }}]

@@ -1,0 +1,113 @@
+# docs/kubernetes.md is the guide to these values.
+
+# 1, or 3 and more. Change it only through this value, never with kubectl scale.
+replicas: 3
+
+image:
+  repository: millrace
+  tag: latest
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # names of Secrets
+
+# Any broker setting, such as log.retention.hours: 24. A change restarts the nodes one by one.
+settings:
+  min.insync.replicas: 2
+  millrace.keep.compressed: auto
+
+# Kubernetes does not let an upgrade change these.
+storage:
+  size: 100Gi
+  className: "" # empty for the default class
+
+# The broker is told the memory limit, which must be in Mi, Gi, M or G. It covers the page cache too.
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 2Gi}
+
+# How long a node that is told to stop keeps serving while the partitions or the quorum cannot spare it.
+shutdownWaitSeconds: 1800
+
+# The rate at which replicas move off the nodes that a scale-down removes, such as 50MB. Empty for no limit.
+shrinkThrottle: ""
+
+# A Secret with the keys cluster.secret, admin-token and, with auth, admin-password. If empty, a Job creates one, once.
+existingSecret: ""
+
+# Either of these turns on TLS for all clients and the admin page. A renewed certificate needs no restart.
+tls:
+  secretName: "" # a Secret with tls.crt, tls.key and ca.crt
+  certManager:
+    issuerRef: {} # such as {name: our-ca, kind: ClusterIssuer}
+    extraNames: [] # further DNS names and IP addresses
+
+auth:
+  enabled: false # SCRAM logins, with the super user admin
+  acls: true # with logins, refuse what no ACL allows
+  superUsers: [] # further user names
+
+# Topics, users, ACLs and quotas in Strimzi's format, applied after every install and upgrade.
+apply:
+  resources: [] # KafkaTopic and KafkaUser objects
+  configMap: "" # an existing ConfigMap of such files
+  secrets: [] # the Secrets that hold the users' passwords
+  prune: false # delete what has left the files, including topics with their records
+
+# Access from outside Kubernetes, through one Service for each node and one to bootstrap from.
+external:
+  type: "" # LoadBalancer or NodePort
+  domain: "" # each node advertises POD.DOMAIN
+  nodes: [] # by Pod number: {host: NAME or ADDRESS, annotations: {...}}; host takes precedence over domain
+  nodePort: 30092 # NodePort: the port to bootstrap from; the nodes take those after it
+  annotations: {} # of all these Services
+  sourceRanges: [] # LoadBalancer: the networks that may connect
+  allowAnonymous: false # allow this without auth
+
+racks:
+  enabled: false # each node takes its rack from a label of its host, which needs a ClusterRole to read Nodes
+  label: topology.kubernetes.io/zone
+
+tiering:
+  url: "" # such as s3://logs/prod
+  region: ""
+  endpoint: "" # for a server other than Amazon's
+  credentialsSecret: "" # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  podRole: false # use the cloud role of the service account instead
+
+mqtt:
+  enabled: false # port 1883, or 8883 with TLS
+
+monitoring:
+  serviceMonitor: false # this and alerts need the Prometheus Operator
+  alerts: false
+  labels: {} # by which Prometheus selects these two
+  dashboard: false # a ConfigMap with the label grafana_dashboard, for Grafana's sidecar
+
+# Lists of NetworkPolicy peers. The peer port is open only to the nodes, and the external port to everybody.
+networkPolicy:
+  enabled: false
+  clients: [{podSelector: {}}] # Kafka and MQTT; by default the Pods of this namespace
+  admin: [{podSelector: {}}] # the admin page and the metrics
+
+# "required" leaves a Pod pending rather than spreading unevenly over hosts and racks.
+spread: preferred
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+
+podLabels: {}
+podAnnotations: {}
+serviceAccountAnnotations: {}
+podSecurityContext:
+  runAsNonRoot: true
+  fsGroup: 65532 # null on OpenShift, which assigns one
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+
+# For the broker's container. A variable such as MILLRACE_SCHEMA_REGISTRY_USER_INFO takes a setting from a Secret.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+clusterDomain: cluster.local
+fullnameOverride: ""
