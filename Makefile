@@ -201,6 +201,11 @@ KAFKA ?= start
 test-differential:
 	MILLRACE_TEST_KAFKA=$(KAFKA) CGO_ENABLED=0 $(GO) test -count=1 -vet=off ./test/differential
 
+# The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.
+.PHONY: test-chart
+test-chart: build
+	GO='$(GO)' test/chart/run.sh $(ARGS)
+
 # The program must compile without the assembly for amd64.
 .PHONY: build-arm64
 build-arm64:

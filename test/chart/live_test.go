@@ -1,0 +1,136 @@
+package chart
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	bt "millrace/test/brokertest"
+)
+
+const (
+	upgrade  = "helm upgrade --install millrace packaging/helm/millrace --wait "
+	millrace = "kubectl exec millrace-0 -- millrace "
+	brokers  = " -l app.kubernetes.io/component=broker "
+	podIDs   = "kubectl get pods" + brokers + "-o jsonpath='{.items[*].metadata.uid}'"
+	secret   = "kubectl get secret millrace -o jsonpath='{.data}' | sha256sum"
+)
+
+func TestLive(t *testing.T) {
+	if os.Getenv("MILLRACE_TEST_CHART") == "" {
+		t.Skip("make test-chart runs this")
+	}
+	k := startKube(t)
+	t.Run("secured", func(t *testing.T) { securedUnderLoad(k.operate(t, "kafka")) })
+	t.Run("defaults", func(t *testing.T) { defaults(k.operate(t, "defaults")) })
+	t.Run("features", func(t *testing.T) { features(k.operate(t, "features")) })
+	t.Run("template", func(t *testing.T) { renderedElsewhere(k.operate(t, "rendered")) })
+}
+
+func securedUnderLoad(o operator) {
+	o.follow("Install with TLS and logins")
+	o.follow("Topics and users")
+	o.refused("millrace topic create other --client-config shop.properties", "AUTHORIZATION_FAILED")
+	verifyRecords, verifyISRs := o.startLoad(), o.watchISRs()
+	pods, credentials := o.sh(podIDs), o.sh(secret)
+
+	o.sh(o.guide("Install with TLS and logins")[1])
+	o.servesOwnCertificate()
+	bt.Want(o.T, "Pods after the renewal", o.sh(podIDs), pods)
+
+	o.follow("Upgrade")
+	o.sh("kubectl get pods"+brokers+"-o jsonpath='{..containers[*].image}'", "millrace:next millrace:next millrace:next")
+	restartWhileDrained(o)
+
+	pods = o.sh(podIDs)
+	scale := o.guide("Scale")
+	o.sh(scale[0], "the cluster is balanced")
+	o.sh(millrace + "topic create wide -r 4")
+	o.refused(scale[1], "wide-0 has 4 replicas")
+	o.sh("kubectl get statefulset millrace; "+millrace+"topic delete wide", "4/4")
+	o.sh(scale[1])
+	o.sh("kubectl logs job/millrace-move; kubectl logs job/millrace-remove", "orders", "removed node 4")
+	o.refused(upgrade+"-f millrace.yaml --set replicas=1", "cannot shrink below three")
+	bt.Want(o.T, "Pods after scaling", o.sh(podIDs), pods)
+	bt.Want(o.T, "the Secret", o.sh(secret), credentials)
+	o.sh(millrace+"cluster status --wait 1m", "voters [1 2 3]")
+	verifyISRs()
+	verifyRecords()
+}
+
+// restartWhileDrained keeps one node down, for lack of a host, while Kubernetes is asked to stop others.
+func restartWhileDrained(o operator) {
+	drain := func(pod string) string {
+		return "kubectl drain $(kubectl get pod " + pod + " -o jsonpath='{.spec.nodeName}') --pod-selector=app.kubernetes.io/component=broker"
+	}
+	o.sh("kubectl cordon -l kubernetes.io/hostname; " + drain("millrace-0"))
+	o.refused(drain("millrace-1")+" --timeout=8s", "disruption budget")
+	o.sh("kubectl rollout restart statefulset millrace")
+	o.until("kubectl logs millrace-2 -c millrace | grep 'the stop waits'")
+	o.sh("sleep 10; kubectl get pods"+brokers, "millrace-0 0/1 Pending", "Terminating")
+	o.sh("echo served | kubectl exec millrace-2 -- millrace produce during-the-wait")
+	o.sh("kubectl uncordon -l kubernetes.io/hostname; kubectl rollout status statefulset millrace --timeout=5m")
+}
+
+func defaults(o operator) {
+	o.follow("Install")
+	hosts := o.sh("kubectl get pods" + brokers + `-o jsonpath='{range .items[*]}{.spec.nodeName}{"\n"}{end}' | sort -u`)
+	bt.Want(o.T, "hosts", len(strings.Fields(hosts)), 3)
+	credentials := o.sh(secret)
+	o.sh("echo kept | " + millrace + "produce notes")
+	o.sh("helm uninstall millrace; kubectl wait --for=delete pods" + brokers + "--timeout=90s")
+	o.sh(o.guide("Install")[0])
+	bt.Want(o.T, "the Secret", o.sh(secret), credentials)
+	for _, block := range o.guide("Install with TLS and logins") {
+		o.sh(strings.ReplaceAll(block, ".kafka.", "."+o.namespace+"."))
+	}
+	o.sh(millrace+"consume notes", "kept")
+	o.refused("millrace topic list --broker millrace.$NAMESPACE.svc.cluster.local", "TLS")
+}
+
+func features(o operator) {
+	o.sh(`cat > values.yaml <<END
+racks: {enabled: true}
+mqtt: {enabled: true}
+networkPolicy: {enabled: true}
+spread: required
+external: {type: NodePort, allowAnonymous: true}
+apply:
+  resources: [{apiVersion: kafka.strimzi.io/v1, kind: KafkaTopic, metadata: {name: notes}, spec: {partitions: 3}}]
+END
+` + upgrade + "-f values.yaml --set replicas=1; helm test millrace")
+	outside := " --broker " + hostAddress("host0") + ":30092"
+	o.sh("echo first | millrace produce notes" + outside)
+	o.sh(upgrade + "-f values.yaml; " + millrace + "topic alter --all --replication-factor 3")
+	o.sh("millrace cluster status --wait 1m"+outside, "voters [1 2 3]", ":30093", ":30094", ":30095", "zone0", "zone1", "zone2")
+	o.sh(upgrade + "-f values.yaml --set external.type=LoadBalancer,external.domain=example.test")
+	outside = " --broker millrace.example.test:9094"
+	o.sh("millrace cluster status --wait 1m"+outside, "millrace-0.example.test:9094", "millrace-2.example.test:9094")
+	o.sh("millrace consume notes"+outside, "first")
+
+	device := mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://millrace.example.test:1883"))
+	defer device.Disconnect(0)
+	done := func(token mqtt.Token) {
+		bt.Want(o.T, "MQTT answers", token.WaitTimeout(time.Minute), true)
+		must(o, token.Error())
+	}
+	done(device.Connect())
+	done(device.Publish("press4/temp", 1, false, "21.5"))
+	o.sh("millrace consume mqtt"+outside, "21.5")
+}
+
+// renderedElsewhere applies the output of helm template twice. Like Argo CD, it runs the hooks of an upgrade at the install too.
+func renderedElsewhere(o operator) {
+	const sync = `kubectl delete jobs --all
+		helm template millrace packaging/helm/millrace --skip-tests --set replicas=1,auth.enabled=true | kubectl apply -f -
+		kubectl wait --for=condition=complete jobs --all --timeout=4m
+		kubectl rollout status statefulset millrace --timeout=4m`
+	o.sh(sync)
+	pods, credentials := o.sh(podIDs), o.sh(secret)
+	o.sh(sync)
+	bt.Want(o.T, "Pods and Secret", o.sh(podIDs)+o.sh(secret), pods+credentials)
+	o.sh(millrace+"user list", "admin")
+}
