@@ -76,6 +76,8 @@ type Broker struct {
 	certificates certificates
 	objects      objectStore
 
+	stopBootstrapTopics func() // nil unless topics are being created in the background
+
 	// Both are nil on a single broker.
 	membership *membership.Agent
 	peers      *peer.Network
@@ -151,6 +153,9 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.prepareAccess(ctx); err != nil {
 		return err
 	}
+	if !b.node.Clustered() { // Before any client can create the same topics with other values.
+		b.bootstrapTopics(ctx)
+	}
 	b.start.stage("opening listeners")
 	if err := b.serve(endpoints); err != nil {
 		return err
@@ -162,6 +167,7 @@ func (b *Broker) open(ctx context.Context) error {
 			return err
 		}
 		b.watchProtection(ctx)
+		b.bootstrapTopics(ctx)
 	}
 	b.warnOfReplicaShortage()
 	b.startBackup()
@@ -418,6 +424,9 @@ func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
 	wasReady := b.ready.Swap(false)
 	b.access.stopWatching()
+	if b.stopBootstrapTopics != nil {
+		b.stopBootstrapTopics()
+	}
 	began, backsUp := time.Now(), wasReady && b.objects.bucket != nil
 	if backsUp {
 		b.backUpBeforeLeaving()

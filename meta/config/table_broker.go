@@ -99,6 +99,10 @@ func brokerTopics() []*Definition {
 		ranked(High, &Definition{Name: "auto.create.topics.enable", Type: Bool, Default: "true",
 			Doc: "Whether a topic is created when a client requests metadata for a topic that does not exist and allows " +
 				"automatic creation."}),
+		checked(&Definition{Name: BootstrapTopicsName, Type: String, Default: "",
+			Doc: "The topics that the broker creates at each start if they do not exist. Existing topics are not changed. " +
+				"POLICY is the cleanup.policy; what is left out takes the broker's default."},
+			checkBootstrapTopics, "NAME[:PARTITIONS[:REPLICAS[:POLICY]]],..."),
 		ranked(High, &Definition{Name: "delete.topic.enable", Type: Bool, Default: "true", Doc: "Whether topics can be deleted."}),
 		numbered("log.retention.check.interval.ms", Long, "300000", 1, "",
 			"How often the broker checks for segments that retention should delete."),
