@@ -20,7 +20,7 @@ func parseEnviron(environ []string) (config.Settings, error) {
 	for _, pair := range slices.Sorted(slices.Values(environ)) {
 		variable, value, _ := strings.Cut(pair, "=")
 		rest, ok := strings.CutPrefix(variable, environPrefix)
-		if !ok || rest == "" || rest == "CLIENT_CONFIG" {
+		if !ok || rest == "" || rest == "CLIENT_CONFIG" || rest == "IMAGE" {
 			continue
 		}
 		name := strings.ReplaceAll(strings.ToLower(rest), "_", ".")

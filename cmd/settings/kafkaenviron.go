@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode"
 
 	"millrace/access/sasl"
 	"millrace/internal/textfile"
@@ -87,6 +87,7 @@ func parseKafkaEnviron(environ []string, inContainer bool) (config.Settings, err
 	jaas, jaasFault := readJAAS(path)
 	implied, bitnamiFault := v.takeBitnami()
 	maps.Copy(implied, jaas)
+	maps.Copy(implied, v.takeTopics())
 	stores := v.takeStores()
 	for _, name := range slices.Sorted(maps.Keys(v)) {
 		s, setting := v.take(name), settingName(name)
@@ -107,6 +108,21 @@ func parseKafkaEnviron(environ []string, inContainer bool) (config.Settings, err
 		}
 	}
 	return found, errors.Join(jaasFault, bitnamiFault, resolveFiles(found))
+}
+
+// takeTopics reads the topics that wurstmeister's image creates. Each character of its separator ends an entry.
+func (v variables) takeTopics() config.Settings {
+	topics, separators := v.take("KAFKA_CREATE_TOPICS"), v.take("KAFKA_CREATE_TOPICS_SEPARATOR").Value
+	if topics.Value == "" {
+		return nil
+	}
+	topics.Value = strings.Map(func(r rune) rune {
+		if strings.ContainsRune(separators, r) && !unicode.IsLetter(r) { // The n of a literal $'\n' is no separator.
+			return ' '
+		}
+		return r
+	}, topics.Value)
+	return config.Settings{config.BootstrapTopicsName: topics}
 }
 
 // takeStores reads the names of keystores and their password files, which are mounted in secretsDir.
@@ -172,18 +188,5 @@ func checkKafkaEnviron(merged config.Settings, environ []string) error {
 		return errors.New("ALLOW_PLAINTEXT_LISTENER forbids a listener without TLS or SASL: " +
 			"secure every listener, or remove the variable")
 	}
-	quorum := merged["controller.quorum.bootstrap.servers"].Value + merged["controller.quorum.voters"].Value
-	if merged["zookeeper.connect"].Value == "" || quorum != "" {
-		return nil
-	}
-	replicates := slices.ContainsFunc([]string{"offsets.topic.replication.factor", "default.replication.factor"}, func(name string) bool {
-		n, _ := strconv.Atoi(merged[name].Value)
-		return n > 1
-	})
-	if replicates || merged["millrace.cluster.secret"].Value != "" {
-		return errors.New("brokers do not find each other through ZooKeeper, so each would run alone: give all the same " +
-			"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=HOST1:9093,HOST2:9093,... and MILLRACE_CLUSTER_SECRET, " +
-			"or remove KAFKA_ZOOKEEPER_CONNECT for a single broker")
-	}
-	return nil
+	return errors.Join(checkZooKeeper(merged), checkPeerPort(merged))
 }

@@ -59,6 +59,18 @@ func TestKafkaVariablesBecomeSettings(t *testing.T) {
 	f("listeners", "A://0.0.0.0:1,B://0.0.0.0:2", "KAFKA_ADVERTISED_LISTENERS=A://a:1,B://[::1]:2")
 	f("listeners", "PLAINTEXT://0.0.0.0:9092", "KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://a:1")
 	f("log.dirs", "", "KAFKA_LOG_DIR=/elsewhere")
+	f("advertised.listeners", "PLAINTEXT://kafka:9092", "KAFKA_ADVERTISED_HOST_NAME=kafka")
+	f("advertised.listeners", "PLAINTEXT://localhost:19092", "KAFKA_ADVERTISED_PORT=19092")
+
+	f(config.BootstrapTopicsName, "a:1:1,b:2:1", "KAFKA_CREATE_TOPICS=a:1:1,b:2:1")
+	f(config.BootstrapTopicsName, "a:1:1 b:2:1", "KAFKA_CREATE_TOPICS=a:1:1;b:2:1", "KAFKA_CREATE_TOPICS_SEPARATOR=;")
+	f(config.BootstrapTopicsName, "n:1:1\nb:2:1", "KAFKA_CREATE_TOPICS=n:1:1\nb:2:1", `KAFKA_CREATE_TOPICS_SEPARATOR=$'\n'`)
+
+	const token = "MILLRACE_ADMIN_TOKEN=0123456789abcdef"
+	f("millrace.admin.listen", "0.0.0.0:9644", token)
+	f("millrace.admin.listen", "", "MILLRACE_ADMIN_TOKEN=")
+	f("millrace.admin.listen", "127.0.0.1:1", token, "MILLRACE_ADMIN_LISTEN=127.0.0.1:1")
+	f("millrace.admin.listen", "", token, "KAFKA_LISTENERS=SASL_PLAINTEXT://:1")
 }
 
 func TestKafkaVariablesAreNotIgnoredInSilence(t *testing.T) {
