@@ -131,8 +131,9 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *benchFlags) error
 		return err
 	}
 	o.Workload, o.Version = strings.ToUpper(workload), a.Version
+	client := clientFlags{cmd: cmd, configFile: f.configFile, brokers: []string{o.Broker}, timeout: 10 * time.Second}
 	if bench.Find(o.Workload).Protocol != wire.MQTT {
-		client := clientFlags{cmd: cmd, configFile: f.configFile, brokers: []string{o.Broker}}
+		client.connected = true // The benchmark has connections of its own.
 		c, err := client.access(cmd.Context())
 		if err != nil {
 			return err
@@ -147,7 +148,7 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *benchFlags) error
 	ctx, stop := interruptible(cmd.Context(), abandoned()...)
 	defer stop()
 	result, err := bench.Run(ctx, o)
-	err = a.endBenchRun(err)
+	err = client.blameAddresses(ctx, a.endBenchRun(err))
 	switch {
 	case err != nil:
 		return err

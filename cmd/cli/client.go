@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"millrace/cmd/clientconfig"
 	"millrace/internal/escape"
 	"millrace/node"
 )
@@ -34,6 +35,10 @@ type clientFlags struct {
 	user       string // The user of a password login; set by client.
 	cmd        *cobra.Command
 	shared     *transfers // see traffic
+
+	transport        clientconfig.Config // Set by connect.
+	connected        bool                // A broker has answered.
+	reportsAddresses bool                // The command reports wrong advertised addresses itself, so admin does not.
 }
 
 func (f *clientFlags) add(cmd *cobra.Command) {
@@ -74,14 +79,27 @@ func (f *clientFlags) complete(cmd *cobra.Command, _ []string, begun string) (na
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// client creates a client and pings the broker, so that an unreachable broker is reported immediately rather than after minutes
-// of retries.
+// client is connect for producing and consuming, which fail at once if no broker is at its advertised address.
 func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	client, err := f.connect(ctx, opts...)
+	if err != nil {
+		return nil, err
+	}
+	if m := f.findMisdirection(ctx, f.session(client), false); m != nil {
+		client.Close()
+		return nil, m
+	}
+	return client, nil
+}
+
+// connect creates a client and pings the broker, so that an unreachable broker is reported immediately rather than after minutes
+// of retries.
+func (f *clientFlags) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	access, err := f.access(ctx)
 	if err != nil {
 		return nil, err
 	}
-	f.user = access.User
+	f.user, f.transport = access.User, access
 	if access.SASL != nil {
 		opts = append(slices.Clip(opts), kgo.SASL(access.SASL))
 	}
@@ -122,6 +140,7 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 		client.Close()
 		return nil, f.unreachable(err)
 	}
+	f.connected = true
 	if len(client.DiscoveredBrokers()) > 1 {
 		if cluster, err := f.session(client).brokers(ctx); err == nil {
 			var addresses []string
@@ -148,16 +167,26 @@ func (f *clientFlags) consumer(ctx context.Context, opts ...kgo.Opt) (*kgo.Clien
 	return client, err
 }
 
-// admin runs do with an admin session. If do fails because the cluster has no quorum, the error says so.
+// admin runs do with an admin session. If do fails because the cluster has no quorum or advertises wrong addresses, the error
+// says so. Wrong addresses alone only cause a warning, since the broker that was named can answer many requests itself.
 func (f *clientFlags) admin(parent context.Context, do func(ctx context.Context, adm *session) error, opts ...kgo.Opt) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
-	client, err := f.client(ctx, opts...)
+	client, err := f.connect(ctx, opts...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	s := f.session(client)
+	switch m := f.findMisdirection(ctx, s, false); {
+	case m != nil && slices.ContainsFunc(m.strays, func(s stray) bool { return errors.Is(s.err, errOtherBroker) }):
+		return m // The command could change the wrong cluster.
+	case f.reportsAddresses:
+	case m != nil:
+		escape.Fprintf(f.cmd.ErrOrStderr(), "millrace: warning: %s\n", m.Error())
+	default:
+		return f.blameAddresses(ctx, s.blameQuorum(ctx, do(ctx, s)))
+	}
 	return s.blameQuorum(ctx, do(ctx, s))
 }
 

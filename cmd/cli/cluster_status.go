@@ -274,6 +274,12 @@ func (c *clusterStatus) advise() {
 		case "unregistered":
 			say("Node %d is unregistered, or has no listener of this name. If it is gone for good, run `millrace cluster remove %d`.",
 				n.ID, n.ID)
+		case "unreachable":
+			if n.Findings == nil {
+				say("Node %d is unreachable: the cluster lists it as running, but it does not answer at %s, which it advertises. "+
+					"If this lasts, connect to a listener whose addresses this host reaches, or correct the node's advertised.listeners.",
+					n.ID, escape.Text(n.Address))
+			}
 		default:
 			if n.Findings != nil {
 				break

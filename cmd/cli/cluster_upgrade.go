@@ -87,6 +87,13 @@ func (s *session) levels(ctx context.Context, v *clusterView) (level int16, supp
 			requests[b.NodeID] = &kmsg.ApiVersionsRequest{ClientSoftwareName: clientID, ClientSoftwareVersion: "1", NodeID: -1}
 		}
 	}
+	noteLevel := func(versions *kmsg.ApiVersionsResponse) {
+		for _, f := range versions.FinalizedFeatures {
+			if f.Name == adminapi.FeatureLevel {
+				level = max(level, f.MaxVersionLevel)
+			}
+		}
+	}
 	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if err != nil {
 			return
@@ -98,11 +105,13 @@ func (s *session) levels(ctx context.Context, v *clusterView) (level int16, supp
 				supported[id] = f.MaxVersion
 			}
 		}
-		for _, f := range versions.FinalizedFeatures {
-			if f.Name == adminapi.FeatureLevel {
-				level = max(level, f.MaxVersionLevel)
-			}
-		}
+		noteLevel(versions)
 	})
+	if len(supported) == 0 { // No advertised address works, but the one that the command was given does.
+		ask := kmsg.ApiVersionsRequest{ClientSoftwareName: clientID, ClientSoftwareVersion: "1", NodeID: -1}
+		if versions, err := ask.RequestWith(ctx, s); err == nil {
+			noteLevel(versions)
+		}
+	}
 	return level, supported
 }

@@ -90,7 +90,7 @@ To log in to the registry, set ` + registryLoginVariable + `=USER:PASSWORD in th
 			if err := f.registry.open(a.Environ); err != nil {
 				return err
 			}
-			return a.consume(cmd.Context(), args[0], &f)
+			return f.client.blameAddresses(cmd.Context(), a.consume(cmd.Context(), args[0], &f))
 		},
 	}
 	f.client.add(cmd)

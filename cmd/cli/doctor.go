@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -30,7 +31,9 @@ or --set, a node's settings and certificates are checked before its first start.
 The configured object store is tested with one small object, which is deleted again.
 
 To find failing uploads and old or hanging transactions, doctor queries the broker that runs on the data directory,
-or the one that --broker or --client-config names.`,
+or the one that --broker or --client-config names. For these two it also checks that the advertised addresses work from here.
+
+In the container image, --container is the default.`,
 		Example: `  millrace doctor --data-dir ./data
   millrace doctor --cluster a:9093,b:9093,c:9093 --cluster-secret cluster.secret
   millrace doctor --config /etc/millrace/broker.properties`,
@@ -40,6 +43,12 @@ or the one that --broker or --client-config names.`,
 				return err
 			}
 			configured := flags.ConfigFile != "" || len(flags.Set) > 0 || flags.KafkaEnv || flags.Container
+			inImage := settings.InImage(a.Environ)
+			if inImage && !configured && !cmd.Flags().Changed("data-dir") {
+				// The broker's own command line may complete the environment. Without it, the volume can still be checked.
+				_, err := a.loadSettings(settings.Flags{Container: true})
+				configured, flags.Container, flags.DataDir = err == nil, err == nil, settings.VolumeDir()
+			}
 			if configured && !cmd.Flags().Changed("data-dir") {
 				flags.DataDir = "" // the settings name it
 			}
@@ -49,11 +58,13 @@ or the one that --broker or --client-config names.`,
 			}
 			host := doctor.System(loaded.DataDirs)
 			host.Disk.Backend, host.Disk.RingBytesMin = loaded.IOBackend, loaded.RingBytesMin
+			host.InContainer = inImage || flags.Container
 			findings := slices.Concat(doctor.Check(host), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
+			if flags.Container && !client.given("broker") {
+				findings = append(findings, doctor.Reach(loaded)...)
+			}
 			findings = append(findings, doctor.Packing(loaded.DataDirs, offline.StoredTopicConfigs(cmd.Context(), loaded))...)
-			findings = slices.Concat(findings, a.checkStore(cmd.Context(), loaded), checkUploads(cmd.Context(), &client, loaded))
-			findings = append(findings, checkTransactions(cmd.Context(), &client, loaded)...)
-			findings = append(findings, checkQueues(cmd.Context(), &client, loaded)...)
+			findings = slices.Concat(findings, a.checkStore(cmd.Context(), loaded), checkBroker(cmd.Context(), &client, loaded))
 			if err := a.printFindings(findings, asJSON); err != nil {
 				return err
 			}
@@ -75,6 +86,34 @@ or the one that --broker or --client-config names.`,
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	addImageFlags(cmd, &flags)
 	return cmd
+}
+
+// checkBroker runs the checks that ask a running broker.
+func checkBroker(ctx context.Context, flags *clientFlags, loaded *config.Broker) (found []doctor.Finding) {
+	flags.reportsAddresses = true
+	if flags.given("broker") || flags.given("client-config") {
+		if found = checkAdvertised(ctx, flags); len(found) > 0 && found[0].Level == doctor.Serious {
+			return found // The other checks would take the nodes for down.
+		}
+	}
+	return slices.Concat(found, checkUploads(ctx, flags, loaded), checkTransactions(ctx, flags, loaded), checkQueues(ctx, flags, loaded))
+}
+
+// checkAdvertised returns no finding if no broker answers, which checkTransactions reports.
+func checkAdvertised(ctx context.Context, flags *clientFlags) []doctor.Finding {
+	client, err := flags.connect(ctx)
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	f := doctor.Finding{Check: "advertised addresses", Level: doctor.OK, Found: "reachable from here"}
+	if m := flags.findMisdirection(ctx, flags.session(client), true); m != nil {
+		f.Level, f.Found, f.Says, f.Repair = doctor.Warning, "not reachable from here", m.found(), m.cure()
+		if m.all {
+			f.Level = doctor.Serious
+		}
+	}
+	return []doctor.Finding{f}
 }
 
 // doctorSettings reads the settings as serve does. A faulty environment does not prevent a check of the host alone.

@@ -70,7 +70,7 @@ records. After a failure, the error says how many records were written and which
   millrace produce orders --key-separator : --codec zstd --file orders.txt`,
 		Args: oneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.produce(cmd.Context(), args[0], &f)
+			return f.client.blameAddresses(cmd.Context(), a.produce(cmd.Context(), args[0], &f))
 		},
 	}
 	f.client.add(cmd)

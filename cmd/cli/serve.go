@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/doctor"
 	"millrace/cmd/owner"
 	"millrace/cmd/settings"
 	"millrace/meta/config"
@@ -68,7 +69,12 @@ retention.ms, are set in the same places; topic create --config overrides them f
 				return usagef("--json requires --print-config")
 			}
 			again := func() (*config.Broker, error) { return a.loadSettings(flags) }
-			return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(cmd.Context(), log, loaded, started, again, nil) })
+			return a.withLog(loaded, func(log *slog.Logger) error {
+				if flags.Container {
+					logReach(log, loaded)
+				}
+				return a.serve(cmd.Context(), log, loaded, started, again, nil)
+			})
 		},
 	}
 	f := cmd.Flags()
@@ -94,6 +100,14 @@ retention.ms, are set in the same places; topic create --config overrides them f
 		cmd.MarkFlagsMutuallyExclusive("ephemeral", other)
 	}
 	return cmd
+}
+
+// logReach logs what cannot be reached from outside the container. Other programs' clients report only a refused connection,
+// and the log is where their users look next.
+func logReach(log *slog.Logger, loaded *config.Broker) {
+	for _, f := range doctor.Reach(loaded) {
+		log.Info(f.Says, "address", f.Found, "remedy", f.Repair)
+	}
 }
 
 // loadSettings reads the broker's settings. It accepts settings that are valid only in a cluster if the data directory belongs

@@ -48,8 +48,12 @@ func Check(h Host) []Finding {
 		}
 		found = append(found, of...)
 	}
-	return append(found,
+	found = append(found,
 		openFiles(h), lockedMemory(h), mapCount(h), hugePages(h), dirty(h), swap(h), clock(h), clockSource(h), pageCache(h))
+	if h.InContainer {
+		inContainer(h, found)
+	}
+	return found
 }
 
 // disk checks whether d shares its file system with one of the directories listed before it.
@@ -167,6 +171,9 @@ func fileSystem(d *Directory) Finding {
 		f.Says = "the data directory cannot be used: " + p.Err.Error()
 		dir := cmp.Or(d.Path, p.Dir)
 		f.Repair = fmt.Sprintf("mkdir -p %s && chown $(id -u):$(id -g) %s", dir, dir)
+		if dir == "/" { // The default is the working directory, which is / for many services.
+			f.Repair = "name the broker's data directory with --data-dir"
+		}
 	case slices.Contains(volatileSystems, kind):
 		f.Level, f.Says = Warning, kind+" keeps its files in memory: all records are lost at a reboot"
 		f.Repair = "set --data-dir to a directory on a disk (ext4 or XFS)"

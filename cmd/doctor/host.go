@@ -26,6 +26,9 @@ type Host struct {
 	OpenFiles, LockedMemory Limit
 	// Directories are the data directories, at least one.
 	Directories []Directory
+	// InContainer reports whether the broker runs in a container, as the user UID.
+	InContainer bool
+	UID         int
 	Now         time.Time
 	// Synchronized reports whether the kernel considers the clock synchronized. It is valid only if SynchronizedKnown is set.
 	Synchronized, SynchronizedKnown bool
@@ -59,6 +62,7 @@ func System(dirs []string) Host {
 			b, err := os.ReadFile(path)
 			return strings.TrimSpace(string(b)), err
 		},
+		UID:           os.Geteuid(),
 		Now:           time.Now(),
 		VectorKernels: perf.HasVectorKernels(),
 	}
