@@ -51,6 +51,8 @@ for ARCH in $ARCHS; do
   done
   set -- "$@" "$ARCH=$work/$ARCH"
 done
-packaging/image.sh "dist/millrace-$RELEASE-oci.tar" "$work/stage/share/doc/millrace/THIRD-PARTY-LICENSES" "$@"
+for image in ${IMAGES:-millrace}; do
+  packaging/image.sh "$image" "dist/$image-$RELEASE-oci.tar" "$work/stage/share/doc/millrace/THIRD-PARTY-LICENSES" "$@"
+done
 cd dist
 sha256sum millrace* | tee SHA256SUMS

@@ -6,6 +6,7 @@ umask 022
 install -D "$1" "$2/millrace"
 mkdir -p "$2/etc/ssl/certs" "$2/usr/bin" "$2/tmp" "$3/data" "$3/bitnami/kafka/data" "$3/var/lib/kafka/data"
 chmod 1777 "$2/tmp"
+chmod -R g+w "$3"/* # OpenShift runs a container as a random user of group 0.
 ln -sf /millrace "$2/usr/bin/millrace"
 "${GO:-go}" run ./packaging/roots >"$2/etc/ssl/certs/ca-certificates.crt"
 printf '%s\n' root:x:0:0::/: millrace:x:65532:65532::/data: >"$2/etc/passwd"

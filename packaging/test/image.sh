@@ -23,6 +23,7 @@ for layer in $(jq -r '.layers[].digest' <<<"$manifest"); do
 done
 config=$(blob "$(jq -r .config.digest <<<"$manifest")" | jq .config)
 mapfile -t command < <(jq -r '.Entrypoint[], .Cmd[]' <<<"$config")
+mapfile -t preset < <(jq -r '.Env[]' <<<"$config")
 mapfile -t health < <(jq -r '.Healthcheck.Test[1:][]' <<<"$config")
 
 ip link add bridge0 type bridge
@@ -48,7 +49,7 @@ inside() { # inside N COMMAND...
   shift
   mapfile -t variables <"env$n"
   # shellcheck disable=SC2016
-  exec ip netns exec "node$n" unshare --uts sh -c 'hostname "$0" && exec env -i "$@"' "node$n" "${variables[@]}" \
+  exec ip netns exec "node$n" unshare --uts sh -c 'hostname "$0" && exec env -i "$@"' "node$n" "${preset[@]}" "${variables[@]}" \
     "$(command -v chroot)" --userspec="$(jq -r .User <<<"$config")" "root$n" "$@"
 }
 
@@ -98,7 +99,7 @@ login() { # login MECHANISM USER PASSWORD
 }
 
 compose() { # compose FILE PATTERN: the variables of the services whose lines match
-  sed -n 's/^ *\(MILLRACE_[A-Z_]*\): /\1=/p' "$here/../compose/$1" | grep -E "$2"
+  sed -n 's/^ *\(MILLRACE_[A-Z_]*\): /\1=/p' "$here/../compose/$1" | grep -v ADMIN_TOKEN | grep -E "$2"
 }
 
 environment() { (cd "$here/environments" && cat "$@"); }

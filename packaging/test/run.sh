@@ -77,4 +77,6 @@ if ! grep -qx 'ok: all' "$work/output"; then
 fi
 grep '^ok: ' "$work/output"
 "$here/image.sh" "$work"/clone/dist/*-oci.tar
+"$here/podman.sh" "$work"/clone/dist/*-oci.tar "$work/clone/bin/millrace"
+"$here/qemu.sh" "$work/clone/bin/millrace"
 echo "passed in $SECONDS s"
