@@ -331,7 +331,7 @@ test-mirror:
 test-clients-secure: build
 	cd bench/clients && MILLRACE=$(CURDIR)/bin/millrace $(GO) test -count=1 -vet=off -timeout 30m -parallel 5 -v ./secure
 
-.PHONY: uninstall dist test-dist
+.PHONY: uninstall dist dist-shell test-dist test-containers
 
 # Installs what `make` built, since root may have no Go. See docs/install.md.
 install: $(filter build,$(MAKECMDGOALS)) bin/millrace
@@ -349,6 +349,15 @@ uninstall:
 # Archives, .deb and .rpm packages and their checksums, in dist/.
 dist:
 	GO='$(GO)' VERSION='$(VERSION)' ARCHS='$(ARCHS)' MAINTAINER='$(MAINTAINER)' NFPM=$(NFPM) packaging/dist.sh
+
+# The same, and the image with a shell, whose programs come from Debian by apt.
+dist-shell:
+	IMAGES='millrace millrace-shell' $(MAKE) dist
+
+# The Kafka modules of Testcontainers for Java, Go and Python on that image. Needs root, podman, runc, Java, Maven and Python.
+test-containers:
+	$(MAKE) dist-shell ARCHS=$$($(GO) env GOHOSTARCH) TRIMPATH=false
+	packaging/test/testcontainers/run.sh dist/millrace-shell-*-oci.tar
 
 # Builds HEAD from a clone, then installs, uses and removes each form in a throwaway root. Needs root, systemd, dpkg and rpm.
 test-dist:
