@@ -52,7 +52,7 @@ for ARCH in $ARCHS; do
   set -- "$@" "$ARCH=$work/$ARCH"
 done
 for image in ${IMAGES:-millrace}; do
-  packaging/image.sh "$image" "dist/$image-$RELEASE-oci.tar" "$work/stage/share/doc/millrace/THIRD-PARTY-LICENSES" "$@"
+  IMAGE_NAME=$image packaging/image.sh "dist/$image-$RELEASE-oci.tar" "$work/stage/share/doc/millrace/THIRD-PARTY-LICENSES" "$@"
 done
 cd dist
 sha256sum millrace* | tee SHA256SUMS

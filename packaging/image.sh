@@ -1,10 +1,10 @@
 #!/bin/sh
-# image.sh NAME ARCHIVE LICENSES ARCH=BINARY...: writes the container image millrace or millrace-shell as an OCI archive,
-# without a container engine.
+# image.sh ARCHIVE LICENSES ARCH=BINARY...: writes the container image as an OCI archive, without a container engine.
+# IMAGE_NAME=millrace-shell selects the image with a shell.
 # RELEASE and SOURCE_DATE_EPOCH are those of dist.sh. The image's settings repeat those of cmd/millrace/Dockerfile.
 set -eu
-name=$1 archive=$2 licenses=$3 work=$(mktemp -d)
-shift 3
+name=${IMAGE_NAME:-millrace} archive=$1 licenses=$2 work=$(mktemp -d)
+shift 2
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$work/oci/blobs/sha256"
 oci=application/vnd.oci.image
