@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# Builds the program for arm64 and runs it under qemu: records survive a restart, and are the same for the host's program.
+# qemu.sh PROGRAM: runs bin/millrace-arm64 under qemu. It and the host's PROGRAM must read each other's records.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 if [[ $$ != 1 ]]; then
   qemu=$(command -v qemu-aarch64 qemu-aarch64-static | head -n 1) || true
   [[ -n $qemu ]] || { echo 'NOT RUN: arm64, since qemu is missing: apt-get install qemu-user'; exit; }
+  # A first build for another architecture takes minutes, so this only brings an existing one up to date.
+  [[ -e bin/millrace-arm64 ]] || { echo 'NOT RUN: arm64, since it is not built: run make build-arm64 first'; exit; }
   make -s build-arm64
   exec timeout -s KILL 120 unshare --mount --pid --net --mount-proc --kill-child packaging/test/qemu.sh "$1" "$qemu"
 fi
