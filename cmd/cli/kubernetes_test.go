@@ -59,7 +59,8 @@ func TestKubernetesSteps(t *testing.T) {
 	if len(stored) == 0 {
 		t.Fatal("no Secret was stored")
 	}
-	if data := <-stored; len(data["cluster.secret"]) < 32 || len(data["admin-token"]) < 16 || data["admin-password"] == data["admin-token"] {
+	data := <-stored
+	if len(data["cluster.secret"]) < 32 || len(data["admin-token"]) < 16 || data["admin-password"] == data["admin-token"] {
 		t.Errorf("the Secret holds %q", data)
 	}
 

@@ -17,7 +17,8 @@ func TestBootstrapAdminPassword(t *testing.T) {
 		}
 		got := ""
 		for name, c := range b.BootstrapUsers() {
-			given := c == scram.FromSalted(c.Mechanism, c.Mechanism.Salted("given", []byte(c.Salt), c.Iterations), []byte(c.Salt), c.Iterations)
+			salt := []byte(c.Salt)
+			given := c == scram.FromSalted(c.Mechanism, c.Mechanism.Salted("given", salt, c.Iterations), salt, c.Iterations)
 			got += fmt.Sprintf("%s %s %t;", name, c.Mechanism, given)
 		}
 		if got != want || !b.AdminLogin {

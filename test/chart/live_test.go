@@ -64,7 +64,8 @@ func securedUnderLoad(o operator) {
 // restartWhileDrained keeps one node down, for lack of a host, while Kubernetes is asked to stop others.
 func restartWhileDrained(o operator) {
 	drain := func(pod string) string {
-		return "kubectl drain $(kubectl get pod " + pod + " -o jsonpath='{.spec.nodeName}') --pod-selector=app.kubernetes.io/component=broker"
+		host := "$(kubectl get pod " + pod + " -o jsonpath='{.spec.nodeName}')"
+		return "kubectl drain " + host + " --pod-selector=app.kubernetes.io/component=broker"
 	}
 	o.sh("kubectl cordon -l kubernetes.io/hostname; " + drain("millrace-0"))
 	o.refused(drain("millrace-1")+" --timeout=8s", "disruption budget")
