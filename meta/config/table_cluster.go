@@ -35,7 +35,6 @@ func brokerCluster() []*Definition {
 		return nil
 	}
 	selector, selectorValid := oneOf(rackAwareSelector)
-	notNegative, notNegativeValid := atLeast(0)
 	return []*Definition{
 		{Name: bootstrapServers, Type: List, Importance: High, Check: addresses, Valid: "HOST:PORT,...",
 			Doc: "The peer addresses of the cluster to create or join (--cluster). The port defaults to 9093. " +
@@ -72,9 +71,7 @@ func brokerCluster() []*Definition {
 				"A node whose peer port refuses connections is fenced at once."},
 		{Name: "controlled.shutdown.enable", Type: Bool, Default: "true",
 			Doc: "Whether a node of a cluster hands its partitions over to other replicas before a clean stop."},
-		{Name: "millrace.shutdown.wait.ms", Type: Int, Default: "0", Check: notNegative, Valid: notNegativeValid,
-			Doc: "How long a node that is told to stop keeps serving while a partition would fall below min.insync.replicas without it, " +
-				"or the voters would lose their majority. The service manager must wait a minute longer before it kills the process."},
+		shutdownWait(),
 		{Name: "auto.leader.rebalance.enable", Type: Bool, Default: "true",
 			Doc: "Whether leadership returns to each partition's preferred replica once that is in sync again."},
 		{Name: "leader.imbalance.check.interval.seconds", Type: Long, Default: "300",
@@ -106,4 +103,11 @@ func (r *Resolver) ReplicationRates() (leader, follower int64) {
 		return max(n, 1) // A configured 0 means as slow as possible, not unlimited.
 	}
 	return rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate")
+}
+
+func shutdownWait() *Definition {
+	check, valid := atLeast(0)
+	return &Definition{Name: "millrace.shutdown.wait.ms", Type: Int, Default: "0", Check: check, Valid: valid,
+		Doc: "How long a node that is told to stop keeps serving while a partition would fall below min.insync.replicas without it, " +
+			"or the voters would lose their majority. The service manager must wait a minute longer before it kills the process."}
 }
