@@ -57,7 +57,7 @@ SECRET and KEY are those of the user's secretKeyRef; by default they are the use
 	}
 	r.client.add(cmd)
 	f := cmd.Flags()
-	f.StringArrayVarP(&r.paths, "filename", "f", nil, "`PATH` of a file or of a directory of YAML files, or - for standard input; repeatable")
+	f.StringArrayVarP(&r.paths, "filename", "f", nil, "`PATH` of a YAML file or a directory, or - for standard input; repeatable")
 	f.StringVar(&r.secrets, "secrets", "", "`DIR` with each password in a file SECRET/KEY, as Kubernetes mounts Secrets")
 	f.StringVar(&r.owner, "owner", "", "`NAME` under which the cluster remembers what these files declare (default: their absolute path)")
 	f.BoolVar(&r.prune, "prune", false, "delete what this owner has declared before and the files no longer do, topics included")

@@ -88,7 +88,8 @@ func (r *applier) createTopic(ctx context.Context, c strimzi.Change, validateOnl
 	if validateOnly {
 		create = r.session.ValidateCreateTopics
 	}
-	created, err := create(ctx, c.Declared.Items.Count(strimzi.Partitions), int16(c.Declared.Items.Count(strimzi.Replicas)), configs, c.Name)
+	items := c.Declared.Items
+	created, err := create(ctx, items.Count(strimzi.Partitions), int16(items.Count(strimzi.Replicas)), configs, c.Name)
 	if err = cmp.Or(err, withMessage(created[c.Name].Err, created[c.Name].ErrMessage)); err == nil && !validateOnly {
 		r.cluster.TopicIDs[c.Name] = optionalTopicID(created[c.Name].ID)
 	}

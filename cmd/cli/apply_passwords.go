@@ -98,7 +98,7 @@ func (r *applier) missingPasswords() (faults []strimzi.Note) {
 		faults = append(faults, strimzi.Note{Place: d.PlaceOf(passwordItem()), Text: text})
 	}
 	if kept > 0 {
-		fmt.Fprintf(r.Err, "note: no password is given for %s, whose present one is kept\n", count(int64(kept), "existing user"))
+		fmt.Fprintf(r.Err, "note: keeping the password of %s, for which none is given\n", count(int64(kept), "existing user"))
 	}
 	if r.dryRun {
 		r.warn(faults)

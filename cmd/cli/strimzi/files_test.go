@@ -52,7 +52,8 @@ func TestFiles(t *testing.T) {
 	f(topic("a", "config: {a: 6.048e+08, b: 9.223372036854776e+18, c: 1_000, d: [compact, delete], e: 0.50, f: '010', g: ''}"),
 		"topic a; config a=604800000; config b=9223372036854775807; config c=1000; config d=compact,delete; config e=0.5; "+
 			"config f=010; config g")
-	f(topic("a", "partitions: &n 2\nreplicas: *n\nconfig: {<<: {x: 1, y: 2}, y: 3}"), "topic a; partitions=2; replicas=2; config x=1; config y=3")
+	f(topic("a", "partitions: &n 2\nreplicas: *n\nconfig: {<<: {x: 1, y: 2}, y: 3}"),
+		"topic a; partitions=2; replicas=2; config x=1; config y=3")
 	f("kind: Secret\nstringData: {a: b}\n---\n---\nprose\n---\napiVersion: kafka.strimzi.io/v1\nkind: Kafka\n"+topic("a", ""), "topic a")
 	f(`{"kind": "List", "items": [{"apiVersion": "kafka.strimzi.io/v1", "kind": "kafkatopic", "metadata": {"name": "a", "uid": "x"},`+
 		"\n\t"+`"status": {"topicName": "a"}}]}`, "topic a")
@@ -80,6 +81,7 @@ func TestFaultsNameTheLine(t *testing.T) {
 	f(topic("a", "config:\n  retention.ms:"), "f:7: spec.config.retention.ms has no value")
 	f(topic("a", "config:\n  retention:\n    ms: 1"), "f:7: spec.config.retention must be a single value")
 	f(topic("a", "")+"config: {}", "f:7: config is unknown")
+	f(topic("a", "topicName:"), "f:6: spec.topicName is missing")
 	f(topic("a b", ""), "f:4: metadata.name is wrong")
 	f(topic("''", ""), "f:4: metadata.name is empty")
 	f(topic("{{ .Name }}", ""), "f:4: metadata.name must be a single value")
@@ -103,7 +105,8 @@ func TestFaultsNameTheLine(t *testing.T) {
 	f(user("a", "quotas: {producerByteRate: 10MB}"), `f:6: spec.quotas.producerByteRate "10MB" must be`)
 	f(user("a", rules("resource: {type: topic}\n    operations: [Read]")), "f:9: spec.authorization.acls[0].resource.name is missing")
 	f(user("a", rules("resource: {type: cluster}")), "f:9: spec.authorization.acls[0].operations must list")
-	f(user("a", rules("resource: {type: cluster}\n    operations:\n    - Read\n    - Raed")), "f:12: spec.authorization.acls[0].operations[1]")
+	f(user("a", rules("resource: {type: cluster}\n    operations:\n    - Read\n    - Raed")),
+		"f:12: spec.authorization.acls[0].operations[1]")
 	f(user("a", rules("{resource: {type: cluster}, operation: All, host: a.example}")), "f:9: spec.authorization.acls[0] is wrong: host")
 }
 

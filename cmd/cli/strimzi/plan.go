@@ -222,7 +222,7 @@ func (p *Plan) surplus(id ID, declared Items) (steps []Step) {
 		case !own.covers(item) && (declared == nil || item.Type == Password || isThrottle(item)):
 			continue // A KafkaUser without authentication says nothing about the password.
 		case !own.covers(item):
-			step.Reason = "not set by apply: add it to the files, or delete it by hand"
+			step.Reason = "no record that apply set it: add it to the files, or delete it by hand"
 		case !p.options.Prune:
 			step.Reason = prunable
 		case id == ID{User, p.options.Login} && declared == nil, id == ID{User, p.options.Login} && item.Type == Password:

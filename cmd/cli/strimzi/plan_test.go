@@ -110,7 +110,7 @@ func TestPlanOfATopic(t *testing.T) {
 	f(o, topic("a", "partitions: 10\nconfig: {y: 2}"),
 		"~ topic a; ~ partitions: 2 -> 10; ~ config y: 1.0 -> 2; ! config x: a,b (left the files)")
 	m.Set(id, Item{Type: Config, Name: "z"}, "1")
-	f(pruning("o"), topic("a", "config: {y: 2}"), "~ topic a; - config x: a,b; ! config z: 1 (not set by apply)")
+	f(pruning("o"), topic("a", "config: {y: 2}"), "~ topic a; - config x: a,b; ! config z: 1 (no record that apply set it)")
 	f(o, "", "! topic a")
 	f(pruning("other"), "", "")
 	f(pruning("o"), "", "- topic a")

@@ -12,8 +12,8 @@ import (
 
 func (d *Declared) readTopic(name, f field) {
 	spec := f.mapping("topicName", "partitions", "replicas", "config")
-	if spec.get("topicName").present() {
-		name = spec.get("topicName")
+	if other, given := spec.fields["topicName"]; given { // Without its value, the file would silently mean another topic.
+		name = other.required()
 	}
 	d.ID = ID{Topic, name.name()}
 	if err := cluster.CheckTopicName(d.Name); err != nil && d.Name != "" {
