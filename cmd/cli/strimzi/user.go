@@ -49,7 +49,7 @@ func checkUserName(name string, hasPassword bool) error {
 	case !utf8.ValidString(name), strings.ContainsFunc(name, unicode.IsControl):
 		return errors.New("a user name must be UTF-8 without control characters")
 	case strings.HasPrefix(name, acl.UserPrefix):
-		return errors.New("name the user without User:")
+		return errors.New("name the user without the prefix User:, which apply adds")
 	case hasPassword && (name == acl.Wildcard || name == "ANONYMOUS"):
 		return errors.New("* stands for all users and ANONYMOUS for clients without a login, so they can have no password")
 	case hasPassword:
