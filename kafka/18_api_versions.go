@@ -13,9 +13,9 @@ import (
 
 // ApiVersions (18), versions 0 to 5 (KIP-35, KIP-511, KIP-584, KIP-1242).
 //
-// Of Kafka's features, only those for groups and transactions are announced, because the others would make clients call APIs
-// that this broker lacks. Every broker adds millrace.version. From v5 on, a client that reached the wrong broker or cluster is
-// told to bootstrap again. The response header is never flexible; see job.encode.
+// Of Kafka's features, only metadata.version and those for groups and transactions are announced, because the others would make
+// clients call APIs that this broker lacks. Every broker adds millrace.version. From v5 on, a client that reached the wrong broker
+// or cluster is told to bootstrap again. The response header is never flexible; see job.encode.
 
 // apiVersions answers a request with a supported version.
 func (s *Server) apiVersions(r *call.Request) kmsg.Response {
@@ -32,15 +32,18 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 			return resp
 		}
 	}
+	finalize := func(name string, least, level, most int16) {
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: least, MaxVersion: most})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+			kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
+	}
 	announce := func(name string, level int16) {
 		least := int16(0)
 		if r.Version < 4 {
 			least = 1 // Clients older than KIP-1022 reject a minimum of 0.
 		}
-		resp.SupportedFeatures = append(resp.SupportedFeatures,
-			kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: least, MaxVersion: level})
-		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
-			kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
+		finalize(name, least, level, level)
 	}
 	announce(adminapi.FeatureGroups, 1)
 	if s.node.Image().Level >= cluster.LevelTransactions {
@@ -54,10 +57,8 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	}
 	level := int16(s.node.Image().Level)
 	resp.FinalizedFeaturesEpoch = int64(level) // The level only rises, and other features change only with it.
-	resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
-		Name: adminapi.FeatureLevel, MinVersion: int16(cluster.LevelAlone), MaxVersion: int16(cluster.LevelMax)})
-	resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
-		Name: adminapi.FeatureLevel, MinVersionLevel: level, MaxVersionLevel: level})
+	finalize(adminapi.FeatureMetadata, adminapi.MetadataVersion, adminapi.MetadataVersion, adminapi.MetadataVersion)
+	finalize(adminapi.FeatureLevel, int16(cluster.LevelAlone), level, int16(cluster.LevelMax))
 	for _, a := range s.table {
 		if a != nil {
 			k := kmsg.NewApiVersionsResponseApiKey()

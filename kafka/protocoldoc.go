@@ -101,8 +101,8 @@ its pending responses for 250 ms is disconnected, and any other after 5 s.
 - Metadata returns a topic that it has just created, whereas Kafka answers UNKNOWN_TOPIC_OR_PARTITION until a later
   request. An invalid entry gets INVALID_REQUEST by itself; Kafka fails the whole request.
 - CreateTopics answers NONE only when the logs of the topic can be used.
-- Of Kafka's finalized features, ApiVersions announces only those for groups and transactions. Every broker adds
-  millrace.version, its feature level.
+- Of Kafka's finalized features, ApiVersions announces metadata.version (4.0-IV3) and those for groups and transactions.
+  Every broker adds millrace.version, its feature level.
 - Any node answers any admin request, and sees the changes that other nodes have acknowledged. Without a quorum, reads
   return the node's own state and changes fail with REQUEST_TIMED_OUT.
 - ListOffsets answers INVALID_REQUEST for an unknown isolation level, and IncrementalAlterConfigs for an unknown operation.

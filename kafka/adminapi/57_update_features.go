@@ -23,9 +23,15 @@ const (
 	FeatureShares = "share.version"
 	// FeatureStreams is at level 1 (KIP-1071) from cluster.LevelStreamsGroups on.
 	FeatureStreams = "streams.version"
-	// FeatureLevel is cluster.Level. It is not metadata.version, from which clients infer a release of Kafka.
+	// FeatureMetadata is always at MetadataVersion. Tools infer a release of Kafka from it, and hide features without it.
+	FeatureMetadata = "metadata.version"
+	// FeatureLevel is cluster.Level.
 	FeatureLevel = "millrace.version"
 )
+
+// MetadataVersion is Kafka's 4.0-IV3. Tools look the level up in a table, and treat one that is newer than they are as missing. Of
+// the later levels, clients need only those for share and streams groups, which have features of their own.
+const MetadataVersion = 25
 
 // UpdateFeatures makes all updates or none.
 func (s *Service) UpdateFeatures(r *call.Request) kmsg.Response {
@@ -51,6 +57,7 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 			return errcode.InvalidRequest, call.TextOrNull(u.Feature + " is named more than once")
 		case r.Version >= 1 && (u.UpgradeType < upgrade || u.UpgradeType > unsafeDowngrade):
 			refusal = fmt.Sprintf("there is no upgrade type %d", u.UpgradeType)
+		case u.Feature == FeatureMetadata && u.MaxVersionLevel == MetadataVersion:
 		case u.Feature == FeatureGroups && u.MaxVersionLevel == 1:
 		case u.Feature == FeatureTransactions && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelTransactions:
 		case u.Feature == FeatureShares && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelShareGroups:
