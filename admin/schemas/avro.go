@@ -31,12 +31,16 @@ type avroDecoder struct {
 
 func compileAvro(sources []source) (_ decoder, err error) {
 	var named avro.SchemaCache
+	trimmer := avroTrimmer{}
 	d := &avroDecoder{fields: map[string][]string{}}
 	for _, s := range sources {
 		if longName.MatchString(s.text) {
 			return nil, errors.New("it has a name of 1000 bytes or more")
 		}
-		d.schema, err = named.Parse(s.text, avro.CustomType{Decode: d.convert})
+		if s.text, err = trimmer.trim(s.text); err != nil {
+			return nil, err
+		}
+		d.schema, err = named.Parse(s.text, avro.CustomType{Decode: d.convert}, avro.WithLaxNames(nil))
 		if err != nil {
 			return nil, err
 		}

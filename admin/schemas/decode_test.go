@@ -95,6 +95,62 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+func TestSchemasThatOnlyRegistriesAccept(t *testing.T) {
+	mock := schemastest.Start(t)
+	r := New(mock.URL, schemastest.UserInfo)
+	f := func(format, schema, payload, want string, references ...string) {
+		t.Helper()
+		if got := outcome(t.Context(), r, mock.Add("", format, schema, references...)+payload); got != format+" "+want {
+			t.Errorf("%.300s:\n got %s\nwant %s", schema, got, want)
+		}
+	}
+	record := func(name, fields string) string {
+		return `{"type":"record","name":"` + name + `","fields":[` + fields + `]}`
+	}
+	a := func(field, payload, want string) {
+		t.Helper()
+		f(Avro, record("R", `{"name":"a",`+field+`}`), payload, `{"a":`+want+`}`)
+	}
+	a(`"type":"string","default":null`, "\x02x", `"x"`)
+	a(`"type":["null","int"],"default":"null"`, "\x02\x02", "1")
+	a(`"type":"int","default":"0","order":"ASCENDING","aliases":["a"]`, "\x02", "1")
+	a(`"type":{"type":"enum","name":"E","symbols":["in-use"],"default":"gone"}`, "\x00", `"in-use"`)
+	a(`"type":{"type":"bytes","logicalType":"decimal"}`, "\x02\x07", `"Bw=="`)
+	a(`"type":{"type":"bytes","logicalType":"decimal","precision":2,"scale":3}`, "\x02\x07", `"Bw=="`)
+	a(`"type":{"type":"bytes","logicalType":"decimal","precision":"9","scale":"2"}`, "\x02\x07", `"Bw=="`)
+	a(`"type":{"type":"fixed","name":"F","size":1,"logicalType":"decimal","precision":3}`, "\x07", `"Bw=="`)
+	a(`"type":{"type":"fixed","name":"F","size":1,"logicalType":"decimal","precision":2,"scale":1}`, "\x07", "0.7")
+	a(`"type":{"type":"string","logicalType":"timestamp-millis","avro.java.string":"String"}`, "\x02x", `"x"`)
+	a(`"type":{"type":"string","logicalType":"uuid"}`, "\x02x", `"x"`)
+	a(`"type":{"type":"long","logicalType":"unheard-of"}`, "\x02", "1")
+	f(Avro, record("db-1.shop.2024_orders", `{"name":"größe","type":"int"}`), "\x02", `{"größe":1}`)
+	money := record("shop.Money", `{"name":"units","type":"int"},{"name":"cents","type":"int"}`)
+	mock.Add("shop.Price", Avro, record("shop.Price", `{"name":"net","type":`+money+`}`))
+	mock.Add("shop.Tax", Avro, record("shop.Tax", `{"name":"due","type":`+money+`}`))
+	f(Avro, `["shop.Price","shop.Tax"]`, "\x02\x02\x04", `{"due":{"units":1,"cents":2}}`, "shop.Price", "shop.Tax")
+	f(Avro, money, "\x02\x04", `{"units":1,"cents":2}`, "shop.Price")
+	f(Avro, `{"type":"int","doc":"`+strings.Repeat("long ", 100_000)+`"}`, "\x02", "1")
+
+	p := func(schema, payload, want string) {
+		t.Helper()
+		f(Protobuf, schema, "\x00"+payload, want)
+	}
+	p(proto3+`option (mine) = 1; message M { option (table) = "t"; int32 n = 1 [(rules).min = 1, packed = true]; }`, "\x08\x07", `{"n":7}`)
+	p(proto3+`message M { int32 a_b = 1; int32 aB = 2; optional int32 c = 3; }`, "\x08\x07\x10\x08\x18\x00", `{"a_b":7,"aB":8,"c":0}`)
+	p(proto3+`message M { E e = 1; E f = 2; } enum E { option allow_alias = true; E_ON = 1; ON = 2; UP = 2; }`,
+		"\x08\x02\x10\x09", `{"e":"ON","f":9}`)
+	p(proto3+`message M { map<string, int32> m = 1; } service S { rpc Get(Unknown) returns (M); }`,
+		field(1, field(1, "k")+"\x10\x07"), `{"m":{"k":7}}`)
+	p(`message M { required int32 n = 1 [default = 3]; extensions 5 to 9; extend M { optional int32 x = 5; } }`, "\x08\x07", `{"n":7}`)
+	p(`edition = "2023"; message M { M m = 1 [features.message_encoding = DELIMITED]; int32 n = 2; }`, "\x0b\x10\x07\x0c", `{"m":{"n":7}}`)
+	imports := ""
+	for name := range commonImports() {
+		imports += fmt.Sprintf("import %q; ", name)
+	}
+	p(proto3+imports+`message M { google.type.DayOfWeek day = 1; google.type.PostalAddress to = 2; }`,
+		"\x08\x07"+field(2, field(7, "Oslo")), `{"day":"SUNDAY","to":{"locality":"Oslo"}}`)
+}
+
 // avroChain returns a union of n records. Each has the given fields, with @ replaced by the name of the previous record.
 func avroChain(n int, fields string) string {
 	types := []string{`{"type":"record","name":"R0","fields":[]}`}
@@ -139,7 +195,7 @@ func TestHostileInputCostsLittle(t *testing.T) {
 	f("a record in itself", mock.Add("", Avro, `{"type":"record","name":"R","fields":[{"name":"r","type":"R"}]}`), "")
 	f("a long namespace", mock.Add("", Avro, `{"type":"fixed","name":"F","size":1,"namespace":"`+long+long+long+`"}`), "1000 bytes")
 	f("a deep schema", mock.Add("", Avro, strings.Repeat("[", 200_000)), "cannot be used")
-	f("a large schema", mock.Add("", Avro, strings.Repeat(" ", 600_000)), "larger than")
+	f("a large schema", mock.Add("", Avro, strings.Repeat(" ", schemaBytesMax+1)), "larger than")
 	f("a cycle", mock.Add("self", Avro, `"self"`, "self"), "cannot be used")
 
 	tree := mock.Add("", Protobuf, proto3+"enum E { "+long+" = 0; } message T { repeated T t = 1; repeated E e = 2; }") + "\x00"

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/bufbuild/protocompile"
@@ -30,28 +31,6 @@ const (
 	messageValues = 4 // The overhead of a message, as a multiple of valueBytes.
 )
 
-// commonImports are files that registries supply themselves, so that schemas import them without a reference. Only the
-// numbers and types of their fields matter here.
-func commonImports() map[string]string {
-	const head = `syntax = "proto3"; `
-	const google = head + "package google.type; "
-	return map[string]string{
-		"confluent/type/decimal.proto": head + "package confluent.type; " +
-			"message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
-		"confluent/meta.proto": head + `package confluent; import "google/protobuf/descriptor.proto";
-			message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-			extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-			extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-			extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-			extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-			extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`,
-		"google/type/date.proto": google + "message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
-		"google/type/timeofday.proto": google +
-			"message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
-		"google/type/money.proto": google + "message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
-	}
-}
-
 type protobufDecoder struct {
 	file  linker.File
 	types anyTypes
@@ -65,21 +44,23 @@ type anyTypes struct {
 
 func compileProtobuf(ctx context.Context, sources []source) (decoder, error) {
 	sources[len(sources)-1].name = rootFile
-	texts, serialized := commonImports(), map[string]*descriptorpb.FileDescriptorProto{}
+	texts, parsed := commonImports(), map[string]*descriptorpb.FileDescriptorProto{}
 	for _, s := range sources {
-		var err error
-		if file := descriptorIn(s); file != nil {
-			serialized[s.name], err = file, prepareNames(file)
-		} else {
-			texts[s.name], err = s.text, checkShape(s)
+		file, err := descriptorIn(s), error(nil)
+		if file == nil {
+			file, err = parseProtobuf(s)
+		}
+		if err == nil {
+			err = trimProtobuf(file)
 		}
 		if err != nil {
 			return nil, err
 		}
+		parsed[s.name] = file
 	}
 	// Imports never reach the file system.
 	resolver := protocompile.WithStandardImports(protocompile.ResolverFunc(func(name string) (protocompile.SearchResult, error) {
-		if file := serialized[name]; file != nil {
+		if file := parsed[name]; file != nil {
 			return protocompile.SearchResult{Proto: file}, nil
 		}
 		if text, ok := texts[name]; ok {
@@ -107,12 +88,12 @@ func descriptorIn(s source) *descriptorpb.FileDescriptorProto {
 	return file
 }
 
-// checkShape limits nesting and name lengths before linking, which recurses and stores the full name of every element.
-func checkShape(s source) error {
+// parseProtobuf limits nesting, since all later steps recurse.
+func parseProtobuf(s source) (*descriptorpb.FileDescriptorProto, error) {
 	faults := reporter.NewHandler(nil)
 	tree, err := parser.Parse(s.name, strings.NewReader(s.text), faults)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	depth := 0
 	enter := ast.WithBefore(func(ast.Node) error {
@@ -123,24 +104,56 @@ func checkShape(s source) error {
 		return nil
 	})
 	if err := ast.Walk(tree, &ast.SimpleVisitor{}, enter, ast.WithAfter(func(ast.Node) error { depth--; return nil })); err != nil {
-		return err
+		return nil, err
 	}
 	parsed, err := parser.ResultFromAST(tree, false, faults)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return prepareNames(parsed.FileDescriptorProto())
+	return parsed.FileDescriptorProto(), nil
 }
 
-func prepareNames(file *descriptorpb.FileDescriptorProto) error {
-	return walk.DescriptorProtos(file, func(name protoreflect.FullName, d proto.Message) error {
-		if field, ok := d.(*descriptorpb.FieldDescriptorProto); ok && field.JsonName == nil {
-			field.JsonName = field.Name // Generated code omits it, and the linker requires distinct JSON names.
+// trimProtobuf removes what the linker might refuse although decoding does not need it, because registries check far less than
+// protoc. For that reason proto3 becomes proto2, which reads the same bytes and has fewer rules. It also limits the length of
+// full names, which the linker stores for every element.
+func trimProtobuf(file *descriptorpb.FileDescriptorProto) error {
+	if file.GetSyntax() == "proto3" {
+		file.Syntax = nil
+	}
+	file.Service, file.Extension = nil, nil
+	if o := file.Options; o != nil {
+		file.Options = &descriptorpb.FileOptions{Features: o.Features, UninterpretedOption: featuresIn(o.UninterpretedOption)}
+	}
+	return walk.DescriptorProtos(file, func(name protoreflect.FullName, element proto.Message) error {
+		switch e := element.(type) {
+		case *descriptorpb.DescriptorProto:
+			e.Extension, e.ExtensionRange = nil, nil
+			if !e.Options.GetMapEntry() {
+				e.Options = nil
+			}
+		case *descriptorpb.FieldDescriptorProto:
+			e.JsonName, e.DefaultValue, e.Proto3Optional = e.Name, nil, nil // The linker requires distinct JSON names.
+			if o := e.Options; o != nil {
+				e.Options = &descriptorpb.FieldOptions{Features: o.Features, UninterpretedOption: featuresIn(o.UninterpretedOption)}
+			}
+		case *descriptorpb.OneofDescriptorProto:
+			e.Options = nil
+		case *descriptorpb.EnumDescriptorProto:
+			e.Options = nil
+		case *descriptorpb.EnumValueDescriptorProto:
+			e.Options = nil
 		}
 		if len(name) > nameBytesMax {
 			return fmt.Errorf("it has a full name of more than %d bytes", nameBytesMax)
 		}
 		return nil
+	})
+}
+
+// featuresIn keeps the one option of an edition that changes how a field is encoded.
+func featuresIn(options []*descriptorpb.UninterpretedOption) []*descriptorpb.UninterpretedOption {
+	return slices.DeleteFunc(options, func(o *descriptorpb.UninterpretedOption) bool {
+		return len(o.Name) != 2 || o.Name[0].GetNamePart() != "features" || o.Name[1].GetNamePart() != "message_encoding"
 	})
 }
 

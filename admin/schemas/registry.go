@@ -17,8 +17,8 @@ import (
 const (
 	fetchTimeout   = 5 * time.Second  // for a schema with all its references
 	retryPause     = 10 * time.Second // How long a failure is cached.
-	schemaBytesMax = 256 << 10        // of a schema with all its references
-	referencesMax  = 64
+	schemaBytesMax = 1 << 20          // of a schema with all its references
+	referencesMax  = 256
 	cacheBytesMax  = 4 << 20 // of the schemas' texts
 	entryBytes     = 2 << 10 // The overhead charged for each cache entry.
 )
@@ -193,7 +193,7 @@ func (c *collection) collect(ctx context.Context, name, path string) (format str
 	return cmp.Or(doc.SchemaType, Avro), nil
 }
 
-var errSchemaSize = fmt.Errorf("the schema with its references is larger than %d KiB", schemaBytesMax>>10)
+var errSchemaSize = fmt.Errorf("the schema with its references is larger than %d MiB", schemaBytesMax>>20)
 
 // document is a registry's response.
 type document struct {
