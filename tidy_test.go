@@ -181,6 +181,7 @@ var rooms = []room{
 	{dir: "admin", may: []string{"objstore/.", "packed", "access", "perf", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror/."},
 		packages: append([]string{"github.com/prometheus", "golang.org/x/sys", "golang.org/x/text"}, clients...)},
 	{dir: "admin/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
+	{dir: "admin/serdes", pure: true},
 	{dir: "mirror/verify", packages: clients}, // shares no code with the mirror that it checks
 	{dir: "cmd/cli/placement", pure: true},
 	{dir: "cmd/cli/strimzi", may: []string{"access/acl", "access/scram", "meta/cluster"}, packages: []string{"go.yaml.in/yaml/v3"},

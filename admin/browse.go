@@ -33,10 +33,11 @@ const (
 
 // browseQuery asks a node for the next records of some partitions.
 type browseQuery struct {
-	Topic  model.TopicID
-	Newest bool // Read backwards, newest first.
-	Search string
-	Limit  int
+	Topic   model.TopicID
+	Newest  bool // Read backwards, newest first.
+	Search  string
+	Formats formatNames
+	Limit   int
 	// Positions holds, by partition, the next offset to read; backwards, the offset after it. An unplaced partition starts at
 	// Time or Offset, or else at its first record in the query's order.
 	Positions    map[int32]int64
@@ -114,6 +115,7 @@ func (v *view) browse(p *parameters) (any, error) {
 	}
 	order := p.choice("order", "newest", "oldest", "tail")
 	q := browseQuery{Topic: t.ID, Newest: order == "newest", Search: p.text("search"), Limit: int(p.number("limit", 50, 1, recordsMax))}
+	q.Formats = formatsOf(p)
 	switch {
 	case p.has("time") && p.has("offset"), order == "tail" && (p.has("time") || p.has("offset")):
 		return nil, refusef(http.StatusBadRequest, "offset, time and order=tail each set the starting point: give one")

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"millrace/access/acl"
+	"millrace/engine"
+	"millrace/internal/escape"
 	"millrace/meta/cluster"
 	"millrace/node"
 )
@@ -30,6 +32,8 @@ type nodeRow struct {
 	Replicas    int         `json:"replicas"`
 	InSync      int         `json:"in_sync"`
 	Report      *nodeReport `json:"report"` // nil if it is fenced or did not respond
+	// Findings are the stalls and the clock skew of a node without a report, if it still answers for those.
+	Findings []string `json:"findings,omitempty"`
 }
 
 // nodeReport holds the facts that only the node itself knows.
@@ -40,6 +44,9 @@ type nodeReport struct {
 	Connections int64     `json:"connections"`
 	FreeBytes   int64     `json:"free_bytes"` // On its fullest data directory; -1 if unknown.
 	Followers   lagTotals `json:"followers"`
+
+	Damaged int64    `json:"damaged_shards"`
+	Filling []string `json:"filling,omitempty"` // The data directories with less than a tenth of their disk free.
 }
 
 func (v *view) ownReport(struct{}) *nodeReport {
@@ -49,7 +56,11 @@ func (v *view) ownReport(struct{}) *nodeReport {
 	if err := v.Healthy(); err != nil {
 		r.Health = err.Error()
 	}
+	r.Damaged = v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() })
 	for _, d := range v.Dirs.Disks() {
+		if d.TotalBytes > 0 && d.FreeBytes < d.TotalBytes/10 { // as the alert MillraceDiskFilling
+			r.Filling = append(r.Filling, escape.ID(d.Directory))
+		}
 		if d.TotalBytes >= 0 && (r.FreeBytes < 0 || d.FreeBytes < r.FreeBytes) {
 			r.FreeBytes = d.FreeBytes
 		}
@@ -71,6 +82,15 @@ func (v *view) cluster(p *parameters) (any, error) {
 		c := takeCensus(image)
 		out := clusterState{RaftLeader: raftLeader(v.Node), RaftTerm: v.Raft.Metrics().Term.Load(), Partitions: c.all, Topics: c.troubled,
 			Nodes: v.nodeRows(image, c, reports)}
+		// A node is fenced when the disk of its cluster state hangs, and only that node can say so.
+		if slices.ContainsFunc(out.Nodes, func(n *nodeRow) bool { return n.State == "fenced" }) {
+			findings := v.Health.AllFindings()
+			for _, n := range out.Nodes {
+				if n.Report == nil {
+					n.Findings = findings[n.NodeID]
+				}
+			}
+		}
 		if err := v.Disconnected(); err != nil {
 			out.Disconnected = err.Error()
 		}

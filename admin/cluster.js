@@ -3,9 +3,10 @@
 /**
  * @typedef {{offline: number, under_min_isr: number, at_min_isr: number, under_replicated: number, reassigning: number}} Counts
  * @typedef {{node_id: number, lag: number, lag_seconds: number}} Lag
- * @typedef {{version: string, health: string, connections: number, free_bytes: number}} NodeReport
+ * @typedef {{version: string, health: string, connections: number, free_bytes: number, damaged_shards: number,
+ *   filling?: string[]}} NodeReport
  * @typedef {Lag & {state: string, voter: boolean, peer_address: string, rack: string, leaders: number, replicas: number,
- *   in_sync: number, report: ?NodeReport}} ClusterNode
+ *   in_sync: number, report: ?NodeReport, findings?: string[]}} ClusterNode
  * @typedef {Counts & {name: string}} TroubledTopic
  * @typedef {{disconnected: string, raft_leader: number, raft_term: number, partitions: Counts,
  *   troubled_topics: TroubledTopic[], nodes: ClusterNode[]}} Cluster
@@ -16,7 +17,8 @@
 
 /**
  * @template Row
- * @typedef {{title: string, number?: boolean, text: (row: Row) => string, link?: (row: Row) => string}} Column
+ * @typedef {{title: string, number?: boolean, text: (row: Row) => string, link?: (row: Row) => string,
+ *   alarm?: (row: Row) => boolean}} Column
  */
 
 /**
@@ -48,15 +50,27 @@ const lagText = (kit, l) => kit.whole(l.lag) + (l.lag_seconds >= 1 ? ` (${kit.se
 /** @type {(label: string, ids?: number[]) => string} */
 const aside = (label, ids) => ids ? ` (${label} ${ids.join(", ")})` : "";
 
+/** @type {(health: string) => string[]} */
+export const linesOf = (health) => health.split("\n").filter(Boolean);
+
+/** @type {(n: ClusterNode) => string[]} what a node says about itself and its peers */
+const complaints = ({ report, findings }) => !report ? findings ?? [] : [
+  ...linesOf(report.health),
+  ...report.damaged_shards ? [`damaged replicas that are not served: ${report.damaged_shards}`] : [],
+  ...(report.filling ?? []).map((directory) => `the disk of data directory ${directory} is more than 90% full`),
+];
+
 /**
  * Returns a line for each problem that needs attention.
  * @param {Cluster} cluster
  */
-export function clusterFaults(cluster) {
+export function clusterFaults({ nodes, partitions }) {
   return [
-    ...cluster.nodes.filter((n) => n.state !== "up").map((n) => `Node ${n.node_id} is ${n.state}.`),
-    ...cluster.partitions.offline ? [`Offline partitions: ${cluster.partitions.offline}`] : [],
-    ...cluster.partitions.under_min_isr ? [`Partitions that refuse acks=all: ${cluster.partitions.under_min_isr}`] : [],
+    ...nodes.filter((n) => n.state !== "up").map((n) => `Node ${n.node_id} is ${n.state}.`),
+    ...nodes.flatMap((n) => complaints(n).map((text) => `Node ${n.node_id}: ${text}`)),
+    ...partitions.offline ? [`Offline partitions: ${partitions.offline}`] : [],
+    ...partitions.under_min_isr ? [`Partitions that refuse acks=all: ${partitions.under_min_isr}`] : [],
+    ...partitions.under_replicated ? [`Under-replicated partitions: ${partitions.under_replicated}`] : [],
   ];
 }
 
@@ -87,13 +101,14 @@ export function partitionColumns(kit, topic) {
 /** @type {(kit: Kit) => Column<ClusterNode>[]} */
 const nodeColumns = (kit) => [
   { title: "Node", text: (n) => String(n.node_id) },
-  { title: "State", text: (n) => n.state },
+  { title: "State", text: (n) => n.state, alarm: (n) => n.state !== "up" },
   { title: "Raft", text: (n) => n.voter ? "voter" : "learner" },
   { title: "Peer address", text: (n) => n.peer_address || unknown },
   { title: "Rack", text: (n) => n.rack || unknown },
   { title: "Version", text: (n) => n.report?.version ?? unknown },
   { title: "Leaders", number: true, text: (n) => kit.whole(n.leaders) },
-  { title: "In sync", number: true, text: (n) => `${kit.whole(n.in_sync)} of ${kit.whole(n.replicas)}` },
+  { title: "In sync", number: true, text: (n) => `${kit.whole(n.in_sync)} of ${kit.whole(n.replicas)}`,
+    alarm: (n) => n.in_sync < n.replicas },
   { title: "Lag", number: true, text: (n) => lagText(kit, n) },
   { title: "Connections", number: true, text: (n) => n.report ? kit.whole(n.report.connections) : unknown },
   { title: "Free", number: true, text: (n) => n.report && n.report.free_bytes >= 0 ? kit.bytes(n.report.free_bytes) : unknown },
@@ -117,8 +132,7 @@ export function clusterView(kit) {
       const c = await kit.ask("cluster");
       kit.setText(raft, `Raft leader: ${c.raft_leader < 0 ? "none" : "node " + c.raft_leader}, term ${c.raft_term}.` +
         (c.disconnected ? " Leaders and in-sync replicas are as this node last knew them." : ""));
-      const lines = [...clusterFaults(c), ...c.nodes.flatMap((n) => n.report?.health ? [`Node ${n.node_id}: ${n.report.health}`] : [])];
-      faults.replaceChildren(...lines.map((line) => h("p", { class: "bad" }, kit.visible(line))));
+      faults.replaceChildren(...clusterFaults(c).map((line) => h("p", { class: "bad" }, kit.visible(line))));
       conditions.forEach(([key], i) => kit.setText(counts[i], kit.whole(c.partitions[key])));
       nodes.update(c.nodes);
       topics.update(c.troubled_topics);

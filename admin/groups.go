@@ -21,12 +21,15 @@ type GroupRow struct {
 	State    string   `json:"state"`
 	Members  int      `json:"members"`
 	Offsets  int      `json:"offsets"` // Committed offsets in partitions whose end is known.
-	Lag      int64    `json:"lag"`     // In records, summed over those partitions.
+	Lag      int64    `json:"lag"`     // In records, summed over those and the uncommitted partitions.
 	ReadRate *float64 `json:"records_committed_per_second"`
-	LagRate  *float64 `json:"lag_growth_per_second"` // Negative while the group catches up.
+	LagRate  *float64 `json:"lag_growth_per_second"` // From commit to commit; negative while the group catches up.
 
-	committed int64
-	queues    []queueRow // Set for share groups.
+	Uncommitted int `json:"uncommitted"` // Assigned partitions without a committed offset.
+
+	trend       trend
+	uncommitted []groupOffset
+	queues      []queueRow // Set for share groups.
 }
 
 func (v *view) groupRows() []GroupRow {
@@ -36,25 +39,38 @@ func (v *view) groupRows() []GroupRow {
 			old[before[i].ID] = &before[i]
 		}
 		summaries, _ := v.Kafka.Groups().GroupSummaries()
-		queues := v.queuesOf(summaries)
+		queues, uncommitted := v.queuesOf(summaries), v.uncommitted()
 		rows := make([]GroupRow, 0, len(summaries))
 		for _, s := range summaries {
-			row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members}
-			row.queues = queues[s.ID]
+			row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members, queues: queues[s.ID]}
+			var committed int64
 			if row.queues != nil {
-				row.Offsets, row.Lag, row.committed = sumQueues(row.queues)
+				row.Offsets, row.Lag, committed = sumQueues(row.queues)
 			} else {
-				row.Offsets, row.Lag, row.committed = v.Kafka.Groups().GroupLagSum(s.ID)
+				row.Offsets, row.Lag, committed = v.Kafka.Groups().GroupLagSum(s.ID)
 			}
+			row.addUncommitted(uncommitted[s.ID])
+			for _, u := range row.uncommitted {
+				committed += u.Offset
+			}
+			now := position{partitions: row.Offsets + row.Uncommitted, committed: committed, lag: row.Lag}
 			if o := old[row.ID]; o != nil {
-				row.ReadRate = rate(row.committed, o.committed, since)
-				growth := float64(row.Lag-o.Lag) / since
-				row.LagRate = &growth
+				row.trend = o.trend.next(now, since, s.Members > 0)
+			} else {
+				row.trend = newTrend(now)
 			}
+			row.ReadRate, row.LagRate = row.trend.readRate, row.trend.lagRate
 			rows = append(rows, row)
 		}
 		return rows
 	})
+}
+
+func (g *GroupRow) addUncommitted(partitions []groupOffset) {
+	g.uncommitted, g.Uncommitted = partitions, len(partitions)
+	for _, u := range partitions {
+		g.Lag += u.Lag
+	}
 }
 
 func groupID(g *GroupRow) string { return escape.ParseID(g.ID) }
@@ -69,7 +85,9 @@ func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
 		hidden[t.ID] = !c.sees(acl.Topic, t.Name)
 	}
 	for i := range rows {
-		g, affected := &rows[i], false
+		g := &rows[i]
+		uncommitted := visible(c, acl.Topic, g.uncommitted, func(u *groupOffset) string { return u.Topic })
+		affected := len(uncommitted) < len(g.uncommitted)
 		if seen := visible(c, acl.Topic, g.queues, func(q *queueRow) string { return q.Topic }); len(seen) < len(g.queues) {
 			g.Offsets, g.Lag, _ = sumQueues(seen)
 			g.queues, g.ReadRate, g.LagRate = seen, nil, nil
@@ -83,6 +101,7 @@ func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
 			for _, l := range lags {
 				g.Lag += l.Records
 			}
+			g.addUncommitted(uncommitted)
 		}
 	}
 	return rows
@@ -126,19 +145,20 @@ type groupAssigned struct {
 type groupOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
+	Offset    int64  `json:"offset"` // The committed offset; without one, the log start offset.
 	Lag       int64  `json:"lag"`
 }
 
 type groupDetail struct {
 	GroupRow
-	Denied      []string      `json:"denied,omitempty"`
-	Status      string        `json:"status,omitempty"` // why a streams group is NotReady
-	MemberList  []groupMember `json:"member_list"`
-	MembersLeft int           `json:"members_left"` // Members omitted from the list by its limits.
-	OffsetList  []groupOffset `json:"offset_list"`
-	QueueList   []queueRow    `json:"queue_list,omitempty"` // For share groups, instead of OffsetList.
-	OffsetsLeft int           `json:"offsets_left"`         // Offsets omitted from the list by its limits.
+	Denied          []string      `json:"denied,omitempty"`
+	Status          string        `json:"status,omitempty"` // why a streams group is NotReady
+	MemberList      []groupMember `json:"member_list"`
+	MembersLeft     int           `json:"members_left"` // Members omitted from the list by its limits.
+	OffsetList      []groupOffset `json:"offset_list"`
+	UncommittedList []groupOffset `json:"uncommitted_list,omitempty"`
+	QueueList       []queueRow    `json:"queue_list,omitempty"` // For share groups, instead of OffsetList.
+	OffsetsLeft     int           `json:"offsets_left"`         // Offsets omitted from the list by its limits.
 }
 
 func (v *view) group(p *parameters) (any, error) {
@@ -174,7 +194,14 @@ func (v *view) group(p *parameters) (any, error) {
 	}
 	out.QueueList = out.queues[:min(len(out.queues), listMax)]
 	out.OffsetsLeft = len(out.queues) - len(out.QueueList)
+	out.UncommittedList = out.uncommitted[:min(len(out.uncommitted), listMax)]
+	out.OffsetsLeft += len(out.uncommitted) - len(out.UncommittedList)
 	for _, l := range v.visibleLags(p.caller, id) {
+		// The row may be older than a first commit, and a partition must not be listed twice.
+		same := func(u groupOffset) bool { return u.Partition == l.Partition && u.Topic == l.Topic }
+		if i := slices.IndexFunc(out.UncommittedList, same); i >= 0 {
+			out.UncommittedList = slices.Concat(out.UncommittedList[:i], out.UncommittedList[i+1:])
+		}
 		if len(out.OffsetList) == listMax {
 			out.OffsetsLeft++
 			continue

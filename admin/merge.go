@@ -49,7 +49,8 @@ func (t *track) head() (timestamp int64, isRecord, more bool) {
 func (v *view) ownRun(ctx context.Context, q browseQuery) run {
 	decoding, cancel := withDecodeTimeout(ctx)
 	defer cancel()
-	m := &merge{sieve: v.newSieve(decoding, q.Search, shownBytesMax), request: ctx, q: &q, reader: partition.Reader{Pool: v.Pool}}
+	m := &merge{sieve: v.newSieve(decoding, q.Search, q.Formats, shownBytesMax), request: ctx, q: &q}
+	m.reader.Pool = v.Pool
 	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}}
 	var tracks []*track
 	for _, i := range slices.Sorted(maps.Keys(q.Positions)) {

@@ -1,45 +1,13 @@
 package admin
 
 import (
-	_ "embed"
+	"embed"
 	"net/http"
+	"path"
 )
 
-//go:embed page.html
-var pageHTML []byte
-
-//go:embed page.css
-var pageCSS []byte
-
-//go:embed page.js
-var pageJS []byte
-
-//go:embed cluster.js
-var clusterJS []byte
-
-//go:embed session.js
-var sessionJS []byte
-
-//go:embed mqtt.js
-var mqttJS []byte
-
-//go:embed transactions.js
-var transactionsJS []byte
-
-//go:embed mirror.js
-var mirrorJS []byte
-
-//go:embed records.js
-var recordsJS []byte
-
-//go:embed reset.js
-var resetJS []byte
-
-//go:embed tier.js
-var tierJS []byte
-
-//go:embed page.svg
-var pageIcon []byte
+//go:embed page.html page.css page.svg *.js
+var pageSource embed.FS
 
 // pageFile is one file of the page.
 type pageFile struct {
@@ -49,20 +17,20 @@ type pageFile struct {
 
 // pageFiles returns the page's files by the pattern of their path.
 func pageFiles() map[string]pageFile {
-	return map[string]pageFile{
-		"/{$}":             {"text/html; charset=utf-8", pageHTML},
-		"/page.css":        {"text/css; charset=utf-8", pageCSS},
-		"/page.js":         {"text/javascript; charset=utf-8", pageJS},
-		"/cluster.js":      {"text/javascript; charset=utf-8", clusterJS},
-		"/session.js":      {"text/javascript; charset=utf-8", sessionJS},
-		"/mqtt.js":         {"text/javascript; charset=utf-8", mqttJS},
-		"/transactions.js": {"text/javascript; charset=utf-8", transactionsJS},
-		"/mirror.js":       {"text/javascript; charset=utf-8", mirrorJS},
-		"/records.js":      {"text/javascript; charset=utf-8", recordsJS},
-		"/reset.js":        {"text/javascript; charset=utf-8", resetJS},
-		"/tier.js":         {"text/javascript; charset=utf-8", tierJS},
-		"/page.svg":        {"image/svg+xml", pageIcon},
+	kinds := map[string]string{
+		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
 	}
+	files := map[string]pageFile{}
+	entries, _ := pageSource.ReadDir(".") // Embedded files can always be read.
+	for _, e := range entries {
+		pattern := "/" + e.Name()
+		if pattern == "/page.html" {
+			pattern = "/{$}"
+		}
+		body, _ := pageSource.ReadFile(e.Name())
+		files[pattern] = pageFile{kinds[path.Ext(e.Name())], body}
+	}
+	return files
 }
 
 func (f pageFile) serve(w http.ResponseWriter, _ *http.Request) {

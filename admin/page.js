@@ -1,13 +1,16 @@
 // The admin page: views by the part of the address after #, filled from /api/. Values become text nodes only.
 
-import { atLeast, clusterFaults, clusterView, partitionColumns } from "./cluster.js";
+import { accessView, quotasView } from "./access.js";
+import { atLeast, clusterView, partitionColumns } from "./cluster.js";
 import { mqttView } from "./mqtt.js";
+import { nodeView, overviewView } from "./overview.js";
 import { recordsView } from "./records.js";
 import { resetForm } from "./reset.js";
 import { showLogin, showSession } from "./session.js";
 import { tierSection } from "./tier.js";
 import { mirrorView } from "./mirror.js";
-import { transactionFaults, transactionsView } from "./transactions.js";
+import { transactionsView } from "./transactions.js";
+import { inUnits } from "./units.js";
 
 const $ = (id) => document.getElementById(id);
 const period = 2000; // ms between looks
@@ -99,7 +102,7 @@ function askToken(wrong) {
 
 // -- Tables, whose rows stay the same elements so that focus and selection stay, too
 
-// table has columns of {title, number, text(row), link(row), meter(row), sort}. key tells rows apart.
+// table has columns of {title, number, text(row), link(row), meter(row), alarm(row), sort}. key tells rows apart.
 function table(label, columns, key, sorting) {
   const body = h("tbody"), kept = new Map(), none = h("p", { class: "soft" });
   const heads = columns.map((c) => h("th", { scope: "col", ...(c.number ? { class: "number" } : {}) },
@@ -119,6 +122,7 @@ function table(label, columns, key, sorting) {
         return;
       }
       setText(e, visible(c.text(row)));
+      if (c.alarm) e.classList.toggle("alarm", c.alarm(row));
       if (c.link) e.setAttribute("href", c.link(row));
     });
   }
@@ -250,23 +254,29 @@ function go(path, parameters) {
 }
 const here = (name, parameters) => history.replaceState(null, "", go(name, parameters));
 
-const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text), mayWrite: () => session.write };
-
 const topicColumns = [
   { title: "Topic", text: (t) => visible(t.name), link: (t) => go("topic", { name: t.name }), sort: "name", ascending: true },
   { title: "Partitions", number: true, text: (t) => whole(t.partitions) },
+  { title: "Replicas", number: true, text: (t) => t.replication_factor ? whole(t.replication_factor) : "–" },
+  { title: "Cleanup", text: (t) => t.cleanup_policy === null ? "–" : t.cleanup_policy.replace(",", ", ") || "none" },
   { title: "Offsets", number: true, text: (t) => atLeast(t, whole(t.offsets)), sort: "offsets" },
   { title: "Size", number: true, text: (t) => atLeast(t, bytes(t.bytes)), sort: "size" },
   { title: "Records in", number: true, text: (t) => perSecond(count)(t.records_in_per_second), sort: "rate" },
   { title: "Growth", number: true, text: (t) => perSecond(bytes)(t.bytes_growth_per_second) },
 ];
+// trend says in words where a group's lag is going.
+function trend({ lag, lag_growth_per_second: growth, records_committed_per_second: read }) {
+  if (growth === null) return "–";
+  if (growth !== 0) return (growth > 0 ? "falls behind by " : "catches up by ") + perSecond(count)(Math.abs(growth));
+  return lag === 0 || read > 0 ? "keeps up" : "unchanged";
+}
 const groupColumns = [
   { title: "Group", text: (g) => visible(g.id) || "(no name)", link: (g) => go("group", { id: g.id }), sort: "id", ascending: true },
   { title: "State", text: (g) => g.state },
   { title: "Type", text: (g) => g.type },
   { title: "Members", number: true, text: (g) => whole(g.members) },
   { title: "Lag", number: true, text: (g) => whole(g.lag), sort: "lag" },
-  { title: "Lag growth", number: true, text: (g) => perSecond(count)(g.lag_growth_per_second) },
+  { title: "Trend", text: trend, alarm: (g) => g.lag_growth_per_second > 0 },
   { title: "Committed", number: true, text: (g) => perSecond(count)(g.records_committed_per_second), sort: "rate" },
 ];
 const clientColumns = [
@@ -278,53 +288,8 @@ const clientColumns = [
   { title: "Fetched", number: true, text: (c) => perSecond(bytes)(c.fetched_bytes_per_second) },
 ];
 
-function overviewView() {
-  const facts = h("dl", { class: "tiles" }), health = h("div"), used = (d) => d.total_bytes > 0 ? 1 - d.free_bytes / d.total_bytes : null;
-  const charts = [
-    chart("Bytes", perSecond(bytes), [{ column: "produced_bytes_per_second", name: "in" }, { column: "fetched_bytes_per_second", name: "out" }]),
-    chart("Records", perSecond(count), [{ column: "records_in_per_second", name: "in" }, { column: "records_out_per_second", name: "out" }]),
-    chart("Produce latency", seconds, [{ column: "produce_p50_seconds", name: "p50" }, { column: "produce_p99_seconds", name: "p99" }]),
-    chart("CPUs busy", (n) => n.toFixed(2), [{ column: "cpus" }]),
-    chart("Memory", bytes, [{ column: "memory_bytes", name: "process" }, { column: "mapped_bytes", name: "mapped" }]),
-    chart("Requests", perSecond(count), [{ column: "requests_per_second" }]),
-  ];
-  const disks = table("Disks", [
-    { title: "Directory", text: (d) => d.directory }, { title: "Backend", text: (d) => d.backend + (d.reason ? ", " + d.reason : "") },
-    { title: "Free", number: true, text: (d) => d.total_bytes < 0 ? "?" : bytes(d.free_bytes) + " of " + bytes(d.total_bytes) }, { title: "Used", meter: used },
-    { title: "State", text: (d) => d.error || (d.cordoned ? "cordoned" : "healthy") },
-  ], (d) => d.directory);
-  const busiest = table("Busiest topics", topicColumns, (t) => t.id);
-  const bounded = table("Limits", [
-    { title: "Resource", text: (g) => g.label ?? g.name }, { title: "Now", number: true, text: (g) => g.bytes ? bytes(g.value) : whole(g.value) },
-    { title: "Limit", number: true, text: (g) => g.limit === 0 ? "–" : g.bytes ? bytes(g.limit) : whole(g.limit) }, { title: "Used", meter: (g) => g.limit > 0 ? g.value / g.limit : null },
-  ], (g) => g.name);
-  const brokers = table("Brokers", [
-    { title: "Node", text: (b) => String(b.node_id) }, { title: "Rack", text: (b) => b.rack || "–" }, { title: "Addresses", text: (b) => b.endpoints.join(", ") },
-    { title: "Registered", text: (b) => time(b.registered) },
-  ], (b) => b.node_id);
-  const tile = (name) => { const dd = h("dd"); facts.append(h("div", {}, h("dt", {}, name), dd)); return dd; };
-  const tiles = ["Topics", "Partitions", "Groups", "Connections", "Uptime"].map(tile), which = h("p", { class: "soft" });
-  const now = h("section", {}, h("h2", {}, "Now"), h("div", { class: "grid" }, ...charts.map((c) => c.element)));
-  const broker = h("section", {}, h("h2", {}, "Disks"), disks.element, h("h2", {}, "Limits"), bounded.element, h("h2", {}, "Brokers"), brokers.element);
-  return {
-    title: "Overview",
-    elements: [which, health, facts, now, h("h2", {}, "Busiest topics"), busiest.element, broker],
-    async update() {
-      const all = session.describe_cluster;
-      now.hidden = broker.hidden = tiles[3].parentElement.hidden = !all;
-      const [o, points, topics, cluster, open] = await Promise.all([ask("overview"), all ? past.load() : [], ask("topics", { sort: "rate", limit: 5 }), all && ask("cluster"),
-        all && ask("transactions", { limit: 1 })]);
-      [whole(o.topics), whole(o.partitions), whole(o.groups), whole(o.connections), ago(o.started, o.now)].forEach((v, i) => setText(tiles[i], v));
-      setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
-      setText($("where"), "node " + o.node_id);
-      const faults = [o.health, ...(all ? [...clusterFaults(cluster), ...transactionFaults(open)] : []), o.damaged_shards > 0 ? whole(o.damaged_shards) + " partitions are damaged and not served" : ""].filter(Boolean);
-      health.replaceChildren(...faults.map((f) => h("p", { class: "bad" }, visible(f))));
-      charts.forEach((c) => c.update(points, new Date(o.now).getTime()));
-      disks.update(o.disks); bounded.update(o.bounded); brokers.update(o.brokers);
-      busiest.update(topics.rows, session.user ? "There are no topics that you may see." : "There are no topics yet.");
-    },
-  };
-}
+const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text),
+  mayWrite: () => session.write, seesCluster: () => session.describe_cluster, chart, points: () => past.load(), count, ago, topicColumns, groupColumns };
 
 // listView is a list with a filter and an order.
 function listView(name, title, columns, key, orders, forms = []) {
@@ -397,14 +362,19 @@ function topicChanges(name) {
 const configSources = { DYNAMIC_TOPIC_CONFIG: "this topic", DYNAMIC_BROKER_CONFIG: "this broker", DYNAMIC_DEFAULT_BROKER_CONFIG: "all brokers",
   STATIC_BROKER_CONFIG: "the broker's settings", DEFAULT_CONFIG: "default" };
 
+function valueInUnits({ name, value }) {
+  const words = inUnits(name, value, bytes);
+  return words ? `${words} (${value})` : value ?? "–";
+}
+
 function topicView(given) {
   const name = given.get("name") ?? "", page = 200;
   let from = 0;
   const sum = table("Totals", topicColumns.slice(1), () => 1), configs = table("Configs", [
-    { title: "Config", text: (c) => c.name }, { title: "Value", text: (c) => c.value ?? "–" },
+    { title: "Config", text: (c) => c.name }, { title: "Value", text: (c) => valueInUnits(c) },
     { title: "Source", text: (c) => (configSources[c.source] ?? c.source) + (c.setting === c.name ? "" : ": " + c.setting) },
   ], (c) => c.name);
-  const readers = table("Groups", [...groupColumns.slice(0, 2), groupColumns[3], { title: "Partitions", number: true, text: (g) => whole(g.offsets) }, groupColumns[4]], (g) => g.id);
+  const readers = table("Groups", [...groupColumns.slice(0, 2), groupColumns[3], { title: "Partitions", number: true, text: (g) => whole(g.offsets + g.uncommitted) }, groupColumns[4]], (g) => g.id);
   const moreReaders = h("p", { class: "soft" });
   const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition), tier = tierSection(kit);
   const turn = (by) => () => { from += by; refresh(); };
@@ -423,11 +393,19 @@ function topicView(given) {
       sum.update([t]); rows.update(t.rows); tier.update(t.rows);
       pages.hidden = t.partitions <= page; back.disabled = from === 0; on.disabled = from + page >= t.partitions;
       const groups = await ask("topic/groups", { name });
-      readers.update(groups.rows, "No group has offsets in this topic.");
+      readers.update(groups.rows, "No group reads this topic.");
       setText(moreReaders, groups.total > groups.rows.length ? whole(groups.total - groups.rows.length) + " more with less lag are not shown." : "");
       configs.update(denied.includes("DESCRIBE_CONFIGS") ? [] : (await ask("topic/configs", { name })).rows, "You lack DESCRIBE_CONFIGS on this topic.");
     },
   };
+}
+
+// offsetRows lists a group's partitions, with or without a committed offset, each with the member that reads it.
+function offsetRows(g) {
+  const members = new Map(g.member_list.flatMap((m) => m.assigned.flatMap((a) => (a.partitions ?? []).map((p) => [a.topic + " " + p, m]))));
+  return [...g.offset_list, ...(g.uncommitted_list ?? []).map((o) => ({ ...o, uncommitted: true }))]
+    .map((o) => ({ ...o, member: members.get(o.topic + " " + o.partition) }))
+    .sort((a, b) => a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1);
 }
 
 function groupView(given) {
@@ -438,7 +416,8 @@ function groupView(given) {
   ], (m) => m.id);
   const offsets = table("Offsets", [
     { title: "Topic", text: (o) => visible(o.topic), link: (o) => go("topic", { name: o.topic }) }, { title: "Partition", text: (o) => String(o.partition), link: (o) => go("records", { topic: o.topic, partition: o.partition, offset: o.offset }) },
-    { title: "Committed", number: true, text: (o) => whole(o.offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
+    { title: "Client", text: (o) => o.member ? `${o.member.client_id} at ${o.member.host}` : "–" },
+    { title: "Committed", number: true, text: (o) => o.uncommitted ? "none" : whole(o.offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
   ], (o) => o.topic + " " + o.partition);
   const names = (list) => list?.join(", ") ?? "none", known = (n) => n === null ? "–" : whole(n);
   const tasks = table("Tasks", [
@@ -455,18 +434,20 @@ function groupView(given) {
     { title: "Problem", text: (q) => q.problem },
   ], (q) => q.topic + " " + q.partition);
   const section = (title, t) => h("div", { hidden: true }, h("h2", {}, title), t.element);
-  const taskPart = section("Tasks", tasks), offsetPart = section("Committed offsets", offsets), queuePart = section("Queues", queues);
+  const taskPart = section("Tasks", tasks), offsetPart = section("Offsets", offsets), queuePart = section("Queues", queues);
+  const fromStart = h("p", { class: "soft", hidden: true }, "Where nothing is committed, the lag counts all records of the partition.");
   const left = h("p", { class: "soft" }), away = h("p", { class: "soft" }), [again, check] = named("group", id);
   const reset = resetForm(kit, id), status = h("p", { class: "bad", id: "group-status", hidden: true });
   const changes = changesOf(["READ", reset.element], ["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
   return {
     title: "Group " + visible(id),
-    elements: [sum.element, status, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, queuePart, left, changes.element],
+    elements: [sum.element, status, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, fromStart, queuePart, left, changes.element],
     async update() {
-      const g = await ask("group", { id });
+      const g = await ask("group", { id }), rows = offsetRows(g);
+      fromStart.hidden = !g.uncommitted_list;
       changes.show(g.denied);
-      reset.suggest([...new Set((g.queue_list ?? g.offset_list).map((o) => o.topic))]);
-      sum.update([g]); members.update(g.member_list); offsets.update(g.offset_list);
+      reset.suggest([...new Set((g.queue_list ?? rows).map((o) => o.topic))]);
+      sum.update([g]); members.update(g.member_list); offsets.update(rows);
       tasks.update(g.type === "streams" ? g.member_list : []); queues.update(g.queue_list ?? []);
       taskPart.hidden = g.type !== "streams"; queuePart.hidden = g.type !== "share"; offsetPart.hidden = g.type === "share";
       setText(status, visible(g.status ?? "")); status.hidden = !g.status;
@@ -479,7 +460,7 @@ function groupView(given) {
 // -- What is shown when
 
 const views = {
-  "": overviewView,
+  "": () => overviewView(kit), node: () => nodeView(kit), access: (given) => accessView(kit, given), quotas: (given) => quotasView(kit, given),
   topics: withPacking(listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets"], [newTopicForm])),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),

@@ -20,6 +20,7 @@ const surveyTimeout = 500 * time.Millisecond
 const (
 	queryNode     = "admin.node"
 	queryTopics   = "admin.topics"
+	queryExtents  = "admin.extents"
 	queryReplicas = "admin.replicas"
 
 	queryRecords rpc.Query[url.Values, relayed]   = "admin.records"
@@ -35,6 +36,7 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryTopics, v.ledTopics)
 	answerSurvey(v, queryPacking, v.ledFootprints)
 	answerSurvey(v, queryReplicas, v.ownReplicas)
+	answerSurvey(v, queryExtents, v.ledExtents)
 	answerSurvey(v, queryHeld, v.ownHeldShards)
 	answerSurvey(v, queryMQTTTotals, v.ownMQTTTotals)
 	answerSurvey(v, queryMQTTSessions, v.ownMQTTSessions)

@@ -2,11 +2,15 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"net/http"
+	"strings"
 	"time"
 
 	"millrace/admin/schemas"
+	"millrace/admin/serdes"
 	"millrace/engine/model"
 	"millrace/node/partition"
 )
@@ -49,10 +53,46 @@ func decodedOf(d *schemas.Decoded, most int) *decoded {
 	return out
 }
 
+// typed is a key or value in one of the formats of package serdes, or the reason why it is not in the one that was asked for.
+type typed struct {
+	Format  string `json:"format,omitempty"`
+	Text    string `json:"text,omitempty"`
+	Guessed bool   `json:"guessed,omitempty"`
+	Cut     bool   `json:"cut,omitempty"`
+	Error   string `json:"error,omitempty"`
+}
+
+func typedOf(f serdes.Format, raw []byte, bySchema serdes.BySchema) *typed {
+	switch v, err := f.Decode(raw, bySchema); {
+	case err != nil:
+		return &typed{Error: err.Error()}
+	case v != nil:
+		return &typed{Format: v.Format, Text: v.Text, Guessed: !f.Named()}
+	}
+	return nil
+}
+
+// formatNames holds the parameters key_format and value_format.
+type formatNames [2]string
+
+func formatsOf(p *parameters) (names formatNames) {
+	for i, parameter := range [2]string{"key_format", "value_format"} {
+		if !p.has(parameter) {
+			continue
+		}
+		names[i] = p.text(parameter)
+		if _, err := serdes.Parse(names[i], i == 0); err != nil && p.fault == nil {
+			p.fault = refusef(http.StatusBadRequest, "%s=%v", parameter, err)
+		}
+	}
+	return names
+}
+
 // sieve decodes and searches the records of one request, and counts the work done.
 type sieve struct {
 	ctx     context.Context
 	schemas *schemas.Registry
+	formats [2]serdes.Format // of keys and of values
 	search  []byte
 	most    int // The most bytes of a key or value to show.
 
@@ -60,8 +100,12 @@ type sieve struct {
 	scanned, undecoded int64
 }
 
-func (v *view) newSieve(ctx context.Context, search string, most int) *sieve {
-	return &sieve{ctx: ctx, schemas: v.Schemas, search: []byte(search), most: most}
+func (v *view) newSieve(ctx context.Context, search string, names formatNames, most int) *sieve {
+	s := &sieve{ctx: ctx, schemas: v.Schemas, search: []byte(search), most: most}
+	for i, name := range names {
+		s.formats[i], _ = serdes.Parse(cmp.Or(name, serdes.Auto), i == 0) // formatsOf has checked it.
+	}
+	return s
 }
 
 // sift converts a record for the response, and reports whether it matches the search.
@@ -70,14 +114,25 @@ func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
 	s.read += r.StoredBytes
 	found := len(s.search) == 0 || holds(&r.Record, s.search)
 	var parts [2]*schemas.Decoded
+	var types [2]*typed
 	failed := false
 	for i, raw := range [2][]byte{r.Key, r.Value} {
-		if s.schemas == nil || r.Append.Kind == model.KindControl || !schemas.Framed(raw) {
+		if r.Append.Kind == model.KindControl {
+			break
+		}
+		if !s.formats[i].Named() {
+			parts[i] = s.decode(raw)
+		}
+		d := parts[i]
+		if d != nil && d.Err == nil {
+			found = found || bytes.Contains(d.JSON, s.search)
 			continue
 		}
-		d := s.schemas.Decode(s.ctx, bytes.Clone(raw)) // mapped bytes may fault
-		parts[i], s.read = d, s.read+d.Work
-		found, failed = found || bytes.Contains(d.JSON, s.search), failed || d.Err != nil
+		t := typedOf(s.formats[i], raw, s.bySchema)
+		if types[i] = t; t != nil {
+			found, s.read = found || strings.Contains(t.Text, string(s.search)), s.read+len(t.Text)
+		}
+		failed = failed || t == nil && d != nil || t != nil && t.Error != ""
 	}
 	if failed {
 		s.undecoded++
@@ -86,9 +141,32 @@ func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
 		return record{}, false
 	}
 	out := recordOf(r, s.most)
-	out.Partition, out.Key.Decoded, out.Value.Decoded = number, decodedOf(parts[0], s.most), decodedOf(parts[1], s.most)
+	out.Partition = number
+	for i, c := range [2]*content{&out.Key, &out.Value} {
+		c.Decoded, c.Typed = decodedOf(parts[i], s.most), types[i]
+		if t := c.Typed; t != nil && len(t.Text) > s.most {
+			t.Text, t.Cut = strings.ToValidUTF8(strings.Clone(t.Text[:s.most]), ""), true
+		}
+	}
 	s.read += matchBytes * (1 + len(out.Headers))
 	return out, true
+}
+
+// decode returns nil unless there is a registry and raw names a schema.
+func (s *sieve) decode(raw []byte) *schemas.Decoded {
+	if s.schemas == nil || !schemas.Framed(raw) {
+		return nil
+	}
+	d := s.schemas.Decode(s.ctx, bytes.Clone(raw)) // mapped bytes may fault
+	s.read += d.Work
+	return d
+}
+
+func (s *sieve) bySchema(raw []byte) []byte {
+	if d := s.decode(raw); d != nil {
+		return d.JSON
+	}
+	return nil
 }
 
 // size estimates the size of a record in a response, in bytes.
@@ -102,6 +180,9 @@ func (r *record) size() int {
 		}
 		if c.Decoded != nil {
 			n += len(c.Decoded.JSON)
+		}
+		if c.Typed != nil {
+			n += len(c.Typed.Text)
 		}
 	}
 	return n

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"millrace/admin/serdes"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/node"
@@ -39,6 +40,7 @@ type content struct {
 	Cut    bool    `json:"cut,omitempty"` // Whether it is truncated.
 
 	Decoded *decoded `json:"decoded,omitempty"` // Set if it names a schema and a registry is configured.
+	Typed   *typed   `json:"typed,omitempty"`   // Set if no schema decodes it, and a format was named or guessed.
 }
 
 func contentOf(b []byte, most int) content {
@@ -146,7 +148,7 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	}
 	number := p.number("partition", 0, 0, math.MaxInt32)
 	limit := p.number("limit", 50, 1, recordsMax)
-	most := shownBytesMax
+	most, formats := shownBytesMax, formatsOf(p)
 	if p.choice("whole", "false", "true") == "true" {
 		most, limit = wholeBytesMax, 1
 	}
@@ -170,7 +172,7 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	ctx, cancel := withDecodeTimeout(p.ctx)
 	defer cancel()
 	scan := &recordScan{
-		sieve: v.newSieve(ctx, p.text("search"), most), answer: out, limit: int(limit), reader: partition.Reader{Pool: v.Pool},
+		sieve: v.newSieve(ctx, p.text("search"), formats, most), answer: out, limit: int(limit), reader: partition.Reader{Pool: v.Pool},
 	}
 	err = scan.fill(p.ctx, log)
 	if err == nil {
@@ -282,7 +284,9 @@ func recordOf(r *partition.Record, most int) record {
 	var h model.Header
 	headers := model.ReadHeaders(r.Headers)
 	for len(out.Headers) < headersShownMax && headers.Next(&h) {
-		out.Headers = append(out.Headers, recordHeader{contentOf(h.Name, 256), contentOf(h.Value, 256)})
+		header := recordHeader{contentOf(h.Name, 256), contentOf(h.Value, 256)}
+		header.Value.Typed = typedOf(serdes.Guess(false), h.Value, nil)
+		out.Headers = append(out.Headers, header)
 	}
 	out.HeadersLeft = headers.Count()
 	return out

@@ -2,7 +2,8 @@
 
 /**
  * @typedef {{schema_id: number, format?: string, json?: string, cut?: boolean, error?: string}} Decoded
- * @typedef {{bytes: number, text?: string, base64?: string, cut?: boolean, decoded?: Decoded}} Content
+ * @typedef {{format?: string, text?: string, guessed?: boolean, cut?: boolean, error?: string}} Typed
+ * @typedef {{bytes: number, text?: string, base64?: string, cut?: boolean, decoded?: Decoded, typed?: Typed}} Content
  * @typedef {{partition: number, offset: number, timestamp: number, key: Content, value: Content, headers: {key: Content, value: Content}[],
  *   headers_left?: number, leader_epoch: number, producer_id: number, control?: boolean, transaction?: string}} Stored
  * @typedef {{records: Stored[], cursor: string, end: boolean, scanned: number, undecoded: number, remaining: number,
@@ -20,6 +21,17 @@ const colouredMax = 20000; // Tokens of one JSON text that get syntax colours.
 
 /** @type {Record<string, string>} */
 const formats = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+
+/** @type {Record<string, string>} */
+const valueFormats = {
+  "": "guess", string: "String", long: "Long", int: "Integer", short: "Short", double: "Double", float: "Float", uuid: "UUID", hex: "hex",
+};
+
+/** @type {Record<string, string>} */
+const keyFormats = { ...valueFormats, "time-window": "time window", "session-window": "session window", "window-store": "window store" };
+
+/** @type {(t: Typed) => string} */
+const formatName = (t) => keyFormats[t.format?.split(":")[0] ?? ""];
 
 /** @type {(kit: Kit, attributes: object, name?: string) => HTMLInputElement} */
 export const input = (kit, attributes, name = "input") => /** @type {HTMLInputElement} */ (kit.h(name, attributes));
@@ -71,9 +83,10 @@ function layOut({ h, visible }, text) {
 /** @type {(kit: Kit, c: Content) => HTMLElement} one line for a key or a value */
 function shortContent({ h, visible }, c) {
   if (c.bytes <= 0) return h("span", {}, h("span", { class: "null" }, c.bytes < 0 ? "null" : "empty"));
-  const text = c.decoded?.json ?? c.text;
+  const text = c.decoded?.json ?? c.typed?.text ?? c.text;
   const line = h("span", {}, text === undefined ? "base64 " + c.base64?.slice(0, 100) : visible(text.slice(0, 300)));
-  if (c.decoded?.error) line.prepend(h("b", { class: "mark aborted" }, "undecoded"));
+  if (c.typed?.format) line.prepend(h("b", { class: "mark format" }, formatName(c.typed) + (c.typed.guessed ? "?" : "")));
+  else if (c.decoded?.error || c.typed?.error) line.prepend(h("b", { class: "mark aborted" }, "undecoded"));
   else if (c.decoded) line.prepend(h("b", { class: "mark format" }, formats[c.decoded.format ?? ""]));
   return line;
 }
@@ -87,12 +100,18 @@ function wholeContent(kit, name, c) {
   const json = c.text !== undefined && !c.cut ? layOut(kit, c.text) : null, raw = block(json, c.text ?? c.base64 ?? "");
   const encoding = json ? "JSON, " : c.text === undefined ? "base64, " : "";
   const size = `${encoding}${kit.whole(c.bytes)} ${c.bytes === 1 ? "byte" : "bytes"}${c.cut ? ", truncated" : ""}`;
+  const stored = h("details", { class: "raw" }, h("summary", {}, `As stored (${size})`), raw);
   if (d?.json) {
     return [h("h3", {}, `${name} (${formats[d.format ?? ""]}, schema ${d.schema_id}${d.cut ? ", truncated" : ""})`),
-      block(layOut(kit, d.json), d.json),
-      h("details", { class: "raw" }, h("summary", {}, `As stored (${size})`), raw)];
+      block(layOut(kit, d.json), d.json), stored];
   }
-  const failure = d ? [h("p", { class: "bad" }, visible(`Not decoded by schema ${d.schema_id}: ${d.error}`))] : [];
+  const t = c.typed, reason = d ? `Not decoded by schema ${d.schema_id}: ${d.error}` : t?.error && "Not decoded: " + t.error;
+  const failure = reason ? [h("p", { class: t?.format ? "soft" : "bad" }, visible(reason))] : [];
+  if (t?.format) {
+    const text = t.text ?? "";
+    return [h("h3", {}, `${name} (${t.guessed ? "looks like " : ""}${formatName(t)}${t.cut ? ", truncated" : ""})`), ...failure,
+      block(t.format.includes(":") ? layOut(kit, text) : null, text), stored];
+  }
   return [h("h3", {}, `${name} (${size})`), ...failure, raw];
 }
 
@@ -111,8 +130,8 @@ function shortRecord(kit, r) {
   return [shortContent(kit, r.key), value];
 }
 
-/** @type {(kit: Kit, topic: string, r: Stored) => HTMLElement} */
-function recordElement(kit, topic, r) {
+/** @type {(kit: Kit, source: object, r: Stored) => HTMLElement} source has the topic and its formats */
+function recordElement(kit, source, r) {
   const { h } = kit, body = h("div");
   /** @param {Stored} r */
   const fill = (r) => body.replaceChildren(...wholeContent(kit, "Key", r.key), ...wholeContent(kit, "Value", r.value),
@@ -123,14 +142,14 @@ function recordElement(kit, topic, r) {
         (r.headers_left ? `, ${r.headers_left} more headers` : "")));
   async function all() {
     try {
-      const [found] = (await kit.ask("records", { topic, partition: r.partition, offset: r.offset, whole: true })).records;
+      const [found] = (await kit.ask("records", { ...source, partition: r.partition, offset: r.offset, whole: true })).records;
       if (found?.offset === r.offset) fill({ ...found, partition: r.partition }); else kit.say("The record was deleted meanwhile.");
     } catch (e) { kit.say(/** @type {Error} */ (e).message); }
   }
   function opened() {
     if (body.firstChild) return;
     fill(r);
-    if (![r.key, r.value].some((c) => c.cut || c.decoded?.cut)) return;
+    if (![r.key, r.value].some((c) => c.cut || c.decoded?.cut || c.typed?.cut)) return;
     if (r.key.bytes + r.value.bytes <= 256 << 10) all(); else body.append(h("button", { type: "button", onclick: all }, "Show all"));
   }
   return h("details", { ontoggle: opened },
@@ -147,6 +166,7 @@ function recordList(kit, topic) {
   const element = kit.h("div", { class: "records" });
   /** @type {{record: Stored, row: HTMLElement}[]} */
   let rows = [];
+  let source = {};
   /** @param {Stored} marker */
   function settle(marker) {
     for (const shown of rows) {
@@ -154,17 +174,18 @@ function recordList(kit, topic) {
       const sameProducer = r.partition === marker.partition && r.producer_id === marker.producer_id;
       if (r.transaction !== "open" || !sameProducer || r.offset > marker.offset) continue;
       r.transaction = marker.transaction === "abort" ? "aborted" : "committed";
-      shown.row.replaceWith(shown.row = recordElement(kit, topic, r));
+      shown.row.replaceWith(shown.row = recordElement(kit, source, r));
     }
   }
   return {
     element,
-    clear() { rows = []; element.replaceChildren(); },
+    /** @param {Record<string, string>} query */
+    clear({ key_format, value_format }) { source = { topic, key_format, value_format }; rows = []; element.replaceChildren(); },
     /** @type {(records: Stored[], onTop: boolean) => void} */
     add(records, onTop) {
       for (const record of records) {
         if (record.control && record.transaction) settle(record);
-        const row = recordElement(kit, topic, record);
+        const row = recordElement(kit, source, record);
         rows.push({ record, row });
         if (onTop) element.prepend(row); else element.append(row);
       }
@@ -195,8 +216,16 @@ function queryFields(kit, given) {
   const partitions = input(kit, { id: "partition", placeholder: "all", size: "8",
     pattern: "\\d+(-\\d+)?", title: "N or FIRST-LAST", value: given.get("partitions") ?? given.get("partition") ?? "" });
   const search = input(kit, { type: "search", id: "search", value: given.get("search") ?? "" });
+  const keys = select(kit, "key-format", keyFormats), values = select(kit, "value-format", valueFormats);
   const fields = [kit.field("Order", order), kit.field("From", from), kit.field("At", at),
-    kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search)];
+    kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search),
+    kit.field("Key as", keys), kit.field("Value as", values)];
+  for (const [e, name] of /** @type {const} */ ([[keys, "key_format"], [values, "value_format"]])) {
+    const format = given.get(name) ?? "";
+    if (![...e.options].some((o) => o.value === format)) e.append(kit.h("option", {}, format)); // as time-window:long
+    e.value = format;
+    e.onchange = () => e.form?.requestSubmit();
+  }
   from.value = ["offset", "time"].find((kind) => given.has(kind)) ?? "";
   order.value = given.get("order") ?? (from.value ? "oldest" : "newest");
   function fit() {
@@ -211,6 +240,7 @@ function queryFields(kit, given) {
     fields,
     query: () => ({
       order: order.value, partitions: partitions.value, search: search.value, ...(from.value ? { [from.value]: fit()() } : {}),
+      key_format: keys.value, value_format: values.value,
     }),
   };
 }
@@ -268,7 +298,7 @@ export function recordsView(kit, given) {
   /** @param {Record<string, string>} query */
   function begin(query) {
     kit.here("records", { topic, ...query });
-    list.clear();
+    list.clear(query);
     goOn(walk = { query, found: 0, scanned: 0, undecoded: 0, passed: 0, busy: false, stopped: false });
   }
   return {

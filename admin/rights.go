@@ -138,7 +138,9 @@ func visible[T any](c caller, resource acl.Resource, rows []T, name func(*T) str
 type sessionInfo struct {
 	User            string `json:"user"` // Empty when logins are off.
 	Method          string `json:"method"`
+	NodeID          int32  `json:"node_id"`
 	DescribeCluster bool   `json:"describe_cluster"`
+	DescribeQuotas  bool   `json:"describe_quotas"`
 	CreateTopics    bool   `json:"create_topics"`
 	Write           bool   `json:"write"` // millrace.admin.write
 	MQTT            bool   `json:"mqtt"`
@@ -149,6 +151,8 @@ func (v *view) session(p *parameters) (any, error) {
 	out := sessionInfo{
 		Method:          p.method,
 		DescribeCluster: p.sees(acl.Cluster, acl.ClusterName),
+		NodeID:          v.ID,
+		DescribeQuotas:  p.session.Rights().Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName),
 		CreateTopics:    p.session.Rights().AllowsAny(acl.Create, acl.Topic),
 		Write:           v.Config.AdminWrite,
 		MQTT:            v.usesMQTT(),

@@ -1,6 +1,9 @@
 // The admin page's login form, and the parts of its header that depend on the user.
 
-/** @typedef {{user: string, method: string, describe_cluster: boolean, mqtt?: boolean, mirror?: boolean}} Session */
+/**
+ * @typedef {{user: string, method: string, describe_cluster: boolean, node_id?: number, describe_quotas?: boolean,
+ *   mqtt?: boolean, mirror?: boolean}} Session
+ */
 
 /** @type {(id: string) => HTMLElement} */
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -28,6 +31,8 @@ export function showSession(session) {
   byId("who").hidden = !session.user;
   byId("logout").hidden = session.method !== "cookie";
   byId("logout").onclick = () => submit("logout", {});
+  byId("where").textContent = session.node_id === undefined ? "" : "node " + session.node_id;
+  byId("quotas").hidden = !session.describe_quotas;
   byId("mqtt").hidden = !(session.mqtt && session.describe_cluster);
   byId("mirror").hidden = !(session.mirror && session.describe_cluster);
   for (const link of document.querySelectorAll("nav .operator")) link.toggleAttribute("hidden", !session.describe_cluster);

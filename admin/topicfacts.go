@@ -53,9 +53,11 @@ type readerRow struct {
 	Members int    `json:"members"`
 	Offsets int    `json:"offsets"`
 	Lag     int64  `json:"lag"`
+
+	Uncommitted int `json:"uncommitted"`
 }
 
-// topicGroups lists the groups that have committed offsets or start offsets in a topic, highest lag first.
+// topicGroups lists the groups that have committed offsets, start offsets or assigned partitions in a topic, highest lag first.
 func (v *view) topicGroups(p *parameters) (any, error) {
 	t, err := v.topicNamed(p.text("name"))
 	if err != nil {
@@ -74,7 +76,12 @@ func (v *view) topicGroups(p *parameters) (any, error) {
 				row.Offsets, row.Lag = row.Offsets+1, row.Lag+*cmp.Or(q.Lag, new(int64))
 			}
 		}
-		if row.Offsets == 0 {
+		for _, u := range g.uncommitted {
+			if u.Topic == t.Name {
+				row.Uncommitted, row.Lag = row.Uncommitted+1, row.Lag+u.Lag
+			}
+		}
+		if row.Offsets+row.Uncommitted == 0 {
 			continue
 		}
 		for _, l := range v.Kafka.Groups().GroupLagsOf(groupID(&g)) {

@@ -18,6 +18,7 @@ import (
 	"millrace/internal/escape"
 	"millrace/kafka"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 	"millrace/mirror"
 	"millrace/mqtt"
 	"millrace/netio"
@@ -193,6 +194,9 @@ type TopicRow struct {
 	GrowthRate *float64 `json:"bytes_growth_per_second"`
 	Unknown    int      `json:"partitions_unknown"` // Partitions missing from the sums.
 
+	ReplicationFactor int     `json:"replication_factor"` // The lowest among its partitions.
+	CleanupPolicy     *string `json:"cleanup_policy"`     // nil if the user may not describe the topic's configs.
+
 	sum topicSum
 }
 
@@ -211,6 +215,7 @@ func (v *view) topicRows() []TopicRow {
 			}
 			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions),
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
+			row.ReplicationFactor, row.CleanupPolicy = replicationFactor(t), cleanupPolicy(v.Settings().Topic(t.Configs))
 			// Give no rate if the number of missing partitions changed, since one that comes back would look like a burst.
 			if o := old[row.ID]; o != nil && o.Partitions-o.sum.Partitions == row.Partitions-sum.Partitions {
 				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
@@ -221,10 +226,30 @@ func (v *view) topicRows() []TopicRow {
 	})
 }
 
+func replicationFactor(t *cluster.Topic) (lowest int) {
+	for i := range t.Partitions {
+		if n := t.Partitions[i].ReplicationFactor(); i == 0 || n < lowest {
+			lowest = n
+		}
+	}
+	return lowest
+}
+
+func cleanupPolicy(settings *config.Topic) *string {
+	var policies []string
+	if settings.CleanupCompact {
+		policies = append(policies, "compact")
+	}
+	if settings.CleanupDelete {
+		policies = append(policies, "delete")
+	}
+	return new(strings.Join(policies, ","))
+}
+
 func (v *view) topics(p *parameters) (any, error) {
 	order := p.choice("sort", "name", "rate", "size", "offsets")
 	name := func(t *TopicRow) string { return t.Name }
-	return listed(p, visible(p.caller, acl.Topic, v.topicRows(), name), name, func(a, b *TopicRow) int {
+	l := listed(p, visible(p.caller, acl.Topic, v.topicRows(), name), name, func(a, b *TopicRow) int {
 		switch order {
 		case "rate":
 			return byRate(a.InRate, b.InRate)
@@ -234,7 +259,13 @@ func (v *view) topics(p *parameters) (any, error) {
 			return cmp.Compare(b.Offsets, a.Offsets)
 		}
 		return strings.Compare(a.Name, b.Name)
-	}), nil
+	})
+	for i := range l.Rows {
+		if !p.session.Rights().Allows(acl.DescribeConfigs, acl.Topic, l.Rows[i].Name) {
+			l.Rows[i].CleanupPolicy = nil
+		}
+	}
+	return l, nil
 }
 
 type topicDetail struct {
@@ -269,6 +300,8 @@ func (v *view) topic(p *parameters) (any, error) {
 		for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
 			out.Configs = append(out.Configs, [2]string{name, t.Configs[name]})
 		}
+	} else {
+		out.CleanupPolicy = nil
 	}
 	from, limit := p.number("from", 0, 0, 1<<31-1), p.number("limit", 200, 1, listMax)
 	out.Rows = v.partitionRows(t, from, from+limit)

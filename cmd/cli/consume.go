@@ -35,17 +35,12 @@ type consumeFlags struct {
 	isolation    string
 	keySeparator string
 	quiet        bool
-	registry     registryFlags
+	decode       decodeFlags
 
 	topicID kadm.TopicID // Set by bounds.
 }
 
-func (a *App) consumeCommand() *cobra.Command {
-	var f consumeFlags
-	cmd := &cobra.Command{
-		Use:   "consume TOPIC",
-		Short: "Print the records of a topic",
-		Long: `Print the records of a topic from any broker that speaks the Kafka protocol, up to its end offsets when the command
+const consumeHelp = `Print the records of a topic from any broker that speaks the Kafka protocol, up to its end offsets when the command
 starts, or indefinitely with --follow. With --format lines each line is a value or, with --key-separator, key,
 separator and value; a null key is empty. With --format json each line is an object with the whole record; bytes
 that are not UTF-8 appear in key_base64 and value_base64. On a terminal, control characters are escaped; a pipe
@@ -64,16 +59,29 @@ in place of the raw bytes with --format lines, and beside them in key_decoded an
 cannot be decoded is printed as it is, with the reason on standard error or in key_error and value_error.
 To log in to the registry, set ` + registryLoginVariable + `=USER:PASSWORD in the environment.
 
+--key-format and --value-format print what Kafka's serializers wrote in the same way: long, int, short, double, float, uuid, or
+any bytes as hex. The windowed keys of Kafka Streams are time-window, session-window, and window-store in a changelog;
+time-window:long also names the key within. auto guesses for each record that is not readable text, and is the default
+on a terminal. string turns decoding off.
+
 --from says where to begin in each partition:
   start             the oldest record (the default); also earliest, beginning
   end               only new records; also latest
   N                 offset N
   -N                N offsets before the end; transaction markers count as offsets
-  time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`,
+  time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`
+
+func (a *App) consumeCommand() *cobra.Command {
+	var f consumeFlags
+	cmd := &cobra.Command{
+		Use:   "consume TOPIC",
+		Short: "Print the records of a topic",
+		Long:  consumeHelp,
 		Example: `  millrace consume greetings
   millrace consume orders --from time:2026-01-31T12:00:00Z --format json --count 10
   millrace consume orders --follow --from end
   millrace consume orders --schema-registry http://localhost:8081
+  millrace consume counts -K ' ' --key-format time-window --value-format long
   millrace consume orders --group billing --follow
   millrace consume jobs --share workers --follow`,
 		Args: oneTopic,
@@ -87,7 +95,7 @@ To log in to the registry, set ` + registryLoginVariable + `=USER:PASSWORD in th
 			if err := f.share.check(cmd); err != nil {
 				return err
 			}
-			if err := f.registry.open(a.Environ); err != nil {
+			if err := f.decode.open(a.Environ, a.OutTerminal); err != nil {
 				return err
 			}
 			return f.client.blameAddresses(cmd.Context(), a.consume(cmd.Context(), args[0], &f))
@@ -96,7 +104,7 @@ To log in to the registry, set ` + registryLoginVariable + `=USER:PASSWORD in th
 	f.client.add(cmd)
 	f.group.add(cmd)
 	f.share.add(cmd)
-	f.registry.add(cmd)
+	f.decode.add(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
 	flags.StringVarP(&f.from, "from", "o", "start", "start, end, an offset, -N before the end, or time:T")
@@ -266,7 +274,7 @@ func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, 
 		warnings: a.Err,
 	}
 	c.traffic = f.client.traffic()
-	c.decoder = &recordDecoder{registry: f.registry.client, warnings: a.Err, warned: map[int32]bool{}}
+	c.decoder = &recordDecoder{decodeFlags: &f.decode, warnings: a.Err, warned: map[string]bool{}}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
 		c.write = c.writeJSON(a.OutTerminal)
@@ -535,10 +543,10 @@ func (c *consumption) writeLine(separator string, terminal bool) func(context.Co
 	}
 	return func(ctx context.Context, r *kgo.Record) error {
 		if separator != "" {
-			write(c.decoder.text(ctx, r, r.Key))
+			write(c.decoder.text(ctx, r, c.decoder.key, r.Key))
 			c.out.WriteString(separator)
 		}
-		write(c.decoder.text(ctx, r, r.Value))
+		write(c.decoder.text(ctx, r, c.decoder.value, r.Value))
 		return c.out.WriteByte('\n') // bufio.Writer also returns the errors of earlier writes here.
 	}
 }

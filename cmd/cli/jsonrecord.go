@@ -30,11 +30,13 @@ type jsonRecord struct {
 
 	DeliveryCount int32 `json:"delivery_count,omitempty"` // Set by consume --share; produce ignores it.
 
-	// These are set by consume --schema-registry; produce ignores them.
+	// These are set by consume where it decodes; produce ignores them.
 	KeySchemaID   int32           `json:"key_schema_id,omitempty"`
+	KeyFormat     string          `json:"key_format,omitempty"`
 	KeyDecoded    json.RawMessage `json:"key_decoded,omitempty"`
 	KeyError      string          `json:"key_error,omitempty"`
 	ValueSchemaID int32           `json:"value_schema_id,omitempty"`
+	ValueFormat   string          `json:"value_format,omitempty"`
 	ValueDecoded  json.RawMessage `json:"value_decoded,omitempty"`
 	ValueError    string          `json:"value_error,omitempty"`
 }

@@ -50,6 +50,7 @@ func Start(ctx context.Context, o Options) *Service {
 		watermarksQuery.Answer(o.Node.RPC, s.localWatermarks)
 		topicWatermarksQuery.Answer(o.Node.RPC, s.watermarksOf)
 		answerView(s, summariesQuery, summariesOf)
+		answerView(s, uncommittedQuery, s.uncommittedOf)
 		answerView(s, membersQuery, (*group.Coordinator).Members)
 		answerView(s, obstacleQuery, (*group.Coordinator).StreamsObstacle)
 		answerView(s, transactionsQuery, unfinishedOf)

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,9 +16,10 @@ import (
 )
 
 const (
-	summariesQuery = "group summaries"
-	membersQuery   = "group members"
-	obstacleQuery  = "group obstacle"
+	summariesQuery   = "group summaries"
+	membersQuery     = "group members"
+	uncommittedQuery = "group uncommitted"
+	obstacleQuery    = "group obstacle"
 
 	// viewWait bounds the wait for another node, so that the admin page works while one is frozen.
 	viewWait = 150 * time.Millisecond
@@ -104,6 +106,54 @@ func summariesOf(c *group.Coordinator, _ string) (list []summary) {
 func (s *Service) GroupMembers(id string) []group.Member {
 	list, _ := show(s, membersQuery, (*group.Coordinator).Members, id)
 	slices.SortFunc(list, func(a, b group.Member) int { return strings.Compare(a.ID, b.ID) })
+	return list
+}
+
+// Uncommitted returns, by group, the existing partitions that are assigned to a member and have no committed offset, from the same
+// source as GroupSummaries. Share groups have no such offsets and are left out.
+func (s *Service) Uncommitted() map[string][]group.Assigned {
+	found, _ := show(s, uncommittedQuery, s.uncommittedOf, "")
+	byGroup := map[string][]group.Assigned{}
+	for _, g := range found {
+		byGroup[string(g.ID)] = g.Assigned
+	}
+	return byGroup
+}
+
+type uncommitted struct {
+	ID       []byte
+	Assigned []group.Assigned
+}
+
+func (s *Service) uncommittedOf(c *group.Coordinator, _ string) (list []uncommitted) {
+	image := s.node.Image()
+	for _, g := range c.Summaries() {
+		if g.Members == 0 || g.Type == group.TypeShare {
+			continue
+		}
+		byTopic := map[string][]int32{}
+		for _, m := range c.Members(g.ID) {
+			for _, a := range m.Assigned {
+				topic := image.TopicByName([]byte(a.Topic))
+				for _, p := range a.Partitions {
+					if topic == nil || topic.Partition(p) == nil { // The leader of a classic group may assign anything.
+						continue
+					}
+					if _, committed := s.o.Groups.Offset(g.ID, topic.ID, p); !committed {
+						byTopic[a.Topic] = append(byTopic[a.Topic], p)
+					}
+				}
+			}
+		}
+		u := uncommitted{ID: []byte(g.ID)}
+		for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+			slices.Sort(byTopic[topic])
+			u.Assigned = append(u.Assigned, group.Assigned{Topic: topic, Partitions: slices.Compact(byTopic[topic])})
+		}
+		if u.Assigned != nil {
+			list = append(list, u)
+		}
+	}
 	return list
 }
 

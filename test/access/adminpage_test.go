@@ -88,6 +88,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""},
 	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
+	"GET /overview.js": {"nothing", ""}, "GET /access.js": {"nothing", ""}, "GET /units.js": {"nothing", ""},
 	"GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""}, "GET /readyz/caught-up": {"nothing", ""},
 
 	"POST /api/mirror/start":       {"alter cluster", ` {"addresses":[]}`},
@@ -115,6 +116,9 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/mirror":            {"describe cluster", ""},
 	"GET /api/mqtt":              {"describe cluster", ""},
 	"GET /api/clients":           {"describe cluster", ""},
+	"GET /api/users":             {"describe cluster", ""},
+	"GET /api/acls":              {"describe cluster", ""},
+	"GET /api/quotas":            {"describe_configs cluster", ""},
 	"GET /api/topic":             {"describe topic t", "?name=t"},
 	"GET /api/group":             {"describe group g", "?id=g"},
 	"GET /api/records":           {"read topic t", "?topic=t"},
@@ -196,7 +200,11 @@ func TestAdminSumsLeaveOutHiddenTopics(t *testing.T) {
 	f.only("delete topic t", "describe group g")
 	f.wantWeb(alice, "GET /api/overview", `200.*"topics":1,"partitions":1,"groups":1,"connections":0,.*"limited":true`)
 	f.wantWeb(alice, "GET /api/topics?filter=hid", `200 {"total":1,"matches":0`)
-	f.wantWeb(alice, "GET /api/topic?name=t", `200.*"configs":\[\]`)
+	f.wantWeb(alice, "GET /api/topic?name=t", `200.*"cleanup_policy":null,.*"configs":\[\]`)
+	f.wantWeb(alice, "GET /api/topics", `200.*"replication_factor":1,"cleanup_policy":null`)
+	f.wantWeb(root, "GET /api/topics", `200.*"cleanup_policy":"delete"`)
+	f.wantWeb(root, "GET /api/users?filter=alice", `200.*"rows":\[{"name":"alice","mechanisms":\["SCRAM-[^]]*\],"super":false,"acls":2}\]`)
+	f.wantWeb(root, "GET /api/acls", `200.*"User:alice","permission":"allow","operations":\["DELETE"\],"resource":"topic","name":"t"`)
 	for _, line := range []string{"GET /api/groups", "GET /api/group?id=g"} {
 		f.wantWeb(alice, line, `200.*"offsets":1,"lag":1,`)
 		f.wantWeb(root, line, `200.*"offsets":2,"lag":2,`)

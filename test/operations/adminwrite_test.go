@@ -150,7 +150,7 @@ func TestPageWrites(t *testing.T) {
 	browser.show("http://"+b.AdminAddr+"/#/topic?name=made-here", 400, 900, "light")
 	into("document.getElementById('config')", "retention.ms", false)
 	into("document.getElementById('value')", "86400000", true)
-	browser.await("the config", `/86400000\s+this topic/.test(document.getElementById('main').innerText)`)
+	browser.await("the config", `/1 day \(86400000\)\s+this topic/.test(document.getElementById('main').innerText)`)
 	bt.Want(t, "retention.ms", *c.TopicConfig(t, "made-here", "retention.ms").Value, "86400000")
 	if wide := browser.eval("document.documentElement.scrollWidth > window.innerWidth"); wide != "false" {
 		t.Error("the forms are wider than the window")

@@ -150,10 +150,13 @@ func TestPageInBrowser(t *testing.T) {
 		{"overview", "#/", "Produce latency"},
 		{"topics", "#/topics", topic.Name},
 		{"advice", "#/topics", "millrace config set topic logs " + bt.KeepCompressed},
-		{"topic", "#/topic?name=" + topic.Name, "retention.ms"},
+		{"topic", "#/topic?name=" + topic.Name, "1 hour (3600000)"},
 		{"records", "#/records?topic=" + topic.Name + "&partition=0", "order-59"},
 		{"groups", "#/groups", "Empty"},
 		{"clients", "#/clients", "127.0.0.1"},
+		{"node", "#/node", "fetch sessions"},
+		{"access", "#/access", "no authorizer"},
+		{"quotas", "#/quotas", "There are no quotas"},
 	}
 	for _, look := range looks {
 		for _, v := range views {

@@ -45,3 +45,32 @@ func TestConsumeDecodesBySchemas(t *testing.T) {
 		}
 	}
 }
+
+func TestConsumeDecodesNumbersAndWindows(t *testing.T) {
+	b := brokertest.Start(t, nil)
+	topic := b.NewTopic(t, 1, nil)
+	const seven, key = "\x00\x00\x00\x00\x00\x00\x00\x07", "anna\x00\x00\x01\x9b\x79\x6d\xd6\x00"
+	const window = `{"key":"anna","start":"2026-01-01T12:00:00Z"}`
+	batch := brokertest.BatchOf(seven, "text", "text")
+	batch.Records[0].Key = []byte(key)
+	brokertest.Dial(t, b.Addr).MustProduce(topic, 0, batch)
+	f := func(terminal bool, args string, wantCode int, want, wantErr string) string {
+		t.Helper()
+		var out, errOut bytes.Buffer
+		a := &App{Args: append([]string{"consume", topic.Name, "--broker", b.Addr}, strings.Fields(args)...),
+			Out: &out, Err: &errOut, OutTerminal: terminal, Context: t.Context()}
+		if code := a.Run(); code != wantCode || !strings.Contains(out.String(), want) || !strings.Contains(errOut.String(), wantErr) {
+			t.Errorf("%s: code %d, %q, with %q", args, code, &out, &errOut)
+		}
+		return out.String()
+	}
+	f(false, "-K =", 0, key+"="+seven+"\n", "")
+	f(true, "-K =", 0, window+"=7\n=text\n", "")
+	f(false, "-K = --key-format time-window --value-format long", 0, window+"=7\n=text\n", "offset 1 is printed undecoded")
+	f(false, "--value-format double --format json", 0, `"value_error":"it has 4 bytes`, "")
+	f(false, "--value-format time-window", 2, "", "--value-format \"time-window\" is not one of auto, string, long")
+	out := f(false, "--value-format auto --format json", 0, `"value_format":"long","value_decoded":7`, "")
+	if code, _, errOut := run(t, out, "produce", topic.Name, "--broker", b.Addr, "--format", "json"); code != 0 {
+		t.Errorf("produce does not take what consume prints: %s", errOut)
+	}
+}

@@ -1,0 +1,95 @@
+// The admin page's views of users, ACLs and quotas. Values become text nodes only.
+
+/**
+ * @typedef {{name: string, mechanisms: string[], super: boolean, acls: number}} User
+ * @typedef {{principal: string, permission: string, operations: string[], resource: string, name: string, prefixed: boolean,
+ *   host: string}} Rule
+ * @typedef {{entity: Record<string, ?string>, quotas: Record<string, number>}} Quota
+ * @typedef {import("./records.js").Kit & {refresh: () => void}} Kit
+ */
+
+/**
+ * @template Row
+ * @typedef {import("./cluster.js").Column<Row>} Column
+ */
+
+const limit = 200;
+
+/** @type {(kit: Kit, view: string, given: URLSearchParams, label: string) => {form: HTMLElement, text: () => string}} */
+function filterForm(kit, view, given, label) {
+  const oninput = () => { kit.here(view, { filter: input.value }); kit.refresh(); };
+  const input = /** @type {HTMLInputElement} */ (kit.h("input", { type: "search", value: given.get("filter") ?? "", oninput }));
+  return { form: kit.h("form", { onsubmit: (/** @type {Event} */ e) => e.preventDefault() }, kit.field(label, input)), text: () => input.value };
+}
+
+/**
+ * A table that says how many of its rows are left out.
+ * @template Row
+ * @param {Kit} kit
+ * @param {string} title
+ * @param {Column<Row>[]} columns
+ * @param {string} none what to say if there are no rows at all
+ */
+function list(kit, title, columns, none) {
+  const table = kit.table(title, columns, (row) => JSON.stringify(row)), left = kit.h("p", { class: "soft" });
+  return {
+    element: kit.h("div", {}, table.element, left),
+    /** @param {{total: number, matches: number, rows: Row[]}} l */
+    update(l) {
+      table.update(l.rows, l.total ? "None matches the filter." : none);
+      kit.setText(left, l.matches > l.rows.length ? `${kit.whole(l.matches - l.rows.length)} more are not shown: use the filter.` : "");
+    },
+  };
+}
+
+/** @type {(r: Rule) => string} */
+const resourceOf = (r) => r.resource === "cluster" ? "the cluster" :
+  r.prefixed ? `${r.resource}s that begin with ${r.name}` : r.name === "*" ? `all ${r.resource}s` : `${r.resource} ${r.name}`;
+
+/** @type {(kit: Kit, given: URLSearchParams) => object} */
+export function accessView(kit, given) {
+  const { h } = kit, filter = filterForm(kit, "access", given, "Filter by user or resource");
+  const users = list(kit, "Users", /** @type {Column<User>[]} */ ([
+    { title: "User", text: (u) => u.name, link: (u) => kit.go("access", { filter: u.name }) },
+    { title: "Password for", text: (u) => u.mechanisms.join(", ") },
+    { title: "Own rights", text: (u) => u.super ? "super user" : u.acls === 1 ? "1 ACL" : kit.whole(u.acls) + " ACLs" },
+  ]), "No user has a password. `millrace user create` adds one.");
+  const rules = list(kit, "ACLs", /** @type {Column<Rule>[]} */ ([
+    { title: "Principal", text: (r) => r.principal },
+    { title: "Permission", text: (r) => r.permission, alarm: (r) => r.permission === "deny" },
+    { title: "Operations", text: (r) => r.operations.join(", ") },
+    { title: "Resource", text: resourceOf },
+    { title: "From", text: (r) => r.host === "*" ? "any host" : r.host },
+  ]), "There are no ACLs.");
+  const open = h("p", { class: "soft", hidden: true }, "This node has no authorizer, so every client may do everything.");
+  return {
+    title: "Users and ACLs",
+    elements: [filter.form, h("h2", {}, "Users"), users.element, h("h2", {}, "ACLs"), open, rules.element],
+    async update() {
+      const [u, a] = await Promise.all(["users", "acls"].map((path) => kit.ask(path, { filter: filter.text(), limit })));
+      users.update(u);
+      rules.update(a);
+      open.hidden = a.enforced;
+    },
+  };
+}
+
+/** @type {(kit: Kit, given: URLSearchParams) => object} */
+export function quotasView(kit, given) {
+  const filter = filterForm(kit, "quotas", given, "Filter");
+  /** @type {(title: string, type: string) => Column<Quota>} */
+  const part = (title, type) => ({ title, text: (q) => type in q.entity ? q.entity[type] ?? "(default)" : "–" });
+  /** @type {(title: string, key: string, format: (n: number) => string) => Column<Quota>} */
+  const quota = (title, key, format) => ({ title, number: true, text: (q) => key in q.quotas ? format(q.quotas[key]) : "–" });
+  const quotas = list(kit, "Quotas", [
+    part("User", "user"), part("Client id", "client-id"), part("Address", "ip"),
+    quota("Produce", "producer_byte_rate", (n) => kit.bytes(n) + "/s"), quota("Fetch", "consumer_byte_rate", (n) => kit.bytes(n) + "/s"),
+    quota("Request time", "request_percentage", (n) => n + "%"), quota("Partition changes", "controller_mutation_rate", (n) => n + "/s"),
+    quota("New connections", "connection_creation_rate", (n) => n + "/s"),
+  ], "There are no quotas. `millrace quota set` adds one.");
+  return {
+    title: "Quotas",
+    elements: [kit.h("p", { class: "soft" }, "Each node applies these limits by itself."), filter.form, quotas.element],
+    async update() { quotas.update(await kit.ask("quotas", { filter: filter.text(), limit })); },
+  };
+}
