@@ -31,7 +31,8 @@ func (v *view) users(p *parameters) (any, error) {
 	var rows []userRow
 	for _, u := range image.Users() {
 		principal := acl.UserPrefix + u.Name
-		row := userRow{Name: escape.ID(u.Name), Super: configs && slices.Contains(v.Config.Access.SuperUsers, principal), ACLs: rules[principal]}
+		row := userRow{Name: escape.ID(u.Name), ACLs: rules[principal]}
+		row.Super = configs && slices.Contains(v.Config.Access.SuperUsers, principal)
 		for _, c := range u.ByMechanism() {
 			row.Mechanisms = append(row.Mechanisms, c.Mechanism.String())
 		}

@@ -19,7 +19,8 @@ const limit = 200;
 function filterForm(kit, view, given, label) {
   const oninput = () => { kit.here(view, { filter: input.value }); kit.refresh(); };
   const input = /** @type {HTMLInputElement} */ (kit.h("input", { type: "search", value: given.get("filter") ?? "", oninput }));
-  return { form: kit.h("form", { onsubmit: (/** @type {Event} */ e) => e.preventDefault() }, kit.field(label, input)), text: () => input.value };
+  const form = kit.h("form", { onsubmit: (/** @type {Event} */ e) => e.preventDefault() }, kit.field(label, input));
+  return { form, text: () => input.value };
 }
 
 /**

@@ -18,7 +18,8 @@ type pageFile struct {
 // pageFiles returns the page's files by the pattern of their path.
 func pageFiles() map[string]pageFile {
 	kinds := map[string]string{
-		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
+		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8",
+		".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
 	}
 	files := map[string]pageFile{}
 	entries, _ := pageSource.ReadDir(".") // Embedded files can always be read.

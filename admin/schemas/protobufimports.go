@@ -11,7 +11,8 @@ func commonImports() map[string]string {
 	const head = `syntax = "proto3"; `
 	files := map[string]string{
 		"confluent/type/decimal.proto": head + "package confluent.type; " + message("Decimal", "bytes value, uint32 precision, int32 scale"),
-		"confluent/meta.proto":         head + "package confluent; " + message("Meta", "string doc, map<string,string> params, repeated string tags"),
+		"confluent/meta.proto": head + "package confluent; " +
+			message("Meta", "string doc, map<string,string> params, repeated string tags"),
 	}
 	google := func(file, text string) { files["google/type/"+file+".proto"] = head + "package google.type; " + text }
 	google("calendar_period", enum("CalendarPeriod", "CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR"))

@@ -57,5 +57,6 @@ func guessInner(raw []byte, bySchema BySchema) *Value {
 }
 
 func printable(raw []byte) bool {
-	return utf8.Valid(raw) && !bytes.ContainsFunc(raw, func(r rune) bool { return unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r' })
+	control := func(r rune) bool { return unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r' }
+	return utf8.Valid(raw) && !bytes.ContainsFunc(raw, control)
 }

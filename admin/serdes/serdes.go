@@ -52,7 +52,8 @@ func Parse(name string, key bool) (Format, error) {
 	if !nested {
 		inner = Auto
 	}
-	if slices.Contains(plainNames(), outer) && !nested || key && slices.Contains(windowNames(), outer) && slices.Contains(plainNames(), inner) {
+	if slices.Contains(plainNames(), outer) && !nested ||
+		key && slices.Contains(windowNames(), outer) && slices.Contains(plainNames(), inner) {
 		return Format{outer, inner, key}, nil
 	}
 	known := strings.Join(plainNames(), ", ")
