@@ -374,7 +374,7 @@ function topicView(given) {
     { title: "Config", text: (c) => c.name }, { title: "Value", text: (c) => valueInUnits(c) },
     { title: "Source", text: (c) => (configSources[c.source] ?? c.source) + (c.setting === c.name ? "" : ": " + c.setting) },
   ], (c) => c.name);
-  const readers = table("Groups", [...groupColumns.slice(0, 2), groupColumns[3], { title: "Partitions", number: true, text: (g) => whole(g.offsets + g.uncommitted) }, groupColumns[4]], (g) => g.id);
+  const readers = table("Groups", [...groupColumns.slice(0, 2), groupColumns[3], { title: "Partitions", number: true, text: (g) => whole(g.offsets + (g.uncommitted ?? 0)) }, groupColumns[4]], (g) => g.id);
   const moreReaders = h("p", { class: "soft" });
   const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition), tier = tierSection(kit);
   const turn = (by) => () => { from += by; refresh(); };

@@ -54,7 +54,7 @@ type readerRow struct {
 	Offsets int    `json:"offsets"`
 	Lag     int64  `json:"lag"`
 
-	Uncommitted int `json:"uncommitted"`
+	Uncommitted int `json:"uncommitted,omitempty"`
 }
 
 // topicGroups lists the groups that have committed offsets, start offsets or assigned partitions in a topic, highest lag first.

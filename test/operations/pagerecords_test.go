@@ -67,10 +67,11 @@ func TestPageWorksWithRecords(t *testing.T) {
 	wantPost(t, b, "/api/group/reset", `{"id":"billing","topic":"orders","offsets":{"0":1,"2":40}}`, 200, "")
 	awaitText(t, b, "/api/groups", "billing")
 	browser.eval("location.hash = '#/topic?name=orders'")
-	sees(`billing\s+Empty\s+0\s+2\s+24.*max.message.bytes\s+2000000\s+this topic.*86400000\s+the broker.s settings: log.retention.hours`,
+	sees(`billing\s+Empty\s+0\s+2\s+24.*max.message.bytes\s+2 MB \(2000000\)\s+this topic.*`+
+		`1 day \(86400000\)\s+the broker.s settings: log.retention.hours`,
 		"topic")
 	browser.eval("location.hash = '#/group?id=billing'")
-	sees(`orders\s+2\s+40.*Preview`, "")
+	sees(`orders\s+2\s+–\s+40.*Preview`, "")
 	click("#reset > button")
 	sees(`2\s+40\s+0\s+-40\s+61.*Nothing has changed yet`, "reset")
 	bt.Want(t, "the offset after the preview", c.Committed("billing", topic).Offset, 1)
