@@ -30,7 +30,7 @@ import (
 // fetchRequest is a Fetch being answered. It is pooled per loop. When it cannot be answered yet, one of these calls attempt
 // again later:
 //   - retryStalledOf: the peer has read enough of earlier replies;
-//   - retryPoll: a watched shard changed, the long poll timed out, or the connection is draining;
+//   - retryPoll: a watched shard changed, parked partitions were woken, the long poll timed out, or the connection is draining;
 //   - poll: a shard changed between the plan and the watch;
 //   - caughtUpFetch: the cluster state has caught up, after an error that a stale one could have caused;
 //   - RunOnLoop: a worker found too little, and the request may no longer wait.
@@ -51,6 +51,7 @@ type fetchRequest struct {
 	wide         bool                  // Whether it has so many partitions that a worker does all the work.
 	opened       bool                  // Whether that worker has opened the session.
 	full         bool                  // Whether the response lists every partition, changed or not.
+	partial      bool                  // Whether the session has parked partitions, which have no slots; see fetchpark.go.
 	code         int16                 // The session's error code.
 	overQuota    bool                  // Whether the client is over its quota and gets no records.
 
@@ -59,8 +60,10 @@ type fetchRequest struct {
 	cached   []tailcache.Batch // leased for the slots
 	aborted  []model.Aborted   // for the slots of a read_committed fetch
 	uncached bool              // the cache is bypassed
+	terms    fetchTerms        // under which the slots were resolved, if there is a session
 	deadline int64             // The end of the long poll, or 0 if it has not started.
 	wait     purgatory.Wait[*engine.Shard]
+	woken    bool // Whether the long poll is in loop.woken.
 	connPrev *fetchRequest
 	connNext *fetchRequest
 
@@ -146,7 +149,8 @@ func (l *loop) attempt(f *fetchRequest) {
 	if l.stalls(f) {
 		return
 	}
-	hurried := f.e.conn.hurried || f.deadline != 0 && l.now() >= f.deadline || !l.mayPoll(f)
+	superseded := f.partial && !l.addWoken(f)
+	hurried := superseded || f.e.conn.hurried || f.deadline != 0 && l.now() >= f.deadline || !l.mayPoll(f)
 	if f.wide {
 		l.fetchWide(f, hurried)
 		return
@@ -181,11 +185,14 @@ const loopReplyMax = 2 << 20
 // segment or remote chunk, with a limited list of aborted transactions. If that has capped it, waiting would not add more
 // records.
 func (f *fetchRequest) due(total int, failed bool) bool {
-	return failed || total >= f.minBytes || f.capped || f.maxWait <= 0 || len(f.slots) == 0
+	return failed || total >= f.minBytes || f.capped || f.maxWait <= 0 || len(f.slots) == 0 && !f.partial
 }
 
 // resolve finds each partition's shard and validates the request for it. It reports whether any partition has an error.
 func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
+	if f.session != nil {
+		f.terms = f.currentTerms()
+	}
 	for i := range f.slots {
 		s := &f.slots[i]
 		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
@@ -412,12 +419,14 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	m.FetchedBytes.Add(int64(f.bytes))
 	e.conn.client.Fetched.Add(int64(f.bytes))
 	m.FetchedRecords.Add(int64(f.records))
+	m.FetchPartitions.Add(int64(len(f.slots)))
 	if reply == nil {
 		reply = f.replyWithoutTopics()
 	}
 	if throttled := e.conn.throttle(cluster.ConsumerByteRate, float64(f.bytes)); throttled > 0 {
 		f.putThrottle(reply.B, throttled)
 	}
+	l.park(f)
 	f.reply = nil
 	if f.stream.request != nil {
 		f.e = nil

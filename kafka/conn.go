@@ -31,6 +31,7 @@ type conn struct {
 	waits           bool               // The open exchange is waiting for its group.
 	stalled         []*fetchRequest    // Fetches that wait for the peer to read earlier responses.
 	polls           *fetchRequest      // This connection's long polls, linked through fetchRequest.connNext.
+	parking         *parking           // The parked partitions of its fetch session, or nil.
 	session         *auth.Session      // nil on a broker without security, and before a login
 	login           *login             // nil without SASL
 	client          *node.ClientCounts // nil before the first request
@@ -222,6 +223,9 @@ func (c *conn) closed() {
 	c.dropStalled()
 	for c.polls != nil {
 		c.loop.abandon(c.polls)
+	}
+	if c.parking != nil {
+		c.parking.end()
 	}
 	c.endShareSessions()
 	c.disconnectShareMembers()

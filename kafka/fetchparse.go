@@ -208,6 +208,9 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 		return
 	}
 	defer s.Unlock()
+	if f.wide || !s.WatchedBy(f.e.conn.parking) {
+		s.WakeAll()
+	}
 	ok, full := true, false
 	eachFetched(&topics, f.e.version, func(name []byte, id model.TopicID, p fetchedPartition) {
 		if s.Put(name, id, p.index, p.offset, p.maxBytes, p.leaderEpoch, p.lastFetchedEpoch) == nil {
@@ -220,17 +223,24 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 		f.code = errcode.FetchSessionIDNotFound
 		return
 	}
-	if len(s.Partitions()) == 0 {
+	if s.Len() == 0 {
 		sessions.Close(s.ID)
 		f.full = true
 		return
 	}
 	f.session, f.sessionID = s, s.ID
-	for _, p := range s.Partitions() {
+	f.partial = !f.wide && s.WatchedBy(f.e.conn.parking)
+	f.takeActive(false)
+}
+
+// takeActive adds a slot for each active partition of the locked session that has none yet. woken means that they were parked
+// when the request began.
+func (f *fetchRequest) takeActive(woken bool) {
+	for p := range f.session.Take {
 		f.addSlot(p.Topic, fetchedPartition{index: p.Index, leaderEpoch: p.LeaderEpoch,
 			offset: p.FetchOffset, lastFetchedEpoch: p.LastFetchedEpoch, maxBytes: p.MaxBytes})
 		slot := &f.slots[len(f.slots)-1]
-		slot.known = p
+		slot.known, slot.atLeader = p, woken && p.AtLeader
 		if !f.usesIDs {
 			if n := len(f.slots) - 1; n > 0 && f.slots[n-1].known.Name == p.Name {
 				slot.nameFrom, slot.nameTo = f.slots[n-1].nameFrom, f.slots[n-1].nameTo

@@ -78,6 +78,7 @@ func (l *loop) poll(f *fetchRequest) {
 // unpoll ends the wait of f.
 func (l *loop) unpoll(f *fetchRequest) {
 	l.polls.Remove(&f.wait)
+	f.woken = false
 	f.e.waited += l.server.o.Now().Sub(f.e.waitsSince)
 	l.pollSlots -= len(f.slots)
 	if f.connPrev != nil {

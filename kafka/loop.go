@@ -29,8 +29,9 @@ type loop struct {
 	pollSlots int                           // The total slots of all long polls.
 	waiting   []*exchange                   // Requests that wait for memory.
 	timerAt   int64                         // When the loop's timer fires, or 0 if it is not set.
-	woken     []*purgatory.Wait[*engine.Shard]
+	woken     []*fetchRequest
 	keys      []*engine.Shard
+	quiet     []*fetchsession.Partition // Scratch space of park.
 
 	shares shareLoop
 
@@ -40,6 +41,7 @@ type loop struct {
 	freeExchanges []*exchange
 	freeProduces  []*produceRequest
 	freeFetches   []*fetchRequest
+	freeParkings  []*parking
 	freeBytes     int // The memory retained by pooled requests.
 	freeAppends   *engine.Append
 }
@@ -60,15 +62,35 @@ func (s *Server) now() int64 { return int64(time.Since(s.started)) }
 
 func (l *loop) now() int64 { return l.server.now() }
 
-// wake retries the long polls that watch a shard.
-func (l *loop) wake(sh *engine.Shard) {
-	l.woken = append(l.woken[:0], l.polls.Watching(sh)...)
-	for _, w := range l.woken {
-		if w.Waiting() {
-			l.retryPoll(w.Owner.(*fetchRequest))
+// wake retries the long polls that watch any of the shards. It first wakes all parked partitions, so that one response has the
+// news of them all.
+func (l *loop) wake(shards []*engine.Shard) {
+	for _, sh := range shards {
+		for _, w := range l.polls.Watching(sh) {
+			switch owner := w.Owner.(type) {
+			case *fetchRequest:
+				l.markWoken(owner)
+			case *parkedPartition:
+				for f := owner.parking.conn.polls; f != nil; f = f.connNext {
+					l.markWoken(f)
+				}
+				owner.wake()
+			}
+		}
+	}
+	for _, f := range l.woken {
+		if f.woken { // An earlier retry may have ended it.
+			l.retryPoll(f)
 		}
 	}
 	clear(l.woken)
+	l.woken = l.woken[:0]
+}
+
+func (l *loop) markWoken(f *fetchRequest) {
+	if !f.woken {
+		f.woken, l.woken = true, append(l.woken, f)
+	}
 }
 
 func (l *loop) onTimer() {
@@ -78,6 +100,8 @@ func (l *loop) onTimer() {
 		switch request := w.Owner.(type) {
 		case *fetchRequest:
 			l.retryPoll(request)
+		case *parking:
+			request.end()
 		case *workerWait:
 			l.workerLate(w, (*conn)(request))
 		case *produceRequest:

@@ -18,6 +18,7 @@ type Metrics struct {
 	FetchedBytes    perf.Counter // bytes of batches sent
 	FetchedRecords  perf.Counter
 	FetchPadding    perf.Counter                                    // bytes of FetchedBytes that hold no records
+	FetchPartitions perf.Counter                                    // slots of answered fetches
 	FetchesBlocking atomic.Int64                                    // fetches that had to leave the event loop
 	FetchesWaited   perf.Counter                                    // fetches that became long polls
 	Throttled       [cluster.ConnectionCreationRate]ThrottleMetrics // by quota

@@ -15,7 +15,7 @@ type Inbox struct {
 	// Loop must be set, once, before the first append or watch.
 	Loop *netio.Loop
 
-	onAdvance func(*engine.Shard)
+	onAdvance func([]*engine.Shard)
 	spare     []*engine.Shard // the loop's half of the double buffer
 
 	mu         sync.Mutex
@@ -24,8 +24,8 @@ type Inbox struct {
 	posted     bool
 }
 
-// NewInbox registers an inbox. onAdvance runs on the loop for each watched shard whose state changed.
-func (n *Node) NewInbox(onAdvance func(*engine.Shard)) *Inbox {
+// NewInbox registers an inbox. onAdvance runs on the loop with the watched shards whose state changed.
+func (n *Node) NewInbox(onAdvance func([]*engine.Shard)) *Inbox {
 	in := &Inbox{onAdvance: onAdvance}
 	in.Index = n.AddSink(in)
 	return in
@@ -79,8 +79,8 @@ func (in *Inbox) RunOnLoop(*netio.Loop) {
 		done, a.Next = a.Next, nil
 		a.Owner.Appended(a)
 	}
-	for _, sh := range advanced {
-		in.onAdvance(sh)
+	if len(advanced) > 0 {
+		in.onAdvance(advanced)
 	}
 	clear(advanced)
 	in.spare = advanced

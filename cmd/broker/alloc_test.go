@@ -60,6 +60,37 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 	measure(t, "streamed fetch", 50, c, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 9))
 }
 
+// TestFetchSessionDoesNotAllocate wakes and parks one partition of a session with each request.
+func TestFetchSessionDoesNotAllocate(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector allocates")
+	}
+	b, _ := start(t, parse(t, t.TempDir()))
+	defer stop(t, b)
+	outside := &brokertest.Broker{Addr: b.Addresses()[0]}
+	topic, c := outside.NewTopic(t, 20, nil), brokertest.Dial(t, outside.Addr)
+	c.MustProduce(topic, 0, brokertest.BatchOf("read again and again"))
+	session := c.NewFetchSession(topic, 20, 13)
+	session.Request(1000)
+	next := brokertest.FetchRequest(13, 1000, topic, brokertest.FetchFrom{Partition: 0}, brokertest.FetchFrom{Partition: 1})
+	next.SessionID, next.SessionEpoch = session.ID, 0x11223344
+	frame, answer := kmsg.NewRequestFormatter().AppendRequest(nil, next, 7), make([]byte, 4096)
+	at, epoch := bytes.Index(frame, []byte{0x11, 0x22, 0x33, 0x44}), uint32(1)
+	raw, err := net.Dial("tcp", outside.Addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer raw.Close()
+	count(t, "fetch in a session", 1000, func() {
+		binary.BigEndian.PutUint32(frame[at:], epoch)
+		epoch++
+		exchange(t, raw, frame, answer)
+	})
+	if !bytes.Contains(answer, []byte("read again")) {
+		t.Error("the session is not served")
+	}
+}
+
 // TestShareRequestsDoNotAllocate acquires two records and accepts one through each API, including the state write.
 func TestShareRequestsDoNotAllocate(t *testing.T) {
 	if raceEnabled {

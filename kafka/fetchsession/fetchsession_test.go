@@ -3,6 +3,7 @@ package fetchsession
 import (
 	"errors"
 	"math"
+	"math/rand/v2"
 	"testing"
 
 	"millrace/engine/model"
@@ -77,16 +78,60 @@ func TestServedPartitionsGoToTheEnd(t *testing.T) {
 		s.Put([]byte("t"), model.TopicID{}, i, 0, 1, -1, -1)
 	}
 	s.Put([]byte("t"), model.TopicID{}, 1, 7, 1, -1, -1)
-	s.Partitions()[0].Changed(0, 100, 1, 0)
-	s.Partitions()[1].Changed(0, 100, 1, 0)
+	s.active()[0].Changed(0, 100, 1, 0)
+	s.active()[1].Changed(0, 100, 1, 0)
 	s.Rotate()
 	s.Forget([]byte("t"), model.TopicID{}, 3)
 	s.Forget([]byte("u"), model.TopicID{}, 3)
 	var got []int32
-	for _, p := range s.Partitions() {
+	for _, p := range s.active() {
 		got = append(got, p.Index)
 	}
-	if len(got) != 3 || got[0] != 2 || got[1] != 0 || got[2] != 1 || s.Partitions()[2].FetchOffset != 7 {
+	if len(got) != 3 || got[0] != 2 || got[1] != 0 || got[2] != 1 || s.active()[2].FetchOffset != 7 {
 		t.Fatalf("order %v", got)
+	}
+}
+
+func TestRequestsTakeExactlyThePartitionsThatAreNotParked(t *testing.T) {
+	r, c := rand.New(rand.NewPCG(1, 2)), NewCache(1)
+	s, watcher := c.Create(0, true, 0), 0
+	known, parked := map[int32]*Partition{}, map[int32]bool{}
+	for epoch := int32(1); epoch < 5000; epoch++ {
+		if _, err := c.Continue(0, s.ID, epoch, true); err != nil || !s.Latest(epoch) || s.Latest(epoch-1) {
+			t.Fatal(epoch, err)
+		}
+		switch i, step := r.Int32N(20), r.IntN(40); {
+		case step < 12:
+			known[i], parked[i] = s.Put(nil, model.TopicID{}, i, 0, 1, -1, -1), false
+		case step < 15:
+			s.Forget(nil, model.TopicID{}, i)
+			delete(known, i)
+		case step == 15:
+			s.WakeAll()
+			clear(parked)
+		case step == 16:
+			watcher++
+			s.Park(watcher, nil)
+			clear(parked)
+		case known[i] == nil:
+		case step < 22:
+			s.Wake(known[i])
+			parked[i] = false
+		default:
+			s.Park(watcher, []*Partition{known[i]})
+			parked[i] = true
+		}
+		taken := map[int32]int{}
+		for range 2 {
+			for p := range s.Take {
+				taken[p.Index]++
+			}
+		}
+		for i := range int32(20) {
+			if want := known[i] != nil && !parked[i]; want != (taken[i] == 1) || taken[i] > 1 || s.Len() != len(known) {
+				t.Fatalf("epoch %d: partition %d was taken %d times; wanted: %v", epoch, i, taken[i], want)
+			}
+		}
+		s.Unlock()
 	}
 }

@@ -1,6 +1,6 @@
 // Package fetchsession implements the incremental fetch sessions of KIP-227: which partitions a client fetches, what it was
-// last sent for each, and the epochs that keep both sides in step. Time is passed in as an argument. The package is pure except
-// for the locks that let several event loops share it.
+// last sent for each, and the epochs that keep both sides in step. A partition without news may be parked, and requests then
+// skip it. Time is passed in as an argument. The package is pure except for the locks that let several event loops share it.
 package fetchsession
 
 import (
@@ -26,7 +26,10 @@ type Partition struct {
 	MaxBytes         int32
 	LeaderEpoch      int32 // The client's leader epoch, or -1 to skip the check.
 	LastFetchedEpoch int32
+	AtLeader         bool // Whether this broker led it when it was parked.
 
+	parkedAt          int32 // Its index in Session.parked plus 1, or 0 if it is active.
+	takenAt           int32 // The session's epoch when Take last returned it.
 	sentHighWatermark int64 // -1 if nothing was sent yet, or if the last response was an error.
 	sentLogStart      int64
 	served            bool // Whether it got records in the last response.
@@ -54,7 +57,9 @@ type Session struct {
 	follows    atomic.Int64 // Its partitions as counted in the cache, or leftSession once it is removed.
 	sync.Mutex              // guards what follows
 	epoch      int32
-	order      []*Partition // in the order in which they are served
+	order      []*Partition // the active partitions, in the order in which they are served
+	parked     []*Partition
+	watcher    any // Whoever has promised to wake the parked partitions.
 	byKey      map[Key]*Partition
 	moved      []*Partition // Scratch space for Rotate.
 	forgot     bool         // Whether order contains forgotten partitions.
@@ -64,9 +69,24 @@ type Session struct {
 	usedMillis atomic.Int64
 }
 
-// Partitions returns the session's partitions in serving order. Call it under the lock; the slice is valid until the session
-// changes.
-func (s *Session) Partitions() []*Partition {
+// Len returns the number of partitions. Call it under the lock.
+func (s *Session) Len() int { return len(s.byKey) }
+
+// Latest reports whether no request has followed the one that carried epoch. Call it under the lock.
+func (s *Session) Latest(epoch int32) bool { return s.epoch == nextEpoch(epoch) }
+
+// Take yields the active partitions in serving order, each once for the latest request. Call it under the lock.
+func (s *Session) Take(yield func(*Partition) bool) {
+	for _, p := range s.active() {
+		if p.takenAt != s.epoch {
+			if p.takenAt = s.epoch; !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+func (s *Session) active() []*Partition {
 	if s.forgot { // Remove them in one pass, since a request may forget very many.
 		s.order = slices.DeleteFunc(s.order, func(p *Partition) bool { return p.forgotten })
 		s.forgot = false
@@ -119,6 +139,7 @@ func (s *Session) Put(
 		s.byKey[p.Key] = p
 		s.order = append(s.order, p)
 	}
+	s.Wake(p)
 	p.FetchOffset, p.MaxBytes, p.LeaderEpoch, p.LastFetchedEpoch = offset, maxBytes, leaderEpoch, lastFetchedEpoch
 	return p
 }
@@ -129,6 +150,7 @@ func (s *Session) Forget(name []byte, topic model.TopicID, index int32) {
 	if p == nil {
 		return
 	}
+	s.Wake(p)
 	delete(s.byKey, p.Key)
 	p.forgotten, s.forgot = true, true
 	s.grow(-1)
@@ -137,7 +159,7 @@ func (s *Session) Forget(name []byte, topic model.TopicID, index int32) {
 // Rotate moves the partitions that got records in the last response to the end, so that none is starved by a small response
 // limit. Call it under the lock.
 func (s *Session) Rotate() {
-	order := s.Partitions()
+	order := s.active()
 	kept := order[:0]
 	s.moved = s.moved[:0]
 	for _, p := range order {

@@ -2,7 +2,13 @@
 // they time out. It is pure: time and events come in, and the waits that are due go out. A Set belongs to one goroutine.
 package purgatory
 
-import "container/heap"
+import (
+	"container/heap"
+	"math"
+)
+
+// Never is the deadline of a wait that does not time out.
+const Never = math.MaxInt64
 
 // Wait is one waiting request. The zero value is ready; a Wait may be used again after it was removed, and
 // then allocates nothing as long as it watches no more keys than before.
@@ -40,7 +46,7 @@ func NewSet[K comparable](onEmpty func(K)) *Set[K] {
 	return &Set[K]{heads: make(map[K]*link[K]), onEmpty: onEmpty}
 }
 
-// Len returns the number of waits.
+// Len returns the number of waits that have a deadline.
 func (s *Set[K]) Len() int { return len(s.byTime) }
 
 // Add lets w wait for any of keys until deadline. w must not be waiting.
@@ -61,7 +67,15 @@ func (s *Set[K]) Add(w *Wait[K], deadline int64, keys []K) {
 		}
 		s.heads[key] = l
 	}
-	heap.Push(&s.byTime, w)
+	if deadline != Never {
+		heap.Push(&s.byTime, w)
+	}
+}
+
+// Expire makes w, which is waiting with a deadline, due at once.
+func (s *Set[K]) Expire(w *Wait[K]) {
+	w.deadline = 1
+	heap.Fix(&s.byTime, w.index)
 }
 
 // Remove removes w from the set. It does nothing if w is not waiting.
@@ -70,7 +84,9 @@ func (s *Set[K]) Remove(w *Wait[K]) {
 		return
 	}
 	w.waiting = false
-	heap.Remove(&s.byTime, w.index)
+	if w.deadline != Never {
+		heap.Remove(&s.byTime, w.index)
+	}
 	for i := range w.links {
 		s.unlink(&w.links[i])
 	}
@@ -92,7 +108,7 @@ func (s *Set[K]) unlink(l *link[K]) {
 	*l = link[K]{}
 }
 
-// Watching returns the waits on key. The slice is valid until the next call of a method.
+// Watching returns the waits on key. The slice is valid until the next call of Watching.
 func (s *Set[K]) Watching(key K) []*Wait[K] {
 	s.found = s.found[:0]
 	for l := s.heads[key]; l != nil; l = l.next {
@@ -111,7 +127,7 @@ func (s *Set[K]) Due(now int64) *Wait[K] {
 	return w
 }
 
-// Next returns the earliest deadline; ok is false when nothing waits.
+// Next returns the earliest deadline; ok is false if there is none.
 func (s *Set[K]) Next() (deadline int64, ok bool) {
 	if len(s.byTime) == 0 {
 		return 0, false

@@ -34,7 +34,11 @@ func (s *Service) NewClient(loop work.Loop, net *netio.Loop, advanced func(model
 	if net == nil {
 		c.sink = n.AddSink(postingSink{c})
 	} else {
-		inbox := n.NewInbox(c.onAdvance)
+		inbox := n.NewInbox(func(shards []*engine.Shard) {
+			for _, sh := range shards {
+				c.onAdvance(sh)
+			}
+		})
 		inbox.Loop, c.sink = net, inbox.Index
 	}
 	return c
