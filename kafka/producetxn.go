@@ -2,11 +2,13 @@ package kafka
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/kafka/txn"
@@ -69,6 +71,10 @@ func (p *produceRequest) enrol() {
 	}
 	ctx, cancel := context.WithDeadline(s.serving, p.e.Received.Add(min(max(p.timeout, enrolmentWaitMin), enrolmentWaitMax)))
 	defer cancel()
+	if s.node.Clustered() {
+		ids := slices.Clone(q.Partitions)
+		defer time.AfterFunc(produceReviewMax, func() { s.awaitDeposed(ctx, ids); cancel() }).Stop()
+	}
 	var err error
 	if result.Code == errcode.None && ctx.Err() == nil {
 		result, err = s.transactions.Enrol(ctx, q)
@@ -83,6 +89,17 @@ func (p *produceRequest) enrol() {
 			code = errcode.InvalidTxnState
 		}
 		p.enrolments[q.Partitions[i]].code = code
+	}
+}
+
+// awaitDeposed returns when ctx ends or this broker has lost one of the partitions. A sick node may never hear from the
+// coordinator, and must still send the producer to the new leader.
+func (s *Server) awaitDeposed(ctx context.Context, ids []model.ShardID) {
+	lookup := s.node.Lookup()
+	for !slices.ContainsFunc(ids, func(id model.ShardID) bool { return s.deposed(&lookup, id) }) {
+		if !sleep.For(ctx, produceReviewMax) {
+			return
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/model"
 	"millrace/kafka/errcode"
 	"millrace/node"
 )
@@ -53,7 +54,7 @@ func (l *loop) review(p *produceRequest, now int64) {
 			continue
 		}
 		written = written && s.lastOffset < s.shard.Current().State().LogEnd
-		if l.deposed(s.shard) { // A lease expires without any event.
+		if l.server.deposed(&l.lookup, s.shard.ID()) { // A lease expires without any event.
 			s.shard.Abandon(engine.ErrNotLeader, own)
 		} else if over {
 			s.shard.FailWaiting(errNotReplicated, own)
@@ -69,10 +70,9 @@ func (l *loop) review(p *produceRequest, now int64) {
 	l.scheduleReview(p, now)
 }
 
-// deposed reports whether a shard's partition exists and this broker does not lead it.
-func (l *loop) deposed(shard *engine.Shard) bool {
-	id := shard.ID()
-	_, err := l.lookup.Partition(node.TopicRef{ID: id.Topic, ByID: true, Session: l.server.node.Access.Internal()}, id.Partition)
+// deposed reports whether a partition exists and this broker does not lead it.
+func (s *Server) deposed(lookup *node.Lookup, id model.ShardID) bool {
+	_, err := lookup.Partition(node.TopicRef{ID: id.Topic, ByID: true, Session: s.node.Access.Internal()}, id.Partition)
 	return err == node.ErrNotLeader
 }
 

@@ -423,10 +423,7 @@ func (b *Broker) AwaitTurn() { b.node.AwaitTurn() }
 func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
 	wasReady := b.ready.Swap(false)
-	b.access.stopWatching()
-	if b.stopBootstrapTopics != nil {
-		b.stopBootstrapTopics()
-	}
+	b.stopBackground()
 	began, backsUp := time.Now(), wasReady && b.objects.bucket != nil
 	if backsUp {
 		b.backUpBeforeLeaving()
@@ -495,6 +492,14 @@ func (b *Broker) Close(ctx context.Context) error {
 		b.memory.close()
 	}
 	return errors.Join(errs...)
+}
+
+// stopBackground ends the background work that a stopping broker does not need.
+func (b *Broker) stopBackground() {
+	b.access.stopWatching()
+	if b.stopBootstrapTopics != nil {
+		b.stopBootstrapTopics()
+	}
 }
 
 // giveUp aborts all waits for disk space, which would otherwise block a stop or a cancelled start for ever.

@@ -57,6 +57,24 @@ func TestN69LeaderWhoseOnlyDiskHangsAnswersAndHandsOver(t *testing.T) {
 	})
 }
 
+func TestN78TransactionalProduceAtASickCoordinatorIsAnswered(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		sick := s.Controller(s.t, s.Nodes[0])
+		x := bt.Dial(s.t, sick.Addr).NewTransactor(s.newPartition(sick).topic)
+		request := x.ProduceRequest("v")
+		request.TimeoutMillis = 30_000
+		thaw, began := hang(sick, ""), time.Now()
+		answer := x.Conn.Request(request, 12).(*kmsg.ProduceResponse)
+		if took := time.Since(began); took > 7*time.Second {
+			s.t.Errorf("the answer took %v", took)
+		}
+		sees(s.t, "the waiting Produce", "6", answer.Topics[0].Partitions[0].ErrorCode)
+		thaw()
+		s.awaitHealthy()
+	})
+}
+
 func TestN70HungDirectoryDelaysNoOther(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		sick := s.Nodes[0]
