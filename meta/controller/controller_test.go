@@ -114,12 +114,13 @@ func TestLongest(t *testing.T) {
 			t.Errorf("%v: %v, %t, want broker %d", tails, got, ok, want)
 		}
 	}
-	tail := func(id, epoch int32, end int64) Tail { return Tail{s.sessions(id)[0], epoch, end} }
+	tail := func(id, epoch int32, end int64) Tail { return Tail{s.sessions(id)[0], epoch, end, 0} }
 	f(2, false, tail(1, 1, 9), tail(2, 2, 5), tail(3, 2, 4))
 	f(3, false, tail(1, 1, 9), tail(2, -1, -1), tail(3, -1, 12)) // emptied by retention
 	f(2, false, tail(1, 2, 5), tail(2, -1, 7), tail(3, 1, 9))
 	f(1, false, tail(1, 2, 5), tail(2, -1, 4), tail(3, 1, 9))
 	f(1, false, tail(1, -1, 0), tail(2, -1, 0), tail(3, -1, 0))
+	f(2, false, tail(1, 2, 9), Tail{s.sessions(2)[0], 2, 9, 5}, Tail{s.sessions(3)[0], 2, 8, 7}) // after a DeleteRecords
 	f(0, true, tail(1, 1, 9), tail(2, 1, 9))
 	s.fence(3)
 	f(0, true, tail(1, -1, -1), tail(2, -1, -1))

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 
 	"millrace/meta/cluster"
@@ -11,6 +12,7 @@ type Tail struct {
 	cluster.Session
 	LastEpoch int32 // Leader epoch of the last record, or -1 if there is none.
 	LogEnd    int64 // -1 if the log cannot be read.
+	LogStart  int64 // 0 from a node of an earlier release.
 }
 
 // Comparable reports whether an offline partition's logs should be compared now to elect a leader. Unless the election is
@@ -33,7 +35,8 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 	}
 	best := Tail{LastEpoch: -1, LogEnd: -1}
 	for _, t := range tails {
-		if t.LastEpoch > best.LastEpoch || t.LastEpoch == best.LastEpoch && t.LogEnd > best.LogEnd {
+		// Of equal logs, one that has missed a DeleteRecords would bring the records back.
+		if cmp.Or(cmp.Compare(t.LastEpoch, best.LastEpoch), cmp.Compare(t.LogEnd, best.LogEnd), cmp.Compare(t.LogStart, best.LogStart)) > 0 {
 			best = t
 		}
 	}

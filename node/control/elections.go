@@ -145,6 +145,7 @@ func (a *Agent) localTails(ctx context.Context, ids []model.ShardID) ([]controll
 		tails[i] = controller.Tail{Session: a.o.Session, LastEpoch: -1, LogEnd: -1}
 		if shard := a.o.Shard(id); shard != nil && !shard.State().Quarantined {
 			tails[i].LogEnd, tails[i].LastEpoch, _ = shard.Tail()
+			tails[i].LogStart = shard.State().LogStart
 		}
 	}
 	return tails, nil
