@@ -201,6 +201,11 @@ KAFKA ?= start
 test-differential:
 	MILLRACE_TEST_KAFKA=$(KAFKA) CGO_ENABLED=0 $(GO) test -count=1 -vet=off ./test/differential
 
+# What the Helm chart renders. `make test` skips these tests where helm is missing; this installs it.
+.PHONY: test-templates
+test-templates:
+	CGO_ENABLED=0 .ci/with-helm $(GO) test -count=1 -vet=off ./test/chart
+
 # The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.
 .PHONY: test-chart
 test-chart: build
