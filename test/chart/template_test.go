@@ -280,3 +280,24 @@ func TestBadValuesAreRefused(t *testing.T) {
 		})
 	}
 }
+
+func TestKeyWithoutValueDropsNoDefault(t *testing.T) {
+	t.Parallel()
+	for values, key := range map[string]string{
+		"settings:\n  # num.partitions: 3": "settings",
+		"auth:\n  enabled: true\n  acls:":  "auth.acls",
+		"tls:":                             "tls",
+		"shutdownWaitSeconds:":             "shutdownWaitSeconds",
+	} {
+		if out, err := template(t, values); err == nil || !strings.Contains(out, " "+key+" has no value") {
+			t.Errorf("%s: %v: %.500s", values, err, out)
+		}
+	}
+	const values = `{podLabels: null, podAnnotations: null, serviceAccountAnnotations: null, tolerations: null, affinity: null,
+extraEnv: null, spread: required, auth: {superUsers: null, enabled: true}, tls: {certManager: {extraNames: null, issuerRef: {name: ca}}},
+external: {nodes: null, annotations: null, type: LoadBalancer, domain: example.org}}`
+	r := render(t, values)
+	for name, text := range render(t, regexp.MustCompile(`\w+: null,`).ReplaceAllString(values, "")).text {
+		bt.Want(t, name+" with keys whose default is empty", r.text[name], text)
+	}
+}

@@ -46,7 +46,7 @@ labels:
 {{/* Takes the root and a Pod's number. It is empty if the Pod is to advertise the address of its host. */}}
 {{- define "millrace.externalHost" -}}
 {{- $ := first . }}{{ $i := last . }}{{ $external := $.Values.external -}}
-{{- if and (lt $i (len $external.nodes)) (index $external.nodes $i).host -}}
+{{- if and $external.nodes (lt $i (len $external.nodes)) (index $external.nodes $i).host -}}
 {{ (index $external.nodes $i).host }}
 {{- else if $external.domain -}}
 {{ include "millrace.name" $ }}-{{ $i }}.{{ $external.domain }}

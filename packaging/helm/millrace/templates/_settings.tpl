@@ -32,7 +32,7 @@ ssl.keystore.certificate.chain.file: /etc/millrace/tls/tls.crt
 {{- end }}
 {{- if $values.auth.enabled }}
 millrace.bootstrap.admin.password.file: /etc/millrace/secret/admin-password
-super.users: {{ print "User:" (prepend $values.auth.superUsers "admin" | join ";User:") | quote }}
+super.users: {{ print "User:" (prepend ($values.auth.superUsers | default list) "admin" | join ";User:") | quote }}
 {{- if $values.auth.acls }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 {{- end }}
@@ -55,7 +55,7 @@ millrace.tier.credentials: instance
 
 {{/* Takes the root and a Pod's number. Numbers go through JSON, since Helm would print 86400000 as 8.64e+07. */}}
 {{- define "millrace.brokerProperties" -}}
-{{- $own := include "millrace.ownSettings" . | fromYaml }}{{ $settings := (first .).Values.settings | default dict -}}
+{{- $own := include "millrace.ownSettings" . | fromYaml }}{{ $settings := (first .).Values.settings -}}
 {{- range $name, $_ := $settings }}
   {{- if or (hasKey $own $name) (hasKey $own (print $name ".file")) (has $name (list "node.id" "broker.id" "log.dir")) }}
     {{- fail (printf "settings.%s: the chart sets this from its other values; remove it, and see docs/kubernetes.md" $name) }}

@@ -1,7 +1,7 @@
 {{- with .Values.tls.certManager.issuerRef }}
 {{- $name := include "millrace.name" $ }}{{ $inNamespace := print $name "." $.Release.Namespace }}
 {{- $names := list (include "millrace.serviceHost" $) (print $inNamespace ".svc") $inNamespace $name }}
-{{- $names = concat $names (list (print "*." (include "millrace.nodesDomain" $))) $.Values.tls.certManager.extraNames }}
+{{- $names = concat $names (list (print "*." (include "millrace.nodesDomain" $))) ($.Values.tls.certManager.extraNames | default list) }}
 {{- with $.Values.external.domain }}{{ $names = append $names (print "*." .) }}{{ end }}
 {{- range $.Values.external.nodes }}{{ $names = append $names (.host | default "") }}{{ end }}
 {{- $hosts := list }}{{ $addresses := list }}

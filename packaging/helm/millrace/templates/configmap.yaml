@@ -1,4 +1,3 @@
-{{- include "millrace.check" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:

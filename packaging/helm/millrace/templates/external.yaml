@@ -3,11 +3,11 @@
 {{- /* Number -1 is the Service to bootstrap from. */}}
 {{- range $i := untilStep -1 (int .Values.replicas) 1 }}
 {{- $suffix := ternary "" (print "-" $i) (lt $i 0) }}
-{{- $annotations := deepCopy $external.annotations }}
+{{- $annotations := $external.annotations | default dict | deepCopy }}
 {{- if and $external.domain (eq $external.type "LoadBalancer") }}
   {{- $_ := set $annotations "external-dns.alpha.kubernetes.io/hostname" (print $name $suffix "." $external.domain) }}
 {{- end }}
-{{- if and (ge $i 0) (lt $i (len $external.nodes)) }}
+{{- if and $external.nodes (ge $i 0) (lt $i (len $external.nodes)) }}
   {{- $annotations = mergeOverwrite $annotations ((index $external.nodes $i).annotations | default dict) }}
 {{- end }}
 ---

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   {{- include "millrace.metadata" (list . "") | nindent 2 }}
-  annotations: {{ toJson .Values.serviceAccountAnnotations }}
+  annotations: {{ .Values.serviceAccountAnnotations | default dict | toJson }}
 {{- if .Values.racks.enabled }}
 {{- $role := printf "%s:%s:racks" .Release.Namespace (include "millrace.name" .) | quote }}
 ---

@@ -13,9 +13,9 @@ spec:
       {{- include "millrace.brokerLabels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{ merge (include "millrace.brokerLabels" . | fromYaml) .Values.podLabels | toJson }}
-      {{- $checksum := print (include "millrace.brokerProperties" (list . 0)) (toJson .Values.external.nodes) | sha256sum }}
-      annotations: {{ merge (dict "checksum/settings" $checksum) .Values.podAnnotations | toJson }}
+      labels: {{ merge (include "millrace.brokerLabels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
+      {{- $checksum := print (include "millrace.brokerProperties" (list . 0)) (.Values.external.nodes | default list | toJson) | sha256sum }}
+      annotations: {{ merge (dict "checksum/settings" $checksum) (.Values.podAnnotations | default dict) | toJson }}
     spec:
       {{- include "millrace.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}

@@ -1,5 +1,21 @@
-{{/* The rules that span several values. The schema could only say that they are broken, not how to mend them. */}}
-{{- define "millrace.check" -}}
+{{- /*
+The rules for which the schema could only say that they are broken, not how to mend them. Helm renders the templates in the reverse
+order of their names, so these checks come first.
+
+A key without a value, as is left when the lines below it are commented out, makes Helm drop the chart's default. That would silently
+turn off min.insync.replicas or the ACLs.
+*/}}
+{{- range $path := list "replicas" "image.repository" "image.tag" "image.pullPolicy" "settings" "storage.size" "shutdownWaitSeconds"
+  "tls.certManager" "auth.enabled" "auth.acls" "apply" "external.nodePort" "racks.label" "tiering" "mqtt" "monitoring"
+  "networkPolicy.clients" "networkPolicy.admin" "podSecurityContext" "clusterDomain" }}
+  {{- $value := $.Values }}{{ $keys := list }}
+  {{- range splitList "." $path }}
+    {{- $value = index $value . }}{{ $keys = append $keys . }}
+    {{- if kindIs "invalid" $value }}
+      {{- fail (printf "%s has no value, which makes Helm drop the chart's default: give it one, or remove the key" (join "." $keys)) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- $values := .Values }}{{ $external := $values.external }}{{ $certManager := $values.tls.certManager }}
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,41}$" (include "millrace.name" .)) }}
   {{- fail "the objects' name must begin with a letter and have up to 42 letters, digits and dashes: set fullnameOverride" }}
@@ -47,5 +63,4 @@
   {{- end }}
 {{- else if or $external.domain $external.nodes }}
   {{- fail "external: set external.type to LoadBalancer or NodePort" }}
-{{- end }}
 {{- end }}
