@@ -121,6 +121,10 @@ END
 	done(device.Connect())
 	done(device.Publish("press4/temp", 1, false, "21.5"))
 	o.sh("millrace consume mqtt"+outside, "21.5")
+
+	// There are four hosts, so a fifth Pod has none to itself.
+	o.sh("kubectl scale statefulset millrace --replicas=5")
+	o.until("kubectl get pods" + brokers + "-o jsonpath='{..conditions[*].message}' | grep anti-affinity")
 }
 
 // renderedElsewhere applies the output of helm template twice. Like Argo CD, it runs the hooks of an upgrade at the install too.

@@ -301,3 +301,10 @@ external: {nodes: null, annotations: null, type: LoadBalancer, domain: example.o
 		bt.Want(t, name+" with keys whose default is empty", r.text[name], text)
 	}
 }
+
+func TestRequiredSpreadKeepsPodsApart(t *testing.T) {
+	t.Parallel()
+	const own = "affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: shelf}]}}"
+	render(t, "spread: required\n"+own).has("StatefulSet/millrace",
+		`Execution":[{"topologyKey":"shelf"},{"labelSelector":`, `"topologyKey":"kubernetes.io/hostname"}]`)
+}

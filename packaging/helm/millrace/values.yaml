@@ -88,7 +88,7 @@ networkPolicy:
   clients: [{podSelector: {}}] # Kafka and MQTT; by default the Pods of this namespace
   admin: [{podSelector: {}}] # the admin page and the metrics
 
-# "required" leaves a Pod pending rather than spreading unevenly over hosts and racks.
+# "required" leaves a Pod pending rather than put two on one host, or spread unevenly over the racks.
 spread: preferred
 nodeSelector: {}
 tolerations: []

@@ -93,3 +93,15 @@ spec:
         {{- include "millrace.releaseLabels" $ | nindent 8 }}
         app.kubernetes.io/component: {{ index . 1 }}
 {{- end }}
+
+{{/* The brokers' affinity, as JSON. A spread constraint alone would accept two Pods on a host once every host has one. */}}
+{{- define "millrace.affinity" -}}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- if eq .Values.spread "required" }}
+  {{- $apart := $affinity.podAntiAffinity | default dict }}{{ $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
+  {{- $brokers := dict "matchLabels" (include "millrace.brokerLabels" . | fromYaml) }}
+  {{- $terms := append (get $apart $key | default list) (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $brokers) }}
+  {{- $_ := set $affinity "podAntiAffinity" (set $apart $key $terms) }}
+{{- end }}
+{{- toJson $affinity }}
+{{- end }}

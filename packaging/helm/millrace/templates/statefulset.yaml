@@ -21,7 +21,7 @@ spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: {{ add .Values.shutdownWaitSeconds 60 }}
-      {{- with .Values.affinity }}
+      {{- with include "millrace.affinity" . | fromJson }}
       affinity: {{ toJson . }}
       {{- end }}
       topologySpreadConstraints:
