@@ -156,6 +156,28 @@ settings:
 	r.has("StatefulSet/millrace", `"1001MiB"`)
 }
 
+func TestValuesAsPeopleWriteThem(t *testing.T) {
+	t.Parallel()
+	_, set := render(t, `
+enabled: true
+auth: {enabled: true, superUsers: ["User:anna", bert]}
+external: {type: NodePort}
+settings:
+  min: {insync: {replicas: 3}}
+  log.cleanup.policy: [compact, delete]
+  log.retention.ms: 9223372036854775807
+  config.providers: env
+  config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
+  broker.rack: ${env:HOST_IP}
+`).broker("millrace-0")
+	for name, want := range map[string]string{
+		"min.insync.replicas": "3", "log.cleanup.policy": "compact,delete", "log.retention.ms": "9223372036854775807",
+		"broker.rack": "192.0.2.7", "super.users": "User:admin;User:anna;User:bert",
+	} {
+		bt.Want(t, name, set[name].Value, want)
+	}
+}
+
 const everything = `
 replicas: 4
 image: {pullSecrets: [registry]}
@@ -263,7 +285,7 @@ func TestBadValuesAreRefused(t *testing.T) {
 		"replicas: 2":                                               "use 1, or 3 and more",
 		"settings: {listeners: x}":                                  "settings.listeners: the chart sets this",
 		"settings: {millrace.admin.token: x}":                       "settings.millrace.admin.token: the chart sets this",
-		"settings: {log: {retention: {ms: 1}}}":                     "settings",
+		"settings: {log: {dirs: /x}}":                               "settings.log.dirs: the chart sets this",
 		"resources: {limits: {memory: 2GB}}":                        "memory",
 		"external: {type: NodePort}":                                "set auth.enabled=true",
 		"external: {domain: example.org}":                           "set external.type",

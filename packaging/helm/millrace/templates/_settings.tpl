@@ -6,14 +6,14 @@
 {{- $advertised := printf "INTERNAL://%s:9092,PEER://%s:9093" $host $host -}}
 {{- $protocols := print "INTERNAL:" $protocol -}}
 {{- with $values.external.type }}
-  {{- $outside := include "millrace.externalHost" (list $ $i) | default "${env:HOST_IP}" }}
+  {{- $outside := include "millrace.externalHost" (list $ $i) | default "${pod:HOST_IP}" }}
   {{- if contains ":" $outside }}{{ $outside = printf "[%s]" $outside }}{{ end }}
   {{- $port := ternary (add $values.external.nodePort 1 $i) 9094 (eq . "NodePort") }}
   {{- $listeners = print $listeners ",EXTERNAL://:9094" }}
   {{- $advertised = printf "%s,EXTERNAL://%s:%d" $advertised $outside $port }}
   {{- $protocols = print $protocols ",EXTERNAL:" $protocol }}
-config.providers: env
-config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
+config.providers: pod
+config.providers.pod.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
 {{- end }}
 listeners: {{ $listeners | quote }}
 advertised.listeners: {{ $advertised | quote }}
@@ -31,8 +31,10 @@ ssl.keystore.key.file: /etc/millrace/tls/tls.key
 ssl.keystore.certificate.chain.file: /etc/millrace/tls/tls.crt
 {{- end }}
 {{- if $values.auth.enabled }}
+  {{- $principals := list "User:admin" }}
+  {{- range $values.auth.superUsers }}{{ $principals = append $principals (print "User:" (trimPrefix "User:" .)) }}{{ end }}
 millrace.bootstrap.admin.password.file: /etc/millrace/secret/admin-password
-super.users: {{ print "User:" (prepend ($values.auth.superUsers | default list) "admin" | join ";User:") | quote }}
+super.users: {{ join ";" $principals | quote }}
 {{- if $values.auth.acls }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 {{- end }}
@@ -53,20 +55,43 @@ millrace.tier.credentials: instance
 {{- end }}
 {{- end }}
 
-{{/* Takes the root and a Pod's number. Numbers go through JSON, since Helm would print 86400000 as 8.64e+07. */}}
+{{/*
+Takes a dictionary, a name and a value, and stores the value in it as text. Helm makes a tree of --set settings.log.retention.hours=24,
+so the keys of a tree are joined. Trees come last, since --set is meant to override a file.
+*/}}
+{{- define "millrace.addSetting" -}}
+{{- $into := first . }}{{ $name := index . 1 }}{{ $value := index . 2 }}
+{{- if kindIs "map" $value }}
+  {{- range $trees := list false true }}
+    {{- range $key, $inner := $value }}
+      {{- if eq $trees (kindIs "map" $inner) }}
+        {{- include "millrace.addSetting" (list $into (print $name "." $key | trimPrefix ".") $inner) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- else if kindIs "invalid" $value }}{{ $_ := unset $into $name }}
+{{- else if kindIs "slice" $value }}{{ $_ := set $into $name (join "," $value) }}
+{{- else if kindIs "string" $value }}{{ $_ := set $into $name $value }}
+{{- else }}
+  {{- /* Helm reads numbers as floats. It would print 86400000 as 8.64e+07, and it rounds Kafka's "forever" out of range. */}}
+  {{- $_ := set $into $name (toJson $value | replace "9223372036854776000" "9223372036854775807") }}
+{{- end }}
+{{- end }}
+
+{{/* Takes the root and a Pod's number. */}}
 {{- define "millrace.brokerProperties" -}}
-{{- $own := include "millrace.ownSettings" . | fromYaml }}{{ $settings := (first .).Values.settings -}}
+{{- $own := include "millrace.ownSettings" . | fromYaml }}{{ $settings := dict -}}
+{{- include "millrace.addSetting" (list $settings "" (first .).Values.settings) }}
 {{- range $name, $_ := $settings }}
-  {{- if or (hasKey $own $name) (hasKey $own (print $name ".file")) (has $name (list "node.id" "broker.id" "log.dir")) }}
+  {{- if and (eq $name "config.providers") (hasKey $own $name) }}
+    {{- $_ := set $own $name (print (get $settings $name) "," (get $own $name)) }}
+  {{- else if or (hasKey $own $name) (hasKey $own (print $name ".file")) (has $name (list "node.id" "broker.id" "log.dir")) }}
     {{- fail (printf "settings.%s: the chart sets this from its other values; remove it, and see docs/kubernetes.md" $name) }}
   {{- end }}
 {{- end }}
-{{- range $name, $value := merge $own $settings }}
-  {{- if kindIs "string" $value }}
+{{- include "millrace.addSetting" (list $settings "" $own) }}
+{{- range $name, $value := $settings }}
 {{ $name }}={{ $value | replace "\\" "\\\\" | replace "\r" "\\r" | replace "\n" "\\n" }}
-  {{- else if not (kindIs "invalid" $value) }}
-{{ $name }}={{ toJson $value }}
-  {{- end }}
 {{- end }}
 {{- end }}
 
