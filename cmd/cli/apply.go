@@ -90,8 +90,7 @@ func (r *applier) run(ctx context.Context, s *session) error {
 	if err := r.readCluster(ctx); err != nil {
 		return err
 	}
-	plan := strimzi.NewPlan(r.files.Resources, r.cluster, strimzi.Options{Owner: r.owner, Prune: r.prune, Login: r.client.user})
-	refused, err := r.validate(ctx, plan)
+	plan, refused, err := r.plan(ctx)
 	if err != nil {
 		return err
 	}

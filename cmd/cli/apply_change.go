@@ -17,19 +17,26 @@ import (
 	"millrace/cmd/cli/strimzi"
 )
 
-// validate asks the broker whether it would accept the changes, as far as the protocol allows: for topics and quotas.
-func (r *applier) validate(ctx context.Context, plan *strimzi.Plan) (faults []strimzi.Note, _ error) {
+// plan works out the changes, and asks the broker whether it would accept them, as far as the protocol allows: for topics and quotas.
+func (r *applier) plan(ctx context.Context) (plan *strimzi.Plan, faults []strimzi.Note, _ error) {
+	plan = strimzi.NewPlan(r.files.Resources, r.cluster, strimzi.Options{Owner: r.owner, Prune: r.prune, Login: r.client.user})
+	var dropped []strimzi.Note
 	for _, change := range plan.Changes {
 		if change.Declared == nil {
 			continue
 		}
 		if err := r.change(ctx, change, true); errors.As(err, new(*kerr.Error)) {
 			faults = append(faults, blame(change, err))
+			dropped = append(dropped, change.Declared.DropObsolete(err.Error())...)
 		} else if err != nil {
-			return nil, fmt.Errorf("%s: %w", change.ID, err)
+			return nil, nil, fmt.Errorf("%s: %w", change.ID, err)
 		}
 	}
-	return faults, nil
+	if len(dropped) > 0 {
+		r.warn(dropped)
+		return r.plan(ctx)
+	}
+	return plan, faults, nil
 }
 
 // blame finds the line that a broker's refusal is about. For a config, only the message tells.

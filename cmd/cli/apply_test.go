@@ -93,6 +93,16 @@ func TestApplyChangesThePasswordOfItsLogin(t *testing.T) {
 	s.want(0, "_millrace_apply(?s:.*)orders", "", "topic list @new")
 }
 
+func TestApplyTakesFilesForKafka3(t *testing.T) {
+	s := newSecured(t)
+	s.serve()
+	orders, _, _ := strings.Cut(guideBlock(t, "yaml"), "---\n")
+	orders += "    message.format.version: 2.8-IV1\n    message.downconversion.enable: true\n"
+	s.want(1, "stdin:11: topic orders: INVALID_CONFIG", orders+"    segment.ms: soon\n", "apply -f - @admin")
+	s.want(0, "1 created", orders, "apply -f - @admin")
+	s.want(0, "warning: stdin:9: message.format.version is skipped", orders, "apply -f - --check @admin")
+}
+
 // These faults need no broker.
 func TestApplyRefusesBeforeItConnects(t *testing.T) {
 	s := &secured{T: t, dir: t.TempDir()}
