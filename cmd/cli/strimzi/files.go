@@ -109,6 +109,8 @@ func syntaxFault(name string, text []byte, err error) Note {
 		problem = "a value that begins with * needs quotes, unless it names an anchor"
 	case bytes.Contains(lines[last], []byte("\t")):
 		problem += "; indent with spaces, not tabs"
+	case bytes.Contains(bytes.Join(lines[max(last-1, 0):last+1], nil), []byte("\u00a0")):
+		problem += "; this line or the one before has a no-break space, as text from a web page may: replace it with a space"
 	case bytes.Contains(lines[last], []byte("{{")):
 		problem += "; is this a template that is not filled in?"
 	case bytes.HasSuffix(bytes.TrimSpace(lines[last]), []byte("*")):

@@ -57,6 +57,7 @@ func TestFiles(t *testing.T) {
 	f("kind: Secret\nstringData: {a: b}\n---\n---\nprose\n---\napiVersion: kafka.strimzi.io/v1\nkind: Kafka\n"+topic("a", ""), "topic a")
 	f(`{"kind": "List", "items": [{"apiVersion": "kafka.strimzi.io/v1", "kind": "kafkatopic", "metadata": {"name": "a", "uid": "x"},`+
 		"\n\t"+`"status": {"topicName": "a"}}]}`, "topic a")
+	f(topic("a", "config: {a: yes, b: Off, c: 'no', d: 1}"), "topic a; config a=true; config b=false; config c=no; config d=1")
 	f(topic("offsets", "topicName: __consumer_offsets"), "")
 	f(user("a", withPassword+"\nquotas: {producerByteRate: 1.048576e+06, controllerMutationRate: 0.5}\ntemplate: {secret: {}}"),
 		"user a; password; quota controller_mutation_rate=0.5; quota producer_byte_rate=1048576")
@@ -95,6 +96,7 @@ func TestFaultsNameTheLine(t *testing.T) {
 	f(topic("a", "partitions: 1\nreplicas: 1")+" config: {}\n"+topic("b", ""), "f:8: not valid YAML")
 	f(topic("a", "partitions: 1")+"\treplicas: 1\n", "f:7: not valid YAML")
 	f(topic("a", "partitions: 1\n# caf\xe9\nreplicas: 1"), "f:7: not valid YAML")
+	f("a:\u00a0b\nc: d\n", "f:2: not valid YAML: mapping values are not allowed in this context; this line or the one before has a no-break")
 	f("kind: Secret\nstringData:\n  a: *hunter2\n  b: c\n", "f:3: not valid YAML: a value that begins with *")
 
 	for _, password := range []string{"hunter2", "{hunter2}", "{value: hunter2}", "{valueFrom: {secretKeyRef: {name: .., key: k}}}"} {

@@ -45,6 +45,7 @@ func (d *Declared) DropObsolete(refusal string) (warnings []Note) {
 }
 
 func configValue(f field) string {
+	var truth bool
 	switch {
 	case !f.present():
 		f.fault(`has no value: give it one, write "" for an empty list, or leave it out for the default`)
@@ -54,6 +55,8 @@ func configValue(f field) string {
 			elements = append(elements, element.value())
 		}
 		return strings.Join(elements, ",")
+	case f.node.Style == 0 && f.node.Decode(&truth) == nil: // Kubernetes reads yes, no, on and off without quotes as booleans.
+		return strconv.FormatBool(truth)
 	}
 	return f.value()
 }
