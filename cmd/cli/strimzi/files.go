@@ -60,8 +60,8 @@ type Files struct {
 	Skipped          int // documents of other kinds or clusters
 	Faults, Warnings []Note
 
-	label  Note // the first cluster label
-	places map[ID]Place
+	label Note // the first cluster label
+	byKey map[ID]*Declared
 }
 
 // Add reads the YAML or JSON documents of one file.
@@ -181,7 +181,11 @@ func (files *Files) addResource(document mapping, isTopic bool) {
 	} else {
 		d.readUser(name, document.get("spec"))
 	}
-	first, twice := files.places[d.ID]
+	key := d.ID
+	if isTopic { // The broker validates each new topic alone, so it would notice a collision only after it has created the first.
+		key.Name = strings.ReplaceAll(key.Name, ".", "_")
+	}
+	first, twice := files.byKey[key]
 	switch {
 	case d.Name == "":
 		return
@@ -189,12 +193,15 @@ func (files *Files) addResource(document mapping, isTopic bool) {
 		files.Warnings = append(files.Warnings, Note{d.Place, fmt.Sprintf("%s is internal, and is skipped", d.ID)})
 		return
 	case d.Mode == Unmanaged: // Strimzi renames a resource by declaring it twice, once unmanaged.
+	case twice && first.ID != d.ID:
+		files.Faults = append(files.Faults, Note{d.Place,
+			fmt.Sprintf("%s differs only in dots and underscores from %s at %s: rename one", d.ID, first.Name, first.Place)})
 	case twice:
-		files.Faults = append(files.Faults, Note{d.Place, fmt.Sprintf("%s is also declared at %s", d.ID, first)})
-	case files.places == nil:
-		files.places = map[ID]Place{d.ID: d.Place}
+		files.Faults = append(files.Faults, Note{d.Place, fmt.Sprintf("%s is also declared at %s", d.ID, first.Place)})
+	case files.byKey == nil:
+		files.byKey = map[ID]*Declared{key: d}
 	default:
-		files.places[d.ID] = d.Place
+		files.byKey[key] = d
 	}
 	files.Resources = append(files.Resources, d)
 }

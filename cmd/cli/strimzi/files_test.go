@@ -87,6 +87,7 @@ func TestFaultsNameTheLine(t *testing.T) {
 	f(topic("''", ""), "f:4: metadata.name is empty")
 	f(topic("{{ .Name }}", ""), "f:4: metadata.name must be a single value")
 	f(topic("a", "")+topic("b", "topicName: a"), "f:10: topic a is also declared at f:4")
+	f(topic("a.b", "")+topic("a_b", ""), "f:10: topic a_b differs only in dots and underscores from a.b at f:4")
 	f(topic("a", "")+topic("b", "")[4:], "f:7: apiVersion is also set in line 2; is a --- missing")
 	f(topic("a, labels: {strimzi.io/cluster: x}", "")+topic("b, labels: {strimzi.io/cluster: y}", ""), "f:10: metadata.labels.strimzi.io/")
 	f(strings.Replace(topic("a", ""), "KafkaTopic", "KafkaTopik", 1), "f:3: kind must be KafkaTopic")
