@@ -32,7 +32,11 @@ func Reach(settings *config.Broker) (found []Finding) {
 		f := Finding{Check: "admin endpoint", Level: Note, Found: settings.AdminListen,
 			Says:   "the admin page and /metrics cannot be reached through a published port",
 			Repair: "set MILLRACE_ADMIN_TOKEN to a secret of 16 characters or more"}
+		hasTLS := slices.ContainsFunc(settings.Listeners, func(l config.Listener) bool { return strings.HasSuffix(l.Protocol, "SSL") })
 		switch {
+		case settings.AdminLogin && !hasTLS && !settings.AdminTLS:
+			f.Repair += ", and MILLRACE_ADMIN_LISTEN=0.0.0.0:" + port + "; without TLS the page's login is not encrypted, " +
+				"so publish the port only on 127.0.0.1"
 		case settings.AdminLogin:
 			f.Repair = "set MILLRACE_ADMIN_LISTEN=https://0.0.0.0:" + port + ", which uses the broker's certificate"
 		case settings.AdminListenSet:

@@ -40,5 +40,7 @@ func TestReach(t *testing.T) {
 	f("--advertise HOST:9092", config.Broker{Listeners: []config.Listener{local}})
 	f("[]", config.Broker{Listeners: []config.Listener{local, named}, AdminListen: "0.0.0.0:9644"})
 	f("MILLRACE_ADMIN_TOKEN", config.Broker{Listeners: []config.Listener{named}, AdminListen: "127.0.0.1:9644"})
+	f("LISTEN=0.0.0.0:9644", config.Broker{Listeners: []config.Listener{named}, AdminListen: "127.0.0.1:9644", AdminLogin: true})
+	named.Protocol = "SASL_SSL"
 	f("https://0.0.0.0:9644", config.Broker{Listeners: []config.Listener{named}, AdminListen: "127.0.0.1:9644", AdminLogin: true})
 }
