@@ -86,6 +86,9 @@ func kernel(h Host) Finding {
 		f.Level = Note
 		f.Says = "no cachestat (Linux 6.5): checking whether data is in the page cache costs more"
 		f.Repair = "install a kernel of version 6.5 or later and reboot"
+		if h.InContainer && (major > 6 || major == 6 && minor >= 5) { // Engines answer ENOSYS for calls that their profile lacks.
+			f.Repair = "allow cachestat in the seccomp profile, or upgrade the container engine"
+		}
 	}
 	return f
 }

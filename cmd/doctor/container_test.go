@@ -21,6 +21,14 @@ func TestRepairsFitAContainer(t *testing.T) {
 	}
 }
 
+func TestNewKernelIsNotBlamedForAHiddenCall(t *testing.T) {
+	h, _ := healthy()
+	h.InContainer, h.Kernel, h.Directories[0].Probe.Cachestat = true, "7.3.0", false
+	if found := fmt.Sprint(Check(h)); strings.Contains(found, "install a kernel") || !strings.Contains(found, "seccomp") {
+		t.Error(found)
+	}
+}
+
 func TestRootDirectoryIsNotGivenAway(t *testing.T) {
 	h, _ := healthy()
 	h.Directories[0].Path, h.Directories[0].Probe.Err = "/", os.ErrPermission
