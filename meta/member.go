@@ -58,6 +58,19 @@ func (n *Node) Quorum(ctx context.Context) (Quorum, error) {
 	return r.Quorum, err
 }
 
+// LastQuorum returns the members without their progress, and no leader unless this node is the only member. Unlike Quorum it does
+// not wait for the Raft loop, which stands still while the disk hangs.
+func (n *Node) LastQuorum() Quorum {
+	q := Quorum{Leader: -1, Term: n.term.Load(), Commit: uint64(n.metrics.Applied.Load())}
+	for _, m := range n.Members() {
+		q.Members = append(q.Members, MemberProgress{Member: m, Silent: -1})
+	}
+	if len(q.Members) == 1 {
+		q.Leader = q.Members[0].NodeID
+	}
+	return q
+}
+
 // Admission is a node's request to join the cluster.
 type Admission struct {
 	Member   Member  // Has a new random ID. A negative NodeID lets the cluster choose.

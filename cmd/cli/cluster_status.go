@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
@@ -132,6 +133,13 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	if err != nil {
 		return nil, err
 	}
+	advice := []string{}
+	if q.LeaderID < 0 {
+		if id, second := s.secondOpinion(ctx, q); second != nil {
+			q, s.home = second, []*kgo.Broker{s.raw.Broker(int(id))}
+			advice = append(advice, fmt.Sprintf("The node that was asked is out of touch with the controller, so this is node %d's view.", id))
+		}
+	}
 	v, err := s.view(ctx)
 	if err != nil {
 		return nil, err
@@ -145,7 +153,7 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	}
 	level, supported := s.levels(ctx, v)
 	c := &clusterStatus{ClusterID: v.id, Controller: q.LeaderID, Term: q.LeaderEpoch, Voters: memberIDs(q.CurrentVoters), Level: level,
-		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: []string{}}
+		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: advice}
 	for _, p := range v.partitions {
 		if _, answers := supported[p.Leader]; !answers && c.Controller < 0 { // no other leader can be elected
 			p.Leader = -1

@@ -133,13 +133,43 @@ func memberIDs(members []raftMember) []int32 {
 	return ids
 }
 
-func (s *session) quorum(ctx context.Context) (*quorumView, error) {
+func quorumRequest() *kmsg.DescribeQuorumRequest {
 	topic := kmsg.DescribeQuorumRequestTopic{Topic: node.ReservedTopic, Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}
-	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{topic}}
-	resp, err := req.RequestWith(ctx, s)
+	return &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{topic}}
+}
+
+func (s *session) quorum(ctx context.Context) (*quorumView, error) {
+	resp, err := quorumRequest().RequestWith(ctx, s)
 	if err != nil {
 		return nil, err
 	}
+	return parseQuorum(resp)
+}
+
+// secondOpinionWait is how long silent brokers can delay secondOpinion.
+const secondOpinionWait = 2 * time.Second
+
+// secondOpinion is for a session whose broker knows no controller, which may be that broker's own fault. It returns a broker
+// that knows one and its view, or a nil view.
+func (s *session) secondOpinion(ctx context.Context, first *quorumView) (from int32, second *quorumView) {
+	ctx, cancel := context.WithTimeout(ctx, secondOpinionWait)
+	defer cancel()
+	requests := map[int32]kmsg.Request{}
+	for _, id := range memberIDs(first.CurrentVoters) {
+		requests[id] = quorumRequest()
+	}
+	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+		if err != nil || second != nil {
+			return
+		}
+		if q, err := parseQuorum(resp.(*kmsg.DescribeQuorumResponse)); err == nil && q.LeaderID >= 0 {
+			from, second = id, q
+		}
+	})
+	return from, second
+}
+
+func parseQuorum(resp *kmsg.DescribeQuorumResponse) (*quorumView, error) {
 	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
 		return nil, fmt.Errorf("the broker does not describe its quorum: %v", refusal(resp.ErrorCode, resp.ErrorMessage))
 	}

@@ -77,18 +77,23 @@ func (s *session) brokers(ctx context.Context) (*kmsg.MetadataResponse, error) {
 
 var errNoQuorum = errors.New("the cluster has no controller: start a majority of the voters; `millrace cluster status` shows them")
 
-// blameQuorum adds errNoQuorum to a command's error if the cluster has no controller, since that is the likely cause.
+// blameQuorum adds to a command's error that the cluster or the broker has no controller, since that is the likely cause.
 func (s *session) blameQuorum(ctx context.Context, err error) error {
 	if err == nil || errors.Is(err, errNoQuorum) || len(s.raw.DiscoveredBrokers()) < 2 {
 		return err
 	}
-	if q, failed := s.quorum(ctx); failed != nil || q.LeaderID >= 0 {
+	q, failed := s.quorum(ctx)
+	if failed != nil || q.LeaderID >= 0 {
 		return err
 	}
-	if errors.Is(err, errQuiet) {
-		return errNoQuorum
+	cause := errNoQuorum
+	if id, second := s.secondOpinion(ctx, q); second != nil {
+		cause = fmt.Errorf("the node that was asked is out of touch with the controller: ask node %d, and see `millrace cluster status`", id)
 	}
-	return fmt.Errorf("%w; %w", err, errNoQuorum)
+	if errors.Is(err, errQuiet) {
+		return cause
+	}
+	return fmt.Errorf("%w; %w", err, cause)
 }
 
 // partial handles the error of a request sent to all brokers. It warns about those that did not answer, and returns an error

@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"net"
 	"strconv"
 	"time"
@@ -16,10 +17,14 @@ import (
 )
 
 // DescribeQuorum (55), versions 0 to 2 (KIP-595; v1 timestamps, KIP-836; v2 addresses, KIP-853). Epochs are Raft terms,
-// offsets count Raft entries, and observers are learners. Without a leader the answer has leader -1 and the members that
-// this node knows.
+// offsets count Raft entries, and observers are learners. Without a leader that responds, the answer has leader -1 and the members
+// that this node knows.
 
-const quorumWait = 5 * time.Second
+// How long the leader's view is awaited. A node that has already lost contact will hardly get it.
+const (
+	quorumWait       = 5 * time.Second
+	quorumWaitCutOff = time.Second
+)
 
 // DescribeQuorum returns the Raft leader's view, whichever node is asked.
 func (s *Service) DescribeQuorum(r *call.Request) kmsg.Response {
@@ -37,10 +42,16 @@ func (s *Service) DescribeQuorum(r *call.Request) kmsg.Response {
 		}
 		return resp
 	}
-	ctx, cancel := context.WithTimeout(r.Ctx, quorumWait)
+	wait := quorumWait
+	if s.node.CutOff() {
+		wait = quorumWaitCutOff
+	}
+	ctx, cancel := context.WithTimeout(r.Ctx, wait)
 	defer cancel()
 	quorum, err := s.node.Raft.Quorum(ctx)
-	if err != nil {
+	if errors.Is(err, context.DeadlineExceeded) {
+		quorum = s.node.Raft.LastQuorum()
+	} else if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = failure(err)
 		return resp
 	}
