@@ -52,7 +52,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 			Address: n.peerAddress, Shard: n.reconciler.shard, Tier: n.Tier, Controller: n.Controller, Logger: n.Logger})
 		n.Replication.Apply(everyTopic(image), n.Settings())
 	})
-	n.Health.Join(n.Replication)
+	n.Health.Join(n.Replication, n.session, n.Control.Leased)
 	return nil
 }
 
@@ -134,6 +134,9 @@ func (n *Node) Disconnected() error {
 	case !image.Current(n.session):
 		return fmt.Errorf("broker %d was unregistered, or another process registered under its id: stop this one", n.ID)
 	case !n.Control.Leased():
+		if link := n.Health.Report().ControllerLink; link != "" {
+			return errors.New("no contact with a controller: " + link)
+		}
 		return errors.New("no contact with a controller: " +
 			"a majority of the voters must be running and reachable (`millrace cluster status`)")
 	case !image.Live(n.ID):

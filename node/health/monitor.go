@@ -43,6 +43,7 @@ type Monitor struct {
 	workers sync.WaitGroup
 	probes  sync.WaitGroup
 	report  atomic.Pointer[Report]
+	leased  func() bool // set by Join
 
 	mu          sync.Mutex
 	disks       []*disk
@@ -52,11 +53,14 @@ type Monitor struct {
 	links       []int32                 // see replication.Evacuation
 	clocks      []Clock
 	draft       Report // reused, so that a healthy node allocates nothing
+
+	lostController int32     // the controller that the peers reach and this node does not, or cluster.NoLeader
+	ended          []Finding // those that are over, until their subjects prove healthy
 }
 
 // New starts to watch the disks. Until Join, their stalls are only reported.
 func New(o Options) *Monitor {
-	m := &Monitor{o: o, stall: replica.Stall(o.Config.StallMax()), began: time.Now()}
+	m := &Monitor{o: o, stall: replica.Stall(o.Config.StallMax()), began: time.Now(), lostController: cluster.NoLeader}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	for _, s := range o.Stores {
 		m.disks = append(m.disks, &disk{Disk: verdict.Disk{Stall: m.stall}, store: s, meter: engine.NewDelayMeter(s)})
@@ -80,15 +84,18 @@ func (m *Monitor) run() {
 	}
 }
 
-// Join makes a member of a cluster compare itself with its peers, and answer them.
-func (m *Monitor) Join(r *replication.Replicator) {
+// Join makes a member of a cluster compare itself with its peers, and answer them. leased reports whether it has a controller.
+func (m *Monitor) Join(r *replication.Replicator, session cluster.Session, leased func() bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.replication = r
+	m.replication, m.leased = r, leased
 	pingQuery.Answer(m.o.RPC, answerPing)
 	checkQuery.Answer(m.o.RPC, m.answerCheck)
 	findingsQuery.Answer(m.o.RPC, func(context.Context, struct{}) ([]string, error) { return m.Report().Texts(), nil })
+	hearsayQuery.Answer(m.o.RPC, m.answerHearsay)
+	controllerQuery.Answer(m.o.RPC, m.answerController)
 	m.workers.Go(m.compareClocks)
+	m.workers.Go(func() { m.watchController(session) })
 }
 
 // Close stops the monitor. It waits for probes, so call it before the stores are closed.

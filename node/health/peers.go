@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -20,9 +21,10 @@ const (
 
 // A node of a release without these queries counts as not healthy, so nothing moves on its word.
 const (
-	pingQuery     rpc.Query[string, time.Time]          = "health.ping"
-	checkQuery    rpc.Query[checkRequest, verdict.Peer] = "health.check"
-	findingsQuery rpc.Query[struct{}, []string]         = "health.findings"
+	pingQuery     rpc.Query[string, time.Time]           = "health.ping"
+	checkQuery    rpc.Query[checkRequest, verdict.Peer]  = "health.check"
+	findingsQuery rpc.Query[struct{}, []string]          = "health.findings"
+	hearsayQuery  rpc.Query[[]int32, map[int32][]string] = "health.hearsay"
 )
 
 type checkRequest struct {
@@ -130,21 +132,49 @@ func (m *Monitor) probeAll(ctx context.Context) (healthy bool) {
 	return healthy
 }
 
-// findingsWait is how long a silent node can delay AllFindings.
+// findingsWait is how long a silent node can delay each of the two rounds of AllFindings.
 const findingsWait = 500 * time.Millisecond
 
 // AllFindings asks every broker for the texts of its findings, also one that is fenced, since it may only be waiting for its disk.
+// A fenced broker that does not answer is asked through the others, since it may only have lost its link to this one.
 func (m *Monitor) AllFindings() map[int32][]string {
 	var ids []int32
-	for _, b := range m.o.Image().Brokers() {
+	image := m.o.Image()
+	for _, b := range image.Brokers() {
 		ids = append(ids, b.NodeID)
 	}
+	all := m.findingsOf(m.ctx, findingsWait, ids)
+	var silent, answering []int32
+	for _, b := range image.Brokers() {
+		if _, answered := all[b.NodeID]; answered && b.NodeID != m.o.NodeID {
+			answering = append(answering, b.NodeID)
+		} else if !answered && b.Fenced && !b.Stopped {
+			silent = append(silent, b.NodeID)
+		}
+	}
+	if silent == nil {
+		return all
+	}
+	for _, heard := range askEach(m.ctx, findingsWait, answering, func(ctx context.Context, id int32) (map[int32][]string, error) {
+		return hearsayQuery.Ask(ctx, m.o.RPC, id, silent)
+	}) {
+		maps.Copy(all, heard)
+	}
+	return all
+}
+
+func (m *Monitor) answerHearsay(ctx context.Context, ids []int32) (map[int32][]string, error) {
+	return m.findingsOf(ctx, findingsWait/2, ids), nil
+}
+
+// findingsOf returns an entry for each of the nodes that answers in time.
+func (m *Monitor) findingsOf(ctx context.Context, timeout time.Duration, ids []int32) map[int32][]string {
 	type answer struct {
 		id    int32
 		texts []string
 	}
 	all := map[int32][]string{}
-	for _, a := range askEach(m.ctx, findingsWait, ids, func(ctx context.Context, id int32) (answer, error) {
+	for _, a := range askEach(ctx, timeout, ids, func(ctx context.Context, id int32) (answer, error) {
 		if id == m.o.NodeID {
 			return answer{id, m.Report().Texts()}, nil
 		}

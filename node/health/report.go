@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/meta/cluster"
 	"millrace/node/health/verdict"
 	"millrace/node/replication"
 )
@@ -16,6 +17,8 @@ type Report struct {
 	Ejected map[int32]replication.Ejected // by follower
 	Clocks  []Clock
 	Skewed  bool
+	// ControllerLink is the text of the finding that the peers reach the controller and this node does not, or empty.
+	ControllerLink string
 	// Findings are for the operator. Each names what is wrong and what was done.
 	Findings []Finding
 }
@@ -32,10 +35,16 @@ type DiskReport struct {
 type Finding struct {
 	subject, state string // The log gets a line when either is new.
 	Text           string
+	// proof is what shows that the subject is healthy once the finding is gone, or nil if that alone does. A follower's finding
+	// also ends when it is fenced, for example.
+	proof func() bool
 }
 
 // Report returns the latest report. It does not block.
 func (m *Monitor) Report() *Report { return m.report.Load() }
+
+// OwnFault reports whether a lack of contact with the controller is this node's own trouble, so that clients are better off elsewhere.
+func (r *Report) OwnFault() bool { return r.Disks[0].Evacuated || r.ControllerLink != "" }
 
 // Texts returns the text of each finding.
 func (r *Report) Texts() (texts []string) {
@@ -47,11 +56,12 @@ func (r *Report) Texts() (texts []string) {
 
 func (r *Report) equal(other *Report) bool {
 	return slices.Equal(r.Disks, other.Disks) && maps.Equal(r.Ejected, other.Ejected) && slices.Equal(r.Clocks, other.Clocks) &&
-		slices.Equal(r.Findings, other.Findings)
+		slices.EqualFunc(r.Findings, other.Findings, func(a, b Finding) bool { return a.Text == b.Text })
 }
 
-func (r *Report) add(subject, state, format string, args ...any) {
-	r.Findings = append(r.Findings, Finding{subject, state, subject + " " + fmt.Sprintf(format, args...)})
+func (r *Report) add(subject, state, format string, args ...any) *Finding {
+	r.Findings = append(r.Findings, Finding{subject: subject, state: state, Text: subject + " " + fmt.Sprintf(format, args...)})
+	return &r.Findings[len(r.Findings)-1]
 }
 
 func (m *Monitor) publishLocked() {
@@ -67,6 +77,7 @@ func (m *Monitor) publishLocked() {
 		m.describePeersLocked(r)
 	}
 	before := m.report.Load()
+	m.logRecoveriesLocked(before, r)
 	if before.equal(r) {
 		return
 	}
@@ -78,10 +89,26 @@ func (m *Monitor) publishLocked() {
 			m.o.Logger.Warn("sick node or link", "finding", f.Text)
 		}
 	}
-	for _, old := range before.Findings {
-		if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.subject == old.subject }) {
+}
+
+func (m *Monitor) logRecoveriesLocked(before, now *Report) {
+	m.ended = slices.DeleteFunc(append(m.ended, before.Findings...), func(old Finding) bool {
+		if slices.ContainsFunc(now.Findings, func(f Finding) bool { return f.subject == old.subject }) {
+			return true
+		}
+		healthy := old.proof == nil || old.proof()
+		if healthy {
 			m.o.Logger.Info("healthy again", "what", old.subject)
 		}
+		return healthy
+	})
+}
+
+// backInSync returns the proof that a broker is unfenced and in all its ISRs, by a cluster state that is current.
+func (m *Monitor) backInSync(id int32) func() bool {
+	return func() bool {
+		image := m.o.Image()
+		return m.leased() && image.Live(id) && image.CheckCaughtUp(id) == nil
 	}
 }
 
@@ -116,11 +143,16 @@ func (m *Monitor) describePeersLocked(r *Report) {
 			cause = fmt.Sprintf("it does not pull: check the link between nodes %d and %d, and its disk", m.o.NodeID, id)
 		}
 		r.add(fmt.Sprint("follower ", id), "", "had stalled, and is out of the ISR of %d of this node's partitions until it keeps up; %s",
-			e.Partitions, cause)
+			e.Partitions, cause).proof = m.backInSync(id)
 	}
 	if m.links != nil {
 		r.add("the link to nodes "+fmt.Sprint(m.links), "", "is slow, unlike those between them; "+
-			"the partitions that it holds up are handed over")
+			"the partitions that it holds up are handed over").proof = m.backInSync(m.o.NodeID)
+	}
+	if id := m.lostController; id != cluster.NoLeader {
+		f := r.add(fmt.Sprintf("the link to controller %d", id), "", "is lost or slow, unlike those of other nodes; "+
+			"this node runs, but is fenced until its heartbeats arrive; check the link between nodes %d and %d", m.o.NodeID, id)
+		r.ControllerLink, f.proof = f.Text, m.backInSync(m.o.NodeID)
 	}
 	ahead := make([]time.Duration, 0, len(m.clocks))
 	for _, c := range m.clocks {
@@ -133,6 +165,6 @@ func (m *Monitor) describePeersLocked(r *Report) {
 		}
 		r.Skewed = true
 		r.add("the clock", "", "is %v %s those of the other nodes, so records may be refused or expire at the wrong time; check NTP",
-			skew.Abs().Round(time.Second), direction)
+			skew.Abs().Round(time.Second), direction).proof = func() bool { return len(m.clocks) > 0 }
 	}
 }

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -36,5 +37,46 @@ func TestN90StatusAtANodeWhoseDiskHangs(t *testing.T) {
 		}
 		thaw()
 		s.awaitHealthy()
+	})
+}
+
+func TestN91LostLinkToTheControllerIsNamed(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		controller := s.Controller(s.t, s.Nodes[0])
+		far := bt.Pick(s.Others(controller)...)
+		c, heal := s.startDefaultClient(), isolate(far, controller)
+		c.watch(bt.Pick(pauseMax, time.Minute))
+		text := fmt.Sprintf("the link to controller %d is lost or slow", controller.ID)
+		s.wantStatusEverywhere(fmt.Sprintf("Node %d: %s", far.ID, text))
+		s.wantTold(far, http.StatusServiceUnavailable, text)
+		heal()
+		s.awaitHealthy()
+
+		s.kill(controller)
+		time.Sleep(pauseMax)
+		if count := strings.Count(s.Others(controller)[0].Log()+s.Others(controller)[1].Log(), "is lost or slow"); count != 1 {
+			s.t.Errorf("one lost link and one election were logged as %d lost links", count)
+		}
+	})
+}
+
+func TestN92FencedFollowerIsNotCalledHealthy(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		others := s.Others(s.Controller(s.t, s.Nodes[0]))
+		leader, follower := others[0], others[1]
+		logged := func(text string) func() bool { return func() bool { return strings.Contains(leader.Log(), text) } }
+		s.startDefaultClient()
+		heal := isolate(leader, follower)
+		s.await("the follower is ejected", logged(fmt.Sprintf("follower %d had stalled", follower.ID)))
+		s.kill(follower)
+		time.Sleep(2 * pauseMax)
+		if logged("healthy again")() {
+			s.t.Error("the leader calls a dead follower healthy")
+		}
+		heal()
+		follower.Spawn(s.t)
+		s.await("its return is logged", logged("healthy again"))
 	})
 }
