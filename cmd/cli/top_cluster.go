@@ -22,6 +22,7 @@ type clusterHealth struct {
 		Report struct {
 			Health string `json:"health"`
 		} `json:"report"`
+		Findings []string `json:"findings,omitempty"` // of a node without a report
 	} `json:"nodes"`
 }
 
@@ -43,7 +44,7 @@ func (c *clusterHealth) write(out io.Writer, health string) {
 		escape.Fprintf(out, "UNHEALTHY: %s\n", strings.Join(down, ", "))
 	}
 	for _, n := range c.Nodes {
-		for line := range strings.Lines(n.Report.Health) {
+		for line := range strings.Lines(n.Report.Health + strings.Join(n.Findings, "\n")) {
 			if line = strings.TrimSpace(line); !strings.Contains(health, line) {
 				escape.Fprintf(out, "UNHEALTHY: node %d: %s\n", n.ID, line)
 			}

@@ -70,3 +70,12 @@ func TestTop(t *testing.T) {
 		}
 	}
 }
+
+func TestTopSaysWhyANodeIsFenced(t *testing.T) {
+	var c clusterHealth
+	err := json.Unmarshal([]byte(`{"nodes":[{"node_id":2,"state":"fenced","report":null,"findings":["its disk is stalled"]}]}`), &c)
+	var out strings.Builder
+	if c.write(&out, ""); err != nil || !strings.Contains(out.String(), "UNHEALTHY: node 2: its disk is stalled") {
+		t.Errorf("%v\n%s", err, &out)
+	}
+}
