@@ -18,7 +18,8 @@ import (
 	"millrace/netio"
 )
 
-// cutOffTimeout is how long a node that has no controller keeps its clients, who may be better off on another node.
+// cutOffTimeout is how long a node that has no controller keeps its clients, who may be better off on another node. It does not
+// wait if it knows that they are.
 const cutOffTimeout = 5 * time.Second
 
 // Hub holds the connections of one loop, and the state that they share.
@@ -35,6 +36,7 @@ type Hub struct {
 	bufferedBytes int                               // The capacity of the output buffers that have not been passed to netio yet.
 	connected     time.Time                         // When the node last had a controller.
 	draining      bool
+	turnsAway     bool        // The node has no controller, and has given up its clients.
 	reviewDue     atomic.Bool // A call of review has been posted.
 	statistics    statistics
 
@@ -89,9 +91,14 @@ func (h *Hub) CheckStanding() {
 		if h.connected != l.Ticked || away > l.Node.Config.Cluster.SessionTimeout/2 {
 			h.VerifySessions()
 		}
-		h.connected = l.Now
-	} else if away > cutOffTimeout {
-		h.endAll(packet.Unavailable)
+		h.connected, h.turnsAway = l.Now, false
+	} else if away > cutOffTimeout || l.Node.Health.Report().OwnFault() {
+		h.turnsAway = true
+		for _, c := range h.conns {
+			if c.session.Phase() != session.New || c.busy { // The others are told why when their CONNECT arrives.
+				c.End(packet.Unavailable)
+			}
+		}
 	}
 }
 

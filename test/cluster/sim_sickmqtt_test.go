@@ -1,0 +1,40 @@
+//go:build sim
+
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"millrace/mqtt/packet"
+	bt "millrace/test/brokertest"
+)
+
+func (s *simulation) wantWithin(limit time.Duration, what string, do func()) {
+	s.t.Helper()
+	began := time.Now()
+	do()
+	if took := time.Since(began); took > limit {
+		s.t.Errorf("%s took %v, more than %v", what, took, limit)
+	}
+}
+
+func TestN93SickNodeSendsItsMQTTClientsAway(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.startWithRetained()
+		sick := s.Node(s.describe("mqtt").Partitions[0].Leader)
+		c := s.connectMQTT(sick)
+		thaw := hang(sick, "")
+		message := packet.Publish{Name: []byte("a"), Payload: []byte("next"), QoS: 1, ID: 1}
+		s.wantWithin(8*time.Second, "the DISCONNECT", func() { c.Send(message.Append(nil, packet.V5)).Expect("e0*") })
+		for range 20 {
+			c = bt.DialMQTT(s.t, mqttAddr(sick), packet.V5)
+			time.Sleep(300 * time.Millisecond) // A distant client's CONNECT arrives some ticks after its connection.
+			c.Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, CleanStart: true})).Expect("20 0088*")
+		}
+		s.connectMQTT(s.Others(sick)[0]).Publish(message)
+		thaw()
+		s.awaitHealthy()
+		s.connectMQTT(sick).Publish(message)
+	})
+}
