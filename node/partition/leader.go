@@ -52,6 +52,7 @@ func (l *leader) locate(p Position, reply func(Location, error)) {
 		reply(locateOffset(l.client.node.Log(shard), p), nil)
 	default:
 		log := l.client.node.Log(shard)
+		reply := whileLeading(l, p.Shard, reply)
 		job := func() {
 			at, err := locateTime(l.service.ctx, log, -p.Offset)
 			l.serial.Post(func() { reply(at, err) })
@@ -75,12 +76,36 @@ func (l *leader) read(q ReadRequest, reply func(Page, error)) {
 	}
 	switch p, ok := l.client.tryRead(shard, q.Offset, q.Isolation, nil); {
 	case !ok:
+		reply := whileLeading(l, q.Shard, reply)
 		l.service.run(work.Ordinary, func() { l.load(shard, q, lightUnpackBytesMax, reply) })
 	case q.Wait && p.Next == q.Offset && q.Offset <= p.HighWatermark:
 		l.park(poll{q, reply})
 	default:
 		reply(p, nil)
 	}
+}
+
+// whileLeading wraps the reply to a call that goes to a worker. A read from a hung disk cannot be interrupted, so the caller is sent
+// to the next leader without it. The result must be called on the leader's loop.
+func whileLeading[R any](l *leader, id model.ShardID, reply func(R, error)) func(R, error) {
+	once := func(r R, err error) {
+		if first := reply; first != nil {
+			reply = nil
+			first(r, err)
+		}
+	}
+	var review func()
+	review = func() {
+		switch {
+		case reply == nil:
+		case l.client.readable(id) == nil:
+			once(*new(R), rpc.ErrRetry)
+		default:
+			work.After(l.serial, pollTimeMax, review)
+		}
+	}
+	work.After(l.serial, pollTimeMax, review)
+	return once
 }
 
 // load reads a page on a worker. It switches to a worker for CPU-heavy jobs if there is much to decompress.

@@ -3,9 +3,12 @@
 package cluster
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"millrace/diskio/disktest"
 	"millrace/mqtt/packet"
 	bt "millrace/test/brokertest"
 )
@@ -36,5 +39,30 @@ func TestN93SickNodeSendsItsMQTTClientsAway(t *testing.T) {
 		thaw()
 		s.awaitHealthy()
 		s.connectMQTT(sick).Publish(message)
+	})
+}
+
+func TestN94MQTTSubscriberOutlastsAHungRead(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.set("millrace.cache.bytes", "0")
+		s.startWithRetained()
+		retained := s.describe("mqtt.retained")
+		sick := s.Node(retained.Partitions[0].Leader)
+		c := s.connectMQTT(bt.Pick(s.Nodes...))
+		time.Sleep(time.Minute)
+		for _, path := range segmentsOf(sick) {
+			s.check(sick.Disk().Evict(path))
+		}
+		hung := false
+		sick.BeforeDiskOperation = func(k disktest.Kind, path string) {
+			if k == disktest.KindRead && strings.HasSuffix(path, ".msg") && strings.Contains(path, fmt.Sprintf("%x", retained.TopicID)) {
+				hung = true
+				select {}
+			}
+		}
+		s.wantWithin(pauseMax, "the retained message", func() { c.Subscribe("a", 0).Expect("a kept q0 retain") })
+		if !hung {
+			s.t.Error("no read has reached the disk")
+		}
 	})
 }
