@@ -32,6 +32,9 @@ type budget struct {
 	parked      line  // slow senders that wait for a permit
 	parkedBytes int64 // bytes buffered by parked connections; not counted in InflightBytes
 	permitBytes int64 // the sizes of the frames that have a permit
+	heldBytes   int64 // what the frames in begun are charged already
+	neededBytes int64 // what they ask for
+	neededPeak  int64 // the most that they have asked for since begun was empty
 }
 
 // line is a queue of connections, linked through Conn.wait. The budget's mutex guards it.
@@ -42,8 +45,8 @@ type line struct{ first, last *Conn }
 type waitNode struct {
 	next, previous *Conn
 	line           *line
-	need           int32 // bytes asked for
-	granted        int32 // bytes granted but not yet collected by the loop
+	need           int32 // bytes asked for; outside a line, those granted but not yet collected by the loop
+	held           int32 // its share of budget.heldBytes
 	parkedBytes    int32 // this connection's share of budget.parkedBytes
 	permitBytes    int32 // its share of budget.permitBytes; the loop may read it while it is not queued
 }
@@ -119,6 +122,7 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 	defer b.mu.Unlock()
 	c.wait.need = int32(need)
 	if begun {
+		c.wait.held = int32(c.bodyCharge)
 		b.push(c, &b.begun)
 	} else {
 		b.push(c, &b.fresh)
@@ -145,7 +149,7 @@ func (b *budget) admit() {
 func (b *budget) grant(c *Conn) {
 	b.remove(c)
 	b.parkedBytes -= int64(c.wait.parkedBytes)
-	c.wait.granted, c.wait.parkedBytes = c.wait.need, 0
+	c.wait.parkedBytes = 0
 	c.loop.Post((*grantTask)(c))
 }
 
@@ -156,6 +160,11 @@ func (b *budget) push(c *Conn, q *line) {
 	}
 	if q == &b.begun && b.shedsSlow && b.permitBytes > 0 && c.wait.permitBytes == 0 {
 		after = nil // Those before it may all be slow, and each takes slowFrameAge to find out.
+	}
+	if q == &b.begun {
+		b.heldBytes += int64(c.wait.held)
+		b.neededBytes += int64(c.wait.need)
+		b.neededPeak = max(b.neededPeak, b.neededBytes)
 	}
 	c.wait.line = q
 	q.insert(c, after)
@@ -170,7 +179,14 @@ func (b *budget) remove(c *Conn) {
 		b.queued.Add(-1)
 	}
 	c.wait.line.remove(c)
-	c.wait.line = nil
+	if c.wait.line == &b.begun {
+		b.heldBytes -= int64(c.wait.held)
+		b.neededBytes -= int64(c.wait.need)
+	}
+	if b.begun.first == nil {
+		b.neededPeak = 0
+	}
+	c.wait.line, c.wait.held = nil, 0
 	b.metrics.ConnectionsWaiting.Add(-1)
 }
 
@@ -178,8 +194,11 @@ func (b *budget) remove(c *Conn) {
 func (b *budget) collect(c *Conn) int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n := int64(c.wait.granted)
-	c.wait.granted = 0
+	if c.wait.line != nil {
+		return 0
+	}
+	n := int64(c.wait.need)
+	c.wait.need = 0
 	return n
 }
 
@@ -188,10 +207,11 @@ func (b *budget) leave(c *Conn) {
 	b.mu.Lock()
 	if c.wait.line != nil {
 		b.remove(c)
+		c.wait.need = 0
 	}
 	b.parkedBytes -= int64(c.wait.parkedBytes)
 	b.permitBytes -= int64(c.wait.permitBytes)
-	n := int64(c.wait.granted)
+	n := int64(c.wait.need)
 	c.wait = waitNode{}
 	b.unpark()
 	b.admit() // c may have been blocking the head of the queue.
@@ -247,6 +267,7 @@ func (g *grantTask) RunOnLoop(l *Loop) {
 		now := l.now()
 		c.admission, c.admittedAt = admissionGranted, InstantOf(now)
 		l.receiving.touch(&c.receiving, c, now)
+		l.watchSlowFrames(now)
 	case c.phase != phaseServing || c.stopped():
 		l.server.budget.release(n) // It will not read now, so let the next one in.
 	default:

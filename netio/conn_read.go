@@ -182,6 +182,9 @@ func (c *Conn) noteProgress(n int, now time.Time) {
 	received := c.asm.received()
 	if n >= received || n > received%progressBytes {
 		c.loop.receiving.touch(&c.receiving, c, now)
+		if c.loop.timer.shed.IsZero() {
+			c.loop.watchSlowFrames(now)
+		}
 	}
 }
 

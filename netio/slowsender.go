@@ -11,10 +11,17 @@ import (
 // limit. A frame without a permit is parked: it keeps only the bytes received so far, outside the budget, and is not read until
 // it gets a permit. A sender that is still making progress is closed, after SlowTimeout, only if there is no room left to park
 // it either. Options.ShedSlowFrames closes it at once.
+//
+// A waiting frame shows whether it is slow only once it is admitted. At slowFrameAge for each, the last of a crowd would wait for
+// many seconds. So with Options.ShedSlowFrames, once the permits have run out, a short pause already makes a frame slow.
 
 const (
 	slowFrameAge   = 500 * time.Millisecond // a frame is slow if it takes longer, not counting its wait for the budget
 	slowSenderPoll = 250 * time.Millisecond
+
+	shedPoll    = 50 * time.Millisecond  // the longest interval between sweeps with Options.ShedSlowFrames
+	queueTime   = 150 * time.Millisecond // how long it should take to try all waiting frames
+	patienceMin = 10 * time.Millisecond  // a shorter pause says nothing about a sender
 )
 
 // awaitsPeer reports whether the frame in asm is waiting for the peer to send, and not for the server to read.
@@ -23,6 +30,41 @@ func (c *Conn) awaitsPeer() bool {
 }
 
 func (c *Conn) receivingSince() Instant { return max(c.frameBegan, c.admittedAt) }
+
+// sendsSlowly reports whether the frame in asm has taken too long, or has paused for longer than patience and its distance explain.
+func (c *Conn) sendsSlowly(now time.Time, patience time.Duration) bool {
+	if c.receivingSince().Age(now) >= slowFrameAge {
+		return true
+	}
+	pause := c.receiving.at.Age(now)
+	return pause >= patience && pause >= patience+2*c.socket.roundTrip() && !c.socket.hasInput()
+}
+
+// patience returns for how long a frame may pause, so that all waiting frames get their turn within queueTime.
+func (b *budget) patience() time.Duration {
+	if !b.shedsSlow || b.queued.Load() == 0 {
+		return slowFrameAge
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.neededPeak == 0 {
+		return slowFrameAge
+	}
+	least := patienceMin
+	if b.parkedBytes == 0 { // The crowd may all be fast, so allow for a retransmission.
+		least = slowFrameAge / 2
+	}
+	share := float64(b.hard.Load()-b.heldBytes-b.permitBytes) / float64(b.neededPeak) // of the queue that is admitted at a time
+	return min(max(time.Duration(share*float64(queueTime)), least), slowFrameAge)
+}
+
+// watchSlowFrames schedules the next sweep for slow frames on a server that sheds them. The general sweep is too rare for that.
+func (l *Loop) watchSlowFrames(now time.Time) {
+	if b := l.server.budget; b.shedsSlow && l.receiving.first != nil {
+		l.timer.shed = earlier(l.timer.shed, now.Add(min(b.patience()/4, shedPoll)))
+		l.timer.arm()
+	}
+}
 
 // sweepStalledFrames closes connections whose peer has stalled in the middle of a frame, but only while memory is short.
 func (l *Loop) sweepStalledFrames(now time.Time) {
@@ -45,8 +87,9 @@ func (l *Loop) sweepSlowFrames(now time.Time) {
 		return
 	}
 	var slow []*Conn
+	patience := b.patience()
 	for n := l.receiving.first; n != nil; n = n.next {
-		if c := n.conn; c.awaitsPeer() && c.asm.size > o.SmallFrameBytes && c.receivingSince().Age(now) >= slowFrameAge {
+		if c := n.conn; c.awaitsPeer() && c.asm.size > o.SmallFrameBytes && c.sendsSlowly(now, patience) {
 			slow = append(slow, c)
 		}
 	}
@@ -93,16 +136,28 @@ func (c *Conn) park() bool {
 
 func (b *budget) permitBytesMax() int64 { return b.soft / 2 }
 
+// permitRoom returns the limit of all permits. A server that sheds deducts what waiting frames hold, or they and the frames with
+// a permit could fill the budget, and nobody would be admitted. b.mu must be held.
+func (b *budget) permitRoom() int64 {
+	if b.shedsSlow {
+		return b.permitBytesMax() - b.heldBytes/2
+	}
+	return b.permitBytesMax()
+}
+
 // permit reports whether the frame of c has a permit, and acquires one if possible. c must not be queued.
 func (b *budget) permit(c *Conn) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if own := int64(c.wait.permitBytes); b.permitBytes > max(own, b.permitRoom()) { // The room has shrunk since it was given.
+		b.permitBytes, c.wait.permitBytes = b.permitBytes-own, 0
+	}
 	return c.wait.permitBytes > 0 || b.parked.first == nil && b.takePermit(c, int64(c.asm.size))
 }
 
 // takePermit acquires a permit if it fits. If no permit is outstanding, a frame of any size gets one, so that none starves.
 func (b *budget) takePermit(c *Conn, size int64) bool {
-	if b.permitBytes > 0 && b.permitBytes+size > b.permitBytesMax() {
+	if b.permitBytes > 0 && b.permitBytes+size > b.permitRoom() {
 		return false
 	}
 	b.permitBytes += size

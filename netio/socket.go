@@ -1,6 +1,8 @@
 package netio
 
 import (
+	"time"
+
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
 
@@ -114,6 +116,18 @@ func (s *socket) peek(p []byte) ([]byte, error) {
 
 // shut asks the kernel whether the peer has stopped sending.
 func (s *socket) shut() bool { return sys.Poll(s.fd, unix.POLLRDHUP) != 0 }
+
+// hasInput asks the kernel for input that the poller may not have reported yet.
+func (s *socket) hasInput() bool { return sys.Poll(s.fd, unix.POLLIN) != 0 }
+
+// roundTrip returns the shortest round trip to the peer so far, or 0 if that is unknown. The mean would include delayed ACKs.
+func (s *socket) roundTrip() time.Duration {
+	info, err := sys.TCPInfo(s.fd)
+	if err != nil {
+		return 0
+	}
+	return time.Duration(info.Min_rtt) * time.Microsecond
+}
 
 // writeKernel writes directly to the kernel, bypassing all layers.
 func (s *socket) writeKernel(p []byte) (int, error) {

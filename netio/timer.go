@@ -16,6 +16,7 @@ type timer struct {
 	handlers  []handlerTimer
 	sweep     time.Time
 	accept    time.Time // when accepting is tried again
+	shed      time.Time // when slow frames are next looked for, with Options.ShedSlowFrames
 	unmute    time.Time // when muted connections are next checked
 	coalesced time.Time // when coalescing ends
 	armed     time.Time // when the timerfd fires; zero if it is not armed
@@ -61,7 +62,7 @@ func (t *timer) sweepBy(in time.Duration) {
 // arm sets the timerfd, unless it is already set to fire early enough. Firing early is harmless, and a handler that keeps
 // postponing its timer thus costs no system calls.
 func (t *timer) arm() {
-	at := earlier(earlier(t.sweep, t.coalesced), earlier(t.accept, t.unmute))
+	at := earlier(earlier(earlier(t.sweep, t.shed), t.coalesced), earlier(t.accept, t.unmute))
 	for _, h := range t.handlers {
 		at = earlier(at, h.at)
 	}
@@ -91,6 +92,11 @@ func (l *Loop) onTimer() {
 		} else if l.count > 0 || l.proxied.ages.first != nil {
 			t.sweep = now.Add(t.period)
 		}
+	}
+	if !t.shed.IsZero() && !now.Before(t.shed) {
+		t.shed = time.Time{}
+		l.sweepSlowFrames(now)
+		l.watchSlowFrames(now)
 	}
 	for i := range t.handlers {
 		if h := &t.handlers[i]; !h.at.IsZero() && !now.Before(h.at) {

@@ -45,11 +45,12 @@ func Writev(fd int, slices [][]byte, _ *Iovecs) (int, error) {
 	return kernel.Write(fd, bytes.Join(slices, nil))
 }
 
-// TCPInfo tells only for how long keepalive probes, one a second, have gone unanswered.
+// TCPInfo tells only for how long keepalive probes, one a second, have gone unanswered. The shortest round trip is
+// always that of the slowest simulated network.
 func TCPInfo(fd int) (*unix.TCPInfo, error) {
 	silence := kernel.Silence(fd)
 	ms := uint32(silence.Milliseconds())
 	received, acknowledged, unsent := kernel.Traffic(fd)
 	return &unix.TCPInfo{Last_ack_recv: ms, Last_data_recv: ms, Probes: uint8(min(silence/time.Second, 9)),
-		Bytes_received: received, Bytes_acked: acknowledged, Notsent_bytes: uint32(unsent)}, nil
+		Bytes_received: received, Bytes_acked: acknowledged, Notsent_bytes: uint32(unsent), Min_rtt: 3000}, nil
 }
