@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -35,7 +36,11 @@ func TestSickNemesis(t *testing.T) {
 			m.need(second[n] != nil)
 			n.Settings["log.dirs"] += "," + second[n].dataDir
 		}
-		m.choose(slices.Concat(sickDiskFaults("disk", first), sickDiskFaults("second disk", second), m.sickHostFaults()))
+		faults := slices.Concat(sickDiskFaults("disk", first), sickDiskFaults("second disk", second), m.sickHostFaults())
+		if os.Getenv("MILLRACE_TEST_FAULTS") != "" { // It only measures the clients' own timeouts, which it has to outlast.
+			faults = append(faults, nemesisFault{"silent host", keepsData, 90 * time.Second, m.silence})
+		}
+		m.choose(faults)
 		m.start()
 		m.clients = m.startRealClients(m.pauses)
 		m.need(m.clients != nil)
@@ -123,6 +128,13 @@ func (m *nemesis) sickHostFaults() []nemesisFault {
 		}},
 		{"sick: starved CPU", keepsData, lastingFault, m.starve},
 	}
+}
+
+// silence drops all packets to and from a node, also those of clients.
+func (m *nemesis) silence(n *brokertest.Node) (heal func()) {
+	m.runAt(n, "nft add rule ip lab input drop; ip neigh replace %s dev eth0 lladdr 02:00:00:00:00:01 nud permanent", labHost)
+	m.cutOff(n)
+	return m.heal
 }
 
 // starve lets a node run for a twentieth of the time, as a CPU quota would.
