@@ -144,7 +144,7 @@ func (l *loop) fetchOnWorker(f *fetchRequest, of work.Class) {
 	l.server.node.Work.Run(of, func() { q.During(func() { f.runOnWorker(of) }) })
 }
 
-// workerWait owns the wait of a fetch or share fetch that a worker has. Nothing else of the request may be touched meanwhile.
+// workerWait owns the wait of a request for log reads that a worker has. Nothing else of the request may be touched meanwhile.
 type workerWait conn
 
 func (l *loop) watchWorker(w *purgatory.Wait[*engine.Shard], c *conn) {
@@ -153,10 +153,10 @@ func (l *loop) watchWorker(w *purgatory.Wait[*engine.Shard], c *conn) {
 	l.armTimer()
 }
 
-// workerLate closes the connection of a fetch that is probably stuck on a disk, since a worker cannot be interrupted.
+// workerLate closes the connection of a request that is probably stuck on a disk, since a worker cannot be interrupted.
 func (l *loop) workerLate(w *purgatory.Wait[*engine.Shard], c *conn) {
 	if slices.ContainsFunc(l.server.node.Health.Report().Disks, func(d health.DiskReport) bool { return d.ReadsStalled }) {
-		c.net.Close("a fetch waits for a stalled data directory")
+		c.net.Close("a read waits for a stalled data directory")
 	} else {
 		l.watchWorker(w, c)
 	}

@@ -3,7 +3,9 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/engine"
 	"millrace/kafka/call"
+	"millrace/kafka/purgatory"
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/netio"
@@ -22,6 +24,8 @@ type job struct {
 	reserved int          // partitions counted in Server.wide
 	reply    *perf.Buffer // If nil, the connection is closed.
 	reason   string       // Why the connection is closed.
+
+	wait purgatory.Wait[*engine.Shard] // see workerWait
 }
 
 func (l *loop) work(e *exchange) {
@@ -32,6 +36,9 @@ func (l *loop) work(e *exchange) {
 	class := work.Ordinary
 	if e.charged > largeRequest {
 		class = work.Large
+	}
+	if e.api.key == keyListOffsets { // A search by time reads the log.
+		l.watchWorker(&j.wait, e.conn)
 	}
 	switch c := l.server.catchUpOf(e.api); {
 	case e.api.key == keyApiVersions:
@@ -111,6 +118,7 @@ func (j *job) encode(response kmsg.Response, room int) {
 
 // RunOnLoop sends the response.
 func (j *job) RunOnLoop(*netio.Loop) {
+	j.loop.polls.Remove(&j.wait)
 	j.loop.server.answered(j.e)
 	if j.reply == nil {
 		j.loop.closeConn(j.e, j.reason)
