@@ -199,11 +199,17 @@ func (p *produceRequest) finished(a *engine.Append) {
 	p.e.conn.loop.freeAppend(a)
 }
 
-// produced answers a request once all its appends are done. With acks=0, the only way to signal an error is to close the
-// connection.
+// produced answers a request once all its appends are done.
 func (l *loop) produced(p *produceRequest) {
-	e := p.e
 	l.polls.Remove(&p.wait)
+	if !l.checksGaps(p) {
+		l.answerProduce(p)
+	}
+}
+
+// answerProduce ends a request. With acks=0, the only way to signal an error is to close the connection.
+func (l *loop) answerProduce(p *produceRequest) {
+	e := p.e
 	l.server.answered(e)
 	l.server.metrics.ProducedBytes.Add(p.accepted)
 	e.conn.client.Produced.Add(p.accepted)

@@ -27,6 +27,7 @@ type catchUp struct {
 	waiting  []func()  // The requests for the next round.
 	deadline time.Time // The deadline of the first of them.
 	covered  time.Time // start of the last finished round
+	passed   time.Time // start of the last round whose barrier has passed
 }
 
 // needed reports whether a request must still wait. A node that is cut off from the controller would wait in vain.
@@ -37,6 +38,13 @@ func (c *catchUp) needed(e *exchange) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return e.Received.After(c.covered)
+}
+
+// passedSince reports whether this node is known to have applied all that was committed at a time.
+func (c *catchUp) passedSince(t time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.passed.Before(t)
 }
 
 // then calls resume on another goroutine after the wait. resume must not block.
@@ -61,12 +69,15 @@ func (c *catchUp) run() {
 		c.mu.Unlock()
 
 		ctx, cancel := context.WithDeadline(c.server.ctx, deadline)
-		_ = c.server.node.Raft.Barrier(ctx) // on failure the responses may be stale, which clients handle
+		err := c.server.node.Raft.Barrier(ctx) // on failure the responses may be stale, which clients handle
 		cancel()
 
 		c.mu.Lock()
 		more = len(c.waiting) > 0
 		c.covered, c.running = began, more
+		if err == nil {
+			c.passed = began
+		}
 		c.mu.Unlock()
 		for _, resume := range waiting {
 			resume()
