@@ -80,12 +80,16 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
 	sh.transactions.trim(min(p.from, sh.Cleaned()))
 	job.TombstoneBound = min(p.bound, sh.tombstonesDroppable())
-	if job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated {
+	replicated := job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated
+	if replicated {
 		for _, e := range sh.epochsLocked().epochList {
 			job.EpochStarts = append(job.EpochStarts, e.Start)
 		}
 	}
 	sh.mu.Unlock()
+	if replicated {
+		job.Recent = sh.recentAppends()
+	}
 	var err error
 	job.Aborted, err = sh.transactions.allAborted(end)
 	return job, err
@@ -98,13 +102,34 @@ func (p *compactionPlan) stillValid(job *compact.Job) bool {
 	return p.replaced == len(p.segments) || p.current(p.segments[p.replaced:], job.Segments[p.replaced:])
 }
 
-// lastAppendsStep limits how many producers lastAppends visits per lock acquisition, since appends wait for the lock.
-const lastAppendsStep = 256
-
-// lastAppends returns the last append of each producer whose last append ends below the given offset. Appends continue during
-// the scan, so a producer that appends again in the meantime may or may not be included.
+// lastAppends returns the last append of each producer whose last append ends below the given offset.
 func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 	last := make(map[int64]compact.LastAppend)
+	sh.visitProducers(func(p *producerState) {
+		if batch := &p.batches[len(p.batches)-1]; batch.lastOffset < below {
+			last[p.id] = compact.LastAppend{Epoch: p.epoch, Sequence: batch.lastSequence, Offset: batch.lastOffset}
+		}
+	})
+	return last
+}
+
+// recentAppends returns the recent appends of the producers that have written more than one.
+func (sh *Shard) recentAppends() map[int64]compact.RecentAppends {
+	recent := make(map[int64]compact.RecentAppends)
+	sh.visitProducers(func(p *producerState) {
+		if first := &p.batches[0]; len(p.batches) > 1 {
+			recent[p.id] = compact.RecentAppends{From: first.baseOffset, Epoch: p.epoch, SequenceBefore: nextSequence(first.baseSequence, -1)}
+		}
+	})
+	return recent
+}
+
+// lastAppendsStep limits how many producers are visited per lock acquisition, since appends wait for the lock.
+const lastAppendsStep = 256
+
+// visitProducers calls visit, under the shard's lock, for each producer that has batches. Appends continue during the scan, so
+// a producer may be visited more than once.
+func (sh *Shard) visitProducers(visit func(*producerState)) {
 	var at *producerState // the producer visited last; the scan resumes after it unless it has written since
 	seen, done := int64(0), false
 	for !done {
@@ -116,16 +141,14 @@ func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 		}
 		for n := 0; n < lastAppendsStep && next != nil; n++ {
 			at, seen = next, next.seen
-			if n := len(at.batches); n > 0 && at.batches[n-1].lastOffset < below {
-				batch := &at.batches[n-1]
-				last[at.id] = compact.LastAppend{Epoch: at.epoch, Sequence: batch.lastSequence, Offset: batch.lastOffset}
+			if len(at.batches) > 0 {
+				visit(at)
 			}
 			next = at.next
 		}
 		done = next == nil
 		sh.mu.Unlock()
 	}
-	return last
 }
 
 // noteCleaned stores the progress of compaction. It does not fsync: if a power cut loses the update, the work is repeated.

@@ -27,6 +27,9 @@ type Job struct {
 	// Last holds the last append of each producer whose last append is in the segments. That append is kept, without its
 	// records if necessary, so that a retry of it is still recognized as a duplicate.
 	Last map[int64]LastAppend
+	// Recent holds, for a replicated shard, the appends of each producer that are kept in the same way, because a replica
+	// rebuilds the producer's state from them when it copies or truncates the log.
+	Recent map[int64]RecentAppends
 	// EpochStarts are the sorted offsets at which leader epochs begin. The append before each is kept in the same way, so that
 	// a replica that copies the log learns where each epoch ended.
 	EpochStarts []int64
@@ -54,6 +57,14 @@ type LastAppend struct {
 	Epoch    int16
 	Sequence int32 // of its last record
 	Offset   int64 // of its last record
+}
+
+// RecentAppends identifies the appends that a producer may still retry, and the one before them, which becomes its last if they
+// are all truncated.
+type RecentAppends struct {
+	From           int64 // first offset of those that it may retry
+	Epoch          int16
+	SequenceBefore int32 // of the last record before them
 }
 
 // Report is a message to the store. The last one of a job has a Result or a Failure; after any other, the compactor

@@ -204,8 +204,13 @@ func (j *Job) expired(h *model.AppendHeader) bool {
 	return h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= j.Now && h.LastOffset < j.TombstoneBound
 }
 
-// keepsHeader reports whether an append is the last of a producer or of a leader epoch.
+// keepsHeader reports whether an append is among the last of a producer, or the last of a leader epoch.
 func (j *Job) keepsHeader(h *model.AppendHeader) bool {
+	if r, ok := j.Recent[h.ProducerID]; ok && h.BaseSequence >= 0 && h.ProducerEpoch == r.Epoch {
+		if h.LastOffset >= r.From || h.LastSequence == r.SequenceBefore {
+			return true
+		}
+	}
 	last, ok := j.Last[h.ProducerID]
 	_, endsEpoch := slices.BinarySearch(j.EpochStarts, h.LastOffset+1)
 	return endsEpoch || ok && last == LastAppend{h.ProducerEpoch, h.LastSequence, h.LastOffset}
