@@ -183,14 +183,15 @@ func (w *metadataWriter) endTopic(name string, withOperations bool) {
 }
 
 func (w *metadataWriter) partition(image *cluster.Image, id model.ShardID, p *cluster.Partition) {
-	code, leader := errcode.None, w.node.LeaderOf(id, p)
+	leader, epoch := w.node.Referral(id, p)
+	code := errcode.None
 	if leader < 0 {
 		code = errcode.LeaderNotAvailable
 	}
 	w.b = wire.AppendInt16(w.b, code)
 	w.b = wire.AppendInt32(w.b, id.Partition)
 	w.b = wire.AppendInt32(w.b, leader)
-	w.int32From(7, p.LeaderEpoch)
+	w.int32From(7, epoch)
 	w.nodes(p.Replicas)
 	w.nodes(p.ISR)
 	if w.version >= 5 {

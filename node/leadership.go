@@ -23,6 +23,18 @@ func (n *Node) LeaderOf(id model.ShardID, p *cluster.Partition) int32 {
 	return cluster.NoLeader
 }
 
+// Referral returns the leader and epoch for a Metadata response. Unlike LeaderOf, it may be ahead of this broker's image.
+// Leader hints do not use it: franz-go would move only its consumer, and stop the refreshes for which its producer waits.
+func (n *Node) Referral(id model.ShardID, p *cluster.Partition) (leader, epoch int32) {
+	if n.Control != nil {
+		// A response has only the addresses of the brokers that are live in the image.
+		if s, ok := n.Control.Successor(id); ok && s.Epoch > p.LeaderEpoch && n.Image().Live(s.Leader) {
+			return s.Leader, s.Epoch
+		}
+	}
+	return n.LeaderOf(id, p), p.LeaderEpoch
+}
+
 // ControllerID returns the Raft leader, which also coordinates all groups, or NoLeader.
 func (n *Node) ControllerID() int32 {
 	if !n.Clustered() {

@@ -41,6 +41,8 @@ type Agent struct {
 
 	lease atomic.Pointer[lease]
 	term  atomic.Pointer[term] // nil unless this node is the controller
+
+	successors atomic.Pointer[map[model.ShardID]Successor] // nil while the broker has a lease
 }
 
 // New returns the agent of a registered broker. It acts as the controller whenever its node leads Raft.
@@ -49,6 +51,7 @@ func New(o Options) *Agent {
 	a.ctx, a.stop = context.WithCancel(context.Background())
 	a.lease.Store(&lease{grantor: cluster.NoLeader})
 	tailsQuery.Answer(o.RPC, a.localTails)
+	successorsQuery.Answer(o.RPC, a.listSuccessors)
 	o.Peers.Handle(peer.Control, a.serveHeartbeats)
 	a.workers.Go(a.runTerms)
 	return a
@@ -59,6 +62,7 @@ func (a *Agent) Start() {
 	a.workers.Go(a.runHeartbeats)
 	a.workers.Go(a.reportLease)
 	a.workers.Go(a.timeController)
+	a.workers.Go(a.followSuccessors)
 }
 
 // Close stops the agent.
