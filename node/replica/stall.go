@@ -77,6 +77,13 @@ func (l *Leader) Stranded(now time.Duration) bool {
 	return stalled >= spareMin && stalled == len(l.state.ISR)-1
 }
 
+// HeldUp reports whether an in-sync follower is slow, and may soon count as stalled.
+func (l *Leader) HeldUp(now time.Duration) bool {
+	return l.stall > 0 && slices.ContainsFunc(l.followers, func(f *Progress) bool {
+		return f.delay(now) > l.stall.Slow() && slices.Contains(l.state.ISR, f.NodeID)
+	})
+}
+
 // SetSlowDisk tells the leader whether its own disk is slow. Its followers then get few records, so one may only seem to keep up.
 func (l *Leader) SetSlowDisk(slow bool) { l.slowDisk = slow }
 

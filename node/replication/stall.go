@@ -26,6 +26,7 @@ func (r *Replicator) Evacuate(e *Evacuation) {
 
 // Stalls is what the last sweep has found in the partitions that this broker leads.
 type Stalls struct {
+	HeldUp   bool              // an in-sync follower is slow
 	Stranded int               // partitions whose in-sync followers have all stalled
 	Ejected  map[int32]Ejected // by follower
 }
@@ -47,6 +48,7 @@ func (p *partition) countStalls(s *Stalls) {
 	if p.leader == nil {
 		return
 	}
+	s.HeldUp = s.HeldUp || p.leader.HeldUp(p.r.now())
 	if p.leader.Stranded(p.r.now()) {
 		s.Stranded++
 	}
