@@ -14,8 +14,8 @@ var (
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
 	logPower          = aim{"log", "^power cut"}
 	logOldCopy        = aim{"log", "old copy|pause"}
-	logOldSnapshot    = aim{"log", "old snapshot"}
-	logFailedDisks    = aim{"log", "failed disk"}
+	unnoticedRestore  = aim{"compaction", "unnoticed restore"}
+	logLostSegment    = aim{"log", "lost first segment"}
 	logMoves          = aim{"log", "reassignment"}
 	logLastReplica    = aim{"log", "last in-sync"}
 	logOnlyReplica    = aim{"log", "only replica"}
@@ -33,7 +33,7 @@ var (
 	queueCrashes      = aim{"queue", "^kill|cut off"}
 	queueRefusals     = aim{"queue", "dead letters"}
 	growth            = aim{"growth", ""}
-	mqttDamage        = aim{"mqtt", "flipped bit|preferred"}
+	mqttDamage        = aim{"mqtt", "damaged fresh"}
 	mqttCrashes       = aim{"mqtt", "^kill|slow disk"}
 	storeFaults       = aim{"tiering", "store"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
@@ -49,8 +49,8 @@ var rules = []rule{
 	{"a restart begins a new leader epoch", logOnlyReplica, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
-	{"a node that returns unfenced leaves its ISRs", logOldSnapshot, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
-	{"a lost first segment is damage", logFailedDisks, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
+	{"a node that returns unfenced leaves its ISRs", unnoticedRestore, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
+	{"a lost first segment is damage", logLostSegment, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
 		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},

@@ -78,11 +78,16 @@ func (s *simulation) restoreSnapshot(n *bt.Node) (end func()) {
 		}
 		defer func() { s.truce = false }()
 		n.Spawn(s.t)
-		s.await("the restored node is ready or refuses", func() bool { return n.Ready() || !n.Alive() })
-		if !n.Alive() && adviceToRejoin.MatchString(lastLine(n)) {
-			s.removeState(n)
-			n.Spawn(s.t)
-		}
+		s.followAdvice(n)
+	}
+}
+
+// followAdvice moves the cluster state of a restored node away, if the node asks for that.
+func (s *simulation) followAdvice(n *bt.Node) {
+	s.await("the restored node is ready or refuses", func() bool { return n.Ready() || !n.Alive() })
+	if !n.Alive() && adviceToRejoin.MatchString(lastLine(n)) {
+		s.removeState(n)
+		n.Spawn(s.t)
 	}
 }
 

@@ -98,6 +98,10 @@ func TestRandomFaults(t *testing.T) {
 			s.phase("a lasting fault")
 			s.outlast(bt.Pick(lasting...))
 			s.recover()
+		} else if solo := s.chosen(s.soloFaults()); len(solo) > 0 && (rand.IntN(6) == 0 || len(s.run.Faults) == 0) {
+			s.phase("a solo fault")
+			s.injectSolo(bt.Pick(solo...))
+			s.recover()
 		}
 		s.phase("verification")
 		for _, l := range s.loads {
