@@ -157,7 +157,7 @@ func (a *Agent) admit(join meta.Admission) (meta.Member, error) {
 	}
 	m, err = a.Meta.Admit(ctx, join)
 	// An attempt that this node made before a restart may have taken the seat since the members were listed.
-	if errors.Is(err, meta.ErrRefused) && join.Replaces != 0 {
+	if errors.Is(err, meta.ErrRefused) {
 		if now, failed := a.Meta.Quorum(ctx); failed != nil || !slices.EqualFunc(now.Members, q.Members, sameMember) {
 			return m, errors.New("the members have changed meanwhile")
 		}

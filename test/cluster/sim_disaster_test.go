@@ -180,6 +180,26 @@ func TestN74MemberStartsWhileTheNameOfAnotherLeadsToIt(t *testing.T) {
 	})
 }
 
+func TestN77RemovedNodeRestartedDuringItsAdmissionJoins(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		for range 5 {
+			controller := s.Controller(s.t, s.Nodes[0])
+			n := s.Others(controller)[0]
+			startEmpty := s.remove(n)
+			time.Sleep(beyondSession)
+			time.AfterFunc(400*time.Millisecond, hang(controller, ""))
+			// Both attempts wait behind this write, and then get the same list of members.
+			bt.Dial(s.t, controller.Addr).Send(bt.CreateTopicsRequest(false, bt.NewTopicSpec(bt.FreshName("busy"), 1, nil)), 7)
+			startEmpty()
+			time.Sleep(200 * time.Millisecond)
+			s.kill(n)
+			n.Restart(s.t)
+			time.Sleep(beyondSession)
+		}
+	})
+}
+
 func TestN77NodeRestartedDuringItsAdmissionJoins(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.start()
