@@ -16,6 +16,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
+const starvedCPU = "sick: starved CPU"
+
 // sicknesses are the faults of one node's disk, CPU or links to its peers. None may hold up a client for longer than pauseMax.
 func (s *simulation) sicknesses() []simFault {
 	return []simFault{
@@ -24,7 +26,7 @@ func (s *simulation) sicknesses() []simFault {
 		{"sick: stalling data disk", needsNode, func(n *bt.Node) func() { return delayData(n, 2*time.Second) }},
 		{"sick: lost link", 0, func(n *bt.Node) func() { return isolate(n, bt.Pick(s.Others(n)...)) }},
 		{"sick: slow links", 0, s.throttleLinks},
-		{"sick: starved CPU", needsNode, s.starve},
+		{starvedCPU, needsNode, s.starve},
 	}
 }
 
@@ -112,6 +114,9 @@ func (s *simulation) outlastSickness(f simFault, n *bt.Node) {
 		s.t.Errorf("the workloads have gone on only after %v", pauseMax+took)
 	}
 	s.lasting = false
+	if f.name == starvedCPU { // The node still answers, so even the clients that were not timed must go on.
+		s.awaitProgress()
+	}
 	watching.Wait()
 	end()
 	s.release(f.needs, n)

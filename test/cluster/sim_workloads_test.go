@@ -108,9 +108,13 @@ func (s *simulation) addMQTT() {
 func (s *simulation) startMQTT() {
 	w := s.startMQTTLoad()
 	awaitProgress := func() {
-		if s.lasting { // The other clients have no keep alive, and would stay with a silent node.
+		switch {
+		case s.lasting && s.run.Faults[starvedCPU] > 0:
+			// Roaming clients hang up sooner than a starved node can answer, so their pauses are of their own making.
+			w.awaitAcks(slices.DeleteFunc(slices.Clone(w.sources), func(p *mqttSource) bool { return slices.Contains(w.roaming, p) }))
+		case s.lasting: // The other clients have no keep alive, and would stay with a silent node.
 			w.awaitAcks(w.roaming)
-		} else {
+		default:
 			w.awaitTraffic()
 		}
 	}
