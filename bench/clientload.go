@@ -60,7 +60,7 @@ func (l *clientLoad) connect(ctx context.Context) (err error) {
 		g := &clientGroup{load: l, next: make([]int64, s.Partitions)}
 		g.fetched, g.latency = true, newHistogram()
 		signal := sync.OnceFunc(func() { assigned <- struct{}{} })
-		g.client, err = l.newClient(kgo.ConsumerGroup(l.topic.name+"-"+strconv.Itoa(i)), kgo.ConsumeTopics(l.topic.name),
+		g.client, err = l.newClient(kgo.ConsumerGroup(l.groupName(i)), kgo.ConsumeTopics(l.topic.name),
 			kgo.FetchMaxWait(500*time.Millisecond), kgo.WithHooks(traffic{&g.tally, kmsg.Fetch}),
 			kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { signal() }))
 		if err != nil {
@@ -92,9 +92,17 @@ func (l *clientLoad) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-func (l *clientLoad) close() {
+func (l *clientLoad) groupName(i int) string { return l.topic.name + "-" + strconv.Itoa(i) }
+
+// close ends the clients and deletes their groups. Errors are ignored, since they do not affect the figures.
+func (l *clientLoad) close(ctx context.Context) {
 	for _, client := range l.clients {
 		client.Close()
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
+	defer cancel()
+	for i := range l.groups {
+		_, _ = l.runner.adm.DeleteGroups(ctx, l.groupName(i))
 	}
 }
 

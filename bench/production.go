@@ -71,7 +71,7 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 	}
 	m := r.measurement(s)
 	load := newClientLoad(r, t, s, m.gate)
-	defer load.close()
+	defer load.close(ctx)
 	if err := load.connect(ctx); err != nil {
 		return nil, err
 	}
