@@ -194,6 +194,11 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 	c.counter("engine_sync_errors_total", "Fsyncs that failed; the data directory then accepts no more writes.", &m.SyncErrors)
 	c.counter("engine_early_syncs_total", "Batches of fsyncs done early to stay within the limit of open segment files.", &m.EarlySyncs)
 	c.histogram("engine_sync_seconds", "Duration of one batch of fsyncs.", microsecond, &m.SyncDuration)
+	c.counter("engine_journal_writes_total", "Writes to the journal.", &m.JournalWrites)
+	c.counter("engine_journal_syncs_total", "Fsyncs of the journal.", &m.JournalSyncs)
+	c.counter("engine_journal_entries_total", "Journal entries, each in place of a write or an fsync of a segment.", &m.JournalEntries)
+	c.counter("engine_journal_deferred_bytes_total", "Bytes of appends written to the journal before their segments.", &m.DeferredBytes)
+	c.gauge("engine_journal_bytes", "Size of the journal files.", &m.JournalSize)
 	c.gauge("engine_space_low", "1 while appends are refused for lack of disk space.", &m.SpaceLow)
 	c.gauge("engine_segments_open", "Open segment files.", &m.SegmentsOpen)
 	limit("engine_segments_open_limit", "Limit of open segment files; beyond it the least recently used one is closed.",

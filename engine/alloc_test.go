@@ -26,14 +26,21 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 		name     string
 		flush    int64
 		producer bool
-	}{{"plain", 0, false}, {"idempotent", 0, true}, {"flush each", 1, true}} {
+		journal  bool
+	}{{"plain", 0, false, false}, {"idempotent", 0, true, false}, {"flush each", 1, true, false}, {"journal", 1, true, true}} {
 		t.Run(c.name, func(t *testing.T) {
-			s := openTest(t, testOptions(t, t.TempDir()))
+			o := testOptions(t, t.TempDir())
+			o.JournalRoundMin = 1
+			s := openTest(t, o)
 			sink := &plainSink{done: make(chan *Append, 64)}
 			s.SetSinks([]Sink{sink})
 			sh := s.shard(1, ShardConfig{FlushMessages: c.flush})
 			sh.Watch(0)
 			b := batchOf(100, 100, 1)
+			if c.journal {
+				s.EnableJournal()
+				b = batchOf(100, 16, 1)
+			}
 			a := appendOf(b)
 			if c.producer {
 				a.Header.ProducerID, a.Header.ProducerEpoch = 7, 0

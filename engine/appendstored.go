@@ -29,6 +29,11 @@ type Completion interface {
 // Errors: ErrCorrupt for invalid bytes, ErrDiverged if they do not continue the log, and the storage and backpressure errors of
 // Submit. Calls for one shard must not overlap. AppendStored blocks only if the first append straddles the log start.
 func (sh *Shard) AppendStored(stored []byte, done Completion) error {
+	return sh.appendStored(stored, done, nil)
+}
+
+// appendStored leaves the start of the write to round, unless that is nil.
+func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) error {
 	if err := sh.store.refusal(); err != nil {
 		return err
 	}
@@ -49,6 +54,9 @@ func (sh *Shard) AppendStored(stored []byte, done Completion) error {
 	err = sh.admitStoredLocked(&run)
 	if err == nil {
 		sh.gatherStoredLocked(stored, done)
+	}
+	if err == nil && round != nil && !sh.queued {
+		sh.queued, round.shards = true, append(round.shards, sh)
 	}
 	sh.unlockAndQueue(err == nil)
 	return err

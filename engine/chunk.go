@@ -36,6 +36,7 @@ type part struct {
 	handle   *handle
 	err      error // why it could not be written
 	made     bool  // the segment was created for this part
+	masks    bool  // it overwrites what a failed write may have left
 }
 
 // chunk holds the appends of one shard that are written and published together.

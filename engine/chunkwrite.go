@@ -19,6 +19,12 @@ func (c *chunk) write() {
 		return
 	}
 	s, start := c.shard.store, time.Now()
+	if err := c.parts[0].segment.writeAllDeferred(); err != nil {
+		for i := range c.ops {
+			c.ops[i].Err = err
+		}
+		return
+	}
 	s.fs.Write(c.ops)
 	s.metrics.noteWrite(&s.metrics.PlainBytes, c, start)
 	s.space.wrote(c.bytes)
@@ -103,7 +109,7 @@ func (c *chunk) addOp(p *part) {
 	if n := p.zerosBehind(); n > 0 {
 		c.bufs = append(c.bufs, zeros[:n])
 	}
-	p.op = len(c.ops)
+	p.op, p.masks = len(c.ops), p.segment.staleEnd != 0
 	c.ops = append(c.ops, diskio.WriteOp{
 		File: p.handle.file, Pos: p.position, Bufs: c.bufs[first:len(c.bufs):len(c.bufs)],
 	})

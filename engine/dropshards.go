@@ -248,6 +248,9 @@ func (s *Store) forgetRecords(shards ...*Shard) error {
 	for i, sh := range shards {
 		ids[i] = sh.id
 		sh.checkpoint.version.Add(1)
+		if sh.journaled.Load() {
+			s.firstNumber.Store(max(s.firstNumber.Load(), sh.nextNumber))
+		}
 	}
 	err := s.index.DropShards(ids...)
 	s.catalogue.Unlock()

@@ -32,7 +32,8 @@ func (r *testReplica) submit() *Append {
 
 type signalObserver chan struct{}
 
-func (o signalObserver) LogMoved() { signal(o) }
+func (o signalObserver) LogMoved()   { signal(o) }
+func (o signalObserver) RoundEnded() {}
 
 func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 	r, moved := newReplica(t, 1, ShardConfig{}), make(signalObserver, 1)

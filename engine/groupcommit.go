@@ -1,14 +1,12 @@
 package engine
 
-import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"sync"
-	"sync/atomic"
-	"time"
+import "sync"
 
-	"millrace/diskio"
+const (
+	// journaledChunkMax is the size from which a chunk is not worth writing to the device twice.
+	journaledChunkMax = 64 << 10
+	// journaledRoundMax limits one write to the journal.
+	journaledRoundMax = 8 << 20
 )
 
 // groupCommitter is a goroutine that fsyncs chunks before they are published. One group commit covers all waiting chunks, while
@@ -17,13 +15,14 @@ import (
 // A shard always uses the same committer. There are few of them, because more committers mean smaller batches: on two CPUs with
 // 100 partitions and flush.messages=1, one reached 6,600-11,900 requests/s and four 5,600-9,800 (millrace bench run P7).
 //
-// A round, in order: collect notes how far each dirty segment is written; syncDirs makes new directory entries durable;
-// syncTogether fsyncs the files in one batch and waits for concurrent fsyncs of the same files; noteSynced records the
-// durable positions; the chunks are published, or all fail; the sinks are called.
+// A round copies small chunks into the journal, whose one fsync serves all their shards, and fsyncs the segments of the others.
+// Then the chunks are published, or all fail.
 type groupCommitter struct {
 	store   *Store
 	deliver deliverer
 	group   syncGroup
+	journal *journalStream
+	small   []*chunk
 	wake    chan struct{}
 	stop    chan struct{}
 
@@ -33,7 +32,8 @@ type groupCommitter struct {
 }
 
 func newGroupCommitter(s *Store) *groupCommitter {
-	return &groupCommitter{store: s, deliver: deliverer{store: s}, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+	return &groupCommitter{store: s, deliver: deliverer{store: s}, journal: s.syncJournal.newStream(),
+		wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
 // enqueue queues a written chunk for the next group commit. A shard's chunks must arrive in log order.
@@ -56,11 +56,7 @@ func (y *groupCommitter) round() bool {
 	if len(chunks) == 0 {
 		return false
 	}
-	y.group.reset()
-	for _, c := range chunks {
-		y.group.add(c.shard)
-	}
-	err := y.group.sync(y.store)
+	err := y.commit(chunks)
 	for i, c := range chunks {
 		if err != nil {
 			y.deliver.fail(c, 0, err)
@@ -73,246 +69,57 @@ func (y *groupCommitter) round() bool {
 	return true
 }
 
-// syncGroup fsyncs all written bytes of a set of shards as one batch. It is reusable, but not safe for concurrent use.
-type syncGroup struct {
-	shards   []*Shard
-	segments []*segment
-	upTo     []int64
-	handles  []*handle
-	ops      []diskio.SyncOp
-}
-
-func (g *syncGroup) reset() {
-	clear(g.shards)
-	clear(g.segments)
-	clear(g.handles)
-	clear(g.ops)
-	g.shards, g.segments, g.upTo = g.shards[:0], g.segments[:0], g.upTo[:0]
-	g.handles, g.ops = g.handles[:0], g.ops[:0]
-}
-
-// add puts a shard into the group. Only consecutive duplicates are filtered; others are harmless.
-func (g *syncGroup) add(sh *Shard) {
-	if n := len(g.shards); n == 0 || g.shards[n-1] != sh {
-		g.shards = append(g.shards, sh)
+// commit makes the chunks durable.
+func (y *groupCommitter) commit(chunks []*chunk) error {
+	y.group.reset()
+	room := int64(0)
+	if y.journals(chunks) {
+		room = journaledRoundMax
 	}
-}
-
-// sync makes everything that the shards have written durable, including new files and directories. A failure is permanent and
-// the store accepts no more writes: the state of the page cache after a failed fsync is unknown, so a later successful fsync
-// would prove nothing about these bytes.
-func (g *syncGroup) sync(s *Store) error {
-	if err := s.Failed(); err != nil {
-		return err
-	}
-	for _, sh := range g.shards {
-		g.collect(sh)
-	}
-	if len(g.segments) == 0 {
-		return nil
-	}
-	for from, most := 0, s.handles.syncMax(); from < len(g.segments); from += most {
-		if err := g.syncSome(s, from, min(from+most, len(g.segments))); err != nil {
-			return err
+	for _, c := range chunks {
+		if c.bytes < min(room, journaledChunkMax) && c.journalable() && c.followsDurable() {
+			y.small, room = append(y.small, c), room-c.bytes
+			c.parts[0].segment.committed = c.parts[0].end // This round makes it so, or fails the store.
+		} else {
+			y.group.add(c.shard)
 		}
 	}
-	return nil
+	if len(y.small) > 0 {
+		y.journal.mu.Lock()
+		err := y.journal.writeLocked(y.small)
+		y.journal.unlock(err)
+		for i := 0; err != nil && i < len(y.small); i++ {
+			y.group.add(y.small[i].shard)
+		}
+		clear(y.small)
+		y.small = y.small[:0]
+	}
+	return y.group.sync(y.store)
 }
 
-// syncSome fsyncs the collected segments [from, to), holding their files open at the same time.
-func (g *syncGroup) syncSome(s *Store, from, to int) error {
-	g.handles, g.ops = g.handles[:0], g.ops[:0]
-	start := time.Now()
-	err := g.syncFiles(s, g.segments[from:to])
-	for _, h := range g.handles {
-		if h != nil {
-			h.release()
+// journals reports whether a round should use the journal: it has enough shards, or a recent one had.
+func (y *groupCommitter) journals(chunks []*chunk) bool {
+	shards := 1
+	for i := 1; i < len(chunks); i++ {
+		if chunks[i].shard != chunks[i-1].shard {
+			shards++
 		}
 	}
-	s.metrics.SyncDuration.observeSince(start)
-	if err != nil {
-		s.metrics.SyncErrors.Add(1)
-		return s.fail(err)
-	}
-	s.metrics.Syncs.Add(int64(len(g.ops)))
-	for i := from; i < to; i++ {
-		seg := g.segments[i]
-		seg.shard.noteSynced(seg, g.upTo[i])
-	}
-	return nil
+	set := y.journal.set
+	return set.usable() && (shards >= y.store.opts.JournalRoundMin || set.bytes.Load() > 0)
 }
 
-// collect adds the shard's segments that may have unsynced bytes, together with their current written positions.
-func (g *syncGroup) collect(sh *Shard) {
+// followsDurable reports whether all of the log before the chunk is durable, including the segment's directory entry. Otherwise a
+// replay would put the chunk behind a hole.
+func (c *chunk) followsDurable() bool {
+	p, sh := &c.parts[0], c.shard
+	s := p.segment
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	for _, seg := range sh.unsynced {
-		if !seg.removed.Load() {
-			g.segments = append(g.segments, seg)
-			g.upTo = append(g.upTo, seg.written.Load())
+	for _, other := range sh.unsynced {
+		if other.number < s.number {
+			return false
 		}
 	}
-}
-
-func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
-	for _, seg := range segments {
-		h, err := s.handles.openSegment(seg)
-		for err != nil && s.openLater(err) {
-			h, err = s.handles.openSegment(seg)
-		}
-		g.handles = append(g.handles, h)
-		if err != nil {
-			if seg.removed.Load() {
-				continue
-			}
-			return err
-		}
-		g.ops = append(g.ops, diskio.SyncOp{File: h.file})
-	}
-	if err := syncDirs(s, segments); err != nil {
-		return err
-	}
-	return g.syncTogether(s, segments)
-}
-
-// syncTogether submits the group's fsyncs. The kernel reports a writeback error to only one fsync per open file, so
-// success counts only after concurrent fsyncs of the same files have succeeded too.
-func (g *syncGroup) syncTogether(s *Store, segments []*segment) error {
-	s.syncEnded.L.Lock()
-	for _, seg := range segments {
-		seg.syncs++
-	}
-	s.syncEnded.L.Unlock()
-	s.fs.Sync(g.ops)
-	for i := range g.ops {
-		if err := g.ops[i].Err; err != nil {
-			s.fail(fmt.Errorf("sync %s: %w", g.ops[i].File.Name(), err))
-			s.noteSyncFailed()
-		}
-	}
-	s.syncEnded.L.Lock()
-	defer s.syncEnded.L.Unlock()
-	for _, seg := range segments {
-		seg.syncs--
-	}
-	s.syncEnded.Broadcast()
-	for _, seg := range segments {
-		for seg.syncs > 0 && s.Failed() == nil {
-			s.syncEnded.Wait()
-		}
-	}
-	return s.Failed()
-}
-
-// openRetry is the pause between attempts to open a file for fsync.
-const openRetry = 50 * time.Millisecond
-
-// openLater pauses and reports true if an open failed for lack of file descriptors or memory. Unlike a failed fsync,
-// that can be retried, until the store closes.
-func (s *Store) openLater(err error) bool {
-	var at *fs.PathError
-	if !diskio.Short(err) || !errors.As(err, &at) || at.Op != "open" || s.closing.Load() {
-		return false
-	}
-	if suppressed, ok := s.openWarnings.Allow(time.Now(), logLimitInterval); ok {
-		s.log.Warn("fsync is delayed: no file can be opened", "err", err, "suppressed", suppressed)
-	}
-	time.Sleep(openRetry)
-	return true
-}
-
-// syncDir is like SyncDir, but retries while the process is short of file descriptors or memory.
-func (s *Store) syncDir(dir string) error {
-	err := s.fs.SyncDir(dir)
-	for err != nil && s.openLater(err) {
-		err = s.fs.SyncDir(dir)
-	}
-	return err
-}
-
-// dirSyncsMax bounds concurrent directory fsyncs. They bypass io_uring, and running them together shares device flushes.
-const dirSyncsMax = 16
-
-// syncDirs makes the entries of new files and directories durable.
-func syncDirs(s *Store, segments []*segment) error {
-	var fresh []*segment
-	parent := false
-	for _, seg := range segments {
-		if !seg.anchored.Load() && !seg.removed.Load() {
-			fresh = append(fresh, seg)
-			parent = parent || !seg.shard.anchored.Load()
-		}
-	}
-	if len(fresh) == 0 {
-		return nil
-	}
-	if err := syncShardDirs(s, fresh); err != nil {
-		return err
-	}
-	if parent {
-		if err := s.syncDir(s.opts.Dir); err != nil {
-			return fmt.Errorf("sync directory %s: %w", s.opts.Dir, err)
-		}
-	}
-	for _, seg := range fresh {
-		seg.anchored.Store(true)
-		seg.shard.mu.Lock()
-		if !seg.removed.Load() { // after a reset the shard has another directory
-			seg.shard.anchored.Store(true)
-		}
-		seg.shard.mu.Unlock()
-	}
-	return nil
-}
-
-// syncShardDirs fsyncs the directories of the given segments in parallel.
-func syncShardDirs(s *Store, fresh []*segment) error {
-	var next atomic.Int64
-	var failed atomic.Pointer[error]
-	var group sync.WaitGroup
-	for range min(len(fresh), dirSyncsMax, s.handles.syncMax()) {
-		group.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(fresh)); i = next.Add(1) - 1 {
-				sh := fresh[i].shard
-				dir := sh.dir
-				if err := s.syncDir(dir); err != nil {
-					if (sh.deleted.Load() || fresh[i].removed.Load()) && errors.Is(err, fs.ErrNotExist) {
-						continue // a drop or reset has renamed it meanwhile
-					}
-					err = fmt.Errorf("sync directory %s: %w", dir, err)
-					failed.CompareAndSwap(nil, &err)
-				}
-			}
-		})
-	}
-	group.Wait()
-	if err := failed.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
-
-// noteSynced records that a segment is durable up to a position.
-func (sh *Shard) noteSynced(s *segment, upTo int64) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	s.synced.Store(max(s.synced.Load(), upTo))
-	s.forgetDirty()
-	if !s.unsynced {
-		return
-	}
-	if s.dirty() {
-		// The remaining dirty bytes were written after the fsync began.
-		s.unsyncedOrder.Store(sh.store.handles.order.Add(1))
-		return
-	}
-	for i, u := range sh.unsynced {
-		if u == s {
-			copy(sh.unsynced[i:], sh.unsynced[i+1:])
-			sh.unsynced[len(sh.unsynced)-1] = nil
-			sh.unsynced = sh.unsynced[:len(sh.unsynced)-1]
-			break
-		}
-	}
-	s.unsynced = false
+	return s.anchored.Load() && max(s.synced.Load(), s.committed) >= p.position
 }

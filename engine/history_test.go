@@ -157,7 +157,7 @@ func (h *history) options() Options {
 	o := Options{
 		Dir: "/data", FS: h.disk, IndexFS: h.disk.PebbleFS(), ReserveBytes: 1, Now: func() time.Time { return h.clock },
 		CheckpointInterval: time.Hour, RetentionCheckInterval: time.Hour, Logger: slog.New(slog.DiscardHandler),
-		OpenSegmentsMax: 4,
+		OpenSegmentsMax: 4, JournalRoundMin: 1, JournalFileBytes: 4 << 10 << (h.seed % 7),
 	}
 	o.CleanInterval = time.Hour // compaction is a step of the history
 	return o
@@ -176,6 +176,9 @@ func (h *history) open() {
 		h.t.Fatalf("open: %v", err)
 	}
 	h.store = &testStore{Store: s, t: h.t, dir: o.Dir, fs: o.FS, sink: sink, opts: o}
+	if h.seed%3 > 0 {
+		s.EnableJournal()
+	}
 	if !s.Clean() {
 		h.epoch++
 	}

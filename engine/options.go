@@ -36,6 +36,8 @@ const (
 	producerExpirationDef = 24 * time.Hour
 	cleanIntervalDef      = 15 * time.Second
 	cleanMemoryDef        = 128 << 20
+	journalFileBytesDef   = 16 << 20
+	journalRoundMinDef    = 3
 	cleanMemoryMin        = 1 << 20
 )
 
@@ -90,6 +92,10 @@ type Options struct {
 	CheckpointBytes    int64
 	CheckpointInterval time.Duration
 	archiveBlock       int // see archiveBlockDefault
+	// JournalFileBytes is the size at which a journal file is sealed; default and at most 16 MiB.
+	JournalFileBytes int64
+	// JournalRoundMin is the number of shards from which a round of writes or fsyncs uses the journal; default 3.
+	JournalRoundMin int
 	// CheckClock makes Open fail with ErrClock if Now is more than a day before the newest append or more than a year after it.
 	// It keeps time-based retention and expiry from acting on a wrong clock.
 	CheckClock bool
@@ -146,6 +152,8 @@ func (o *Options) EnsureDefaults() {
 	fill(&o.DirtyBytesMax, dirtyBytesDefault)
 	fill(&o.ReserveBytes, reserveBytesDefault)
 	fill(&o.ProducersMax, producersMaxDefault)
+	fill(&o.JournalFileBytes, journalFileBytesDef)
+	fill(&o.JournalRoundMin, journalRoundMinDef)
 	fill(&o.archiveBlock, archiveBlockDefault)
 	fill(&o.CheckpointBytes, checkpointBytesDef)
 	fill(&o.CheckpointInterval, checkpointIntervalDef)
@@ -186,6 +194,8 @@ func (o *Options) Validate() error {
 	fault(o.GatherBytesMax < 1, "limit of %d gathered bytes is below 1", o.GatherBytesMax)
 	fault(o.ReserveBytes < 0, "reserve of %d bytes is negative", o.ReserveBytes)
 	fault(o.ProducersMax < 1, "limit of %d producers is below 1", o.ProducersMax)
+	fault(o.JournalFileBytes < 1 || o.JournalFileBytes > journalFileBytesDef,
+		"journal files of %d bytes are not between 1 byte and 16 MiB", o.JournalFileBytes)
 	fault(o.CheckpointBytes < 1, "checkpoint bytes %d is below 1", o.CheckpointBytes)
 	fault(o.CheckpointInterval < 0, "checkpoint interval %s is negative", o.CheckpointInterval)
 	fault(o.RetentionCheckInterval < 0, "retention check interval %s is negative", o.RetentionCheckInterval)

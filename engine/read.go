@@ -149,7 +149,8 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	next := s.next.Load()
 	limit := s.published.Load()
 	mapping := h.mapped(limit)
-	if mapping == nil {
+	s.deferred.noteRead()
+	if mapping == nil || s.deferred.lacks(limit) {
 		if !blocking {
 			return ErrNeedsLoad
 		}

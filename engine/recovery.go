@@ -60,6 +60,9 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.witness.load(first || fresh || s.unsaved, dirs); err != nil {
 		return err
 	}
+	if err := s.index.Fence.Try(s.replayJournal); err != nil {
+		return err
+	}
 	for id := range catalogue {
 		if _, ok := dirs[id]; !ok {
 			s.missingShard(id, catalogue[id])

@@ -42,6 +42,12 @@ func (sh *Shard) reset(start int64, keep bool) error {
 	if err := store.markUnclean(); err != nil {
 		return err
 	}
+	if keep && sh.journaled.Load() { // A replay would not find the renamed files.
+		kept := syncGroup{shards: []*Shard{sh}}
+		if err := kept.sync(store); err != nil {
+			return err
+		}
+	}
 	cause := sh.damaged()
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
 	sh.clearLog(start)

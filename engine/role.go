@@ -19,6 +19,8 @@ type Observer interface {
 	// LogMoved is called after the log end or log start moved, or the shard was dropped or moved. It must not block, and
 	// may call the shard's non-blocking methods.
 	LogMoved()
+	// RoundEnded follows each LogMoved, once the other shards of the round have had theirs. It must not block.
+	RoundEnded()
 }
 
 // Current returns the shard that replaced this one in moves between directories, or the shard itself.
@@ -29,12 +31,18 @@ func (sh *Shard) Current() *Shard {
 	return sh
 }
 
-// changeRole runs change under the lock of the current shard, then delivers what it completed.
-func (sh *Shard) changeRole(change func(*Shard, *deliverer)) {
+// lockCurrent returns the current shard with its lock held.
+func (sh *Shard) lockCurrent() *Shard {
 	for sh.mu.Lock(); sh.successor.Load() != nil; sh.mu.Lock() {
 		sh.mu.Unlock()
 		sh = sh.Current()
 	}
+	return sh
+}
+
+// changeRole runs change under the lock of the current shard, then delivers what it completed.
+func (sh *Shard) changeRole(change func(*Shard, *deliverer)) {
+	sh = sh.lockCurrent()
 	d := sh.store.deliverers.Get().(*deliverer)
 	change(sh, d)
 	sh.mu.Unlock()

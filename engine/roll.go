@@ -65,6 +65,12 @@ func (sh *Shard) roll(base, now int64) error {
 	if err := sh.makeDir(); err != nil {
 		return err
 	}
+	if err := sh.active.writeAllDeferred(); err != nil {
+		return err
+	}
+	if sh.active == nil {
+		sh.nextNumber = max(sh.nextNumber, sh.store.firstNumber.Load())
+	}
 	header := ondisk.SegmentHeader{
 		Shard: sh.id, Generation: 1, BaseOffset: base, LeaderEpoch: sh.leaderEpoch.Load(), Created: now,
 	}

@@ -161,6 +161,7 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 	s.recorded.Store(false) // the recorded metadata may predate a truncation
 	s.published.Store(scan.position)
 	s.written.Store(scan.position)
+	s.synced.Store(min(s.synced.Load(), scan.position))
 	s.tail, s.writtenNext = scan.position, scan.next
 	s.next.Store(scan.next)
 	return scan, nil

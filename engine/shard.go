@@ -48,6 +48,7 @@ type Shard struct {
 	followerCache tailcache.Log
 	flushWaits    atomic.Bool  // its flush.ms timer is running
 	fileStale     atomic.Bool  // shard.json must be rewritten
+	journaled     atomic.Bool  // a journal file may name its segments
 	occupied      atomic.Int32 // SubmitLong calls in progress
 	cleaned       cleanState
 	purged        purgeMark

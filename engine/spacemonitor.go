@@ -17,6 +17,7 @@ type spaceMonitor struct {
 	store   *Store
 	written perf.Gauge   // total bytes written
 	due     atomic.Int64 // the value of written at which to check again
+	ample   atomic.Bool  // there is room for the journal
 	wake    chan struct{}
 	stop    chan struct{}
 }
@@ -69,6 +70,11 @@ func (p *spaceMonitor) check() {
 		return
 	}
 	p.due.Store(p.written.Load() + p.step(free))
+	ample := free-p.store.opts.ReserveBytes > 2*(writeJournalFiles+syncJournalFiles)*p.store.opts.JournalFileBytes
+	if p.ample.Swap(ample) && !ample {
+		signal(p.store.writeJournal.wake)
+		signal(p.store.syncJournal.wake)
+	}
 	low := free < p.store.opts.ReserveBytes
 	metrics := p.store.metrics
 	if low && metrics.SpaceLow.CompareAndSwap(0, 1) {

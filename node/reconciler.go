@@ -35,6 +35,11 @@ func newReconciler(n *Node) *reconciler {
 }
 
 func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
+	if d.Image.Level >= cluster.LevelJournal {
+		for _, store := range r.node.Dirs.Stores() {
+			store.EnableJournal()
+		}
+	}
 	changes := d.Topics
 	if d.BrokerConfigs { // Broker configs hold the defaults of every topic.
 		changes = slices.Concat(changes, everyTopic(d.Image).Topics)

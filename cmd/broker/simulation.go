@@ -11,5 +11,6 @@ import (
 // before its first checkpoint or snapshot.
 func varyThresholds(e *engine.Options, m *meta.Options) {
 	e.CheckpointBytes = 8 << 10 << rand.IntN(8)
+	e.JournalFileBytes, e.JournalRoundMin = 32<<10<<rand.IntN(6), 1+rand.IntN(3)
 	m.SnapshotEntries = 20 << rand.IntN(6)
 }

@@ -8,12 +8,14 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/indexstore"
+	"millrace/engine/journal"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
 // inspection is one run of Walk.
 type inspection struct {
+	journal *journal.Contents // nil if it cannot be read
 	dir     string
 	fs      diskio.FS
 	visitor *Visitor

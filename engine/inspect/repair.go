@@ -62,6 +62,9 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 			if err := revokeEvidence(fsys, filepath.Dir(dir)); err != nil {
 				return err
 			}
+			if err := replayJournal(fsys, filepath.Dir(dir)); err != nil {
+				return err
+			}
 		}
 		if newest && apply { // reusing the lost offsets would hide new records from groups that had committed them
 			next := ondisk.SegmentMeta{Number: m.Number + 1, Generation: 1, Base: end, Epoch: m.Epoch, Created: m.Created}

@@ -11,6 +11,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/indexstore"
+	"millrace/engine/journal"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/packed"
@@ -104,6 +105,12 @@ func Walk(dir string, fsys diskio.FS, v *Visitor) error {
 	in := &inspection{dir: dir, fs: fsys, visitor: v}
 	if err := in.readRecords(names); err != nil {
 		return err
+	}
+	if err := in.readJournal(); err != nil {
+		return err
+	}
+	if in.journal != nil {
+		defer in.journal.Close()
 	}
 	seen := make(map[model.ShardID]bool)
 	for _, name := range names {
@@ -267,6 +274,9 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 		return v.damage(&Damage{Path: s.Path, Offset: -1, Err: err})
 	}
 	defer f.Close()
+	if s.Generation == 1 {
+		f = d.journal.Overlay(journal.Segment{Shard: s.Shard, Number: s.Number, Created: s.Created}, f)
+	}
 	s.FileBytes, err = f.Size()
 	if err != nil {
 		return v.damage(&Damage{Path: s.Path, Offset: -1, Err: err})

@@ -26,6 +26,7 @@ const (
 	LevelTiering       Level = 9
 	LevelMirror        Level = 10
 	LevelKeepAuto      Level = 11 // millrace.keep.compressed=auto in the cluster state
+	LevelJournal             = LevelKeepAuto
 
 	LevelMax = LevelKeepAuto
 )

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/internal/fields"
 	"millrace/meta/cluster"
@@ -18,7 +19,7 @@ import (
 const newsDelay = 5 * time.Millisecond
 
 // feed is the leader's end of a link. One goroutine receives pulls and, if it can take the turn, sends a frame of answers
-// itself. Another sends the answers that become due meanwhile or later.
+// itself. So does whoever publishes a round of appends, as far as that needs no waiting. Another goroutine sends the rest.
 //
 // The turn is the exclusive right to use the sender.
 type feed struct {
@@ -35,7 +36,8 @@ type feed struct {
 	heard atomic.Int64 // this broker's clock reading that the follower last echoed; it was still pulling then
 	limit throttle     // the follower's replication throttle
 
-	intake sync.Mutex                      // keeps the link's pulls in order
+	intake sync.Mutex // keeps the link's pulls in order
+	round  engine.Round
 	early  map[model.ShardID]versionedPull // pulls made under a cluster state that this broker has not reached
 
 	mu        sync.Mutex
@@ -99,8 +101,9 @@ func (f *feed) takeFrame(frame []byte, first bool) error {
 			f.takePull(versionedPull{p, h.version})
 		}
 	}
+	f.round.End()
 	f.intake.Unlock()
-	if answers && f.sendFrame() {
+	if answers && f.sendFrame(true) {
 		f.wake.raise()
 	}
 	if in.Err() != nil {
@@ -115,6 +118,7 @@ func (f *feed) retryEarly() {
 	for _, early := range f.early {
 		f.takePull(early)
 	}
+	f.round.End()
 }
 
 // takePull handles one pull. The caller must hold f.intake.
@@ -155,6 +159,8 @@ func (f *feed) seat(p *partition, image *cluster.Image, pulled pull) bool {
 	if shard.State().Quarantined { // its offsets mean nothing, and would make followers truncate
 		return false
 	}
+	p.log.round = &f.round
+	defer func() { p.log.round = nil }()
 	a, ok := p.leader.Pull(image, f.from, pulled.Pull, r.now())
 	if ok {
 		p.takeSeat(f, pulled, a)
@@ -231,7 +237,7 @@ func (f *feed) runSender(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for f.sendFrame() {
+		for f.sendFrame(true) {
 		}
 	}
 }
@@ -251,15 +257,19 @@ func (f *feed) takeTurn() bool {
 	return free
 }
 
-// sendFrame builds and sends one frame. The caller must hold the turn, and keeps it only if there is more to send.
-func (f *feed) sendFrame() (more bool) {
+// sendFrame builds and sends one frame. The caller must hold the turn, and keeps it only if there is more to send. Unless it
+// may wait, the frame is left to the next call if it needs the disk, is large, or does not fit into the socket.
+func (f *feed) sendFrame(mayWait bool) (more bool) {
 	s := &f.sender
 	f.mu.Lock()
 	if s.answered == len(s.batch) {
 		s.batch, s.answered, f.due = f.due, 0, slices.Delete(s.batch, 0, len(s.batch))
 	}
-	if f.newsDue {
+	if len(f.news) > 0 && (f.newsDue || len(s.batch) > 0) {
 		s.told, f.news = f.news, s.told
+		if len(f.delayed) == 0 {
+			f.timer.Stop()
+		}
 	}
 	if f.keepalive {
 		s.begin()
@@ -268,7 +278,10 @@ func (f *feed) sendFrame() (more bool) {
 	f.mu.Unlock()
 
 	s.addNews()
-	s.addAnswers()
+	s.addAnswers(mayWait)
+	if !mayWait && !s.tryFlush() {
+		return true
+	}
 	if s.flush() != nil {
 		f.conn.Close()
 		return false // keep the turn for good, since the link is dead

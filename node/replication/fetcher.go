@@ -37,6 +37,8 @@ type fetcher struct {
 	echo       atomic.Int64
 	partitions int // guarded by the replicator's lock
 
+	round engine.Round // of the receiving goroutine
+
 	sending sync.Mutex // keeps pulls in order; only sendPulls waits for it
 	out     []byte
 
@@ -199,10 +201,11 @@ func (f *fetcher) receive(conn *peer.Conn) (err error) {
 		if !store {
 			continue
 		}
-		if err := p.shard().AppendStored(records, p); err != nil {
+		if err := f.round.AppendStored(p.shard(), records, p); err != nil {
 			p.Stored(err)
 		}
 	}
+	f.round.End()
 	r.Metrics.ReceivedBytes.Add(int64(bytes))
 	return in.Err()
 }

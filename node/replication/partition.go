@@ -15,7 +15,7 @@ type partition struct {
 	r     *Replicator
 	id    model.ShardID
 	topic string
-	log   shardLog
+	log   *shardLog
 
 	mu      sync.Mutex
 	state   cluster.Partition // the state that its current role is based on
@@ -24,36 +24,50 @@ type partition struct {
 
 	leading
 	following
+	turns     []*feed // whose turns LogMoved has taken for RoundEnded
 	fault     fault
 	evacuated bool // it does not pull, because its directory is sick
 }
 
 // shardLog adapts a shard to replica.Log, following it across moves between directories.
-type shardLog struct{ *engine.Shard }
+type shardLog struct {
+	*engine.Shard
+	round *engine.Round // set under the partition's lock while a frame of pulls is handled
+}
+
+// SetReplicatedEnd implements replica.Log.
+func (l *shardLog) SetReplicatedEnd(end int64) {
+	if l.round != nil {
+		l.round.SetReplicatedEnd(l.Shard, end)
+	} else {
+		l.Shard.SetReplicatedEnd(end)
+	}
+}
 
 // Offsets implements replica.Log.
-func (l shardLog) Offsets() (logStart, highWatermark, logEnd int64) {
+func (l *shardLog) Offsets() (logStart, highWatermark, logEnd int64) {
 	s := l.Current().State()
 	return s.LogStart, s.HighWatermark, s.LogEnd
 }
 
 // EndOffsetForEpoch implements replica.Log.
-func (l shardLog) EndOffsetForEpoch(epoch int32) (int32, int64) {
+func (l *shardLog) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	return l.Current().EndOffsetForEpoch(epoch)
 }
 
 // Cleaned implements replica.Log.
-func (l shardLog) Cleaned() int64 { return l.Current().Cleaned() }
+func (l *shardLog) Cleaned() int64 { return l.Current().Cleaned() }
 
 // Compacted implements replica.Log.
-func (l shardLog) Compacted() bool { return l.Current().Config().CleanupCompact }
+func (l *shardLog) Compacted() bool { return l.Current().Config().CleanupCompact }
 
 func (r *Replicator) addPartition(id model.ShardID, topic string) *partition {
 	shard := r.o.Shard(id)
 	if shard == nil {
 		return nil
 	}
-	p := &partition{r: r, id: id, topic: topic, log: shardLog{shard}, state: cluster.Partition{Leader: cluster.NoLeader, LeaderEpoch: -1}}
+	p := &partition{r: r, id: id, topic: topic, log: &shardLog{Shard: shard},
+		state: cluster.Partition{Leader: cluster.NoLeader, LeaderEpoch: -1}}
 	r.partitions.Store(id, p)
 	return p
 }

@@ -24,6 +24,7 @@ type sender struct {
 	*feed
 	batch    []*seat
 	answered int     // how many seats of batch are answered
+	uncached read    // the planned answer to the next seat, if it has to wait for the disk
 	told     []*seat // seats that are to be sent new marks
 	buf      []byte
 	parts    []peer.Part
@@ -75,12 +76,21 @@ func (s *sender) addNews() {
 }
 
 // addAnswers fills a frame from the queued pulls in their order, which shares the link evenly between partitions.
-func (s *sender) addAnswers() {
+func (s *sender) addAnswers(mayWait bool) {
+	if s.uncached.shard != nil {
+		s.addRecords(s.batch[s.answered], &s.uncached)
+		s.uncached = read{}
+		s.answered++
+	}
 	for ; s.answered < len(s.batch) && s.size < answerBytes; s.answered++ {
 		at := s.batch[s.answered]
 		if job, ok := s.plan(at); ok && job.shard == nil {
 			s.addBare(at, &job)
 		} else if ok && !s.addCached(&job) {
+			if !mayWait {
+				s.uncached = job
+				return
+			}
 			s.addRecords(at, &job)
 		}
 	}
@@ -246,6 +256,19 @@ func (s *sender) copyRange(fd int, position int64, size int) bool {
 	return n == size
 }
 
+// tryFlush sends a small, complete frame without waiting, and reports whether all of it has left.
+func (s *sender) tryFlush() bool {
+	if len(s.parts) > 0 || len(s.buf) > copiedBytes || s.uncached.shard != nil {
+		return false
+	}
+	sent := len(s.buf) == 0 || s.conn.TrySend(s.buf)
+	s.endFrame(nil)
+	if !sent {
+		s.begin() // The next frame takes the rest along.
+	}
+	return sent
+}
+
 func (s *sender) flush() error {
 	if len(s.buf) == 0 {
 		return nil
@@ -254,6 +277,12 @@ func (s *sender) flush() error {
 		s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]})
 	}
 	err := s.conn.SendParts(s.parts)
+	s.endFrame(err)
+	return err
+}
+
+// endFrame releases what a frame has held, and looks for damage if err suggests it.
+func (s *sender) endFrame(err error) {
 	clear(s.parts)
 	s.cached = tailcache.Release(s.cached)
 	for _, l := range s.leases[:s.leased] {
@@ -264,5 +293,4 @@ func (s *sender) flush() error {
 	}
 	s.r.Metrics.SentBytes.Add(int64(s.size))
 	s.buf, s.parts, s.cut, s.size, s.leased = s.buf[:0], s.parts[:0], 0, 0, 0
-	return err
 }

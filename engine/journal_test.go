@@ -1,0 +1,315 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/inspect"
+	"millrace/engine/model"
+)
+
+// journalRig is a store whose shards use the journal, with the values that each has acknowledged. Odd shards fsync every append.
+type journalRig struct {
+	*testStore
+	disk      *disktest.Disk
+	fileBytes int64
+	values    [4][][]byte
+	tag       int64
+}
+
+func newJournalRig(t *testing.T, seed uint64, fileBytes int64) *journalRig {
+	r := &journalRig{testStore: &testStore{t: t}, disk: disktest.New(seed), fileBytes: fileBytes}
+	r.open()
+	r.round(100)
+	return r
+}
+
+func (r *journalRig) open() {
+	r.testStore = simStore(r.t, r.disk, func(o *Options) {
+		o.JournalRoundMin, o.JournalFileBytes, o.BootID = 1, r.fileBytes, "boot"
+		o.Now = func() time.Time { return time.UnixMilli(1e12) } // Segment headers then repeat as often as they can.
+	})
+	r.EnableJournal()
+}
+
+func (r *journalRig) at(i int) *Shard {
+	return r.shard(i, ShardConfig{FlushMessages: int64(i % 2), SegmentBytes: 200 << 10})
+}
+
+// round appends a record to each shard, and returns the last error.
+func (r *journalRig) round(size int) (failure error) {
+	sent := 0
+	for i := range r.values {
+		sh := r.at(i)
+		sh.awaitReleased()
+		readyToDefer(sh)
+		r.tag++
+		b := batchOf(1, size, r.tag)
+		a := appendOf(b)
+		a.Owner, a.Slot = b, int32(i)
+		if err := sh.Submit(a, b); err != nil {
+			failure = err
+		} else {
+			sent++
+		}
+	}
+	for _, a := range r.sink.wait(r.t, sent) {
+		if a.Err != nil {
+			failure = a.Err
+		} else {
+			r.values[a.Slot] = append(r.values[a.Slot], a.Owner.(*testBatch).values[0])
+		}
+	}
+	return failure
+}
+
+// readyToDefer does to an idle shard what time and the preallocator would.
+func readyToDefer(sh *Shard) {
+	if s := sh.active; s != nil {
+		s.deferred.read.Store(false)
+		s.deferred.lastRead = 0
+		if h := s.acquire(); h != nil {
+			s.preallocate(h)
+			h.release()
+		}
+	}
+}
+
+func (r *journalRig) rounds(n int) {
+	r.t.Helper()
+	for range n {
+		if err := r.round(100); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+}
+
+func (r *journalRig) stop(mode disktest.CrashMode) {
+	r.disk.Cut()
+	r.Close()
+	r.disk = r.disk.Crash(mode)
+}
+
+func (r *journalRig) crash(mode disktest.CrashMode) {
+	r.t.Helper()
+	r.stop(mode)
+	r.open()
+	r.check(mode, 0)
+}
+
+// check compares the logs with what was acknowledged. Each may have that many further records, whose outcome was unknown.
+func (r *journalRig) check(mode disktest.CrashMode, doubtful int) {
+	r.t.Helper()
+	for i, want := range r.values {
+		got := readAll(r.t, r.at(i), 0, 1<<20)
+		if len(got) > len(want)+doubtful || len(got) < len(want) && (i%2 == 1 || mode == disktest.CrashKeep) {
+			r.t.Fatalf("%v: shard %d has %d records of %d", mode, i, len(got), len(want))
+		}
+		r.values[i] = nil
+		for offset := range len(got) {
+			if offset < len(want) && !bytes.Equal(got[int64(offset)], want[offset]) {
+				r.t.Fatalf("%v: shard %d has another record at %d", mode, i, offset)
+			}
+			r.values[i] = append(r.values[i], got[int64(offset)])
+		}
+	}
+}
+
+func (r *journalRig) files() []string {
+	names, _ := r.disk.List("/data/journal")
+	return names
+}
+
+func TestJournalStandsInForSegments(t *testing.T) {
+	for _, mode := range disktest.CrashModes() {
+		r := newJournalRig(t, 1, 0)
+		r.disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", Times: -1})
+		r.rounds(50)
+		if m := r.metrics; m.JournalEntries.Load() != 50*6 || m.Writes.Load() > 50 {
+			t.Errorf("%d entries, %d writes of segments", m.JournalEntries.Load(), m.Writes.Load())
+		}
+		r.crash(mode)
+		if len(r.files()) > 0 {
+			t.Errorf("a start left %v", r.files())
+		}
+		r.crash(disktest.CrashDrop)
+	}
+}
+
+func TestJournalIsGoneAfterACleanStop(t *testing.T) {
+	r := newJournalRig(t, 1, 0)
+	r.rounds(5)
+	if err := r.Close(); err != nil || len(r.files()) > 0 || r.metrics.JournalSize.Load() != 0 || r.pool.Leased() != 0 {
+		t.Fatalf("%v; files %v, %d bytes leased", err, r.files(), r.pool.Leased())
+	}
+	r.stop(disktest.CrashDrop)
+	r.open()
+	r.check(disktest.CrashKeep, 0)
+}
+
+func TestJournalNeedsItsFeatureLevelAndRoom(t *testing.T) {
+	for _, forbid := range []func(*journalRig){
+		func(r *journalRig) { r.journalEnabled.Store(false) },
+		func(r *journalRig) { r.disk.SetCapacity(100 << 20); r.space.check() },
+	} {
+		r := newJournalRig(t, 1, 0)
+		forbid(r)
+		r.rounds(5)
+		if n := r.metrics.JournalWrites.Load(); n > 0 {
+			t.Errorf("%d writes", n)
+		}
+		r.crash(disktest.CrashDrop)
+	}
+}
+
+func TestJournalRevivesNothing(t *testing.T) {
+	for name, remove := range map[string]func(*Shard) error{
+		"truncate": func(sh *Shard) error { return sh.Truncate(0) },
+		"reset":    func(sh *Shard) error { return sh.Reset(0) },
+		"drop":     func(sh *Shard) error { return sh.store.DropShards(sh.id) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newJournalRig(t, 1, 0)
+			r.rounds(10)
+			for i := range r.values {
+				if err := remove(r.at(i)); err != nil {
+					t.Fatal(err)
+				}
+				r.values[i] = nil
+			}
+			r.rounds(2)
+			r.crash(disktest.CrashKeep)
+		})
+	}
+}
+
+func TestJournalUnderDiskErrors(t *testing.T) {
+	for _, c := range []struct {
+		fault disktest.Fault
+		fails bool
+	}{
+		{disktest.Fault{Kind: disktest.KindWrite, Path: "journal", Err: syscall.ENOSPC, WrittenBytes: 400, Times: 5}, false},
+		{disktest.Fault{Kind: disktest.KindCreate, Path: "journal", Err: syscall.EMFILE, Times: -1}, false},
+		{disktest.Fault{Kind: disktest.KindRemove, Path: "journal", Times: -1}, false},
+		{disktest.Fault{Kind: disktest.KindWrite, Path: "journal"}, true},
+		{disktest.Fault{Kind: disktest.KindSync, Path: "journal"}, true},
+		{disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Times: -1}, true},
+	} {
+		for _, mode := range []disktest.CrashMode{disktest.CrashKeep, disktest.CrashDrop} {
+			r := newJournalRig(t, 1, 64<<10)
+			r.rounds(5)
+			r.disk.Inject(c.fault)
+			var err error
+			for i := 0; err == nil && i < 100; i++ {
+				err = r.round(1000)
+			}
+			if errors.Is(err, ErrStorage) != c.fails {
+				t.Errorf("%+v: %v", c.fault, err)
+			}
+			r.stop(mode)
+			r.open()
+			r.check(mode, 1)
+		}
+	}
+}
+
+func TestFullDiskRefusesBeforeItDefers(t *testing.T) {
+	r := newJournalRig(t, 1, 0)
+	r.rounds(20)
+	r.disk.SetCapacity(r.disk.Used())
+	for r.round(5000) == nil {
+	}
+	r.check(disktest.CrashKeep, 0)
+	r.disk.SetCapacity(0)
+	r.space.check()
+	if err := r.Failed(); err != nil {
+		t.Fatal(err)
+	}
+	r.stop(disktest.CrashKeep)
+	r.open()
+	r.check(disktest.CrashKeep, 1)
+}
+
+func TestDamagedJournalLowersTheEvidence(t *testing.T) {
+	for _, want := range []Evidence{Intact, Lost} {
+		r := newJournalRig(t, 1, 0)
+		if err := r.Registered(7); err != nil {
+			t.Fatal(err)
+		}
+		r.rounds(5)
+		r.fail(syscall.ENOMEM) // The stop then leaves the files as a kill would.
+		r.Close()
+		for _, name := range r.files() {
+			if f, err := r.disk.Open("/data/journal/" + name); err == nil && want == Lost {
+				f.WriteAt([]byte("damage"), 70)
+			}
+		}
+		r.open()
+		if got := r.Evidence(testID(0), 7); got != want {
+			t.Errorf("evidence %d, want %d", got, want)
+		}
+	}
+}
+
+func TestJournalOfALaterVersionStopsTheStart(t *testing.T) {
+	r := newJournalRig(t, 1, 0)
+	r.rounds(1)
+	r.stop(disktest.CrashKeep)
+	r.disk.Create("/data/journal/0000000000000001.v2")
+	_, err := Open(context.Background(), Options{Dir: "/data", FS: r.disk, IndexFS: r.disk.PebbleFS()})
+	if !errors.Is(err, model.ErrVersion) {
+		t.Fatal(err)
+	}
+}
+
+func TestInspectReadsTheJournal(t *testing.T) {
+	r := newJournalRig(t, 1, 0)
+	r.rounds(20)
+	r.stop(disktest.CrashKeep)
+	var got [][]byte
+	err := inspect.Walk("/data", r.disk, &inspect.Visitor{
+		Damage: func(d *inspect.Damage) error { return d },
+		Record: func(_ *inspect.SegmentInfo, _ *model.AppendHeader, r *model.Record) error {
+			got = append(got, bytes.Clone(r.Value))
+			return nil
+		},
+	})
+	if err != nil || !slices.EqualFunc(got, slices.Concat(r.values[:]...), bytes.Equal) {
+		t.Fatalf("%d records: %v", len(got), err)
+	}
+}
+
+// Crashes hit appends, the removal of journal files, and the replay.
+func TestJournalHistory(t *testing.T) {
+	for seed := range uint64(20) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			r := newJournalRig(t, seed, 8<<10<<random.IntN(6))
+			for range 8 {
+				if err := r.checkpointer.checkpointAll(r.all()); err != nil {
+					t.Fatal(err)
+				}
+				r.disk.CutAfter(random.Int64N(600))
+				for r.round(16<<random.IntN(10)) == nil {
+				}
+				mode := disktest.CrashModes()[random.IntN(len(disktest.CrashModes()))]
+				r.stop(mode)
+				r.disk.CutAfter(random.Int64N(40))
+				if s, err := Open(context.Background(), Options{Dir: "/data", FS: r.disk, IndexFS: r.disk.PebbleFS()}); err == nil {
+					r.Store = s
+				}
+				r.stop(mode)
+				r.open()
+				r.check(mode, 1)
+			}
+		})
+	}
+}
