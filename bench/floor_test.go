@@ -24,6 +24,10 @@ import (
 func BenchmarkFloor(b *testing.B) {
 	b.Run("produce/bare", func(b *testing.B) { floorProduce(b, floorLoad{frame: 100 << 10}) })
 	b.Run("produce/checked", func(b *testing.B) { floorProduce(b, floorLoad{frame: 100 << 10, checked: true}) })
+	b.Run("produce/replicated", func(b *testing.B) { floorProduce(b, floorLoad{frame: 100 << 10, checked: true, followers: 2}) })
+	b.Run("produce/replicated-tls", func(b *testing.B) {
+		floorProduce(b, floorLoad{frame: 100 << 10, checked: true, followers: 2, encrypted: true})
+	})
 	b.Run("produce/lz4", func(b *testing.B) { floorProduce(b, floorLoad{frame: 100 << 10, checked: true, unpack: unpackLZ4}) })
 	b.Run("produce/zstd", func(b *testing.B) {
 		floorProduce(b, floorLoad{frame: 100 << 10, checked: true, codec: "zstd", unpack: unpackZstd(b)})
@@ -46,6 +50,9 @@ type floorLoad struct {
 	codec   string // Requests are compressed with this codec or as one LZ4 block.
 	unpack  func(packed, plain []byte) (int, error)
 	synced  bool
+
+	followers int
+	encrypted bool // between the replicas
 }
 
 // pack compresses with a codec of clients, or as one block of LZ4.
@@ -86,6 +93,10 @@ func floorProduce(b *testing.B, load floorLoad) {
 	const window = 4
 	b.SetBytes(int64(load.frame))
 	f := warmFile(b, int64(b.N)*int64(load.frame))
+	followers := make([]*floorFollower, load.followers)
+	for i := range followers {
+		followers[i] = newFloorFollower(b, load)
+	}
 	request := make([]byte, load.frame)
 	if load.unpack != nil {
 		c, err := newContent(100, 1<<10, "") // as P5 has it
@@ -113,6 +124,9 @@ func floorProduce(b *testing.B, load floorLoad) {
 				if load.checked {
 					copy(goes, came)
 					_ = perf.CRC32C(goes)
+				}
+				for _, follower := range followers {
+					follower.replicate(goes)
 				}
 			}
 			if !load.checked {
