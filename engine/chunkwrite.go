@@ -19,12 +19,6 @@ func (c *chunk) write() {
 		return
 	}
 	s, start := c.shard.store, time.Now()
-	if err := c.parts[0].segment.writeAllDeferred(); err != nil {
-		for i := range c.ops {
-			c.ops[i].Err = err
-		}
-		return
-	}
 	s.fs.Write(c.ops)
 	s.metrics.noteWrite(&s.metrics.PlainBytes, c, start)
 	s.space.wrote(c.bytes)

@@ -114,19 +114,6 @@ func (s *Store) load(m diskio.Mapping, from, to int64) error {
 	return m.Load(from, to)
 }
 
-// awaitFile must precede a read of the segment's file below end. Waiting for a deferred write counts as a read of the disk.
-func (s *segment) awaitFile(end int64) error {
-	s.deferred.noteRead()
-	if !s.deferred.lacks(end) {
-		return nil
-	}
-	loads := &s.shard.store.loads
-	running := &loads.running[loads.current.Load()]
-	running.Add(1)
-	defer running.Add(-1)
-	return s.writeDeferred(end)
-}
-
 // ReadsInProgress returns how many reads wait for the disk.
 func (s *Store) ReadsInProgress() int {
 	return int(s.loads.running[0].Load() + s.loads.running[1].Load())

@@ -163,14 +163,6 @@ func (w *witness) findRemoved(dirs map[model.ShardID]string) error {
 	return nil
 }
 
-// journalDamaged lowers the evidence unless a power cut explains the damage. Which shards lost entries is unknown.
-func (w *witness) journalDamaged() {
-	if w.killed && w.file.Level == Intact {
-		w.file.Level, w.changed = Lost, true
-		w.save()
-	}
-}
-
 // recovered ends recovery and saves the evidence of all shards at once.
 func (w *witness) recovered() {
 	w.save()

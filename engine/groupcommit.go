@@ -32,7 +32,7 @@ type groupCommitter struct {
 }
 
 func newGroupCommitter(s *Store) *groupCommitter {
-	return &groupCommitter{store: s, deliver: deliverer{store: s}, journal: s.syncJournal.newStream(),
+	return &groupCommitter{store: s, deliver: deliverer{store: s}, journal: s.journal.newStream(),
 		wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
@@ -85,11 +85,10 @@ func (y *groupCommitter) commit(chunks []*chunk) error {
 		}
 	}
 	if len(y.small) > 0 {
-		y.journal.mu.Lock()
-		err := y.journal.writeLocked(y.small)
-		y.journal.unlock(err)
-		for i := 0; err != nil && i < len(y.small); i++ {
-			y.group.add(y.small[i].shard)
+		if y.journal.commit(y.small) != nil {
+			for _, c := range y.small {
+				y.group.add(c.shard)
+			}
 		}
 		clear(y.small)
 		y.small = y.small[:0]
@@ -105,8 +104,13 @@ func (y *groupCommitter) journals(chunks []*chunk) bool {
 			shards++
 		}
 	}
-	set := y.journal.set
-	return set.usable() && (shards >= y.store.opts.JournalRoundMin || set.bytes.Load() > 0)
+	s := y.store
+	return s.journal.usable() && (shards >= s.opts.JournalRoundMin || s.journal.bytes() > 0)
+}
+
+// journalable reports whether one journal entry can describe the chunk's write. The zeros that mask a failed write are in none.
+func (c *chunk) journalable() bool {
+	return len(c.parts) == 1 && c.parts[0].segment.generation == 1 && !c.parts[0].masks
 }
 
 // followsDurable reports whether all of the log before the chunk is durable, including the segment's directory entry. Otherwise a

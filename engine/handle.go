@@ -77,9 +77,6 @@ func (h *handle) mapped(end int64) diskio.Mapping {
 // mapTo returns a mapping of at least end bytes. An active segment is mapped once at its maximum size, so that later appends
 // appear in the same mapping. It may block.
 func (h *handle) mapTo(end int64) (diskio.Mapping, error) {
-	if err := h.segment.awaitFile(end); err != nil {
-		return nil, err
-	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if m := h.mapped(end); m != nil {

@@ -16,7 +16,7 @@ import (
 	"millrace/engine/model"
 )
 
-// journalRig is a store whose shards use the journal, with the values that each has acknowledged. Odd shards fsync every append.
+// journalRig is a store whose shards use the journal, with the values that each has acknowledged.
 type journalRig struct {
 	*testStore
 	disk      *disktest.Disk
@@ -34,14 +34,14 @@ func newJournalRig(t *testing.T, seed uint64, fileBytes int64) *journalRig {
 
 func (r *journalRig) open() {
 	r.testStore = simStore(r.t, r.disk, func(o *Options) {
-		o.JournalRoundMin, o.JournalFileBytes, o.BootID = 1, r.fileBytes, "boot"
+		o.JournalRoundMin, o.JournalFileBytes = 1, r.fileBytes
 		o.Now = func() time.Time { return time.UnixMilli(1e12) } // Segment headers then repeat as often as they can.
 	})
 	r.EnableJournal()
 }
 
 func (r *journalRig) at(i int) *Shard {
-	return r.shard(i, ShardConfig{FlushMessages: int64(i % 2), SegmentBytes: 200 << 10})
+	return r.shard(i, ShardConfig{FlushMessages: 1, SegmentBytes: 200 << 10})
 }
 
 // round appends a record to each shard, and returns the last error.
@@ -49,8 +49,6 @@ func (r *journalRig) round(size int) (failure error) {
 	sent := 0
 	for i := range r.values {
 		sh := r.at(i)
-		sh.awaitReleased()
-		readyToDefer(sh)
 		r.tag++
 		b := batchOf(1, size, r.tag)
 		a := appendOf(b)
@@ -69,18 +67,6 @@ func (r *journalRig) round(size int) (failure error) {
 		}
 	}
 	return failure
-}
-
-// readyToDefer does to an idle shard what time and the preallocator would.
-func readyToDefer(sh *Shard) {
-	if s := sh.active; s != nil {
-		s.deferred.read.Store(false)
-		s.deferred.lastRead = 0
-		if h := s.acquire(); h != nil {
-			s.preallocate(h)
-			h.release()
-		}
-	}
 }
 
 func (r *journalRig) rounds(n int) {
@@ -110,7 +96,7 @@ func (r *journalRig) check(mode disktest.CrashMode, doubtful int) {
 	r.t.Helper()
 	for i, want := range r.values {
 		got := readAll(r.t, r.at(i), 0, 1<<20)
-		if len(got) > len(want)+doubtful || len(got) < len(want) && (i%2 == 1 || mode == disktest.CrashKeep) {
+		if len(got) > len(want)+doubtful || len(got) < len(want) {
 			r.t.Fatalf("%v: shard %d has %d records of %d", mode, i, len(got), len(want))
 		}
 		r.values[i] = nil
@@ -133,8 +119,8 @@ func TestJournalStandsInForSegments(t *testing.T) {
 		r := newJournalRig(t, 1, 0)
 		r.disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", Times: -1})
 		r.rounds(50)
-		if m := r.metrics; m.JournalEntries.Load() != 50*6 || m.Writes.Load() > 50 {
-			t.Errorf("%d entries, %d writes of segments", m.JournalEntries.Load(), m.Writes.Load())
+		if n := r.metrics.JournalEntries.Load(); n != 50*4 {
+			t.Errorf("%d entries", n)
 		}
 		r.crash(mode)
 		if len(r.files()) > 0 {
@@ -157,14 +143,14 @@ func TestJournalIsGoneAfterACleanStop(t *testing.T) {
 
 func TestJournalNeedsItsFeatureLevelAndRoom(t *testing.T) {
 	for _, forbid := range []func(*journalRig){
-		func(r *journalRig) { r.journalEnabled.Store(false) },
+		func(r *journalRig) { r.journal.enabled.Store(false) },
 		func(r *journalRig) { r.disk.SetCapacity(100 << 20); r.space.check() },
 	} {
 		r := newJournalRig(t, 1, 0)
 		forbid(r)
 		r.rounds(5)
-		if n := r.metrics.JournalWrites.Load(); n > 0 {
-			t.Errorf("%d writes", n)
+		if n := r.metrics.JournalEntries.Load(); n > 0 {
+			t.Errorf("%d entries", n)
 		}
 		r.crash(disktest.CrashDrop)
 	}
@@ -221,7 +207,7 @@ func TestJournalUnderDiskErrors(t *testing.T) {
 	}
 }
 
-func TestFullDiskRefusesBeforeItDefers(t *testing.T) {
+func TestJournalOnAFullDisk(t *testing.T) {
 	r := newJournalRig(t, 1, 0)
 	r.rounds(20)
 	r.disk.SetCapacity(r.disk.Used())
@@ -233,30 +219,9 @@ func TestFullDiskRefusesBeforeItDefers(t *testing.T) {
 	if err := r.Failed(); err != nil {
 		t.Fatal(err)
 	}
-	r.stop(disktest.CrashKeep)
+	r.stop(disktest.CrashDrop)
 	r.open()
-	r.check(disktest.CrashKeep, 1)
-}
-
-func TestDamagedJournalLowersTheEvidence(t *testing.T) {
-	for _, want := range []Evidence{Intact, Lost} {
-		r := newJournalRig(t, 1, 0)
-		if err := r.Registered(7); err != nil {
-			t.Fatal(err)
-		}
-		r.rounds(5)
-		r.fail(syscall.ENOMEM) // The stop then leaves the files as a kill would.
-		r.Close()
-		for _, name := range r.files() {
-			if f, err := r.disk.Open("/data/journal/" + name); err == nil && want == Lost {
-				f.WriteAt([]byte("damage"), 70)
-			}
-		}
-		r.open()
-		if got := r.Evidence(testID(0), 7); got != want {
-			t.Errorf("evidence %d, want %d", got, want)
-		}
-	}
+	r.check(disktest.CrashDrop, 1)
 }
 
 func TestJournalOfALaterVersionStopsTheStart(t *testing.T) {
@@ -273,10 +238,9 @@ func TestJournalOfALaterVersionStopsTheStart(t *testing.T) {
 func TestInspectReadsTheJournal(t *testing.T) {
 	r := newJournalRig(t, 1, 0)
 	r.rounds(20)
-	r.stop(disktest.CrashKeep)
+	r.stop(disktest.CrashDrop)
 	var got [][]byte
 	err := inspect.Walk("/data", r.disk, &inspect.Visitor{
-		Damage: func(d *inspect.Damage) error { return d },
 		Record: func(_ *inspect.SegmentInfo, _ *model.AppendHeader, r *model.Record) error {
 			got = append(got, bytes.Clone(r.Value))
 			return nil

@@ -13,24 +13,19 @@ import (
 )
 
 const (
-	// These limit the size of each journalSet, in full files. That bounds the work of a replay, and the memory of deferred writes.
-	writeJournalFiles = 4
-	syncJournalFiles  = 16
-	// deferredAgeMax is about how far a segment's file may lag behind its log.
-	deferredAgeMax = 5 * time.Second
+	// journalFilesMax limits the journal's size, in full files, and with it the work of a replay.
+	journalFilesMax = 16
+	// A file is sealed after one checkpoint interval, and removed after journalIntervals, when checkpoints have fsynced its segments.
+	journalIntervals = 3
 )
 
-// journalSet holds the journal files of one purpose, and is the goroutine that removes them. A store has two. The writers' set
-// stands in for writes of segments (deferred.go), and the group committers', which is durable, for their fsyncs. Both are
-// optional: whenever one is not usable, appends go to the segments alone.
+// journalSet holds a store's journal files, and is the goroutine that removes them. An entry is a copy of bytes that a segment
+// already has in the page cache, so only a power cut makes it needed. Whenever the journal is not usable, segments are fsynced.
 type journalSet struct {
 	store    *Store
-	durable  bool
 	bytesMax int64
-	sealAge  time.Duration
-	keepAge  time.Duration // A sealed file waits this long for checkpoints to do its work.
+	enabled  atomic.Bool
 	streams  []*journalStream
-	bytes    atomic.Int64
 	wake     chan struct{}
 	stop     chan struct{}
 
@@ -38,17 +33,12 @@ type journalSet struct {
 	sealed []*journalFile // oldest first
 }
 
-func newJournalSet(s *Store, durable bool) *journalSet {
-	j := &journalSet{store: s, durable: durable, bytesMax: writeJournalFiles * s.opts.JournalFileBytes, sealAge: deferredAgeMax,
-		wake: make(chan struct{}, 1), stop: make(chan struct{})}
-	if durable {
-		j.bytesMax, j.sealAge, j.keepAge = syncJournalFiles*s.opts.JournalFileBytes, s.opts.CheckpointInterval, 3*s.opts.CheckpointInterval
-	}
-	return j
+func newJournalSet(s *Store) *journalSet {
+	return &journalSet{store: s, bytesMax: journalFilesMax * s.opts.JournalFileBytes, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
 // EnableJournal lets the store write journal files, which older programs would ignore.
-func (s *Store) EnableJournal() { s.journalEnabled.Store(true) }
+func (s *Store) EnableJournal() { s.journal.enabled.Store(true) }
 
 func (j *journalSet) newStream() *journalStream {
 	stream := &journalStream{set: j}
@@ -56,14 +46,16 @@ func (j *journalSet) newStream() *journalStream {
 	return stream
 }
 
+func (j *journalSet) bytes() int64 { return j.store.metrics.JournalSize.Load() }
+
 func (j *journalSet) usable() bool {
 	s := j.store
-	return s.journalEnabled.Load() && s.space.ample.Load() && j.bytes.Load() < j.bytesMax && s.Failed() == nil
+	return j.enabled.Load() && s.space.ample.Load() && j.bytes() < j.bytesMax && s.Failed() == nil
 }
 
 // pressed reports whether files must be removed early.
 func (j *journalSet) pressed() bool {
-	return j.bytes.Load() > j.bytesMax/2 || !j.store.space.ample.Load()
+	return j.bytes() > j.bytesMax/2 || !j.store.space.ample.Load()
 }
 
 func (j *journalSet) addSealed(f *journalFile) {
@@ -79,7 +71,8 @@ func (j *journalSet) run() {
 
 // round removes the files that are due, or all, and returns the time until the next one is.
 func (j *journalSet) round(all bool) time.Duration {
-	next, sealAge := time.Hour, j.sealAge
+	interval := j.store.opts.CheckpointInterval
+	next, sealAge := time.Hour, interval
 	if all || j.pressed() {
 		sealAge = 0
 	}
@@ -87,7 +80,7 @@ func (j *journalSet) round(all bool) time.Duration {
 		next = min(next, stream.sealOlder(sealAge))
 	}
 	for f := j.oldest(); f != nil; f = j.oldest() {
-		if wait := j.keepAge - time.Since(f.created); wait > 0 && !all && !j.pressed() {
+		if wait := journalIntervals*interval - time.Since(f.created); wait > 0 && !all && !j.pressed() {
 			return min(next, wait)
 		}
 		if err := j.retire(f); err != nil {
@@ -112,15 +105,12 @@ func (j *journalSet) oldest() *journalFile {
 	return j.sealed[0]
 }
 
-// retire removes a file once the segments hold its entries as safely as it does. A failed store keeps it for the next start.
+// retire removes a file once its segments are fsynced. A failed store keeps it for the next start.
 func (j *journalSet) retire(f *journalFile) error {
 	s := j.store
 	var group syncGroup
 	for seg, end := range f.reach {
-		if err := seg.writeDeferred(end); err != nil {
-			return err
-		}
-		if j.durable && seg.synced.Load() < end {
+		if seg.synced.Load() < end {
 			group.add(seg.shard)
 		}
 	}
@@ -130,7 +120,6 @@ func (j *journalSet) retire(f *journalFile) error {
 	if err := s.fs.Remove(f.Name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	j.bytes.Add(-f.size)
 	s.metrics.JournalSize.Add(-f.size)
 	return nil
 }
@@ -147,7 +136,6 @@ func (s *Store) replayJournal() error {
 	}
 	if len(contents.Damaged) > 0 {
 		s.log.Warn("journal has invalid entries, as after a power failure: they are skipped", "files", contents.Damaged)
-		s.witness.journalDamaged()
 	}
 	return contents.Replay()
 }

@@ -12,10 +12,7 @@ import (
 	"millrace/engine/journal"
 )
 
-// errNoJournal means that nothing was written to the journal. The caller uses the segments instead.
-var errNoJournal = errors.New("the journal cannot be used now")
-
-// journalStream is the current journal file of one writer or group committer.
+// journalStream is the current journal file of one group committer.
 type journalStream struct {
 	set *journalSet
 
@@ -32,17 +29,34 @@ type journalFile struct {
 	reach     map[*segment]int64 // where each segment's entries end
 }
 
-// writeLocked copies chunks, of one part each, into the journal with one write. A durable journal then fsyncs them.
-func (j *journalStream) writeLocked(chunks []*chunk) error {
-	if j.file == nil && j.createLocked() != nil {
-		return errNoJournal
+// commit makes chunks of one part each durable, with one write and one fsync. After an error their segments must be fsynced.
+func (j *journalStream) commit(chunks []*chunk) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.file == nil {
+		if err := j.createLocked(); err != nil {
+			return err
+		}
 	}
+	err := j.writeLocked(chunks)
+	if err == nil {
+		err = j.syncLocked()
+	}
+	if err != nil || j.file.end >= j.set.store.opts.JournalFileBytes { // No entry follows a torn one.
+		j.sealLocked()
+	} else if j.set.pressed() {
+		signal(j.set.wake)
+	}
+	return err
+}
+
+func (j *journalStream) writeLocked(chunks []*chunk) error {
 	s, f, size := j.set.store, j.file, 0
 	for _, c := range chunks {
 		size += journal.HeaderSize + int(c.bytes)
 	}
 	ahead := 0
-	if j.set.durable && f.end+int64(size) > f.size && size < len(zeros)/2 {
+	if f.end+int64(size) > f.size && size < len(zeros)/2 {
 		ahead = len(zeros) // The next fsyncs then change no metadata, which saves a write to the device each.
 	}
 	buffer := s.pool.Get(size + ahead)
@@ -51,18 +65,14 @@ func (j *journalStream) writeLocked(chunks []*chunk) error {
 	end := f.end + int64(len(b))
 	grown := max(end+int64(ahead)-f.size, 0)
 	f.size += grown
-	j.set.bytes.Add(grown)
 	s.metrics.JournalSize.Add(grown)
 	_, err := f.WriteAt(append(b, zeros[:ahead]...), f.end)
 	f.end = end
-	s.metrics.JournalWrites.Add(1)
 	s.metrics.JournalEntries.Add(int64(len(chunks)))
 	s.space.wrote(grown)
 	if err != nil {
 		s.metrics.WriteErrors.Add(1)
 		s.writeFailed(err)
-	} else if j.set.durable {
-		err = j.syncLocked()
 	}
 	return err
 }
@@ -112,24 +122,10 @@ func (j *journalStream) createLocked() error {
 	}
 	j.file = &journalFile{File: file, id: id, created: time.Now(), reach: map[*segment]int64{}}
 	signal(j.set.wake)
-	if !j.set.durable {
-		return nil
-	}
 	if err := errors.Join(s.syncDir(dir), s.syncDir(s.opts.Dir)); err != nil {
 		return s.fail(err)
 	}
 	return nil
-}
-
-// unlock ends a write with its result. A file is sealed when it is full, and after an error, so that no entry follows a torn one.
-func (j *journalStream) unlock(err error) {
-	if j.file != nil && (err != nil || j.file.end >= j.set.store.opts.JournalFileBytes) {
-		j.sealLocked()
-	}
-	j.mu.Unlock()
-	if j.set.pressed() {
-		signal(j.set.wake)
-	}
 }
 
 func (j *journalStream) sealLocked() {

@@ -31,11 +31,9 @@ type Metrics struct {
 	SyncErrors        atomic.Int64
 	EarlySyncs        atomic.Int64 // batches of fsyncs that made room in the cache of open files
 	SyncDuration      Histogram    // microseconds per batch of fsyncs
-	JournalWrites     perf.Counter
-	JournalEntries    perf.Counter // each stands in for a write or an fsync of a segment
+	JournalEntries    perf.Counter // each stands in for an fsync of a segment
 	JournalSyncs      atomic.Int64
 	JournalSize       atomic.Int64 // gauge: bytes in journal files
-	DeferredBytes     perf.Counter // the part of PlainBytes that went to the journal first
 	SpaceLow          atomic.Int64 // 1 while appends are refused for lack of disk space
 	SegmentsOpen      atomic.Int64 // gauge: open segment files
 	SegmentEvictions  atomic.Int64 // files evicted from the cache of open files

@@ -133,9 +133,6 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 		return err
 	}
 	defer h.release()
-	if err := s.awaitFile(upTo); err != nil {
-		return err
-	}
 	var out diskio.File
 	if begun {
 		out, err = m.to.fs.Open(path)

@@ -94,7 +94,7 @@ type Options struct {
 	archiveBlock       int // see archiveBlockDefault
 	// JournalFileBytes is the size at which a journal file is sealed; default and at most 16 MiB.
 	JournalFileBytes int64
-	// JournalRoundMin is the number of shards from which a round of writes or fsyncs uses the journal; default 3.
+	// JournalRoundMin is the number of shards from which a group commit uses the journal; default 3.
 	JournalRoundMin int
 	// CheckClock makes Open fail with ErrClock if Now is more than a day before the newest append or more than a year after it.
 	// It keeps time-based retention and expiry from acting on a wrong clock.

@@ -1,23 +1,20 @@
 package engine
 
-// Preallocation doubles a segment's size, in steps of at most allocateMax. Segments below allocateMin get none, unless
-// their writes could be deferred.
+// Preallocation doubles a segment's size, in steps of at most allocateMax. Segments below allocateMin get none.
 const (
-	allocateDeferredMin = 8 << 10
-	allocateMin         = 256 << 10
-	allocateMax         = 32 << 20
+	allocateMin = 256 << 10
+	allocateMax = 32 << 20
 )
 
 // preallocationDue reports whether a segment that is written up to end has used half of its last preallocation step.
 func (s *segment) preallocationDue(end int64) bool {
 	allocated := s.allocated.Load()
-	large := end >= allocateMin || end >= allocateDeferredMin && s.deferred.wanted.Load()
-	return large && allocated-end <= min(end, allocateMax)/2 && s.nextAllocation(end)-max(allocated, end) >= allocateMin/4
+	return end >= allocateMin && allocated-end <= min(end, allocateMax)/2 && s.nextAllocation(end)-max(allocated, end) >= allocateMin/4
 }
 
 // nextAllocation returns the end position of the next preallocation step, capped at segment.bytes.
 func (s *segment) nextAllocation(end int64) int64 {
-	return min(end+min(max(end, allocateMin/2), allocateMax), s.shard.config.Load().SegmentBytes)
+	return min(end+min(end, allocateMax), s.shard.config.Load().SegmentBytes)
 }
 
 // preallocate calls fallocate for the next step. A failure never fails an append.

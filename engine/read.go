@@ -149,8 +149,7 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	next := s.next.Load()
 	limit := s.published.Load()
 	mapping := h.mapped(limit)
-	s.deferred.noteRead()
-	if mapping == nil || s.deferred.lacks(limit) {
+	if mapping == nil {
 		if !blocking {
 			return ErrNeedsLoad
 		}

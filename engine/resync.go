@@ -40,9 +40,6 @@ func (r *Reader) resumeIn(s *segment, offset int64) (at resumePoint, err error) 
 	defer h.release()
 	from, _ := s.index.floor(s.base, offset)
 	scan := ondisk.Resync{File: h.file, Identity: r.shard.identity, End: s.next.Load(), Size: s.published.Load(), Position: from.Position}
-	if err := s.awaitFile(scan.Size); err != nil {
-		return at, err
-	}
 	if found, err := scan.Find(offset); !found {
 		return at, err
 	}

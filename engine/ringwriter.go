@@ -112,7 +112,7 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 		if len(r.free) == 0 && len(r.writes) < diskio.RingSlots {
 			r.free, r.writes = append(r.free, len(r.writes)), append(r.writes, ringWrite{})
 		}
-		if len(r.free) == 0 || sh.active != nil && sh.active.deferred.lacks(sh.active.tail) {
+		if len(r.free) == 0 {
 			r.store.writerOf(sh).enqueue(sh)
 		} else if c := sh.takeReady(now); c != nil && len(c.ops) == 0 { // only duplicates
 			r.round.settle(c, now)

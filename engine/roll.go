@@ -65,9 +65,6 @@ func (sh *Shard) roll(base, now int64) error {
 	if err := sh.makeDir(); err != nil {
 		return err
 	}
-	if err := sh.active.writeAllDeferred(); err != nil {
-		return err
-	}
 	if sh.active == nil {
 		sh.nextNumber = max(sh.nextNumber, sh.store.firstNumber.Load())
 	}

@@ -47,7 +47,6 @@ type segment struct {
 	syncs       int          // fsyncs in progress; guarded by the store's syncEnded
 	opening     sync.Mutex   // held while opening the file; never taken on an event loop
 	index       segmentIndex
-	deferred    deferred
 	committed   int64 // bytes known to be durable with the help of the journal; belongs to the group committer
 
 	// The following fields belong to the writer.

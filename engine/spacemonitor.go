@@ -70,10 +70,9 @@ func (p *spaceMonitor) check() {
 		return
 	}
 	p.due.Store(p.written.Load() + p.step(free))
-	ample := free-p.store.opts.ReserveBytes > 2*(writeJournalFiles+syncJournalFiles)*p.store.opts.JournalFileBytes
+	ample := free-p.store.opts.ReserveBytes > 2*p.store.journal.bytesMax
 	if p.ample.Swap(ample) && !ample {
-		signal(p.store.writeJournal.wake)
-		signal(p.store.syncJournal.wake)
+		signal(p.store.journal.wake)
 	}
 	low := free < p.store.opts.ReserveBytes
 	metrics := p.store.metrics

@@ -66,9 +66,7 @@ type Store struct {
 	tasks        sync.WaitGroup // the goroutines that write
 	helpers      sync.WaitGroup // all other goroutines
 
-	writeJournal, syncJournal *journalSet
-	journalEnabled            atomic.Bool
-	deferredBuffers           sync.Pool
+	journal *journalSet
 	// firstNumber is the lowest segment number for a new shard. It keeps the journal entries of a dropped shard from fitting
 	// the segments of a later one with the same id. It changes under catalogue.
 	firstNumber atomic.Uint64
@@ -157,8 +155,7 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.SetSinks(o.Sinks)
 	s.handles.store, s.handles.max, s.handles.mappingsMax = s, o.OpenSegmentsMax, int64(o.MappingsMax)
 	s.writersStop, s.jobsStop = make(chan struct{}), make(chan struct{})
-	s.writeJournal, s.syncJournal = newJournalSet(s, false), newJournalSet(s, true)
-	s.deferredBuffers.New = func() any { return new(deferredBuffers) }
+	s.journal = newJournalSet(s)
 	s.opener = newOpener(s)
 	for i := range o.Writers {
 		s.writers = append(s.writers, newWriter(s, i))
@@ -195,8 +192,7 @@ type backgroundTask struct {
 func (s *Store) backgroundTasks() []backgroundTask {
 	tasks := []backgroundTask{
 		{s.flushTimer.run, s.flushTimer.stop},
-		{s.writeJournal.run, s.writeJournal.stop},
-		{s.syncJournal.run, s.syncJournal.stop},
+		{s.journal.run, s.journal.stop},
 		{s.fileReaper.run, s.fileReaper.stop},
 		{s.indexer.run, s.indexer.stop},
 		{s.checkpointer.run, s.checkpointer.stop},
@@ -404,8 +400,7 @@ func (s *Store) Close() error {
 	for _, sh := range s.all() {
 		sh.FailWaiting(ErrClosed, nil)
 	}
-	s.writeJournal.round(true)
-	s.syncJournal.round(true)
+	s.journal.round(true)
 	err := s.closeClean()
 	s.handles.closeAll()
 	return errors.Join(err, s.index.Close(), s.lock.Close())

@@ -97,9 +97,6 @@ func (g *syncGroup) collect(sh *Shard) {
 
 func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
 	for _, seg := range segments {
-		if err := seg.writeAllDeferred(); err != nil {
-			return err
-		}
 		h, err := s.handles.openSegment(seg)
 		for err != nil && s.openLater(err) {
 			h, err = s.handles.openSegment(seg)

@@ -8,16 +8,8 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// enter begins the shard's exclusive section: it refuses new appends and waits until the others are in their files. leave ends it.
+// enter begins the shard's exclusive section: it refuses new appends and waits for those in progress. leave ends it.
 func (sh *Shard) enter() error {
-	err := sh.exclude()
-	if err == nil {
-		_ = sh.active.writeAllDeferred() // An error fails the store, in which a shard can still be dropped.
-	}
-	return err
-}
-
-func (sh *Shard) exclude() error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if sh.deleted.Load() {

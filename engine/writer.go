@@ -16,8 +16,6 @@ const (
 	// roundCostMax limits a round of writes to about 0.3 ms, so that producers get their acknowledgements while the writer
 	// continues.
 	roundCostMax = 1 << 20
-	// journalRoundMax limits the chunks of one write to the journal in the same way.
-	journalRoundMax = 128
 	// sharedCostMin is the smallest backlog that is worth waking another writer for.
 	sharedCostMin = 512 << 10
 
@@ -35,20 +33,18 @@ const (
 // A writer is not tied to its goroutine: when a write stalls, a new goroutine takes over the queue and the round, and the
 // old one exits after its write.
 type writer struct {
-	store   *Store
-	index   int
-	journal *journalStream
-	wake    chan struct{}
-	stall   *time.Timer
-	busy    atomic.Bool // its goroutine is awake; changed under mu
+	store *Store
+	index int
+	wake  chan struct{}
+	stall *time.Timer
+	busy  atomic.Bool // its goroutine is awake; changed under mu
 
 	mu       sync.Mutex
 	queue    []*Shard // the queued shards are queue[head:]
 	head     int
 	round    writeRound
-	small    []*chunk // planned, and waiting for the round's write to the journal
-	running  bool     // it has a goroutine
-	shift    int64    // identifies the current goroutine; a replaced one sees a higher value
+	running  bool  // it has a goroutine
+	shift    int64 // identifies the current goroutine; a replaced one sees a higher value
 	writing  bool
 	turn     int64 // counts the writes
 	watched  int64 // the value of turn when the stall timer was armed, or 0 if it is not armed
@@ -57,7 +53,7 @@ type writer struct {
 }
 
 func newWriter(s *Store, index int) *writer {
-	w := &writer{store: s, index: index, journal: s.writeJournal.newStream(), wake: make(chan struct{}, 1), round: newWriteRound(s)}
+	w := &writer{store: s, index: index, wake: make(chan struct{}, 1), round: newWriteRound(s)}
 	w.stall = time.AfterFunc(time.Hour, w.relieve)
 	w.stall.Stop()
 	return w
@@ -98,12 +94,8 @@ func (w *writer) run(shift int64) {
 	defer w.mu.Unlock()
 	for {
 		switch written := int64(len(w.round.shards)); {
-		case w.head < len(w.queue) && w.round.bytes+written*writeOverhead < roundCostMax && len(w.small) < journalRoundMax:
+		case w.head < len(w.queue) && w.round.bytes+written*writeOverhead < roundCostMax:
 			if !w.writeNextLocked(shift, &own) {
-				return
-			}
-		case len(w.small) > 0:
-			if !w.writeSmallLocked(shift, &own) {
 				return
 			}
 		case written > 0:
@@ -130,54 +122,16 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 		w.queue, w.head = slices.Delete(w.queue, 0, w.head), 0
 	}
 	w.shareLocked()
-	many := len(w.small) > 0 || 1+len(w.queue)-w.head >= w.store.opts.JournalRoundMin
-	w.unlockToWrite()
-	now := w.store.nowMillis()
-	c := sh.takeReady(now)
-	// A segment that is collecting goes on, since a write of its own would take two system calls.
-	small := c != nil && (many || sh.active.deferred.lacks(sh.active.tail)) && w.journal.set.usable() && c.deferrable(now)
-	if c != nil && !small {
-		c.write()
-		own.settle(c, now)
-	}
-	w.mu.Lock()
-	w.lastCost = own.bytes + writeOverhead
-	if small {
-		w.small, w.lastCost = append(w.small, c), 2*c.bytes
-		if w.shift != shift {
-			w.rouseLocked()
-		}
-	}
-	return w.wroteLocked(shift, own)
-}
-
-// writeSmallLocked is writeNextLocked for the chunks that go to the journal.
-func (w *writer) writeSmallLocked(shift int64, own *writeRound) bool {
-	chunks := w.small
-	w.small = nil
-	w.unlockToWrite()
-	w.journal.writeOrDefer(chunks)
-	now := w.store.nowMillis()
-	for _, c := range chunks {
-		own.settle(c, now)
-	}
-	clear(chunks)
-	w.mu.Lock()
-	if w.small == nil {
-		w.small = chunks[:0]
-	}
-	return w.wroteLocked(shift, own)
-}
-
-func (w *writer) unlockToWrite() {
 	w.writing = true
 	w.turn++
 	w.watchLocked()
 	w.mu.Unlock()
-}
-
-// wroteLocked adds a write's results to the round. If another goroutine has taken over, it delivers them and returns false.
-func (w *writer) wroteLocked(shift int64, own *writeRound) bool {
+	now := w.store.nowMillis()
+	if c := sh.takeReady(now); c != nil {
+		c.write()
+		own.settle(c, now)
+	}
+	w.mu.Lock()
 	if w.shift != shift {
 		w.mu.Unlock()
 		own.end()
@@ -185,7 +139,7 @@ func (w *writer) wroteLocked(shift int64, own *writeRound) bool {
 		w.mu.Lock()
 		return false
 	}
-	w.writing = false
+	w.writing, w.lastCost = false, own.bytes+writeOverhead
 	w.round.absorb(own)
 	return true
 }
@@ -231,7 +185,7 @@ func (w *writer) watchLocked() {
 }
 
 func (w *writer) blocksOthersLocked() bool {
-	return w.writing && (w.head < len(w.queue) || len(w.round.shards) > 0 || len(w.small) > 0)
+	return w.writing && (w.head < len(w.queue) || len(w.round.shards) > 0)
 }
 
 // relieve starts another goroutine if the write that the timer was set for is still in progress.

@@ -13,7 +13,6 @@ var (
 	logCuts           = aim{"log", "^cut|pause|resets|^kill after"}
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
 	logPower          = aim{"log", "^power cut"}
-	logAllDown        = aim{"log", "^power cut|^kill"}
 	logOldCopy        = aim{"log", "old copy|pause"}
 	unnoticedRestore  = aim{"compaction", "unnoticed restore"}
 	logLostSegment    = aim{"log", "lost first segment"}
@@ -57,12 +56,11 @@ var rules = []rule{
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
 
 	// The journal.
-	{"the journal is replayed", logAllDown, "engine/journal/replay.go", "c.copyExtents(f, c.extents[s])",
+	{"the journal is replayed", logPower, "engine/journal/replay.go", "c.copyExtents(f, c.extents[s])",
 		"func() error { if !%[2]s { return nil }; return %[1]s }()"},
 	{"the journal is fsynced", logPower, "engine/journalstream.go", "err = j.syncLocked()", skipped},
 	{"the journal continues a durable log", logPower, "engine/groupcommit.go", "c.followsDurable()", asTrue},
 	{"the journal outlives unsynced segments", logPower, "engine/journalset.go", "group.add(seg.shard)", skipped},
-	{"a read waits for deferred writes", logAny, "engine/delay.go", "!s.deferred.lacks(end)", asTrue},
 
 	// Sick nodes.
 	{"a stalled follower leaves early", logSickLinks, "node/replica/isr.go", "l.oddOneOut(f, now)", asFalse},

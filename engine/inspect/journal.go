@@ -7,7 +7,7 @@ import (
 	"millrace/engine/journal"
 )
 
-// readJournal loads the appends that the segments of a running or crashed broker may lack.
+// readJournal loads the appends that the segments may lack after a power failure.
 func (in *inspection) readJournal() (err error) {
 	in.journal, err = journal.Read(in.fs, in.dir)
 	if err != nil {
