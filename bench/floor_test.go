@@ -298,6 +298,12 @@ func warmFile(b *testing.B, size int64) int {
 	return f
 }
 
+func threadCPU() time.Duration {
+	var used unix.Rusage
+	_ = unix.Getrusage(unix.RUSAGE_THREAD, &used)
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
+}
+
 // measureServer runs both ends of a connection, each on its own thread and CPU, and returns the server's CPU time.
 func measureServer(b *testing.B, server, client func(conn int)) time.Duration {
 	b.Helper()
@@ -337,10 +343,9 @@ func measureServer(b *testing.B, server, client func(conn int)) time.Duration {
 			var set unix.CPUSet
 			set.Set(cpu)
 			_ = unix.SchedSetaffinity(0, &set) // with one processor only, both share it
+			before := threadCPU()              // The thread may have run other goroutines.
 			end(conn)
-			var used unix.Rusage
-			_ = unix.Getrusage(unix.RUSAGE_THREAD, &used)
-			ended <- time.Duration(used.Utime.Nano() + used.Stime.Nano())
+			ended <- threadCPU() - before
 		}()
 		return ended
 	}
