@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -74,7 +75,10 @@ func (f *fixture) queue() (group string) {
 func (f *fixture) wantQueueAt40(group string) {
 	f.Helper()
 	f.broker.NewShareMember(f, group, f.topic.Name).Join()
-	bt.Want(f.T, "next records of the share group", f.broker.NewShareConsumer(f, group, f.topic).Take(bt.Limit(10)), "40-49#1")
+	consumer := f.broker.NewShareConsumer(f, group, f.topic)
+	for offset := 40; offset < 50; offset++ { // A fetch may return fewer records than its limit, so each asks for one.
+		wantMatch(f.T, consumer.Take(bt.Limit(1)), fmt.Sprintf("^%d(-%[1]d)?#1$", offset))
+	}
 }
 
 func wantMatch(t *testing.T, text, pattern string) {
@@ -99,13 +103,14 @@ func TestO65StopRetriesTheBackupOfTheState(t *testing.T) {
 	bt.Long(t)
 	f := start(t, objstoretest.NewS3, seldom).with(1)
 	f.fillWaiting(300)
-	group := f.queue()
+	f.bucket.Calm()
 	var puts atomic.Int32
 	f.bucket.SetFault(objstoretest.When(func(r objstore.Request) bool {
 		return r.Op == objstore.OpPut && strings.Contains(r.Name, "state/") && puts.Add(1) <= 2
 	}, objstoretest.Fail(objstore.ErrThrottled)))
+	group := f.queue() // The state changes after the fault is set, so no earlier backup can have it.
 	f.broker.Stop(t)
-	if log := f.broker.Log(); puts.Load() < 3 || strings.Contains(log, "not backed up") {
+	if log := f.broker.Log(); puts.Load() < 3 || strings.Contains(log, "not backed up at the stop") {
 		t.Fatalf("the state was sent %d times:\n%s", puts.Load(), log)
 	}
 	f.drill().wantQueueAt40(group)
