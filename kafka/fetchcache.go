@@ -12,7 +12,7 @@ import (
 )
 
 // A shard's consumer cache is filled in two ways. A fetch near the end of the log stores the batches that it encoded, and marks
-// the cache as wanted. From then on, Produce copies in the batches that can be sent to consumers unchanged.
+// the cache as wanted. From then on, Produce copies in the batches whose records can be sent to consumers unchanged.
 
 const (
 	// cachedFetchVersion is the first version of Fetch that supports every codec, and so can carry any cached batch.
@@ -32,16 +32,17 @@ func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
 // cacheProduced copies a submitted batch into the cache. Fetch does not see it until the high watermark has passed it, and a
 // failed write invalidates it. view must have been taken before the submission.
 func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records []byte, a *engine.Append) {
-	h, size := &a.Header, c.batch.Size()
-	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate || !view.Admits(size) {
+	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate {
 		return
 	}
+	h := &a.Header
 	view.Form = cacheForm(to.Config, h.LeaderEpoch)
-	if !c.decoder.Relayable(h, model.Codec(view.Form.Codec)) {
+	size := c.decoder.RelayedSize(h, model.Codec(view.Form.Codec))
+	if size == 0 || !view.Admits(size) {
 		return
 	}
 	b := c.server.o.Pool.Get(size)
-	b.B = recordbatch.AppendRelayed(b.B, records[:size], h)
+	b.B = c.decoder.AppendRelayed(b.B, records, h)
 	view.Put(tailcache.Batch{
 		Piece: perf.Piece{Buffer: b, To: size}, Offset: h.BaseOffset, Next: h.LastOffset + 1, Records: int(h.RecordCount),
 	})

@@ -131,11 +131,15 @@ func (l *Log) evictLocked() {
 
 // searchLocked returns the index of the first batch that ends above offset.
 func (l *Log) searchLocked(offset int64) int {
+	// Most readers are at the end, and each older entry that a search visits is a miss in the CPU's cache.
 	live := l.entries[l.head:]
-	if len(live) == 0 || live[len(live)-1].Next <= offset {
-		return len(l.entries)
+	for step := 1; ; step *= 2 {
+		from := max(len(live)-step, 0)
+		if from == 0 || live[from].Next <= offset {
+			return l.head + from + sort.Search(len(live)-from, func(i int) bool { return live[from+i].Next > offset })
+		}
+		live = live[:from]
 	}
-	return l.head + sort.Search(len(live), func(i int) bool { return live[i].Next > offset })
 }
 
 // View gives access to a log until its next Invalidate. Obtain it before reading the log's watermarks or records, or appending,

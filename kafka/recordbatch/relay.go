@@ -6,26 +6,36 @@ import (
 	"millrace/engine/model"
 )
 
-// Relayable reports whether the open batch, stored with header h, can be sent to consumers exactly as it was received,
-// including its checksum. codec is the compression that fetches apply to decoded appends.
-func (d *Decoder) Relayable(h *model.AppendHeader, codec model.Codec) bool {
+// RelayedSize returns the size of the batch that AppendRelayed would make of the open batch, stored with header h. It returns 0 if
+// consumers must get other records than the producer sent, or in another codec. codec is the compression that fetches apply to
+// decoded appends.
+func (d *Decoder) RelayedSize(h *model.AppendHeader, codec model.Codec) int {
 	b := &d.batch
 	special := b.Attributes&^(attributeCodec|attributeTransactional) != 0 || h.Flags&^model.FlagTransactional != 0
-	if special || b.MaxTimestamp != h.MaxTimestamp {
-		return false
+	switch {
+	case special || b.MaxTimestamp != h.MaxTimestamp:
+		return 0
+	case d.packs() && !d.Compresses() && len(d.kept.framing) == 0:
+		return b.Size()
+	case !d.packs() && codec == model.CodecNone:
+		return HeaderSize + len(d.records)
 	}
-	if d.packs() {
-		return !d.Compresses() && len(d.kept.framing) == 0
-	}
-	return b.Codec() == model.CodecNone && codec == model.CodecNone
+	return 0
 }
 
-// AppendRelayed appends a relayable batch with the base offset and leader epoch of h, which the checksum does not cover.
-func AppendRelayed(dst, batch []byte, h *model.AppendHeader) []byte {
+// AppendRelayed appends the open batch, whose bytes begin src, as consumers get it: with the base offset and leader epoch of h,
+// and decompressed unless it is kept.
+func (d *Decoder) AppendRelayed(dst, src []byte, h *model.AppendHeader) []byte {
 	at := len(dst)
-	dst = append(dst, batch...)
-	binary.BigEndian.PutUint64(dst[at:], uint64(h.BaseOffset))
-	binary.BigEndian.PutUint32(dst[at+logOverhead:], uint32(h.LeaderEpoch))
+	if d.packs() || d.batch.Codec() == model.CodecNone {
+		dst = append(dst, src[:d.batch.Size()]...) // The checksum covers neither of the two fields.
+		binary.BigEndian.PutUint64(dst[at:], uint64(h.BaseOffset))
+		binary.BigEndian.PutUint32(dst[at+logOverhead:], uint32(h.LeaderEpoch))
+		return dst
+	}
+	dst = append(append(dst, src[:HeaderSize]...), d.records...)
+	putHeader(dst[at:], h, model.CodecNone, h.BaseOffset, h.LastOffset-h.BaseOffset, h.MaxTimestamp, int(d.batch.Count))
+	putSum(dst[at:])
 	return dst
 }
 
