@@ -37,5 +37,5 @@ func ShortOf(err error) string {
 	return ""
 }
 
-// ErrUnfinished means that a Ring wrote only part of an op, or nothing, without a definite error.
+// ErrUnfinished means that io_uring wrote only part of an op, or nothing, without a definite error.
 var ErrUnfinished = errors.New("the ring did not finish the write")

@@ -36,6 +36,8 @@ type file struct {
 
 	probe           sync.Once
 	uninterruptible bool // see syncOnce
+
+	direct, directRefused bool // O_DIRECT is set; it does not work for this file. See WriteThrough.
 }
 
 // Descriptor returns the descriptor of an operating system file, valid until Close. ok is false for any other File.

@@ -15,6 +15,7 @@ type ringFS struct {
 	ringBytesMin int64
 	inlineMax    int64 // see inlineBytesMax
 	syncOpsMin   int   // smaller batches use ordinary calls, which cost the same
+	besideOthers bool  // see Options
 	syncers      *lanePool
 }
 
@@ -22,7 +23,7 @@ type ringFS struct {
 func newRingFS(first *ring, report *Report, o *Options) *ringFS {
 	r := &ringFS{
 		posixFS: newPosixFS(report.Reason), ringBytesMin: report.RingBytesMin(*o),
-		syncOpsMin: 2, syncers: newLanePool(o.RingEntries),
+		syncOpsMin: 2, besideOthers: o.BesideOthers, syncers: newLanePool(o.RingEntries),
 	}
 	if o.Backend == BackendRing {
 		r.reason, r.syncOpsMin = "forced by the settings", 1
@@ -101,6 +102,20 @@ func newLanePool(entries int) *lanePool {
 // closed. The caller then uses ordinary calls and must not call giveBack.
 func (p *lanePool) take() *lane {
 	p.turns <- struct{}{}
+	return p.useTurn()
+}
+
+// tryTake is like take, but also returns nil if all lanes are in use.
+func (p *lanePool) tryTake() *lane {
+	select {
+	case p.turns <- struct{}{}:
+		return p.useTurn()
+	default:
+		return nil
+	}
+}
+
+func (p *lanePool) useTurn() *lane {
 	l, closed := p.takeIdle()
 	if l != nil {
 		return l

@@ -101,13 +101,18 @@ func (w *writeRing) finish(slot int, result int32) {
 	switch errno := unix.Errno(-result); {
 	case int64(result) == s.vec.left:
 		s.op.Err = nil
-	case result >= 0, errno == unix.EAGAIN, errno == unix.EINTR, errno == unix.ECANCELED, errno == unix.EINVAL, errno == unix.EOPNOTSUPP:
+	case result >= 0, unfinished(errno):
 		s.op.Err = ErrUnfinished
 	default:
 		s.op.Err = s.op.File.(*file).fail("write", errno)
 	}
 	s.op = nil
 	s.vec.end()
+}
+
+// unfinished reports whether a write's error may be io_uring's own, which an ordinary call would not have.
+func unfinished(errno unix.Errno) bool {
+	return errno == unix.EAGAIN || errno == unix.EINTR || errno == unix.ECANCELED || errno == unix.EINVAL || errno == unix.EOPNOTSUPP
 }
 
 // Close implements Ring.

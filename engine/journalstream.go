@@ -12,6 +12,13 @@ import (
 	"millrace/engine/journal"
 )
 
+// A journal file doubles in size, by steps of zeros within these limits. The writes into the zeros change no metadata, which saves
+// each a commit of the file system's own journal.
+const (
+	journalStepMin = 64 << 10
+	journalStepMax = 512 << 10
+)
+
 // journalStream is the current journal file of one group committer.
 type journalStream struct {
 	set *journalSet
@@ -26,10 +33,11 @@ type journalFile struct {
 	id        journal.FileID
 	created   time.Time
 	end, size int64              // Zeros lie between the two.
+	tail      []byte             // the bytes before end in its block
 	reach     map[*segment]int64 // where each segment's entries end
 }
 
-// commit makes chunks of one part each durable, with one write and one fsync. After an error their segments must be fsynced.
+// commit makes chunks of one part each durable, with one write. After an error their segments must be fsynced.
 func (j *journalStream) commit(chunks []*chunk) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -38,10 +46,7 @@ func (j *journalStream) commit(chunks []*chunk) error {
 			return err
 		}
 	}
-	err := j.writeLocked(chunks)
-	if err == nil {
-		err = j.syncLocked()
-	}
+	err := j.appendLocked(chunks)
 	if err != nil || j.file.end >= j.set.store.opts.JournalFileBytes { // No entry follows a torn one.
 		j.sealLocked()
 	} else if j.set.pressed() {
@@ -50,31 +55,29 @@ func (j *journalStream) commit(chunks []*chunk) error {
 	return err
 }
 
-func (j *journalStream) writeLocked(chunks []*chunk) error {
-	s, f, size := j.set.store, j.file, 0
+// appendLocked writes the chunks' entries in whole blocks, which begin with the file's last partial block.
+func (j *journalStream) appendLocked(chunks []*chunk) error {
+	s, f := j.set.store, j.file
+	from, end := f.end-int64(len(f.tail)), f.end
 	for _, c := range chunks {
-		size += journal.HeaderSize + int(c.bytes)
+		end += journal.HeaderSize + c.bytes
 	}
-	ahead := 0
-	if f.end+int64(size) > f.size && size < len(zeros)/2 {
-		ahead = len(zeros) // The next fsyncs then change no metadata, which saves a write to the device each.
+	to := (end + diskio.BlockBytes - 1) &^ (diskio.BlockBytes - 1)
+	if step := min(max(f.size, journalStepMin), journalStepMax); to > f.size && to-from < step/2 {
+		to += step
 	}
-	buffer := s.pool.Get(size + ahead)
+	buffer := s.pool.Get(int(to - from))
 	defer buffer.Release()
-	b := j.appendEntries(buffer.B, chunks)
-	end := f.end + int64(len(b))
-	grown := max(end+int64(ahead)-f.size, 0)
+	b := j.appendEntries(append(buffer.B, f.tail...), chunks)
+	f.end, f.tail = end, append(f.tail[:0], b[len(b)&^(diskio.BlockBytes-1):]...)
+	clear(b[len(b) : to-from])
+
+	grown := max(to-f.size, 0)
 	f.size += grown
 	s.metrics.JournalSize.Add(grown)
-	_, err := f.WriteAt(append(b, zeros[:ahead]...), f.end)
-	f.end = end
 	s.metrics.JournalEntries.Add(int64(len(chunks)))
-	s.space.wrote(grown)
-	if err != nil {
-		s.metrics.WriteErrors.Add(1)
-		s.writeFailed(err)
-	}
-	return err
+	defer s.space.wrote(grown)
+	return j.writeDurablyLocked(b[:to-from], from)
 }
 
 func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
@@ -94,14 +97,26 @@ func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 	return b
 }
 
-func (j *journalStream) syncLocked() error {
-	s := j.set.store
+// writeDurablyLocked writes through io_uring if it can, and otherwise with an ordinary write and fsync.
+func (j *journalStream) writeDurablyLocked(b []byte, position int64) error {
+	s, f := j.set.store, j.file.File
 	defer s.metrics.SyncDuration.observeSince(time.Now())
-	if err := j.file.Sync(); err != nil {
+	path, err := &s.metrics.JournalRingBytes, s.fs.WriteThrough(f, b, position)
+	if errors.Is(err, diskio.ErrUnfinished) {
+		path = &s.metrics.JournalPlainBytes
+		if _, err = f.WriteAt(b, position); err != nil {
+			s.metrics.WriteErrors.Add(1)
+			s.writeFailed(err)
+			return err
+		}
+		err = f.Sync()
+	}
+	if err != nil {
 		s.metrics.SyncErrors.Add(1)
 		defer s.noteSyncFailed()
-		return s.fail(fmt.Errorf("sync %s: %w", j.file.Name(), err))
+		return s.fail(fmt.Errorf("sync %s: %w", f.Name(), err))
 	}
+	path.Add(int64(len(b)))
 	s.metrics.Syncs.Add(1)
 	s.metrics.JournalSyncs.Add(1)
 	return nil

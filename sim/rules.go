@@ -58,7 +58,7 @@ var rules = []rule{
 	// The journal.
 	{"the journal is replayed", logPower, "engine/journal/replay.go", "c.copyExtents(f, c.extents[s])",
 		"func() error { if !%[2]s { return nil }; return %[1]s }()"},
-	{"the journal is fsynced", logPower, "engine/journalstream.go", "err = j.syncLocked()", skipped},
+	{"the journal is fsynced", logPower, "engine/journalstream.go", "err = f.Sync()", skipped},
 	{"the journal continues a durable log", logPower, "engine/groupcommit.go", "c.followsDurable()", asTrue},
 	{"the journal outlives unsynced segments", logPower, "engine/journalset.go", "group.add(seg.shard)", skipped},
 

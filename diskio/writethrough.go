@@ -1,0 +1,92 @@
+package diskio
+
+import (
+	"errors"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// BlockBytes is the alignment that FS.WriteThrough requires. It is a multiple of the logical block size of common devices.
+const BlockBytes = 4 << 10
+
+// WriteThrough implements FS.
+func (p *posixFS) WriteThrough(File, []byte, int64) error { return ErrUnfinished }
+
+// WriteThrough implements FS with O_DIRECT and RWF_DSYNC. Over blocks that the file already has, that needs neither writeback nor a
+// kernel worker, and a device with FUA needs no cache flush.
+func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
+	f, ok := to.(*file)
+	if !ok {
+		return ErrForeignFile
+	}
+	if r.besideOthers || f.directRefused { // A write that does need a worker could wait for another directory's hung disk.
+		return ErrUnfinished
+	}
+	err := ErrUnfinished
+	if l := r.syncers.tryTake(); l != nil {
+		err = l.writeThrough(f, b, pos)
+		r.syncers.giveBack(l)
+	}
+	if errors.Is(err, ErrUnfinished) {
+		if err := f.setDirect(false); err != nil {
+			return f.fail("clear O_DIRECT", err)
+		}
+	}
+	return err
+}
+
+func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
+	if f.setDirect(true) != nil {
+		f.directRefused = true
+		return ErrUnfinished
+	}
+	// The kernel reads l.iovec and b until the write completes. Both are on the heap, where they do not move.
+	l.iovec.Base = unsafe.SliceData(b)
+	l.iovec.SetLen(len(b))
+	entry := l.ring.push()
+	entry.opcode, entry.opFlags, entry.fd, entry.off = opWritev, unix.RWF_DSYNC, int32(f.fd.get()), uint64(pos)
+	entry.addr, entry.len = uint64(uintptr(unsafe.Pointer(&l.iovec))), 1
+	result := l.runOne()
+	l.iovec.Base = nil
+
+	// Unlike an fsync, this write may be repeated after an error, since the repetition brings all its bytes again.
+	switch errno := unix.Errno(-result); {
+	case int(result) == len(b):
+		return nil
+	case result >= 0, unfinished(errno), Short(errno):
+		f.directRefused = errno != unix.ECANCELED
+		return ErrUnfinished
+	default:
+		return f.fail("write through", errno)
+	}
+}
+
+// runOne submits the only entry and returns its result, which is ECANCELED if the kernel did not accept it.
+func (l *lane) runOne() int32 {
+	_ = l.ring.submit(1)
+	if _, refused := l.ring.retract(); refused {
+		return -int32(unix.ECANCELED)
+	}
+	for {
+		if done, ok := l.ring.reap(); ok {
+			return done.res
+		}
+		l.ring.await()
+	}
+}
+
+func (f *file) setDirect(on bool) error {
+	if f.direct == on {
+		return nil
+	}
+	flags := 0
+	if on {
+		flags = unix.O_DIRECT
+	}
+	if _, err := unix.FcntlInt(uintptr(f.fd.get()), unix.F_SETFL, flags); err != nil {
+		return err
+	}
+	f.direct = on
+	return nil
+}
