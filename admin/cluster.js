@@ -74,6 +74,12 @@ export function clusterFaults({ nodes, partitions }) {
   ];
 }
 
+/** @type {(condition: string) => boolean} A reassignment is planned work, so it raises no alarm. */
+export const isFault = (condition) => Boolean(condition) && condition !== "reassigning";
+
+/** @type {(t: {condition: string, partitions_in_condition: number}) => string} */
+export const topicState = (t) => t.condition ? `${t.partitions_in_condition} ${t.condition}` : "healthy";
+
 /**
  * @param {Kit} kit
  * @param {string} topic
@@ -85,7 +91,8 @@ export function partitionColumns(kit, topic) {
   return [
     { title: "Partition", text: (p) => String(p.partition), link: (p) => kit.go("records", { topic, partition: p.partition }) },
     { title: "State", text: (p) => p.damaged ? "damaged" :
-      p.leader >= 0 && p.source !== p.leader ? "leader unavailable" : p.condition || "healthy" },
+      p.leader >= 0 && p.source !== p.leader ? "leader unavailable" : p.condition || "healthy",
+      alarm: (p) => p.damaged || isFault(p.condition) },
     { title: "Leader", text: (p) => `${p.leader < 0 ? "none" : p.leader}, epoch ${p.leader_epoch}` },
     { title: "Replicas", text: (p) => p.replicas.join(", ") + aside("adding", p.adding) + aside("removing", p.removing) },
     { title: "In sync", text: (p) => (p.isr.join(", ") || "none") + aside("eligible", p.elr) },

@@ -1,7 +1,7 @@
 // The admin page: views by the part of the address after #, filled from /api/. Values become text nodes only.
 
 import { accessView, quotasView } from "./access.js";
-import { atLeast, clusterView, partitionColumns } from "./cluster.js";
+import { atLeast, clusterView, isFault, partitionColumns, topicState } from "./cluster.js";
 import { mqttView } from "./mqtt.js";
 import { nodeView, overviewView } from "./overview.js";
 import { recordsView } from "./records.js";
@@ -256,6 +256,7 @@ const here = (name, parameters) => history.replaceState(null, "", go(name, param
 
 const topicColumns = [
   { title: "Topic", text: (t) => visible(t.name), link: (t) => go("topic", { name: t.name }), sort: "name", ascending: true },
+  { title: "State", text: topicState, alarm: (t) => isFault(t.condition), sort: "condition" },
   { title: "Partitions", number: true, text: (t) => whole(t.partitions) },
   { title: "Replicas", number: true, text: (t) => t.replication_factor ? whole(t.replication_factor) : "–" },
   { title: "Cleanup", text: (t) => t.cleanup_policy === null ? "–" : t.cleanup_policy.replace(",", ", ") || "none" },
@@ -461,7 +462,7 @@ function groupView(given) {
 
 const views = {
   "": () => overviewView(kit), node: () => nodeView(kit), access: (given) => accessView(kit, given), quotas: (given) => quotasView(kit, given),
-  topics: withPacking(listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets"], [newTopicForm])),
+  topics: withPacking(listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets", "condition"], [newTopicForm])),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
   topic: withPacking(topicView), group: groupView, records: (given) => recordsView(kit, given), cluster: () => clusterView(kit), mqtt: () => mqttView(kit),

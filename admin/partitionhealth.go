@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"slices"
+
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/node"
@@ -31,6 +33,26 @@ func conditionOf(p *cluster.Partition, minISR int) string {
 		return reassigning
 	}
 	return ""
+}
+
+// severity ranks a condition. It is 0 for a healthy partition.
+func severity(condition string) int {
+	return slices.Index([]string{"", reassigning, underReplicated, atMinISR, underMinISR, offline}, condition)
+}
+
+// worstCondition returns the worst condition among a topic's partitions and how many of them have it, or "" and 0.
+func worstCondition(t *cluster.Topic, minISR int) (worst string, partitions int) {
+	for i := range t.Partitions {
+		condition := conditionOf(&t.Partitions[i], minISR)
+		if condition == "" {
+			continue
+		}
+		if severity(condition) > severity(worst) {
+			worst, partitions = condition, 0
+		}
+		partitions += oneIf(condition == worst)
+	}
+	return worst, partitions
 }
 
 // conditionCounts counts partitions by condition. Those at or under min ISR also count as under-replicated.

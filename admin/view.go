@@ -197,6 +197,9 @@ type TopicRow struct {
 	ReplicationFactor int     `json:"replication_factor"` // The lowest among its partitions.
 	CleanupPolicy     *string `json:"cleanup_policy"`     // nil if the user may not describe the topic's configs.
 
+	Condition   string `json:"condition"` // The worst among its partitions; empty if all are healthy.
+	InCondition int    `json:"partitions_in_condition"`
+
 	sum topicSum
 }
 
@@ -208,7 +211,8 @@ func (v *view) topicRows() []TopicRow {
 		}
 		var rows []TopicRow
 		leaders := survey(v, queryTopics, v.ledTopics, struct{}{})
-		for t := range v.Image().Topics {
+		image := v.Image()
+		for t := range image.Topics {
 			sum := v.ownSum(t, func(leader int32) bool { return leaders[leader] == nil })
 			for _, led := range leaders {
 				sum.add(led[t.Name])
@@ -216,6 +220,7 @@ func (v *view) topicRows() []TopicRow {
 			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions),
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
 			row.ReplicationFactor, row.CleanupPolicy = replicationFactor(t), cleanupPolicy(v.Settings().Topic(t.Configs))
+			row.Condition, row.InCondition = worstCondition(t, image.MinISR(t))
 			// Give no rate if the number of missing partitions changed, since one that comes back would look like a burst.
 			if o := old[row.ID]; o != nil && o.Partitions-o.sum.Partitions == row.Partitions-sum.Partitions {
 				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
@@ -247,7 +252,7 @@ func cleanupPolicy(settings *config.Topic) *string {
 }
 
 func (v *view) topics(p *parameters) (any, error) {
-	order := p.choice("sort", "name", "rate", "size", "offsets")
+	order := p.choice("sort", "name", "rate", "size", "offsets", "condition")
 	name := func(t *TopicRow) string { return t.Name }
 	l := listed(p, visible(p.caller, acl.Topic, v.topicRows(), name), name, func(a, b *TopicRow) int {
 		switch order {
@@ -257,6 +262,8 @@ func (v *view) topics(p *parameters) (any, error) {
 			return cmp.Compare(b.Bytes, a.Bytes)
 		case "offsets":
 			return cmp.Compare(b.Offsets, a.Offsets)
+		case "condition":
+			return cmp.Compare(severity(b.Condition), severity(a.Condition))
 		}
 		return strings.Compare(a.Name, b.Name)
 	})

@@ -22,6 +22,9 @@ func TestPageShowsALostNode(t *testing.T) {
 	}
 	f("", "Node 3 is fenced")
 	f("cluster", "Offline partitions: 1", "<b>rack</b>", "0 of 2")
+	f("topics?sort=condition", "1 offline", "1 at min ISR")
+	wantGet(t, c.Node(1).Broker, "/api/topics?sort=condition", `200 .*"rows":\[{"name":"`+lost.Name+
+		`"[^}]*"condition":"offline","partitions_in_condition":1},{"name":"`+topic.Name+`"[^}]*"condition":"at min ISR"`)
 	f("topic?name="+lost.Name, "offline", "≥ 0")
 	f("topic?name="+topic.Name, "at min ISR", "node 3: 1")
 	if faults := browser.reported(); len(faults) > 0 {

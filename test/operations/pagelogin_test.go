@@ -50,7 +50,7 @@ func TestPageFollowsTheUsersRights(t *testing.T) {
 	logIn("wrong")
 	sees("invalid user name")
 	logIn("right")
-	sees("orders", "wages", "Clients", "Access", "Quotas", "healthy", "millrace-")
+	sees("orders", "wages", "Clients", "Access", "Quotas", "nodes are healthy", "millrace-")
 	browser.eval("location.hash = '#/topic?name=orders'")
 	sees("Add partitions", "Delete topic", "Set config")
 	rule(kmsg.ACLOperationAll, kmsg.ACLPermissionTypeDeny)
