@@ -57,10 +57,18 @@ type aclList struct {
 	Enforced bool `json:"enforced"` // whether this node has an authorizer
 }
 
+// acls lists all rules, or those that apply to one topic by its name, a prefix or the wildcard.
 func (v *view) acls(p *parameters) (any, error) {
+	wanted := acl.Filter{Resource: acl.Any, Pattern: acl.Match, Operation: acl.Any, Permission: acl.Any}
+	if p.has("topic") {
+		wanted.Resource, wanted.Name = acl.Topic, new(p.text("topic"))
+	}
 	var rows []aclRow
 	places := map[acl.Rule]int{}
 	for _, r := range v.Image().ACLs() {
+		if !wanted.Matches(r) {
+			continue
+		}
 		operation := r.Operation
 		r.Operation = 0
 		if _, listed := places[r]; !listed {

@@ -5,7 +5,7 @@
  * @typedef {{principal: string, permission: string, operations: string[], resource: string, name: string, prefixed: boolean,
  *   host: string}} Rule
  * @typedef {{entity: Record<string, ?string>, quotas: Record<string, number>}} Quota
- * @typedef {import("./records.js").Kit & {refresh: () => void}} Kit
+ * @typedef {import("./records.js").Kit & {refresh: () => void, seesCluster: () => boolean}} Kit
  */
 
 /**
@@ -30,15 +30,16 @@ function filterForm(kit, view, given, label) {
  * @param {string} title
  * @param {Column<Row>[]} columns
  * @param {string} none what to say if there are no rows at all
+ * @param {string} advice how to see the rows that are left out
  */
-function list(kit, title, columns, none) {
+function list(kit, title, columns, none, advice = " Use the filter.") {
   const table = kit.table(title, columns, (row) => JSON.stringify(row)), left = kit.h("p", { class: "soft" });
   return {
     element: kit.h("div", {}, table.element, left),
     /** @param {{total: number, matches: number, rows: Row[]}} l */
     update(l) {
       table.update(l.rows, l.total ? "None matches the filter." : none);
-      kit.setText(left, l.matches > l.rows.length ? `${kit.whole(l.matches - l.rows.length)} more are not shown: use the filter.` : "");
+      kit.setText(left, l.matches > l.rows.length ? `${kit.whole(l.matches - l.rows.length)} more are not shown.${advice}` : "");
     },
   };
 }
@@ -46,6 +47,32 @@ function list(kit, title, columns, none) {
 /** @type {(r: Rule) => string} */
 const resourceOf = (r) => r.resource === "cluster" ? "the cluster" :
   r.prefixed ? `${r.resource}s that begin with ${r.name}` : r.name === "*" ? `all ${r.resource}s` : `${r.resource} ${r.name}`;
+
+/** @type {Column<Rule>[]} */
+const ruleColumns = [
+  { title: "Principal", text: (r) => r.principal },
+  { title: "Permission", text: (r) => r.permission, alarm: (r) => r.permission === "deny" },
+  { title: "Operations", text: (r) => r.operations.join(", ") },
+  { title: "Resource", text: resourceOf },
+  { title: "From", text: (r) => r.host === "*" ? "any host" : r.host },
+];
+
+/**
+ * The ACLs that apply to a topic. They are hidden from users who may not list ACLs, and on a node that does not enforce them.
+ * @type {(kit: Kit, topic: string) => {element: HTMLElement, update: () => Promise<void>}}
+ */
+export function topicRules(kit, topic) {
+  const rules = list(kit, "ACLs", ruleColumns, "No ACL applies to this topic.", "");
+  const element = kit.h("section", { hidden: true }, kit.h("h2", {}, "ACLs that apply to this topic"), rules.element);
+  return {
+    element,
+    async update() {
+      const found = kit.seesCluster() && await kit.ask("acls", { topic, limit });
+      element.hidden = !found?.enforced;
+      if (found) rules.update(found);
+    },
+  };
+}
 
 /** @type {(kit: Kit, given: URLSearchParams) => object} */
 export function accessView(kit, given) {
@@ -55,13 +82,7 @@ export function accessView(kit, given) {
     { title: "Password for", text: (u) => u.mechanisms.join(", ") },
     { title: "Own rights", text: (u) => u.super ? "super user" : u.acls === 1 ? "1 ACL" : kit.whole(u.acls) + " ACLs" },
   ]), "No user has a password. `millrace user create` adds one.");
-  const rules = list(kit, "ACLs", /** @type {Column<Rule>[]} */ ([
-    { title: "Principal", text: (r) => r.principal },
-    { title: "Permission", text: (r) => r.permission, alarm: (r) => r.permission === "deny" },
-    { title: "Operations", text: (r) => r.operations.join(", ") },
-    { title: "Resource", text: resourceOf },
-    { title: "From", text: (r) => r.host === "*" ? "any host" : r.host },
-  ]), "There are no ACLs.");
+  const rules = list(kit, "ACLs", ruleColumns, "There are no ACLs.");
   const open = h("p", { class: "soft", hidden: true }, "This node has no authorizer, so every client may do everything.");
   return {
     title: "Users and ACLs",

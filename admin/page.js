@@ -1,6 +1,6 @@
 // The admin page: views by the part of the address after #, filled from /api/. Values become text nodes only.
 
-import { accessView, quotasView } from "./access.js";
+import { accessView, quotasView, topicRules } from "./access.js";
 import { atLeast, clusterView, isFault, partitionColumns, topicState } from "./cluster.js";
 import { mqttView } from "./mqtt.js";
 import { nodeView, overviewView } from "./overview.js";
@@ -377,7 +377,7 @@ function topicView(given) {
   ], (c) => c.name);
   const readers = table("Groups", [...groupColumns.slice(0, 2), groupColumns[3], { title: "Partitions", number: true, text: (g) => whole(g.offsets + (g.uncommitted ?? 0)) }, groupColumns[4]], (g) => g.id);
   const moreReaders = h("p", { class: "soft" });
-  const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition), tier = tierSection(kit);
+  const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition), tier = tierSection(kit), rules = topicRules(kit, name);
   const turn = (by) => () => { from += by; refresh(); };
   const back = h("button", { type: "button", onclick: turn(-page) }, "Previous"), on = h("button", { type: "button", onclick: turn(page) }, "Next"), created = h("p", { class: "soft" });
   const pages = h("form", { onsubmit: (e) => e.preventDefault() }, back, on), changes = topicChanges(name);
@@ -385,7 +385,7 @@ function topicView(given) {
   return {
     title: "Topic " + visible(name),
     elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, tier.element, h("h2", {}, "Groups that read this topic"), readers.element, moreReaders,
-      h("h2", {}, "Effective configs"), configs.element, changes.element],
+      rules.element, h("h2", {}, "Effective configs"), configs.element, changes.element],
     async update() {
       const t = await ask("topic", { name, from, limit: page }), denied = t.denied ?? [];
       changes.show(denied);
@@ -397,6 +397,7 @@ function topicView(given) {
       readers.update(groups.rows, "No group reads this topic.");
       setText(moreReaders, groups.total > groups.rows.length ? whole(groups.total - groups.rows.length) + " more with less lag are not shown." : "");
       configs.update(denied.includes("DESCRIBE_CONFIGS") ? [] : (await ask("topic/configs", { name })).rows, "You lack DESCRIBE_CONFIGS on this topic.");
+      await rules.update();
     },
   };
 }

@@ -46,7 +46,7 @@ func (s *Server) routes() []route {
 		{"GET /api/transactions", onCluster(acl.Describe), s.read((*view).transactions, "filter", "limit")},
 		{"GET /api/mirror", onCluster(acl.Describe), s.read((*view).mirrorStatus)},
 		{"GET /api/users", onCluster(acl.Describe), s.read((*view).users, "filter", "limit")},
-		{"GET /api/acls", onCluster(acl.Describe), s.read((*view).acls, "filter", "limit")},
+		{"GET /api/acls", onCluster(acl.Describe), s.read((*view).acls, "topic", "filter", "limit")},
 		{"GET /api/quotas", onCluster(acl.DescribeConfigs), s.read((*view).quotas, "filter", "limit")},
 		{"GET /api/topic", onTopic(acl.Describe, "name"), s.read((*view).topic, "name", "from", "limit")},
 		{"GET /api/group", onGroup(acl.Describe), s.read((*view).group, "id")},

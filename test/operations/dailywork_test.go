@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/scram"
+	"millrace/meta/config"
 	bt "millrace/test/brokertest"
 )
 
@@ -75,4 +77,28 @@ func TestAdminListsQuotas(t *testing.T) {
 	}}}, 1)
 	wantGet(t, b, "/api/quotas?filter=etl", `200 .*\[{"entity":{"client-id":"etl","user":null},"quotas":{"producer_byte_rate":5000}}\]`)
 	wantGet(t, b, "/api/quotas?filter=other", `200 {"total":1,"matches":0`)
+}
+
+func TestPageShowsTheACLsOfATopic(t *testing.T) {
+	browser := startChromium(t)
+	b := bt.Start(t, map[string]string{"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:root"})
+	root := b.DialLocal(t)
+	root.Request(bt.SetPasswordRequest("root", "right", scram.SHA256), 0)
+	root.Request(bt.CreateTopicsRequest(false, bt.NewTopicSpec("orders", 1, nil)), 7)
+	allow := func(user string, resource kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternType, name string) {
+		root.Request(&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
+			ResourceType: resource, ResourceName: name, ResourcePatternType: pattern,
+			Principal: "User:" + user, Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow,
+		}}}, 3)
+	}
+	allow("by-name", kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, "orders")
+	allow("by-prefix", kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypePrefixed, "ord")
+	allow("by-wildcard", kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, "*")
+	allow("other-topic", kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, "orders-old")
+	allow("other-resource", kmsg.ACLResourceTypeGroup, kmsg.ACLResourcePatternTypeLiteral, "orders")
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=orders", 1280, 640, "light")
+	browser.await("the login", "Boolean(document.getElementById('password'))")
+	browser.eval("user.value = 'root', password.value = 'right', document.forms[0].requestSubmit()")
+	browser.await("the three ACLs", `[...document.querySelectorAll('section:not([hidden]) [data-label=Principal]')]
+		.map((cell) => cell.textContent).sort().join() === 'User:by-name,User:by-prefix,User:by-wildcard'`)
 }

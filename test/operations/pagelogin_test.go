@@ -52,7 +52,7 @@ func TestPageFollowsTheUsersRights(t *testing.T) {
 	logIn("right")
 	sees("orders", "wages", "Clients", "Access", "Quotas", "nodes are healthy", "millrace-")
 	browser.eval("location.hash = '#/topic?name=orders'")
-	sees("Add partitions", "Delete topic", "Set config")
+	sees("Add partitions", "Delete topic", "Set config", "ACLs that apply")
 	rule(kmsg.ACLOperationAll, kmsg.ACLPermissionTypeDeny)
 	sees("lacks DESCRIBE on", "Add partitions")
 	browser.eval("logout.click()")
