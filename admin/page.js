@@ -410,6 +410,16 @@ function offsetRows(g) {
     .sort((a, b) => a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1);
 }
 
+/** @type {(rows: {topic: string, lag: number}[]) => {topic: string, partitions: number, lag: number}[]} largest lag first */
+function lagByTopic(rows) {
+  const sums = new Map();
+  for (const { topic, lag } of rows) {
+    const sum = sums.get(topic) ?? { partitions: 0, lag: 0 };
+    sums.set(topic, { topic, partitions: sum.partitions + 1, lag: sum.lag + lag });
+  }
+  return [...sums.values()].sort((a, b) => b.lag - a.lag);
+}
+
 function groupView(given) {
   const id = given.get("id") ?? "", sum = table("Totals", groupColumns.slice(1), () => 1);
   const members = table("Members", [
@@ -421,6 +431,10 @@ function groupView(given) {
     { title: "Client", text: (o) => o.member ? `${o.member.client_id} at ${o.member.host}` : "–" },
     { title: "Committed", number: true, text: (o) => o.uncommitted ? "none" : whole(o.offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
   ], (o) => o.topic + " " + o.partition);
+  const topics = table("Lag by topic", [
+    { title: "Topic", text: (t) => t.topic, link: (t) => go("topic", { name: t.topic }) },
+    { title: "Partitions", number: true, text: (t) => whole(t.partitions) }, { title: "Lag", number: true, text: (t) => whole(t.lag) },
+  ], (t) => t.topic);
   const names = (list) => list?.join(", ") ?? "none", known = (n) => n === null ? "–" : whole(n);
   const tasks = table("Tasks", [
     { title: "Member", text: (m) => visible(m.id) }, { title: "Process", text: (m) => visible(m.process_id ?? "") },
@@ -436,20 +450,23 @@ function groupView(given) {
     { title: "Problem", text: (q) => q.problem },
   ], (q) => q.topic + " " + q.partition);
   const section = (title, t) => h("div", { hidden: true }, h("h2", {}, title), t.element);
-  const taskPart = section("Tasks", tasks), offsetPart = section("Offsets", offsets), queuePart = section("Queues", queues);
+  const topicPart = section("Lag by topic", topics), taskPart = section("Tasks", tasks), offsetPart = section("Offsets", offsets), queuePart = section("Queues", queues);
   const fromStart = h("p", { class: "soft", hidden: true }, "Where nothing is committed, the lag counts all records of the partition.");
   const left = h("p", { class: "soft" }), away = h("p", { class: "soft" }), [again, check] = named("group", id);
   const reset = resetForm(kit, id), status = h("p", { class: "bad", id: "group-status", hidden: true });
   const changes = changesOf(["READ", reset.element], ["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
   return {
     title: "Group " + visible(id),
-    elements: [sum.element, status, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, fromStart, queuePart, left, changes.element],
+    elements: [sum.element, status, topicPart, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, fromStart, queuePart, left, changes.element],
     async update() {
       const g = await ask("group", { id }), rows = offsetRows(g);
       fromStart.hidden = !g.uncommitted_list;
       changes.show(g.denied);
       reset.suggest([...new Set((g.queue_list ?? rows).map((o) => o.topic))]);
       sum.update([g]); members.update(g.member_list); offsets.update(rows);
+      // Sums over a truncated list would be too low, and the sum of a single topic is already among the totals.
+      const sums = g.offsets_left ? [] : lagByTopic(rows);
+      topics.update(sums); topicPart.hidden = sums.length < 2;
       tasks.update(g.type === "streams" ? g.member_list : []); queues.update(g.queue_list ?? []);
       taskPart.hidden = g.type !== "streams"; queuePart.hidden = g.type !== "share"; offsetPart.hidden = g.type === "share";
       setText(status, visible(g.status ?? "")); status.hidden = !g.status;

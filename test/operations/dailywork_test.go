@@ -38,6 +38,23 @@ func TestAssignedPartitionsWithoutACommitHaveLag(t *testing.T) {
 	}
 }
 
+func TestPageSumsAGroupsLagByTopic(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, map[string]string{"group.initial.rebalance.delay.ms": "0"})
+	c, few, many := bt.Dial(t, b.Addr), b.CreateTopic(t, "few", 1, nil), b.CreateTopic(t, "many", 2, nil)
+	c.MustProduce(few, 0, bt.BatchOf("a", "b", "c"))
+	c.MustProduce(many, 0, bt.BatchOf("a", "b", "c"))
+	c.MustProduce(many, 1, bt.BatchOf("a", "b"))
+	m := b.NewMember(t, "g", few.Name)
+	m.Enter()()
+	assignment := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{
+		{Topic: few.Name, Partitions: []int32{0}}, {Topic: many.Name, Partitions: []int32{0, 1}}}}
+	bt.Want(t, "sync", m.Sync(map[string]string{m.ID: string(assignment.AppendTo(nil))}).ErrorCode, bt.ErrNone)
+	bt.Want(t, "commit", m.Commit(8, few, 2, nil), bt.ErrNone)
+	browser.show("http://"+b.AdminAddr+"/#/group?id=g", 1280, 640, "light")
+	browser.await("the sums", `[...document.querySelectorAll('div:not([hidden]) > div > [aria-label="Lag by topic"] td')]
+		.map((cell) => cell.textContent).join() === 'many,2,5,few,1,1'`)
+}
+
 // countsBroker has a topic as Kafka Streams writes it for a windowed count.
 func countsBroker(t *testing.T) *bt.Broker {
 	b := startWithPage(t, nil)
