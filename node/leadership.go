@@ -27,8 +27,7 @@ func (n *Node) LeaderOf(id model.ShardID, p *cluster.Partition) int32 {
 // Leader hints do not use it: franz-go would move only its consumer, and stop the refreshes for which its producer waits.
 func (n *Node) Referral(id model.ShardID, p *cluster.Partition) (leader, epoch int32) {
 	if n.Control != nil {
-		// A response has only the addresses of the brokers that are live in the image.
-		if s, ok := n.Control.Successor(id); ok && s.Epoch > p.LeaderEpoch && n.Image().Live(s.Leader) {
+		if s, ok := n.Control.Hearsay().Successor(n.Image(), id, p); ok {
 			return s.Leader, s.Epoch
 		}
 	}

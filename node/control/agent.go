@@ -13,6 +13,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
+	"millrace/node/replica"
 	"millrace/node/rpc"
 )
 
@@ -42,7 +43,7 @@ type Agent struct {
 	lease atomic.Pointer[lease]
 	term  atomic.Pointer[term] // nil unless this node is the controller
 
-	successors atomic.Pointer[map[model.ShardID]Successor] // nil while the broker has a lease
+	hearsay atomic.Pointer[replica.Hearsay] // empty while the broker has a lease
 }
 
 // New returns the agent of a registered broker. It acts as the controller whenever its node leads Raft.
@@ -50,6 +51,7 @@ func New(o Options) *Agent {
 	a := &Agent{o: o, began: time.Now()}
 	a.ctx, a.stop = context.WithCancel(context.Background())
 	a.lease.Store(&lease{grantor: cluster.NoLeader})
+	a.hearsay.Store(new(replica.Hearsay))
 	tailsQuery.Answer(o.RPC, a.localTails)
 	successorsQuery.Answer(o.RPC, a.listSuccessors)
 	o.Peers.Handle(peer.Control, a.serveHeartbeats)

@@ -2,10 +2,10 @@ package health
 
 import (
 	"context"
-	"slices"
 
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
+	"millrace/node/health/verdict"
 	"millrace/node/rpc"
 )
 
@@ -14,37 +14,20 @@ import (
 // controllerQuery returns the controller that renews the callee's lease, or cluster.NoLeader.
 const controllerQuery rpc.Query[struct{}, int32] = "health.controller"
 
-// lostRoundsMin is how often in a row the peers must name the same controller. After an election they may just be quicker.
-const lostRoundsMin = 3
-
-// watchController keeps lostController up to date.
+// watchController keeps controllerLink up to date.
 func (m *Monitor) watchController(session cluster.Session) {
-	for last, rounds := int32(cluster.NoLeader), 0; sleep.For(m.ctx, sampleEvery); {
-		lost := int32(cluster.NoLeader)
+	for sleep.For(m.ctx, verdict.SampleEvery) {
+		var named []int32
 		if !m.leased() && m.o.Image().Current(session) {
-			lost = m.peersController()
+			named = askEach(m.ctx, findingsWait, m.livePeers(), func(ctx context.Context, id int32) (int32, error) {
+				return controllerQuery.Ask(ctx, m.o.RPC, id, struct{}{})
+			})
 		}
 		m.mu.Lock()
-		// Heartbeats also wait for the disk of the Raft log, which has a finding of its own.
-		if lost != last || !m.disks[0].Healthy(m.now()) || m.o.Raft.Failed() != nil || m.o.Raft.Waiting() != nil {
-			last, rounds, m.lostController = lost, 0, cluster.NoLeader
-		}
-		if rounds++; rounds >= lostRoundsMin {
-			m.lostController = lost
-		}
+		logHealthy := m.disks[0].Healthy(m.now()) && m.o.Raft.Failed() == nil && m.o.Raft.Waiting() == nil
+		m.controllerLink.Observe(m.o.NodeID, named, logHealthy)
 		m.mu.Unlock()
 	}
-}
-
-// peersController returns the controller of the first peer that has one other than this node, or cluster.NoLeader.
-func (m *Monitor) peersController() int32 {
-	ids := askEach(m.ctx, findingsWait, m.livePeers(), func(ctx context.Context, id int32) (int32, error) {
-		return controllerQuery.Ask(ctx, m.o.RPC, id, struct{}{})
-	})
-	if i := slices.IndexFunc(ids, func(id int32) bool { return id != cluster.NoLeader && id != m.o.NodeID }); i >= 0 {
-		return ids[i]
-	}
-	return cluster.NoLeader
 }
 
 func (m *Monitor) answerController(context.Context, struct{}) (int32, error) {

@@ -22,8 +22,6 @@ type disk struct {
 	delay        engine.Delay
 	probe        *probe // the last one, or nil
 	stalledAt    time.Duration
-	slowUntil    time.Duration
-	appended     int64   // the store's count of bytes at the last look
 	alternatives []int32 // the healthy peers, until shortly after a stall
 }
 
@@ -64,38 +62,25 @@ func (m *Monitor) probeLocked(d *disk) *probe {
 
 func (m *Monitor) observeLocked(d *disk) {
 	d.delay = d.meter.Measure(time.Now())
+	var probing time.Duration
 	if d.probe.running() {
-		d.delay.Write = max(d.delay.Write, time.Since(d.probe.began))
+		probing = time.Since(d.probe.began)
 	}
+	d.delay.Write = max(d.delay.Write, probing)
 	if d == m.disks[0] && m.o.Raft != nil {
 		d.delay.Write = max(d.delay.Write, m.o.Raft.WriteDelay())
 	}
 	d.Observe(m.now(), max(d.delay.Write, d.delay.Read), d.delay.Busy)
-	m.markSlowLocked(d)
+	d.store.SetSlow(d.Suspect(m.now(), probing))
 	if d.Stalled {
 		d.stalledAt = m.now()
 	} else if m.now()-d.stalledAt > time.Duration(m.stall) {
 		d.alternatives = nil
 	}
-	if d.Evacuated { // It gets no appends, so only a probe can show that it has recovered.
+	heldUp := m.replication != nil && m.replication.Stalls().HeldUp
+	if d.NeedsProbe(d.store.Metrics().AppendBytes.Load(), heldUp) {
 		m.probeLocked(d)
 	}
-}
-
-// markSlowLocked tells the leaders in a directory whether it is slow, so that they blame no follower for a stall that they share.
-func (m *Monitor) markSlowLocked(d *disk) {
-	if max(d.delay.Write, d.delay.Read) > m.stall.Slow() {
-		d.slowUntil = m.now() + m.stall.Slow() + 2*sampleEvery // The next operation needs that long to be seen as slow.
-	}
-	unanswered := d.probe.running() && time.Since(d.probe.began) > sampleEvery/2
-	d.store.SetSlow(m.now() < d.slowUntil || unanswered)
-
-	// Producers that wait for a follower leave the leader's disk idle, and then only a probe shows its state.
-	appended := d.store.Metrics().AppendBytes.Load()
-	if appended == d.appended && m.replication != nil && m.replication.Stalls().HeldUp {
-		m.probeLocked(d)
-	}
-	d.appended = appended
 }
 
 // answerWaitingLocked ends the waits of clients for a disk. Responses leave a connection in order, so one request that waits would

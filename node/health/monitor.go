@@ -18,9 +18,6 @@ import (
 	"millrace/node/work"
 )
 
-// sampleEvery is the interval between two looks at the disks.
-const sampleEvery = 500 * time.Millisecond
-
 // Options holds the dependencies of a Monitor. All but Raft are required.
 type Options struct {
 	NodeID int32
@@ -54,13 +51,13 @@ type Monitor struct {
 	clocks      []Clock
 	draft       Report // reused, so that a healthy node allocates nothing
 
-	lostController int32     // the controller that the peers reach and this node does not, or cluster.NoLeader
+	controllerLink verdict.ControllerLink
 	ended          []Finding // those that are over, until their subjects prove healthy
 }
 
 // New starts to watch the disks. Until Join, their stalls are only reported.
 func New(o Options) *Monitor {
-	m := &Monitor{o: o, stall: replica.Stall(o.Config.StallMax()), began: time.Now(), lostController: cluster.NoLeader}
+	m := &Monitor{o: o, stall: replica.Stall(o.Config.StallMax()), began: time.Now()}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	for _, s := range o.Stores {
 		m.disks = append(m.disks, &disk{Disk: verdict.Disk{Stall: m.stall}, store: s, meter: engine.NewDelayMeter(s)})
@@ -72,7 +69,7 @@ func New(o Options) *Monitor {
 }
 
 func (m *Monitor) run() {
-	ticker := time.NewTicker(sampleEvery)
+	ticker := time.NewTicker(verdict.SampleEvery)
 	defer ticker.Stop()
 	for {
 		select {

@@ -149,7 +149,7 @@ func (m *Monitor) describePeersLocked(r *Report) {
 		r.add("the link to nodes "+fmt.Sprint(m.links), "", "is slow, unlike those between them; "+
 			"the partitions that it holds up are handed over").proof = m.backInSync(m.o.NodeID)
 	}
-	if id := m.lostController; id != cluster.NoLeader {
+	if id := m.controllerLink.Lost(); id != cluster.NoLeader {
 		f := r.add(fmt.Sprintf("the link to controller %d", id), "", "is lost or slow, unlike those of other nodes; "+
 			"this node runs, but is fenced until its heartbeats arrive; check the link between nodes %d and %d", m.o.NodeID, id)
 		r.ControllerLink, f.proof = f.Text, m.backInSync(m.o.NodeID)

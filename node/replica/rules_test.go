@@ -33,6 +33,7 @@ const (
 const (
 	inCluster    = "../../meta/cluster/"
 	inController = "../../meta/controller/"
+	inVerdict    = "../health/verdict/" // It imports this package, so its own tests show that its rules are needed.
 )
 
 var rules = []rule{
@@ -71,6 +72,14 @@ var rules = []rule{
 	{"a withdrawal leaves enough replicas", scripted, "stall.go", "len(others) < max(spareMin, minISR)",
 		"(len(others) == 0 || ruleOff != %q && %s)"},
 	{"heirs are in sync", scripted, "stall.go", "slices.Contains(state.ISR, id)", asTrue},
+	{"a slow follower holds up its leader", scripted, "stall.go", "f.delay(now) > l.stall.Slow() &&", "ruleOff != %q && %s"},
+	{"successors need a lease", scripted, "successor.go", "!leased", asFalse},
+	{"successors need a newer state", scripted, "successor.go", "image.Version <= heard", asFalse},
+	{"successors only for a fenced broker", scripted, "successor.go", "image.Live(asker)", asFalse},
+	{"successors lead", scripted, "successor.go", "p.Leader >= 0", asTrue},
+	{"hearsay never goes back", scripted, "successor.go", "s.Version <= h.Heard(image)", asFalse},
+	{"a successor has a newer epoch", scripted, "successor.go", "s.Epoch > p.LeaderEpoch", asTrue},
+	{"a successor has an address", scripted, "successor.go", "image.Live(s.Leader)", asTrue},
 	{"numbered answers", 2, "follower.go", "a.Number != f.number", "(f.number == 0 || ruleOff != %q && %s)"},
 	{"a copy inherits what was purged", scripted, "follower.go", "log.RaisePurged(m.Purged)", skipped},
 	{"one answer per pull", scripted, "follower.go", "a.Kind != News", asFalse},
@@ -105,18 +114,34 @@ var rules = []rule{
 	{"comparison waits for the last known ELR", 55, inController + "longestlog.go", "!image.Live(id)", asFalse},
 	{"comparison waits for every tail", 365, inController + "longestlog.go", "t.Session == image.Broker(id).Session()", asTrue},
 	{"comparison by epoch", 396, inController + "longestlog.go", "t.LastEpoch < 0", asTrue},
+
+	{"a disk is suspect between slow operations", scripted, inVerdict + "verdict.go", "now < d.suspectUntil", asFalse},
+	{"a pending probe makes a disk suspect", scripted, inVerdict + "verdict.go", "probing > SampleEvery/2", asFalse},
+	{"an idle leader's disk is probed", scripted, inVerdict + "verdict.go", "idle && heldUp", asFalse},
+	{"a busy leader's disk is not probed", scripted, inVerdict + "verdict.go", "appendedBytes == d.appendedBytes", asTrue},
+	{"an evacuated disk is probed", scripted, inVerdict + "verdict.go", "d.Evacuated ||", "ruleOff != %q && %s"},
+	{"a lost link takes several rounds", scripted, inVerdict + "controller.go", "l.rounds < lostRoundsMin",
+		"(l.rounds == 0 || ruleOff != %q && %s)"},
+	{"an election restarts the rounds", scripted, inVerdict + "controller.go", "id != l.controller",
+		"(l.rounds == 0 || ruleOff != %q && %s)"},
+	{"no lost link to oneself", scripted, inVerdict + "controller.go", "id == self", asFalse},
+	{"no lost link while the Raft log waits", scripted, inVerdict + "controller.go", "!logHealthy", asFalse},
 }
 
-// TestRulesAreNeeded builds the simulation once, from an overlay that puts a switch around every rule.
+// TestRulesAreNeeded builds the simulation and the tests of the verdicts once, from an overlay that puts a switch around every rule.
 func TestRulesAreNeeded(t *testing.T) {
 	sources := switchedSources(t)
 	if os.Getenv("MILLRACE_TEST_RULES") == "" {
 		t.Skip("run by make test-rules")
 	}
-	program, failure := buildWith(t, sources), regexp.MustCompile(`seed (\d+) violates .*|FAIL: TestScripted\w+`)
+	simulation, verdicts := buildWith(t, sources, "."), buildWith(t, sources, inVerdict)
+	failure := regexp.MustCompile(`seed (\d+) violates .*|FAIL: TestScripted\w+`)
 	for _, r := range rules {
 		t.Run(r.name, func(t *testing.T) {
-			tests := "^TestSimulation$"
+			program, tests := simulation, "^TestSimulation$"
+			if strings.HasPrefix(r.file, inVerdict) {
+				program = verdicts
+			}
 			if r.seed == scripted {
 				tests = "^TestScripted"
 			}
@@ -160,7 +185,7 @@ func switchedSources(t *testing.T) map[string]string {
 	return sources
 }
 
-func buildWith(t *testing.T, sources map[string]string) (program string) {
+func buildWith(t *testing.T, sources map[string]string, pkg string) (program string) {
 	dir, replace := t.TempDir(), map[string]string{}
 	for path, text := range sources {
 		replace[path] = filepath.Join(dir, fmt.Sprint(len(replace), ".go"))
@@ -170,7 +195,7 @@ func buildWith(t *testing.T, sources map[string]string) (program string) {
 	check(t, err)
 	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "simulation")
 	check(t, os.WriteFile(overlay, encoded, 0o600))
-	build := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-c", "-o", program)
+	build := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-c", "-o", program, pkg)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}

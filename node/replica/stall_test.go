@@ -153,3 +153,18 @@ func TestScriptedLeaderIsStrandedOnlyByAllFollowers(t *testing.T) {
 		t.Errorf("stranded by one: %t; by both: %t", before, w.leader.Stranded(w.clock))
 	}
 }
+
+func TestScriptedLeaderIsHeldUpOnlyByASlowFollowerInSync(t *testing.T) {
+	w := newStallWorld(t, 2, 1, 2, 3)
+	f := func(span time.Duration, behind lags, want bool) {
+		t.Helper()
+		w.run(span, behind)
+		if got := w.leader.HeldUp(w.clock); got != want {
+			t.Errorf("at %v with the ISR %v: held up is %t", w.clock, w.partition().ISR, got)
+		}
+	}
+	f(time.Second, lags{2: 0, 3: 0}, false)
+	f(900*time.Millisecond, lags{2: 0}, false)
+	f(time.Second, lags{2: 0}, true)
+	f(2*time.Second, lags{2: 0}, false)
+}

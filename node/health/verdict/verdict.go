@@ -9,6 +9,9 @@ import (
 	"millrace/node/replica"
 )
 
+// SampleEvery is the interval at which the rules expect to see a disk.
+const SampleEvery = 500 * time.Millisecond
+
 // peersMin is how many healthy peers show that a stall is this node's own. No partition can move with fewer.
 const peersMin = 2
 
@@ -22,12 +25,15 @@ type Disk struct {
 
 	healthyFrom       time.Duration
 	slowSince, slowAt time.Duration // the last run of slow operations
+	suspectUntil      time.Duration
+	appendedBytes     int64 // at the last call of NeedsProbe
 }
 
 // Observe takes the age of the oldest pending operation. A disk that is busy has long queues without being sick.
 func (d *Disk) Observe(now, delay time.Duration, busy bool) {
 	if delay > d.Stall.Slow() {
 		d.healthyFrom = now + d.Stall.Probation()
+		d.suspectUntil = now + d.Stall.Slow() + 2*SampleEvery // The next operation needs that long to be seen as slow.
 	}
 	slow := delay > d.Stall.Slow() && !busy
 	if began := now - delay; slow && began-d.slowAt > d.Stall.Slow() {
@@ -42,6 +48,20 @@ func (d *Disk) Observe(now, delay time.Duration, busy bool) {
 
 // Healthy reports whether the disk has not been slow lately.
 func (d *Disk) Healthy(now time.Duration) bool { return now >= d.healthyFrom }
+
+// Suspect reports whether the leaders on the disk may share a follower's stall, and so must not blame it. probing is the age of
+// the probe that is pending, or 0.
+func (d *Disk) Suspect(now, probing time.Duration) bool {
+	return now < d.suspectUntil || probing > SampleEvery/2
+}
+
+// NeedsProbe reports whether only a probe can show the state of the disk. An evacuated disk gets no appends, and neither does a
+// leader's while its producers wait for a follower, which heldUp means. Call it once a sample, with the count of all bytes appended.
+func (d *Disk) NeedsProbe(appendedBytes int64, heldUp bool) bool {
+	idle := appendedBytes == d.appendedBytes
+	d.appendedBytes = appendedBytes
+	return d.Evacuated || idle && heldUp
+}
 
 // Compare evacuates a stalled disk if enough peers are healthy, and then returns those.
 func (d *Disk) Compare(peers []Peer) (healthy []int32) {

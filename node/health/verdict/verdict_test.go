@@ -35,6 +35,40 @@ func TestDiskIsEvacuatedOnlyByContrastAndReturnsAfterItsProbation(t *testing.T) 
 	f(48*s, 2*s, false, two, "true true false [2 3]")
 }
 
+func TestScriptedDiskStaysSuspectBetweenSlowOperations(t *testing.T) {
+	const ms = time.Millisecond
+	d := Disk{Stall: replica.Stall(3000 * ms)}
+	f := func(now, delay, probing time.Duration, want bool) {
+		t.Helper()
+		d.Observe(now, delay, false)
+		if got := d.Suspect(now, probing); got != want {
+			t.Errorf("at %v, with a delay of %v and a probe of %v: suspect is %t", now, delay, probing, got)
+		}
+	}
+	f(10_000*ms, 1000*ms, 0, false)
+	f(10_500*ms, 1500*ms, 0, true)
+	f(11_000*ms, 0, 0, true)
+	f(12_000*ms, 1000*ms, 0, true)
+	f(12_500*ms, 0, 0, false)
+	f(13_000*ms, 100*ms, 100*ms, false)
+	f(13_400*ms, 500*ms, 500*ms, true)
+}
+
+func TestScriptedDiskIsProbedOnlyIfNothingElseShowsItsState(t *testing.T) {
+	var d Disk
+	f := func(when string, appendedBytes int64, heldUp, want bool) {
+		t.Helper()
+		if got := d.NeedsProbe(appendedBytes, heldUp); got != want {
+			t.Errorf("%s: the need for a probe is %t", when, got)
+		}
+	}
+	f("idle", 0, false, false)
+	f("held up, but appending", 100, true, false)
+	f("held up and idle", 100, true, true)
+	d.Evacuated = true
+	f("evacuated", 100, false, true)
+}
+
 func TestBetterConnected(t *testing.T) {
 	f := func(want string, reaches []int32, peers ...Peer) {
 		t.Helper()

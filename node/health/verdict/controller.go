@@ -1,0 +1,36 @@
+package verdict
+
+import "millrace/meta/cluster"
+
+// lostRoundsMin is how often in a row the peers must name the same controller. After an election they may just be quicker.
+const lostRoundsMin = 3
+
+// ControllerLink tells a lost link to the controller from a lost quorum. The zero value has seen neither.
+type ControllerLink struct {
+	controller int32
+	rounds     int // how often in a row the peers have named it
+}
+
+// Observe takes one round of answers: the controllers that renew the peers' leases, or cluster.NoLeader for a peer without one.
+// A node that has a lease itself passes none. Heartbeats also wait for the Raft log, so the link is not blamed unless logHealthy.
+func (l *ControllerLink) Observe(self int32, named []int32, logHealthy bool) {
+	for _, id := range named {
+		if id == cluster.NoLeader || id == self {
+			continue
+		}
+		if id != l.controller || !logHealthy {
+			l.controller, l.rounds = id, 0
+		}
+		l.rounds++
+		return
+	}
+	l.rounds = 0
+}
+
+// Lost returns the controller that the peers reach and this node does not, or cluster.NoLeader.
+func (l *ControllerLink) Lost() int32 {
+	if l.rounds < lostRoundsMin {
+		return cluster.NoLeader
+	}
+	return l.controller
+}
