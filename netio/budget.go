@@ -22,19 +22,23 @@ type budget struct {
 	frameFitsMax  atomic.Int64 // the longest frame that is guaranteed to be admitted eventually
 	overdraft     int64        // bytes that a connection may hold unreserved; see Options.SmallFrameBytes
 	shedsSlow     bool         // see Options.ShedSlowFrames
+	postedMax     int          // see postedPerLoop
 	metrics       *Metrics     // InflightBytes is the amount in use, ConnectionsWaiting the length of all queues
 
-	queued atomic.Int64 // the combined length of begun and fresh
+	queued atomic.Int64 // the combined length of begun, shown and fresh
 
 	mu          sync.Mutex
 	begun       line  // waiting connections that have a partial frame
+	shown       line  // those of them whose senders have shown their bytes; see shown.go
 	fresh       line  // other waiting connections
 	parked      line  // slow senders that wait for a permit
 	parkedBytes int64 // bytes buffered by parked connections; not counted in InflightBytes
 	permitBytes int64 // the sizes of the frames that have a permit
-	heldBytes   int64 // what the frames in begun are charged already
+	heldBytes   int64 // what the frames in begun and shown are charged already
 	neededBytes int64 // what they ask for
-	neededPeak  int64 // the most that they have asked for since begun was empty
+	neededPeak  int64 // the most that they have asked for since both were empty
+	grants      uint  // counts the partial frames that were admitted
+	posted      int   // grants that their loops have not run yet
 }
 
 // line is a queue of connections, linked through Conn.wait. The budget's mutex guards it.
@@ -55,10 +59,14 @@ type waitNode struct {
 // whose remainder is too small to be read directly.
 const unaskedBytesMax = 2 * directBytesMin
 
+// postedPerLoop limits the frames that a loop is told to read in one round while there are slow senders. Every step of another
+// client's request takes a round, which would otherwise grow with the crowd.
+const postedPerLoop = 8
+
 func newBudget(bytesMax int64, frameBytesMax, loops int, metrics *Metrics) *budget {
 	slack := int64(loops) * unaskedBytesMax
 	kept := min(int64(frameBytesMax)+slack, bytesMax-bytesMax/8)
-	b := &budget{soft: bytesMax - kept, metrics: metrics}
+	b := &budget{soft: bytesMax - kept, postedMax: loops * postedPerLoop, metrics: metrics}
 	b.hard.Store(bytesMax)
 	b.frameBytesMax.Store(int64(frameBytesMax))
 	b.frameFitsMax.Store(kept - slack)
@@ -135,22 +143,51 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 func (b *budget) admit() {
 	// Queued connections release their overdraft only after they are admitted, so it must not count against them.
 	hard := b.hard.Load() + b.overdraft*b.queued.Load()
-	for c := b.begun.first; c != nil && b.metrics.InflightBytes.TryAdd(int64(c.wait.need), hard); c = b.begun.first {
+	for c := b.next(); c != nil; c = b.next() {
+		if b.amidSlowFrames() && b.posted >= b.postedMax || !b.metrics.InflightBytes.TryAdd(int64(c.wait.need), hard) {
+			return
+		}
 		b.grant(c)
-	}
-	if b.begun.first != nil {
-		return
+		b.grants++
 	}
 	for c := b.fresh.first; c != nil && b.metrics.InflightBytes.TryAdd(int64(c.wait.need), b.soft); c = b.fresh.first {
 		b.grant(c)
 	}
 }
 
+// next returns the partial frame whose turn it is, or nil. The two lines take turns, so that neither starves. Among slow senders
+// so do their ends: the front lets a newcomer pass a crowd, and the back keeps a crowd that is still arriving from burying anybody.
+func (b *budget) next() *Conn {
+	q := &b.begun
+	if b.shown.first != nil && (b.grants%2 == 0 || q.first == nil) {
+		q = &b.shown
+	}
+	if b.amidSlowFrames() && b.grants/2%2 == 1 {
+		return q.last
+	}
+	return q.first
+}
+
+func (b *budget) amidSlowFrames() bool { return b.shedsSlow && b.permitBytes > 0 }
+
+// partial reports whether q is a line of partial frames that wait for nothing but bytes.
+func (b *budget) partial(q *line) bool { return q == &b.begun || q == &b.shown }
+
 func (b *budget) grant(c *Conn) {
 	b.remove(c)
 	b.parkedBytes -= int64(c.wait.parkedBytes)
 	c.wait.parkedBytes = 0
+	b.posted++
 	c.loop.Post((*grantTask)(c))
+}
+
+// grantRuns makes room for another grant, which its loop runs in the next round.
+func (b *budget) grantRuns() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.posted--; b.shedsSlow {
+		b.admit()
+	}
 }
 
 func (b *budget) push(c *Conn, q *line) {
@@ -158,10 +195,10 @@ func (b *budget) push(c *Conn, q *line) {
 	for q == &b.begun && after != nil && after.wait.need > c.wait.need {
 		after = after.wait.previous
 	}
-	if q == &b.begun && b.shedsSlow && b.permitBytes > 0 && c.wait.permitBytes == 0 {
+	if b.partial(q) && b.amidSlowFrames() && c.wait.permitBytes == 0 {
 		after = nil // Those before it may all be slow, and each takes slowFrameAge to find out.
 	}
-	if q == &b.begun {
+	if b.partial(q) {
 		b.heldBytes += int64(c.wait.held)
 		b.neededBytes += int64(c.wait.need)
 		b.neededPeak = max(b.neededPeak, b.neededBytes)
@@ -179,11 +216,11 @@ func (b *budget) remove(c *Conn) {
 		b.queued.Add(-1)
 	}
 	c.wait.line.remove(c)
-	if c.wait.line == &b.begun {
+	if b.partial(c.wait.line) {
 		b.heldBytes -= int64(c.wait.held)
 		b.neededBytes -= int64(c.wait.need)
 	}
-	if b.begun.first == nil {
+	if b.next() == nil {
 		b.neededPeak = 0
 	}
 	c.wait.line, c.wait.held = nil, 0
@@ -256,6 +293,7 @@ type grantTask Conn
 // RunOnLoop implements Task.
 func (g *grantTask) RunOnLoop(l *Loop) {
 	c := (*Conn)(g)
+	l.server.budget.grantRuns()
 	if c.released() {
 		return // Closing has already released the grant.
 	}

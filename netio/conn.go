@@ -44,7 +44,7 @@ type Conn struct {
 	takenBytes    int64 // reply bytes written to the socket since the connection was opened
 
 	frameBegan Instant // when the first bytes of the frame in asm were read; zero if there are none
-	admittedAt Instant // when the budget last resumed a frame that had to wait
+	admittedAt Instant // when the budget last parked a frame, or resumed one that had to wait
 
 	idle, slow, receiving ageNode
 	wait                  waitNode
@@ -52,6 +52,7 @@ type Conn struct {
 	phase         phase
 	closeCause    Cause
 	admission     admission
+	record        record
 	paused        pause
 	held          bool // paused by Pause
 	halfCloseTold bool // OnHalfClose was called

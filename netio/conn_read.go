@@ -58,6 +58,9 @@ func (l *Loop) pump(c *Conn) {
 		more = c.phase != phaseClosed && c.intake(&t)
 	}
 	c.pumping = false
+	if c.admission == admissionWaiting && c.phase == phaseServing {
+		c.showBytes()
+	}
 	c.settle()
 }
 
@@ -310,6 +313,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	if owned != nil {
 		c.charge(x.charge - c.bodyCharge)
 		c.bodyCharge, c.admission = 0, admissionNone
+		c.noteComplete(len(frame), max(began, c.admittedAt))
 		l.receiving.remove(&c.receiving)
 		if c.wait.permitBytes > 0 {
 			l.server.budget.leave(c)

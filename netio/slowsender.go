@@ -131,6 +131,7 @@ func (c *Conn) park() bool {
 	c.asm.shrink(s.options.Pool)
 	s.budget.release(c.bodyCharge)
 	c.bodyCharge, c.admission = 0, admissionWaiting
+	c.noteParked()
 	return true
 }
 

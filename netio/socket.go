@@ -120,6 +120,15 @@ func (s *socket) shut() bool { return sys.Poll(s.fd, unix.POLLRDHUP) != 0 }
 // hasInput asks the kernel for input that the poller may not have reported yet.
 func (s *socket) hasInput() bool { return sys.Poll(s.fd, unix.POLLIN) != 0 }
 
+// unread returns the bytes of input that the kernel holds, or 0 if that is unknown. They include the overhead of layers.
+func (s *socket) unread() int {
+	n, err := sys.Unread(s.fd)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
 // roundTrip returns the shortest round trip to the peer so far, or 0 if that is unknown. The mean would include delayed ACKs.
 func (s *socket) roundTrip() time.Duration {
 	info, err := sys.TCPInfo(s.fd)

@@ -104,6 +104,9 @@ func Poll(fd int, events int16) int16 {
 // Unacknowledged returns how many of the bytes written to a socket the peer has not acknowledged.
 func Unacknowledged(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.SIOCOUTQ) }
 
+// Unread returns the bytes that a socket has received and its process has not read.
+func Unread(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.SIOCINQ) }
+
 // TCPInfo returns the kernel's statistics of a connection.
 func TCPInfo(fd int) (*unix.TCPInfo, error) {
 	return unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)

@@ -36,6 +36,7 @@ func Accept(fd int) (int, unix.Sockaddr, error) { return kernel.Accept(fd) }
 func Peek(fd int, p []byte) (int, error)        { return kernel.Peek(fd, p), nil }
 func Poll(fd int, events int16) int16           { return kernel.Poll(fd, events) }
 func Unacknowledged(fd int) (int, error)        { return kernel.Unacknowledged(fd), nil }
+func Unread(fd int) (int, error)                { return kernel.Unread(fd), nil }
 func SetOption(_, _, _, _ int) error            { return nil }
 func CloseWrite(fd int) error                   { kernel.Shutdown(fd); return nil }
 func ResetOnClose(fd int) error                 { kernel.ResetOnClose(fd); return nil }

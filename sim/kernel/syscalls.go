@@ -52,6 +52,9 @@ func Poll(fd int, events int16) int16 {
 // Unacknowledged is SIOCOUTQ.
 func Unacknowledged(fd int) int { return fileOf(fd).socket.outputBytes }
 
+// Unread returns the bytes that have arrived and were not read.
+func Unread(fd int) int { return len(fileOf(fd).socket.input) }
+
 // Silence returns how long the other host of a socket has not answered, which TCP_INFO tells.
 func Silence(fd int) time.Duration {
 	s := fileOf(fd).socket
