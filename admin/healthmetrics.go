@@ -18,6 +18,8 @@ func Health(n *node.Node) prometheus.Collector {
 	evacuated := c.describe("disk_evacuated", "1 while the replicas of a data directory stay out of their ISRs after a stall.", "directory")
 	ejected := c.describe("replication_stalled_follower_partitions",
 		"Partitions that this node leads and whose ISR a follower has left for stalling.", "replica")
+	lost := c.describe("cluster_controller_link_lost", "1 while a peer is the controller, and other nodes reach it but this one does not.",
+		"peer")
 	offset := c.describe("cluster_clock_offset_seconds", "How far this node's clock is ahead of another node's.", "peer")
 	roundTrip := c.describe("cluster_round_trip_seconds", "Duration of the last small call to another node.", "peer")
 	c.gauge("cluster_clock_skewed", "1 while this node's clock differs from those of most other nodes.",
@@ -36,6 +38,7 @@ func Health(n *node.Node) prometheus.Collector {
 		}
 		for _, b := range n.Image().Brokers() {
 			gauge(ejected, float64(r.Ejected[b.NodeID].Partitions), strconv.Itoa(int(b.NodeID)))
+			gauge(lost, float64(oneIf(r.ControllerLink != "" && r.LostController == b.NodeID)), strconv.Itoa(int(b.NodeID)))
 		}
 		for _, clock := range r.Clocks {
 			gauge(offset, clock.Ahead.Seconds(), strconv.Itoa(int(clock.NodeID)))

@@ -121,6 +121,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "Node {{ $labels.replica }} stalls, and has left the ISR of {{ $value }} partitions led by {{ $labels.instance }}"}
+      - alert: MillraceControllerLinkLost
+        expr: millrace_cluster_controller_link_lost == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} is fenced: its link to the controller, node {{ $labels.peer }}, is lost or slow"}
       - alert: MillraceClockSkewed
         expr: millrace_cluster_clock_skewed == 1
         for: 1m

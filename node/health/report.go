@@ -19,6 +19,7 @@ type Report struct {
 	Skewed  bool
 	// ControllerLink is the text of the finding that the peers reach the controller and this node does not, or empty.
 	ControllerLink string
+	LostController int32 // that controller; valid only with ControllerLink
 	// Findings are for the operator. Each names what is wrong and what was done.
 	Findings []Finding
 }
@@ -152,7 +153,7 @@ func (m *Monitor) describePeersLocked(r *Report) {
 	if id := m.controllerLink.Lost(); id != cluster.NoLeader {
 		f := r.add(fmt.Sprintf("the link to controller %d", id), "", "is lost or slow, unlike those of other nodes; "+
 			"this node runs, but is fenced until its heartbeats arrive; check the link between nodes %d and %d", m.o.NodeID, id)
-		r.ControllerLink, f.proof = f.Text, m.backInSync(m.o.NodeID)
+		r.ControllerLink, r.LostController, f.proof = f.Text, id, m.backInSync(m.o.NodeID)
 	}
 	ahead := make([]time.Duration, 0, len(m.clocks))
 	for _, c := range m.clocks {

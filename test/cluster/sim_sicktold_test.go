@@ -5,6 +5,7 @@ package cluster
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,17 @@ func (s *simulation) wantStatusEverywhere(text string) {
 			s.t.Errorf("the status at node %d should say %q: %v\n%s", n.ID, text, err, out)
 		}
 	}
+}
+
+// lostLinks returns the links to the controller that the nodes export as lost.
+func (s *simulation) lostLinks() (links []string) {
+	series := regexp.MustCompile(`(?m)^millrace_cluster_controller_link_lost\{peer="(\d+)"\} 1$`)
+	for _, n := range s.Nodes {
+		for _, match := range series.FindAllStringSubmatch(n.Metrics(s.t), -1) {
+			links = append(links, fmt.Sprint(n.ID, " to ", match[1]))
+		}
+	}
+	return links
 }
 
 func TestN90StatusAtANodeWhoseDiskHangs(t *testing.T) {
@@ -50,8 +62,10 @@ func TestN91LostLinkToTheControllerIsNamed(t *testing.T) {
 		text := fmt.Sprintf("the link to controller %d is lost or slow", controller.ID)
 		s.wantStatusEverywhere(fmt.Sprintf("Node %d: %s", far.ID, text))
 		s.wantTold(far, http.StatusServiceUnavailable, text)
+		sees(s.t, "the lost links in the metrics", fmt.Sprintf("[%d to %d]", far.ID, controller.ID), s.lostLinks())
 		heal()
 		s.awaitHealthy()
+		sees(s.t, "the lost links after the repair", "[]", s.lostLinks())
 
 		s.kill(controller)
 		time.Sleep(pauseMax)

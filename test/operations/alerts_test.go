@@ -63,6 +63,11 @@ func TestAlertsTellOfTheStoreBeforeADiskIsFull(t *testing.T) {
 	promtool(t, "", "test", "rules", "testdata/tier-alerts.yml")
 }
 
+func TestAlertNamesALostLinkToTheController(t *testing.T) {
+	bt.Long(t)
+	promtool(t, "", "test", "rules", "testdata/link-alerts.yml")
+}
+
 // Every exported limit has a matching usage metric, and a lightly loaded broker stays below it.
 func TestLimitsStandBesideWhatTheyLimit(t *testing.T) {
 	is, exported := exportedNames(t)
