@@ -47,6 +47,7 @@ func (l *loop) work(e *exchange) {
 		c.then(func() { l.server.node.Work.Run(class, j.run) })
 	default:
 		l.server.node.Work.Run(class, j.run)
+		l.net.Yield() // The coordinator yields too, and would otherwise be left behind a loop that waits with the only P.
 	}
 }
 
