@@ -555,6 +555,18 @@ func TestInspectMissesNothingThatIsOnRecord(t *testing.T) {
 	}
 }
 
+func TestShardFileThatAPowerFailureLeftEmptyIsNoDamage(t *testing.T) {
+	for _, content := range []string{"", "\x00\x00\x00"} {
+		o, _ := filled(t, 40, true, ShardConfig{})
+		if err := os.WriteFile(filepath.Join(o.Dir, testID(1).String(), ondisk.ShardFileName), []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if shards, damages, notes := inspected(t, o); shards != 1 || len(damages) != 0 || !strings.Contains(fmt.Sprint(notes), "1 of 1") {
+			t.Errorf("%q: %d shards, damages %v, notes %v", content, shards, damages, notes)
+		}
+	}
+}
+
 // A missing or damaged index store limits an inspection but does not abort it. Neither does a running broker.
 func TestInspectWithoutRecords(t *testing.T) {
 	o, _ := filled(t, 40, true, ShardConfig{})

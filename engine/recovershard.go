@@ -355,6 +355,8 @@ func (r *shardRecovery) readFile() error {
 		r.fileMissing = true
 	case diskio.Short(err):
 		return err
+	case errors.Is(err, ondisk.ErrUnwritten):
+		sh.fileStale.Store(true)
 	default:
 		sh.fileStale.Store(true)
 		sh.store.log.Warn("shard file cannot be read", "shard", sh.id.String(), "err", err)

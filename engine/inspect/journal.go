@@ -14,10 +14,7 @@ func (in *inspection) readJournal() (err error) {
 		return in.visitor.damage(&Damage{Path: filepath.Join(in.dir, journal.DirName), Offset: -1, Err: err})
 	}
 	for _, path := range in.journal.Damaged {
-		if in.visitor.Note == nil {
-			break
-		}
-		if err := in.visitor.Note(path + " has invalid entries, as after a power failure; the next start skips them"); err != nil {
+		if err := in.note(path + " has invalid entries, as after a power failure; the next start skips them"); err != nil {
 			in.journal.Close()
 			return err
 		}

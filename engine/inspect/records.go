@@ -23,6 +23,8 @@ type inspection struct {
 	records map[model.ShardID]*indexstore.ShardRecord
 	// again is a second reading of the index store, made after a segment was found missing. It is nil until then.
 	again map[model.ShardID]*indexstore.ShardRecord
+	// unwritten counts the shard files that a power failure has left empty.
+	unwritten int
 }
 
 // readRecords loads the shards' entries from the index store.

@@ -123,6 +123,13 @@ func Walk(dir string, fsys diskio.FS, v *Visitor) error {
 			return err
 		}
 	}
+	if in.unwritten > 0 {
+		text := fmt.Sprintf("%s is empty in %d of %d directories, as after a power failure: no records are affected, "+
+			"but their topics are unknown until the broker has run", ondisk.ShardFileName, in.unwritten, len(seen))
+		if err := in.note(text); err != nil {
+			return err
+		}
+	}
 	return in.missingShards(seen)
 }
 
@@ -229,9 +236,12 @@ func (d *shardInspection) counting(names []string) map[uint64]string {
 // readFile reads the shard file. It is created before the first segment, so it must exist if any segment does.
 func (d *shardInspection) readFile() {
 	content, err := ondisk.ReadShardFile(d.fs, d.info.Dir, d.info.ID)
-	if err == nil {
+	switch {
+	case err == nil:
 		d.info.Topic, d.info.LogStart = content.Topic, content.LogStart
-	} else if len(d.files) > 0 || !errors.Is(err, fs.ErrNotExist) {
+	case errors.Is(err, ondisk.ErrUnwritten):
+		d.unwritten++
+	case len(d.files) > 0 || !errors.Is(err, fs.ErrNotExist):
 		d.found(filepath.Join(d.info.Dir, ondisk.ShardFileName), -1, err)
 	}
 	if d.record != nil {

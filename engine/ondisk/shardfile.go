@@ -1,6 +1,7 @@
 package ondisk
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +22,10 @@ type ShardFile struct {
 	Identity  uint32 `json:"identity"`
 	LogStart  int64  `json:"log_start_offset"`
 }
+
+// ErrUnwritten means that a shard file is empty or holds only zeros. A power failure can leave it so, because it is fsynced only
+// when the log start moves.
+var ErrUnwritten = errors.New("the file is empty, as after a power failure")
 
 // ReplaceFile replaces a file atomically, and with fsync if durable is set.
 func ReplaceFile(fsys diskio.FS, path string, b []byte, durable bool) error {
@@ -54,6 +59,9 @@ func ReadShardFile(fsys diskio.FS, dir string, id model.ShardID) (content ShardF
 	b, err := ReadFile(fsys, path, 1<<20)
 	if err != nil {
 		return content, fmt.Errorf("read %s: %w", path, err)
+	}
+	if len(bytes.TrimLeft(b, "\x00")) == 0 {
+		return content, fmt.Errorf("read %s: %w", path, ErrUnwritten)
 	}
 	if err := json.Unmarshal(b, &content); err != nil {
 		return content, fmt.Errorf("read %s: %w: %w", path, ErrCorrupt, err)
