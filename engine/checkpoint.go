@@ -170,11 +170,7 @@ func (k *checkpointer) commit(taken []captured) error {
 		}
 		c.shard.checkpoint.bytes.Add(-c.bytes)
 		c.committed()
-		if c.shard.fileStale.Swap(false) {
-			if err := c.shard.writeShardFile(c.shard.logStart.Load(), false); err != nil {
-				s.log.Warn("shard file cannot be written", "shard", c.shard.id.String(), "err", err)
-			}
-		}
+		c.shard.refreshFileLocked()
 		for j, seg := range c.of {
 			if c.segments[j].Sealed {
 				seg.recorded.Store(true)

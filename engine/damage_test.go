@@ -564,6 +564,14 @@ func TestShardFileThatAPowerFailureLeftEmptyIsNoDamage(t *testing.T) {
 		if shards, damages, notes := inspected(t, o); shards != 1 || len(damages) != 0 || !strings.Contains(fmt.Sprint(notes), "1 of 1") {
 			t.Errorf("%q: %d shards, damages %v, notes %v", content, shards, damages, notes)
 		}
+		s := openTest(t, o)
+		s.shard(1, ShardConfig{})
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if _, damages, notes := inspected(t, o); len(damages)+len(notes) != 0 {
+			t.Errorf("%q, after a start without appends: damages %v, notes %v", content, damages, notes)
+		}
 	}
 }
 

@@ -52,6 +52,11 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	if unsynced { // recovery left data that has not been fsynced
 		s.flushTimer.note(sh, sh.config.Load().FlushInterval)
 	}
+	if !named && sh.fileStale.Load() && sh.quarantine.Load() == nil && s.Failed() == nil { // An idle shard gets no checkpoint.
+		s.catalogue.Lock()
+		sh.refreshFileLocked()
+		s.catalogue.Unlock()
+	}
 	if q := sh.quarantine.Load(); q != nil && !named && !s.offline { // an offline store would log this for each of its shards
 		s.log.Error("shard of this topic is quarantined", "shard", id.String(), "topic", spec.TopicName, "partition", id.Partition,
 			"err", q.err)

@@ -47,6 +47,16 @@ func (sh *Shard) makeShardFile() error {
 	return nil
 }
 
+// refreshFileLocked replaces the shard file if it is stale. The store's catalogue lock must be held.
+func (sh *Shard) refreshFileLocked() {
+	if !sh.fileStale.Swap(false) {
+		return
+	}
+	if err := sh.writeShardFile(sh.logStart.Load(), false); err != nil {
+		sh.store.log.Warn("shard file cannot be written", "shard", sh.id.String(), "err", err)
+	}
+}
+
 // writeShardFile replaces the shard file, with an fsync if durable is set.
 func (sh *Shard) writeShardFile(logStart int64, durable bool) error {
 	path := filepath.Join(sh.dir, ondisk.ShardFileName)
