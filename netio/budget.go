@@ -185,7 +185,8 @@ func (b *budget) grant(c *Conn) {
 func (b *budget) grantRuns() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.posted--; b.shedsSlow {
+	b.posted--
+	if b.shedsSlow {
 		b.admit()
 	}
 }
