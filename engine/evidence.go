@@ -104,6 +104,12 @@ func (s *Store) Registered(brokerEpoch int64) error {
 // HasFiles reports whether the shard has a directory.
 func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
 
+// HasLog reports whether the data directory holds anything of the shard. After a Reset, that is only the offset at which its
+// empty log begins.
+func (sh *Shard) HasLog() bool {
+	return sh.HasFiles() || sh.logStart.Load() > 0 && sh.quarantine.Load() == nil
+}
+
 func (w *witness) path(names ...string) string {
 	return filepath.Join(w.store.opts.Dir, filepath.Join(names...))
 }

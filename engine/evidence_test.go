@@ -64,6 +64,29 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 	})
 }
 
+func TestResetShardStillHasALog(t *testing.T) {
+	f := func(name string, want bool, event func(*testReplica)) {
+		t.Run(name, func(t *testing.T) {
+			r := newReplica(t, 1, ShardConfig{})
+			r.Lead(0, Unreplicated)
+			r.put("a=1")
+			r.put("b=2")
+			event(r)
+			r.open()
+			if r.HasFiles() || r.HasLog() != want {
+				t.Fatalf("files: %v, log: %v", r.HasFiles(), r.HasLog())
+			}
+		})
+	}
+	f("reset to an offset", true, func(r *testReplica) { r.must(r.Reset(300)); r.crash(disktest.CrashTear) })
+	f("reset to zero", false, func(r *testReplica) { r.must(r.Reset(0)); r.crash(disktest.CrashTear) })
+	f("wiped", false, func(r *testReplica) { r.crash(disktest.CrashKeep); r.disk = disktest.New(1) })
+	f("shard removed", false, func(r *testReplica) {
+		_, err := r.DeleteRecords(1)
+		r.must(errors.Join(err, r.s.Close(), r.disk.RemoveAll(r.dir)))
+	})
+}
+
 func TestBrokerAloneWritesNoEvidence(t *testing.T) {
 	r := newReplica(t, 1, ShardConfig{})
 	r.Lead(0, Unreplicated)

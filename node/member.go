@@ -88,7 +88,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 				continue
 			}
 			shard, evidence := n.Dirs.Shard(id), n.Dirs.Evidence(id, previous.Epoch)
-			r.Blank = r.Blank && evidence == datadir.Lost && (shard == nil || !shard.HasFiles())
+			r.Blank = r.Blank && evidence == datadir.Lost && (shard == nil || !shard.HasLog())
 			if shard != nil && (evidence == datadir.Intact || evidence == datadir.Synced && image.AlwaysFsynced(topic, previous)) {
 				intact = append(intact, id)
 			} else {

@@ -199,6 +199,13 @@ func TestO37OldCopyFromEarlierEpochsWaitsForRecovery(t *testing.T) {
 }
 
 func TestO37OldCopiesOfAllNodes(t *testing.T) {
+	t.Run("the recovered node is in sync", func(t *testing.T) { recoverOldCopies(t, (*bt.Node).Kill) })
+	// The other nodes have started over at the store's end, so their logs have an offset but no files.
+	t.Run("the recovered node has left its ISRs", func(t *testing.T) { recoverOldCopies(t, (*bt.Node).Stop) })
+}
+
+// recoverOldCopies starts a cluster from old copies, ends node 1 with end and kills the others, and recovers from node 1.
+func recoverOldCopies(t *testing.T, end func(*bt.Node, testing.TB)) {
 	s := calmSite(t)
 	c := s.startCluster(hasty)
 	topic := c.NewTopic(t, evicting, []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
@@ -215,9 +222,9 @@ func TestO37OldCopiesOfAllNodes(t *testing.T) {
 		saved = append(saved, copyData(t, n.DataDir))
 	}
 	c.Start(t)
-	for end := 600; end <= 900; end += 300 {
-		send(t, c, topic, end-300, end)
-		s.awaitBackup(row(topic, end))
+	for count := 600; count <= 900; count += 300 {
+		send(t, c, topic, count-300, count)
+		s.awaitBackup(row(topic, count))
 	}
 	s.awaitBackup(c.NewTopic(t, nil, []int32{1}).Name)
 	stopAll()
@@ -230,6 +237,10 @@ func TestO37OldCopiesOfAllNodes(t *testing.T) {
 	for _, n := range c.Nodes {
 		await(t, n.Log, olderCopy)
 	}
+	for partition := range int32(3) {
+		c.Node(1).AwaitPartition(t, topic, partition, bt.InSync)
+	}
+	end(c.Node(1), t)
 	stopAll()
 
 	s.bucket.SetFault()
