@@ -207,7 +207,7 @@ func (m *shardMove) swap() error {
 	made := sh.dirMade.Load()
 	if made {
 		path := filepath.Join(m.dir, ondisk.ShardFileName)
-		if err := ondisk.ReplaceFile(m.to.fs, path, sh.fileContent(sh.logStart.Load()), true); err != nil {
+		if err := ondisk.ReplaceFile(m.to.fs, path, sh.fileContent(), true); err != nil {
 			return err
 		}
 	}

@@ -175,7 +175,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 		}
 	}
 	if sh.dirMade.Load() {
-		if err := sh.writeShardFile(start, true); err != nil {
+		if err := sh.writeShardFile(true); err != nil {
 			store.log.Warn("cannot update the copy of the log start in the shard file", "shard", sh.id.String(), "err", err)
 		}
 	}

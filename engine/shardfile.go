@@ -11,11 +11,11 @@ import (
 )
 
 // fileContent returns the encoded contents of the shard file.
-func (sh *Shard) fileContent(logStart int64) []byte {
+func (sh *Shard) fileContent() []byte {
 	sh.mu.Lock()
 	content := ondisk.ShardFile{
 		Version: 1, TopicID: sh.id.Topic.String(), Topic: sh.topicName, Partition: sh.id.Partition,
-		Identity: sh.identity, LogStart: logStart,
+		Identity: sh.identity, LogStart: sh.logStart.Load(),
 	}
 	sh.mu.Unlock()
 	b, err := json.MarshalIndent(content, "", "  ")
@@ -33,7 +33,7 @@ func (sh *Shard) makeShardFile() error {
 		return nil
 	}
 	if err == nil {
-		_, err = f.WriteAt(sh.fileContent(sh.logStart.Load()), 0)
+		_, err = f.WriteAt(sh.fileContent(), 0)
 		if closeErr := f.Close(); err == nil {
 			err = closeErr
 		}
@@ -49,18 +49,27 @@ func (sh *Shard) makeShardFile() error {
 
 // refreshFileLocked replaces the shard file if it is stale. The store's catalogue lock must be held.
 func (sh *Shard) refreshFileLocked() {
-	if !sh.fileStale.Swap(false) {
+	if !sh.fileStale.Load() {
 		return
 	}
-	if err := sh.writeShardFile(sh.logStart.Load(), false); err != nil {
+	if err := sh.writeShardFile(false); err != nil {
 		sh.store.log.Warn("shard file cannot be written", "shard", sh.id.String(), "err", err)
 	}
 }
 
-// writeShardFile replaces the shard file, with an fsync if durable is set.
-func (sh *Shard) writeShardFile(logStart int64, durable bool) error {
+// writeShardFile replaces the shard file, with an fsync if durable is set. Otherwise it replaces only a stale file, since a
+// power cut can leave the new one empty.
+func (sh *Shard) writeShardFile(durable bool) error {
+	sh.fileWriting.Lock()
+	defer sh.fileWriting.Unlock()
+	if stale := sh.fileStale.Swap(false); !stale && !durable {
+		return nil
+	}
 	path := filepath.Join(sh.dir, ondisk.ShardFileName)
-	if err := ondisk.ReplaceFile(sh.store.fs, path, sh.fileContent(logStart), durable); err != nil {
+	if err := ondisk.ReplaceFile(sh.store.fs, path, sh.fileContent(), durable); err != nil {
+		if durable { // The next checkpoint tries again.
+			sh.fileStale.Store(true)
+		}
 		if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == sh.dir {
 			return sh.store.fail(err) // directory entries of new segments may be lost, and no later fsync would report that
 		}

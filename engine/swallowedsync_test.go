@@ -36,7 +36,7 @@ func TestFailedDirectorySyncStopsWrites(t *testing.T) {
 	}
 	f("shard file", func(disk *disktest.Disk, p movePair, sh *Shard) (*testStore, error) {
 		disk.Inject(disktest.Fault{Kind: disktest.KindSyncDir, Path: sh.dir})
-		return p.a, sh.writeShardFile(1, true)
+		return p.a, sh.writeShardFile(true)
 	})
 	f("move", func(disk *disktest.Disk, p movePair, sh *Shard) (*testStore, error) {
 		m := &shardMove{ctx: t.Context(), from: sh, to: p.b.Store, dir: "/b/copy"}
