@@ -16,7 +16,9 @@ import (
 )
 
 const (
-	peerTimeout   = 3 * time.Second
+	dialTimeout = 3 * time.Second
+	// queryTimeout is longer, because a node that has completed a handshake is there, and at worst busy.
+	queryTimeout  = 10 * time.Second
 	roundTripSlow = 50 * time.Millisecond
 )
 
@@ -27,7 +29,8 @@ type visit struct {
 	err       error
 	identity  peer.Identity
 	roundTrip time.Duration
-	setup     *setup // The peer's settings, or nil if it is not serving.
+	setup     *setup // The peer's settings, or nil if it is not serving or is silent.
+	silent    bool   // Whether the query for its settings timed out.
 }
 
 // Peers checks the nodes that are listed in the settings or recorded in the data directories, and the other members that those
@@ -76,18 +79,18 @@ func visitAll(ctx context.Context, visits []*visit, addresses []string, secret [
 }
 
 func (v *visit) run(ctx context.Context, secret []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	network := peer.New(peer.Options{Secret: secret})
 	defer network.Close()
-	conn, err := network.Dial(ctx, v.address, peer.Discovery)
+	conn, err := network.Dial(dialing, v.address, peer.Discovery)
 	if err != nil {
 		return err
 	}
-	v.identity, v.roundTrip = conn.Remote(), peerTimeout
+	v.identity, v.roundTrip = conn.Remote(), dialTimeout
 	for range 3 { // a TCP connect is one round trip; the fastest is the least disturbed
 		began := time.Now()
-		probe, err := new(net.Dialer).DialContext(ctx, "tcp", conn.RemoteAddr().String())
+		probe, err := new(net.Dialer).DialContext(dialing, "tcp", conn.RemoteAddr().String())
 		if err != nil {
 			return err
 		}
@@ -98,8 +101,12 @@ func (v *visit) run(ctx context.Context, secret []byte) error {
 	if v.identity.ClusterID == "" {
 		return nil
 	}
-	if s, err := querySetup.AskAt(ctx, network, v.address, struct{}{}); err == nil {
+	asking, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	if s, err := querySetup.AskAt(asking, network, v.address, struct{}{}); err == nil {
 		v.setup = &s
+	} else {
+		v.silent = asking.Err() != nil
 	}
 	return nil
 }
@@ -166,6 +173,9 @@ func (v *visit) finding(expected peer.Identity) Finding {
 	case id.ClusterID != "" && id.Recovery < expected.Recovery:
 		f.Level, f.Says = Serious, "its cluster state predates a `millrace cluster recover`, so the others refuse it"
 		f.Repair = "stop it; its log says how to rejoin"
+	case v.silent:
+		f.Level, f.Says = Warning, "it accepts links, but did not answer a query in time"
+		f.Repair = "check its CPU and disks: `millrace cluster status` names a stalled directory"
 	case v.setup == nil:
 		f.Level, f.Says = Warning, "it is not serving yet"
 		f.Repair = "its /readyz and its log show what it is waiting for"

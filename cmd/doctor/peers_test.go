@@ -29,6 +29,7 @@ func TestFaultyPeersAreNamed(t *testing.T) {
 	f(Serious, "another cluster than X", func(v *visit) { v.identity.ClusterID = "Y" })
 	f(Serious, "cluster recover", func(v *visit) { v.identity.Recovery = 0 })
 	f(Warning, "not serving", func(v *visit) { v.identity, v.setup = peer.Identity{}, nil })
+	f(Warning, "did not answer", func(v *visit) { v.setup, v.silent = nil, true })
 	f(Warning, "round trip 80ms", func(v *visit) { v.roundTrip = 80 * time.Millisecond })
 	f(Serious, "loopback", func(v *visit) { v.setup.Advertised = []string{"localhost"} })
 	f(Warning, "min.insync.replicas=2", func(v *visit) { v.setup.MinISR = 1 })
