@@ -105,7 +105,7 @@ func (s *Store) Registered(brokerEpoch int64) error {
 func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
 
 // HasLog reports whether the data directory holds anything of the shard. After a Reset, that is only the offset at which its
-// empty log begins.
+// empty log begins. A quarantined shard without files has lost its directory, so its offset does not count.
 func (sh *Shard) HasLog() bool {
 	return sh.HasFiles() || sh.logStart.Load() > 0 && sh.quarantine.Load() == nil
 }

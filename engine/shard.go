@@ -78,9 +78,11 @@ type Shard struct {
 
 	// maintain serialises retention, DeleteRecords, truncation, the drop and the replacement of segments by
 	// compaction. It is held over I/O, never on an event loop and never together with mu over I/O.
-	maintain    sync.Mutex
-	fileWriting sync.Mutex // held while shard.json is replaced
-	checkpoint  checkpointState
+	maintain   sync.Mutex
+	checkpoint checkpointState
+
+	// fileWriting is held while shard.json is replaced, since retention and checkpoints use the same temporary file.
+	fileWriting sync.Mutex
 
 	// The following fields belong to the writer, or to the holder of the exclusive section.
 	active     *segment
