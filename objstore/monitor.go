@@ -62,14 +62,14 @@ func (m *Monitor) Totals() map[Op]Totals {
 	return maps.Clone(m.totals)
 }
 
-// Failure returns a recent error if the latest request of some kind failed, and otherwise nil. Kinds are tracked separately,
+// Failure returns the newest recent error among the kinds whose latest request failed, or nil. Kinds are tracked separately,
 // since a key may be allowed to read but not to write.
-func (m *Monitor) Failure() error {
-	totals := m.Totals()
+func (m *Monitor) Failure() (failure error) {
+	totals, newest := m.Totals(), time.Now().Add(-failureMemory)
 	for _, op := range Ops() {
-		if t := totals[op]; t.failure != nil && time.Since(t.failed) < failureMemory {
-			return t.failure
+		if t := totals[op]; t.failure != nil && t.failed.After(newest) {
+			failure, newest = t.failure, t.failed
 		}
 	}
-	return nil
+	return failure
 }
