@@ -46,7 +46,7 @@ type Bucket struct {
 
 	mu       sync.Mutex
 	noise    objstore.Interceptor
-	fault    objstore.Interceptor
+	faults   []objstore.Interceptor
 	requests []objstore.Request
 }
 
@@ -66,7 +66,7 @@ func NewBucket(t testing.TB) *Bucket {
 // brokers, so that cleanup stops them first.
 func NewS3(t testing.TB) *Bucket {
 	t.Helper()
-	b := &Bucket{prefix: "test/" + rand.Text(), noise: Chain(), fault: Chain()}
+	b := &Bucket{prefix: "test/" + rand.Text(), noise: Chain()}
 	b.URL = "s3://" + BucketName + "/" + b.prefix
 	if !sys.Simulated { // Simulated brokers have the key in their environment.
 		b.Credentials = filepath.Join(t.TempDir(), "credentials")
@@ -136,10 +136,12 @@ func (b *Bucket) SettingsMap(more ...string) map[string]string {
 // SetFault replaces the faults injected into future requests; with no arguments it removes them. ErrThrottled is answered with
 // 503, ErrDenied with 403 and ErrMissing with 404. Any other error, except that of Answer, closes the connection. A fault's
 // context is canceled when the client disconnects, but the request can still be sent.
+//
+// The random faults pause while any is set, so that a test sees the error that it has chosen.
 func (b *Bucket) SetFault(faults ...objstore.Interceptor) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.fault = Chain(faults...)
+	b.faults = faults
 }
 
 // Calm turns off the random faults, leaving only those of SetFault.
@@ -173,7 +175,10 @@ func (b *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	b.mu.Lock()
-	fault := Chain(b.noise, b.fault)
+	fault := b.noise
+	if len(b.faults) > 0 {
+		fault = Chain(b.faults...)
+	}
 	b.mu.Unlock()
 	request, reply := b.describe(r), httptest.NewRecorder()
 	err = fault(r.Context(), request, func() error {
