@@ -57,7 +57,7 @@ export const linesOf = (health) => health.split("\n").filter(Boolean);
 const complaints = ({ report, findings }) => !report ? findings ?? [] : [
   ...linesOf(report.health),
   ...report.damaged_shards ? [`damaged replicas that are not served: ${report.damaged_shards}`] : [],
-  ...(report.filling ?? []).map((directory) => `the disk of data directory ${directory} is more than 90% full`),
+  ...(report.filling ?? []).map((directory) => `data directory ${directory} has less than 10% of its disk available`),
 ];
 
 /**

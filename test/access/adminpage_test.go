@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -178,7 +180,8 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 			status := map[bool]string{true: "409", false: "200"}[strings.HasPrefix(pattern, "POST /api/mirror/")]
 			got = f.wantWeb(alice, line, status)
 		}
-		if strings.Contains(got, `"hidden"`) || strings.Contains(got, f.broker.DataDir) {
+		// DESCRIBE on the cluster reveals the data directories, as it does in DescribeLogDirs.
+		if strings.Contains(got, `"hidden"`) || route.needs != "describe cluster" && strings.Contains(got, f.broker.DataDir) {
 			t.Errorf("%s shows too much: %s", line, got)
 		}
 		f.wantWeb("", line, "401")
@@ -189,6 +192,27 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 	f.awaitAudit("changed", "User:alice", "HTTP", "Produce", "partition 0 offset 2")
 	f.awaitAudit("changed", "User:alice", "HTTP", "OffsetCommit", "t 0=1")
 	f.equal(strings.Contains(f.broker.Log(), "confidential"), false)
+}
+
+func TestAdminNamesAFillingDiskOnlyWithDescribeOnTheCluster(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	brokertest.MountTmpfs(t, dir, "64m")
+	b, err := brokertest.Launch(dir, settingsOf(authorizer, useSASL, mechanisms, bootstrap()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.End()
+	f, alice := &fixture{t, b, b.DialLocal(t)}, basic("alice")
+	f.only("describe cluster")
+	f.equal(strings.Contains(f.wantWeb(alice, "GET /api/cluster", `200.*"free_bytes"`), "filling"), false)
+	var disk syscall.Statfs_t
+	f.equal(syscall.Statfs(dir, &disk), nil)
+	f.equal(os.WriteFile(dir+"/hog", make([]byte, int64(disk.Bavail)*disk.Bsize-5<<20), 0o600), nil)
+	f.awaitWeb(alice, "GET /api/cluster", `200.*"filling":\["`+regexp.QuoteMeta(b.DataDir)+`"\]`)
+	f.only()
+	f.wantWeb(alice, "GET /api/cluster", "403")
+	f.equal(strings.Contains(f.wantWeb(alice, "GET /api/overview", "200"), dir), false)
 }
 
 func TestAdminSumsLeaveOutHiddenTopics(t *testing.T) {

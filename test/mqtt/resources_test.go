@@ -57,10 +57,7 @@ func TestQ04KeysThatAreNoNamesAreCounted(t *testing.T) {
 func TestQ49FullDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skip("needs the right to mount: ", err)
-	}
-	defer syscall.Unmount(dir, syscall.MNT_DETACH)
+	bt.MountTmpfs(t, dir, "64m")
 	b, err := bt.Launch(dir, settings())
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,10 +27,7 @@ func twoDirs(t *testing.T, secondSize string) (b *bt.Broker, second string) {
 		t.Fatal(err)
 	}
 	if secondSize != "" {
-		if err := syscall.Mount("tmpfs", second, "tmpfs", 0, "size="+secondSize); err != nil {
-			t.Skip("needs the right to mount: ", err)
-		}
-		t.Cleanup(func() { syscall.Unmount(second, syscall.MNT_DETACH) })
+		bt.MountTmpfs(t, second, secondSize)
 	}
 	b, err := bt.Launch(dir, map[string]string{"log.dirs": filepath.Join(dir, "data") + "," + second, "log.segment.bytes": "1048576"})
 	if err != nil {

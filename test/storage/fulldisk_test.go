@@ -25,10 +25,7 @@ func smallDisk(t *testing.T) (b *bt.Broker, dir string) {
 		t.Skip("needs a file system of its own")
 	}
 	dir = t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skip("needs the right to mount: ", err)
-	}
-	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
+	bt.MountTmpfs(t, dir, "64m")
 	b, err := bt.Launch(dir, map[string]string{"log.segment.bytes": "4194304", "log.segment.delete.delay.ms": "0"})
 	if err != nil {
 		t.Fatal(err)
