@@ -44,6 +44,8 @@ type Conn struct {
 	fetching    bool // Retained messages are being fetched.
 	interactive bool // The client has sent a PUBLISH or PUBREC; see coalesceAcks.
 
+	fetchSweeps uint8 // The sweeps that have found fetching set since nothing was owed; see pausesForRetained.
+
 	// These tell the hot paths whether any subscription has No Local, or an identifier. They may stay true after the last
 	// such subscription is gone.
 	noLocal, hasIDs bool
@@ -129,7 +131,7 @@ func (c *Conn) proceed() {
 
 // waitsForServer reports whether the server has stopped reading the client's packets for reasons of its own.
 func (c *Conn) waitsForServer() bool {
-	return c.busy || c.session.Throttled() || c.meter.exceeds(cluster.ProducerByteRate) || c.fetching
+	return c.busy || c.session.Throttled() || c.meter.exceeds(cluster.ProducerByteRate) || c.pausesForRetained()
 }
 
 // pace pauses or resumes reading from the socket.
@@ -224,6 +226,10 @@ func (c *Conn) sweep() {
 	}
 	if !serving {
 		return
+	}
+	if c.pausesForRetained() {
+		c.fetchSweeps++
+		c.pace()
 	}
 	for range c.session.OverduePings() {
 		c.write([]byte{packet.TypePingresp, 0})

@@ -215,32 +215,3 @@ func (c *Conn) acknowledge(kind byte, id uint16, reasons []packet.Reason) {
 	c.write(packet.AppendSuback(nil, c.session.Version, kind, id, reasons))
 	c.proceed()
 }
-
-// fetchRetained queues the next part of the retained messages that are owed, once the backlog before them is queued.
-func (c *Conn) fetchRetained() {
-	if !c.reader.Owing() || c.fetching || c.queue.Len() >= fanout.QueueMax {
-		return
-	}
-	s, owed := c.reader.RetainedDue()
-	if s == nil {
-		return
-	}
-	q := c.request(call.OpRetained)
-	q.Filter, q.From, q.Positions = s.Filter, owed.From, owed.Before
-	c.fetching = true
-	c.hub.calls.Ask(q, &c.closed, func(r *call.Response) {
-		c.fetching = false
-		if r.Status != call.OK {
-			c.End(reasonOf(r.Status))
-			return
-		}
-		for _, m := range r.Messages {
-			c.enqueue(m, s, stored.FlagRetain)
-		}
-		c.noteChange(s)
-		if c.reader.RetainedQueued(s, owed, r.From) {
-			c.session.Touch()
-		}
-		c.Wake()
-	})
-}

@@ -147,11 +147,14 @@ func (r *Reader) RetainedDue() (*Subscription, *Owed) {
 	return r.owing, r.owing.owed
 }
 
+// StillOwes reports whether a result of RetainedDue holds. It does not once the client has unsubscribed, or subscribed again.
+func (r *Reader) StillOwes(s *Subscription, owed *Owed) bool { return s == r.owing && s.owed == owed }
+
 // RetainedQueued records that the sink has queued a part of the messages that RetainedDue returned. from is the name at
 // which they continue, or empty after the last. It reports whether that completed the subscription's retained messages.
 func (r *Reader) RetainedQueued(s *Subscription, owed *Owed, from string) (complete bool) {
 	owed.From = from
-	if from != "" || s.owed != owed || s != r.owing {
+	if from != "" || !r.StillOwes(s, owed) {
 		return false
 	}
 	s.owed, r.owing = nil, owed.next

@@ -4,6 +4,9 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/mqtt/packet"
+	bt "millrace/test/brokertest"
 )
 
 // transactor is a Kafka producer whose records go to partition 0.
@@ -13,7 +16,9 @@ type transactor struct {
 }
 
 func (f *fixture) transactor() transactor {
-	client, err := kgo.NewClient(kgo.SeedBrokers(f.broker.Addr), kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	// The timeout outlasts the tests' patience, so that nothing passes because the broker has aborted the transaction.
+	client, err := kgo.NewClient(kgo.SeedBrokers(f.broker.Addr), kgo.TransactionalID("t"), kgo.TransactionTimeout(2*bt.Patience),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -65,6 +70,27 @@ func TestSubscribersSeeOnlyCommittedRecords(t *testing.T) {
 
 	f.restart(f.broker.Kill)
 	f.client(v3).Subscribe("a", 0).Expect("a committed q0 retain")
+}
+
+func TestClientIsServedWhileItsRetainedMessagesWaitForATransaction(t *testing.T) {
+	f := own(t)
+	f.client(v3).Publish(retained("a", "kept")).Publish(retained("b", "kept"))
+	x := f.transactor()
+	x.begin("mqtt", "a", "committed")
+	stays, leaves, repeats := f.client(v3).Subscribe("a", 0), f.client(v3).Subscribe("a", 0), f.client(v3).Subscribe("a", 0)
+	stays.Ping()
+	stays.Publish(message("elsewhere", "x", 1))
+	leaves.Send(bt.MQTTFrame(packet.TypeUnsubscribe, packet.AppendField([]byte{0, 1}, "a")...)).Expect("b0 0001")
+	leaves.Subscribe("b", 0)
+	repeats.Subscribe("a", 0)
+
+	x.end(kgo.TryCommit)
+	stays.Expect("a committed q0 retain")
+	leaves.Expect("b kept q0 retain")
+	repeats.Expect("a committed q0 retain")
+	f.nothingMore(leaves, "b")
+	f.nothingMore(stays, "a")
+	repeats.Expect("a end q0")
 }
 
 func TestOpenTransactionHoldsUpNoSubscriberOfAnotherTopic(t *testing.T) {
