@@ -12,7 +12,10 @@ import (
 
 // segmentSet holds the segments of a shard's log. Readers take a snapshot without a lock. Changes need Shard.mu, unless
 // the shard is not shared yet.
-type segmentSet struct{ list atomic.Pointer[segmentList] }
+type segmentSet struct {
+	list        atomic.Pointer[segmentList]
+	sealedBytes int64 // the total size of all segments that enlist has sealed, including those removed since
+}
 
 // Load returns the current snapshot. Every change creates a new one, so comparing pointers detects changes.
 func (set *segmentSet) Load() *segmentList { return set.list.Load() }
@@ -34,6 +37,7 @@ func (set *segmentSet) enlist(s *segment, reaper *fileReaper) {
 	s.previous = nil // otherwise the chain would keep every old segment in memory
 	set.add(s)
 	if last != nil {
+		set.sealedBytes += last.published.Load()
 		last.sealed.Store(true)
 		reaper.sealed(last)
 	}

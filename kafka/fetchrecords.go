@@ -80,7 +80,9 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 		}
 	}
 	if s.recordBytes > 0 {
-		traffic := &s.found.Shard.ConsumerCache().Cache().Consumers
+		log := s.found.Shard.ConsumerCache()
+		log.ServedBytes.Add(int64(s.recordBytes))
+		traffic := &log.Cache().Consumers
 		traffic.HitBytes.Add(int64(hit))
 		traffic.MissBytes.Add(int64(s.recordBytes - hit))
 	}

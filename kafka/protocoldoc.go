@@ -44,6 +44,10 @@ func privateTags() []privateTag {
 		partition                = "response, each partition"
 	)
 	return []privateTag{
+		{logDirs, "request", adminapi.LoadTag, "empty", "asks for the figures by which moves are planned"},
+		{logDirs, "response, each directory", adminapi.LoadTag, "three INT64",
+			"the device of its file system, the bytes that can be written until it is full, and the bytes that await removal"},
+		{logDirs, partition, adminapi.LoadTag, "two INT64", "running totals of the bytes written, and of those fetched by consumers"},
 		{logDirs, "request", adminapi.FootprintTag, "empty", "asks for size estimates"},
 		{logDirs, partition, adminapi.FootprintTag, "three INT64",
 			"bytes on disk, bytes of the uncompressed records, and bytes on disk with millrace.keep.compressed"},

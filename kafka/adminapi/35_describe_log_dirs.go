@@ -18,6 +18,7 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	d := logDirs{service: s, at: make(map[*engine.Store]int)}
+	_, d.loads = call.Tagged(&req.UnknownTags, LoadTag)
 	disks := s.node.Dirs.Disks()
 	for i, store := range s.node.Dirs.Stores() {
 		dir := kmsg.NewDescribeLogDirsResponseDir()
@@ -27,6 +28,9 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 			dir.ErrorCode, dir.TotalBytes, dir.UsableBytes = errcode.KafkaStorageError, -1, -1
 		} else {
 			d.at[store] = i
+		}
+		if d.loads {
+			setDirectoryLoad(&dir.UnknownTags, store)
 		}
 		d.list = append(d.list, dir)
 	}
@@ -67,6 +71,7 @@ type logDirs struct {
 	service *Service
 	list    []kmsg.DescribeLogDirsResponseDir
 	at      map[*engine.Store]int // The index in list of each healthy directory.
+	loads   bool                  // The request has LoadTag.
 }
 
 func (d *logDirs) add(t *cluster.Topic, partition int32) {
@@ -74,8 +79,15 @@ func (d *logDirs) add(t *cluster.Topic, partition int32) {
 	if sh == nil {
 		return
 	}
-	d.put(sh.Store(), t, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Reader().Size()})
-	if to, progress := d.service.node.Dirs.Moving(sh.ID()); to != nil {
+	// The move is read first. In the other order, one that ends in between would seem to have failed.
+	to, progress := d.service.node.Dirs.Moving(sh.ID())
+	sh = sh.Current()
+	current := kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Reader().Size()}
+	if d.loads {
+		setReplicaLoad(&current.UnknownTags, sh)
+	}
+	d.put(sh.Store(), t, current)
+	if to != nil && to != sh.Store() {
 		lag := max(sh.State().LogEnd-progress.Next.Load(), 0)
 		d.put(to, t, kmsg.DescribeLogDirsResponseDirTopicPartition{
 			Partition: partition, Size: progress.Bytes.Load(), OffsetLag: lag, IsFuture: true,

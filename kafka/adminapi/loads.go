@@ -1,0 +1,47 @@
+package adminapi
+
+import (
+	"encoding/binary"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/engine"
+	"millrace/kafka/call"
+)
+
+// LoadTag is a private tagged field of DescribeLogDirs. In the request it is empty and asks for what a plan of moves needs. In
+// the response it holds the big-endian integers of a DirectoryLoad in each directory, and of a ReplicaLoad in each partition.
+const LoadTag = 0x4D4C
+
+// DirectoryLoad completes the sizes that Kafka reports for a directory.
+type DirectoryLoad struct {
+	Device           uint64 // Directories of one broker that have the same device share their space.
+	SpareBytes       int64  // what can be written before the broker refuses appends
+	ReclaimableBytes int64  // deleted files that will soon be removed
+}
+
+// ReplicaLoad holds the running totals of engine.Shard.Traffic.
+type ReplicaLoad struct{ WrittenBytes, FetchedBytes int64 }
+
+func setDirectoryLoad(tags *kmsg.Tags, store *engine.Store) {
+	if spare, err := store.Spare(); err == nil {
+		setLoad(tags, DirectoryLoad{store.Device(), spare, store.Reclaimable()})
+	}
+}
+
+func setReplicaLoad(tags *kmsg.Tags, sh *engine.Shard) {
+	written, fetched := sh.Traffic()
+	setLoad(tags, ReplicaLoad{written, fetched})
+}
+
+func setLoad[L DirectoryLoad | ReplicaLoad](tags *kmsg.Tags, load L) {
+	field, _ := binary.Append(nil, binary.BigEndian, load) // fails only for types without a fixed size
+	tags.Set(LoadTag, field)
+}
+
+// Load returns the figures under LoadTag, and whether the broker has sent them.
+func Load[L DirectoryLoad | ReplicaLoad](tags *kmsg.Tags) (load L, ok bool) {
+	field, _ := call.Tagged(tags, LoadTag)
+	_, err := binary.Decode(field, binary.BigEndian, &load)
+	return load, err == nil
+}
