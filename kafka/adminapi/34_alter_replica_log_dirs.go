@@ -11,7 +11,8 @@ import (
 // AlterReplicaLogDirs (34), versions 1 to 2 (KIP-113): moves partitions to other data directories. The response only confirms
 // that a move has started; DescribeLogDirs shows its progress. The last request for a partition wins, and asking for its
 // current directory cancels its move. A cordoned directory gets INVALID_REPLICA_ASSIGNMENT (KIP-1066). A restart cancels all
-// moves and leaves the partitions where they were.
+// moves and leaves the partitions where they were. A partition that is not on this broker gets REPLICA_NOT_AVAILABLE; as in
+// Kafka, the directory is remembered for when a reassignment brings it here.
 
 // AlterReplicaLogDirs begins moves and answers each partition.
 func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
@@ -49,6 +50,9 @@ func (s *Service) moveTo(to *engine.Store, topic string, partition int32) int16 
 	case to.Failed() != nil:
 		return errcode.KafkaStorageError
 	case code == errcode.NotLeaderOrFollower:
+		if id, _, err := findPartition(s.node.Image(), topic, partition); err == nil {
+			s.node.Dirs.Prefer(id, to)
+		}
 		return errcode.ReplicaNotAvailable // Kafka's tool retries on this until a reassignment has created the replica
 	case code != errcode.None:
 		return code

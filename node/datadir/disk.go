@@ -16,19 +16,25 @@ type Disk struct {
 // Disks describes the data directories.
 func (d *Set) Disks() (list []Disk) {
 	for _, at := range d.list {
-		disk := Disk{Directory: at.path, TotalBytes: -1, FreeBytes: -1}
+		disk := Disk{Directory: at.path}
 		disk.Cordoned, _ = d.Cordoned(at.store)
 		if at.fs != nil {
 			disk.Backend, disk.Reason = at.fs.Backend()
 		}
-		var stat syscall.Statfs_t
-		if syscall.Statfs(at.path, &stat) == nil {
-			disk.TotalBytes, disk.FreeBytes = int64(stat.Blocks)*stat.Bsize, int64(stat.Bavail)*stat.Bsize
-		}
+		disk.TotalBytes, disk.FreeBytes = at.sizes()
 		if err := at.store.Failed(); err != nil {
 			disk.Error = err.Error()
 		}
 		list = append(list, disk)
 	}
 	return list
+}
+
+// sizes returns the size of the directory's file system and the bytes available to the broker, or -1 for both.
+func (at *directory) sizes() (total, free int64) {
+	var stat syscall.Statfs_t
+	if syscall.Statfs(at.path, &stat) != nil {
+		return -1, -1
+	}
+	return int64(stat.Blocks) * stat.Bsize, int64(stat.Bavail) * stat.Bsize
 }

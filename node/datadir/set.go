@@ -24,7 +24,9 @@ const (
 // log.dirs. Call Find, Open, Close and Release in that order; the last two may be called even if one of the first two failed.
 type Set struct {
 	list []*directory
-	mu   sync.Mutex // Guards each directory's looked, room, shards and cordoned.
+	mu   sync.Mutex // Guards preferred, and the fields of each directory from looked on.
+
+	preferred map[model.ShardID]*engine.Store // see Prefer
 
 	moves    moves
 	dropping sync.Map // model.ShardID to a channel that closes when its Drop ends
@@ -39,8 +41,10 @@ type directory struct {
 	known bool  // it may hold partitions from before the start
 	cause error // why it cannot be opened
 
-	looked time.Time // when room and shards were last measured
-	room   int64
+	looked time.Time // when the following four were last measured
+	spare  int64     // what can be written before the directory is full
+	total  int64     // the size of its file system, or -1 if that is not known
+	room   int64     // spare, less one segment for each shard that has none yet
 	shards int
 
 	cordoned bool // it gets no new partitions
@@ -91,7 +95,7 @@ func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*eng
 		}
 	}
 	if at == nil {
-		at = d.pick(spec.Config.SegmentBytes)
+		at = d.pick(id, spec.Config.SegmentBytes)
 		spec.Record = len(d.list) > 1
 	}
 	return at.store.EnsureShard(id, spec)

@@ -79,18 +79,58 @@ func TestPick(t *testing.T) {
 	} {
 		d := &Set{list: c.list}
 		for i, want := range c.want {
-			if got := slices.Index(d.list, d.pick(segment)); got != want {
+			if got := slices.Index(d.list, d.pick(model.ShardID{}, segment)); got != want {
 				t.Errorf("%s: shard %d goes to directory %d, want %d", name, i, got, want)
 			}
 		}
 	}
 	d := &Set{list: []*directory{dir(1000, 0), dir(10, 0)}}
 	d.list[0].cordoned = true
-	if d.pick(segment) != d.list[1] {
+	if d.pick(model.ShardID{}, segment) != d.list[1] {
 		t.Error("a shard goes to a cordoned directory")
 	}
 	d.list[1].cordoned = true
-	if d.pick(segment) != d.list[0] {
+	if d.pick(model.ShardID{}, segment) != d.list[0] {
 		t.Error("where all directories are cordoned a shard does not go to the one with the most room")
 	}
+}
+
+func TestV20PickPassesOverNearlyFullDirectories(t *testing.T) {
+	const gib = 1 << 30
+	dir := func(spare, total int64) *directory {
+		return &directory{looked: time.Now().Add(time.Hour), spare: spare, room: spare, total: total}
+	}
+	f := func(what string, first, second *directory, wantInFirst int) {
+		t.Helper()
+		d := &Set{list: []*directory{first, second}}
+		for range 120 {
+			d.pick(model.ShardID{}, gib)
+		}
+		if first.shards != wantInFirst {
+			t.Errorf("%s: the first directory gets %d of 120 shards, want %d", what, first.shards, wantInFirst)
+		}
+	}
+	f("full", dir(-1<<20, 100*gib), dir(60*gib, 100*gib), 0)
+	f("nearly full", dir(9*gib, 100*gib), dir(15*gib, 100*gib), 0)
+	f("smaller than a segment", dir(gib/2, gib/2), dir(50*gib, 1000*gib), 0)
+	f("full beside nearly full", dir(0, 100*gib), dir(gib/10, 100*gib), 0)
+	f("both nearly full", dir(5*gib, 100*gib), dir(5*gib, 100*gib), 60)
+	f("both have room", dir(40*gib, 100*gib), dir(60*gib, 100*gib), 50)
+}
+
+func TestPreferredDirectory(t *testing.T) {
+	f := func(what string, spare int64, cordoned, want bool) {
+		t.Helper()
+		later := time.Now().Add(time.Hour)
+		wished := &directory{store: new(engine.Store), looked: later, spare: spare, room: spare, cordoned: cordoned}
+		d := &Set{list: []*directory{{looked: later, spare: 1 << 40, room: 1 << 40}, wished}}
+		id := model.ShardID{Partition: 7}
+		d.Prefer(id, wished.store)
+		if d.pick(model.ShardID{}, 1) == wished || (d.pick(id, 1) == wished) != want || d.pick(id, 1) == wished {
+			t.Errorf("%s: want the wish to be granted %v, for that shard alone and once", what, want)
+		}
+	}
+	f("with room", 1<<30, false, true)
+	f("full", 0, false, false)
+	f("cordoned", 1<<30, true, false)
 }
