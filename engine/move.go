@@ -76,12 +76,8 @@ func (m *shardMove) run() error {
 	if err := errors.Join(m.from.unusable(), m.to.refusal()); err != nil {
 		return err
 	}
-	free, err := m.to.fs.Free(m.to.opts.Dir)
-	if err != nil {
+	if err := m.checkRoom(m.from.Reader().Size()); err != nil {
 		return err
-	}
-	if size := m.from.Reader().Size(); free-size < m.to.opts.ReserveBytes {
-		return fmt.Errorf("%w: %d bytes free, %d to be copied", ErrStorage, free, size)
 	}
 	if err := errors.Join(m.to.fs.RemoveAll(m.dir), m.to.fs.MkdirAll(m.dir), m.to.markUnclean(), m.from.store.markUnclean()); err != nil {
 		return err
@@ -96,6 +92,15 @@ func (m *shardMove) run() error {
 			return m.swap()
 		}
 	}
+}
+
+// checkRoom fails if copying bytes would fill the target. It precedes every write, because the target's own shards grow too.
+func (m *shardMove) checkRoom(bytes int64) error {
+	spare, err := m.to.Spare()
+	if err == nil && spare < bytes {
+		err = fmt.Errorf("%w: there is room for %d bytes, and %d are to be copied", ErrStorage, max(spare, 0), bytes)
+	}
+	return err
 }
 
 // catchUp copies the bytes published since its last call, and fsyncs them.
@@ -151,6 +156,9 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 			return ErrShardDeleted
 		}
 		chunk, err := m.pace(min(upTo-at, moveChunkBytes))
+		if err == nil {
+			err = m.checkRoom(upTo - at)
+		}
 		if err != nil {
 			return err
 		}
@@ -292,7 +300,11 @@ func (sh *Shard) leaveMoved() error {
 		if err := errors.Join(store.fs.Rename(sh.dir, aside), store.syncDir(store.opts.Dir)); err != nil {
 			return fmt.Errorf("shard %s was moved, and its old directory %s stays until the next start: %w", sh.id, sh.dir, err)
 		}
-		store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
+		delay := sh.config.Load().FileDeleteDelay
+		if store.shortage() != nil { // The shards that stay are waiting for this space.
+			delay = 0
+		}
+		store.fileReaper.remove(aside, true, delay)
 	}
 	return store.forgetRecords(sh)
 }
