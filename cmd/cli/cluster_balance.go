@@ -16,6 +16,7 @@ const factorsBytesMax = 64 << 20
 
 type balanceFlags struct {
 	throttle                rateFlag
+	load                    loadFlags
 	factorsFile             string
 	execute, cancel, asJSON bool
 }
@@ -46,9 +47,13 @@ func (a *App) clusterBalanceCommand() *cobra.Command {
 		Long: `Show a plan that spreads each partition over the racks, and evens out the numbers of replicas and leaders per broker while
 moving few replicas. --execute applies the plan and waits. If it is interrupted, the moves continue; repeat it to finish.
 
+--by bytes makes the brokers, and the data directories of each, equally full instead. --by traffic makes them equally busy.
+Both copy as little as they can, keep each partition in as many racks, and fill no disk.
+
 After a restore, pass the file that it left in the data directory to --replication-factors to give topics their replicas back.`,
 		Example: `  millrace cluster balance
   millrace cluster balance --execute --throttle 50MB
+  millrace cluster balance --by bytes,traffic
   millrace cluster balance --replication-factors /var/lib/millrace/replication-factors.json --execute`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -58,7 +63,7 @@ After a restore, pass the file that it left in the data directory to --replicati
 			if f.cancel && f.factorsFile != "" {
 				return usagef("--cancel cannot be combined with --replication-factors")
 			}
-			if err := refuseEmpty(cmd, "replication-factors"); err != nil {
+			if err := cmp.Or(refuseEmpty(cmd, "replication-factors"), f.load.check(cmd)); err != nil {
 				return err
 			}
 			factors, err := readFactors(f.factorsFile)
@@ -69,15 +74,19 @@ After a restore, pass the file that it left in the data directory to --replicati
 				if f.cancel {
 					return a.cancelMoves(ctx, s, f.asJSON)
 				}
+				if len(f.load.by) > 0 {
+					return a.balanceLoad(ctx, s, f)
+				}
 				return a.balance(ctx, s, f, factors)
 			})
 		},
 	}
 	client.add(cmd)
 	f.throttle.add(cmd)
+	f.load.add(cmd)
 	cmd.Flags().StringVar(&f.factorsFile, "replication-factors", "", "JSON `FILE` with the minimum replication factor of each topic")
 	cmd.Flags().BoolVar(&f.execute, "execute", false, "apply the plan")
-	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments in progress and remove their throttles")
+	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments and moves between directories, and remove their throttles")
 	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -117,7 +126,8 @@ func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors m
 	if err := pl.raiseFactors(factors); err != nil {
 		return err
 	}
-	r, err := planBalance(pl)
+	pl.Balance()
+	r, err := describeBalance(pl)
 	if err == nil && !f.asJSON {
 		err = a.table(r.write)
 	}
@@ -140,13 +150,13 @@ func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors m
 	return err
 }
 
-func planBalance(pl *planner) (r balanceResult, err error) {
+// describeBalance returns what a finished plan changes.
+func describeBalance(pl *planner) (r balanceResult, err error) {
 	r = balanceResult{Elections: []topicPartition{}, Brokers: make([]brokerLoad, len(pl.brokers))}
 	loads := map[int32]*brokerLoad{}
 	for i, b := range pl.brokers {
 		r.Brokers[i].ID, loads[b.NodeID] = b.NodeID, &r.Brokers[i]
 	}
-	pl.Balance()
 	for i, p := range pl.partitions {
 		for _, id := range p.Replicas {
 			if _, answers := pl.storage.open[id]; !answers {
@@ -196,10 +206,20 @@ func (a *App) cancelMoves(ctx context.Context, s *session, asJSON bool) error {
 	if err == nil {
 		err = cmp.Or(s.startMoves(ctx, moves), s.resetThrottles(ctx, current.permanent()))
 	}
+	dirMoves := 0
+	if err == nil {
+		dirMoves, err = s.cancelDirMoves(ctx, v)
+	}
 	switch {
 	case err != nil:
 	case asJSON:
-		err = a.printJSON(map[string]int{"cancelled": len(moves)})
+		err = a.printJSON(struct {
+			Moves    int `json:"cancelled"`
+			DirMoves int `json:"cancelled_directory_moves,omitempty"`
+		}{len(moves), dirMoves})
+	case dirMoves > 0:
+		_, err = fmt.Fprintf(a.Out, "cancelled %s and %s between directories\n", count(int64(len(moves)), "reassignment"),
+			count(int64(dirMoves), "move"))
 	default:
 		_, err = fmt.Fprintf(a.Out, "cancelled %s\n", count(int64(len(moves)), "reassignment"))
 	}

@@ -213,6 +213,17 @@ func (s *session) storage(ctx context.Context, v *clusterView) storage {
 	return st
 }
 
+// size returns the size of a partition's log at its leader, or else of its largest replica.
+func (st storage) size(p partitionView) int64 {
+	bytes, ok := st.bytes[replicaName{p.topicPartition, p.Leader}]
+	if !ok {
+		for _, id := range p.Replicas {
+			bytes = max(bytes, st.bytes[replicaName{p.topicPartition, id}])
+		}
+	}
+	return bytes
+}
+
 // toCopy estimates the bytes that a partition's future replicas still lack.
 func (st storage) toCopy(p partitionView, replicas []int32) (bytes int64) {
 	for _, id := range except(replicas, p.ISR...) {

@@ -47,7 +47,7 @@ func (s *session) planner(ctx context.Context, closed ...int32) (*planner, error
 	var partitions []placement.Partition
 	for _, p := range v.partitions {
 		partitions = append(partitions, placement.Partition{Topic: p.Topic, Replicas: p.target(), ISR: slices.Concat(p.ISR, p.ELR),
-			Bytes: st.bytes[replicaName{p.topicPartition, p.Leader}]})
+			Bytes: st.size(p)})
 	}
 	return &planner{placement.New(brokers, partitions), v, st}, nil
 }

@@ -14,11 +14,11 @@ import (
 func (a *App) shardCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "shard",
-		Short: "List the partitions' logs and their locations",
+		Short: "List the partitions' logs, and move them between directories",
 		Args:  noArgs,
-		RunE:  func(*cobra.Command, []string) error { return usagef("name a subcommand: list") },
+		RunE:  func(*cobra.Command, []string) error { return usagef("name a subcommand: list, move") },
 	}
-	cmd.AddCommand(a.shardListCommand())
+	cmd.AddCommand(a.shardListCommand(), a.shardMoveCommand())
 	return cmd
 }
 

@@ -1,0 +1,198 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/cmd/cli/placement"
+	"millrace/internal/escape"
+	"millrace/internal/sleep"
+)
+
+// loadFlags are the flags of cluster balance --by.
+type loadFlags struct {
+	by                  []string
+	tolerance, keepFree percentFlag
+	sample              time.Duration
+	goal                placement.Goal // set by check
+}
+
+func (f *loadFlags) add(cmd *cobra.Command) {
+	f.tolerance = 10
+	cmd.Flags().StringSliceVar(&f.by, "by", nil,
+		"even out `LOAD` instead of counts, also among each broker's directories: bytes, traffic, or bytes,traffic")
+	cmd.Flags().Var(&f.tolerance, "tolerance", "with --by, how far a broker or directory may differ from its share")
+	cmd.Flags().DurationVar(&f.sample, "sample", 30*time.Second, "with --by traffic, how long to measure it")
+	addKeepFree(cmd, &f.keepFree)
+}
+
+func (f *loadFlags) check(cmd *cobra.Command) error {
+	given := cmd.Flags().Changed
+	f.goal.Tolerance = f.tolerance.fraction()
+	for _, load := range f.by {
+		switch load {
+		case "bytes":
+			f.goal.Bytes = true
+		case "traffic":
+			f.goal.Traffic = true
+		default:
+			return usagef("--by %q: balance by bytes, traffic, or bytes,traffic", load)
+		}
+	}
+	switch {
+	case given("by") && len(f.by) == 0:
+		return usagef("--by is empty: balance by bytes, traffic, or bytes,traffic")
+	case given("by") && (given("cancel") || given("replication-factors")):
+		return usagef("--by cannot be combined with --cancel or --replication-factors")
+	case !given("by") && (given("tolerance") || given("keep-free")):
+		return usagef("--tolerance and --keep-free need --by")
+	case given("sample") && !f.goal.Traffic:
+		return usagef("--sample needs --by traffic")
+	case f.sample < time.Second:
+		return usagef("--sample must be at least 1s")
+	}
+	return nil
+}
+
+// loadResult is the outcome of cluster balance --by.
+type loadResult struct {
+	balanceResult
+	DirMoves []dirMove `json:"directory_moves"`
+	Disks    []diskRow `json:"disks"`
+	Even     bool      `json:"even"` // After the plan, all loads are within the tolerance.
+
+	traffic bool
+}
+
+// diskRow is the load of a directory, or of several that share a file system.
+type diskRow struct {
+	Broker        int32    `json:"broker"`
+	Directories   []string `json:"directories"`
+	Open          bool     `json:"open"`
+	CapacityBytes int64    `json:"capacity_bytes"`
+	Bytes         int64    `json:"bytes"`
+	BytesAfter    int64    `json:"bytes_after"`
+	Traffic       int64    `json:"traffic"` // bytes per second; 0 unless it was measured
+	TrafficAfter  int64    `json:"traffic_after"`
+}
+
+func (a *App) balanceLoad(ctx context.Context, s *session, f balanceFlags) error {
+	pl, r, err := a.planLoad(ctx, s, f.load)
+	if err == nil && !f.asJSON {
+		err = a.table(r.write)
+	}
+	r.Executed = f.execute
+	if err == nil && f.execute {
+		err = a.relocate(ctx, s, pl.clusterView, r.Moves, r.DirMoves, f.throttle)
+		if err == nil {
+			err = s.elect(ctx, r.Elections, false)
+		}
+	}
+	switch {
+	case err != nil:
+	case f.asJSON:
+		err = a.printJSON(r)
+	case !f.execute && len(r.Moves)+len(r.DirMoves)+len(r.Elections) > 0:
+		fmt.Fprintln(a.Err, "nothing was changed: add --execute to apply the plan")
+	case r.Even:
+		_, err = fmt.Fprintln(a.Out, "the cluster is balanced")
+	default:
+		_, err = fmt.Fprintf(a.Out, "some loads differ from their share by more than %d%%: the sizes of partitions, "+
+			"their replication factors, the racks or the free space allow no better now\n", f.load.tolerance)
+	}
+	return err
+}
+
+func (a *App) planLoad(ctx context.Context, s *session, f loadFlags) (pl *planner, r loadResult, err error) {
+	var traffic map[topicPartition]placement.Usage
+	if r.traffic = f.goal.Traffic; r.traffic {
+		if traffic, err = a.measureTraffic(ctx, s, f.sample); err != nil {
+			return nil, r, err
+		}
+	}
+	if pl, err = s.planner(ctx); err != nil {
+		return nil, r, err
+	}
+	view := s.dirView(ctx, pl.liveBrokers()...)
+	for _, id := range pl.liveBrokers() {
+		if err := view.silent[id]; err != nil {
+			return nil, r, err
+		}
+	}
+	l := newLayout(pl, view, f.keepFree, nil, traffic)
+	before := l.Loads()
+	r.Even = l.Balance(f.goal)
+	r.DirMoves = l.dirMoves(func(partitionView) bool { return true })
+	for i, after := range l.Loads() {
+		row := diskRow{Broker: l.disks[i].Broker, Open: l.disks[i].Open, CapacityBytes: max(l.disks[i].Capacity, 0),
+			Bytes: before[i].Bytes, BytesAfter: after.Bytes, Traffic: before[i].Traffic, TrafficAfter: after.Traffic}
+		for _, d := range l.dirs[i] {
+			row.Directories = append(row.Directories, d.path)
+		}
+		if row.Directories != nil {
+			r.Disks = append(r.Disks, row)
+		}
+	}
+	r.balanceResult, err = describeBalance(pl)
+	return pl, r, err
+}
+
+// measureTraffic reads the brokers' counters twice, span apart, and returns the rates of each partition.
+func (a *App) measureTraffic(ctx context.Context, s *session, span time.Duration) (map[topicPartition]placement.Usage, error) {
+	v, err := s.currentView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	first := s.dirView(ctx, v.liveBrokers()...)
+	for name, r := range first.replicas {
+		if r.dir != nil && !r.metered {
+			return nil, fmt.Errorf("broker %d does not report its traffic: upgrade it, or balance --by bytes", name.broker)
+		}
+	}
+	fmt.Fprintf(a.Err, "measuring the traffic for %v\n", span)
+	if !sleep.For(ctx, span) {
+		return nil, errors.New("interrupted")
+	}
+	second := s.dirView(ctx, v.liveBrokers()...)
+	seconds, traffic := second.taken.Sub(first.taken).Seconds(), map[topicPartition]placement.Usage{}
+	for _, p := range v.partitions {
+		var u placement.Usage
+		for _, id := range p.ISR { // The other replicas write faster or slower than the producers do.
+			name := replicaName{p.topicPartition, id}
+			was, is := first.replicas[name], second.replicas[name]
+			if was.dir != nil && is.dir != nil && was.dir.path == is.dir.path { // A move starts the counters anew.
+				u.Written = max(u.Written, int64(float64(is.traffic.WrittenBytes-was.traffic.WrittenBytes)/seconds))
+				u.Fetched += max(0, int64(float64(is.traffic.FetchedBytes-was.traffic.FetchedBytes)/seconds))
+			}
+		}
+		traffic[p.topicPartition] = u
+	}
+	return traffic, nil
+}
+
+func (r loadResult) write(w *tabwriter.Writer) {
+	writeDirMoves(w, r.DirMoves)
+	r.balanceResult.write(w)
+	fmt.Fprint(w, "\nBROKER\tDIRECTORY\tCAPACITY\tBYTES")
+	if r.traffic {
+		fmt.Fprint(w, "\tTRAFFIC")
+	}
+	fmt.Fprintln(w)
+	for _, d := range r.Disks {
+		capacity := "closed"
+		if d.Open {
+			capacity = size(d.CapacityBytes)
+		}
+		escape.Fprintf(w, "%d\t%s\t%s\t%s -> %s", d.Broker, strings.Join(d.Directories, ","), capacity, size(d.Bytes), size(d.BytesAfter))
+		if r.traffic {
+			fmt.Fprintf(w, "\t%s/s -> %s/s", size(d.Traffic), size(d.TrafficAfter))
+		}
+		fmt.Fprintln(w)
+	}
+}

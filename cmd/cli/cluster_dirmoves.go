@@ -1,0 +1,192 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"text/tabwriter"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/internal/escape"
+)
+
+// dirMoveRate is the config that throttles moves between the directories of a broker.
+const dirMoveRate = "replica.alter.log.dirs.io.max.bytes.per.second"
+
+// dirMove puts a replica into a data directory of its broker.
+type dirMove struct {
+	topicPartition
+	Broker int32  `json:"broker"`
+	From   string `json:"from"` // Empty for a replica that a reassignment brings to the broker.
+	To     string `json:"to"`
+	Bytes  int64  `json:"bytes"` // to be copied between the directories
+}
+
+func (m dirMove) replica() replicaName { return replicaName{m.topicPartition, m.Broker} }
+
+func dirMoveBrokers(moves []dirMove) (ids []int32) {
+	for _, m := range moves {
+		if !slices.Contains(ids, m.Broker) {
+			ids = append(ids, m.Broker)
+		}
+	}
+	return ids
+}
+
+func writeDirMoves(w *tabwriter.Writer, moves []dirMove) {
+	if len(moves) > 0 {
+		fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tFROM\tTO\tCOPY")
+	}
+	var local, bytes int64
+	for _, m := range moves {
+		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", m.Topic, m.Partition, m.Broker, cmp.Or(m.From, "(new)"), m.To, size(m.Bytes))
+		if m.From != "" {
+			local, bytes = local+1, bytes+m.Bytes
+		}
+	}
+	fmt.Fprintf(w, "%s to move between directories, %s to copy\n", count(local, "replica"), size(bytes))
+}
+
+// relocate carries out reassignments and moves between directories together, and waits until they finish. If rate is set, it
+// throttles both meanwhile.
+func (a *App) relocate(ctx context.Context, s *session, v *clusterView, moves []move, dirMoves []dirMove, rate rateFlag) error {
+	restore, err := s.throttleDirMoves(ctx, v, dirMoves, rate)
+	if err == nil {
+		err = s.startDirMoves(ctx, dirMoves) // This also tells the brokers where their new replicas belong.
+	}
+	if err == nil {
+		err = a.reassign(ctx, s, v, moves, rate)
+	}
+	if err == nil { // A broker that has restarted, or is of an older release, may have put a new replica elsewhere.
+		err = s.startDirMoves(ctx, slices.DeleteFunc(slices.Clone(dirMoves), func(m dirMove) bool { return m.From != "" }))
+	}
+	if err == nil {
+		err = a.awaitDirMoves(ctx, s, dirMoves)
+	}
+	return cmp.Or(err, s.restoreDirMoveRates(ctx, restore))
+}
+
+// throttleDirMoves sets the rate of the brokers that have moves, and returns the values to restore afterwards. A value is taken
+// to be left from an interrupted run, and is not restored, if it equals rate or if its broker is moving replicas already.
+func (s *session) throttleDirMoves(ctx context.Context, v *clusterView, moves []dirMove, rate rateFlag) (map[int32]string, error) {
+	if rate == 0 {
+		return nil, nil
+	}
+	restore, brokers := map[int32]string{}, dirMoveBrokers(moves)
+	dirs := s.dirView(ctx, brokers...)
+	for _, id := range v.liveBrokers() {
+		before := ""
+		err := s.eachConfig(ctx, kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(id)}, []string{dirMoveRate},
+			func(_ string, c kmsg.DescribeConfigsResponseResourceConfig) {
+				if c.Source == kmsg.ConfigSourceDynamicBrokerConfig {
+					before = deref(c.Value)
+				}
+			})
+		if before == rate.String() || dirs.moving(id) {
+			restore[id], before = "", ""
+		}
+		if err == nil && slices.Contains(brokers, id) {
+			restore[id], err = before, s.configureBroker(ctx, id, dirMoveRate, rate.String())
+		}
+		if err != nil {
+			return restore, err
+		}
+	}
+	return restore, nil
+}
+
+// restoreDirMoveRates sets the rates of brokers, except of those whose moves still need the current one.
+func (s *session) restoreDirMoveRates(ctx context.Context, rates map[int32]string) (err error) {
+	for id, rate := range rates {
+		if !s.dirView(ctx, id).moving(id) {
+			err = cmp.Or(err, s.configureBroker(ctx, id, dirMoveRate, rate))
+		}
+	}
+	return err
+}
+
+// startDirMoves starts the moves. One to the directory that the replica is in cancels that replica's move.
+func (s *session) startDirMoves(ctx context.Context, moves []dirMove) (err error) {
+	for chunk := range slices.Chunk(moves, resourcesMax) {
+		requests, asked := map[int32]*kmsg.AlterReplicaLogDirsRequest{}, map[replicaName]dirMove{}
+		for _, m := range chunk {
+			if requests[m.Broker] == nil {
+				requests[m.Broker] = kmsg.NewPtrAlterReplicaLogDirsRequest()
+			}
+			req, topic := requests[m.Broker], kmsg.AlterReplicaLogDirsRequestDirTopic{Topic: m.Topic, Partitions: []int32{m.Partition}}
+			req.Dirs = append(req.Dirs, kmsg.AlterReplicaLogDirsRequestDir{Dir: m.To, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{topic}})
+			asked[m.replica()] = m
+		}
+		requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, failed error) {
+			if failed != nil {
+				err = cmp.Or(err, fmt.Errorf("ask broker %d to move replicas: %w", id, failed))
+				return
+			}
+			for _, t := range resp.(*kmsg.AlterReplicaLogDirsResponse).Topics {
+				for _, p := range t.Partitions {
+					err = cmp.Or(err, asked[replicaName{topicPartition{t.Topic, p.Partition}, id}].refused(p.ErrorCode))
+				}
+			}
+		})
+	}
+	return err
+}
+
+// refused explains a broker's answer to the move. A replica that is not there yet, or no longer, is no error.
+func (m dirMove) refused(code int16) error {
+	err := refusal(code, nil)
+	switch {
+	case err == nil, errors.Is(err, kerr.ReplicaNotAvailable), errors.Is(err, kerr.UnknownTopicOrPartition):
+		return nil
+	case errors.Is(err, kerr.InvalidReplicaAssignment):
+		err = errors.New("the directory is cordoned: take it out of cordoned.log.dirs first")
+	case errors.Is(err, kerr.KafkaStorageError):
+		err = errors.New("the directory has failed, or the replica cannot be read: see /readyz and the log of that broker")
+	}
+	return fmt.Errorf("move %s to %s on broker %d: %w", m.label(), m.To, m.Broker, err)
+}
+
+func (a *App) awaitDirMoves(ctx context.Context, s *session, moves []dirMove) error {
+	brokers := dirMoveBrokers(moves)
+	return a.await(ctx, func() (string, error) {
+		v := s.dirView(ctx, brokers...)
+		left, bytes, obstacle := 0, int64(0), ""
+		for _, m := range moves {
+			switch r := v.replicas[m.replica()]; {
+			case v.silent[m.Broker] != nil:
+				left, bytes, obstacle = left+1, bytes+m.Bytes, fmt.Sprintf("; broker %d does not answer", m.Broker)
+			case r.future != nil && r.future.path == m.To:
+				left, bytes = left+1, bytes+max(r.bytes-r.futureBytes, 0)
+			case r.dir != nil && r.dir.path == m.To:
+			case r.dir == nil && !slices.ContainsFunc(v.of(m.Broker), func(d *dataDir) bool { return d.failed }): // It was deleted.
+			default:
+				return "", fmt.Errorf("the move of %s to %s has stopped: it was cancelled, or broker %d has restarted or logged why "+
+					"(\"shard not moved\"); repeat the command to finish", m.label(), m.To, m.Broker)
+			}
+		}
+		if left == 0 {
+			return "", nil
+		}
+		total := count(int64(len(moves)), "replica")
+		return fmt.Sprintf("moved %d of %s between directories, %s left to copy%s", len(moves)-left, total, size(bytes), obstacle), nil
+	})
+}
+
+// cancelDirMoves cancels all moves between directories, removes their throttles, and returns how many there were.
+func (s *session) cancelDirMoves(ctx context.Context, v *clusterView) (int, error) {
+	var moves []dirMove
+	for name, r := range s.dirView(ctx, v.liveBrokers()...).replicas {
+		if r.future != nil && r.dir != nil {
+			moves = append(moves, dirMove{topicPartition: name.topicPartition, Broker: name.broker, To: r.dir.path})
+		}
+	}
+	err := s.startDirMoves(ctx, moves)
+	for _, id := range dirMoveBrokers(moves) {
+		err = cmp.Or(err, s.configureBroker(ctx, id, dirMoveRate, ""))
+	}
+	return len(moves), err
+}

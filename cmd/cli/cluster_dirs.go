@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/adminapi"
+)
+
+// dirView holds the data directories of brokers, and the replicas in them.
+type dirView struct {
+	dirs     []*dataDir // by broker, and then in the broker's order
+	replicas map[replicaName]storedReplica
+	silent   map[int32]error // why a broker that was asked has reported nothing
+	taken    time.Time
+}
+
+type dataDir struct {
+	adminapi.DirectoryLoad
+	broker           int32
+	path             string
+	failed, cordoned bool
+	totalBytes       int64
+	heldBytes        int64 // of its replicas, and of the copies that are being made there
+}
+
+// storedReplica is a replica in its directory. future is the directory that it is being moved to, or nil.
+type storedReplica struct {
+	dir, future        *dataDir
+	bytes, futureBytes int64
+	traffic            adminapi.ReplicaLoad
+	metered            bool // The broker reports traffic.
+}
+
+// liveBrokers returns the brokers that are not fenced.
+func (v *clusterView) liveBrokers() (ids []int32) {
+	for _, b := range v.brokers {
+		if !b.IsFenced {
+			ids = append(ids, b.NodeID)
+		}
+	}
+	return ids
+}
+
+func (s *session) dirView(ctx context.Context, brokers ...int32) *dirView {
+	v := &dirView{replicas: map[replicaName]storedReplica{}, silent: map[int32]error{}, taken: time.Now()}
+	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
+	for _, id := range brokers {
+		requests[id] = kmsg.NewPtrDescribeLogDirsRequest()
+		requests[id].UnknownTags.Set(adminapi.LoadTag, nil)
+	}
+	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+		if err == nil {
+			err = refusal(resp.(*kmsg.DescribeLogDirsResponse).ErrorCode, nil)
+		}
+		if err != nil {
+			v.silent[id] = fmt.Errorf("broker %d does not describe its directories: %w", id, err)
+			return
+		}
+		for _, dir := range resp.(*kmsg.DescribeLogDirsResponse).Dirs {
+			v.add(id, &dir)
+		}
+	})
+	slices.SortStableFunc(v.dirs, func(a, b *dataDir) int { return cmp.Compare(a.broker, b.broker) })
+	return v
+}
+
+func (v *dirView) add(broker int32, in *kmsg.DescribeLogDirsResponseDir) {
+	load, ok := adminapi.Load[adminapi.DirectoryLoad](&in.UnknownTags)
+	if !ok { // An older broker. Its directories of equal size may share a file system, and their room must not count twice.
+		load = adminapi.DirectoryLoad{Device: uint64(in.TotalBytes), SpareBytes: in.UsableBytes}
+	}
+	dir := &dataDir{DirectoryLoad: load, broker: broker, path: in.Dir, failed: in.ErrorCode != 0, cordoned: in.IsCordoned,
+		totalBytes: in.TotalBytes}
+	v.dirs = append(v.dirs, dir)
+	for _, t := range in.Topics {
+		for _, p := range t.Partitions {
+			name := replicaName{topicPartition{t.Topic, p.Partition}, broker}
+			r := v.replicas[name]
+			if p.IsFuture {
+				r.future, r.futureBytes = dir, p.Size
+			} else {
+				r.dir, r.bytes = dir, p.Size
+				r.traffic, r.metered = adminapi.Load[adminapi.ReplicaLoad](&p.UnknownTags)
+			}
+			v.replicas[name] = r
+			dir.heldBytes += p.Size
+		}
+	}
+}
+
+func (v *dirView) of(broker int32) []*dataDir {
+	return slices.DeleteFunc(slices.Clone(v.dirs), func(d *dataDir) bool { return d.broker != broker })
+}
+
+// find returns the directory that a user has named.
+func (v *dirView) find(broker int32, name string) (*dataDir, error) {
+	var paths []string
+	for _, d := range v.of(broker) {
+		if d.path == path.Clean(name) {
+			return d, nil
+		}
+		paths = append(paths, d.path)
+	}
+	return nil, cmp.Or(v.silent[broker], fmt.Errorf("node %d has no data directory %s; it has %s", broker, name, strings.Join(paths, ", ")))
+}
+
+// moving reports whether a broker is moving replicas between its directories.
+func (v *dirView) moving(broker int32) bool {
+	for name, r := range v.replicas {
+		if name.broker == broker && r.future != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// checkUp fails unless a node that a user has named is running.
+func (v *clusterView) checkUp(id int32) error {
+	switch {
+	case !v.registered(id):
+		return fmt.Errorf("the cluster has no node %d; `millrace cluster status` lists its nodes", id)
+	case !v.up(id):
+		return fmt.Errorf("node %d is down: start it first, or run `millrace cluster remove %d` if it is gone for good", id, id)
+	}
+	return nil
+}
+
+// configureBroker sets a dynamic config at the broker itself, which alone can check its directories. An empty value deletes it.
+func (s *session) configureBroker(ctx context.Context, id int32, name, value string) (err error) {
+	c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete}
+	if value != "" {
+		c.Op, c.Value = kmsg.IncrementalAlterConfigOpSet, &value
+	}
+	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id),
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c},
+	}}}
+	requestEach(ctx, s, map[int32]kmsg.Request{id: req}, func(_ int32, resp kmsg.Response, failed error) {
+		if err = failed; err == nil {
+			for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
+				err = refusal(r.ErrorCode, r.ErrorMessage)
+			}
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("set %s of broker %d: %w", name, id, err)
+	}
+	return nil
+}

@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"millrace/internal/escape"
+)
+
+// drain is one run of cluster drain.
+type drain struct {
+	Node      int32     `json:"node"`
+	Directory string    `json:"directory"`
+	Executed  bool      `json:"executed"`
+	Moves     []move    `json:"moves"`
+	DirMoves  []dirMove `json:"directory_moves"`
+
+	throttle rateFlag
+	keepFree percentFlag
+	asJSON   bool
+}
+
+func (a *App) clusterDrainCommand() *cobra.Command {
+	var client clientFlags
+	d := drain{Moves: []move{}, DirMoves: []dirMove{}}
+	cmd := &cobra.Command{
+		Use:   "drain ID DIRECTORY",
+		Short: "Move all partitions out of one data directory of a node",
+		Long: `Show a plan that moves every replica in a data directory to the node's other directories, or to other nodes where those
+have no room. The directory may be full. If it has failed, other nodes copy its partitions from their leaders.
+
+--execute adds the directory to the node's cordoned.log.dirs, so that it gets no new partitions, applies the plan and waits.
+If it is interrupted, the moves continue; repeat it to finish.`,
+		Example: `  millrace cluster drain 2 /disk2/millrace
+  millrace cluster drain 2 /disk2/millrace --execute --throttle 50MB`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 2 {
+				return usagef("name a node and one of its directories: %s ID DIRECTORY; `millrace shard list` shows them", cmd.CommandPath())
+			}
+			id, err := strconv.ParseUint(args[0], 10, 31)
+			if err != nil {
+				return usagef("%q is not the id of a node; `millrace cluster status` lists them", args[0])
+			}
+			d.Node, d.Directory = int32(id), args[1]
+			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				err := a.drain(ctx, s, &d)
+				switch {
+				case err != nil:
+				case d.asJSON:
+					err = a.printJSON(d)
+				case d.Executed:
+					_, err = escape.Fprintf(a.Out, "%s of node %d is drained and cordoned\n", d.Directory, d.Node)
+				default:
+					fmt.Fprintln(a.Err, "nothing was changed: add --execute to cordon the directory and apply the plan")
+				}
+				return err
+			})
+		},
+	}
+	client.add(cmd)
+	d.throttle.add(cmd)
+	addKeepFree(cmd, &d.keepFree)
+	cmd.Flags().BoolVar(&d.Executed, "execute", false, "apply the plan")
+	cmd.Flags().BoolVar(&d.asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// drain plans again after each round, because partitions may have arrived in the directory before it was cordoned.
+func (a *App) drain(ctx context.Context, s *session, d *drain) error {
+	for first := true; ; first = false {
+		pl, err := s.planner(ctx)
+		if err == nil {
+			err = pl.checkUp(d.Node)
+		}
+		if err != nil {
+			return err
+		}
+		view := s.dirView(ctx, pl.liveBrokers()...)
+		dir, err := view.find(d.Node, d.Directory)
+		if err != nil {
+			return err
+		}
+		moves, dirMoves, err := d.plan(pl, view, dir)
+		if err != nil || !first && len(moves)+len(dirMoves) == 0 {
+			return err
+		}
+		d.Directory, d.Moves, d.DirMoves = dir.path, append(d.Moves, moves...), append(d.DirMoves, dirMoves...)
+		if !d.asJSON {
+			err = a.table(func(w *tabwriter.Writer) {
+				writeDirMoves(w, dirMoves)
+				writeMoves(w, moves)
+			})
+		}
+		if err != nil || !d.Executed {
+			return err
+		}
+		if err := s.cordon(ctx, view, dir); err != nil {
+			return err
+		}
+		if err := a.relocate(ctx, s, pl.clusterView, moves, dirMoves, d.throttle); err != nil {
+			return err
+		}
+	}
+}
+
+func (d *drain) plan(pl *planner, view *dirView, dir *dataDir) ([]move, []dirMove, error) {
+	l := newLayout(pl, view, d.keepFree, dir, nil)
+	if stuck := l.Drain(l.disk[dir]); len(stuck) > 0 {
+		p := pl.partitions[stuck[0]]
+		return nil, nil, fmt.Errorf("there is no place for %s, such as %s (%s): no other directory of node %d and no node without "+
+			"that partition can take it and keep %d%% free; add a disk or a node, delete records, lower --keep-free, "+
+			"or move some partitions with `millrace shard move`",
+			count(int64(len(stuck)), "replica"), p.label(), size(pl.storage.size(p)), d.Node, d.keepFree)
+	}
+	concerned := func(p partitionView) bool {
+		r := view.replicas[replicaName{p.topicPartition, d.Node}]
+		return slices.Contains(p.Replicas, d.Node) && (r.dir == dir || r.future == dir || r.dir == nil && dir.failed)
+	}
+	moves, err := pl.moves(concerned)
+	return moves, l.dirMoves(concerned), err
+}
+
+// cordon adds a directory to those of its broker that get no new partitions (KIP-1066).
+func (s *session) cordon(ctx context.Context, view *dirView, dir *dataDir) error {
+	if dir.cordoned {
+		return nil
+	}
+	var paths []string
+	for _, d := range view.of(dir.broker) {
+		if d.cordoned || d == dir {
+			paths = append(paths, d.path)
+		}
+	}
+	return s.configureBroker(ctx, dir.broker, "cordoned.log.dirs", strings.Join(paths, ","))
+}
