@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/internal/escape"
 )
@@ -100,13 +102,32 @@ func (a *App) drain(ctx context.Context, s *session, d *drain) error {
 		if err != nil || !d.Executed {
 			return err
 		}
-		if err := s.cordon(ctx, view, dir); err != nil {
-			return err
+		err = s.cordon(ctx, view, dir)
+		if errors.Is(err, kerr.KafkaStorageError) {
+			err = a.cordonLate(ctx, s, view, dir, dirMoves)
 		}
-		if err := a.relocate(ctx, s, pl.clusterView, moves, dirMoves, d.throttle); err != nil {
+		if err == nil {
+			err = a.relocate(ctx, s, pl.clusterView, moves, dirMoves, d.throttle)
+		}
+		if err != nil {
 			return err
 		}
 	}
+}
+
+// cordonLate is for a directory so full that the cluster state in it takes no change. Moves within the broker need none, so it
+// starts those, and cordons the directory as soon as they have made room.
+func (a *App) cordonLate(ctx context.Context, s *session, view *dirView, dir *dataDir, moves []dirMove) error {
+	if err := s.startDirMoves(ctx, moves); err != nil {
+		return err
+	}
+	return a.await(ctx, func() (string, error) {
+		if err := s.cordon(ctx, view, dir); !errors.Is(err, kerr.KafkaStorageError) {
+			return "", err
+		}
+		return fmt.Sprintf("waiting for room to record the cordon; if no move makes any, free 4 MB on the disk of node %d that has meta/",
+			dir.broker), nil
+	})
 }
 
 func (d *drain) plan(pl *planner, view *dirView, dir *dataDir) ([]move, []dirMove, error) {

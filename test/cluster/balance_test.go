@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -98,8 +99,12 @@ func (j jbod) writeUntilFull(leader int32, topic bt.Topic, partitions int) (reco
 	for records = partitions; conn.Produce(topic, int32(records%partitions), jbodBatch()).ErrorCode == bt.ErrNone; {
 		records++
 	}
-	j.is("the disk is full", j.Node(leader).Metric(j, "millrace_engine_space_low"), 1)
+	j.is("a disk is full", j.full(leader), true)
 	return records
+}
+
+func (j jbod) full(id int32) bool {
+	return regexp.MustCompile(`(?m)^millrace_engine_space_low\S* 1$`).MatchString(j.Node(id).Metrics(j))
 }
 
 func (j jbod) checkRecords(topic bt.Topic, want int) {
@@ -205,6 +210,7 @@ func TestV23DrainFullDirectory(t *testing.T) {
 		"to the last byte": func(j jbod, topic bt.Topic) int {
 			j.write(topic, 4, 8)
 			j.takeAllSpace(j.dirs[1][0])
+			bt.Eventually(j, "the broker notices", func() bool { return j.full(1) })
 			return 32
 		},
 	} {
@@ -220,7 +226,10 @@ func TestV23DrainFullDirectory(t *testing.T) {
 			j.cli(0, "cluster drain 1 --execute "+full, "is drained and cordoned")
 			j.is("partitions", j.held(1, topic), map[string]int{j.dirs[1][1]: 4})
 			j.write(topic, 4, 1)
-			bt.Eventually(t, "the disk has room", func() bool { return j.Node(1).Metric(t, "millrace_engine_space_low") == 0 })
+			bt.Eventually(t, "the old copies are removed", func() bool {
+				left, _ := filepath.Glob(full + "/*.deleted*")
+				return len(left) == 0
+			})
 			j.Node(1).Kill(t)
 			j.Node(1).Restart(t)
 			j.checkRecords(topic, records+4)

@@ -16,7 +16,7 @@ const (
 // bin is a broker, or a disk, whose load is compared with that of its peers.
 type bin struct {
 	disks          []int
-	capacity       int64
+	capacity       int64 // at least 1
 	bytes, traffic gauge
 }
 
@@ -41,7 +41,7 @@ func setShares(peers []*bin, goal Goal) {
 		}
 	}
 	for _, b := range peers {
-		set(&b.bytes, goal.Bytes && capacity > 0, bytes*float64(b.capacity)/max(capacity, 1), bytes/n, bytesSlackMin)
+		set(&b.bytes, goal.Bytes, bytes*float64(b.capacity)/capacity, bytes/n, bytesSlackMin)
 		set(&b.traffic, goal.Traffic, traffic/n, traffic/n, trafficSlackMin)
 	}
 }

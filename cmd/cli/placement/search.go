@@ -56,7 +56,7 @@ func (l *Layout) Balance(goal Goal) (even bool) {
 func (l *Layout) newBin(disks ...int) *bin {
 	b := &bin{disks: disks}
 	for _, disk := range disks {
-		b.capacity += max(l.disks[disk].Capacity, 0)
+		b.capacity += max(l.disks[disk].Capacity, 1)
 		b.bytes.load += l.loads[disk].Bytes
 		b.traffic.load += l.loads[disk].Traffic
 	}
