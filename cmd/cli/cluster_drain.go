@@ -125,7 +125,7 @@ func (a *App) cordonLate(ctx context.Context, s *session, view *dirView, dir *da
 		if err := s.cordon(ctx, view, dir); !errors.Is(err, kerr.KafkaStorageError) {
 			return "", err
 		}
-		return fmt.Sprintf("waiting for room to record the cordon; if no move makes any, free 4 MB on the disk of node %d that has meta/",
+		return fmt.Sprintf("waiting for room to record the cordon; if no move makes any, free a few MB on the disk of node %d that has meta/",
 			dir.broker), nil
 	})
 }

@@ -98,7 +98,7 @@ func (m *dirMove) plan(view *dirView, keepFree percentFlag) error {
 	if m.Bytes = r.bytes; r.future == to {
 		m.Bytes = max(r.bytes-r.futureBytes, 0)
 	}
-	if room := to.room(keepFree); !to.failed && room < m.Bytes {
+	if room := to.room(keepFree); !to.failed && !to.cordoned && room < m.Bytes { // The broker refuses those itself.
 		return fmt.Errorf("%s needs %s, but %s can take only %s and keep %d%% free: choose another directory, or lower --keep-free",
 			m.label(), size(m.Bytes), to.path, size(max(room, 0)), keepFree)
 	}

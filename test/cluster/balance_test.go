@@ -53,7 +53,8 @@ func (j jbod) topicIn(dir string, partitions int, replicas ...int32) bt.Topic {
 		j.is("cordon", bt.Dial(j, n.Addr).AlterBroker(fmt.Sprint(n.ID), "cordoned.log.dirs", &list), bt.ErrNone)
 	}
 	cordon(slices.DeleteFunc(slices.Clone(j.dirs[n.ID]), func(other string) bool { return other == dir }))
-	topic := j.NewTopic(j.T, map[string]string{"segment.bytes": "1048576"}, slices.Repeat([][]int32{replicas}, partitions)...)
+	configs := map[string]string{"segment.bytes": "1048576", "file.delete.delay.ms": "3600000"}
+	topic := j.NewTopic(j.T, configs, slices.Repeat([][]int32{replicas}, partitions)...)
 	bt.Eventually(j, "the partitions are in "+dir, func() bool { return j.held(n.ID, topic)[dir] == partitions })
 	cordon(nil)
 	return topic
@@ -226,15 +227,15 @@ func TestV23DrainFullDirectory(t *testing.T) {
 			j.cli(0, "cluster drain 1 --execute "+full, "is drained and cordoned")
 			j.is("partitions", j.held(1, topic), map[string]int{j.dirs[1][1]: 4})
 			j.write(topic, 4, 1)
-			bt.Eventually(t, "the old copies are removed", func() bool {
+			bt.Eventually(t, "an old copy is removed before its delay", func() bool {
 				left, _ := filepath.Glob(full + "/*.deleted*")
-				return len(left) == 0
+				return len(left) < 4
 			})
 			j.Node(1).Kill(t)
 			j.Node(1).Restart(t)
 			j.checkRecords(topic, records+4)
 			j.is("cordoned", j.Node(1).Metric(t, fmt.Sprintf("millrace_disk_cordoned{directory=%q}", full)), 1)
-			j.cli(1, fmt.Sprintf("shard move %s 0 --keep-free 1 %s", topic.Name, full), "cordoned")
+			j.cli(1, fmt.Sprintf("shard move %s 0 %s", topic.Name, full), "cordoned")
 		})
 	}
 }
