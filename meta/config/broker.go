@@ -58,6 +58,7 @@ type Broker struct {
 	MutationWindows Windows // controller.quota.window.num and .size.seconds
 
 	RetentionCheckInterval time.Duration // log.retention.check.interval.ms
+	DiskFreeBytesMin       int64         // millrace.disk.free.bytes.min
 	Upkeep
 
 	GroupSessionMin   time.Duration // group.min.session.timeout.ms

@@ -143,6 +143,7 @@ func (p *brokerParser) topicDefaults(b *Broker) {
 	b.AutoCreateTopics = p.value("auto.create.topics.enable").Bool
 	b.DeleteTopics = p.value("delete.topic.enable").Bool
 	b.RetentionCheckInterval = milliseconds(p.number("log.retention.check.interval.ms"))
+	b.DiskFreeBytesMin = p.number("millrace.disk.free.bytes.min")
 }
 
 func (p *brokerParser) requestLimits(b *Broker) {

@@ -225,6 +225,9 @@ func brokerOwn() []*Definition {
 			"With millrace.io.backend=auto, the smallest write to one partition, in bytes, that goes through io_uring. "+
 				"Smaller writes, a follower's writes and writes that must open a file use ordinary system calls. "+
 				"The best value depends on the cost of the hand-off to a kernel worker, which `millrace tune` measures."),
+		limited("millrace.disk.free.bytes.min", Long, "16777216", 4<<20, 1<<50,
+			"The free space, in bytes, below which a data directory takes no more records. The rest is kept for the cluster "+
+				"state and the indexes, which deleting records needs. Raise it if other programs write to the same file system."),
 		limited("millrace.net.loops", Int, "0", 0, 1024,
 			"The number of event loops that serve connections; 0 means the number of CPUs minus one. "+
 				"Lower it if clients on the same machine need CPUs, which the broker cannot detect."),
