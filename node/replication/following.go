@@ -28,11 +28,18 @@ type following struct {
 
 	logStart int64 // the leader's log start offset
 	trimming bool
+
+	probing  bool          // the outstanding pull is a probe
+	probedAt time.Duration // when the last probe was sent
 }
 
 // pull queues a pull that reports the log end offset to the leader, unless the replica cannot follow now.
 func (p *partition) pull() {
-	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.fault.err != nil || p.evacuated {
+	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.evacuated {
+		return
+	}
+	if p.fault.err != nil && !p.probeDue() {
+		p.stopFollowing()
 		return
 	}
 	if p.fetcher == nil || p.fetcher.lane != p.lane || p.fetcher.store != p.shard().Store() {
@@ -49,6 +56,9 @@ func (p *partition) pull() {
 		corrupt: errors.Is(p.failure, engine.ErrCorrupt),
 	}
 	p.cleaned = out.Cleaned
+	if p.probing = p.fault.err != nil && !replica.MustMatch(p.log, p.logStart); p.probing {
+		out.Pull, p.probedAt = out.Probe(), p.r.now()
+	}
 	p.fetcher.queue(&out)
 	if p.frame == nil || p.frame.fetcher != p.fetcher { // otherwise releasing the frame sends it
 		p.fetcher.sendSoon()
@@ -68,6 +78,9 @@ func (p *partition) stopFollowing() {
 // takeAnswer handles an answer. If it returns true, the caller must append the records in payload, which completes with Stored.
 func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	if !p.follower.Accept(a.Answer) {
+		return false
+	}
+	if (p.probing || p.fault.err != nil) && p.takeLogStart(a.Answer) {
 		return false
 	}
 	if a.Kind == replica.News {

@@ -1,0 +1,49 @@
+package replication
+
+import (
+	"errors"
+	"time"
+
+	"millrace/engine"
+	"millrace/node/replica"
+)
+
+// probeEvery is how often a replica that cannot store records asks its leader for the log start.
+const probeEvery = time.Second
+
+// canFreeSpace reports whether a faulty replica has records, and can be trusted to delete them.
+func (p *partition) canFreeSpace() bool {
+	start, _, end := p.log.Offsets()
+	damaged := errors.Is(p.fault.err, engine.ErrCorrupt) || errors.Is(p.fault.err, engine.ErrDiverged)
+	return start < end && !damaged && p.shard().Store().Failed() == nil
+}
+
+// probeDue reports whether a faulty replica is to ask its leader now. While it has a fetcher, it is waiting for an answer, and
+// may have to ask again.
+func (p *partition) probeDue() bool {
+	return p.canFreeSpace() && (p.fetcher != nil || p.r.now()-p.probedAt >= probeEvery)
+}
+
+// takeLogStart handles the answer to a probe, or to the pull of a faulty replica, whose records it drops. It returns false for
+// an answer that cuts the log, which is carried out as usual.
+func (p *partition) takeLogStart(a replica.Answer) bool {
+	switch {
+	case p.busy || p.fault.err == nil || !p.canFreeSpace(): // the fault has changed meanwhile
+		p.stopFollowing()
+		return true
+	case p.probing:
+	case a.Kind == replica.Records || a.Kind == replica.News:
+		_, _, end := p.log.Offsets()
+		p.log.SetReplicatedEnd(min(a.LogStart, end))
+	default:
+		return false
+	}
+	p.logStart = a.LogStart
+	p.trim()
+	if p.probing && replica.MustMatch(p.log, p.logStart) {
+		p.pull()
+	} else {
+		p.stopFollowing() // DeleteRecords waits for the followers that are connected
+	}
+	return true
+}
