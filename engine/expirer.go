@@ -1,17 +1,23 @@
 package engine
 
-import "time"
+import (
+	"time"
+
+	"millrace/internal/logs"
+)
 
 // expirer is the goroutine that applies retention and expires idle producers.
 type expirer struct {
 	store        *Store
 	stop         chan struct{}
 	reconfigured chan struct{} // signalled when the Upkeep settings change
+	spaceScarce  chan struct{} // signalled about once a second while that lasts
 	clock        ClockWatch
+	warnings     logs.Limiter
 }
 
 func newExpirer(s *Store) *expirer {
-	return &expirer{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1)}
+	return &expirer{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), spaceScarce: make(chan struct{}, 1)}
 }
 
 func (e *expirer) run() {
@@ -25,6 +31,8 @@ func (e *expirer) run() {
 			return
 		case <-retention.C:
 			e.retain()
+		case <-e.spaceScarce:
+			e.reclaim()
 		case <-e.reconfigured:
 			producers.Reset(e.expiryInterval())
 		case <-producers.C:
@@ -52,6 +60,24 @@ func (e *expirer) retain() {
 		}
 		if err := sh.retain(e.store.clock.Earliest(now), byAge); err != nil {
 			e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
+		}
+	}
+}
+
+// reclaim frees the space of deleted records in all shards.
+func (e *expirer) reclaim() {
+	if e.store.held() {
+		return
+	}
+	for _, sh := range e.store.all() {
+		if e.store.Failed() != nil || e.store.closing.Load() {
+			return
+		}
+		if err := sh.reclaim(); err != nil {
+			if suppressed, ok := e.warnings.Allow(time.Now(), logLimitInterval); ok {
+				e.store.log.Warn("the space of deleted records cannot be freed yet", "shard", sh.id.String(), "err", err,
+					"suppressed", suppressed)
+			}
 		}
 	}
 }

@@ -22,6 +22,7 @@ type fileReaper struct {
 	mu       sync.Mutex
 	removals []removal // ordered by time; after a stop, the next start recognizes leftovers by their names
 	seals    []*segment
+	busy     bool // a round is removing files
 }
 
 // removalsPerRound keeps a long list of removals from delaying the closing of files.
@@ -54,13 +55,38 @@ func (f *fileReaper) sealed(s *segment) {
 	f.kick()
 }
 
-// remove deletes a file or a tree after the delay.
+// remove deletes a file or a tree after the delay, or at once while space is scarce. Readers that have it open keep their bytes.
 func (f *fileReaper) remove(path string, tree bool, delay time.Duration) {
 	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.store.space.scarce() {
+		delay = 0
+	}
+	f.scheduleLocked(path, tree, delay)
+}
+
+func (f *fileReaper) scheduleLocked(path string, tree bool, delay time.Duration) {
 	at := time.Now().Add(max(delay, 0))
 	f.removals = slices.Insert(f.removals, f.dueLocked(at), removal{path, tree, at})
-	f.mu.Unlock()
 	f.kick()
+}
+
+// hurry makes all scheduled removals due.
+func (f *fileReaper) hurry() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	for i := f.dueLocked(now); i < len(f.removals); i++ {
+		f.removals[i].at = now
+	}
+	f.kick()
+}
+
+// removing reports whether removals are due or in progress.
+func (f *fileReaper) removing() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.busy || f.dueLocked(time.Now()) > 0
 }
 
 // dueLocked returns how many removals are due at a time.
@@ -72,12 +98,11 @@ func (f *fileReaper) run() { runTimedRounds(f.wake, f.stop, f.round) }
 
 // round does the work that is due and returns the time until the next removal.
 func (f *fileReaper) round(now time.Time) time.Duration {
-	f.store.handles.closeRetired()
 	f.mu.Lock()
 	seals := f.seals
 	f.seals = nil
 	due := f.removals[:min(f.dueLocked(now), removalsPerRound)]
-	f.removals = f.removals[len(due):]
+	f.removals, f.busy = f.removals[len(due):], len(due) > 0
 	next := time.Hour
 	if len(f.removals) > 0 {
 		next = f.removals[0].at.Sub(now)
@@ -85,12 +110,19 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 		f.removals = nil
 	}
 	f.mu.Unlock()
+	f.store.handles.closeRetired() // An open file would keep its space.
 	for _, s := range seals {
 		f.giveBack(s)
 	}
 	for i := 0; i < len(due) && !stopped(f.stop); i++ {
 		f.carryOut(&due[i])
 	}
+	if len(due) > 0 && f.store.space.scarce() {
+		f.store.space.check()
+	}
+	f.mu.Lock()
+	f.busy = false
+	f.mu.Unlock()
 	return next
 }
 
@@ -103,7 +135,9 @@ func (f *fileReaper) carryOut(r *removal) {
 		if suppressed, ok := f.warnings.Allow(time.Now(), logLimitInterval); ok {
 			f.store.log.Warn("removal will be retried", "path", r.path, "err", err, "suppressed", suppressed)
 		}
-		f.remove(r.path, r.tree, removalRetry)
+		f.mu.Lock()
+		f.scheduleLocked(r.path, r.tree, removalRetry)
+		f.mu.Unlock()
 	} else if err != nil {
 		f.store.log.Warn("removal failed", "path", r.path, "err", err)
 	}

@@ -82,7 +82,7 @@ type Options struct {
 	// DirtyBytesMax is the amount of dirty page cache at which the store starts writeback itself. Default 512 MiB.
 	DirtyBytesMax int64
 	// ReserveBytes is the free space left for the index store and other users of the file system. Below it, appends are
-	// refused. Default 16 MiB.
+	// refused; see Store.Shortfall for what happens before. Default 16 MiB.
 	ReserveBytes int64
 	// ProducersMax limits the number of producers that one shard tracks. Above it, the one that has been idle longest is
 	// evicted. Default 100,000.

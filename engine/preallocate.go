@@ -17,11 +17,12 @@ func (s *segment) nextAllocation(end int64) int64 {
 	return min(end+min(end, allocateMax), s.shard.config.Load().SegmentBytes)
 }
 
-// preallocate calls fallocate for the next step. A failure never fails an append.
+// preallocate calls fallocate for the next step. A failure never fails an append. On a disk that is filling up it does
+// nothing, because one step may be larger than the reserve.
 func (s *segment) preallocate(h *handle) {
 	end := s.written.Load()
 	from, to := max(s.allocated.Load(), end), s.nextAllocation(end)
-	if s.sealed.Load() || to-from < allocateMin/4 {
+	if s.sealed.Load() || to-from < allocateMin/4 || !s.shard.store.space.spares(to-from) {
 		return
 	}
 	if h.file.Preallocate(from, to-from) == nil {

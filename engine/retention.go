@@ -72,7 +72,14 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	for _, s := range list.segments[:max(len(list.segments)-1, 0)] {
 		bytes := s.published.Load()
 		tooMany := nothing || bySize && size-bytes >= config.RetentionBytes
-		if s.next.Load() > sh.highWatermark.Load() || !expired(s) && !tooMany && s.next.Load() > start {
+		if !expired(s) && !tooMany && s.next.Load() > start {
+			break
+		}
+		if high := sh.highWatermark.Load(); s.next.Load() > high {
+			// The committed part goes now. The followers that would commit the rest may be waiting for its space.
+			if high > max(start, s.base) {
+				return sh.deleteSegments(n, high)
+			}
 			break
 		}
 		size -= bytes

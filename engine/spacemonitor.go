@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -12,14 +13,20 @@ import (
 var errSpaceLow = fmt.Errorf("%w: the disk is full", ErrStorage)
 
 // spaceMonitor is the goroutine that refuses appends while free space is below the reserve. The index store and the
-// cluster state need the reserve to keep running and to delete data.
+// cluster state need the reserve to keep running and to delete data. Some way above the reserve, space counts as scarce: what is
+// no longer part of a log is then removed without delay, and nothing is preallocated.
 type spaceMonitor struct {
 	store   *Store
 	written perf.Gauge   // total bytes written
 	due     atomic.Int64 // the value of written at which to check again
 	ample   atomic.Bool  // there is room for the journal
-	wake    chan struct{}
-	stop    chan struct{}
+	size    atomic.Int64 // of the file system, or 0 if unknown
+	// shortfall is how many more bytes must be free for space not to be scarce.
+	shortfall atomic.Int64
+	// gatherMax limits the bytes that wait to be written, so that appends which are already accepted cannot use up the reserve.
+	gatherMax atomic.Int64
+	wake      chan struct{}
+	stop      chan struct{}
 }
 
 // Intervals between checks of the free space, in bytes written and in time.
@@ -27,11 +34,43 @@ const (
 	spaceLookBytesMin = 1 << 20
 	spaceLookBytesMax = 64 << 20
 	spaceLookIdle     = 5 * time.Second
+	spaceLookScarce   = time.Second
 	spaceLookFull     = 100 * time.Millisecond
 )
 
+// scarceShare is the divisor of the file system's size that gives the margin above the reserve in which space is scarce.
+const scarceShare = 20
+
 func newSpaceMonitor(s *Store) *spaceMonitor {
-	return &spaceMonitor{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+	p := &spaceMonitor{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+	p.gatherMax.Store(math.MaxInt64)
+	return p
+}
+
+// Shortfall returns how many bytes should be freed to keep the directory from filling up. It is 0 while files are being
+// removed, since their space is not counted yet. It does not block.
+func (s *Store) Shortfall() int64 {
+	if s.offline || !s.space.scarce() || s.fileReaper.removing() {
+		return 0
+	}
+	return s.space.shortfall.Load()
+}
+
+func (p *spaceMonitor) scarce() bool { return p.shortfall.Load() > 0 }
+
+// scarceBelow returns the free bytes below which space is scarce.
+func (p *spaceMonitor) scarceBelow() int64 {
+	reserve := p.store.opts.ReserveBytes
+	return reserve + max(reserve, p.size.Load()/scarceShare)
+}
+
+// spares reports whether space is not scarce even after the given bytes are taken. It blocks.
+func (p *spaceMonitor) spares(bytes int64) bool {
+	if p.scarce() {
+		return false
+	}
+	free, err := p.store.fs.Free(p.store.opts.Dir)
+	return err == nil && free-bytes >= p.scarceBelow()
 }
 
 // wrote counts written bytes and checks the free space when that is due.
@@ -55,9 +94,11 @@ func (p *spaceMonitor) count(bytes int64) bool {
 	return p.written.Exceeds(due) && p.due.CompareAndSwap(due, due+p.step(0))
 }
 
-// step returns the bytes between two checks: a quarter of the reserve, or more while plenty is free.
+// step returns the bytes between two checks: a quarter of the reserve, or more while plenty is free. Close to the reserve
+// it is what remains above it.
 func (p *spaceMonitor) step(free int64) int64 {
-	return max(p.store.opts.ReserveBytes/4, spaceLookBytesMin, min(free/1024, spaceLookBytesMax))
+	reserve := p.store.opts.ReserveBytes
+	return max(spaceLookBytesMin, min(max(reserve/4, free/1024), free-reserve, spaceLookBytesMax))
 }
 
 // check compares the free space with the reserve, provided that the directory is still in place.
@@ -70,6 +111,11 @@ func (p *spaceMonitor) check() {
 		return
 	}
 	p.due.Store(p.written.Load() + p.step(free))
+	p.gatherMax.Store(max(free-p.store.opts.ReserveBytes/2, spaceLookBytesMin))
+	if shortfall := max(p.scarceBelow()-free, 0); p.shortfall.Swap(shortfall) == 0 && shortfall > 0 {
+		p.store.fileReaper.hurry()
+		signal(p.wake)
+	}
 	ample := free-p.store.opts.ReserveBytes > 2*p.store.journal.bytesMax
 	if p.ample.Swap(ample) && !ample {
 		signal(p.store.journal.wake)
@@ -79,31 +125,46 @@ func (p *spaceMonitor) check() {
 	if low && metrics.SpaceLow.CompareAndSwap(0, 1) {
 		p.store.log.Error("disk is full: appends are refused", "dir", p.store.opts.Dir, "free_bytes", free,
 			"reserve_bytes", p.store.opts.ReserveBytes)
-		select {
-		case p.wake <- struct{}{}:
-		default:
-		}
+		signal(p.wake)
 	}
 	if !low && metrics.SpaceLow.CompareAndSwap(1, 0) {
 		p.store.log.Info("disk has space again: appends are accepted", "dir", p.store.opts.Dir, "free_bytes", free)
 	}
 }
 
+// measure reads the size of the file system, which an operator may change.
+func (p *spaceMonitor) measure() {
+	if usage, err := p.store.opts.IndexFS.GetDiskUsage(p.store.opts.Dir); err == nil {
+		p.size.Store(int64(usage.TotalBytes))
+	}
+}
+
 func (p *spaceMonitor) run() {
+	p.measure()
 	timer := time.NewTimer(spaceLookIdle)
 	defer timer.Stop()
-	for {
+	for measured := time.Now(); ; {
 		select {
 		case <-p.stop:
 			return
 		case <-p.wake:
 		case <-timer.C:
 		}
-		p.check()
-		next := spaceLookIdle
-		if p.store.metrics.SpaceLow.Load() != 0 {
-			next = spaceLookFull
+		if time.Since(measured) >= spaceLookScarce {
+			measured = time.Now()
+			p.measure()
+			if p.scarce() {
+				signal(p.store.expirer.spaceScarce)
+			}
 		}
-		timer.Reset(next)
+		p.check()
+		switch {
+		case p.store.metrics.SpaceLow.Load() != 0:
+			timer.Reset(spaceLookFull)
+		case p.scarce():
+			timer.Reset(spaceLookScarce)
+		default:
+			timer.Reset(spaceLookIdle)
+		}
 	}
 }

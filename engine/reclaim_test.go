@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"millrace/diskio/disktest"
+)
+
+func openOnDisk(t *testing.T, disk *disktest.Disk, reserve int64) *testStore {
+	return openTest(t, Options{Dir: "/data", FS: disk, IndexFS: disk.PebbleFS(), Logger: slog.New(slog.DiscardHandler), ReserveBytes: reserve})
+}
+
+// mostlyDeleted returns a shard with one segment of 200 records, of which those from 185 on remain.
+func mostlyDeleted(t *testing.T, disk *disktest.Disk) (*testStore, *Shard) {
+	s := openOnDisk(t, disk, 1)
+	sh := s.shard(0, ShardConfig{FlushMessages: 1, FileDeleteDelay: time.Hour})
+	for tag := range int64(20) {
+		s.append(sh, batchOf(10, 1000, tag))
+	}
+	if _, err := sh.DeleteRecords(185); err != nil {
+		t.Fatal(err)
+	}
+	return s, sh
+}
+
+func wantRemainingRecords(t *testing.T, sh *Shard) {
+	t.Helper()
+	if state, records := sh.State(), readAll(t, sh, 185, 1<<20); state.LogStart != 185 || state.LogEnd != 200 || len(records) != 15 {
+		t.Fatalf("the log has %d records and the state %+v", len(records), state)
+	}
+}
+
+func TestV11MostlyDeletedSegmentIsRewrittenWhenSpaceIsScarce(t *testing.T) {
+	disk := disktest.New(1)
+	s, sh := mostlyDeleted(t, disk)
+	before := disk.Used()
+	s.space.size.Store(1 << 40)
+	disk.SetCapacity(before + 1<<20)
+	s.space.check()
+	if err := sh.reclaim(); err != nil {
+		t.Fatal(err)
+	}
+	if size := sh.Reader().Size(); size > 30_000 {
+		t.Fatalf("the log still takes %d bytes", size)
+	}
+	wantRemainingRecords(t, sh)
+	for deadline := time.Now().Add(time.Minute); disk.Used() > before-100_000; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the old file waits for file.delete.delay.ms")
+		}
+	}
+}
+
+func TestV11PowerCutWhileASegmentIsRewrittenLosesNothing(t *testing.T) {
+	for steps, done := int64(0), false; !done; steps++ {
+		disk := disktest.New(uint64(steps))
+		s, sh := mostlyDeleted(t, disk)
+		disk.CutAfter(steps)
+		done = sh.reclaim() == nil && !disk.IsCut()
+		disk.Cut()
+		s.Close()
+		for _, mode := range disktest.CrashModes() {
+			after := openOnDisk(t, disk.Crash(mode), 1)
+			sh := after.shard(0, ShardConfig{})
+			wantRemainingRecords(t, sh)
+			if err := sh.reclaim(); err != nil {
+				t.Fatalf("after %d steps, %v: %v", steps, mode, err)
+			}
+			wantRemainingRecords(t, sh)
+			after.Close()
+		}
+	}
+}
+
+func TestV12RecordsLeaveTheReserveFree(t *testing.T) {
+	const reserve = 4 << 20
+	disk := disktest.New(1)
+	s := openOnDisk(t, disk, reserve)
+	sh := s.shard(0, ShardConfig{SegmentBytes: 1 << 30})
+	disk.SetCapacity(disk.Used() + 20<<20)
+	s.space.check()
+	// The writes are held, so that only the limit on accepted appends can stop them.
+	held, accepted := make(chan struct{}), 0
+	disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Times: -1, Until: held})
+	for b := batchOf(1, 100_000, 0); accepted < 300 && sh.Submit(appendOf(b), b) == nil; {
+		accepted++
+	}
+	close(held)
+	for _, a := range s.sink.wait(t, accepted) {
+		if a.Err != nil {
+			t.Fatal(a.Err)
+		}
+	}
+	sh.list.Load().active().preallocate(nil) // It would use the handle, if it took space.
+	if free, _ := s.Free(); free < reserve/4 {
+		t.Fatalf("%d appends have left %d bytes", accepted, free)
+	}
+}
+
+func TestV13RetentionDeletesTheCommittedPartOfASegment(t *testing.T) {
+	s := openOnDisk(t, disktest.New(1), 1)
+	sh := s.shard(0, ShardConfig{CleanupDelete: true, RetentionAge: time.Hour, RetentionBytes: -1})
+	sh.SetReplicatedEnd(10)
+	s.append(sh, batchOf(10, 16, 0))
+	s.append(sh, batchOf(10, 16, 1))
+	if err := sh.retain(time.Now().UnixMilli(), true); err != nil {
+		t.Fatal(err)
+	}
+	if state := sh.State(); state.LogStart != 10 || len(readAll(t, sh, 10, 1<<20)) != 10 {
+		t.Fatalf("%+v", state)
+	}
+}
