@@ -3,7 +3,8 @@
 // A partition's leader uploads the records below the last stable offset, then commits the object through Raft, and only then
 // evicts local segments. The committed state of a partition's objects is its "tier" (cluster.Tier). The engine's log start is
 // the local one; Log puts the remote range in front of it, and is how every reader sees a partition. Retention of a tiered
-// topic is applied here: the new log start is committed first, and objects are deleted once no manifest references them.
+// topic is applied here: the new log start is committed first, and objects are deleted once no manifest references them. On a disk
+// that is filling up, leaders and followers alike evict uploaded records ahead of the local retention (see room.go).
 //
 // The cluster state may be older than the store. So an object beyond a partition's tier counts as a failed upload only if the
 // local log has its records; otherwise it is adopted or left alone (see surplus.go).

@@ -41,8 +41,11 @@ func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, ti
 		if s.End <= from {
 			continue
 		}
-		if s.Bytes == 0 || s.End > highWatermark || !m.expired(timeOf(s)) && !m.exceeded(rest) {
+		if s.Bytes == 0 || !m.expired(timeOf(s)) && !m.exceeded(rest) {
 			break
+		}
+		if s.End > highWatermark { // The followers that would commit the rest may be waiting for the space of the committed part.
+			return max(from, highWatermark)
 		}
 		from = s.End
 	}
@@ -204,19 +207,31 @@ func (s *Service) evict(p *partition, l lead, m limits) error {
 	if wish > t.End {
 		s.locked(func() { p.wanted = true })
 	}
-	target, largest, bytes := local, t.EvictedTimestamp, int64(0)
+	target := local
+	for _, segment := range segments {
+		if segment.End <= min(wish, t.End) {
+			target = max(target, segment.End)
+		}
+	}
+	return s.evictBelow(l, segments, target)
+}
+
+// evictBelow raises the local log start to target, below which the store must have all records.
+func (s *Service) evictBelow(l lead, segments []engine.SegmentInfo, target int64) error {
+	t, local := l.tier, l.state.LogStart
+	largest := t.EvictedTimestamp
 	if local > max(t.Evicted, t.Start) { // a restore or an election has emptied the local log
 		largest = max(largest, t.MaxTimestamp)
 	}
 	for _, segment := range segments {
-		if segment.End <= min(wish, t.End) {
-			target, largest, bytes = max(target, segment.End), max(largest, segment.MaxTimestamp), bytes+segment.Bytes
+		if segment.Base < target {
+			largest = max(largest, segment.MaxTimestamp)
 		}
 	}
 	if !t.Holds() || target <= t.Start || target == local && local <= t.Evicted {
 		return nil
 	}
-	// After this commit the topic cannot become compacted. The commit also proves that this node is the leader and that the
+	// After this commit the topic cannot become compacted. The commit also proves that the leader epoch is current and that the
 	// objects are part of the tier.
 	if err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(now *cluster.Tier) bool {
 		now.Evicted, now.EvictedTimestamp = max(now.Evicted, target), max(now.EvictedTimestamp, largest)
@@ -227,6 +242,8 @@ func (s *Service) evict(p *partition, l lead, m limits) error {
 	if c := l.shard.Config(); !c.RemoteStorage || c.CleanupCompact {
 		return nil
 	}
-	s.Metrics.EvictedBytes.Add(bytes)
+	for _, evicted := range appendPieces(nil, 0, segments, local, target) {
+		s.Metrics.EvictedBytes.Add(evicted.bytes)
+	}
 	return l.shard.FollowLogStart(target)
 }

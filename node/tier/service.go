@@ -134,6 +134,7 @@ func (s *Service) Apply(d cluster.Delta) {
 		s.goLocked(s.prepareAllAlone)
 		s.everyLocked(s.tick, s.look)
 		s.everyLocked(s.tick, s.sweep)
+		s.everyLocked(func() time.Duration { return roomCheckInterval }, s.makeRoom)
 		var clock engine.ClockWatch
 		s.everyLocked(func() time.Duration { return s.o.Config.RetentionCheckInterval }, func() { s.retain(&clock) })
 	}
@@ -209,7 +210,7 @@ func (s *Service) look() {
 	s.cache.expire()
 }
 
-// lead is a snapshot of a partition that this node leads.
+// lead is a snapshot of a partition that this node leads. Only makeRoom also takes one of a follower.
 type lead struct {
 	id     model.ShardID
 	shard  *engine.Shard
