@@ -64,8 +64,12 @@ func (e *expirer) retain() {
 	}
 }
 
-// reclaim frees the space of deleted records in all shards.
+// reclaim frees the space of deleted records in all shards. On a full disk it first checkpoints them.
 func (e *expirer) reclaim() {
+	if e.store.metrics.SpaceLow.Load() != 0 {
+		// Only records below the high watermark can be deleted, and full replicas cannot raise it again after a crash.
+		e.store.checkpointer.checkpointDue(time.Now().Add(e.store.opts.CheckpointInterval))
+	}
 	if e.store.held() {
 		return
 	}

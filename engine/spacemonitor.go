@@ -126,6 +126,7 @@ func (p *spaceMonitor) check() {
 		p.store.log.Error("disk is full: appends are refused", "dir", p.store.opts.Dir, "free_bytes", free,
 			"reserve_bytes", p.store.opts.ReserveBytes)
 		signal(p.wake)
+		signal(p.store.expirer.spaceScarce)
 	}
 	if !low && metrics.SpaceLow.CompareAndSwap(1, 0) {
 		p.store.log.Info("disk has space again: appends are accepted", "dir", p.store.opts.Dir, "free_bytes", free)
