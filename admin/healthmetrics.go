@@ -16,6 +16,7 @@ func Health(n *node.Node) prometheus.Collector {
 		"directory", "operation")
 	stalled := c.describe("disk_stalled", "1 while an operation of a data directory has been pending for too long.", "directory")
 	evacuated := c.describe("disk_evacuated", "1 while the replicas of a data directory stay out of their ISRs after a stall.", "directory")
+	unwritable := c.describe("disk_unwritable", "1 while a data directory refuses writes although it is not full.", "directory")
 	ejected := c.describe("replication_stalled_follower_partitions",
 		"Partitions that this node leads and whose ISR a follower has left for stalling.", "replica")
 	lost := c.describe("cluster_controller_link_lost", "1 while a peer is the controller, and other nodes reach it but this one does not.",
@@ -35,6 +36,7 @@ func Health(n *node.Node) prometheus.Collector {
 			gauge(delay, d.ReadDelay.Seconds(), dir, "read")
 			gauge(stalled, float64(oneIf(d.Stalled)), dir)
 			gauge(evacuated, float64(oneIf(d.Evacuated)), dir)
+			gauge(unwritable, float64(oneIf(d.Unwritable)), dir)
 		}
 		for _, b := range n.Image().Brokers() {
 			gauge(ejected, float64(r.Ejected[b.NodeID].Partitions), strconv.Itoa(int(b.NodeID)))

@@ -53,6 +53,7 @@ func (c *chunk) plan(now int64) {
 		if sh.rollDue(int64(e.length), now) || sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base {
 			if err := sh.roll(e.base, now); err != nil {
 				c.good, c.err = i, err
+				sh.store.NoteRefusal(err)
 				break
 			}
 			made = true
@@ -78,6 +79,8 @@ func (c *chunk) plan(now int64) {
 		p.handle, p.err = sh.store.handles.openToWrite(p.segment)
 		if p.err == nil {
 			c.addOp(p)
+		} else {
+			sh.store.NoteRefusal(p.err)
 		}
 	}
 }

@@ -9,16 +9,16 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// busyBytesPerSecond is the throughput from which a disk with long queues is overloaded rather than stalled.
-const busyBytesPerSecond = 8 << 20
+// fastBytesPerSecond is the average throughput from which a disk with long queues is overloaded, however unevenly it works.
+const fastBytesPerSecond = 8 << 20
 
 // Delay is how long the oldest unfinished work that a client may wait for has taken so far, to within the interval between two
 // measurements.
 type Delay struct {
 	Write time.Duration // of appends, including their fsyncs
 	Read  time.Duration // of reads that miss the page cache
-	// Busy means that the disk has moved much data meanwhile.
-	Busy bool
+	// Fast means that the disk has moved much data meanwhile.
+	Fast bool
 }
 
 // DelayMeter measures a store's Delay by sampling, so that appends pay nothing for it. It is not safe for concurrent use.
@@ -39,9 +39,9 @@ type pendingWork struct {
 	end   int64 // the log end that finishes it
 }
 
-func (w pendingWork) delay(now time.Time, bytes int64) (delay time.Duration, busy bool) {
+func (w pendingWork) delay(now time.Time, bytes int64) (delay time.Duration, fast bool) {
 	delay = now.Sub(w.since)
-	return delay, float64(bytes-w.bytes) > delay.Seconds()*busyBytesPerSecond
+	return delay, float64(bytes-w.bytes) > delay.Seconds()*fastBytesPerSecond
 }
 
 // NewDelayMeter returns the meter of a store, which can have only one.
@@ -51,15 +51,15 @@ func NewDelayMeter(s *Store) *DelayMeter {
 
 // Measure takes a sample. It does not wait for the disk.
 func (m *DelayMeter) Measure(now time.Time) Delay {
-	write, writesBusy := m.measureWrites(now)
-	read, readsBusy := m.measureReads(now)
+	write, writesFast := m.measureWrites(now)
+	read, readsFast := m.measureReads(now)
 	if read > write {
-		return Delay{write, read, readsBusy}
+		return Delay{write, read, readsFast}
 	}
-	return Delay{write, read, writesBusy}
+	return Delay{write, read, writesFast}
 }
 
-func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, busy bool) {
+func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, fast bool) {
 	metrics := m.store.metrics
 	if metrics.GatheredBytes.Load() == 0 {
 		clear(m.writes)
@@ -88,7 +88,7 @@ func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, busy boo
 	return oldest.delay(now, bytes)
 }
 
-func (m *DelayMeter) measureReads(now time.Time) (delay time.Duration, busy bool) {
+func (m *DelayMeter) measureReads(now time.Time) (delay time.Duration, fast bool) {
 	loads := &m.store.loads
 	if older := 1 - loads.current.Load(); loads.running[older].Load() == 0 {
 		loads.current.Store(older)
@@ -113,6 +113,15 @@ func (s *Store) load(m diskio.Mapping, from, to int64) error {
 	defer s.loads.bytes.Add(to - from)
 	return m.Load(from, to)
 }
+
+// Traffic returns the bytes that the store has loaded and appended. It does not block.
+func (s *Store) Traffic() diskio.Traffic {
+	return diskio.Traffic{ReadBytes: s.loads.bytes.Load(), WrittenBytes: s.metrics.AppendBytes.Load()}
+}
+
+// DeviceTraffic returns what the directory's block device has transferred, if it has one. Only that shows the progress of a long
+// fsync, or of the writeback for which an append waits. It does not wait for the device.
+func (s *Store) DeviceTraffic() (t diskio.Traffic, ok bool) { return diskio.DeviceTraffic(s.place) }
 
 // ReadsInProgress returns how many reads wait for the disk.
 func (s *Store) ReadsInProgress() int {

@@ -62,6 +62,7 @@ type Store struct {
 	progress     progress
 	loads        loads
 	stall        stall
+	refusals     refusals
 	deliverers   sync.Pool      // for callers without a deliverer of their own
 	tasks        sync.WaitGroup // the goroutines that write
 	helpers      sync.WaitGroup // all other goroutines
@@ -298,7 +299,7 @@ func (s *Store) writeFailed(err error) {
 	}
 	refused := fmt.Errorf("%s: the last write was refused, and each append tries again: %w", s.opts.Dir, err)
 	s.refused.Store(&refused) // not logged here: warnAppend logs the failed appends
-	s.space.check()
+	s.NoteRefusal(err)
 }
 
 // writeTaken records a successful segment write, which clears refused.
@@ -333,7 +334,7 @@ func (s *Store) refusal() error {
 	if s.closing.Load() {
 		return ErrClosed
 	}
-	if err := s.shortage(); err != nil {
+	if err := s.blocked(); err != nil {
 		return err
 	}
 	if s.metrics.GatheredBytes.Exceeds(s.opts.GatherBytesMax) {
@@ -343,8 +344,8 @@ func (s *Store) refusal() error {
 	return nil
 }
 
-// shortage returns the resource shortage that blocks appends, or nil. It clears by itself, without a write being attempted.
-func (s *Store) shortage() error {
+// blocked returns the resource shortage that blocks appends, or nil. It clears by itself, without a write being attempted.
+func (s *Store) blocked() error {
 	if s.metrics.SpaceLow.Load() != 0 {
 		return errSpaceLow
 	}

@@ -158,6 +158,7 @@ func (s *Store) openLater(err error) bool {
 	if suppressed, ok := s.openWarnings.Allow(time.Now(), logLimitInterval); ok {
 		s.log.Warn("fsync is delayed: no file can be opened", "err", err, "suppressed", suppressed)
 	}
+	s.NoteRefusal(err)
 	time.Sleep(openRetry)
 	return true
 }

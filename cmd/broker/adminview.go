@@ -56,7 +56,7 @@ func (b *Broker) showAdmin() error {
 		Schemas: schemas.New(b.config.SchemaRegistryURL, b.config.SchemaRegistryUserInfo),
 		TLS:     b.certificates.servers[config.AdminListener],
 		Healthy: func() error {
-			if b.stalled() != nil { // The stall is the cause of a lost lease.
+			if b.unusable() != nil { // The stall is the cause of a lost lease.
 				return errors.Join(b.Impaired(), b.meta.Failed())
 			}
 			return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected())

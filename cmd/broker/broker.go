@@ -33,7 +33,6 @@ import (
 	"millrace/netio/peer"
 	"millrace/node"
 	"millrace/node/datadir"
-	"millrace/node/health"
 	"millrace/node/membership"
 	"millrace/node/partition"
 	"millrace/perf"
@@ -339,7 +338,7 @@ func orNever(d time.Duration) time.Duration {
 // Ready returns nil while the broker serves clients, and otherwise the reason why it does not.
 func (b *Broker) Ready() error {
 	if b.ready.Load() {
-		return cmp.Or(b.Healthy(), b.stalled(), b.node.Disconnected())
+		return cmp.Or(b.Healthy(), b.unusable(), b.node.Disconnected())
 	}
 	return b.start.why()
 }
@@ -357,10 +356,9 @@ func (b *Broker) caughtUp() error {
 	return nil
 }
 
-// stalled returns the findings if all data directories are stalled, or if the stall of the Raft log has cost the node its lease.
-func (b *Broker) stalled() error {
-	r := b.node.Health.Report()
-	if r.Disks[0].Stalled && (b.node.CutOff() || !slices.ContainsFunc(r.Disks, func(d health.DiskReport) bool { return !d.Stalled })) {
+// unusable returns the findings if the node's disks stall or refuse writes, so that it cannot serve.
+func (b *Broker) unusable() error {
+	if r := b.node.Health.Report(); r.Unusable(b.node.CutOff()) {
 		return errors.New(strings.Join(r.Texts(), "\n"))
 	}
 	return nil
@@ -388,6 +386,7 @@ func (b *Broker) Impaired() error {
 		errs = append(errs, s.Waiting())
 	}
 	for _, text := range b.node.Health.Report().Texts() {
+		errs = slices.DeleteFunc(errs, func(err error) bool { return err != nil && strings.HasSuffix(text, err.Error()) })
 		errs = append(errs, errors.New(text))
 	}
 	if err := b.node.StoreTrouble(); err != nil {

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 
+	"millrace/diskio"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/health/verdict"
@@ -23,8 +24,12 @@ func (m *Monitor) watchController(session cluster.Session) {
 				return controllerQuery.Ask(ctx, m.o.RPC, id, struct{}{})
 			})
 		}
+		waiting := m.o.Raft.Waiting()
+		if diskio.Short(waiting) { // The Raft log may be the only writer, and without its cause the wait looks like a stall.
+			m.o.Stores[0].NoteRefusal(waiting)
+		}
 		m.mu.Lock()
-		logHealthy := m.disks[0].Healthy(m.now()) && m.o.Raft.Failed() == nil && m.o.Raft.Waiting() == nil
+		logHealthy := m.disks[0].Healthy(m.now()) && m.o.Raft.Failed() == nil && waiting == nil
 		m.controllerLink.Observe(m.o.NodeID, named, logHealthy)
 		m.mu.Unlock()
 	}

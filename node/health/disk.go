@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"millrace/diskio"
 	"millrace/engine"
 	"millrace/node/health/verdict"
 )
@@ -23,6 +24,12 @@ type disk struct {
 	probe        *probe // the last one, or nil
 	stalledAt    time.Duration
 	alternatives []int32 // the healthy peers, until shortly after a stall
+	traffic      diskio.Traffic
+	hasDevice    bool // traffic is that of the block device, not of the store
+
+	writes   verdict.Writes
+	refusal  error // the last one
+	checking bool  // engine.Store.CheckWritable is running
 }
 
 // probe is a write and an fsync that only show whether a disk responds.
@@ -70,7 +77,7 @@ func (m *Monitor) observeLocked(d *disk) {
 	if d == m.disks[0] && m.o.Raft != nil {
 		d.delay.Write = max(d.delay.Write, m.o.Raft.WriteDelay())
 	}
-	d.Observe(m.now(), max(d.delay.Write, d.delay.Read), d.delay.Busy)
+	d.Observe(m.now(), d.sample(m.now()))
 	d.store.SetSlow(d.Suspect(m.now(), probing))
 	if d.Stalled {
 		d.stalledAt = m.now()
@@ -80,6 +87,22 @@ func (m *Monitor) observeLocked(d *disk) {
 	heldUp := m.replication != nil && m.replication.Stalls().HeldUp
 	if d.NeedsProbe(d.store.Metrics().AppendBytes.Load(), heldUp) {
 		m.probeLocked(d)
+	}
+}
+
+// sample adds the traffic to the delays. That costs system calls, so a disk that is not slow is spared it.
+func (d *disk) sample(now time.Duration) verdict.Sample {
+	if max(d.delay.Read, d.delay.Write) > verdict.SampleEvery/2 || !d.Healthy(now) {
+		if traffic, ok := d.store.DeviceTraffic(); ok {
+			d.traffic, d.hasDevice = traffic, true
+		} else if !d.hasDevice {
+			d.traffic = d.store.Traffic()
+		}
+	}
+	return verdict.Sample{
+		Read:  verdict.Work{Delay: d.delay.Read, Bytes: d.traffic.ReadBytes},
+		Write: verdict.Work{Delay: d.delay.Write, Bytes: d.traffic.WrittenBytes, Cached: !d.hasDevice},
+		Fast:  d.delay.Fast,
 	}
 }
 

@@ -112,6 +112,7 @@ func (m *Monitor) sample() {
 	stalled, stuckReads := false, 0
 	for _, d := range m.disks {
 		m.observeLocked(d)
+		m.watchRefusalsLocked(d)
 		stalled = stalled || d.Stalled
 		if d.delay.Read > 0 {
 			stuckReads += d.store.ReadsInProgress()

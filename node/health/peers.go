@@ -103,7 +103,16 @@ func (m *Monitor) ping(ctx context.Context, ids []int32) []int32 {
 // answerCheck probes the disks, because an idle one shows nothing of a stall that it shares.
 func (m *Monitor) answerCheck(ctx context.Context, request checkRequest) (verdict.Peer, error) {
 	healthy := m.probeAll(ctx)
-	return verdict.Peer{NodeID: m.o.NodeID, DisksHealthy: healthy, Reaches: m.ping(ctx, request.Ping)}, nil
+	return verdict.Peer{NodeID: m.o.NodeID, DisksHealthy: healthy, DisksWork: m.disksWork(), Reaches: m.ping(ctx, request.Ping)}, nil
+}
+
+// disksWork reports whether each disk is busy, or is healthy and has answered its probe.
+func (m *Monitor) disksWork() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !slices.ContainsFunc(m.disks, func(d *disk) bool {
+		return d.writes.Unwritable || !d.Busy(m.now()) && (!d.Healthy(m.now()) || d.probe.running())
+	})
 }
 
 func (m *Monitor) probeAll(ctx context.Context) (healthy bool) {

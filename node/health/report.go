@@ -30,6 +30,8 @@ type DiskReport struct {
 	WriteDelay, ReadDelay time.Duration
 	Stalled, Evacuated    bool
 	ReadsStalled          bool
+	Sick                  bool // see verdict.Disk
+	Unwritable, Failed    bool
 }
 
 // Finding is one sickness.
@@ -45,7 +47,16 @@ type Finding struct {
 func (m *Monitor) Report() *Report { return m.report.Load() }
 
 // OwnFault reports whether a lack of contact with the controller is this node's own trouble, so that clients are better off elsewhere.
-func (r *Report) OwnFault() bool { return r.Disks[0].Evacuated || r.ControllerLink != "" }
+func (r *Report) OwnFault() bool {
+	return r.Disks[0].Evacuated || r.Disks[0].Unwritable || r.ControllerLink != ""
+}
+
+// Unusable reports whether the node is of no use to clients: none of its data directories works, or the trouble of the one with the
+// Raft log has cost it its lease, which cutOff means.
+func (r *Report) Unusable(cutOff bool) bool {
+	works := func(d DiskReport) bool { return !d.Sick && !d.Unwritable && !d.Failed }
+	return !slices.ContainsFunc(r.Disks, works) || cutOff && (r.Disks[0].Sick || r.Disks[0].Unwritable)
+}
 
 // Texts returns the text of each finding.
 func (r *Report) Texts() (texts []string) {
@@ -70,7 +81,7 @@ func (m *Monitor) publishLocked() {
 	*r = Report{Disks: r.Disks[:0], Clocks: m.clocks}
 	for _, d := range m.disks {
 		r.Disks = append(r.Disks, DiskReport{d.store.Dir(), d.delay.Write, d.delay.Read, d.Stalled, d.Evacuated,
-			d.store.ReadsStalled()})
+			d.store.ReadsStalled(), d.Sick, d.writes.Unwritable, d.store.Failed() != nil})
 		m.describeDiskLocked(r, d)
 	}
 	if m.replication != nil {
@@ -114,15 +125,20 @@ func (m *Monitor) backInSync(id int32) func() bool {
 }
 
 func (m *Monitor) describeDiskLocked(r *Report, d *disk) {
-	if !d.Stalled && !d.Evacuated {
+	if !d.Sick && !d.Evacuated && !d.writes.Unwritable && d.store.Failed() == nil {
 		return
 	}
 	subject, operation := "data directory "+d.store.Dir(), "write"
+	if m.describeRefusalsLocked(r, d, subject) {
+		return
+	}
 	if d.delay.Read > d.delay.Write {
 		operation = "read"
 	}
 	stall := fmt.Sprintf("is stalled: a %s has been pending for %v", operation, max(d.delay.Write, d.delay.Read).Round(time.Second))
 	switch {
+	case !d.Stalled && !d.Evacuated:
+		r.add(subject, "stalled", "had stalled moments ago; check its disk")
 	case !d.Stalled:
 		r.add(subject, "evacuated", "had stalled; its replicas return to their ISRs once it has been healthy for %v", m.stall.Probation())
 	case d.Evacuated:

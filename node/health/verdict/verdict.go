@@ -18,32 +18,44 @@ const peersMin = 2
 // Disk is the state of one data directory. Set Stall before use.
 type Disk struct {
 	Stall replica.Stall
-	// Stalled means that one operation, or one slow operation after another, has taken longer than Stall.
+	// Stalled means that one operation, or one slow operation after another, has taken longer than Stall while the disk was not busy.
 	Stalled bool
+	// Sick is Stalled, but lasts over the gaps between slow operations.
+	Sick bool
 	// Evacuated is set from a stall that the peers did not share until the end of the probation.
 	Evacuated bool
 
+	progress          progress
+	hangs             bool // one operation has been pending for twice Stall, and the disk has done nothing else
 	healthyFrom       time.Duration
 	slowSince, slowAt time.Duration // the last run of slow operations
 	suspectUntil      time.Duration
 	appendedBytes     int64 // at the last call of NeedsProbe
 }
 
-// Observe takes the age of the oldest pending operation. A disk that is busy has long queues without being sick.
-func (d *Disk) Observe(now, delay time.Duration, busy bool) {
-	if delay > d.Stall.Slow() {
+// Observe takes a sample. A disk that is busy has long queues without being sick.
+func (d *Disk) Observe(now time.Duration, s Sample) {
+	if max(s.Read.Delay, s.Write.Delay) > d.Stall.Slow() {
 		d.healthyFrom = now + d.Stall.Probation()
 		d.suspectUntil = now + d.Stall.Slow() + 2*SampleEvery // The next operation needs that long to be seen as slow.
 	}
-	slow := delay > d.Stall.Slow() && !busy
-	if began := now - delay; slow && began-d.slowAt > d.Stall.Slow() {
+	waited := d.progress.observe(now, s, d.Stall)
+	slow := waited > d.Stall.Slow() && !s.Fast
+	if began := now - waited; slow && began-d.slowAt > d.Stall.Slow() {
 		d.slowSince = began
 	}
 	if slow {
 		d.slowAt = now
 	}
 	d.Stalled = slow && now-d.slowSince > time.Duration(d.Stall)
-	d.Evacuated = d.Evacuated && !d.Healthy(now)
+	d.Sick = d.Stalled || d.Sick && now-d.slowAt < time.Duration(d.Stall)
+	d.hangs = d.Stalled && waited > 2*time.Duration(d.Stall)
+	d.Evacuated = d.Evacuated && now-d.slowAt < d.Stall.Probation()
+}
+
+// Busy reports whether the disk works without a pause, and has not stalled lately.
+func (d *Disk) Busy(now time.Duration) bool {
+	return d.progress.busyAt > 0 && now-d.progress.busyAt <= d.Stall.Slow() && !d.Sick && !d.Evacuated
 }
 
 // Healthy reports whether the disk has not been slow lately.
@@ -63,10 +75,11 @@ func (d *Disk) NeedsProbe(appendedBytes int64, heldUp bool) bool {
 	return d.Evacuated || idle && heldUp
 }
 
-// Compare evacuates a stalled disk if enough peers are healthy, and then returns those.
+// Compare evacuates a stalled disk if enough peers are healthy, and then returns those. Peers that are slow but busy are
+// better only than a disk that hangs.
 func (d *Disk) Compare(peers []Peer) (healthy []int32) {
 	for _, p := range peers {
-		if p.DisksHealthy {
+		if p.DisksHealthy || d.hangs && p.DisksWork {
 			healthy = append(healthy, p.NodeID)
 		}
 	}
@@ -82,6 +95,7 @@ type Peer struct {
 	NodeID       int32
 	DisksHealthy bool
 	Reaches      []int32 // the nodes to which its link is fast
+	DisksWork    bool    // each disk is healthy or busy
 }
 
 // BetterConnected returns the healthy peers that this node does not reach quickly, although they so reach each other.

@@ -14,7 +14,7 @@ func TestDiskIsEvacuatedOnlyByContrastAndReturnsAfterItsProbation(t *testing.T) 
 	two, one := []Peer{{NodeID: 2, DisksHealthy: true}, {NodeID: 3, DisksHealthy: true}}, []Peer{{NodeID: 2, DisksHealthy: true}, {NodeID: 3}}
 	f := func(now, delay time.Duration, busy bool, peers []Peer, want string) {
 		t.Helper()
-		d.Observe(now, delay, busy)
+		d.Observe(now, Sample{Write: Work{Delay: delay}, Fast: busy})
 		healthy := d.Compare(peers)
 		if got := fmt.Sprint(d.Stalled, d.Evacuated, d.Healthy(now), healthy); got != want {
 			t.Errorf("at %v: stalled, evacuated, healthy and the alternatives are %s, want %s", now, got, want)
@@ -40,7 +40,7 @@ func TestScriptedDiskStaysSuspectBetweenSlowOperations(t *testing.T) {
 	d := Disk{Stall: replica.Stall(3000 * ms)}
 	f := func(now, delay, probing time.Duration, want bool) {
 		t.Helper()
-		d.Observe(now, delay, false)
+		d.Observe(now, Sample{Write: Work{Delay: delay}})
 		if got := d.Suspect(now, probing); got != want {
 			t.Errorf("at %v, with a delay of %v and a probe of %v: suspect is %t", now, delay, probing, got)
 		}
@@ -76,11 +76,14 @@ func TestBetterConnected(t *testing.T) {
 			t.Errorf("reaching %v of %+v: %s, want %s", reaches, peers, got, want)
 		}
 	}
-	two, three := Peer{2, true, []int32{3}}, Peer{3, true, []int32{2}}
+	peer := func(id int32, healthy bool, reaches ...int32) Peer {
+		return Peer{NodeID: id, DisksHealthy: healthy, Reaches: reaches}
+	}
+	two, three := peer(2, true, 3), peer(3, true, 2)
 	f("[2 3]", nil, two, three)
 	f("[]", []int32{2}, two, three)
-	f("[]", nil, two, Peer{3, false, []int32{2}})
-	f("[]", nil, Peer{2, true, nil}, Peer{3, true, nil})
+	f("[]", nil, two, peer(3, false, 2))
+	f("[]", nil, peer(2, true), peer(3, true))
 	f("[]", nil, two)
 }
 
