@@ -80,7 +80,8 @@ func TestRandomFaults(t *testing.T) {
 	simulate(t, func() int { return bt.Pick(3, 3, 3, 3, 3, 3, 4, 5) }, func(s *simulation) {
 		w := s.chooseWorkload()
 		s.drawSettings()
-		s.faults = slices.Concat(s.processFaults(), s.diskFaults(), s.networkFaults(), s.nameFaults(), s.operatorFaults(), s.scratchFaults())
+		s.faults = slices.Concat(s.processFaults(), s.diskFaults(), s.networkFaults(), s.nameFaults(), s.operatorFaults(), s.scratchFaults(),
+			refusalFaults(), s.volumeFaults())
 		w.prepare(s)
 		s.start()
 		s.openAdmin()

@@ -5,6 +5,7 @@ package cluster
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -100,8 +101,8 @@ func (s *simulation) startQueue() {
 func (s *simulation) addMQTT() {
 	s.serveMQTT()
 	s.set("log.message.timestamp.after.max.ms", "86400000") // A node may start with its clock behind.
-	// A full disk refuses messages, and these publishers do not send a refused one again.
-	s.faults = slices.DeleteFunc(s.faults, func(f simFault) bool { return f.name == "full disk" })
+	// The last replica refuses messages that its disk does not take, and these publishers do not send a refused one again.
+	s.faults = slices.DeleteFunc(s.faults, func(f simFault) bool { return f.name == "full disk" || strings.HasPrefix(f.name, refusingDisk) })
 	s.mqttPause = 400*time.Millisecond + s.paced(100*time.Millisecond)
 }
 

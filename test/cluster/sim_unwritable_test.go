@@ -1,0 +1,183 @@
+//go:build sim
+
+package cluster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/diskio/disktest"
+	bt "millrace/test/brokertest"
+)
+
+// refusal is a way in which a disk fails at once, although it has room.
+type refusal struct {
+	name  string
+	err   syscall.Errno
+	kinds []disktest.Kind
+}
+
+var (
+	readOnly = refusal{"read-only", syscall.EROFS, []disktest.Kind{disktest.KindCreate, disktest.KindMkdir, disktest.KindRemove,
+		disktest.KindRename, disktest.KindLink, disktest.KindWrite, disktest.KindPreallocate}}
+	noInodes      = refusal{"no inodes", syscall.ENOSPC, []disktest.Kind{disktest.KindCreate, disktest.KindMkdir}}
+	overQuota     = refusal{"quota", syscall.EDQUOT, []disktest.Kind{disktest.KindMkdir, disktest.KindWrite, disktest.KindPreallocate}}
+	noDescriptors = refusal{"no descriptors", syscall.EMFILE, []disktest.Kind{disktest.KindCreate, disktest.KindOpen}}
+	refusals      = []refusal{readOnly, noInodes, overQuota, noDescriptors}
+)
+
+// below refuses the operations on the paths that contain a text.
+func (r refusal) below(n *bt.Node, path string) (end func()) {
+	for _, kind := range r.kinds {
+		n.Disk().Inject(disktest.Fault{Kind: kind, Path: path, Times: -1, Err: r.err})
+	}
+	return n.Disk().ClearFaults
+}
+
+func (r refusal) begin(n *bt.Node) (end func()) { return r.below(n, "") }
+
+const refusingDisk = "refusing disk: "
+
+// refusalFaults are the disks that fail at once.
+func refusalFaults() (faults []simFault) {
+	for _, r := range refusals {
+		faults = append(faults, simFault{refusingDisk + r.name, needsNode, r.begin})
+	}
+	return faults
+}
+
+// rollOften makes each of the client's records need a new file.
+func (s *simulation) rollOften(c *defaultClient) {
+	_, err := s.command("topic", "alter", c.topic.Name, "--config", "segment.ms=100", "--broker", s.Nodes[0].Addr)
+	s.check(err)
+}
+
+// inSyncAt counts the partitions of a topic whose ISR has a node, as another node sees them.
+func (s *simulation) inSyncAt(n *bt.Node, topic string) (count int) {
+	for _, p := range s.Others(n)[0].Metadata(s.t, topic).Topics[0].Partitions {
+		if slices.Contains(p.ISR, n.ID) {
+			count++
+		}
+	}
+	return count
+}
+
+func unwritableText(dir string, r refusal) string {
+	return fmt.Sprintf("data directory %s refuses writes: %v", dir, r.err)
+}
+
+func TestV50LeaderWhoseDiskRefusesWritesHandsOver(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.set("log.flush.interval.messages", bt.Pick("1", "1000000"))
+		s.start()
+		c := s.startDefaultClient()
+		s.rollOften(c)
+		for _, r := range refusals {
+			sick := bt.Pick(s.Nodes...)
+			sick.Request(s.t, kmsg.NewPtrElectLeadersRequest(), 2)
+			time.Sleep(probation + rand.N(time.Second))
+			s.phase(fmt.Sprintf("%s at node %d", r.name, sick.ID))
+			end := r.begin(sick)
+			c.watch(pauseMax + 2*time.Second)
+			sees(s.t, "the ISRs with the sick node", "0", s.inSyncAt(sick, c.topic.Name))
+			s.wantTold(sick, http.StatusServiceUnavailable, unwritableText(sick.DataDir, r))
+			before := s.partitionStates()
+			c.watch(time.Minute)
+			sees(s.t, "the partitions while the cause lasts", fmt.Sprint(before), s.partitionStates())
+			end()
+			s.wantWithin(2*pauseMax, "the return", s.awaitHealthy)
+			s.await("the node is ready", sick.Ready)
+		}
+	})
+}
+
+func TestV51DirectoryThatRefusesWritesTakesNoOtherWithIt(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		sick, r := s.Nodes[0], bt.Pick(refusals...)
+		second := sick.DataDir + "-second"
+		sick.Settings["log.dirs"] = sick.DataDir + "," + second
+		s.start()
+		clients := []*defaultClient{s.startDefaultClient(), s.startDefaultClient()}
+		for _, c := range clients {
+			s.rollOften(c)
+		}
+		dirs := sick.Request(s.t, &kmsg.DescribeLogDirsRequest{}, 4).(*kmsg.DescribeLogDirsResponse).Dirs
+		end := r.below(sick, second)
+		go clients[1].watch(2 * pauseMax)
+		clients[0].watch(2 * pauseMax)
+		for _, dir := range dirs {
+			for _, topic := range dir.Topics {
+				for _, replica := range topic.Partitions {
+					p := sick.Metadata(s.t, topic.Topic).Topics[0].Partitions[replica.Partition]
+					if inSync := slices.Contains(p.ISR, sick.ID); inSync == (dir.Dir == second) {
+						s.t.Errorf("a partition in %s is %+v", dir.Dir, p)
+					}
+				}
+			}
+		}
+		s.wantTold(sick, http.StatusOK, unwritableText(second, r))
+		end()
+		s.awaitHealthy()
+	})
+}
+
+func TestV52DiskThatKeepsRelapsingStaysOut(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		sick := s.Nodes[0]
+		s.start()
+		c := s.startDefaultClient()
+		s.rollOften(c)
+		for range 20 {
+			end := noInodes.begin(sick)
+			c.watch(2 * time.Second)
+			end()
+			c.watch(10 * time.Second)
+		}
+		if returns := strings.Count(sick.Log(), `msg="healthy again" what="data directory`); returns < 1 || returns > 3 {
+			s.t.Errorf("the directory has returned %d times in 20 relapses", returns)
+		}
+		s.awaitHealthy()
+	})
+}
+
+func TestV53OnlyReplicaGoesOnWithTheFilesThatItHas(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		n := s.Nodes[0]
+		s.startAlone()
+		written, fresh := wireClient{s.t, n, s.NewTopic(s.t, nil, []int32{n.ID})}, wireClient{s.t, n, s.NewTopic(s.t, nil, []int32{n.ID})}
+		written.commit()
+		end := noInodes.begin(n)
+		sees(s.t, "the Produce that needs a file", "56", fresh.produce(-1, oneRecord()).ErrorCode)
+		time.Sleep(time.Second)
+		code, body := n.AskAdmin(s.t, "GET", "/readyz")
+		if code != http.StatusServiceUnavailable || !strings.Contains(body, unwritableText(n.DataDir, noInodes)) {
+			s.t.Errorf("/readyz: %d %s", code, body)
+		}
+		written.commit()
+		end()
+		fresh.commit()
+		s.await("the broker is ready", n.Ready)
+	})
+}
+
+func TestV54FailedDirectoryIsNamed(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		c, sick := s.startDefaultClient(), bt.Pick(s.Nodes...)
+		sick.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: bt.Pick(".msg", ""), Times: -1})
+		c.watch(pauseMax + 2*time.Second)
+		out, err := s.command("cluster", "status", "--check", "--broker", s.Others(sick)[0].Addr)
+		if want := fmt.Sprintf("Node %d: data directory %s has failed", sick.ID, sick.DataDir); err == nil ||
+			!strings.Contains(out, want) || !strings.Contains(out, syscall.EIO.Error()) {
+			s.t.Errorf("the status lacks %q or the cause: %v\n%s", want, err, out)
+		}
+	})
+}
