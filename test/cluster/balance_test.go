@@ -197,9 +197,14 @@ func TestV22BalanceByTrafficSeparatesBusyPartitionsOfOneDisk(t *testing.T) {
 	busy := j.topicIn(j.dirs[1][0], 2, 1)
 	idle := j.topicIn(j.dirs[1][0], 4, 1)
 	j.write(idle, 4, 1)
-	balance := j.until("cluster balance --by traffic --sample 4s --execute", "measuring")
-	j.write(busy, 2, 8)
-	j.is("balance", balance.Wait(), nil)
+	balance := j.until("cluster balance --by traffic --sample 2s --execute", "measuring")
+	ended := make(chan error, 1)
+	go func() { ended <- balance.Wait() }()
+	for rounds := 0; len(ended) == 0 && rounds < 200; rounds++ {
+		j.write(busy, 2, 1)
+		time.Sleep(50 * time.Millisecond)
+	}
+	j.is("balance", <-ended, nil)
 	j.is("busy partitions moved", j.held(1, busy)[j.dirs[1][1]], 1)
 	j.is("idle partitions moved", j.held(1, idle)[j.dirs[1][1]], 0)
 }
