@@ -101,6 +101,7 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 	o := engine.Options{
 		CheckClock:             settings.ClockCheck,
 		RetentionCheckInterval: settings.RetentionCheckInterval,
+		ReserveBytes:           settings.DiskFreeBytesMin,
 		Upkeep:                 d.upkeep(settings.Upkeep),
 		Held:                   d.RetentionHeld,
 	}
