@@ -300,11 +300,7 @@ func (sh *Shard) leaveMoved() error {
 		if err := errors.Join(store.fs.Rename(sh.dir, aside), store.syncDir(store.opts.Dir)); err != nil {
 			return fmt.Errorf("shard %s was moved, and its old directory %s stays until the next start: %w", sh.id, sh.dir, err)
 		}
-		delay := sh.config.Load().FileDeleteDelay
-		if store.shortage() != nil { // The shards that stay are waiting for this space.
-			delay = 0
-		}
-		store.fileReaper.remove(aside, true, delay)
+		store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 	}
 	return store.forgetRecords(sh)
 }
