@@ -14,7 +14,7 @@ const BlockBytes = 4 << 10
 func (p *posixFS) WriteThrough(File, []byte, int64) error { return ErrUnfinished }
 
 // WriteThrough implements FS with O_DIRECT and RWF_DSYNC. Over blocks that the file already has, that needs neither writeback nor a
-// kernel worker, and a device with FUA needs no cache flush.
+// kernel worker, and a device with FUA needs no cache flush. It declines on file systems other than ext4 and XFS.
 func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
 	f, ok := to.(*file)
 	if !ok {
@@ -37,7 +37,7 @@ func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
 }
 
 func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
-	if f.setDirect(true) != nil {
+	if !f.direct && !f.honoursDSync() || f.setDirect(true) != nil {
 		f.directRefused = true
 		return ErrUnfinished
 	}
@@ -60,6 +60,19 @@ func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
 	default:
 		return f.fail("write through", errno)
 	}
+}
+
+// honoursDSync reports whether the file's file system is known to complete an asynchronous direct write with RWF_DSYNC only once it is
+// durable. Each file system implements that by itself, and FUSE, for one, completes the write without any fsync. An overlay may
+// lie on anything.
+func (f *file) honoursDSync() bool {
+	var stat unix.Statfs_t
+	err := retry(func() error { return unix.Fstatfs(f.fd.get(), &stat) })
+	return err == nil && dsyncHolds(int64(stat.Type))
+}
+
+func dsyncHolds(magic int64) bool {
+	return magic == unix.EXT4_SUPER_MAGIC || magic == unix.XFS_SUPER_MAGIC
 }
 
 // runOne submits the only entry and returns its result, which is ECANCELED if the kernel did not accept it.

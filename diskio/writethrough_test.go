@@ -30,6 +30,9 @@ func directRing(t *testing.T, o Options) (FS, File) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _, _ = f.Close(), disk.Close() })
+	if !f.(*file).honoursDSync() {
+		t.Skip("the file system is neither ext4 nor XFS")
+	}
 	if err := errors.Join(f.(*file).setDirect(true), f.(*file).setDirect(false)); err != nil {
 		t.Skip("the file system has no O_DIRECT: ", err)
 	}
@@ -107,5 +110,28 @@ func TestWriteThroughOnABrokenRing(t *testing.T) {
 	k.refuse = func() (int, error) { return 0, unix.ENXIO }
 	if err := newLane(k.ring).writeThrough(to.(*file), blocks(1, 1), 0); err != ErrUnfinished || k.ring.unsubmitted() > 0 {
 		t.Errorf("%v, with %d entries left", err, k.ring.unsubmitted())
+	}
+}
+
+func TestV38WriteThroughDeclinesOnOtherFileSystems(t *testing.T) {
+	for _, magic := range []int64{unix.FUSE_SUPER_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, unix.NFS_SUPER_MAGIC, unix.V9FS_MAGIC, 0} {
+		if dsyncHolds(magic) {
+			t.Errorf("%s is trusted", fileSystemName(magic))
+		}
+	}
+	dir, err := os.MkdirTemp("/dev/shm", "diskio-*")
+	if err != nil {
+		t.Skip(err)
+	}
+	defer os.RemoveAll(dir)
+	f, err := Plain().Create(dir + "/f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	k := newFakeRing(t, 4)
+	k.decide = func(*sqe) (int32, bool) { return BlockBytes, true }
+	if err := newLane(k.ring).writeThrough(f.(*file), blocks(1, 1), 0); err != ErrUnfinished {
+		t.Errorf("on tmpfs: %v", err)
 	}
 }
