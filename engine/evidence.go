@@ -20,7 +20,7 @@ type Evidence uint8
 // The levels of Evidence. The values are stored on disk and must not change.
 const (
 	Lost   Evidence = iota // any record may be missing
-	Synced                 // all fsynced records are present
+	Synced                 // nothing proves a loss of fsynced records, but damage to the newest ones looks like a torn write
 	Intact                 // all records are present
 )
 
@@ -51,6 +51,9 @@ type witness struct {
 	killed bool        // the last stop was not clean, but the page cache survived it
 	// revoked means that the directory was registered, but has no evidence file, as after a failure of its disk.
 	revoked bool
+	// journalFaulty means that this run's start could not replay all of the journal.
+	journalFaulty bool
+	remnants      sync.Map // model.ShardID to *remnants
 
 	mu         sync.Mutex // held over I/O
 	file       evidenceFile

@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"millrace/diskio"
 	"millrace/engine/journal"
+	"millrace/engine/model"
 )
 
 const (
@@ -117,6 +120,14 @@ func (j *journalSet) retire(f *journalFile) error {
 	if err := group.sync(s); err != nil {
 		return err
 	}
+	if err := s.fs.Remove(filepath.Join(s.opts.Dir, f.id.MarkerName())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := s.syncDir(s.opts.Dir); diskio.Short(err) {
+		return err
+	} else if err != nil {
+		return s.fail(err)
+	}
 	if err := s.fs.Remove(f.Name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -127,15 +138,35 @@ func (j *journalSet) retire(f *journalFile) error {
 // replayJournal completes the segments before recovery reads them.
 func (s *Store) replayJournal() error {
 	contents, err := journal.Read(s.fs, s.opts.Dir)
-	if err != nil {
-		return fmt.Errorf("%w; moving the file away lets the broker start, but may lose the newest records", err)
+	switch {
+	case errors.Is(err, model.ErrVersion):
+		return fmt.Errorf("%w; install the release that wrote it", err)
+	case diskio.Short(err):
+		return err
+	case err != nil:
+		return fmt.Errorf("%w; it may hold acknowledged records, so make it readable or put a readable copy in its place. If that "+
+			"fails, move it out of the directory: partitions with other replicas then get their newest records from those, "+
+			"and partitions with one replica may lose them", err)
 	}
 	defer contents.Close()
 	if n := contents.Segments(); n > 0 {
 		s.log.Info("replaying the journal", "dir", s.opts.Dir, "segments", n)
 	}
-	if len(contents.Damaged) > 0 {
-		s.log.Warn("journal has invalid entries, as after a power failure: they are skipped", "files", contents.Damaged)
+	if len(contents.Faults) > 0 {
+		s.reportJournal(contents.Faults)
 	}
 	return contents.Replay()
+}
+
+// reportJournal logs the first fault of each file. An entry's shard cannot be trusted, so every shard may be affected.
+func (s *Store) reportJournal(faults []journal.Fault) {
+	s.witness.journalFaulty = true
+	for _, f := range slices.CompactFunc(faults, func(a, b journal.Fault) bool { return a.Path == b.Path }) {
+		if f.Missing {
+			s.log.Error("journal file is missing: logs may lack acknowledged records, which only other replicas can supply", "path", f.Path)
+		} else {
+			s.log.Error("journal is damaged or torn: logs may lack acknowledged records, which only other replicas can supply",
+				"path", f.Path, "position", f.Position)
+		}
+	}
 }

@@ -137,7 +137,14 @@ func (j *journalStream) createLocked() error {
 	}
 	j.file = &journalFile{File: file, id: id, created: time.Now(), reach: map[*segment]int64{}}
 	signal(j.set.wake)
-	if err := errors.Join(s.syncDir(dir), s.syncDir(s.opts.Dir)); err != nil {
+	if err := s.syncDir(dir); err != nil {
+		return s.fail(err)
+	}
+	// Without its marker the loss of a file goes unreported, but elections do not rely on that report.
+	if marker, err := s.fs.Create(filepath.Join(s.opts.Dir, id.MarkerName())); err == nil {
+		marker.Close()
+	}
+	if err := s.syncDir(s.opts.Dir); err != nil {
 		return s.fail(err)
 	}
 	return nil

@@ -17,8 +17,8 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// cutSuffix marks segment files that are no longer part of the log, because recovery cut the log before them. They are kept for
-// operators to inspect.
+// cutSuffix marks segment files that are no longer part of the log, because recovery cut the log before them. They are kept until
+// Shard.DiscardRemnants finds them needless.
 const cutSuffix = ".cut"
 
 // recoverShard recovers one shard. A problem with the shard's own files quarantines the shard but does not fail the start, and
@@ -68,6 +68,7 @@ type shardRecovery struct {
 	cause       error
 	garbled     bool     // the files have damage that a power cut can cause, but killing the process cannot
 	headless    []string // files after the checkpoint without a valid header
+	aside       []string // files with cutSuffix
 }
 
 func (r *shardRecovery) run() error {
@@ -113,6 +114,7 @@ func (r *shardRecovery) run() error {
 	if err := r.scan(); err != nil {
 		return err
 	}
+	r.noteRemnants()
 	r.settle()
 	r.judge()
 	if err := errors.Join(r.settleCleaned(), r.settleHighWatermark()); err != nil {
@@ -264,6 +266,8 @@ func (r *shardRecovery) other(name, path string) {
 		sh.nextNumber = max(sh.nextNumber, number+1)
 		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
 			sh.store.fileReaper.remove(path, false, 0)
+		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+cutSuffix) {
+			r.aside = append(r.aside, path)
 		}
 		return
 	}
@@ -299,7 +303,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		return nil, err // an I/O error says nothing about the file's contents
 	}
 	if err != nil {
-		if size <= ondisk.SegmentHeaderSize {
+		if size <= ondisk.SegmentHeaderSize || r.neverWritten(f, size) {
 			// A crash interrupted the file's creation, so it holds no records.
 			store.log.Info("unfinished segment removed", "segment", path, "bytes", size)
 			return nil, store.fs.Remove(path)
@@ -326,6 +330,21 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		return nil, nil
 	}
 	return newSegment(sh, &header, path), nil
+}
+
+// neverWritten reports whether a power cut has left a new segment's size, but none of its bytes.
+func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
+	store := r.shard.store
+	if c := r.known.Checkpoint; store.clean || store.witness.killed || f.generation > 1 || c != nil && f.number <= c.Segment {
+		return false
+	}
+	file, err := store.fs.OpenReadOnly(f.path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	zero, _ := ondisk.AllZero(file, 0, size)
+	return zero
 }
 
 // restore initializes a segment from its entry in the index store. The file and its directory entry are durable up to the
@@ -423,6 +442,7 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 	if err := store.fs.Rename(s.path, s.path+cutSuffix); err != nil {
 		return fmt.Errorf("set segment %s aside: %w", s.path, err)
 	}
+	r.aside = append(r.aside, s.path+cutSuffix)
 	return nil
 }
 

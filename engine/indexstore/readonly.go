@@ -19,13 +19,16 @@ import (
 const recordReads = 3
 
 // ReadRecords reads log starts, checkpoints and segments without locking or changing the store. It retries, since a
-// running broker may delete files meanwhile.
+// running broker may delete files meanwhile. The error wraps ondisk.ErrCorrupt if a checksum is wrong.
 func ReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error) {
 	for range recordReads {
 		records, err = tryReadRecords(dir)
 		if err == nil {
 			return records, nil
 		}
+	}
+	if pebble.IsCorruptionError(err) && !errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w: %w", ondisk.ErrCorrupt, err)
 	}
 	return nil, err
 }

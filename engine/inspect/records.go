@@ -36,6 +36,10 @@ func (in *inspection) readRecords(names []string) (err error) {
 		return nil
 	}
 	in.records, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName))
+	if errors.Is(err, ondisk.ErrCorrupt) {
+		return in.visitor.damage(&Damage{Path: filepath.Join(in.dir, indexstore.DirName), Offset: -1,
+			Err: fmt.Errorf("%w; the broker rebuilds it from the segments, which are not compared with what is on record", err)})
+	}
 	if err != nil {
 		return in.note(fmt.Sprintf("the segments are not compared with what is on record: %v", err))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -151,13 +152,19 @@ func (in *inspection) shard(dir string, id model.ShardID) error {
 			return err
 		}
 	}
+	for _, text := range d.notes {
+		if err := in.note(text); err != nil {
+			return err
+		}
+	}
 	for i := range d.damages {
 		if err := in.visitor.damage(&d.damages[i]); err != nil {
 			return err
 		}
 	}
+	last := d.lastWritten()
 	for i, s := range d.segments {
-		if err := d.walk(s, i == len(d.segments)-1); errors.Is(err, ErrSkipShard) {
+		if err := d.walk(s, i >= last); errors.Is(err, ErrSkipShard) {
 			return nil
 		} else if err != nil {
 			return err
@@ -177,6 +184,7 @@ type shardInspection struct {
 	files    map[uint64]bool
 	segments []*SegmentInfo
 	damages  []Damage // found before any segment is walked
+	notes    []string // likewise
 }
 
 func (d *shardInspection) found(path string, offset int64, err error) {
@@ -187,9 +195,11 @@ func (d *shardInspection) found(path string, offset int64, err error) {
 func (d *shardInspection) readSegments(names []string) {
 	id := d.info.ID
 	d.files = make(map[uint64]bool)
-	for number, name := range d.counting(names) {
+	counting := d.counting(names)
+	d.omitUnfinished(counting)
+	for _, number := range slices.Sorted(maps.Keys(counting)) {
 		d.files[number] = true
-		path := filepath.Join(d.info.Dir, name)
+		path := filepath.Join(d.info.Dir, counting[number])
 		h, err := ondisk.ReadSegmentHeader(d.fs, path)
 		if err == nil && (h.Shard != id || h.Number != number) {
 			err = fmt.Errorf("%w: header is of shard %s segment %d", ondisk.ErrCorrupt, h.Shard, h.Number)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
+	"strings"
 
 	"millrace/diskio"
 	"millrace/engine/model"
@@ -17,13 +18,21 @@ import (
 
 // Contents is an index of a data directory's journal. It keeps the files open until Close.
 type Contents struct {
-	// Damaged lists the files with invalid entries, which a power cut can leave but a kill cannot.
-	Damaged []string
+	// Faults lists the invalid entries and the missing files. While a broker runs, a write or a removal can look like one.
+	Faults []Fault
 
 	fs      diskio.FS
 	dataDir string
 	files   []diskio.File
+	markers []string
 	extents map[Segment][]extent // ordered by position
+}
+
+// Fault is a part of the journal that cannot be replayed.
+type Fault struct {
+	Path     string
+	Position int64 // of an invalid entry, which bit rot or a power cut can leave but a kill cannot
+	Missing  bool  // the whole file is gone
 }
 
 // Read indexes the journal of a data directory. It changes nothing, so a broker may be running.
@@ -39,10 +48,33 @@ func Read(fsys diskio.FS, dataDir string) (*Contents, error) {
 			return nil, fmt.Errorf("read journal file %s: %w", filepath.Join(c.dir(), name), err)
 		}
 	}
+	if err := c.findMissing(names); err != nil {
+		c.Close()
+		return nil, err
+	}
 	for _, extents := range c.extents {
 		slices.SortFunc(extents, func(a, b extent) int { return cmp.Compare(a.position, b.position) })
 	}
 	return c, nil
+}
+
+// findMissing compares the markers with the names of the journal's files.
+func (c *Contents) findMissing(files []string) error {
+	names, err := c.fs.List(c.dataDir)
+	if err != nil {
+		return fmt.Errorf("list the journal's markers: %w", err)
+	}
+	for _, name := range names {
+		file, marks := strings.CutSuffix(name, markerSuffix)
+		if _, _, ok := parseName(file); !ok || !marks {
+			continue
+		}
+		c.markers = append(c.markers, filepath.Join(c.dataDir, name))
+		if !slices.Contains(files, file) {
+			c.Faults = append(c.Faults, Fault{Path: filepath.Join(c.dir(), file), Missing: true})
+		}
+	}
+	return nil
 }
 
 func (c *Contents) dir() string { return filepath.Join(c.dataDir, DirName) }
@@ -64,12 +96,12 @@ func (c *Contents) readFile(name string) error {
 	if err != nil {
 		return err
 	}
-	damaged := parse(b, id, func(s Segment, e extent) {
+	invalid := parse(b, id, func(s Segment, e extent) {
 		e.file = int32(len(c.files) - 1)
 		c.extents[s] = append(c.extents[s], e)
 	})
-	if damaged {
-		c.Damaged = append(c.Damaged, f.Name())
+	for _, position := range invalid {
+		c.Faults = append(c.Faults, Fault{Path: f.Name(), Position: position})
 	}
 	return nil
 }

@@ -22,6 +22,10 @@ const (
 	FileBytesMax = 64 << 20
 
 	version = "1"
+	// markerSuffix ends the name of the empty file, in the data directory itself, that says that a journal file must exist.
+	markerSuffix = ".journal"
+	// sectorBytes is the unit in which a write is interrupted.
+	sectorBytes = 512
 )
 
 // FileID is the random number that names a file and begins each of its entries. Records cannot imitate it, so a reader can
@@ -30,6 +34,10 @@ type FileID uint64
 
 // Name returns the file's name.
 func (id FileID) Name() string { return fmt.Sprintf("%016x.v%s", uint64(id), version) }
+
+// MarkerName returns the name of the file's marker. A marker is made after its file and durably removed before it, so one that is
+// alone reveals that the file was lost.
+func (id FileID) MarkerName() string { return id.Name() + markerSuffix }
 
 func parseName(name string) (id FileID, fileVersion string, ok bool) {
 	digits, fileVersion, ok := strings.Cut(name, ".v")
@@ -73,9 +81,9 @@ type extent struct {
 
 func (e extent) end() int64 { return e.position + int64(e.length) }
 
-// parse visits the valid entries of a file. It reports damage unless the rest is what an interrupted write leaves: an incomplete
-// last entry, and zeros.
-func parse(file []byte, id FileID, visit func(Segment, extent)) (damaged bool) {
+// parse visits the valid entries of a file, and returns the positions of the invalid ones. An incomplete last entry and zeros, which
+// an interrupted write leaves, do not count.
+func parse(file []byte, id FileID, visit func(Segment, extent)) (invalid []int64) {
 	be := binary.BigEndian
 	mark, used := be.AppendUint64(nil, uint64(id)), len(bytes.TrimRight(file, "\x00"))
 	for at := 0; at < used && len(file)-at >= HeaderSize; {
@@ -90,10 +98,26 @@ func parse(file []byte, id FileID, visit func(Segment, extent)) (damaged bool) {
 		}
 		next := bytes.Index(b[1:], mark)
 		if next < 0 {
-			incomplete := used-at < HeaderSize || marked && size > int64(used-at)
-			return damaged || !incomplete
+			written := int64(min((used+sectorBytes-1)&^(sectorBytes-1), len(file)) - at)
+			if used-at < HeaderSize || marked && size > written && !lengthFlipped(b) {
+				return invalid
+			}
+			return append(invalid, int64(at))
 		}
-		at, damaged = at+1+next, true
+		at, invalid = at+1+next, append(invalid, int64(at))
 	}
-	return damaged
+	return invalid
+}
+
+// lengthFlipped reports whether b begins with an entry that is whole but for one bit of its length.
+func lengthFlipped(b []byte) bool {
+	be := binary.BigEndian
+	for bit := range 32 {
+		length := be.Uint32(b[12:]) ^ 1<<bit
+		if size := HeaderSize + int64(length); size <= int64(len(b)) &&
+			be.Uint32(b[8:]) == perf.UpdateCRC32C(perf.CRC32C(be.AppendUint32(nil, length)), b[16:size]) {
+			return true
+		}
+	}
+	return false
 }

@@ -21,13 +21,13 @@ func threeEntries() (b []byte) {
 }
 
 func count(t *testing.T, file []byte) (entries int, damaged bool) {
-	damaged = parse(file, testFile, func(s Segment, e extent) {
+	invalid := parse(file, testFile, func(s Segment, e extent) {
 		entries++
 		if s != testSegment || string(file[e.at:][:e.length]) != "abc" {
 			t.Errorf("entry %+v of %+v", e, s)
 		}
 	})
-	return entries, damaged
+	return entries, len(invalid) > 0
 }
 
 func TestGoldenEntry(t *testing.T) {
@@ -41,20 +41,23 @@ func TestGoldenEntry(t *testing.T) {
 func TestInterruptedWriteIsNoDamage(t *testing.T) {
 	whole := threeEntries()
 	for end := range len(whole) + 1 {
-		for _, zeros := range []int{0, 500} {
-			if n, damaged := count(t, slices.Concat(whole[:end], make([]byte, zeros))); damaged || n != end/(HeaderSize+3) {
-				t.Errorf("%d bytes and %d zeros: %d entries, damaged %v", end, zeros, n, damaged)
-			}
+		if n, damaged := count(t, whole[:end]); damaged || n != end/(HeaderSize+3) {
+			t.Errorf("%d bytes: %d entries, damaged %v", end, n, damaged)
+		}
+	}
+	whole = bytes.Repeat(whole, 200)
+	for end := 0; end < len(whole); end += sectorBytes {
+		if n, damaged := count(t, slices.Concat(whole[:end], make([]byte, 500))); damaged || n != end/(HeaderSize+3) {
+			t.Errorf("%d bytes and zeros: %d entries, damaged %v", end, n, damaged)
 		}
 	}
 }
 
 func TestFlippedBitCostsOneEntry(t *testing.T) {
-	const lastLength = 2*(HeaderSize+3) + 12 // A greater length there looks like an interrupted write.
 	for at := range threeEntries() {
 		file := threeEntries()
 		file[at] ^= 16
-		if n, damaged := count(t, file); n != 2 || !damaged && (at < lastLength || at >= lastLength+4) {
+		if n, damaged := count(t, file); n != 2 || !damaged {
 			t.Errorf("at %d: %d entries, damaged %v", at, n, damaged)
 		}
 	}

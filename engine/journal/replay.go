@@ -29,6 +29,9 @@ func (c *Contents) Replay() error {
 	if err := group.Wait(); err != nil {
 		return fmt.Errorf("replay the journal in %s: %w", c.dir(), err)
 	}
+	if err := c.removeMarkers(); err != nil {
+		return err
+	}
 	for _, f := range c.files {
 		if err := c.fs.Remove(f.Name()); err != nil {
 			return err
@@ -39,6 +42,18 @@ func (c *Contents) Replay() error {
 		return err
 	}
 	return nil
+}
+
+func (c *Contents) removeMarkers() error {
+	if len(c.markers)+len(c.files) == 0 {
+		return nil
+	}
+	for _, path := range c.markers {
+		if err := c.fs.Remove(path); err != nil {
+			return err
+		}
+	}
+	return c.fs.SyncDir(c.dataDir)
 }
 
 func (c *Contents) replaySegment(s Segment) error {

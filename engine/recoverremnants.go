@@ -1,0 +1,206 @@
+package engine
+
+import (
+	"errors"
+	"io/fs"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"millrace/engine/ondisk"
+)
+
+// salvageBytes is the size from which Salvage adds no further append to its result.
+const salvageBytes = 1 << 20
+
+// remnants are the bytes beyond the place where recovery has cut a replica's log. Recovery cannot tell a torn write from a wrong
+// bit, and a log cannot go on after a hole. But if the replicas are damaged in different appends, the records that follow the
+// longest log are intact in the remnants of another.
+type remnants struct {
+	cut bool // this run's recovery has cut the log
+
+	mu    sync.Mutex // held over I/O
+	files []remnant  // ordered by segment number
+}
+
+// remnant is the end of a segment of the log, or a whole file that was set aside.
+type remnant struct {
+	path string
+	from int64
+	// No intact append before position reaches offset, so that the next search need not begin again.
+	position, offset int64
+}
+
+// noteRemnants remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
+func (r *shardRecovery) noteRemnants() {
+	w := &r.shard.store.witness
+	if !w.active.Load() && !w.revoked || w.open.Load() {
+		return
+	}
+	found := &remnants{cut: r.cutAt >= 0 || len(r.headless) > 0}
+	note := func(path string, from int64) {
+		found.files = append(found.files, remnant{path: path, from: from, position: from})
+	}
+	for i, s := range slices.Backward(r.segments) {
+		end := s.published.Load()
+		if r.sizes[s.number] > end && (s.mustRoll || i < len(r.segments)-1) {
+			note(s.path, end)
+		}
+		if end > ondisk.SegmentHeaderSize {
+			break
+		}
+	}
+	for _, path := range r.aside {
+		note(path, ondisk.SegmentHeaderSize)
+	}
+	for _, path := range r.headless { // clearTraces renames them
+		note(path+cutSuffix, ondisk.SegmentHeaderSize)
+	}
+	slices.SortFunc(found.files, func(a, b remnant) int { return strings.Compare(a.path, b.path) })
+	if found.cut || len(found.files) > 0 {
+		w.remnants.Store(r.shard.id, found)
+	}
+}
+
+func (sh *Shard) remnants() *remnants {
+	found, _ := sh.store.witness.remnants.Load(sh.id)
+	m, _ := found.(*remnants)
+	return m
+}
+
+// RecoveredShort reports whether this run's start found a sign that the replica may have lost fsynced records. A torn write gives
+// the same signs, and some losses give none. It does not block.
+func (sh *Shard) RecoveredShort() bool {
+	m := sh.remnants()
+	return sh.store.witness.journalFaulty || m != nil && m.cut
+}
+
+// HasRemnants reports whether Salvage or DiscardRemnants may find anything. It does not block.
+func (sh *Shard) HasRemnants() bool { return sh.remnants() != nil }
+
+// Salvaged is a run of intact appends for AppendStored.
+type Salvaged struct {
+	Stored    []byte
+	End       int64 // the offset after them
+	LastEpoch int32
+}
+
+// Salvage searches the remnants for appends that continue another log of this partition, which ends at the offset end with a
+// record of lastEpoch, or is empty if that is -1. Two logs that have the same epoch at an offset are equal up to there, so the
+// appends must begin in that epoch or follow a record of it. What cannot be read counts as missing. Salvage blocks.
+func (sh *Shard) Salvage(end int64, lastEpoch int32) (run Salvaged) {
+	m := sh.remnants()
+	if m == nil {
+		return run
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	ownEnd, ownEpoch, _ := sh.Tail()
+	search := salvageSearch{end: end, lastEpoch: lastEpoch, follows: lastEpoch < 0 || ownEnd == end && ownEpoch == lastEpoch}
+	for i := range m.files {
+		_ = sh.scanRemnant(&m.files[i], func(scan *ondisk.Resync) error { return search.in(&m.files[i], scan) })
+		if len(search.run.Stored) > 0 {
+			break
+		}
+	}
+	return search.run
+}
+
+func (sh *Shard) scanRemnant(f *remnant, visit func(*ondisk.Resync) error) error {
+	file, err := sh.store.fs.OpenReadOnly(f.path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	size, err := file.Size()
+	if err != nil {
+		return err
+	}
+	return visit(&ondisk.Resync{File: file, Identity: sh.identity, Size: size, End: math.MaxInt64, Position: f.from})
+}
+
+// salvageSearch is one call of Salvage.
+type salvageSearch struct {
+	end       int64
+	lastEpoch int32
+	follows   bool // this replica's record before end is known to be of lastEpoch
+	run       Salvaged
+}
+
+func (s *salvageSearch) in(f *remnant, scan *ondisk.Resync) error {
+	if f.offset < s.end {
+		scan.Position = f.position
+	}
+	found, err := scan.Find(s.end - 1)
+	if err == nil {
+		f.position, f.offset = scan.Position, s.end-1
+	}
+	h := &scan.Header
+	if found && h.LastOffset == s.end-1 {
+		s.follows = s.follows || h.LeaderEpoch == s.lastEpoch
+		scan.Position += int64(h.Length)
+		found, err = scan.Find(s.end)
+	}
+	if !found || h.LeaderEpoch != s.lastEpoch && !s.follows {
+		return err
+	}
+	run := &s.run
+	run.End, run.LastEpoch = s.end, s.lastEpoch
+	for found && h.BaseOffset == run.End && h.LeaderEpoch >= run.LastEpoch && len(run.Stored) < salvageBytes {
+		run.Stored = append(run.Stored, scan.Buffer[:h.Length]...) // Find has just verified these bytes.
+		run.End, run.LastEpoch = h.LastOffset+1, h.LeaderEpoch
+		scan.Position += int64(h.Length)
+		found, err = scan.Find(run.End)
+	}
+	return err
+}
+
+// DiscardRemnants removes the files that recovery set aside, if the log has their records again or all is set. The replica must be in
+// sync with others. It returns the files that remain, and blocks.
+func (sh *Shard) DiscardRemnants(all bool) (kept []string) {
+	m, store := sh.remnants(), sh.store
+	if m == nil {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.files = slices.DeleteFunc(m.files, func(f remnant) bool {
+		if !strings.HasSuffix(f.path, cutSuffix) {
+			return true // The segment goes when retention takes it.
+		}
+		err := sh.scanRemnant(&f, sh.coversRemnant)
+		if err == nil || all {
+			err = store.fs.Remove(f.path)
+		}
+		if err == nil {
+			store.log.Info("segment that was set aside is removed: the replica is in sync", "segment", f.path)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			kept = append(kept, f.path)
+			return false
+		}
+		return true
+	})
+	if len(m.files) == 0 {
+		store.witness.remnants.Delete(sh.id)
+	}
+	return kept
+}
+
+var errNotInLog = errors.New("the log lacks these records")
+
+// coversRemnant returns nil if the log has, or has expired, every intact append of a file.
+func (sh *Shard) coversRemnant(scan *ondisk.Resync) error {
+	state := sh.State()
+	for h := &scan.Header; ; scan.Position += int64(h.Length) {
+		if sh.store.stopping.Load() {
+			return ErrClosed
+		}
+		if found, err := scan.Find(state.LogStart); !found {
+			return err
+		}
+		if h.LastOffset >= state.LogEnd || sh.EpochAt(h.LastOffset) != h.LeaderEpoch {
+			return errNotInLog
+		}
+	}
+}

@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/inspect"
+	"millrace/engine/ondisk"
+)
+
+// damagedReplica has had a record in each of the given leader epochs, each in a segment of its own, and has lost the second.
+func damagedReplica(t *testing.T, epochs ...int32) *testReplica {
+	r := newReplica(t, 1, ShardConfig{FlushMessages: 1, SegmentBytes: 1})
+	r.must(r.s.Registered(5))
+	for i, epoch := range epochs {
+		r.Lead(epoch, Unreplicated)
+		if r.put("a=1"); i == 1 {
+			r.overwrite(ondisk.SegmentHeaderSize + 8)
+		}
+	}
+	r.restart(disktest.CrashDrop)
+	if end, _, _ := r.Tail(); end != 1 || !r.RecoveredShort() {
+		t.Fatalf("the log ends at %d", end)
+	}
+	return r
+}
+
+func TestV32SalvageContinuesOnlyAMatchingLog(t *testing.T) {
+	r := damagedReplica(t, 1, 1, 1, 3, 3)
+	f := func(end int64, lastEpoch int32, wantEnd int64) {
+		t.Helper()
+		if run := r.Salvage(end, lastEpoch); run.End != wantEnd && len(run.Stored) > 0 || wantEnd > 0 && len(run.Stored) == 0 {
+			t.Errorf("after offset %d in epoch %d: %d bytes up to %d, want up to %d", end, lastEpoch, len(run.Stored), run.End, wantEnd)
+		}
+	}
+	for range 2 {
+		f(1, 1, 0) // the damaged record itself
+		f(2, 1, 3)
+		f(3, 1, 4)
+		f(4, 3, 5)
+		f(5, 3, 0)
+		f(2, 0, 0) // logs that have diverged
+		f(3, 2, 0)
+		f(4, 1, 0)
+		r.restart(disktest.CrashDrop)
+	}
+}
+
+func TestV37OnlyCopiesOutliveTheFirstDiscard(t *testing.T) {
+	r := damagedReplica(t, 1, 1, 1, 1)
+	r.Lead(1, Unreplicated)
+	r.put("a=1")
+	r.put("a=1")
+	r.Lead(2, Unreplicated)
+	r.put("a=2")
+	f := func(all bool, want int) {
+		t.Helper()
+		kept := r.DiscardRemnants(all)
+		names, _ := r.disk.List(r.dir)
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, cutSuffix) })
+		if len(kept) != want || len(names) != want || r.HasRemnants() != (want > 0) {
+			t.Errorf("kept %v, found %v, want %d", kept, names, want)
+		}
+	}
+	f(false, 1)
+	f(true, 0)
+}
+
+func damageIn(t *testing.T, disk *disktest.Disk) (found []string) {
+	err := inspect.Walk("/data", disk, &inspect.Visitor{Damage: func(d *inspect.Damage) error { found = append(found, d.Error()); return nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+func TestV39NewSegmentAfterAPowerCutIsNoDamage(t *testing.T) {
+	f := func(content []byte, wantDamage bool) {
+		t.Helper()
+		r := newReplica(t, 1, ShardConfig{FlushMessages: 1})
+		r.Lead(0, Unreplicated)
+		r.put("a=1")
+		r.crash(disktest.CrashDrop)
+		file, err := r.disk.Create(filepath.Join(r.dir, ondisk.SegmentName(2)))
+		r.must(err)
+		_, err = file.WriteAt(content, 0)
+		r.must(errors.Join(err, file.Close()))
+		for _, when := range []string{"before", "after"} {
+			if found := damageIn(t, r.disk); len(found) > 0 != wantDamage {
+				t.Errorf("%d bytes, %s a start: %v", len(content), when, found)
+			}
+			r.open()
+			r.Lead(1, Unreplicated)
+			r.put("a=2")
+			r.must(r.s.Close())
+		}
+	}
+	f(nil, false)
+	f(make([]byte, ondisk.SegmentHeaderSize), false)
+	f(make([]byte, 8192), false)
+	f([]byte("torn"), false)
+	f(append(make([]byte, 8192), 1), true)
+}
+
+func TestV31InspectFindsAFaultyJournal(t *testing.T) {
+	f := func(want string, damage func(r *journalRig, path string) error) {
+		t.Helper()
+		r := newJournalRig(t, 1, 0)
+		r.rounds(5)
+		r.stop(disktest.CrashDrop)
+		if err := damage(r, "/data/journal/"+r.files()[0]); err != nil {
+			t.Fatal(err)
+		}
+		if found := damageIn(t, r.disk); len(found) != 1 || !strings.Contains(found[0], want) {
+			t.Errorf("found %q, want %q", found, want)
+		}
+		if r.open(); !r.at(0).RecoveredShort() || r.Close() != nil || strings.Contains(strings.Join(damageIn(t, r.disk), ""), want) {
+			t.Errorf("%s: a start misses that, or leaves %q", want, damageIn(t, r.disk))
+		}
+	}
+	f("the file is missing", func(r *journalRig, path string) error { return r.disk.Remove(path) })
+	f("an entry is damaged", func(r *journalRig, path string) error {
+		file, err := r.disk.Open(path)
+		if err != nil {
+			return err
+		}
+		_, err = file.WriteAt([]byte("junk"), 100)
+		return errors.Join(err, file.Close())
+	})
+}
