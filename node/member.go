@@ -10,6 +10,7 @@ import (
 	"millrace/engine/model"
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/meta/controller"
 	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/replication"
@@ -30,7 +31,8 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	if err := n.fencePreviousRun(ctx, client); err != nil {
 		return fmt.Errorf("fence the broker's previous run: %w", err)
 	}
-	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, image) })
+	pasts := map[model.ShardID]controller.Past{}
+	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image) })
 	registered, err := client.RegisterMember(ctx, registration)
 	for errors.Is(err, meta.ErrUnknownOutcome) { // the command is idempotent
 		registered, err = client.RegisterMember(ctx, registration)
@@ -45,13 +47,14 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	n.RPC.Join(registered.Epoch)
 	n.Control = control.New(control.Options{
 		Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, RPC: n.RPC, Client: n.Controller,
-		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger,
+		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger, Pasts: pasts,
 	})
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,
 			Address: n.peerAddress, Shard: n.reconciler.shard, Tier: n.Tier, Controller: n.Controller, Logger: n.Logger})
 		n.Replication.Apply(everyTopic(image), n.Settings())
 	})
+	n.Control.ExtendLogsWith(n.Replication.Extend)
 	n.Health.Join(n.Replication, n.session, n.Control.Leased)
 	return nil
 }
@@ -72,8 +75,10 @@ func (n *Node) fencePreviousRun(ctx context.Context, client *cluster.Client) err
 	return err
 }
 
-// addEvidence records in r which logs still hold every record that this broker acknowledged in its previous run.
-func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
+// addEvidence records in r which logs still hold every record that this broker acknowledged in its previous run. No log
+// counts after a power cut, even if all of it was fsynced: a wrong bit near its end looks like a torn write, and a leader that was
+// short by it would make the others truncate. The logs are compared instead, for which pasts gets what else is known of them.
+func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]controller.Past, image *cluster.Image) {
 	previous := image.Broker(n.ID)
 	n.newcomer = previous == nil || previous.LevelMax < cluster.LevelCluster
 	if previous == nil {
@@ -89,10 +94,16 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 			}
 			shard, evidence := n.Dirs.Shard(id), n.Dirs.Evidence(id, previous.Epoch)
 			r.Blank = r.Blank && evidence == datadir.Lost && (shard == nil || !shard.HasLog())
-			if shard != nil && (evidence == datadir.Intact || evidence == datadir.Synced && image.AlwaysFsynced(topic, previous)) {
+			if shard != nil && evidence == datadir.Intact {
 				intact = append(intact, id)
-			} else {
-				lost = append(lost, id)
+				continue
+			}
+			lost = append(lost, id)
+			if shard != nil && image.AlwaysFsynced(topic, previous) {
+				pasts[id] = controller.Past{
+					Confirmed: evidence == datadir.Synced && topic.Partitions[i].Eligible(n.ID),
+					Suspect:   evidence == datadir.Lost || shard.RecoveredShort(),
+				}
 			}
 		}
 	}

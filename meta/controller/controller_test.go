@@ -114,18 +114,45 @@ func TestLongest(t *testing.T) {
 			t.Errorf("%v: %v, %t, want broker %d", tails, got, ok, want)
 		}
 	}
-	tail := func(id, epoch int32, end int64) Tail { return Tail{s.sessions(id)[0], epoch, end, 0} }
+	tail := func(id, epoch int32, end int64) Tail {
+		return Tail{Session: s.sessions(id)[0], LastEpoch: epoch, LogEnd: end}
+	}
+	from := func(start int64, t Tail) Tail { t.LogStart = start; return t }
 	f(2, false, tail(1, 1, 9), tail(2, 2, 5), tail(3, 2, 4))
 	f(3, false, tail(1, 1, 9), tail(2, -1, -1), tail(3, -1, 12)) // emptied by retention
 	f(2, false, tail(1, 2, 5), tail(2, -1, 7), tail(3, 1, 9))
 	f(1, false, tail(1, 2, 5), tail(2, -1, 4), tail(3, 1, 9))
 	f(1, false, tail(1, -1, 0), tail(2, -1, 0), tail(3, -1, 0))
-	f(2, false, tail(1, 2, 9), Tail{s.sessions(2)[0], 2, 9, 5}, Tail{s.sessions(3)[0], 2, 8, 7}) // after a DeleteRecords
+	f(2, false, tail(1, 2, 9), from(5, tail(2, 2, 9)), from(7, tail(3, 2, 8))) // after a DeleteRecords
 	f(0, true, tail(1, 1, 9), tail(2, 1, 9))
 	s.fence(3)
 	f(0, true, tail(1, -1, -1), tail(2, -1, -1))
 	f(0, false, tail(1, -1, 0), tail(2, -1, 0))
 	f(1, true, tail(1, -1, 0), tail(2, -1, 0))
+}
+
+func TestV34LongestWeighsWhatReplicasKnowOfTheirPast(t *testing.T) {
+	s := newState(t)
+	s.fence(1)
+	s.reboot(1, 2, 3)
+	f := func(want int32, unclean bool, tails ...Tail) {
+		t.Helper()
+		if got, ok := Longest(s.Image(), s.partition(), tails, unclean); got.NodeID != want || ok != (want != 0) {
+			t.Errorf("%v: %v, %t, want broker %d", tails, got, ok, want)
+		}
+	}
+	tail := func(id int32, past Past, epoch int32, from, end int64) Tail {
+		return Tail{Session: s.sessions(id)[0], Past: past, LastEpoch: epoch, LogEnd: end, Epochs: []EpochStart{{epoch, from}}}
+	}
+	sound, suspect := Past{Confirmed: true}, Past{Confirmed: true, Suspect: true}
+	f(2, false, tail(1, Past{}, 5, 90, 95), tail(2, sound, 4, 0, 100), tail(3, sound, 4, 0, 100)) // 1 led, but nobody followed
+	f(1, false, tail(1, Past{}, 5, 90, 95), tail(2, suspect, 4, 0, 80), tail(3, suspect, 4, 0, 90))
+	f(1, false, tail(1, Past{}, 5, 90, 95), tail(2, Past{}, 4, 0, 100), tail(3, Past{}, 4, 0, 100)) // old copies
+	f(3, false, tail(1, Past{}, 4, 0, 9), tail(2, suspect, 4, 0, 100), tail(3, sound, 4, 0, 100))
+	s.fence(1)
+	f(3, false, tail(2, suspect, 4, 0, 80), tail(3, sound, 4, 0, 90))
+	f(0, false, tail(2, suspect, 4, 0, 80), tail(3, suspect, 4, 0, 90))
+	f(3, true, tail(2, suspect, 4, 0, 80), tail(3, suspect, 4, 0, 90))
 }
 
 func TestRebalancerWaitsForAStableBrokerAndMovesInSteps(t *testing.T) {

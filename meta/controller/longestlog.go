@@ -13,6 +13,25 @@ type Tail struct {
 	LastEpoch int32 // Leader epoch of the last record, or -1 if there is none.
 	LogEnd    int64 // -1 if the log cannot be read.
 	LogStart  int64 // 0 from a node of an earlier release.
+	Past
+	// Epochs tells where the log's last few leader epochs begin. A node of an earlier release leaves it empty.
+	Epochs []EpochStart `json:",omitempty"`
+	// Remnants means that intact appends may lie beyond damage at which recovery has cut the log.
+	Remnants bool `json:",omitempty"`
+}
+
+// Past is what a broker knew of a replica when it registered. It is known only for partitions with flush.messages=1.
+type Past struct {
+	// Confirmed means that the replica was eligible, so that its log has no record in the place of a committed one.
+	Confirmed bool `json:",omitempty"`
+	// Suspect means that its files showed damage, or a torn write, which looks the same.
+	Suspect bool `json:",omitempty"`
+}
+
+// EpochStart is the offset of a leader epoch's first record.
+type EpochStart struct {
+	Epoch  int32
+	Offset int64
 }
 
 // Comparable reports whether an offline partition's logs should be compared now to elect a leader. Unless the election is
@@ -33,10 +52,13 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 			return leader, false
 		}
 	}
-	best := Tail{LastEpoch: -1, LogEnd: -1}
+	absent := len(tails) < len(p.Replicas) && !unclean
+	if absent && allSuspect(p, tails) { // The replica that is down may have what the others have lost.
+		return leader, false
+	}
+	best, witness := Tail{LastEpoch: -1, LogEnd: -1}, lastEligible(p, tails)
 	for _, t := range tails {
-		// Of equal logs, one that has missed a DeleteRecords would bring the records back.
-		if cmp.Or(cmp.Compare(t.LastEpoch, best.LastEpoch), cmp.Compare(t.LogEnd, best.LogEnd), cmp.Compare(t.LogStart, best.LogStart)) > 0 {
+		if compareTails(t, best) > 0 && !contradicts(t, witness) {
 			best = t
 		}
 	}
@@ -46,8 +68,45 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 		}
 	}
 	// Do not elect a wiped replica, which would make one that is merely down truncate its log.
-	if best.LogEnd < 0 || best.LogEnd == 0 && len(tails) < len(p.Replicas) && !unclean {
+	if best.LogEnd < 0 || best.LogEnd == 0 && absent {
 		return leader, false
 	}
 	return best.Session, true
+}
+
+// compareTails orders logs by their ends. Of equal logs, a suspect one may have lost its beginning, and one that has missed a
+// DeleteRecords would bring the records back.
+func compareTails(a, b Tail) int {
+	if order := cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.LogEnd, b.LogEnd)); order != 0 {
+		return order
+	}
+	switch {
+	case a.Suspect == b.Suspect:
+		return cmp.Compare(a.LogStart, b.LogStart)
+	case a.Suspect:
+		return -1
+	}
+	return 1
+}
+
+// allSuspect reports whether every last known eligible replica shows signs of damage.
+func allSuspect(p *cluster.Partition, tails []Tail) bool {
+	return !slices.ContainsFunc(tails, func(t Tail) bool { return !t.Suspect && slices.Contains(p.LastKnownELR(), t.NodeID) })
+}
+
+// lastEligible returns the tail of the replica that lost its eligibility last, which it did by registering.
+func lastEligible(p *cluster.Partition, tails []Tail) (last Tail) {
+	for _, t := range tails {
+		if slices.Contains(p.LastKnownELR(), t.NodeID) && t.Session.Epoch > last.Session.Epoch {
+			last = t
+		}
+	}
+	return last
+}
+
+// contradicts reports whether t has records of a later epoch at offsets that the witness has confirmed. They were never committed,
+// while the witness's may have been: a leader commits the records of earlier epochs without writing any of its own.
+func contradicts(t, witness Tail) bool {
+	return witness.Confirmed && witness.LastEpoch >= 0 &&
+		slices.ContainsFunc(t.Epochs, func(e EpochStart) bool { return e.Epoch > witness.LastEpoch && e.Offset < witness.LogEnd })
 }

@@ -9,9 +9,11 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/logs"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/meta/controller"
 	"millrace/netio/peer"
 	"millrace/node/replica"
 	"millrace/node/rpc"
@@ -30,6 +32,7 @@ type Options struct {
 	Settings func() *config.Resolver
 	Traits   func() cluster.Traits
 	Logger   *slog.Logger
+	Pasts    map[model.ShardID]controller.Past // of the replicas that did not register as intact; may be empty
 }
 
 // Agent is one broker's part in the control plane. It is safe for concurrent use.
@@ -44,6 +47,8 @@ type Agent struct {
 	term  atomic.Pointer[term] // nil unless this node is the controller
 
 	hearsay atomic.Pointer[replica.Hearsay] // empty while the broker has a lease
+
+	salvageWarnings logs.Limiter
 }
 
 // New returns the agent of a registered broker. It acts as the controller whenever its node leads Raft.
@@ -53,6 +58,7 @@ func New(o Options) *Agent {
 	a.lease.Store(&lease{grantor: cluster.NoLeader})
 	a.hearsay.Store(new(replica.Hearsay))
 	tailsQuery.Answer(o.RPC, a.localTails)
+	salvageQuery.Answer(o.RPC, a.localSalvage)
 	successorsQuery.Answer(o.RPC, a.listSuccessors)
 	o.Peers.Handle(peer.Control, a.serveHeartbeats)
 	a.workers.Go(a.runTerms)
@@ -65,6 +71,7 @@ func (a *Agent) Start() {
 	a.workers.Go(a.reportLease)
 	a.workers.Go(a.timeController)
 	a.workers.Go(a.followSuccessors)
+	a.workers.Go(a.discardRemnants)
 }
 
 // Close stops the agent.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
@@ -13,6 +14,9 @@ import (
 )
 
 const tailsQuery rpc.Query[[]model.ShardID, []controller.Tail] = "tails"
+
+// tailEpochsMax limits the leader epochs that a tail lists.
+const tailEpochsMax = 8
 
 // runElections runs the elections that the state machine cannot decide by itself: by longest log, and back to preferred
 // replicas.
@@ -95,7 +99,8 @@ func (a *Agent) compareLogs(
 			slices.SortFunc(tails[i], func(a, b controller.Tail) int {
 				return slices.Index(p.Replicas, a.NodeID) - slices.Index(p.Replicas, b.NodeID)
 			})
-			if leader, ok := controller.Longest(image, p, tails[i], unclean(id.Topic)); ok {
+			if leader, ok := controller.Longest(image, p, tails[i], unclean(id.Topic)); ok &&
+				(a.salvage(ctx, image, id, leader, tails[i]) || unclean(id.Topic)) {
 				elections[i].Leader, elections[i].PartitionEpoch = leader, p.PartitionEpoch
 			}
 		}
@@ -142,11 +147,28 @@ func (a *Agent) localTails(ctx context.Context, ids []model.ShardID) ([]controll
 	}
 	tails := make([]controller.Tail, len(ids))
 	for i, id := range ids {
-		tails[i] = controller.Tail{Session: a.o.Session, LastEpoch: -1, LogEnd: -1}
+		tails[i] = controller.Tail{Session: a.o.Session, LastEpoch: -1, LogEnd: -1, Past: a.o.Pasts[id]}
 		if shard := a.o.Shard(id); shard != nil && !shard.State().Quarantined {
 			tails[i].LogEnd, tails[i].LastEpoch, _ = shard.Tail()
-			tails[i].LogStart = shard.State().LogStart
+			tails[i].LogStart, tails[i].Remnants = shard.State().LogStart, shard.HasRemnants()
+			tails[i].Epochs = lastEpochs(shard, tails[i].LastEpoch)
 		}
 	}
 	return tails, nil
+}
+
+// lastEpochs returns where the newest leader epochs of a log begin, from epoch down. An epoch that retention has cut is given
+// as beginning at the log start.
+func lastEpochs(shard *engine.Shard, epoch int32) (starts []controller.EpochStart) {
+	for logStart := shard.State().LogStart; epoch > 0 && len(starts) < tailEpochsMax; {
+		previous, start := shard.EndOffsetForEpoch(epoch - 1)
+		if start < 0 {
+			break
+		}
+		starts, epoch = append(starts, controller.EpochStart{Epoch: epoch, Offset: start}), previous
+		if start <= logStart {
+			break
+		}
+	}
+	return starts
 }
