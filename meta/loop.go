@@ -41,6 +41,7 @@ type loop struct {
 	office   office
 	election election
 	audit    audit
+	doubt    *doubt // nil unless the log may have lost its end
 
 	applied       uint64
 	appliedTerm   uint64
@@ -107,6 +108,7 @@ func (l *loop) serve() error {
 			event(l)
 		case <-ticks:
 			l.tick()
+			l.reviewDoubt()
 		case <-l.election.due:
 			l.campaignEarly()
 		case <-n.stop:

@@ -77,7 +77,7 @@ func parseMessage(from uint64, message []byte) (func(*loop), error) {
 // step passes a message to Raft, unless it is one that must be dropped.
 func (l *loop) step(from uint64, m *raftpb.Message) {
 	drop := false
-	if m.GetTo() != l.self() {
+	if m.GetTo() != l.self() || l.withholds(from, m) {
 		return
 	}
 	switch m.GetType() {

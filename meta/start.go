@@ -17,6 +17,7 @@ const replayTarget = 100 * time.Millisecond
 // campaigns immediately and applies its whole log.
 func (l *loop) open() error {
 	n, began := l.node, time.Now()
+	invalid := invalidRecord(n.options.FS, n.options.Dir) // before Pebble replaces its logs
 	var err error
 	l.store, err = openStore(&n.options, n.fence, &n.metrics)
 	if err != nil {
@@ -33,6 +34,9 @@ func (l *loop) open() error {
 	}
 	if err := l.drive(); err != nil {
 		return err
+	}
+	if !l.beginDoubt(invalid) { // Otherwise the log stays, so that another restart doubts too.
+		l.releaseLogs()
 	}
 	if l.soleVoter() {
 		if err := l.leadAlone(); err != nil {
@@ -204,10 +208,13 @@ func (l *loop) verify() error {
 		}
 	}
 	l.copied = saved != nil && saved.index == last
-	if err := l.store.held.release(); err != nil {
-		o.Logger.Warn("old meta log cannot be removed", "err", err)
-	}
 	return nil
+}
+
+func (l *loop) releaseLogs() {
+	if err := l.store.held.release(); err != nil {
+		l.node.options.Logger.Warn("old meta log cannot be removed", "err", err)
+	}
 }
 
 func (l *loop) load() error {

@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/offline"
 	"millrace/diskio"
 	"millrace/engine/inspect"
 	"millrace/engine/model"
@@ -93,6 +95,11 @@ func (a *App) inspect(f *inspectFlags) error {
 	role, unknown := broker.RoleOf(f.dir)
 	if unknown == nil {
 		err = i.directory(role)
+	}
+	if err == nil && unknown == nil && len(f.topics)+len(f.partitions) == 0 {
+		if damage := offline.CheckState(a.Context, f.dir); damage != nil {
+			err = i.damage(&inspect.Damage{Path: filepath.Join(f.dir, "meta"), Offset: -1, Err: damage})
+		}
 	}
 	if err == nil {
 		err = inspect.Walk(f.dir, fs, i.visitor())

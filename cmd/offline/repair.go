@@ -111,3 +111,18 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 		report(fmt.Sprintf("  the damaged state %s kept in %s", verb, repaired.Aside))
 	}
 }
+
+// CheckState returns the damage of the cluster state in a data directory, or nil. A broker may be running there.
+func CheckState(ctx context.Context, dir string) error {
+	check := func() error {
+		return meta.Check(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: NewMachines()})
+	}
+	first := check()
+	if first == nil {
+		return nil
+	}
+	if again := check(); again == nil || again.Error() != first.Error() { // The files have changed meanwhile.
+		return nil
+	}
+	return first
+}
