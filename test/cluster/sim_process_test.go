@@ -42,6 +42,7 @@ func (s *simulation) processFaults() []simFault {
 	}
 	if s.durable {
 		faults = append(faults, simFault{"power cut of all", needsAllNodes | needsReplicas, s.crashAll(s.cutPower)})
+		faults = append(faults, s.rotFaults()...)
 	}
 	return faults
 }

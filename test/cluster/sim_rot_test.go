@@ -1,0 +1,292 @@
+//go:build sim
+
+package cluster
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/cmd/broker"
+	"millrace/diskio/disktest"
+	"millrace/engine/indexstore"
+	"millrace/engine/ondisk"
+	bt "millrace/test/brokertest"
+)
+
+// rotFaults damage one node while all hosts are without power. They need an fsync of every append.
+func (s *simulation) rotFaults() []simFault {
+	afterPowerCut := func(name string, damage func(*bt.Node)) simFault {
+		return simFault{name + " after a power cut of all", needsAllNodes | needsReplicas, func(n *bt.Node) func() {
+			restart := s.crashAll(s.cutPower)(n)
+			damage(n)
+			return func() { restart(); s.repairIfRefused(n) }
+		}}
+	}
+	return []simFault{
+		afterPowerCut("rot in the journal", s.rotJournal),
+		afterPowerCut("lost journal", s.loseJournal),
+		afterPowerCut("rot in fsynced tails", s.rotTails),
+		afterPowerCut("rot in the index store", s.rotIndexStore),
+		afterPowerCut("rot in the Raft log", s.rotRaftLog),
+	}
+}
+
+// rotSeveral damages two nodes while all hosts are without power. It runs alone, since the third replica must be in sync.
+func (s *simulation) rotSeveral(n *bt.Node) (end func()) {
+	restart := s.crashAll(s.cutPower)(n)
+	for _, victim := range []*bt.Node{n, bt.Pick(s.Others(n)...)} {
+		for range 2 {
+			bt.Pick(s.rotJournal, s.loseJournal, s.rotTails, s.rotIndexStore)(victim)
+		}
+	}
+	return restart
+}
+
+// repairIfRefused follows the advice of a node that finds its cluster state damaged.
+func (s *simulation) repairIfRefused(n *bt.Node) {
+	s.await("the damaged node is ready or refuses", func() bool { return n.Ready() || !n.Alive() })
+	if !n.Alive() && strings.Contains(lastLine(n), "--repair") {
+		s.check(bt.RunOn(n.Host(), func() error {
+			return broker.Repair(s.t.Context(), n.DataDir, n.Disk(), true, func(line string) { bt.Note("repair: %s", line) })
+		}))
+		n.Spawn(s.t)
+	}
+}
+
+// filesIn lists the files of a folder in a node's data directory whose names contain a text.
+func filesIn(n *bt.Node, folder, text string) (paths []string) {
+	names, _ := n.Disk().List(filepath.Join(n.DataDir, folder))
+	for _, name := range names {
+		if strings.Contains(name, text) {
+			paths = append(paths, filepath.Join(n.DataDir, folder, name))
+		}
+	}
+	return paths
+}
+
+func (s *simulation) contentOf(n *bt.Node, path string) []byte {
+	b, err := ondisk.ReadFile(n.Disk(), path, 64<<20)
+	s.check(err)
+	return b
+}
+
+// rotFile flips a bit from a position on, but not in the zeros at the file's end. It prefers the newest bytes, whose damage looks
+// most like a torn write.
+func (s *simulation) rotFile(n *bt.Node, path string, from int64) {
+	if end := int64(len(bytes.TrimRight(s.contentOf(n, path), "\x00"))); end > from {
+		s.flipBitAt(n, path, end-1-rand.Int64N(min(end-from, bt.Pick[int64](100, 5000, end))))
+	}
+}
+
+func (s *simulation) rotJournal(n *bt.Node) {
+	for _, path := range filesIn(n, "journal", "") {
+		s.rotFile(n, path, 0)
+	}
+}
+
+func (s *simulation) loseJournal(n *bt.Node) {
+	for _, path := range filesIn(n, "journal", "") {
+		s.check(n.Disk().Remove(path))
+	}
+}
+
+// rotTails flips a bit in about half of the segments that have bytes after their shard's checkpoint.
+func (s *simulation) rotTails(n *bt.Node) {
+	s.check(bt.RunOn(n.Host(), func() error {
+		records, err := indexstore.ReadRecords(filepath.Join(n.DataDir, indexstore.DirName))
+		for _, path := range segmentsOf(n) {
+			id, _ := ondisk.ParseShardName(filepath.Base(filepath.Dir(path)))
+			number, generation, _ := ondisk.ParseSegmentName(filepath.Base(path))
+			var checkpoint ondisk.CheckpointValue
+			if r := records[id]; r != nil && r.Checkpoint != nil {
+				checkpoint = *r.Checkpoint
+			}
+			switch {
+			case err != nil || generation > 1 || number < checkpoint.Segment || rand.IntN(2) == 0:
+			case number == checkpoint.Segment:
+				s.rotFile(n, path, checkpoint.Position)
+			default:
+				s.rotFile(n, path, 0)
+			}
+		}
+		return nil
+	}))
+}
+
+func (s *simulation) rotIndexStore(n *bt.Node) {
+	if paths := filesIn(n, indexstore.DirName, bt.Pick(".log", ".log", ".sst", "MANIFEST")); len(paths) > 0 {
+		s.rotFile(n, bt.Pick(paths...), 0)
+	}
+}
+
+func (s *simulation) rotRaftLog(n *bt.Node) {
+	if paths := filesIn(n, "meta", ".log"); len(paths) > 0 {
+		s.rotFile(n, slices.Max(paths), 0)
+	}
+}
+
+// afterPowerCut fills a topic with 50 records for each partition, and cuts the power of all hosts.
+func afterPowerCut(t *testing.T, partitions int, body func(*simulation, *fsyncedTopic), configs ...string) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		f := s.newFsyncedTopic(partitions, configs...)
+		s.crashAll(s.kill)(nil) // The topic is then older than the brokers' sessions.
+		s.start()
+		f.preferNode1()
+		f.fill(50)
+		for _, n := range s.Nodes {
+			n.CutPower(disktest.CrashDrop)
+		}
+		body(s, f)
+	})
+}
+
+// rotRecord flips a bit of a record of partition 0, in the node's journal and segments.
+func (s *simulation) rotRecord(n *bt.Node, offset int) {
+	for _, path := range append(filesIn(n, "journal", ""), segmentsOf(n)...) {
+		if at := bytes.Index(s.contentOf(n, path), []byte(fsyncedValue(0, offset))); at >= 0 {
+			s.flipBitAt(n, path, int64(at))
+		}
+	}
+}
+
+// rotDifferentRecords leaves no replica whole, but each record on two.
+func (s *simulation) rotDifferentRecords(f *fsyncedTopic) {
+	for i, offset := range rand.Perm(f.records)[:len(s.Nodes)] {
+		s.rotRecord(s.Nodes[i], offset)
+	}
+}
+
+func (s *simulation) wantLogged(n *bt.Node, text string) {
+	if !strings.Contains(n.Log(), text) {
+		s.t.Errorf("node %d has not logged %q", n.ID, text)
+	}
+}
+
+func TestV30BitInTheLeadersJournalLosesNoRecord(t *testing.T) {
+	afterPowerCut(t, fsyncedPartitions, func(s *simulation, f *fsyncedTopic) {
+		s.rotRecord(s.Nodes[0], bt.Pick(40, 49))
+		s.start()
+		f.wantAll(3)
+	})
+}
+
+func TestV31LostJournalsLoseNoRecord(t *testing.T) {
+	afterPowerCut(t, fsyncedPartitions, func(s *simulation, f *fsyncedTopic) {
+		for _, n := range s.Others(bt.Pick(s.Nodes...)) {
+			if len(filesIn(n, "journal", "")) > 0 {
+				s.loseJournal(n)
+				defer s.wantLogged(n, "journal file is missing")
+			}
+		}
+		s.start()
+		f.wantAll(3)
+	})
+}
+
+func TestV32BitsInDifferentRecordsOfAllReplicasLoseNone(t *testing.T) {
+	afterPowerCut(t, bt.Pick(1, fsyncedPartitions), func(s *simulation, f *fsyncedTopic) {
+		s.rotDifferentRecords(f)
+		s.Nodes[0].Spawn(s.t) // What lies beyond the damage must outlive a start.
+		time.Sleep(time.Second)
+		s.cutPower(s.Nodes[0])
+		s.start()
+		f.wantAll(3)
+	})
+}
+
+func TestV33PartitionWaitsForEveryReplicaAfterAPowerCut(t *testing.T) {
+	afterPowerCut(t, 1, func(s *simulation, f *fsyncedTopic) {
+		s.rotRecord(s.Nodes[0], 49)
+		s.rotRecord(s.Nodes[1], 49)
+		s.startWithout(s.Nodes[2], f)
+		s.start()
+		f.wantAll(3)
+	})
+}
+
+func TestV33OperatorGivesUpAReplicaThatNeverReturns(t *testing.T) {
+	afterPowerCut(t, 1, func(s *simulation, f *fsyncedTopic) {
+		s.rotRecord(s.Nodes[0], 20)
+		s.startWithout(s.Nodes[2], f)
+		_, err := s.command("topic", "elect", "--all", "--unclean", "--execute", "--broker", s.Nodes[0].Addr)
+		s.check(err)
+		f.wantAll(2)
+	})
+}
+
+// startWithout starts the other nodes, and checks that they elect no leader and say so.
+func (s *simulation) startWithout(absent *bt.Node, f *fsyncedTopic) {
+	for _, n := range s.Others(absent) {
+		n.Spawn(s.t)
+	}
+	time.Sleep(time.Minute)
+	bt.Want(s.t, "leader", f.partitions()[0].Leader, -1)
+	if out, err := s.command("cluster", "status", "--check", "--broker", s.Nodes[0].Addr); err == nil || !strings.Contains(out, "--unclean") {
+		s.t.Errorf("status: %v\n%s", err, out)
+	}
+}
+
+// Node 3 has missed the creation of a topic, and node 2 loses it to a wrong bit. Together they must not outvote node 1.
+func TestV35BitInTheRaftLogLosesNoChange(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		time.Sleep(beyondSession)
+		s.kill(s.Nodes[2])
+		time.Sleep(2 * beyondSession)
+		damaged, spec := s.Nodes[1], bt.NewTopicSpec("precious", 1, nil)
+		spec.ReplicationFactor = 2
+		s.Nodes[0].Request(s.t, bt.CreateTopicsRequest(false, spec), 7)
+		time.Sleep(time.Second)
+		s.crashAll(func(n *bt.Node) { n.CutPower(disktest.CrashDrop) })(nil)
+		path := slices.Max(filesIn(damaged, "meta", ".log"))
+		s.flipBitAt(damaged, path, int64(bytes.Index(s.contentOf(damaged, path), []byte(spec.Topic))))
+		damaged.Spawn(s.t)
+		s.Nodes[2].Spawn(s.t)
+		time.Sleep(15 * time.Second)
+		s.Nodes[0].Spawn(s.t)
+		s.repairIfRefused(damaged)
+		s.start()
+		for _, n := range s.Nodes {
+			bt.Want(s.t, "error code of the topic", n.Metadata(s.t, spec.Topic).Topics[0].ErrorCode, bt.ErrNone)
+		}
+	})
+}
+
+func TestV36BitsInIndexStoresAndTailsLoseNoRecord(t *testing.T) {
+	afterPowerCut(t, fsyncedPartitions, func(s *simulation, f *fsyncedTopic) {
+		s.rotDifferentRecords(f)
+		for _, n := range s.Nodes {
+			s.rotIndexStore(n)
+		}
+		s.start()
+		f.wantAll(3)
+	})
+}
+
+func TestV37SegmentsThatWereSetAsideAreRemoved(t *testing.T) {
+	afterPowerCut(t, 1, func(s *simulation, f *fsyncedTopic) {
+		for _, n := range s.Nodes { // No checkpoint shields the damage then.
+			s.check(n.Disk().RemoveAll(filepath.Join(n.DataDir, indexstore.DirName)))
+		}
+		s.rotDifferentRecords(f)
+		s.start()
+		f.wantAll(3)
+		time.Sleep(10 * time.Second)
+		setAside := 0
+		for _, n := range s.Nodes {
+			setAside += strings.Count(n.Log(), "segment is set aside")
+			if left := filesIn(n, filepath.Base(filepath.Dir(segmentsOfTopic(n, f.topic.ID)[0])), ".cut"); len(left) > 0 {
+				s.t.Errorf("node %d still has %v", n.ID, left)
+			}
+		}
+		if setAside == 0 {
+			s.t.Error("no segment was set aside")
+		}
+	}, "segment.ms", "1")
+}
