@@ -337,7 +337,7 @@ func (s *Store) refusal() error {
 	if err := s.blocked(); err != nil {
 		return err
 	}
-	if s.metrics.GatheredBytes.Exceeds(s.opts.GatherBytesMax) {
+	if s.metrics.GatheredBytes.Exceeds(min(s.opts.GatherBytesMax, s.space.gatherMax.Load())) {
 		s.metrics.Backpressured.Add(1)
 		return ErrBackpressure
 	}
