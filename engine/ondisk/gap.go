@@ -13,17 +13,20 @@ import (
 // GapSegment returns the file that covers the offsets from the segment's base up to end.
 func GapSegment(id model.ShardID, m *SegmentMeta, end int64) []byte {
 	b := make([]byte, SegmentHeaderSize)
-	header := SegmentHeader{
-		Shard: id, Number: m.Number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created,
-	}
+	header := m.Header(id)
 	header.Put(b)
-	for base := m.Base; base < end; {
-		h := GapHeader(id.Identity(), m.Epoch, base, end)
+	return AppendGap(b, id.Identity(), m.Epoch, m.Base, end)
+}
+
+// AppendGap encodes the empty appends that cover the offsets from base up to end.
+func AppendGap(dst []byte, identity uint32, epoch int32, base, end int64) []byte {
+	for base < end {
+		h := GapHeader(identity, epoch, base, end)
 		var frame [model.HeaderSize]byte
 		h.Put(frame[:])
-		b, base = append(b, frame[:]...), h.LastOffset+1
+		dst, base = append(dst, frame[:]...), h.LastOffset+1
 	}
-	return b
+	return dst
 }
 
 // GapHeader returns an empty append for the offsets from base up to end, or as many as one append can cover.

@@ -13,6 +13,7 @@ const (
 	LockName      = "LOCK"
 	ShardFileName = "shard.json"
 	EvidenceName  = "evidence.json"
+	ScrubName     = "scrub.json"
 	SegmentSuffix = ".msg"
 	// UnfinishedSuffix marks the output of a running compaction. The next start deletes such files.
 	UnfinishedSuffix = ".new"

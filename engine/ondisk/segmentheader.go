@@ -28,6 +28,11 @@ type SegmentHeader struct {
 	Created     int64 // milliseconds since the epoch
 }
 
+// Header returns the header of the segment's file.
+func (m *SegmentMeta) Header(id model.ShardID) SegmentHeader {
+	return SegmentHeader{Shard: id, Number: m.Number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created}
+}
+
 // Put writes the frame with its checksum into dst[:SegmentHeaderSize].
 func (h *SegmentHeader) Put(dst []byte) {
 	be := binary.BigEndian

@@ -1,0 +1,36 @@
+package ondisk
+
+import (
+	"bytes"
+	"errors"
+
+	"millrace/engine/model"
+)
+
+const (
+	placeholderValue = "lost"
+	placeholderBytes = model.HeaderSize + model.BlockHeaderSize + model.RecordOverhead + len(placeholderValue)
+)
+
+var errPlaceholder = errors.New("the records were damaged in the log that this one was copied from")
+
+// AppendPlaceholder encodes the append that a copy of a log holds in place of damaged records. It keeps the offsets, epoch,
+// timestamps and producer of h, so that the state derived from the log stays the same. Its only block has an inverted checksum.
+// So readers of every release refuse it as they refuse the damage, and it is mended in the same way.
+func AppendPlaceholder(dst []byte, h model.AppendHeader) []byte {
+	h.Kind, h.Flags, h.Codec, h.DeleteHorizon = model.KindData, h.Flags&model.FlagTransactional, model.CodecNone, 0
+	var b model.Builder
+	b.Begin(dst, h.Identity, &h, h.BaseOffset)
+	b.AddValue(h.BaseOffset, 0, []byte(placeholderValue))
+	out := b.Finish(nil)
+	for i := range model.BlockSumStart {
+		out[len(dst)+model.HeaderSize+i] ^= 0xFF
+	}
+	return out
+}
+
+// IsPlaceholder reports whether b begins with exactly what AppendPlaceholder encodes.
+func IsPlaceholder(b []byte, identity uint32) bool {
+	var h model.AppendHeader
+	return h.Parse(b, identity) == nil && int(h.Length) == placeholderBytes && bytes.HasPrefix(b, AppendPlaceholder(nil, h))
+}
