@@ -1,0 +1,142 @@
+package patch
+
+import (
+	"math"
+
+	"millrace/engine/model"
+)
+
+// OfferBytes is the size at which an offer ends. One append may exceed it.
+const OfferBytes = 1 << 20
+
+// Request asks for the appends at the offsets [From, End). It travels between nodes as JSON, like Offer.
+type Request struct {
+	From int64 `json:"from"`
+	End  int64 `json:"end"`
+	// Compact asks the log to be compacted below this offset soon, because its last offer was Stale.
+	Compact int64 `json:"compact,omitempty"`
+}
+
+// Offer is a log's answer to a Request. The zero value offers nothing.
+type Offer struct {
+	// Appends are all that the log has from the request's From up to Next. There is no offer unless Next is above From.
+	Appends []byte `json:"appends,omitempty"`
+	Next    int64  `json:"next"`
+	// Resume is the next offset that is worth asking for if there is no offer, or 0.
+	Resume int64 `json:"resume,omitempty"`
+	// Epoch is the leader epoch at the last offered offset, and EpochAtEnd that at the request's End, or -1.
+	Epoch      int32 `json:"epoch"`
+	EpochAtEnd int32 `json:"epoch_at_end"`
+	// Archived means that the appends are from files or objects of which the progress of compaction is unknown.
+	Archived bool `json:"archived,omitempty"`
+	Progress
+}
+
+// Progress says how far compaction has changed a log.
+type Progress struct {
+	Compacted bool  `json:"compacted,omitempty"` // it is or was a compacted log
+	Cleaned   int64 `json:"cleaned,omitempty"`   // the records that were superseded below this offset are gone
+	Purged    int64 `json:"purged,omitempty"`    // tombstones and markers below this offset may be gone
+}
+
+// Hole is the damage to be mended.
+type Hole struct {
+	Base, End int64 // offsets
+	Bytes     int64
+	Header    model.AppendHeader // zero unless the hole is one append whose header is intact
+	// Blind means that the state derived from the log does not reflect the hole's appends.
+	Blind bool
+}
+
+// Log is the damaged log.
+type Log struct {
+	Identity uint32
+	EpochAt  func(offset int64) int32 // -1 outside the log
+	Progress
+}
+
+// Verdict is the result of Judge. A higher one promises more.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Useless Verdict = iota // It lacks the records, or has those of another history.
+	Unfit                  // It has them, but the damaged log can get them only by being copied again.
+	Stale                  // It may be used once its log is compacted below Log.Level.
+	Usable
+)
+
+// Level returns the offset below which the log may have forgotten why a record is obsolete.
+func (l Log) Level() int64 { return max(l.Cleaned, l.Purged) }
+
+// Judge decides whether an offer may fill a hole from an offset on.
+func Judge(l Log, h Hole, from int64, o Offer) Verdict {
+	c, valid := examine(l.Identity, h, from, o)
+	if !valid || !sameHistory(l, h, o) {
+		return Useless
+	}
+	compacted, thinned := l.Compacted || o.Compacted, c.records < o.Next-c.base
+	switch {
+	case h.Blind && c.transactional:
+		return Unfit
+	case c.same:
+		return Usable
+	case !compacted && c.covered < o.Next-c.base:
+		return Useless
+	case !compacted && c.empties && (o.Archived || h.Bytes < OfferBytes):
+		return Useless // Empty appends also stand for records that were given up.
+	case !compacted:
+		return Usable
+	case o.Archived && (thinned || from < l.Level()):
+		return Useless
+	case from < l.Level() && o.Cleaned < l.Level():
+		return Stale // It may have records whose tombstone or abort marker this log has forgotten.
+	case thinned && min(o.Purged, o.Next) > max(l.Cleaned, from):
+		return Unfit // It may lack a tombstone that this log has yet to apply.
+	}
+	return Usable
+}
+
+// sameHistory also looks behind the hole, since a log that was recovered across it does not know which epochs began in it.
+func sameHistory(l Log, h Hole, o Offer) bool {
+	return o.Epoch == l.EpochAt(o.Next-1) || o.EpochAtEnd >= 0 && o.EpochAtEnd == l.EpochAt(h.End)
+}
+
+// content sums up the appends of an offer.
+type content struct {
+	base, records int64
+	covered       int64 // offsets that belong to an append
+	empties       bool
+	transactional bool
+	same          bool // They are those that the hole had.
+}
+
+func examine(identity uint32, h Hole, from int64, o Offer) (c content, valid bool) {
+	if o.Next <= from || o.Next > h.End {
+		return c, false
+	}
+	var last model.AppendHeader
+	c.base = from
+	next := h.Base // The log start may lie inside the first append.
+	for b := o.Appends; len(b) > 0; b = b[last.Length:] {
+		var err error
+		last, _, err = model.ScanAppend(b, identity, -1, math.MinInt32)
+		if err != nil || last.BaseOffset < next || last.LastOffset < from || last.LastOffset >= o.Next {
+			return c, false
+		}
+		next, c.covered = last.LastOffset+1, c.covered+last.LastOffset+1-last.BaseOffset
+		c.base, c.records = min(c.base, last.BaseOffset), c.records+int64(last.RecordCount)
+		c.empties = c.empties || last.Kind == model.KindEmpty
+		c.transactional = c.transactional || last.Flags&model.FlagTransactional != 0
+	}
+	// Compaction removes records in the same order everywhere, so an equal size means equal records.
+	c.same = c.base == h.Base && o.Next == h.End && int64(len(o.Appends)) == h.Bytes && (h.Header.Length == 0 || alike(h.Header, last))
+	return c, true
+}
+
+// alike ignores the delete horizon, which each replica sets by its own clock.
+func alike(a, b model.AppendHeader) bool {
+	a.Flags, a.DeleteHorizon = a.Flags&^model.FlagDeleteHorizon, 0
+	b.Flags, b.DeleteHorizon = b.Flags&^model.FlagDeleteHorizon, 0
+	return a == b
+}
