@@ -4,6 +4,7 @@
  * @typedef {{offline: number, under_min_isr: number, at_min_isr: number, under_replicated: number, reassigning: number}} Counts
  * @typedef {{node_id: number, lag: number, lag_seconds: number}} Lag
  * @typedef {{version: string, health: string, connections: number, free_bytes: number, damaged_shards: number,
+ *   damaged_ranges: number,
  *   filling?: string[]}} NodeReport
  * @typedef {Lag & {state: string, voter: boolean, peer_address: string, rack: string, leaders: number, replicas: number,
  *   in_sync: number, report: ?NodeReport, findings?: string[]}} ClusterNode
@@ -57,6 +58,7 @@ export const linesOf = (health) => health.split("\n").filter(Boolean);
 const complaints = ({ report, findings }) => !report ? findings ?? [] : [
   ...linesOf(report.health),
   ...report.damaged_shards ? [`damaged replicas that are not served: ${report.damaged_shards}`] : [],
+  ...report.damaged_ranges ? [`runs of damaged records, which "millrace cluster status" names: ${report.damaged_ranges}`] : [],
   ...(report.filling ?? []).map((directory) => `data directory ${directory} has less than 10% of its disk available`),
 ];
 

@@ -41,6 +41,9 @@ func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) erro
 	if err != nil {
 		return fmt.Errorf("appends for shard %s: %w: %w", sh.id, ErrCorrupt, err)
 	}
+	if run.placeholdersEnd > 0 {
+		done = placeholderCompletion{done, sh, suspicion{from: run.first.BaseOffset, end: run.placeholdersEnd}}
+	}
 	if start := sh.logStart.Load(); run.straddles(start) && !sh.Leads() && sh.list.Load().active() != nil {
 		// The append begins below the log start, so it needs a segment with a lower base offset than those left in the empty
 		// log.
@@ -67,6 +70,21 @@ type storedRun struct {
 	first    model.AppendHeader
 	lastBase int64
 	epoch    int32 // of the first append with records
+
+	placeholdersEnd int64 // the offset after the last placeholder, or 0
+}
+
+// placeholderCompletion has stored placeholders listed as damage, so that they are mended if the records turn up.
+type placeholderCompletion struct {
+	Completion
+	shard *Shard
+	at    suspicion
+}
+
+// Stored implements Completion.
+func (c placeholderCompletion) Stored(err error) {
+	c.shard.suspect(c.at)
+	c.Completion.Stored(err)
 }
 
 // straddles reports whether the first append has records and offset lies inside it.
@@ -74,7 +92,7 @@ func (r *storedRun) straddles(offset int64) bool {
 	return r.first.Kind != model.KindEmpty && r.first.BaseOffset < offset && offset <= r.first.LastOffset
 }
 
-// verifyStored checks the checksums and the order of one or more whole appends. Records are not parsed.
+// verifyStored checks the checksums and the order of one or more whole appends. Records are not parsed, and placeholders pass.
 func verifyStored(b []byte, identity uint32) (run storedRun, err error) {
 	if len(b) == 0 || len(b) > math.MaxInt32 {
 		return run, fmt.Errorf("%w: %d bytes", model.ErrMalformed, len(b))
@@ -82,8 +100,10 @@ func verifyStored(b []byte, identity uint32) (run storedRun, err error) {
 	run.epoch = math.MaxInt32
 	next, epoch := int64(0), int32(math.MinInt32)
 	for h := (model.AppendHeader{}); len(b) > 0; b = b[h.Length:] {
-		if err := h.Verify(b, identity); err != nil {
+		if err := h.Verify(b, identity); err != nil && !ondisk.IsPlaceholder(b, identity) {
 			return run, err
+		} else if err != nil {
+			run.placeholdersEnd = h.LastOffset + 1
 		}
 		if h.BaseOffset < next || h.LeaderEpoch < epoch && h.Kind != model.KindEmpty {
 			return run, fmt.Errorf("%w: offset %d in epoch %d after offset %d in epoch %d",

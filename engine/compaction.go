@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -23,9 +24,10 @@ type cleanState struct {
 	horizon atomic.Int64 // earliest time (ms) at which a tombstone below upTo may be removed, or 0 if there is none
 	held    atomic.Int64 // see compact.Result
 	cuts    atomic.Int64 // counts truncations, which may move the log end below the compacted range
-	damaged atomic.Bool  // compaction found corrupt data, and skips the shard until the next start
+	damaged atomic.Bool  // compaction found corrupt data, and skips the shard until that is mended or lost
+	wanted  atomic.Int64 // see wantCompacted
 
-	rewrites atomic.Int64 // segments swapped in since the start
+	rewrites atomic.Int64 // segments swapped in or mended since the start
 }
 
 // compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:
@@ -36,6 +38,7 @@ type compactionScheduler struct {
 	stop  chan struct{}
 	// reconfigured is signalled when the Upkeep settings change.
 	reconfigured chan struct{}
+	wake         chan struct{} // see wantCompacted
 
 	clock     ClockWatch
 	throttle  ioThrottle
@@ -44,7 +47,7 @@ type compactionScheduler struct {
 }
 
 func newCompactionScheduler(s *Store) *compactionScheduler {
-	c := &compactionScheduler{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1)}
+	c := &compactionScheduler{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	c.throttle.perSecond, c.throttle.stop = func() int64 { return s.upkeep.Load().CleanBytesPerSecond }, c.stop
 	return c
 }
@@ -58,6 +61,10 @@ func (c *compactionScheduler) run() {
 		case <-c.stop:
 			return
 		case <-c.reconfigured:
+		case <-c.wake:
+			if c.store.upkeep.Load().CleanInterval != math.MaxInt64 { // That turns compaction off.
+				c.compactDue(c.store.opts.Now(), time.Now())
+			}
 		case <-timer.C:
 			c.compactDue(c.store.opts.Now(), time.Now())
 		}
@@ -93,7 +100,8 @@ func (c *compactionScheduler) usable() bool {
 	return !c.store.closing.Load() && c.store.Failed() == nil
 }
 
-// rollIdle seals active segments that are older than max.compaction.lag.ms and receive no append that would roll them.
+// rollIdle seals active segments that are older than max.compaction.lag.ms and receive no append that would roll them, and
+// those that wantCompacted needs.
 func (c *compactionScheduler) rollIdle(now int64) {
 	for _, sh := range c.store.all() {
 		config := sh.config.Load()
@@ -101,7 +109,10 @@ func (c *compactionScheduler) rollIdle(now int64) {
 			continue
 		}
 		active := sh.list.Load().active()
-		if active != nil && !active.empty() && now-active.begun() >= config.MaxCompactionLag.Milliseconds() {
+		if active == nil || active.empty() {
+			continue
+		}
+		if now-active.begun() >= config.MaxCompactionLag.Milliseconds() || active.base < sh.cleaned.wanted.Load() {
 			sh.rollAndWait()
 		}
 	}
@@ -125,17 +136,12 @@ func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *compactionPl
 	return best
 }
 
-// failed logs and counts a failed compaction. Corrupt data disables compaction of the shard, whose records are then served
-// uncompacted.
+// failed logs and counts a failed compaction.
 func (c *compactionScheduler) failed(sh *Shard, err error) {
 	if errors.Is(err, errCleanStopped) || c.store.closing.Load() {
 		return
 	}
 	c.store.metrics.CleanErrors.Add(1)
-	if errors.Is(err, ErrCorrupt) {
-		sh.cleaned.damaged.Store(true)
-		c.store.metrics.UncleanableShards.Add(1)
-	}
 	c.store.log.Error("compaction failed", "shard", sh.id.String(), "topic", sh.name(), "again",
 		!sh.cleaned.damaged.Load(), "err", err)
 }
@@ -149,6 +155,7 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	if err := c.record(p); err != nil {
 		return err
 	}
+	p.shard.beginCompaction()
 	job, err := p.job()
 	if err != nil {
 		return err
@@ -158,8 +165,8 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 		if !p.stillValid(job) {
 			return errCleanStopped // for example, its input files were deleted
 		}
-		if errors.Is(err, ErrCorrupt) {
-			p.shard.noteDamage(job.Segments[len(job.Segments)-1].Meta.End, err)
+		if end := job.Segments[len(job.Segments)-1].Meta.End; errors.Is(err, ErrCorrupt) {
+			p.shard.suspendCompaction(end)
 		}
 		return err
 	}

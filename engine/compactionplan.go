@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"millrace/engine/compact"
@@ -22,7 +23,7 @@ type compactionPlan struct {
 }
 
 // planCompaction returns the segments that may be compacted, and whether that is due: by the dirty ratio, by
-// max.compaction.lag.ms, or because a tombstone has expired.
+// max.compaction.lag.ms, because a tombstone has expired, or for wantCompacted.
 func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	config := sh.config.Load()
 	if !config.CleanupCompact || sh.cleaned.damaged.Load() || sh.unusable() != nil {
@@ -59,6 +60,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 		return p, true
 	}
 	horizon := sh.cleaned.horizon.Load()
+	late = late || sh.cleaned.wanted.Load() > p.from
 	return p, dirty > 0 && (late || p.ratio > config.MinCleanableDirtyRatio) || horizon != 0 && horizon <= now
 }
 
@@ -87,19 +89,45 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		}
 	}
 	sh.mu.Unlock()
+	var err error
 	if replicated {
 		job.Recent = sh.recentAppends()
+		if err := p.addLost(job); err != nil {
+			return nil, err
+		}
 	}
-	var err error
 	job.Aborted, err = sh.transactions.allAborted(end)
 	return job, err
+}
+
+// addLost lets the job pass the damage that no replica can mend, or the log would grow for good. Other damage must stop it: a
+// tombstone that is mended later would not be applied.
+func (p *compactionPlan) addLost(job *compact.Job) error {
+	for _, d := range p.shard.Damage() {
+		if i := slices.Index(p.segments, d.segment); i >= 0 && d.State == DamageLost {
+			placeholders, err := p.shard.Placeholders(d, d.Base, d.End)
+			if err != nil {
+				return err
+			}
+			job.Segments[i].Lost = append(job.Segments[i].Lost, compact.Lost{From: d.From, To: d.To, Placeholders: placeholders})
+		}
+	}
+	return nil
+}
+
+// wantCompacted makes compaction due until it has passed an offset, whatever the dirty ratio. It does not block.
+func (sh *Shard) wantCompacted(offset int64) {
+	if offset = min(offset, sh.logEnd.Load()); offset > sh.Cleaned() {
+		sh.cleaned.wanted.Store(max(offset, sh.cleaned.wanted.Load()))
+		signal(sh.store.compaction.wake)
+	}
 }
 
 // stillValid reports whether the segments that the job has yet to process are still in the log, unchanged.
 func (p *compactionPlan) stillValid(job *compact.Job) bool {
 	p.shard.maintain.Lock()
 	defer p.shard.maintain.Unlock()
-	return p.replaced == len(p.segments) || p.current(p.segments[p.replaced:], job.Segments[p.replaced:])
+	return p.replaced == len(p.segments) || p.shard.unchanged(p.segments[p.replaced:], job.Segments[p.replaced:])
 }
 
 // lastAppends returns the last append of each producer whose last append ends below the given offset.

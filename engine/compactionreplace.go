@@ -4,31 +4,32 @@ import (
 	"fmt"
 
 	"millrace/engine/compact"
-	"millrace/engine/ondisk"
 )
 
-// replace swaps a compacted segment for the segments that it was built from. The order of steps lets recovery resolve a crash
-// at any point: the new file, already fsynced, gets its final name; the index store commits the swap; and only then are the old
-// files deleted.
+// replace swaps a compacted segment for the segments that it was built from.
 func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done *compact.Output) error {
-	sh, store := p.shard, c.store
-	old := p.segments[done.First : done.First+done.Count]
+	return p.shard.swapIn(p.segments[done.First:done.First+done.Count], job.Segments[done.First:], p.cuts, done, job.Unfinished)
+}
+
+// swapIn replaces segments that are still as described, after as many truncations. The order of steps lets recovery resolve a
+// crash at any point: the new file, already fsynced, gets its final name; the index store commits the swap; and only then are the
+// old files deleted.
+func (sh *Shard) swapIn(old []*segment, as []compact.Segment, cuts int64, done *compact.Output, unfinished string) error {
+	store := sh.store
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	// After a truncation, the records that superseded the removed ones may be gone.
-	if sh.cleaned.cuts.Load() != p.cuts || !p.current(old, job.Segments[done.First:]) {
+	if sh.cleaned.cuts.Load() != cuts || !sh.unchanged(old, as) {
 		return errCleanStopped
 	}
-	if err := store.fs.Rename(done.Path+job.Unfinished, done.Path); err != nil {
+	if err := store.fs.Rename(done.Path+unfinished, done.Path); err != nil {
 		return fmt.Errorf("rename segment %s: %w: %w", done.Path, ErrStorage, err)
 	}
 	if err := store.syncDir(sh.dir); err != nil {
 		return store.fail(err)
 	}
 	m := &done.Meta
-	s := newSegment(sh, &ondisk.SegmentHeader{
-		Shard: sh.id, Number: m.Number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created,
-	}, done.Path)
+	s := newSegment(sh, new(m.Header(sh.id)), done.Path)
 	s.restore(m)
 	s.sealed.Store(true)
 	s.index.replace(&segmentIndex{entries: done.Index}, m.Bytes, m.Bytes)
@@ -42,9 +43,8 @@ func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done 
 	return nil
 }
 
-// current reports whether the segments are still in the log, as the job describes them. The caller holds maintain.
-func (p *compactionPlan) current(segments []*segment, as []compact.Segment) bool {
-	sh := p.shard
+// unchanged reports whether the segments are still in the log, as described. The caller holds maintain.
+func (sh *Shard) unchanged(segments []*segment, as []compact.Segment) bool {
 	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, as)
 }
 

@@ -190,7 +190,7 @@ func (sh *Shard) markDeleted() bool {
 
 // clearFaults clears the shard's damage and quarantine state once the affected files are gone.
 func (sh *Shard) clearFaults() {
-	sh.damage.Store(nil)
+	sh.ruin.Store(nil)
 	sh.gapsEnd.Store(0)
 	if sh.quarantine.Swap(nil) != nil {
 		sh.store.metrics.QuarantinedShards.Add(-1)

@@ -46,6 +46,12 @@ var (
 	ErrNeedsLoad = errors.New("not in memory")
 	// ErrCorrupt means that stored bytes failed verification. The wrapping error names the segment and the position.
 	ErrCorrupt = ondisk.ErrCorrupt
+	// ErrNoCopy means that no donor has offered any of the damaged records.
+	ErrNoCopy = errors.New("no intact copy was found")
+	// ErrStaleCopy means that a donor has the damaged records, and has been asked to compact them first.
+	ErrStaleCopy = errors.New("a replica that has the records must first compact its log as far as this one")
+	// ErrUnfitCopy means that a donor has the damaged records, but they do not fit into this log.
+	ErrUnfitCopy = errors.New("a replica has the records, but this log can get them only by being copied again")
 	// ErrClock means that the clock differs too much from the time of the newest append; see Options.CheckClock.
 	ErrClock = errors.New("the clock is far off the newest records")
 	// ErrNotEmpty means that the data directory holds files of something else.
@@ -58,6 +64,9 @@ var (
 	errThinIndex  = errors.New("index entries are missing")
 	errRecordLost = errors.New("a segment is missing from the index store")
 )
+
+// errLogChanged ends work on a segment that was truncated, replaced or removed meanwhile.
+var errLogChanged = errors.New("the log has changed")
 
 // indexWrong reports whether err calls for rebuilding a segment's index. An unreadable segment does not.
 func indexWrong(err error) bool {

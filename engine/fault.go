@@ -3,25 +3,25 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"math"
-
-	"millrace/diskio"
 )
-
-// verifyBytes is the number of bytes that Verify checks. It exceeds the size of one follower pull.
-const verifyBytes = 16 << 20
 
 var errGaps = fmt.Errorf("%w: a repair replaced lost segments by empty ones", ErrCorrupt)
 
-// damage is an unreadable part of the log. It no longer matters once the log start reaches end.
-type damage struct {
+// ruin is damage that cannot be mended in place. It no longer matters once the log start reaches end.
+type ruin struct {
 	end int64
 	err error
 }
 
+// yielding is the reason why a shard should not lead in a leader epoch.
+type yielding struct {
+	epoch int32
+	err   error
+}
+
 // Fault returns the reason why this replica should leave the ISR, or nil. The error wraps ErrCorrupt if Reset would help: the
-// shard is quarantined, a read found corrupt data, or the shard is a follower that lacks records after a repair. Otherwise the
-// directory has failed or is full. Fault does not block.
+// shard is quarantined or condemned, or is a follower that lacks records after a repair. Otherwise the directory has failed
+// or is full, or the shard should not lead. Damage that Mend can replace is no fault. Fault does not block.
 func (sh *Shard) Fault() error {
 	sh = sh.Current()
 	if err := sh.store.Failed(); err != nil {
@@ -33,16 +33,20 @@ func (sh *Shard) Fault() error {
 	if err := sh.damaged(); err != nil {
 		return err
 	}
+	if y := sh.damage.yield.Load(); y != nil && y.epoch == sh.leaderEpoch.Load() && sh.Leads() {
+		return y.err
+	}
 	return sh.store.shortage()
 }
 
+// damaged returns the reason why the log has to be copied again, or nil.
 func (sh *Shard) damaged() error {
 	if q := sh.quarantine.Load(); q != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, q.err)
 	}
 	start := sh.logStart.Load()
-	if d := sh.damage.Load(); d != nil && d.end > start {
-		return d.err
+	if r := sh.ruin.Load(); r != nil && r.end > start {
+		return r.err
 	}
 	if sh.following.Load() && sh.gapsEnd.Load() > start {
 		return errGaps
@@ -50,44 +54,24 @@ func (sh *Shard) damaged() error {
 	return nil
 }
 
-// noteDamage records a failed read of offsets below end, unless the cause was a temporary resource shortage. It blocks.
-func (sh *Shard) noteDamage(end int64, err error) {
-	if diskio.Short(err) || !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrStorage) {
-		return
+// Condemn makes Fault ask for a new copy of the log, because the offsets below end cannot be mended in place. It blocks.
+func (sh *Shard) Condemn(end int64, cause error) {
+	if !errors.Is(cause, ErrCorrupt) {
+		cause = fmt.Errorf("%w: %w", ErrCorrupt, cause)
 	}
-	if !errors.Is(err, ErrCorrupt) {
-		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
-	}
-	if d := sh.damage.Load(); d == nil || d.end < end {
-		sh.damage.Store(&damage{end, err})
+	if r := sh.ruin.Load(); r == nil || r.end < end {
+		sh.ruin.Store(&ruin{end, cause})
 		sh.store.witness.lose(sh.id)
 		sh.store.witness.saveIfOpen()
 	}
 }
 
-// Verify checks the stored bytes from offset on, after a reader found them bad, so that Fault reports real damage. It blocks.
-func (r *Reader) Verify(offset int64) { r.verify(offset, verifyBytes) }
-
-func (r *Reader) verify(offset int64, bytes int) {
-	v := verification{identity: r.shard.identity}
-	defer v.Release()
-	for ; bytes > 0 && r.shard.damaged() == nil; offset, bytes = v.Next(), bytes-v.Len() {
-		if r.ReadStored(&v.Stored, offset, math.MaxInt64, bytes) != nil || v.Len() == 0 {
-			return
-		}
-		if err, s := Guard(&v), v.span.handle.segment; err != nil && !s.removed.Load() {
-			r.shard.noteDamage(v.Next(), fmt.Errorf("%w: %s or after: %w", ErrCorrupt, v.span.Place(), err))
-		}
+// Yield makes Fault report cause for as long as the shard leads in its current epoch, so that another replica takes over. nil
+// withdraws that. It does not block.
+func (sh *Shard) Yield(cause error) {
+	var y *yielding
+	if cause != nil {
+		y = &yielding{sh.leaderEpoch.Load(), fmt.Errorf("%w: %v", ErrStorage, cause)}
 	}
-}
-
-type verification struct {
-	Stored
-	identity uint32
-}
-
-// RunGuarded implements diskio.Guarded.
-func (v *verification) RunGuarded() error {
-	_, err := verifyStored(v.Bytes(), v.identity)
-	return err
+	sh.damage.yield.Store(y)
 }

@@ -203,7 +203,7 @@ func TestResetHealsDamageWhereverItIsInterrupted(t *testing.T) {
 		r.Reader().Verify(0)
 		r.must(r.Fault())
 		r.overwrite(260)
-		r.Reader().Verify(0)
+		r.Condemn(2, ErrUnfitCopy)
 		if !errors.Is(r.Fault(), ErrCorrupt) {
 			t.Fatalf("fault %v", r.Fault())
 		}
@@ -211,7 +211,8 @@ func TestResetHealsDamageWhereverItIsInterrupted(t *testing.T) {
 		finished = r.Reset(0) == nil
 		r.restart(disktest.CrashDrop)
 		r.Reader().Verify(0)
-		if r.Fault() != nil {
+		if r.Fault() != nil || r.Damage() != nil {
+			r.Condemn(2, ErrUnfitCopy)
 			r.must(r.Reset(0))
 		}
 		r.catchUp(leader)
@@ -270,7 +271,7 @@ func TestReadersTakeNoTruncationForDamage(t *testing.T) {
 			err := r.Reader().ReadBlocking(&sp, st.LogEnd-1, math.MaxInt64, 1)
 			r.Reader().Verify(st.LogEnd - 1)
 			if st.LogStart > st.HighWatermark || st.HighWatermark > st.LogEnd ||
-				err != nil && !errors.Is(err, ErrOffsetOutOfRange) || r.Fault() != nil {
+				err != nil && !errors.Is(err, ErrOffsetOutOfRange) || r.Fault() != nil || r.s.metrics.DamageFound.Load() > 0 {
 				t.Errorf("%+v, read %v, fault %v", st, err, r.Fault())
 				return
 			}

@@ -118,6 +118,8 @@ type Upkeep struct {
 	CleanBytesPerSecond int64
 	// ProducerExpiration is how long an idle producer's state is kept; default 24 hours.
 	ProducerExpiration time.Duration
+	// ScrubPeriod is the time within which every stored byte is verified; 0 means never.
+	ScrubPeriod time.Duration
 }
 
 // EnsureDefaults sets zero fields to their defaults.

@@ -41,7 +41,7 @@ func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error 
 		return r.ReadBlocking(sp, offset, upTo, maxBytes)
 	}
 	if errors.Is(err, ErrCorrupt) {
-		r.shard.noteDamage(offset+1, err)
+		r.verify(offset, 1)
 		err = r.readBehindDamage(sp, offset, upTo, maxBytes, err)
 	}
 	return err

@@ -62,7 +62,9 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 		}
 		if !r.changedSince(list) {
 			s.Release()
-			r.shard.noteDamage(in.next, err)
+			if suggestsDamage(err) {
+				r.verify(offset, 1)
+			}
 			return err
 		}
 	}

@@ -80,7 +80,7 @@ func (r *shardRecovery) cutAtLeadingHole() error {
 	blind := w.file.Level == Lost || w.file.Lost[sh.id.String()]
 	w.mu.Unlock()
 	if blind { // the stored log start may itself be lost, so keep the log until another replica can replace it
-		sh.noteDamage(r.segments[0].base+1, cause)
+		sh.Condemn(r.segments[0].base+1, cause)
 		return nil
 	}
 	r.cutAt, r.cause = start, cause

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 )
 
-// damagedSuffix marks the directory of a damaged shard that Reset replaced. Nothing removes it.
+// damagedSuffix marks the directory of a damaged shard that Reset replaced; see DamagedLog.
 const damagedSuffix = ".damaged"
 
 // divergedSuffix marks the directory of a shard that SetAside replaced. Nothing removes it.
@@ -86,6 +86,7 @@ func (sh *Shard) clearLog(start int64) {
 	sh.cleaned.upTo.Store(0)
 	sh.cleaned.horizon.Store(0)
 	sh.cleaned.held.Store(0)
+	sh.cleaned.wanted.Store(0)
 }
 
 // resetFiles renames the shard's directory, and then replaces the shard's entries in the index store.
@@ -115,8 +116,10 @@ func (sh *Shard) resetFiles(start int64, damage error, keep bool) error {
 		store.witness.unmark(sh.id)
 		switch {
 		case damage != nil:
-			store.log.Warn("damaged shard is set aside: remove it once the replica is in sync again", "shard", sh.id.String(),
+			store.log.Warn("damaged shard is set aside until its replacement is whole", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside, "err", damage)
+			store.verifier.setAside.Add(1)
+			signal(store.verifier.found)
 		case keep:
 			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside)

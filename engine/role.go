@@ -172,6 +172,9 @@ func (sh *Shard) assumeRole(spec ShardSpec) {
 
 // handOver retires a moved shard in one step. Its copy, which is not shared yet, takes over the role and the waiting appends.
 func (sh *Shard) handOver(to *Shard) {
+	for _, d := range sh.Damage() {
+		to.suspect(suspicion{from: d.Base, end: d.End})
+	}
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	to.resumeReplication(sh.highWatermark.Load(), sh.replicatedEnd)
@@ -184,7 +187,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())
 	to.purged.raise(sh.purged.offset.Load())
 	to.observer.Store(sh.observer.Load())
-	to.damage.Store(sh.damage.Load())
+	to.ruin.Store(sh.ruin.Load())
 	to.gapsEnd.Store(sh.gapsEnd.Load())
 	to.holdAcks, to.waiting, sh.waiting = sh.holdAcks, sh.waiting, nil
 	sh.successor.Store(to)

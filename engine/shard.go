@@ -39,7 +39,9 @@ type Shard struct {
 	leaderEpoch   atomic.Int32 // the newest known epoch, used for fencing; it may have no records
 	deleted       atomic.Bool
 	quarantine    atomic.Pointer[quarantine]
-	damage        atomic.Pointer[damage]
+	ruin          atomic.Pointer[ruin]
+	damage        damageList
+	suspicions    []suspicion  // guarded by the verifier's mu
 	gapsEnd       atomic.Int64 // end offset of the last gap segment
 	watchers      watchers
 	list          segmentSet

@@ -59,6 +59,7 @@ type Store struct {
 	compaction   *compactionScheduler
 	space        *spaceMonitor
 	verifier     *verifier
+	scrubber     *scrubber
 	progress     progress
 	loads        loads
 	stall        stall
@@ -168,6 +169,7 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.preallocator, s.writeback = newPreallocator(s.jobsStop), newWriteback(s.jobsStop)
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
+	s.scrubber = newScrubber(s)
 	return s
 }
 
@@ -201,6 +203,7 @@ func (s *Store) backgroundTasks() []backgroundTask {
 		{s.compaction.run, s.compaction.stop},
 		{s.space.run, s.space.stop},
 		{s.verifier.run, s.verifier.stop},
+		{s.scrubber.run, s.scrubber.stop},
 	}
 	for _, c := range s.committers {
 		tasks = append(tasks, backgroundTask{c.run, c.stop})
@@ -242,7 +245,7 @@ func (s *Store) SetSinks(sinks []Sink) {
 func (s *Store) SetUpkeep(u Upkeep) {
 	u.EnsureDefaults()
 	s.upkeep.Store(&u)
-	for _, changed := range []chan struct{}{s.compaction.reconfigured, s.expirer.reconfigured} {
+	for _, changed := range []chan struct{}{s.compaction.reconfigured, s.expirer.reconfigured, s.scrubber.reconfigured} {
 		signal(changed)
 	}
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"errors"
 	"fmt"
 
 	"millrace/engine/indexstore"
@@ -63,22 +62,53 @@ func (sh *Shard) Truncate(offset int64) error {
 	if err := sh.store.markUnclean(); err != nil {
 		return err
 	}
-	err := sh.truncateTo(offset)
-	if errors.Is(err, ErrCorrupt) {
-		sh.noteDamage(sh.logEnd.Load(), err)
+	return sh.truncateTo(offset)
+}
+
+// findCut returns the base offset and the position of the append that holds offset, also if its header is damaged.
+func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err error) {
+	cut, position, err = sh.reader.findAppend(new(Span), s, offset)
+	if !suggestsDamage(err) {
+		return cut, position, err
 	}
-	return err
+	var at ondisk.Stretch
+	if err := sh.survey(offset, func(_ *segment, st *ondisk.Stretch, _ []byte) bool { at = *st; return st.End <= offset }); err != nil {
+		return 0, 0, err
+	}
+	if at.End > offset && (at.HasHeader() || at.Base >= offset) {
+		return at.Base, at.From, nil
+	}
+	// A cut at the start of the damage would remove records that this replica has confirmed, so they must be mended first.
+	if d, known := sh.DamageAt(offset); !known || d.State == DamageLost {
+		sh.Condemn(sh.logEnd.Load(), err)
+	}
+	return 0, 0, err
+}
+
+// scanBelow is scanHeaders, but goes on behind damage.
+func (s *segment) scanBelow(position int64) (*headerScan, error) {
+	below, err := s.scanHeaders(position, nil)
+	if !suggestsDamage(err) {
+		return below, err
+	}
+	below = &headerScan{latest: ondisk.NoTimestamp, latestBase: -1, next: s.base}
+	return below, s.shard.survey(s.base, func(_ *segment, st *ondisk.Stretch, _ []byte) bool {
+		if below.next = st.End; st.HasHeader() && st.Header.MaxTimestamp > below.latest {
+			below.latest, below.latestBase = st.Header.MaxTimestamp, st.Base
+		}
+		return st.To < position
+	})
 }
 
 func (sh *Shard) truncateTo(offset int64) error {
 	list := sh.list.Load()
 	i := list.find(offset)
 	s := list.segments[i]
-	cut, position, err := sh.reader.findAppend(new(Span), s, offset)
+	cut, position, err := sh.findCut(s, offset)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
-	below, err := s.scanHeaders(position, nil)
+	below, err := s.scanBelow(position)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
@@ -148,6 +178,7 @@ func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) erro
 	}
 	checkpoint.write(b)
 	sh.cleaned.cuts.Add(1)
+	sh.cleaned.wanted.Store(min(sh.cleaned.wanted.Load(), cut))
 	if sh.cleaned.upTo.Load() > cut {
 		sh.cleaned.upTo.Store(cut)
 		b.SetCleaned(sh.id, ondisk.CleanedValue{UpTo: cut, Horizon: sh.cleaned.horizon.Load()})

@@ -1,36 +1,136 @@
 package engine
 
-// verifier is the goroutine that checks the bytes which a reader outside the engine has found bad.
+import (
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"millrace/diskio"
+	"millrace/engine/ondisk"
+)
+
+const (
+	// verifyBytes is the number of bytes that Verify checks. It exceeds the size of one follower pull.
+	verifyBytes = 16 << 20
+	// suspicionsMax limits the queued suspicions of one shard. Further ones widen the last.
+	suspicionsMax = 16
+)
+
+// verifier is the goroutine that locates the damage which others have met, and holds the list of damaged shards.
 type verifier struct {
-	suspects chan suspect
-	stop     chan struct{}
+	wake, stop chan struct{}
+	found      chan struct{} // see Store.DamageFound
+	changed    chan struct{} // the known damage should be saved
+
+	// setAside counts the damaged logs that this run has set aside. noneAt is one more than it was when the directory last held
+	// none, which saves listing it.
+	setAside, noneAt atomic.Int64
+
+	mu       sync.Mutex // a leaf, also below damageList.mu
+	suspects []*Shard
+	damaged  []*Shard
 }
 
-type suspect struct {
-	shard  *Shard
-	offset int64
-}
+// suspicion is a part of a log that may be damaged: the offsets [from, end), and at least so many bytes.
+type suspicion struct{ from, end, bytes int64 }
 
 func newVerifier() *verifier {
-	return &verifier{suspects: make(chan suspect, 16), stop: make(chan struct{})}
+	return &verifier{wake: make(chan struct{}, 1), stop: make(chan struct{}), found: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 }
 
-// Suspect has Reader.Verify run in the background. It does not block, and may drop the request, since a reader that is stuck at
-// real damage comes again.
+// Suspect has Reader.Verify run in the background. It does not block.
 func (sh *Shard) Suspect(offset int64) {
-	select {
-	case sh.store.verifier.suspects <- suspect{sh, offset}:
-	default:
+	if _, known := sh.DamageAt(offset); !known {
+		sh.suspect(suspicion{offset, offset + 1, verifyBytes})
 	}
+}
+
+// noteDamage has the log below end verified in the background, unless err is a temporary shortage. Recovery may call it. It does
+// not block.
+func (sh *Shard) noteDamage(end int64, err error) {
+	if suggestsDamage(err) {
+		sh.suspect(suspicion{end: end})
+	}
+}
+
+func suggestsDamage(err error) bool {
+	return !diskio.Short(err) && (errors.Is(err, ErrCorrupt) || errors.Is(err, ErrStorage))
+}
+
+func (sh *Shard) suspect(at suspicion) {
+	v := sh.store.verifier
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	switch n := len(sh.suspicions); {
+	case slices.Contains(sh.suspicions, at):
+	case n == suspicionsMax:
+		last := &sh.suspicions[n-1]
+		*last = suspicion{min(last.from, at.from), max(last.end, at.end), max(last.bytes, at.bytes)}
+	case n == 0:
+		v.suspects = append(v.suspects, sh)
+		fallthrough
+	default:
+		sh.suspicions = append(sh.suspicions, at)
+	}
+	signal(v.wake)
+}
+
+func (v *verifier) noteFound(sh *Shard, first bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if first {
+		v.damaged = append(v.damaged, sh)
+	}
+	signal(v.found)
+	signal(v.changed)
 }
 
 func (v *verifier) run() {
 	for {
 		select {
-		case s := <-v.suspects:
-			s.shard.Reader().Verify(s.offset)
+		case <-v.wake:
 		case <-v.stop:
 			return
 		}
+		for sh, all := v.take(); sh != nil; sh, all = v.take() {
+			for _, at := range all {
+				_ = sh.Current().locate(at) // After a shortage, the next reader or the scrubber finds the damage.
+			}
+		}
 	}
+}
+
+func (v *verifier) take() (sh *Shard, all []suspicion) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if len(v.suspects) == 0 {
+		return nil, nil
+	}
+	sh, v.suspects = v.suspects[0], v.suspects[1:]
+	all, sh.suspicions = sh.suspicions, nil
+	return sh, all
+}
+
+// Verify checks the stored bytes from offset on, after a reader found them bad, so that Shard.Damage lists real damage. It blocks.
+func (r *Reader) Verify(offset int64) { r.verify(offset, verifyBytes) }
+
+func (r *Reader) verify(offset, bytes int64) {
+	if _, known := r.shard.DamageAt(offset); !known {
+		_ = r.shard.locate(suspicion{offset, offset + 1, bytes}) // The reader has an error to report already.
+	}
+}
+
+// VerifyAll checks the whole log, so that Shard.Damage is complete. It blocks.
+func (r *Reader) VerifyAll() error { return r.shard.locate(suspicion{end: math.MaxInt64}) }
+
+// locate records the damage in a part of the log.
+func (sh *Shard) locate(at suspicion) error {
+	return sh.survey(at.from, func(_ *segment, st *ondisk.Stretch, _ []byte) bool {
+		if st.End > at.from {
+			at.bytes -= st.To - st.From
+		}
+		return st.End < at.end || at.bytes > 0
+	})
 }

@@ -38,6 +38,10 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 		return code
 	}
 	s.metrics.CorruptReads.Add(1)
+	if code == errcode.CorruptMessage && p.shard != nil && s.node.AwaitsMending(p.shard, p.offset) {
+		p.shard.Suspect(p.offset)
+		return errcode.KafkaStorageError // Clients retry this one, while CORRUPT_MESSAGE ends a Java consumer's poll.
+	}
 	suppressed, ok := s.damage.limiter.Allow(s.o.Now(), damageLogInterval)
 	if !ok {
 		return code

@@ -19,6 +19,7 @@ import (
 	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/health"
+	"millrace/node/mend"
 	"millrace/node/quota"
 	"millrace/node/replication"
 	"millrace/node/rpc"
@@ -52,6 +53,7 @@ type Node struct {
 	RPC         *rpc.Endpoint
 	Tier        *tier.Service
 	Health      *health.Monitor
+	Mender      *mend.Mender
 
 	// Set by Join; nil for a standalone broker.
 	Control     *control.Agent
@@ -96,8 +98,11 @@ func New(o Options) *Node {
 		Settings: n.Settings, Shard: n.reconciler.shard, Logger: o.Logger})
 	n.Health = health.New(health.Options{NodeID: n.ID, Config: o.Config.Cluster, Stores: o.Dirs.Stores(), Raft: o.Raft, Image: n.Image,
 		RPC: n.RPC, Work: n.Work, Logger: o.Logger})
+	n.Mender = mend.New(mend.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,
+		CatchUp: n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, Logger: o.Logger})
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	o.Cluster.OnChange(n.onChange)
+	n.Mender.Start()
 	return n
 }
 
@@ -129,6 +134,7 @@ func everyTopic(image *cluster.Image) cluster.Delta {
 
 // Close waits for queued deletions of shards. Call it before the directories are closed.
 func (n *Node) Close() {
+	n.Mender.Close()
 	n.Health.Close()
 	n.Tier.Close()
 	n.reconciler.close()

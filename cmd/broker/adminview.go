@@ -82,6 +82,7 @@ func (b *Broker) showAdmin() error {
 		admin.Limits(b.config, b.dirs.Disks),
 		admin.Cluster(b.node),
 		admin.Health(b.node),
+		admin.Damage(b.node),
 		admin.Store(b.node),
 		admin.Access(&b.node.Access.Metrics, b.access.auditDropped),
 		admin.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers),

@@ -19,6 +19,7 @@ import (
 
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
+	"millrace/node/mend"
 )
 
 type clusterStatus struct {
@@ -54,6 +55,8 @@ type nodeStatus struct {
 
 	Lacks    string   `json:"lacks,omitempty"`    // The logins or ACLs that other nodes enforce and this one does not.
 	Findings []string `json:"findings,omitempty"` // The stalls and the clock skew that the node reports.
+
+	Directories []mend.Report `json:"directories,omitempty"` // The scrubber and the damage of each data directory.
 }
 
 type partitionStatus struct {
@@ -165,7 +168,9 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	})
 	s.addFindings(ctx, c.Nodes)
 	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
+	s.addDirectories(ctx, c.Nodes)
 	c.advise()
+	c.adviseOnDamage()
 	if c.Store != nil { // still healthy: a rolling restart must not wait for the store
 		c.Advice = append(c.Advice, c.Store.advice()...)
 	}
@@ -323,6 +328,9 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 	}
 	fmt.Fprintf(w, "\n%s: %d offline, %d under-replicated, %d under min ISR, %d at min ISR, %d reassigning\n",
 		count(int64(c.Partitions), "partition"), c.Offline, c.UnderReplicated, c.UnderMinISR, c.AtMinISR, c.Reassigning)
+	if summary := c.scrubSummary(); summary != "" {
+		fmt.Fprintln(w, "scrubber:", summary)
+	}
 	if c.Store != nil {
 		escape.Fprintf(w, "object store %s: %s\n", c.Store.place(), c.Store.summary())
 	}

@@ -47,6 +47,13 @@ type Job struct {
 type Segment struct {
 	Path string
 	Meta ondisk.SegmentMeta
+	Lost []Lost // by position
+}
+
+// Lost is damage that nobody can mend, at the positions [From, To). Compaction reads its placeholders instead.
+type Lost struct {
+	From, To     int64
+	Placeholders []byte
 }
 
 // empty reports whether the segment has no appends.

@@ -41,7 +41,7 @@ func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
 
 // run reads the group and writes the records that are kept.
 func (p *cleanPass) run() error {
-	if len(p.group) > 1 {
+	if len(p.group) > 1 || len(p.group[0].Lost) > 0 { // A prefix cannot be copied up to the middle of what is lost.
 		if err := p.begin(); err != nil {
 			return err
 		}
@@ -161,6 +161,10 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 	}
 	if p.transactions.isAborted(h) {
 		return v, nil
+	}
+	if p.reader.placeholder {
+		p.transactions.retained[h.ProducerID] = true
+		return verdict{kept: 1}, nil
 	}
 	if err := p.parse(h, b, 0, p.keys.settled); err != nil {
 		return v, err

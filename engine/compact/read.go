@@ -26,6 +26,10 @@ type appendReader struct {
 	position  int64  // of the next append
 	limit     int64
 	next      int64 // the lowest valid base offset of the next append
+
+	lost        []Lost // those of the segment that are still to come
+	lostRead    int    // the bytes of the first one's placeholders that have been returned
+	placeholder bool   // the last append has no readable records
 }
 
 // open starts reading a segment. The file is closed by the next open or by close.
@@ -38,7 +42,7 @@ func (r *appendReader) open(s *Segment) error {
 	if r.buffer == nil {
 		r.buffer = make([]byte, cleanReadBytes)
 	}
-	r.segment, r.file = s, file
+	r.segment, r.file, r.lost, r.lostRead = s, file, s.Lost, 0
 	r.window, r.position, r.limit, r.next = r.buffer[:0], ondisk.SegmentHeaderSize, s.Meta.Bytes, s.Meta.Base
 	return nil
 }
@@ -55,10 +59,13 @@ func (r *appendReader) more() bool { return r.position < r.limit }
 
 // read returns the next append with its checksums verified; its bytes are valid until the next call.
 func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
+	identity := r.compactor.job.Shard.Identity()
+	if r.placeholder = false; len(r.lost) > 0 && r.lost[0].From == r.position {
+		return r.readLost(h, identity)
+	}
 	if err := r.fill(model.HeaderSize); err != nil {
 		return nil, err
 	}
-	identity := r.compactor.job.Shard.Identity()
 	if err := h.Parse(r.window, identity); err != nil {
 		return nil, r.damage(err)
 	}
@@ -76,6 +83,20 @@ func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
 	r.position += int64(h.Length)
 	r.next = h.LastOffset + 1
 	return b, nil
+}
+
+// readLost returns the next append that stands for the damage at the position.
+func (r *appendReader) readLost(h *model.AppendHeader, identity uint32) ([]byte, error) {
+	lost := &r.lost[0]
+	b := lost.Placeholders[r.lostRead:]
+	if err := h.Parse(b, identity); err != nil {
+		return nil, r.damage(err)
+	}
+	r.placeholder, r.next, r.lostRead = h.Kind == model.KindData, h.LastOffset+1, r.lostRead+int(h.Length)
+	if r.lostRead == len(lost.Placeholders) {
+		r.window, r.position, r.lost, r.lostRead = r.buffer[:0], lost.To, r.lost[1:], 0
+	}
+	return b[:h.Length], nil
 }
 
 // fill reads until the window holds at least n bytes.
@@ -132,7 +153,7 @@ func (c *compactor) fill() (end int64, full bool, err error) {
 			if err != nil {
 				return 0, false, err
 			}
-			if h.Kind != model.KindData || h.LastOffset < from || c.transactions.isAborted(&h) {
+			if h.Kind != model.KindData || h.LastOffset < from || c.reader.placeholder || c.transactions.isAborted(&h) {
 				continue
 			}
 			stopped, err := c.noteKeys(&h, b, from)

@@ -63,6 +63,7 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 	resp.Dirs = d.list
 	s.takeUploadStep(r, req, resp)
 	s.addTierReports(image, req, resp)
+	s.addDamageReports(req, resp)
 	return resp
 }
 

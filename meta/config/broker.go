@@ -118,6 +118,7 @@ type Upkeep struct {
 	CleanMemoryBytes     int64         // log.cleaner.dedupe.buffer.size
 	CleanBytesPerSecond  int64         // log.cleaner.io.max.bytes.per.second; 0 means unlimited
 	ProducerIDExpiration time.Duration // producer.id.expiration.ms
+	ScrubPeriod          time.Duration // millrace.scrub.period.ms; 0 means off
 }
 
 // Setting is one static value and where it was written, for example "file broker.properties line 3",

@@ -176,6 +176,7 @@ func (r *Resolver) Upkeep() Upkeep {
 		CleanInterval:        milliseconds(r.broker("log.cleaner.backoff.ms").Number),
 		CleanMemoryBytes:     r.broker("log.cleaner.dedupe.buffer.size").Number,
 		ProducerIDExpiration: milliseconds(r.broker("producer.id.expiration.ms").Number),
+		ScrubPeriod:          milliseconds(r.broker("millrace.scrub.period.ms").Number),
 	}
 	if rate := r.broker("log.cleaner.io.max.bytes.per.second").Double; rate < math.MaxInt64/2 {
 		u.CleanBytesPerSecond = int64(rate) // A higher rate is treated as unlimited.

@@ -154,7 +154,7 @@ func (d *Set) Failed() (errs []error, all bool) {
 func (d *Set) upkeep(u config.Upkeep) engine.Upkeep {
 	n := int64(len(d.list))
 	part := engine.Upkeep{CleanInterval: u.CleanInterval, CleanMemoryBytes: max(u.CleanMemoryBytes/n, 1<<20),
-		CleanBytesPerSecond: u.CleanBytesPerSecond, ProducerExpiration: u.ProducerIDExpiration}
+		CleanBytesPerSecond: u.CleanBytesPerSecond, ProducerExpiration: u.ProducerIDExpiration, ScrubPeriod: u.ScrubPeriod}
 	if part.CleanBytesPerSecond != 0 {
 		part.CleanBytesPerSecond = max(part.CleanBytesPerSecond/n, 1)
 	}

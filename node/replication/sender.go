@@ -189,6 +189,12 @@ func (s *sender) addCached(job *read) bool {
 }
 
 func (s *sender) addRecords(at *seat, job *read) {
+	if d, found := job.shard.DamageFrom(job.from); found && d.After <= job.from {
+		s.addPlaceholders(at, job, d)
+		return
+	} else if found {
+		job.upTo = min(job.upTo, d.After)
+	}
 	if s.leased == len(s.leases) {
 		s.leases = append(s.leases, new(lease))
 	}
@@ -201,7 +207,7 @@ func (s *sender) addRecords(at *seat, job *read) {
 		return
 	case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted): // the follower asks again
 	case err != nil: // the next sweep retries, or finds the fault
-		at.p.locked(func() { at.standing = slices.Contains(at.p.seats, at) })
+		at.postpone()
 		return
 	}
 	cache := job.shard.FollowerCache()
@@ -294,3 +300,6 @@ func (s *sender) endFrame(err error) {
 	s.r.Metrics.SentBytes.Add(int64(s.size))
 	s.buf, s.parts, s.cut, s.size, s.leased = s.buf[:0], s.parts[:0], 0, 0, 0
 }
+
+// postpone leaves a pull for the next sweep to answer.
+func (at *seat) postpone() { at.p.locked(func() { at.standing = slices.Contains(at.p.seats, at) }) }

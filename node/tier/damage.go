@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/engine"
 	"millrace/engine/model"
 )
 
@@ -39,7 +40,7 @@ func asLocalDamage(err error) *localDamage {
 // while a good copy of them may exist, since the empty chunk would be final: replicas evict the records that the store is known
 // to hold.
 func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error {
-	// This reads the bytes once more, and makes a damaged replica resign if another can lead.
+	// This reads the bytes once more, and has them mended if they are damaged.
 	next, err := l.shard.Reader().NextGoodOffset(from)
 	if l.shard.State().LogStart > from || l.shard.Gone() {
 		return errOvertaken
@@ -57,8 +58,8 @@ func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error
 			"until the segment is put back from a backup or the records up to there are deleted"
 		s.locked(func() { s.ledgerLocked(l).preserved = d })
 		return d
-	case s.awaitsReplica(l):
-		d.remedy = "uploads wait for another replica to lead; if none can, go on without these records by the topic config " +
+	case s.awaitsReplica(l, from):
+		d.remedy = "uploads wait for another replica to supply them; if none can, go on without these records by the topic config " +
 			"unclean.leader.election.enable=true"
 		return d
 	}
@@ -77,8 +78,11 @@ func emptyAppend(identity uint32, epoch int32, from, end int64) []byte {
 	return b
 }
 
-// awaitsReplica reports whether another replica may yet upload what is damaged here. One that is down or out of sync may have it too.
-func (s *Service) awaitsReplica(l lead) bool {
+// awaitsReplica reports whether another replica may yet supply what is damaged here. One that is down or out of sync may have it too.
+func (s *Service) awaitsReplica(l lead, offset int64) bool {
+	if d, known := l.shard.DamageAt(offset); known && d.State == engine.DamageLost {
+		return false
+	}
 	image := s.image()
 	_, p := image.Partition(l.id)
 	return p == nil || image.CanResign(p, s.o.Config.NodeID) || len(p.Replicas) > 1 && !l.config.UncleanLeaderElection

@@ -26,7 +26,7 @@ func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, e
 	local, err := l.searchLocal(l.Shard.Reader().OffsetForTimestamp(timestamp))
 	q, remote := l.evicted(timestamp)
 	// A rebuilt index omits damaged appends, so the local search may have skipped them without an error.
-	if l.tiers != nil && (unreadable(err) || errors.Is(l.Shard.Fault(), engine.ErrCorrupt)) {
+	if l.tiers != nil && (unreadable(err) || len(l.Shard.Damage()) > 0) {
 		if at, leads := l.tiers.leading(l.Shard.ID()); leads && l.tiers.hasCopy(at, at.tier.Start) {
 			q, remote = search{l, at.tier, at.tier.End}, true
 		}

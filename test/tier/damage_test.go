@@ -118,7 +118,7 @@ func TestO61DamagedLocalRecordsAreServedFromTheStore(t *testing.T) {
 	f.wantFilled(f.read(350, 1), 350)
 	bt.Want(t, "by time", f.offset(epoch+350), 350)
 	bt.Want(t, "nothing is evicted", f.offset(earliestLocal), 0)
-	f.awaitOutput([]string{"cluster", "status"}, "served from the object store; check the disk")
+	f.awaitOutput([]string{"cluster", "status"}, "3 found, 3 mended")
 }
 
 func TestO61StoreDoesNotStandInWithValuesThatCompactionRemoved(t *testing.T) {
@@ -145,7 +145,7 @@ func TestO62DamagedRecordsAreNotGivenUpWhileAnotherReplicaMayHaveThem(t *testing
 	bt.Want(t, "partitions for which the store fails", r.metric("failing_partitions"), 0)
 
 	other.Restart(t)
-	r.follow(other, func(p bt.Partition) bool { return p.Leader == other.ID })
+	r.follow(damaged, bt.InSync)
 	r.mustAlter(evictAll)
 	r.awaitEvicted()
 	r.wantLog(0, end)

@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/internal/escape"
+	"millrace/kafka/adminapi"
+	"millrace/node/mend"
+)
+
+// damageShownMax limits the lines of advice about the damage of one directory.
+const damageShownMax = 5
+
+// addDirectories asks the nodes that are up about their scrubbers and their damage. Earlier releases report nothing.
+func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
+	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32][]mend.Report{}
+	for _, n := range nodes {
+		if n.State == "up" {
+			requests[n.ID] = &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
+			requests[n.ID].UnknownTags.Set(adminapi.DamageTag, nil)
+		}
+	}
+	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+		if dirs, _ := resp.(*kmsg.DescribeLogDirsResponse); err == nil {
+			dirs.UnknownTags.Each(func(tag uint32, text []byte) {
+				var list []mend.Report
+				if tag == adminapi.DamageTag && json.Unmarshal(text, &list) == nil { // Another implementation may use this tag.
+					reports[id] = list
+				}
+			})
+		}
+	})
+	for i := range nodes {
+		nodes[i].Directories = reports[nodes[i].ID]
+	}
+}
+
+// adviseOnDamage names the damage. The cluster is not healthy while some may yet be mended, since a node that is stopped now may
+// have the only copy. Lost records do not count, or they would block every rolling restart.
+func (c *clusterStatus) adviseOnDamage() {
+	say := func(format string, args ...any) { c.Advice = append(c.Advice, fmt.Sprintf(format, args...)) }
+	for _, n := range c.Nodes {
+		for _, r := range n.Directories {
+			for i, d := range r.Damage {
+				if c.Healthy = c.Healthy && d.Lost(); i < damageShownMax {
+					say("Node %d: %s.", n.ID, escape.Text(d.Advice()))
+				}
+			}
+			if len(r.Damage) > damageShownMax {
+				say("Node %d has more damage in %s, which --json lists.", n.ID, escape.Text(r.Dir))
+			}
+			if r.Scrub.PeriodSeconds > 0 && r.Scrub.AgeSeconds > r.Scrub.PeriodSeconds {
+				say("Node %d: the scrubber of %s is behind. If the disk stays this busy, raise millrace.scrub.period.ms.", n.ID, escape.Text(r.Dir))
+			}
+		}
+	}
+}
+
+// scrubSummary sums up all directories, or returns "" if no node reports.
+func (c *clusterStatus) scrubSummary() string {
+	var dirs, off, unverified, running int
+	var age, progress float64
+	var found, mended int64
+	for _, n := range c.Nodes {
+		for _, r := range n.Directories {
+			dirs, found, mended = dirs+1, found+r.Found, mended+r.Mended
+			if r.Scrub.PeriodSeconds == 0 {
+				off++
+			} else if r.Scrub.Passes == 0 {
+				unverified++
+			}
+			if age = max(age, r.Scrub.AgeSeconds); r.Scrub.Running {
+				running, progress = running+1, progress+r.Scrub.Progress
+			}
+		}
+	}
+	text := fmt.Sprintf("all records verified within %v", (time.Duration(age)+1)*time.Second)
+	switch {
+	case dirs == 0:
+		return ""
+	case off > 0:
+		text = fmt.Sprintf("off in %d of %d directories", off, dirs)
+	case unverified > 0:
+		text = fmt.Sprintf("no complete pass yet in %d of %d directories", unverified, dirs)
+	}
+	if running > 0 {
+		text += fmt.Sprintf(", %d at work and %.0f%% done", running, 100*progress/float64(running))
+	}
+	return fmt.Sprintf("%s; damage since the nodes started: %d found, %d mended", text, found, mended)
+}

@@ -1,0 +1,204 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine/ondisk"
+)
+
+// damageMax limits the damage that a shard remembers. What it forgets is found again by the next reader, or by the scrubber.
+const damageMax = 1024
+
+// DamageState says what has come of the attempts to mend damage.
+type DamageState uint8
+
+// The states of damage.
+const (
+	DamageMending  DamageState = iota // An intact copy is being looked for.
+	DamageStranded                    // Whoever may have one cannot supply it now.
+	DamageLost                        // Nobody has one.
+)
+
+// String returns the name of the state in metrics and reports.
+func (s DamageState) String() string { return [...]string{"mending", "stranded", "lost"}[s] }
+
+// Damage is a stretch of a segment that fails verification. The log around it is served as usual.
+type Damage struct {
+	ondisk.Stretch
+	State DamageState
+	Found time.Time
+
+	segment *segment
+}
+
+// Path returns the segment's file.
+func (d *Damage) Path() string { return d.segment.path }
+
+// Same reports whether both describe the same bytes.
+func (d *Damage) Same(other *Damage) bool {
+	return d.segment == other.segment && d.From == other.From && d.To == other.To
+}
+
+// current reports whether the bytes are still part of the log.
+func (d *Damage) current() bool {
+	s, sh := d.segment, d.segment.shard
+	if s.removed.Load() || sh.unusable() != nil || s.published.Load() < d.To {
+		return false
+	}
+	return d.End > sh.logStart.Load() || sh.config.Load().CleanupCompact // Compaction reads whole segments.
+}
+
+// damageList is the known damage of a shard.
+type damageList struct {
+	any   atomic.Bool // list is not empty
+	yield atomic.Pointer[yielding]
+
+	mu     sync.Mutex
+	list   []Damage // by offset
+	eased  bool     // some damage was mended or given up since the last compaction began
+	listed bool     // the verifier has the shard in its damaged
+}
+
+// Damage returns the known damage of the log, by offset. It does not block.
+func (sh *Shard) Damage() []Damage {
+	sh = sh.Current()
+	l := &sh.damage
+	if !l.any.Load() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = slices.DeleteFunc(l.list, func(d Damage) bool {
+		if d.current() {
+			return false
+		}
+		sh.suspect(suspicion{from: d.Base, end: d.End}) // A new segment may hold the same damage.
+		return true
+	})
+	l.any.Store(len(l.list) > 0)
+	return slices.Clone(l.list)
+}
+
+// DamageFrom returns the first known damage that ends above offset. It does not block, and is cheap if there is none.
+func (sh *Shard) DamageFrom(offset int64) (Damage, bool) {
+	for _, d := range sh.Damage() {
+		if d.End > offset {
+			return d, true
+		}
+	}
+	return Damage{}, false
+}
+
+// DamageAt returns the known damage at which a read of offset fails. It does not block.
+func (sh *Shard) DamageAt(offset int64) (Damage, bool) {
+	d, found := sh.DamageFrom(offset)
+	return d, found && d.After <= offset
+}
+
+// addDamage records a stretch that failed verification, unless the log has changed since it was read.
+func (sh *Shard) addDamage(s *segment, st ondisk.Stretch) {
+	d, l := Damage{Stretch: st, Found: time.Now(), segment: s}, &sh.damage
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.list, func(known Damage) bool { return known.Same(&d) }); i >= 0 {
+		l.list[i].After = min(l.list[i].After, d.After)
+		return
+	} else if !d.current() {
+		return
+	}
+	l.list = slices.DeleteFunc(l.list, func(known Damage) bool { return known.segment == s && known.From < d.To && d.From < known.To })
+	l.list = append(l.list[:min(len(l.list), damageMax-1)], d)
+	slices.SortFunc(l.list, func(a, b Damage) int { return cmp.Compare(a.Base, b.Base) })
+	l.any.Store(true)
+	sh.store.metrics.DamageFound.Add(1)
+	sh.store.warnDamage("stored records are damaged", s, "partition", sh.id.Partition, "offset", d.Base, "next_good_offset", d.End,
+		"position", d.From, "err", d.Err)
+	sh.store.verifier.noteFound(sh, !l.listed)
+	l.listed = true
+}
+
+// SetDamageState records the outcome of an attempt to mend d.
+func (sh *Shard) SetDamageState(d Damage, state DamageState) {
+	l := &d.segment.shard.damage
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.list, func(known Damage) bool { return known.Same(&d) }); i >= 0 && l.list[i].State != state {
+		l.list[i].State = state
+		if state == DamageLost && sh.tombstoneBound.Load() != Unreplicated {
+			sh.resumeCompactionLocked()
+		}
+	}
+}
+
+// noteMended forgets damage that is gone.
+func (sh *Shard) noteMended(d Damage) {
+	l := &sh.damage
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = slices.DeleteFunc(l.list, func(known Damage) bool { return known.Same(&d) })
+	l.any.Store(len(l.list) > 0)
+	sh.store.metrics.DamageMended.Add(1)
+	sh.resumeCompactionLocked()
+	signal(sh.store.verifier.changed)
+}
+
+func (sh *Shard) resumeCompactionLocked() {
+	sh.damage.eased = true
+	if sh.cleaned.damaged.Swap(false) {
+		sh.store.metrics.UncleanableShards.Add(-1)
+	}
+}
+
+func (sh *Shard) beginCompaction() {
+	sh.damage.mu.Lock()
+	defer sh.damage.mu.Unlock()
+	sh.damage.eased = false
+}
+
+// suspendCompaction keeps compaction from meeting the same damage again and again, and has it located.
+func (sh *Shard) suspendCompaction(end int64) {
+	sh.damage.mu.Lock()
+	defer sh.damage.mu.Unlock()
+	if !sh.damage.eased && !sh.cleaned.damaged.Swap(true) {
+		sh.store.metrics.UncleanableShards.Add(1)
+		sh.suspect(suspicion{end: end})
+	}
+}
+
+// Damaged returns the shards that have known damage. It does not block.
+func (s *Store) Damaged() (shards []*Shard) {
+	v := s.verifier
+	v.mu.Lock()
+	listed := slices.Clone(v.damaged)
+	v.mu.Unlock()
+	for _, sh := range listed {
+		if !sh.deleted.Load() && len(sh.Damage()) > 0 {
+			shards = append(shards, sh)
+		} else {
+			sh.unlistDamage()
+		}
+	}
+	return shards
+}
+
+func (sh *Shard) unlistDamage() {
+	l, v := &sh.damage, sh.store.verifier
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.list) > 0 && !sh.deleted.Load() {
+		return
+	}
+	l.listed = false
+	sh.resumeCompactionLocked()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.damaged = slices.DeleteFunc(v.damaged, func(other *Shard) bool { return other == sh })
+	signal(v.changed)
+}
+
+// DamageFound is signalled when there is new damage, or a damaged log was set aside. It serves one receiver.
+func (s *Store) DamageFound() <-chan struct{} { return s.verifier.found }

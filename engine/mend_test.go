@@ -1,0 +1,368 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+	"millrace/engine/patch"
+)
+
+const (
+	inHeader  = 20
+	inRecords = model.HeaderSize + model.BlockHeaderSize + 9
+)
+
+// place returns the segment and the stretch that hold an offset.
+func (r *testReplica) place(offset int64) (in *segment, at ondisk.Stretch) {
+	r.must(r.survey(offset, func(s *segment, st *ondisk.Stretch, _ []byte) bool { in, at = s, *st; return st.End <= offset }))
+	return in, at
+}
+
+func (r *testReplica) flipAt(path string, position int64) {
+	f, err := r.disk.Open(path)
+	r.must(err)
+	b := make([]byte, 1)
+	_, err = f.ReadAt(b, position)
+	r.must(err)
+	_, err = f.WriteAt([]byte{b[0] ^ 4}, position)
+	r.must(errors.Join(err, f.Sync(), f.Close()))
+}
+
+func (r *testReplica) flip(offset, where int64) {
+	s, at := r.place(offset)
+	r.flipAt(s.path, at.From+where)
+}
+
+// donors leaves compaction to the test.
+func donors(replicas ...*testReplica) (list []Donor) {
+	for _, r := range replicas {
+		r.s.SetUpkeep(Upkeep{CleanInterval: math.MaxInt64})
+		list = append(list, r.Offer)
+	}
+	return list
+}
+
+// mendAll mends until no damage is left, or an attempt fails.
+func (r *testReplica) mendAll(from ...*testReplica) error {
+	donors(r)
+	for range 20 {
+		r.must(r.Reader().VerifyAll())
+		if len(r.Damage()) == 0 {
+			return nil
+		}
+		if err := r.Mend(r.Damage()[0], donors(from...)); err != nil {
+			return err
+		}
+	}
+	return errors.New("mending makes no progress")
+}
+
+func (r *testReplica) wantDamage(want string) {
+	r.t.Helper()
+	r.must(r.Reader().VerifyAll())
+	var got []string
+	for _, d := range r.Damage() {
+		got = append(got, fmt.Sprintf("%d-%d", d.Base, d.End-1))
+	}
+	if strings.Join(got, " ") != want || r.Fault() != nil {
+		r.t.Fatalf("damage at %v with fault %v, want %q", got, r.Fault(), want)
+	}
+}
+
+// copyDamaged makes a follower catch up as replication does, with placeholders for the leader's damage.
+func (r *testReplica) copyDamaged(leader *testReplica) {
+	var s Stored
+	defer s.Release()
+	for end := leader.State().LogEnd; r.State().LogEnd < end; {
+		from, upTo := r.State().LogEnd, end
+		if d, found := leader.DamageFrom(from); found && d.After <= from {
+			placeholders, err := leader.Placeholders(d, max(d.Base, from), d.End)
+			r.must(errors.Join(err, appendStored(r.Shard, placeholders)))
+			continue
+		} else if found {
+			upTo = d.After
+		}
+		r.must(leader.Reader().ReadStored(&s, from, upTo, 1<<20))
+		r.must(appendStored(r.Shard, s.Bytes()))
+	}
+	r.SetReplicatedEnd(r.State().LogEnd)
+}
+
+func filledPair(t *testing.T, settings ShardConfig) (leader, follower *testReplica, log string) {
+	leader, follower = newPair(t, settings)
+	for i := range 6 {
+		leader.put(fmt.Sprintf("a%d=x", i), fmt.Sprintf("b%d=y", i))
+	}
+	follower.catchUp(leader)
+	follower.must(follower.s.checkpointer.checkpointAll(follower.s.all()))
+	return leader, follower, keyedLog(t, leader.Shard)
+}
+
+func TestV70EveryByteIsMendedInPlace(t *testing.T) {
+	leader, r, _ := filledPair(t, ShardConfig{})
+	s := r.list.Load().active()
+	whole, err := ondisk.ReadFile(r.disk, s.path, 1<<20)
+	r.must(err)
+	for position := int64(ondisk.SegmentHeaderSize); position < s.published.Load(); position++ {
+		r.flipAt(s.path, position)
+		r.must(r.Reader().VerifyAll())
+		if d := r.Damage(); len(d) != 1 || d[0].End-d[0].Base != 2 || position < d[0].From || position >= d[0].To {
+			t.Fatalf("byte %d: %+v", position, d)
+		}
+		r.must(r.mendAll(leader))
+		if now, _ := ondisk.ReadFile(r.disk, s.path, 1<<20); !bytes.Equal(now, whole) || r.list.Load().active() != s {
+			t.Fatalf("byte %d is not mended in place", position)
+		}
+	}
+}
+
+func TestV79LostPartsOfAFileAreMended(t *testing.T) {
+	f := func(name string, damage func(r *testReplica, s *segment)) {
+		t.Run(name, func(t *testing.T) {
+			leader, r, log := filledPair(t, ShardConfig{})
+			s := r.list.Load().active()
+			r.s.handles.forget(s)
+			damage(r, s)
+			r.must(r.Reader().VerifyAll())
+			if len(r.Damage()) == 0 {
+				t.Fatal("the damage is not found")
+			}
+			r.must(r.mendAll(leader))
+			wantLog(t, r.Shard, log)
+			leader.put("c=z")
+			r.catchUp(leader)
+			r.restart(disktest.CrashKeep)
+			r.wantDamage("")
+			wantLog(t, r.Shard, log+" 12:c=z")
+		})
+	}
+	rewriteFile := func(change func([]byte) []byte) func(*testReplica, *segment) {
+		return func(r *testReplica, s *segment) {
+			b, err := ondisk.ReadFile(r.disk, s.path, 1<<20)
+			r.must(errors.Join(err, ondisk.ReplaceFile(r.disk, s.path, change(b), true)))
+		}
+	}
+	f("zeros over several appends", rewriteFile(func(b []byte) []byte { clear(b[300:800]); return b }))
+	f("short file", rewriteFile(func(b []byte) []byte { return b[:500] }))
+	f("removed file", func(r *testReplica, s *segment) { r.must(r.disk.Remove(s.path)) })
+	f("unreadable file", func(r *testReplica, s *segment) {
+		r.disk.Inject(disktest.Fault{Kind: disktest.KindRead, Path: s.path, Times: -1})
+	})
+}
+
+func TestV71EachAppendComesFromWhoeverHasIt(t *testing.T) {
+	leader, r, log := filledPair(t, ShardConfig{})
+	third := newReplica(t, 3, ShardConfig{})
+	third.catchUp(leader)
+	leader.flip(2, inRecords)
+	third.flip(4, inHeader)
+	r.flip(4, inHeader)
+	r.flip(2, inHeader)
+	r.wantDamage("2-5")
+	if err := r.mendAll(leader); !errors.Is(err, ErrNoCopy) {
+		t.Fatal(err)
+	}
+	r.wantDamage("2-3")
+	r.must(r.mendAll(leader, third))
+	r.restart(disktest.CrashDrop)
+	wantLog(t, r.Shard, log)
+}
+
+func TestRewriteSurvivesAPowerCutAnywhere(t *testing.T) {
+	for n, finished := int64(0), false; !finished; n++ {
+		leader, r, log := filledPair(t, ShardConfig{})
+		leader.flip(2, inRecords)
+		r.flip(4, inHeader)
+		r.flip(2, inHeader)
+		r.wantDamage("2-5")
+		r.disk.CutAfter(n)
+		finished = r.Mend(r.Damage()[0], donors(leader)) == nil
+		r.restart(disktest.CrashMix)
+		leader.flip(2, inRecords)
+		r.must(r.mendAll(leader))
+		wantLog(t, r.Shard, log)
+	}
+}
+
+func TestRecordsOfAnotherHistoryAreNoCopy(t *testing.T) {
+	r, other := newReplica(t, 1, ShardConfig{}), newReplica(t, 2, ShardConfig{})
+	r.Lead(1, Unreplicated)
+	other.Lead(2, Unreplicated)
+	r.put("a=1")
+	other.put("a=2")
+	r.flip(0, inHeader)
+	if err := r.mendAll(other); !errors.Is(err, ErrNoCopy) {
+		t.Fatal(err)
+	}
+}
+
+func TestV72MendingBringsNoDeletedKeyBack(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{CleanupCompact: true})
+	leader.put("secret=1", "kept=1")
+	leader.put("secret")
+	leader.put("last=1")
+	r.catchUp(leader)
+	leader.compact()
+	leader.flip(1, inRecords)
+	if err := leader.mendAll(r); !errors.Is(err, ErrStaleCopy) {
+		t.Fatal(err)
+	}
+	roll(r.Shard)
+	r.settings.MinCleanableDirtyRatio = 1
+	r.ensure()
+	if _, due := r.planCompaction(r.s.nowMillis()); !due {
+		t.Fatal("the donor does not compact")
+	}
+	r.compact()
+	leader.must(leader.mendAll(r))
+	wantLog(t, leader.Shard, "1:kept=1 2:secret 3:last=1")
+}
+
+// The replicas of the history compact at different times, truncate, crash and start over.
+func TestV72HistoryWithRot(t *testing.T) {
+	outcomes := map[error]int{}
+	for seed := range *replicaSeeds {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			h := &replicaHistory{t: t, random: rand.New(rand.NewPCG(seed, 1))}
+			for i := range uint64(3) {
+				r := newReplica(t, seed+i, ShardConfig{CleanupCompact: true, SegmentBytes: 700 << i, FlushMessages: int64(i % 2)})
+				r.must(r.s.Registered(1))
+				h.replicas = append(h.replicas, r)
+			}
+			h.leader = h.replicas[0]
+			h.leader.Lead(0, 0)
+			for range 300 {
+				if h.step(); h.random.IntN(5) == 0 {
+					outcomes[h.rot(h.replicas[h.random.IntN(3)])]++
+				}
+			}
+			h.converge()
+		})
+	}
+	t.Log(outcomes)
+}
+
+// rot flips a bit and has it mended, or else flips it back.
+func (h *replicaHistory) rot(r *testReplica) error {
+	segments := slices.DeleteFunc(slices.Clone(r.list.Load().segments), (*segment).empty)
+	if len(segments) == 0 {
+		return nil
+	}
+	s := segments[h.random.IntN(len(segments))]
+	position := ondisk.SegmentHeaderSize + h.random.Int64N(s.published.Load()-ondisk.SegmentHeaderSize)
+	others := slices.DeleteFunc(slices.Clone(h.replicas), func(other *testReplica) bool { return other == r })
+	r.flipAt(s.path, position)
+	err := r.mendAll(others...)
+	if errors.Is(err, ErrStaleCopy) {
+		for _, other := range others {
+			other.compact()
+		}
+		err = r.mendAll(others...)
+	}
+	if err != nil {
+		d := r.Damage()[0]
+		has := func(o *testReplica) bool {
+			return o.State().LogStart <= max(d.Base, r.State().LogStart) && o.State().HighWatermark >= d.End
+		}
+		if errors.Is(err, ErrNoCopy) && d.End <= r.State().HighWatermark && slices.ContainsFunc(others, has) ||
+			!errors.Is(err, ErrNoCopy) && !errors.Is(err, ErrStaleCopy) && !errors.Is(err, ErrUnfitCopy) {
+			h.t.Fatalf("%+v in %+v: %v", d, r.State(), err)
+		}
+		if !s.removed.Load() {
+			r.flipAt(s.path, position)
+			r.must(r.mendAll())
+		} else { // Some of it was mended, and the rest is a placeholder.
+			h.t.Skip("the model has no lost records")
+		}
+	}
+	h.check(r)
+	return err
+}
+
+func TestV73CopyOfDamageFailsReadersAndKeepsTheState(t *testing.T) {
+	for _, where := range []int64{inHeader, inRecords} {
+		leader, r := newPair(t, ShardConfig{})
+		ok := expect(t, nil)
+		ok(leader.send(sent{producer: 1, key: "aborted", ticket: new(leader.Ticket())}))
+		ok(leader.end(markerOf(1, 0, false, false)))
+		leader.put("lost=1", "lost=2")
+		ok(leader.send(sent{producer: 1, sequence: 1, key: "committed", ticket: new(leader.Ticket())}))
+		ok(leader.end(markerOf(1, 0, true, false)))
+		leader.flip(2, where)
+		leader.flip(1, where)
+		leader.must(leader.Reader().VerifyAll())
+		r.copyDamaged(leader)
+		r.restart(disktest.CrashKeep) // Recovery scans the placeholder.
+		r.SetReplicatedEnd(6)
+		r.wantStable(6, "[{1 0 1}]")
+		r.wantDamage("2-3")
+		if _, err := tryReadAll(t, r.Shard, 3, 1); !errors.Is(err, model.ErrChecksum) {
+			t.Fatalf("read of a placeholder: %v", err)
+		}
+	}
+}
+
+func TestV73CompactionPassesOnlyLostRecords(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{CleanupCompact: true})
+	for _, record := range []string{"a=1", "lost=1", "a=2", "a=3"} {
+		leader.put(record)
+	}
+	r.catchUp(leader)
+	r.flip(1, inHeader)
+	roll(r.Shard)
+	if err := cleanNow(t, r.s, r.Shard); !errors.Is(err, ErrCorrupt) {
+		t.Fatal(err)
+	}
+	r.wantDamage("1-1")
+	r.SetDamageState(r.Damage()[0], DamageLost)
+	r.compact()
+	r.wantDamage("1-1")
+	if r.Cleaned() != 4 || r.s.metrics.CleanedRecords.Load() != 2 || r.s.metrics.UncleanableShards.Load() != 0 {
+		t.Fatalf("compacted up to %d, with %d records removed", r.Cleaned(), r.s.metrics.CleanedRecords.Load())
+	}
+}
+
+func TestTruncationIsNotStoppedByDamage(t *testing.T) {
+	leader, r, log := filledPair(t, ShardConfig{})
+	r.flip(8, inHeader)
+	r.flip(6, inHeader)
+	r.flip(2, inHeader)
+	if err := r.Truncate(8); !errors.Is(err, ErrCorrupt) || r.State().LogEnd != 12 {
+		t.Fatalf("a cut in the middle of damage gives %v and %+v", err, r.State())
+	}
+	r.must(r.Truncate(6))
+	r.catchUp(leader)
+	r.wantDamage("2-3")
+	r.must(r.mendAll(leader))
+	wantLog(t, r.Shard, log)
+}
+
+func TestV76SetAsideLogSuppliesItsReplacementAndThenGoes(t *testing.T) {
+	leader, r, log := filledPair(t, ShardConfig{SegmentBytes: 500})
+	r.must(errors.Join(r.s.Close(), r.disk.Remove(r.list.Load().segments[0].path)))
+	r.open()
+	r.must(r.Reset(0))
+	leader.flip(8, inRecords)
+	leader.wantDamage("8-9")
+	r.copyDamaged(leader)
+	logs, err := r.s.DamagedLogs()
+	if err != nil || len(logs) != 1 || r.s.RemoveDamagedLog(logs[0], r.Shard) == nil {
+		t.Fatalf("%v, %v: want one log that is kept while its replacement has damage", logs, err)
+	}
+	r.must(r.Mend(r.Damage()[0], []Donor{func(q patch.Request) (patch.Offer, error) { return r.s.OfferFiles(r.id, logs[0].Dir, q) }}))
+	r.must(r.s.RemoveDamagedLog(logs[0], r.Shard))
+	if logs, err := r.s.DamagedLogs(); err != nil || logs != nil {
+		t.Fatal(logs, err)
+	}
+	r.restart(disktest.CrashDrop)
+	wantLog(t, r.Shard, log)
+}

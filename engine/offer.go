@@ -1,0 +1,133 @@
+package engine
+
+import (
+	"math"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+	"millrace/engine/patch"
+)
+
+// Offer returns the intact appends that the log has at the requested offsets, for another replica to mend its own. A quarantined
+// shard offers what its files still hold. It blocks.
+func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
+	if sh.quarantine.Load() != nil {
+		return sh.store.OfferFiles(sh.id, sh.dir, r)
+	}
+	sh.wantCompacted(r.Compact)
+	cuts, state := sh.cleaned.cuts.Load(), sh.State()
+	o := patch.Offer{Next: r.From, Progress: sh.progress()} // Cleaned must be older than the bytes, and Purged newer.
+	if r.From < state.LogStart || r.From >= state.LogEnd {
+		return patch.Offer{Resume: state.LogStart}, nil
+	}
+	err := sh.survey(r.From, func(s *segment, st *ondisk.Stretch, stored []byte) bool {
+		switch {
+		case st.End <= r.From:
+			return true
+		case st.Base >= r.End:
+			o.Next = r.End
+			return false
+		case st.Err != nil || s.gap:
+			o.Next, o.Resume = max(o.Next, st.Base), st.End
+			return false
+		}
+		return addToOffer(&o, r, &st.Header, stored)
+	})
+	o.Epoch, o.EpochAtEnd, o.Purged = sh.epochInLog(o.Next-1), sh.epochInLog(r.End), sh.Purged()
+	if err == nil && (sh.cleaned.cuts.Load() != cuts || sh.logStart.Load() > r.From) {
+		err = errLogChanged
+	}
+	return o, err
+}
+
+// addToOffer adds an append that overlaps the requested offsets, and reports whether more may follow.
+func addToOffer(o *patch.Offer, r patch.Request, h *model.AppendHeader, stored []byte) bool {
+	from, end := max(h.BaseOffset, r.From), min(h.LastOffset+1, r.End)
+	switch {
+	case h.Kind == model.KindEmpty && (from > h.BaseOffset || end <= h.LastOffset): // Replicas divide a gap in different ways.
+		o.Appends = ondisk.AppendGap(o.Appends, h.Identity, h.LeaderEpoch, from, end)
+	case end <= h.LastOffset:
+		return false
+	default:
+		o.Appends = append(o.Appends, stored...)
+	}
+	o.Next, o.Epoch = end, h.LeaderEpoch
+	return end < r.End && len(o.Appends) < patch.OfferBytes
+}
+
+// OfferArchived makes an offer of verified appends that come from outside a log, such as the object store.
+func OfferArchived(appends []byte, identity uint32, r patch.Request) patch.Offer {
+	o := patch.Offer{Archived: true, EpochAtEnd: -1}
+	for h := (model.AppendHeader{}); h.Parse(appends, identity) == nil && h.BaseOffset < r.End; appends = appends[h.Length:] {
+		if h.LastOffset >= r.From && !addToOffer(&o, r, &h, appends[:h.Length]) {
+			break
+		}
+	}
+	return o
+}
+
+func (sh *Shard) progress() patch.Progress {
+	compacted := sh.config.Load().CleanupCompact || sh.cleaned.upTo.Load() > sh.logStart.Load()
+	return patch.Progress{Compacted: compacted, Cleaned: sh.Cleaned(), Purged: sh.Purged()}
+}
+
+// epochInLog is EpochAt, but returns -1 from the log end on.
+func (sh *Shard) epochInLog(offset int64) int32 {
+	if offset >= sh.logEnd.Load() {
+		return -1
+	}
+	return sh.EpochAt(offset)
+}
+
+// Placeholders returns the appends that stand for the damaged offsets [from, end) of d in a copy of the log. Transaction markers
+// are rebuilt from the shard's state as far as that knows them, or the copy would show aborted records. It blocks.
+func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err error) {
+	var aborted []model.Aborted
+	for next := from; next < end; {
+		if aborted, next, err = sh.AppendAborted(aborted, next, end, true); err != nil {
+			return nil, err
+		}
+	}
+	aborts := map[int64]int64{} // producers by the offset of their marker
+	for _, a := range aborted {
+		aborts[a.Last] = a.ProducerID
+	}
+	if h := d.Header; d.HasHeader() && h.Kind == model.KindData && from <= h.BaseOffset && h.LastOffset < end {
+		return ondisk.AppendPlaceholder(nil, h), nil
+	} else if _, aborts := aborts[from]; h.Kind == model.KindControl && (aborts || end <= sh.State().LastStable) {
+		return appendMarker(nil, h, !aborts), nil
+	}
+	for from < end {
+		epoch := max(sh.EpochAt(from), 0)
+		h := ondisk.GapHeader(sh.identity, epoch, from, sh.sameEpochUntil(epoch, from, end))
+		for marker := range aborts {
+			if marker > from {
+				h.LastOffset = min(h.LastOffset, marker-1)
+			}
+		}
+		if producer, ok := aborts[from]; ok {
+			h.LastOffset, h.ProducerID, h.ProducerEpoch = from, producer, 0
+			appends = appendMarker(appends, h, false)
+		} else {
+			appends = ondisk.AppendPlaceholder(appends, h)
+		}
+		from = h.LastOffset + 1
+	}
+	return appends, nil
+}
+
+func (sh *Shard) sameEpochUntil(epoch int32, from, end int64) int64 {
+	_, until := sh.EndOffsetForEpoch(epoch)
+	if until <= from {
+		until = math.MaxInt64
+	}
+	return min(until, end)
+}
+
+func appendMarker(dst []byte, h model.AppendHeader, commit bool) []byte {
+	h.Kind, h.Flags = model.KindControl, model.FlagControl|model.FlagTransactional
+	var b model.Builder
+	b.Begin(dst, h.Identity, &h, h.BaseOffset)
+	b.AddMarker(h.BaseOffset, model.Marker{Commit: commit})
+	return b.Finish(nil)
+}

@@ -1,0 +1,260 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/diskio"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+const (
+	// scrubFirstDelay keeps the first pass over a directory away from the load of a start.
+	scrubFirstDelay = 10 * time.Minute
+	// scrubRateMin, in bytes per second, lets a small directory finish early at no noticeable cost.
+	scrubRateMin = 1 << 20
+	// scrubRestFactor is how many times as long as its reads took the scrubber rests at least. The reads of a busy disk queue
+	// behind those of clients, so the scrubber slows down by itself.
+	scrubRestFactor = 4
+	scrubRestMin    = 5 * time.Millisecond // Shorter rests add up first.
+	scrubSaveEvery  = 30 * time.Second
+	scrubRetry      = time.Second
+)
+
+var errScrubStopped = errors.New("the scrubber was stopped")
+
+// ScrubStatus is the progress of a directory's scrubber.
+type ScrubStatus struct {
+	PeriodSeconds float64 `json:"period_seconds"` // 0 if the scrubber is off
+	Running       bool    `json:"running"`
+	Progress      float64 `json:"progress"` // of the pass that is running, from 0 to 1
+	// AgeSeconds is the longest time for which a stored byte may have gone without verification.
+	AgeSeconds float64 `json:"age_seconds"`
+	Passes     int64   `json:"passes"` // completed, also in earlier runs
+}
+
+// scrubber is the goroutine that verifies every segment against the device. A pass begins every half period and is paced to end
+// within that time, so no byte waits longer than a period, wherever it lies in two successive passes.
+type scrubber struct {
+	store        *Store
+	stop         chan struct{}
+	reconfigured chan struct{}
+
+	file    diskio.Uncached
+	owed    time.Duration // the rest that is due
+	saved   time.Time
+	unsaved bool
+
+	mu    sync.Mutex
+	state scrubState // only the goroutine changes it
+	left  int64      // bytes that the pass has yet to verify
+}
+
+func newScrubber(s *Store) *scrubber {
+	return &scrubber{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), state: scrubState{Since: s.nowMillis()}}
+}
+
+// ScrubStatus returns the progress of the scrubber. It does not block.
+func (s *Store) ScrubStatus() ScrubStatus {
+	c := s.scrubber
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	status := ScrubStatus{PeriodSeconds: c.period().Seconds(), Running: c.state.Running && c.period() > 0, Passes: c.state.Passes,
+		AgeSeconds: max(float64(s.nowMillis()-c.state.Since)/1000, 0)}
+	if status.Running {
+		status.Progress = float64(c.state.Bytes) / float64(max(c.state.Bytes+c.left, 1))
+	}
+	return status
+}
+
+func (c *scrubber) period() time.Duration { return c.store.upkeep.Load().ScrubPeriod }
+
+func (c *scrubber) change(f func(*scrubState)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f(&c.state)
+	c.unsaved = true
+}
+
+func (c *scrubber) run() {
+	c.load()
+	defer c.save()
+	for opened := c.store.nowMillis(); !stopped(c.stop); {
+		half := c.period() / 2
+		due := c.state.Began + half.Milliseconds()
+		if c.state.Began == 0 {
+			due = opened + min(half, scrubFirstDelay).Milliseconds()
+		}
+		// A pass that began in the future tells of a clock that was wrong.
+		if wait := time.Duration(due-c.store.nowMillis()) * time.Millisecond; half <= 0 || c.store.Failed() != nil {
+			c.sleep(time.Hour)
+		} else if !c.state.Running && wait > 0 && wait <= half {
+			c.sleep(min(wait, time.Hour))
+		} else if c.pass() != nil {
+			c.sleep(scrubRetry)
+		}
+	}
+}
+
+// sleep returns early for a stop, new settings or new damage, which it saves.
+func (c *scrubber) sleep(d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-c.stop:
+	case <-c.reconfigured:
+	case <-c.store.verifier.changed:
+		c.save()
+	}
+}
+
+// pass verifies the shards in the order of their ids, from where the last call ended.
+func (c *scrubber) pass() error {
+	defer c.file.Close()
+	if !c.state.Running {
+		c.change(func(s *scrubState) { s.Running, s.Began, s.Bytes, s.At = true, c.store.nowMillis(), 0, scrubPlace{} })
+	}
+	from, _ := ondisk.ParseShardName(c.state.At.Shard)
+	shards := slices.DeleteFunc(c.store.all(), func(sh *Shard) bool { return ondisk.CompareShardIDs(sh.id, from) < 0 })
+	slices.SortFunc(shards, func(a, b *Shard) int { return ondisk.CompareShardIDs(a.id, b.id) })
+	left, ends := int64(0), make([]int64, len(shards))
+	for i, sh := range shards { // What is appended from now on belongs to the next pass.
+		left, ends[i] = left+sh.reader.Behind(c.offsetIn(sh)), sh.logEnd.Load()
+	}
+	c.change(func(*scrubState) { c.left = left })
+	for i, sh := range shards {
+		if err := c.scrubShard(sh, ends[i]); err != nil {
+			return err
+		}
+	}
+	c.change(func(s *scrubState) { s.Running, s.Since, s.Passes, s.At = false, s.Began, s.Passes+1, scrubPlace{} })
+	c.store.log.Info("data directory is scrubbed", "dir", c.store.opts.Dir, "bytes", c.state.Bytes,
+		"took_ms", c.store.nowMillis()-c.state.Began, "damaged_partitions", len(c.store.Damaged()))
+	c.save()
+	return nil
+}
+
+func (c *scrubber) offsetIn(sh *Shard) int64 {
+	if c.state.At.Shard == sh.id.String() {
+		return c.state.At.Offset
+	}
+	return 0
+}
+
+func (c *scrubber) scrubShard(sh *Shard, end int64) error {
+	offset := c.offsetIn(sh)
+	c.change(func(s *scrubState) { s.At = scrubPlace{sh.id.String(), offset} })
+	for sh.unusable() == nil && c.state.At.Offset < end {
+		list := sh.list.Load()
+		i := list.find(c.state.At.Offset)
+		if i == len(list.segments) {
+			break
+		}
+		if err := c.scrubSegment(list.segments[i]); errors.Is(err, errLogChanged) {
+			c.sleep(scrubRestMin) // The list changes just after the segment.
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *scrubber) scrubSegment(s *segment) error {
+	var file io.ReaderAt = scrubReader{c, s}
+	if err := c.file.Open(c.store.fs, s.path); diskio.Short(err) {
+		return err
+	} else if err != nil {
+		file = unopened{err}
+	}
+	offset := c.state.At.Offset
+	if offset <= s.base {
+		c.scrubHeader(s, file)
+	}
+	scan := s.surveyFrom(file, offset)
+	for scan.More() {
+		st, _, err := s.step(scan)
+		if err != nil {
+			return err
+		}
+		c.change(func(state *scrubState) {
+			state.At.Offset, state.Bytes, c.left = max(offset, st.End), state.Bytes+st.To-st.From, max(c.left-(st.To-st.From), 0)
+		})
+		if err := c.rest(); err != nil {
+			return err
+		}
+	}
+	c.change(func(state *scrubState) { state.At.Offset = max(offset, scan.End) })
+	return nil
+}
+
+// scrubHeader writes a damaged segment header again. It is needed only once the index store is lost, and then it is too late.
+func (c *scrubber) scrubHeader(s *segment, file io.ReaderAt) {
+	want, got := segmentHeaderOf(s.shard.id, new(s.meta())), make([]byte, ondisk.SegmentHeaderSize)
+	if _, err := file.ReadAt(got, 0); err != nil && !errors.Is(err, io.EOF) || bytes.Equal(got, want) {
+		return
+	}
+	if err := new(ondisk.SegmentHeader).Parse(got); err == nil || errors.Is(err, model.ErrVersion) {
+		return
+	}
+	c.store.metrics.DamageFound.Add(1)
+	err := s.shard.overwriteAt(s, want, 0)
+	if err == nil {
+		c.store.metrics.DamageMended.Add(1)
+	}
+	c.store.warnDamage("segment header is damaged, and is written again", s, "err", err)
+}
+
+// scrubReader reads a segment for the scrubber, and charges the rest that each read costs.
+type scrubReader struct {
+	*scrubber
+	segment *segment
+}
+
+// ReadAt implements io.ReaderAt.
+func (r scrubReader) ReadAt(b []byte, position int64) (n int, err error) {
+	began := time.Now()
+	// A direct read of dirty pages would force their writeback, and the writer would wait for that.
+	durable := int(min(max(r.segment.synced.Load()-position, 0), int64(len(b))))
+	if n, err = r.file.ReadAt(b[:durable], position); err == nil && n < len(b) {
+		var more int
+		err = r.segment.withFile(func(cached io.ReaderAt) (err error) {
+			more, err = cached.ReadAt(b[n:], position+int64(n))
+			return err
+		})
+		n += more
+	}
+	took := time.Since(began)
+	r.store.metrics.ScrubbedBytes.Add(int64(n))
+	r.owed += max(r.timeFor(n)-took, scrubRestFactor*took)
+	return n, err
+}
+
+// timeFor returns how long the pass may spend on so many bytes. A tenth of its time is kept in reserve.
+func (c *scrubber) timeFor(bytes int) time.Duration {
+	remaining := c.period()/20*9 - time.Duration(c.store.nowMillis()-c.state.Began)*time.Millisecond
+	return time.Duration(float64(bytes) * min(float64(remaining)/float64(max(c.left, 1)), float64(time.Second)/scrubRateMin))
+}
+
+// rest paces the pass, and holds it while clients wait for the disk.
+func (c *scrubber) rest() error {
+	if c.owed < scrubRestMin {
+		return nil
+	}
+	c.sleep(c.owed)
+	for c.owed = 0; c.store.Slow() && !stopped(c.stop); {
+		c.sleep(scrubRetry)
+	}
+	if time.Since(c.saved) >= scrubSaveEvery {
+		c.save()
+	}
+	if stopped(c.stop) || c.period() <= 0 {
+		return errScrubStopped
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"millrace/engine/ondisk"
+)
+
+const (
+	scrubStateVersion  = 1
+	scrubStateBytesMax = 16 << 20
+	scrubDamageMax     = 10_000
+)
+
+// scrubState is the content of ondisk.ScrubName. It is only a hint: without it a new pass begins, and finds all damage again.
+// Times are in milliseconds.
+type scrubState struct {
+	Version int           `json:"version"`
+	Since   int64         `json:"verified_since"` // when the last complete pass began, or else the first run
+	Began   int64         `json:"began"`          // when the last pass began, or 0
+	Passes  int64         `json:"passes"`
+	Running bool          `json:"running"`
+	Bytes   int64         `json:"bytes"` // verified by the last pass
+	At      scrubPlace    `json:"at"`
+	Damage  []savedDamage `json:"damage,omitempty"`
+}
+
+type scrubPlace struct {
+	Shard  string `json:"shard"`
+	Offset int64  `json:"offset"`
+}
+
+type savedDamage struct {
+	scrubPlace
+	End int64 `json:"end"`
+}
+
+func (c *scrubber) path() string { return filepath.Join(c.store.opts.Dir, ondisk.ScrubName) }
+
+// load resumes the last run's pass, and has the damage that it knew located again.
+func (c *scrubber) load() {
+	var state scrubState
+	c.saved = time.Now()
+	b, err := ondisk.ReadFile(c.store.fs, c.path(), scrubStateBytesMax)
+	if err != nil || json.Unmarshal(b, &state) != nil || state.Version != scrubStateVersion {
+		return
+	}
+	c.change(func(s *scrubState) { *s = state })
+	c.unsaved = false
+	for _, d := range state.Damage {
+		id, _ := ondisk.ParseShardName(d.Shard)
+		c.store.mu.RLock()
+		sh, orphan := c.store.shards[id], c.store.orphans[id]
+		c.store.mu.RUnlock()
+		if sh == nil {
+			sh = orphan
+		}
+		if sh != nil {
+			_ = sh.locate(suspicion{from: d.Offset, end: d.End}) // The next pass finds it otherwise.
+		}
+	}
+}
+
+// save writes the state if it has changed.
+func (c *scrubber) save() {
+	var damage []savedDamage
+	for _, sh := range c.store.Damaged() {
+		for _, d := range sh.Damage() {
+			damage = append(damage, savedDamage{scrubPlace{sh.id.String(), d.Base}, d.End})
+		}
+	}
+	if damage = damage[:min(len(damage), scrubDamageMax)]; !slices.Equal(damage, c.state.Damage) {
+		c.change(func(s *scrubState) { s.Damage = damage })
+	}
+	if !c.unsaved || c.store.Failed() != nil {
+		return
+	}
+	state := c.state
+	state.Version = scrubStateVersion
+	b, _ := json.Marshal(&state) // Numbers and strings always marshal.
+	err := ondisk.ReplaceFile(c.store.fs, c.path(), append(b, '\n'), false)
+	if err != nil {
+		c.store.log.Debug("the scrubber's progress is not saved", "path", c.path(), "err", err)
+	}
+	c.saved, c.unsaved = time.Now(), err != nil
+}

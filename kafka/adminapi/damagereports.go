@@ -1,0 +1,20 @@
+package adminapi
+
+import (
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+)
+
+// DamageTag is a private tagged field of DescribeLogDirs. In the request it is empty. The response then holds the broker's list of
+// mend.Report as JSON.
+const DamageTag = 0x4D44
+
+func (s *Service) addDamageReports(req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
+	if _, asked := call.Tagged(&req.UnknownTags, DamageTag); asked {
+		text, _ := json.Marshal(s.node.Mender.Reports()) // Numbers and strings always marshal.
+		resp.UnknownTags.Set(DamageTag, text)
+	}
+}

@@ -1,0 +1,245 @@
+package mend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/engine/patch"
+	"millrace/meta/cluster"
+	"millrace/node/rpc"
+)
+
+const (
+	roundEvery = time.Second
+	retryMax   = time.Minute
+	// yieldAfter is how long readers wait at a leader that cannot mend, before a replica that may have the records takes over.
+	yieldAfter = 5 * time.Second
+	// strandAfter is how long followers wait for damage that a running replica may yet supply.
+	strandAfter = 20 * time.Second
+	tidyEvery   = 5 * time.Second
+)
+
+// Options holds the dependencies of a Mender. All are required.
+type Options struct {
+	NodeID int32
+	Stores []*engine.Store
+	Shard  func(model.ShardID) *engine.Shard // returns nil if the shard does not exist
+	Image  func() *cluster.Image
+	// CatchUp makes the image current.
+	CatchUp func(context.Context) error
+	RPC     *rpc.Endpoint
+	// Archive offers what the object store has of a shard.
+	Archive func(context.Context, *engine.Shard, patch.Request) (patch.Offer, error)
+	Logger  *slog.Logger
+}
+
+// Mender mends the logs of one broker, and supplies the menders of the others.
+type Mender struct {
+	o       Options
+	ctx     context.Context
+	stop    context.CancelFunc
+	workers sync.WaitGroup
+}
+
+// New returns a Mender that answers other brokers. It mends nothing until Start.
+func New(o Options) *Mender {
+	m := &Mender{o: o}
+	m.ctx, m.stop = context.WithCancel(context.Background())
+	offerQuery.Answer(o.RPC, m.answer)
+	return m
+}
+
+// Start begins to mend.
+func (m *Mender) Start() {
+	for _, store := range m.o.Stores {
+		m.workers.Go((&worker{Mender: m, store: store}).run)
+	}
+}
+
+// Close waits for the work in progress.
+func (m *Mender) Close() {
+	m.stop()
+	m.workers.Wait()
+}
+
+// worker mends the logs of one data directory.
+type worker struct {
+	*Mender
+	store    *engine.Store
+	attempts map[model.ShardID][]attempt
+	tidyAt   time.Time
+}
+
+// attempt is the last failed try to mend one damage.
+type attempt struct {
+	damage engine.Damage
+	err    error
+	retry  time.Time
+	// hopefuls are the replicas that run and may have the records.
+	hopefuls []int32
+	// absent counts the replicas that were down, since one that returns is worth asking at once.
+	absent int
+}
+
+func (w *worker) run() {
+	for timer := time.NewTimer(0); ; {
+		select {
+		case <-timer.C:
+		case <-w.store.DamageFound():
+			w.tidyAt = time.Time{}
+		case <-w.ctx.Done():
+			return
+		}
+		damaged := w.round()
+		if setAside := w.tidy(); damaged || setAside {
+			timer.Reset(roundEvery)
+		}
+	}
+}
+
+// round tries to mend whatever is due, and reports whether there was any damage.
+func (w *worker) round() bool {
+	shards, before, silent := w.store.Damaged(), w.attempts, map[int32]error{}
+	w.attempts = map[model.ShardID][]attempt{}
+	for _, shard := range shards {
+		id := shard.ID()
+		for _, d := range shard.Damage() {
+			last := attempt{damage: d}
+			if i := slices.IndexFunc(before[id], func(a attempt) bool { return a.damage.Same(&d) }); i >= 0 {
+				last = before[id][i]
+			}
+			if a := w.try(shard, d, last, silent); a.err != nil {
+				w.attempts[id] = append(w.attempts[id], a)
+			}
+		}
+		w.fallBack(shard, w.attempts[id])
+	}
+	for id := range before {
+		if shard := w.store.Shard(id); shard != nil && w.attempts[id] == nil {
+			shard.Yield(nil)
+		}
+	}
+	return len(shards) > 0
+}
+
+// try mends one damage if that is due, and returns the last attempt.
+func (w *worker) try(shard *engine.Shard, d engine.Damage, last attempt, silent map[int32]error) attempt {
+	image := w.o.Image()
+	topic, p := image.Partition(shard.ID())
+	if p == nil || w.ctx.Err() != nil {
+		return last
+	}
+	s := w.newSearch(shard, image, p, silent)
+	if time.Now().Before(last.retry) && s.absent >= last.absent {
+		return last
+	}
+	log := w.o.Logger.With("topic", topic.Name, "partition", shard.ID().Partition, "offset", d.Base, "next_good_offset", d.End)
+	err := shard.Mend(d, s.donors)
+	if err == nil {
+		log.Info("damaged records are mended", "segment", d.Path())
+		return attempt{}
+	} else if !slices.ContainsFunc(shard.Damage(), func(known engine.Damage) bool { return known.Same(&d) }) {
+		return attempt{} // The log has changed, and what is left of the damage is found again.
+	}
+	age := time.Since(d.Found)
+	a := attempt{damage: d, err: err, retry: time.Now().Add(min(age/4, retryMax)), hopefuls: s.failed, absent: s.absent}
+	if !errors.Is(err, engine.ErrNoCopy) {
+		a.hopefuls = append(a.hopefuls, s.offered...)
+	}
+	state := engine.DamageStranded
+	switch none := errors.Is(err, engine.ErrNoCopy); {
+	case none && s.complete() && (d.State == engine.DamageLost || w.stillHas(shard.ID(), p.Replicas)):
+		state, a.retry = engine.DamageLost, time.Now().Add(retryMax)
+	case d.State == engine.DamageLost && none: // A replica that is down now has said before that it has no copy.
+		state = engine.DamageLost
+	case age < strandAfter && (!none || a.hopefuls != nil || s.complete()):
+		state = engine.DamageMending
+	}
+	shard.SetDamageState(d, state)
+	if state != d.State && state != engine.DamageMending {
+		log.Error("damaged records cannot be mended", "state", state.String(), "segment", d.Path(), "err", errors.Join(err, s.err),
+			"remedy", remedy(state))
+	}
+	return a
+}
+
+// stillHas reports whether a partition is known to have these replicas and no others.
+func (w *worker) stillHas(id model.ShardID, replicas []int32) bool {
+	if w.o.CatchUp(w.ctx) != nil {
+		return false
+	}
+	_, p := w.o.Image().Partition(id)
+	return p != nil && slices.Equal(p.Replicas, replicas)
+}
+
+// fallBack takes a replica that cannot be mended in place out of the way, if that helps and writes can go on without it.
+func (w *worker) fallBack(shard *engine.Shard, attempts []attempt) {
+	image := w.o.Image()
+	topic, p := image.Partition(shard.ID())
+	if p == nil {
+		return
+	}
+	others := slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return id == w.o.NodeID })
+	var yield error
+	for _, a := range attempts {
+		d := &a.damage
+		cause := fmt.Errorf("offsets %d to %d are damaged: %w", d.Base, d.End-1, a.err)
+		spared := time.Since(d.Found) >= yieldAfter && len(others) >= image.MinISR(topic) &&
+			slices.ContainsFunc(a.hopefuls, func(id int32) bool { return slices.Contains(others, id) })
+		switch {
+		case p.Leader == w.o.NodeID:
+			// Damaged records that are not committed hold up the high watermark until a new leader has truncated them.
+			if spared || time.Since(d.Found) >= roundEvery && d.End > shard.State().HighWatermark && image.CanResign(p, w.o.NodeID) {
+				yield = cause
+			}
+		case spared && errors.Is(a.err, engine.ErrUnfitCopy):
+			shard.Condemn(d.End, cause)
+		}
+	}
+	shard.Yield(yield)
+}
+
+// tidy removes the damaged logs that were set aside and are no longer needed, and reports whether any were there.
+func (w *worker) tidy() (remain bool) {
+	if time.Now().Before(w.tidyAt) {
+		return true
+	}
+	logs, err := w.store.DamagedLogs()
+	if err == nil && logs == nil {
+		return false
+	}
+	w.tidyAt = time.Now().Add(tidyEvery)
+	if w.o.CatchUp(w.ctx) != nil {
+		return true
+	}
+	for _, l := range logs {
+		if replacement, replaced := w.replacementOf(l.ID); replaced {
+			if err := w.store.RemoveDamagedLog(l, replacement); err != nil {
+				w.o.Logger.Debug("damaged log stays set aside", "dir", l.Dir, "err", err)
+			}
+		}
+	}
+	return true
+}
+
+// replacementOf reports whether a partition's records are safe without a log that is set aside here. The image must be current.
+// The shard is nil if the partition was deleted, or has moved to other brokers.
+func (w *worker) replacementOf(id model.ShardID) (shard *engine.Shard, replaced bool) {
+	image := w.o.Image()
+	switch _, p := image.Partition(id); {
+	case p == nil:
+		return nil, slices.Contains(image.Deleted(), id.Topic)
+	case !slices.Contains(p.Replicas, w.o.NodeID):
+		return nil, len(p.ISR) == len(p.Replicas)
+	default: // A replica that is alone in the ISR may have been elected with an empty log.
+		shard = w.o.Shard(id)
+		return shard, shard != nil && len(p.ISR) > 1 && slices.Contains(p.ISR, w.o.NodeID)
+	}
+}

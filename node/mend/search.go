@@ -1,0 +1,124 @@
+package mend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/engine/patch"
+	"millrace/meta/cluster"
+	"millrace/node/rpc"
+)
+
+// offerQuery asks a broker for its copy of damaged records.
+const offerQuery rpc.Query[offerRequest, patch.Offer] = "offer"
+
+type offerRequest struct {
+	Topic     model.TopicID `json:"topic"`
+	Partition int32         `json:"partition"`
+	patch.Request
+}
+
+func (m *Mender) answer(_ context.Context, r offerRequest) (patch.Offer, error) {
+	id := model.ShardID{Topic: r.Topic, Partition: r.Partition}
+	shard := m.o.Shard(id)
+	if shard == nil || shard.Store().Offline() {
+		return patch.Offer{}, fmt.Errorf("broker %d cannot read its replica of %s", m.o.NodeID, id)
+	}
+	o, err := shard.Offer(r.Request)
+	if err != nil || o.Next > r.From || r.From >= r.End {
+		return o, err
+	}
+	old, err := m.offerSetAside(id, r.Request)
+	return better(o, old, r.From), err
+}
+
+// offerSetAside offers what the damaged logs that are set aside on this broker have of a partition.
+func (m *Mender) offerSetAside(id model.ShardID, r patch.Request) (best patch.Offer, failure error) {
+	for _, store := range m.o.Stores {
+		logs, err := store.DamagedLogs()
+		failure = errors.Join(failure, err)
+		for _, l := range slices.Backward(logs) {
+			if l.ID != id {
+				continue
+			}
+			o, err := store.OfferFiles(id, l.Dir, r)
+			if err == nil && o.Next > r.From {
+				return o, nil
+			}
+			best, failure = better(best, o, r.From), errors.Join(failure, err)
+		}
+	}
+	return best, failure
+}
+
+// better returns b if it has appends, and otherwise the one that resumes first.
+func better(a, b patch.Offer, from int64) patch.Offer {
+	if b.Next > from || b.Resume > from && (a.Resume <= from || b.Resume < a.Resume) {
+		return b
+	}
+	return a
+}
+
+// search is one attempt's donors, and what came of asking them.
+type search struct {
+	donors  []engine.Donor
+	absent  int     // replicas that are down
+	failed  []int32 // replicas that run, and gave no answer
+	offered []int32 // replicas that offered appends
+	err     error   // the last failure of any donor
+}
+
+// newSearch lists the donors of a shard, the most trustworthy first. silent holds the brokers that have failed in this round. They
+// are not waited for again.
+func (m *Mender) newSearch(shard *engine.Shard, image *cluster.Image, p *cluster.Partition, silent map[int32]error) *search {
+	s, id := new(search), shard.ID()
+	var asked []int32
+	for _, peer := range slices.Concat([]int32{p.Leader}, p.ISR, p.Replicas) {
+		if peer == m.o.NodeID || peer == cluster.NoLeader || slices.Contains(asked, peer) {
+			continue
+		}
+		asked = append(asked, peer)
+		if !image.Live(peer) {
+			s.absent++
+			s.add(m.ctx, func(patch.Request) (patch.Offer, error) { return patch.Offer{}, fmt.Errorf("broker %d is down", peer) })
+			continue
+		}
+		s.add(m.ctx, func(r patch.Request) (o patch.Offer, err error) {
+			if err = silent[peer]; err == nil {
+				o, err = offerQuery.Ask(m.ctx, m.o.RPC, peer, offerRequest{id.Topic, id.Partition, r})
+			}
+			if errors.Is(err, context.DeadlineExceeded) {
+				silent[peer] = err
+			}
+			if err != nil && !slices.Contains(s.failed, peer) {
+				s.failed = append(s.failed, peer)
+			} else if o.Next > r.From && !slices.Contains(s.offered, peer) {
+				s.offered = append(s.offered, peer)
+			}
+			return o, err
+		})
+	}
+	s.add(m.ctx, func(r patch.Request) (patch.Offer, error) { return m.offerSetAside(id, r) })
+	s.add(m.ctx, func(r patch.Request) (patch.Offer, error) { return m.o.Archive(m.ctx, shard, r) })
+	return s
+}
+
+func (s *search) add(ctx context.Context, donor engine.Donor) {
+	s.donors = append(s.donors, func(r patch.Request) (patch.Offer, error) {
+		if ctx.Err() != nil {
+			return patch.Offer{}, engine.ErrClosed
+		}
+		o, err := donor(r)
+		if err != nil {
+			s.err = err
+		}
+		return o, err
+	})
+}
+
+// complete reports whether every donor has answered.
+func (s *search) complete() bool { return s.err == nil }

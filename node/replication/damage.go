@@ -1,0 +1,32 @@
+package replication
+
+import (
+	"millrace/engine"
+	"millrace/engine/model"
+)
+
+// addPlaceholders answers a pull that has reached damage. Once that cannot be mended, the follower gets placeholders and goes on,
+// so that a few lost records cannot keep a partition below min.insync.replicas.
+func (s *sender) addPlaceholders(at *seat, job *read, d engine.Damage) {
+	if d.State == engine.DamageMending || s.mayAcknowledge(job.id, job.shard, d) {
+		at.postpone()
+		return
+	}
+	placeholders, err := job.shard.Placeholders(d, max(d.Base, job.from), d.End)
+	switch {
+	case job.shard.State().LeaderEpoch != job.epoch:
+	case err != nil:
+		at.postpone()
+	default:
+		s.announce(job, len(placeholders))
+		s.buf = append(s.buf, placeholders...)
+	}
+}
+
+// mayAcknowledge reports whether placeholders would commit the damaged records. Their producer would be told that they are safe.
+// The leader yields instead, and the producer sends them to its successor.
+func (s *sender) mayAcknowledge(id model.ShardID, shard *engine.Shard, d engine.Damage) bool {
+	image := s.r.image.Load()
+	_, p := image.Partition(id)
+	return d.End > shard.State().HighWatermark && (p == nil || image.CanResign(p, s.r.o.Session.NodeID))
+}

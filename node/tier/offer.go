@@ -1,0 +1,27 @@
+package tier
+
+import (
+	"context"
+
+	"millrace/engine"
+	"millrace/engine/patch"
+)
+
+// Offer returns what the store has at the requested offsets, to mend a local log with. It blocks.
+func (s *Service) Offer(ctx context.Context, shard *engine.Shard, r patch.Request) (patch.Offer, error) {
+	t := s.image().Tier(shard.ID())
+	if !t.Holds() || r.From >= t.End {
+		return patch.Offer{}, nil
+	} else if r.From < t.Start {
+		return patch.Offer{Resume: t.Start}, nil
+	}
+	ctx, cancel := s.limit(ctx)
+	defer cancel()
+	appends, err := s.remoteAppend(ctx, shard, t, r.From)
+	if lost(err) {
+		return patch.Offer{}, nil
+	} else if err != nil {
+		return patch.Offer{}, err
+	}
+	return engine.OfferArchived(appends, shard.Identity(), r), nil
+}
