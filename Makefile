@@ -233,8 +233,13 @@ large:
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
 # for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
 WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,X1,Q1,Q2,Q3,Q4,P9
-bench: build
+bench: build bench-scrub
 	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
+
+# The p99 of a producer while the scrubber reads as fast as it ever does, against none.
+.PHONY: bench-scrub
+bench-scrub:
+	CGO_ENABLED=0 $(GO) test -vet=off ./test/storage -run '^$$' -bench '^BenchmarkProduceBesideScrubber$$' -benchtime 1x
 
 # Throughput and p99 on 1, 2, 4 ... cores, beside Apache Kafka where it can run. ARGS=--help lists the options.
 .PHONY: bench-scale

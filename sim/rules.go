@@ -16,6 +16,9 @@ var (
 	logOldCopy        = aim{"log", "old copy|pause"}
 	unnoticedRestore  = aim{"compaction", "unnoticed restore"}
 	logLostSegment    = aim{"log", "lost first segment"}
+	logRot            = aim{"log", "rot on several"}
+	logFreshRot       = aim{"log", "fresh rot"}
+	compactionRot     = aim{"compaction", "rot on several"}
 	logMoves          = aim{"log", "reassignment"}
 	logLastReplica    = aim{"log", "last in-sync"}
 	logOnlyReplica    = aim{"log", "only replica"}
@@ -97,6 +100,11 @@ var rules = []rule{
 	{"an old copy that missed tombstones is copied again", compactionOldCopy, leader, "p.Next < l.log.Purged()", asFalse},
 	{"a follower below the log start begins again", compactionOldCopy, leader, "p.Next < start", asFalse},
 
+	// Mending.
+	{"damage is mended", logRot, "engine/mend.go", "verdict == patch.Usable", asFalse},
+	{"a patch is as compacted as its log", compactionRot, "engine/patch/patch.go", "from < l.Level() && o.Cleaned < l.Level()", asFalse},
+	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.mayAcknowledge(job.id, job.shard, d)", asFalse},
+
 	// Queues.
 	{"an acknowledgement waits until it is stored", queueCrashes, "kafka/delivery/partition.go", "p.durable >= int64(t)", asTrue},
 	{"only the holder of a record may acknowledge it", queueCrashes, "node/queue/acknowledge.go",
@@ -109,7 +117,7 @@ var rules = []rule{
 	// MQTT.
 	{"a QoS 2 message in doubt is looked up", mqttCrashes, "mqtt/client/exactlyonce.go", "recognition != session.InDoubt", asTrue},
 	{"PUBCOMP waits until the session is stored", mqttCrashes, "mqtt/session/inbound.go", "c.Gate()", skipped},
-	{"subscribers wait for a whole replica", mqttDamage, "node/partition/leader.go", "l.client.replaceable(log.Shard)", asFalse},
+	{"subscribers wait for a whole replica", mqttDamage, "node/partition/leader.go", "l.client.node.AwaitsMending(log.Shard, p.Next)", asFalse},
 
 	// Tiering and the object store.
 	{"only uploaded records are evicted", storeFaults, "node/tier/retention.go", "segment.End <= min(wish, t.End)",
@@ -127,5 +135,5 @@ var rules = []rule{
 var rare = []string{
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
-	"subscribers wait for a whole replica",
+	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",
 }

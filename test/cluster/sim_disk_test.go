@@ -32,6 +32,7 @@ func (s *simulation) diskFaults() []simFault {
 		whileDown("lost meta directory", s.removeState),
 		whileDown("repaired state", s.repairState),
 		whileDown("flipped bit", s.flipBit),
+		{"rot", needsNode | needsReplicas, s.rot},
 		whileDown(oldCopy, s.putBackOldCopy),
 		{"failed disk", needsNode | needsReplicas, s.failDisk},
 		{"full disk", needsNode, func(n *bt.Node) func() {
@@ -112,13 +113,13 @@ func (s *simulation) failDisk(n *bt.Node) (end func()) {
 	}
 }
 
-// flipBit damages a segment. Only a read finds that, so no other node may lose data for the rest of the run.
+// flipBit damages a segment. No other node may lose data until the scrubber has been there.
 func (s *simulation) flipBit(n *bt.Node) {
 	paths := segmentsOf(n)
 	if len(paths) == 0 {
 		return
 	}
-	s.latent = true
+	s.unscrubbed = true
 	path := bt.Pick(paths...)
 	size, err := n.Disk().Size(path)
 	s.check(err)

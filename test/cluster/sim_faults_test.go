@@ -128,6 +128,10 @@ func (s *simulation) release(what needs, n *bt.Node) {
 
 // awaitRepair allows the next loss of data once a node has caught up.
 func (s *simulation) awaitRepair(n *bt.Node) {
+	if s.unscrubbed {
+		s.awaitScrubbed(n)
+		s.unscrubbed = false
+	}
 	for s.latent || s.lacks(n) != "" {
 		time.Sleep(300 * time.Millisecond)
 	}

@@ -60,9 +60,9 @@ func TestQ55SubscriberGetsWhatOnlyTheLeaderHasDamaged(t *testing.T) {
 			}
 		}
 		s.start()
-		s.await("the damaged replica leads, or is found out", func() bool {
+		s.await("the damaged replica leads, or is mended", func() bool {
 			damaged.Request(s.t, kmsg.NewPtrElectLeadersRequest(), 2)
-			return s.describe("mqtt.retained").Partitions[0].Leader == damaged.ID || strings.Contains(damaged.Log(), "replica is faulty")
+			return s.describe("mqtt.retained").Partitions[0].Leader == damaged.ID || strings.Contains(damaged.Log(), "damaged records are mended")
 		})
 		s.connectMQTT(bt.Pick(s.Nodes...)).Subscribe("a", 0).Expect("a kept q0 retain")
 	})

@@ -21,6 +21,8 @@ func (s *simulation) soloFaults() []simFault {
 	faults := []simFault{
 		{"unnoticed restore", needsNode, s.restoreUnnoticed},
 		{"lost first segment", needsNode, s.loseFirstSegment},
+		{"rot on several replicas", needsNode, s.rotEverywhere},
+		{"fresh rot", needsNode, s.rotFreshAppends},
 	}
 	if s.run.Workload == "mqtt" {
 		faults = append(faults, simFault{"damaged fresh messages", needsNode, s.damageFreshMessages})
@@ -73,7 +75,6 @@ func (s *simulation) loseFirstSegment(n *bt.Node) (end func()) {
 
 // damageFreshMessages flips bits in what a running node has lately written, which subscribers that were away have yet to read.
 func (s *simulation) damageFreshMessages(n *bt.Node) (end func()) {
-	s.latent = true
 	id, sizes := s.describe("mqtt").TopicID, map[string]int64{}
 	for range 30 {
 		for _, path := range segmentsOfTopic(n, id) {

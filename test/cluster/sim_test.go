@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/model"
 	"millrace/objstore/objstoretest"
 	"millrace/sim/kernel"
 	"millrace/sim/result"
@@ -42,7 +43,10 @@ type simulation struct {
 	truce        bool
 	// weakened is set from a fault that loses a node's data until that node has caught up. No other may lose data meanwhile.
 	weakened bool
-	// latent is set by damage that the cluster cannot be seen to have repaired. It keeps weakened set.
+	// unscrubbed is set while that loss is a flipped bit that may not have been found yet.
+	unscrubbed bool
+	rotten     []model.ShardID // see rotEverywhere
+	// latent is set by a loss that the cluster cannot be seen to have repaired. It keeps weakened set.
 	latent    bool
 	repairs   []func()      // what the operator does once no fault is left
 	named     bool          // the nodes know each other by name
@@ -140,6 +144,7 @@ func (s *simulation) drawSettings() {
 		s.set("millrace.cluster.secret", "the-secret-of-the-simulated-cluster")
 		s.useNames()
 	}
+	s.set(scrubPeriod, bt.Pick("4000", "10000", "20000"))
 	s.set("min.insync.replicas", "2")
 	s.set("group.initial.rebalance.delay.ms", "0")
 	for _, n := range s.Nodes {
@@ -273,4 +278,5 @@ func (s *simulation) heal() {
 	s.repairs = nil
 	s.unaware.Clear()
 	s.awaitInSync()
+	s.await("the damage is mended", func() bool { return !s.unscrubbed })
 }

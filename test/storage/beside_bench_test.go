@@ -115,34 +115,38 @@ func BenchmarkProduceBesideCompaction(b *testing.B) {
 // trimBytes is the size of the segments that retention deletes.
 const trimBytes = 16 << 20
 
-// benchProduceBeside measures produce latency while beside runs. beside must return when end is closed.
-func benchProduceBeside(b *testing.B, broker *bt.Broker, beside func(topic bt.Topic, end <-chan struct{})) {
-	const rate = 500
-	topic := broker.NewTopic(b, 1, map[string]string{"retention.ms": "-1"}) // its records are from 1970
+// scheduledRate is the requests per second of produceOnSchedule.
+const scheduledRate = 500
+
+// produceOnSchedule sends requests of ten 1 KB records, and returns the sorted latencies from the time that each was due.
+func produceOnSchedule(b *testing.B, broker *bt.Broker, topic bt.Topic, requests int) []time.Duration {
 	producer := bt.Dial(b, broker.Addr)
-	values := make([]string, 10)
-	for i := range values {
-		values[i] = strings.Repeat("v", 1000)
-	}
-	batch := bt.NewBatch(bt.Values(1, values...)...).Encode()
-	end := make(chan struct{})
-	var besides sync.WaitGroup
-	besides.Go(func() { beside(topic, end) })
-	took := make([]time.Duration, 0, b.N)
+	batch := bt.NewBatch(bt.Values(1, slices.Repeat([]string{strings.Repeat("v", 1000)}, 10)...)...).Encode()
+	took := make([]time.Duration, 0, requests)
 	runtime.GC()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // keep this process's garbage collector out of the measurement
 	b.ResetTimer()
+	defer b.StopTimer()
 	due := time.Now()
-	for range b.N {
-		due = due.Add(time.Second / rate)
+	for range requests {
+		due = due.Add(time.Second / scheduledRate)
 		time.Sleep(time.Until(due)) // an open loop
 		producer.Request(bt.ProduceRequest(8, -1, topic, bt.Part{Partition: 0, Records: batch}), 8)
 		took = append(took, time.Since(due))
 	}
-	b.StopTimer()
+	slices.Sort(took)
+	return took
+}
+
+// benchProduceBeside measures produce latency while beside runs. beside must return when end is closed.
+func benchProduceBeside(b *testing.B, broker *bt.Broker, beside func(topic bt.Topic, end <-chan struct{})) {
+	topic := broker.NewTopic(b, 1, map[string]string{"retention.ms": "-1"}) // its records are from 1970
+	end := make(chan struct{})
+	var besides sync.WaitGroup
+	besides.Go(func() { beside(topic, end) })
+	took := produceOnSchedule(b, broker, topic, b.N)
 	close(end)
 	besides.Wait()
-	slices.Sort(took)
 	for _, q := range []struct {
 		name string
 		at   float64
