@@ -25,9 +25,20 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The disk of {{ $labels.directory }} on {{ $labels.instance }} is nearly full: {{ $value | humanizePercentage }} are free"}
       - alert: MillraceDamage
-        expr: millrace_engine_quarantined_shards > 0 or millrace_engine_uncleanable_shards > 0 or increase(millrace_kafka_corrupt_reads_total[10m]) > 0
+        expr: >-
+          millrace_engine_quarantined_shards > 0 or millrace_engine_uncleanable_shards > 0
+          or sum without (state) (millrace_damage_ranges) > 0 or increase(millrace_kafka_corrupt_reads_total[10m]) > 0
         labels: {severity: critical}
         annotations: {summary: "Stored bytes on {{ $labels.instance }} are damaged"}
+      - alert: MillraceDamageMended
+        expr: increase(millrace_damage_mended_total[1h]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.directory }} on {{ $labels.instance }} had damaged records, which are mended"}
+      - alert: MillraceScrubberBehind
+        expr: millrace_scrub_age_seconds > millrace_scrub_period_seconds and millrace_scrub_period_seconds > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "Records in {{ $labels.directory }} on {{ $labels.instance }} are unverified for {{ $value | humanizeDuration }}"}
       - alert: MillraceNotLeader
         expr: millrace_meta_leader_id == -1 or millrace_cluster_lease == 0
         for: 1m
