@@ -11,6 +11,10 @@ groups:
         expr: increase(millrace_engine_sync_errors_total[5m]) > 0 or increase(millrace_engine_write_errors_total[5m]) > 0 or millrace_engine_failed == 1
         labels: {severity: critical}
         annotations: {summary: "A write or fsync failed on {{ $labels.instance }}: its directory accepts no more writes"}
+      - alert: MillraceDiskUnwritable
+        expr: millrace_disk_unwritable == 1
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.directory }} on {{ $labels.instance }} refuses writes although it is not full"}
       - alert: MillraceDiskStalled
         expr: millrace_disk_stalled == 1 or millrace_disk_evacuated == 1
         labels: {severity: critical}
@@ -45,7 +49,7 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} has no contact with a Raft leader: topics, groups and configs cannot be changed"}
       - alert: MillraceSyncSlow
-        expr: rate(millrace_engine_sync_seconds_sum[5m]) / rate(millrace_engine_sync_seconds_count[5m]) > 0.1
+        expr: rate(millrace_engine_sync_seconds_sum[5m]) / rate(millrace_engine_sync_seconds_count[5m]) > 0.1 and rate(millrace_engine_sync_seconds_sum[5m]) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "A batch of fsyncs takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"}

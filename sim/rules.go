@@ -24,6 +24,7 @@ var (
 	logOnlyReplica    = aim{"log", "only replica"}
 	logSickLinks      = aim{"log", "sick: lost link"}
 	logSickDisks      = aim{"log", "sick: hung data"}
+	logRefusals       = aim{"log", "sick: read-only|sick: disk quota"}
 	logAllSlow        = aim{"log", "all disks"}
 	mqttSickLinks     = aim{"mqtt", "sick: lost link"}
 	logPauses         = aim{"log", "^pause"}
@@ -69,6 +70,7 @@ var rules = []rule{
 	{"a stalled follower leaves early", logSickLinks, "node/replica/isr.go", "l.oddOneOut(f, now)", asFalse},
 	{"a stalled directory is evacuated", logSickDisks, "node/health/verdict/verdict.go", "d.Evacuated = true",
 		"if !%[2]s { return nil }; %[1]s"},
+	{"a directory that refuses writes gives way", logRefusals, "node/health/writable.go", "d.store.SetUnwritable(d.refusal)", skipped},
 	{"a stall that all share moves nothing", logAllSlow, "node/health/verdict/verdict.go", "if p.DisksHealthy", "%[1]s || !%[2]s"},
 	{"calls go around a lost link", mqttSickLinks, "node/rpc/relay.go", "c, err := e.dialRelay(ctx, nodeID)",
 		"%[1]s; if err == nil && !%[2]s { c.Close(); c, err = nil, context.Canceled }"},
