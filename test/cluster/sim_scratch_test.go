@@ -17,11 +17,11 @@ import (
 // scratchFaults each bring a short-lived topic and its checker, for situations that no workload's topic could survive. Other
 // faults may stop them at any step.
 func (s *simulation) scratchFaults() []simFault {
-	return []simFault{
+	return append([]simFault{
 		{"recreated topic", 0, s.recreateTopic},
 		{"reassignment to a node that is down", needsNode | needsReplicas, s.reassignToDownNode},
 		{"power cut of an only replica", needsNode | needsReplicas, s.cutPowerOfOnlyReplica},
-	}
+	}, s.fillFaults(simFault{"records fill one disk", needsNode, s.fillOneDisk})...)
 }
 
 // scratchTopic creates a topic of one partition, unless it exists. ok is false if a node that knows it cannot be found at once.

@@ -27,7 +27,7 @@ func (s *simulation) soloFaults() []simFault {
 	if s.run.Workload == "mqtt" {
 		faults = append(faults, simFault{"damaged fresh messages", needsNode, s.damageFreshMessages})
 	}
-	return faults
+	return append(faults, s.fillFaults(simFault{"records fill all disks", needsAllNodes, s.fillAllDisks})...)
 }
 
 func (s *simulation) injectSolo(f simFault) {

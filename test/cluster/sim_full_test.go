@@ -1,0 +1,281 @@
+//go:build sim
+
+package cluster
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"millrace/objstore/objstoretest"
+	bt "millrace/test/brokertest"
+)
+
+const (
+	floorBytes   = 16 << 20 // the default of millrace.disk.free.bytes.min
+	fillerBytes  = 100_000
+	resumeWithin = 10 * time.Second
+)
+
+// leaveRoom shrinks the disks of some nodes, so that each takes about the given bytes of records. It returns once they have
+// noticed, since a broker with a terabyte free looks only rarely.
+func leaveRoom(bytes int64, nodes ...*bt.Node) {
+	for _, n := range nodes {
+		n.Disk().SetCapacity(n.Disk().Used() + floorBytes + bytes)
+	}
+	time.Sleep(6 * time.Second)
+}
+
+// fillFaults returns the fault, unless the workload's publishers would not send a refused message again.
+func (s *simulation) fillFaults(f simFault) []simFault {
+	if s.run.Workload == "mqtt" {
+		return nil
+	}
+	return []simFault{f}
+}
+
+// fillOneDisk fills a node's disk through a topic, and then deletes that topic's records. Other faults may stop it at any step.
+func (s *simulation) fillOneDisk(n *bt.Node) (end func()) {
+	others := s.Others(n)
+	replicas := []int32{n.ID, others[0].ID, others[1].ID}
+	first := bt.Pick(0, 1)
+	replicas[0], replicas[first] = replicas[first], replicas[0]
+	topic, ok := s.scratchTopic(bt.FreshName("filler"), replicas...)
+	leaveRoom(1<<20, n)
+	for i := 0; ok && i < 20; i++ {
+		records := bt.BatchOf(string(make([]byte, fillerBytes))).Encode()
+		ok = s.ask(s.Node(replicas[0]), bt.ProduceRequest(13, 1, topic, bt.Part{Records: records})) != nil
+	}
+	return func() {
+		for _, id := range replicas {
+			s.ask(s.Node(id), deleteCommittedRequest(topic))
+		}
+		time.Sleep(2 * time.Second)
+		n.Disk().SetCapacity(0)
+	}
+}
+
+// fillAllDisks fills three disks through a topic. Deleting its records must bring writes back, with no more space than before.
+func (s *simulation) fillAllDisks(*bt.Node) (end func()) {
+	p := s.newPartition(s.Nodes[0])
+	full := append(s.Others(s.Nodes[0])[:2], s.Nodes[0])
+	leaveRoom(6<<20, full...)
+	p.fillWithRecords(fillerBytes, full...)
+	return func() {
+		p.deleteCommitted()
+		s.resumes(p)
+		for _, n := range full {
+			n.Disk().SetCapacity(0)
+		}
+	}
+}
+
+// resumes checks that a write with acks=all succeeds soon.
+func (s *simulation) resumes(p labPartition) {
+	s.t.Helper()
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		err := p.offer(-1, 1)
+		if time.Since(began) > resumeWithin {
+			s.t.Fatalf("writes have not resumed within %v: %v", resumeWithin, err)
+		}
+		if err == nil {
+			return
+		}
+	}
+}
+
+// startFull returns a partition that has filled the disks of all its replicas. Segments, the delay of their removal and the
+// interval of retention have their defaults.
+func (s *simulation) startFull(configs ...string) labPartition {
+	s.runFor(15 * time.Minute)
+	s.start()
+	p := s.newPartition(s.Nodes[0], configs...)
+	leaveRoom(4<<20, s.Nodes...)
+	p.fillWithRecords(fillerBytes, s.Nodes...)
+	p.awaitISR(1)
+	return p
+}
+
+// lowerRetention returns once the leader's next check has applied the new retention.
+func (s *simulation) lowerRetention(p labPartition) {
+	p.setConfig("retention.ms", "1000")
+	leader := bt.Dial(s.t, p.currentLeader().Addr)
+	for began := time.Now(); leader.LogStart(p.topic, 0) == 0; time.Sleep(250 * time.Millisecond) {
+		if time.Since(began) > 5*time.Minute+resumeWithin {
+			s.t.Fatal("retention has deleted nothing")
+		}
+	}
+}
+
+func (s *simulation) useBucket() {
+	s.bucket = objstoretest.NewS3(s.t)
+	for name, value := range s.bucket.SettingsMap() {
+		s.set(name, value)
+	}
+}
+
+func TestV02WritesResumeWithinTenSecondsOfRetention(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		p := s.startFull()
+		s.lowerRetention(p)
+		s.resumes(p)
+		p.awaitISR(3)
+	})
+}
+
+func TestV03WritesResumeAfterDeleteRecordsAndARestartOfAll(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		p := s.startFull()
+		time.Sleep(time.Second) // far less than the interval of checkpoints, which save the high watermark
+		for _, n := range s.Nodes {
+			n.End()
+		}
+		s.start()
+		p.deleteCommitted()
+		s.resumes(p)
+		p.awaitISR(3)
+		sees(s.t, "MillraceSpaceLow", "false", slices.ContainsFunc(s.Nodes, s.spaceLow))
+	})
+}
+
+func TestV04SmallerNodeStaysOutWhileFullAndThenReturns(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		leader, small := s.Nodes[0], s.Nodes[2]
+		p := s.newPartition(leader)
+		leaveRoom(2<<20, small)
+		p.fillWithRecords(fillerBytes, small)
+		p.awaitISR(2)
+		small.Kill(s.t)
+		small.Restart(s.t)
+		time.Sleep(resumeWithin)
+		epoch := func() int32 { return leader.AwaitPartition(s.t, p.topic, 0, nil).LeaderEpoch }
+		before := epoch()
+		time.Sleep(time.Minute)
+		sees(s.t, "the leader epochs while it is full", "0", epoch()-before)
+
+		began := time.Now()
+		p.deleteCommitted()
+		p.awaitISR(3)
+		sees(s.t, "it is back soon", "true", time.Since(began) < resumeWithin)
+	})
+}
+
+func TestV05TieredTopicIsFreedWhileTheStoreIsDown(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useBucket()
+		s.start()
+		s.bucket.SetFault(objstoretest.Down())
+		p := s.startFull("remote.storage.enable", "true")
+		s.lowerRetention(p)
+		s.resumes(p)
+	})
+}
+
+func TestV06FullDisksKeepWhatIsNotUploadedAndAreFreedByUploads(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useBucket()
+		s.start()
+		s.bucket.SetFault(objstoretest.Down())
+		p := s.startFull("remote.storage.enable", "true")
+		time.Sleep(time.Minute)
+		sees(s.t, "the local start", "0", p.localStart())
+		s.bucket.SetFault()
+		s.await("records are evicted", func() bool { return p.localStart() > 0 })
+		s.resumes(p)
+		p.awaitISR(3)
+		s.readsAll(p)
+	})
+}
+
+func (p labPartition) localStart() int64 {
+	leader := p.currentLeader()
+	if leader == nil {
+		return -1
+	}
+	return bt.Dial(p.t, leader.Addr).ListOffsetV(11, p.topic, 0, earliestLocal).Offset
+}
+
+// readsAll checks that the leader serves every offset from 0 on.
+func (s *simulation) readsAll(p labPartition) {
+	conn := bt.Dial(s.t, p.currentLeader().Addr)
+	end, next, count := conn.LogEnd(p.topic, 0), int64(0), 0
+	s.await("all records are read", func() bool {
+		var records []bt.Record
+		records, next, _ = bt.Delivered(conn.Fetch(p.topic, 0, next), next)
+		count += len(records)
+		return next >= end
+	})
+	sees(s.t, "the records that are missing", "0", next-int64(count))
+}
+
+func TestV07UploadedSegmentsMakeRoomOldestFirst(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useBucket()
+		s.set("millrace.tier.upload.interval.ms", "1000")
+		s.start()
+		n := s.Nodes[0]
+		write := func(configs ...string) labPartition {
+			p := s.newPartition(n, append(configs, "segment.bytes", "1048576")...)
+			for range 30 {
+				s.check(p.offer(-1, fillerBytes))
+			}
+			time.Sleep(5 * time.Second)
+			return p
+		}
+		plain := write()
+		compacted := s.newPartition(n, "remote.storage.enable", "true")
+		compacted.setConfig("cleanup.policy", "compact")
+		older, newer := write("remote.storage.enable", "true"), write("remote.storage.enable", "true")
+		starts := func() []any {
+			return []any{plain.localStart(), compacted.localStart(), older.localStart(), newer.localStart()}
+		}
+		sees(s.t, "the local starts with ample space", "0 0 0 0", starts()...)
+
+		leaveRoom(floorBytes-1500_000, n)
+		time.Sleep(resumeWithin)
+		sees(s.t, "the local starts once two segments must go", "0 0 21 0", starts()...)
+		leaveRoom(1<<20, n)
+		time.Sleep(resumeWithin)
+		sees(s.t, "the local starts once all must go that can", "0 0 31 31", starts()...)
+		s.readsAll(older)
+		s.readsAll(newer)
+	})
+}
+
+func TestV08SmallerFollowerOfATieredTopicNeverFills(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useBucket()
+		s.set("millrace.tier.upload.interval.ms", "1000")
+		s.start()
+		leader, small := s.Nodes[0], s.Nodes[1]
+		p := s.newPartition(leader, "remote.storage.enable", "true")
+		leaveRoom(3<<20, small)
+		for range 80 {
+			s.check(p.offer(-1, fillerBytes))
+			sees(s.t, "MillraceSpaceLow", "false", s.spaceLow(small))
+			time.Sleep(250 * time.Millisecond)
+		}
+		sees(s.t, "the leader's local start", "0", p.localStart())
+		leader.Stop(s.t)
+		p.awaitSuccessor(leader)
+		s.Nodes[0], s.Nodes[1] = small, leader
+		sees(s.t, "the small node leads with an evicted log", "true true", p.currentLeader() == small, p.localStart() > 0)
+		s.readsAll(p)
+	})
+}
+
+func TestV09FloorOfFreeSpaceIsASetting(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		s.set("millrace.disk.free.bytes.min", "104857600")
+		s.startAlone()
+		n := s.Nodes[0]
+		p := labPartition{s.lab, n.NewTopic(s.t, 1, nil)}
+		n.Disk().SetCapacity(n.Disk().Used() + 103<<20)
+		time.Sleep(resumeWithin)
+		p.fillWithRecords(fillerBytes, n)
+		free, err := n.Disk().Free(n.DataDir)
+		s.check(err)
+		sees(s.t, "writes stop within 2 MiB of the floor", "true", free > 98<<20 && free < 100<<20)
+	})
+}
