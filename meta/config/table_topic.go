@@ -197,7 +197,8 @@ func topicRetention() []*Definition {
 			Doc: "The maximum random time subtracted from segment.ms for each segment, so that segments do not all " +
 				"roll at once."}, firstOf(atLeast(0)), "[0,...]"),
 		numbered("file.delete.delay.ms", Long, "60000", 0, "log.segment.delete.delay.ms",
-			"How long the files of a deleted segment or partition are kept before their disk space is freed."),
+			"How long the files of a deleted segment or partition are kept before their disk space is freed, unless the "+
+				"disk is nearly full."),
 	}
 	return list
 }
