@@ -12,6 +12,7 @@ func Damage(n *node.Node) prometheus.Collector {
 	c := &collector{}
 	damaged := c.describe("damage_ranges", "Runs of damaged records that are not mended: an intact copy is being fetched (mending), "+
 		"cannot be had now (stranded), or does not exist (lost).", "directory", "state")
+	tables := c.describe("damage_tables", "Damaged files of the index store or of the cluster state.", "directory")
 	found := c.describe("damage_found_total", "Runs of damaged records found by readers, replication, compaction or the scrubber.",
 		"directory")
 	mended := c.describe("damage_mended_total", "Runs of damaged records replaced by an intact copy.", "directory")
@@ -26,6 +27,7 @@ func Damage(n *node.Node) prometheus.Collector {
 			for state, count := range r.Counts {
 				out <- prometheus.MustNewConstMetric(damaged, prometheus.GaugeValue, float64(count), dir, state)
 			}
+			out <- prometheus.MustNewConstMetric(tables, prometheus.GaugeValue, float64(len(r.Scrub.DamagedTables)), dir)
 			bytes := n.Dirs.Stores()[i].Metrics().ScrubbedBytes.Load()
 			out <- prometheus.MustNewConstMetric(found, prometheus.CounterValue, float64(r.Found), dir)
 			out <- prometheus.MustNewConstMetric(mended, prometheus.CounterValue, float64(r.Mended), dir)

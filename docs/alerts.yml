@@ -30,7 +30,7 @@ groups:
         annotations: {summary: "The disk of {{ $labels.directory }} on {{ $labels.instance }} is nearly full: {{ $value | humanizePercentage }} are free"}
       - alert: MillraceDamage
         expr: >-
-          millrace_engine_quarantined_shards > 0 or millrace_engine_uncleanable_shards > 0
+          millrace_engine_quarantined_shards > 0 or millrace_engine_uncleanable_shards > 0 or millrace_damage_tables > 0
           or sum without (state) (millrace_damage_ranges) > 0 or increase(millrace_kafka_corrupt_reads_total[10m]) > 0
         labels: {severity: critical}
         annotations: {summary: "Stored bytes on {{ $labels.instance }} are damaged"}

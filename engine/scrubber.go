@@ -11,6 +11,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/internal/logs"
 )
 
 const (
@@ -36,9 +37,11 @@ type ScrubStatus struct {
 	// AgeSeconds is the longest time for which a stored byte may have gone without verification.
 	AgeSeconds float64 `json:"age_seconds"`
 	Passes     int64   `json:"passes"` // completed, also in earlier runs
+	// DamagedTables are files of the index store or of Options.ScrubbedStores, relative to the directory.
+	DamagedTables []string `json:"damaged_tables,omitempty"`
 }
 
-// scrubber is the goroutine that verifies every segment against the device. A pass begins every half period and is paced to end
+// scrubber is the goroutine that verifies every segment and table against the device. A pass begins every half period and is paced to end
 // within that time, so no byte waits longer than a period, wherever it lies in two successive passes.
 type scrubber struct {
 	store        *Store
@@ -49,6 +52,7 @@ type scrubber struct {
 	owed    time.Duration // the rest that is due
 	saved   time.Time
 	unsaved bool
+	passLog logs.Limiter
 
 	mu    sync.Mutex
 	state scrubState // only the goroutine changes it
@@ -65,7 +69,7 @@ func (s *Store) ScrubStatus() ScrubStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	status := ScrubStatus{PeriodSeconds: c.period().Seconds(), Running: c.state.Running && c.period() > 0, Passes: c.state.Passes,
-		AgeSeconds: max(float64(s.nowMillis()-c.state.Since)/1000, 0)}
+		AgeSeconds: max(float64(s.nowMillis()-c.state.Since)/1000, 0), DamagedTables: c.state.Tables}
 	if status.Running {
 		status.Progress = float64(c.state.Bytes) / float64(max(c.state.Bytes+c.left, 1))
 	}
@@ -85,18 +89,21 @@ func (c *scrubber) run() {
 	c.load()
 	defer c.save()
 	for opened := c.store.nowMillis(); !stopped(c.stop); {
+		c.recheckTables()
 		half := c.period() / 2
 		due := c.state.Began + half.Milliseconds()
 		if c.state.Began == 0 {
 			due = opened + min(half, scrubFirstDelay).Milliseconds()
 		}
-		// A pass that began in the future tells of a clock that was wrong.
-		if wait := time.Duration(due-c.store.nowMillis()) * time.Millisecond; half <= 0 || c.store.Failed() != nil {
+		switch wait := time.Duration(due-c.store.nowMillis()) * time.Millisecond; {
+		case half <= 0 || c.store.Failed() != nil:
 			c.sleep(time.Hour)
-		} else if !c.state.Running && wait > 0 && wait <= half {
+		case !c.state.Running && wait > 0 && wait <= half: // A longer wait tells of a clock that was wrong.
 			c.sleep(min(wait, time.Hour))
-		} else if c.pass() != nil {
+		case c.pass() != nil:
 			c.sleep(scrubRetry)
+		default:
+			c.sleep(scrubRestMin) // However short the period is, the passes over an empty directory must not spin.
 		}
 	}
 }
@@ -133,9 +140,14 @@ func (c *scrubber) pass() error {
 			return err
 		}
 	}
+	if err := c.scrubTables(); err != nil {
+		return err
+	}
 	c.change(func(s *scrubState) { s.Running, s.Since, s.Passes, s.At = false, s.Began, s.Passes+1, scrubPlace{} })
-	c.store.log.Info("data directory is scrubbed", "dir", c.store.opts.Dir, "bytes", c.state.Bytes,
-		"took_ms", c.store.nowMillis()-c.state.Began, "damaged_partitions", len(c.store.Damaged()))
+	if suppressed, ok := c.passLog.Allow(time.Now(), scrubFirstDelay); ok {
+		c.store.log.Info("data directory is scrubbed", "dir", c.store.opts.Dir, "bytes", c.state.Bytes,
+			"took_ms", c.store.nowMillis()-c.state.Began, "damaged_partitions", len(c.store.Damaged()), "suppressed", suppressed)
+	}
 	c.save()
 	return nil
 }

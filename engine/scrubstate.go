@@ -26,6 +26,7 @@ type scrubState struct {
 	Bytes   int64         `json:"bytes"` // verified by the last pass
 	At      scrubPlace    `json:"at"`
 	Damage  []savedDamage `json:"damage,omitempty"`
+	Tables  []string      `json:"damaged_tables,omitempty"`
 }
 
 type scrubPlace struct {

@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
+	"millrace/node/datadir"
 	"millrace/node/mend"
 )
 
@@ -54,11 +56,25 @@ func (c *clusterStatus) adviseOnDamage() {
 			if len(r.Damage) > damageShownMax {
 				say("Node %d has more damage in %s, which --json lists.", n.ID, escape.Text(r.Dir))
 			}
+			for _, table := range r.Scrub.DamagedTables {
+				say("Node %d: %s.", n.ID, escape.Text(tableAdvice(r.Dir, table)))
+			}
 			if r.Scrub.PeriodSeconds > 0 && r.Scrub.AgeSeconds > r.Scrub.PeriodSeconds {
 				say("Node %d: the scrubber of %s is behind. If the disk stays this busy, raise millrace.scrub.period.ms.", n.ID, escape.Text(r.Dir))
 			}
 		}
 	}
+}
+
+// tableAdvice names a damaged table and the way out, which needs a restart. So it leaves the cluster healthy.
+func tableAdvice(dir, table string) string {
+	store := filepath.Dir(table)
+	then := "start it, which rebuilds the index"
+	if store == datadir.StateName {
+		then = "run `millrace inspect --repair --dry-run=false --data-dir " + dir + "`, and start it"
+	}
+	return fmt.Sprintf("%s is damaged; while the other nodes are healthy, stop this one, move %s away, %s",
+		filepath.Join(dir, table), filepath.Join(dir, store), then)
 }
 
 // scrubSummary sums up all directories, or returns "" if no node reports.

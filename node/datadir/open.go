@@ -104,6 +104,7 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 		ReserveBytes:           settings.DiskFreeBytesMin,
 		Upkeep:                 d.upkeep(settings.Upkeep),
 		Held:                   d.RetentionHeld,
+		ScrubbedStores:         []string{StateName},
 	}
 	if n := len(d.list); n > 1 {
 		o.EnsureDefaults()

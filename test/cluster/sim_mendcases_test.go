@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/broker"
 	"millrace/engine/model"
 	bt "millrace/test/brokertest"
 )
@@ -85,14 +86,16 @@ func (s *simulation) sumOf(n *bt.Node, name, text string) (sum float64) {
 func (s *simulation) awaitDamageAlert(n *bt.Node, fires bool) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("the alert of node %d fires: %v", n.ID, fires), func() bool {
+		time.Sleep(time.Second) // A scrape takes much CPU.
 		sum := s.sumOf(n, "damage_ranges", "") + s.sumOf(n, "engine_quarantined_shards", "") + s.sumOf(n, "engine_uncleanable_shards", "")
-		return sum > 0 == fires
+		return sum+s.sumOf(n, "damage_tables", "") > 0 == fires
 	})
 }
 
 func (s *simulation) awaitStatus(healthy bool, texts ...string) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("cluster status says %q", texts), func() bool {
+		time.Sleep(500 * time.Millisecond)
 		out, err := s.command("cluster", "status", "--check", "--broker", s.Nodes[0].Addr)
 		return (err == nil) == healthy && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) })
 	})
@@ -151,7 +154,10 @@ func TestV72LeaderIsMendedFromReplicasThatHaveNotCompacted(t *testing.T) {
 			s.await("the batch is taken", func() bool { return p.errorOf(leader.Request(s.t, req, 9)) == nil })
 			time.Sleep(2 * time.Second)
 		}
-		s.await("the leader has compacted", func() bool { return s.sumOf(leader, "engine_cleaned_records_total", "") == 1 })
+		s.await("the leader has compacted", func() bool {
+			time.Sleep(time.Second)
+			return s.sumOf(leader, "engine_cleaned_records_total", "") == 1
+		})
 		p.flip(leader, 1, bt.Pick[int64](inHeader, inRecords))
 		p.awaitCode(leader, 0, bt.ErrKafkaStorage)
 		p.awaitCode(leader, 0, 0)
@@ -310,9 +316,41 @@ func TestV81ScrubberIsPacedAndResumes(t *testing.T) {
 		s.awaitStatus(true, "is behind", "at work")
 		n.Stop(s.t)
 		n.Restart(s.t)
-		s.await("the pass ends", func() bool { return !behind() })
+		s.await("the pass ends", func() bool { time.Sleep(time.Second); return !behind() })
 		if read := s.sumOf(n, "scrub_bytes_total", "") / (1 << 20); read < 1 || read > 0.7*megabytes {
 			s.t.Fatalf("%v MiB were read after the restart", read)
+		}
+	})
+}
+
+func TestV78ScrubberNamesDamagedTablesAndTheirRemedyWorks(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.set(scrubPeriod, "20000")
+		p, n := s.newRottenPartition(), bt.Pick(s.Nodes...)
+		for _, store := range []string{"index", "meta"} {
+			n.Stop(s.t)
+			n.Restart(s.t) // The start turns the write-ahead logs into tables.
+			dir := n.DataDir + "/" + store
+			names, _ := n.Disk().List(dir)
+			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".sst") })
+			time.Sleep(20 * time.Second)
+			s.awaitDamageAlert(n, false)
+			for _, name := range names {
+				if _, err := n.Disk().Size(dir + "/" + name); err == nil {
+					s.flipBitAt(n, dir+"/"+name, 10)
+				}
+			}
+			s.awaitDamageAlert(n, true)
+			s.awaitStatus(true, ".sst is damaged", "move "+dir+" away")
+
+			n.Stop(s.t)
+			s.check(n.Disk().Rename(dir, n.DataDir+"/../"+store+".away"))
+			if store == "meta" {
+				s.check(bt.RunOn(n.Host(), func() error { return broker.Repair(s.t.Context(), n.DataDir, n.Disk(), true, func(string) {}) }))
+			}
+			n.Restart(s.t)
+			s.awaitDamageAlert(n, false)
+			p.awaitWhole(fourWords)
 		}
 	})
 }

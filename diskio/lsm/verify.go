@@ -1,0 +1,51 @@
+package lsm
+
+import (
+	"context"
+	"io"
+	"io/fs"
+
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// TableSuffix ends the names of Pebble's tables, which never change once they are complete.
+const TableSuffix = ".sst"
+
+// VerifyTable checks the checksum of every block of a table, apart from any open database. It blocks.
+func VerifyTable(file io.ReaderAt, size int64) error {
+	readable, err := sstable.NewSimpleReadable(table{file, tableInfo{size: size}})
+	if err != nil {
+		return err
+	}
+	r, err := sstable.NewReader(context.Background(), readable, sstable.ReaderOptions{})
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	return r.ValidateBlockChecksums()
+}
+
+// table adapts a file that its caller closes to sstable.ReadableFile.
+type table struct {
+	io.ReaderAt
+	info tableInfo
+}
+
+// Close implements io.Closer.
+func (table) Close() error { return nil }
+
+// Stat implements sstable.ReadableFile.
+func (t table) Stat() (vfs.FileInfo, error) { return t.info, nil }
+
+// tableInfo knows only the size, which is all that Pebble asks for.
+type tableInfo struct {
+	fs.FileInfo
+	size int64
+}
+
+// Size implements fs.FileInfo.
+func (i tableInfo) Size() int64 { return i.size }
+
+// DeviceID implements vfs.FileInfo.
+func (tableInfo) DeviceID() vfs.DeviceID { return vfs.DeviceID{} }
