@@ -181,7 +181,7 @@ crash-shares:
 RELEASED ?= c50f4b9
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
-		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|N98MixedVersions)' $(CLUSTERTEST)
+		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|N98MixedVersions|V14)' $(CLUSTERTEST)
 
 # The same from the second release; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back.
 PREVIOUS ?= 75b1d9e

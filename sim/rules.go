@@ -40,6 +40,8 @@ var (
 	mqttDamage        = aim{"mqtt", "damaged fresh"}
 	mqttCrashes       = aim{"mqtt", "^kill|slow disk"}
 	storeFaults       = aim{"tiering", "store"}
+	storeFullDisks    = aim{"tiering", "full disk|records fill one"}
+	logFilled         = aim{"log", "records fill all"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
 )
 
@@ -57,6 +59,7 @@ var rules = []rule{
 	{"a lost first segment is damage", logLostSegment, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
 		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
+	{"a full follower follows the log start", logFilled, "node/replication/probe.go", "start < end && !damaged", asFalse},
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
 
 	// The journal.
@@ -124,6 +127,8 @@ var rules = []rule{
 	// Tiering and the object store.
 	{"only uploaded records are evicted", storeFaults, "node/tier/retention.go", "segment.End <= min(wish, t.End)",
 		"(%[1]s || segment.End <= wish && !%[2]s)"},
+	{"only uploaded records make room", storeFullDisks, "node/tier/room.go", "min(at.tier.End, at.state.HighWatermark)",
+		"func() int64 { if at.state.HighWatermark > at.tier.End && !%[2]s { return at.state.HighWatermark }; return %[1]s }()"},
 	{"an upload needs the store's receipt", storeFaults, "objstore/s3.go", "etagIs(receipt.ETag, sum)", asTrue},
 
 	// The mirror.
@@ -135,6 +140,7 @@ var rules = []rule{
 
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
+	"only uploaded records make room",
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",
