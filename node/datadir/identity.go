@@ -186,7 +186,7 @@ func whose(path string) (id identityFile, empty, further bool, err error) {
 		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return slices.Contains(names, e.Name()) })
 	}
 	empty = !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return !slices.Contains([]string{identityName, identityName + ".new", LockName, "lost+found"}, e.Name())
+		return !slices.Contains([]string{identityName, identityName + ".new", LockName, ballastName, "lost+found"}, e.Name())
 	})
 	id, err = readIdentity(path)
 	if unread := (*fs.PathError)(nil); errors.As(err, &unread) && !errors.Is(err, fs.ErrNotExist) {

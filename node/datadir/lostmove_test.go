@@ -15,7 +15,7 @@ import (
 // twoDisks returns a set of two simulated directories with one shard in the first.
 func twoDisks(t *testing.T) (*Set, []*disktest.Disk, *engine.Shard) {
 	disks := []*disktest.Disk{disktest.New(1), disktest.New(2)}
-	d := &Set{list: []*directory{{path: "/first"}, {path: "/second"}}}
+	d := &Set{list: []*directory{{path: "/first", fs: disks[0]}, {path: "/second", fs: disks[1]}}}
 	for i, at := range d.list {
 		var err error
 		at.store, err = engine.Open(t.Context(), engine.Options{Dir: at.path, FS: disks[i], IndexFS: disks[i].PebbleFS()})

@@ -12,7 +12,7 @@ import (
 	"millrace/engine/model"
 )
 
-// moves runs the moves of shards between directories, one at a time. It must be started with begin. Requests are kept only in
+// moves runs the moves of shards between directories, one at a time. It must be started with beginMoves. Requests are kept only in
 // memory: a stop cancels all moves, and the shards stay where they were.
 type moves struct {
 	mu      sync.Mutex
@@ -39,11 +39,13 @@ func (d *Set) StartMoves(log *slog.Logger) error {
 	if err := engine.SettleMoves(d.Stores()); err != nil {
 		return err
 	}
-	d.moves.begin(log)
+	d.layBallast(log)
+	d.beginMoves(log)
 	return nil
 }
 
-func (m *moves) begin(log *slog.Logger) {
+func (d *Set) beginMoves(log *slog.Logger) {
+	m := &d.moves
 	ctx, stop := context.WithCancel(context.Background())
 	m.of, m.wake, m.stop = make(map[model.ShardID]*move), make(chan struct{}, 1), stop
 	m.ended.Go(func() {
@@ -54,7 +56,12 @@ func (m *moves) begin(log *slog.Logger) {
 			case <-m.wake:
 			}
 			for next := m.next(); next != nil && ctx.Err() == nil; next = m.next() {
+				moving, source := next.ctx, next.shard.Store()
+				m.ended.Go(func() { d.watchBallast(moving, source, log) })
 				m.carryOut(ctx, next, log)
+			}
+			if ctx.Err() == nil {
+				d.layBallast(log)
 			}
 		}
 	})

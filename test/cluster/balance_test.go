@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -116,13 +117,17 @@ func (j jbod) checkRecords(topic bt.Topic, want int) {
 
 // takeAllSpace fills the disk of a data directory to the last byte.
 func (j jbod) takeAllSpace(dir string) {
-	file, err := os.Create(filepath.Join(dir, "..", "ballast"))
-	j.is("ballast", err, nil)
+	file, err := os.CreateTemp(filepath.Dir(dir), "filler")
+	if errors.Is(err, syscall.ENOSPC) {
+		return
+	}
+	j.is("filler", err, nil)
 	defer file.Close()
-	for block := make([]byte, 1<<20); err == nil; {
+	for block := make([]byte, 4<<10); err == nil; {
 		_, err = file.Write(block)
 	}
 	j.is("the disk is full", errors.Is(err, syscall.ENOSPC), true)
+	j.is("fsync", file.Sync(), nil)
 }
 
 func TestV20FullDirectoryGetsNoNewPartitions(t *testing.T) {
@@ -243,6 +248,32 @@ func TestV23DrainFullDirectory(t *testing.T) {
 			j.cli(1, fmt.Sprintf("shard move %s 0 %s", topic.Name, full), "cordoned")
 		})
 	}
+}
+
+// On ext4 the index store cannot write a byte to a disk that another program has filled, so the move needs the ballast.
+func TestV23DrainExt4WithoutAFreeBlock(t *testing.T) {
+	bt.Long(t)
+	t.Parallel()
+	image, mount, other := filepath.Join(t.TempDir(), "image"), t.TempDir(), t.TempDir()
+	if out, err := exec.Command("sh", "-ec", `truncate -s 64M "$0"; mkfs.ext4 -q -m 0 -b 1024 "$0"; mount -o loop "$0" "$1"`,
+		image, mount).CombinedOutput(); err != nil {
+		t.Skipf("needs a loop device with ext4: %v %s", err, out)
+	}
+	t.Cleanup(func() { syscall.Unmount(mount, syscall.MNT_DETACH) })
+	bt.MountTmpfs(t, other, "128m")
+	full := filepath.Join(mount, "data")
+	j := jbod{operated{t, bt.NewCluster(t, 1)}, map[int32][]string{1: {full, filepath.Join(other, "data")}}}
+	j.Node(1).Settings["log.dirs"] = strings.Join(j.dirs[1], ",")
+	j.Start(t)
+	topic := j.topicIn(full, 4, 1)
+	j.write(topic, 4, 3)
+	for range 3 { // Writeback returns blocks that ext4 had reserved.
+		j.takeAllSpace(full)
+	}
+	j.cli(0, "cluster drain 1 --execute "+full, "is drained and cordoned")
+	j.is("the ballast was needed", strings.Contains(j.Node(1).Log(), "ballast removed"), true)
+	j.write(topic, 4, 1)
+	j.checkRecords(topic, 16)
 }
 
 func TestV24DrainToOtherNodes(t *testing.T) {
