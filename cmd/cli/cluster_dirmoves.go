@@ -102,7 +102,9 @@ func (s *session) throttleDirMoves(ctx context.Context, v *clusterView, moves []
 // restoreDirMoveRates sets the rates of brokers, except of those whose moves still need the current one.
 func (s *session) restoreDirMoveRates(ctx context.Context, rates map[int32]string) (err error) {
 	for id, rate := range rates {
-		if !s.dirView(ctx, id).moving(id) {
+		if v := s.dirView(ctx, id); v.silent[id] != nil {
+			err = cmp.Or(err, v.silent[id])
+		} else if !v.moving(id) {
 			err = cmp.Or(err, s.configureBroker(ctx, id, dirMoveRate, rate))
 		}
 	}
