@@ -42,7 +42,7 @@ type MoveProgress struct {
 // rate returns the limit in bytes per second; nil or 0 means no limit. It does not apply while appends are blocked.
 func (sh *Shard) Move(ctx context.Context, to *Store, rate func() int64, progress *MoveProgress) error {
 	m := shardMove{ctx: ctx, from: sh, to: to, dir: filepath.Join(to.opts.Dir, sh.id.String()+futureSuffix),
-		copied: make(map[string]int64), progress: progress, rate: rate, throttle: ioThrottle{perSecond: rate, stop: ctx.Done()}}
+		copied: make(map[string]segmentCopy), progress: progress, rate: rate, throttle: ioThrottle{perSecond: rate, stop: ctx.Done()}}
 	err := m.run()
 	if err != nil && !m.done {
 		left := to.fs.RemoveAll(m.dir)
@@ -63,7 +63,7 @@ type shardMove struct {
 	from     *Shard
 	to       *Store
 	dir      string
-	copied   map[string]int64 // bytes by file name
+	copied   map[string]segmentCopy // by file name
 	buffer   []byte
 	progress *MoveProgress
 	rate     func() int64 // nil for no limit
@@ -71,6 +71,9 @@ type shardMove struct {
 	named    bool // the copy's directory has been renamed to its final name
 	done     bool // the shard is in the other store
 }
+
+// segmentCopy says how much of a segment has been copied, and as of which of its edits.
+type segmentCopy struct{ bytes, edits int64 }
 
 func (m *shardMove) run() error {
 	if err := errors.Join(m.from.unusable(), m.to.refusal()); err != nil {
@@ -106,13 +109,15 @@ func (m *shardMove) checkRoom(bytes int64) error {
 // catchUp copies the bytes published since its last call, and fsyncs them.
 func (m *shardMove) catchUp() (bytes int64, err error) {
 	for _, s := range m.from.list.Load().segments {
-		next, upTo := s.next.Load(), s.published.Load()
+		edits, next, upTo := s.edits.Load(), s.next.Load(), s.published.Load()
 		name := filepath.Base(s.path)
-		at, begun := m.copied[name]
-		if at > upTo { // truncated meanwhile
+		before, begun := m.copied[name]
+		at := before.bytes
+		if begun && (at > upTo || edits != before.edits) { // truncated or mended meanwhile
 			if err := m.to.fs.Remove(filepath.Join(m.dir, name)); err != nil {
 				return 0, err
 			}
+			delete(m.copied, name)
 			at, begun = 0, false
 		}
 		if at == upTo {
@@ -125,7 +130,7 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		m.copied[name] = upTo
+		m.copied[name] = segmentCopy{upTo, edits}
 		m.progress.Next.Store(next)
 		bytes += upTo - at
 	}

@@ -373,3 +373,29 @@ func TestMoveKeepsToItsRate(t *testing.T) {
 	s, moved := p.found(t)
 	wantMoved(t, s, moved, want)
 }
+
+func TestMoveStopsBeforeItFillsItsTarget(t *testing.T) {
+	disk := disktest.New(1)
+	p, err := openPair(t, disk)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.close()
+	sh := p.filled(t)
+	want := readAll(t, sh, 1, 1<<20)
+	shrinks := true
+	rate := func() int64 { // It is first asked when the copy has begun.
+		if shrinks {
+			disk.SetCapacity(disk.Used() + 100)
+		}
+		shrinks = false
+		return 0
+	}
+	err = sh.Move(t.Context(), p.b.Store, rate, new(MoveProgress))
+	disk.SetCapacity(1 << 30)
+	if !errors.Is(err, ErrStorage) || !strings.Contains(err.Error(), "there is room for") {
+		t.Errorf("got %v, want a refusal before the disk's own", err)
+	}
+	s, _ := p.found(t)
+	wantMoved(t, s, sh, want)
+}

@@ -31,7 +31,8 @@ type segment struct {
 	lastWritten      atomic.Int64 // time of the last append, milliseconds
 	firstWritten     atomic.Int64 // time of the first append in this run, or 0
 	sealed           atomic.Bool
-	removed          atomic.Bool // no longer part of the log
+	removed          atomic.Bool  // no longer part of the log
+	edits            atomic.Int64 // rises after published bytes were overwritten
 
 	synced      atomic.Int64 // bytes known to be durable
 	anchored    atomic.Bool  // the file's directory entry is durable
