@@ -279,3 +279,48 @@ func TestV09FloorOfFreeSpaceIsASetting(t *testing.T) {
 		sees(s.t, "writes stop within 2 MiB of the floor", "true", free > 98<<20 && free < 100<<20)
 	})
 }
+
+func TestV15ManyPartitionsOnFullDisksAreFreed(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		const partitions = 90
+		s.set("log.retention.check.interval.ms", "1000")
+		s.start()
+		topic := s.NewTopic(s.t, withMinISR(2), slices.Repeat([][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}, partitions/3)...)
+		accepted := func(bytes int) (count int) {
+			for _, state := range s.Nodes[0].Metadata(s.t, topic.Name).Topics[0].Partitions {
+				batch := bt.NewBatch(bt.Values(time.Now().UnixMilli(), string(make([]byte, bytes)))...)
+				req := bt.ProduceRequest(9, -1, topic, bt.Part{Partition: state.Partition, Records: batch.Encode()})
+				req.TimeoutMillis = 1000
+				if n := s.Node(state.Leader); n != nil && (labPartition{}).errorOf(n.Request(s.t, req, 9)) == nil {
+					count++
+				}
+			}
+			return count
+		}
+		leaveRoom(6<<20, s.Nodes...)
+		s.await("no partition takes records", func() bool { return accepted(20_000) == 0 })
+		time.Sleep(resumeWithin)
+		sees(s.t, "the partitions that take records", "0", accepted(1))
+		labPartition{s.lab, topic}.setConfig("retention.ms", "5000")
+		time.Sleep(resumeWithin)
+		sees(s.t, "the same after retention", "90", accepted(1))
+	})
+}
+
+func TestV16LowerMinISRFreesDisksFullOfUncommittedRecords(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		leader := s.Nodes[0]
+		p := s.newPartition(leader, "min.insync.replicas", "3")
+		leaveRoom(4<<20, s.Nodes...)
+		s.Nodes[2].Stop(s.t)
+		p.awaitISR(2)
+		p.fillWithRecords(fillerBytes, s.Nodes[:2]...)
+		p.awaitISR(1)
+		p.setConfig("min.insync.replicas", "1")
+		time.Sleep(time.Second)
+		p.deleteCommitted()
+		p.setConfig("min.insync.replicas", "2")
+		s.resumes(p)
+	})
+}
