@@ -113,6 +113,7 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 	}
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+	s.edits.Add(1)
 	sh.cleaned.rewrites.Add(1)
 	sh.invalidateCaches()
 	return nil

@@ -399,3 +399,36 @@ func TestMoveStopsBeforeItFillsItsTarget(t *testing.T) {
 	s, _ := p.found(t)
 	wantMoved(t, s, sh, want)
 }
+
+func TestMoveCopiesAgainWhatIsMendedMeanwhile(t *testing.T) {
+	disk := disktest.New(1)
+	p, err := openPair(t, disk)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.close()
+	sh := p.filled(t)
+	want, first := readAll(t, sh, 1, 1<<20), sh.list.Load().segments[0]
+	position, intact := first.published.Load()-1, make([]byte, 1)
+	file, err := disk.Open(first.path)
+	if err == nil {
+		defer file.Close()
+		_, err = file.ReadAt(intact, position)
+	}
+	if err == nil {
+		err = sh.overwriteAt(first, []byte{^intact[0]}, position)
+	}
+	var progress MoveProgress
+	mended := false
+	rate := func() int64 {
+		if !mended && progress.Bytes.Load() > position {
+			mended, err = true, errors.Join(err, sh.overwriteAt(first, intact, position))
+		}
+		return 0
+	}
+	if moveErr := sh.Move(t.Context(), p.b.Store, rate, &progress); moveErr != nil || err != nil || !mended {
+		t.Fatal(moveErr, err, mended)
+	}
+	s, moved := p.found(t)
+	wantMoved(t, s, moved, want)
+}
