@@ -25,7 +25,7 @@ func (s *simulation) sicknesses() []simFault {
 		{"sick: hung data disk", needsNode, func(n *bt.Node) func() { return delayData(n, time.Hour) }},
 		{"sick: stalling data disk", needsNode, func(n *bt.Node) func() { return delayData(n, 2*time.Second) }},
 		{"sick: read-only disk", needsNode, readOnly.begin},
-		{"sick: disk quota", needsNode, overQuota.begin},
+		{"sick: disk quota", needsNode, overQuota.sparingState},
 		{"sick: lost link", 0, func(n *bt.Node) func() { return isolate(n, bt.Pick(s.Others(n)...)) }},
 		{"sick: slow links", 0, s.throttleLinks},
 		{starvedCPU, needsNode, s.starve},

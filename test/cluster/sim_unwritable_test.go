@@ -44,6 +44,12 @@ func (r refusal) below(n *bt.Node, path string) (end func()) {
 
 func (r refusal) begin(n *bt.Node) (end func()) { return r.below(n, "") }
 
+// sparingState refuses only segments and the broker's check, so that no failure of the Raft log gets the node fenced.
+func (r refusal) sparingState(n *bt.Node) (end func()) {
+	r.below(n, ".msg")
+	return r.below(n, ".check")
+}
+
 const refusingDisk = "refusing disk: "
 
 // refusalFaults are the disks that fail at once.
