@@ -52,6 +52,9 @@ func TestScriptedBusyDiskIsNotStalled(t *testing.T) {
 	f("a burst every two seconds", 3500*ms, func(at time.Duration) Sample {
 		return Sample{Write: Work{Delay: at % (2 * s), Bytes: moved(at.Truncate(2*s), 4e6)}}
 	})
+	f("a long fsync with pauses", 3500*ms, func(at time.Duration) Sample {
+		return Sample{Write: Work{Delay: at, Bytes: moved(at.Truncate(1500*ms), 4e6)}}
+	})
 	f("a frozen file system that still reads", 6500*ms, func(at time.Duration) Sample {
 		return Sample{Read: Work{Bytes: moved(at, 5e6)}, Write: Work{Delay: at}}
 	})
