@@ -36,6 +36,57 @@ func (s *simulation) rotFaults() []simFault {
 	}
 }
 
+// soloRotFaults need a healthy cluster, and an fsync of every append.
+func (s *simulation) soloRotFaults() []simFault {
+	faults := []simFault{
+		{"rot on two nodes after a power cut of all", needsAllNodes, s.rotSeveral},
+		{"rot in every replica after a power cut of all", needsAllNodes, s.rotEveryReplica},
+	}
+	if len(s.Nodes) == 3 {
+		faults = append(faults, simFault{"rot in the Raft log of a bare majority", needsAllNodes, s.rotBareMajority})
+	}
+	return faults
+}
+
+// rotEveryReplica damages a different record in each replica of a topic of its own.
+func (s *simulation) rotEveryReplica(n *bt.Node) (end func()) {
+	f := s.newFsyncedTopic(1)
+	f.fill(20)
+	restart := s.crashAll(s.cutPower)(n)
+	s.rotDifferentRecords(f)
+	return func() {
+		restart()
+		s.start()
+		f.wantAll(3)
+	}
+}
+
+// rotBareMajority lets node 3 miss the creation of a topic, which node 2 then loses to a wrong bit. Together they must not outvote
+// node 1.
+func (s *simulation) rotBareMajority(*bt.Node) (end func()) {
+	s.kill(s.Nodes[2])
+	time.Sleep(2 * beyondSession)
+	damaged, spec := s.Nodes[1], bt.NewTopicSpec(bt.FreshName("precious"), 1, nil)
+	spec.ReplicationFactor = 2
+	s.Nodes[0].Request(s.t, bt.CreateTopicsRequest(false, spec), 7)
+	s.crashAll(func(n *bt.Node) { n.CutPower(disktest.CrashDrop) })(nil)
+	path := slices.Max(filesIn(damaged, "meta", ".log"))
+	if at := bytes.Index(s.contentOf(damaged, path), []byte(spec.Topic)); at >= 0 { // It may be in a table by now.
+		s.flipBitAt(damaged, path, int64(at))
+	}
+	damaged.Spawn(s.t)
+	s.Nodes[2].Spawn(s.t)
+	time.Sleep(15 * time.Second)
+	return func() {
+		s.Nodes[0].Spawn(s.t)
+		s.repairIfRefused(damaged)
+		s.start()
+		for _, n := range s.Nodes {
+			bt.Want(s.t, "error code of the topic", n.Metadata(s.t, spec.Topic).Topics[0].ErrorCode, bt.ErrNone)
+		}
+	}
+}
+
 // rotSeveral damages two nodes while all hosts are without power. It runs alone, since the third replica must be in sync.
 func (s *simulation) rotSeveral(n *bt.Node) (end func()) {
 	restart := s.crashAll(s.cutPower)(n)
@@ -157,7 +208,7 @@ func (s *simulation) rotRecord(n *bt.Node, offset int) {
 
 // rotDifferentRecords leaves no replica whole, but each record on two.
 func (s *simulation) rotDifferentRecords(f *fsyncedTopic) {
-	for i, offset := range rand.Perm(f.records)[:len(s.Nodes)] {
+	for i, offset := range rand.Perm(f.records)[:3] {
 		s.rotRecord(s.Nodes[i], offset)
 	}
 }
@@ -232,29 +283,11 @@ func (s *simulation) startWithout(absent *bt.Node, f *fsyncedTopic) {
 	}
 }
 
-// Node 3 has missed the creation of a topic, and node 2 loses it to a wrong bit. Together they must not outvote node 1.
 func TestV35BitInTheRaftLogLosesNoChange(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.start()
 		time.Sleep(beyondSession)
-		s.kill(s.Nodes[2])
-		time.Sleep(2 * beyondSession)
-		damaged, spec := s.Nodes[1], bt.NewTopicSpec("precious", 1, nil)
-		spec.ReplicationFactor = 2
-		s.Nodes[0].Request(s.t, bt.CreateTopicsRequest(false, spec), 7)
-		time.Sleep(time.Second)
-		s.crashAll(func(n *bt.Node) { n.CutPower(disktest.CrashDrop) })(nil)
-		path := slices.Max(filesIn(damaged, "meta", ".log"))
-		s.flipBitAt(damaged, path, int64(bytes.Index(s.contentOf(damaged, path), []byte(spec.Topic))))
-		damaged.Spawn(s.t)
-		s.Nodes[2].Spawn(s.t)
-		time.Sleep(15 * time.Second)
-		s.Nodes[0].Spawn(s.t)
-		s.repairIfRefused(damaged)
-		s.start()
-		for _, n := range s.Nodes {
-			bt.Want(s.t, "error code of the topic", n.Metadata(s.t, spec.Topic).Topics[0].ErrorCode, bt.ErrNone)
-		}
+		s.rotBareMajority(nil)()
 	})
 }
 
