@@ -51,9 +51,12 @@ type witness struct {
 	killed bool        // the last stop was not clean, but the page cache survived it
 	// revoked means that the directory was registered, but has no evidence file, as after a failure of its disk.
 	revoked bool
-	// journalFaulty means that this run's start could not replay all of the journal.
-	journalFaulty bool
-	remnants      sync.Map // model.ShardID to *remnants
+
+	// What this run's start has found.
+	journalFaults []string
+	indexRebuilt  bool
+	garbled       atomic.Int64 // shards whose logs it cut at invalid bytes
+	remnants      sync.Map     // model.ShardID to *remnants
 
 	mu         sync.Mutex // held over I/O
 	file       evidenceFile

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"sync"
 
 	"millrace/engine/ondisk"
+	"millrace/engine/patch"
 )
 
 // salvageBytes is the size from which Salvage adds no further append to its result.
@@ -35,6 +37,9 @@ type remnant struct {
 // noteRemnants remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
 func (r *shardRecovery) noteRemnants() {
 	w := &r.shard.store.witness
+	if r.garbled || len(r.headless) > 0 {
+		w.garbled.Add(1)
+	}
 	if !w.active.Load() && !w.revoked || w.open.Load() {
 		return
 	}
@@ -73,7 +78,19 @@ func (sh *Shard) remnants() *remnants {
 // the same signs, and some losses give none. It does not block.
 func (sh *Shard) RecoveredShort() bool {
 	m := sh.remnants()
-	return sh.store.witness.journalFaulty || m != nil && m.cut
+	return len(sh.store.witness.journalFaults) > 0 || m != nil && m.cut
+}
+
+// RecoveryFindings describes the damage that this run's start has found where a power cut can leave the like. It does not block.
+func (s *Store) RecoveryFindings() []string {
+	findings := slices.Clone(s.witness.journalFaults)
+	if n := s.witness.garbled.Load(); n > 0 {
+		findings = append(findings, fmt.Sprintf("%d of its logs ended in damaged or torn bytes", n))
+	}
+	if s.witness.indexRebuilt {
+		findings = append(findings, "its index store was damaged")
+	}
+	return findings
 }
 
 // HasRemnants reports whether Salvage or DiscardRemnants may find anything. It does not block.
@@ -89,7 +106,20 @@ type Salvaged struct {
 // Salvage searches the remnants for appends that continue another log of this partition, which ends at the offset end with a
 // record of lastEpoch, or is empty if that is -1. Two logs that have the same epoch at an offset are equal up to there, so the
 // appends must begin in that epoch or follow a record of it. What cannot be read counts as missing. Salvage blocks.
-func (sh *Shard) Salvage(end int64, lastEpoch int32) (run Salvaged) {
+func (sh *Shard) Salvage(end int64, lastEpoch int32) Salvaged {
+	return sh.salvage(end, math.MaxInt64, lastEpoch)
+}
+
+// OfferRemnants is Offer for the remnants. A replica that copies a damaged leader stops just before the records that both need.
+func (sh *Shard) OfferRemnants(r patch.Request) patch.Offer {
+	run := sh.salvage(r.From, r.End, -1) // The receiver compares the epochs.
+	if len(run.Stored) == 0 {
+		return patch.Offer{}
+	}
+	return patch.Offer{Appends: run.Stored, Next: run.End, Epoch: run.LastEpoch, EpochAtEnd: -1, Archived: true}
+}
+
+func (sh *Shard) salvage(end, limit int64, lastEpoch int32) (run Salvaged) {
 	m := sh.remnants()
 	if m == nil {
 		return run
@@ -97,7 +127,8 @@ func (sh *Shard) Salvage(end int64, lastEpoch int32) (run Salvaged) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	ownEnd, ownEpoch, _ := sh.Tail()
-	search := salvageSearch{end: end, lastEpoch: lastEpoch, follows: lastEpoch < 0 || ownEnd == end && ownEpoch == lastEpoch}
+	search := salvageSearch{end: end, limit: limit, lastEpoch: lastEpoch}
+	search.follows = lastEpoch < 0 || ownEnd == end && ownEpoch == lastEpoch
 	for i := range m.files {
 		_ = sh.scanRemnant(&m.files[i], func(scan *ondisk.Resync) error { return search.in(&m.files[i], scan) })
 		if len(search.run.Stored) > 0 {
@@ -123,6 +154,7 @@ func (sh *Shard) scanRemnant(f *remnant, visit func(*ondisk.Resync) error) error
 // salvageSearch is one call of Salvage.
 type salvageSearch struct {
 	end       int64
+	limit     int64 // no append of the run reaches this offset
 	lastEpoch int32
 	follows   bool // this replica's record before end is known to be of lastEpoch
 	run       Salvaged
@@ -147,7 +179,7 @@ func (s *salvageSearch) in(f *remnant, scan *ondisk.Resync) error {
 	}
 	run := &s.run
 	run.End, run.LastEpoch = s.end, s.lastEpoch
-	for found && h.BaseOffset == run.End && h.LeaderEpoch >= run.LastEpoch && len(run.Stored) < salvageBytes {
+	for found && h.BaseOffset == run.End && h.LastOffset < s.limit && h.LeaderEpoch >= run.LastEpoch && len(run.Stored) < salvageBytes {
 		run.Stored = append(run.Stored, scan.Buffer[:h.Length]...) // Find has just verified these bytes.
 		run.End, run.LastEpoch = h.LastOffset+1, h.LeaderEpoch
 		scan.Position += int64(h.Length)

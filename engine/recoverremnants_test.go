@@ -71,8 +71,8 @@ func TestV37OnlyCopiesOutliveTheFirstDiscard(t *testing.T) {
 }
 
 func damageIn(t *testing.T, disk *disktest.Disk) (found []string) {
-	err := inspect.Walk("/data", disk, &inspect.Visitor{Damage: func(d *inspect.Damage) error { found = append(found, d.Error()); return nil }})
-	if err != nil {
+	note := func(d *inspect.Damage) error { found = append(found, d.Error()); return nil }
+	if err := inspect.Walk("/data", disk, &inspect.Visitor{Damage: note}); err != nil {
 		t.Fatal(err)
 	}
 	return found

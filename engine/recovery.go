@@ -56,7 +56,7 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.finishDrops(dirs, catalogue); err != nil {
 		return err
 	}
-	s.unsaved = s.syncFailed()
+	s.unsaved, s.witness.indexRebuilt = s.syncFailed(), fresh
 	if err := s.witness.load(first || fresh || s.unsaved, dirs); err != nil {
 		return err
 	}

@@ -151,6 +151,8 @@ func TestV34LongestWeighsWhatReplicasKnowOfTheirPast(t *testing.T) {
 	f(3, false, tail(1, Past{}, 4, 0, 9), tail(2, suspect, 4, 0, 100), tail(3, sound, 4, 0, 100))
 	s.fence(1)
 	f(3, false, tail(2, suspect, 4, 0, 80), tail(3, sound, 4, 0, 90))
+	f(2, false, tail(2, sound, -1, 0, 0), tail(3, sound, -1, 0, 0)) // never written, rather than wiped
+	f(0, false, tail(2, Past{}, -1, 0, 0), tail(3, Past{}, -1, 0, 0))
 	f(0, false, tail(2, suspect, 4, 0, 80), tail(3, suspect, 4, 0, 90))
 	f(3, true, tail(2, suspect, 4, 0, 80), tail(3, suspect, 4, 0, 90))
 }

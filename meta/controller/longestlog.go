@@ -68,7 +68,7 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 		}
 	}
 	// Do not elect a wiped replica, which would make one that is merely down truncate its log.
-	if best.LogEnd < 0 || best.LogEnd == 0 && absent {
+	if best.LogEnd < 0 || best.LogEnd == 0 && absent && (!witness.Confirmed || witness.Suspect) {
 		return leader, false
 	}
 	return best.Session, true

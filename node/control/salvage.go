@@ -46,7 +46,9 @@ func (a *Agent) ExtendLogsWith(extend func(ctx context.Context, id model.ShardID
 
 // salvage completes the longest log before its election, with the appends that replicas have beyond their damage. It reports
 // whether nothing is left to add.
-func (a *Agent) salvage(ctx context.Context, image *cluster.Image, id model.ShardID, leader cluster.Session, tails []controller.Tail) bool {
+func (a *Agent) salvage(
+	ctx context.Context, image *cluster.Image, id model.ShardID, leader cluster.Session, tails []controller.Tail,
+) bool {
 	longest := tails[slices.IndexFunc(tails, func(t controller.Tail) bool { return t.Session == leader })]
 	at := logEnd{id, longest.LogEnd, longest.LastEpoch}
 	run, err := a.nextRun(ctx, at, tails)
@@ -110,7 +112,7 @@ func (a *Agent) discardRemnants() {
 				return true
 			}
 			until, judged := keptUntil[id]
-			if a.now() < until || !a.inSyncWithOthers(shard) {
+			if a.now() < until || !a.inSyncWithOthers(shard) || len(shard.Damage()) > 0 {
 				return false
 			}
 			kept := shard.DiscardRemnants(judged)

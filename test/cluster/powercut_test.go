@@ -67,7 +67,16 @@ func (f *fsyncedTopic) wantAll(inSync int) {
 			conn = bt.Dial(f.t, f.Node(state.Leader).Addr)
 			return conn.ListOffset(f.topic, p, -1).ErrorCode == bt.ErrNone
 		})
-		records := conn.Records(f.topic, p, 0)
+		var records []bt.Record
+		f.await("the log is read to its end", func() bool { // Damage below a checkpoint is mended when a read meets it.
+			part := conn.Fetch(f.topic, p, int64(len(records)))
+			batches, err := bt.DecodeBatches(part.RecordBatches)
+			f.check(err)
+			for _, batch := range batches {
+				records = append(records, batch.Records...)
+			}
+			return part.ErrorCode == bt.ErrNone && int64(len(records)) >= part.HighWatermark
+		})
 		if len(records) != f.records {
 			f.t.Errorf("partition %d has %d of %d acknowledged records", p, len(records), f.records)
 		}

@@ -21,7 +21,8 @@ func mountFUSE(t *testing.T, d *device, at string) (unmount func()) {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.Command("fuse-overlayfs", "-f", "-o", fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper,workdir=%[1]s/work", d.path), at)
+	layers := fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper,workdir=%[1]s/work", d.path)
+	cmd := exec.Command("fuse-overlayfs", "-f", "-o", layers, at)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Skip(err)
