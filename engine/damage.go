@@ -76,7 +76,7 @@ func (sh *Shard) Damage() []Damage {
 		if d.current() {
 			return false
 		}
-		sh.suspect(suspicion{from: d.Base, end: d.End}) // A new segment may hold the same damage.
+		sh.suspectRange(d.Base, d.End) // A new segment may hold the same damage.
 		return true
 	})
 	l.any.Store(len(l.list) > 0)
@@ -165,7 +165,7 @@ func (sh *Shard) suspendCompaction(end int64) {
 	defer sh.damage.mu.Unlock()
 	if !sh.damage.eased && !sh.cleaned.damaged.Swap(true) {
 		sh.store.metrics.UncleanableShards.Add(1)
-		sh.suspect(suspicion{end: end})
+		sh.suspectRange(0, end)
 	}
 }
 

@@ -23,7 +23,7 @@ func (r *shardRecovery) adoptGaps() error {
 		if !s.gap {
 			r.shard.store.log.Error("segment is shorter than recorded", "segment", s.path, "bytes", size, "recorded_bytes", recorded)
 			if s.recorded.Load() {
-				r.shard.noteDamage(s.next.Load(), fmt.Errorf("%w: segment %s is shorter than recorded", ErrCorrupt, s.path))
+				r.shard.suspectRange(s.base, s.next.Load())
 			}
 		}
 	}

@@ -120,6 +120,7 @@ func (s *segment) rebuildIndex() error {
 			break
 		}
 		s.shard.store.warnDamage("segment is damaged", s, "position", scan.position, "err", scanErr)
+		s.shard.Suspect(max(scan.next, s.base))
 		if errors.Is(scanErr, ErrStorage) {
 			s.index.loaded(stored, true)
 			limit = scan.position

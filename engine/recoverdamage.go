@@ -55,7 +55,7 @@ func (r *shardRecovery) bridge(s *segment, scan *appendScan, limit int64) {
 	size := r.sizes[s.number]
 	r.shard.store.log.Error("segment is damaged: its offsets from there on cannot be read", "segment", s.path,
 		"position", scan.position, "offset", scan.next, "end_offset", limit, "err", scan.bad)
-	r.shard.noteDamage(limit, fmt.Errorf("%w: segment %s at %d", ErrCorrupt, s.path, scan.position))
+	r.shard.suspectRange(scan.next, limit)
 	s.published.Store(size)
 	s.written.Store(size)
 	s.tail, s.writtenNext = size, limit

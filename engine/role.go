@@ -173,7 +173,7 @@ func (sh *Shard) assumeRole(spec ShardSpec) {
 // handOver retires a moved shard in one step. Its copy, which is not shared yet, takes over the role and the waiting appends.
 func (sh *Shard) handOver(to *Shard) {
 	for _, d := range sh.Damage() {
-		to.suspect(suspicion{from: d.Base, end: d.End})
+		to.suspectRange(d.Base, d.End)
 	}
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -129,6 +129,9 @@ func (s *segment) search(t *timeSearch) error {
 		err = Guard(t)
 	}
 	t.mapping = nil
+	if suggestsDamage(err) && len(s.shard.Damage()) == 0 { // Known damage would be located again at every retry.
+		s.shard.suspectRange(s.base, s.next.Load())
+	}
 	return err
 }
 

@@ -47,13 +47,8 @@ func (sh *Shard) Suspect(offset int64) {
 	}
 }
 
-// noteDamage has the log below end verified in the background, unless err is a temporary shortage. Recovery may call it. It does
-// not block.
-func (sh *Shard) noteDamage(end int64, err error) {
-	if suggestsDamage(err) {
-		sh.suspect(suspicion{end: end})
-	}
-}
+// suspectRange has the offsets [from, end) verified in the background. Recovery may call it. It does not block.
+func (sh *Shard) suspectRange(from, end int64) { sh.suspect(suspicion{from: from, end: end}) }
 
 func suggestsDamage(err error) bool {
 	return !diskio.Short(err) && (errors.Is(err, ErrCorrupt) || errors.Is(err, ErrStorage))

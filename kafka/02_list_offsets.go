@@ -186,7 +186,7 @@ func (s *Server) listOffset(
 		found, err := lookUpTime(ctx, log, p.Timestamp)
 		switch {
 		case err != nil:
-			return nothingListed(s.readFailed(readPlace{topic: topic, partition: p.Partition, offset: -1}, err))
+			return nothingListed(s.readFailed(readPlace{topic: topic, partition: p.Partition, offset: -1, shard: log.Shard}, err))
 		case found == nil || found.Offset >= bound:
 			return notFound
 		}

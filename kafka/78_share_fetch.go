@@ -150,7 +150,7 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 		case err == delivery.ErrNeedsCPU && len(got.Acquired) == 0:
 			return delivery.WithCodec
 		case err != nil && err != delivery.ErrNeedsDisk && err != delivery.ErrNeedsCPU:
-			place := readPlace{topic: s.partition.Topic(), partition: s.id.Partition, offset: -1}
+			place := readPlace{topic: s.partition.Topic(), partition: s.id.Partition, offset: -1, shard: s.partition.Shard()}
 			s.code, s.message, f.failed = f.loop.server.readFailed(place, err), "", true
 		}
 	}

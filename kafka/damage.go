@@ -28,7 +28,7 @@ type readPlace struct {
 	offset    int64 // -1 if the read was not by offset.
 	segment   string
 	position  int64
-	shard     *engine.Shard // Nil if the read was not by offset or not local.
+	shard     *engine.Shard // Nil if the read was not local.
 }
 
 // readFailed notes that a read of stored bytes failed and returns the code to answer.
@@ -39,7 +39,9 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 	}
 	s.metrics.CorruptReads.Add(1)
 	if code == errcode.CorruptMessage && p.shard != nil && s.node.AwaitsMending(p.shard, p.offset) {
-		p.shard.Suspect(p.offset)
+		if p.offset >= 0 {
+			p.shard.Suspect(p.offset)
+		}
 		return errcode.KafkaStorageError // Clients retry this one, while CORRUPT_MESSAGE ends a Java consumer's poll.
 	}
 	suppressed, ok := s.damage.limiter.Allow(s.o.Now(), damageLogInterval)
@@ -62,7 +64,7 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 // runs on a goroutine, and on only one at a time in case the disk hangs.
 func (s *Server) logDamage(p readPlace, fields []any) {
 	const message = "stored records cannot be read: damaged or unreadable bytes"
-	if p.shard == nil || s.damage.searching.Swap(true) {
+	if p.shard == nil || p.offset < 0 || s.damage.searching.Swap(true) {
 		s.o.Logger.Error(message, fields...)
 		return
 	}

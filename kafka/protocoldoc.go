@@ -55,6 +55,8 @@ func privateTags() []privateTag {
 		{logDirs, "response", adminapi.TierTag, "JSON",
 			"the state of the broker's object store, if it has one, and damage to the local records of tiered partitions"},
 		{logDirs, partition, adminapi.TierTag, "JSON", "the upload state of a tiered partition that this broker leads"},
+		{logDirs, "request", adminapi.DamageTag, "empty", "asks for reports on damage"},
+		{logDirs, "response", adminapi.DamageTag, "JSON", "for each data directory, the progress of its scrubber and its damaged records"},
 		{logDirs, "request", adminapi.UploadTag, "text",
 			fmt.Sprintf("runs one step of an on-demand backup: `%s`, `%s` or `%s`; needs ALTER on the cluster",
 				adminapi.UploadRecords, adminapi.UploadCheckpoint, adminapi.UploadState)},

@@ -2,17 +2,19 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"millrace/engine"
 )
 
 // AwaitsMending reports whether a read that has failed at offset should be repeated, because another replica may have the records.
-// It does not block.
+// offset is -1 if it is not known. It does not block.
 func (n *Node) AwaitsMending(shard *engine.Shard, offset int64) bool {
 	_, p := n.Image().Partition(shard.ID())
-	d, known := shard.DamageAt(offset)
-	return p != nil && len(p.Replicas) > 1 && (!known || d.State != engine.DamageLost)
+	return p != nil && len(p.Replicas) > 1 && !slices.ContainsFunc(shard.Damage(), func(d engine.Damage) bool {
+		return d.State == engine.DamageLost && (offset < 0 || d.After <= offset && offset < d.End)
+	})
 }
 
 // catchUp brings the image up to date, if a majority of the voters answers soon.

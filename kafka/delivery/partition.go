@@ -54,6 +54,9 @@ type Partition struct {
 // Topic returns the name of the topic.
 func (p *Partition) Topic() string { return p.found.Topic.Name }
 
+// Shard returns the partition's log.
+func (p *Partition) Shard() *engine.Shard { return p.found.Shard }
+
 // current reports whether p is still valid: its state epoch is current, and it has the shard and leader epoch in found.
 func (p *Partition) current(found node.Partition) bool {
 	if resets := p.service.resets.Load(); resets != p.resets.Load() {

@@ -354,3 +354,22 @@ func TestV78ScrubberNamesDamagedTablesAndTheirRemedyWorks(t *testing.T) {
 		}
 	})
 }
+
+func TestV70LookupsByTimeAndQueuesWaitForMending(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		p, leader := s.newRottenPartition(), s.Nodes[0]
+		p.flip(leader, 0, bt.Pick[int64](inHeader, inRecords))
+		s.await("the first record is found by its time", func() bool {
+			found := bt.Dial(s.t, leader.Addr).ListOffset(p.topic, 0, 1)
+			bt.WantOneOf(s.t, "code", found.ErrorCode, 0, bt.ErrKafkaStorage)
+			return found.ErrorCode == 0 && found.Offset == 0
+		})
+		group, _ := s.Controller(s.t, leader).NewQueue(s.t, p.topic)
+		p.flip(leader, 0, inRecords)
+		s.await("the first record is delivered", func() bool {
+			got := leader.NewShareConsumer(s.t, group, p.topic).Poll()
+			bt.Want(s.t, "corruption is reported in "+got, got == fmt.Sprint("!", bt.ErrCorruptMessage), false)
+			return strings.HasPrefix(got, "0-")
+		})
+	})
+}
