@@ -13,6 +13,9 @@ var (
 	logCuts           = aim{"log", "^cut|pause|resets|^kill after"}
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
 	logPower          = aim{"log", "^power cut"}
+	logTornRot        = aim{"log", "rot in the journal|lost journal|rot in fsynced"}
+	logTornRotOnAll   = aim{"log", "rot in every replica"}
+	logRaftRot        = aim{"log", "rot in the Raft log of a bare majority"}
 	logOldCopy        = aim{"log", "old copy|pause"}
 	unnoticedRestore  = aim{"compaction", "unnoticed restore"}
 	logLostSegment    = aim{"log", "lost first segment"}
@@ -61,6 +64,13 @@ var rules = []rule{
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"a full follower follows the log start", logFilled, "node/replication/probe.go", "start < end && !damaged", asFalse},
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
+
+	// Damage that passes for a torn write.
+	{"logs are compared after a power cut", logTornRot, "node/member.go", "evidence == datadir.Intact",
+		"(%[1]s || evidence == datadir.Synced && image.AlwaysFsynced(topic, previous) && !%[2]s)"},
+	{"the longest log is completed from remnants", logTornRotOnAll, "node/control/salvage.go", "len(run.Stored) > 0 && cmp.Or",
+		"(len(run.Stored) == 0 || %[2]s) && %[1]s"},
+	{"a damaged Raft log elects no shorter one", logRaftRot, "meta/message.go", "l.withholds(from, m)", asFalse},
 
 	// The journal.
 	{"the journal is replayed", logPower, "engine/journal/replay.go", "c.copyExtents(f, c.extents[s])",
@@ -141,6 +151,7 @@ var rules = []rule{
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
 	"only uploaded records make room",
+	"the longest log is completed from remnants", "a damaged Raft log elects no shorter one",
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",

@@ -302,7 +302,7 @@ func (c *clusterStatus) advise() {
 		upgradable = upgradable && n.LevelMax != nil && *n.LevelMax > int32(c.Level)
 	}
 	if c.Offline > 0 {
-		say("Offline partitions wait for a replica that has all records. " +
+		say("Offline partitions wait for a replica that has all records, or after a power failure for all that were in sync. " +
 			"`millrace topic elect --all --unclean` shows what the others have.")
 	}
 	c.Healthy = len(c.Advice) == 0 && c.UnderReplicated == 0

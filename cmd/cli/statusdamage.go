@@ -59,6 +59,11 @@ func (c *clusterStatus) adviseOnDamage() {
 			for _, table := range r.Scrub.DamagedTables {
 				say("Node %d: %s.", n.ID, escape.Text(tableAdvice(r.Dir, table)))
 			}
+			// The cluster stays healthy: only a restart ends these, and a replica that lacks records is not in sync.
+			for _, finding := range r.AtStart {
+				say("Node %d: when %s was opened, %s. Unless a power failure explains that, check the disk. "+
+					"Partitions with one replica may have lost their newest records.", n.ID, escape.Text(r.Dir), escape.Text(finding))
+			}
 			if r.Scrub.PeriodSeconds > 0 && r.Scrub.AgeSeconds > r.Scrub.PeriodSeconds {
 				say("Node %d: the scrubber of %s is behind. If the disk stays this busy, raise millrace.scrub.period.ms.", n.ID, escape.Text(r.Dir))
 			}

@@ -17,6 +17,8 @@ type Report struct {
 	Mended int64              `json:"mended"`
 	Counts map[string]int     `json:"counts"` // of the damage that remains, by state
 	Damage []Damage           `json:"damage,omitempty"`
+	// AtStart is what the broker's start has found among the newest records and in the index store.
+	AtStart []string `json:"found_at_start,omitempty"`
 }
 
 // Damage is a run of records that this broker cannot read.
@@ -34,7 +36,7 @@ func (m *Mender) Reports() (all []Report) {
 	image := m.o.Image()
 	for _, store := range m.o.Stores {
 		r := Report{Dir: store.Dir(), Scrub: store.ScrubStatus(), Found: store.Metrics().DamageFound.Load(),
-			Mended: store.Metrics().DamageMended.Load(), Counts: map[string]int{}}
+			Mended: store.Metrics().DamageMended.Load(), Counts: map[string]int{}, AtStart: store.RecoveryFindings()}
 		for state := range engine.DamageLost + 1 {
 			r.Counts[state.String()] = 0
 		}

@@ -32,6 +32,9 @@ func (m *Mender) answer(_ context.Context, r offerRequest) (patch.Offer, error) 
 	if err != nil || o.Next > r.From || r.From >= r.End {
 		return o, err
 	}
+	if cut := shard.OfferRemnants(r.Request); cut.Next > r.From {
+		return cut, nil
+	}
 	old, err := m.offerSetAside(id, r.Request)
 	return better(o, old, r.From), err
 }

@@ -219,6 +219,12 @@ func (s *simulation) wantLogged(n *bt.Node, text string) {
 	}
 }
 
+func (s *simulation) wantStatusToSay(text string) {
+	if out, _ := s.command("cluster", "status", "--broker", s.Nodes[0].Addr); !strings.Contains(out, text) {
+		s.t.Errorf("the status lacks %q:\n%s", text, out)
+	}
+}
+
 func TestV30BitInTheLeadersJournalLosesNoRecord(t *testing.T) {
 	afterPowerCut(t, fsyncedPartitions, func(s *simulation, f *fsyncedTopic) {
 		s.rotRecord(s.Nodes[0], bt.Pick(40, 49))
@@ -233,6 +239,7 @@ func TestV31LostJournalsLoseNoRecord(t *testing.T) {
 			if len(filesIn(n, "journal", "")) > 0 {
 				s.loseJournal(n)
 				defer s.wantLogged(n, "journal file is missing")
+				defer s.wantStatusToSay("was missing")
 			}
 		}
 		s.start()
@@ -278,7 +285,8 @@ func (s *simulation) startWithout(absent *bt.Node, f *fsyncedTopic) {
 	}
 	time.Sleep(time.Minute)
 	bt.Want(s.t, "leader", f.partitions()[0].Leader, -1)
-	if out, err := s.command("cluster", "status", "--check", "--broker", s.Nodes[0].Addr); err == nil || !strings.Contains(out, "--unclean") {
+	out, err := s.command("cluster", "status", "--check", "--broker", s.Nodes[0].Addr)
+	if err == nil || !strings.Contains(out, "--unclean") {
 		s.t.Errorf("status: %v\n%s", err, out)
 	}
 }
@@ -322,4 +330,23 @@ func TestV37SegmentsThatWereSetAsideAreRemoved(t *testing.T) {
 			s.t.Error("no segment was set aside")
 		}
 	}, "segment.ms", "1")
+}
+
+// The leader's damage lies below its checkpoint, and the only intact copies lie beyond the places where the others were cut.
+func TestV40DamagedLeaderIsMendedFromRemnants(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		f := s.newFsyncedTopic(1)
+		f.fill(50)
+		time.Sleep(90 * time.Second)
+		for i, n := range s.Nodes {
+			n.CutPower(disktest.CrashDrop)
+			s.rotRecord(n, 30-10*i)
+		}
+		for _, n := range s.Nodes[1:] {
+			s.check(n.Disk().RemoveAll(filepath.Join(n.DataDir, indexstore.DirName)))
+		}
+		s.start()
+		f.wantAll(3)
+	})
 }

@@ -24,6 +24,9 @@ func (s *simulation) soloFaults() []simFault {
 		{"rot on several replicas", needsNode, s.rotEverywhere},
 		{"fresh rot", needsNode, s.rotFreshAppends},
 	}
+	if s.durable {
+		faults = append(faults, s.soloRotFaults()...)
+	}
 	if s.run.Workload == "mqtt" {
 		faults = append(faults, simFault{"damaged fresh messages", needsNode, s.damageFreshMessages})
 	}
