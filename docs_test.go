@@ -55,8 +55,9 @@ var formatPhrases = map[string]map[string]string{
 		"KiB (%d bytes); a larger":             "BlockPayloadTarget",
 	},
 	"engine": {
-		"`version` (%d), `broker_epoch`": "evidenceVersion",
-		"| `%c` | producer id":           "keyProducer",
+		"`version` (%d), `broker_epoch`":   "evidenceVersion",
+		"| `%c` | producer id":             "keyProducer",
+		"`version` (%d), `verified_since`": "scrubStateVersion",
 	},
 	"engine/ondisk": {
 		"begins with a header of %d bytes":     "SegmentHeaderSize",

@@ -80,7 +80,7 @@ var rooms = []room{
 	{dir: "node/control", may: []string{"engine/.", "engine/model", "meta", "netio/peer", "node/replica", "node/rpc", "perf"},
 		tests: []string{"node/membership"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
-	{dir: "node/health", may: []string{"engine/.", "meta", "node/replica", "node/replication", "node/rpc", "node/work"}},
+	{dir: "node/health", may: []string{"diskio/.", "engine/.", "meta", "node/replica", "node/replication", "node/rpc", "node/work"}},
 	{dir: "node/health/verdict", may: []string{"meta/cluster", "node/replica"}, pure: true},
 	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},
 	{dir: "node/mend", may: []string{"engine/.", "engine/model", "engine/patch", "meta/cluster", "node/rpc"}},
