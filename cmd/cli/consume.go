@@ -37,7 +37,8 @@ type consumeFlags struct {
 	quiet        bool
 	decode       decodeFlags
 
-	topicID kadm.TopicID // Set by bounds.
+	provisional bool         // See offsetQuery.
+	topicID     kadm.TopicID // Set by bounds.
 }
 
 const consumeHelp = `Print the records of a topic from any broker that speaks the Kafka protocol, up to its end offsets when the command
@@ -320,13 +321,13 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, f
 	if err != nil {
 		return nil, nil, err
 	}
-	last, err := adm.allOffsets(ctx, offsetQuery{at: logEnd, committed: f.committed}, set)
+	last, err := adm.allOffsets(ctx, offsetQuery{at: logEnd, committed: f.committed, provisional: f.provisional}, set)
 	if err != nil {
 		return nil, nil, err
 	}
 	var timed map[topicPartition]kadm.ListedOffset
 	if from.kind == fromTime {
-		timed, err = adm.allOffsets(ctx, offsetQuery{at: from.number}, set)
+		timed, err = adm.allOffsets(ctx, offsetQuery{at: from.number, provisional: f.provisional}, set)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -25,7 +25,13 @@ type offsetQuery struct {
 	at         int64 // a timestamp, logStart or logEnd
 	committed  bool
 	anyReplica bool // followers answer too, with their own log end
+	// provisional accepts a new leader's high watermark that stays below its predecessor's log end, as it does for as long as too
+	// few replicas are in sync.
+	provisional bool
 }
+
+// settleTime is how long a provisional query waits for a new leader's high watermark to catch up.
+const settleTime = 2 * time.Second
 
 // replicaName is a partition on one broker.
 type replicaName struct {
@@ -108,6 +114,9 @@ func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.Topics
 	partitions := partitionsOf(set)
 	for began := time.Now(); ; {
 		listed, err := s.knownOffsets(ctx, q, set)
+		if q.provisional && time.Since(began) > min(settleTime, s.timeout/4) {
+			s.settleFor(ctx, q, listed)
+		}
 		at := slices.IndexFunc(partitions, func(tp topicPartition) bool { return listed[tp].Err != nil })
 		if err != nil || at < 0 {
 			return listed, err
@@ -120,6 +129,38 @@ func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.Topics
 			return nil, s.explainOffset(ctx, q, tp, err)
 		}
 	}
+}
+
+// settleFor answers the queries that new leaders have put off, by what those have committed so far.
+func (s *session) settleFor(ctx context.Context, q offsetQuery, listed map[topicPartition]kadm.ListedOffset) {
+	for tp, o := range listed {
+		if !errors.Is(o.Err, kerr.OffsetNotAvailable) {
+			continue
+		}
+		if q.at != logEnd { // No committed record is that recent.
+			listed[tp] = kadm.ListedOffset{Offset: -1}
+		} else if high, ok := s.highWatermark(ctx, tp); ok {
+			listed[tp] = kadm.ListedOffset{Offset: high}
+		}
+	}
+}
+
+// highWatermark asks with a Fetch, which a leader never puts off.
+func (s *session) highWatermark(ctx context.Context, tp topicPartition) (high int64, ok bool) {
+	details, _ := s.ListTopics(ctx, tp.Topic)
+	topic := details[tp.Topic]
+	leader := replicaName{tp, topic.Partitions[tp.Partition].Leader}
+	partition := kmsg.NewFetchRequestTopicPartition()
+	partition.Partition, partition.PartitionMaxBytes = tp.Partition, 1
+	partition.FetchOffset = s.replicaOffsets(ctx, offsetQuery{at: logStart}, []replicaName{leader})[leader].Offset
+	req := kmsg.NewPtrFetchRequest()
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	resp, err := req.RequestWith(ctx, s.raw.Broker(int(leader.broker)))
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, false
+	}
+	answer := resp.Topics[0].Partitions[0]
+	return answer.HighWatermark, answer.ErrorCode == 0
 }
 
 func (s *session) explainOffset(ctx context.Context, q offsetQuery, tp topicPartition, err error) error {

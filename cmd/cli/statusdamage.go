@@ -48,6 +48,9 @@ func (c *clusterStatus) adviseOnDamage() {
 	say := func(format string, args ...any) { c.Advice = append(c.Advice, fmt.Sprintf(format, args...)) }
 	for _, n := range c.Nodes {
 		for _, r := range n.Directories {
+			if r.Full {
+				say("Node %d: %s is full. Add space, lower retention.ms or run `millrace topic delete-records`.", n.ID, escape.Text(r.Dir))
+			}
 			for i, d := range r.Damage {
 				if c.Healthy = c.Healthy && d.Lost(); i < damageShownMax {
 					say("Node %d: %s.", n.ID, escape.Text(d.Advice()))

@@ -72,7 +72,8 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
 }
 
 func deleteRecords(ctx context.Context, adm *session, topic string, place start, partitions []int32) ([]deletionRow, error) {
-	places, ends, err := (&consumeFlags{partitions: partitions}).bounds(ctx, adm, topic, place)
+	// Full disks keep the replicas out of sync, and this command is what frees them.
+	places, ends, err := (&consumeFlags{partitions: partitions, provisional: true}).bounds(ctx, adm, topic, place)
 	if err != nil {
 		return nil, err
 	}

@@ -9,9 +9,10 @@ import (
 // reportedMax limits the damage that a Report lists for one directory.
 const reportedMax = 100
 
-// Report describes the scrubber and the damage of one data directory.
+// Report describes the condition of one data directory: whether it is full, its scrubber and its damage.
 type Report struct {
 	Dir    string             `json:"dir"`
+	Full   bool               `json:"full"`
 	Scrub  engine.ScrubStatus `json:"scrub"`
 	Found  int64              `json:"found"` // since the start of the broker, like Mended
 	Mended int64              `json:"mended"`
@@ -35,7 +36,7 @@ type Damage struct {
 func (m *Mender) Reports() (all []Report) {
 	image := m.o.Image()
 	for _, store := range m.o.Stores {
-		r := Report{Dir: store.Dir(), Scrub: store.ScrubStatus(), Found: store.Metrics().DamageFound.Load(),
+		r := Report{Dir: store.Dir(), Full: store.Full(), Scrub: store.ScrubStatus(), Found: store.Metrics().DamageFound.Load(),
 			Mended: store.Metrics().DamageMended.Load(), Counts: map[string]int{}, AtStart: store.RecoveryFindings()}
 		for state := range engine.DamageLost + 1 {
 			r.Counts[state.String()] = 0

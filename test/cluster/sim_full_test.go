@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
 )
@@ -135,6 +137,27 @@ func TestV03WritesResumeAfterDeleteRecordsAndARestartOfAll(t *testing.T) {
 		s.resumes(p)
 		p.awaitISR(3)
 		sees(s.t, "MillraceSpaceLow", "false", slices.ContainsFunc(s.Nodes, s.spaceLow))
+	})
+}
+
+func TestV17DeleteRecordsCommandFreesAFullClusterWithAnUncommittedTail(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		leader := s.Nodes[0]
+		p := s.newPartition(leader)
+		leaveRoom(4<<20, s.Others(leader)...)
+		p.fillWithRecords(fillerBytes, s.Others(leader)...)
+		p.awaitISR(1)
+		s.check(p.produce(leader, 1, "uncommitted"))
+		leader.Stop(s.t)
+		leader.Restart(s.t)
+		s.awaitStatus(false, "is full")
+		s.await("a leader has records above its high watermark", func() bool {
+			return bt.Dial(s.t, leader.Addr).ListOffset(p.topic, 0, -1).ErrorCode == kerr.OffsetNotAvailable.Code
+		})
+		_, err := s.command("topic", "delete-records", p.topic.Name, "--before", bt.Pick("end", "time:2100-01-01T00:00:00Z"), "--broker", leader.Addr)
+		s.check(err)
+		s.resumes(p)
 	})
 }
 
