@@ -305,7 +305,7 @@ func TestV73CopyOfDamageFailsReadersAndKeepsTheState(t *testing.T) {
 		r.SetReplicatedEnd(6)
 		r.wantStable(6, "[{1 0 1}]")
 		r.wantDamage("2-3")
-		if _, err := tryReadAll(t, r.Shard, 3, 1); !errors.Is(err, model.ErrChecksum) {
+		if err := eachRecord(r.Shard, func(*model.Record) {}); !errors.Is(err, model.ErrChecksum) {
 			t.Fatalf("read of a placeholder: %v", err)
 		}
 	}

@@ -55,7 +55,12 @@ const refusingDisk = "refusing disk: "
 // refusalFaults are the disks that fail at once.
 func refusalFaults() (faults []simFault) {
 	for _, r := range refusals {
-		faults = append(faults, simFault{refusingDisk + r.name, needsNode, r.begin})
+		faults = append(faults, simFault{refusingDisk + r.name, needsNode, func(n *bt.Node) func() {
+			if !n.Ready() { // A start on such a disk ends with an error, which is no fault of the broker.
+				return func() {}
+			}
+			return r.begin(n)
+		}})
 	}
 	return faults
 }
