@@ -156,7 +156,7 @@ func (w *worker) try(shard *engine.Shard, d engine.Damage, last attempt, silent 
 	state := engine.DamageStranded
 	switch none := errors.Is(err, engine.ErrNoCopy); {
 	case none && s.complete() && (d.State == engine.DamageLost || w.stillHas(shard.ID(), p.Replicas)):
-		state, a.retry = engine.DamageLost, time.Now().Add(retryMax)
+		state = engine.DamageLost
 	case d.State == engine.DamageLost && none: // A replica that is down now has said before that it has no copy.
 		state = engine.DamageLost
 	case age < strandAfter && (!none || a.hopefuls != nil || s.complete()):
