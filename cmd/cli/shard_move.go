@@ -69,7 +69,9 @@ If the command is interrupted, the move continues. Naming the directory that the
 // chooseBroker checks the broker that the user has named, or else takes that of the partition's only replica.
 func (m *dirMove) chooseBroker(v *clusterView, named bool) error {
 	i := slices.IndexFunc(v.partitions, func(p partitionView) bool { return p.topicPartition == m.topicPartition })
-	if i < 0 {
+	if i < 0 && slices.ContainsFunc(v.partitions, func(p partitionView) bool { return p.Topic == m.Topic }) {
+		return fmt.Errorf("topic %s has no partition %d: `millrace topic describe %[1]s` lists them", m.Topic, m.Partition)
+	} else if i < 0 {
 		return explain(m.Topic, kerr.UnknownTopicOrPartition)
 	}
 	switch replicas := v.partitions[i].Replicas; {

@@ -313,6 +313,7 @@ func TestV25MoveOnePartition(t *testing.T) {
 	rate := "config describe broker 1 replica.alter.log.dirs.io.max.bytes.per.second"
 	j.cli(1, move+second, "[1 2 3]: name one of them with --node")
 	j.cli(1, move+second+" --node 2", "node 2 has no data directory")
+	j.cli(1, fmt.Sprintf("shard move %s 99 %s", topic.Name, second), "has no partition 99")
 	j.cli(1, move+second+" --node 1 --keep-free 99", "can take only 0 B")
 
 	j.interrupt(move+second+" --node 1 --throttle 5kB", "moved 0 of 1")
