@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -264,8 +265,12 @@ func TestFlippedBitAfterAKillInTheStartWithoutIndex(t *testing.T) {
 	}
 	s := openTest(t, o)
 	wantValues(t, s.shard(1, ShardConfig{}), next, 1000)
-	killed := t.TempDir()
-	if err := os.CopyFS(killed, os.DirFS(o.Dir)); err != nil {
+	killed, err := "", fs.ErrNotExist
+	for tries := 0; errors.Is(err, fs.ErrNotExist) && tries < 10; tries++ { // The running store replaces its list of damage.
+		killed = t.TempDir()
+		err = os.CopyFS(killed, os.DirFS(o.Dir))
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	o.Dir = killed
