@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"millrace/diskio"
 	"millrace/engine/model"
@@ -22,7 +23,14 @@ const (
 	checkFileBytes = 256 << 10
 )
 
+// verdictTime is how long it may take until refusals make a store unwritable. Refusals that are closer together form one run.
+const verdictTime = 3 * time.Second
+
+// refusalRun is the time of the first and of the last refusal of a run.
+type refusalRun struct{ began, last time.Time }
+
 type refusals struct {
+	run        atomic.Pointer[refusalRun]
 	fresh      atomic.Pointer[error] // the last one, until TakeRefusal
 	unwritable atomic.Pointer[error]
 }
@@ -31,6 +39,17 @@ type refusals struct {
 func (s *Store) NoteRefusal(err error) {
 	s.space.check()
 	s.refusals.fresh.Store(&err)
+	run := refusalRun{time.Now(), time.Now()}
+	if before := s.refusals.run.Load(); before != nil && time.Since(before.last) < verdictTime {
+		run.began = before.began
+	}
+	s.refusals.run.Store(&run)
+}
+
+// AwaitsVerdict reports whether the store has begun to refuse writes so recently that this may yet become a Fault. It does not block.
+func (s *Store) AwaitsVerdict() bool {
+	run := s.refusals.run.Load()
+	return run != nil && time.Since(run.began) < verdictTime
 }
 
 // TakeRefusal returns a refusal that has happened since the last call, or nil. It does not block.

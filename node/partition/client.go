@@ -82,11 +82,11 @@ func (c *Client) readable(id model.ShardID) *engine.Shard {
 	return nil
 }
 
-// replaceable reports whether a faulty replica has a peer that is eligible to lead in its place. Callers then wait for that peer,
-// rather than refuse or skip records.
+// replaceable reports whether a replica that is faulty, or may soon be, has a peer that is eligible to lead in its place. Callers
+// then wait for that peer, rather than refuse or skip records.
 func (c *Client) replaceable(shard *engine.Shard) bool {
 	_, p := c.node.Image().Partition(shard.ID())
-	return shard.Fault() != nil && p != nil && p.OtherEligible(c.node.ID)
+	return (shard.Fault() != nil || shard.Store().AwaitsVerdict()) && p != nil && p.OtherEligible(c.node.ID)
 }
 
 // TryRead reads a page into buffer. It succeeds only if this node leads the partition and can read the page without waiting for

@@ -44,6 +44,16 @@ func TestQ54PublisherOutlastsTheFailedDiskOfALeader(t *testing.T) {
 	})
 }
 
+func TestV67FirstPublishToADiskThatRefusesWritesIsNotRefused(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.startWithRetained()
+		leader := s.Node(s.describe("mqtt").Partitions[0].Leader)
+		publisher := s.connectMQTT(s.Others(leader)[0])
+		bt.Pick(readOnly, overQuota).begin(leader)
+		publisher.Publish(packet.Publish{Name: []byte("a"), Payload: []byte("next"), QoS: 1, ID: 1})
+	})
+}
+
 func TestQ55SubscriberGetsWhatOnlyTheLeaderHasDamaged(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.startWithRetained()
