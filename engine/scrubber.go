@@ -47,6 +47,7 @@ type scrubber struct {
 	store        *Store
 	stop         chan struct{}
 	reconfigured chan struct{}
+	opened       int64 // when the store was, in milliseconds
 
 	file    diskio.Uncached
 	owed    time.Duration // the rest that is due
@@ -60,7 +61,8 @@ type scrubber struct {
 }
 
 func newScrubber(s *Store) *scrubber {
-	return &scrubber{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), state: scrubState{Since: s.nowMillis()}}
+	now := s.nowMillis()
+	return &scrubber{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), opened: now, state: scrubState{Since: now}}
 }
 
 // ScrubStatus returns the progress of the scrubber. It does not block.
@@ -88,17 +90,10 @@ func (c *scrubber) change(f func(*scrubState)) {
 func (c *scrubber) run() {
 	c.load()
 	defer c.save()
-	for opened := c.store.nowMillis(); !stopped(c.stop); {
+	for !stopped(c.stop) {
 		c.recheckTables()
-		half := c.period() / 2
-		due := c.state.Began + half.Milliseconds()
-		if c.state.Began == 0 {
-			due = opened + min(half, scrubFirstDelay).Milliseconds()
-		}
-		switch wait := time.Duration(due-c.store.nowMillis()) * time.Millisecond; {
-		case half <= 0 || c.store.Failed() != nil:
-			c.sleep(time.Hour)
-		case !c.state.Running && wait > 0 && wait <= half: // A longer wait tells of a clock that was wrong.
+		switch wait := c.untilDue(); {
+		case wait > 0:
 			c.sleep(min(wait, time.Hour))
 		case c.pass() != nil:
 			c.sleep(scrubRetry)
@@ -106,6 +101,23 @@ func (c *scrubber) run() {
 			c.sleep(scrubRestMin) // However short the period is, the passes over an empty directory must not spin.
 		}
 	}
+}
+
+// untilDue returns how long there is nothing to do.
+func (c *scrubber) untilDue() time.Duration {
+	half := c.period() / 2
+	if half <= 0 || c.store.Failed() != nil {
+		return time.Hour
+	}
+	due := c.state.Began + half.Milliseconds()
+	if c.state.Began == 0 {
+		due = c.opened + min(half, scrubFirstDelay).Milliseconds()
+	}
+	wait := time.Duration(due-c.store.nowMillis()) * time.Millisecond
+	if c.state.Running || wait > half { // So long a wait tells of a clock that was wrong.
+		return 0
+	}
+	return wait
 }
 
 // sleep returns early for a stop, new settings or new damage, which it saves.
