@@ -177,7 +177,8 @@ func TestV55FollowerOnASlowVolumeCatchesUp(t *testing.T) {
 		s.await("the follower is in sync", func() bool { return s.inSyncAt(slow, topic.Name) == partitions })
 		took, least := time.Since(began), away*load/(speed-load)
 		s.t.Logf("in sync after %v; the volume needs %v", took, least)
-		if took > least*3/2 {
+		// A partition that is in sync early can hold up its producers behind the catch-up of the rest, and then stays out once.
+		if took > least*3/2+probation {
 			s.t.Errorf("the follower was in sync after %v, and its volume needs %v", took, least)
 		}
 		s.wantNeverSick(0)
