@@ -236,7 +236,7 @@ WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,X1,Q1,Q2,Q3,Q4,P9
 bench: build bench-scrub
 	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
 
-# The p99 of a producer while the scrubber reads as fast as it ever does, against none.
+# The p99 of a producer while the scrubber is at work, against none.
 .PHONY: bench-scrub
 bench-scrub:
 	CGO_ENABLED=0 $(GO) test -vet=off ./test/storage -run '^$$' -bench '^BenchmarkProduceBesideScrubber$$' -benchtime 1x
