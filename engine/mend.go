@@ -189,7 +189,8 @@ func (c *collector) piece() ([]byte, error) {
 		} else if verdict == patch.Stale {
 			stale = append(stale, donor)
 		}
-		if c.best = max(c.best, verdict); o.Resume > from && o.Next <= from {
+		c.best = max(c.best, verdict)
+		if o.Resume > from && o.Next <= from {
 			resume = min(resume, o.Resume)
 		}
 	}

@@ -47,7 +47,7 @@ type scrubber struct {
 	store        *Store
 	stop         chan struct{}
 	reconfigured chan struct{}
-	opened       int64 // when the store was, in milliseconds
+	opened       int64 // the time at which the store was opened, in milliseconds
 
 	file    diskio.Uncached
 	owed    time.Duration // the rest that is due

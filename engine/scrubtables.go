@@ -86,7 +86,8 @@ func (r tableReader) ReadAt(b []byte, position int64) (int, error) {
 	began := time.Now()
 	n, err := r.file.ReadAt(b, position)
 	r.store.metrics.ScrubbedBytes.Add(int64(n))
-	if r.owed += scrubRestFactor * time.Since(began); r.owed >= scrubRestMin {
+	r.owed += scrubRestFactor * time.Since(began)
+	if r.owed >= scrubRestMin {
 		r.sleep(r.owed)
 		r.owed = 0
 	}

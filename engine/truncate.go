@@ -93,7 +93,8 @@ func (s *segment) scanBelow(position int64) (*headerScan, error) {
 	}
 	below = &headerScan{latest: ondisk.NoTimestamp, latestBase: -1, next: s.base}
 	return below, s.shard.survey(s.base, func(_ *segment, st *ondisk.Stretch, _ []byte) bool {
-		if below.next = st.End; st.HasHeader() && st.Header.MaxTimestamp > below.latest {
+		below.next = st.End
+		if st.HasHeader() && st.Header.MaxTimestamp > below.latest {
 			below.latest, below.latestBase = st.Header.MaxTimestamp, st.Base
 		}
 		return st.To < position

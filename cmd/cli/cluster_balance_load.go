@@ -111,7 +111,8 @@ func (a *App) balanceLoad(ctx context.Context, s *session, f balanceFlags) error
 
 func (a *App) planLoad(ctx context.Context, s *session, f loadFlags) (pl *planner, r loadResult, err error) {
 	var traffic map[topicPartition]placement.Usage
-	if r.traffic = f.goal.Traffic; r.traffic {
+	r.traffic = f.goal.Traffic
+	if r.traffic {
 		if traffic, err = a.measureTraffic(ctx, s, f.sample); err != nil {
 			return nil, r, err
 		}

@@ -97,7 +97,8 @@ func (m *dirMove) plan(view *dirView, keepFree percentFlag) error {
 	if r.dir == to {
 		return nil
 	}
-	if m.Bytes = r.bytes; r.future == to {
+	m.Bytes = r.bytes
+	if r.future == to {
 		m.Bytes = max(r.bytes-r.futureBytes, 0)
 	}
 	if room := to.room(keepFree); !to.failed && !to.cordoned && room < m.Bytes { // The broker refuses those itself.

@@ -52,7 +52,8 @@ func (c *clusterStatus) adviseOnDamage() {
 				say("Node %d: %s is full. Add space, lower retention.ms or run `millrace topic delete-records`.", n.ID, escape.Text(r.Dir))
 			}
 			for i, d := range r.Damage {
-				if c.Healthy = c.Healthy && d.Lost(); i < damageShownMax {
+				c.Healthy = c.Healthy && d.Lost()
+				if i < damageShownMax {
 					say("Node %d: %s.", n.ID, escape.Text(d.Advice()))
 				}
 			}

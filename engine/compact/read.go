@@ -60,7 +60,8 @@ func (r *appendReader) more() bool { return r.position < r.limit }
 // read returns the next append with its checksums verified; its bytes are valid until the next call.
 func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
 	identity := r.compactor.job.Shard.Identity()
-	if r.placeholder = false; len(r.lost) > 0 && r.lost[0].From == r.position {
+	r.placeholder = false
+	if len(r.lost) > 0 && r.lost[0].From == r.position {
 		return r.readLost(h, identity)
 	}
 	if err := r.fill(model.HeaderSize); err != nil {

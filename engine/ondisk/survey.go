@@ -62,7 +62,8 @@ func (s *Survey) Step() (st Stretch, stored []byte, err error) {
 	if stored, err = s.read(st.From, model.HeaderSize); err != nil {
 		return st, nil, err
 	}
-	if st.Err = s.parse(&st.Header, stored, st.From); st.Err != nil {
+	st.Err = s.parse(&st.Header, stored, st.From)
+	if st.Err != nil {
 		st.Header = model.AppendHeader{}
 		st.To, st.End, err = s.findHeader(st.From + 1)
 	} else {

@@ -44,7 +44,8 @@ func (m *Mender) Reports() (all []Report) {
 		for _, shard := range store.Damaged() {
 			topic := image.TopicByID(shard.ID().Topic)
 			for _, d := range shard.Damage() {
-				if r.Counts[d.State.String()]++; topic != nil && len(r.Damage) < reportedMax {
+				r.Counts[d.State.String()]++
+				if topic != nil && len(r.Damage) < reportedMax {
 					r.Damage = append(r.Damage, Damage{topic.Name, shard.ID().Partition, d.Base, d.End, d.Path(), d.State.String()})
 				}
 			}

@@ -56,7 +56,8 @@ func (p *partition) pull() {
 		corrupt: errors.Is(p.failure, engine.ErrCorrupt),
 	}
 	p.cleaned = out.Cleaned
-	if p.probing = p.fault.err != nil && !replica.MustMatch(p.log, p.logStart); p.probing {
+	p.probing = p.fault.err != nil && !replica.MustMatch(p.log, p.logStart)
+	if p.probing {
 		out.Pull, p.probedAt = out.Probe(), p.r.now()
 	}
 	p.fetcher.queue(&out)

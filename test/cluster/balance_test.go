@@ -207,7 +207,7 @@ func TestV22BalanceByTrafficSeparatesBusyPartitionsOfOneDisk(t *testing.T) {
 	go func() { ended <- balance.Wait() }()
 	for rounds := 0; len(ended) == 0 && rounds < 200; rounds++ {
 		j.write(busy, 2, 1)
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) // This paces the traffic that the command samples.
 	}
 	j.is("balance", <-ended, nil)
 	j.is("busy partitions moved", j.held(1, busy)[j.dirs[1][1]], 1)

@@ -25,7 +25,7 @@ func mountFUSE(t *testing.T, d *device, at string) (unmount func()) {
 	cmd := exec.Command("fuse-overlayfs", "-f", "-o", layers, at)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
-		t.Skip(err)
+		t.Skipf("needs fuse-overlayfs: %v", err)
 	}
 	exited := make(chan struct{})
 	go func() { cmd.Wait(); close(exited) }()
