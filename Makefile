@@ -99,7 +99,7 @@ lint:
 	$(GO) vet ./...
 	$(GO) vet -tags invariants,sim $$($(GO) list ./... | grep -Ev '$(UNSIMULATED)')
 	$(GO) run $(STATICCHECK) ./...
-	$(GO) run $(STATICCHECK) -tags invariants,sim ./internal/sys ./test/brokertest ./test/cluster
+	$(GO) run $(STATICCHECK) -tags invariants,sim ./internal/sys ./test/brokertest ./sim/scenario
 	$(GO) test -run '^TestTidy' .
 	.ci/lint-scripts
 

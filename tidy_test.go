@@ -38,6 +38,10 @@ var rooms = []room{
 		packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys", pebble + "/vfs"}},
 	{dir: "sim"},
 	{dir: "sim/kernel", packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys", pebble + "/vfs"}},
+	{dir: "sim/scenario", may: []string{
+		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "cmd",
+		"sim", "test/brokertest", "test/checker", "test/lab",
+	}, packages: append([]string{"github.com/prometheus"}, clients...)},
 	{dir: "perf", packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio", may: []string{"perf"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio/disktest", may: []string{"diskio", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sys"}},
@@ -196,6 +200,9 @@ var rooms = []room{
 	{dir: "test/brokertest", may: []string{
 		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd", "sim",
 	}, packages: append(codecs(), clients...)},
+	{dir: "test/lab", may: []string{"netio/peer", "test/brokertest"},
+		packages: append([]string{"golang.org/x/net/dns/dnsmessage", "golang.org/x/sys"}, clients...)},
+	{dir: "test/checker", may: []string{"mqtt/packet", "test/brokertest", "test/lab"}, packages: clients},
 	{dir: "packaging/roots", packages: []string{"golang.org/x/crypto/x509roots/fallback"}},
 	{dir: "", packages: nil},
 }

@@ -11,7 +11,7 @@ import (
 	"millrace/sim/overlay"
 )
 
-// build compiles the cluster tests for the simulation, and returns a runner for the program.
+// build compiles the scenarios, and returns a runner for the program.
 func build(ctx context.Context, jobs int) (*runner, error) {
 	out, err := exec.CommandContext(ctx, "go", "env", "GOROOT", "GOVERSION", "GOMOD").Output()
 	if err != nil {
@@ -33,9 +33,9 @@ func build(ctx context.Context, jobs int) (*runner, error) {
 		return nil, err
 	}
 	fmt.Println("building; the first time takes a few minutes")
-	binary := filepath.Join(dir, "cluster.test")
+	binary := filepath.Join(dir, "scenario.test")
 	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-tags=sim,invariants", "-overlay", index,
-		"-o", binary, "./test/cluster")
+		"-o", binary, "./sim/scenario")
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = root, append(os.Environ(), "CGO_ENABLED=0"), os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return nil, fmt.Errorf("build with %s (the overlay is written for %s): %w", version, overlay.GoRelease, err)

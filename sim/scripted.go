@@ -15,13 +15,13 @@ const scriptedSeeds = 3
 
 var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 
-// scriptedTests returns the tests in test/cluster/sim_*_test.go that match a pattern, apart from randomTest.
+// scriptedTests returns the tests of sim/scenario that match a pattern, apart from randomTest.
 func scriptedTests(root, pattern string) (names []string, err error) {
 	chosen, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, fmt.Errorf("-test: %w", err)
 	}
-	paths, _ := fs.Glob(os.DirFS(root), "test/cluster/sim_*_test.go")
+	paths, _ := fs.Glob(os.DirFS(root), "sim/scenario/*_test.go")
 	for _, path := range paths {
 		source, err := os.ReadFile(filepath.Join(root, path))
 		if err != nil {

@@ -7,17 +7,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // The appends are large enough for io_uring, whose workers serve all disks of a thread.
 func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
-	inLab(t, 1, func(l *lab) {
-		healthy, frozen := l.newDisk(), l.newDisk()
-		l.need(healthy != nil && frozen != nil)
+	lab.Run(t, 1, func(l *lab.Lab) {
+		healthy, frozen := l.NewDisk(), l.NewDisk()
+		l.Need(healthy != nil && frozen != nil)
 		n := l.Nodes[0]
-		n.Settings["log.dirs"], n.Settings["millrace.net.loops"] = healthy.dataDir+","+frozen.dataDir, "1"
+		n.Settings["log.dirs"], n.Settings["millrace.net.loops"] = healthy.DataDir+","+frozen.DataDir, "1"
 		delete(n.Settings, "millrace.cluster.secret.file")
-		l.startAlone()
+		l.StartAlone()
 		topic, partitions := n.NewTopic(t, 64, map[string]string{"segment.bytes": "1048576"}), map[string][]bt.Part{}
 		records := bt.BatchOf(strings.Repeat("v", 100_000)).Encode()
 		for _, dir := range n.Request(t, &kmsg.DescribeLogDirsRequest{}, 4).(*kmsg.DescribeLogDirsResponse).Dirs {
@@ -25,27 +26,27 @@ func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
 				partitions[dir.Dir] = append(partitions[dir.Dir], bt.Part{Partition: p.Partition, Records: records})
 			}
 		}
-		produce := func(disk *labDisk) {
+		produce := func(disk *lab.Disk) {
 			t.Helper()
-			for _, p := range bt.Dial(t, n.Addr).ProduceParts(12, 1, topic, partitions[disk.dataDir]...) {
+			for _, p := range bt.Dial(t, n.Addr).ProduceParts(12, 1, topic, partitions[disk.DataDir]...) {
 				bt.Want(t, "the code", p.ErrorCode, bt.ErrNone)
 			}
 		}
 		produce(healthy)
 		produce(frozen)
 
-		defer frozen.hang()()
-		req := bt.ProduceRequest(12, 1, topic, partitions[frozen.dataDir]...)
+		defer frozen.Hang()()
+		req := bt.ProduceRequest(12, 1, topic, partitions[frozen.DataDir]...)
 		req.TimeoutMillis = 4000
 		stuck := bt.Dial(t, n.Addr)
 		correlation := stuck.Send(req, 12)
 		for range 3 {
 			produce(healthy)
 		}
-		sees(t, "the Produce to the frozen disk", "7", producedPart(stuck.Receive(req, correlation)).ErrorCode)
-		l.await("/readyz names the directory", func() bool {
+		lab.Sees(t, "the Produce to the frozen disk", "7", lab.ProducedPart(stuck.Receive(req, correlation)).ErrorCode)
+		l.Await("/readyz names the directory", func() bool {
 			_, body := n.AskAdmin(t, "GET", "/readyz")
-			return strings.Contains(body, "data directory "+frozen.dataDir+" is stalled")
+			return strings.Contains(body, "data directory "+frozen.DataDir+" is stalled")
 		})
 		produce(healthy)
 	})

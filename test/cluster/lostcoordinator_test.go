@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 func findGroupCoordinator(t *testing.T, asked *bt.Node) *kmsg.FindCoordinatorResponse {
@@ -21,7 +22,7 @@ func findGroupCoordinator(t *testing.T, asked *bt.Node) *kmsg.FindCoordinatorRes
 func awaitGroupCoordinator(t *testing.T, c *bt.Cluster, away ...*bt.Node) (coordinator *bt.Node) {
 	bt.Eventually(t, "a node coordinates", func() bool {
 		for _, coordinator = range c.Others(away...) {
-			if (wireClient{t: t, node: coordinator}).committed("g")[0] == int16(0) {
+			if committed((lab.WireClient{T: t, Node: coordinator}), "g")[0] == int16(0) {
 				return true
 			}
 		}
@@ -32,9 +33,9 @@ func awaitGroupCoordinator(t *testing.T, c *bt.Cluster, away ...*bt.Node) (coord
 }
 
 // committed returns the code and the offset of an OffsetFetch.
-func (w wireClient) committed(group string) []any {
-	req := &kmsg.OffsetFetchRequest{Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: w.topic.Name, Partitions: []int32{0}}}}
-	p := w.node.Request(w.t, req, 1).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
+func committed(w lab.WireClient, group string) []any {
+	req := &kmsg.OffsetFetchRequest{Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: w.Topic.Name, Partitions: []int32{0}}}}
+	p := w.Node.Request(w.T, req, 1).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
 	return []any{p.ErrorCode, p.Offset}
 }
 
@@ -57,12 +58,12 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	c := newPatientCluster(t)
 	c.Start(t)
 	found := findGroupCoordinator(t, c.Node(3))
-	sees(t, "N52", "0", found.ErrorCode)
+	lab.Sees(t, "N52", "0", found.ErrorCode)
 	first := awaitGroupCoordinator(t, c)
 	others := c.Others(first)
 	topic, doomed := c.NewTopic(t, nil, []int32{others[0].ID}), c.NewTopic(t, nil, []int32{1})
 	for range 5 {
-		wireClient{t, others[0], topic}.commit()
+		lab.WireClient{T: t, Node: others[0], Topic: topic}.Commit()
 	}
 	classic, modern := first.NewMember(t, "g", topic.Name), first.NewConsumer(t, "h", topic.Name)
 	classic.Enter()()
@@ -70,35 +71,35 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	modern.Join()
 	modern.Own()
 	worker := first.NewShareMember(t, "q", topic.Name).Join()
-	sees(t, "commits", "0 0", classic.Commit(8, topic, 1, nil), classic.Commit(8, doomed, 1, nil))
+	lab.Sees(t, "commits", "0 0", classic.Commit(8, topic, 1, nil), classic.Commit(8, doomed, 1, nil))
 	for _, n := range others {
 		listed := n.Request(t, kmsg.NewPtrListGroupsRequest(), 4).(*kmsg.ListGroupsResponse)
-		sees(t, "N51", fmt.Sprint(first.ID, 16, 16, 0, 0), findGroupCoordinator(t, n).NodeID,
-			n.NewMember(t, "g").Commit(8, topic, 9, nil), wireClient{t, n, topic}.committed("g")[0], listed.ErrorCode, len(listed.Groups))
+		lab.Sees(t, "N51", fmt.Sprint(first.ID, 16, 16, 0, 0), findGroupCoordinator(t, n).NodeID,
+			n.NewMember(t, "g").Commit(8, topic, 9, nil), committed(lab.WireClient{T: t, Node: n, Topic: topic}, "g")[0], listed.ErrorCode, len(listed.Groups))
 	}
 	awaitAdminMatch(t, others[1], "/api/groups", `"lag":\s*4\b`)
 	carryOn := func(at *bt.Node, offset int64) {
 		t.Helper()
 		epoch := modern.Epoch
 		classic.Conn, modern.Conn = bt.Dial(t, at.Addr), bt.Dial(t, at.Addr)
-		sees(t, "N53 offset", fmt.Sprint(0, offset), wireClient{t, at, topic}.committed("g")...)
-		sees(t, "N53 classic", "0 mine 0", classic.Heartbeat(),
+		lab.Sees(t, "N53 offset", fmt.Sprint(0, offset), committed(lab.WireClient{T: t, Node: at, Topic: topic}, "g")...)
+		lab.Sees(t, "N53 classic", "0 mine 0", classic.Heartbeat(),
 			string(classic.Sync(nil).MemberAssignment), classic.Commit(8, topic, offset+1, nil))
 		code := modern.Beat().ErrorCode
-		sees(t, "N53 consumer", fmt.Sprint(0, epoch, 1), code, modern.Epoch, modern.Partitions())
+		lab.Sees(t, "N53 consumer", fmt.Sprint(0, epoch, 1), code, modern.Epoch, modern.Partitions())
 		worker.Conn, epoch = modern.Conn, worker.Epoch
 		code = worker.Beat().ErrorCode
-		sees(t, "N53 share", fmt.Sprint(0, epoch, 1), code, worker.Epoch, len(at.NewShareMember(t, "q").DescribeShareGroup("q").Members))
+		lab.Sees(t, "N53 share", fmt.Sprint(0, epoch, 1), code, worker.Epoch, len(at.NewShareMember(t, "q").DescribeShareGroup("q").Members))
 	}
 
 	first.Pause(t)
 	awaitAdminMatch(t, others[0], "/api/group?id=g", classic.ID)
 	second := awaitGroupCoordinator(t, c, first)
 	carryOn(second, 1)
-	stale := wireClient{t, first, topic}.begin(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
+	stale := lab.WireClient{T: t, Node: first, Topic: topic}.Begin(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
 	first.Resume(t)
 	if r := stale().(*kmsg.OffsetFetchResponse); r.ErrorCode != 16 {
-		sees(t, "offsets at the woken coordinator", "3", r.Topics[0].Partitions[0].Offset+r.Topics[1].Partitions[0].Offset)
+		lab.Sees(t, "offsets at the woken coordinator", "3", r.Topics[0].Partitions[0].Offset+r.Topics[1].Partitions[0].Offset)
 	}
 
 	second.Request(t, bt.DeleteTopicsRequest(doomed.Name), 5)

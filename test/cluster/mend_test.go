@@ -7,70 +7,71 @@ import (
 	"testing"
 
 	"millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // rot flips a bit of a text on the device, behind the back of the file system and its page cache.
-func (d *labDisk) rot(text string) {
-	d.l.run("sync", "--file-system", d.mount)
-	image, err := os.ReadFile(d.image)
-	d.l.check(err)
+func rot(d *lab.Disk, text string) {
+	d.Lab.Exec("sync", "--file-system", d.Mount)
+	image, err := os.ReadFile(d.Image)
+	d.Lab.Check(err)
 	at := bytes.Index(image, []byte(text))
 	if at < 0 {
-		d.l.t.Fatalf("the device does not hold %q", text)
+		d.Lab.T.Fatalf("the device does not hold %q", text)
 	}
-	f, err := os.OpenFile(d.image, os.O_WRONLY, 0)
-	d.l.check(err)
+	f, err := os.OpenFile(d.Image, os.O_WRONLY, 0)
+	d.Lab.Check(err)
 	defer f.Close()
 	_, err = f.WriteAt([]byte{text[0] ^ 1}, int64(at))
-	d.l.check(err)
+	d.Lab.Check(err)
 }
 
-func (d *labDisk) holds(text string) bool {
-	return strings.TrimSpace(d.l.run("sh", "-c", `grep -qaF "$0" "$1" && echo yes || true`, text, d.image)) == "yes"
+func holds(d *lab.Disk, text string) bool {
+	return strings.TrimSpace(d.Lab.Exec("sh", "-c", `grep -qaF "$0" "$1" && echo yes || true`, text, d.Image)) == "yes"
 }
 
 func TestV71WrongBitsOnRealDisksStopNoWrites(t *testing.T) {
-	inLab(t, 3, func(l *lab) {
-		disks := []*labDisk{l.newDisk(), l.newDisk()}
+	lab.Run(t, 3, func(l *lab.Lab) {
+		disks := []*lab.Disk{l.NewDisk(), l.NewDisk()}
 		for i, d := range disks {
-			l.need(d != nil)
-			l.Nodes[i].Settings["log.dirs"] = d.dataDir
+			l.Need(d != nil)
+			l.Nodes[i].Settings["log.dirs"] = d.DataDir
 		}
-		l.start()
-		p, words := l.newPartition(l.Nodes[0]), []string{"rots-on-one", "rots-on-two"}
+		l.StartAll()
+		p, words := l.NewPartition(l.Nodes[0]), []string{"rots-on-one", "rots-on-two"}
 		for _, word := range words {
-			p.write(l.Nodes[0], word)
+			p.Write(l.Nodes[0], word)
 		}
-		p.awaitEverywhere("first rots-on-one rots-on-two")
+		p.AwaitEverywhere("first rots-on-one rots-on-two")
 		for _, n := range l.Nodes {
 			n.Terminate(t)
 		}
 		for i, n := range l.Nodes {
 			n.AwaitExit(t)
 			if i < len(disks) {
-				disks[i].rot(words[i])
-				disks[i].remount()
+				rot(disks[i], words[i])
+				disks[i].Remount()
 			}
 		}
 		l.Nodes[2].Wipe(t)
-		l.start()
-		p.write(l.Node(l.Nodes[0].AwaitPartition(t, p.topic, 0, brokertest.InSync).Leader), "last")
+		l.StartAll()
+		p.Write(l.Node(l.Nodes[0].AwaitPartition(t, p.Topic, 0, brokertest.InSync).Leader), "last")
 		for _, n := range l.Nodes {
-			l.await("the replica is whole", func() bool { return p.values(n) == "first rots-on-one rots-on-two last" })
+			l.Await("the replica is whole", func() bool { return p.Values(n) == "first rots-on-one rots-on-two last" })
 		}
 	})
 }
 
 func TestV77ScrubberMendsTheDeviceBehindThePageCache(t *testing.T) {
-	inLab(t, 3, func(l *lab) {
-		disk, n := l.newDisk(), l.Nodes[0]
-		l.need(disk != nil)
-		n.Settings["log.dirs"], n.Settings["millrace.scrub.period.ms"] = disk.dataDir, "1000"
-		l.start()
-		p := l.newPartition(n, "flush.messages", "1")
-		p.write(n, "rots-on-the-device")
-		disk.rot("rots-on-the-device")
-		l.await("the device has the record again", func() bool { return disk.holds("rots-on-the-device") })
+	lab.Run(t, 3, func(l *lab.Lab) {
+		disk, n := l.NewDisk(), l.Nodes[0]
+		l.Need(disk != nil)
+		n.Settings["log.dirs"], n.Settings["millrace.scrub.period.ms"] = disk.DataDir, "1000"
+		l.StartAll()
+		p := l.NewPartition(n, "flush.messages", "1")
+		p.Write(n, "rots-on-the-device")
+		rot(disk, "rots-on-the-device")
+		l.Await("the device has the record again", func() bool { return holds(disk, "rots-on-the-device") })
 		operated{t, l.Cluster}.awaitOutput("cluster status", "1 found, 1 mended")
 	})
 }

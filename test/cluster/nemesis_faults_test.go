@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // faultScope decides what a fault may overlap with.
@@ -18,11 +19,8 @@ const (
 	wholeCluster                   // overlaps with nothing
 )
 
-// beyondSession is long enough for a silent node to be fenced.
-const beyondSession = 4 * time.Second
-
 // lastingFault is long enough to show whether clients get around a fault, or wait for its end.
-const lastingFault = pauseMax + beyondSession
+const lastingFault = lab.PauseMax + lab.BeyondSession
 
 type nemesisFault struct {
 	name    string
@@ -33,11 +31,11 @@ type nemesisFault struct {
 
 func (m *nemesis) kill(nodes ...*brokertest.Node) (restart func()) {
 	for _, n := range nodes {
-		n.Kill(m.t)
+		n.Kill(m.T)
 	}
 	return func() {
 		for _, n := range nodes {
-			n.Spawn(m.t)
+			n.Spawn(m.T)
 		}
 	}
 }
@@ -47,12 +45,12 @@ func (m *nemesis) processFaults() []nemesisFault {
 		{"kill", keepsData, time.Second, func(n *brokertest.Node) func() { return m.kill(n) }},
 		{"kill all", wholeCluster, 0, func(*brokertest.Node) func() { return m.kill(m.Nodes...) }},
 		{"clean stop", keepsData, time.Second, func(n *brokertest.Node) func() {
-			n.Stop(m.t)
-			return func() { n.Spawn(m.t) }
+			n.Stop(m.T)
+			return func() { n.Spawn(m.T) }
 		}},
-		{"pause", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			n.Pause(m.t)
-			return func() { n.Resume(m.t) }
+		{"pause", keepsData, lab.BeyondSession, func(n *brokertest.Node) func() {
+			n.Pause(m.T)
+			return func() { n.Resume(m.T) }
 		}},
 	}
 }
@@ -66,14 +64,14 @@ func (m *nemesis) fileFaults() []nemesisFault {
 		}}
 	}
 	return []nemesisFault{
-		whileDown("wipe", func(n *brokertest.Node, _ string) { n.Wipe(m.t) }),
-		whileDown("lost meta directory", func(_ *brokertest.Node, dir string) { m.check(os.RemoveAll(filepath.Join(dir, "meta"))) }),
+		whileDown("wipe", func(n *brokertest.Node, _ string) { n.Wipe(m.T) }),
+		whileDown("lost meta directory", func(_ *brokertest.Node, dir string) { m.Check(os.RemoveAll(filepath.Join(dir, "meta"))) }),
 		whileDown("flipped bit", func(_ *brokertest.Node, dir string) { m.flipBit(dir) }),
 	}
 }
 
 // segmentFiles lists the segments of a topic in a data directory that are not empty.
-func (l *lab) segmentFiles(dir string, topic brokertest.Topic) (paths []string) {
+func segmentFiles(l *lab.Lab, dir string, topic brokertest.Topic) (paths []string) {
 	all, _ := filepath.Glob(fmt.Sprintf("%s/%x-*/*.msg", dir, topic.ID))
 	for _, path := range all {
 		if info, err := os.Stat(path); err == nil && info.Size() > 0 && filepath.Ext(filepath.Dir(path)) == "" {
@@ -84,55 +82,55 @@ func (l *lab) segmentFiles(dir string, topic brokertest.Topic) (paths []string) 
 }
 
 func (m *nemesis) flipBit(dir string) {
-	paths := m.segmentFiles(dir, m.load.topic)
+	paths := segmentFiles(m.Lab, dir, m.load.Topic)
 	if len(paths) == 0 {
-		m.t.Fatalf("no segment in %s", dir)
+		m.T.Fatalf("no segment in %s", dir)
 	}
 	path := paths[m.random.Int()%len(paths)]
 	content, err := os.ReadFile(path)
-	m.check(err)
+	m.Check(err)
 	position := m.random.Int() % len(content)
-	m.t.Logf("  byte %d of %d in %s", position, len(content), path[len(dir):])
+	m.T.Logf("  byte %d of %d in %s", position, len(content), path[len(dir):])
 	content[position] ^= 1 << m.random.IntN(8)
-	m.check(os.WriteFile(path, content, 0o644))
+	m.Check(os.WriteFile(path, content, 0o644))
 }
 
 // addDisks gives each node a disk of its own, or returns nil.
-func (m *nemesis) addDisks() map[*brokertest.Node]*labDisk {
-	disks := map[*brokertest.Node]*labDisk{}
+func (m *nemesis) addDisks() map[*brokertest.Node]*lab.Disk {
+	disks := map[*brokertest.Node]*lab.Disk{}
 	for _, n := range m.Nodes {
-		disks[n] = m.newDisk()
+		disks[n] = m.NewDisk()
 		if disks[n] == nil {
 			return nil
 		}
-		n.Settings["log.dirs"] = disks[n].dataDir
+		n.Settings["log.dirs"] = disks[n].DataDir
 	}
 	return disks
 }
 
-func (m *nemesis) diskFaults(disks map[*brokertest.Node]*labDisk) []nemesisFault {
+func (m *nemesis) diskFaults(disks map[*brokertest.Node]*lab.Disk) []nemesisFault {
 	if disks == nil {
 		return nil
 	}
 	return []nemesisFault{
-		{"full disk", keepsData, beyondSession, func(n *brokertest.Node) func() { return disks[n].fill() }},
+		{"full disk", keepsData, lab.BeyondSession, func(n *brokertest.Node) func() { return disks[n].Fill() }},
 		{"failed disk", losesData, 2 * time.Second, func(n *brokertest.Node) func() {
-			disks[n].fail()
+			disks[n].Fail()
 			return func() {
-				n.Kill(m.t)
-				disks[n].remount()
-				n.Spawn(m.t)
+				n.Kill(m.T)
+				disks[n].Remount()
+				n.Spawn(m.T)
 			}
 		}},
 	}
 }
 
-func (m *nemesis) volumeFaults(disks map[*brokertest.Node]*labDisk) []nemesisFault {
+func (m *nemesis) volumeFaults(disks map[*brokertest.Node]*lab.Disk) []nemesisFault {
 	if disks == nil {
 		return nil
 	}
 	return []nemesisFault{
-		{"hung disk", keepsData, 2 * beyondSession, func(n *brokertest.Node) func() { return disks[n].hang() }},
+		{"hung disk", keepsData, 2 * lab.BeyondSession, func(n *brokertest.Node) func() { return disks[n].Hang() }},
 		{"old snapshot", losesData, 2 * time.Second, func(n *brokertest.Node) func() { return m.restoreSnapshot(n, disks[n]) }},
 	}
 }

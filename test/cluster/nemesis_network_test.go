@@ -5,6 +5,7 @@ import (
 	"os/exec"
 
 	"millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 func (m *nemesis) anotherThan(n *brokertest.Node) *brokertest.Node {
@@ -12,109 +13,109 @@ func (m *nemesis) anotherThan(n *brokertest.Node) *brokertest.Node {
 }
 
 func (m *nemesis) networkFaults() []nemesisFault {
-	if !m.isolated {
+	if !m.Isolated {
 		return nil
 	}
 	return []nemesisFault{
-		{"cut off", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			m.cutOff(n)
-			return m.heal
+		{"cut off", keepsData, lab.BeyondSession, func(n *brokertest.Node) func() {
+			m.CutOff(n)
+			return m.Heal
 		}},
-		{"cut one way", keepsData, beyondSession, func(n *brokertest.Node) func() {
+		{"cut one way", keepsData, lab.BeyondSession, func(n *brokertest.Node) func() {
 			outbound := m.random.IntN(2) == 0
 			for _, other := range m.Others(n) {
 				if outbound {
-					m.drop(n, other)
+					m.Drop(n, other)
 				} else {
-					m.drop(other, n)
+					m.Drop(other, n)
 				}
 			}
-			return m.heal
+			return m.Heal
 		}},
-		{"cut one link", keepsData, beyondSession, m.cutOneLink},
+		{"cut one link", keepsData, lab.BeyondSession, m.cutOneLink},
 	}
 }
 
 func (m *nemesis) cutOneLink(n *brokertest.Node) (heal func()) {
 	other := m.anotherThan(n)
-	m.drop(n, other)
-	m.drop(other, n)
-	return m.heal
+	m.Drop(n, other)
+	m.Drop(other, n)
+	return m.Heal
 }
 
 func (m *nemesis) firewallFaults() []nemesisFault {
-	if !m.addFirewalls() {
+	if !m.AddFirewalls() {
 		return nil
 	}
 	answer := func() string {
-		chosen := []string{withICMP, withReset}[m.random.IntN(2)]
-		m.t.Log("  " + chosen)
+		chosen := []string{lab.WithICMP, lab.WithReset}[m.random.IntN(2)]
+		m.T.Log("  " + chosen)
 		return chosen
 	}
 	return []nemesisFault{
-		{"reject", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			m.reject(n, answer())
-			return m.heal
+		{"reject", keepsData, lab.BeyondSession, func(n *brokertest.Node) func() {
+			m.Reject(n, answer())
+			return m.Heal
 		}},
-		{"reject one link", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			m.unaware.Store(n, true)
-			m.filter(m.anotherThan(n), n, answer())
-			return m.heal
+		{"reject one link", keepsData, lab.BeyondSession, func(n *brokertest.Node) func() {
+			m.Unaware.Store(n, true)
+			m.Filter(m.anotherThan(n), n, answer())
+			return m.Heal
 		}},
-		{"lossy link", keepsData, 2 * beyondSession, func(n *brokertest.Node) func() {
+		{"lossy link", keepsData, 2 * lab.BeyondSession, func(n *brokertest.Node) func() {
 			percent := 5 + m.random.IntN(35)
-			m.t.Logf("  %d%% are lost", percent)
+			m.T.Logf("  %d%% are lost", percent)
 			lose := fmt.Sprintf("numgen random mod 100 < %d drop", percent)
 			for _, other := range m.Others(n) {
-				m.filter(n, other, lose)
-				m.filter(other, n, lose)
+				m.Filter(n, other, lose)
+				m.Filter(other, n, lose)
 			}
-			return m.heal
+			return m.Heal
 		}},
 	}
 }
 
 // slowLinkFaults limit the bandwidth of all of a node's traffic, including client traffic. The resulting queue also adds delay.
 func (m *nemesis) slowLinkFaults() []nemesisFault {
-	if !m.isolated {
+	if !m.Isolated {
 		return nil
 	}
 	const limit, lift = "tc qdisc add dev %s root tbf rate %dkbit burst 8k latency 500ms", "tc qdisc del dev %s root"
 	if out, err := exec.Command("sh", "-ec", fmt.Sprintf(limit+";"+lift, "br0", 1000, "br0")).CombinedOutput(); err != nil {
-		m.t.Logf("NOT RUN: slow links, which need tc and its tbf: %v %s", err, out)
+		m.T.Logf("NOT RUN: slow links, which need tc and its tbf: %v %s", err, out)
 		return nil
 	}
-	return []nemesisFault{{"slow link", keepsData, 2 * beyondSession, func(n *brokertest.Node) func() {
+	return []nemesisFault{{"slow link", keepsData, 2 * lab.BeyondSession, func(n *brokertest.Node) func() {
 		port, rate := fmt.Sprint("node", n.ID), 128<<m.random.IntN(5)
-		m.t.Logf("  %d kbit/s", rate)
-		m.runAt(n, limit, "eth0", rate)
-		m.run("sh", "-ec", fmt.Sprintf(limit, port, rate))
+		m.T.Logf("  %d kbit/s", rate)
+		m.ExecAt(n, limit, "eth0", rate)
+		m.Exec("sh", "-ec", fmt.Sprintf(limit, port, rate))
 		return func() {
-			m.runAt(n, lift, "eth0")
-			m.run("sh", "-ec", fmt.Sprintf(lift, port))
+			m.ExecAt(n, lift, "eth0")
+			m.Exec("sh", "-ec", fmt.Sprintf(lift, port))
 		}
 	}}}
 }
 
 // nameFaults restart the node whose name resolves wrongly, since only a new connection looks the name up.
 func (m *nemesis) nameFaults() []nemesisFault {
-	if !m.isolated {
+	if !m.Isolated {
 		return nil
 	}
-	names := m.addNames()
+	names := m.AddNames()
 	restartAs := func(n *brokertest.Node, answer any) (undo func()) {
 		defer m.kill(n)()
-		return names.misresolve(n, answer)
+		return names.Misresolve(n, answer)
 	}
 	return []nemesisFault{
-		{"late name", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			return restartAs(n, []lookupFailure{noSuchName, noAnswer}[m.random.IntN(2)])
+		{"late name", keepsData, lab.BeyondSession, func(n *brokertest.Node) func() {
+			return restartAs(n, []lab.LookupFailure{lab.NoSuchName, lab.NoAnswer}[m.random.IntN(2)])
 		}},
-		{"wrong name", keepsData, beyondSession, func(n *brokertest.Node) func() { return restartAs(n, m.anotherThan(n)) }},
-		{"new addresses", wholeCluster, 2 * beyondSession, func(*brokertest.Node) func() {
+		{"wrong name", keepsData, lab.BeyondSession, func(n *brokertest.Node) func() { return restartAs(n, m.anotherThan(n)) }},
+		{"new addresses", wholeCluster, 2 * lab.BeyondSession, func(*brokertest.Node) func() {
 			defer m.kill(m.Nodes...)()
-			return names.renumber()
+			return names.Renumber()
 		}},
-		{"new addresses while running", wholeCluster, 2 * beyondSession, func(*brokertest.Node) func() { return names.renumber() }},
+		{"new addresses while running", wholeCluster, 2 * lab.BeyondSession, func(*brokertest.Node) func() { return names.Renumber() }},
 	}
 }

@@ -11,13 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // awaitTurnedAway repeats a request on one connection, as clients do, until the node closes it.
-func (l *lab) awaitTurnedAway(n *brokertest.Node, req kmsg.Request, version int16) {
-	l.t.Helper()
-	c := brokertest.Dial(l.t, n.Addr)
-	l.await("the connection is closed after "+kmsg.NameForKey(req.Key()), func() bool {
+func awaitTurnedAway(l *lab.Lab, n *brokertest.Node, req kmsg.Request, version int16) {
+	l.T.Helper()
+	c := brokertest.Dial(l.T, n.Addr)
+	l.Await("the connection is closed after "+kmsg.NameForKey(req.Key()), func() bool {
 		frame, id := c.Frame(req, version)
 		if c.TrySendFrame(frame) != nil {
 			return true
@@ -28,37 +29,37 @@ func (l *lab) awaitTurnedAway(n *brokertest.Node, req kmsg.Request, version int1
 }
 
 func TestN65N66LeaderBehindARejectingFirewall(t *testing.T) {
-	inLab(t, 3, func(l *lab) {
-		l.need(l.addFirewalls())
-		answers := []string{withICMP, withReset}
-		l.forBothRoles(func(old *brokertest.Node) {
-			p := l.newPartition(old)
+	lab.Run(t, 3, func(l *lab.Lab) {
+		l.Need(l.AddFirewalls())
+		answers := []string{lab.WithICMP, lab.WithReset}
+		l.ForBothRoles(func(old *brokertest.Node) {
+			p := l.NewPartition(old)
 			client, err := kgo.NewClient(kgo.SeedBrokers(old.Addr),
-				kgo.DefaultProduceTopic(p.topic.Name), kgo.MetadataMinAge(100*time.Millisecond))
-			l.check(err)
+				kgo.DefaultProduceTopic(p.Topic.Name), kgo.MetadataMinAge(100*time.Millisecond))
+			l.Check(err)
 			defer client.Close()
-			l.check(client.ProduceSync(t.Context(), kgo.StringRecord("second")).FirstErr())
+			l.Check(client.ProduceSync(t.Context(), kgo.StringRecord("second")).FirstErr())
 
-			l.reject(old, answers[0])
+			l.Reject(old, answers[0])
 			answers = answers[1:]
-			p.awaitSuccessor(old)
-			old.AwaitPartition(t, p.topic, 0, func(s brokertest.Partition) bool { return s.Leader == -1 })
-			p.askAsLeader(p.connect(old))()
-			l.check(client.ProduceSync(t.Context(), kgo.StringRecord("third")).FirstErr())
+			p.AwaitSuccessor(old)
+			old.AwaitPartition(t, p.Topic, 0, func(s brokertest.Partition) bool { return s.Leader == -1 })
+			askAsLeader(p, connect(p, old))()
+			l.Check(client.ProduceSync(t.Context(), kgo.StringRecord("third")).FirstErr())
 
-			l.heal()
-			p.awaitEverywhere("first second third")
+			l.Heal()
+			p.AwaitEverywhere("first second third")
 		})
 	})
 }
 
 func TestN65N66LoneSurvivor(t *testing.T) {
 	t.Parallel()
-	l := &lab{Cluster: brokertest.NewCluster(t, 3), t: t}
-	l.start()
+	l := &lab.Lab{Cluster: brokertest.NewCluster(t, 3), T: t}
+	l.StartAll()
 	survivor := l.Nodes[0]
-	shared := l.newPartition(survivor)
-	sole := labPartition{l, l.NewTopic(t, nil, []int32{survivor.ID})}
+	shared := l.NewPartition(survivor)
+	sole := lab.Partition{Lab: l, Topic: l.NewTopic(t, nil, []int32{survivor.ID})}
 	for _, n := range l.Others(survivor) { // frozen first, so that neither is fenced
 		n.Pause(t)
 	}
@@ -66,15 +67,15 @@ func TestN65N66LoneSurvivor(t *testing.T) {
 		n.Kill(t)
 	}
 
-	l.awaitTurnedAway(survivor, kmsg.NewPtrMetadataRequest(), 9)
-	l.awaitTurnedAway(survivor, &kmsg.FindCoordinatorRequest{CoordinatorKey: "group"}, 3)
-	l.awaitTurnedAway(survivor, &kmsg.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1}, 3)
+	awaitTurnedAway(l, survivor, kmsg.NewPtrMetadataRequest(), 9)
+	awaitTurnedAway(l, survivor, &kmsg.FindCoordinatorRequest{CoordinatorKey: "group"}, 3)
+	awaitTurnedAway(l, survivor, &kmsg.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1}, 3)
 	o := operated{t, l.Cluster}
-	o.is("acks=1 where another replica may lead", shared.produce(survivor, 1, "lost"), kerr.NotLeaderForPartition)
-	o.is("acks=1 where none can", sole.produce(survivor, 1, "safe"), nil)
+	o.is("acks=1 where another replica may lead", shared.Produce(survivor, 1, "lost"), kerr.NotLeaderForPartition)
+	o.is("acks=1 where none can", sole.Produce(survivor, 1, "safe"), nil)
 
 	o.cli(0, "cluster status", "No controller")
-	o.cli(0, "topic describe "+shared.topic.Name, "no contact with a controller")
+	o.cli(0, "topic describe "+shared.Topic.Name, "no contact with a controller")
 	o.awaitTop(survivor, "1 of 3 nodes up; partitions: see", "UNHEALTHY: no contact with a controller")
 }
 

@@ -12,14 +12,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // copyRunning copies the data directory of a running node as a snapshot would.
-func (l *lab) copyRunning(n *bt.Node, to string) {
-	n.Pause(l.t)
-	defer n.Resume(l.t)
-	l.await("the directory is copied", func() bool { // a compaction is a process of its own, and may still change it
-		l.check(os.RemoveAll(to))
+func copyRunning(l *lab.Lab, n *bt.Node, to string) {
+	n.Pause(l.T)
+	defer n.Resume(l.T)
+	l.Await("the directory is copied", func() bool { // a compaction is a process of its own, and may still change it
+		l.Check(os.RemoveAll(to))
 		return exec.Command("cp", "-a", dataDirOf(n), to).Run() == nil
 	})
 }
@@ -27,20 +28,18 @@ func (l *lab) copyRunning(n *bt.Node, to string) {
 func backupOf(n *bt.Node) string { return n.DataDir + ".backup" }
 
 // putBack restores a stopped node from its backup, without the cluster state, as the manual describes.
-func (l *lab) putBack(n *bt.Node) {
+func putBack(l *lab.Lab, n *bt.Node) {
 	backup := backupOf(n)
-	l.check(os.RemoveAll(filepath.Join(backup, "meta")))
-	n.Wipe(l.t)
-	l.run("cp", "-a", backup+"/.", dataDirOf(n))
+	l.Check(os.RemoveAll(filepath.Join(backup, "meta")))
+	n.Wipe(l.T)
+	l.Exec("cp", "-a", backup+"/.", dataDirOf(n))
 }
-
-const oldCopy = "old copy"
 
 // oldCopyFaults put back the backup that a node had at the beginning of the round.
 func (m *nemesis) oldCopyFaults() []nemesisFault {
-	return []nemesisFault{{oldCopy, losesData, time.Second / 2, func(n *bt.Node) func() {
+	return []nemesisFault{{lab.OldCopy, losesData, time.Second / 2, func(n *bt.Node) func() {
 		restart := m.kill(n)
-		m.putBack(n)
+		putBack(m.Lab, n)
 		return restart
 	}}}
 }
@@ -48,20 +47,20 @@ func (m *nemesis) oldCopyFaults() []nemesisFault {
 func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 	t.Parallel()
 	c := bt.NewCluster(t, 3, "log.cleaner.backoff.ms=50", "broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000")
-	l := &lab{Cluster: c, t: t}
-	l.start()
+	l := &lab.Lab{Cluster: c, T: t}
+	l.StartAll()
 	first, wiped, restored := c.Node(1), c.Node(2), c.Node(3)
 	topic := c.NewTopic(t, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "100", "delete.retention.ms": "1"},
 		[]int32{1, 2, 3})
 	put := func(key string, value []byte) {
 		batch := bt.NewBatch(bt.Record{Key: []byte(key), Value: value, Timestamp: bt.Now()})
-		sees(t, "produce", "0", wireClient{t, first, topic}.produce(-1, batch).ErrorCode)
+		lab.Sees(t, "produce", "0", lab.WireClient{T: t, Node: first, Topic: topic}.Produce(-1, batch).ErrorCode)
 	}
 	x := &bt.Transactor{Topic: topic, ID: "before-kip-890"}
 	coordinator := func() *bt.Node { return c.Controller(t, first) }
 	leader := func() *bt.Node { return first }
 	ask := func(node func() *bt.Node, what string, request func() int16) {
-		l.await(what, func() bool {
+		l.Await(what, func() bool {
 			x.Conn = bt.Dial(t, node().Addr)
 			return request() == bt.ErrNone
 		})
@@ -73,7 +72,7 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 	ask(coordinator, "init", func() int16 { return x.Init(600_000) })
 	put("deleted", []byte("v"))
 	begin("aborted")
-	l.copyRunning(restored, backupOf(restored))
+	copyRunning(l, restored, backupOf(restored))
 
 	ask(coordinator, "abort", func() int16 { return x.End(3, false) })
 	put("deleted", nil)
@@ -85,15 +84,15 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 	})
 
 	// The leader that the restored node follows has removed nothing itself, and has restarted since it copied its log.
-	sees(t, "end of compaction", "0", bt.Dial(t, first.Addr).AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, new("delete"))))
+	lab.Sees(t, "end of compaction", "0", bt.Dial(t, first.Addr).AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, new("delete"))))
 	wiped.Stop(t)
 	wiped.Wipe(t)
-	l.start()
+	l.StartAll()
 	wiped.AwaitPartition(t, topic, 0, bt.InSync)
 	wiped.Kill(t)
-	l.start()
+	l.StartAll()
 	leadWith := func(order ...int32) {
-		l.await("the replicas are reordered", func() bool {
+		l.Await("the replicas are reordered", func() bool {
 			req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 			req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic.Name,
 				Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: order}}}}
@@ -104,17 +103,17 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 	}
 	leadWith(2, 1, 3)
 	restored.Stop(t)
-	l.putBack(restored)
-	l.start()
+	putBack(l, restored)
+	l.StartAll()
 	leadWith(3, 1, 2)
 
 	var keys []string
-	conn, end := bt.Dial(t, restored.Addr), wireClient{t, restored, topic}.logEnd()
+	conn, end := bt.Dial(t, restored.Addr), lab.WireClient{T: t, Node: restored, Topic: topic}.LogEnd()
 	next := int64(0)
 	bt.Eventually(t, "the log is read", func() bool {
 		if p := conn.FetchParts(bt.CommittedFetch(topic, bt.FetchFrom{Offset: next}))[0]; p.ErrorCode == 0 {
 			records, after, err := bt.Delivered(p, next)
-			l.check(err)
+			l.Check(err)
 			for _, r := range records {
 				keys = append(keys, string(r.Key))
 			}
@@ -122,7 +121,7 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 		}
 		return next >= end
 	})
-	sees(t, "committed keys", "[committed last]", slices.Compact(keys))
+	lab.Sees(t, "committed keys", "[committed last]", slices.Compact(keys))
 }
 
 // storedKeys lists the keys and markers in a node's replica, without repetitions of the last key.

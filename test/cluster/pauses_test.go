@@ -8,16 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
-)
 
-const (
-	// pauseMax is the longest that a masked fault may stall a client, however long the fault lasts.
-	pauseMax = 10 * time.Second
-	// resumeMax is how long a client may stay stalled after any other fault ends. librdkafka waits up to 10 s between
-	// connections.
-	resumeMax = 30 * time.Second
-	// vanishedMax replaces resumeMax if a broker's address is gone. Java remembers it for 30 s.
-	vanishedMax = resumeMax + 30*time.Second
+	"millrace/test/lab"
 )
 
 // masked reports whether the cluster hides a fault from clients while it lasts, provided that it is the only fault. The cluster
@@ -100,11 +92,11 @@ func (p *pauses) judge(faults []string, undone, now time.Time) (longest map[stri
 	for _, e := range p.ended {
 		length := e.to.Sub(e.from).Round(100 * time.Millisecond)
 		longest[e.client] = max(longest[e.client], length)
-		counted, limit := min(length, e.to.Sub(undone)), resumeMax
+		counted, limit := min(length, e.to.Sub(undone)), lab.ResumeMax
 		if masked(name) {
-			counted, limit = length, pauseMax
+			counted, limit = length, lab.PauseMax
 		} else if strings.HasPrefix(name, "new addresses") {
-			limit = vanishedMax
+			limit = lab.VanishedMax
 		}
 		if counted > limit {
 			tooLong = append(tooLong, fmt.Sprintf("%s: the %s stood still in partition %d for %v from %s",

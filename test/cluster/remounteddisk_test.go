@@ -4,28 +4,29 @@ import (
 	"testing"
 
 	"millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // The host has not rebooted, and the failed disk could not record its failure. Still the log has lost its tail.
 func TestLeaderOnARemountedDiskLosesNoRecord(t *testing.T) {
-	inLab(t, 3, func(l *lab) {
-		disk, old := l.newDisk(), l.Nodes[0]
-		l.need(disk != nil)
-		old.Settings["log.dirs"] = disk.dataDir
-		l.start()
-		p := l.newPartition(old)
-		l.run("sync", "--file-system", disk.mount)
-		p.write(old, "second")
+	lab.Run(t, 3, func(l *lab.Lab) {
+		disk, old := l.NewDisk(), l.Nodes[0]
+		l.Need(disk != nil)
+		old.Settings["log.dirs"] = disk.DataDir
+		l.StartAll()
+		p := l.NewPartition(old)
+		l.Exec("sync", "--file-system", disk.Mount)
+		p.Write(old, "second")
 		for _, n := range l.Others(old) { // so that nobody fences the leader
 			n.Pause(t)
 		}
-		disk.fail()
+		disk.Fail()
 		for _, n := range l.Nodes {
 			n.Kill(t)
 		}
-		disk.remount()
-		l.start()
-		p.write(l.Node(old.AwaitPartition(t, p.topic, 0, brokertest.InSync).Leader), "third")
-		p.awaitEverywhere("first second third")
+		disk.Remount()
+		l.StartAll()
+		p.Write(l.Node(old.AwaitPartition(t, p.Topic, 0, brokertest.InSync).Leader), "third")
+		p.AwaitEverywhere("first second third")
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // The records' timestamps lie ahead, so the time of the join would not skip them: only the leader's high watermark does.
@@ -18,7 +19,7 @@ func TestW29CoordinatorAsksTheLeaderWhereLatestIs(t *testing.T) {
 	others := c.Others(coordinator)
 	topic := c.NewTopic(t, nil, []int32{others[0].ID})
 	ahead := bt.NewBatch(bt.Values(time.Now().Add(30*time.Minute).UnixMilli(), "a", "b", "c")...)
-	sees(t, "produce", "0", wireClient{t, others[0], topic}.produce(-1, ahead).ErrorCode)
+	lab.Sees(t, "produce", "0", lab.WireClient{T: t, Node: others[0], Topic: topic}.Produce(-1, ahead).ErrorCode)
 	var group string
 	bt.Eventually(t, "a new group begins at the end", func() bool { // on a busy host the leader may answer too late
 		group = bt.FreshName("q")
@@ -27,7 +28,7 @@ func TestW29CoordinatorAsksTheLeaderWhereLatestIs(t *testing.T) {
 		topics := m.Request(req, 1).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics
 		return len(topics) == 1 && topics[0].Partitions[0].StartOffset == 3
 	})
-	wireClient{t, others[0], topic}.commit()
+	lab.WireClient{T: t, Node: others[0], Topic: topic}.Commit()
 	awaitAdminMatch(t, others[1], "/api/group?id="+group, `"start_offset":3,"lag":1,`)
 	awaitAdminMatch(t, coordinator, "/metrics", `millrace_group_lag{group="`+group+`".* 1\n`)
 }

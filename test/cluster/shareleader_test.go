@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // takeAt fetches from a node until it is the leader and has loaded the share state.
@@ -40,7 +41,7 @@ func TestW48W49ShareStateFollowsTheLeader(t *testing.T) {
 	bt.Dial(t, late.Addr).MustProduce(topic, 0, bt.Numbered(0, 10))
 	old, got := takeAt(t, late, group, topic)
 	accept(t, old, "0-3a")
-	sees(t, "W49", "0-9#1 start 4 lag 6", got, bt.Dial(t, c.Node(1).Addr).ShareOffset(group, topic.Name, 0))
+	lab.Sees(t, "W49", "0-9#1 start 4 lag 6", got, bt.Dial(t, c.Node(1).Addr).ShareOffset(group, topic.Name, 0))
 
 	successorOf := func(lost, asked *bt.Node) *bt.Node {
 		return c.Node(asked.AwaitPartition(t, topic, 0, func(p kmsg.MetadataResponseTopicPartition) bool {
@@ -54,11 +55,11 @@ func TestW48W49ShareStateFollowsTheLeader(t *testing.T) {
 	successor, got := takeAt(t, second, group, topic)
 	accept(t, successor, "4-5a")
 	late.Resume(t)
-	sees(t, "W48", "4-9#1 true", got,
+	lab.Sees(t, "W48", "4-9#1 true", got,
 		old.Receive(stale, correlation).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0].ErrorCode != bt.ErrNone)
 
 	second.AwaitPartition(t, topic, 0, bt.InSync)
 	second.Kill(t)
 	_, got = takeAt(t, successorOf(second, c.Node(1)), group, topic)
-	sees(t, "W48 after another change", "6-9#1", got)
+	lab.Sees(t, "W48 after another change", "6-9#1", got)
 }

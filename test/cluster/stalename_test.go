@@ -1,20 +1,24 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"millrace/test/lab"
+)
 
 func TestNodeStartsWhileAnotherMembersNameLeadsToIt(t *testing.T) {
-	inLab(t, 3, func(l *lab) {
-		l.need(l.isolated)
-		names := l.addNames()
-		l.start()
+	lab.Run(t, 3, func(l *lab.Lab) {
+		l.Need(l.Isolated)
+		names := l.AddNames()
+		l.StartAll()
 		n, other := l.Nodes[0], l.Nodes[1]
-		p := l.newPartition(n)
+		p := l.NewPartition(n)
 		n.Kill(t)
 		other.Kill(t) // so that it is not the controller, which n has to reach
-		undo := names.misresolve(other, n)
+		undo := names.Misresolve(other, n)
 		n.Restart(t)
 		undo()
 		other.Restart(t)
-		p.awaitEverywhere("first")
+		p.AwaitEverywhere("first")
 	})
 }

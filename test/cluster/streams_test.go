@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 func TestR21StreamsGroupSurvivesItsCoordinator(t *testing.T) {
@@ -22,14 +23,14 @@ func TestR21StreamsGroupSurvivesItsCoordinator(t *testing.T) {
 	conn := bt.Dial(t, first.Addr)
 	a, b := conn.NewThread("g", topic.Name, changelog), conn.NewThread("g", topic.Name, changelog)
 	bt.SettleThreads("1 active, 1 standby", a, b)
-	sees(t, "at another node", "error 16", bt.Dial(t, c.Others(first)[0].Addr).NewThread("g", topic.Name).Beat())
+	lab.Sees(t, "at another node", "error 16", bt.Dial(t, c.Others(first)[0].Addr).NewThread("g", topic.Name).Beat())
 	before := fmt.Sprint(a.Epoch, a.Active)
 
 	first.Kill(t)
 	conn = bt.Dial(t, awaitGroupCoordinator(t, c, first).Addr)
 	a.Conn, b.Conn = conn, conn
 	bt.SettleThreads("1 active, 1 standby", a, b)
-	sees(t, "epoch and tasks", before, fmt.Sprint(a.Epoch, a.Active))
+	lab.Sees(t, "epoch and tasks", before, fmt.Sprint(a.Epoch, a.Active))
 	b.Leave()
 	bt.SettleThreads("2 active, 0 standby", a)
 }

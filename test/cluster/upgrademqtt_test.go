@@ -7,6 +7,8 @@ import (
 
 	"millrace/mqtt/packet"
 	"millrace/test/brokertest"
+	"millrace/test/checker"
+	"millrace/test/lab"
 )
 
 // Whichever node is the preferred leader of mqtt.sessions, the order of the restarts has each release coordinate for the other.
@@ -16,25 +18,25 @@ func TestN62RollingUpgradeServesMQTTThroughout(t *testing.T) {
 		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
 	}
 	// A node that is fenced for being slow drops its clients, and the probes do not reconnect.
-	c := brokertest.NewCluster(t, 3, fmt.Sprint("num.partitions=", mqttPartitions),
+	c := brokertest.NewCluster(t, 3, fmt.Sprint("num.partitions=", checker.MQTTPartitions),
 		"millrace.net.loops=2", "broker.session.timeout.ms=60000")
-	o, l := operated{t, c}, &lab{Cluster: c, t: t}
+	o, l := operated{t, c}, &lab.Lab{Cluster: c, T: t}
 	for _, n := range c.Nodes {
-		n.Binary, n.Settings["millrace.mqtt.listeners"] = released, mqttAddr(n)
+		n.Binary, n.Settings["millrace.mqtt.listeners"] = released, checker.MQTTAddr(n)
 	}
-	l.start()
+	l.StartAll()
 	probes := c.NewTopic(t, nil, []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
-	w := l.startMQTTLoad()
+	w := checker.StartMQTTLoad(l)
 	check := func() {
 		o.awaitOutput("cluster status --json", `"healthy": true`)
 		o.cli(0, "topic elect --all")
-		w.awaitTraffic()
+		w.AwaitTraffic()
 		probeEveryNode(t, c, probes)
 	}
 	roll := func(binary string, id int32) {
 		n := c.Node(id)
 		n.Stop(t)
-		w.awaitTraffic()
+		w.AwaitTraffic()
 		n.Binary = binary
 		n.Restart(t)
 		check()
@@ -48,9 +50,9 @@ func TestN62RollingUpgradeServesMQTTThroughout(t *testing.T) {
 	o.raiseLevel() // Coming from the second release, the links change their protocol under load.
 	check()
 	roll("", 2)
-	log := w.verifyDeliveries()
-	w.verifyRetained(log)
-	t.Logf("no anomaly among %d acknowledged messages and %d retained names", len(log.slots), len(log.retained))
+	log := w.VerifyDeliveries()
+	w.VerifyRetained(log)
+	t.Logf("no anomaly among %d acknowledged messages and %d retained names", len(log.Slots), len(log.Retained))
 }
 
 // probeEveryNode checks that every node does its share of the work. Each takes a session over from its neighbour, receives the
@@ -58,7 +60,7 @@ func TestN62RollingUpgradeServesMQTTThroughout(t *testing.T) {
 func probeEveryNode(t *testing.T, c *brokertest.Cluster, topic brokertest.Topic) {
 	t.Helper()
 	connect := func(n *brokertest.Node, id string) *brokertest.MQTT {
-		client := brokertest.DialMQTT(t, mqttAddr(n), packet.V311)
+		client := brokertest.DialMQTT(t, checker.MQTTAddr(n), packet.V311)
 		client.Send(brokertest.MQTTConnect(packet.Connect{Version: packet.V311, ClientID: []byte(id), CleanStart: true})).Expect("20 0000")
 		return client
 	}

@@ -12,6 +12,8 @@ import (
 
 	"millrace/meta/cluster"
 	"millrace/test/brokertest"
+	"millrace/test/checker"
+	"millrace/test/lab"
 )
 
 func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
@@ -96,16 +98,16 @@ func (o operated) upgradeFromRelease() {
 		o.wantTransactionsRefused()
 	}
 	o.raiseLevel()
-	d := (&lab{Cluster: o.Cluster, t: o.T}).startLedger()
-	defer d.close()
+	d := checker.StartLedger((&lab.Lab{Cluster: o.Cluster, T: o.T}))
+	defer d.Close()
 	for _, n := range o.Nodes {
-		d.awaitCommits()
+		d.AwaitCommits()
 		n.Stop(o)
 		n.Restart(o)
-		d.awaitInSync()
+		d.AwaitInSync()
 	}
-	d.awaitCommits()
-	d.stopProducing()
-	d.verify()
-	o.Log(d.counted())
+	d.AwaitCommits()
+	d.StopProducing()
+	d.Verify()
+	o.Log(d.Counted())
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 func TestStartOnTheWrongDirectoryEmptiesNoPartition(t *testing.T) {
@@ -21,7 +22,7 @@ func TestStartOnTheWrongDirectoryEmptiesNoPartition(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.Restart(t)
-	sees(t, "leader on the empty directory", "-1", wireClient{t, n, topic}.state()[0])
+	lab.Sees(t, "leader on the empty directory", "-1", lab.WireClient{T: t, Node: n, Topic: topic}.State()[0])
 	n.Stop(t)
 	if err := errors.Join(os.RemoveAll(n.DataDir), os.Rename(right, n.DataDir)); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 const rackSelector = "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector"
@@ -25,37 +26,37 @@ func TestN11N12N14N16N23N24N25N27N28LeaderAndFollower(t *testing.T) {
 	c := newPatientCluster(t, rackSelector, "queued.max.request.bytes=8388608", "socket.request.max.bytes=2097152",
 		"millrace.produce.decoded.bytes.max=2097152")
 	startInRacks(t, c)
-	topic := c.NewTopic(t, withMinISR(3), []int32{1, 2})
-	leader, follower := wireClient{t, c.Node(1), topic}, wireClient{t, c.Node(2), topic}
-	sees(t, "N16", "0", leader.produce(-1, oneRecord()).ErrorCode)
+	topic := c.NewTopic(t, lab.WithMinISR(3), []int32{1, 2})
+	leader, follower := lab.WireClient{T: t, Node: c.Node(1), Topic: topic}, lab.WireClient{T: t, Node: c.Node(2), Topic: topic}
+	lab.Sees(t, "N16", "0", leader.Produce(-1, lab.OneRecord()).ErrorCode)
 	checkRefusalsOfFollower(t, leader, follower)
-	checkReadsFromFollower(t, leader, follower, wireClient{t, c.Node(3), topic})
+	checkReadsFromFollower(t, leader, follower, lab.WireClient{T: t, Node: c.Node(3), Topic: topic})
 	checkNewTopicsAreUsableAtOnce(t, c)
 	checkPausedFollower(t, c)
 }
 
-func checkRefusalsOfFollower(t *testing.T, leader, follower wireClient) {
-	resp := follower.begin(follower.produceRequest(-1, oneRecord()))().(*kmsg.ProduceResponse)
-	p := producedPart(resp)
-	sees(t, "N11", "6 1 0 1", p.ErrorCode, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, len(resp.Brokers))
-	sees(t, "N11 address", leader.node.Addr, fmt.Sprint(resp.Brokers[0].Host, ":", resp.Brokers[0].Port))
+func checkRefusalsOfFollower(t *testing.T, leader, follower lab.WireClient) {
+	resp := follower.Begin(follower.ProduceRequest(-1, lab.OneRecord()))().(*kmsg.ProduceResponse)
+	p := lab.ProducedPart(resp)
+	lab.Sees(t, "N11", "6 1 0 1", p.ErrorCode, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, len(resp.Brokers))
+	lab.Sees(t, "N11 address", leader.Node.Addr, fmt.Sprint(resp.Brokers[0].Host, ":", resp.Brokers[0].Port))
 
-	conn, topic := follower.dial(), follower.topic
+	conn, topic := follower.Dial(), follower.Topic
 	deleted := conn.Request(bt.DeleteRecordsRequest(topic, 0, 1), 2).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]
-	sees(t, "N27", "6 6 6", conn.ListOffset(topic, 0, -1).ErrorCode, follower.endOfEpoch(0)[0], deleted.ErrorCode)
-	sees(t, "replica id -2", "1", follower.logEnd())
-	sees(t, "N23 v10", "6", conn.FetchParts(bt.FetchRequest(10, 0, topic, bt.FetchFrom{}))[0].ErrorCode)
+	lab.Sees(t, "N27", "6 6 6", conn.ListOffset(topic, 0, -1).ErrorCode, follower.EndOfEpoch(0)[0], deleted.ErrorCode)
+	lab.Sees(t, "replica id -2", "1", follower.LogEnd())
+	lab.Sees(t, "N23 v10", "6", conn.FetchParts(bt.FetchRequest(10, 0, topic, bt.FetchFrom{}))[0].ErrorCode)
 
-	newer := leader.longPoll(0, "")
+	newer := leader.LongPoll(0, "")
 	newer.Topics[0].Partitions[0].CurrentLeaderEpoch = 1
-	sees(t, "N28", "75", fetchedPart(leader.begin(newer)()).ErrorCode)
+	lab.Sees(t, "N28", "75", lab.FetchedPart(leader.Begin(newer)()).ErrorCode)
 }
 
-func checkReadsFromFollower(t *testing.T, leader, follower, other wireClient) {
-	f := func(what string, at wireClient, rack, want string) {
+func checkReadsFromFollower(t *testing.T, leader, follower, other lab.WireClient) {
+	f := func(what string, at lab.WireClient, rack, want string) {
 		t.Helper()
-		p := fetchedPart(at.begin(at.longPoll(0, rack))())
-		sees(t, what, want, p.ErrorCode, p.PreferredReadReplica, len(p.RecordBatches) > 0)
+		p := lab.FetchedPart(at.Begin(at.LongPoll(0, rack))())
+		lab.Sees(t, what, want, p.ErrorCode, p.PreferredReadReplica, len(p.RecordBatches) > 0)
 	}
 	f("N23", follower, "", "0 -1 true")
 	f("N24 follower's rack", leader, "r2", "0 2 false")
@@ -66,12 +67,12 @@ func checkReadsFromFollower(t *testing.T, leader, follower, other wireClient) {
 	f("no replica", other, "", "6 -1 false")
 	f("no replica, with a rack", other, "r3", "0 1 false")
 
-	ahead := follower.begin(follower.longPoll(2, ""))
-	sees(t, "N25 after the wait", "6", follower.dial().Fetch(follower.topic, 0, 2).ErrorCode)
-	leader.commit()
-	leader.commit()
-	p := fetchedPart(ahead())
-	sees(t, "N25", "0 3", p.ErrorCode, p.HighWatermark)
+	ahead := follower.Begin(follower.LongPoll(2, ""))
+	lab.Sees(t, "N25 after the wait", "6", follower.Dial().Fetch(follower.Topic, 0, 2).ErrorCode)
+	leader.Commit()
+	leader.Commit()
+	p := lab.FetchedPart(ahead())
+	lab.Sees(t, "N25", "0 3", p.ErrorCode, p.HighWatermark)
 }
 
 // checkNewTopicsAreUsableAtOnce accepts an error only if the broker timed out waiting for the cluster state.
@@ -86,7 +87,7 @@ func checkNewTopicsAreUsableAtOnce(t *testing.T, c *bt.Cluster) {
 		topic, began, code := bt.Topic{Name: spec.Topic}, time.Now(), int16(0)
 		switch i % 3 {
 		case 0:
-			code = conn.Produce(topic, 0, oneRecord().Encode()).ErrorCode
+			code = conn.Produce(topic, 0, lab.OneRecord().Encode()).ErrorCode
 		case 1:
 			code = conn.Fetch(topic, 0, 0).ErrorCode
 		default:
@@ -100,44 +101,44 @@ func checkNewTopicsAreUsableAtOnce(t *testing.T, c *bt.Cluster) {
 
 func checkPausedFollower(t *testing.T, c *bt.Cluster) {
 	nodes := c.Others(c.Controller(t, c.Node(1)))
-	topic := c.NewTopic(t, withMinISR(2), []int32{nodes[0].ID, nodes[1].ID})
-	leader := wireClient{t, nodes[0], topic}
-	leader.commit()
+	topic := c.NewTopic(t, lab.WithMinISR(2), []int32{nodes[0].ID, nodes[1].ID})
+	leader := lab.WireClient{T: t, Node: nodes[0], Topic: topic}
+	leader.Commit()
 	nodes[1].Pause(t)
 
 	later := time.Now().Add(time.Minute).UnixMilli()
-	req := leader.produceRequest(-1, bt.NewBatch(bt.Values(later, "v")...))
+	req := leader.ProduceRequest(-1, bt.NewBatch(bt.Values(later, "v")...))
 	req.TimeoutMillis = 150
 	began := time.Now()
-	p := producedPart(leader.begin(req)())
-	sees(t, "N12", "7 1 true", p.ErrorCode, p.BaseOffset, time.Since(began) >= 150*time.Millisecond)
+	p := lab.ProducedPart(leader.Begin(req)())
+	lab.Sees(t, "N12", "7 1 true", p.ErrorCode, p.BaseOffset, time.Since(began) >= 150*time.Millisecond)
 
-	p = leader.produce(1, oneRecord())
-	conn := leader.dial()
-	sees(t, "N14", "0 2 1", p.ErrorCode, p.BaseOffset, conn.LogEnd(topic, 0))
-	sees(t, "N14 by time, largest timestamp", "-1 0", conn.ListOffset(topic, 0, later).Offset, conn.ListOffset(topic, 0, -3).Offset)
+	p = leader.Produce(1, lab.OneRecord())
+	conn := leader.Dial()
+	lab.Sees(t, "N14", "0 2 1", p.ErrorCode, p.BaseOffset, conn.LogEnd(topic, 0))
+	lab.Sees(t, "N14 by time, largest timestamp", "-1 0", conn.ListOffset(topic, 0, later).Offset, conn.ListOffset(topic, 0, -3).Offset)
 	read := conn.Fetch(topic, 0, 2)
-	sees(t, "N14 above the high watermark", "0 1 0", read.ErrorCode, read.HighWatermark, len(read.RecordBatches))
+	lab.Sees(t, "N14 above the high watermark", "0 1 0", read.ErrorCode, read.HighWatermark, len(read.RecordBatches))
 
 	var waiting []func() kmsg.Response
 	for range 20 { // more than queued.max.request.bytes
-		waiting = append(waiting, leader.begin(leader.produceRequest(-1, bt.NewBatch(bt.Values(later, strings.Repeat("v", 512<<10))...))))
+		waiting = append(waiting, leader.Begin(leader.ProduceRequest(-1, bt.NewBatch(bt.Values(later, strings.Repeat("v", 512<<10))...))))
 	}
-	leader.awaitLogEnd(23)
+	leader.AwaitLogEnd(23)
 	nodes[1].Kill(t)
 	for _, response := range waiting {
-		sees(t, "the ISR shrank", "20", producedPart(response()).ErrorCode)
+		lab.Sees(t, "the ISR shrank", "20", lab.ProducedPart(response()).ErrorCode)
 	}
 
 	numbered := func(sequence int32) int16 {
-		return conn.Produce(topic, 0, oneRecord().Idempotent(7, 0, sequence).Encode()).ErrorCode
+		return conn.Produce(topic, 0, lab.OneRecord().Idempotent(7, 0, sequence).Encode()).ErrorCode
 	}
 	began = time.Now()
-	sees(t, "first batch", "19", numbered(0))
+	lab.Sees(t, "first batch", "19", numbered(0))
 	nodes[1].Restart(t)
-	leader.node.AwaitPartition(t, topic, 0, bt.InSync)
+	leader.Node.AwaitPartition(t, topic, 0, bt.InSync)
 	if second := numbered(1); time.Since(began) < time.Second {
-		sees(t, "second batch, then both again", "19 0 0", second, numbered(0), numbered(1))
+		lab.Sees(t, "second batch, then both again", "19 0 0", second, numbered(0), numbered(1))
 	}
 }
 
@@ -147,27 +148,27 @@ func TestCutOffNodeSendsClientsAway(t *testing.T) {
 	startInRacks(t, c)
 	alone := awaitGroupCoordinator(t, c)
 	others := c.Others(alone)
-	leader := wireClient{t, alone, c.NewTopic(t, nil, []int32{alone.ID, others[0].ID})}
-	follower := wireClient{t, alone, c.NewTopic(t, nil, []int32{others[0].ID, alone.ID})}
+	leader := lab.WireClient{T: t, Node: alone, Topic: c.NewTopic(t, nil, []int32{alone.ID, others[0].ID})}
+	follower := lab.WireClient{T: t, Node: alone, Topic: c.NewTopic(t, nil, []int32{others[0].ID, alone.ID})}
 	member := alone.NewMember(t, "g")
 	member.JoinVersion, member.Rebalance = 3, 600_000
 	join := member.Enter()
 	others[0].Pause(t)
 	others[1].Pause(t)
-	produce := leader.begin(leader.produceRequest(-1, oneRecord()))
-	atLeader, atFollower := leader.begin(leader.longPoll(0, "")), follower.begin(follower.longPoll(0, ""))
-	steered := follower.begin(follower.longPoll(0, alone.Settings["broker.rack"]))
+	produce := leader.Begin(leader.ProduceRequest(-1, lab.OneRecord()))
+	atLeader, atFollower := leader.Begin(leader.LongPoll(0, "")), follower.Begin(follower.LongPoll(0, ""))
+	steered := follower.Begin(follower.LongPoll(0, alone.Settings["broker.rack"]))
 
-	sees(t, "OffsetFetch without a quorum", "16", leader.committed("g")[0])
-	sees(t, "waiting join", "16", join().ErrorCode)
-	p := producedPart(produce())
-	sees(t, "waiting produce", "6 -1", p.ErrorCode, p.CurrentLeader.LeaderID)
-	sees(t, "long polls", "6 6", fetchedPart(atLeader()).ErrorCode, fetchedPart(atFollower()).ErrorCode)
-	sees(t, "reader with a rack", fmt.Sprint(others[0].ID), fetchedPart(steered()).PreferredReadReplica)
-	sees(t, "Metadata", "5", leader.awaitLeader(-1).ErrorCode)
-	sees(t, "FindCoordinator", "15", findGroupCoordinator(t, alone).ErrorCode)
-	sees(t, "InitProducerId", "14", alone.Request(t, kmsg.NewPtrInitProducerIDRequest(), 4).(*kmsg.InitProducerIDResponse).ErrorCode)
+	lab.Sees(t, "OffsetFetch without a quorum", "16", committed(leader, "g")[0])
+	lab.Sees(t, "waiting join", "16", join().ErrorCode)
+	p := lab.ProducedPart(produce())
+	lab.Sees(t, "waiting produce", "6 -1", p.ErrorCode, p.CurrentLeader.LeaderID)
+	lab.Sees(t, "long polls", "6 6", lab.FetchedPart(atLeader()).ErrorCode, lab.FetchedPart(atFollower()).ErrorCode)
+	lab.Sees(t, "reader with a rack", fmt.Sprint(others[0].ID), lab.FetchedPart(steered()).PreferredReadReplica)
+	lab.Sees(t, "Metadata", "5", leader.AwaitLeader(-1).ErrorCode)
+	lab.Sees(t, "FindCoordinator", "15", findGroupCoordinator(t, alone).ErrorCode)
+	lab.Sees(t, "InitProducerId", "14", alone.Request(t, kmsg.NewPtrInitProducerIDRequest(), 4).(*kmsg.InitProducerIDResponse).ErrorCode)
 	create := bt.MetadataRequest("missing")
 	create.AllowAutoTopicCreation = true
-	sees(t, "auto-creation", "5", alone.Request(t, create, 12).(*kmsg.MetadataResponse).Topics[0].ErrorCode)
+	lab.Sees(t, "auto-creation", "5", alone.Request(t, create, 12).(*kmsg.MetadataResponse).Topics[0].ErrorCode)
 }

@@ -1,0 +1,191 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"millrace/diskio/disktest"
+	bt "millrace/test/brokertest"
+	"millrace/test/lab"
+)
+
+// Each test brings about the state in which an alert of docs/alerts.yml fires, follows the remedy of docs/monitoring.md, and sees it
+// clear. The conditions repeat the alerts' expressions, with shorter ranges.
+
+// seriesSum adds up the series of a node's metric.
+func (s *simulation) seriesSum(n *bt.Node, name string) (sum float64) {
+	found := false
+	for line := range strings.Lines(n.Metrics(s.T)) {
+		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
+			value, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
+			s.Check(err)
+			sum, found = sum+value, true
+		}
+	}
+	if !found {
+		s.T.Fatalf("node %d does not export %s", n.ID, name)
+	}
+	return sum
+}
+
+// increases returns how much each of a node's counters grows while a function runs.
+func (s *simulation) increases(n *bt.Node, during func(), names ...string) (grown []float64) {
+	for _, name := range names {
+		grown = append(grown, -s.seriesSum(n, name))
+	}
+	during()
+	for i, name := range names {
+		grown[i] += s.seriesSum(n, name)
+	}
+	return grown
+}
+
+// wantRemedyClears checks that an alert is silent, fires after its cause, and is silent again after its remedy.
+func (s *simulation) wantRemedyClears(fires func() bool, cause, remedy func()) {
+	s.T.Helper()
+	if fires() {
+		s.T.Fatal("the alert fires without a cause")
+	}
+	cause()
+	s.Await("the alert fires", fires)
+	remedy()
+	s.Await("the alert clears", func() bool { return !fires() })
+}
+
+func (s *simulation) raiseFlushMessages(topic bt.Topic) {
+	_, err := s.command("topic", "alter", topic.Name, "--config", "flush.messages=1000000", "--broker", s.Nodes[0].Addr)
+	s.Check(err)
+}
+
+func TestV60AlertDiskFailed(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.Set("log.flush.interval.messages", "1")
+		s.StartAll()
+		c, n := s.startDefaultClient(), bt.Pick(s.Nodes...)
+		s.wantRemedyClears(func() bool { // The counters begin anew with the process.
+			return s.seriesSum(n, "millrace_engine_sync_errors_total")+s.seriesSum(n, "millrace_engine_write_errors_total")+
+				s.seriesSum(n, "millrace_engine_failed") > 0
+		}, func() {
+			n.Disk().Inject(disktest.Fault{Kind: bt.Pick(disktest.KindWrite, disktest.KindSync), Times: -1})
+		}, func() {
+			n.Disk().ClearFaults()
+			n.End()
+			s.StartAll()
+			s.awaitHealthy()
+			c.watch(lab.PauseMax)
+		})
+	})
+}
+
+func TestV61AlertDiskUnwritable(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		s.rollOften(s.startDefaultClient())
+		n, r := bt.Pick(s.Nodes...), bt.Pick(refusals...)
+		s.wantRemedyClears(func() bool { return s.seriesSum(n, "millrace_disk_unwritable") == 1 },
+			func() { r.begin(n) }, n.Disk().ClearFaults)
+		s.awaitHealthy()
+	})
+}
+
+func TestV62AlertDiskStalled(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		s.startDefaultClient()
+		n := bt.Pick(s.Nodes...)
+		var thaw func()
+		s.wantRemedyClears(func() bool {
+			return s.seriesSum(n, "millrace_disk_stalled")+s.seriesSum(n, "millrace_disk_evacuated") > 0
+		},
+			func() { thaw = hang(n, bt.Pick("", ".msg")); time.Sleep(lab.PauseMax) }, func() { thaw() })
+		s.awaitHealthy()
+	})
+}
+
+func TestV63AlertSyncSlow(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		const span = 2 * time.Minute // It includes checkpoints, whose fsyncs stay slow.
+		s.StartAlone()
+		n, topic := s.Nodes[0], s.newSpreadTopic(4, map[string]string{"flush.messages": "1"})
+		defer s.produceSteadily(topic, 4, 64_000)()
+		s.wantRemedyClears(func() bool {
+			grown := s.increases(n, func() { time.Sleep(span) }, "millrace_engine_sync_seconds_sum", "millrace_engine_sync_seconds_count")
+			s.T.Logf("%.0f batches of fsyncs took %.2f s", grown[1], grown[0])
+			return grown[0]/grown[1] > 0.1 && grown[0]/span.Seconds() > 0.1
+		}, func() { n.SlowDisk = 150 * time.Millisecond }, bt.Pick(func() { s.raiseFlushMessages(topic) }, func() { n.SlowDisk = 0 }))
+	})
+}
+
+func TestV64AlertBackpressure(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		n := s.Nodes[0]
+		n.Settings["log.dirs"] = n.DataDir
+		for i := range 15 { // The directories share the bytes that may wait, which leaves 16 MiB to each.
+			n.Settings["log.dirs"] += fmt.Sprint(",", n.DataDir, "-", i)
+		}
+		s.StartAlone()
+		topic := s.newSpreadTopic(1, map[string]string{"flush.messages": "1"})
+		w, batch := lab.WireClient{T: s.T, Node: n, Topic: topic}, bt.BatchOf(strings.Repeat("v", 1_000_000))
+		burst := func() {
+			var producing sync.WaitGroup
+			for range 20 {
+				producing.Go(func() { w.Produce(1, batch) })
+				time.Sleep(100 * time.Millisecond)
+			}
+			producing.Wait()
+		}
+		s.wantRemedyClears(func() bool { return s.increases(n, burst, "millrace_engine_backpressure_total")[0] > 0 },
+			func() { n.SlowDisk = 2 * time.Second }, bt.Pick(func() { s.raiseFlushMessages(topic) }, func() { n.SlowDisk = 0 }))
+	})
+}
+
+func TestV65AlertFollowerStalled(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		s.startDefaultClient()
+		others := s.Others(s.Controller(s.T, s.Nodes[0]))
+		leader, follower := others[0], others[1]
+		var mend func()
+		s.wantRemedyClears(func() bool { return s.seriesSum(leader, "millrace_replication_stalled_follower_partitions") > 0 }, func() {
+			mend = bt.Pick(func() func() { return isolate(leader, follower) }, func() func() { return delayData(follower, time.Hour) })()
+			time.Sleep(time.Minute)
+		}, func() { mend() })
+		s.awaitHealthy()
+	})
+}
+
+func TestV66AlertISRFlapping(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		others := s.Others(s.Controller(s.T, s.Nodes[0]))
+		leader, follower := others[0], others[1]
+		p := s.NewPartition(leader)
+		trouble := func() {}
+		s.wantRemedyClears(func() bool {
+			changes := 0
+			for range 6 {
+				if s.increases(leader, func() {
+					trouble()
+					p.Write(leader, "more")
+					time.Sleep(15 * time.Second)
+				}, "millrace_replication_isr_shrinks_total")[0] > 0 {
+					changes++
+				}
+			}
+			return changes > 5
+		}, func() {
+			trouble = func() {
+				s.kill(follower)
+				time.Sleep(lab.BeyondSession)
+				s.StartAll()
+			}
+		}, func() { trouble = func() {} })
+		s.awaitHealthy()
+	})
+}

@@ -1,0 +1,156 @@
+//go:build sim
+
+package scenario
+
+import (
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"millrace/diskio/disktest"
+	bt "millrace/test/brokertest"
+	"millrace/test/lab"
+)
+
+func (s *simulation) takeBackups() {
+	s.backups = map[*bt.Node]*disktest.Disk{}
+	for _, n := range s.Nodes {
+		s.backups[n] = n.Disk().Crash(disktest.CrashKeep)
+	}
+}
+
+func (s *simulation) diskFaults() []fault {
+	whileDown := func(name string, damage func(*bt.Node)) fault {
+		return fault{name, needsNode | needsReplicas, func(n *bt.Node) func() {
+			n.End()
+			damage(n)
+			return func() { n.Spawn(s.T) }
+		}}
+	}
+	return []fault{
+		whileDown("wipe", func(n *bt.Node) { n.Wipe(s.T) }),
+		whileDown("lost meta directory", s.removeState),
+		whileDown("repaired state", s.repairState),
+		whileDown("flipped bit", s.flipBit),
+		{"rot", needsNode | needsReplicas, s.rot},
+		whileDown(lab.OldCopy, s.putBackOldCopy),
+		{"failed disk", needsNode | needsReplicas, s.failDisk},
+		{"full disk", needsNode, func(n *bt.Node) func() {
+			n.Disk().SetCapacity(n.Disk().Used() + 1 + rand.Int64N(4096))
+			return func() { n.Disk().SetCapacity(0) }
+		}},
+		{"old snapshot", needsAllNodes | needsReplicas, s.restoreSnapshot},
+		{"hung disk", needsNode, func(n *bt.Node) func() { return hang(n, "") }},
+		{"hung data disk", needsNode, func(n *bt.Node) func() { return delayData(n, time.Hour) }},
+		{"slow disk", 0, func(n *bt.Node) func() {
+			n.SlowDisk = bt.Pick[time.Duration](20, 300, 2000) * time.Millisecond
+			return func() { n.SlowDisk = 0 }
+		}},
+		{"cold pages", 0, func(n *bt.Node) func() {
+			for _, path := range segmentsOf(n) {
+				_ = n.Disk().Evict(path) // The file may be gone already.
+			}
+			return func() {}
+		}},
+	}
+}
+
+// hang blocks a node's changes to the files whose path contains a text.
+func hang(n *bt.Node, text string) (release func()) {
+	released := make(chan struct{})
+	n.BeforeDiskOperation = func(_ disktest.Kind, path string) {
+		if strings.Contains(path, text) {
+			<-released
+		}
+	}
+	return func() { close(released) }
+}
+
+// RestoreSnapshot restarts a node on an old copy with its cluster state. The operator moves that away if the node asks for it, or
+// if another fault has come meanwhile: a voter that has forgotten its votes is safe only while the others hear each other.
+func (s *simulation) restoreSnapshot(n *bt.Node) (end func()) {
+	s.awaitInSync()
+	alone, begun := s.begun-s.ended == 1, s.begun
+	s.kill(n)
+	n.SetDisk(s.backups[n].Crash(disktest.CrashKeep))
+	return func() {
+		if s.truce = alone && s.begun == begun; !s.truce {
+			s.removeState(n)
+		}
+		defer func() { s.truce = false }()
+		n.Spawn(s.T)
+		s.followAdvice(n)
+	}
+}
+
+// followAdvice moves the cluster state of a restored node away, if the node asks for that.
+func (s *simulation) followAdvice(n *bt.Node) {
+	s.Await("the restored node is ready or refuses", func() bool { return n.Ready() || !n.Alive() })
+	if !n.Alive() && lab.AdviceToRejoin.MatchString(lastLine(n)) {
+		s.removeState(n)
+		n.Spawn(s.T)
+	}
+}
+
+func (s *simulation) removeState(n *bt.Node) {
+	s.Check(n.Disk().RemoveAll(filepath.Join(n.DataDir, "meta")))
+	s.Check(n.Disk().SyncDir(n.DataDir))
+}
+
+// putBackOldCopy restores a node without its cluster state, as the manual describes.
+func (s *simulation) putBackOldCopy(n *bt.Node) {
+	n.SetDisk(s.backups[n].Crash(disktest.CrashKeep))
+	s.removeState(n)
+}
+
+// failDisk makes writes or fsyncs fail. The operator then reboots the host, and what was not durable is gone.
+func (s *simulation) failDisk(n *bt.Node) (end func()) {
+	kind := bt.Pick(disktest.KindWrite, disktest.KindSync)
+	n.Disk().Inject(disktest.Fault{Kind: kind, After: rand.Int64N(10), Times: bt.Pick[int64](1, -1)})
+	return func() {
+		s.cutPower(n)
+		n.Spawn(s.T)
+	}
+}
+
+// flipBit damages a segment. No other node may lose data until the scrubber has been there.
+func (s *simulation) flipBit(n *bt.Node) {
+	paths := segmentsOf(n)
+	if len(paths) == 0 {
+		return
+	}
+	s.unscrubbed = true
+	path := bt.Pick(paths...)
+	size, err := n.Disk().Size(path)
+	s.Check(err)
+	s.flipBitAt(n, path, rand.Int64N(size))
+}
+
+func (s *simulation) flipBitAt(n *bt.Node, path string, at int64) {
+	f, err := n.Disk().PebbleFS().OpenReadWrite(path, "")
+	s.Check(err)
+	defer f.Close()
+	b := make([]byte, 1)
+	bt.Note("byte %d in %s", at, path)
+	_, err = f.ReadAt(b, at)
+	s.Check(err)
+	b[0] ^= 1 << rand.IntN(8)
+	_, err = f.WriteAt(b, at)
+	s.Check(err)
+}
+
+// segmentsOf lists the segments of a node that are not empty.
+func segmentsOf(n *bt.Node) (paths []string) {
+	shards, _ := n.Disk().List(n.DataDir)
+	for _, shard := range shards {
+		names, _ := n.Disk().List(filepath.Join(n.DataDir, shard))
+		for _, name := range names {
+			path := filepath.Join(n.DataDir, shard, name)
+			if size, _ := n.Disk().Size(path); size > 0 && strings.HasSuffix(name, ".msg") && filepath.Ext(shard) == "" {
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
+}

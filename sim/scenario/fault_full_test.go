@@ -1,0 +1,351 @@
+//go:build sim
+
+package scenario
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/objstore/objstoretest"
+	bt "millrace/test/brokertest"
+	"millrace/test/checker"
+	"millrace/test/lab"
+)
+
+const (
+	floorBytes   = 16 << 20 // the default of millrace.disk.free.bytes.min
+	fillerBytes  = 100_000
+	resumeWithin = 10 * time.Second
+)
+
+// leaveRoom shrinks the disks of some nodes, so that each takes about the given bytes of records. It returns once they have
+// noticed, since a broker with a terabyte free looks only rarely.
+func leaveRoom(bytes int64, nodes ...*bt.Node) {
+	for _, n := range nodes {
+		n.Disk().SetCapacity(n.Disk().Used() + floorBytes + bytes)
+	}
+	time.Sleep(6 * time.Second)
+}
+
+// fillFaults returns the fault, unless the workload's publishers would not send a refused message again.
+func (s *simulation) fillFaults(f fault) []fault {
+	if s.run.Workload == "mqtt" {
+		return nil
+	}
+	return []fault{f}
+}
+
+// fillOneDisk fills a node's disk through a topic, and then deletes that topic's records. Other faults may stop it at any step.
+func (s *simulation) fillOneDisk(n *bt.Node) (end func()) {
+	others := s.Others(n)
+	replicas := []int32{n.ID, others[0].ID, others[1].ID}
+	first := bt.Pick(0, 1)
+	replicas[0], replicas[first] = replicas[first], replicas[0]
+	topic, ok := s.scratchTopic(bt.FreshName("filler"), replicas...)
+	leaveRoom(1<<20, n)
+	for i := 0; ok && i < 20; i++ {
+		records := bt.BatchOf(string(make([]byte, fillerBytes))).Encode()
+		ok = s.ask(s.Node(replicas[0]), bt.ProduceRequest(13, 1, topic, bt.Part{Records: records})) != nil
+	}
+	return func() {
+		for _, id := range replicas {
+			s.ask(s.Node(id), lab.DeleteCommittedRequest(topic))
+		}
+		time.Sleep(2 * time.Second)
+		n.Disk().SetCapacity(0)
+	}
+}
+
+// fillAllDisks fills three disks through a topic. Deleting its records must bring writes back, with no more space than before.
+func (s *simulation) fillAllDisks(*bt.Node) (end func()) {
+	p := s.NewPartition(s.Nodes[0])
+	full := append(s.Others(s.Nodes[0])[:2], s.Nodes[0])
+	leaveRoom(6<<20, full...)
+	p.FillWithRecords(fillerBytes, full...)
+	return func() {
+		p.DeleteCommitted()
+		s.resumes(p)
+		for _, n := range full {
+			n.Disk().SetCapacity(0)
+		}
+	}
+}
+
+// resumes checks that a write with acks=all succeeds soon.
+func (s *simulation) resumes(p lab.Partition) {
+	s.T.Helper()
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		err := p.Offer(-1, 1)
+		if time.Since(began) > resumeWithin {
+			s.T.Fatalf("writes have not resumed within %v: %v", resumeWithin, err)
+		}
+		if err == nil {
+			return
+		}
+	}
+}
+
+// startFull returns a partition that has filled the disks of all its replicas. Segments, the delay of their removal and the
+// interval of retention have their defaults.
+func (s *simulation) startFull(configs ...string) lab.Partition {
+	s.runFor(15 * time.Minute)
+	s.StartAll()
+	p := s.NewPartition(s.Nodes[0], configs...)
+	leaveRoom(4<<20, s.Nodes...)
+	p.FillWithRecords(fillerBytes, s.Nodes...)
+	p.AwaitISR(1)
+	return p
+}
+
+// lowerRetention returns once the leader's next check has applied the new retention.
+func (s *simulation) lowerRetention(p lab.Partition) {
+	p.SetConfig("retention.ms", "1000")
+	leader := bt.Dial(s.T, p.CurrentLeader().Addr)
+	for began := time.Now(); leader.LogStart(p.Topic, 0) == 0; time.Sleep(250 * time.Millisecond) {
+		if time.Since(began) > 5*time.Minute+resumeWithin {
+			s.T.Fatal("retention has deleted nothing")
+		}
+	}
+}
+
+func (s *simulation) useBucket() {
+	s.bucket = objstoretest.NewS3(s.T)
+	for name, value := range s.bucket.SettingsMap() {
+		s.Set(name, value)
+	}
+}
+
+func TestV02WritesResumeWithinTenSecondsOfRetention(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		p := s.startFull()
+		s.lowerRetention(p)
+		s.resumes(p)
+		p.AwaitISR(3)
+	})
+}
+
+func TestV03WritesResumeAfterDeleteRecordsAndARestartOfAll(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		p := s.startFull()
+		time.Sleep(time.Second) // far less than the interval of checkpoints, which save the high watermark
+		for _, n := range s.Nodes {
+			n.End()
+		}
+		s.StartAll()
+		p.DeleteCommitted()
+		s.resumes(p)
+		p.AwaitISR(3)
+		lab.Sees(s.T, "MillraceSpaceLow", "false", slices.ContainsFunc(s.Nodes, s.SpaceLow))
+	})
+}
+
+func TestV17DeleteRecordsCommandFreesAFullClusterWithAnUncommittedTail(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		leader := s.Nodes[0]
+		p := s.NewPartition(leader)
+		leaveRoom(4<<20, s.Others(leader)...)
+		p.FillWithRecords(fillerBytes, s.Others(leader)...)
+		p.AwaitISR(1)
+		s.Check(p.Produce(leader, 1, "uncommitted"))
+		leader.Stop(s.T)
+		leader.Restart(s.T)
+		s.awaitStatus(false, "is full")
+		s.Await("a leader has records above its high watermark", func() bool {
+			return bt.Dial(s.T, leader.Addr).ListOffset(p.Topic, 0, -1).ErrorCode == kerr.OffsetNotAvailable.Code
+		})
+		_, err := s.command("topic", "delete-records", p.Topic.Name, "--before", bt.Pick("end", "time:2100-01-01T00:00:00Z"), "--broker", leader.Addr)
+		s.Check(err)
+		s.resumes(p)
+	})
+}
+
+func TestV04SmallerNodeStaysOutWhileFullAndThenReturns(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		leader, small := s.Nodes[0], s.Nodes[2]
+		p := s.NewPartition(leader)
+		leaveRoom(2<<20, small)
+		p.FillWithRecords(fillerBytes, small)
+		p.AwaitISR(2)
+		small.Kill(s.T)
+		small.Restart(s.T)
+		time.Sleep(resumeWithin)
+		epoch := func() int32 { return leader.AwaitPartition(s.T, p.Topic, 0, nil).LeaderEpoch }
+		before := epoch()
+		time.Sleep(time.Minute)
+		lab.Sees(s.T, "the leader epochs while it is full", "0", epoch()-before)
+
+		began := time.Now()
+		p.DeleteCommitted()
+		p.AwaitISR(3)
+		lab.Sees(s.T, "it is back soon", "true", time.Since(began) < resumeWithin)
+	})
+}
+
+func TestV05TieredTopicIsFreedWhileTheStoreIsDown(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useBucket()
+		s.StartAll()
+		s.bucket.SetFault(objstoretest.Down())
+		p := s.startFull("remote.storage.enable", "true")
+		s.lowerRetention(p)
+		s.resumes(p)
+	})
+}
+
+func TestV06FullDisksKeepWhatIsNotUploadedAndAreFreedByUploads(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useBucket()
+		s.StartAll()
+		s.bucket.SetFault(objstoretest.Down())
+		p := s.startFull("remote.storage.enable", "true")
+		time.Sleep(time.Minute)
+		lab.Sees(s.T, "the local start", "0", localStart(p))
+		s.bucket.SetFault()
+		s.Await("records are evicted", func() bool { return localStart(p) > 0 })
+		s.resumes(p)
+		p.AwaitISR(3)
+		s.readsAll(p)
+	})
+}
+
+func localStart(p lab.Partition) int64 {
+	leader := p.CurrentLeader()
+	if leader == nil {
+		return -1
+	}
+	return bt.Dial(p.T, leader.Addr).ListOffsetV(11, p.Topic, 0, checker.EarliestLocal).Offset
+}
+
+// readsAll checks that the leader serves every offset from 0 on.
+func (s *simulation) readsAll(p lab.Partition) {
+	conn := bt.Dial(s.T, p.CurrentLeader().Addr)
+	end, next, count := conn.LogEnd(p.Topic, 0), int64(0), 0
+	s.Await("all records are read", func() bool {
+		var records []bt.Record
+		records, next, _ = bt.Delivered(conn.Fetch(p.Topic, 0, next), next)
+		count += len(records)
+		return next >= end
+	})
+	lab.Sees(s.T, "the records that are missing", "0", next-int64(count))
+}
+
+func TestV07UploadedSegmentsMakeRoomOldestFirst(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useBucket()
+		s.Set("millrace.tier.upload.interval.ms", "1000")
+		s.StartAll()
+		n := s.Nodes[0]
+		write := func(configs ...string) lab.Partition {
+			p := s.NewPartition(n, append(configs, "segment.bytes", "1048576")...)
+			for range 30 {
+				s.Check(p.Offer(-1, fillerBytes))
+			}
+			time.Sleep(5 * time.Second)
+			return p
+		}
+		plain := write()
+		compacted := s.NewPartition(n, "remote.storage.enable", "true")
+		compacted.SetConfig("cleanup.policy", "compact")
+		older, newer := write("remote.storage.enable", "true"), write("remote.storage.enable", "true")
+		starts := func() []any {
+			return []any{localStart(plain), localStart(compacted), localStart(older), localStart(newer)}
+		}
+		lab.Sees(s.T, "the local starts with ample space", "0 0 0 0", starts()...)
+
+		leaveRoom(floorBytes-1500_000, n)
+		time.Sleep(resumeWithin)
+		lab.Sees(s.T, "the local starts once two segments must go", "0 0 21 0", starts()...)
+		leaveRoom(1<<20, n)
+		time.Sleep(resumeWithin)
+		lab.Sees(s.T, "the local starts once all must go that can", "0 0 31 31", starts()...)
+		s.readsAll(older)
+		s.readsAll(newer)
+	})
+}
+
+func TestV08SmallerFollowerOfATieredTopicNeverFills(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useBucket()
+		s.Set("millrace.tier.upload.interval.ms", "1000")
+		s.StartAll()
+		leader, small := s.Nodes[0], s.Nodes[1]
+		p := s.NewPartition(leader, "remote.storage.enable", "true")
+		leaveRoom(3<<20, small)
+		for range 80 {
+			s.Check(p.Offer(-1, fillerBytes))
+			lab.Sees(s.T, "MillraceSpaceLow", "false", s.SpaceLow(small))
+			time.Sleep(250 * time.Millisecond)
+		}
+		lab.Sees(s.T, "the leader's local start", "0", localStart(p))
+		leader.Stop(s.T)
+		p.AwaitSuccessor(leader)
+		s.Nodes[0], s.Nodes[1] = small, leader
+		lab.Sees(s.T, "the small node leads with an evicted log", "true true", p.CurrentLeader() == small, localStart(p) > 0)
+		s.readsAll(p)
+	})
+}
+
+func TestV09FloorOfFreeSpaceIsASetting(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		s.Set("millrace.disk.free.bytes.min", "104857600")
+		s.StartAlone()
+		n := s.Nodes[0]
+		p := lab.Partition{Lab: s.Lab, Topic: n.NewTopic(s.T, 1, nil)}
+		n.Disk().SetCapacity(n.Disk().Used() + 103<<20)
+		time.Sleep(resumeWithin)
+		p.FillWithRecords(fillerBytes, n)
+		free, err := n.Disk().Free(n.DataDir)
+		s.Check(err)
+		lab.Sees(s.T, "writes stop within 2 MiB of the floor", "true", free > 98<<20 && free < 100<<20)
+	})
+}
+
+func TestV15ManyPartitionsOnFullDisksAreFreed(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		const partitions = 90
+		s.Set("log.retention.check.interval.ms", "1000")
+		s.StartAll()
+		topic := s.NewTopic(s.T, lab.WithMinISR(2), slices.Repeat([][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}, partitions/3)...)
+		accepted := func(bytes int) (count int) {
+			for _, state := range s.Nodes[0].Metadata(s.T, topic.Name).Topics[0].Partitions {
+				batch := bt.NewBatch(bt.Values(time.Now().UnixMilli(), string(make([]byte, bytes)))...)
+				req := bt.ProduceRequest(9, -1, topic, bt.Part{Partition: state.Partition, Records: batch.Encode()})
+				req.TimeoutMillis = 1000
+				if n := s.Node(state.Leader); n != nil && (lab.Partition{}).ErrorOf(n.Request(s.T, req, 9)) == nil {
+					count++
+				}
+			}
+			return count
+		}
+		leaveRoom(6<<20, s.Nodes...)
+		s.Await("no partition takes records", func() bool { return accepted(20_000) == 0 })
+		time.Sleep(resumeWithin)
+		lab.Sees(s.T, "the partitions that take records", "0", accepted(1))
+		lab.Partition{Lab: s.Lab, Topic: topic}.SetConfig("retention.ms", "5000")
+		time.Sleep(resumeWithin)
+		lab.Sees(s.T, "the same after retention", "90", accepted(1))
+	})
+}
+
+func TestV16LowerMinISRFreesDisksFullOfUncommittedRecords(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		leader := s.Nodes[0]
+		p := s.NewPartition(leader, "min.insync.replicas", "3")
+		leaveRoom(4<<20, s.Nodes...)
+		s.Nodes[2].Stop(s.T)
+		p.AwaitISR(2)
+		p.FillWithRecords(fillerBytes, s.Nodes[:2]...)
+		p.AwaitISR(1)
+		p.SetConfig("min.insync.replicas", "1")
+		time.Sleep(time.Second)
+		p.DeleteCommitted()
+		p.SetConfig("min.insync.replicas", "2")
+		s.resumes(p)
+	})
+}

@@ -1,0 +1,73 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	bt "millrace/test/brokertest"
+	"millrace/test/checker"
+	"millrace/test/lab"
+)
+
+// operatorFaults are what operators do, carefully or not.
+func (s *simulation) operatorFaults() []fault {
+	return []fault{
+		{"preferred leaders", 0, func(n *bt.Node) func() {
+			s.ask(n, kmsg.NewPtrElectLeadersRequest())
+			return func() {}
+		}},
+		{"hasty rolling restart", needsAllNodes, func(*bt.Node) func() {
+			for _, i := range rand.Perm(len(s.Nodes)) {
+				s.Nodes[i].Stop(s.T)
+				s.Nodes[i].Spawn(s.T)
+				time.Sleep(rand.N(300 * time.Millisecond))
+			}
+			return func() {}
+		}},
+		{"reassignment", needsReplicas, func(n *bt.Node) func() {
+			s.ask(n, checker.Reassignment(s.ownTopics(), func([]int32) []int32 { return lab.SomeOf(rand.Perm, s.Others(n)) }))
+			s.repairs, s.latent = append(s.repairs, s.restoreAssignments), true
+			return func() {}
+		}},
+		{removal, needsNode | needsReplicas, s.remove},
+	}
+}
+
+const removal = "removal"
+
+// ownTopics leaves out those of a mirror's source, and those that the brokers have created.
+func (s *simulation) ownTopics() []*checker.Workload {
+	return slices.DeleteFunc(s.topics(), func(w *checker.Workload) bool { return w.Lab != s.Lab || w.Replicas == nil })
+}
+
+// remove takes a node out of the cluster, and adds an empty one under its id. Other faults may stop the command at any step.
+func (s *simulation) remove(n *bt.Node) (end func()) {
+	s.repairs, s.latent = append(s.repairs, s.restoreAssignments), true
+	n.Stop(s.T)
+	if _, err := s.command("cluster", "remove", fmt.Sprint(n.ID), "--lower-replication-factor", "--timeout=10s",
+		"--broker", strings.Join(s.Addrs(), ",")); err == nil {
+		s.run.Counts["nodes removed"]++
+	}
+	return func() {
+		n.Wipe(s.T)
+		n.Spawn(s.T)
+	}
+}
+
+// restoreAssignments also overrides a reassignment that is unfinished or in doubt.
+func (s *simulation) restoreAssignments() {
+	s.Await("the replicas are assigned as before", func() bool {
+		resp, _ := s.ask(bt.Pick(s.Nodes...), checker.Reassignment(s.ownTopics(), slices.Clone)).(*kmsg.AlterPartitionAssignmentsResponse)
+		return resp != nil && lab.Reassigned(resp)
+	})
+	for _, w := range s.ownTopics() {
+		w.AwaitInSync()
+	}
+}

@@ -1,0 +1,122 @@
+//go:build sim
+
+package scenario
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"time"
+
+	"millrace/diskio/disktest"
+	"millrace/sim/kernel"
+	bt "millrace/test/brokertest"
+)
+
+func (s *simulation) processFaults() []fault {
+	// Without an fsync of every append, a power cut loses acknowledged records of that node.
+	power := needsNode
+	if !s.durable {
+		power |= needsReplicas
+	}
+	faults := []fault{
+		{"kill", needsNode, s.crashNow(s.kill)},
+		{"kill at a disk operation", needsNode, s.crashAtDiskOperation(s.kill)},
+		{"kill after a message", needsNode, s.crashAfterMessage(s.kill)},
+		{"kill all", needsAllNodes, s.crashAll(s.kill)},
+		{"power cut", power, s.crashNow(s.cutPower)},
+		{"power cut at a disk operation", power, s.crashAtDiskOperation(s.cutPower)},
+		{"power cut after a message", power, s.crashAfterMessage(s.cutPower)},
+		{"clean stop", needsNode, func(n *bt.Node) func() {
+			n.Stop(s.T)
+			return func() { n.Spawn(s.T) }
+		}},
+		{"pause", needsNode, func(n *bt.Node) func() {
+			n.Pause(s.T)
+			return func() { n.Resume(s.T) }
+		}},
+		// Jumps stay below a day, after which idempotent producers expire and a start is refused.
+		{"clock jump", 0, func(n *bt.Node) func() {
+			n.Host().SetClock(rand.N(12*time.Hour) - 6*time.Hour)
+			return func() { n.Host().SetClock(0) }
+		}},
+	}
+	if s.durable {
+		faults = append(faults, fault{"power cut of all", needsAllNodes | needsReplicas, s.crashAll(s.cutPower)})
+		faults = append(faults, s.rotFaults()...)
+	}
+	return faults
+}
+
+func (s *simulation) kill(n *bt.Node) { n.End() }
+
+func (s *simulation) cutPower(n *bt.Node) { n.CutPower(bt.Pick(disktest.CrashModes()...)) }
+
+func (s *simulation) crashNow(crash func(*bt.Node)) func(*bt.Node) func() {
+	return func(n *bt.Node) func() {
+		crash(n)
+		return func() { n.Spawn(s.T) }
+	}
+}
+
+func (s *simulation) crashAll(crash func(*bt.Node)) func(*bt.Node) func() {
+	return func(*bt.Node) func() {
+		for _, n := range s.Nodes {
+			crash(n)
+		}
+		return func() {
+			for _, i := range rand.Perm(len(s.Nodes)) {
+				s.Nodes[i].Spawn(s.T)
+				time.Sleep(rand.N(time.Second))
+			}
+		}
+	}
+}
+
+// crashWhen lets the node's own process call crash at one of its next events, or crashes it after two seconds without enough.
+func (s *simulation) crashWhen(crash func(*bt.Node), n *bt.Node, watch func(event func())) (restart func()) {
+	left := 1 + rand.IntN(1<<rand.IntN(7))
+	watch(func() {
+		left--
+		if left == 0 {
+			kernel.Intervene(func() { crash(n) })
+		}
+	})
+	for began := time.Now(); left > 0 && time.Since(began) < 2*time.Second; {
+		time.Sleep(10 * time.Millisecond)
+	}
+	if left > 0 {
+		left = 0
+		crash(n)
+	}
+	return func() { n.Spawn(s.T) }
+}
+
+func (s *simulation) crashAtDiskOperation(crash func(*bt.Node)) func(*bt.Node) func() {
+	return func(n *bt.Node) func() {
+		if rand.IntN(3) == 0 { // This one hits the recovery.
+			n.End()
+			n.Spawn(s.T)
+		}
+		return s.crashWhen(crash, n, func(event func()) {
+			n.BeforeDiskOperation = func(k disktest.Kind, _ string) {
+				if k != disktest.KindRead {
+					event()
+				}
+			}
+		})
+	}
+}
+
+// crashAfterMessage chooses between replies to clients and messages to other nodes.
+func (s *simulation) crashAfterMessage(crash func(*bt.Node)) func(*bt.Node) func() {
+	return func(n *bt.Node) func() {
+		toClient := rand.IntN(2) == 0
+		return s.crashWhen(crash, n, func(event func()) {
+			n.Host().OnSend = func(to netip.AddrPort) {
+				if (to.Addr() == s.run.Clients.Addr) == toClient {
+					event()
+				}
+			}
+		})
+	}
+}

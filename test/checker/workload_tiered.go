@@ -1,0 +1,98 @@
+package checker
+
+import (
+	"maps"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/test/brokertest"
+	"millrace/test/lab"
+)
+
+const EarliestLocal = -4 // a special timestamp of ListOffsets
+
+// AddStore gives the nodes a directory as their object store, to which they upload every two seconds.
+func AddStore(l *lab.Lab) {
+	l.Set("millrace.tier.url", "file://"+l.T.TempDir())
+	UploadOften(l)
+}
+
+func UploadOften(l *lab.Lab) {
+	l.Set("millrace.tier.upload.interval.ms", "2000")
+	l.Set("millrace.tier.delete.delay.ms", "1000")
+	l.Set("log.retention.check.interval.ms", "2000")
+}
+
+// Tiered returns a topic's configs with tiering. Unless it is compacted, records stay local for a few seconds.
+func Tiered(configs map[string]string) map[string]string {
+	all := map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1000", "segment.ms": "5000"}
+	maps.Copy(all, configs)
+	return all
+}
+
+// TieredLoad runs the record and transaction checkers on topics that evict local records.
+type TieredLoad struct {
+	Records *Workload
+	ledger  *Ledger
+}
+
+func StartTiered(l *lab.Lab) *TieredLoad {
+	return &TieredLoad{StartProducing(l, NewWorkload(l, 1, Tiered(nil))), startLedgerOn(l, NewWorkload(l, 2, Tiered(nil)))}
+}
+
+// StartProducing gives a topic two producers and a group.
+func StartProducing(l *lab.Lab, w *Workload) *Workload {
+	for i, g := range []Guarantee{ExactlyOnce, atLeastOnce} {
+		w.startProducer(RecordID{Producer: uint8(i), Guarantee: g}, func(id RecordID) *kgo.Record { return &kgo.Record{Value: id.Value()} })
+	}
+	w.startGroup(w.WhileOpen, "classic", kgo.WithContext(w.WhileOpen))
+	return w
+}
+
+func (t *TieredLoad) Workloads() []*Workload { return []*Workload{t.Records, t.ledger.Workload} }
+
+func (t *TieredLoad) Close() {
+	t.Records.Close()
+	t.ledger.Close()
+}
+
+// Verify reads everything again, most of it from the store.
+func (t *TieredLoad) Verify() {
+	for _, w := range t.Workloads() {
+		w.Await("records are evicted", func() bool {
+			leader := w.Lab.Node(w.Lab.Nodes[0].AwaitPartition(w.Lab.T, w.Topic, 0, brokertest.InSync).Leader)
+			listed := leader.Request(w.Lab.T, brokertest.ListOffsetsRequest(w.Topic, 0, EarliestLocal), 9).(*kmsg.ListOffsetsResponse)
+			return listed.Topics[0].Partitions[0].Offset > 0
+		})
+	}
+	t.Records.StopProducing()
+	t.ledger.StopProducing()
+	t.ledger.Verify()
+	t.Records.Verify()
+}
+
+// fetchReplica fetches one partition from a replica. Records that the replica has evicted are fetched from the leader.
+func (w *Workload) fetchReplica(c *brokertest.Conn, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
+	if w.leaders == nil {
+		return c.FetchParts(req)[0]
+	}
+	req.MaxWaitMillis = 5000 // for a load from the store
+	// Asked first, because a node waits for the cluster state before it refuses a fetch.
+	asked := req.Topics[0].Partitions[0]
+	local := brokertest.ListOffsetsRequest(w.Topic, asked.Partition, EarliestLocal)
+	local.ReplicaID = -2 // so that a follower answers too
+	if asked.FetchOffset >= c.Request(local, 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset {
+		return c.FetchParts(req)[0]
+	}
+	if w.leaders[asked.Partition] == nil {
+		leader := w.Lab.Nodes[0].AwaitPartition(w.Lab.T, w.Topic, asked.Partition, brokertest.InSync).Leader
+		w.leaders[asked.Partition] = brokertest.Dial(w.Lab.T, w.Lab.Node(leader).Addr)
+	}
+	p := w.leaders[asked.Partition].FetchParts(req)[0]
+	if p.ErrorCode != 0 {
+		delete(w.leaders, asked.Partition)
+	}
+	w.Count("fetches of evicted records", 1)
+	return p
+}
