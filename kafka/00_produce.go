@@ -52,6 +52,7 @@ type produceRequest struct {
 	// These fields are used only with a transactional ID; see producetxn.go.
 	transactional   bool
 	enrols          bool // Whether appending paused to ask the coordinator.
+	enrolled        bool // Whether it is being asked, so that appending continues after the answer.
 	transactionalID string
 	enrolments      map[model.ShardID]*enrolment
 

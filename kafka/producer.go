@@ -315,6 +315,7 @@ func (l *loop) leave(p *produceRequest) {
 		return
 	}
 	if p.enrols {
+		p.enrols, p.enrolled = false, true
 		l.server.enrolling.Go(p.enrol)
 		return
 	}
@@ -342,10 +343,13 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 		done, a.Next = a.Next, nil
 		p.finished(a)
 	}
-	if p.catchesUp || p.enrols { // A worker may also stop for the coordinator; the loop then asks it.
-		p.catchesUp, p.enrols = false, false
+	switch {
+	case p.enrols: // A worker has stopped for the coordinator. Another attempt on the loop would only return the batch to a worker.
+		c.loop.leave(p)
+	case p.catchesUp || p.enrolled:
+		p.catchesUp, p.enrolled = false, false
 		c.quota.During(func() { c.loop.appendRest(p) })
-	} else {
+	default:
 		c.loop.submitted(p)
 	}
 	c.pump()
