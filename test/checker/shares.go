@@ -134,7 +134,8 @@ type shareConsumer struct {
 	*ShareLoad
 	id        string
 	partition int32
-	nodes     []*kgo.Broker // the first is the one it tries
+	nodes     []*kgo.Broker // in the order of the lab's
+	tried     int           // an index of nodes
 	epoch     int32
 	held      []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch // one for each record
 }
@@ -157,7 +158,7 @@ func (c *shareConsumer) step() {
 	got, ok := c.send(ctx, verdicts)
 	c.epoch++
 	if !ok || got.ErrorCode != 0 {
-		c.epoch, c.nodes = 0, append(c.nodes[1:], c.nodes[0])
+		c.epoch, c.tried = 0, (c.tried+1)%len(c.nodes)
 	}
 	if !ok {
 		return
@@ -195,7 +196,7 @@ func (c *shareConsumer) send(
 			Topics: []kmsg.ShareAcknowledgeRequestTopic{{
 				TopicID:    c.Topic.ID,
 				Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{part},
-			}}}).RequestWith(ctx, c.nodes[0])
+			}}}).RequestWith(ctx, c.nodes[c.tried])
 		if err != nil || resp.ErrorCode != 0 {
 			return got, false
 		}
@@ -207,7 +208,7 @@ func (c *shareConsumer) send(
 		MaxRecords: 1 + rand.Int32N(40), BatchSize: 40, ShareAcquireMode: int8(rand.IntN(2)),
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.Topic.ID,
 			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: c.partition,
-				AcknowledgementBatches: verdicts}}}}}).RequestWith(ctx, c.nodes[0])
+				AcknowledgementBatches: verdicts}}}}}).RequestWith(ctx, c.nodes[c.tried])
 	if err != nil || resp.ErrorCode != 0 {
 		return got, false
 	}
@@ -223,6 +224,7 @@ func (c *shareConsumer) take(got kmsg.ShareFetchResponseTopicPartition, sent tim
 	if err != nil {
 		c.Report("corrupt", "records of partition %d: %v", c.partition, err)
 	}
+	_, mayBeDeposed := c.Lab.Unaware.Load(c.Lab.Nodes[c.tried]) // see W60
 	values := map[int64][]byte{}
 	for _, b := range batches {
 		for _, r := range b.Records {
@@ -233,7 +235,7 @@ func (c *shareConsumer) take(got kmsg.ShareFetchResponseTopicPartition, sent tim
 		for at := (LogSlot{c.partition, a.FirstOffset}); at.Offset <= a.LastOffset; at.Offset++ {
 			var finished time.Time
 			c.with(at, func(f *fate) { finished = f.finished })
-			if !finished.IsZero() && finished.Before(sent) {
+			if !finished.IsZero() && finished.Before(sent) && !mayBeDeposed {
 				c.Report("came back", "%+v, delivery %d, for a fetch sent %v after it was confirmed as finished",
 					at, a.DeliveryCount, sent.Sub(finished))
 			}
