@@ -1,5 +1,5 @@
-# Go and make are all that build, run and test need. docs/contributing/testing.md lists the other targets and what they need; clients
-# and Apache Kafka are installed under ~/.cache.
+# Go and make are all that build, run and test need. `make help` lists the other targets, and docs/contributing/testing.md
+# what they need; clients and Apache Kafka are installed under ~/.cache.
 
 GO         ?= go
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
@@ -35,13 +35,92 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-mqtt bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak large simulate bench-state test-rules install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-mqtt bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models bench-state test-model-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
 
 run: build
 	./bin/millrace serve --data-dir $(DATA) --mqtt $(MQTT) --set millrace.admin.write=true
+
+# TestTidyHelp keeps this list complete.
+define HELP
+Build
+  build                  bin/millrace
+  run                    a broker with its data in ./data
+  help                   this list
+  docs                   the reference pages that the program writes
+  install                binary, man pages, completions and systemd unit
+  uninstall              what install has put there
+  dist                   archives, packages and the container image
+  dist-shell             the same, and the image with a shell
+  build-arm64            the program for arm64
+  clean                  removes bin and dist
+
+Every change
+  test                   all packages, without the long tests
+  lint                   gofmt, vet, staticcheck, import rules and scripts
+
+Also in CI
+  test-long              all Go tests but the clusters', with invariants
+  test-cluster           clusters of real processes
+  sim                    whole clusters on virtual time; ARGS=-help
+  test-model-rules       the model of replication, which must fail without each rule
+  race                   the race detector
+  test-e2e               five Kafka clients
+  test-paho              the tests of an MQTT client
+  test-s3                tiering and restore on an S3 server
+  test-backends          both disk backends on two file systems
+  test-differential      the same requests to Apache Kafka
+  test-upgrade           rolling upgrades from a release
+  test-templates         what the Helm chart renders
+  test-dist              installs and removes each package
+
+Faults, for hours
+  torture                a simulated disk; with CLUSTER=3, real nodes
+  torture-sick           one sick node at a time
+  crash                  kills and power cuts of real brokers, with the next three
+  crash-mqtt             kills under MQTT clients
+  crash-transactions     kills under transactions
+  crash-shares           kills under share groups
+  test-models            many histories of the pure rules of replication and MQTT
+  fuzz                   every fuzz target
+  hostile                hostile clients beside good ones
+  soak                   an hour of everything, in which nothing may grow
+
+Other software
+  test-clients           the clients' own suites
+  test-clients-cluster   the same on three and five nodes
+  test-clients-secure    clients with TLS and SASL
+  test-mirror            the mirror from Apache Kafka
+  test-upgrade-older     rolling upgrades from older releases
+  test-chart             the Helm chart on a real control plane
+  test-containers        Testcontainers on the image
+  test-large             the admin page with 10,000 partitions
+
+Benchmarks
+  bench                  one broker beside Apache Kafka
+  bench-full             all workloads, for many hours
+  bench-cluster          three nodes beside three of Apache Kafka
+  bench-scale            1, 2, 4 ... cores
+  bench-mqtt             beside Mosquitto
+  bench-mqtt-unrelated   an MQTT client beside unrelated data
+  bench-mirror           beside MirrorMaker 2
+  bench-tier             the cost of tiered storage
+  bench-replication      the CPU of three replicas
+  bench-scrub            producers beside the scrubber
+  bench-growth           up to 100,000 partitions
+  bench-state            a cluster state of 1,000,000 partitions
+  bench-contention       the busiest goroutines and locks
+  bench-micro            the Go benchmarks of the hot path
+  bench-check            fails if those are slower than in BASE
+  bench-floor            what the kernel alone takes
+  bench-crosscheck       our load generator against others
+endef
+
+.PHONY: help
+help:
+	@: $(info $(HELP))
 
 # For each change: everything but the tests marked brokertest.Long, and a tenth of the random histories. Most tests wait
 # rather than compute, hence more packages at once than a small machine has cores. vet is part of lint.
@@ -128,7 +207,7 @@ else
 	left=$$(($(CUTS) / 900)); while [ $$left -gt 0 ] && [ $$(date +%s) -lt $$end ]; do left=$$((left - 1)); \
 		run engine engine TestHistory; run cmd/broker broker TestPowerCuts; run cmd/broker broker 'TestT11.*'; \
 	done; cd cmd/broker; MILLRACE_TEST_SWEEP=$(SWEEP) "$$dir/broker" -test.run '^TestOfflineDamage$$' -test.v -test.timeout 4h
-	$(MAKE) simulate
+	$(MAKE) test-models
 endif
 
 # One node at a time has a sick disk, CPU or link, for TORTURE_SECONDS. No client of Java or librdkafka may wait over 10 s. Needs root.
@@ -138,8 +217,8 @@ torture-sick:
 	MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestSickNemesis$$' $(CLUSTERTEST)
 
-# The deterministic simulations of replication and elections, and of MQTT sessions, whose histories take longer.
-simulate:
+# The models of replication and elections, and of MQTT sessions, whose histories take longer.
+test-models:
 	MILLRACE_TEST_HISTORIES=$(HISTORIES) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./node/replica
 	MILLRACE_TEST_HISTORIES=$$(($(HISTORIES) / 20)) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./mqtt/session
 
@@ -148,8 +227,8 @@ simulate:
 sim:
 	CGO_ENABLED=0 $(GO) run ./sim $(ARGS)
 
-# The simulation of replication must fail with any one rule switched off.
-test-rules:
+# The model of replication must fail with any one rule switched off.
+test-model-rules:
 	MILLRACE_TEST_RULES=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestRulesAreNeeded$$' ./node/replica
 
 # A real broker of each backend under producers, groups and changes of topics, ended CRASH_ROUNDS times by SIGKILL, after
@@ -227,7 +306,7 @@ soak:
 	MILLRACE_TEST_SOAK_SECONDS=$(SOAK_SECONDS) CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^TestSoak$$' ./test/storage
 
 # The admin page and what is behind it, of a broker with 10,000 partitions and 1,000 groups; the page needs chromium.
-large:
+test-large:
 	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./test/operations
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few

@@ -45,6 +45,22 @@ func TestTidyTargets(t *testing.T) {
 	}
 }
 
+func TestTidyHelp(t *testing.T) {
+	source, err := os.ReadFile("Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := func(pattern string) (found []string) {
+		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(source), -1) {
+			found = append(found, match[1])
+		}
+		return slices.Compact(slices.Sorted(slices.Values(found)))
+	}
+	if targets, listed := names(`(?m)^([a-z0-9-]+):`), names(`(?m)^  ([a-z0-9-]+)  +\S`); !slices.Equal(targets, listed) {
+		t.Errorf("the Makefile has the targets\n%v\nand its help lists\n%v", targets, listed)
+	}
+}
+
 // goTestCommands returns the Makefile's lines that run go test, with plain variables expanded.
 func goTestCommands(t *testing.T) (commands []string) {
 	source, err := os.ReadFile("Makefile")

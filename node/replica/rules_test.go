@@ -146,7 +146,7 @@ var rules = []rule{
 func TestRulesAreNeeded(t *testing.T) {
 	sources := switchedSources(t)
 	if os.Getenv("MILLRACE_TEST_RULES") == "" {
-		t.Skip("run by make test-rules")
+		t.Skip("run by make test-model-rules")
 	}
 	simulation, verdicts := buildWith(t, sources, "."), buildWith(t, sources, inVerdict)
 	failure := regexp.MustCompile(`seed (\d+) violates .*|FAIL: TestScripted\w+`)
