@@ -67,7 +67,7 @@ func hang(n *bt.Node, text string) (release func()) {
 	return func() { close(released) }
 }
 
-// RestoreSnapshot restarts a node on an old copy with its cluster state. The operator moves that away if the node asks for it, or
+// restoreSnapshot restarts a node on an old copy with its cluster state. The operator moves that away if the node asks for it, or
 // if another fault has come meanwhile: a voter that has forgotten its votes is safe only while the others hear each other.
 func (s *simulation) restoreSnapshot(n *bt.Node) (end func()) {
 	s.awaitInSync()
@@ -142,11 +142,18 @@ func (s *simulation) flipBitAt(n *bt.Node, path string, at int64) {
 
 // segmentsOf lists the segments of a node that are not empty.
 func segmentsOf(n *bt.Node) (paths []string) {
-	shards, _ := n.Disk().List(n.DataDir)
+	for _, dir := range dirsOf(n) {
+		paths = append(paths, segmentsIn(n, dir)...)
+	}
+	return paths
+}
+
+func segmentsIn(n *bt.Node, dir string) (paths []string) {
+	shards, _ := n.Disk().List(dir)
 	for _, shard := range shards {
-		names, _ := n.Disk().List(filepath.Join(n.DataDir, shard))
+		names, _ := n.Disk().List(filepath.Join(dir, shard))
 		for _, name := range names {
-			path := filepath.Join(n.DataDir, shard, name)
+			path := filepath.Join(dir, shard, name)
 			if size, _ := n.Disk().Size(path); size > 0 && strings.HasSuffix(name, ".msg") && filepath.Ext(shard) == "" {
 				paths = append(paths, path)
 			}

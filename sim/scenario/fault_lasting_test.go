@@ -14,6 +14,9 @@ import (
 
 // lastingFaults are those that the cluster must get around. A fault that heals would hide a livelock.
 func (s *simulation) lastingFaults() (faults []fault) {
+	if s.Unreplicated {
+		return nil
+	}
 	for _, f := range s.faults {
 		if slices.Contains([]string{"kill", "pause", "cut off", "cut one way"}, f.name) {
 			faults = append(faults, fault{"lasting " + f.name, f.needs, f.begin})

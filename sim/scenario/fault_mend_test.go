@@ -50,13 +50,19 @@ func appendsOf(n *bt.Node, id model.ShardID) (all []storedAppend) {
 
 // awaitScrubbed returns once a node has verified all that it stored before, and has no damage left.
 func (s *simulation) awaitScrubbed(n *bt.Node) {
+	for _, dir := range dirsOf(n) {
+		awaitScrubbedDir(n, dir)
+	}
+}
+
+func awaitScrubbedDir(n *bt.Node, dir string) {
 	var state struct {
 		Passes int
 		Damage []any
 	}
 	for passes, last := 0, -1; passes < 2 || state.Damage != nil; time.Sleep(300 * time.Millisecond) {
 		state.Damage = nil
-		b, err := ondisk.ReadFile(n.Disk(), filepath.Join(n.DataDir, ondisk.ScrubName), 1<<20)
+		b, err := ondisk.ReadFile(n.Disk(), filepath.Join(dir, ondisk.ScrubName), 1<<20)
 		if err != nil || json.Unmarshal(b, &state) != nil || state.Passes < last {
 			passes, last = 0, -1
 			continue

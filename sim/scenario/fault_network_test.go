@@ -43,13 +43,13 @@ func isolate(n *bt.Node, others ...*bt.Node) (heal func()) {
 
 func (s *simulation) networkFaults() []fault {
 	return []fault{
-		{"cut off", 0, func(n *bt.Node) func() { return isolate(n, s.Others(n)...) }},
-		{"cut one link", 0, func(n *bt.Node) func() { return isolate(n, bt.Pick(s.Others(n)...)) }},
-		{"cut one way", 0, func(n *bt.Node) func() { return block(kernel.Drop, bt.Pick(routes(n, s.Others(n)...))...) }},
+		{"cut off", needsPeers, func(n *bt.Node) func() { return isolate(n, s.Others(n)...) }},
+		{"cut one link", needsPeers, func(n *bt.Node) func() { return isolate(n, bt.Pick(s.Others(n)...)) }},
+		{"cut one way", needsPeers, func(n *bt.Node) func() { return block(kernel.Drop, bt.Pick(routes(n, s.Others(n)...))...) }},
 		{"cut from clients", 0, func(n *bt.Node) func() {
 			return block(kernel.Drop, bt.Pick(route{n.Host(), s.run.Clients}, route{s.run.Clients, n.Host()}))
 		}},
-		{"reject", 0, func(n *bt.Node) func() {
+		{"reject", needsPeers, func(n *bt.Node) func() {
 			s.Unaware.Store(n, true)
 			_, in := routes(n, bt.Pick(s.Others(n), []*bt.Node{bt.Pick(s.Others(n)...)})...)
 			return block(kernel.Reject, in...)

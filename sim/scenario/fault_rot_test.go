@@ -110,12 +110,14 @@ func (s *simulation) repairIfRefused(n *bt.Node) {
 	}
 }
 
-// filesIn lists the files of a folder in a node's data directory whose names contain a text.
+// filesIn lists the files of a folder in a node's data directories whose names contain a text.
 func filesIn(n *bt.Node, folder, text string) (paths []string) {
-	names, _ := n.Disk().List(filepath.Join(n.DataDir, folder))
-	for _, name := range names {
-		if strings.Contains(name, text) {
-			paths = append(paths, filepath.Join(n.DataDir, folder, name))
+	for _, dir := range dirsOf(n) {
+		names, _ := n.Disk().List(filepath.Join(dir, folder))
+		for _, name := range names {
+			if strings.Contains(name, text) {
+				paths = append(paths, filepath.Join(dir, folder, name))
+			}
 		}
 	}
 	return paths
@@ -147,11 +149,12 @@ func (s *simulation) loseJournal(n *bt.Node) {
 	}
 }
 
-// rotTails flips a bit in about half of the segments that have bytes after their shard's checkpoint.
+// rotTails flips a bit in about half of a directory's segments that have bytes after their shard's checkpoint.
 func (s *simulation) rotTails(n *bt.Node) {
 	s.Check(bt.RunOn(n.Host(), func() error {
-		records, err := indexstore.ReadRecords(filepath.Join(n.DataDir, indexstore.DirName))
-		for _, path := range segmentsOf(n) {
+		dir := bt.Pick(dirsOf(n)...)
+		records, err := indexstore.ReadRecords(filepath.Join(dir, indexstore.DirName))
+		for _, path := range segmentsIn(n, dir) {
 			id, _ := ondisk.ParseShardName(filepath.Base(filepath.Dir(path)))
 			number, generation, _ := ondisk.ParseSegmentName(filepath.Base(path))
 			var checkpoint ondisk.CheckpointValue

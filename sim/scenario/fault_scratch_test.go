@@ -23,7 +23,7 @@ func (s *simulation) scratchFaults() []fault {
 		{"recreated topic", 0, s.recreateTopic},
 		{"reassignment to a node that is down", needsNode | needsReplicas, s.reassignToDownNode},
 		{"power cut of an only replica", needsNode | needsReplicas, s.cutPowerOfOnlyReplica},
-	}, s.fillFaults(fault{"records fill one disk", needsNode, s.fillOneDisk})...)
+	}, s.fillFaults(fault{"records fill one disk", needsNode | needsPeers, s.fillOneDisk})...)
 }
 
 // scratchTopic creates a topic of one partition, unless it exists. ok is false if a node that knows it cannot be found at once.
@@ -60,7 +60,7 @@ func (s *simulation) fetchAll(n *bt.Node, topic bt.Topic) (p kmsg.FetchResponseT
 // recreateTopic creates a topic under a name that is used again and again, writes the topic's id to it, and deletes it. No replica
 // may serve a record of an earlier topic.
 func (s *simulation) recreateTopic(*bt.Node) (end func()) {
-	topic, ok := s.scratchTopic("recreated", 1, 2, 3)
+	topic, ok := s.scratchTopic("recreated", []int32{1, 2, 3}[:min(3, len(s.Nodes))]...)
 	if !ok {
 		return func() {}
 	}

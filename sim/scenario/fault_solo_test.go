@@ -16,7 +16,7 @@ import (
 
 // soloFaults damage one node of a healthy cluster. They take several steps, which other faults would nearly always disturb.
 func (s *simulation) soloFaults() []fault {
-	if s.latent || s.run.Faults[removal] > 0 {
+	if s.latent || s.Unreplicated || s.run.Faults[removal] > 0 {
 		return nil
 	}
 	faults := []fault{

@@ -22,6 +22,7 @@ const (
 	needsNode     needs = 1 << iota // It controls the node's process or disk.
 	needsAllNodes                   // It controls those of all nodes.
 	needsReplicas                   // It takes a node's copy of the data away, so the other copies must be whole.
+	needsPeers                      // A single broker cannot have it.
 )
 
 // fault is something that happens to a node. begin may block, and so may the function that ends the fault.
@@ -113,7 +114,10 @@ func (s *simulation) reserve(what needs, n *bt.Node) bool {
 	if what&needsReplicas != 0 && s.weakened || slices.ContainsFunc(nodes, func(n *bt.Node) bool { return s.busy[n] }) {
 		return false
 	}
-	s.weakened = s.weakened || what&needsReplicas != 0
+	if what&needsReplicas != 0 {
+		s.weakened = true
+		s.losses++
+	}
 	for _, n := range nodes {
 		s.busy[n] = true
 	}

@@ -37,7 +37,7 @@ type simulation struct {
 	// durable means that every append is fsynced before it is acknowledged, so any hosts may lose power together.
 	durable bool
 	faults  []fault
-	special []fault // of the workload's object store or source; every seed has them all
+	special []fault // of the workload's object store or source, or of several directories; every seed has them all
 	// busy holds the nodes whose process or disk a fault controls. The others must be running.
 	busy map[*bt.Node]bool
 	// begun and ended count the faults. No new one begins during a truce.
@@ -45,6 +45,7 @@ type simulation struct {
 	truce        bool
 	// weakened is set from a fault that loses a node's data until that node has caught up. No other may lose data meanwhile.
 	weakened bool
+	losses   int // how often weakened was set
 	// unscrubbed is set while that loss is a flipped bit that may not have been found yet.
 	unscrubbed bool
 	rotten     []model.ShardID // see rotEverywhere
@@ -83,13 +84,16 @@ func (s *simulation) command(args ...string) (string, error) {
 // TestRandomFaults draws the size and settings of a cluster and a subset of the faults from the seed. It checks safety under
 // the faults, liveness after them, and liveness while one more fault stays.
 func TestRandomFaults(t *testing.T) {
-	simulate(t, func() int { return bt.Pick(3, 3, 3, 3, 3, 3, 4, 5) }, func(s *simulation) {
-		w := s.chooseWorkload()
+	w := chooseWorkload(t)
+	simulate(t, func() int { return drawSize(w.name) }, func(s *simulation) {
+		s.run.Workload = w.name
+		s.drawShape()
 		s.drawSettings()
-		s.faults = slices.Concat(s.processFaults(), s.diskFaults(), s.networkFaults(), s.nameFaults(), s.operatorFaults(), s.scratchFaults(),
-			refusalFaults(), s.volumeFaults())
+		s.faults = s.survivable(slices.Concat(s.processFaults(), s.diskFaults(), s.networkFaults(), s.nameFaults(), s.operatorFaults(),
+			s.scratchFaults(), refusalFaults(), s.volumeFaults()))
+		s.special = s.moveFaults()
 		w.prepare(s)
-		s.StartAll()
+		s.start()
 		s.openAdmin()
 		w.start(s)
 		s.awaitProgress()
@@ -97,8 +101,12 @@ func TestRandomFaults(t *testing.T) {
 		s.takeBackups()
 		go s.followController()
 
+		s.phase("durability")
+		s.auditFlushInterval()
+		stopAudits := s.startAudits()
 		s.phase("faults")
 		s.injectFaults(s.faultTime())
+		stopAudits()
 		s.phase("recovery")
 		s.recover()
 		if lasting := s.chosen(s.lastingFaults()); len(lasting) > 0 && (rand.IntN(3) == 0 || len(s.run.Faults) == 0) {
@@ -125,14 +133,13 @@ func (s *simulation) phase(name string) {
 	s.T.Logf("%s: %s", time.Now().Format("15:04:05.000"), name)
 }
 
-func (s *simulation) chooseWorkload() workload {
+func chooseWorkload(t *testing.T) workload {
 	all, names := workloads(), result.Workloads()
-	name := cmp.Or(os.Getenv("MILLRACE_SIM_WORKLOAD"), names[s.run.Seed%uint64(len(names))])
+	name := cmp.Or(os.Getenv("MILLRACE_SIM_WORKLOAD"), names[bt.Number(t, "MILLRACE_TEST_SEED", 1)%uint64(len(names))])
 	i := slices.IndexFunc(all, func(w workload) bool { return w.name == name })
 	if i < 0 {
-		s.T.Fatalf("there is no workload %q; workload_test.go lists them", name)
+		t.Fatalf("there is no workload %q; workload_test.go lists them", name)
 	}
-	s.run.Workload = all[i].name
 	return all[i]
 }
 
@@ -241,6 +248,9 @@ func (s *simulation) lacks(n *bt.Node) string {
 			}
 		}
 	}
+	if len(s.Nodes) == 1 {
+		return ""
+	}
 	quorum, _ := s.ask(n, lab.QuorumRequest()).(*kmsg.DescribeQuorumResponse)
 	if quorum == nil || len(quorum.Topics) != 1 || len(quorum.Topics[0].Partitions[0].CurrentVoters) != 3 {
 		return fmt.Sprintf("the quorum is %+v", quorum)
@@ -255,7 +265,7 @@ func (s *simulation) recover() {
 }
 
 func (s *simulation) heal() {
-	s.StartAll()
+	s.start()
 	for _, repair := range s.repairs {
 		repair()
 	}

@@ -57,6 +57,9 @@ func NewWorkload(l *lab.Lab, led int, configs map[string]string) *Workload {
 	if nodes == 1 {
 		w.Replicas, all["min.insync.replicas"] = slices.Repeat([][]int32{{1}}, 3*led), "1"
 	}
+	for p := 0; l.Unreplicated && p < len(w.Replicas); p++ {
+		w.Replicas[p], all["min.insync.replicas"] = w.Replicas[p][:1], "1"
+	}
 	maps.Copy(all, configs)
 	if all["remote.storage.enable"] == "true" {
 		w.leaders = map[int32]*brokertest.Conn{}

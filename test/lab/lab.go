@@ -19,6 +19,8 @@ type Lab struct {
 	*brokertest.Cluster
 	T        *testing.T
 	Isolated bool // each node has its own network namespace, and mounts are private
+	// Unreplicated gives the topics of checkers one replica.
+	Unreplicated bool
 
 	firewalls  bool                             // AddFirewalls has succeeded
 	renumbered atomic.Int32                     // how often all addresses have changed
