@@ -36,7 +36,7 @@ var rooms = []room{
 	{dir: "internal/textfile", packages: []string{"golang.org/x/text"}},
 	{dir: "internal/sys", may: []string{"sim/kernel"},
 		packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys", pebble + "/vfs"}},
-	{dir: "sim"},
+	{dir: "sim", may: []string{"perf/proc"}},
 	{dir: "sim/kernel", packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys", pebble + "/vfs"}},
 	{dir: "sim/scenario", may: []string{
 		"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "cmd",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -45,6 +46,10 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 	reached := sum(all, func(o outcome) map[string]int { return o.Rules })
 	fmt.Printf("\nrules that made a difference: %s\n\n", formatCounts(reached))
 	errs := []error{r.replay(ctx, all[:min(replays, seeds)])}
+	if r.coverage != nil {
+		_, err := r.coverage.report(all, filepath.Join(r.root, buildDir, "cover.out"))
+		errs = append(errs, err)
+	}
 	if seeds >= coveringSeeds && template == (job{test: randomTest}) {
 		errs = append(errs, checkReached(reached))
 	}

@@ -11,8 +11,11 @@ import (
 	"millrace/sim/overlay"
 )
 
+// buildDir holds the overlay and the program, below the root.
+const buildDir = "tmp/sim"
+
 // build compiles the scenarios, and returns a runner for the program.
-func build(ctx context.Context, jobs int) (*runner, error) {
+func build(ctx context.Context, opts options) (*runner, error) {
 	out, err := exec.CommandContext(ctx, "go", "env", "GOROOT", "GOVERSION", "GOMOD").Output()
 	if err != nil {
 		return nil, fmt.Errorf("go env: %w", err)
@@ -27,18 +30,27 @@ func build(ctx context.Context, jobs int) (*runner, error) {
 	if err := insertProbes(o, root); err != nil {
 		return nil, err
 	}
-	dir := filepath.Join(root, "tmp", "sim")
+	r := &runner{root: root, jobs: opts.jobs}
+	if opts.cover {
+		r.coverage, err = insertCounters(o, root)
+	} else if opts.mutants > 0 {
+		r.mutants, err = insertMutants(o, root, opts.mutants, opts.draw)
+	}
+	if err != nil {
+		return nil, err
+	}
+	dir := filepath.Join(root, buildDir)
 	index, err := o.Write(dir)
 	if err != nil {
 		return nil, err
 	}
 	fmt.Println("building; the first time takes a few minutes")
-	binary := filepath.Join(dir, "scenario.test")
+	r.binary = filepath.Join(dir, "scenario.test")
 	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-tags=sim,invariants", "-overlay", index,
-		"-o", binary, "./sim/scenario")
+		"-o", r.binary, "./sim/scenario")
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = root, append(os.Environ(), "CGO_ENABLED=0"), os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return nil, fmt.Errorf("build with %s (the overlay is written for %s): %w", version, overlay.GoRelease, err)
 	}
-	return &runner{root, binary, jobs}, nil
+	return r, nil
 }

@@ -1,8 +1,12 @@
 package main
 
 import (
+	"bytes"
+	"go/parser"
+	"go/token"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,5 +39,54 @@ func TestReplayCommandQuotesItsArguments(t *testing.T) {
 	want := `go run ./sim -seed 7 -test '^TestA$' -faults 'kill|pause' -off 'the store'\''s receipt' -seconds 5`
 	if got := j.command(); got != want {
 		t.Errorf("got %s", got)
+	}
+}
+
+// A mutation that does not parse, or a pattern that matches no file, would show only after the minutes of a build.
+func TestMutantsAndCountersKeepTheSyntaxAndTheLines(t *testing.T) {
+	for _, pattern := range dataPath {
+		if found, _ := filepath.Glob(filepath.Join("..", pattern)); found == nil {
+			t.Errorf("%s in dataPath matches no file", pattern)
+		}
+	}
+	mutated, counted := overlay.Overlay{}, overlay.Overlay{}
+	mutants, err := insertMutants(mutated, "..", 500, 1)
+	if len(mutants) != 500 || err != nil {
+		t.Fatalf("%d mutants: %v", len(mutants), err)
+	}
+	if _, err := insertCounters(counted, ".."); err != nil {
+		t.Fatal(err)
+	}
+	for o, added := range map[*overlay.Overlay]int{&mutated: 0, &counted: 4} {
+		for path, text := range *o {
+			original, _ := os.ReadFile(path)
+			if _, err := parser.ParseFile(token.NewFileSet(), path, text, parser.SkipObjectResolution); err != nil {
+				t.Error(err)
+			} else if strings.Count(text, "\n") != bytes.Count(original, []byte("\n"))+added {
+				t.Errorf("the lines of %s have moved", path)
+			}
+		}
+	}
+}
+
+func TestSlipsChangeOneThingEach(t *testing.T) {
+	o := overlay.Overlay{filepath.Join("..", "engine/round.go"): `package p
+func f() {
+	if a < b+1 && ok {
+		end = min(end, at)
+	}
+	s.metrics.Add(1)
+	x := 1
+}`}
+	sources, err := parseSources(o, "..", []string{"engine/round.go"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, m := range slices.Concat(sources[0].mutants()...) {
+		got = append(got, m.to)
+	}
+	if want := []string{"a < b+1 || ok", "a <= b+1 && ok", "a < b+0 && ok", "false", "end = max(end, at)", ""}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -25,6 +25,9 @@ type options struct {
 	test, workload        string
 	faults, off, rules    string
 	seconds, jobs         int
+	cover                 bool
+	mutants               int
+	draw                  uint64
 	given                 []string // the names of the flags on the command line
 }
 
@@ -40,6 +43,9 @@ func main() {
 	flag.IntVar(&o.seconds, "seconds", 0, "virtual seconds of faults per seed (default 30)")
 	flag.StringVar(&o.rules, "rules", "", "switch the rules that match this `regexp` off in turn, and search -seeds seeds for a failure")
 	flag.StringVar(&o.off, "off", "", "switch this `rule` off")
+	flag.BoolVar(&o.cover, "cover", false, "print the share of the broker's statements that the seeds reach, and write a profile")
+	flag.IntVar(&o.mutants, "mutants", 0, "put so many random one-line bugs into the data path in turn, and search for a failure")
+	flag.Uint64Var(&o.draw, "draw", 1, "seed from which the mutants are drawn")
 	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds run at once; each takes up to 1 GB")
 	flag.Parse()
 	flag.Visit(func(f *flag.Flag) { o.given = append(o.given, f.Name) })
@@ -63,10 +69,15 @@ func (o options) check() error {
 	for _, pair := range [][2]string{
 		{"seed", "first"}, {"seed", "seeds"}, {"seed", "rules"}, {"rules", "off"},
 		{"test", "rules"}, {"test", "workload"}, {"test", "faults"}, {"test", "seconds"},
+		{"seed", "cover"}, {"test", "cover"}, {"rules", "cover"}, {"mutants", "cover"},
+		{"seed", "mutants"}, {"test", "mutants"}, {"rules", "mutants"}, {"mutants", "off"},
 	} {
 		if gave(pair[0]) && gave(pair[1]) {
 			return fmt.Errorf("-%s has no effect with -%s", pair[1], pair[0])
 		}
+	}
+	if gave("draw") && o.mutants < 1 {
+		return errors.New("-draw needs a positive number of -mutants")
 	}
 	if _, err := regexp.Compile(o.faults); err != nil {
 		return fmt.Errorf("-faults: %w", err)
@@ -87,7 +98,7 @@ func (o options) run(ctx context.Context) error {
 	if err := o.check(); err != nil {
 		return err
 	}
-	r, err := build(ctx, o.jobs)
+	r, err := build(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -95,6 +106,8 @@ func (o options) run(ctx context.Context) error {
 	switch {
 	case o.rules != "":
 		return r.proveRules(ctx, template, o.rules, o.first, cmp.Or(o.seeds, 500))
+	case o.mutants > 0:
+		return r.huntMutants(ctx, template, o.first, cmp.Or(o.seeds, coveringSeeds))
 	case o.test != "":
 		return r.scripted(ctx, template, o.test, o.seed, o.first, cmp.Or(o.seeds, scriptedSeeds))
 	case o.seed != 0:

@@ -1,9 +1,34 @@
 package main
 
 import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"runtime"
 	"strings"
 	"testing"
 )
+
+// TestMain also runs the scripted tests that -run names, since only the simulation's build has them. Otherwise
+// `go test -run N68 ./...` would match nothing, and pass.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	pattern := flag.Lookup("test.run").Value.String()
+	if names, _ := scriptedTests("..", pattern); pattern != "" && names != nil {
+		if err := (options{test: pattern, first: 1, jobs: runtime.GOMAXPROCS(0)}).run(context.Background()); err != nil {
+			fmt.Println("sim:", err)
+			os.Exit(1)
+		}
+		for _, name := range names {
+			fmt.Println("--- PASS:", name, "in the simulation")
+		}
+		if err := flag.Set("test.run", pattern+"|^TestEveryRuleIsInTheSource$"); err != nil { // go test would say that nothing has run.
+			panic(err)
+		}
+	}
+	m.Run()
+}
 
 func TestWrongFlagsAreRefusedBeforeTheBuild(t *testing.T) {
 	f := func(want string, change func(*options), given ...string) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"strings"
 )
 
 // proveRules switches rules off in turn, and searches for a seed that then fails but passes with the rule on.
@@ -32,8 +31,7 @@ func (r runner) proveRules(ctx context.Context, template job, pattern string, fi
 			fmt.Printf("MISSED %s: in %d seeds, where it made a difference %d times\n", rule.name, seeds, reached)
 			continue
 		}
-		symptom := found.failure[strings.LastIndexByte(strings.TrimSpace(found.failure), '\n')+1:]
-		fmt.Printf("found  %s: after %d seeds: %.150s\n", rule.name, found.seed-first+1, strings.TrimSpace(symptom))
+		fmt.Printf("found  %s: after %d seeds: %s\n", rule.name, found.seed-first+1, found.symptom())
 		fmt.Println("       replay:", found.command())
 	}
 	if tried == 0 {

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"millrace/internal/sleep"
+	"millrace/perf/proc"
 	"millrace/sim/result"
 )
 
@@ -65,20 +67,53 @@ type outcome struct {
 	failure string // empty if the run has passed
 }
 
+// symptom returns the start of a crash report, or else the last line of the failure.
+func (o outcome) symptom() string {
+	text := strings.TrimSpace(o.failure)
+	if at := crash.FindStringIndex(text); at != nil {
+		text, _, _ = strings.Cut(text[at[0]:], "\n")
+	}
+	return fmt.Sprintf("%.150s", strings.TrimSpace(text[strings.LastIndexByte(text, '\n')+1:]))
+}
+
 type runner struct {
 	root, binary string
 	jobs         int
+	coverage     coverage // nil without -cover
+	mutants      []mutant
 }
 
-// run runs a job, and copies its output to echo. A goroutine that spins stops the virtual clock, so there is a real timeout, at
-// which the run prints all stacks.
+// A goroutine that spins stops the virtual clock, so a run is ended with all its stacks after cpuMax. That holds on a busy host too,
+// where it may take much longer. wallMax is for a run that blocks outside the simulation.
+const cpuMax, wallMax = time.Minute, 30 * time.Minute
+
+// limitCPU ends a process that has used too much CPU, until stop is called.
+func limitCPU(p *os.Process, limit time.Duration) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for sleep.For(ctx, time.Second) {
+			if used, _ := proc.CPUTime(p.Pid); used > limit {
+				_ = p.Signal(syscall.SIGQUIT) // It may have exited.
+			}
+		}
+	})
+	return func() { cancel(); watching.Wait() }
+}
+
+// run runs a job, and copies its output to echo.
 func (r runner) run(ctx context.Context, j job, echo io.Writer) outcome {
-	timeout := 2*time.Minute + time.Duration(j.seconds)*time.Second
-	cmd := exec.CommandContext(ctx, r.binary, "-test.v", "-test.run=^"+j.test+"$", "-test.timeout="+timeout.String())
+	more := time.Duration(j.seconds) * time.Second
+	cmd := exec.CommandContext(ctx, r.binary, "-test.v", "-test.run=^"+j.test+"$", "-test.timeout="+(wallMax+more).String())
 	var out bytes.Buffer
 	cmd.Env, cmd.Stdout = j.environ(), io.MultiWriter(&out, echo)
 	cmd.Stderr, cmd.SysProcAttr = cmd.Stdout, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	err := cmd.Run()
+	err := cmd.Start()
+	if err == nil {
+		stop := limitCPU(cmd.Process, cpuMax+more)
+		err = cmd.Wait()
+		stop()
+	}
 	o := outcome{job: j}
 	if s := cmd.ProcessState; s != nil {
 		o.cpu = s.UserTime() + s.SystemTime()
@@ -95,7 +130,7 @@ func (r runner) run(ctx context.Context, j job, echo io.Writer) outcome {
 	return o
 }
 
-var crash = regexp.MustCompile(`(?m)^(panic|fatal error): `)
+var crash = regexp.MustCompile(`(?m)^(panic|fatal error|SIGQUIT): `)
 
 // excerpt returns the start of a crash report, or else the end of the output.
 func excerpt(out []byte) []byte {

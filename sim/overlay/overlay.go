@@ -22,7 +22,7 @@ type Overlay map[string]string
 func (o Overlay) Apply(root string, edits ...Edit) error {
 	for _, e := range edits {
 		path := filepath.Join(root, e.File)
-		text, err := o.read(path)
+		text, err := o.Read(path)
 		if err != nil {
 			return err
 		}
@@ -34,12 +34,31 @@ func (o Overlay) Apply(root string, edits ...Edit) error {
 	return nil
 }
 
-func (o Overlay) read(path string) (string, error) {
+// Read returns a file as the build will see it.
+func (o Overlay) Read(path string) (string, error) {
 	if text, ok := o[path]; ok {
 		return text, nil
 	}
 	content, err := os.ReadFile(path)
 	return string(content), err
+}
+
+// Splice replaces the bytes [From, To) of a file.
+type Splice struct {
+	From, To int
+	Text     string
+}
+
+// Spliced applies splices that do not overlap to a text.
+func Spliced(text string, splices []Splice) string {
+	var b strings.Builder
+	at := 0
+	for _, s := range slices.SortedStableFunc(slices.Values(splices), func(a, b Splice) int { return a.From - b.From }) {
+		b.WriteString(text[at:s.From])
+		b.WriteString(s.Text)
+		at = s.To
+	}
+	return b.String() + text[at:]
 }
 
 // Write stores the files in dir, and returns the argument for -overlay.

@@ -33,7 +33,7 @@ func Runtime(goroot string) (Overlay, error) {
 	// These files hash the keys that may hold addresses.
 	for _, name := range []string{"map.go", "table.go", "runtime.go", "runtime_fast64.go"} {
 		path := filepath.Join(src, "internal/runtime/maps", name)
-		text, err := o.read(path)
+		text, err := o.Read(path)
 		if err != nil {
 			return nil, err
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/diskio/disktest"
+	"millrace/sim/cover"
 	"millrace/sim/kernel"
 	"millrace/sim/probe"
 	"millrace/sim/result"
@@ -70,6 +71,7 @@ func useHugePages() {
 // End prints the result and exits. Any goroutine may call it.
 func (s *Simulation) End() {
 	s.Trace, s.Virtual, s.Rules = kernel.Trace(), kernel.Now(), probe.Counts()
+	s.Covered = cover.Bitmaps()
 	line, err := json.Marshal(s.Run)
 	if err != nil {
 		panic(err)
