@@ -6,11 +6,16 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/perf"
 )
 
 // Uncached reads a file past the page cache. It sees what the device holds, and evicts nothing that other readers need. Where the
 // file system refuses O_DIRECT, it drops the pages that it has brought in. The zero value has no file. It is not safe for
 // concurrent use.
+//
+// It serves background work, and gives way before each read. A goroutine keeps its P in a system call, so the writer that is queued
+// behind it would wait for the device too.
 type Uncached struct {
 	file   File
 	buffer []byte // aligned to BlockBytes; kept from file to file
@@ -56,11 +61,12 @@ func (u *Uncached) ReadAt(b []byte, pos int64) (int, error) {
 		}
 		_ = mapping.Unmap() // Nothing has used it.
 	}
+	perf.GiveWay()
 	return host.ReadAt(b, pos)
 }
 
 func (u *Uncached) readDirect(f *file, b []byte, pos int64) (done int, err error) {
-	const bufferBytes = 256<<10 + BlockBytes
+	const bufferBytes = 64<<10 + BlockBytes // A producer's fsync waits at the device for the read that is under way.
 	if u.buffer == nil {
 		// Go's heap does not move, so the slice stays aligned.
 		raw := make([]byte, bufferBytes+BlockBytes)
@@ -69,6 +75,7 @@ func (u *Uncached) readDirect(f *file, b []byte, pos int64) (done int, err error
 	for done < len(b) {
 		skip := int((pos + int64(done)) % BlockBytes)
 		size := min((skip+len(b)-done+BlockBytes-1)&^(BlockBytes-1), len(u.buffer))
+		perf.GiveWay()
 		n, err := unix.Pread(f.fd.get(), u.buffer[:size], pos+int64(done-skip))
 		if err == unix.EINTR {
 			continue
