@@ -52,6 +52,8 @@ var (
 	ErrStaleCopy = errors.New("a replica that has the records must first compact its log as far as this one")
 	// ErrUnfitCopy means that a donor has the damaged records, but they do not fit into this log.
 	ErrUnfitCopy = errors.New("a replica has the records, but this log can get them only by being copied again")
+	// ErrOnlyCopy means that a file that was set aside has records, or unreadable bytes, that the log cannot replace.
+	ErrOnlyCopy = errors.New("the log may lack these records")
 	// ErrClock means that the clock differs too much from the time of the newest append; see Options.CheckClock.
 	ErrClock = errors.New("the clock is far off the newest records")
 	// ErrNotEmpty means that the data directory holds files of something else.

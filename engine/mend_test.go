@@ -355,11 +355,11 @@ func TestV76SetAsideLogSuppliesItsReplacementAndThenGoes(t *testing.T) {
 	leader.wantDamage("8-9")
 	r.copyDamaged(leader)
 	logs, err := r.s.DamagedLogs()
-	if err != nil || len(logs) != 1 || r.s.RemoveDamagedLog(logs[0], r.Shard) == nil {
+	if err != nil || len(logs) != 1 || r.s.RemoveDamagedLog(t.Context(), logs[0], r.Shard) == nil {
 		t.Fatalf("%v, %v: want one log that is kept while its replacement has damage", logs, err)
 	}
 	r.must(r.Mend(r.Damage()[0], []Donor{func(q patch.Request) (patch.Offer, error) { return r.s.OfferFiles(r.id, logs[0].Dir, q) }}))
-	r.must(r.s.RemoveDamagedLog(logs[0], r.Shard))
+	r.must(r.s.RemoveDamagedLog(t.Context(), logs[0], r.Shard))
 	if logs, err := r.s.DamagedLogs(); err != nil || logs != nil {
 		t.Fatal(logs, err)
 	}

@@ -1,14 +1,16 @@
 package engine
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"slices"
 	"strings"
 	"sync"
 
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
 )
@@ -188,51 +190,46 @@ func (s *salvageSearch) in(f *remnant, scan *ondisk.Resync) error {
 	return err
 }
 
-// DiscardRemnants removes the files that recovery set aside, if the log has their records again or all is set. The replica must be in
-// sync with others. It returns the files that remain, and blocks.
-func (sh *Shard) DiscardRemnants(all bool) (kept []string) {
-	m, store := sh.remnants(), sh.store
-	if m == nil {
-		return nil
+// WithRemnants lists the shards for which HasRemnants holds. It does not block.
+func (s *Store) WithRemnants() (ids []model.ShardID) {
+	for id := range s.witness.remnants.Range {
+		if id := id.(model.ShardID); s.Shard(id) != nil {
+			ids = append(ids, id)
+		}
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.files = slices.DeleteFunc(m.files, func(f remnant) bool {
-		if !strings.HasSuffix(f.path, cutSuffix) {
-			return true // The segment goes when retention takes it.
-		}
-		err := sh.scanRemnant(&f, sh.coversRemnant)
-		if err == nil || all {
-			err = store.fs.Remove(f.path)
-		}
-		if err == nil {
-			store.log.Info("segment that was set aside is removed: the replica is in sync", "segment", f.path)
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			kept = append(kept, f.path)
-			return false
-		}
-		return true
-	})
-	if len(m.files) == 0 {
-		store.witness.remnants.Delete(sh.id)
-	}
-	return kept
+	slices.SortFunc(ids, ondisk.CompareShardIDs)
+	return ids
 }
 
-var errNotInLog = errors.New("the log lacks these records")
-
-// coversRemnant returns nil if the log has, or has expired, every intact append of a file.
-func (sh *Shard) coversRemnant(scan *ondisk.Resync) error {
-	state := sh.State()
-	for h := &scan.Header; ; scan.Position += int64(h.Length) {
-		if sh.store.stopping.Load() {
-			return ErrClosed
+// DiscardRemnants removes the files that recovery set aside and whose records the log has again. It returns ErrOnlyCopy if others
+// have to stay. The replica must be in sync with others. It blocks, and gives way to clients.
+func (sh *Shard) DiscardRemnants(ctx context.Context) (kept error) {
+	m := sh.remnants()
+	if m == nil {
+		return nil
+	} else if sh.awaitsMending() {
+		return errNotWhole
+	}
+	m.mu.Lock()
+	files := slices.Clone(m.files) // An election must not wait for the comparison.
+	m.mu.Unlock()
+	for _, f := range files {
+		var err error
+		if strings.HasSuffix(f.path, cutSuffix) { // Any other is a segment, and goes when retention takes it.
+			err = sh.discardFile(ctx, f.path, math.MaxInt64)
 		}
-		if found, err := scan.Find(state.LogStart); !found {
+		if errors.Is(err, ErrOnlyCopy) {
+			kept = cmp.Or(kept, err)
+			continue
+		} else if err != nil {
 			return err
 		}
-		if h.LastOffset >= state.LogEnd || sh.EpochAt(h.LastOffset) != h.LeaderEpoch {
-			return errNotInLog
-		}
+		m.mu.Lock()
+		m.files = slices.DeleteFunc(m.files, func(other remnant) bool { return other.path == f.path })
+		m.mu.Unlock()
 	}
+	if kept == nil {
+		sh.store.witness.remnants.Delete(sh.id)
+	}
+	return kept
 }

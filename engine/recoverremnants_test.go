@@ -50,24 +50,26 @@ func TestV32SalvageContinuesOnlyAMatchingLog(t *testing.T) {
 	}
 }
 
-func TestV37OnlyCopiesOutliveTheFirstDiscard(t *testing.T) {
+func TestV37OnlyCopiesAreKeptUntilTheLogStartPassesThem(t *testing.T) {
 	r := damagedReplica(t, 1, 1, 1, 1)
 	r.Lead(1, Unreplicated)
 	r.put("a=1")
 	r.put("a=1")
 	r.Lead(2, Unreplicated)
 	r.put("a=2")
-	f := func(all bool, want int) {
+	f := func(want int) {
 		t.Helper()
-		kept := r.DiscardRemnants(all)
+		kept := r.DiscardRemnants(t.Context())
 		names, _ := r.disk.List(r.dir)
 		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, cutSuffix) })
-		if len(kept) != want || len(names) != want || r.HasRemnants() != (want > 0) {
+		if errors.Is(kept, ErrOnlyCopy) != (want > 0) || len(names) != want || r.HasRemnants() != (want > 0) {
 			t.Errorf("kept %v, found %v, want %d", kept, names, want)
 		}
 	}
-	f(false, 1)
-	f(true, 0)
+	f(1)
+	f(1)
+	r.must(r.FollowLogStart(4))
+	f(0)
 }
 
 func damageIn(t *testing.T, disk *disktest.Disk) (found []string) {

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -40,11 +42,12 @@ func (s *Store) DamagedLogs() (all []DamagedLog, err error) {
 	return all, err
 }
 
-// RemoveDamagedLog deletes a log that is set aside. With a replacement, it does so only if that is verified, durable and long
-// enough. The caller must know that the replacement is in sync, or that the partition is no longer wanted here. It blocks.
-func (s *Store) RemoveDamagedLog(l DamagedLog, replacement *Shard) error {
+// RemoveDamagedLog deletes a log that is set aside. With a replacement, it deletes only the segments whose records that has, and
+// returns ErrOnlyCopy if others have to stay. The caller must know that the replacement is in sync with others, or that the
+// partition is no longer wanted here. It blocks, and gives way to clients.
+func (s *Store) RemoveDamagedLog(ctx context.Context, l DamagedLog, replacement *Shard) error {
 	if replacement != nil {
-		if err := s.checkReplaces(replacement, l); err != nil {
+		if err := s.discardSegments(ctx, l, replacement); err != nil {
 			return err
 		}
 	}
@@ -55,24 +58,37 @@ func (s *Store) RemoveDamagedLog(l DamagedLog, replacement *Shard) error {
 	return nil
 }
 
-func (s *Store) checkReplaces(sh *Shard, l DamagedLog) error {
-	files, err := s.segmentFiles(l.ID, l.Dir)
+func (s *Store) discardSegments(ctx context.Context, l DamagedLog, replacement *Shard) (kept error) {
+	if replacement.awaitsMending() {
+		return errNotWhole
+	}
+	headers, err := s.segmentFiles(l.ID, l.Dir)
 	if err != nil {
 		return err
 	}
-	if end := sh.logEnd.Load(); len(files) > 0 && files[0].BaseOffset > end {
-		return fmt.Errorf("%s has offsets from %d on, and the log ends at %d", l.Dir, files[0].BaseOffset, end)
+	names, err := s.fs.List(l.Dir)
+	if err != nil {
+		return err
 	}
-	unmended := func() bool {
-		return slices.ContainsFunc(sh.Damage(), func(d Damage) bool { return d.State != DamageLost })
+	for _, name := range names {
+		segment, cut := strings.CutSuffix(name, cutSuffix)
+		number, _, ok := ondisk.ParseSegmentName(segment)
+		if !ok {
+			continue
+		}
+		end := int64(math.MaxInt64)
+		for _, h := range headers { // What a truncation has left in a segment was no part of the log.
+			if h.Number > number && !cut {
+				end = min(end, h.BaseOffset)
+			}
+		}
+		if err := replacement.discardFile(ctx, filepath.Join(l.Dir, name), end); errors.Is(err, ErrOnlyCopy) {
+			kept = cmp.Or(kept, err)
+		} else if err != nil {
+			return err
+		}
 	}
-	if !unmended() {
-		err = errors.Join(sh.Fault(), sh.Reader().VerifyAll())
-	}
-	if err != nil || unmended() {
-		return errors.Join(err, fmt.Errorf("%w: the log that replaces %s is not whole yet", ErrCorrupt, l.Dir))
-	}
-	return sh.store.checkpointer.checkpointSome([]*Shard{sh})
+	return kept
 }
 
 // OfferFiles is Shard.Offer for the segments in a directory that is out of service. It blocks.

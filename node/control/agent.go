@@ -71,7 +71,6 @@ func (a *Agent) Start() {
 	a.workers.Go(a.reportLease)
 	a.workers.Go(a.timeController)
 	a.workers.Go(a.followSuccessors)
-	a.workers.Go(a.discardRemnants)
 }
 
 // Close stops the agent.

@@ -8,7 +8,6 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
-	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
 	"millrace/node/rpc"
@@ -17,12 +16,6 @@ import (
 const (
 	salvageQuery rpc.Query[logEnd, engine.Salvaged] = "control.salvage"
 	extendQuery  rpc.Query[extension, struct{}]     = "control.extend"
-)
-
-const (
-	remnantsEvery = 2 * time.Second
-	// remnantsKept is how long an operator has to look at records that were set aside and that no log has regained.
-	remnantsKept = 24 * time.Hour
 )
 
 // logEnd is the end of the log that is about to be elected.
@@ -91,44 +84,4 @@ func (a *Agent) localSalvage(_ context.Context, at logEnd) (run engine.Salvaged,
 		run = shard.Salvage(at.End, at.LastEpoch)
 	}
 	return run, nil
-}
-
-// discardRemnants removes what this run's recovery has set aside or found set aside, as each replica gets back in sync.
-func (a *Agent) discardRemnants() {
-	var ids []model.ShardID
-	for topic := range a.o.Client.Image().Topics {
-		for i := range topic.Partitions {
-			id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
-			if shard := a.o.Shard(id); shard != nil && shard.HasRemnants() {
-				ids = append(ids, id)
-			}
-		}
-	}
-	keptUntil := map[model.ShardID]time.Duration{}
-	for len(ids) > 0 && sleep.For(a.ctx, remnantsEvery) {
-		ids = slices.DeleteFunc(ids, func(id model.ShardID) bool {
-			shard := a.o.Shard(id)
-			if shard == nil || a.ctx.Err() != nil {
-				return true
-			}
-			until, judged := keptUntil[id]
-			if a.now() < until || !a.inSyncWithOthers(shard) || len(shard.Damage()) > 0 {
-				return false
-			}
-			kept := shard.DiscardRemnants(judged)
-			if len(kept) > 0 {
-				keptUntil[id] = a.now() + remnantsKept
-				a.o.Logger.Warn("segments that were set aside have records that the log lacks: copy them if you need them",
-					"segments", kept, "removed_after", remnantsKept)
-			}
-			return len(kept) == 0
-		})
-	}
-}
-
-// inSyncWithOthers reports whether a replica is in an ISR that is large enough to commit, and not alone there.
-func (a *Agent) inSyncWithOthers(shard *engine.Shard) bool {
-	image := a.o.Client.Image()
-	topic, p := image.Partition(shard.ID())
-	return p != nil && a.Leased() && len(p.ISR) > 1 && slices.Contains(p.ISR, a.o.Session.NodeID) && !p.UnderMinISR(image.MinISR(topic))
 }

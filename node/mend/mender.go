@@ -23,7 +23,6 @@ const (
 	yieldAfter = 5 * time.Second
 	// strandAfter is how long followers wait for damage that a running replica may yet supply.
 	strandAfter = 20 * time.Second
-	tidyEvery   = 5 * time.Second
 )
 
 // Options holds the dependencies of a Mender. All are required.
@@ -59,7 +58,9 @@ func New(o Options) *Mender {
 // Start begins to mend.
 func (m *Mender) Start() {
 	for _, store := range m.o.Stores {
-		m.workers.Go((&worker{Mender: m, store: store}).run)
+		found := make(chan struct{}, 1)
+		m.workers.Go((&worker{Mender: m, store: store, found: found}).run)
+		m.workers.Go((&sweeper{Mender: m, store: store, found: found}).run)
 	}
 }
 
@@ -74,7 +75,7 @@ type worker struct {
 	*Mender
 	store    *engine.Store
 	attempts map[model.ShardID][]attempt
-	tidyAt   time.Time
+	found    chan<- struct{} // passes Store.DamageFound on to the sweeper
 }
 
 // attempt is the last failed try to mend one damage.
@@ -93,12 +94,14 @@ func (w *worker) run() {
 		select {
 		case <-timer.C:
 		case <-w.store.DamageFound():
-			w.tidyAt = time.Time{}
+			select {
+			case w.found <- struct{}{}:
+			default:
+			}
 		case <-w.ctx.Done():
 			return
 		}
-		damaged := w.round()
-		if setAside := w.tidy(); damaged || setAside {
+		if w.round() {
 			timer.Reset(roundEvery)
 		}
 	}
@@ -204,42 +207,4 @@ func (w *worker) fallBack(shard *engine.Shard, attempts []attempt) {
 		}
 	}
 	shard.Yield(yield)
-}
-
-// tidy removes the damaged logs that were set aside and are no longer needed, and reports whether any were there.
-func (w *worker) tidy() (remain bool) {
-	if time.Now().Before(w.tidyAt) {
-		return true
-	}
-	logs, err := w.store.DamagedLogs()
-	if err == nil && logs == nil {
-		return false
-	}
-	w.tidyAt = time.Now().Add(tidyEvery)
-	if w.o.CatchUp(w.ctx) != nil {
-		return true
-	}
-	for _, l := range logs {
-		if replacement, replaced := w.replacementOf(l.ID); replaced {
-			if err := w.store.RemoveDamagedLog(l, replacement); err != nil {
-				w.o.Logger.Debug("damaged log stays set aside", "dir", l.Dir, "err", err)
-			}
-		}
-	}
-	return true
-}
-
-// replacementOf reports whether a partition's records are safe without a log that is set aside here. The image must be current.
-// The shard is nil if the partition was deleted, or has moved to other brokers.
-func (w *worker) replacementOf(id model.ShardID) (shard *engine.Shard, replaced bool) {
-	image := w.o.Image()
-	switch _, p := image.Partition(id); {
-	case p == nil:
-		return nil, slices.Contains(image.Deleted(), id.Topic)
-	case !slices.Contains(p.Replicas, w.o.NodeID):
-		return nil, len(p.ISR) == len(p.Replicas)
-	default: // A replica that is alone in the ISR may have been elected with an empty log.
-		shard = w.o.Shard(id)
-		return shard, shard != nil && len(p.ISR) > 1 && slices.Contains(p.ISR, w.o.NodeID)
-	}
 }

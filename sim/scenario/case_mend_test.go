@@ -272,6 +272,32 @@ func TestV76LogIsGivenUpOnlyOnceItsReplacementIsWhole(t *testing.T) {
 	})
 }
 
+func TestV76UncleanElectionLeavesTheSetAsideRecords(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		broken, behind := s.Nodes[1], s.Nodes[2]
+		configs := map[string]string{"segment.ms": "100", "min.insync.replicas": "1", "unclean.leader.election.enable": "true"}
+		p := rottenPartition{lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, configs, []int32{broken.ID, behind.ID})}, s}
+		write := func(leader *bt.Node, word string) { time.Sleep(200 * time.Millisecond); p.Write(leader, word) }
+		write(broken, "first")
+		write(broken, "second")
+		behind.Stop(s.T)
+		write(broken, "only here")
+		broken.Stop(s.T)
+		s.Check(broken.Disk().Remove(slices.Min(segmentsOfTopic(broken, p.Topic.ID))))
+		behind.Spawn(s.T)
+		s.Nodes[0].AwaitPartition(s.T, p.Topic, 0, func(p bt.Partition) bool { return p.Leader == behind.ID })
+		write(behind, "third")
+		broken.Restart(s.T)
+		s.Await("the copy is named", func() bool { return strings.Contains(broken.Log(), "segments that were set aside are kept") })
+		time.Sleep(10 * time.Second)
+		bt.Want(s.T, "it is kept", s.setAside(broken), true)
+		_, err := s.command("topic", "delete-records", p.Topic.Name, "--before", "end", "--broker", behind.Addr)
+		s.Check(err)
+		s.Await("it is removed once the log start has passed it", func() bool { return !s.setAside(broken) })
+	})
+}
+
 func TestV77ScrubberMendsWhatNobodyReads(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.Set(scrubPeriod, "20000")
