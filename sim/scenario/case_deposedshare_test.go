@@ -26,7 +26,7 @@ func TestW60DeposedLeaderOfAQueueConfirmsNothingAndSoonDeliversNothing(t *testin
 			return got
 		}
 		early, late := old.NewShareConsumer(s.T, group, p.Topic), old.NewShareConsumer(s.T, group, p.Topic)
-		lab.Sees(s.T, "before the firewall", "0#1 ok", take(early, 1), early.Ack("0a"))
+		lab.Sees(s.T, "before the firewall", "0-0#1 ok", take(early, 1), early.Ack("0-0a"))
 
 		_, in := routes(old, s.Others(old)...)
 		block(kernel.Reject, in...)
@@ -35,7 +35,7 @@ func TestW60DeposedLeaderOfAQueueConfirmsNothingAndSoonDeliversNothing(t *testin
 
 		got := early.Poll(bt.Limit(1))
 		s.T.Logf("the deposed leader answers %q", got)
-		if strings.Contains(got, "#") && early.Ack("1a") == "ok" {
+		if strings.Contains(got, "#") && early.Ack("1-1a") == "ok" {
 			s.T.Error("the deposed leader has confirmed an acknowledgement")
 		}
 		time.Sleep(lab.BeyondSession)
