@@ -94,6 +94,9 @@ func arrival(from, to *Host, bytes int) time.Duration {
 			at += timeout
 		}
 	}
+	if calm {
+		return at + CalmDelayMax/5 + rand.N(CalmDelayMax*4/5)
+	}
 	return at + time.Duration((1+rand.ExpFloat64())*float64(world.latency/2))
 }
 

@@ -29,6 +29,9 @@ func setState(process int, state uint8)
 //go:linkname setAhead runtime.simSetAhead
 func setAhead(process int, nanoseconds int64)
 
+//go:linkname setCalm runtime.simSetCalm
+func setCalm(calm bool)
+
 //go:linkname processID runtime.simProcessID
 func processID() int
 
