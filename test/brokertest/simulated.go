@@ -34,6 +34,8 @@ type machine struct {
 	SlowDisk time.Duration
 	// BeforeDiskOperation, if set, is called by the broker's process, and may kill it.
 	BeforeDiskOperation func(k disktest.Kind, path string)
+	// OnLog, if set, is called by the broker's process with each line of its log, from the level on. It must not block.
+	OnLog func(line string)
 }
 
 func tempDir(testing.TB) string { return "/simulated" }
@@ -75,6 +77,9 @@ func (b *Broker) Disk() *disktest.Disk {
 	return b.disk
 }
 
+// FsyncMax is the longest that an operation of a healthy disk takes.
+const FsyncMax = 2200 * time.Microsecond
+
 // SetDisk replaces the disk of a broker that is down.
 func (b *Broker) SetDisk(d *disktest.Disk) {
 	b.Host().Disk, b.disk = d, d
@@ -87,9 +92,9 @@ func (b *Broker) SetDisk(d *disktest.Disk) {
 			b.BeforeDiskOperation(k, path)
 		}
 		if k == disktest.KindSync || k == disktest.KindSyncDir {
-			time.Sleep(200*time.Microsecond + rand.N(2*time.Millisecond) + b.SlowDisk)
+			time.Sleep(kernel.DiskTime(FsyncMax-rand.N(2*time.Millisecond)) + b.SlowDisk)
 		} else if k == disktest.KindWrite && rand.IntN(4) == 0 {
-			time.Sleep(rand.N(200*time.Microsecond) + b.SlowDisk/8)
+			time.Sleep(kernel.DiskTime(rand.N(200*time.Microsecond)) + b.SlowDisk/8)
 		}
 	})
 }
@@ -192,7 +197,11 @@ func CommandWithInput(h *kernel.Host, input string, args ...string) (string, err
 type nodeLog struct{ b *Broker }
 
 func (l nodeLog) Write(line []byte) (int, error) {
-	Note("%s %s", l.b.host.Addr, line[bytes.Index(line, []byte("level="))+len("level="):len(line)-1])
+	text := line[bytes.Index(line, []byte("level="))+len("level=") : len(line)-1]
+	Note("%s %s", l.b.host.Addr, text)
+	if l.b.OnLog != nil {
+		l.b.OnLog(string(text))
+	}
 	return l.b.log.Write(line)
 }
 
