@@ -157,7 +157,8 @@ func TestV17DeleteRecordsCommandFreesAFullClusterWithAnUncommittedTail(t *testin
 		s.Await("a leader has records above its high watermark", func() bool {
 			return bt.Dial(s.T, leader.Addr).ListOffset(p.Topic, 0, -1).ErrorCode == kerr.OffsetNotAvailable.Code
 		})
-		_, err := s.command("topic", "delete-records", p.Topic.Name, "--before", bt.Pick("end", "time:2100-01-01T00:00:00Z"), "--broker", leader.Addr)
+		_, err := s.command("topic", "delete-records", p.Topic.Name, "--before", bt.Pick("end", "time:2100-01-01T00:00:00Z"),
+			"--broker", leader.Addr)
 		s.Check(err)
 		s.resumes(p)
 	})

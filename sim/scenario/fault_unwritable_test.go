@@ -164,7 +164,8 @@ func TestV53OnlyReplicaGoesOnWithTheFilesThatItHas(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
 		n := s.Nodes[0]
 		s.StartAlone()
-		written, fresh := lab.WireClient{T: s.T, Node: n, Topic: s.NewTopic(s.T, nil, []int32{n.ID})}, lab.WireClient{T: s.T, Node: n, Topic: s.NewTopic(s.T, nil, []int32{n.ID})}
+		written := lab.WireClient{T: s.T, Node: n, Topic: s.NewTopic(s.T, nil, []int32{n.ID})}
+		fresh := lab.WireClient{T: s.T, Node: n, Topic: s.NewTopic(s.T, nil, []int32{n.ID})}
 		written.Commit()
 		end := noInodes.begin(n)
 		lab.Sees(s.T, "the Produce that needs a file", "56", fresh.Produce(-1, lab.OneRecord()).ErrorCode)

@@ -17,7 +17,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// AwaitOutput repeats get until its result matches all patterns.
+// awaitOutput repeats get until its result matches all patterns.
 func awaitOutput(t *testing.T, get func() string, patterns ...string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {

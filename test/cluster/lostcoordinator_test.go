@@ -75,7 +75,8 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	for _, n := range others {
 		listed := n.Request(t, kmsg.NewPtrListGroupsRequest(), 4).(*kmsg.ListGroupsResponse)
 		lab.Sees(t, "N51", fmt.Sprint(first.ID, 16, 16, 0, 0), findGroupCoordinator(t, n).NodeID,
-			n.NewMember(t, "g").Commit(8, topic, 9, nil), committed(lab.WireClient{T: t, Node: n, Topic: topic}, "g")[0], listed.ErrorCode, len(listed.Groups))
+			n.NewMember(t, "g").Commit(8, topic, 9, nil), committed(lab.WireClient{T: t, Node: n, Topic: topic}, "g")[0],
+			listed.ErrorCode, len(listed.Groups))
 	}
 	awaitAdminMatch(t, others[1], "/api/groups", `"lag":\s*4\b`)
 	carryOn := func(at *bt.Node, offset int64) {

@@ -44,7 +44,8 @@ func TestN10N15N30N31N32N33N34N36N37N49ReplicasLeaveAndReturn(t *testing.T) {
 	a.Restart(t)
 	at(a, strict).AwaitLeader(1)
 	conn := at(a, strict).Dial()
-	lab.Sees(t, "N31 latest, at v4, earliest", "78 5 0", conn.ListOffset(strict, 0, -1).ErrorCode, conn.ListOffsetV(4, strict, 0, -1).ErrorCode,
+	lab.Sees(t, "N31 latest, at v4, earliest", "78 5 0",
+		conn.ListOffset(strict, 0, -1).ErrorCode, conn.ListOffsetV(4, strict, 0, -1).ErrorCode,
 		conn.ListOffset(strict, 0, -2).ErrorCode)
 
 	a.Kill(t)

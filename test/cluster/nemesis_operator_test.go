@@ -99,7 +99,7 @@ func (m *nemesis) cloneFaults() []nemesisFault {
 	}}}
 }
 
-// RestoreSnapshot takes a snapshot of a running node's disk, and later restarts the node on it or on an earlier one.
+// restoreSnapshot takes a snapshot of a running node's disk, and later restarts the node on it or on an earlier one.
 func (m *nemesis) restoreSnapshot(n *brokertest.Node, disk *lab.Disk) (undo func()) {
 	if disk.SnapshotTime.IsZero() || m.random.IntN(2) == 0 {
 		disk.TakeSnapshot()

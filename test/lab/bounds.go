@@ -1,8 +1,6 @@
 package lab
 
-import (
-	"time"
-)
+import "time"
 
 // BeyondSession is long enough for a silent node to be fenced.
 const BeyondSession = 4 * time.Second

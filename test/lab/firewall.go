@@ -13,7 +13,7 @@ const (
 	WithReset = "reject with tcp reset"
 )
 
-// AddFirewalls gives each node an empty firewall, which heal empties again. It reports whether nftables is available.
+// AddFirewalls gives each node an empty firewall, which Heal empties again. It reports whether nftables is available.
 func (l *Lab) AddFirewalls() bool {
 	if !l.Isolated || l.firewalls {
 		return l.firewalls

@@ -108,7 +108,7 @@ func (l *Lab) ip(n *brokertest.Node) string {
 	return fmt.Sprintf("%s.%d", labSubnet, l.renumbered.Load()%10*20+n.ID)
 }
 
-// Drop loses the packets from one node to another until heal is called. They go to a MAC address that nobody has: unlike
+// Drop loses the packets from one node to another until Heal is called. They go to a MAC address that nobody has: unlike
 // a blackhole route, that gives the sender no error.
 func (l *Lab) Drop(from, to *brokertest.Node) {
 	l.ExecAt(from, "ip neigh replace %s dev eth0 lladdr 02:00:00:00:00:01 nud permanent", l.ip(to))

@@ -9,6 +9,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
+// Reassigned reports whether every partition of a reassignment was accepted.
 func Reassigned(resp *kmsg.AlterPartitionAssignmentsResponse) bool {
 	return resp.ErrorCode == 0 && !slices.ContainsFunc(resp.Topics, func(t kmsg.AlterPartitionAssignmentsResponseTopic) bool {
 		return slices.ContainsFunc(t.Partitions,
@@ -27,4 +28,5 @@ func SomeOf(perm func(int) []int, nodes []*bt.Node) (ids []int32) {
 // AdviceToRejoin matches the exit message that tells the operator to move a node's cluster state away.
 var AdviceToRejoin = regexp.MustCompile(`move \S+/meta (away|out of).*$`)
 
+// OldCopy names the fault that restores a node from a backup.
 const OldCopy = "old copy"
