@@ -2,13 +2,6 @@ package engine
 
 import "sync"
 
-const (
-	// journaledChunkMax is the size from which a chunk is not worth writing to the device twice.
-	journaledChunkMax = 64 << 10
-	// journaledRoundMax limits one write to the journal.
-	journaledRoundMax = 8 << 20
-)
-
 // groupCommitter is a goroutine that fsyncs chunks before they are published. One group commit covers all waiting chunks, while
 // the writers continue with others.
 //
@@ -72,12 +65,12 @@ func (y *groupCommitter) round() bool {
 // commit makes the chunks durable.
 func (y *groupCommitter) commit(chunks []*chunk) error {
 	y.group.reset()
-	room := int64(0)
+	t, room := &y.store.opts.Thresholds, int64(0)
 	if y.journals(chunks) {
-		room = journaledRoundMax
+		room = t.JournaledRoundMax
 	}
 	for _, c := range chunks {
-		if c.bytes < min(room, journaledChunkMax) && c.journalable() && c.followsDurable() {
+		if c.bytes < min(room, t.JournaledChunkMax) && c.journalable() && c.followsDurable() {
 			y.small, room = append(y.small, c), room-c.bytes
 			c.parts[0].segment.committed = c.parts[0].end // This round makes it so, or fails the store.
 		} else {

@@ -15,6 +15,7 @@ import (
 	"millrace/diskio/lsm"
 	"millrace/engine/tailcache"
 	"millrace/engine/topicconfig"
+	"millrace/internal/hotpath"
 	"millrace/internal/sys"
 	"millrace/perf"
 )
@@ -98,6 +99,8 @@ type Options struct {
 	JournalFileBytes int64
 	// JournalRoundMin is the number of shards from which a group commit uses the journal; default 3.
 	JournalRoundMin int
+	// Thresholds choose among the ways to write and to fsync.
+	Thresholds hotpath.Thresholds
 	// CheckClock makes Open fail with ErrClock if Now is more than a day before the newest append or more than a year after it.
 	// It keeps time-based retention and expiry from acting on a wrong clock.
 	CheckClock bool
@@ -162,6 +165,7 @@ func (o *Options) EnsureDefaults() {
 	fill(&o.CheckpointBytes, checkpointBytesDef)
 	fill(&o.CheckpointInterval, checkpointIntervalDef)
 	fill(&o.RetentionCheckInterval, retentionIntervalDef)
+	o.Thresholds.EnsureDefaults()
 	o.Upkeep.EnsureDefaults()
 }
 

@@ -10,10 +10,6 @@ import (
 // mistaking the failed write for a valid append.
 const tailGuard = 128
 
-// paddedWriteMin is the smallest write that is padded, so that partitions with small writes do not spend page cache and
-// writeback on padding.
-const paddedWriteMin = 4 << 10
-
 var zeros [ondisk.PaddingBytes]byte
 
 // zerosBehind returns the number of zero bytes to write after a part.
@@ -26,9 +22,9 @@ func (p *part) zerosBehind() int64 {
 // cheaper.
 func (p *part) padding() int64 {
 	aligned := (p.end + ondisk.PaddingBytes - 1) &^ (ondisk.PaddingBytes - 1)
-	config := p.segment.shard.config.Load()
+	store, config := p.segment.shard.store, p.segment.shard.config.Load()
 	switch {
-	case p.end-p.position < paddedWriteMin, p.end <= ondisk.PaddingFrom, !p.segment.shard.store.fs.LargeFolios():
+	case p.end-p.position < store.opts.Thresholds.PaddedWriteMin, p.end <= ondisk.PaddingFrom, !store.fs.LargeFolios():
 		return 0
 	case config.FlushMessages != math.MaxInt64, config.FlushInterval != math.MaxInt64: // each fsync would write the zeros
 		return 0

@@ -1,8 +1,5 @@
 package engine
 
-// roundAppendMax is the size from which a shard's write starts at once, so that large writes run in parallel.
-const roundAppendMax = 16 << 10
-
 // Round collects what one frame of replication does to many shards, so that their appends are written together and each event
 // loop is woken once. It belongs to one goroutine. The zero value is ready, and nothing waits longer than until End.
 type Round struct {
@@ -12,7 +9,7 @@ type Round struct {
 
 // AppendStored is Shard.AppendStored.
 func (r *Round) AppendStored(sh *Shard, stored []byte, done Completion) error {
-	if len(stored) >= roundAppendMax {
+	if len(stored) >= sh.store.opts.Thresholds.RoundAppendMax {
 		return sh.AppendStored(stored, done)
 	}
 	r.use(sh.store)

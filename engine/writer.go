@@ -13,11 +13,6 @@ import (
 const (
 	// writeOverhead is the fixed cost of a write, expressed as the number of bytes that could be copied in the same time.
 	writeOverhead = 16 << 10
-	// roundCostMax limits a round of writes to about 0.3 ms, so that producers get their acknowledgements while the writer
-	// continues.
-	roundCostMax = 1 << 20
-	// sharedCostMin is the smallest backlog that is worth waking another writer for.
-	sharedCostMin = 512 << 10
 
 	// stallAfter is how long other shards wait behind one write before a new goroutine takes over. Detection may take up to
 	// twice as long.
@@ -94,7 +89,7 @@ func (w *writer) run(shift int64) {
 	defer w.mu.Unlock()
 	for {
 		switch written := int64(len(w.round.shards)); {
-		case w.head < len(w.queue) && w.round.bytes+written*writeOverhead < roundCostMax:
+		case w.head < len(w.queue) && w.round.bytes+written*writeOverhead < w.store.opts.Thresholds.RoundCostMax:
 			if !w.writeNextLocked(shift, &own) {
 				return
 			}
@@ -160,7 +155,7 @@ func (w *writer) sleepLocked() bool {
 // shareLocked gives half of a long queue to the next idle writer.
 func (w *writer) shareLocked() {
 	backlog, writers := len(w.queue)-w.head, w.store.writers
-	if int64(backlog)*w.lastCost < sharedCostMin {
+	if int64(backlog)*w.lastCost < w.store.opts.Thresholds.SharedCostMin {
 		return
 	}
 	for i := 1; i < len(writers); i++ {

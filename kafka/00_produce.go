@@ -26,7 +26,7 @@ var errZstdVersion = fmt.Errorf("%w: zstd needs Produce version 7", recordbatch.
 
 // produceRequest is a Produce request whose appends are in progress. It is pooled per loop. It passes through these stages: the
 // frame is validated; a request with many partitions is charged to the memory budget, and waits if it does not fit; the
-// client's quota is charged; each batch is looked up, validated and submitted, on the loop up to loopWorkMax and on a worker
+// client's quota is charged; each batch is looked up, validated and submitted, on the loop up to LoopWorkMax and on a worker
 // beyond that; and the response is sent when Appended has been called for the last append.
 type produceRequest struct {
 	e       *exchange
@@ -41,7 +41,7 @@ type produceRequest struct {
 	topicsLeft     int         // Topics in rest, not counting the current one.
 	partitionsLeft int         // Partitions of the current topic in rest.
 	refusal        int16       // If set, every partition gets this code and nothing is appended.
-	work           int64       // The cost of appending so far; see loopWorkMax.
+	work           int64       // The cost of appending so far; see recordWork.
 	accepted       int64       // Bytes of accepted batches.
 	recordErrors   int         // The number of bad records listed so far.
 	throttled      int32       // The throttle time in milliseconds.
@@ -92,7 +92,8 @@ func (l *loop) produce(e *exchange) {
 		l.closeConn(e, "Produce request is malformed or has too many partitions")
 		return
 	}
-	if n := size.topics + size.partitions; n > wideRequest && !l.afford(e, int64(n)*producedPartitionBytes) {
+	n := size.topics + size.partitions
+	if n > l.server.thresholds.WideRequest && !l.afford(e, int64(n)*producedPartitionBytes) {
 		return
 	}
 	p := l.newProduce(e)

@@ -8,6 +8,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/engine/tailcache"
+	"millrace/internal/hotpath"
 	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/purgatory"
@@ -172,14 +173,13 @@ func (l *loop) attempt(f *fetchRequest) {
 		f.encode(&l.encoder)
 		l.sendFetch(f, f.reply)
 	default:
-		f.uncached = f.uncached || len(f.cached) > pollBatchesMax
+		f.uncached = f.uncached || len(f.cached) > f.thresholds().PollBatchesMax
 		f.releaseSpans()
 		l.poll(f)
 	}
 }
 
-// loopReplyMax is the largest response that an event loop encodes itself. That takes about a millisecond.
-const loopReplyMax = 2 << 20
+func (f *fetchRequest) thresholds() *hotpath.Thresholds { return f.loop.server.thresholds }
 
 // due reports whether f should be answered now, with total bytes available. A response takes each partition's records from one
 // segment or remote chunk, with a limited list of aborted transactions. If that has capped it, waiting would not add more

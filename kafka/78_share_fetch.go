@@ -120,7 +120,7 @@ func (f *shareRequest) offered(r *delivery.Reader) bool {
 // quota.
 func (f *shareRequest) limitReply() {
 	c, s := f.e.conn, f.loop.server
-	f.fetch.Bytes = min(f.maxBytes, loopReplyMax, c.credit(), max(int(s.replyRoom(c.net)/2), leastReply))
+	f.fetch.Bytes = min(f.maxBytes, s.thresholds.LoopReplyMax, c.credit(), max(int(s.replyRoom(c.net)/2), leastReply))
 	if most, limited := c.quota.Burst(cluster.ConsumerByteRate); limited {
 		f.fetch.Bytes = int(min(float64(f.fetch.Bytes), most))
 	}
@@ -175,7 +175,9 @@ func (l *loop) shareOnWorker(f *shareRequest, effort delivery.Effort) {
 	l.watchWorker(&f.wait, f.e.conn)
 	l.server.node.Work.Run(class, func() {
 		var needs delivery.Effort
-		q.During(func() { needs = f.take(&delivery.Reader{Pool: l.server.o.Pool}, effort) })
+		q.During(func() {
+			needs = f.take(&delivery.Reader{Pool: l.server.o.Pool, Thresholds: l.server.thresholds}, effort)
+		})
 		l.shares.Post(func() {
 			l.polls.Remove(&f.wait)
 			f.wait.Owner = f

@@ -77,10 +77,6 @@ func (l *loop) estimated(e *exchange, bytes int64, err error) {
 	l.work(e)
 }
 
-// wideRequest is the number of partitions above which a Produce or Fetch is charged for more than its frame. Below it, the
-// memory per partition is negligible.
-const wideRequest = 4096
-
 // afford charges the memory that a request on the loop needs in addition to its frame. It returns false if the request must
 // stop: either it can never fit and its connection was closed, or it does not fit now and will be restarted.
 func (l *loop) afford(e *exchange, bytes int64) bool {

@@ -14,15 +14,8 @@ import (
 // A shard's consumer cache is filled in two ways. A fetch near the end of the log stores the batches that it encoded, and marks
 // the cache as wanted. From then on, Produce copies in the batches whose records can be sent to consumers unchanged.
 
-const (
-	// cachedFetchVersion is the first version of Fetch that supports every codec, and so can carry any cached batch.
-	cachedFetchVersion = zstdFetchVersion
-	// nearEndBytes is how far behind a consumer may be and still fill the cache.
-	nearEndBytes = 4 << 20
-	// pollBatchesMax limits the cached batches that a long poll collects on each wakeup. Beyond it, the poll reads the segment
-	// instead, where checking for enough bytes takes constant time.
-	pollBatchesMax = 256
-)
+// cachedFetchVersion is the first version of Fetch that supports every codec, and so can carry any cached batch.
+const cachedFetchVersion = zstdFetchVersion
 
 func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
 	m := packed.Configured(topic)
@@ -32,7 +25,7 @@ func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
 // cacheProduced copies a submitted batch into the cache. Fetch does not see it until the high watermark has passed it, and a
 // failed write invalidates it. view must have been taken before the submission.
 func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records []byte, a *engine.Append) {
-	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate {
+	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate || !c.server.thresholds.Relays {
 		return
 	}
 	h := &a.Header
@@ -51,8 +44,8 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 
 // cacheEncoded offers the cache the batches in b, which a fetch encoded for the offsets [from, to). If cut is set, the last
 // batch may have been truncated to this consumer's limit and is left out.
-func (s *fetchSlot) cacheEncoded(b *perf.Buffer, from, to int64, cut bool) {
-	if !s.cache.Admits(cap(b.B)) || float64(s.upTo-to)*float64(len(b.B)) > nearEndBytes*float64(to-from) {
+func (f *fetchRequest) cacheEncoded(s *fetchSlot, b *perf.Buffer, from, to int64, cut bool) {
+	if !s.cache.Admits(cap(b.B)) || float64(s.upTo-to)*float64(len(b.B)) > float64(f.thresholds().NearEndBytes)*float64(to-from) {
 		return
 	}
 	for at := 0; at < len(b.B); {
@@ -94,8 +87,9 @@ func (f *fetchRequest) takeCached(c *fetchEncoder, s *fetchSlot) (bytes int, all
 
 // splicedBytes returns how much of the planned reply needs neither encoding nor copying.
 func (f *fetchRequest) splicedBytes() (bytes int) {
+	spliceMin := f.thresholds().SpliceBytesMin
 	for i := range f.cached {
-		if size := f.cached[i].Len(); size >= spliceBytesMin {
+		if size := f.cached[i].Len(); size >= spliceMin {
 			bytes += size
 		}
 	}

@@ -21,7 +21,7 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 	size := replyOverhead + len(f.names) + len(f.slots)*partitionOverhead + len(f.aborted)*abortedBytes
 	spare := f.smallBytes()
 	f.reply = c.pool.Get(size + spare)
-	w := replyWriter{b: f.reply.B, flexible: f.e.flexible(), splices: f.reply.Splices, spare: spare}
+	w := replyWriter{b: f.reply.B, flexible: f.e.flexible(), splices: f.reply.Splices, spare: spare, thresholds: f.thresholds()}
 	f.beginReply(&w)
 	f.hints = f.loop.server.leaderHints(f.e, fetchHintVersion)
 	topics := w.openCount(len(f.slots))
@@ -42,17 +42,18 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 
 // smallBytes returns the room to reserve in the reply's own buffer for records that are not worth a splice.
 func (f *fetchRequest) smallBytes() (bytes int) {
+	t := f.thresholds()
 	for i := range f.slots {
-		if size := f.slots[i].spanBytes; size < spliceBytesMin {
+		if size := f.slots[i].spanBytes; size < t.SpliceBytesMin {
 			bytes += size
 		}
 	}
 	for i := range f.cached {
-		if size := f.cached[i].Len(); size < spliceBytesMin {
+		if size := f.cached[i].Len(); size < t.SpliceBytesMin {
 			bytes += size
 		}
 	}
-	return min(bytes, f.maxBytes, copyBytesMax)
+	return min(bytes, f.maxBytes, t.CopyBytesMax)
 }
 
 func (f *fetchRequest) beginReply(w *replyWriter) {

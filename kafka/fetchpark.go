@@ -62,7 +62,10 @@ type parkedPartition struct {
 // park parks the partitions that had no news for f, whose response is complete.
 func (l *loop) park(f *fetchRequest) {
 	c := f.e.conn
-	if f.session == nil || f.wide || f.bytes == 0 || !f.terms.waits || c.net.Closed() || l.pollSlots+len(f.slots) > pollSlotsMax {
+	if f.session == nil || f.wide || f.bytes == 0 || !f.terms.waits || !f.thresholds().Parks {
+		return
+	}
+	if c.net.Closed() || l.pollSlots+len(f.slots) > pollSlotsMax {
 		return
 	}
 	p := c.parking

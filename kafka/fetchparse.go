@@ -60,13 +60,12 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 		return fetchMalformed
 	}
 	partitions += l.server.sessions.Follows(id)
-	if partitions > wideRequest &&
-		!l.afford(f.e, int64(partitions)*fetchedPartitionBytes) {
+	f.wide = partitions > l.server.thresholds.WideRequest
+	if f.wide && !l.afford(f.e, int64(partitions)*fetchedPartitionBytes) {
 		return fetchNotNow
 	}
 	f.slots = slices.Grow(f.slots, partitions) // Growing by append would leave as much again in garbage.
 	f.rack = l.server.knownRack(rack)
-	f.wide = partitions > wideRequest
 	f.topics, f.sessionID, f.sessionEpoch = topics, id, epoch
 	return fetchReady
 }

@@ -11,9 +11,6 @@ import (
 	"millrace/perf"
 )
 
-// pieceBytes is how much of a span is encoded into one buffer, so that replies of any size reuse the same pooled buffers.
-const pieceBytes = 1 << 20
-
 // zstdFetchVersion is the first version of Fetch that may carry zstd (KIP-110).
 const zstdFetchVersion = 10
 
@@ -30,7 +27,9 @@ type fetchEncoder struct {
 	compresses bool                   // Whether the current partition needs the compressor.
 }
 
-func (c *fetchEncoder) init(pool *perf.Pool) { c.pool, c.compressor.Pool = pool, pool }
+func (c *fetchEncoder) init(s *Server) {
+	c.pool, c.compressor.Pool, c.in.Thresholds = s.o.Pool, s.o.Pool, s.thresholds
+}
 
 // RunGuarded implements engine.Guarded. Encoding needs the guard because it reads memory-mapped bytes.
 func (c *fetchEncoder) RunGuarded() (err error) {
@@ -94,12 +93,12 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 	if c.compresses {
 		c.compressor.Method = packed.Configured(s.found.Config)
 	}
-	in, span := &c.in, s.span.Bytes()
+	in, span, t := &c.in, s.span.Bytes(), f.thresholds()
 	in.AtBlock, in.Header = s.span.AtBlock, s.span.Header
 	in.Identity, in.From = s.found.Shard.Identity(), s.spanOffset
-	window, streams, before := pieceBytes, !c.compresses && f.streams(s), s.recordBytes
+	window, streams, before := t.PieceBytes, !c.compresses && f.streams(s), s.recordBytes
 	if streams {
-		window = streamHeadBytes
+		window = t.StreamHeadBytes
 	}
 	for {
 		end := min(at+window, len(span))
@@ -112,7 +111,7 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 			window *= 2
 		case err != nil || c.result.Consumed == 0:
 			return at, err
-		case streams && s.recordBytes-before >= streamHeadBytes/8: // Enough to estimate the ratio of encoded to stored size.
+		case streams && s.recordBytes-before >= t.StreamHeadBytes/8: // Enough to estimate the ratio of encoded to stored size.
 			f.leaveHole(c, s, at, s.recordBytes-before)
 			return at, nil
 		}
@@ -137,6 +136,6 @@ func (f *fetchRequest) encodePiece(c *fetchEncoder, s *fetchSlot, stored []byte)
 	f.bytes += len(b.B)
 	f.records += result.Records
 	cut := in.MaxBytes < len(stored) && result.Consumed < len(stored) && result.NextOffset < in.UpTo
-	s.cacheEncoded(b, in.From, result.NextOffset, cut)
+	f.cacheEncoded(s, b, in.From, result.NextOffset, cut)
 	return nil
 }

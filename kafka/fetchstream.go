@@ -2,7 +2,7 @@ package kafka
 
 import (
 	"millrace/engine"
-	"millrace/engine/model"
+	"millrace/internal/hotpath"
 	"millrace/kafka/recordbatch"
 	"millrace/perf"
 )
@@ -15,10 +15,6 @@ import (
 // Kafka does at its byte limits. Clients discard such a batch. No lease is held between pieces. If the log cannot be read
 // further, the hole is padded with a synthetic truncated batch, and the next fetch loads the pages or reports the error.
 const (
-	streamReplyMin   = loopReplyMax
-	streamSpanMin    = 512 << 10
-	streamHeadBytes  = model.BlockPayloadTarget + 4<<10
-	streamPieceBytes = 512 << 10
 	// streamPadMax is the largest remainder of a hole that is padded rather than filled by verifying another block.
 	streamPadMax = 4 << 10
 	// streamRecordMax limits the mean record size for streaming, and so the bytes that a truncated batch wastes.
@@ -44,19 +40,20 @@ type fetchStream struct {
 // streams reports whether the span of s is sent while it is encoded. A loaded span does not count as resident on a file system that
 // cannot tell, and all of its hole would be padding.
 func (f *fetchRequest) streams(s *fetchSlot) bool {
-	h := &s.span.Header
-	if f.planned <= streamReplyMin || f.wide || s.spanBytes < streamSpanMin || h.Packed() || s.span.Borrowed() {
+	h, t := &s.span.Header, f.thresholds()
+	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || h.Packed() || s.span.Borrowed() {
 		return false
 	}
 	perOffset := float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)
-	return perOffset <= streamRecordMax && perOffset*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+nearEndBytes) && s.span.Resident()
+	return perOffset <= streamRecordMax && perOffset*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+t.NearEndBytes) &&
+		s.span.Resident()
 }
 
 // streamedBytes estimates how much of the planned response will be encoded while it is sent.
 func (f *fetchRequest) streamedBytes() (bytes int) {
 	for i := range f.slots {
 		if s := &f.slots[i]; f.streams(s) {
-			bytes += s.spanBytes - streamHeadBytes
+			bytes += s.spanBytes - f.thresholds().StreamHeadBytes
 		}
 	}
 	return bytes
@@ -88,7 +85,7 @@ func (t *fetchStream) Next() (b *perf.Buffer) {
 		t.conn.quota.During(func() { b = t.encode(s) })
 	}
 	if b == nil {
-		b = f.loop.encoder.pool.Get(min(h.bytes, streamPieceBytes))
+		b = f.loop.encoder.pool.Get(min(h.bytes, f.thresholds().StreamPieceBytes))
 	}
 	if len(b.B) == 0 || h.bytes-len(b.B) <= streamPadMax && h.bytes <= cap(b.B) {
 		records := len(b.B)
@@ -115,11 +112,11 @@ func (h *hole) pad(b []byte) []byte {
 }
 
 // lease reads the next piece of the hole of s into its span, and reports whether that piece is resident.
-func (s *fetchSlot) lease() bool {
+func (s *fetchSlot) lease(t *hotpath.Thresholds) bool {
 	h, reader := &s.hole, s.found.Shard.Reader()
 	read := func(bytes int) bool { return reader.Read(&s.span, h.offset, s.upTo, bytes) == nil && s.span.Resident() }
 	// It asks for a little more than the hole, since records are larger when they are stored. That excess may be on disk.
-	wanted := min(h.bytes+streamHeadBytes, streamPieceBytes)
+	wanted := min(h.bytes+t.StreamHeadBytes, t.StreamPieceBytes)
 	return read(wanted) || h.loaded > 0 && h.loaded < wanted && read(h.loaded)
 }
 
@@ -127,10 +124,10 @@ func (s *fetchSlot) lease() bool {
 func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	l, h, shard := t.request.loop, &s.hole, s.found.Shard
 	defer s.span.Release()
-	if !s.lease() {
+	if !s.lease(l.server.thresholds) {
 		return nil
 	}
-	if s.span.Len() > loopReplyMax {
+	if s.span.Len() > l.server.thresholds.LoopReplyMax {
 		return nil // A huge record must be encoded on a worker.
 	}
 	if now := shard.State(); now.LeaderEpoch != s.state.LeaderEpoch || now.HighWatermark < s.upTo || now.LogStart > h.offset {
@@ -138,7 +135,7 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	}
 	c := &l.encoder
 	c.in = recordbatch.Input{Span: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: shard.Identity(),
-		From: h.offset, UpTo: s.upTo, MaxBytes: h.bytes, AtLeastOne: true, NoZstd: t.noZstd}
+		From: h.offset, UpTo: s.upTo, MaxBytes: h.bytes, AtLeastOne: true, NoZstd: t.noZstd, Thresholds: l.server.thresholds}
 	b := c.pool.Get(s.span.Len())
 	c.dst, c.compresses = b.B, false
 	err := engine.Guard(c)

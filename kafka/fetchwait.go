@@ -19,9 +19,8 @@ const (
 	pollSlotsMax  = 1 << 18
 	pollSlotsFree = 16 // A poll this small may always wait, since the requests per connection are limited.
 
-	// A poll with more partitions than this is retried on a timer, because watching them all would take an event loop too long.
-	watchedSlotsMax = 1 << 14
-	unwatchedRetry  = 100 * time.Millisecond
+	// unwatchedRetry is how often a poll is retried that has too many partitions to watch.
+	unwatchedRetry = 100 * time.Millisecond
 
 	// In a cluster every poll is also retried on a timer, because no event signals that a lease expired or a follower left the
 	// ISR.
@@ -44,7 +43,7 @@ func (l *loop) poll(f *fetchRequest) {
 	l.pollSlots += len(f.slots)
 	l.keys = l.keys[:0]
 	watched, until := f.slots, f.deadline
-	if len(watched) > watchedSlotsMax {
+	if len(watched) > f.thresholds().WatchedSlotsMax {
 		watched, until = nil, min(until, l.now()+int64(unwatchedRetry))
 	} else if l.server.node.Clustered() {
 		until = min(until, l.now()+int64(roleRetry))
@@ -197,7 +196,7 @@ func (f *fetchRequest) encoders(total int) work.Class {
 	switch {
 	case f.compresses():
 		return work.Busy
-	case total-f.splicedBytes()-f.streamedBytes() > loopReplyMax:
+	case total-f.splicedBytes()-f.streamedBytes() > f.thresholds().LoopReplyMax:
 		return work.Replies
 	}
 	return work.Ordinary

@@ -3,18 +3,13 @@ package kafka
 import (
 	"encoding/binary"
 
+	"millrace/internal/hotpath"
 	"millrace/kafka/wire"
 	"millrace/perf"
 )
 
-const (
-	// spliceBytesMin is the size from which records are sent from their own buffer. Below it, copying is cheaper.
-	spliceBytesMin = 4 << 10
-	// pinnedRatioMax bounds the memory that an unread reply keeps alive, as a multiple of its size.
-	pinnedRatioMax = 4
-	// copyBytesMax bounds a buffer in which small pieces are collected.
-	copyBytesMax = 256 << 10
-)
+// pinnedRatioMax bounds the memory that an unread reply keeps alive, as a multiple of its size.
+const pinnedRatioMax = 4
 
 // replyWriter appends to a reply whose counts are known only afterwards.
 type replyWriter struct {
@@ -24,6 +19,8 @@ type replyWriter struct {
 	spare    int          // The room left in b for copied records.
 	copies   *perf.Buffer // Collects small pieces once spare is used up; splices holds the reference.
 	copied   int
+
+	thresholds *hotpath.Thresholds // Only appendRecords needs them.
 }
 
 // count is a placeholder for an array length that is filled in later.
@@ -72,7 +69,7 @@ func (w *replyWriter) appendRecords(pool *perf.Pool, pieces []perf.Piece, bytes 
 	w.b = wire.AppendArrayLength(w.b, bytes, w.flexible)
 	for _, p := range pieces {
 		switch size := p.Len(); {
-		case p.Buffer == nil || size >= spliceBytesMin && size*pinnedRatioMax >= cap(p.Buffer.B):
+		case p.Buffer == nil || size >= w.thresholds.SpliceBytesMin && size*pinnedRatioMax >= cap(p.Buffer.B):
 			w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: p})
 			continue
 		case size <= w.spare:
@@ -91,7 +88,7 @@ func (w *replyWriter) spliceCopy(pool *perf.Pool, records []byte) {
 	last := len(w.splices) - 1
 	switch b := w.copies; {
 	case b == nil || cap(b.B)-len(b.B) < len(records):
-		w.copies = pool.Get(max(len(records), min(w.copied, copyBytesMax)))
+		w.copies = pool.Get(max(len(records), min(w.copied, w.thresholds.CopyBytesMax)))
 		w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: perf.Piece{Buffer: w.copies}})
 	case w.splices[last].Buffer != b || w.splices[last].At != len(w.b):
 		b.Share()

@@ -51,8 +51,8 @@ func newLoop(s *Server) *loop {
 	l.inbox = s.node.NewInbox(l.wake)
 	l.reader = fetchReader{server: s, lookup: &l.lookup, seen: make(map[fetchsession.Key]int)}
 	l.producer = newProducer(s, l)
-	l.encoder.init(s.o.Pool)
-	l.shares.loop, l.shares.reader.Pool = l, s.o.Pool
+	l.encoder.init(s)
+	l.shares.loop, l.shares.reader.Pool, l.shares.reader.Thresholds = l, s.o.Pool, s.thresholds
 	l.polls = purgatory.NewSet(func(sh *engine.Shard) { sh.Unwatch(l.inbox.Index) })
 	return l
 }

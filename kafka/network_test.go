@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/internal/hotpath"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/netio"
@@ -138,7 +139,8 @@ func TestWideFetchEndsBesideProduce(t *testing.T) {
 	n := newNetworkTest(t)
 	n.create("t", 1)
 	release := n.hold(work.Busy)
-	n.send(fetchOften("t", wideRequest+1, 500*time.Millisecond), produceToNone(loopWorkMax/partitionWork+1), produceToNone(1))
+	n.send(fetchOften("t", hotpath.Defaults().WideRequest+1, 500*time.Millisecond),
+		produceToNone(int32(hotpath.Defaults().LoopWorkMax)/partitionWork+1), produceToNone(1))
 	n.receive(1)
 	equal(n.handlerTest, "produces on workers", n.s.Metrics().ProducesLeft.Load(), 1)
 	equal(n.handlerTest, "produces that were answered", n.s.Metrics().Requests[keyProduce].Count.Load(), 0)
@@ -151,7 +153,7 @@ func TestWideFetchOfPeerThatGoes(t *testing.T) {
 	n := newNetworkTest(t)
 	n.create("t", 1)
 	release := n.hold(work.Large)
-	n.send(fetchOften("t", wideRequest+1, time.Hour))
+	n.send(fetchOften("t", hotpath.Defaults().WideRequest+1, time.Hour))
 	if err := n.CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +185,7 @@ func TestWideFetchBehindOthers(t *testing.T) {
 
 // A client over its quota gets no records, however many partitions it asks for, and a session that it closes is removed.
 func TestFetchOverQuota(t *testing.T) {
-	for _, times := range []int{1, wideRequest + 1} {
+	for _, times := range []int{1, hotpath.Defaults().WideRequest + 1} {
 		n := newNetworkTest(t)
 		n.create("t", 1)
 		req := fetchOften("t", times, 0)

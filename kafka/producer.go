@@ -21,16 +21,11 @@ import (
 // Appending a request costs work for each of its bytes, and for each byte that they decompress to. An event loop does a few
 // milliseconds of that work per request, and leaves the rest to a worker of class work.Busy. Later requests on the connection
 // wait, so that batches stay in order.
+//
+// The unit of work is about a nanosecond: one per uncompressed byte, plus these for each record and partition.
 const (
-	// loopWorkMax limits the work that a loop does for one request, in units of about a nanosecond: one per uncompressed byte,
-	// plus recordWork per record and partitionWork per partition.
-	loopWorkMax   = 4 << 20
 	recordWork    = 64
 	partitionWork = 1024
-	// loopDecodedMax is the largest decompressed batch that a loop handles; clients that count uncompressed bytes stay within
-	// it. loopPackedMax is the largest compressed batch that a loop tries, since a larger one would rarely fit loopDecodedMax.
-	loopDecodedMax = 1 << 20
-	loopPackedMax  = 256 << 10
 )
 
 // errNotOnLoop means that a batch must be appended by a worker.
@@ -55,6 +50,7 @@ func newProducer(s *Server, l *loop) *producer {
 		c.lookup = &l.lookup
 	}
 	c.decoder = recordbatch.NewDecoder(s.o.Pool, c.charge)
+	c.decoder.SetThresholds(s.thresholds)
 	return c
 }
 
@@ -102,7 +98,7 @@ func (c *producer) partition(p *produceRequest) bool {
 	records, _ := p.rest.NullableBytes()
 	p.rest.SkipTags()
 	p.work += partitionWork
-	if c.loop != nil && p.work > loopWorkMax {
+	if c.loop != nil && p.work > c.server.thresholds.LoopWorkMax {
 		return false
 	}
 	t, first := &p.topics[len(p.topics)-1], &p.e.conn.first
@@ -176,7 +172,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if to.UnderMinISR && a.RequireHighWatermark {
 		return node.ErrUnderMinISR
 	}
-	if c.loop != nil && (p.work+int64(len(records)) > loopWorkMax || shard.Occupied()) {
+	if c.loop != nil && (p.work+int64(len(records)) > c.server.thresholds.LoopWorkMax || shard.Occupied()) {
 		return errNotOnLoop
 	}
 	batch := &c.batch
@@ -242,19 +238,19 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 
 // open opens and prepares the decoder on c.batch and counts the work. On a loop it may return errNotOnLoop.
 func (c *producer) open(p *produceRequest, s *produceSlot) error {
-	batch, limits := &c.batch, &c.limits
+	batch, limits, t := &c.batch, &c.limits, c.server.thresholds
 	records := int64(batch.Count) * recordWork
 	if c.loop != nil {
 		compressed, packs := batch.Codec() != model.CodecNone, limits.Pack.Codec != model.CodecNone
 		changesCodec := packs && limits.Pack.Codec != batch.Codec()
-		if p.work+records >= loopWorkMax || compressed && len(batch.Records) > loopPackedMax || changesCodec {
+		if p.work+records >= t.LoopWorkMax || compressed && len(batch.Records) > t.LoopPackedMax || changesCodec {
 			return errNotOnLoop
 		}
-		most := int64(loopDecodedMax)
+		most := t.LoopDecodedMax
 		if packs {
 			most *= 2 // the records are only validated
 		}
-		most = min(most, loopWorkMax-p.work-records)
+		most = min(most, t.LoopWorkMax-p.work-records)
 		if most < limits.DecodedBytesMax {
 			limits.UnpackBytesMax = most
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/hotpath"
 	"millrace/internal/logs"
 	"millrace/kafka/adminapi"
 	"millrace/kafka/coordinator"
@@ -29,6 +30,7 @@ const keyMax = 128
 type Server struct {
 	o            Options
 	node         *node.Node
+	thresholds   *hotpath.Thresholds // the node's
 	table        [keyMax]*api
 	loops        []*loop
 	sessions     *fetchsession.Cache
@@ -71,7 +73,7 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{o: o, node: o.Node, started: time.Now(), ctx: ctx, cancel: cancel,
+	s := &Server{o: o, node: o.Node, thresholds: &o.Node.Thresholds, started: time.Now(), ctx: ctx, cancel: cancel,
 		sessions: fetchsession.NewCache(o.Node.Config.FetchSessionSlots)}
 	s.serving, s.stopServing = context.WithCancel(ctx)
 	s.partitionCatchUp = &catchUp{server: s, waitMax: partitionCatchUpMax}
@@ -80,7 +82,7 @@ func New(o Options) (*Server, error) {
 	s.producers.New = func() any { return newProducer(s, nil) }
 	s.encoders.New = func() any {
 		c := new(fetchEncoder)
-		c.init(o.Pool)
+		c.init(s)
 		c.in.Yields = true
 		return c
 	}

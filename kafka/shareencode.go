@@ -40,13 +40,15 @@ func (l *loop) sendShare(f *shareRequest) {
 
 // encode builds the response of either API. splits is the number of extra acquired ranges that batchSize causes.
 func (f *shareRequest) encode(throttle int32, splits int) *perf.Buffer {
-	s, spare := f.loop.server, min(f.fetch.Size(), copyBytesMax)
-	if len(f.slots) == 1 && spare >= spliceBytesMin {
+	s := f.loop.server
+	spare := min(f.fetch.Size(), s.thresholds.CopyBytesMax)
+	if len(f.slots) == 1 && spare >= s.thresholds.SpliceBytesMin {
 		spare = 0
 	}
 	ranges := len(f.fetch.Acquired) + splits
 	reply := s.o.Pool.Get(replyOverhead + len(f.message) + len(f.slots)*sharePartitionBytes + ranges*acquiredRangeBytes + spare)
-	w := replyWriter{b: wire.BeginReply(reply.B, f.e.correlation, true), flexible: true, splices: reply.Splices, spare: spare}
+	w := replyWriter{b: wire.BeginReply(reply.B, f.e.correlation, true), flexible: true, splices: reply.Splices, spare: spare,
+		thresholds: s.thresholds}
 	w.b = appendError(wire.AppendInt32(w.b, throttle), f.code, f.message)
 	if f.fetches || f.e.version >= shareRenewVersion {
 		lockMillis := int32(0)

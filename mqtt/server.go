@@ -101,6 +101,7 @@ func (s *Server) start() error {
 			IdleTimeout:      math.MaxInt64,
 			SlowTimeout:      n.Config.SlowReader,
 			HandshakeTimeout: n.Settings().HandshakeTimeout(),
+			Thresholds:       n.Thresholds,
 		}
 		for _, listener := range s.options.Listeners {
 			listener.Framing, listener.ReadToEnd = packet.Framing, true

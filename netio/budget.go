@@ -3,6 +3,8 @@ package netio
 import (
 	"sync"
 	"sync/atomic"
+
+	"millrace/internal/hotpath"
 )
 
 // budget limits the bytes in flight across all connections. It never refuses permanently: a connection that does not fit is
@@ -57,7 +59,7 @@ type waitNode struct {
 
 // unaskedBytesMax is the most that one loop can charge beyond the chunk that it reserved. The excess is the room for a frame
 // whose remainder is too small to be read directly.
-const unaskedBytesMax = 2 * directBytesMin
+const unaskedBytesMax = 2 * hotpath.DirectReadDefault
 
 // postedPerLoop limits the frames that a loop is told to read in one round while there are slow senders. Every step of another
 // client's request takes a round, which would otherwise grow with the crowd.

@@ -10,11 +10,7 @@ const (
 	// chunkBytes is the size of a loop's read buffer, and so the most input that is stashed for a paused connection. Larger
 	// reads gain nothing: 128, 256 and 512 KiB saved no CPU under saturated produce load.
 	chunkBytes = 64 << 10
-	// directBytesMin is the smallest remainder of a frame that is read straight into the frame's buffer. A smaller one is read
-	// into the loop's chunk along with the following frames, which is cheaper than a second system call.
-	directBytesMin = 16 << 10
-	// headReadBytes is the size of the first read if the previous frame was larger than the chunk. The next frame is then
-	// likely to be large too, and a short first read leaves more of it to be read directly instead of copied.
+	// headReadBytes is the size of the first read after a large frame.
 	headReadBytes = 1 << 10
 	// smallReadBytes is the most that is read without a budget reservation, before the frame's size is known.
 	smallReadBytes = 4 << 10
@@ -102,7 +98,8 @@ func (c *Conn) intake(t *turn) bool {
 		c.feedStash(t)
 		return true
 	}
-	if c.asm.gathering() && (c.admission == admissionGranted || c.muted() || c.asm.missing() >= directBytesMin) {
+	directMin := c.loop.server.options.Thresholds.DirectReadMin
+	if c.asm.gathering() && (c.admission == admissionGranted || c.muted() || c.asm.missing() >= directMin) {
 		return c.widen() && c.readDirect(t)
 	}
 	return c.admitted() && c.readChunk(t)
@@ -197,7 +194,7 @@ func (c *Conn) readChunk(t *turn) bool {
 	chunk := l.chunk
 	if c.readCharge == 0 {
 		chunk = chunk[:min(l.server.options.SmallFrameBytes, smallReadBytes)]
-	} else if !c.asm.gathering() && c.asm.last > chunkBytes {
+	} else if !c.asm.gathering() && c.asm.last > l.server.options.Thresholds.HeadReadFrom {
 		chunk = chunk[:headReadBytes]
 	}
 	n, ok := c.read(chunk)

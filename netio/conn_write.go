@@ -1,11 +1,6 @@
 package netio
 
-const (
-	// Replies shorter than gatherBytesMax are copied together into one write, which is cheaper than writev. Longer ones are
-	// written from their own buffers.
-	gatherBytesMax = 16 << 10
-	writeBytesMax  = 1 << 20
-)
+const writeBytesMax = 1 << 20
 
 // flush writes as much of the replies in sending as the socket accepts. The rest stays in its buffers, limited by
 // OutboundBytesMax, until the poller reports that the socket is writable.
@@ -76,16 +71,17 @@ func (l *Loop) join(slices [][]byte) []byte {
 	return l.joined
 }
 
-// gather returns the next bytes to send: part of one long reply, or several short ones copied together.
+// gather returns the next bytes to send: part of one long reply, or several short ones copied together, which is cheaper than
+// writev.
 func (c *Conn) gather() []byte {
-	x := c.sending.first
+	x, short := c.sending.first, c.loop.server.options.Thresholds.GatheredReplyMax
 	head := x.reply.B[c.sentBytes:]
-	if x.next == nil || len(head) >= gatherBytesMax {
+	if x.next == nil || len(head) >= short {
 		return head[:min(len(head), writeBytesMax)]
 	}
 	out := append(c.loop.outChunk[:0], head...)
 	for x = x.next; x != nil; x = x.next {
-		if len(x.reply.Splices) > 0 || len(x.reply.B) >= gatherBytesMax || len(out)+len(x.reply.B) > cap(out) {
+		if len(x.reply.Splices) > 0 || len(x.reply.B) >= short || len(out)+len(x.reply.B) > cap(out) {
 			break
 		}
 		out = append(out, x.reply.B...)

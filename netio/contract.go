@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"millrace/internal/hotpath"
 	"millrace/perf"
 )
 
@@ -76,6 +77,8 @@ type Options struct {
 
 	HandshakeTimeout time.Duration // from accept to the end of the TLS handshake; default 10 s
 	HandshakesMax    int           // TLS handshakes in progress; more wait unread; default 1,000
+
+	Thresholds hotpath.Thresholds
 
 	Pool    *perf.Pool
 	Logger  *slog.Logger

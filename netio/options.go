@@ -34,6 +34,7 @@ func (o *Options) EnsureDefaults() {
 	setDefault(&o.DrainStallTimeout, 250*time.Millisecond)
 	setDefault(&o.HandshakeTimeout, 10*time.Second)
 	setDefault(&o.HandshakesMax, 1000)
+	o.Thresholds.EnsureDefaults()
 	o.Listeners = slices.Clone(o.Listeners)
 	for i := range o.Listeners {
 		n := &o.Listeners[i]

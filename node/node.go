@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/internal/hotpath"
 	"millrace/internal/logs"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -38,7 +39,8 @@ type Options struct {
 	Peers      *peer.Network  // nil for a standalone broker
 	Bucket     *backup.Bucket // nil without an object store
 	Logger     *slog.Logger
-	Audit      *slog.Logger // default: Logger
+	Audit      *slog.Logger       // default: Logger
+	Thresholds hotpath.Thresholds // for replication and the protocols
 }
 
 // Node is the runtime state of one broker. It is safe for concurrent use.
@@ -81,6 +83,7 @@ type Node struct {
 
 // New returns a node whose shards match the cluster state and follow it until Close.
 func New(o Options) *Node {
+	o.Thresholds.EnsureDefaults()
 	n := &Node{Options: o, ID: o.Config.NodeID, static: o.Config, ProducerIDs: cluster.NewProducerIDs(o.Controller), Work: work.New()}
 	n.Quotas = quota.New(quota.Options{Rates: quota.Windows(o.Config.QuotaWindows),
 		Mutations: quota.Windows(o.Config.MutationWindows), Now: time.Now})

@@ -19,6 +19,7 @@ import (
 	"millrace/cmd/offline"
 	"millrace/engine"
 	"millrace/engine/tailcache"
+	"millrace/internal/hotpath"
 	"millrace/internal/logs"
 	"millrace/internal/sys"
 	"millrace/kafka"
@@ -47,14 +48,15 @@ const poolRetainBytesPerCPU = 4 << 20
 
 // Broker is a running broker.
 type Broker struct {
-	config  *config.Broker
-	program Program
-	log     *slog.Logger
-	levels  config.LogLevels // The levels from the settings, before any change by clients.
-	ready   atomic.Bool
-	synced  atomic.Bool // see caughtUp
-	start   starting
-	access  accessParts
+	config     *config.Broker
+	program    Program
+	thresholds hotpath.Thresholds
+	log        *slog.Logger
+	levels     config.LogLevels // The levels from the settings, before any change by clients.
+	ready      atomic.Bool
+	synced     atomic.Bool // see caughtUp
+	start      starting
+	access     accessParts
 
 	admin      *admin.Server
 	pool       *perf.Pool
@@ -101,7 +103,7 @@ type Program struct {
 func Open(ctx context.Context, settings *config.Broker, program Program, log *slog.Logger) (*Broker, error) {
 	pool := perf.NewPool(max(poolRetainBytes, poolRetainBytesPerCPU*int64(runtime.GOMAXPROCS(0))))
 	b := &Broker{config: settings, program: program, log: log, pool: pool, machine: cluster.NewMachine(),
-		cache: tailcache.New(settings.CacheBytes), groups: group.NewStore()}
+		cache: tailcache.New(settings.CacheBytes), groups: group.NewStore(), thresholds: hotpath.From(ctx)}
 	if err := b.open(ctx); err != nil {
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
@@ -182,7 +184,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 		Logger:   logs.For(b.log, "meta"), Watch: b.start.watch,
 	}
 	engineOptions := b.dirs.EngineOptions(b.config)
-	engineOptions.Cache = b.cache
+	engineOptions.Cache, engineOptions.Thresholds = b.cache, b.thresholds
 	engineOptions.Pool, engineOptions.Logger, engineOptions.Watch = b.pool, logs.For(b.log, "engine"), b.start.watch
 	engineOptions.CompactCommand = b.program.Compact
 	if sys.Simulated {
@@ -264,7 +266,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	}
 	b.node = node.New(node.Options{Bucket: b.objects.bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
 		Controller: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine),
-		Raft:       b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
+		Raft:       b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit, Thresholds: b.thresholds})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
@@ -292,6 +294,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 		OutboundBytesMax: b.config.OutboundBytesMax, ConnectionsMax: b.config.ConnectionsMax,
 		ConnectionsMaxPerAddress: cmp.Or(b.config.ConnectionsMaxPerAddress, -1), ConnectionsMaxOverrides: b.config.ConnectionsMaxOverrides,
 		IdleTimeout: orNever(b.config.ConnectionsMaxIdle), SlowTimeout: b.config.SlowReader, Pool: b.pool, Logger: logs.For(b.log, "netio"),
+		Thresholds: b.thresholds,
 	}
 	network.EnsureDefaults()
 	b.partitions = partition.Start(partition.Options{

@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/hotpath"
 	"millrace/kafka/recordbatch"
 	"millrace/node/queue"
 	"millrace/node/tier"
@@ -54,7 +55,8 @@ func (f *Fetch) Size() int {
 
 // Reader acquires and encodes records. It belongs to one goroutine at a time, and allocates nothing in the steady state.
 type Reader struct {
-	Pool *perf.Pool
+	Pool       *perf.Pool
+	Thresholds *hotpath.Thresholds
 
 	turn
 	span    engine.Span
@@ -289,7 +291,7 @@ func (r *Reader) widen(c *queue.Claim, next int64) {
 func (r *Reader) send(c *queue.Claim, upTo int64, content []byte) (err error) {
 	f, from := r.f, r.at
 	r.in = recordbatch.Input{AtBlock: r.span.AtBlock, Header: r.span.Header, Identity: r.p.found.Shard.Identity(),
-		From: from, UpTo: upTo, MaxBytes: f.Bytes, AtLeastOne: f.Size() == 0}
+		From: from, UpTo: upTo, MaxBytes: f.Bytes, AtLeastOne: f.Size() == 0, Thresholds: r.Thresholds}
 	r.reserve(min(max(r.span.Len(), len(content)+recordbatch.HeaderSize), f.Bytes))
 	before := f.Size()
 	if content != nil {

@@ -23,7 +23,7 @@ type Compressor struct {
 // AppendBatches is like the function AppendBatches, but compresses the batches. Control batches, empty batches and batches
 // whose compressed form would exceed MaxBytes are appended uncompressed. MaxBytes also limits each batch before compression.
 func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
-	e := encoding{in: in, start: len(dst), compressor: c, vector: perf.HasVectorKernels()}
+	e := encoding{in: in, start: len(dst), compressor: c, paths: pathsOf(in.Thresholds)}
 	e.compresses = c.Method.Codec != model.CodecNone && !(in.NoZstd && c.Method.Codec == model.CodecZstd)
 	c.reader.Pool = c.Pool
 	dst, err := e.run(dst, res)

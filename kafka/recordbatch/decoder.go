@@ -54,14 +54,14 @@ type Decoder struct {
 	packer   packed.Packer
 	kept     keptBody
 	record   model.Record
-	vector   bool // Whether the assembly kernels are used.
+	paths
 }
 
 // NewDecoder returns a decoder that decompresses into buffers from pool. charge is called with a size before memory is
 // allocated, and may return false to refuse it. It is called with a negative size when the memory is released. A nil charge
 // allows everything.
 func NewDecoder(pool *perf.Pool, charge func(bytes int64) bool) *Decoder {
-	d := &Decoder{pool: pool, charge: charge, vector: perf.HasVectorKernels()}
+	d := &Decoder{pool: pool, charge: charge, paths: pathsOf(nil)}
 	d.unpacker.Memory = packed.Memory{Pool: pool, Charge: charge}
 	return d
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"millrace/engine/model"
+	"millrace/internal/hotpath"
 	"millrace/perf"
 )
 
@@ -31,6 +32,8 @@ type Input struct {
 	// NoZstd is set if the consumer cannot read zstd, and PackedOnly if decoded records must be compressed. See
 	// NeedsCompressor.
 	NoZstd, PackedOnly bool
+	// Thresholds choose the fast paths; nil stands for the defaults.
+	Thresholds *hotpath.Thresholds
 }
 
 const yieldBytes = 128 << 10
@@ -55,7 +58,7 @@ type Result struct {
 // removed. If no record is left, an empty batch does that. A packed append is the exception: it is sent as one whole batch,
 // which may start below From.
 func AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
-	e := encoding{in: in, start: len(dst), vector: perf.HasVectorKernels()}
+	e := encoding{in: in, start: len(dst), paths: pathsOf(in.Thresholds)}
 	return e.run(dst, res)
 }
 
@@ -65,7 +68,7 @@ type encoding struct {
 	start      int // The length of dst at the start of the call.
 	compressor *Compressor
 	compresses bool // Whether decoded appends are compressed.
-	vector     bool // Whether the assembly kernels are used.
+	paths
 	// fused is the current block if it is verified while it is copied. bodySum is then the checksum of the batch's records.
 	fused   []byte
 	copier  perf.Copier
@@ -194,14 +197,11 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	return dst, true, nil
 }
 
-// fusedRecordMin is the mean record size from which a block is verified while it is copied. For smaller records it is cheaper
-// to use the assembly kernel and compute both checksums from the CPU's cache.
-const fusedRecordMin = 768
-
 // fuses parses the header of the block at the start of rest, and reports whether the block is complete and should be verified
 // while it is copied.
 func (e *encoding) fuses(b *model.BlockHeader, rest []byte) bool {
-	return e.vector && !e.compresses && b.Parse(rest) == nil && b.Size() <= len(rest) && uint64(b.Length) >= uint64(b.Count)*fusedRecordMin
+	return e.vector && !e.compresses && b.Parse(rest) == nil && b.Size() <= len(rest) &&
+		uint64(b.Length) >= uint64(b.Count)*e.fusedRecordMin
 }
 
 // plain appends the uncompressed batch of one block.
@@ -254,7 +254,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 		case e.records == 0:
 		case e.vector && e.fused == nil:
 			at, records = e.kernel(out[:end], at, records)
-		default:
+		case e.valueRuns:
 			at, records = e.values(out[:end], at, records)
 		}
 		if len(records) == 0 {

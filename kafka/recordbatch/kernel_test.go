@@ -82,7 +82,8 @@ func (f fences) encodeBoth(t *testing.T, in Input) error {
 	in.Span = f.input(in.Span)
 	encode := func(vector bool) (out []byte, res Result, err error) {
 		in := in
-		e := encoding{in: &in, vector: vector}
+		e := encoding{in: &in, paths: pathsOf(nil)}
+		e.vector = vector
 		out, err = e.run(f.output(min(in.MaxBytes, len(in.Span))), &res)
 		return bytes.Clone(out), res, err
 	}

@@ -38,7 +38,7 @@ func (d *Decoder) walkRecords(b *model.Builder, baseOffset int64) (maxTimestamp 
 		if d.vector && b != nil && count > 1 {
 			for w.kernel(b, count, d.limits.KeyRequired) {
 			}
-		} else if !d.limits.KeyRequired {
+		} else if d.valueRuns && !d.limits.KeyRequired {
 			w.values(b, count)
 		}
 		if w.index == count {

@@ -94,7 +94,8 @@ func (f *feed) takeFrame(frame []byte, first bool) error {
 	}
 	f.heard.Store(int64(h.echo))
 	f.limit.rate.Store(h.rate)
-	answers := f.lane == liveLane && f.takeTurn() // on the other lanes, pulls would wait for the disk
+	// On the other lanes, pulls would wait for the disk.
+	answers := f.lane == liveLane && f.r.o.Thresholds.ReceiverAnswers && f.takeTurn()
 	f.intake.Lock()
 	for in.Err() == nil && len(in.Rest()) > 0 {
 		if p := readPull(&in); in.Err() == nil {

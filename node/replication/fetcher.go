@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	framesMax   = 4 // frames per link whose records may be being written at once
-	dialTimeout = 700 * time.Millisecond
+	framesMax    = 4       // frames per link whose records may be being written at once
+	frameKeptMax = 8 << 20 // the largest buffer of a frame that is reused
+	dialTimeout  = 700 * time.Millisecond
 	// pullDelay is how long a pull waits to be batched with others, mainly those of the partitions whose records arrived in the
 	// same frame.
 	pullDelay = time.Millisecond
@@ -68,7 +69,7 @@ func (f *frame) release() {
 		return
 	}
 	<-from.room
-	if cap(f.bytes) <= bulkBytes {
+	if cap(f.bytes) <= frameKeptMax {
 		from.r.frames.Put(f)
 	}
 	from.sendNow()

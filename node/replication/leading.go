@@ -120,7 +120,7 @@ func (p *partition) LogMoved() {
 		return
 	}
 	for _, s := range p.seats {
-		if s.standing && s.feed.lane == liveLane && s.feed.takeTurn() {
+		if s.standing && s.feed.lane == liveLane && p.r.o.Thresholds.PublisherFrameMax > 0 && s.feed.takeTurn() {
 			p.turns = append(p.turns, s.feed)
 		}
 	}

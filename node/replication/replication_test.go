@@ -16,6 +16,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/engine/tailcache"
+	"millrace/internal/hotpath"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
@@ -168,7 +169,7 @@ func TestReplicationNeitherAllocatesNorProposes(t *testing.T) {
 	p := newPair(t)
 	leader, _ := p.start(t, 0), p.start(t, 1)
 	commands := p.commands.Load()
-	for _, size := range []int{100, copiedBytes} {
+	for _, size := range []int{100, hotpath.Defaults().CopiedRangeMax} {
 		value := make([]byte, size)
 		allocs := testing.AllocsPerRun(999, func() { must(0, leader.produce(value, true)) })
 		if allocs > 0 && !raceEnabled {
@@ -185,7 +186,7 @@ func TestFarBehindReplicaUsesTheBulkLaneAndReturns(t *testing.T) {
 	p := newPair(t)
 	leader := p.start(t, 0)
 	for range 5 {
-		must(0, leader.produce(make([]byte, bulkBytes/4), false))
+		must(0, leader.produce(make([]byte, hotpath.Defaults().BulkBytes/4), false))
 	}
 	r := p.start(t, 1).replicator
 	p.awaitEqual(t, 5)

@@ -14,6 +14,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/hotpath"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
@@ -30,7 +31,7 @@ const (
 	stripesMax   = 8  // links per lane and leader; more links mean smaller frames
 )
 
-// Options holds the dependencies of a Replicator. All but Tier are required.
+// Options holds the dependencies of a Replicator. All but Tier and Thresholds are required.
 type Options struct {
 	Session    cluster.Session
 	Config     config.Cluster
@@ -40,6 +41,7 @@ type Options struct {
 	Tier       Tier
 	Controller *cluster.Client
 	Logger     *slog.Logger
+	Thresholds hotpath.Thresholds
 }
 
 // Tier keeps a replica from leading while its log lacks records that are in the object store. *tier.Service implements it.
@@ -91,6 +93,7 @@ type Replicator struct {
 
 // New returns a replicator for a registered broker. The first Apply must name every topic.
 func New(o Options) *Replicator {
+	o.Thresholds.EnsureDefaults()
 	r := &Replicator{o: o, began: time.Now(), sweepNow: newSignal(), propose: newSignal(),
 		retry: newSignal(), stripes: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
 		feeds: map[*feed]bool{}, fetchers: map[route]*fetcher{}, nextStripe: map[int32]int{},

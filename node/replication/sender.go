@@ -12,13 +12,6 @@ import (
 	"millrace/node/replica"
 )
 
-const (
-	answerBytes = 1 << 20 // Limits an answer's records, and is the size at which a frame is sent. One append may exceed it.
-	bulkBytes   = 8 << 20
-	copiedBytes = 32 << 10 // Smaller ranges are copied into the frame, which is cheaper than a separate sendfile.
-	vectorBytes = 4 << 10  // Smaller cached appends are copied, which is cheaper than a separate writev element.
-)
-
 // sender builds the frames of one feed.
 type sender struct {
 	*feed
@@ -82,7 +75,7 @@ func (s *sender) addAnswers(mayWait bool) {
 		s.uncached = read{}
 		s.answered++
 	}
-	for ; s.answered < len(s.batch) && s.size < answerBytes; s.answered++ {
+	for ; s.answered < len(s.batch) && s.size < s.r.o.Thresholds.AnswerBytes; s.answered++ {
 		at := s.batch[s.answered]
 		if job, ok := s.plan(at); ok && job.shard == nil {
 			s.addBare(at, &job)
@@ -121,14 +114,14 @@ func (s *sender) plan(at *seat) (job read, ok bool) {
 		epoch:  p.state.LeaderEpoch,
 		from:   at.pull.Next,
 		upTo:   p.leader.ReadLimit(),
-		most:   answerBytes,
+		most:   s.r.o.Thresholds.AnswerBytes,
 	}
 	job.Marks = p.leader.Marks()
 	if job.Kind == replica.Records && job.from < job.upTo {
 		job.throttles = s.throttlesOf(p)
 		if job.throttles != [2]*throttle{} {
 			job.lane = throttledLane
-		} else if p.shard().Reader().Behind(job.from) > bulkBytes {
+		} else if p.shard().Reader().Behind(job.from) > s.r.o.Thresholds.BulkBytes {
 			job.lane = bulkLane
 		}
 		if job.lane <= s.lane { // otherwise the answer only redirects the follower to a slower lane
@@ -143,7 +136,7 @@ func (s *sender) plan(at *seat) (job read, ok bool) {
 			s.delay(at, min(wait, retryPause)) // the rate may be raised meanwhile
 			return job, false
 		}
-		job.most = min(job.most, t.step())
+		job.most = t.step(job.most)
 	}
 	at.standing = false
 	return job, true
@@ -179,7 +172,7 @@ func (s *sender) addCached(job *read) bool {
 	cache.Cache().Followers.HitBytes.Add(int64(run.Bytes))
 	s.announce(job, run.Bytes)
 	for _, b := range s.cached[first:] {
-		if b.Len() < vectorBytes {
+		if b.Len() < s.r.o.Thresholds.CopiedAppendMax {
 			s.buf = append(s.buf, b.Bytes()...)
 		} else {
 			s.addPart(peer.Part{Bytes: b.Bytes()})
@@ -234,7 +227,7 @@ func (s *sender) announce(job *read, bytes int) {
 func (s *sender) addLease(l *lease) {
 	fd, position, isFile := l.File()
 	size := l.Len()
-	if size == 0 || isFile && size < copiedBytes && s.copyRange(fd, position, size) {
+	if size == 0 || isFile && size < s.r.o.Thresholds.CopiedRangeMax && s.copyRange(fd, position, size) {
 		l.Release()
 		return
 	}
@@ -264,7 +257,7 @@ func (s *sender) copyRange(fd int, position int64, size int) bool {
 
 // tryFlush sends a small, complete frame without waiting, and reports whether all of it has left.
 func (s *sender) tryFlush() bool {
-	if len(s.parts) > 0 || len(s.buf) > copiedBytes || s.uncached.shard != nil {
+	if len(s.parts) > 0 || len(s.buf) > s.r.o.Thresholds.PublisherFrameMax || s.uncached.shard != nil {
 		return false
 	}
 	sent := len(s.buf) == 0 || s.conn.TrySend(s.buf)

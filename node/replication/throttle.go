@@ -19,8 +19,9 @@ type throttle struct {
 	at   time.Duration
 }
 
-func (t *throttle) step() int {
-	return int(min(float64(t.rate.Load())*throttleStep.Seconds(), answerBytes)) + 1
+// step returns the bytes of one answer under the throttle, up to most.
+func (t *throttle) step(most int) int {
+	return int(min(float64(t.rate.Load())*throttleStep.Seconds()+1, float64(most)))
 }
 
 // charge adds to the debt, and returns how long until it is paid.

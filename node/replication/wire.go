@@ -18,7 +18,7 @@ type lane uint8
 
 const (
 	liveLane lane = iota
-	bulkLane      // for followers more than bulkBytes behind
+	bulkLane      // for followers more than Thresholds.BulkBytes behind
 	throttledLane
 	lanes
 )

@@ -1,0 +1,24 @@
+package recordbatch
+
+import (
+	"millrace/internal/hotpath"
+	"millrace/perf"
+)
+
+// paths says which fast paths convert records. The general path gives the same bytes.
+type paths struct {
+	vector         bool // Whether the assembly kernels are used.
+	valueRuns      bool
+	fusedRecordMin uint64
+}
+
+// pathsOf returns the paths that t and the CPU allow. nil stands for the defaults.
+func pathsOf(t *hotpath.Thresholds) paths {
+	if t == nil {
+		t = new(hotpath.Defaults())
+	}
+	return paths{t.VectorKernels && perf.HasVectorKernels(), t.ValueRuns, uint64(t.FusedRecordMin)}
+}
+
+// SetThresholds replaces the default thresholds.
+func (d *Decoder) SetThresholds(t *hotpath.Thresholds) { d.paths = pathsOf(t) }
