@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// coveringSeeds is the least batch that must reach every rule but the rare ones.
+// coveringSeeds is the least batch that must reach every rule but the rare ones, and take every path.
 const coveringSeeds = 100
 
 // batch runs many seeds, replays some, and prints what they have done.
@@ -45,13 +45,15 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 	fmt.Println("\nclients:", formatCounts(sum(all, func(o outcome) map[string]int { return o.Counts })))
 	reached := sum(all, func(o outcome) map[string]int { return o.Rules })
 	fmt.Printf("\nrules that made a difference: %s\n\n", formatCounts(reached))
+	taken := seedsByPath(all)
+	fmt.Printf("seeds that took each path: %s\n\n", formatCounts(taken))
 	errs := []error{r.replay(ctx, all[:min(replays, seeds)])}
 	if r.coverage != nil {
 		_, err := r.coverage.report(all, filepath.Join(r.root, buildDir, "cover.out"))
 		errs = append(errs, err)
 	}
 	if seeds >= coveringSeeds && template == (job{test: randomTest}) {
-		errs = append(errs, checkReached(reached))
+		errs = append(errs, checkReached(reached), checkTaken(taken, all[0].Kernels))
 	}
 	fmt.Printf("%d of %d seeds have passed\n", len(all)-failed, len(all))
 	if failed > 0 {
@@ -92,6 +94,35 @@ func checkReached(counts map[string]int) error {
 	}
 	if missed != nil {
 		return fmt.Errorf("no seed has reached %q: the workloads or faults no longer lead there", missed)
+	}
+	return nil
+}
+
+// seedsByPath counts seeds, not passes, since that shows which paths a batch reaches only by luck.
+func seedsByPath(all []outcome) map[string]int {
+	seeds := map[string]int{}
+	for _, p := range paths {
+		if _, elsewhere := testedElsewhere[p.name]; !elsewhere {
+			seeds[p.name] = 0
+		}
+	}
+	for _, o := range all {
+		for name := range o.Paths {
+			seeds[name]++
+		}
+	}
+	return seeds
+}
+
+func checkTaken(seeds map[string]int, kernels bool) error {
+	var missed []string
+	for _, name := range slices.Sorted(maps.Keys(seeds)) {
+		if seeds[name] == 0 && (kernels || !slices.Contains(kernelPaths, name)) {
+			missed = append(missed, name)
+		}
+	}
+	if missed != nil {
+		return fmt.Errorf("no seed has taken the paths %q: the workloads or the drawn thresholds no longer lead there", missed)
 	}
 	return nil
 }

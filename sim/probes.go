@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"millrace/sim/overlay"
 )
@@ -38,18 +39,30 @@ func ruleNamed(name string) *rule {
 
 var packageClause = regexp.MustCompile(`(?m)^package \w+$`)
 
-// insertProbes adds the probes of all rules to the overlay.
+// insertProbes adds the probes of all rules and paths to the overlay.
 func insertProbes(o overlay.Overlay, root string) error {
 	for _, r := range rules {
-		path := filepath.Join(root, r.file)
-		_, imported := o[path]
 		probed := fmt.Sprintf(r.off, r.code, fmt.Sprintf("simprobe.Rule(%q)", r.name))
-		if err := o.Apply(root, overlay.Edit{File: r.file, Old: r.code, New: probed}); err != nil {
+		if err := insertProbe(o, root, overlay.Edit{File: r.file, Old: r.code, New: probed}); err != nil {
 			return fmt.Errorf("rule %q: %w; adapt sim/rules.go", r.name, err)
 		}
-		if !imported {
-			o[path] = packageClause.ReplaceAllString(o[path], `$0; import simprobe "millrace/sim/probe"`)
+	}
+	for _, p := range paths {
+		probed := fmt.Sprintf("if %s { simprobe.Path(%q) }; %s", p.when, p.name, p.code)
+		if err := insertProbe(o, root, overlay.Edit{File: p.file, Old: p.code, New: probed}); err != nil {
+			return fmt.Errorf("path %q: %w; adapt sim/paths.go", p.name, err)
 		}
+	}
+	return nil
+}
+
+func insertProbe(o overlay.Overlay, root string, e overlay.Edit) error {
+	const imported = `; import simprobe "millrace/sim/probe"`
+	if err := o.Apply(root, e); err != nil {
+		return err
+	}
+	if file := filepath.Join(root, e.File); !strings.Contains(o[file], imported) {
+		o[file] = packageClause.ReplaceAllString(o[file], "$0"+imported)
 	}
 	return nil
 }

@@ -1,5 +1,5 @@
-// Package probe counts how often rules of the broker take effect in a simulation, and switches one of them off. The calls are
-// not in the broker's source: sim/rules.go inserts them when the simulation is built.
+// Package probe counts how often rules of the broker take effect in a simulation, and switches one of them off. It also
+// counts the paths taken. The calls are not in the broker's source: sim/probes.go inserts them when the simulation is built.
 package probe
 
 import (
@@ -10,6 +10,7 @@ import (
 var (
 	off    = os.Getenv("MILLRACE_SIM_RULE_OFF")
 	counts = map[string]int{}
+	paths  = map[string]int{}
 )
 
 // Rule is called where the named rule makes a difference, and reports whether it is switched on.
@@ -20,3 +21,9 @@ func Rule(name string) bool {
 
 // Counts returns how often each rule has made a difference.
 func Counts() map[string]int { return maps.Clone(counts) }
+
+// Path is called where the named side of a fork is taken.
+func Path(name string) { paths[name]++ }
+
+// Paths returns how often each path was taken.
+func Paths() map[string]int { return maps.Clone(paths) }

@@ -16,6 +16,8 @@ type Run struct {
 	Faults   map[string]int // how many of each kind were injected
 	Counts   map[string]int // what the clients have done
 	Rules    map[string]int // how often each rule has made a difference
+	Paths    map[string]int // how often each path was taken
+	Kernels  bool           // whether the CPU has the vector kernels
 
 	Covered map[string][]byte `json:",omitempty"` // see package cover
 }
