@@ -112,10 +112,16 @@ var testedElsewhere = map[string][2]string{
 	// The simulated disk has neither io_uring nor descriptors.
 	"write: io_uring":             {"diskio", "TestK12ShortResultsAreRepeated"},
 	"fsync: a batch in io_uring":  {"diskio", "TestK12SyncErrors"},
-	"fsync: a batch on threads":   {"diskio", "TestFailedPlainSyncIsNotRetried"},
+	"fsync: a batch on threads":   {"diskio", "TestSuite"},
 	"fsync: O_DIRECT in io_uring": {"diskio", "TestWriteThrough"},
 	"replicate: a range copied":   {"node/replication", "TestReplicationNeitherAllocatesNorProposes"},
 	"replicate: sendfile":         {"node/replication", "TestFarBehindReplicaUsesTheBulkLaneAndReturns"},
 	// The format allows padding only beyond a segment's first megabyte.
 	"write: padding": {"engine", "TestPowerCutOverPaddingKeepsSyncedRecords"},
+	// Few seeds win this race.
+	"wake: a change before the watch": {"sim/scenario", "TestPollSeesAnAppendBeforeItsWatch"},
+	// These need what the clients of the seeds do not send: a Fetch before v10, or one that may be late.
+	"encode: a packed append unpacked": {"kafka/recordbatch", "TestPackedAppendStopsAtTheBound"},
+	"wake: a poll gives up the cache":  {"sim/scenario", "TestPollForManyBatchesGivesUpTheCache"},
+	"wake: too wide to watch":          {"sim/scenario", "TestPollTooWideToWatchIsRetried"},
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/diskio/disktest"
+	"millrace/perf"
 	"millrace/sim/cover"
 	"millrace/sim/kernel"
 	"millrace/sim/probe"
@@ -72,6 +73,7 @@ func useHugePages() {
 func (s *Simulation) End() {
 	s.Trace, s.Virtual, s.Rules = kernel.Trace(), kernel.Now(), probe.Counts()
 	s.Covered = cover.Bitmaps()
+	s.Paths, s.Kernels = probe.Paths(), perf.HasVectorKernels()
 	line, err := json.Marshal(s.Run)
 	if err != nil {
 		panic(err)

@@ -19,6 +19,7 @@ import (
 	"millrace/cmd/cli"
 	"millrace/cmd/settings"
 	"millrace/diskio/disktest"
+	"millrace/internal/hotpath"
 	"millrace/internal/launch"
 	"millrace/objstore/objstoretest"
 	"millrace/sim/kernel"
@@ -30,6 +31,8 @@ type machine struct {
 	disk *disktest.Disk
 	log  bytes.Buffer
 
+	// Thresholds apply from the next start; the zero value stands for the defaults.
+	Thresholds hotpath.Thresholds
 	// SlowDisk is added to each fsync, and an eighth of it to some writes.
 	SlowDisk time.Duration
 	// BeforeDiskOperation, if set, is called by the broker's process, and may kill it.
@@ -115,7 +118,7 @@ func (b *Broker) exec(argv []string) error {
 	p.Process = b.Host().Start(func() {
 		exitCode := 0
 		if err := serve(terminated, log, func() (*broker.Broker, error) {
-			return broker.Open(terminated, loaded, broker.Program{Version: "simulated", Environ: simulatedEnviron}, log)
+			return broker.Open(hotpath.With(terminated, b.Thresholds), loaded, broker.Program{Version: "simulated", Environ: simulatedEnviron}, log)
 		}); err != nil {
 			log.Error("broker exited", "err", err)
 			exitCode = 1
