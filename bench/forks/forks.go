@@ -1,0 +1,136 @@
+package main
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"millrace/bench"
+)
+
+// fork is one way of the hot path, with the load that it was made for.
+type fork struct {
+	name   string
+	load   load
+	figure figure
+	off    func(*variant)
+	given  func(*variant) // applies to both sides; may be nil
+}
+
+// figure is a cost, so less is better.
+type figure struct {
+	name string
+	of   func(*bench.Figures) float64
+}
+
+// load is a short run of one part of a workload.
+type load struct {
+	name      string
+	nodes     int
+	options   bench.Options
+	neighbour *load // runs meanwhile, and is the one that is measured
+}
+
+// short returns a load of under a second. Many short pairs see less of the host's drift than a few long ones.
+func short(name string, nodes int, workload string, part int) load {
+	return load{name: name, nodes: nodes, options: bench.Options{Workload: workload, Parts: []int{part}, FillBytes: 200e6,
+		Given: []string{"duration", "warmup"}, Settings: bench.Settings{Duration: 400 * time.Millisecond, Warmup: 100 * time.Millisecond}}}
+}
+
+// with returns the load with other values of the named settings.
+func (l load) with(change func(*bench.Settings), names ...string) load {
+	l.options.Given = slices.Concat(l.options.Given, names)
+	change(&l.options.Settings)
+	return l
+}
+
+// never is a threshold that nothing reaches.
+const never = math.MaxInt32
+
+var (
+	cpuPerGB      = figure{"CPU, s/GB", func(f *bench.Figures) float64 { return f.Broker.CPUSecondsPerGB }}
+	cpuPerRequest = figure{"CPU, µs/request", func(f *bench.Figures) float64 { return f.Broker.CPUMicrosPerReq }}
+	cpuPerRecord  = figure{"CPU, µs/record", func(f *bench.Figures) float64 { return f.Broker.CPUSeconds * 1e6 / float64(f.Produced.Records) }}
+	timePerGB     = figure{"time, s/GB", func(f *bench.Figures) float64 { return 1000 / f.Produced.PayloadMBPerSec }}
+	p99           = figure{"p99, ms", func(f *bench.Figures) float64 { return f.Latencies[0].P99 }}
+)
+
+func set(setting string) func(*variant) {
+	return func(v *variant) { v.settings = append(v.settings, setting) }
+}
+
+func forks() []fork {
+	// Both sides of the control are the same, so its saving shows what the method makes of noise.
+	control := fork{"control", short("P1", 1, "P1", 1), cpuPerGB, func(*variant) {}, nil}
+	return slices.Concat([]fork{control}, produceForks(), fsyncForks(), replicationForks(), fetchForks())
+}
+
+func produceForks() []fork {
+	p1, p2 := short("P1", 1, "P1", 1), short("P2", 1, "P2", 1)
+	pipelined := short("P3, 16 in flight", 1, "P3", 1).with(func(s *bench.Settings) { s.Window = 16 }, "window")
+	p4 := short("P4, 16 partitions", 1, "P4", 1).with(func(s *bench.Settings) { s.Partitions = 16 }, "partitions")
+	p9 := short("P9, 200 partitions", 1, "P9", 1).with(func(s *bench.Settings) { s.Partitions, s.Connections = 200, 2 }, "partitions", "connections")
+	l3 := short("L3, 100 MB records", 1, "L3", 2).with(func(s *bench.Settings) { s.Duration = 1100 * time.Millisecond })
+	noKernels := func(v *variant) { v.VectorKernels = false }
+	return []fork{
+		{"socket: gathered replies", pipelined, cpuPerRequest, func(v *variant) { v.GatheredReplyMax = 0 }, nil},
+		{"socket: direct reads", p1, cpuPerGB, func(v *variant) { v.DirectReadMin, v.HeadReadFrom = never, never }, nil},
+		{"socket: short first read", p1, cpuPerGB, func(v *variant) { v.HeadReadFrom = never }, nil},
+		{"decode: kernel", p2, cpuPerGB, noKernels, nil},
+		{"decode: value runs", p2, cpuPerGB, func(v *variant) { v.ValueRuns = false }, noKernels},
+		{"decode: on a worker", l3, p99, func(v *variant) { v.LoopWorkMax = math.MaxInt64 }, nil},
+		{"write: io_uring", p2, timePerGB, set("millrace.io.ring.bytes.min=2147483647"), nil},
+		{"write: shared backlog", p9, timePerGB, func(v *variant) { v.SharedCostMin = math.MaxInt64 }, nil},
+		{"write: padding", p4, cpuPerGB, func(v *variant) { v.PaddedWriteMin = never }, nil},
+	}
+}
+
+func fsyncForks() []fork {
+	p7 := short("P7, 100 partitions", 1, "P7", 2).with(func(s *bench.Settings) { s.Warmup = 300 * time.Millisecond })
+	large := p7.with(func(s *bench.Settings) { s.Batch = 500 }, "batch")
+	large.name += ", 500 KB a batch"
+	noJournal, noRing := func(v *variant) { v.JournaledChunkMax = 0 }, set("millrace.io.backend=posix")
+	return []fork{
+		{"fsync: journal", p7, timePerGB, noJournal, nil},
+		{"fsync: large chunks bypass it", large, timePerGB, func(v *variant) { v.JournaledChunkMax = never }, nil},
+		{"fsync: direct journal writes", p7, timePerGB, noRing, nil},
+		{"fsync: batches in io_uring", p7, cpuPerRequest, noRing, noJournal},
+	}
+}
+
+func replicationForks() []fork {
+	p1, p2, r1 := short("P1, 3 nodes", 3, "P1", 1), short("P2, 3 nodes", 3, "P2", 1), short("R1, 3 nodes", 3, "R1", 1)
+	p9 := short("P9, 48 partitions, 3 nodes", 3, "P9", 1).with(func(s *bench.Settings) { s.Partitions, s.Connections = 48, 3 }, "partitions", "connections")
+	p2 = p2.with(func(s *bench.Settings) { s.Connections = 3 }, "connections")
+	noCache := set("millrace.cache.bytes=0")
+	return []fork{
+		{"replicate: the publisher sends", r1, cpuPerRecord, func(v *variant) { v.PublisherFrameMax = 0 }, nil},
+		{"replicate: the receiver answers", p1, cpuPerGB, func(v *variant) { v.ReceiverAnswers = false }, nil},
+		{"replicate: from the cache", p9, cpuPerGB, noCache, nil},
+		{"replicate: large appends by writev", p1, cpuPerGB, func(v *variant) { v.CopiedAppendMax = never }, nil},
+		{"replicate: small ranges copied", p9, cpuPerGB, func(v *variant) { v.CopiedRangeMax = 0 }, noCache},
+		{"replicate: a frame written together", r1, cpuPerRecord, func(v *variant) { v.RoundAppendMax = 0 }, nil},
+		{"replicate: large appends written at once", p2, timePerGB, func(v *variant) { v.RoundAppendMax = never }, nil},
+	}
+}
+
+func fetchForks() []fork {
+	small, large, f6 := short("F1, 100 B", 1, "F1", 1), short("F1, 1 KB", 1, "F1", 3), short("F6", 1, "F6", 1)
+	f5 := short("F5, 1 KB, 5 readers", 1, "F5", 6)
+	f3 := short("F3, 1 reader", 1, "F3", 1).with(func(s *bench.Settings) { s.Readers = 1 }, "readers")
+	r1 := short("R1, 400 partitions", 1, "R1", 1).with(func(s *bench.Settings) { s.Partitions, s.Rate = 400, 1000 }, "partitions", "rate")
+	beside := short("L1 beside F6", 1, "F6", 1).with(func(s *bench.Settings) { s.Duration = bench.DurationMin })
+	beside.neighbour = new(short("L1", 1, "L1", 1))
+	noKernels, noStreams := func(v *variant) { v.VectorKernels = false }, func(v *variant) { v.StreamSpanMin = never }
+	return []fork{
+		{"encode: kernel", small, cpuPerGB, noKernels, nil},
+		{"encode: value runs", small, cpuPerGB, func(v *variant) { v.ValueRuns = false }, noKernels},
+		{"encode: verified while copied", large, cpuPerGB, func(v *variant) { v.FusedRecordMin = never }, nil},
+		{"encode: while it is sent", f6, cpuPerGB, noStreams, nil},
+		{"encode: on a worker", beside, p99, func(v *variant) { v.LoopReplyMax = never }, noStreams},
+		{"reply: from the cache", f5, cpuPerGB, set("millrace.cache.bytes=0"), nil},
+		{"reply: Produce fills the cache", f3, cpuPerGB, func(v *variant) { v.Relays = false }, nil},
+		{"reply: splices", f5, cpuPerGB, func(v *variant) { v.SpliceBytesMin = never }, nil},
+		{"wake: parked partitions", r1, cpuPerRecord, func(v *variant) { v.Parks = false }, nil},
+	}
+}
