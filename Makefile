@@ -112,6 +112,7 @@ Benchmarks
   bench-growth           up to 100,000 partitions
   bench-state            a cluster state of 1,000,000 partitions
   bench-contention       the busiest goroutines and locks
+  bench-forks            what each fork of the hot path saves
   bench-micro            the Go benchmarks of the hot path
   bench-check            fails if those are slower than in BASE
   bench-floor            what the kernel alone takes
@@ -358,6 +359,11 @@ bench-mirror: build
 .PHONY: bench-contention
 bench-contention:
 	CGO_ENABLED=0 $(GO) run ./bench/contention $(ARGS)
+
+# Each fork of the hot path against the same broker without it. ARGS=-help lists the options.
+.PHONY: bench-forks
+bench-forks:
+	CGO_ENABLED=0 $(GO) run ./bench/forks $(ARGS)
 
 # The CPU of three replicas against one node's, with and without peer TLS.
 .PHONY: bench-replication

@@ -173,6 +173,7 @@ var rooms = []room{
 			"github.com/pierrec/lz4/v4",
 			"golang.org/x/sys",
 		}, clients...)},
+	{dir: "bench/forks", may: []string{"bench", "cmd/cli"}, packages: []string{"golang.org/x/perf"}}, // It is its own broker.
 	{dir: "bench/profile", may: []string{"perf/proc"}, packages: []string{"golang.org/x/exp/trace"}},
 	{dir: "cmd", may: []string{
 		"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt",

@@ -89,6 +89,7 @@ func TestRandomFaults(t *testing.T) {
 		s.run.Workload = w.name
 		s.drawShape()
 		s.drawSettings()
+		s.drawThresholds()
 		s.faults = s.survivable(slices.Concat(s.processFaults(), s.diskFaults(), s.networkFaults(), s.nameFaults(), s.operatorFaults(),
 			s.scratchFaults(), refusalFaults(), s.volumeFaults()))
 		s.special = s.moveFaults()
