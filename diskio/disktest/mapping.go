@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -42,8 +43,7 @@ func (f *file) Map(size int64) (diskio.Mapping, error) {
 	}
 	m := &mapping{disk: d, node: f.node, name: f.name, system: size > goMappingBytesMax}
 	if err == nil && m.system {
-		m.mem, err = unix.Mmap(-1, 0, int(size), unix.PROT_READ|unix.PROT_WRITE,
-			unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
+		m.mem, err = mapAnonymous(size)
 	} else if err == nil {
 		m.mem = make([]byte, size)
 	}
@@ -54,6 +54,15 @@ func (f *file) Map(size int64) (diskio.Mapping, error) {
 	f.node.opens++
 	f.node.views[m] = struct{}{}
 	return m, nil
+}
+
+// mapAnonymous avoids unix.Mmap, which lists all mappings in a map whose keys are pointers. The simulation limits those.
+func mapAnonymous(size int64) ([]byte, error) {
+	p, err := unix.MmapPtr(-1, 0, nil, uintptr(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
+	if err != nil {
+		return nil, err
+	}
+	return unsafe.Slice((*byte)(p), size), nil
 }
 
 // put mirrors a write to the file, and clear mirrors a truncation.
@@ -161,7 +170,7 @@ func (m *mapping) Unmap() error {
 		}
 	}
 	if m.system {
-		if err := unix.Munmap(mem); err != nil {
+		if err := unix.MunmapPtr(unsafe.Pointer(&mem[0]), uintptr(len(mem))); err != nil {
 			return fail("unmap", m.name, err)
 		}
 	}
