@@ -16,6 +16,7 @@ import (
 	"millrace/access/sasl"
 	"millrace/internal/logs"
 	"millrace/internal/sleep"
+	"millrace/internal/sys"
 	"millrace/kafka"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -75,7 +76,7 @@ func (a *accessParts) close() error {
 
 // localListener returns the admin socket of a secured broker.
 func (b *Broker) localListener() []netio.Listener {
-	if !b.config.Access.Enabled {
+	if !b.config.Access.Enabled || sys.Simulated { // The simulated kernel has no Unix sockets.
 		return nil
 	}
 	return []netio.Listener{{Name: kafka.LocalListener, Unix: true, Address: b.config.AdminSocket()}}
