@@ -8,6 +8,7 @@ import (
 	"time"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 func (s *simulation) drawSettings() {
@@ -24,6 +25,57 @@ func (s *simulation) drawSettings() {
 	s.Set("min.insync.replicas", fmt.Sprint(min(2, len(s.Nodes))))
 	s.Set("group.initial.rebalance.delay.ms", "0")
 	for _, n := range s.Nodes {
-		n.Settings["millrace.cache.bytes"] = bt.Pick("0", "1048576", "1048576")
+		n.Settings["millrace.cache.bytes"] = bt.Pick("0", "1048576", "1048576", "65536", "67108864")
 	}
+	s.drawTuning()
+}
+
+// drawTuning draws what users change without changing what the cluster promises. An empty choice leaves the default.
+func (s *simulation) drawTuning() {
+	s.Variety = &lab.Variety{TopicConfigs: drawTopicConfigs}
+	set := func(name string, choices ...string) {
+		if value := bt.Pick(choices...); value != "" {
+			s.Set(name, value)
+		}
+	}
+	if !s.durable {
+		set("log.flush.interval.messages", "", "", "2", "10", "500")
+	}
+	set("log.flush.interval.ms", "", "", "", "0", "20", "1000")
+	set("leader.replication.throttled.rate", "", "200000", "2000000")
+	set("follower.replication.throttled.rate", "", "200000", "2000000")
+	set("fetch.max.bytes", "", "", "", "65536")
+	set("max.incremental.fetch.session.cache.slots", "", "", "", "0", "2")
+	set("millrace.net.outbound.bytes.max", "", "65536")
+	set("millrace.offsets.topic.enable", "", "", "", "true")
+	set("millrace.tier.compression", "", "none")
+	set("millrace.tier.cache.bytes", "", "1048576")
+	if rand.IntN(6) == 0 && s.run.Workload != "mirror" { // The commands of a mirror would need a login too.
+		s.drawLogins()
+	}
+	if rand.IntN(3) == 0 {
+		s.Set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
+		for _, n := range s.Nodes {
+			n.Settings["broker.rack"] = fmt.Sprint("rack-", n.ID%3)
+		}
+	}
+}
+
+func drawTopicConfigs() map[string]string {
+	configs := map[string]string{}
+	set := func(name string, choices ...string) {
+		if value := bt.Pick(choices...); value != "" {
+			configs[name] = value
+		}
+	}
+	set("millrace.keep.compressed", "true", "true", "false", "auto")
+	set("compression.type", "", "", "", "", "", "", "", "uncompressed", "snappy", "snappy", "lz4", "gzip", "zstd")
+	set("message.timestamp.type", "", "", "", "LogAppendTime")
+	set("segment.bytes", "1048576", "1048576", "1073741824")
+	set("segment.ms", "", "", "2000", "15000")
+	set("segment.jitter.ms", "", "1000")
+	set("file.delete.delay.ms", "0", "0", "2000")
+	set("leader.replication.throttled.replicas", "", "", "*", "0:1,1:2,2:3")
+	set("follower.replication.throttled.replicas", "", "", "*", "0:2,1:3,2:1")
+	return configs
 }

@@ -61,7 +61,7 @@ func (s *simulation) startGrowth() {
 		if int(r.Partition) >= first { // The event may be older than its partition.
 			r.Timestamp = time.Now().Add(-time.Minute)
 		}
-		producer.TryProduce(context.Background(), r,
+		producer.TryProduce(context.Background(), q.Vary(sent, r, 500<<10),
 			func(r *kgo.Record, err error) {
 				if err == nil {
 					q.Ack(checker.LogSlot{Partition: r.Partition, Offset: r.Offset}, sent)
@@ -84,7 +84,7 @@ func (q *growingQueue) work() {
 	for ctx.Err() == nil {
 		c.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			at := checker.LogSlot{Partition: r.Partition, Offset: r.Offset}
-			q.ReadValue("the worker", at, r.Value)
+			q.ReadRecord("the worker", r)
 			q.delivered[at] = true
 			r.Ack(kgo.AckAccept)
 		})

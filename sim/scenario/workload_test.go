@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -32,7 +33,7 @@ func workloads() []workload {
 	nothing := func(*simulation) {}
 	shortSessions := func(s *simulation) { checker.AllowShortSessions(s.Lab) }
 	shortLocks := func(s *simulation) { checker.AllowShortLocks(s.Lab) }
-	return []workload{
+	all := []workload{
 		{"log", nothing, (*simulation).startLog},
 		{"chain", shortSessions, (*simulation).startLogAndChain},
 		{"ledger", (*simulation).compactOften, (*simulation).startRawLedger},
@@ -44,6 +45,21 @@ func workloads() []workload {
 		{"disaster", (*simulation).addBucket, (*simulation).startDisaster},
 		{"mirror", nothing, (*simulation).startMirror},
 	}
+	for i, w := range all {
+		all[i].start = func(s *simulation) {
+			s.admitClients()
+			if w.name != "disaster" && rand.IntN(3) == 0 { // A disaster loses what is not tiered.
+				s.startOperator()
+			}
+			w.start(s)
+		}
+	}
+	return all
+}
+
+func (s *simulation) startOperator() {
+	o := checker.StartOperator(s.Lab)
+	s.loads = append(s.loads, load{[]*checker.Workload{o.Workload}, func() {}, o.Verify})
 }
 
 func (s *simulation) addRecords(w *checker.Workload) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"millrace/test/brokertest"
 )
 
 // Guarantee is the delivery guarantee that a producer's settings give.
@@ -49,6 +51,11 @@ type History struct {
 	anomalies map[string][]string // the first few of each kind
 	Counts    map[string]int      // for the summary of a run
 
+	// Only in a varied lab.
+	sent     map[RecordID]brokertest.Record
+	stamps   map[LogSlot]int64
+	searches []timeSearch
+
 	// The highest DeleteRecords offset that was sent, and that was acknowledged, by partition.
 	deletable, deletedBelow map[int32]int64
 	startChecked            map[int32]int64
@@ -58,7 +65,7 @@ type History struct {
 func newHistory() *History {
 	return &History{
 		Seen: map[LogSlot]Sighting{}, ackedEnd: map[int32]int64{}, committed: -1,
-		inDoubt: map[int64]bool{}, anomalies: map[string][]string{},
+		inDoubt: map[int64]bool{}, anomalies: map[string][]string{}, sent: map[RecordID]brokertest.Record{}, stamps: map[LogSlot]int64{},
 		Counts: map[string]int{}, deletable: map[int32]int64{}, deletedBelow: map[int32]int64{}, startChecked: map[int32]int64{},
 	}
 }

@@ -25,6 +25,14 @@ func (h *History) deleted(below LogSlot) {
 	h.deletedBelow[below.Partition] = max(h.deletedBelow[below.Partition], below.Offset)
 }
 
+// TakeDeletions returns the offsets below which DeleteRecords has been acknowledged, and no longer requires those records to be gone.
+func (h *History) TakeDeletions() (below map[int32]int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	below, h.deletedBelow = h.deletedBelow, map[int32]int64{}
+	return below
+}
+
 // allowExpiry is called before the retention is shortened to let the records of a day, and all before it, expire.
 func (h *History) allowExpiry(day int64) {
 	h.mu.Lock()

@@ -3,9 +3,11 @@ package checker
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,15 +61,19 @@ func StartShares(l *lab.Lab) *ShareLoad {
 	w := &ShareLoad{Workload: NewWorkload(l, 1, nil),
 		Letters: NewWorkload(l, 1, map[string]string{"errors.deadletterqueue.group.enable": "true"}),
 		fates:   map[LogSlot]*fate{}}
+	if w.shape != nil {
+		w.shape.burstOneIn = 0 // The consumers take few records at a time.
+	}
 	w.WatchDeliveries()
 	c := brokertest.Dial(l.T, l.Nodes[0].Addr)
 	defer c.NetConn.Close()
 	for name, value := range map[string]string{"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "1000",
-		"errors.deadletterqueue.topic.name": w.Letters.Topic.Name, "errors.deadletterqueue.copy.record.enable": "true"} {
+		"errors.deadletterqueue.topic.name": w.Letters.Topic.Name, "errors.deadletterqueue.copy.record.enable": "true",
+		"millrace.share.dlq.copy.headers": "true"} {
 		w.Await(name+" is set", func() bool { return c.SetGroupConfig(w.Topic.Name, name, value) == 0 })
 	}
 	for i := range 2 {
-		w.startProducer(RecordID{Producer: uint8(i)}, func(id RecordID) *kgo.Record { return &kgo.Record{Value: id.Value()} })
+		w.startProducer(RecordID{Producer: uint8(i)}, plainRecord)
 	}
 	w.startKgoConsumer()
 	for i := range 2 * len(w.Replicas) {
@@ -99,8 +105,8 @@ func (w *ShareLoad) with(at LogSlot, f func(*fate)) {
 }
 
 // judge chooses how a consumer acknowledges a record, and records that choice. Some records are never accepted.
-func (w *ShareLoad) judge(by string, at LogSlot, value []byte) (verdict kgo.AckStatus) {
-	switch id := w.ReadValue(by, at, value); {
+func (w *ShareLoad) judge(by string, at LogSlot, r brokertest.Record) (verdict kgo.AckStatus) {
+	switch id := w.readRecord(by, at, r); {
 	case id.Number%50 == 1:
 		verdict = kgo.AckReject
 		w.with(at, func(f *fate) { f.rejected = true })
@@ -120,7 +126,7 @@ func (w *ShareLoad) startKgoConsumer() {
 	lab.RepeatUntilDone(w.WhileOpen, &w.Reading, w.Lab.Paced(10*time.Millisecond), func() {
 		w.awaitDatabase()
 		c.PollFetches(w.WhileOpen).EachRecord(func(r *kgo.Record) {
-			r.Ack(w.judge(KgoConsumer, LogSlot{r.Partition, r.Offset}, r.Value))
+			r.Ack(w.judge(KgoConsumer, LogSlot{r.Partition, r.Offset}, recordOf(r)))
 			w.delivered(KgoConsumer, r.Partition, r.Timestamp)
 		})
 	})
@@ -220,15 +226,11 @@ func (c *shareConsumer) send(
 
 // take judges the records that a fetch has acquired, but skips a few so that their locks expire.
 func (c *shareConsumer) take(got kmsg.ShareFetchResponseTopicPartition, sent time.Time) {
-	batches, err := brokertest.DecodeBatches(got.Records)
-	if err != nil {
-		c.Report("corrupt", "records of partition %d: %v", c.partition, err)
-	}
 	_, mayBeDeposed := c.Lab.Unaware.Load(c.Lab.Nodes[c.tried]) // see W60
-	values := map[int64][]byte{}
-	for _, b := range batches {
+	records := map[int64]brokertest.Record{}
+	for _, b := range c.decode(RawConsumer, c.partition, math.MaxInt64, got.Records) {
 		for _, r := range b.Records {
-			values[r.Offset] = r.Value
+			records[r.Offset] = r
 		}
 	}
 	for _, a := range got.AcquiredRecords {
@@ -247,7 +249,7 @@ func (c *shareConsumer) take(got kmsg.ShareFetchResponseTopicPartition, sent tim
 			if rand.IntN(200) > 0 {
 				c.held = append(c.held,
 					kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: at.Offset, LastOffset: at.Offset,
-						AcknowledgeTypes: []int8{int8(c.judge(RawConsumer, at, values[at.Offset]))}})
+						AcknowledgeTypes: []int8{int8(c.judge(RawConsumer, at, records[at.Offset]))}})
 			}
 		}
 	}
@@ -260,7 +262,10 @@ func (w *ShareLoad) readLetter(r *kgo.Record) {
 	}
 	at := LogSlot{int32(numbers["__dlq.errors.partition"]), numbers["__dlq.errors.offset"]}
 	deliveries := numbers["__dlq.errors.delivery.count"]
-	w.ReadValue("a dead letter", at, r.Value)
+	copied := recordOf(r)
+	copied.Timestamp = noTimestamp
+	copied.Headers = slices.DeleteFunc(copied.Headers, func(h brokertest.Header) bool { return strings.HasPrefix(h.Key, "__dlq.") })
+	w.readRecord("a dead letter", at, copied)
 	rejected := false
 	w.with(at, func(f *fate) { f.lettered, rejected = true, f.rejected })
 	switch {

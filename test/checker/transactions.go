@@ -2,6 +2,7 @@ package checker
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,6 +78,7 @@ func (w *Workload) transactional(id string, old bool, more ...kgo.Opt) []kgo.Opt
 	options := w.Options(kgo.TransactionalID(id), kgo.TransactionTimeout(5*time.Second), kgo.DefaultProduceTopic(w.Topic.Name),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(50*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))
+	options = append(options, w.drawCodec()...)
 	if old {
 		options = append(options, kgo.MaxVersions(kversion.V3_5_0()), kgo.RequestTimeoutOverhead(2*transactionPatience))
 	}
@@ -107,9 +109,15 @@ func ProduceAll(ctx context.Context, c *kgo.Client, records []*kgo.Record) bool 
 
 // readCommitted passes each record of the topic to a function, in small fetches.
 func (w *Workload) readCommitted(each func(*kgo.Record)) {
-	c := w.Client(kgo.ConsumeTopics(w.Topic.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.FetchMaxPartitionBytes(8000), kgo.FetchMaxWait(time.Second/2))
-	lab.RepeatUntilDone(w.WhileOpen, &w.Reading, w.Lab.Paced(20*time.Millisecond), func() { c.PollFetches(w.WhileOpen).EachRecord(each) })
+	options := []kgo.Opt{kgo.ConsumeTopics(w.Topic.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(time.Second / 2)}
+	if w.shape == nil || oneIn(2) {
+		options = append(options, kgo.FetchMaxPartitionBytes(8000))
+	}
+	c := w.Client(slices.Concat(options, w.drawFetching(), w.drawLogin())...)
+	lab.RepeatUntilDone(w.WhileOpen, &w.Reading, time.Millisecond, func() {
+		c.PollFetches(w.WhileOpen).EachRecord(each)
+		w.restWhileProducing(20 * time.Millisecond)
+	})
 }
 
 func (w *Workload) awaitCounts(kinds ...string) {

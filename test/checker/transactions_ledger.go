@@ -22,17 +22,18 @@ type Ledger struct {
 	live   *ledgerView
 
 	guard   sync.Mutex
-	entries map[string]*ledgerEntry // by name
-	begun   time.Time               // when the latest committed franz-go transaction began
-	ended   time.Time               // when that transaction was acknowledged
+	entries map[string]*ledgerEntry  // by name
+	records map[string]*ledgerRecord // by key
+	begun   time.Time                // when the latest committed franz-go transaction began
+	ended   time.Time                // when that transaction was acknowledged
 }
 
 // ledgerEntry is one transaction.
 type ledgerEntry struct {
 	producer   string
 	serial     int64
-	partitions []int32
-	unchecked  bool // its protocol does not guarantee atomicity under the injected faults
+	partitions []int32 // of each record
+	unchecked  bool    // its protocol does not guarantee atomicity under the injected faults
 	outcome    outcome
 }
 
@@ -46,11 +47,22 @@ const (
 
 func (e *ledgerEntry) name() string { return fmt.Sprintf("%s/%d", e.producer, e.serial) }
 
+func (e *ledgerEntry) key(record int) string { return fmt.Sprintf("%s/%d", e.name(), record) }
+
+// ledgerRecord is one record of a transaction.
+type ledgerRecord struct {
+	entry *ledgerEntry
+	place int64             // rises with each record of a producer
+	sent  brokertest.Record // without a timestamp if that is not known
+}
+
+const transactionRecordsMax = 40
+
 // ledgerView holds the records that one reader received.
 type ledgerView struct {
 	by    string
 	seen  map[string][]int32 // partitions, by the name of the transaction
-	last  []map[string]int64 // serial number, by partition and producer
+	last  []map[string]int64 // place, by partition and producer
 	reach []int64            // by partition, the offset after the last record
 }
 
@@ -66,9 +78,9 @@ func StartLedger(l *lab.Lab) *Ledger {
 }
 
 func startLedgerOn(l *lab.Lab, w *Workload) *Ledger {
-	d := &Ledger{Workload: w, entries: map[string]*ledgerEntry{}}
+	d := &Ledger{Workload: w, entries: map[string]*ledgerEntry{}, records: map[string]*ledgerRecord{}}
 	d.live = d.newView("the live reader")
-	d.readCommitted(func(r *kgo.Record) { d.see(d.live, r.Partition, r.Offset, r.Value) })
+	d.readCommitted(func(r *kgo.Record) { d.see(d.live, r.Partition, recordOf(r)) })
 	d.startClients(false)
 	d.startClients(true)
 	return d
@@ -82,14 +94,23 @@ func (d *Ledger) newView(by string) *ledgerView {
 	return v
 }
 
-// begin records a new transaction of one to four partitions.
-func (d *Ledger) begin(e ledgerEntry) *ledgerEntry {
+// begin records a new transaction of one to four partitions. In a varied lab it may write to each several times, up to a total
+// number of records.
+func (d *Ledger) begin(e ledgerEntry, recordsMax int) *ledgerEntry {
 	for _, p := range rand.Perm(len(d.Replicas))[:1+rand.IntN(4)] {
 		e.partitions = append(e.partitions, int32(p))
+	}
+	for more := upTo(recordsMax - 3); more > 0 && d.shape != nil; more-- {
+		e.partitions = append(e.partitions, pick(e.partitions...))
 	}
 	d.guard.Lock()
 	defer d.guard.Unlock()
 	d.entries[e.name()] = &e
+	for i := range e.partitions {
+		key := []byte(e.key(i))
+		sent := brokertest.Record{Key: key, Value: key, Timestamp: noTimestamp}
+		d.records[e.key(i)] = &ledgerRecord{&e, e.serial*transactionRecordsMax + int64(i), sent}
+	}
 	return &e
 }
 
@@ -114,7 +135,7 @@ func (d *Ledger) startClients(old bool) {
 		defer c.Close()
 		for ok := true; ok && d.WhileProducing.Err() == nil; time.Sleep(d.Lab.Paced(30 * time.Millisecond)) {
 			serial++
-			ok = d.transact(c, d.begin(ledgerEntry{producer: id, serial: serial}), serial%3 != 0)
+			ok = d.transact(c, d.begin(ledgerEntry{producer: id, serial: serial}, transactionRecordsMax), serial%3 != 0)
 		}
 	})
 }
@@ -122,12 +143,12 @@ func (d *Ledger) startClients(old bool) {
 func (d *Ledger) transact(c *kgo.Client, e *ledgerEntry, commit bool) bool {
 	ctx, cancel := context.WithTimeout(d.WhileOpen, transactionPatience)
 	defer cancel()
-	var records []*kgo.Record
-	for _, p := range e.partitions {
-		records = append(records, &kgo.Record{Partition: p, Key: []byte(e.name()), Value: []byte(e.name())})
+	records, begun := d.recordsOf(e), time.Now()
+	first := len(records) // The others follow in batches of their own.
+	if d.shape != nil {
+		first = 1 + rand.IntN(len(records))
 	}
-	begun := time.Now()
-	if c.BeginTransaction() != nil || !ProduceAll(ctx, c, records) {
+	if c.BeginTransaction() != nil || !ProduceAll(ctx, c, records[:first]) || !ProduceAll(ctx, c, records[first:]) {
 		return false
 	}
 	if !commit {
@@ -146,6 +167,21 @@ func (d *Ledger) transact(c *kgo.Client, e *ledgerEntry, commit bool) bool {
 	return true
 }
 
+func (d *Ledger) recordsOf(e *ledgerEntry) (records []*kgo.Record) {
+	d.guard.Lock()
+	defer d.guard.Unlock()
+	for i, p := range e.partitions {
+		key := []byte(e.key(i))
+		r := &kgo.Record{Partition: p, Key: key, Value: key}
+		if d.shape != nil {
+			d.shape.fill(r, key, 500<<10)
+			d.records[e.key(i)].sent = recordOf(r)
+		}
+		records = append(records, r)
+	}
+	return records
+}
+
 // AwaitCommits waits for the commit of a transaction that has not begun yet, and returns when it was acknowledged.
 func (d *Ledger) AwaitCommits() (at time.Time) {
 	from := time.Now()
@@ -158,21 +194,34 @@ func (d *Ledger) AwaitCommits() (at time.Time) {
 	return at
 }
 
-func (d *Ledger) see(v *ledgerView, partition int32, offset int64, value []byte) {
+func (d *Ledger) see(v *ledgerView, partition int32, r brokertest.Record) {
 	d.guard.Lock()
 	defer d.guard.Unlock()
-	v.reach[partition] = offset + 1
-	e := d.entries[string(value)]
-	if e == nil || e.unchecked { // nil means the record written by seal
+	v.reach[partition] = r.Offset + 1
+	at, known := LogSlot{partition, r.Offset}, d.records[string(r.Key)]
+	if known == nil {
+		if string(r.Key) != sealKey {
+			d.Report("corrupt", "%s got the unknown key %.30q at %+v", v.by, r.Key, at)
+		}
+		return
+	}
+	if known.sent.Timestamp == noTimestamp {
+		r.Timestamp = noTimestamp
+	}
+	if wrong := d.difference(r, known.sent); wrong != "" {
+		d.Report("corrupt", "%+v, which is %s, has %s for %s", at, r.Key, wrong, v.by)
+	}
+	e := known.entry
+	if e.unchecked {
 		return
 	}
 	if e.outcome == notCommitted {
-		d.Report("aborted read", "%s got %s at offset %d of partition %d", v.by, value, offset, partition)
+		d.Report("aborted read", "%s got %s at %+v", v.by, r.Key, at)
 	}
-	if last := v.last[partition][e.producer]; e.serial <= last {
-		d.Report("repeated or reordered", "%s got %s after %d at offset %d of partition %d", v.by, value, last, offset, partition)
+	if last := v.last[partition][e.producer]; known.place <= last {
+		d.Report("repeated or reordered", "%s got %s after %d/%d at %+v", v.by, r.Key, last/transactionRecordsMax, last%transactionRecordsMax, at)
 	}
-	v.seen[e.name()], v.last[partition][e.producer] = append(v.seen[e.name()], partition), e.serial
+	v.seen[e.name()], v.last[partition][e.producer] = append(v.seen[e.name()], partition), known.place
 }
 
 // Verify waits out the transactions that were left open, and then reads every replica.
@@ -215,7 +264,7 @@ func (d *Ledger) readReplica(v *ledgerView, n *brokertest.Node, partition int32,
 			records, next, err := brokertest.Delivered(d.fetchReplica(c, req), from)
 			d.Lab.Check(err)
 			for _, r := range records {
-				d.see(v, partition, r.Offset, r.Value)
+				d.see(v, partition, r)
 			}
 			moved := next > from
 			from = next

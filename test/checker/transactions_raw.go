@@ -1,7 +1,6 @@
 package checker
 
 import (
-	"context"
 	"encoding/binary"
 	"io"
 	"math/rand/v2"
@@ -112,15 +111,16 @@ func (p *rawProducer) checkOffset(x *brokertest.Transactor) int16 {
 // plan returns the next transaction, whose last step commits.
 func (p *rawProducer) plan() (e *ledgerEntry, steps []rawStep) {
 	p.serial++
-	e = p.d.begin(ledgerEntry{producer: p.name, serial: p.serial, unchecked: p.unchecked()})
+	e = p.d.begin(ledgerEntry{producer: p.name, serial: p.serial, unchecked: p.unchecked()}, 7)
 	produce, stage := int16(12), int16(5)
 	if p.old {
 		produce, stage = 9, 3
-		steps = append(steps, rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.Add(e.partitions...) }},
+		added := slices.Compact(slices.Sorted(slices.Values(e.partitions)))
+		steps = append(steps, rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.Add(added...) }},
 			rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.AddGroup(3, p.name) }})
 	}
-	for _, partition := range e.partitions {
-		steps = append(steps, rawStep{partition, func(x *brokertest.Transactor) int16 { return x.Produce(produce, e.name(), partition) }})
+	for i, partition := range e.partitions {
+		steps = append(steps, rawStep{partition, func(x *brokertest.Transactor) int16 { return x.Produce(produce, e.key(i), partition) }})
 	}
 	return e, append(steps, rawStep{
 		toCoordinator,
@@ -207,25 +207,6 @@ func (p *rawProducer) connect(node int) *brokertest.Conn {
 		p.conns[node] = &brokertest.Conn{NetConn: c}
 	}
 	return p.conns[node]
-}
-
-// dial returns a connection that is closed when the workload ends, if not before.
-func (w *Workload) dial(addr string) (net.Conn, error) {
-	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(w.WhileOpen, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	return ownedConn{c, context.AfterFunc(w.WhileOpen, func() { c.Close() })}, nil
-}
-
-type ownedConn struct {
-	net.Conn
-	disown func() bool
-}
-
-func (c ownedConn) Close() error {
-	c.disown()
-	return c.Conn.Close()
 }
 
 // lateProxy sits between a node and a client that writes whole frames. It delivers some Produce and EndTxn requests late, on

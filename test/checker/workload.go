@@ -1,9 +1,7 @@
 package checker
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -27,6 +25,9 @@ type Workload struct {
 	Topic    brokertest.Topic
 	Replicas [][]int32                 // by partition
 	Consumed map[string][]atomic.Int64 // by group and partition: all offsets below were delivered
+
+	shape      *shape // nil unless the lab is varied
+	appendTime bool   // the brokers set the timestamps
 
 	leaders map[int32]*brokertest.Conn // by partition, for fetchReplica; nil unless the topic is tiered
 	commits bool                       // there is a committer
@@ -60,7 +61,12 @@ func NewWorkload(l *lab.Lab, led int, configs map[string]string) *Workload {
 	for p := 0; l.Unreplicated && p < len(w.Replicas); p++ {
 		w.Replicas[p], all["min.insync.replicas"] = w.Replicas[p][:1], "1"
 	}
+	if l.Variety != nil {
+		w.shape, all["max.message.bytes"] = drawShape(), fmt.Sprint(2*recordBytesMax)
+		maps.Copy(all, l.Variety.TopicConfigs())
+	}
 	maps.Copy(all, configs)
+	w.appendTime = all["message.timestamp.type"] == "LogAppendTime"
 	if all["remote.storage.enable"] == "true" {
 		w.leaders = map[int32]*brokertest.Conn{}
 	}
@@ -84,11 +90,12 @@ func StartLog(l *lab.Lab) *Workload {
 	w := NewWorkload(l, 2, nil)
 	ctx := w.WhileOpen
 	for i, g := range []Guarantee{ExactlyOnce, ExactlyOnce, atLeastOnce, bestEffort} {
-		w.startProducer(RecordID{Producer: uint8(i), Guarantee: g}, func(id RecordID) *kgo.Record { return &kgo.Record{Value: id.Value()} })
+		w.startProducer(RecordID{Producer: uint8(i), Guarantee: g}, plainRecord)
 	}
-	w.startGroup(ctx, "classic", kgo.WithContext(ctx))
-	w.startGroup(ctx, "consumer", kgo.WithContext(ctx), kgo.ServerSideBalancer())
+	w.startGroup(ctx, "classic", w.drawRelease()...)
+	w.startGroup(ctx, "consumer", kgo.ServerSideBalancer())
 	w.startCommitter(ctx)
+	w.startRereader()
 	for _, n := range l.Nodes {
 		w.startObserver(ctx, n)
 	}
@@ -117,19 +124,6 @@ func (w *Workload) Direct(n *brokertest.Node) *kgo.Broker {
 	return w.Client(kgo.SeedBrokers(n.Addr)).SeedBrokers()[0]
 }
 
-// Value repeats the id, so that a reader can verify every byte.
-func (id RecordID) Value() []byte {
-	return bytes.Repeat(binary.BigEndian.AppendUint32([]byte{id.Producer, byte(id.Guarantee)}, id.Number), 1+int(id.Number%100))
-}
-
-func (w *Workload) ReadValue(by string, at LogSlot, value []byte) (id RecordID) {
-	if _, err := binary.Decode(value, binary.BigEndian, &id); err != nil || !bytes.Equal(value, id.Value()) {
-		w.Report("corrupt", "%+v is %.30x for %s", at, value, by)
-	}
-	w.read(by, at, id)
-	return id
-}
-
 func (w *Workload) startProducer(next RecordID, record func(RecordID) *kgo.Record) {
 	options := []kgo.Opt{
 		kgo.DefaultProduceTopic(w.Topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(time.Millisecond),
@@ -144,13 +138,14 @@ func (w *Workload) startProducer(next RecordID, record func(RecordID) *kgo.Recor
 	if next.Guarantee == bestEffort {
 		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()))
 	}
-	client := w.Client(options...)
+	drawn, sizeMax := w.drawProducer()
+	client := w.Client(append(options, drawn...)...)
 	w.Producers = append(w.Producers, client)
 	lab.RepeatUntilDone(w.WhileProducing, &w.Producing, w.Lab.Paced(40*time.Millisecond), func() {
 		partition := rand.Int32N(int32(len(w.Replicas)))
-		for range 1 + rand.IntN(10) {
+		for range w.shape.burst() {
 			next.Number++
-			id, r := next, record(next)
+			id, r := next, w.Vary(next, record(next), sizeMax)
 			r.Partition = partition
 			client.TryProduce(context.Background(), r, func(r *kgo.Record, err error) {
 				if err == nil {
@@ -166,23 +161,39 @@ func (w *Workload) startProducer(next RecordID, record func(RecordID) *kgo.Recor
 func (w *Workload) startGroup(ctx context.Context, protocol string, options ...kgo.Opt) {
 	by, next := "the "+protocol+" group", make([]atomic.Int64, len(w.Replicas))
 	w.Consumed[by] = next
-	client := w.Client(append(options, kgo.ConsumerGroup(w.Topic.Name+protocol), kgo.ConsumeTopics(w.Topic.Name),
+	options = append(options, kgo.WithContext(ctx), kgo.ConsumerGroup(w.Topic.Name+protocol), kgo.ConsumeTopics(w.Topic.Name),
 		kgo.AutoCommitInterval(time.Second), kgo.FetchMaxWait(time.Second),
-		kgo.SessionTimeout(10*time.Second), kgo.RebalanceTimeout(10*time.Second))...)
-	lab.RepeatUntilDone(ctx, &w.Reading, w.Lab.Paced(200*time.Millisecond), func() {
+		kgo.SessionTimeout(10*time.Second), kgo.RebalanceTimeout(10*time.Second))
+	client := w.Client(slices.Concat(options, w.drawFetching(), w.drawLogin())...)
+	lab.RepeatUntilDone(ctx, &w.Reading, time.Millisecond, func() {
+		defer w.restWhileProducing(200 * time.Millisecond)
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) {
 			if _, ok := errors.AsType[*kgo.ErrDataLoss](err); ok {
 				w.Report("lost", "%s: %v", by, err)
 			}
 		})
-		fetches.EachRecord(func(r *kgo.Record) { w.Deliver(by, next, LogSlot{r.Partition, r.Offset}, r.Value) })
+		fetches.EachRecord(func(r *kgo.Record) {
+			w.ReadRecord(by, r)
+			w.advance(by, next, LogSlot{r.Partition, r.Offset})
+		})
 	})
+}
+
+// restWhileProducing paces a reader. One with small fetches falls far behind, and catches up in the end.
+func (w *Workload) restWhileProducing(pause time.Duration) {
+	if w.WhileProducing.Err() == nil {
+		time.Sleep(w.Lab.Paced(pause))
+	}
 }
 
 // Deliver records that a group received a record, and reports whether that was the first delivery.
 func (w *Workload) Deliver(by string, next []atomic.Int64, at LogSlot, value []byte) bool {
 	w.ReadValue(by, at, value)
+	return w.advance(by, next, at)
+}
+
+func (w *Workload) advance(by string, next []atomic.Int64, at LogSlot) bool {
 	want := next[at.Partition].Load()
 	if at.Offset > want {
 		w.Report("skipped", "%s got offset %d of partition %d and never %d", by, at.Offset, at.Partition, want)
@@ -272,14 +283,10 @@ func (w *Workload) listOffsetsRequest(timestamp int64) *kmsg.ListOffsetsRequest 
 
 // readFetched returns the records of a fetch from an offset on.
 func (w *Workload) readFetched(by string, p kmsg.FetchResponseTopicPartition, from int64) (ids []RecordID) {
-	batches, err := brokertest.DecodeBatches(p.RecordBatches)
-	if err != nil {
-		w.Report("corrupt", "partition %d from %d at %s: %v", p.Partition, from, by, err)
-	}
-	for _, batch := range batches {
+	for _, batch := range w.decode(by, p.Partition, p.HighWatermark, p.RecordBatches) {
 		for _, r := range batch.Records {
 			if want := from + int64(len(ids)); r.Offset == want {
-				ids = append(ids, w.ReadValue(by, LogSlot{p.Partition, r.Offset}, r.Value))
+				ids = append(ids, w.readRecord(by, LogSlot{p.Partition, r.Offset}, r))
 			} else if r.Offset > want {
 				w.Report("skipped", "%s served offset %d of partition %d in place of %d", by, r.Offset, p.Partition, want)
 				return ids

@@ -19,7 +19,7 @@ const OneDay = 24 * time.Hour
 
 // StartTrimmed runs a topic whose oldest records are constantly deleted, by DeleteRecords and by an ever shorter retention.
 func StartTrimmed(l *lab.Lab, with func(map[string]string) map[string]string) *Workload {
-	w := NewWorkload(l, 1, with(map[string]string{"retention.ms": "-1", "segment.ms": "2000"}))
+	w := NewWorkload(l, 1, with(map[string]string{"retention.ms": "-1", "segment.ms": "2000", "message.timestamp.type": "CreateTime"}))
 	w.finishSparse, w.removal = w.finishTrimmed, "deletion"
 	w.startProducer(RecordID{Guarantee: atLeastOnce}, func(id RecordID) *kgo.Record {
 		return &kgo.Record{Value: id.Value(), Timestamp: time.UnixMilli(id.day() * OneDay.Milliseconds())}
@@ -138,17 +138,10 @@ func (w *Workload) tryReadSparse(by string, c *brokertest.Conn, partition int32,
 	for next := c.Request(earliest, 7).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset; next < end; {
 		from := next
 		p := w.fetchReplica(c, brokertest.FetchRequest(12, 0, w.Topic, brokertest.FetchFrom{Partition: partition, Offset: from}))
-		batches, err := brokertest.DecodeBatches(p.RecordBatches)
-		if err != nil {
-			w.Report("corrupt", "partition %d from %d at %s: %v", partition, from, by, err)
-		}
-		for _, batch := range batches {
+		for _, batch := range w.decode(by, partition, p.HighWatermark, p.RecordBatches) {
 			for _, r := range batch.Records {
-				if r.Value == nil && len(r.Headers) == 1 {
-					r.Value = r.Headers[0].Value
-				}
 				if r.Offset >= from {
-					log[r.Offset] = w.ReadValue(by, LogSlot{partition, r.Offset}, r.Value)
+					log[r.Offset] = w.readRecord(by, LogSlot{partition, r.Offset}, r)
 				}
 			}
 			next = max(next, batch.BaseOffset+int64(batch.LastOffsetDelta)+1)

@@ -3,7 +3,6 @@ package checker
 import (
 	"maps"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/test/brokertest"
@@ -44,9 +43,10 @@ func StartTiered(l *lab.Lab) *TieredLoad {
 // StartProducing gives a topic two producers and a group.
 func StartProducing(l *lab.Lab, w *Workload) *Workload {
 	for i, g := range []Guarantee{ExactlyOnce, atLeastOnce} {
-		w.startProducer(RecordID{Producer: uint8(i), Guarantee: g}, func(id RecordID) *kgo.Record { return &kgo.Record{Value: id.Value()} })
+		w.startProducer(RecordID{Producer: uint8(i), Guarantee: g}, plainRecord)
 	}
-	w.startGroup(w.WhileOpen, "classic", kgo.WithContext(w.WhileOpen))
+	w.startGroup(w.WhileOpen, "classic", w.drawRelease()...)
+	w.startRereader()
 	return w
 }
 

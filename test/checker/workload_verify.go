@@ -68,10 +68,12 @@ func (w *Workload) ReadReplica(n *brokertest.Node, partition int32, end int64) (
 	return log
 }
 
+const sealKey = "seal"
+
 // Seal appends one last record with acks=all, which commits all before it, and returns the log end.
 func (w *Workload) Seal(partition int32) (end int64) {
 	id := RecordID{Producer: 255, Guarantee: atLeastOnce}
-	batch := brokertest.NewBatch(brokertest.Record{Key: []byte("seal"), Value: id.Value(), Timestamp: time.Now().UnixMilli()}).Encode()
+	batch := brokertest.NewBatch(brokertest.Record{Key: []byte(sealKey), Value: id.Value(), Timestamp: time.Now().UnixMilli()}).Encode()
 	w.Await("the last record is taken", func() bool {
 		leader := w.Lab.Node(w.Lab.Nodes[0].AwaitPartition(w.Lab.T, w.Topic, partition, brokertest.InSync).Leader)
 		req := brokertest.ProduceRequest(9, -1, w.Topic, brokertest.Part{Partition: partition, Records: batch})
@@ -114,12 +116,15 @@ func (w *Workload) Verify() {
 func (w *Workload) VerifyReplicas(partition int32, end int64) {
 	var logs [][]RecordID
 	for _, id := range w.Replicas[partition] {
+		searches := w.searchReplica(w.Lab.Node(id), partition, end)
 		if w.finishSparse == nil {
 			logs = append(logs, w.ReadReplica(w.Lab.Node(id), partition, end))
 			w.Count("records read from replicas", int(end))
+			w.checkSearches(append(searches, w.searched()...), partition, end, func(int64) bool { return true })
 			continue
 		}
 		log := w.readSparse(w.Lab.Node(id), partition, end)
+		w.checkSearches(searches, partition, end, func(offset int64) bool { _, kept := log[offset]; return kept })
 		w.finishSparse(fmt.Sprint("node ", id), partition, log)
 		w.Count("records read from replicas", len(log))
 		w.Count("records that replicas had removed by "+w.removal, int(end)-len(log))

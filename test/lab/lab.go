@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/test/brokertest"
@@ -28,6 +29,13 @@ type Lab struct {
 	Unaware    sync.Map                         // a set of nodes; see UpToDate
 	MQTTPause  time.Duration                    // how long an MQTT publisher rests after about 8 messages; 0 means 15 ms
 	Slowdown   time.Duration                    // a factor for the pauses of all clients; 0 means 1
+	Variety    *Variety                         // if set, the workloads draw their records and the settings of their clients
+}
+
+// Variety holds the choices of a varied lab that depend on the settings of its nodes.
+type Variety struct {
+	TopicConfigs func() map[string]string              // for one topic; those that its workload needs take precedence
+	Login        func(user, password string) []kgo.Opt // for one client; nil if no listener has logins
 }
 
 // Paced returns how long a client rests between two steps.
