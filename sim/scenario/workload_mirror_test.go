@@ -40,8 +40,8 @@ func (s *simulation) mirror(source *lab.Lab, flags ...string) {
 // startMirror copies topics from a broker or a cluster that has faults too. In the end it promotes them under more faults. The
 // promoted logs must then hold all that the source has acknowledged or served, and has not deleted.
 func (s *simulation) startMirror() {
-	source := &lab.Lab{Cluster: bt.NewCluster(s.T, bt.Pick(1, 3, 3), "group.initial.rebalance.delay.ms=0", "log.retention.check.interval.ms=500"),
-		T: s.T, Slowdown: s.Slowdown, Variety: s.Variety}
+	cluster := bt.NewCluster(s.T, bt.Pick(1, 3, 3), "group.initial.rebalance.delay.ms=0", "log.retention.check.interval.ms=500")
+	source := &lab.Lab{Cluster: cluster, T: s.T, Slowdown: s.Slowdown, Variety: s.Variety}
 	if len(source.Nodes) == 1 {
 		source.StartAlone()
 	} else {

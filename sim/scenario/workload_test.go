@@ -63,7 +63,12 @@ func (s *simulation) startOperator() {
 }
 
 func (s *simulation) addRecords(w *checker.Workload) {
-	s.loads = append(s.loads, load{[]*checker.Workload{w}, w.AwaitProgress, w.Verify})
+	s.loads = append(s.loads, load{[]*checker.Workload{w}, w.AwaitProgress, func() {
+		w.Verify()
+		if rand.IntN(2) == 0 {
+			s.inspectCopy(w)
+		}
+	}})
 }
 
 func (s *simulation) startLog() {

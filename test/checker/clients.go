@@ -52,6 +52,7 @@ func (w *Workload) drawLogin() []kgo.Opt {
 	return w.Lab.Variety.Login(User, Password)
 }
 
+// drawFetching may make a reader fall far behind, so no bound on time may depend on it.
 func (w *Workload) drawFetching() (options []kgo.Opt) {
 	if w.shape == nil {
 		return nil
@@ -61,10 +62,11 @@ func (w *Workload) drawFetching() (options []kgo.Opt) {
 			options = append(options, option)
 		}
 	}
-	sometimes(kgo.FetchMaxBytes(pick[int32](2000, 20_000, 200_000)))
-	sometimes(kgo.FetchMaxPartitionBytes(pick[int32](1, 1000, 20_000, 8<<20)))
-	if options == nil { // With small limits too, every fetch would wait, and the reader could never catch up.
-		sometimes(kgo.FetchMinBytes(pick[int32](100, 5000, 1<<20)))
+	if oneIn(4) { // With small limits too, every fetch would wait, and the reader could never catch up.
+		options = append(options, kgo.FetchMinBytes(pick[int32](100, 5000, 1<<20)), kgo.FetchMaxPartitionBytes(8<<20))
+	} else {
+		sometimes(kgo.FetchMaxBytes(pick[int32](2000, 20_000, 200_000)))
+		sometimes(kgo.FetchMaxPartitionBytes(pick[int32](1, 1000, 20_000, 8<<20)))
 	}
 	sometimes(kgo.FetchMaxWait(pick(100*time.Millisecond, 300*time.Millisecond)))
 	sometimes(kgo.DisableFetchSessions())

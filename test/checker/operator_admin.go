@@ -54,7 +54,8 @@ func (v *visit) manageTopic() {
 	v.want("partitions", 3, len(ask[*kmsg.MetadataResponse](v, bt.MetadataRequest(v.name), 0).Topics[0].Partitions))
 
 	var listed []int32
-	page := &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 2, Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: v.name}}}
+	page := &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 2,
+		Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: v.name}}}
 	for more := true; more; {
 		resp := ask[*kmsg.DescribeTopicPartitionsResponse](v, page, 0)
 		for _, p := range resp.Topics[0].Partitions {
@@ -64,17 +65,12 @@ func (v *visit) manageTopic() {
 	}
 	v.want("pages of partitions", "[0 1 2]", listed)
 	v.want("reassignments", 0, len(ask[*kmsg.ListPartitionReassignmentsResponse](v, bt.Minimal(46, 0, topic), 0).Topics))
-	v.expect(kerr.NoReassignmentInProgress, withTimeout(bt.Minimal(45, 0, topic).(*kmsg.AlterPartitionAssignmentsRequest)), 0)
+	v.expect(kerr.NoReassignmentInProgress, bt.Minimal(45, 0, topic), 0)
 	resources := ask[*kmsg.ListConfigResourcesResponse](v, &kmsg.ListConfigResourcesRequest{}, 1).ConfigResources
 	v.want("it has configs", true, slices.ContainsFunc(resources, func(r kmsg.ListConfigResourcesResponseConfigResource) bool {
 		return r.Name == v.name
 	}))
 	v.deleteTopic(topic)
-}
-
-func withTimeout(req *kmsg.AlterPartitionAssignmentsRequest) *kmsg.AlterPartitionAssignmentsRequest {
-	req.TimeoutMillis = 5000
-	return req
 }
 
 // The operations of IncrementalAlterConfigs.
@@ -115,7 +111,8 @@ func (v *visit) configureTopic() {
 	topic := v.createTopic(1, map[string]string{"retention.ms": "77777", "cleanup.policy": "delete"})
 	v.do(alterRequest(kind, v.name, bt.Change("cleanup.policy", appendOp, new("compact")), bt.Change("retention.ms", deleteOp, nil)))
 	v.want("configs", "[cleanup.policy=delete,compact]", v.configs(kind, v.name, own))
-	v.expect(kerr.InvalidConfig, alterRequest(kind, v.name, bt.Change("flush.ms", setOp, new("5")), bt.Change("segment.ms", setOp, new("0"))), 0)
+	v.expect(kerr.InvalidConfig, alterRequest(kind, v.name,
+		bt.Change("flush.ms", setOp, new("5")), bt.Change("segment.ms", setOp, new("0"))), 0)
 	v.do(alterRequest(kind, v.name, bt.Change("cleanup.policy", subtractOp, new("delete")), bt.Change("segment.ms", setOp, new("9"))))
 	v.want("configs", "[cleanup.policy=compact segment.ms=9]", v.configs(kind, v.name, own))
 	v.do(replaceRequest(kind, v.name, "flush.ms", "7"))
@@ -170,7 +167,8 @@ type Quota = kmsg.AlterClientQuotasRequestEntryOp
 func (v *visit) manageQuotas() {
 	kind, name, rate := pick("client-id", "user"), v.name, float64(1+rand.IntN(1000))
 	quotas := func(v *visit) (pairs []string) {
-		req := &kmsg.DescribeClientQuotasRequest{Strict: oneIn(2), Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: kind, Match: &name}}}
+		req := &kmsg.DescribeClientQuotasRequest{Strict: oneIn(2),
+			Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: kind, Match: &name}}}
 		for _, entry := range ask[*kmsg.DescribeClientQuotasResponse](v, req, 0).Entries {
 			for _, q := range entry.Values {
 				pairs = append(pairs, fmt.Sprint(q.Key, "=", q.Value))
@@ -237,8 +235,8 @@ func (v *visit) manageUser() {
 
 // forbidden returns requests that a user who may only read a topic must be refused.
 func forbidden(topic bt.Topic) (requests []kmsg.Request) {
-	for _, key := range []int16{0, 8, 9, 11, 12, 13, 14, 15, 19, 21, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 37, 42, 43, 44, 45, 46, 47, 48,
-		49, 50, 51, 55, 57, 64, 65, 68, 69, 74, 76, 77, 78, 79, 88, 89, 90, 91, 92} {
+	for _, key := range []int16{0, 8, 9, 11, 12, 13, 14, 15, 19, 21, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 37, 42, 43,
+		44, 45, 46, 47, 48, 49, 50, 51, 55, 57, 64, 65, 68, 69, 74, 76, 77, 78, 79, 88, 89, 90, 91, 92} {
 		requests = append(requests, bt.Minimal(key, 9, topic))
 	}
 	return requests
@@ -263,7 +261,8 @@ func (v *visit) askAs(user, password string, want *kerr.Error, refused []kmsg.Re
 	v.want("Metadata for "+user+" with the password "+password, want, got)
 	for _, req := range refused {
 		got := answer(req)
-		v.want(fmt.Sprint(kmsg.NameForKey(req.Key()), " is refused: ", got), true, got != nil && strings.HasSuffix(got.Message, "AUTHORIZATION_FAILED"))
+		v.want(fmt.Sprint(kmsg.NameForKey(req.Key()), " is refused: ", got), true,
+			got != nil && strings.HasSuffix(got.Message, "AUTHORIZATION_FAILED"))
 	}
 }
 
@@ -274,7 +273,8 @@ func (v *visit) describeCluster() {
 	for _, b := range cluster.Brokers {
 		v.want("a broker's address", v.Lab.Node(b.NodeID).Addr, fmt.Sprint(b.Host, ":", b.Port))
 	}
-	all := ask[*kmsg.MetadataResponse](v, &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true, IncludeClusterAuthorizedOperations: true}, 2)
+	everything := &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true, IncludeClusterAuthorizedOperations: true}
+	all := ask[*kmsg.MetadataResponse](v, everything, 2)
 	v.want("the cluster id", cluster.ClusterID, text(all.ClusterID))
 	v.expect(kerr.BrokerIDNotRegistered, bt.Minimal(64, 0, v.Topic), 0)
 	v.do(bt.Minimal(57, 0, v.Topic)) // the level that the feature has

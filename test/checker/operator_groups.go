@@ -45,7 +45,8 @@ func heartbeatOf(m *bt.Member) kmsg.Request {
 }
 
 func leaveOf(m *bt.Member) kmsg.Request {
-	return &kmsg.LeaveGroupRequest{Group: m.Group, MemberID: m.ID, Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.ID, InstanceID: m.Instance}}}
+	return &kmsg.LeaveGroupRequest{Group: m.Group, MemberID: m.ID,
+		Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.ID, InstanceID: m.Instance}}}
 }
 
 // committed describes all offsets of a group.
@@ -109,7 +110,8 @@ func (v *visit) runClassicGroup() {
 	v.want("the generation of a static member that restarts", m.Generation, v.join(successor).Generation)
 	v.want("its assignment", assignment, string(v.sync(successor, nil)))
 	v.expect(kerr.FencedInstanceID, heartbeatOf(m), 3)
-	g := ask[*kmsg.DescribeGroupsResponse](v, &kmsg.DescribeGroupsRequest{Groups: []string{v.name}, IncludeAuthorizedOperations: true}, 0).Groups[0]
+	describe := &kmsg.DescribeGroupsRequest{Groups: []string{v.name}, IncludeAuthorizedOperations: true}
+	g := ask[*kmsg.DescribeGroupsResponse](v, describe, 0).Groups[0]
 	v.want("the group", "Stable range ["+successor.ID+"]", g.State, g.Protocol,
 		each(g.Members, func(m kmsg.DescribeGroupsResponseGroupMember) string { return m.MemberID }))
 	v.want("the list", "classic Stable", v.listed(v.name))
@@ -201,11 +203,9 @@ func (v *visit) runConsumerGroup() {
 	}
 	inherited := o[a.ID]
 	v.leaveConsumer(o, a, -2)
-	v.beat(o, twin, func() *kmsg.ConsumerGroupHeartbeatRequest {
-		r := twin.JoinRequest()
-		r.ServerAssignor = &assignor
-		return r
-	}())
+	rejoin := twin.JoinRequest()
+	rejoin.ServerAssignor = &assignor
+	v.beat(o, twin, rejoin)
 	if a.Regex == nil {
 		v.want("the partitions of a static member that restarts", inherited, o[twin.ID])
 	}
@@ -235,7 +235,8 @@ func (v *visit) migrateGroup() {
 		v.give(o, old.ID, partitions)
 	}
 	v.join(old)
-	take(map[string]string{old.ID: string((&kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{everything}}).AppendTo(nil))})
+	first := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{everything}}
+	take(map[string]string{old.ID: string(first.AppendTo(nil))})
 	young := v.joinConsumer(o, nil, "uniform")
 	v.rest()
 	v.until(func() bool {
@@ -381,7 +382,8 @@ func (v *visit) runShareGroup() {
 	v.until(func() bool { return v.shareOffset() >= first+3 })
 	beat.MemberEpoch = -1
 	v.do(beat)
-	_, err := v.try(&kmsg.DeleteShareGroupOffsetsRequest{GroupID: v.name, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: v.Topic.Name}}}, 0)
+	_, err := v.try(&kmsg.DeleteShareGroupOffsetsRequest{GroupID: v.name,
+		Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: v.Topic.Name}}}, 0)
 	v.abandonIf(err == kerr.PolicyViolation) // A leader cannot confirm that no dead letters are pending.
 	v.want("deleting offsets", (*kerr.Error)(nil), err)
 	v.want("the deleted start offset", -1, v.shareOffset())
@@ -409,7 +411,8 @@ func (v *visit) consumeShare(offset int64) {
 	}
 	const accept, release, renew = 1, 2, 4
 	acknowledge := func(verdict int8) {
-		_, err := v.try(&kmsg.ShareAcknowledgeRequest{GroupID: &v.name, MemberID: new("m"), ShareSessionEpoch: epoch, IsRenewAck: verdict == renew,
+		_, err := v.try(&kmsg.ShareAcknowledgeRequest{GroupID: &v.name, MemberID: new("m"), ShareSessionEpoch: epoch,
+			IsRenewAck: verdict == renew,
 			Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: v.Topic.ID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
 				AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
 					{FirstOffset: offset, LastOffset: offset + 1, AcknowledgeTypes: []int8{verdict}},

@@ -73,7 +73,8 @@ func (v *visit) produceOddBatches() {
 	v.expect(kerr.OffsetOutOfRange, bt.FetchRequest(0, 0, v.Topic, bt.FetchFrom{Partition: partition, Offset: 1 << 40}), 4)
 
 	latest := ask[*kmsg.ListOffsetsResponse](v, bt.ListOffsetsRequest(v.Topic, partition, -3), 7).Topics[0].Partitions[0]
-	v.want("the largest timestamp is that of a record", true, latest.Offset >= 0 && (v.appendTime || latest.Timestamp >= b.Records[0].Timestamp))
+	v.want("the largest timestamp is that of a record", true,
+		latest.Offset >= 0 && (v.appendTime || latest.Timestamp >= b.Records[0].Timestamp))
 	epoch := ask[*kmsg.OffsetForLeaderEpochResponse](v, bt.EpochRequest(v.Topic, partition, -1, latest.LeaderEpoch), 0).Topics[0].Partitions[0]
 	v.want("its epoch ends after it", true, epoch.EndOffset > latest.Offset)
 	v.lasting = append(v.lasting, func(v *visit) {
@@ -92,7 +93,8 @@ func (v *visit) runTransaction() {
 	producer := ask[*kmsg.InitProducerIDResponse](v, init, 0)
 	x := &bt.Transactor{Topic: v.Topic, ID: v.name, ProducerID: producer.ProducerID, Epoch: producer.ProducerEpoch}
 	state := func() string {
-		s := ask[*kmsg.DescribeTransactionsResponse](v, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{x.ID}}, 0).TransactionStates[0]
+		req := &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{x.ID}}
+		s := ask[*kmsg.DescribeTransactionsResponse](v, req, 0).TransactionStates[0]
 		v.want("the producer", x.ProducerID, s.ProducerID)
 		return s.State
 	}
@@ -103,7 +105,9 @@ func (v *visit) runTransaction() {
 
 	v.toLeader(partition)
 	leader, offset := v.c, ask[*kmsg.ProduceResponse](v, x.ProduceRequest(v.name, partition), 3).Topics[0].Partitions[0].BaseOffset
-	describe := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: v.Topic.Name, Partitions: []int32{partition}}}}
+	describe := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{
+		{Topic: v.Topic.Name, Partitions: []int32{partition}},
+	}}
 	var open []int64
 	for _, p := range ask[*kmsg.DescribeProducersResponse](v, describe, 0).Topics[0].Partitions[0].ActiveProducers {
 		if p.ProducerID == x.ProducerID {
@@ -119,7 +123,8 @@ func (v *visit) runTransaction() {
 	v.want("open transactions", fmt.Sprint([]string{x.ID}), each(ask[*kmsg.ListTransactionsResponse](v, list, 0).TransactionStates,
 		func(s kmsg.ListTransactionsResponseTransactionState) string { return s.TransactionalID }))
 	v.want("staged offsets", "[]", v.committed(v.name))
-	end, final, offsets := &kmsg.EndTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID + 1, ProducerEpoch: x.Epoch}, "CompleteAbort", "[]"
+	end := &kmsg.EndTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID + 1, ProducerEpoch: x.Epoch}
+	final, offsets := "CompleteAbort", "[]"
 	v.expect(kerr.InvalidProducerIDMapping, end, 0)
 	end.ProducerID, end.Commit = x.ProducerID, oneIn(2)
 	if end.Commit {

@@ -221,6 +221,11 @@ func (w *Workload) ReadRecord(by string, r *kgo.Record) RecordID {
 	return w.readRecord(by, LogSlot{r.Partition, r.Offset}, recordOf(r))
 }
 
+// ReadStored is ReadRecord for a record from a node's files.
+func (w *Workload) ReadStored(by string, partition int32, r brokertest.Record) {
+	w.readRecord(by, LogSlot{partition, r.Offset}, r)
+}
+
 func (w *Workload) readRecord(by string, at LogSlot, r brokertest.Record) RecordID {
 	id, ok := idOf(r)
 	w.mu.Lock()

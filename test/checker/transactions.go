@@ -107,13 +107,11 @@ func ProduceAll(ctx context.Context, c *kgo.Client, records []*kgo.Record) bool 
 	return true
 }
 
-// readCommitted passes each record of the topic to a function, in small fetches.
-func (w *Workload) readCommitted(each func(*kgo.Record)) {
-	options := []kgo.Opt{kgo.ConsumeTopics(w.Topic.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(time.Second / 2)}
-	if w.shape == nil || oneIn(2) {
-		options = append(options, kgo.FetchMaxPartitionBytes(8000))
-	}
-	c := w.Client(slices.Concat(options, w.drawFetching(), w.drawLogin())...)
+// readCommitted passes each record of the topic to a function, in small fetches unless the options say otherwise.
+func (w *Workload) readCommitted(each func(*kgo.Record), more ...kgo.Opt) {
+	options := []kgo.Opt{kgo.ConsumeTopics(w.Topic.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.FetchMaxPartitionBytes(8000), kgo.FetchMaxWait(time.Second / 2)}
+	c := w.Client(slices.Concat(options, more, w.drawLogin())...)
 	lab.RepeatUntilDone(w.WhileOpen, &w.Reading, time.Millisecond, func() {
 		c.PollFetches(w.WhileOpen).EachRecord(each)
 		w.restWhileProducing(20 * time.Millisecond)

@@ -80,7 +80,7 @@ func StartLedger(l *lab.Lab) *Ledger {
 func startLedgerOn(l *lab.Lab, w *Workload) *Ledger {
 	d := &Ledger{Workload: w, entries: map[string]*ledgerEntry{}, records: map[string]*ledgerRecord{}}
 	d.live = d.newView("the live reader")
-	d.readCommitted(func(r *kgo.Record) { d.see(d.live, r.Partition, recordOf(r)) })
+	d.readCommitted(func(r *kgo.Record) { d.see(d.live, r.Partition, recordOf(r)) }, d.drawFetching()...)
 	d.startClients(false)
 	d.startClients(true)
 	return d

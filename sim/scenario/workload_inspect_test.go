@@ -1,0 +1,81 @@
+//go:build sim
+
+package scenario
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/inspect"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+	bt "millrace/test/brokertest"
+	"millrace/test/checker"
+)
+
+// inspectCopy reads a snapshot of a node's disk as `millrace inspect` does, once a workload has been verified. Every stored record
+// of its topic must be the one that clients have seen. Then it damages a segment, which the inspection must report.
+func (s *simulation) inspectCopy(w *checker.Workload) {
+	n := s.Node(bt.Pick(w.Replicas[0]...))
+	spare := &bt.Node{Broker: &bt.Broker{Addr: "127.3.0.2:1", DataDir: n.DataDir}, Settings: n.Settings}
+	spare.SetDisk(n.Disk().Crash(disktest.CrashKeep))
+	var appends []storedAppend
+	var damaged []string
+	visitor := &inspect.Visitor{
+		Shard: func(shard *inspect.ShardInfo) error {
+			if shard.ID.Topic != w.Topic.ID {
+				return inspect.ErrSkipShard
+			}
+			return nil
+		},
+		Append: func(segment *inspect.SegmentInfo, position int64, h *model.AppendHeader) error {
+			if h.RecordCount > 0 && segment.Limit > h.LastOffset {
+				appends = append(appends, storedAppend{ondisk.Stretch{From: position, To: position + int64(h.Length)}, segment.Path})
+			}
+			return nil
+		},
+		Record: func(segment *inspect.SegmentInfo, h *model.AppendHeader, r *model.Record) error {
+			w.ReadStored("an inspection", segment.Shard.Partition, storedRecord(h, r))
+			return nil
+		},
+		Damage: func(d *inspect.Damage) error {
+			bt.Note("inspection: %v", d)
+			damaged = append(damaged, d.Path)
+			return nil
+		},
+	}
+	walk := func() {
+		for _, dir := range dirsOf(n) {
+			s.Check(bt.RunOn(spare.Host(), func() error { return inspect.Walk(dir, spare.Disk(), visitor) }))
+		}
+	}
+	walk()
+	w.FailOnAnomaly()
+	if i := slices.IndexFunc(appends, func(a storedAppend) bool { return slices.Contains(damaged, a.path) }); i >= 0 {
+		s.T.Errorf("the inspection finds damage in %s", appends[i].path)
+	}
+	w.Count("appends inspected", len(appends))
+	if len(appends) == 0 {
+		return
+	}
+	victim := bt.Pick(appends...)
+	if !slices.ContainsFunc(appends, func(a storedAppend) bool { return a.path == victim.path && a.From > victim.From }) {
+		return // Damage in the last append may pass for a write in progress.
+	}
+	s.flipBitAt(spare, victim.path, victim.From+rand.Int64N(victim.To-victim.From))
+	visitor.Append, visitor.Record = nil, nil
+	walk()
+	if !slices.Contains(damaged, victim.path) {
+		s.T.Errorf("the inspection has missed a wrong bit in %s, in the append at %d", victim.path, victim.From)
+	}
+}
+
+func storedRecord(h *model.AppendHeader, r *model.Record) bt.Record {
+	record := bt.Record{Offset: r.Offset, Key: r.Key, Value: r.Value, Timestamp: h.BaseTimestamp + r.TimestampDelta}
+	var header model.Header
+	for headers := model.ReadHeaders(r.Headers); headers.Next(&header); {
+		record.Headers = append(record.Headers, bt.Header{Key: string(header.Name), Value: header.Value})
+	}
+	return record
+}
