@@ -21,7 +21,8 @@ var (
 	logLostSegment    = aim{"log", "lost first segment"}
 	logRot            = aim{"log", "rot on several"}
 	logFreshRot       = aim{"log", "fresh rot"}
-	compactionRot     = aim{"compaction", "rot on several"}
+	logUnclean        = aim{"log", "past a damaged log"}
+	compactionRot     = aim{"compaction", "beside an uncompacted"}
 	logMoves          = aim{"log", "reassignment"}
 	logLastReplica    = aim{"log", "last in-sync"}
 	logOnlyReplica    = aim{"log", "only replica"}
@@ -119,6 +120,7 @@ var rules = []rule{
 	{"damage is mended", logRot, "engine/mend.go", "verdict == patch.Usable", asFalse},
 	{"a patch is as compacted as its log", compactionRot, "engine/patch/patch.go", "from < l.Level() && o.Cleaned < l.Level()", asFalse},
 	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.mayAcknowledge(job.id, job.shard, d)", asFalse},
+	{"the only copy stays set aside", logUnclean, "engine/discard.go", "c.shard.epochInLog(st.End-1) != st.Header.LeaderEpoch", asFalse},
 
 	// Queues.
 	{"an acknowledgement waits until it is stored", queueCrashes, "kafka/delivery/partition.go", "p.durable >= int64(t)", asTrue},
@@ -150,7 +152,7 @@ var rules = []rule{
 
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
-	"only uploaded records make room",
+	"only uploaded records make room", "the only copy stays set aside",
 	"the longest log is completed from remnants", "a damaged Raft log elects no shorter one",
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",

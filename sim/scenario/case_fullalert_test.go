@@ -14,7 +14,11 @@ import (
 
 const scrapeInterval = 30 * time.Second
 
-// uploadAlert evaluates the expression of MillraceUploadFillsDisk for one node.
+// uploadAlert evaluates this rule for one node:
+//
+//	MillraceUploadFillsDisk: predict_linear(millrace_disk_free_bytes[15m], 6 * 3600) < 0 and ignoring (directory) (
+//		avg_over_time(millrace_store_failing[5m]) > 0.5 or millrace_store_fenced == 1 or millrace_tier_pending_bytes > sum without
+//		(directory) (millrace_disk_free_bytes) / 10)
 type uploadAlert struct {
 	s             *simulation
 	n             *bt.Node

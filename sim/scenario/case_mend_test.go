@@ -48,6 +48,16 @@ func (p rottenPartition) flip(n *bt.Node, offset, where int64) {
 	p.s.flipBitAt(n, a.path, a.From+where)
 }
 
+// setAside reports whether a node has a damaged log of the partition.
+func (p rottenPartition) setAside(n *bt.Node) bool {
+	return slices.ContainsFunc(dirsOf(n), func(dir string) bool {
+		names, _ := n.Disk().List(dir)
+		return slices.ContainsFunc(names, func(name string) bool {
+			return strings.HasPrefix(name, model.ShardID{Topic: p.Topic.ID}.String()) && strings.HasSuffix(name, ".damaged")
+		})
+	})
+}
+
 func (p rottenPartition) fetch(n *bt.Node, offset int64) kmsg.FetchResponseTopicPartition {
 	return lab.FetchedPart(n.Request(p.T, bt.FetchRequest(12, 0, p.Topic, bt.FetchFrom{Offset: offset}), 12))
 }
@@ -83,13 +93,16 @@ func (s *simulation) sumOf(n *bt.Node, name, text string) (sum float64) {
 	return sum
 }
 
-// awaitDamageAlert follows the expression of MillraceDamage.
+// awaitDamageAlert follows this rule, with a shorter range:
+//
+//	MillraceDamage: millrace_engine_quarantined_shards > 0 or millrace_engine_uncleanable_shards > 0 or millrace_damage_tables > 0
+//		or sum without (state) (millrace_damage_ranges) > 0 or increase(millrace_kafka_corrupt_reads_total[10m]) > 0
 func (s *simulation) awaitDamageAlert(n *bt.Node, fires bool) {
 	s.T.Helper()
 	s.Await(fmt.Sprintf("the alert of node %d fires: %v", n.ID, fires), func() bool {
-		time.Sleep(time.Second) // A scrape takes much CPU.
+		corrupt := s.increases(n, func() { time.Sleep(time.Second) }, "millrace_kafka_corrupt_reads_total")[0]
 		sum := s.sumOf(n, "damage_ranges", "") + s.sumOf(n, "engine_quarantined_shards", "") + s.sumOf(n, "engine_uncleanable_shards", "")
-		return sum+s.sumOf(n, "damage_tables", "") > 0 == fires
+		return corrupt+sum+s.sumOf(n, "damage_tables", "") > 0 == fires
 	})
 }
 
@@ -100,11 +113,6 @@ func (s *simulation) awaitStatus(healthy bool, texts ...string) {
 		out, err := s.command("cluster", "status", "--check", "--broker", s.Nodes[0].Addr)
 		return (err == nil) == healthy && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) })
 	})
-}
-
-func (s *simulation) setAside(n *bt.Node) bool {
-	names, _ := n.Disk().List(n.DataDir)
-	return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".damaged") })
 }
 
 func TestV70ReplicasStayInSyncWhileTheyAreMended(t *testing.T) {
@@ -133,7 +141,7 @@ func TestV71TwoWrongBitsAndANewDiskLoseNothing(t *testing.T) {
 		p.Write(s.Nodes[0], "fifth")
 		p.awaitWhole(fourWords + " fifth")
 		bt.Want(s.T, "within 10 s", time.Since(began) < 10*time.Second, true)
-		bt.Want(s.T, "a log is set aside", slices.ContainsFunc(s.Nodes, s.setAside), false)
+		bt.Want(s.T, "a log is set aside", slices.ContainsFunc(s.Nodes, p.setAside), false)
 	})
 }
 
@@ -142,29 +150,14 @@ func TestV72LeaderIsMendedFromReplicasThatHaveNotCompacted(t *testing.T) {
 		s.Set("millrace.cache.bytes", "0")
 		leader := s.Nodes[0]
 		for _, n := range s.Others(leader) {
-			n.Settings["log.cleaner.backoff.ms"] = "86400000"
+			n.Settings[cleanerBackoff] = "86400000"
 		}
 		s.StartAll()
-		configs := map[string]string{"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0"}
-		p := rottenPartition{lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, configs, []int32{leader.ID, s.Nodes[1].ID, s.Nodes[2].ID})}, s}
-		record := func(key string, value []byte) bt.Record {
-			return bt.Record{Key: []byte(key), Value: value, Timestamp: bt.Now()}
-		}
-		for _, batch := range [][]bt.Record{{record("secret", []byte("1")), record("kept", []byte("1"))}, {record("secret", nil)}, {record("z", nil)}} {
-			req := bt.ProduceRequest(9, -1, p.Topic, bt.Part{Records: bt.NewBatch(batch...).Encode()})
-			s.Await("the batch is taken", func() bool { return p.ErrorOf(leader.Request(s.T, req, 9)) == nil })
-			time.Sleep(2 * time.Second)
-		}
-		s.Await("the leader has compacted", func() bool {
-			time.Sleep(time.Second)
-			return s.sumOf(leader, "engine_cleaned_records_total", "") == 1
-		})
+		p := s.newCompactedPartition(leader, s.Nodes[1].ID, s.Nodes[2].ID)
 		p.flip(leader, 1, bt.Pick[int64](inHeader, inRecords))
 		p.awaitCode(leader, 0, bt.ErrKafkaStorage)
 		p.awaitCode(leader, 0, 0)
-		batches, err := bt.DecodeBatches(p.fetch(leader, 0).RecordBatches)
-		s.Check(err)
-		bt.Want(s.T, "first key", string(batches[0].Records[0].Key), "kept")
+		bt.Want(s.T, "first key", p.firstKey(leader), "kept")
 		bt.Want(s.T, "ISR shrinks", s.sumOf(leader, "replication_isr_shrinks_total", ""), 0)
 	})
 }
@@ -267,7 +260,7 @@ func TestV76LogIsGivenUpOnlyOnceItsReplacementIsWhole(t *testing.T) {
 		broken.Restart(s.T)
 		p.awaitWhole(fourWords)
 		bt.Want(s.T, "the log was set aside", strings.Contains(broken.Log(), "set aside until its replacement is whole"), true)
-		s.Await("that copy is removed", func() bool { return !s.setAside(broken) })
+		s.Await("that copy is removed", func() bool { return !p.setAside(broken) })
 		s.awaitDamageAlert(broken, false)
 	})
 }
@@ -275,26 +268,7 @@ func TestV76LogIsGivenUpOnlyOnceItsReplacementIsWhole(t *testing.T) {
 func TestV76UncleanElectionLeavesTheSetAsideRecords(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
-		broken, behind := s.Nodes[1], s.Nodes[2]
-		configs := map[string]string{"segment.ms": "100", "min.insync.replicas": "1", "unclean.leader.election.enable": "true"}
-		p := rottenPartition{lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, configs, []int32{broken.ID, behind.ID})}, s}
-		write := func(leader *bt.Node, word string) { time.Sleep(200 * time.Millisecond); p.Write(leader, word) }
-		write(broken, "first")
-		write(broken, "second")
-		behind.Stop(s.T)
-		write(broken, "only here")
-		broken.Stop(s.T)
-		s.Check(broken.Disk().Remove(slices.Min(segmentsOfTopic(broken, p.Topic.ID))))
-		behind.Spawn(s.T)
-		s.Nodes[0].AwaitPartition(s.T, p.Topic, 0, func(p bt.Partition) bool { return p.Leader == behind.ID })
-		write(behind, "third")
-		broken.Restart(s.T)
-		s.Await("the copy is named", func() bool { return strings.Contains(broken.Log(), "segments that were set aside are kept") })
-		time.Sleep(10 * time.Second)
-		bt.Want(s.T, "it is kept", s.setAside(broken), true)
-		_, err := s.command("topic", "delete-records", p.Topic.Name, "--before", "end", "--broker", behind.Addr)
-		s.Check(err)
-		s.Await("it is removed once the log start has passed it", func() bool { return !s.setAside(broken) })
+		s.electPastDamagedLog(s.Nodes[1])()
 	})
 }
 
@@ -339,7 +313,7 @@ func TestV81ScrubberIsPacedAndResumes(t *testing.T) {
 		if progress := s.sumOf(n, "scrub_progress_ratio", ""); progress < 0.3 || progress > 0.7 {
 			s.T.Fatalf("progress %v after half the time", progress)
 		}
-		bt.Want(s.T, "MillraceScrubberBehind fires", behind(), true)
+		bt.Want(s.T, "it is behind", behind(), true)
 		s.awaitStatus(true, "is behind", "at work")
 		n.Stop(s.T)
 		n.Restart(s.T)

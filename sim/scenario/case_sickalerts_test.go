@@ -16,7 +16,7 @@ import (
 )
 
 // Each test brings about the state in which an alert of docs/alerts.yml fires, follows the remedy of docs/monitoring.md, and sees it
-// clear. The conditions repeat the alerts' expressions, with shorter ranges.
+// clear. The conditions restate the quoted expressions, with shorter ranges. test/manual compares the quotes with the rules.
 
 // seriesSum adds up the series of a node's metric.
 func (s *simulation) seriesSum(n *bt.Node, name string) (sum float64) {
@@ -63,6 +63,10 @@ func (s *simulation) raiseFlushMessages(topic bt.Topic) {
 	s.Check(err)
 }
 
+// The rule is:
+//
+//	MillraceDiskFailed: increase(millrace_engine_sync_errors_total[5m]) > 0 or increase(millrace_engine_write_errors_total[5m]) >
+//		0 or millrace_engine_failed == 1
 func TestV60AlertDiskFailed(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.Set("log.flush.interval.messages", "1")
@@ -83,6 +87,9 @@ func TestV60AlertDiskFailed(t *testing.T) {
 	})
 }
 
+// The rule is:
+//
+//	MillraceDiskUnwritable: millrace_disk_unwritable == 1
 func TestV61AlertDiskUnwritable(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
@@ -94,6 +101,9 @@ func TestV61AlertDiskUnwritable(t *testing.T) {
 	})
 }
 
+// The rule is:
+//
+//	MillraceDiskStalled: millrace_disk_stalled == 1 or millrace_disk_evacuated == 1
 func TestV62AlertDiskStalled(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
@@ -108,6 +118,10 @@ func TestV62AlertDiskStalled(t *testing.T) {
 	})
 }
 
+// The rule is:
+//
+//	MillraceSyncSlow: rate(millrace_engine_sync_seconds_sum[5m]) / rate(millrace_engine_sync_seconds_count[5m]) > 0.1 and
+//		rate(millrace_engine_sync_seconds_sum[5m]) > 0.1
 func TestV63AlertSyncSlow(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
 		const span = 2 * time.Minute // It includes checkpoints, whose fsyncs stay slow.
@@ -122,6 +136,9 @@ func TestV63AlertSyncSlow(t *testing.T) {
 	})
 }
 
+// The rule is:
+//
+//	MillraceBackpressure: rate(millrace_engine_backpressure_total[5m]) > 0
 func TestV64AlertBackpressure(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
 		n := s.Nodes[0]
@@ -145,6 +162,9 @@ func TestV64AlertBackpressure(t *testing.T) {
 	})
 }
 
+// The rule is:
+//
+//	MillraceFollowerStalled: millrace_replication_stalled_follower_partitions > 0
 func TestV65AlertFollowerStalled(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
@@ -160,6 +180,9 @@ func TestV65AlertFollowerStalled(t *testing.T) {
 	})
 }
 
+// The rule is:
+//
+//	MillraceISRFlapping: changes(millrace_replication_isr_shrinks_total[30m]) > 5
 func TestV66AlertISRFlapping(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
@@ -187,5 +210,64 @@ func TestV66AlertISRFlapping(t *testing.T) {
 			}
 		}, func() { trouble = func() {} })
 		s.awaitHealthy()
+	})
+}
+
+// The rule is:
+//
+//	MillraceDamageMended: increase(millrace_damage_mended_total[1h]) > 0
+func TestV77AlertDamageMended(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.Set(scrubPeriod, "10000")
+		p, n := s.newRottenPartition(), bt.Pick(s.Nodes...)
+		rotting := false
+		age := func() {
+			if rotting {
+				p.flip(n, bt.Pick[int64](0, 1, 2, 3), inRecords)
+			}
+			time.Sleep(15 * time.Second)
+		}
+		s.wantRemedyClears(func() bool { return s.increases(n, age, "millrace_damage_mended_total")[0] > 0 },
+			func() { rotting = true }, func() {
+				p.awaitWhole(fourWords) // The manual says that nothing is lost.
+				n.Wipe(s.T)
+				rotting = false
+				n.Restart(s.T)
+			})
+		p.awaitWhole(fourWords)
+	})
+}
+
+// The rule is:
+//
+//	MillraceScrubberBehind: millrace_scrub_age_seconds > millrace_scrub_period_seconds and millrace_scrub_period_seconds > 0
+func TestV81AlertScrubberBehind(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		s.runFor(15 * time.Minute)
+		s.Set(scrubPeriod, "20000")
+		s.StartAlone()
+		n := s.Nodes[0]
+		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, nil, []int32{n.ID})}
+		for range 8 {
+			p.Write(n, strings.Repeat("x", 1<<19))
+		}
+		want := func(fires bool, span time.Duration) {
+			s.T.Helper()
+			for began := time.Now(); time.Since(began) < span; time.Sleep(span / 16) {
+				age, period := s.seriesSum(n, "millrace_scrub_age_seconds"), s.seriesSum(n, "millrace_scrub_period_seconds")
+				bt.Want(s.T, fmt.Sprintf("the alert at an age of %v s", age), age > period && period > 0, fires)
+			}
+		}
+		want(false, 30*time.Second)
+		n.BeforeDiskOperation = func(k disktest.Kind, path string) { // A pass takes some 40 s now.
+			if k == disktest.KindRead && strings.HasSuffix(path, ".msg") {
+				time.Sleep(500 * time.Millisecond)
+			}
+		}
+		time.Sleep(30 * time.Second)
+		want(true, 2*time.Minute)
+		_, err := s.command("config", "set", "brokers", scrubPeriod+"=150000", "--broker", n.Addr)
+		s.Check(err)
+		want(false, 4*time.Minute)
 	})
 }

@@ -3,19 +3,25 @@
 package scenario
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
-const scrubPeriod = "millrace.scrub.period.ms"
+const (
+	scrubPeriod    = "millrace.scrub.period.ms"
+	cleanerBackoff = "log.cleaner.backoff.ms"
+)
 
 // storedAppend is an intact append in a node's files.
 type storedAppend struct {
@@ -149,6 +155,79 @@ func (s *simulation) rotFreshAppends(n *bt.Node) (end func()) {
 		release()
 	}
 	return func() { s.awaitMended(n) }
+}
+
+// rotBesideUncompacted damages a batch from which compaction has removed a deleted key. The only other replica still has that key,
+// and must not bring it back.
+func (s *simulation) rotBesideUncompacted(n *bt.Node) (end func()) {
+	donor := bt.Pick(s.Others(n)...)
+	restart := func(backoff string) {
+		donor.Stop(s.T)
+		donor.Settings[cleanerBackoff] = backoff
+		donor.Spawn(s.T)
+		s.awaitInSync()
+	}
+	usual := cmp.Or(donor.Settings[cleanerBackoff], "15000")
+	restart("86400000")
+	p := s.newCompactedPartition(n, donor.ID)
+	p.flip(n, 1, bt.Pick[int64](inHeader, inRecords))
+	return func() {
+		s.awaitMended(n)
+		bt.Want(s.T, "the first key after mending", p.firstKey(n), "kept")
+		restart(usual)
+	}
+}
+
+// newCompactedPartition returns once the leader has removed a deleted key from the first batch, and left the key "kept" there.
+func (s *simulation) newCompactedPartition(leader *bt.Node, followers ...int32) rottenPartition {
+	configs := map[string]string{"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0"}
+	p := rottenPartition{lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, configs, append([]int32{leader.ID}, followers...))}, s}
+	record := func(key string, value []byte) bt.Record {
+		return bt.Record{Key: []byte(key), Value: value, Timestamp: bt.Now()}
+	}
+	for _, batch := range [][]bt.Record{{record("secret", []byte("1")), record("kept", []byte("1"))}, {record("secret", nil)}, {record("z", nil)}} {
+		req := bt.ProduceRequest(9, -1, p.Topic, bt.Part{Records: bt.NewBatch(batch...).Encode()})
+		s.Await("the batch is taken", func() bool { return p.ErrorOf(leader.Request(s.T, req, 9)) == nil })
+		time.Sleep(2 * time.Second)
+	}
+	s.Await("the leader has compacted", func() bool { time.Sleep(time.Second); return p.firstKey(leader) == "kept" })
+	return p
+}
+
+func (p rottenPartition) firstKey(n *bt.Node) string {
+	records, _, err := bt.Delivered(p.fetch(n, 0), 0)
+	if p.Check(err); len(records) == 0 {
+		return ""
+	}
+	return string(records[0].Key)
+}
+
+// electPastDamagedLog has a replica that is behind elected, while the only one with the last record is down and loses its first
+// segment. That one is copied again, and must keep the record until it is deleted.
+func (s *simulation) electPastDamagedLog(broken *bt.Node) (end func()) {
+	behind, observer := s.Others(broken)[0], s.Others(broken)[1]
+	configs := map[string]string{"segment.ms": "100", "min.insync.replicas": "1", "unclean.leader.election.enable": "true"}
+	p := rottenPartition{lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, configs, []int32{broken.ID, behind.ID})}, s}
+	write := func(leader *bt.Node, word string) { time.Sleep(200 * time.Millisecond); p.Write(leader, word) }
+	write(broken, "first")
+	write(broken, "second")
+	behind.Stop(s.T)
+	write(broken, "only here")
+	broken.Stop(s.T)
+	s.Check(broken.Disk().Remove(slices.Min(segmentsOfTopic(broken, p.Topic.ID))))
+	behind.Spawn(s.T)
+	observer.AwaitPartition(s.T, p.Topic, 0, func(p bt.Partition) bool { return p.Leader == behind.ID })
+	write(behind, "third")
+	return func() {
+		broken.Spawn(s.T)
+		observer.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
+		time.Sleep(15 * time.Second)
+		if !p.setAside(broken) || !strings.Contains(broken.Log(), "segments that were set aside are kept") {
+			s.T.Fatalf("node %d has not kept and named the only copy of a record", broken.ID)
+		}
+		p.DeleteCommitted()
+		s.Await("the copy is removed once the log start has passed it", func() bool { return !p.setAside(broken) })
+	}
 }
 
 func (s *simulation) awaitMended(n *bt.Node) {

@@ -23,7 +23,9 @@ func (s *simulation) soloFaults() []fault {
 		{"unnoticed restore", needsNode, s.restoreUnnoticed},
 		{"lost first segment", needsNode, s.loseFirstSegment},
 		{"rot on several replicas", needsNode, s.rotEverywhere},
+		{"rot beside an uncompacted replica", needsAllNodes, s.rotBesideUncompacted},
 		{"fresh rot", needsNode, s.rotFreshAppends},
+		{"unclean election past a damaged log", needsAllNodes, s.electPastDamagedLog},
 	}
 	if s.durable {
 		faults = append(faults, s.soloRotFaults()...)

@@ -9,7 +9,9 @@ import (
 	"millrace/test/lab"
 )
 
-// diskFilling is the expression of the alert MillraceDiskFilling.
+// diskFilling evaluates this alert:
+//
+//	MillraceDiskFilling: millrace_disk_free_bytes / millrace_disk_size_bytes < 0.1
 func diskFilling(l *lab.Lab, n *bt.Node) bool {
 	return l.Gauge(n, "millrace_disk_free_bytes")/l.Gauge(n, "millrace_disk_size_bytes") < 0.1
 }

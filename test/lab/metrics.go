@@ -22,5 +22,7 @@ func (l *Lab) Gauge(n *bt.Node, name string) float64 {
 	return 0
 }
 
-// SpaceLow is the expression of the alert MillraceSpaceLow.
+// SpaceLow evaluates this alert:
+//
+//	MillraceSpaceLow: millrace_engine_space_low == 1
 func (l *Lab) SpaceLow(n *bt.Node) bool { return l.Gauge(n, "millrace_engine_space_low") == 1 }
