@@ -56,7 +56,8 @@ func (s *simulation) start() {
 // survivable leaves out the faults that this shape of cluster cannot have, or is not promised to survive.
 func (s *simulation) survivable(faults []fault) []fault {
 	return slices.DeleteFunc(faults, func(f fault) bool {
-		keepsFsynced := s.durable && (f.name == "power cut of all" || f.name == "failed disk")
+		// A failed disk makes the only replica refuse messages, and the MQTT publishers do not send those again.
+		keepsFsynced := s.durable && (f.name == "power cut of all" || f.name == "failed disk" && s.run.Workload != "mqtt")
 		return len(s.Nodes) == 1 && f.needs&needsPeers != 0 || s.Unreplicated && f.needs&needsReplicas != 0 && !keepsFsynced
 	})
 }
