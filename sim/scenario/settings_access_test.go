@@ -39,6 +39,7 @@ func (s *simulation) drawLogins() {
 	s.Set("connections.max.reauth.ms", bt.Pick("0", "20000"))
 	s.Set("authorizer.class.name", config.StandardAuthorizer)
 	s.Set("super.users", "User:ANONYMOUS")
+	s.Set("millrace.admin.token", "the-token-of-the-simulated-cluster") // for /metrics
 	s.Set("millrace.mqtt.allow.anonymous", "true")
 	if protocol == "SASL_SSL" {
 		transport = append(transport, kgo.DialTLSConfig(s.issueCertificate()))

@@ -48,6 +48,8 @@ func (s *simulation) drawTuning() {
 	set("max.incremental.fetch.session.cache.slots", "", "", "", "0", "2")
 	set("millrace.net.outbound.bytes.max", "", "65536")
 	set("millrace.offsets.topic.enable", "", "", "", "true")
+	set("millrace.shutdown.wait.ms", "", "", "", "2000")
+	set("log.local.retention.bytes", "", "", "20000")
 	set("millrace.tier.compression", "", "none")
 	set("millrace.tier.cache.bytes", "", "1048576")
 	if rand.IntN(6) == 0 && s.run.Workload != "mirror" { // The commands of a mirror would need a login too.

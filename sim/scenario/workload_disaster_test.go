@@ -20,25 +20,47 @@ import (
 	"millrace/test/lab"
 )
 
-// startDisaster runs a tiered topic. After the faults the cluster is lost in a way that needs an operator, who follows the manual.
+// startDisaster runs tiered topics. After the faults the cluster is lost in a way that needs an operator, who follows the manual.
 // Every record must then be back.
 func (s *simulation) startDisaster() {
-	w := checker.StartProducing(s.Lab, checker.NewWorkload(s.Lab, 1, checker.Tiered(nil)))
-	s.loads = append(s.loads, load{[]*checker.Workload{w}, w.AwaitProgress, func() {
-		w.FinishProducing()
-		w.Close()
-		s.Await("all records are uploaded", func() bool {
-			_, err := s.command("cluster", "upload", "--broker", s.Nodes[0].Addr)
-			return err == nil
-		})
-		s.reserve(needsAllNodes, nil)
-		for _, n := range s.Nodes {
-			s.kill(n)
+	topics := []*checker.Workload{checker.StartProducing(s.Lab, checker.NewWorkload(s.Lab, 1, checker.Tiered(nil))),
+		checker.StartCompacted(s.Lab, checker.Tiered)} // A restored node must download this one.
+	awaitProgress := func() {
+		for _, w := range topics {
+			w.AwaitProgress()
 		}
-		bt.Pick(s.restoreFromStore, s.recoverFromMinority, s.recoverFromOldCopies)()
+	}
+	s.loads = append(s.loads, load{topics, awaitProgress, func() {
+		for _, w := range topics {
+			w.FinishProducing()
+			w.Close()
+		}
+		s.uploadAndEnd()
+		bt.Pick(s.restoreFromStore, s.restoreFromStore, s.recoverFromMinority, s.recoverFromOldCopies)()
 		s.Start(s.T)
-		s.verifyCopy(w)
+		for _, w := range topics {
+			s.verifyCopy(w)
+		}
 	}})
+}
+
+// uploadAndEnd brings all records into the store, by the command or by a clean stop of the whole cluster.
+func (s *simulation) uploadAndEnd() {
+	if rand.IntN(2) == 0 {
+		s.reserve(needsAllNodes, nil)
+		for _, i := range rand.Perm(len(s.Nodes)) {
+			s.Nodes[i].Stop(s.T)
+		}
+		return
+	}
+	s.Await("all records are uploaded", func() bool {
+		_, err := s.command("cluster", "upload", "--broker", s.Nodes[0].Addr)
+		return err == nil
+	})
+	s.reserve(needsAllNodes, nil)
+	for _, n := range s.Nodes {
+		s.kill(n)
+	}
 }
 
 // commandAt runs millrace on the host of a node that is down.

@@ -4,7 +4,9 @@ package scenario
 
 import (
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"millrace/diskio/disktest"
 	"millrace/engine/inspect"
@@ -12,10 +14,11 @@ import (
 	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
+	"millrace/test/lab"
 )
 
 // inspectCopy reads a snapshot of a node's disk as `millrace inspect` does, once a workload has been verified. Every stored record
-// of its topic must be the one that clients have seen. Then it damages a segment, which the inspection must report.
+// of its topic must be the one that clients have seen. Then it damages or removes a segment, which the inspection must report.
 func (s *simulation) inspectCopy(w *checker.Workload) {
 	n := s.Node(bt.Pick(w.Replicas[0]...))
 	spare := &bt.Node{Broker: &bt.Broker{Addr: "127.3.0.2:1", DataDir: n.DataDir}, Settings: n.Settings}
@@ -60,15 +63,43 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 		return
 	}
 	victim := bt.Pick(appends...)
+	visitor.Append, visitor.Record = nil, nil
+	if rand.IntN(2) == 0 {
+		s.repairLostSegment(spare, victim.path, func() bool { damaged = nil; walk(); return hasSibling(damaged, victim.path) })
+		return
+	}
 	if !slices.ContainsFunc(appends, func(a storedAppend) bool { return a.path == victim.path && a.From > victim.From }) {
 		return // Damage in the last append may pass for a write in progress.
 	}
 	s.flipBitAt(spare, victim.path, victim.From+rand.Int64N(victim.To-victim.From))
-	visitor.Append, visitor.Record = nil, nil
 	walk()
 	if !slices.Contains(damaged, victim.path) {
 		s.T.Errorf("the inspection has missed a wrong bit in %s, in the append at %d", victim.path, victim.From)
 	}
+}
+
+// repairLostSegment removes a segment from a copy. The inspection must call that damage until it is repaired.
+func (s *simulation) repairLostSegment(spare *bt.Node, path string, damaged func() bool) {
+	s.Check(spare.Disk().Remove(path))
+	dir, recorded := filepath.Dir(filepath.Dir(path)), false
+	repair := func(apply bool) {
+		s.Check(bt.RunOn(spare.Host(), func() error {
+			return inspect.Repair(dir, spare.Disk(), apply, func(line string) { recorded = recorded || strings.Contains(line, path) })
+		}))
+	}
+	repair(false)
+	if !recorded { // No checkpoint knows the segment yet.
+		return
+	}
+	before := damaged()
+	repair(true)
+	s.run.Counts["lost segments repaired"]++
+	lab.Sees(s.T, "damage before and after the repair of "+path, "true false", before, damaged())
+}
+
+// hasSibling reports whether one of the paths is in the same shard as path.
+func hasSibling(paths []string, path string) bool {
+	return slices.ContainsFunc(paths, func(p string) bool { return strings.HasPrefix(p+"/", filepath.Dir(path)+"/") })
 }
 
 func storedRecord(h *model.AppendHeader, r *model.Record) bt.Record {

@@ -159,6 +159,7 @@ func serve(terminated context.Context, log *slog.Logger, open func() (*broker.Br
 	select {
 	case expelled = <-b.Expelled():
 	case <-terminated.Done():
+		b.AwaitTurn()
 	}
 	stopping, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()

@@ -121,6 +121,15 @@ func (w *Workload) searchReplica(n *bt.Node, partition int32, end int64) (search
 	w.Await(fmt.Sprintf("node %d has committed partition %d", n.ID, partition), func() bool {
 		return c.conn.FetchParts(bt.FetchRequest(12, 0, w.Topic, bt.FetchFrom{Partition: partition, Offset: end}))[0].HighWatermark >= end
 	})
+	// No record is later than the one with the largest timestamp, and none before it is as late.
+	req := bt.ListOffsetsRequest(w.Topic, partition, -3)
+	req.ReplicaID, req.TimeoutMillis = -2, 3000
+	if resp := c.call(req, between(7, 11)); Succeeded(resp) {
+		latest := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+		by, at := fmt.Sprint("the lookup of the largest timestamp at node ", n.ID), LogSlot{partition, latest.Offset}
+		w.stamp(by, at, latest.Timestamp)
+		searches = append(searches, timeSearch{by, latest.Timestamp, at}, timeSearch{by, latest.Timestamp + 1, LogSlot{partition, -1}})
+	}
 	for range 3 {
 		if s, _ := w.search(c, partition, -2); s.by != "" {
 			searches = append(searches, s)
