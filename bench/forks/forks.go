@@ -20,6 +20,7 @@ type fork struct {
 // figure is a cost, so less is better.
 type figure struct {
 	name string
+	cpu  bool
 	of   func(*bench.Figures) float64
 }
 
@@ -48,11 +49,11 @@ func (l load) with(change func(*bench.Settings), names ...string) load {
 const never = math.MaxInt32
 
 var (
-	cpuPerGB      = figure{"CPU, s/GB", func(f *bench.Figures) float64 { return f.Broker.CPUSecondsPerGB }}
-	cpuPerRequest = figure{"CPU, µs/request", func(f *bench.Figures) float64 { return f.Broker.CPUMicrosPerReq }}
-	cpuPerRecord  = figure{"CPU, µs/record", func(f *bench.Figures) float64 { return f.Broker.CPUSeconds * 1e6 / float64(f.Produced.Records) }}
-	timePerGB     = figure{"time, s/GB", func(f *bench.Figures) float64 { return 1000 / f.Produced.PayloadMBPerSec }}
-	p99           = figure{"p99, ms", func(f *bench.Figures) float64 { return f.Latencies[0].P99 }}
+	cpuPerGB      = figure{"CPU, s/GB", true, func(f *bench.Figures) float64 { return f.Broker.CPUSecondsPerGB }}
+	cpuPerRequest = figure{"CPU, µs/request", true, func(f *bench.Figures) float64 { return f.Broker.CPUMicrosPerReq }}
+	cpuPerRecord  = figure{"CPU, µs/record", true, func(f *bench.Figures) float64 { return f.Broker.CPUSeconds * 1e6 / float64(f.Produced.Records) }}
+	timePerGB     = figure{"time, s/GB", false, func(f *bench.Figures) float64 { return 1000 / f.Produced.PayloadMBPerSec }}
+	p99           = figure{"p99, ms", false, func(f *bench.Figures) float64 { return f.Latencies[0].P99 }}
 )
 
 func set(setting string) func(*variant) {
@@ -69,7 +70,8 @@ func produceForks() []fork {
 	p1, p2 := short("P1", 1, "P1", 1), short("P2", 1, "P2", 1)
 	pipelined := short("P3, 16 in flight", 1, "P3", 1).with(func(s *bench.Settings) { s.Window = 16 }, "window")
 	p4 := short("P4, 16 partitions", 1, "P4", 1).with(func(s *bench.Settings) { s.Partitions = 16 }, "partitions")
-	p9 := short("P9, 200 partitions", 1, "P9", 1).with(func(s *bench.Settings) { s.Partitions, s.Connections = 200, 2 }, "partitions", "connections")
+	p9 := short("P9, 200 partitions", 1, "P9", 1).
+		with(func(s *bench.Settings) { s.Partitions, s.Connections = 200, 2 }, "partitions", "connections")
 	l3 := short("L3, 100 MB records", 1, "L3", 2).with(func(s *bench.Settings) { s.Duration = 1100 * time.Millisecond })
 	noKernels := func(v *variant) { v.VectorKernels = false }
 	return []fork{
@@ -99,8 +101,13 @@ func fsyncForks() []fork {
 }
 
 func replicationForks() []fork {
-	p1, p2, r1 := short("P1, 3 nodes", 3, "P1", 1), short("P2, 3 nodes", 3, "P2", 1), short("R1, 3 nodes", 3, "R1", 1)
-	p9 := short("P9, 48 partitions, 3 nodes", 3, "P9", 1).with(func(s *bench.Settings) { s.Partitions, s.Connections = 48, 3 }, "partitions", "connections")
+	p1, p2 := short("P1, 3 nodes", 3, "P1", 1), short("P2, 3 nodes", 3, "P2", 1)
+	r1 := short("R1, 2,000 records/s, 3 nodes", 3, "R1", 1).
+		with(func(s *bench.Settings) {
+			s.Rate, s.Duration, s.Warmup = 2000, 1500*time.Millisecond, 300*time.Millisecond
+		}, "rate")
+	p9 := short("P9, 48 partitions, 3 nodes", 3, "P9", 1).
+		with(func(s *bench.Settings) { s.Partitions, s.Connections = 48, 3 }, "partitions", "connections")
 	p2 = p2.with(func(s *bench.Settings) { s.Connections = 3 }, "connections")
 	noCache := set("millrace.cache.bytes=0")
 	return []fork{
@@ -109,7 +116,7 @@ func replicationForks() []fork {
 		{"replicate: from the cache", p9, cpuPerGB, noCache, nil},
 		{"replicate: large appends by writev", p1, cpuPerGB, func(v *variant) { v.CopiedAppendMax = never }, nil},
 		{"replicate: small ranges copied", p9, cpuPerGB, func(v *variant) { v.CopiedRangeMax = 0 }, noCache},
-		{"replicate: a frame written together", r1, cpuPerRecord, func(v *variant) { v.RoundAppendMax = 0 }, nil},
+		{"replicate: a frame written together", p9, cpuPerGB, func(v *variant) { v.RoundAppendMax = 0 }, nil},
 		{"replicate: large appends written at once", p2, timePerGB, func(v *variant) { v.RoundAppendMax = never }, nil},
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"millrace/bench"
@@ -36,58 +37,87 @@ func (f *fork) variants() (with, without variant) {
 // measure runs pairs until they settle the verdict or the time is up. The sides take turns at going first.
 func (f *fork) measure(ctx context.Context, dir string, limit time.Duration) (p pairs, err error) {
 	with, without := f.variants()
-	sides := []struct {
-		variant
-		costs *[]float64
-	}{{with, &p.with}, {without, &p.without}}
-
-	// This run does not count: it faults in the memory that the others reuse, which is slow under a hypervisor.
-	if _, err := f.runOnce(ctx, dir, with); err != nil {
+	sides := []*side{{variant: with}, {variant: without}}
+	a, b := sides[0], sides[1]
+	// This pair does not count: it faults in the memory that the others reuse, which is slow under a hypervisor.
+	if err := f.runPair(ctx, dir, sides); err != nil {
 		return p, err
 	}
-	for began := time.Now(); len(p.with) == 0 || !p.settled() && time.Since(began) < limit; slices.Reverse(sides) {
-		for _, side := range sides {
-			cost, err := f.runOnce(ctx, dir, side.variant)
-			if err != nil {
-				return p, err
-			}
-			*side.costs = append(*side.costs, cost)
+	for began := time.Now(); len(p.with) < pairsMin || !p.settled() && time.Since(began) < limit; slices.Reverse(sides) {
+		if err := f.runPair(ctx, dir, sides); err != nil {
+			return p, err
 		}
+		p.with, p.without = append(p.with, a.cost), append(p.without, b.cost)
 	}
 	return p, nil
 }
 
-// runOnce runs the load on new brokers, so that the luck of one process does not last through all pairs.
-func (f *fork) runOnce(ctx context.Context, parent string, v variant) (cost float64, err error) {
+// side is one half of a pair.
+type side struct {
+	variant
+	nodes []*peer.Process
+	cost  float64
+}
+
+// runPair starts new brokers, so that the luck of one process does not last through all pairs. CPU time is measured with both sides
+// at work, between which the scheduler alternates faster than a shared host changes its speed. Other figures need the host alone.
+func (f *fork) runPair(ctx context.Context, parent string, sides []*side) error {
+	if f.figure.cpu {
+		return f.runTogether(ctx, parent, sides)
+	}
+	if err := f.runTogether(ctx, parent, sides[:1]); err != nil {
+		return err
+	}
+	return f.runTogether(ctx, parent, sides[1:])
+}
+
+func (f *fork) runTogether(ctx context.Context, parent string, sides []*side) error {
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	dir, err := os.MkdirTemp(parent, "millrace-bench-forks-")
-	if err != nil {
-		return 0, err
-	}
-	defer os.RemoveAll(dir)
-	nodes, err := v.prepare(ctx, dir, f.load.nodes)
-	if err != nil {
-		return 0, err
-	}
-	for _, n := range nodes {
-		defer n.Kill()
-		if err := n.Launch(ctx); err != nil {
-			return 0, err
+	for _, s := range sides {
+		dir, err := os.MkdirTemp(parent, "millrace-bench-forks-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		s.nodes, err = s.prepare(ctx, dir, f.load.nodes)
+		if err != nil {
+			return err
+		}
+		for _, n := range s.nodes {
+			defer n.Kill()
+			if err := n.Launch(ctx); err != nil {
+				return err
+			}
+		}
+		if err := awaitReady(ctx, s.nodes); err != nil {
+			return err
 		}
 	}
+	var running sync.WaitGroup
+	errs := make([]error, len(sides))
+	for i, s := range sides {
+		running.Go(func() {
+			figures, err := f.load.run(ctx, s.nodes)
+			if err == nil {
+				s.cost = f.figure.of(figures)
+			}
+			errs[i] = err
+		})
+	}
+	running.Wait()
+	return errors.Join(errs...)
+}
+
+func awaitReady(ctx context.Context, nodes []*peer.Process) error {
 	for _, n := range nodes {
 		for !launch.Ready(n.Admin) {
 			if !n.Alive() || !sleep.For(ctx, 10*time.Millisecond) {
-				return 0, n.Blame(errors.New("a broker did not get ready"))
+				return n.Blame(errors.New("a broker did not get ready"))
 			}
 		}
 	}
-	figures, err := f.load.run(ctx, nodes)
-	if err != nil {
-		return 0, err
-	}
-	return f.figure.of(figures), nil
+	return nil
 }
 
 func (v variant) prepare(ctx context.Context, dir string, count int) ([]*peer.Process, error) {

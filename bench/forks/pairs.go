@@ -11,6 +11,9 @@ import (
 // savingMin is the percentage that a fork must save to be worth its code.
 const savingMin = 3
 
+// pairsMin is the fewest pairs that give an interval.
+const pairsMin = 6
+
 // pairs holds the costs of neighbouring runs with and without a fork.
 type pairs struct{ with, without []float64 }
 
