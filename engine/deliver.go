@@ -66,9 +66,6 @@ func (d *deliverer) flush() {
 	for _, o := range d.observers {
 		o.LogMoved()
 	}
-	for _, o := range d.observers {
-		o.RoundEnded()
-	}
 	for _, r := range d.stored {
 		r.done.Stored(r.err)
 	}

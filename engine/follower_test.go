@@ -32,8 +32,7 @@ func (r *testReplica) submit() *Append {
 
 type signalObserver chan struct{}
 
-func (o signalObserver) LogMoved()   { signal(o) }
-func (o signalObserver) RoundEnded() {}
+func (o signalObserver) LogMoved() { signal(o) }
 
 func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 	r, moved := newReplica(t, 1, ShardConfig{}), make(signalObserver, 1)

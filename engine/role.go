@@ -19,8 +19,6 @@ type Observer interface {
 	// LogMoved is called after the log end or log start moved, or the shard was dropped or moved. It must not block, and
 	// may call the shard's non-blocking methods.
 	LogMoved()
-	// RoundEnded follows each LogMoved, once the other shards of the round have had theirs. It must not block.
-	RoundEnded()
 }
 
 // Current returns the shard that replaced this one in moves between directories, or the shard itself.

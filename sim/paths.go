@@ -61,10 +61,8 @@ var paths = []path{
 	{"fsync: a batch on threads", "diskio/posix.go", "wait.Wait()", always},
 	{"fsync: O_DIRECT in io_uring", "diskio/writethrough.go", "result := l.runOne()", always},
 
-	{"replicate: the publisher sends", sender, "s.endFrame(nil)", "s.size > 0"},
-	{"replicate: the publisher hands over", "node/replication/leading.go", "f.wake.raise()", always},
-	{"replicate: the receiver answers", feed, "if answers && f.sendFrame(true) {", "answers && len(f.due) > 0"},
-	{"replicate: the link's sender sends", feed, "for f.sendFrame(true) {", "len(f.due) > 0"},
+	{"replicate: the receiver answers", feed, "if answers && f.sendFrame() {", "answers && len(f.due) > 0"},
+	{"replicate: the link's sender sends", feed, "for f.sendFrame() {", "len(f.due) > 0"},
 	{"replicate: a full frame", feed, "if s.flush() != nil {", "s.answered < len(s.batch)"},
 	{"replicate: cached and copied", sender, "s.buf = append(s.buf, b.Bytes()...)", always},
 	{"replicate: cached, by writev", sender, "s.addPart(peer.Part{Bytes: b.Bytes()})", always},

@@ -32,7 +32,7 @@ type load struct {
 	neighbour *load // runs meanwhile, and is the one that is measured
 }
 
-// short returns a load of under a second. Many short pairs see less of the host's drift than a few long ones.
+// short returns a load of half a second. Many short pairs see less of the host's drift than a few long ones.
 func short(name string, nodes int, workload string, part int) load {
 	return load{name: name, nodes: nodes, options: bench.Options{Workload: workload, Parts: []int{part}, FillBytes: 200e6,
 		Given: []string{"duration", "warmup"}, Settings: bench.Settings{Duration: 400 * time.Millisecond, Warmup: 100 * time.Millisecond}}}
@@ -102,16 +102,11 @@ func fsyncForks() []fork {
 
 func replicationForks() []fork {
 	p1, p2 := short("P1, 3 nodes", 3, "P1", 1), short("P2, 3 nodes", 3, "P2", 1)
-	r1 := short("R1, 2,000 records/s, 3 nodes", 3, "R1", 1).
-		with(func(s *bench.Settings) {
-			s.Rate, s.Duration, s.Warmup = 2000, 1500*time.Millisecond, 300*time.Millisecond
-		}, "rate")
 	p9 := short("P9, 48 partitions, 3 nodes", 3, "P9", 1).
 		with(func(s *bench.Settings) { s.Partitions, s.Connections = 48, 3 }, "partitions", "connections")
 	p2 = p2.with(func(s *bench.Settings) { s.Connections = 3 }, "connections")
 	noCache := set("millrace.cache.bytes=0")
 	return []fork{
-		{"replicate: the publisher sends", r1, cpuPerRecord, func(v *variant) { v.PublisherFrameMax = 0 }, nil},
 		{"replicate: the receiver answers", p1, cpuPerGB, func(v *variant) { v.ReceiverAnswers = false }, nil},
 		{"replicate: from the cache", p9, cpuPerGB, noCache, nil},
 		{"replicate: large appends by writev", p1, cpuPerGB, func(v *variant) { v.CopiedAppendMax = never }, nil},

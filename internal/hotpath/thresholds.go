@@ -42,8 +42,6 @@ type Thresholds struct {
 	AnswerBytes int
 	// BulkBytes bounds how far behind a follower may be on the live lane, where it would delay the followers that keep up.
 	BulkBytes int64
-	// PublisherFrameMax is the largest frame that the publisher of a round of appends sends itself. With 0 it builds none.
-	PublisherFrameMax int
 	// ReceiverAnswers lets the goroutine that receives pulls send the answers, which saves waking the link's sender.
 	ReceiverAnswers bool
 	// CopiedAppendMax and CopiedRangeMax are the sizes below which a cached append and a range of a file are copied into the frame,
@@ -99,12 +97,11 @@ func Defaults() Thresholds {
 		JournaledChunkMax: 64 << 10,
 		JournaledRoundMax: 8 << 20,
 
-		AnswerBytes:       1 << 20,
-		BulkBytes:         8 << 20,
-		PublisherFrameMax: 32 << 10,
-		ReceiverAnswers:   true,
-		CopiedAppendMax:   4 << 10,
-		CopiedRangeMax:    32 << 10,
+		AnswerBytes:     1 << 20,
+		BulkBytes:       8 << 20,
+		ReceiverAnswers: true,
+		CopiedAppendMax: 4 << 10,
+		CopiedRangeMax:  32 << 10,
 
 		VectorKernels:    true,
 		ValueRuns:        true,

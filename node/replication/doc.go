@@ -6,8 +6,8 @@
 // of one link; the leader's feed answers each as soon as there are records, with the bytes as they are stored. The next pull
 // confirms them. Raft is involved only when an ISR or a leader changes.
 //
-// Work moves in rounds. The goroutine that publishes appends sends them, one frame for each link. The follower gives a frame to
-// one writer, which then sends the next pulls. The goroutine that receives those answers them, and wakes each event loop once.
+// Work moves in rounds. A frame carries the appends of all partitions that are due on its link. The follower gives it to one
+// writer, which then sends the next pulls. The goroutine that receives those answers them, and wakes each event loop once.
 //
 // Records and pulls acquire only the locks of their partition and their link. The order is feed.intake, partition.mu, and then
 // one of Replicator.mu, feed.mu, fetcher.mu and the shard's. None is held while waiting for I/O.

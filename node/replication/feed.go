@@ -19,7 +19,7 @@ import (
 const newsDelay = 5 * time.Millisecond
 
 // feed is the leader's end of a link. One goroutine receives pulls and, if it can take the turn, sends a frame of answers
-// itself. So does whoever publishes a round of appends, as far as that needs no waiting. Another goroutine sends the rest.
+// itself. Another goroutine sends the rest.
 //
 // The turn is the exclusive right to use the sender.
 type feed struct {
@@ -104,7 +104,7 @@ func (f *feed) takeFrame(frame []byte, first bool) error {
 	}
 	f.round.End()
 	f.intake.Unlock()
-	if answers && f.sendFrame(true) {
+	if answers && f.sendFrame() {
 		f.wake.raise()
 	}
 	if in.Err() != nil {
@@ -238,7 +238,7 @@ func (f *feed) runSender(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for f.sendFrame(true) {
+		for f.sendFrame() {
 		}
 	}
 }
@@ -258,9 +258,8 @@ func (f *feed) takeTurn() bool {
 	return free
 }
 
-// sendFrame builds and sends one frame. The caller must hold the turn, and keeps it only if there is more to send. Unless it
-// may wait, the frame is left to the next call if it needs the disk, is large, or does not fit into the socket.
-func (f *feed) sendFrame(mayWait bool) (more bool) {
+// sendFrame builds and sends one frame. The caller must hold the turn, and keeps it only if there is more to send.
+func (f *feed) sendFrame() (more bool) {
 	s := &f.sender
 	f.mu.Lock()
 	if s.answered == len(s.batch) {
@@ -279,10 +278,7 @@ func (f *feed) sendFrame(mayWait bool) (more bool) {
 	f.mu.Unlock()
 
 	s.addNews()
-	s.addAnswers(mayWait)
-	if !mayWait && !s.tryFlush() {
-		return true
-	}
+	s.addAnswers()
 	if s.flush() != nil {
 		f.conn.Close()
 		return false // keep the turn for good, since the link is dead

@@ -116,34 +116,9 @@ func (p *partition) review(image *cluster.Image) {
 func (p *partition) LogMoved() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.leader == nil {
-		return
+	if p.leader != nil {
+		p.offer()
 	}
-	for _, s := range p.seats {
-		if s.standing && s.feed.lane == liveLane && p.r.o.Thresholds.PublisherFrameMax > 0 && s.feed.takeTurn() {
-			p.turns = append(p.turns, s.feed)
-		}
-	}
-	p.offer()
-}
-
-// RoundEnded implements engine.Observer. It sends the appends of the whole round, one frame for each link.
-func (p *partition) RoundEnded() {
-	for f := p.nextTurn(); f != nil; f = p.nextTurn() {
-		if f.sendFrame(false) {
-			f.wake.raise()
-		}
-	}
-}
-
-func (p *partition) nextTurn() (f *feed) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.turns) > 0 {
-		f = p.turns[0]
-		p.turns = slices.Delete(p.turns, 0, 1)
-	}
-	return f
 }
 
 // offer queues the outstanding pulls for which there are records or newer marks.

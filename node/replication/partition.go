@@ -24,7 +24,6 @@ type partition struct {
 
 	leading
 	following
-	turns     []*feed // whose turns LogMoved has taken for RoundEnded
 	fault     fault
 	evacuated bool // it does not pull, because its directory is sick
 }

@@ -17,7 +17,6 @@ type sender struct {
 	*feed
 	batch    []*seat
 	answered int     // how many seats of batch are answered
-	uncached read    // the planned answer to the next seat, if it has to wait for the disk
 	told     []*seat // seats that are to be sent new marks
 	buf      []byte
 	parts    []peer.Part
@@ -69,21 +68,12 @@ func (s *sender) addNews() {
 }
 
 // addAnswers fills a frame from the queued pulls in their order, which shares the link evenly between partitions.
-func (s *sender) addAnswers(mayWait bool) {
-	if s.uncached.shard != nil {
-		s.addRecords(s.batch[s.answered], &s.uncached)
-		s.uncached = read{}
-		s.answered++
-	}
+func (s *sender) addAnswers() {
 	for ; s.answered < len(s.batch) && s.size < s.r.o.Thresholds.AnswerBytes; s.answered++ {
 		at := s.batch[s.answered]
 		if job, ok := s.plan(at); ok && job.shard == nil {
 			s.addBare(at, &job)
 		} else if ok && !s.addCached(&job) {
-			if !mayWait {
-				s.uncached = job
-				return
-			}
 			s.addRecords(at, &job)
 		}
 	}
@@ -253,19 +243,6 @@ func (s *sender) copyRange(fd int, position int64, size int) bool {
 		s.buf = grown
 	}
 	return n == size
-}
-
-// tryFlush sends a small, complete frame without waiting, and reports whether all of it has left.
-func (s *sender) tryFlush() bool {
-	if len(s.parts) > 0 || len(s.buf) > s.r.o.Thresholds.PublisherFrameMax || s.uncached.shard != nil {
-		return false
-	}
-	sent := len(s.buf) == 0 || s.conn.TrySend(s.buf)
-	s.endFrame(nil)
-	if !sent {
-		s.begin() // The next frame takes the rest along.
-	}
-	return sent
 }
 
 func (s *sender) flush() error {
