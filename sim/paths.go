@@ -112,8 +112,8 @@ var testedElsewhere = map[string][2]string{
 	"fsync: a batch in io_uring":  {"diskio", "TestK12SyncErrors"},
 	"fsync: a batch on threads":   {"diskio", "TestSuite"},
 	"fsync: O_DIRECT in io_uring": {"diskio", "TestWriteThrough"},
-	"replicate: a range copied":   {"node/replication", "TestReplicationNeitherAllocatesNorProposes"},
-	"replicate: sendfile":         {"node/replication", "TestFarBehindReplicaUsesTheBulkLaneAndReturns"},
+	"replicate: a range copied":   {"node/replication", "TestUncachedRecordsAreCopiedOrSentFromTheFile"},
+	"replicate: sendfile":         {"node/replication", "TestUncachedRecordsAreCopiedOrSentFromTheFile"},
 	// The format allows padding only beyond a segment's first megabyte.
 	"write: padding": {"engine", "TestPowerCutOverPaddingKeepsSyncedRecords"},
 	// Few seeds win this race.

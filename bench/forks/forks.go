@@ -51,9 +51,11 @@ const never = math.MaxInt32
 var (
 	cpuPerGB      = figure{"CPU, s/GB", true, func(f *bench.Figures) float64 { return f.Broker.CPUSecondsPerGB }}
 	cpuPerRequest = figure{"CPU, µs/request", true, func(f *bench.Figures) float64 { return f.Broker.CPUMicrosPerReq }}
-	cpuPerRecord  = figure{"CPU, µs/record", true, func(f *bench.Figures) float64 { return f.Broker.CPUSeconds * 1e6 / float64(f.Produced.Records) }}
-	timePerGB     = figure{"time, s/GB", false, func(f *bench.Figures) float64 { return 1000 / f.Produced.PayloadMBPerSec }}
-	p99           = figure{"p99, ms", false, func(f *bench.Figures) float64 { return f.Latencies[0].P99 }}
+	cpuPerRecord  = figure{"CPU, µs/record", true, func(f *bench.Figures) float64 {
+		return f.Broker.CPUSeconds * 1e6 / float64(f.Produced.Records)
+	}}
+	timePerGB = figure{"time, s/GB", false, func(f *bench.Figures) float64 { return 1000 / f.Produced.PayloadMBPerSec }}
+	p99       = figure{"p99, ms", false, func(f *bench.Figures) float64 { return f.Latencies[0].P99 }}
 )
 
 func set(setting string) func(*variant) {

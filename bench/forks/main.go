@@ -59,8 +59,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	host := compare.HostOf(*dir)
-	fmt.Fprintf(out, "%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n", *dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
-	fmt.Fprintln(out, "| Fork | Load | Figure | With | Without | Saves, % (95 % interval) | Pairs | Verdict |\n|---|---|---|--:|--:|--:|--:|---|")
+	fmt.Fprintf(out, "%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n",
+		*dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
+	fmt.Fprintln(out, "| Fork | Load | Figure | With | Without | Saves, % (95 % interval) | Pairs | Verdict |")
+	fmt.Fprintln(out, "|---|---|---|--:|--:|--:|--:|---|")
 	for _, f := range chosen {
 		p, failed := f.measure(ctx, *dir, *limit)
 		if ctx.Err() != nil {

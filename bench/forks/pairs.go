@@ -44,5 +44,6 @@ func (p pairs) String() string {
 		middle, _ := compare.Spread(of)
 		return compare.Number(middle)
 	}
-	return fmt.Sprintf("%s | %s | %.1f (%.1f to %.1f) | %d | %s", median(p.with), median(p.without), s.Center, s.Lo, s.Hi, len(p.with), verdict)
+	return fmt.Sprintf("%s | %s | %.1f (%.1f to %.1f) | %d | %s",
+		median(p.with), median(p.without), s.Center, s.Lo, s.Hi, len(p.with), verdict)
 }

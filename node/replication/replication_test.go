@@ -182,6 +182,21 @@ func TestReplicationNeitherAllocatesNorProposes(t *testing.T) {
 	}
 }
 
+func TestUncachedRecordsAreCopiedOrSentFromTheFile(t *testing.T) {
+	for _, size := range []int{100, hotpath.Defaults().CopiedRangeMax} {
+		p := newPair(t)
+		leader := p.start(t, 0)
+		for i := range byte(3) { // Nothing is cached before a follower has asked.
+			must(0, leader.produce(bytes.Repeat([]byte{i + 1}, size), false))
+		}
+		p.start(t, 1)
+		p.awaitEqual(t, 3)
+		if read := leader.shard.FollowerCache().Cache().Followers.MissBytes.Load(); read < int64(3*size) {
+			t.Errorf("%d bytes of three records of %d came from the file", read, size)
+		}
+	}
+}
+
 func TestFarBehindReplicaUsesTheBulkLaneAndReturns(t *testing.T) {
 	p := newPair(t)
 	leader := p.start(t, 0)
