@@ -42,8 +42,10 @@ func (s *simulation) drawTuning() {
 		set("log.flush.interval.messages", "", "", "2", "10", "500")
 	}
 	set("log.flush.interval.ms", "", "", "", "0", "20", "1000")
-	set("leader.replication.throttled.rate", "", "200000", "2000000")
-	set("follower.replication.throttled.rate", "", "200000", "2000000")
+	throttle := fmt.Sprint(1_600_000 / int64(s.Slowdown)) // A follower must still gain on the producers.
+	set("leader.replication.throttled.rate", "", throttle)
+	set("follower.replication.throttled.rate", "", throttle)
+	set("replica.alter.log.dirs.io.max.bytes.per.second", "", "20000", throttle)
 	set("fetch.max.bytes", "", "", "", "65536")
 	set("max.incremental.fetch.session.cache.slots", "", "", "", "0", "2")
 	set("millrace.net.outbound.bytes.max", "", "65536")

@@ -34,7 +34,8 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 		},
 		Append: func(segment *inspect.SegmentInfo, position int64, h *model.AppendHeader) error {
 			if h.RecordCount > 0 && segment.Limit > h.LastOffset {
-				appends = append(appends, storedAppend{ondisk.Stretch{From: position, To: position + int64(h.Length)}, segment.Path})
+				stretch := ondisk.Stretch{From: position, To: position + int64(h.Length), End: h.LastOffset + 1}
+				appends = append(appends, storedAppend{stretch, segment.Path})
 			}
 			return nil
 		},
@@ -63,23 +64,28 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 		return
 	}
 	victim := bt.Pick(appends...)
-	visitor.Append, visitor.Record = nil, nil
 	if rand.IntN(2) == 0 {
-		s.repairLostSegment(spare, victim.path, func() bool { damaged = nil; walk(); return hasSibling(damaged, victim.path) })
+		if s.repairLostSegment(spare, victim.path, func() bool { damaged = nil; walk(); return hasSibling(damaged, victim.path) }) {
+			s.reopen(spare, w, victim, appends)
+		}
 		return
 	}
 	if !slices.ContainsFunc(appends, func(a storedAppend) bool { return a.path == victim.path && a.From > victim.From }) {
 		return // Damage in the last append may pass for a write in progress.
 	}
 	s.flipBitAt(spare, victim.path, victim.From+rand.Int64N(victim.To-victim.From))
+	before := len(appends)
+	appends = nil
 	walk()
-	if !slices.Contains(damaged, victim.path) {
+	// The journal may still have the append, and all records are then read as before.
+	if !slices.Contains(damaged, victim.path) && len(appends) != before {
 		s.T.Errorf("the inspection has missed a wrong bit in %s, in the append at %d", victim.path, victim.From)
 	}
+	w.FailOnAnomaly()
 }
 
 // repairLostSegment removes a segment from a copy. The inspection must call that damage until it is repaired.
-func (s *simulation) repairLostSegment(spare *bt.Node, path string, damaged func() bool) {
+func (s *simulation) repairLostSegment(spare *bt.Node, path string, damaged func() bool) (repaired bool) {
 	s.Check(spare.Disk().Remove(path))
 	dir, recorded := filepath.Dir(filepath.Dir(path)), false
 	repair := func(apply bool) {
@@ -89,12 +95,26 @@ func (s *simulation) repairLostSegment(spare *bt.Node, path string, damaged func
 	}
 	repair(false)
 	if !recorded { // No checkpoint knows the segment yet.
-		return
+		return false
 	}
 	before := damaged()
 	repair(true)
 	s.run.Counts["lost segments repaired"]++
 	lab.Sees(s.T, "damage before and after the repair of "+path, "true false", before, damaged())
+	return true
+}
+
+// reopen recovers a repaired copy, whose log must still have the appends that follow the lost segment.
+func (s *simulation) reopen(spare *bt.Node, w *checker.Workload, lost storedAppend, appends []storedAppend) {
+	shard := filepath.Dir(lost.path)
+	id, _ := ondisk.ParseShardName(filepath.Base(shard))
+	ends, a := make([]int64, len(w.Replicas)), &auditor{simulation: s, topic: w.Topic}
+	s.Check(bt.RunOn(spare.Host(), func() error { return a.recoverEnds(spare.Disk(), filepath.Dir(shard), ends) }))
+	for _, kept := range appends {
+		if filepath.Dir(kept.path) == shard && kept.path > lost.path && kept.End > ends[id.Partition] {
+			s.T.Fatalf("after the repair of %s the log ends at %d, and %s has had %d", lost.path, ends[id.Partition], kept.path, kept.End)
+		}
+	}
 }
 
 // hasSibling reports whether one of the paths is in the same shard as path.

@@ -28,7 +28,7 @@ func (w *Workload) drawProducer() (options []kgo.Opt, sizeMax int) {
 	options = append(w.drawCodec(), kgo.ProducerBatchMaxBytes(int32(sizeMax+overhead)),
 		kgo.ProducerLinger(pick(0, time.Millisecond, time.Millisecond, 100*time.Millisecond)))
 	if sizeMax < recordBytesMax && w.shape.burstOneIn == 0 && oneIn(2) { // A large batch would stop it for minutes.
-		options = append(options, kgo.ClientID(LimitedClient))
+		options = append(options, kgo.ClientID(LimitedClient), kgo.MaxBufferedRecords(200))
 	}
 	return append(append(options, w.drawRelease()...), w.drawLogin()...), sizeMax
 }

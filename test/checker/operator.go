@@ -130,6 +130,7 @@ var passing = []*kerr.Error{
 	kerr.RequestTimedOut, kerr.NotController, kerr.NotCoordinator, kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress,
 	kerr.LeaderNotAvailable, kerr.NotLeaderForPartition, kerr.KafkaStorageError, kerr.NotEnoughReplicas, kerr.NotEnoughReplicasAfterAppend,
 	kerr.OffsetNotAvailable, kerr.ConcurrentTransactions, kerr.InvalidReplicationFactor, kerr.UnstableOffsetCommit,
+	kerr.ReplicaNotAvailable,
 }
 
 // try sends a request in any version from oldest on, and returns the response with the first error in it.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 // produce moves the visit to the leader, and returns the offset of a batch that must get the given error.
@@ -68,7 +69,15 @@ func (v *visit) produceOddBatches() {
 		b.MaxTimestamp, b.LeaderEpoch = 1, 77 // The broker corrects both.
 	}
 	offset, sent := v.produce(partition, b, nil), each(b.Records, func(r bt.Record) string { return string(r.Value) })
-	v.want("the records", sent, v.fetch(partition, offset, len(sent)))
+	stored := func(v *visit) {
+		var got []string
+		v.until(func() bool { // The high watermark of a new leader may be behind.
+			got = append(got, v.fetch(partition, offset+int64(len(got)), len(sent)-len(got))...)
+			return len(got) == len(sent)
+		})
+		v.want("the records", sent, got)
+	}
+	stored(v)
 	v.want("a refused record is stored", false, slices.Contains(v.fetch(partition, 0, 1<<30), "refused"))
 	v.expect(kerr.OffsetOutOfRange, bt.FetchRequest(0, 0, v.Topic, bt.FetchFrom{Partition: partition, Offset: 1 << 40}), 4)
 
@@ -79,7 +88,7 @@ func (v *visit) produceOddBatches() {
 	v.want("its epoch ends after it", true, epoch.EndOffset > latest.Offset)
 	v.lasting = append(v.lasting, func(v *visit) {
 		v.toLeader(partition)
-		v.want("the records", sent, v.fetch(partition, offset, len(sent)))
+		stored(v)
 	})
 }
 
@@ -103,8 +112,16 @@ func (v *visit) runTransaction() {
 	v.do(&kmsg.AddOffsetsToTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID, ProducerEpoch: x.Epoch, Group: v.name})
 	v.do(x.StageRequest(v.name, 11))
 
+	// The errand stays with this coordinator, since a successor whose clock is ahead may take the transaction for expired.
+	coordinator := v.c
 	v.toLeader(partition)
-	leader, offset := v.c, ask[*kmsg.ProduceResponse](v, x.ProduceRequest(v.name, partition), 3).Topics[0].Partitions[0].BaseOffset
+	leader := v.c
+	produced, err := v.try(x.ProduceRequest(v.name, partition), 3)
+	v.c = coordinator
+	v.want("the state", "Ongoing", state())
+	v.want("the error of Produce", (*kerr.Error)(nil), err)
+	v.c = leader
+	offset := lab.ProducedPart(produced).BaseOffset
 	describe := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{
 		{Topic: v.Topic.Name, Partitions: []int32{partition}},
 	}}
@@ -117,7 +134,7 @@ func (v *visit) runTransaction() {
 	v.want("the start of the transaction", []int64{offset}, open)
 	v.want("records of the open transaction", "[]", v.fetch(partition, offset, 1))
 
-	v.rest()
+	v.c = coordinator
 	list := &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing"}, ProducerIDFilters: []int64{x.ProducerID},
 		DurationFilterMillis: -1, TransactionalIDPattern: new("errand.*")}
 	v.want("open transactions", fmt.Sprint([]string{x.ID}), each(ask[*kmsg.ListTransactionsResponse](v, list, 0).TransactionStates,

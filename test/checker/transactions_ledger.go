@@ -219,7 +219,8 @@ func (d *Ledger) see(v *ledgerView, partition int32, r brokertest.Record) {
 		d.Report("aborted read", "%s got %s at %+v", v.by, r.Key, at)
 	}
 	if last := v.last[partition][e.producer]; known.place <= last {
-		d.Report("repeated or reordered", "%s got %s after %d/%d at %+v", v.by, r.Key, last/transactionRecordsMax, last%transactionRecordsMax, at)
+		d.Report("repeated or reordered", "%s got %s after %d/%d at %+v",
+			v.by, r.Key, last/transactionRecordsMax, last%transactionRecordsMax, at)
 	}
 	v.seen[e.name()], v.last[partition][e.producer] = append(v.seen[e.name()], partition), known.place
 }
