@@ -116,10 +116,10 @@ var testedElsewhere = map[string][2]string{
 	"replicate: sendfile":         {"node/replication", "TestUncachedRecordsAreCopiedOrSentFromTheFile"},
 	// The format allows padding only beyond a segment's first megabyte.
 	"write: padding": {"engine", "TestPowerCutOverPaddingKeepsSyncedRecords"},
-	// Few seeds win this race.
-	"wake: a change before the watch": {"sim/scenario", "TestPollSeesAnAppendBeforeItsWatch"},
-	// These need what the clients of the seeds do not send: a Fetch before v10, or one that may be late.
+	// Too few seeds get here for every batch to do so.
+	"wake: a change before the watch":  {"sim/scenario", "TestPollSeesAnAppendBeforeItsWatch"},
 	"encode: a packed append unpacked": {"kafka/recordbatch", "TestPackedAppendStopsAtTheBound"},
-	"wake: a poll gives up the cache":  {"sim/scenario", "TestPollForManyBatchesGivesUpTheCache"},
-	"wake: too wide to watch":          {"sim/scenario", "TestPollTooWideToWatchIsRetried"},
+	// These need polls that may be late, which the clients of the seeds do not send.
+	"wake: a poll gives up the cache": {"sim/scenario", "TestPollForManyBatchesGivesUpTheCache"},
+	"wake: too wide to watch":         {"sim/scenario", "TestPollTooWideToWatchIsRetried"},
 }
