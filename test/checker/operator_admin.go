@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/access/scram"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -202,7 +201,7 @@ func AllowRequest(user string, operation kmsg.ACLOperation, kind kmsg.ACLResourc
 }
 
 func (v *visit) manageUser() {
-	const anything = 1
+	const anything, scramSHA256 = 1, 1
 	user, principal := v.name, "User:"+v.name
 	allow := AllowRequest(user, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, v.Topic.Name)
 	if v.Lab.Variety.Login == nil {
@@ -215,7 +214,7 @@ func (v *visit) manageUser() {
 		}, 1).Resources)
 	}
 	describe := &kmsg.DescribeUserSCRAMCredentialsRequest{Users: []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: user}}}
-	v.do(bt.SetPasswordRequest(user, "secret", scram.SHA256))
+	v.do(bt.SetPasswordRequest(user, "secret", scramSHA256))
 	v.want("credentials", 1, len(ask[*kmsg.DescribeUserSCRAMCredentialsResponse](v, describe, 0).Results[0].CredentialInfos))
 	v.askAs(user, "wrong", kerr.SaslAuthenticationFailed, nil)
 	v.askAs(user, "secret", kerr.TopicAuthorizationFailed, nil)
