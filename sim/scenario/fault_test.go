@@ -136,10 +136,19 @@ func (s *simulation) awaitRepair(n *bt.Node) {
 		s.awaitScrubbed(n)
 		s.unscrubbed = false
 	}
-	for s.latent || s.lacks(n) != "" {
+	for s.latent || s.lacks(n) != "" || s.restsOnOneReplica(n) {
 		time.Sleep(300 * time.Millisecond)
 	}
 	s.weakened = false
+}
+
+// restsOnOneReplica reports whether a node sees a replicated partition with fewer than two in sync. After a comparison of logs the
+// winner is the only eligible replica, and only an operator may elect another; see V41.
+func (s *simulation) restsOnOneReplica(n *bt.Node) bool {
+	metadata, _ := s.ask(n, kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse)
+	return metadata == nil || slices.ContainsFunc(metadata.Topics, func(t kmsg.MetadataResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.ISR) < min(2, len(p.Replicas)) })
+	})
 }
 
 func (s *simulation) begin(f fault, n *bt.Node) (end func()) {
