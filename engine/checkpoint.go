@@ -128,6 +128,8 @@ func (k *checkpointer) checkpointSome(shards []*Shard) error {
 	if len(taken) == 0 {
 		return nil
 	}
+	// Recovery scans nothing below a checkpoint, so the index entries there must be stored first.
+	k.store.indexer.flush()
 	err := group.sync(k.store)
 	if err == nil {
 		err = k.commit(taken)
