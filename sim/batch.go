@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,8 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 	}
 	fmt.Println("\nfaults:", formatCounts(faults))
 	fmt.Println("\nclients:", formatCounts(sum(all, func(o outcome) map[string]int { return o.Counts })))
+	timers := sum(all, func(o outcome) map[string]int { return o.Timers })
+	fmt.Println("\nwork that only a timer moved on:", cmp.Or(formatCounts(timers), "none"))
 	reached := sum(all, func(o outcome) map[string]int { return o.Rules })
 	fmt.Printf("\nrules that made a difference: %s\n\n", formatCounts(reached))
 	taken := seedsByPath(all)

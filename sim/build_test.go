@@ -20,6 +20,12 @@ func TestEveryRuleIsInTheSource(t *testing.T) {
 	}
 }
 
+func TestEveryTimerIsInTheSource(t *testing.T) {
+	if err := insertTimerProbes(overlay.Overlay{}, ".."); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestOverlayRefusesAnotherGo(t *testing.T) {
 	goroot := t.TempDir()
 	dir := filepath.Join(goroot, "src", "runtime")

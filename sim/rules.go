@@ -49,7 +49,7 @@ var (
 	sourceFaults      = aim{"mirror", "source|slow link"}
 )
 
-var rules = []rule{
+var rules = append([]rule{
 	// Replication and elections.
 	{"acks wait for the ISR", logAny, leader, "slices.Contains(l.state.ISR, f.NodeID)", asFalse},
 	{"the watermark stands below min.insync", logAny, leader, "l.UnderMinISR()", asFalse},
@@ -148,7 +148,7 @@ var rules = []rule{
 		"why = lacks(t, r)", "if %[1]s; why != \"\" && !%[2]s { why = \"\" }"},
 	{"a promotion waits for the copy", sameRule, "mirror/promote.go", "last.matches(p.topics, leaders)",
 		"func() error { err := %[1]s; if err != nil && !%[2]s { return nil }; return err }()"},
-}
+}, wakeUps...)
 
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{

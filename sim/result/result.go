@@ -16,6 +16,7 @@ type Run struct {
 	Faults   map[string]int // how many of each kind were injected
 	Counts   map[string]int // what the clients have done
 	Rules    map[string]int // how often each rule has made a difference
+	Timers   map[string]int // how often each timer has found work that an event should have announced
 	Paths    map[string]int // how often each path was taken
 	Kernels  bool           // whether the CPU has the vector kernels
 

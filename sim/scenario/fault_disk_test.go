@@ -133,6 +133,7 @@ func (s *simulation) flipBitAt(n *bt.Node, path string, at int64) {
 	defer f.Close()
 	b := make([]byte, 1)
 	bt.Note("byte %d in %s", at, path)
+	s.complaints.Damage(n.ID, path)
 	_, err = f.ReadAt(b, at)
 	s.Check(err)
 	b[0] ^= 1 << rand.IntN(8)

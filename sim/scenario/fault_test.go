@@ -154,6 +154,7 @@ func (s *simulation) restsOnOneReplica(n *bt.Node) bool {
 func (s *simulation) begin(f fault, n *bt.Node) (end func()) {
 	s.run.Faults[f.name]++
 	s.begun++
+	s.noteFault(f.name, n.ID)
 	bt.Note("FAULT %s: node %d", f.name, n.ID)
 	undo := f.begin(n)
 	return func() {

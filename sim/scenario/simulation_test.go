@@ -50,13 +50,14 @@ type simulation struct {
 	unscrubbed bool
 	rotten     []model.ShardID // see rotEverywhere
 	// latent is set by a loss that the cluster cannot be seen to have repaired. It keeps weakened set.
-	latent    bool
-	repairs   []func()      // what the operator does once no fault is left
-	named     bool          // the nodes know each other by name
-	lasting   bool          // a fault stays until the workloads have gone on
-	allowance time.Duration // see runFor
-	bucket    *objstoretest.Bucket
-	backups   map[*bt.Node]*disktest.Disk // snapshots of the running nodes from before the faults
+	latent     bool
+	repairs    []func()      // what the operator does once no fault is left
+	named      bool          // the nodes know each other by name
+	lasting    bool          // a fault stays until the workloads have gone on
+	allowance  time.Duration // see runFor
+	bucket     *objstoretest.Bucket
+	complaints complaints
+	backups    map[*bt.Node]*disktest.Disk // snapshots of the running nodes from before the faults
 }
 
 func nodes(n int) func() int { return func() int { return n } }
@@ -94,8 +95,10 @@ func TestRandomFaults(t *testing.T) {
 			s.scratchFaults(), refusalFaults(), s.volumeFaults()))
 		s.special = s.moveFaults()
 		w.prepare(s)
+		s.hearComplaints()
 		s.start()
 		s.openAdmin()
+		s.calmBefore()
 		w.start(s)
 		s.awaitProgress()
 		s.awaitInSync()
@@ -123,6 +126,7 @@ func TestRandomFaults(t *testing.T) {
 		for _, l := range s.loads {
 			l.verify()
 		}
+		s.calmAfter()
 	})
 }
 
@@ -274,4 +278,5 @@ func (s *simulation) heal() {
 	s.Unaware.Clear()
 	s.awaitInSync()
 	s.Await("the damage is mended", func() bool { return !s.unscrubbed })
+	s.noteHealed()
 }

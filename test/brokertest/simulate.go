@@ -73,6 +73,7 @@ func useHugePages() {
 func (s *Simulation) End() {
 	s.Trace, s.Virtual, s.Rules = kernel.Trace(), kernel.Now(), probe.Counts()
 	s.Covered = cover.Bitmaps()
+	s.Timers = probe.Timers()
 	s.Paths, s.Kernels = probe.Paths(), perf.HasVectorKernels()
 	line, err := json.Marshal(s.Run)
 	if err != nil {

@@ -1,0 +1,69 @@
+package complaint
+
+import "regexp"
+
+// cause is a set of the things that faults do to a cluster.
+type cause uint32
+
+const (
+	settings      cause = 1 << iota // It always holds: the broker remarks on how it is set up.
+	clients                         // Workloads run.
+	outage                          // A process, a link or a disk stops or is slow, or leaders move.
+	storeDown                       // The object store fails.
+	sourceDown                      // The mirror's source fails.
+	noDeadLetters                   // Their topic refuses them.
+	refusal                         // A disk is full, or fails operations.
+	powerCut                        // What was not fsynced may be lost.
+	lostFiles                       // Files are removed, or replaced by older ones.
+	impostor                        // A name leads to another node, or a node runs twice.
+	unclean                         // A replica that is behind may be elected.
+	disaster                        // The cluster state or the logs go back in time, on every node.
+
+	clockJump     // The wall clock was wrong, which the broker distrusts for ten minutes.
+	tornFiles     // A write was cut short, which only some later start may notice.
+	olderState    // The cluster state was restored or repaired, and the operator has not confirmed it.
+	rottenRecords // A segment has a wrong bit.
+	rottenJournal
+	rottenIndex
+	rottenState
+
+	rot = rottenRecords | rottenJournal | rottenIndex | rottenState
+	// permanent are the causes that a healed cluster may still come upon.
+	permanent = clockJump | tornFiles | olderState | rot
+)
+
+// effects says what the faults do, by their names. Power cuts and wrong bits are recorded where they happen. A fault does all that
+// its rows say, and is an outage unless it is harmless.
+var effects = []struct {
+	faults           *regexp.Regexp
+	here, everywhere cause
+}{
+	{regexp.MustCompile(`\ball\b|^hasty|last in-sync|majority|^fresh rot|^rot beside|^unclean`), 0, outage},
+	{regexp.MustCompile(`^unclean election`), lostFiles, unclean},
+	{regexp.MustCompile(`^clock jump`), clockJump, 0},
+	{regexp.MustCompile(`^store |for the store`), 0, storeDown},
+	{regexp.MustCompile(`^dead letters`), 0, noDeadLetters},
+	{regexp.MustCompile(`source`), 0, sourceDown},
+	{regexp.MustCompile(`^(full|failed|refusing) disk|read-only|disk quota|^records fill one|^lost first segment`), refusal | tornFiles, 0},
+	{regexp.MustCompile(`^records fill all`), 0, refusal | tornFiles},
+	{regexp.MustCompile(`^(wipe|lost (meta|first|journal)|repaired state|old |unnoticed restore|removal)`), lostFiles, 0},
+	{regexp.MustCompile(`^(rot on several|rot in the Raft log)`), lostFiles, 0}, // A new disk or a repair may follow.
+	{regexp.MustCompile(`^rot on two nodes`), 0, lostFiles},
+	{regexp.MustCompile(`^(wrong name|clone)`), 0, impostor},
+	{regexp.MustCompile(`^(restore from|recover from|old copies of all)`), 0, disaster | lostFiles | olderState},
+}
+
+// harmless are the faults that must disturb no replica and no link between nodes.
+var harmless = regexp.MustCompile(`^(cold pages|clock jump|dead letters|store |gateway )|source`)
+
+func causesOf(fault string) (here, everywhere cause) {
+	if !harmless.MatchString(fault) {
+		here = outage
+	}
+	for _, e := range effects {
+		if e.faults.MatchString(fault) {
+			here, everywhere = here|e.here, everywhere|e.everywhere
+		}
+	}
+	return here, everywhere
+}

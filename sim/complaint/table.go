@@ -1,0 +1,156 @@
+package complaint
+
+import "regexp"
+
+// kind is a kind of complaint, and the causes that explain it.
+type kind struct {
+	message  string         // how it begins in the source; "" stands for any warning or error
+	details  *regexp.Regexp // if set, the row is only for lines whose attributes match
+	info     bool           // it is logged as information
+	here     cause          // on the node that complains
+	anywhere cause
+}
+
+const isrChanged = "ISR changed"
+
+var (
+	saysDamage   = regexp.MustCompile(`damaged|checksum|corrupt`)
+	saysDiverged = regexp.MustCompile(`diverged|differs from the leader`)
+	saysRefused  = regexp.MustCompile(`no space left|disk is full|bytes (are )?free|read-only file|disk quota|many open files|input/output`)
+	saysStore    = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
+	saysClock    = regexp.MustCompile(`clock|timestamp`)
+)
+
+// lostLog are the causes by which a node lacks records that it had.
+const lostLog = powerCut | lostFiles | rottenRecords | rottenJournal | rottenIndex
+
+// kinds is searched from the top, and the first row that matches decides. A warning or error without a row is never explained.
+// Before you add or widen a row, find out whether the broker is wrong: a false alarm is a bug too.
+var kinds = []kind{
+	// Logs that go back, or differ. Only a disaster or an unclean election takes committed records back.
+	{message: "replica truncates to match the leader", info: true, anywhere: outage},
+	{message: "replica truncates to match the leader", anywhere: disaster | unclean},
+	{message: "replica starts over at the leader's log start", info: true, anywhere: outage},
+	{message: "replica starts over at the leader's log start", anywhere: outage}, // It may have missed tombstones.
+	{details: saysDiverged, anywhere: disaster},
+	{message: "segments that were set aside ", anywhere: disaster | unclean | rottenRecords | rottenJournal},
+	{message: "diverged shard is set aside", anywhere: disaster},
+	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
+	{message: "replicas may have lost records", here: lostLog | tornFiles},
+	{message: "the data directory has none of this broker's partitions", here: lostFiles},
+	{message: "the local log lacks records of the object store", anywhere: lostLog},
+	{message: "shard of a topic that does not exist is set aside", here: lostFiles | rottenState},
+	{message: "the longest log is completed from beyond the damage", anywhere: lostLog},
+	{message: "the longest log cannot be completed yet", anywhere: lostLog | tornFiles},
+
+	// What a start finds.
+	{message: "shard recovered", here: tornFiles | rottenRecords | rottenJournal},
+	{message: "shard file cannot be read", details: saysDamage, here: tornFiles},
+	{message: "segment is set aside: the log was cut before it", here: outage | tornFiles | lostLog}, // A crash may interrupt a truncation.
+	{message: "segment does not reach its checkpoint", here: outage | tornFiles | rottenRecords | rottenIndex},
+	{message: "checkpoint does not fit the files", here: outage | tornFiles | lostFiles | rottenRecords | rottenIndex},
+	{message: "segment file is not used: its header is damaged", here: powerCut | rottenRecords},
+	{message: "ignoring a segment file that is not in the index store", here: powerCut | rottenIndex},
+	{message: "removing a deleted segment that has reappeared", here: powerCut},
+	{message: "journal is damaged or torn", here: tornFiles | rottenJournal},
+	{message: "journal file is missing", here: lostFiles | rottenJournal},
+	{message: "meta log is damaged or torn", here: tornFiles | rottenState},
+	{message: "not all voters have answered", here: tornFiles | rottenState},
+	{message: "copy of the cluster state cannot be read", details: saysDamage, here: powerCut},
+	{message: "retention and compaction wait until retention.hold", here: olderState},
+	{message: "retention and compaction are held", here: olderState},
+	{message: "group's offset is beyond the log's end", here: olderState, anywhere: clients},
+	{message: "copy of the cluster state belongs to another cluster", anywhere: disaster},
+
+	// A failing disk or object store names its error, which travels to other nodes too.
+	{details: saysStore, anywhere: storeDown},
+	{message: "disk is full: appends are refused", here: refusal},
+	{message: "replica is faulty", details: saysRefused, here: refusal},
+	{message: "append failed", details: saysRefused, here: refusal},
+	{details: saysRefused, anywhere: refusal},
+	{message: "fsync is delayed: no file can be opened", here: refusal},
+
+	// Wrong bits.
+	{message: "stored records are damaged", here: rottenRecords},
+	{message: "stored records cannot be read", here: rottenRecords},
+	{message: "segment is damaged", here: rottenRecords},
+	{message: "segment header is damaged", here: rottenRecords},
+	{message: "segment index is wrong", here: rottenRecords},
+	{message: "damaged records cannot be mended", here: rottenRecords},
+	{message: "shard quarantined", here: rottenRecords | lostFiles},
+	{message: "shard of this topic is quarantined", here: rottenRecords | lostFiles},
+	{message: "damaged shard is set aside", here: rottenRecords | lostFiles},
+	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles},
+	{message: "replica is faulty", details: saysDamage, here: rottenRecords | lostFiles},
+	{message: "compaction failed", details: saysDamage, here: rottenRecords},
+	{message: "local records cannot be read", here: rottenRecords},
+	{message: "records on the local disk cannot be read for their upload", here: rottenRecords},
+	{message: "replica cannot follow its leader", details: saysDamage, anywhere: rottenRecords},
+	{message: "subscribers cannot read records", anywhere: rottenRecords},
+	{message: "share groups cannot load their state", here: rottenRecords},
+	{message: "index store ", here: rottenIndex},
+	{message: "table is damaged", here: rottenIndex | rottenState},
+	{message: "broker exited", here: lostFiles | rottenState | impostor},
+	{message: "meta node failed", here: lostFiles | rottenState},
+	{details: saysDamage, here: rot},
+
+	// Nodes and links that are gone or slow.
+	{message: isrChanged, info: true, anywhere: outage},
+	{message: "broker fenced", anywhere: outage},
+	{message: "no contact with a controller", anywhere: outage},
+	{message: "leader cannot be reached for replication", anywhere: outage},
+	{message: "sick node or link", details: saysClock, anywhere: clockJump | outage},
+	{message: "sick node or link", anywhere: outage},
+	{message: "start waits for other nodes", anywhere: outage},
+	{message: "peer link refused", anywhere: outage},
+	{message: "raft leader steps down: a write hangs", here: outage},
+	{message: "raft", details: regexp.MustCompile(`quorum is not active`), anywhere: outage},
+	{message: "stopping without a handover", anywhere: outage},
+	{message: "stopping although the cluster needs this node", anywhere: outage},
+	{message: "partitions without another in-sync replica are offline", here: outage},
+	{message: "clients were cut off", here: outage},
+	{message: "slow request", anywhere: outage | storeDown},
+	{message: "__consumer_offsets", anywhere: outage},
+	{message: "the cluster does not know yet what this node enforces", anywhere: outage},
+	{message: "TLS handshake failed", anywhere: outage},
+	{message: "groups: changes were not replicated", anywhere: outage},
+	{message: "cannot allocate a producer id", anywhere: outage},
+	{message: "a transaction cannot end until a partition accepts writes", anywhere: outage},
+	{message: "a share group gets no records", anywhere: outage},
+	{message: "share group acknowledgements are delayed", anywhere: outage},
+	{message: "cannot write dead letters", anywhere: outage | noDeadLetters},
+	{message: "MQTT clients are waiting for the", anywhere: outage},
+	{message: "clock jumped", here: clockJump},
+	{message: "batch refused", details: saysClock, anywhere: clockJump},
+
+	// The object store and the mirror's source. Their work also needs the controller.
+	{message: "object store is failing", anywhere: storeDown | outage},
+	{message: "upload failed", anywhere: storeDown | outage},
+	{message: "retention failed", anywhere: storeDown | outage},
+	{message: "objects that are no longer needed stay in the store", anywhere: storeDown | outage},
+	{message: "objects are not swept", anywhere: storeDown},
+	{message: "partition is not served until it has caught up with the object store", anywhere: storeDown | outage},
+	{message: "records are left without an upload", anywhere: storeDown | outage},
+	{message: "the stop leaves records that the object store does not have", anywhere: storeDown | outage},
+	{message: "the cluster state was not backed up at the stop", anywhere: storeDown | outage},
+	{message: "mirror partition is held up", anywhere: sourceDown | outage},
+	{message: "the mirror cannot read all of its source", anywhere: sourceDown | outage},
+
+	// How the simulation sets brokers up, and what its clients do on purpose.
+	{message: "other users can read ", anywhere: settings},
+	{message: "listening beyond this host without authentication", anywhere: settings},
+	{message: "clients without a login may do everything", anywhere: settings},
+	{message: "there is no user yet", anywhere: settings},
+	{message: "securing the cluster is unfinished", anywhere: settings},
+	{message: "the admin endpoint carries credentials", anywhere: settings},
+	{message: "PLAIN and OAUTHBEARER send passwords and tokens unencrypted", anywhere: settings},
+	{message: "millrace.mqtt.allow.anonymous gives", anywhere: settings},
+	{message: "the TLS certificate lacks the advertised name", anywhere: settings},
+	{message: "this secured node has no cluster secret", anywhere: settings},
+	{message: "the source deleted records ", anywhere: clients},
+	{message: "the source has become empty", anywhere: clients},
+	{message: "topic is stored and fetched decompressed", anywhere: clients},
+	{message: "removal failed", details: regexp.MustCompile(`\.deleted: no such file`), anywhere: clients}, // Its shard went first.
+	{message: "slow client", anywhere: clients},
+	{message: "a transactional producer was refused", anywhere: clients},
+}
