@@ -31,7 +31,8 @@ var kinds = []kind{
 	{message: "replica truncates to match the leader", info: true, anywhere: outage},
 	{message: "replica truncates to match the leader", anywhere: disaster | unclean},
 	{message: "replica starts over at the leader's log start", info: true, anywhere: outage},
-	{message: "replica starts over at the leader's log start", anywhere: outage}, // It may have missed tombstones.
+	{message: "replica starts over at the leader's log start", anywhere: outage},   // It may have missed tombstones.
+	{message: "mirror partition is held up", details: saysDiverged, here: refusal}, // The append before it has failed.
 	{details: saysDiverged, anywhere: disaster},
 	{message: "segments that were set aside ", anywhere: disaster | unclean | rottenRecords | rottenJournal},
 	{message: "diverged shard is set aside", anywhere: disaster},
