@@ -16,9 +16,10 @@ const isrChanged = "ISR changed"
 var (
 	saysDamage   = regexp.MustCompile(`damaged|checksum|corrupt`)
 	saysDiverged = regexp.MustCompile(`diverged|differs from the leader`)
-	saysRefused  = regexp.MustCompile(`no space left|disk is full|bytes (are )?free|read-only file|disk quota|many open files|input/output`)
-	saysStore    = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
-	saysClock    = regexp.MustCompile(`clock|timestamp`)
+	saysRefused  = regexp.MustCompile(`no space left|disk is full|bytes (are )?free|read-only file|disk quota|many open files|input/output|` +
+		`there is room for`)
+	saysStore = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
+	saysClock = regexp.MustCompile(`clock|timestamp`)
 )
 
 // lostLog are the causes by which a node lacks records that it had.
@@ -129,6 +130,7 @@ var kinds = []kind{
 	{message: "upload failed", anywhere: storeDown | outage},
 	{message: "retention failed", anywhere: storeDown | outage},
 	{message: "objects that are no longer needed stay in the store", anywhere: storeDown | outage},
+	{message: "nothing is uploaded or evicted", anywhere: storeDown | outage},
 	{message: "objects are not swept", anywhere: storeDown},
 	{message: "partition is not served until it has caught up with the object store", anywhere: storeDown | outage},
 	{message: "records are left without an upload", anywhere: storeDown | outage},

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
@@ -145,7 +146,10 @@ func (c *calm) sessionProbe(where string, n *bt.Node, paths []path) func() {
 	follow := func() {
 		for !slices.Equal(session.Offsets, t.ends[:]) {
 			for _, p := range session.Request(calmWaitMillis) {
-				c.succeeds("a Fetch in a session", p.ErrorCode)
+				// A follower may not have the last write with acks=1 yet, and another partition's records end the wait for it.
+				if n == c.leader || p.ErrorCode != kerr.NotLeaderForPartition.Code {
+					c.succeeds("a Fetch in a session", p.ErrorCode)
+				}
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"millrace/cmd/broker"
 	"millrace/diskio/disktest"
+	"millrace/sim/complaint"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -46,6 +47,7 @@ func (s *simulation) startDisaster() {
 
 // uploadAndEnd brings all records into the store, by the command or by a clean stop of the whole cluster.
 func (s *simulation) uploadAndEnd() {
+	s.noteFault("stop of all nodes", complaint.AllNodes)
 	if rand.IntN(2) == 0 {
 		s.reserve(needsAllNodes, nil)
 		for _, i := range rand.Perm(len(s.Nodes)) {
