@@ -58,6 +58,7 @@ type chunk struct {
 	good    int   // entries[:good] were written; owned by the writer
 	err     error // why the remaining entries failed
 	syncing bool  // counted in Shard.syncing
+	flushes bool  // needs an fsync itself, and does not just wait behind a chunk that does
 }
 
 // borrowed is the input of one AppendStored, which is written without a copy.

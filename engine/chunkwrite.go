@@ -176,21 +176,22 @@ func (c *chunk) finish(d *deliverer) {
 	sh := c.shard
 	config := sh.config.Load()
 	sh.unflushed += c.records
-	flush := sh.unflushed >= config.FlushMessages || c.durable
+	c.flushes = sh.unflushed >= config.FlushMessages || c.durable
+	if c.flushes {
+		sh.unflushed = 0
+	} else if config.FlushInterval != math.MaxInt64 && c.records > 0 {
+		sh.store.flushTimer.note(sh, config.FlushInterval)
+	}
 	sh.mu.Lock()
-	wait := flush || sh.syncing > 0
+	wait := c.flushes || sh.syncing > 0
 	if wait {
 		sh.syncing++
 		c.syncing = true
 	}
 	sh.mu.Unlock()
 	if wait {
-		sh.unflushed = 0
 		sh.store.committers[sh.identity%uint32(len(sh.store.committers))].enqueue(c)
 		return
-	}
-	if config.FlushInterval != math.MaxInt64 && c.records > 0 {
-		sh.store.flushTimer.note(sh, config.FlushInterval)
 	}
 	d.publish(c)
 }

@@ -62,7 +62,7 @@ func (y *groupCommitter) round() bool {
 	return true
 }
 
-// commit makes the chunks durable.
+// commit makes the chunks durable that need it. It fails once any fsync has failed.
 func (y *groupCommitter) commit(chunks []*chunk) error {
 	y.group.reset()
 	t, room := &y.store.opts.Thresholds, int64(0)
@@ -70,6 +70,9 @@ func (y *groupCommitter) commit(chunks []*chunk) error {
 		room = t.JournaledRoundMax
 	}
 	for _, c := range chunks {
+		if !c.flushes { // Its fsync would make the next chunk wait too, so that a busy shard would never stop fsyncing.
+			continue
+		}
 		if c.bytes < min(room, t.JournaledChunkMax) && c.journalable() && c.followsDurable() {
 			y.small, room = append(y.small, c), room-c.bytes
 			c.parts[0].segment.committed = c.parts[0].end // This round makes it so, or fails the store.

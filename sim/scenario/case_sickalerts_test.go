@@ -271,3 +271,19 @@ func TestV81AlertScrubberBehind(t *testing.T) {
 		want(false, 4*time.Minute)
 	})
 }
+
+// Each append arrives while the one before it is still being fsynced, and so waits for it.
+func TestV63AppendsBehindAnFsyncNeedNoneOfTheirOwn(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		s.StartAlone()
+		n, topic := s.Nodes[0], s.newSpreadTopic(1, map[string]string{"flush.messages": "1"})
+		n.SlowDisk = 150 * time.Millisecond
+		defer s.produceSteadily(topic, 1, 320_000)()
+		time.Sleep(3 * time.Second)
+		s.raiseFlushMessages(topic)
+		time.Sleep(3 * time.Second)
+		if fsyncs := s.increases(n, func() { time.Sleep(10 * time.Second) }, "millrace_engine_sync_seconds_count")[0]; fsyncs > 2 {
+			s.T.Errorf("%.0f batches of fsyncs in 10 s, although flush.messages asks for none", fsyncs)
+		}
+	})
+}
