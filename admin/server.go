@@ -17,6 +17,7 @@ import (
 
 	"millrace/access/certs"
 	"millrace/internal/escape"
+	"millrace/internal/sys"
 )
 
 // Options configure a Server.
@@ -73,8 +74,11 @@ func Start(o Options) (*Server, error) {
 		options: o, address: listener.Addr().String(), registry: prometheus.NewRegistry(),
 		asks: make(chan struct{}, asksMax), stop: make(chan struct{}),
 	}
-	process := collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})
-	err = s.Export(process, collectors.NewGoCollector(), build(o.Version), logDrops(o.Logger))
+	own := []prometheus.Collector{build(o.Version), logDrops(o.Logger)}
+	if !sys.Simulated { // The real process's figures would differ in each replay.
+		own = append(own, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
+	}
+	err = s.Export(own...)
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
