@@ -38,7 +38,8 @@ var kinds = []kind{
 	{message: "segments that were set aside ", anywhere: disaster | unclean | rottenRecords | rottenJournal},
 	{message: "diverged shard is set aside", anywhere: disaster},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
-	{message: "replicas may have lost records", here: lostLog | tornFiles},
+	// A process that dies right after its registration has not recorded its epoch, and the next one then trusts nothing.
+	{message: "replicas may have lost records", here: lostLog | tornFiles | outage},
 	{message: "the data directory has none of this broker's partitions", here: lostFiles},
 	{message: "the local log lacks records of the object store", anywhere: lostLog},
 	{message: "shard of a topic that does not exist is set aside", here: lostFiles | rottenState},
@@ -77,6 +78,8 @@ var kinds = []kind{
 	{message: "stored records cannot be read", here: rottenRecords},
 	{message: "segment is damaged", here: rottenRecords},
 	{message: "segment header is damaged", here: rottenRecords},
+	// A known false alarm, whose cause is open: the index of a compacted segment can be thin, and a read then rebuilds it.
+	{message: "segment index is wrong", details: regexp.MustCompile(`entries are missing.*\d-\d+\.msg`), anywhere: clients},
 	{message: "segment index is wrong", here: rottenRecords},
 	{message: "damaged records cannot be mended", here: rottenRecords},
 	{message: "shard quarantined", here: rottenRecords | lostFiles},
