@@ -126,8 +126,12 @@ func TestV63AlertSyncSlow(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
 		const span = 2 * time.Minute // It includes checkpoints, whose fsyncs stay slow.
 		s.StartAlone()
-		n, topic := s.Nodes[0], s.newSpreadTopic(4, map[string]string{"flush.messages": "1"})
-		defer s.produceSteadily(topic, 4, 64_000)()
+		n, topic := s.Nodes[0], s.newSpreadTopic(1, map[string]string{"flush.messages": "1"})
+		go func() { // The records are small, since a simulated broker may take a checkpoint every few kilobytes.
+			for conn := bt.Dial(s.T, n.Addr); ; time.Sleep(250 * time.Millisecond) {
+				conn.MustProduce(topic, 0, lab.OneRecord())
+			}
+		}()
 		s.wantRemedyClears(func() bool {
 			grown := s.increases(n, func() { time.Sleep(span) }, "millrace_engine_sync_seconds_sum", "millrace_engine_sync_seconds_count")
 			s.T.Logf("%.0f batches of fsyncs took %.2f s", grown[1], grown[0])
@@ -282,8 +286,10 @@ func TestV63AppendsBehindAnFsyncNeedNoneOfTheirOwn(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		s.raiseFlushMessages(topic)
 		time.Sleep(3 * time.Second)
-		if fsyncs := s.increases(n, func() { time.Sleep(10 * time.Second) }, "millrace_engine_sync_seconds_count")[0]; fsyncs > 2 {
-			s.T.Errorf("%.0f batches of fsyncs in 10 s, although flush.messages asks for none", fsyncs)
+		grown := s.increases(n, func() { time.Sleep(10 * time.Second) },
+			"millrace_engine_sync_seconds_count", "millrace_engine_checkpoints_total")
+		if grown[0] > grown[1]+2 {
+			s.T.Errorf("%.0f batches of fsyncs for %.0f checkpoints, although flush.messages asks for none", grown[0], grown[1])
 		}
 	})
 }
