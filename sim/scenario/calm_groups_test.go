@@ -75,7 +75,7 @@ func (c *calm) shareProbes() []func() {
 			if got := first.Poll(waiting); strings.Contains(got, "#") {
 				want(first.AckAll("a"), "ok")
 				accepted = first.Records[len(first.Records)-1].Offset + 1
-			} else if time.Sleep(10 * time.Millisecond); time.Since(began) > bt.Patience {
+			} else if time.Sleep(10 * time.Millisecond); time.Since(began) > bt.Patience { // The share-partition may be loading.
 				want(got, "records")
 			}
 		}

@@ -38,7 +38,7 @@ func TestW60DeposedLeaderOfAQueueConfirmsNothingAndSoonDeliversNothing(t *testin
 		if strings.Contains(got, "#") && early.Ack("1-1a") == "ok" {
 			s.T.Error("the deposed leader has confirmed an acknowledgement")
 		}
-		time.Sleep(lab.BeyondSession)
+		time.Sleep(lab.BeyondSession) // Its lease ends.
 		if got := late.Poll(); strings.Contains(got, "#") {
 			s.T.Errorf("the deposed leader delivers %s after its lease", got)
 		}

@@ -19,7 +19,7 @@ func TestV41WinnerOfAComparisonLosesItsDisk(t *testing.T) {
 		p := s.NewPartition(winner, "flush.messages", "1")
 		leaveRoom(-1<<20, s.Others(winner)...) // Full followers cannot rejoin the ISR.
 		s.crashAll(func(n *bt.Node) { n.CutPower(disktest.CrashKeep) })(nil)()
-		time.Sleep(2 * lab.BeyondSession)
+		time.Sleep(2 * lab.BeyondSession) // The logs are compared, and the followers try to rejoin.
 		state := winner.Metadata(s.T, p.Topic.Name).Topics[0].Partitions[0]
 		lab.Sees(s.T, "leader and ISR after the comparison", "1 [1]", state.Leader, state.ISR)
 
@@ -28,7 +28,7 @@ func TestV41WinnerOfAComparisonLosesItsDisk(t *testing.T) {
 			n.Disk().SetCapacity(0)
 		}
 		s.StartAll()
-		time.Sleep(2 * lab.BeyondSession)
+		time.Sleep(2 * lab.BeyondSession) // An automatic election would have happened by now.
 		if out, err := s.command("cluster", "status", "--check", "--broker", winner.Addr); err == nil || !strings.Contains(out, "--unclean") {
 			s.T.Errorf("status: %v\n%s", err, out)
 		}

@@ -33,7 +33,7 @@ func largeBroker(t testing.TB) (*bt.Broker, []bt.Topic) {
 // TestPageAtSize uses the page of a largeBroker. Each view must load, be small enough for a browser, and support search.
 func TestPageAtSize(t *testing.T) {
 	if os.Getenv("MILLRACE_TEST_LARGE") == "" {
-		t.Skip("takes long: make large")
+		t.Skip("takes long: make test-large")
 	}
 	browser := startChromium(t)
 	b, _ := largeBroker(t)
