@@ -96,3 +96,26 @@ func TestCleanLeavesSeekableSegments(t *testing.T) {
 		t.Errorf("%d segments", n)
 	}
 }
+
+func TestSeekIntoAGapBehindALargeAppendTrustsTheIndex(t *testing.T) {
+	s := openTest(t, testOptions(t, t.TempDir()))
+	sh := s.shard(1, ShardConfig{CleanupCompact: true, SegmentBytes: 8 << 20})
+	for i := range 8 {
+		put(t, s, sh, -1, 0, fmt.Sprintf("small%d=1", i))
+	}
+	put(t, s, sh, -1, 0, "large="+strings.Repeat("x", 2*walkMax))
+	put(t, s, sh, -1, 0, "twice=1")
+	put(t, s, sh, -1, 0, "twice=2")
+	roll(sh)
+	if err := cleanNow(t, s, sh); err != nil {
+		t.Fatal(err)
+	}
+	var sp Span
+	defer sp.Release()
+	if err := sh.Reader().ReadBlocking(&sp, 9, 1<<62, 1000); err != nil {
+		t.Fatal(err)
+	}
+	if next, rebuilt := parseSpan(t, sh, &sp, func(*model.Record) {}), s.metrics.IndexRebuilds.Load(); next != 11 || rebuilt != 0 {
+		t.Errorf("the read ends at offset %d after %d rebuilds of the index, want 11 and 0", next, rebuilt)
+	}
+}

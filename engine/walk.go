@@ -12,10 +12,9 @@ import (
 const (
 	// residencyStep is the range covered by one check of page cache residency. A check costs 0.4 us.
 	residencyStep = 256 << 10
-	// A walk concludes that index entries are missing once it has covered more than walkMax bytes and stepsMin appends. Entries
-	// are normally IndexStride apart, but a single append or block may be of any size.
-	walkMax  = 4 * ondisk.IndexStride
-	stepsMin = 4
+	// A walk concludes that index entries are missing when it skips an append that begins more than walkMax bytes after its entry.
+	// Where the append ends says nothing: it may be of any size, and the offset may lie in a gap that compaction has left behind it.
+	walkMax = 4 * ondisk.IndexStride
 )
 
 // walk finds the append or block that holds an offset, and the end of the bytes to serve. It runs under
@@ -153,12 +152,11 @@ func (w *walk) seek() error {
 		return fmt.Errorf("%w: %w", errBadLanding, err)
 	}
 	block := w.from.Block && w.header.LastOffset >= w.offset
-	for steps := 0; w.header.LastOffset < w.offset; steps++ {
-		next := pos + int64(w.header.Length)
-		if next-w.from.Position > walkMax && steps > stepsMin {
+	for w.header.LastOffset < w.offset {
+		if pos-w.from.Position > walkMax {
 			return errThinIndex
 		}
-		expect := w.header.LastOffset + 1
+		next, expect := pos+int64(w.header.Length), w.header.LastOffset+1
 		if err := w.parseHeader(next, &w.header); err != nil {
 			return err
 		}
