@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"errors"
+	"io/fs"
 	"slices"
 	"sort"
 	"sync"
@@ -138,7 +140,7 @@ func (f *fileReaper) carryOut(r *removal) {
 		f.mu.Lock()
 		f.scheduleLocked(r.path, r.tree, removalRetry)
 		f.mu.Unlock()
-	} else if err != nil {
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) { // A file may have gone with its shard.
 		f.store.log.Warn("removal failed", "path", r.path, "err", err)
 	}
 }

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -246,6 +247,8 @@ func (c *cursor) append(b *recordbatch.Batch) error {
 	return c.submit(a, batches)
 }
 
+var errEarlierAppend = errors.New("an earlier append has failed, and is repeated")
+
 // submit appends at c.end. The shard refuses if that is no longer its end, so a failed write never leaves a hole.
 func (c *cursor) submit(a *engine.Append, e engine.Encoder) error {
 	f, end := c.fetcher, a.Header.LastOffset+1
@@ -253,6 +256,9 @@ func (c *cursor) submit(a *engine.Append, e engine.Encoder) error {
 	f.unwritten.Add(1)
 	if err := c.local.Shard.Submit(a, e); err != nil {
 		f.unwritten.Add(-1)
+		if errors.Is(err, engine.ErrDiverged) { // No log differs. The append before this one has failed, and its error says why.
+			return cmp.Or(c.read().problem, errEarlierAppend)
+		}
 		return err
 	}
 	c.end = end
