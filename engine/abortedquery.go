@@ -98,7 +98,7 @@ func (l *transactionLog) aborted(dst []model.Aborted, from, upTo int64, most int
 // searchEndedLocked feeds the completed transactions to q, block by block. It releases mu while reading the archive, and stops
 // if the archive changed in the meantime.
 func (l *transactionLog) searchEndedLocked(q *abortedQuery) (err error) {
-	archive, from, size := l.archive, q.next, l.shard.store.opts.archiveBlock
+	archive, from, size := l.archive, q.next, l.shard.store.opts.ArchiveBlock
 	var block []transaction
 	for !q.done {
 		if s, known := l.summaries[q.next]; known && s.firstAborted >= q.upTo {

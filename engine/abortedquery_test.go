@@ -22,7 +22,7 @@ type transactionScript struct {
 
 func newTransactionScript(t testing.TB, blockSize int) *transactionScript {
 	o := testOptions(t, t.TempDir())
-	o.archiveBlock = blockSize
+	o.ArchiveBlock = blockSize
 	store := openTest(t, o)
 	return &transactionScript{TB: t, store: store, shard: store.shard(1, ShardConfig{RetentionAge: Forever})}
 }

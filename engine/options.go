@@ -94,7 +94,8 @@ type Options struct {
 	// first of those writes. Defaults 64 MiB and 1 minute.
 	CheckpointBytes    int64
 	CheckpointInterval time.Duration
-	archiveBlock       int // see archiveBlockDefault
+	// ArchiveBlock is the number of completed transactions that a checkpoint moves to the index store together; default 512.
+	ArchiveBlock int
 	// JournalFileBytes is the size at which a journal file is sealed; default and at most 16 MiB.
 	JournalFileBytes int64
 	// JournalRoundMin is the number of shards from which a group commit uses the journal; default 3.
@@ -161,7 +162,7 @@ func (o *Options) EnsureDefaults() {
 	fill(&o.ProducersMax, producersMaxDefault)
 	fill(&o.JournalFileBytes, journalFileBytesDef)
 	fill(&o.JournalRoundMin, journalRoundMinDef)
-	fill(&o.archiveBlock, archiveBlockDefault)
+	fill(&o.ArchiveBlock, archiveBlockDefault)
 	fill(&o.CheckpointBytes, checkpointBytesDef)
 	fill(&o.CheckpointInterval, checkpointIntervalDef)
 	fill(&o.RetentionCheckInterval, retentionIntervalDef)

@@ -57,7 +57,7 @@ func (r *testReplica) must(err error) {
 
 func (r *testReplica) open() {
 	o := (&history{disk: r.disk, clock: time.UnixMilli(1e6)}).options()
-	o.BootID, o.archiveBlock = fmt.Sprint(r.boots), 2
+	o.BootID, o.ArchiveBlock = fmt.Sprint(r.boots), 2
 	r.s = openTest(r.t, o)
 	r.ensure()
 }

@@ -69,7 +69,7 @@ func (l *transactionLog) archiveOldest(c *stateCheckpoint) (after archive, moved
 		c.entries = append(c.entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)},
 			indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(after.end), UpTo: markerKey(math.MaxInt64)})
 	}
-	for size := l.shard.store.opts.archiveBlock; !l.cutting && len(l.ended)-moved >= 2*size; moved += size {
+	for size := l.shard.store.opts.ArchiveBlock; !l.cutting && len(l.ended)-moved >= 2*size; moved += size {
 		value, last := []byte{ondisk.ValueVersion}, l.ended[moved+size-1].marker
 		for _, x := range l.ended[moved : moved+size] {
 			value = x.append(value)

@@ -27,7 +27,7 @@ func TestOldAbortedTransactionsLeaveMemory(t *testing.T) {
 	}
 	checkpoint()
 	for range 2 {
-		if n := len(r.transactions.ended); n >= 2*r.s.opts.archiveBlock {
+		if n := len(r.transactions.ended); n >= 2*r.s.opts.ArchiveBlock {
 			t.Errorf("%d are in memory", n)
 		}
 		if _, _, err := r.AppendAborted(nil, 0, 10, false); err != ErrNeedsLoad {

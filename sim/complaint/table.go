@@ -32,8 +32,7 @@ var kinds = []kind{
 	{message: "replica truncates to match the leader", info: true, anywhere: outage},
 	{message: "replica truncates to match the leader", anywhere: disaster | unclean},
 	{message: "replica starts over at the leader's log start", info: true, anywhere: outage},
-	{message: "replica starts over at the leader's log start", anywhere: outage},   // It may have missed tombstones.
-	{message: "mirror partition is held up", details: saysDiverged, here: refusal}, // The append before it has failed.
+	{message: "replica starts over at the leader's log start", anywhere: outage}, // It may have missed tombstones.
 	{details: saysDiverged, anywhere: disaster},
 	{message: "segments that were set aside ", anywhere: disaster | unclean | rottenRecords | rottenJournal},
 	{message: "diverged shard is set aside", anywhere: disaster},
@@ -78,11 +77,9 @@ var kinds = []kind{
 	{message: "stored records cannot be read", here: rottenRecords},
 	{message: "segment is damaged", here: rottenRecords},
 	{message: "segment header is damaged", here: rottenRecords},
-	// A known false alarm, whose cause is open: the index of a compacted segment can be thin, and a read then rebuilds it.
-	{message: "segment index is wrong", details: regexp.MustCompile(`entries are missing.*\d-\d+\.msg`), anywhere: clients},
 	{message: "segment index is wrong", here: rottenRecords},
 	{message: "damaged records cannot be mended", here: rottenRecords},
-	{message: "shard quarantined", here: rottenRecords | lostFiles},
+	{message: "shard quarantined", here: rottenRecords | lostFiles | rottenIndex}, // The index store may forget that it was dropped.
 	{message: "shard of this topic is quarantined", here: rottenRecords | lostFiles},
 	{message: "damaged shard is set aside", here: rottenRecords | lostFiles},
 	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles},
@@ -156,7 +153,6 @@ var kinds = []kind{
 	{message: "the source deleted records ", anywhere: clients},
 	{message: "the source has become empty", anywhere: clients},
 	{message: "topic is stored and fetched decompressed", anywhere: clients},
-	{message: "removal failed", details: regexp.MustCompile(`\.deleted: no such file`), anywhere: clients}, // Its shard went first.
 	{message: "slow client", anywhere: clients},
 	{message: "a transactional producer was refused", anywhere: clients},
 }

@@ -117,7 +117,7 @@ func TestRandomFaults(t *testing.T) {
 			s.phase("a lasting fault")
 			s.outlast(bt.Pick(lasting...))
 			s.recover()
-		} else if solo := s.chosen(s.soloFaults()); len(solo) > 0 && (rand.IntN(6) == 0 || len(s.run.Faults) == 0) {
+		} else if solo := s.chosen(s.soloFaults()); len(solo) > 0 && (rand.IntN(3) == 0 || len(s.run.Faults) == 0) {
 			s.phase("a solo fault")
 			s.injectSolo(bt.Pick(solo...))
 			s.recover()
