@@ -27,15 +27,10 @@ func (n *Node) Clustered() bool { return n.Peers != nil }
 // Join registers the broker with the controller and starts replication. The image must be up to date. Until Join is called, the
 // broker leads no partition.
 func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker) error {
-	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
-	if err := n.fencePreviousRun(ctx, client); err != nil {
-		return fmt.Errorf("fence the broker's previous run: %w", err)
-	}
-	pasts := map[model.ShardID]controller.Past{}
-	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image) })
-	registered, err := client.RegisterMember(ctx, registration)
-	for errors.Is(err, meta.ErrUnknownOutcome) { // the command is idempotent
-		registered, err = client.RegisterMember(ctx, registration)
+	registered, pasts, err := n.register(ctx, client, broker)
+	// A run that died while it registered may have its command committed only now. No other process can have these endpoints.
+	for registered.Code == cluster.ErrStaleBroker && n.registeredAt(broker.Endpoints) {
+		registered, pasts, err = n.register(ctx, client, broker)
 	}
 	if err = errors.Join(err, registered.Err()); err != nil {
 		return fmt.Errorf("register broker: %w", err)
@@ -58,6 +53,27 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	n.Control.ExtendLogsWith(n.Replication.Extend)
 	n.Health.Join(n.Replication, n.session, n.Control.Leased)
 	return nil
+}
+
+// register replaces the registration that the image has now, and returns what is known of the logs that may be incomplete.
+func (n *Node) register(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker) (
+	registered cluster.RegisterBrokerResult, pasts map[model.ShardID]controller.Past, err error) {
+	if err := n.fencePreviousRun(ctx, client); err != nil {
+		return registered, nil, fmt.Errorf("fence its previous run: %w", err)
+	}
+	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
+	pasts = map[model.ShardID]controller.Past{}
+	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image) })
+	registered, err = client.RegisterMember(ctx, registration)
+	for errors.Is(err, meta.ErrUnknownOutcome) { // the command is idempotent
+		registered, err = client.RegisterMember(ctx, registration)
+	}
+	return registered, pasts, err
+}
+
+func (n *Node) registeredAt(endpoints []cluster.Endpoint) bool {
+	b := n.Image().Broker(n.ID)
+	return b != nil && slices.Equal(b.Endpoints, endpoints)
 }
 
 // fencePreviousRun takes a broker that is back before the controller has missed it out of its ISRs. A snapshot that was put back
