@@ -48,12 +48,12 @@ func (s *Scheduler) classMax(c Class) int {
 	if c == Ordinary {
 		return ordinaryMax + s.replaced
 	}
-	return s.heavyMax - 1
+	return s.heavyMax - 1 + s.replaced
 }
 
 func (s *Scheduler) hasRoomLocked(c Class) bool {
 	heavy := s.running[Large] + s.running[Busy] + s.running[Replies]
-	return s.running[c] < s.classMax(c) && (c == Ordinary || heavy < s.heavyMax)
+	return s.running[c] < s.classMax(c) && (c == Ordinary || heavy < s.heavyMax+s.replaced)
 }
 
 // Run starts or queues a job. It does not block.
@@ -69,16 +69,19 @@ func (s *Scheduler) Run(c Class, job func()) {
 	go s.work(c, job)
 }
 
-// Replace allows so many more Ordinary jobs at once, because as many are stuck on a disk.
+// Replace allows so many more jobs at once, because as many are stuck on a disk. They may be of any class: a job that decompresses
+// stored records reads them first.
 func (s *Scheduler) Replace(stuck int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replaced = min(stuck, replacedMax)
-	for ; len(s.queues[Ordinary]) > 0 && s.hasRoomLocked(Ordinary); s.queues[Ordinary] = s.queues[Ordinary][1:] {
-		s.running[Ordinary]++
-		s.workers.Add(1)
-		go s.work(Ordinary, s.queues[Ordinary][0])
-		s.queues[Ordinary][0] = nil
+	for c := range classes {
+		for ; len(s.queues[c]) > 0 && s.hasRoomLocked(c); s.queues[c] = s.queues[c][1:] {
+			s.running[c]++
+			s.workers.Add(1)
+			go s.work(c, s.queues[c][0])
+			s.queues[c][0] = nil
+		}
 	}
 }
 

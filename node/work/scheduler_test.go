@@ -3,6 +3,7 @@ package work
 import (
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestHeavyClassesShareOneBoundAndTakeTurns(t *testing.T) {
@@ -24,5 +25,24 @@ func TestHeavyClassesShareOneBoundAndTakeTurns(t *testing.T) {
 	s.Wait()
 	if want := []Class{Ordinary, Replies, Busy, Replies, Busy, Large}; !slices.Equal(got, want) {
 		t.Errorf("jobs ran in the order %v, want %v", got, want)
+	}
+}
+
+func TestJobsOfEveryClassPassThoseThatAreStuckOnADisk(t *testing.T) {
+	for c := range classes {
+		s, disk, passed := New(), make(chan struct{}), make(chan struct{})
+		stuck := s.classMax(c)
+		for range stuck {
+			s.Run(c, func() { <-disk })
+		}
+		s.Run(c, func() { close(passed) })
+		s.Replace(stuck)
+		select {
+		case <-passed:
+		case <-time.After(time.Minute):
+			t.Errorf("a job of class %v waits for the disk", c)
+		}
+		close(disk)
+		s.Wait()
 	}
 }
