@@ -105,6 +105,11 @@ func (d *shardInspection) findMissing() {
 		}
 		d.found(filepath.Join(d.info.Dir, ondisk.SegmentName(m.Number)), m.Base,
 			fmt.Errorf("%w: the segment is missing, %d bytes are on record", ondisk.ErrCorrupt, m.Bytes))
+		for _, s := range d.segments {
+			if s.Number < m.Number { // Its tail may be what a truncation has superseded by the missing segment.
+				s.Limit = min(s.Limit, m.Base)
+			}
+		}
 	}
 }
 
