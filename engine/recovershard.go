@@ -98,8 +98,8 @@ func (r *shardRecovery) run() error {
 	if err != nil {
 		return err
 	}
-	if r.fileMissing && len(r.segments) > 0 {
-		sh.fileStale.Store(true) // the shard file was removed externally
+	if r.fileMissing { // It was removed, or a power cut has left only the new directory.
+		sh.fileStale.Store(true)
 	}
 	if err := r.cutAtLeadingHole(); err != nil {
 		return err

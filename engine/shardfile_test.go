@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,21 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/ondisk"
 )
+
+func TestEmptyDirectoryOfAShardGetsItsShardFile(t *testing.T) {
+	disk := disktest.New(1)
+	s := simStore(t, disk, func(*Options) {})
+	dir := s.shard(1, ShardConfig{}).dir
+	if err := errors.Join(s.Close(), disk.MkdirAll(dir)); err != nil {
+		t.Fatal(err)
+	}
+	s = simStore(t, disk, func(*Options) {})
+	s.append(s.shard(1, ShardConfig{}), batchOf(4, 20, 0))
+	err := s.Close()
+	if _, missing := ondisk.ReadShardFile(disk, dir, testID(1)); err != nil || missing != nil {
+		t.Error(err, missing)
+	}
+}
 
 func TestRefreshDoesNotUndoADurableShardFile(t *testing.T) {
 	disk := disktest.New(1)
