@@ -337,17 +337,17 @@ func TestD08DuplicatesAfterRestart(t *testing.T) {
 func TestF02F03F07TimeLookups(t *testing.T) {
 	s := openTest(t, testOptions(t, t.TempDir()))
 	sh := s.shard(1, ShardConfig{})
-	if _, _, _, found, err := sh.Reader().OffsetForTimestamp(0); found || err != nil {
+	if _, _, _, found, err := sh.Reader().OffsetForTimestamp(0, 0); found || err != nil {
 		t.Fatal(found, err)
 	}
-	if _, _, _, found, err := sh.Reader().MaxTimestamp(); found || err != nil {
+	if _, _, _, found, err := sh.Reader().MaxTimestamp(0); found || err != nil {
 		t.Fatal(found, err)
 	}
 	for _, ts := range []int64{2, 4, 6, 8} {
 		s.append(sh, batchOf(1, 10, 1).at(ts))
 	}
 	for i, want := range []int64{0, 0, 1, 1, 2, 2, 3, 3, -1} {
-		offset, _, epoch, found, err := sh.Reader().OffsetForTimestamp(int64(i + 1))
+		offset, _, epoch, found, err := sh.Reader().OffsetForTimestamp(0, int64(i + 1))
 		if err != nil || found != (want >= 0) || offset != want || found && epoch != 0 {
 			t.Errorf("F02 %d: got %d, %v, %v, want %d", i+1, offset, found, err, want)
 		}
@@ -355,20 +355,26 @@ func TestF02F03F07TimeLookups(t *testing.T) {
 	b := batchOf(3, 10, 1).at(10)
 	b.deltas = []int64{0, 10, 20}
 	s.append(sh, b)
-	if offset, ts, _, _, _ := sh.Reader().OffsetForTimestamp(15); offset != 5 || ts != 20 {
+	if offset, ts, _, _, _ := sh.Reader().OffsetForTimestamp(0, 15); offset != 5 || ts != 20 {
 		t.Errorf("F03: %d at %d", offset, ts)
 	}
 	s.append(sh, batchOf(1, 10, 1).at(25))
-	if offset, ts, _, _, _ := sh.Reader().MaxTimestamp(); offset != 6 || ts != 30 {
+	if offset, ts, _, _, _ := sh.Reader().OffsetForTimestamp(7, 15); offset != 7 || ts != 25 {
+		t.Errorf("from offset 7, the time 15 gives offset %d at %d", offset, ts)
+	}
+	if offset, ts, _, _, _ := sh.Reader().MaxTimestamp(7); offset != 7 || ts != 25 {
+		t.Errorf("from offset 7, the largest time is %d at offset %d", ts, offset)
+	}
+	if offset, ts, _, _, _ := sh.Reader().MaxTimestamp(0); offset != 6 || ts != 30 {
 		t.Errorf("largest: %d at %d", offset, ts)
 	}
 	if _, err := sh.DeleteRecords(7); err != nil {
 		t.Fatal(err)
 	}
-	if offset, ts, _, _, _ := sh.Reader().OffsetForTimestamp(1); offset != 7 || ts != 25 {
+	if offset, ts, _, _, _ := sh.Reader().OffsetForTimestamp(0, 1); offset != 7 || ts != 25 {
 		t.Errorf("F07: %d at %d", offset, ts)
 	}
-	if offset, ts, _, _, _ := sh.Reader().MaxTimestamp(); offset != 7 || ts != 25 {
+	if offset, ts, _, _, _ := sh.Reader().MaxTimestamp(0); offset != 7 || ts != 25 {
 		t.Errorf("largest behind the log start: %d at %d", offset, ts)
 	}
 }

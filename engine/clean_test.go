@@ -322,7 +322,7 @@ func TestCleanUnderReaders(t *testing.T) {
 		t.Errorf("read in the gap: %v, append at %d", err, sp.Header.BaseOffset)
 	}
 	sp.Release()
-	if offset, _, _, found, err := sh.Reader().OffsetForTimestamp(now.UnixMilli()); !found || err != nil || offset != 4 {
+	if offset, _, _, found, err := sh.Reader().OffsetForTimestamp(0, now.UnixMilli()); !found || err != nil || offset != 4 {
 		t.Errorf("by time: %d %t %v", offset, found, err)
 	}
 }

@@ -380,7 +380,7 @@ func (h *cleanHistory) compareTimes(found map[int64]bool) {
 			want = offset
 		}
 	}
-	got, _, _, ok, err := h.sh.Reader().OffsetForTimestamp(ts)
+	got, _, _, ok, err := h.sh.Reader().OffsetForTimestamp(0, ts)
 	if err != nil && h.disk.IsCut() {
 		return // by a removal meanwhile
 	}

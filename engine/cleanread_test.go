@@ -77,7 +77,7 @@ func TestCleanLeavesSeekableSegments(t *testing.T) {
 				t.Fatalf("from %d the first record is %d, want %d", from, got, want)
 			}
 		}
-		offset, _, _, found, err := sh.Reader().OffsetForTimestamp(0)
+		offset, _, _, found, err := sh.Reader().OffsetForTimestamp(0, 0)
 		if err != nil || !found || offset != offsets[0] {
 			t.Errorf("first by time: %d %t %v, want %d", offset, found, err, offsets[0])
 		}

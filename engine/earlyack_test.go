@@ -57,10 +57,10 @@ func TestAcksAllWaitsForHighWatermark(t *testing.T) {
 		if err := sh.Reader().ReadBlocking(&sp, 1, st.HighWatermark, 1<<20); err != nil || sp.Len() != 0 {
 			t.Errorf("read %d bytes above the high watermark: %v", sp.Len(), err)
 		}
-		if offset, _, _, found, err := sh.Reader().OffsetForTimestamp(1050); found || err != nil {
+		if offset, _, _, found, err := sh.Reader().OffsetForTimestamp(0, 1050); found || err != nil {
 			t.Errorf("found offset %d by time: %v", offset, err)
 		}
-		if offset, _, _, _, err := sh.Reader().MaxTimestamp(); offset != 0 || err != nil {
+		if offset, _, _, _, err := sh.Reader().MaxTimestamp(0); offset != 0 || err != nil {
 			t.Errorf("largest timestamp at offset %d: %v", offset, err)
 		}
 		sh.SetReplicatedEnd(3)

@@ -540,7 +540,7 @@ func (h *history) times(i int) {
 			break
 		}
 	}
-	offset, timestamp, _, found, err := sh.Reader().OffsetForTimestamp(ts)
+	offset, timestamp, _, found, err := sh.Reader().OffsetForTimestamp(0, ts)
 	if h.disk.IsCut() {
 		return
 	}
@@ -553,7 +553,7 @@ func (h *history) times(i int) {
 			most, at = m.times[o], o
 		}
 	}
-	offset, timestamp, _, found, err = sh.Reader().MaxTimestamp()
+	offset, timestamp, _, found, err = sh.Reader().MaxTimestamp(0)
 	if h.disk.IsCut() {
 		return
 	}

@@ -46,7 +46,7 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 			s = openTest(t, o)
 			sh = s.shard(1, ShardConfig{CleanupCompact: true})
 			wantLog(t, sh, want)
-			if _, _, _, found, err := sh.Reader().OffsetForTimestamp(0); !found || err != nil {
+			if _, _, _, found, err := sh.Reader().OffsetForTimestamp(0, 0); !found || err != nil {
 				t.Errorf("search by time: found %v, %v", found, err)
 			}
 			s.compaction.compactDue(time.Now(), time.Now())

@@ -10,13 +10,13 @@ import (
 	"millrace/packed"
 )
 
-// OffsetForTimestamp finds the first record in [log start, high watermark) whose timestamp is at least ts. found is false if
-// there is none. It blocks.
-func (r *Reader) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch int32, found bool, err error) {
+// OffsetForTimestamp finds the first record in [log start, high watermark) that is not below the offset from, and whose
+// timestamp is at least ts. found is false if there is none. It blocks.
+func (r *Reader) OffsetForTimestamp(from, ts int64) (offset, timestamp int64, epoch int32, found bool, err error) {
 	if err := r.shard.unusable(); err != nil {
 		return -1, -1, -1, false, err
 	}
-	start, end := r.shard.logStart.Load(), r.shard.highWatermark.Load()
+	start, end := max(from, r.shard.logStart.Load()), r.shard.highWatermark.Load()
 	list := r.list.Load()
 	for _, s := range list.segments {
 		if s.next.Load() <= start || s.maxTimestamp.Load() < ts {
@@ -27,7 +27,7 @@ func (r *Reader) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch in
 		}
 		search := timeSearch{from: start, below: end, ts: ts}
 		if err := s.search(&search); r.list.replaced(&list, err) {
-			return r.OffsetForTimestamp(ts)
+			return r.OffsetForTimestamp(from, ts)
 		} else if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("offset for timestamp %d: %w", ts, err)
 		}
@@ -38,13 +38,13 @@ func (r *Reader) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch in
 	return -1, -1, -1, false, nil
 }
 
-// MaxTimestamp finds the first record with the largest timestamp in [log start, high watermark). found is false if no record
-// has a timestamp. It blocks.
-func (r *Reader) MaxTimestamp() (offset, timestamp int64, epoch int32, found bool, err error) {
+// MaxTimestamp finds the first record with the largest timestamp in [log start, high watermark) that is not below the offset
+// from. found is false if no record has a timestamp. It blocks.
+func (r *Reader) MaxTimestamp(from int64) (offset, timestamp int64, epoch int32, found bool, err error) {
 	if err := r.shard.unusable(); err != nil {
 		return -1, -1, -1, false, err
 	}
-	start, end := r.shard.logStart.Load(), r.shard.highWatermark.Load()
+	start, end := max(from, r.shard.logStart.Load()), r.shard.highWatermark.Load()
 	list := r.list.Load()
 	best := timeSearch{timestamp: ondisk.NoTimestamp}
 	for _, s := range list.segments {
@@ -63,7 +63,7 @@ func (r *Reader) MaxTimestamp() (offset, timestamp int64, epoch int32, found boo
 			err = s.search(&search)
 		}
 		if r.list.replaced(&list, err) {
-			return r.MaxTimestamp()
+			return r.MaxTimestamp(from)
 		} else if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("largest timestamp: %w", err)
 		}

@@ -38,6 +38,6 @@ func TestTimeSearchOutlivesItsSegment(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f(func(sh *Shard) (int64, int64, int32, bool, error) { return sh.Reader().OffsetForTimestamp(0) })
-	f(func(sh *Shard) (int64, int64, int32, bool, error) { return sh.Reader().MaxTimestamp() })
+	f(func(sh *Shard) (int64, int64, int32, bool, error) { return sh.Reader().OffsetForTimestamp(0, 0) })
+	f(func(sh *Shard) (int64, int64, int32, bool, error) { return sh.Reader().MaxTimestamp(0) })
 }

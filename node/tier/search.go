@@ -23,7 +23,7 @@ func (l Log) Evicted() bool { return l.Remote(l.State().LogStart) }
 
 // OffsetForTimestamp returns the first record at or after a timestamp, or nil if there is none. It blocks.
 func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, error) {
-	local, err := l.searchLocal(l.Shard.Reader().OffsetForTimestamp(timestamp))
+	local, err := foundLocally(l.Shard.Reader().OffsetForTimestamp(l.Tier().Start, timestamp))
 	q, remote := l.evicted(timestamp)
 	// A rebuilt index omits damaged appends, so the local search may have skipped them without an error.
 	if l.tiers != nil && (unreadable(err) || len(l.Shard.Damage()) > 0) {
@@ -47,7 +47,7 @@ func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, e
 
 // MaxTimestamp finds the first record with the largest timestamp, or returns nil. It blocks.
 func (l Log) MaxTimestamp(ctx context.Context) (*Found, error) {
-	local, err := l.searchLocal(l.Shard.Reader().MaxTimestamp())
+	local, err := foundLocally(l.Shard.Reader().MaxTimestamp(l.Tier().Start))
 	least := int64(0) // -1 means that a record has no timestamp
 	if local != nil {
 		least = local.Timestamp
@@ -69,12 +69,12 @@ func (l Log) MaxTimestamp(ctx context.Context) (*Found, error) {
 	return found, storeFailed(err)
 }
 
-// searchLocal converts the result of a search in the shard, which may still hold records below the log start.
-func (l Log) searchLocal(offset, timestamp int64, epoch int32, found bool, err error) (*Found, error) {
+// foundLocally converts the result of a search in the shard. That begins at the tier's start, since the shard deletes records later.
+func foundLocally(offset, timestamp int64, epoch int32, found bool, err error) (*Found, error) {
 	if !found {
 		return nil, err
 	}
-	return &Found{max(offset, l.Tier().Start), timestamp, epoch}, nil
+	return &Found{offset, timestamp, epoch}, nil
 }
 
 // storeFailed turns a store error into one that clients retry.
