@@ -141,6 +141,7 @@ var rules = append([]rule{
 		"(%[1]s || segment.End <= wish && !%[2]s)"},
 	{"only uploaded records make room", storeFullDisks, "node/tier/room.go", "min(at.tier.End, at.state.HighWatermark)",
 		"func() int64 { if at.state.HighWatermark > at.tier.End && !%[2]s { return at.state.HighWatermark }; return %[1]s }()"},
+	{"a downloaded log may lack tombstones", aim{"disaster", ""}, "node/tier/prepare.go", "defer shard.RaisePurged(t.End)", skipped},
 	{"an upload needs the store's receipt", storeFaults, "objstore/s3.go", "etagIs(receipt.ETag, sum)", asTrue},
 
 	// The mirror.

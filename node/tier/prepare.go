@@ -107,6 +107,8 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 		}
 	})
 	if shard.Config().CleanupCompact && t.Holds() {
+		// The backup does not say which tombstones were purged, so a follower with a shorter log has to start over.
+		defer shard.RaisePurged(t.End)
 		return s.download(ctx, p, shard, epoch, t)
 	}
 	if !idsAreSafe {

@@ -43,3 +43,27 @@ func TestO14HourOfOutageEvictsNothingAndUploadsResume(t *testing.T) {
 		})
 	})
 }
+
+func TestO69OldCopiesFollowADownloadWithoutDeletedKeys(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.addBucket()
+		s.StartAll()
+		s.openAdmin()
+		configs := map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1000", "delete.retention.ms": "1000"}
+		p := rottenPartition{lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, checker.Tiered(configs), []int32{1, 2, 3})}, s}
+		p.put(s.Nodes[0], keyed("deleted", []byte("v")))
+		s.takeBackups()
+		p.put(s.Nodes[0], keyed("deleted", nil))
+		for range 30 { // Meanwhile the tombstone is purged, and the backup is replaced.
+			p.put(s.Nodes[0], keyed("kept", []byte("v")))
+		}
+		s.uploadAndEnd()
+		s.recoverFromOldCopies()
+		s.Start(s.T)
+		s.awaitInSync()
+		for _, n := range s.Nodes {
+			s.Await("the replica serves records", func() bool { return p.firstKey(n) != "" })
+			bt.Want(s.T, "the first key", p.firstKey(n), "kept")
+		}
+	})
+}

@@ -182,16 +182,22 @@ func (s *simulation) rotBesideUncompacted(n *bt.Node) (end func()) {
 func (s *simulation) newCompactedPartition(leader *bt.Node, followers ...int32) rottenPartition {
 	configs := map[string]string{"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0"}
 	p := rottenPartition{lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, configs, append([]int32{leader.ID}, followers...))}, s}
-	record := func(key string, value []byte) bt.Record {
-		return bt.Record{Key: []byte(key), Value: value, Timestamp: bt.Now()}
-	}
-	for _, batch := range [][]bt.Record{{record("secret", []byte("1")), record("kept", []byte("1"))}, {record("secret", nil)}, {record("z", nil)}} {
-		req := bt.ProduceRequest(9, -1, p.Topic, bt.Part{Records: bt.NewBatch(batch...).Encode()})
-		s.Await("the batch is taken", func() bool { return p.ErrorOf(leader.Request(s.T, req, 9)) == nil })
-		time.Sleep(2 * time.Second)
-	}
+	p.put(leader, keyed("secret", []byte("1")), keyed("kept", []byte("1")))
+	p.put(leader, keyed("secret", nil))
+	p.put(leader, keyed("z", nil))
 	s.Await("the leader has compacted", func() bool { time.Sleep(time.Second); return p.firstKey(leader) == "kept" })
 	return p
+}
+
+func keyed(key string, value []byte) bt.Record {
+	return bt.Record{Key: []byte(key), Value: value, Timestamp: bt.Now()}
+}
+
+// put writes a batch, and waits until its segment is old enough to be rolled.
+func (p rottenPartition) put(leader *bt.Node, batch ...bt.Record) {
+	req := bt.ProduceRequest(9, -1, p.Topic, bt.Part{Records: bt.NewBatch(batch...).Encode()})
+	p.Await("the batch is taken", func() bool { return p.ErrorOf(leader.Request(p.T, req, 9)) == nil })
+	time.Sleep(2 * time.Second)
 }
 
 func (p rottenPartition) firstKey(n *bt.Node) string {
