@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"millrace/sim/overlay"
@@ -38,6 +39,7 @@ func build(ctx context.Context, opts options) (*runner, error) {
 		r.coverage, err = insertCounters(o, root)
 	} else if opts.mutants > 0 {
 		r.mutants, err = insertMutants(o, root, opts.mutants, opts.draw)
+		r.mutants = selectMutants(r.mutants, regexp.MustCompile(opts.only))
 	}
 	if err != nil {
 		return nil, err

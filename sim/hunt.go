@@ -34,7 +34,7 @@ func (r runner) huntMutants(ctx context.Context, template job, first, seeds uint
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		fmt.Printf("%s: `%s` becomes `%s`\n       %s\n", m.name, m.from, cmp.Or(m.to, "nothing"), verdict)
+		fmt.Printf("%v\n       %s\n", m, verdict)
 		if by >= 0 {
 			found++
 			sound = slices.Concat(sound[by:by+1], sound[:by], sound[by+1:])

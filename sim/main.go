@@ -28,6 +28,7 @@ type options struct {
 	cover                 bool
 	mutants               int
 	draw                  uint64
+	only                  string
 	given                 []string // the names of the flags on the command line
 }
 
@@ -46,6 +47,7 @@ func main() {
 	flag.BoolVar(&o.cover, "cover", false, "print the share of the broker's statements that the seeds reach, and write a profile")
 	flag.IntVar(&o.mutants, "mutants", 0, "put so many random one-line bugs into the data path in turn, and search for a failure")
 	flag.Uint64Var(&o.draw, "draw", 1, "seed from which the mutants are drawn")
+	flag.StringVar(&o.only, "only", "", "search only for the drawn mutants whose file and line match this `regexp`")
 	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds run at once; each takes up to 1 GB")
 	flag.Parse()
 	flag.Visit(func(f *flag.Flag) { o.given = append(o.given, f.Name) })
@@ -76,8 +78,11 @@ func (o options) check() error {
 			return fmt.Errorf("-%s has no effect with -%s", pair[1], pair[0])
 		}
 	}
-	if gave("draw") && o.mutants < 1 {
-		return errors.New("-draw needs a positive number of -mutants")
+	if (gave("draw") || gave("only")) && o.mutants < 1 {
+		return errors.New("-draw and -only need a positive number of -mutants")
+	}
+	if _, err := regexp.Compile(o.only); err != nil {
+		return fmt.Errorf("-only: %w", err)
 	}
 	if _, err := regexp.Compile(o.faults); err != nil {
 		return fmt.Errorf("-faults: %w", err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/token"
@@ -31,6 +32,10 @@ type mutant struct {
 	splice   overlay.Splice
 }
 
+func (m mutant) String() string {
+	return fmt.Sprintf("%s: `%s` becomes `%s`", m.name, m.from, cmp.Or(m.to, "nothing"))
+}
+
 // notMutated matches code that only reports or asserts, and the probes.
 var notMutated = regexp.MustCompile(`(?i)metrics|logger|\.log\.(info|warn|error|debug)|invariant|panic\(|assert|simprobe|\n`)
 
@@ -58,6 +63,17 @@ func insertMutants(o overlay.Overlay, root string, count int, draw uint64) (draw
 		}
 	}
 	return drawn, err
+}
+
+// selectMutants lists the drawn mutants, and returns those that match. The search for one that changes nothing takes longest.
+func selectMutants(drawn []mutant, only *regexp.Regexp) (selected []mutant) {
+	for i, m := range drawn {
+		fmt.Printf("%2d. %v\n", i+1, m)
+		if only.MatchString(m.name) {
+			selected = append(selected, m)
+		}
+	}
+	return selected
 }
 
 // mutants returns the possible mutations of each line that has any.
