@@ -34,7 +34,7 @@ var kinds = []kind{
 	{message: "replica starts over at the leader's log start", info: true, anywhere: outage},
 	{message: "replica starts over at the leader's log start", anywhere: outage}, // It may have missed tombstones.
 	{details: saysDiverged, anywhere: disaster},
-	{message: "segments that were set aside ", anywhere: disaster | unclean | rottenRecords | rottenJournal},
+	{message: "segments that were set aside ", anywhere: disaster | unclean | rottenRecords | rottenJournal | rottenIndex},
 	{message: "diverged shard is set aside", anywhere: disaster},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
 	// A process that dies right after its registration has not recorded its epoch, and the next one then trusts nothing.
@@ -52,8 +52,8 @@ var kinds = []kind{
 	{message: "segment does not reach its checkpoint", here: outage | tornFiles | rottenRecords | rottenIndex},
 	{message: "checkpoint does not fit the files", here: outage | tornFiles | lostFiles | rottenRecords | rottenIndex},
 	{message: "segment file is not used: its header is damaged", here: powerCut | rottenRecords},
-	{message: "ignoring a segment file that is not in the index store", here: powerCut | rottenIndex},
-	{message: "removing a deleted segment that has reappeared", here: powerCut},
+	{message: "ignoring a segment file that is not in the index store", here: tornFiles | rottenIndex}, // Every start says so.
+	{message: "removing a deleted segment that has reappeared", here: powerCut | outage},
 	{message: "journal is damaged or torn", here: tornFiles | rottenJournal},
 	{message: "journal file is missing", here: lostFiles | rottenJournal},
 	{message: "meta log is damaged or torn", here: tornFiles | rottenState},

@@ -59,7 +59,9 @@ func (s *simulation) networkFaults() []fault {
 			return func() {}
 		}},
 		{"late frames", 0, func(n *bt.Node) func() {
-			n.Host().StallConnections(bt.Pick(2, 4, 10), rand.N(2*lab.BeyondSession))
+			delay := rand.N(2 * lab.BeyondSession)
+			n.Host().StallConnections(bt.Pick(2, 4, 10), delay)
+			s.framesDue = max(s.framesDue, kernel.Now()+delay)
 			return func() {}
 		}},
 		{"lossy link", 0, func(n *bt.Node) func() {

@@ -55,6 +55,7 @@ type simulation struct {
 	named      bool          // the nodes know each other by name
 	lasting    bool          // a fault stays until the workloads have gone on
 	allowance  time.Duration // see runFor
+	framesDue  time.Duration // when the last of the late frames arrives
 	bucket     *objstoretest.Bucket
 	complaints complaints
 	backups    map[*bt.Node]*disktest.Disk // snapshots of the running nodes from before the faults
@@ -271,6 +272,9 @@ func (s *simulation) recover() {
 
 func (s *simulation) heal() {
 	s.start()
+	if s.repairs != nil { // A request that is late could undo a repair.
+		time.Sleep(s.framesDue + time.Second - kernel.Now())
+	}
 	for _, repair := range s.repairs {
 		repair()
 	}

@@ -179,7 +179,9 @@ func (h *History) finish(partition int32, replicas ...[]RecordID) {
 		}
 	}
 	for at, s := range h.Seen {
-		if at.Partition == partition && (at.Offset < 0 || at.Offset >= int64(len(log)) || log[at.Offset] != s.ID) {
+		// A request that its producer has given up on, and repeated, may still arrive after the seal.
+		late := at.Offset >= int64(len(log)) && (s.ID.Guarantee == bestEffort || s.ID.Guarantee != ExactlyOnce && slices.Contains(log, s.ID))
+		if at.Partition == partition && !late && (at.Offset < 0 || at.Offset >= int64(len(log)) || log[at.Offset] != s.ID) {
 			h.reportLocked("lost", "%+v was %+v for %s", at, s.ID, s.by)
 		}
 	}

@@ -205,14 +205,14 @@ func (v *visit) toCoordinator() {
 	v.c = v.connect(resp.NodeID)
 }
 
-// rest gives faults the time to move the coordinator, whose successor must know all that was acknowledged. A visit rests only
-// once, so that it cannot return to a deposed coordinator.
+// rest gives faults the time to move the coordinator, whose successor must know all that was acknowledged.
 func (v *visit) rest() {
 	if v.WhileProducing.Err() == nil {
 		time.Sleep(pick(0, time.Second, 5*time.Second))
 	}
 	v.c = v.connect(pick(v.Lab.Nodes...).ID)
 	v.toCoordinator()
+	v.committed("unknown") // A node may name a deposed coordinator, which OffsetFetch exposes by asking a quorum.
 }
 
 // toLeader moves the visit to the leader of a partition of the operator's topic.

@@ -183,5 +183,5 @@ func (v *visit) readOffsetsTopic() {
 		next = end
 		return copies != nil
 	})
-	v.want("copies of the commit", "[12]", copies)
+	v.want("copies of the commit", "[12]", slices.Compact(copies)) // A new leader copies every group again.
 }

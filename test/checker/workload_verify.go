@@ -118,7 +118,7 @@ func (w *Workload) VerifyReplicas(partition int32, end int64) {
 	for _, id := range w.Replicas[partition] {
 		searches := w.searchReplica(w.Lab.Node(id), partition, end)
 		if w.finishSparse == nil {
-			logs = append(logs, w.ReadReplica(w.Lab.Node(id), partition, end))
+			logs = append(logs, w.ReadReplica(w.Lab.Node(id), partition, end)[:end])
 			w.Count("records read from replicas", int(end))
 			w.checkSearches(append(searches, w.searched()...), partition, end, func(int64) bool { return true })
 			continue
