@@ -347,7 +347,7 @@ func TestF02F03F07TimeLookups(t *testing.T) {
 		s.append(sh, batchOf(1, 10, 1).at(ts))
 	}
 	for i, want := range []int64{0, 0, 1, 1, 2, 2, 3, 3, -1} {
-		offset, _, epoch, found, err := sh.Reader().OffsetForTimestamp(0, int64(i + 1))
+		offset, _, epoch, found, err := sh.Reader().OffsetForTimestamp(0, int64(i+1))
 		if err != nil || found != (want >= 0) || offset != want || found && epoch != 0 {
 			t.Errorf("F02 %d: got %d, %v, %v, want %d", i+1, offset, found, err, want)
 		}

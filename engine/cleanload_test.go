@@ -28,7 +28,7 @@ func TestCleanUnderLoad(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				if _, _, _, _, err := sh.Reader().OffsetForTimestamp(0, s.nowMillis() - 50); err != nil {
+				if _, _, _, _, err := sh.Reader().OffsetForTimestamp(0, s.nowMillis()-50); err != nil {
 					t.Error(err)
 					return
 				}

@@ -41,6 +41,8 @@ type evidenceFile struct {
 	Inode       uint64          `json:"inode"`
 	Level       Evidence        `json:"level"`
 	Lost        map[string]bool `json:"lost_shards,omitempty"`
+	// Crashed means that the registered run did not stop cleanly, although a later one, which never registered, has.
+	Crashed bool `json:"crashed,omitempty"`
 }
 
 // witness maintains a store's evidence file. It writes nothing to a directory that was never registered with a cluster.
@@ -101,7 +103,7 @@ func (s *Store) Registered(brokerEpoch int64) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.file = evidenceFile{evidenceVersion, brokerEpoch, s.opts.BootID, s.place.Device, s.place.Inode, Intact, lost}
+	w.file = evidenceFile{evidenceVersion, brokerEpoch, s.opts.BootID, s.place.Device, s.place.Inode, Intact, lost, false}
 	w.changed, w.registered = true, true
 	w.active.Store(true)
 	return w.saveLocked()
@@ -137,12 +139,11 @@ func (w *witness) load(blind bool, dirs map[model.ShardID]string) error {
 		*f, w.changed = evidenceFile{Version: evidenceVersion}, true
 	}
 	level, sameCache := f.Level, f.BootID != "" && f.BootID == s.opts.BootID && f.Device == s.place.Device
+	copied, clean := f.Inode != s.place.Inode || s.opts.MayBeRestored, s.cleanMark.Load()
 	switch {
-	case blind:
+	case blind, copied && (!clean || f.Crashed): // It may be a copy of a running broker's directory.
 		level = Lost
-	case s.cleanMark.Load():
-	case f.Inode != s.place.Inode, s.opts.MayBeRestored: // a copy of a running broker's directory
-		level = Lost
+	case clean:
 	case sameCache:
 		w.killed = true
 	default:
@@ -183,6 +184,16 @@ func (w *witness) recovered() {
 		r.clearTraces()
 	}
 	w.traces = nil
+}
+
+// closing runs before the clean-stop mark is set. A start that has refused an old copy must not make it look like a complete one.
+func (w *witness) closing() {
+	w.mu.Lock()
+	if w.active.Load() && !w.registered && !w.store.clean && !w.file.Crashed {
+		w.file.Crashed, w.changed = true, true
+	}
+	w.mu.Unlock()
+	w.save()
 }
 
 // mark records that a shard has files. Errors are ignored, because they must not fail the append.

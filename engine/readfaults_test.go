@@ -60,7 +60,7 @@ func TestFailingReadsCostTheirRange(t *testing.T) {
 					t.Errorf("offset %d: %v", offset, err)
 				}
 			}
-			_, _, _, _, err := sh.Reader().OffsetForTimestamp(0, 1000 + first/10)
+			_, _, _, _, err := sh.Reader().OffsetForTimestamp(0, 1000+first/10)
 			if !errors.Is(err, ErrStorage) || errors.Is(err, ErrCorrupt) {
 				t.Errorf("look-up by time: %v", err)
 			}

@@ -437,5 +437,6 @@ func (s *Store) closeClean() error {
 	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		return err
 	}
+	s.witness.closing()
 	return s.index.SetClean(true)
 }

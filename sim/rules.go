@@ -59,6 +59,7 @@ var rules = append([]rule{
 	{"a restart begins a new leader epoch", logOnlyReplica, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
+	{"a refused start is no clean stop", aim{"log", "old snapshot|hasty"}, "engine/store.go", "s.witness.closing()", skipped},
 	{"a node that returns unfenced leaves its ISRs", unnoticedRestore, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
 	{"a lost first segment is damage", logLostSegment, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
 		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},

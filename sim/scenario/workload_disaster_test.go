@@ -243,3 +243,30 @@ func TestN77NodeRestartedDuringItsAdmissionJoins(t *testing.T) {
 		}
 	})
 }
+
+func TestV82RefusedOldCopyIsNotTrustedAfterItsStateIsMovedAway(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		s.openAdmin()
+		others := s.Others(s.Controller(s.T, s.Nodes[0]))
+		leader, restored := others[0], others[1]
+		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, map[string]string{"min.insync.replicas": "2"}, []int32{leader.ID, restored.ID})}
+		p.Write(leader, "first")
+		s.takeBackups()
+		p.Write(leader, "second")
+		s.NewPartition(leader) // The cluster state goes on too.
+		s.kill(restored)
+		leader.AwaitPartition(s.T, p.Topic, 0, func(p bt.Partition) bool { return len(p.ISR) == 1 })
+		restored.SetDisk(s.backups[restored].Crash(disktest.CrashKeep))
+		restored.Spawn(s.T)
+		s.Await("the old copy is refused", func() bool { return !restored.Alive() })
+		s.removeState(restored)
+		heal := isolate(restored, leader)
+		restored.Restart(s.T)
+		leader.Stop(s.T)
+		time.Sleep(lab.BeyondSession)
+		heal()
+		s.StartAll()
+		s.Await("both records are served", func() bool { return p.Values(leader) == "first second" })
+	})
+}
