@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"millrace/cmd/offline"
+	"millrace/diskio"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node/backup"
@@ -107,7 +108,7 @@ func (b *Broker) openObjectStore() error {
 	}
 	if t.URL == "" {
 		t.Dir = filepath.Join(filepath.Dir(b.dirs.StateDir()), TierDirName)
-		if err := os.MkdirAll(t.Dir, 0o750); err != nil {
+		if err := diskio.MakeHostDir(t.Dir); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/internal/sys"
@@ -270,7 +271,7 @@ func (r *Restoration) findEnd(ctx context.Context, id model.ShardID) (newest clu
 // is written just before the final rename, so a directory that cannot be written leaves the old cluster running.
 func (r *Restoration) Apply(ctx context.Context) (err error) {
 	dir, claim := r.o.DataDirs[0], r.Image.Store
-	if err := sys.MkdirAll(dir, 0o750); err != nil {
+	if err := diskio.MakeHostDir(dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	unlock, err := lockOffline(dir)

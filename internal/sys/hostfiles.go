@@ -27,9 +27,6 @@ func ReadDir(path string) ([]fs.DirEntry, error) { return os.ReadDir(path) }
 // Remove is os.Remove.
 func Remove(path string) error { return os.Remove(path) }
 
-// MkdirAll is os.MkdirAll.
-func MkdirAll(path string, mode fs.FileMode) error { return os.MkdirAll(path, mode) }
-
 // Open is os.Open.
 func Open(path string) (File, error) { return os.Open(path) }
 

@@ -23,13 +23,12 @@ func SimulatedDisk() (disk any, bootID string) {
 
 func disk() vfs.FS { return kernel.Self().Host.Disk.PebbleFS() }
 
-func Stat(path string) (fs.FileInfo, error)        { return disk().Stat(path) }
-func Lstat(path string) (fs.FileInfo, error)       { return disk().Stat(path) }
-func Remove(path string) error                     { return disk().Remove(path) }
-func MkdirAll(path string, mode fs.FileMode) error { return disk().MkdirAll(path, mode) }
-func Open(path string) (File, error)               { return disk().Open(path) }
-func create(path string) (File, error)             { return disk().Create(path, vfs.WriteCategoryUnspecified) }
-func rename(from, to string) error                 { return disk().Rename(from, to) }
+func Stat(path string) (fs.FileInfo, error)  { return disk().Stat(path) }
+func Lstat(path string) (fs.FileInfo, error) { return disk().Stat(path) }
+func Remove(path string) error               { return disk().Remove(path) }
+func Open(path string) (File, error)         { return disk().Open(path) }
+func create(path string) (File, error)       { return disk().Create(path, vfs.WriteCategoryUnspecified) }
+func rename(from, to string) error           { return disk().Rename(from, to) }
 
 func ReadFile(path string) ([]byte, error) {
 	f, err := disk().Open(path)
