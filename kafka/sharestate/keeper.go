@@ -1,6 +1,7 @@
 package sharestate
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -81,8 +82,10 @@ func (l *Log) loadedLocked(k *keeper, p node.Partition) bool {
 func (l *Log) load(k *keeper, t tenure) {
 	entries, err := l.scan(t)
 	if err != nil && l.ctx.Err() == nil && t.shard.Leads() {
-		l.o.Logger.Error("share groups cannot load their state; if it is damaged permanently, delete the topic and reset their offsets",
-			"topic", node.ShareStateTopic, "partition", t.shard.ID().Partition, "err", err)
+		if !errors.Is(err, node.ErrNotLeader) { // A lease may end before the shard hears of it.
+			l.o.Logger.Error("share groups cannot load their state; if it is damaged permanently, delete the topic and reset their offsets",
+				"topic", node.ShareStateTopic, "partition", t.shard.ID().Partition, "err", err)
+		}
 		sleep.For(l.ctx, loadRetry)
 	}
 	k.mu.Lock()

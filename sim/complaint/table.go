@@ -79,10 +79,11 @@ var kinds = []kind{
 	{message: "segment header is damaged", here: rottenRecords},
 	{message: "segment index is wrong", here: rottenRecords},
 	{message: "damaged records cannot be mended", here: rottenRecords},
-	{message: "shard quarantined", here: rottenRecords | lostFiles | rottenIndex}, // The index store may forget that it was dropped.
+	{details: regexp.MustCompile(`offsets \d+ to \d+ of \S+ are missing`), here: tornFiles | lostFiles | rot}, // The first segment is lost.
+	{message: "shard quarantined", here: rottenRecords | lostFiles | rottenIndex},                             // The index store may forget that it was dropped.
 	{message: "shard of this topic is quarantined", here: rottenRecords | lostFiles},
 	{message: "damaged shard is set aside", here: rottenRecords | lostFiles},
-	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles},
+	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles | tornFiles},
 	{message: "replica is faulty", details: saysDamage, here: rottenRecords | lostFiles},
 	{message: "compaction failed", details: saysDamage, here: rottenRecords},
 	{message: "local records cannot be read", here: rottenRecords},
