@@ -128,6 +128,7 @@ func TestRandomFaults(t *testing.T) {
 			l.verify()
 		}
 		s.calmAfter()
+		s.comeToRest()
 	})
 }
 

@@ -17,12 +17,18 @@ import (
 	"millrace/test/lab"
 )
 
+// spareOf returns a node that does not run, and has what a crash would leave of another's disk.
+func spareOf(n *bt.Node, mode disktest.CrashMode) *bt.Node {
+	spare := &bt.Node{Broker: &bt.Broker{Addr: "127.3.0.2:1", DataDir: n.DataDir}, Settings: n.Settings}
+	spare.SetDisk(n.Disk().Crash(mode))
+	return spare
+}
+
 // inspectCopy reads a snapshot of a node's disk as `millrace inspect` does, once a workload has been verified. Every stored record
 // of its topic must be the one that clients have seen. Then it damages or removes a segment, which the inspection must report.
 func (s *simulation) inspectCopy(w *checker.Workload) {
 	n := s.Node(bt.Pick(w.Replicas[0]...))
-	spare := &bt.Node{Broker: &bt.Broker{Addr: "127.3.0.2:1", DataDir: n.DataDir}, Settings: n.Settings}
-	spare.SetDisk(n.Disk().Crash(disktest.CrashKeep))
+	spare := spareOf(n, disktest.CrashKeep)
 	var appends []storedAppend
 	var damaged []string
 	visitor := &inspect.Visitor{

@@ -148,6 +148,7 @@ func (s *simulation) promote(source *lab.Lab, topics []*checker.Workload) {
 	<-promoted
 	s.heal()
 	for _, w := range topics {
+		w.ForgetEpochs()
 		s.verifyCopy(w)
 		w.Count("records promoted", w.Mark().Acked)
 	}

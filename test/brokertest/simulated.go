@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,6 +41,8 @@ type machine struct {
 	BeforeDiskOperation func(k disktest.Kind, path string)
 	// OnLog, if set, is called by the broker's process with each line of its log, from the level on. It must not block.
 	OnLog func(line string)
+
+	diskOperations int
 }
 
 func tempDir(testing.TB) string { return "/simulated" }
@@ -91,6 +95,9 @@ func (b *Broker) SetDisk(d *disktest.Disk) {
 		if kernel.Self().Host != host { // The test itself is at work.
 			return
 		}
+		if b.diskOperations++; b.diskOperations%4 == 0 && onEventLoop() { // Each look at the stack takes microseconds.
+			panic("an event loop waits for the disk: " + path)
+		}
 		if b.BeforeDiskOperation != nil {
 			b.BeforeDiskOperation(k, path)
 		}
@@ -99,6 +106,15 @@ func (b *Broker) SetDisk(d *disktest.Disk) {
 		} else if k == disktest.KindWrite && rand.IntN(4) == 0 {
 			time.Sleep(kernel.DiskTime(rand.N(200*time.Microsecond)) + b.SlowDisk/8)
 		}
+	})
+}
+
+// onEventLoop reports whether the caller runs on an event loop, which all its clients would wait for.
+func onEventLoop() bool {
+	var stack [64]uintptr
+	depth := runtime.Callers(0, stack[:])
+	return slices.ContainsFunc(stack[max(0, depth-6):depth], func(pc uintptr) bool {
+		return strings.HasSuffix(runtime.FuncForPC(pc).Name(), "kernel.(*Poller).Polling")
 	})
 }
 

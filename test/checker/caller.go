@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,7 +31,13 @@ func (c *caller) call(req kmsg.Request, version int16) kmsg.Response {
 		}
 		c.conn = &bt.Conn{NetConn: conn, ClientID: &c.id}
 	}
+	if oneIn(4) {
+		addUnknownTags(reflect.ValueOf(req).Elem())
+	}
 	frame, correlation := c.conn.Frame(req, version)
+	if key := kmsg.Key(req.Key()); (key == kmsg.Produce || key == kmsg.Fetch) && oneIn(10) {
+		c.sendCutShort(frame)
+	}
 	var body []byte
 	err := c.conn.TrySendFrame(frame)
 	if err == nil {
@@ -44,6 +52,41 @@ func (c *caller) call(req kmsg.Request, version int16) kmsg.Response {
 		c.w.Report("malformed", "%s v%d at node %d: %v", kmsg.NameForKey(req.Key()), version, c.node.ID, err)
 	}
 	return resp
+}
+
+// addUnknownTags gives a request's structures a tagged field of a later release, which a broker must skip.
+func addUnknownTags(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Slice:
+		for i := 0; i < v.Len() && v.Type().Elem().Kind() == reflect.Struct; i++ {
+			addUnknownTags(v.Index(i))
+		}
+	case reflect.Struct:
+		if tags, ok := v.Addr().Interface().(*kmsg.Tags); ok {
+			tags.Set(1000, make([]byte, rand.IntN(20)))
+			return
+		}
+		for i := range v.NumField() {
+			addUnknownTags(v.Field(i))
+		}
+	}
+}
+
+// sendCutShort sends a request that lacks its end on a connection of its own. A broker must close that, and not guess at the rest.
+func (c *caller) sendCutShort(frame []byte) {
+	conn, err := c.w.dial(c.node.Addr)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	wire, missing := &bt.Conn{NetConn: conn}, 1+upTo(len(frame)/2)
+	if wire.TrySendFrame(bt.Sized(slices.Clone(frame[:len(frame)-missing]))) != nil {
+		return
+	}
+	c.w.Count("requests cut short", 1)
+	if _, err := wire.ReadFrame(time.Second); err == nil {
+		c.w.Report("malformed", "node %d answers a request that lacks %d of %d bytes: %.80x", c.node.ID, missing, len(frame), frame)
+	}
 }
 
 func (c *caller) hangUp() {

@@ -54,6 +54,7 @@ type History struct {
 	// Only in a varied lab.
 	sent     map[RecordID]brokertest.Record
 	stamps   map[LogSlot]int64
+	epochs   map[LogSlot]int32
 	searches []timeSearch
 
 	// The highest DeleteRecords offset that was sent, and that was acknowledged, by partition.
@@ -66,6 +67,7 @@ func newHistory() *History {
 	return &History{
 		Seen: map[LogSlot]Sighting{}, ackedEnd: map[int32]int64{}, committed: -1,
 		inDoubt: map[int64]bool{}, anomalies: map[string][]string{}, sent: map[RecordID]brokertest.Record{}, stamps: map[LogSlot]int64{},
+		epochs: map[LogSlot]int32{},
 		Counts: map[string]int{}, deletable: map[int32]int64{}, deletedBelow: map[int32]int64{}, startChecked: map[int32]int64{},
 	}
 }

@@ -28,6 +28,7 @@ func (w *Workload) startRereader() {
 	lab.RepeatUntilDone(w.WhileProducing, &w.Reading, time.Second, func() {
 		c, partition := pick(callers...), rand.Int32N(int32(len(w.Replicas)))
 		w.reread(c)
+		w.checkDivergence(fmt.Sprint("a consumer at node ", c.node.ID), c, partition)
 		if found, ok := w.search(c, partition, -1); ok {
 			w.mu.Lock()
 			defer w.mu.Unlock()

@@ -287,6 +287,7 @@ func (w *Workload) readFetched(by string, p kmsg.FetchResponseTopicPartition, fr
 		for _, r := range batch.Records {
 			if want := from + int64(len(ids)); r.Offset == want {
 				ids = append(ids, w.readRecord(by, LogSlot{p.Partition, r.Offset}, r))
+				w.noteEpoch(by, LogSlot{p.Partition, r.Offset}, batch.LeaderEpoch)
 			} else if r.Offset > want {
 				w.Report("skipped", "%s served offset %d of partition %d in place of %d", by, r.Offset, p.Partition, want)
 				return ids
