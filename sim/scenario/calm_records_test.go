@@ -27,6 +27,7 @@ func anyPartition() int32 { return rand.Int32N(calmPartitions) }
 // send sends one record to each partition, and returns a function that waits for the answer.
 func (c *calm) send(t *calmTopic, acks int16, valueBytes int, partitions ...int32) (receive func()) {
 	var parts []bt.Part
+	ends := t.ends
 	for _, p := range partitions {
 		parts = append(parts, bt.Part{Partition: p, Records: bt.BatchOf(strings.Repeat("v", valueBytes)).Encode()})
 		t.ends[p]++
@@ -34,8 +35,11 @@ func (c *calm) send(t *calmTopic, acks int16, valueBytes int, partitions ...int3
 	req := bt.ProduceRequest(12, acks, t.Topic, parts...)
 	correlation := c.producer.Send(req, 12)
 	return func() {
-		for _, p := range c.producer.Receive(req, correlation).(*kmsg.ProduceResponse).Topics[0].Partitions {
+		for i, p := range c.producer.Receive(req, correlation).(*kmsg.ProduceResponse).Topics[0].Partitions {
 			c.succeeds("Produce", p.ErrorCode)
+			want := kmsg.NewProduceResponseTopicPartition()
+			want.Partition, want.BaseOffset, want.LogStartOffset = partitions[i], ends[partitions[i]], 0
+			bt.Want(c.T, "the answer to a Produce", fmt.Sprintf("%+v", p), fmt.Sprintf("%+v", want))
 		}
 	}
 }

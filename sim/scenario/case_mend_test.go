@@ -82,8 +82,12 @@ func (p rottenPartition) awaitWhole(want string) {
 }
 
 // sumOf adds up the series of a node's metric whose line contains a text.
-func (s *simulation) sumOf(n *bt.Node, name, text string) (sum float64) {
-	for line := range strings.Lines(n.Metrics(s.T)) {
+func (s *simulation) sumOf(n *bt.Node, name, text string) float64 {
+	return s.sumIn(n.Metrics(s.T), name, text)
+}
+
+func (s *simulation) sumIn(metrics, name, text string) (sum float64) {
+	for line := range strings.Lines(metrics) {
 		if strings.HasPrefix(line, "millrace_"+name) && strings.Contains(line, text) {
 			value, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
 			s.Check(err)

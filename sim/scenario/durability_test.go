@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -76,6 +77,9 @@ func (s *simulation) startAudits() (stop func()) {
 	for a.audits < 2 {
 		a.burst()
 	}
+	if rand.IntN(3) == 0 {
+		a.auditWithoutJournal()
+	}
 	ctx, cancel := context.WithCancel(s.T.Context())
 	var running sync.WaitGroup
 	lab.RepeatUntilDone(ctx, &running, s.faultTime()/auditsMax/2, a.burst)
@@ -84,6 +88,20 @@ func (s *simulation) startAudits() (stop func()) {
 		running.Wait()
 		s.repairs = slices.Insert(s.repairs, 0, a.remove)
 	}
+}
+
+// auditWithoutJournal lets one node fall back on the fsyncs of its segments.
+func (a *auditor) auditWithoutJournal() {
+	n := a.Node(bt.Pick(a.replicas[0]...))
+	a.noteFault("full disk", n.ID)
+	kind := bt.Pick(disktest.KindCreate, disktest.KindWrite)
+	n.Disk().Inject(disktest.Fault{Kind: kind, Path: "/journal/", Times: -1, Err: syscall.ENOSPC})
+	for range 3 {
+		a.produce()
+	}
+	a.audit(n)
+	n.Disk().ClearFaults()
+	a.heal()
 }
 
 // burst sends requests that may share an fsync, and audits a node as soon as some of them are acknowledged.

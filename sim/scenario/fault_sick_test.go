@@ -59,10 +59,11 @@ func delayData(n *bt.Node, delay time.Duration) (end func()) {
 type defaultClient struct {
 	*checker.Workload
 	pending map[string]time.Duration // when each record was sent that has not been read back
+	bound   time.Duration
 }
 
 func (s *simulation) startDefaultClient() *defaultClient {
-	c := &defaultClient{checker.NewWorkload(s.Lab, 1, nil), map[string]time.Duration{}}
+	c := &defaultClient{checker.NewWorkload(s.Lab, 1, nil), map[string]time.Duration{}, lab.PauseMax}
 	c.AwaitInSync()
 	client, err := kgo.NewClient(append(bt.ClientOptions(), kgo.SeedBrokers(s.Addrs()...), kgo.ConsumeTopics(c.Topic.Name),
 		kgo.DefaultProduceTopic(c.Topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -89,12 +90,12 @@ func (s *simulation) startDefaultClient() *defaultClient {
 	return c
 }
 
-// watch fails the test if a record takes longer than PauseMax from the producer to the consumer.
+// watch fails the test if a record takes longer than the bound from the producer to the consumer.
 func (c *defaultClient) watch(span time.Duration) {
 	for began := time.Now(); time.Since(began) < span; time.Sleep(100 * time.Millisecond) {
 		for name, sent := range c.pending {
-			if kernel.Now()-sent > lab.PauseMax {
-				c.Lab.T.Errorf("the default client has waited for %v for %s", lab.PauseMax, name)
+			if kernel.Now()-sent > c.bound {
+				c.Lab.T.Errorf("the default client has waited for %v for %s", c.bound, name)
 				return
 			}
 		}

@@ -67,23 +67,29 @@ func (s *simulation) emptyAndWeigh() {
 			return !t.IsInternal && !s.deleteTopic(kmsg.DeleteTopicsRequestTopic{Topic: t.Topic})
 		})
 	})
-	time.Sleep(settleMax)
 	for _, n := range s.Nodes {
-		gauge := func(name string) int { return int(s.sumOf(n, name+" ", "") + s.sumOf(n, name+"{", "")) }
-		segments := len(segmentsOf(n))
-		for _, limit := range []struct {
-			name string
-			most int
-		}{
-			{"pool_leased_bytes", gauge("cache_bytes")}, {"net_inflight_bytes", 0}, {"net_outbound_bytes", 0}, {"engine_gathered_bytes", 0},
-			{"engine_segments_open", segments}, {"engine_mappings", segments}, {"engine_journal_bytes", journalBytes(n)},
-		} {
-			if got := gauge(limit.name); got < 0 || got > limit.most {
-				s.T.Errorf("a leak: node %d is at rest, and has %s of %d, where %d are explained", n.ID, limit.name, got, limit.most)
+		for began := time.Now(); s.leakOf(n) != ""; time.Sleep(time.Second) {
+			if time.Since(began) > settleMax {
+				s.T.Fatalf("a leak: node %d is at rest, and %s", n.ID, s.leakOf(n))
 			}
 		}
 	}
 	s.run.Counts["empty clusters weighed"]++
+}
+
+// leakOf names a gauge that is higher than the node's cache and files explain, or returns "".
+func (s *simulation) leakOf(n *bt.Node) string {
+	metrics, segments := n.Metrics(s.T), float64(len(segmentsOf(n)))
+	gauge := func(name string) float64 { return s.sumIn(metrics, name+" ", "") + s.sumIn(metrics, name+"{", "") }
+	for name, most := range map[string]float64{
+		"pool_leased_bytes": gauge("cache_bytes"), "net_inflight_bytes": 0, "net_outbound_bytes": 0, "engine_gathered_bytes": 0,
+		"engine_segments_open": segments, "engine_mappings": segments, "engine_journal_bytes": float64(journalBytes(n)),
+	} {
+		if got := gauge(name); got < 0 || got > most {
+			return fmt.Sprintf("has %s of %v, where %v are explained", name, got, most)
+		}
+	}
+	return ""
 }
 
 func journalBytes(n *bt.Node) (bytes int) {

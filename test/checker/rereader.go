@@ -27,6 +27,9 @@ func (w *Workload) startRereader() {
 	}
 	lab.RepeatUntilDone(w.WhileProducing, &w.Reading, time.Second, func() {
 		c, partition := pick(callers...), rand.Int32N(int32(len(w.Replicas)))
+		if oneIn(4) {
+			w.pipeline(c)
+		}
 		w.reread(c)
 		w.checkDivergence(fmt.Sprint("a consumer at node ", c.node.ID), c, partition)
 		if found, ok := w.search(c, partition, -1); ok {
@@ -43,6 +46,9 @@ func (w *Workload) reread(c *caller) {
 	req.MinBytes, req.MaxBytes, req.IsolationLevel = pick[int32](0, 1, 1, 10_000), int32(1+upTo(1<<18)), pick[int8](0, 1)
 	if oneIn(20) {
 		req.MaxBytes = 50 << 20
+	}
+	if oneIn(4) {
+		req.ClusterID = new("only Raft followers are asked for it")
 	}
 	for _, i := range rand.Perm(len(w.Replicas))[:1+rand.IntN(len(w.Replicas))] {
 		p := int32(i)
@@ -69,6 +75,41 @@ func (w *Workload) reread(c *caller) {
 	}
 	if total > int(req.MaxBytes)+largest {
 		w.Report("too large", "%s got %d bytes with a limit of %d, in batches of up to %d", by, total, req.MaxBytes, largest)
+	}
+}
+
+// pipeline sends several long polls at once, which end in another order than they are answered in. It may hang up before that.
+func (w *Workload) pipeline(c *caller) {
+	conn, err := w.dial(c.node.Addr)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	by, ends, wire := fmt.Sprint("a pipeline at node ", c.node.ID), w.Mark().Ends, &bt.Conn{NetConn: conn}
+	var readReplies []func() error
+	for range 2 + rand.IntN(4) {
+		p := rand.Int32N(int32(len(w.Replicas)))
+		req := bt.FetchRequest(0, pick[int32](5, 50, 300), w.Topic, bt.FetchFrom{Partition: p, Offset: ends[p], BytesMax: 1 << 16})
+		req.MinBytes = pick[int32](1, 1<<16)
+		frame, correlation := wire.Frame(req, between(4, 18))
+		_ = wire.TrySendFrame(frame) // The read fails too.
+		readReplies = append(readReplies, func() error {
+			body, err := wire.ReadFrame(time.Second)
+			if err != nil {
+				return err
+			}
+			if resp, err := bt.DecodeReply(req, correlation, body); err != nil {
+				w.Report("malformed", "%s: %v", by, err)
+			} else if topics := resp.(*kmsg.FetchResponse).Topics; len(topics) > 0 {
+				w.Count("records read in pipelines", len(w.readFetched(by, topics[0].Partitions[0], ends[p])))
+			}
+			return nil
+		})
+	}
+	for _, read := range readReplies[:1+rand.IntN(len(readReplies))] {
+		if read() != nil {
+			return
+		}
 	}
 }
 
