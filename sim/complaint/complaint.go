@@ -103,6 +103,9 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 	if k := kinds[i]; k.here&here == 0 && k.anywhere&(anywhere|settings) == 0 {
 		return fmt.Errorf("node %d complains, and no fault explains it: %s", node, line)
 	}
+	if saysCopied.MatchString(details) { // The node now has that damage too.
+		h.events = append(h.events, event{causes: rottenRecords, node: node, shard: shardName.FindString(details)})
+	}
 	return nil
 }
 

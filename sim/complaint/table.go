@@ -18,8 +18,9 @@ var (
 	saysDiverged = regexp.MustCompile(`diverged|differs from the leader`)
 	saysRefused  = regexp.MustCompile(`no space left|disk is full|bytes (are )?free|read-only file|disk quota|many open files|input/output|` +
 		`there is room for`)
-	saysStore = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
-	saysClock = regexp.MustCompile(`clock|timestamp`)
+	saysStore  = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
+	saysCopied = regexp.MustCompile(`that this one was copied from`)
+	saysClock  = regexp.MustCompile(`clock|timestamp`)
 )
 
 // lostLog are the causes by which a node lacks records that it had.
@@ -73,6 +74,7 @@ var kinds = []kind{
 	{message: "fsync is delayed: no file can be opened", here: refusal},
 
 	// Wrong bits.
+	{message: "stored records are damaged", details: saysCopied, anywhere: rottenRecords},
 	{message: "stored records are damaged", here: rottenRecords},
 	{message: "stored records cannot be read", here: rottenRecords},
 	{message: "segment is damaged", here: rottenRecords},

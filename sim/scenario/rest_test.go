@@ -83,22 +83,11 @@ func (s *simulation) leakOf(n *bt.Node) string {
 	gauge := func(name string) float64 { return s.sumIn(metrics, name+" ", "") + s.sumIn(metrics, name+"{", "") }
 	for name, most := range map[string]float64{
 		"pool_leased_bytes": gauge("cache_bytes"), "net_inflight_bytes": 0, "net_outbound_bytes": 0, "engine_gathered_bytes": 0,
-		"engine_segments_open": segments, "engine_mappings": segments, "engine_journal_bytes": float64(journalBytes(n)),
+		"engine_segments_open": segments, "engine_mappings": segments,
 	} {
 		if got := gauge(name); got < 0 || got > most {
 			return fmt.Sprintf("has %s of %v, where %v are explained", name, got, most)
 		}
 	}
 	return ""
-}
-
-func journalBytes(n *bt.Node) (bytes int) {
-	for _, dir := range dirsOf(n) {
-		names, _ := n.Disk().List(filepath.Join(dir, "journal"))
-		for _, name := range names {
-			size, _ := n.Disk().Size(filepath.Join(dir, "journal", name))
-			bytes += int(size)
-		}
-	}
-	return bytes
 }

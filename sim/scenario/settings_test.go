@@ -46,6 +46,7 @@ func (s *simulation) drawTuning() {
 	set("leader.replication.throttled.rate", "", throttle)
 	set("follower.replication.throttled.rate", "", throttle)
 	set("replica.alter.log.dirs.io.max.bytes.per.second", "", "20000", throttle)
+	set("replica.lag.time.max.ms", "", "", "", "8000")
 	set("fetch.max.bytes", "", "", "", "65536")
 	set("max.incremental.fetch.session.cache.slots", "", "", "", "0", "2")
 	set("millrace.net.outbound.bytes.max", "", "65536")

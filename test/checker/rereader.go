@@ -53,7 +53,11 @@ func (w *Workload) reread(c *caller) {
 	for _, i := range rand.Perm(len(w.Replicas))[:1+rand.IntN(len(w.Replicas))] {
 		p := int32(i)
 		from[p] = bt.FetchFrom{Partition: p, Offset: ends[p] - int64(upTo(int(ends[p])+1)), BytesMax: pick(0, int32(1+upTo(1<<16)))}
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, bt.FetchTopic(w.Topic, from[p]).Partitions[0])
+		part := bt.FetchTopic(w.Topic, from[p]).Partitions[0]
+		if oneIn(4) { // These tagged fields are of Raft too.
+			part.ReplicaDirectoryID[0], part.HighWatermark = 1, 0
+		}
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, part)
 	}
 	resp, _ := c.call(req, between(4, 18)).(*kmsg.FetchResponse)
 	if resp == nil || len(resp.Topics) == 0 {
