@@ -16,6 +16,7 @@ const (
 	powerCut                        // What was not fsynced may be lost.
 	lostFiles                       // Files are removed, or replaced by older ones.
 	impostor                        // A name leads to another node, or a node runs twice.
+	move                            // A replica moves between directories.
 	unclean                         // A replica that is behind may be elected.
 	disaster                        // The cluster state or the logs go back in time, on every node.
 
@@ -40,6 +41,7 @@ var effects = []struct {
 }{
 	{regexp.MustCompile(`\ball\b|^hasty|last in-sync|majority|^fresh rot|^rot beside|^unclean`), 0, outage},
 	{regexp.MustCompile(`^unclean election`), lostFiles, unclean},
+	{regexp.MustCompile(`^move between`), move, 0},
 	{regexp.MustCompile(`^clock jump`), clockJump, 0},
 	{regexp.MustCompile(`^store |for the store`), 0, storeDown},
 	{regexp.MustCompile(`^dead letters`), 0, noDeadLetters},

@@ -51,13 +51,26 @@ func (s *simulation) ownTopics() []*checker.Workload {
 func (s *simulation) remove(n *bt.Node) (end func()) {
 	s.repairs, s.latent = append(s.repairs, s.restoreAssignments), true
 	n.Stop(s.T)
-	if _, err := s.command("cluster", "remove", fmt.Sprint(n.ID), "--lower-replication-factor", "--timeout=10s",
-		"--broker", strings.Join(s.Addrs(), ",")); err == nil {
-		s.run.Counts["nodes removed"]++
-	}
-	return func() {
-		n.Wipe(s.T)
-		n.Spawn(s.T)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		if _, err := s.command("cluster", "remove", fmt.Sprint(n.ID), "--lower-replication-factor", "--timeout=10s",
+			"--broker", strings.Join(s.Addrs(), ",")); err == nil {
+			s.run.Counts["nodes removed"]++
+		}
+	}()
+	for {
+		select {
+		case <-ended:
+			return func() {
+				n.Wipe(s.T)
+				n.Spawn(s.T)
+			}
+		case <-time.After(time.Minute): // The command waits for records that only this node has.
+			n.Spawn(s.T)
+			time.Sleep(10 * time.Second)
+			n.Stop(s.T)
+		}
 	}
 }
 

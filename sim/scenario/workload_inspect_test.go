@@ -31,11 +31,13 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 	spare := spareOf(n, disktest.CrashKeep)
 	var appends []storedAppend
 	var damaged []string
+	var logStart int64
 	visitor := &inspect.Visitor{
 		Shard: func(shard *inspect.ShardInfo) error {
 			if shard.ID.Topic != w.Topic.ID {
 				return inspect.ErrSkipShard
 			}
+			logStart = shard.LogStart
 			return nil
 		},
 		Append: func(segment *inspect.SegmentInfo, position int64, h *model.AppendHeader) error {
@@ -46,7 +48,9 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 			return nil
 		},
 		Record: func(segment *inspect.SegmentInfo, h *model.AppendHeader, r *model.Record) error {
-			w.ReadStored("an inspection", segment.Shard.Partition, storedRecord(h, r))
+			if r.Offset >= logStart { // Below it may lie a truncated tail whose successor has been deleted first.
+				w.ReadStored("an inspection", segment.Shard.Partition, storedRecord(h, r))
+			}
 			return nil
 		},
 		Damage: func(d *inspect.Damage) error {
