@@ -84,7 +84,7 @@ var kinds = []kind{
 	{details: regexp.MustCompile(`offsets \d+ to \d+ of \S+ are missing`), here: tornFiles | lostFiles | rot}, // The first segment is lost.
 	// A start reports the stale copy of an interrupted move before it drops that. A damaged index store may forget a drop.
 	{message: "shard quarantined", details: regexp.MustCompile(`directory \S+ is missing`), here: move | lostFiles | rottenIndex},
-	{message: "shard quarantined", here: rottenRecords | lostFiles | rottenIndex}, // The index store may forget that it was dropped.
+	{message: "shard quarantined", here: rottenRecords | lostFiles},
 	{message: "shard of this topic is quarantined", here: rottenRecords | lostFiles},
 	{message: "damaged shard is set aside", here: rottenRecords | lostFiles},
 	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles | tornFiles},

@@ -147,20 +147,26 @@ func (c *calm) beginFetch(conn *bt.Conn, p int32, offset int64, minBytes int32, 
 func (c *calm) sessionProbe(where string, n *bt.Node, paths []path) func() {
 	t := c.plain
 	session := c.dial(n).NewFetchSession(t.Topic, calmPartitions, 16)
-	follow := func() {
-		for !slices.Equal(session.Offsets, t.ends[:]) {
-			for _, p := range session.Request(calmWaitMillis) {
-				// A follower may not have the last write with acks=1 yet, and another partition's records end the wait for it.
-				if n == c.leader || p.ErrorCode != kerr.NotLeaderForPartition.Code {
-					c.succeeds("a Fetch in a session", p.ErrorCode)
-				}
+	var sought bool
+	check := func(parts []kmsg.FetchResponseTopicPartition) {
+		for _, p := range parts {
+			// A follower may not have the offset of a seek yet, and another partition's records end the wait for it.
+			if n == c.leader || !sought || p.ErrorCode != kerr.NotLeaderForPartition.Code {
+				c.succeeds("a Fetch in a session", p.ErrorCode)
 			}
 		}
+	}
+	follow := func() {
+		for !slices.Equal(session.Offsets, t.ends[:]) {
+			check(session.Request(calmWaitMillis))
+		}
+		sought = false
 	}
 	return func() {
 		for p, end := range t.ends {
 			if session.Offsets[p] < end {
 				session.Seek(int32(p), end-1)
+				sought = true
 			}
 		}
 		c.within("a session that catches up at "+where, follow, slices.Concat(paths, paths)...)
@@ -171,7 +177,7 @@ func (c *calm) sessionProbe(where string, n *bt.Node, paths []path) func() {
 			}
 			c.within("a long poll in a session at "+where, func() {
 				defer c.send(t, 1, 10, int32(p))()
-				receive()
+				check(receive())
 				follow()
 			}, paths...)
 		}
