@@ -152,14 +152,15 @@ test-paho: build
 test-backends:
 	CGO_ENABLED=0 .ci/test-backends $(ARGS)
 
-# These packages drive a broker in another process. The detector sees it only where that program is built with it.
+# These packages drive a broker in another process. The detector sees it only where that program is built with it. The root
+# package only reads source files.
 BLACKBOX := ^millrace/test/
 # These cluster tests, and those of security and MQTT, run against a broker built with the detector and invariants.
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
-# The detector otherwise sleeps for a second whenever a process exits.
+# ARGS=-short leaves out the long tests, as CI does. The detector otherwise sleeps for a second whenever a process exits.
 race: export GORACE = atexit_sleep_ms=0
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race $$($(GO) list ./... | grep -Ev '$(BLACKBOX)')
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race $(ARGS) $$($(GO) list ./... | grep -Ev '$(BLACKBOX)|^millrace$$')
 	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
