@@ -2,8 +2,10 @@ package checker
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"net"
+	"os"
 	"reflect"
 	"slices"
 	"time"
@@ -20,6 +22,8 @@ type caller struct {
 	node *bt.Node
 	id   string
 	conn *bt.Conn // nil while it is not connected
+	// healthy means that no fault is left, so that only a refusal can close the connection.
+	healthy bool
 }
 
 // call returns nil if no response comes. One that is not well-formed is an anomaly.
@@ -42,6 +46,9 @@ func (c *caller) call(req kmsg.Request, version int16) kmsg.Response {
 	err := c.conn.TrySendFrame(frame)
 	if err == nil {
 		body, err = c.conn.ReadFrame(2 * lab.BeyondSession)
+	}
+	if c.healthy && err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		c.w.Report("refused", "%s v%d at node %d: %v", kmsg.NameForKey(req.Key()), version, c.node.ID, err)
 	}
 	if err != nil {
 		c.hangUp()

@@ -162,11 +162,14 @@ func (w *Workload) searchReplica(n *bt.Node, partition int32, end int64) (search
 	if w.shape == nil {
 		return nil
 	}
-	c := &caller{w: w, node: n, conn: bt.Dial(w.Lab.T, n.Addr)} // The workload may be closed.
+	c := &caller{w: w, node: n, conn: bt.Dial(w.Lab.T, n.Addr), healthy: true} // The workload may be closed.
 	defer c.hangUp()
 	w.Await(fmt.Sprintf("node %d has committed partition %d", n.ID, partition), func() bool {
 		return c.conn.FetchParts(bt.FetchRequest(12, 0, w.Topic, bt.FetchFrom{Partition: partition, Offset: end}))[0].HighWatermark >= end
 	})
+	if w.finishSparse == nil && oneIn(3) {
+		w.reread(c)
+	}
 	// No record is later than the one with the largest timestamp, and none before it is as late.
 	req := bt.ListOffsetsRequest(w.Topic, partition, -3)
 	req.ReplicaID, req.TimeoutMillis = -2, 3000

@@ -104,7 +104,9 @@ func (w *Workload) Verify() {
 		end := w.Seal(int32(p))
 		w.VerifyReplicas(int32(p), end)
 		for group, next := range w.Consumed {
-			w.Await(fmt.Sprintf("%s reads all of partition %d", group, p), func() bool { return next[p].Load() >= end })
+			for at := next[p].Load(); at < end; at = next[p].Load() { // With tiny fetches it may take minutes in all.
+				w.Await(fmt.Sprintf("%s reads on in partition %d", group, p), func() bool { return next[p].Load() >= min(end, at+100) })
+			}
 		}
 	}
 	w.FailOnAnomaly()
