@@ -95,7 +95,8 @@ func (b *Broker) SetDisk(d *disktest.Disk) {
 		if kernel.Self().Host != host { // The test itself is at work.
 			return
 		}
-		if b.diskOperations++; b.diskOperations%4 == 0 && onEventLoop() { // Each look at the stack takes microseconds.
+		b.diskOperations++
+		if b.diskOperations%4 == 0 && onEventLoop() { // Each look at the stack takes microseconds.
 			panic("an event loop waits for the disk: " + path)
 		}
 		if b.BeforeDiskOperation != nil {
