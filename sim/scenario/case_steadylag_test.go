@@ -19,6 +19,7 @@ func TestFollowerThatKeepsPaceStaysInSync(t *testing.T) {
 		w := lab.WireClient{T: s.T, Node: leader, Topic: s.NewPartition(leader).Topic}
 		s.Others(leader)[0].Host().Delay = 50 * time.Millisecond
 		conn := w.Dial()
+		// Records come faster than the follower's round trip, for over twice the allowed lag.
 		for began := time.Now(); time.Since(began) < 12*time.Second; time.Sleep(10 * time.Millisecond) {
 			conn.Request(bt.ProduceRequest(9, 1, w.Topic, bt.Part{Records: bt.BatchOf("v").Encode()}), 9)
 		}

@@ -193,11 +193,11 @@ func keyed(key string, value []byte) bt.Record {
 	return bt.Record{Key: []byte(key), Value: value, Timestamp: bt.Now()}
 }
 
-// put writes a batch, and waits until its segment is old enough to be rolled.
+// put writes a batch into a segment of its own.
 func (p rottenPartition) put(leader *bt.Node, batch ...bt.Record) {
 	req := bt.ProduceRequest(9, -1, p.Topic, bt.Part{Records: bt.NewBatch(batch...).Encode()})
 	p.Await("the batch is taken", func() bool { return p.ErrorOf(leader.Request(p.T, req, 9)) == nil })
-	time.Sleep(2 * time.Second)
+	time.Sleep(2 * time.Second) // The segment grows old enough to be rolled.
 }
 
 func (p rottenPartition) firstKey(n *bt.Node) string {
