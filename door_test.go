@@ -22,12 +22,9 @@ var unsimulated = map[string]string{
 	"meta/copy.go":                 "the mode of a file on a real disk",
 	"netio/limits.go":              "connection limits by host name",
 	"netio/peer/secret.go":         "a secret in a file",
-	"netio/peer/socket.go":         "sendfile",
-	"netio/peer/tls.go":            "in place of sendfile",
 	"netio/unixsocket.go":          "Unix sockets",
 	"node/datadir/disk.go":         "the sizes of disks for the admin page",
 	"node/membership/localgate.go": "a secured node without a secret",
-	"node/replication/sender.go":   "in place of sendfile",
 }
 
 // TestTidyDoors keeps internal/sys, diskio and the dialers and listeners of package net the broker's only ways to the kernel. Any

@@ -119,6 +119,8 @@ type File interface {
 	// Map maps [0, size) for reading. size may exceed the file's size: bytes appended later appear in the mapping, but the
 	// caller must not read beyond the end of the file. The mapping remains valid after the file is closed, until Unmap.
 	Map(size int64) (Mapping, error)
+	// Descriptor returns a descriptor for pread and sendfile, which is valid until Close. A simulated file may have none.
+	Descriptor() (fd int, ok bool)
 	Close() error
 }
 

@@ -40,13 +40,8 @@ type file struct {
 	direct, directRefused bool // O_DIRECT is set; it does not work for this file. See WriteThrough.
 }
 
-// Descriptor returns the descriptor of an operating system file, valid until Close. ok is false for any other File.
-func Descriptor(f File) (fd int, ok bool) {
-	if host, ok := f.(*file); ok {
-		return host.fd.get(), true
-	}
-	return closedDescriptor, false
-}
+// Descriptor implements File.
+func (f *file) Descriptor() (fd int, ok bool) { return f.fd.get(), true }
 
 // Name implements File.
 func (f *file) Name() string { return f.name }

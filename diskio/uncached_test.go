@@ -27,7 +27,7 @@ func TestV80UncachedReadsLeaveThePageCacheAsItIs(t *testing.T) {
 	must(err)
 	defer f.Close()
 	must(f.Sync())
-	fd, _ := Descriptor(f)
+	fd, _ := f.Descriptor()
 	must(unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED))
 	mapping, err := f.Map(size)
 	must(err)

@@ -49,6 +49,7 @@ func (sh *Shard) capture() (c captured, ok bool) {
 	if active == nil || sh.deleted.Load() {
 		return c, false
 	}
+	sh.checkInvariantsLocked()
 	c.shard, c.version, c.bytes = sh, sh.checkpoint.version.Load(), sh.checkpoint.bytes.Load()
 	c.value = ondisk.CheckpointValue{
 		// Next is the segment's end, not the log end: if a power cut lost data below the log start, the segment ends below

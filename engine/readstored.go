@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 
-	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -31,10 +30,10 @@ func (s *Stored) Bytes() []byte {
 }
 
 // File returns the file descriptor and position of the leased bytes, for sendfile. The descriptor is valid until Release. ok is
-// false if there is no lease or the disk is simulated.
+// false if there is no lease or the file has no descriptor.
 func (s *Stored) File() (fd int, position int64, ok bool) {
 	if s.span.handle != nil {
-		fd, ok = diskio.Descriptor(s.span.handle.file)
+		fd, ok = s.span.handle.file.Descriptor()
 	}
 	return fd, s.span.start, ok
 }

@@ -42,7 +42,7 @@ func (s *Store) findLog(ctx context.Context, id model.ShardID, k *indexstore.Sha
 	sh.anchored.Store(s.clean)
 	r := shardRecovery{ctx: ctx, shard: sh, known: k}
 	err := r.run()
-	if diskio.Short(err) {
+	if err != nil { // Nothing else would close these files, and their space would stay in use after their removal.
 		for _, seg := range r.segments {
 			s.handles.forget(seg)
 		}

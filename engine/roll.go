@@ -95,7 +95,7 @@ func (sh *Shard) roll(base, now int64) error {
 		header.Put(frame[:])
 		if _, err := file.WriteAt(frame[:], 0); err != nil {
 			file.Close()
-			store.fs.Remove(s.path)
+			sh.withdraw(s, sh.active)
 			store.writeFailed(err)
 			return fmt.Errorf("make segment %s: %w: %w", s.path, ErrStorage, err)
 		}
@@ -113,19 +113,23 @@ func (sh *Shard) roll(base, now int64) error {
 	}
 }
 
-// unroll removes a segment to which nothing was written. If its file cannot be removed, recovery would cut the log at its base
-// offset, so the next append is forced to roll a segment that supersedes it.
+// unroll takes back the active segment, to which nothing was written.
 func (sh *Shard) unroll(s *segment) {
 	s.removed.Store(true)
 	sh.active = s.previous
 	sh.dropUnsynced(s)
 	sh.store.handles.forget(s)
-	err := sh.store.fs.Remove(s.path)
-	if err != nil {
+	sh.withdraw(s, s.previous)
+}
+
+// withdraw removes the file of a segment that has no appends, and ends the segment before it, if there is one. The removal may fail,
+// or a power cut may undo it. Recovery would then cut the log at that file's base offset, unless a later segment supersedes it.
+func (sh *Shard) withdraw(s, previous *segment) {
+	if err := sh.store.fs.Remove(s.path); err != nil {
 		sh.store.log.Warn("segment remove failed", "segment", s.path, "err", err)
 	}
-	if err != nil || s.mustRoll { // s.mustRoll means that a later segment's file could not be removed
-		s.previous.mustRoll = true
+	if previous != nil {
+		previous.mustRoll = true
 	}
 }
 

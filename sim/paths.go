@@ -107,13 +107,11 @@ var kernelPaths = []string{"decode: kernel", "encode: kernel", "encode: verified
 
 // testedElsewhere has the paths that the seeds need not take, each with the directory and name of a test that does.
 var testedElsewhere = map[string][2]string{
-	// The simulated disk has neither io_uring nor descriptors.
+	// The simulated disk has neither io_uring nor the threads of the posix backend.
 	"write: io_uring":             {"diskio", "TestK12ShortResultsAreRepeated"},
 	"fsync: a batch in io_uring":  {"diskio", "TestK12SyncErrors"},
 	"fsync: a batch on threads":   {"diskio", "TestSuite"},
 	"fsync: O_DIRECT in io_uring": {"diskio", "TestWriteThrough"},
-	"replicate: a range copied":   {"node/replication", "TestUncachedRecordsAreCopiedOrSentFromTheFile"},
-	"replicate: sendfile":         {"node/replication", "TestUncachedRecordsAreCopiedOrSentFromTheFile"},
 	// The format allows padding only beyond a segment's first megabyte.
 	"write: padding": {"engine", "TestPowerCutOverPaddingKeepsSyncedRecords"},
 	// Too few seeds get here for every batch to do so.

@@ -75,6 +75,7 @@ var rules = append([]rule{
 	{"a damaged Raft log elects no shorter one", logRaftRot, "meta/message.go", "l.withholds(from, m)", asFalse},
 
 	// The journal.
+	{"a withdrawn segment is superseded", aim{"log", "failed disk|full disk"}, "engine/roll.go", "previous.mustRoll = true", skipped},
 	{"the journal is replayed", logPower, "engine/journal/replay.go", "c.copyExtents(f, c.extents[s])",
 		"func() error { if !%[2]s { return nil }; return %[1]s }()"},
 	{"the journal is fsynced", logPower, "engine/journalstream.go", "err = f.Sync()", skipped},

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"millrace/diskio"
+	"millrace/internal/sys"
 )
 
 // file implements diskio.File.
@@ -15,6 +16,7 @@ type file struct {
 	name     string
 	writable bool
 	closed   bool
+	fd       int // 0 until Descriptor has returned one
 }
 
 // Name implements diskio.File.
@@ -28,6 +30,9 @@ func (f *file) Close() error {
 		return fail("close", f.name, fs.ErrClosed)
 	}
 	f.closed = true
+	if f.fd > 0 {
+		_ = sys.Close(f.fd)
+	}
 	f.disk.closeLocked(f.node)
 	return nil
 }
@@ -122,12 +127,7 @@ func (d *Disk) readLocked(n *node, name string, b []byte, pos int64) (int, error
 	if pos < 0 {
 		return 0, syscall.EINVAL
 	}
-	done := copy(b, n.data[min(pos, int64(len(n.data))):])
-	n.flipInto(b[:done], pos)
-	if done < len(b) {
-		return done, io.EOF
-	}
-	return done, nil
+	return n.read(b, pos)
 }
 
 // Sync implements diskio.FS.

@@ -51,6 +51,9 @@ func (f *file) Map(size int64) (diskio.Mapping, error) {
 		return nil, fail("map", f.name, err)
 	}
 	copy(m.mem, f.node.data)
+	for _, page := range f.node.bad {
+		m.protect(page, unix.PROT_NONE)
+	}
 	f.node.opens++
 	f.node.views[m] = struct{}{}
 	return m, nil
@@ -80,14 +83,14 @@ func (m *mapping) clear(from int64) {
 
 // Slice implements diskio.Mapping. If the range has a flipped bit, the slice is a copy that does not reflect later writes.
 func (m *mapping) Slice(pos, end int64) []byte {
-	b := m.mem[pos:end:end]
 	d := m.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	b := m.mem[pos:end:end]
 	if !d.cut && d.admitLocked(KindTouch, m.name) != nil && pos < end {
 		return m.poisonLocked(end - pos)
 	}
-	if m.node.flipped.Load() && m.node.flipsIn(pos, end) {
+	if _, bad := m.node.badSectorIn(pos, end); !bad && m.node.flipped.Load() && m.node.flipsIn(pos, end) {
 		b = slices.Clone(b)
 		m.node.flipInto(b, pos)
 	}
@@ -116,15 +119,7 @@ func (m *mapping) Resident(pos, end int64) bool {
 		return true
 	}
 	size := (int64(len(m.node.data)) + pageBytes - 1) / pageBytes * pageBytes
-	if end > size {
-		return false
-	}
-	for page := pos / pageBytes; page*pageBytes < end && len(m.node.cold) > 0; page++ {
-		if _, cold := m.node.cold[page]; cold {
-			return false
-		}
-	}
-	return true
+	return end <= size && m.node.cached(pos, end)
 }
 
 // Load implements diskio.Mapping.
@@ -140,8 +135,9 @@ func (m *mapping) Load(pos, end int64) error {
 	if err := m.disk.admitErrorLocked(KindRead, m.name); err != nil {
 		return fail("load", m.name, fmt.Errorf("%w (%w)", diskio.ErrFault, err))
 	}
-	for page := pos / pageBytes; page*pageBytes < end && len(m.node.cold) > 0; page++ {
-		delete(m.node.cold, page)
+	m.node.warm(pos, end)
+	if _, bad := m.node.badSectorIn(pos, end); bad {
+		return fail("load", m.name, fmt.Errorf("%w (%w)", diskio.ErrFault, unix.EIO))
 	}
 	if end > int64(len(m.node.data)) {
 		return fail("load", m.name, io.EOF)

@@ -1,6 +1,7 @@
 package disktest
 
 import (
+	"io"
 	"maps"
 	"sync/atomic"
 	"syscall"
@@ -26,6 +27,7 @@ type node struct {
 
 	views   map[*mapping]struct{}
 	cold    map[int64]struct{} // pages that are not in the page cache
+	bad     []int64            // the positions of pages that cannot be read, in order
 	flips   []flip
 	flipped atomic.Bool // there are flips
 }
@@ -91,17 +93,51 @@ func (n *node) put(d *Disk, b []byte, pos int64) (int64, error) {
 		return 0, err
 	}
 	n.grow(end)
+	n.remap(pos, end)
 	copy(n.data[pos:], b)
 	for view := range n.views {
 		view.put(b, pos)
 	}
 	n.dirty.add(pos, end)
 	n.charge(d)
+	n.warm(pos, end)
+	n.heal(pos, end)
+	return int64(len(b)), err
+}
+
+// read fills b from pos, up to the end of the file or the first bad sector.
+func (n *node) read(b []byte, pos int64) (int, error) {
+	end, err := pos+int64(len(b)), error(nil)
+	if size := int64(len(n.data)); len(b) > 0 && end > size {
+		end, err = size, io.EOF
+	}
+	if bad, found := n.badSectorIn(pos, end); found {
+		end, err = bad, syscall.EIO
+	}
+	if end <= pos {
+		return 0, err
+	}
+	done := copy(b, n.data[pos:end])
+	n.flipInto(b[:done], pos)
+	return done, err
+}
+
+// warm puts a range into the page cache.
+func (n *node) warm(pos, end int64) {
 	for page := pos / pageBytes; page*pageBytes < end && len(n.cold) > 0; page++ {
 		delete(n.cold, page)
 	}
-	n.heal(pos, end)
-	return int64(len(b)), err
+}
+
+// cached reports whether a range is in the page cache.
+func (n *node) cached(pos, end int64) bool {
+	for page := pos / pageBytes; page*pageBytes < end && len(n.cold) > 0; page++ {
+		if _, cold := n.cold[page]; cold {
+			return false
+		}
+	}
+	_, bad := n.badSectorIn(pos, end)
+	return !bad
 }
 
 // grow extends the file to size. The new bytes count as written, since they read as zero on every file system.
@@ -121,6 +157,7 @@ func (n *node) grow(size int64) {
 
 // truncate cuts the file to size, which must not be beyond its end.
 func (n *node) truncate(d *Disk, size int64) {
+	n.remap(size, fileBytesMax)
 	clear(n.data[size:])
 	for view := range n.views {
 		view.clear(size)

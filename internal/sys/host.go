@@ -4,6 +4,7 @@ package sys
 
 import (
 	"errors"
+	"io"
 	"net"
 	"time"
 	"unsafe"
@@ -44,6 +45,17 @@ func Read(fd int, p []byte) (int, error) { return unix.Read(fd, p) }
 
 // Write is unix.Write.
 func Write(fd int, p []byte) (int, error) { return unix.Write(fd, p) }
+
+// Pread is unix.Pread.
+func Pread(fd int, p []byte, offset int64) (int, error) { return unix.Pread(fd, p, offset) }
+
+// Sendfile is unix.Sendfile.
+func Sendfile(socket, file int, offset *int64, count int) (int, error) {
+	return unix.Sendfile(socket, file, offset, count)
+}
+
+// SimulatedDescriptor returns a descriptor through which Pread and Sendfile reach a simulated file. Only the simulation has any.
+func SimulatedDescriptor(io.ReaderAt) (fd int, ok bool) { return -1, false }
 
 // Close is unix.Close.
 func Close(fd int) error { return unix.Close(fd) }

@@ -4,6 +4,7 @@ package sys
 
 import (
 	"bytes"
+	"io"
 	"net"
 	"time"
 
@@ -41,6 +42,13 @@ func SetOption(_, _, _, _ int) error            { return nil }
 func CloseWrite(fd int) error                   { kernel.Shutdown(fd); return nil }
 func ResetOnClose(fd int) error                 { kernel.ResetOnClose(fd); return nil }
 func OpenFilesMax() (uint64, error)             { return 1 << 16, nil }
+
+func Pread(fd int, p []byte, offset int64) (int, error) { return kernel.Pread(fd, p, offset) }
+func SimulatedDescriptor(f io.ReaderAt) (int, bool)     { return kernel.OpenFile(f), true }
+
+func Sendfile(socket, file int, offset *int64, count int) (int, error) {
+	return kernel.Sendfile(socket, file, offset, count)
+}
 
 func Writev(fd int, slices [][]byte, _ *Iovecs) (int, error) {
 	return kernel.Write(fd, bytes.Join(slices, nil))

@@ -85,7 +85,7 @@ func (s *fileSender) send(part Part) error {
 // writeSome returns false when the socket is full.
 func (s *fileSender) writeSome(fd uintptr) bool {
 	for s.rest.Length > 0 && s.err == nil {
-		n, err := unix.Sendfile(int(fd), s.rest.FD, &s.rest.Position, int(min(s.rest.Length, 1<<30)))
+		n, err := sys.Sendfile(int(fd), s.rest.FD, &s.rest.Position, int(min(s.rest.Length, 1<<30)))
 		switch {
 		case err == unix.EAGAIN:
 			return false

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/internal/sys"
 )
 
 // authority is the cluster's certificate authority. Its key is derived from the cluster secret, so every node has it
@@ -136,7 +138,7 @@ func (e *encrypter) addFile(part Part) {
 		have := len(e.pending)
 		want := int(min(part.Length, int64(batchBytes-have)))
 		e.pending = slices.Grow(e.pending, want)
-		n, err := unix.Pread(part.FD, e.pending[have:have+want], part.Position)
+		n, err := sys.Pread(part.FD, e.pending[have:have+want], part.Position)
 		if err == unix.EINTR {
 			continue
 		} else if n == 0 {

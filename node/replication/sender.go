@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/tailcache"
+	"millrace/internal/sys"
 	"millrace/netio/peer"
 	"millrace/node/replica"
 )
@@ -238,7 +239,7 @@ func (s *sender) addPart(records peer.Part) {
 
 func (s *sender) copyRange(fd int, position int64, size int) bool {
 	grown := slices.Grow(s.buf, size)[:len(s.buf)+size]
-	n, _ := syscall.Pread(fd, grown[len(s.buf):], position) // on failure, sendfile reports the error
+	n, _ := sys.Pread(fd, grown[len(s.buf):], position) // on failure, sendfile reports the error
 	if n == size {
 		s.buf = grown
 	}

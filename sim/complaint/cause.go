@@ -22,15 +22,17 @@ const (
 
 	clockJump     // The wall clock was wrong, which the broker distrusts for ten minutes.
 	tornFiles     // A write was cut short, which only some later start may notice.
+	cutSegments   // A start has set segments aside, whose records may never have been committed.
 	olderState    // The cluster state was restored or repaired, and the operator has not confirmed it.
 	rottenRecords // A segment has a wrong bit.
+	badSector     // A segment has a page that cannot be read.
 	rottenJournal
 	rottenIndex
 	rottenState
 
 	rot = rottenRecords | rottenJournal | rottenIndex | rottenState
 	// permanent are the causes that a healed cluster may still come upon.
-	permanent = clockJump | tornFiles | olderState | rot
+	permanent = clockJump | tornFiles | cutSegments | olderState | rot | badSector
 )
 
 // effects says what the faults do, by their names. Power cuts and wrong bits are recorded where they happen. A fault does all that

@@ -59,6 +59,11 @@ func (h *History) Damage(node int32, path string) {
 	h.events = append(h.events, e)
 }
 
+// Unreadable records a bad sector in a segment of a node.
+func (h *History) Unreadable(node int32, path string) {
+	h.events = append(h.events, event{causes: rottenRecords | badSector, node: node, shard: shardName.FindString(path)})
+}
+
 // Healed records that no fault is left, and all replicas are in sync.
 func (h *History) Healed(now time.Duration) {
 	for i := range h.events {
@@ -105,6 +110,9 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 	}
 	if saysCopied.MatchString(details) { // The node now has that damage too.
 		h.events = append(h.events, event{causes: rottenRecords, node: node, shard: shardName.FindString(details)})
+	}
+	if strings.HasPrefix(message, segmentCut) {
+		h.events = append(h.events, event{causes: cutSegments, node: node, shard: shardName.FindString(details)})
 	}
 	return nil
 }

@@ -11,13 +11,17 @@ type kind struct {
 	anywhere cause
 }
 
-const isrChanged = "ISR changed"
+const (
+	isrChanged = "ISR changed"
+	segmentCut = "segment is set aside: the log was cut before it"
+)
 
 var (
 	saysDamage   = regexp.MustCompile(`damaged|checksum|corrupt`)
 	saysDiverged = regexp.MustCompile(`diverged|differs from the leader`)
 	saysRefused  = regexp.MustCompile(`no space left|disk is full|bytes (are )?free|read-only file|disk quota|many open files|input/output|` +
 		`there is room for`)
+	saysUnread = regexp.MustCompile(`\b(read|load|sendfile) .*(input/output|cannot be read)`)
 	saysStore  = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
 	saysCopied = regexp.MustCompile(`that this one was copied from`)
 	saysClock  = regexp.MustCompile(`clock|timestamp`)
@@ -35,7 +39,7 @@ var kinds = []kind{
 	{message: "replica starts over at the leader's log start", info: true, anywhere: outage},
 	{message: "replica starts over at the leader's log start", anywhere: outage}, // It may have missed tombstones.
 	{details: saysDiverged, anywhere: disaster},
-	{message: "segments that were set aside ", anywhere: disaster | unclean | rottenRecords | rottenJournal | rottenIndex},
+	{message: "segments that were set aside ", here: cutSegments, anywhere: disaster | unclean | rottenRecords | rottenJournal | rottenIndex},
 	{message: "diverged shard is set aside", anywhere: disaster},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
 	// A process that dies right after its registration has not recorded its epoch, and the next one then trusts nothing.
@@ -49,7 +53,7 @@ var kinds = []kind{
 	// What a start finds.
 	{message: "shard recovered", here: tornFiles | rottenRecords | rottenJournal},
 	{message: "shard file cannot be read", details: saysDamage, here: tornFiles},
-	{message: "segment is set aside: the log was cut before it", here: outage | tornFiles | lostLog}, // A crash may interrupt a truncation.
+	{message: segmentCut, here: outage | tornFiles | lostLog}, // A crash may interrupt a truncation.
 	{message: "segment does not reach its checkpoint", here: outage | tornFiles | rottenRecords | rottenIndex},
 	{message: "checkpoint does not fit the files", here: outage | tornFiles | lostFiles | rottenRecords | rottenIndex},
 	{message: "segment file is not used: its header is damaged", here: powerCut | rottenRecords},
@@ -67,6 +71,7 @@ var kinds = []kind{
 
 	// A failing disk or object store names its error, which travels to other nodes too.
 	{details: saysStore, anywhere: storeDown},
+	{details: saysUnread, here: badSector, anywhere: refusal},
 	{message: "disk is full: appends are refused", here: refusal},
 	{message: "replica is faulty", details: saysRefused, here: refusal},
 	{message: "append failed", details: saysRefused, here: refusal},
@@ -82,13 +87,14 @@ var kinds = []kind{
 	{message: "segment index is wrong", here: rottenRecords},
 	{message: "damaged records cannot be mended", here: rottenRecords},
 	{details: regexp.MustCompile(`offsets \d+ to \d+ of \S+ are missing`), here: tornFiles | lostFiles | rot}, // The first segment is lost.
-	// A start reports the stale copy of an interrupted move before it drops that. A damaged index store may forget a drop.
+	// A start reports the stale copy of an interrupted move before it drops that. A damaged index store may forget a removal.
 	{message: "shard quarantined", details: regexp.MustCompile(`directory \S+ is missing`), here: move | lostFiles | rottenIndex},
+	{message: "shard quarantined", details: regexp.MustCompile(`segment \S+ is missing`), here: rottenRecords | lostFiles | rottenIndex},
 	{message: "shard quarantined", here: rottenRecords | lostFiles},
-	{message: "shard of this topic is quarantined", here: rottenRecords | lostFiles},
-	{message: "damaged shard is set aside", here: rottenRecords | lostFiles},
-	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles | tornFiles},
-	{message: "replica is faulty", details: saysDamage, here: rottenRecords | lostFiles},
+	{message: "shard of this topic is quarantined", here: rottenRecords | lostFiles | rottenIndex},
+	{message: "damaged shard is set aside", here: rottenRecords | lostFiles | rottenIndex},
+	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles | rottenIndex | tornFiles},
+	{message: "replica is faulty", details: saysDamage, here: rottenRecords | lostFiles | rottenIndex},
 	{message: "compaction failed", details: saysDamage, here: rottenRecords},
 	{message: "local records cannot be read", here: rottenRecords},
 	{message: "records on the local disk cannot be read for their upload", here: rottenRecords},
@@ -111,7 +117,7 @@ var kinds = []kind{
 	{message: "start waits for other nodes", anywhere: outage},
 	{message: "peer link refused", anywhere: outage},
 	{message: "raft leader steps down: a write hangs", here: outage},
-	{message: "raft", details: regexp.MustCompile(`quorum is not active`), anywhere: outage},
+	{message: "raft", details: regexp.MustCompile(`quorum is not active|pending configuration changes`), anywhere: outage},
 	{message: "stopping without a handover", anywhere: outage},
 	{message: "stopping although the cluster needs this node", anywhere: outage},
 	{message: "partitions without another in-sync replica are offline", here: outage},

@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"fmt"
+	"io"
 	"net/netip"
 	"slices"
 	"time"
@@ -11,7 +12,7 @@ import (
 
 const firstDescriptor = 3
 
-// file is what a descriptor refers to: a socket, a listener, an eventfd or a timerfd.
+// file is what a descriptor refers to: a socket, a listener, an eventfd, a timerfd or a file on a disk.
 type file struct {
 	fd     int
 	owner  *Process
@@ -26,6 +27,7 @@ type file struct {
 	address netip.AddrPort // of a listener
 	backlog []*socket
 	timer   *time.Timer
+	content io.ReaderAt
 }
 
 // newFile takes the lowest free descriptor, as Linux does, so that the use of a stale one meets another file.

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"io"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,6 +40,37 @@ func Write(fd int, p []byte) (int, error) {
 	}
 	f.notify(unix.EPOLLIN)
 	return len(p), nil
+}
+
+// OpenFile returns a descriptor for Pread and Sendfile. The errors of content are those of the system calls.
+func OpenFile(content io.ReaderAt) int {
+	f := newFile(Self())
+	f.content = content
+	return f.fd
+}
+
+// Pread reads from a file, and may wait for its disk.
+func Pread(fd int, p []byte, offset int64) (int, error) {
+	n, err := fileOf(fd).content.ReadAt(p, offset)
+	if n > 0 || err == nil || err == io.EOF {
+		return n, nil
+	}
+	return -1, err
+}
+
+// Sendfile writes as much of a file's range as a socket accepts, and may wait for the disk.
+func Sendfile(socket, file int, offset *int64, count int) (int, error) {
+	s := fileOf(socket).socket
+	p := make([]byte, max(min(count, s.room()), 1))
+	n, err := Pread(file, p, *offset)
+	if n <= 0 {
+		return n, err
+	} else if s.closed {
+		return -1, unix.EPIPE
+	}
+	n, err = s.write(p[:n])
+	*offset += int64(n)
+	return n, err
 }
 
 // Peek is recv with MSG_PEEK.

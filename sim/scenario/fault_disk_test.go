@@ -5,6 +5,7 @@ package scenario
 import (
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,6 +34,7 @@ func (s *simulation) diskFaults() []fault {
 		whileDown("lost meta directory", s.removeState),
 		whileDown("repaired state", s.repairState),
 		whileDown("flipped bit", s.flipBit),
+		{"bad sector", needsNode | needsReplicas, s.breakSector},
 		{"rot", needsNode | needsReplicas, s.rot},
 		whileDown(lab.OldCopy, s.putBackOldCopy),
 		{"failed disk", needsNode | needsReplicas, s.failDisk},
@@ -125,6 +127,23 @@ func (s *simulation) flipBit(n *bt.Node) {
 	size, err := n.Disk().Size(path)
 	s.Check(err)
 	s.flipBitAt(n, path, rand.Int64N(size))
+}
+
+// breakSector makes a page of a running node's segment unreadable. It is one that no append will touch.
+func (s *simulation) breakSector(n *bt.Node) (end func()) {
+	const page = 4096
+	paths := slices.DeleteFunc(segmentsOf(n), func(path string) bool { size, _ := n.Disk().Size(path); return size < page })
+	if len(paths) > 0 {
+		path := bt.Pick(paths...)
+		size, err := n.Disk().Size(path)
+		s.Check(err)
+		at := rand.Int64N(size/page) * page
+		bt.Note("page at %d in %s", at, path)
+		s.unscrubbed = true
+		s.complaints.Unreadable(n.ID, path)
+		s.Check(n.Disk().BreakSector(path, at))
+	}
+	return func() {}
 }
 
 func (s *simulation) flipBitAt(n *bt.Node, path string, at int64) {

@@ -1,0 +1,97 @@
+//go:build invariants
+
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// checkInvariantsLocked panics if the shard's structures contradict each other. Most such bugs only leak memory or repeat work, so
+// no client would notice them.
+func (sh *Shard) checkInvariantsLocked() {
+	err := errors.Join(sh.checkOffsets(), sh.checkSegments(), sh.checkEpochs(), sh.producers.checkLinks(), sh.transactions.checkOrder())
+	if err != nil {
+		panic(fmt.Sprintf("engine: shard %s: %v", sh.id, err))
+	}
+}
+
+func (sh *Shard) checkOffsets() error {
+	high, end := sh.highWatermark.Load(), sh.logEnd.Load()
+	if high > end || end > sh.next {
+		return fmt.Errorf("the high watermark is %d, the log end %d and the next offset %d", high, end, sh.next)
+	}
+	for _, a := range sh.waiting {
+		if a.LastOffset < high {
+			return fmt.Errorf("the append at offset %d still waits for the high watermark, or behind offset %d", a.LastOffset, high)
+		}
+		high = a.LastOffset
+	}
+	return nil
+}
+
+func (sh *Shard) checkSegments() error {
+	list := sh.list.Load().segments
+	for i, s := range list {
+		switch {
+		case s.previous != nil:
+			return fmt.Errorf("%s keeps its predecessor in memory", s.path)
+		case i > 0 && (!list[i-1].sealed.Load() || list[i-1].base > s.base):
+			return fmt.Errorf("%s follows a segment that is active or begins later", s.path)
+		case s.unsynced && !slices.Contains(sh.unsynced, s):
+			return fmt.Errorf("%s is not queued for its fsync", s.path)
+		}
+	}
+	for i, s := range sh.unsynced {
+		if !s.unsynced || slices.Index(sh.unsynced, s) != i {
+			return fmt.Errorf("%s stays queued after its fsync", s.path)
+		}
+	}
+	return nil
+}
+
+func (sh *Shard) checkEpochs() error {
+	epochs := sh.epochsLocked().epochList
+	for i := 1; i < len(epochs); i++ {
+		if epochs[i-1].Epoch >= epochs[i].Epoch || epochs[i-1].Start >= epochs[i].Start {
+			return fmt.Errorf("the epochs %v do not increase", epochs)
+		}
+	}
+	if start := sh.logStart.Load(); len(epochs) > 0 && epochs[0].Start < start {
+		return fmt.Errorf("the epochs %v begin below the log start %d", epochs, start)
+	}
+	if known := sh.leaderEpoch.Load(); known < epochs.latest() {
+		return fmt.Errorf("the leader epoch %d is below the epochs %v", known, epochs)
+	}
+	return nil
+}
+
+func (t *producerTable) checkLinks() error {
+	var last *producerState
+	linked := 0
+	for p := t.head; p != nil; last, p = p, p.next {
+		if linked++; p.prev != last || t.byID[p.id] != p {
+			return fmt.Errorf("producer %d is linked wrongly", p.id)
+		}
+	}
+	if linked != len(t.byID) || t.tail != last {
+		return fmt.Errorf("%d of %d producers can expire", linked, len(t.byID))
+	}
+	return nil
+}
+
+func (t *transactionTable) checkOrder() error {
+	for _, x := range t.open {
+		if first, ok := t.firstOf[x.producer]; !ok || first != x.first {
+			return fmt.Errorf("the transaction at offset %d cannot be found by its producer", x.first)
+		}
+	}
+	byFirst := func(a, b transaction) int { return cmp.Compare(a.first, b.first) }
+	byMarker := func(a, b transaction) int { return cmp.Compare(a.marker, b.marker) }
+	if len(t.firstOf) != len(t.open) || !slices.IsSortedFunc(t.open, byFirst) || !slices.IsSortedFunc(slices.Concat(t.ended, t.ending), byMarker) {
+		return errors.New("its transactions are out of order")
+	}
+	return nil
+}

@@ -1,0 +1,5 @@
+//go:build !invariants
+
+package engine
+
+func (*Shard) checkInvariantsLocked() {}

@@ -1,0 +1,89 @@
+//go:build sim
+
+package scenario
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/diskio/disktest"
+	"millrace/internal/hotpath"
+	bt "millrace/test/brokertest"
+	"millrace/test/lab"
+)
+
+// The seeds' clients stay far below every budget, so they cannot tell whether a request is charged for what it holds.
+
+func (s *simulation) wantCharged(n *bt.Node, what string, least, most float64) {
+	s.T.Helper()
+	if got := n.Metric(s.T, "millrace_net_inflight_bytes"); got < least || got > most {
+		s.T.Errorf("%s is charged %v bytes, want %v to %v", what, got, least, most)
+	}
+}
+
+func TestWideFetchIsChargedForItsPartitions(t *testing.T) {
+	const partitions = 800
+	simulate(t, nodes(1), func(s *simulation) {
+		n := s.Nodes[0]
+		n.Thresholds = hotpath.Defaults()
+		n.Thresholds.WideRequest = partitions / 2
+		s.StartAlone()
+		w, from := lab.WireClient{T: s.T, Node: n, Topic: n.NewTopic(s.T, partitions, nil)}, make([]bt.FetchFrom, partitions)
+		for p := range from {
+			from[p].Partition = int32(p)
+		}
+		w.Commit()
+		released := make(chan struct{})
+		s.Check(n.Disk().Evict(segmentsOf(n)[0]))
+		n.Disk().Inject(disktest.Fault{Kind: disktest.KindRead, Path: ".msg", Until: released})
+		receive := w.Begin(bt.FetchRequest(bt.Pick[int16](4, 12, 16), 1000, w.Topic, from...))
+		time.Sleep(100 * time.Millisecond) // It waits for the disk now.
+		s.wantCharged(n, "a Fetch that is being planned", 200*partitions, 2000*partitions)
+		close(released)
+		receive()
+		time.Sleep(time.Second) // The response is released after it was sent.
+		s.wantCharged(n, "an answered Fetch", 0, 0)
+	})
+}
+
+func TestProduceThatAwaitsFollowersIsChargedForItsPartitionsOnly(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		leader := s.Nodes[0]
+		w := lab.WireClient{T: s.T, Node: leader, Topic: s.NewPartition(leader).Topic}
+		thaw := hang(s.Nodes[1], ".msg")
+		receive := w.Begin(w.ProduceRequest(-1, bt.BatchOf(strings.Repeat("v", 900_000))))
+		time.Sleep(500 * time.Millisecond) // The leader has written the record now.
+		s.wantCharged(leader, "a Produce that awaits a follower", 100, 10_000)
+		thaw()
+		lab.Sees(s.T, "its error code", "0", lab.ProducedPart(receive()).ErrorCode)
+	})
+}
+
+func TestColdFetchReadsLittleBeyondItsLimit(t *testing.T) {
+	const partitions, recordBytes = 64, 30_000
+	simulate(t, nodes(1), func(s *simulation) {
+		s.StartAlone()
+		n := s.Nodes[0]
+		topic, conn, from := n.NewTopic(s.T, partitions, nil), bt.Dial(s.T, n.Addr), make([]bt.FetchFrom, partitions)
+		for p := range from {
+			from[p].Partition = int32(p)
+			conn.MustProduce(topic, int32(p), bt.BatchOf(strings.Repeat("v", recordBytes)))
+		}
+		for _, path := range segmentsOf(n) {
+			s.Check(n.Disk().Evict(path))
+		}
+		read := map[string]bool{}
+		n.BeforeDiskOperation = func(k disktest.Kind, path string) {
+			if k == disktest.KindRead && strings.HasSuffix(path, ".msg") {
+				read[path] = true
+			}
+		}
+		req := bt.FetchRequest(12, 0, topic, from...)
+		req.MaxBytes = 4 * recordBytes
+		if got := len(conn.FetchParts(req)[2].RecordBatches); got < recordBytes || len(read) < 3 || len(read) > 8 {
+			s.T.Errorf("a Fetch for four records has read %d segments, and has %d bytes of the third", len(read), got)
+		}
+	})
+}
