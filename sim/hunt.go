@@ -1,14 +1,16 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
+
+	"millrace/sim/probe"
 )
 
-// huntMutants runs the seeds and scripted tests of CI against each mutant in turn, until one fails. Only runs that reach a mutant's
-// line are repeated, and those that have found other mutants go first.
+// huntMutants runs the seeds and scripted tests of CI once, with all mutants that are not found yet switched on together. A run that
+// fails is repeated with each of them alone, and only such a failure counts. So the survivors cost one batch, and not one each.
 func (r runner) huntMutants(ctx context.Context, template job, first, seeds uint64) error {
 	names, err := scriptedTests(r.root, ".")
 	if err != nil {
@@ -18,56 +20,66 @@ func (r runner) huntMutants(ctx context.Context, template job, first, seeds uint
 	for _, template.test = range names {
 		jobs = append(jobs, seeded(template, 1, 1)...)
 	}
-	fmt.Printf("%d runs without a mutant\n", len(jobs))
-	var sound []outcome
-	r.runAll(ctx, jobs, func(o outcome) bool {
-		if o.failure != "" {
-			reportFailure(o)
-		} else {
-			sound = append(sound, o)
-		}
-		return true
-	})
-	found := 0
-	for _, m := range r.mutants {
-		verdict, by := r.hunt(ctx, m, sound)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		fmt.Printf("%v\n       %s\n", m, verdict)
-		if by >= 0 {
-			found++
-			sound = slices.Concat(sound[by:by+1], sound[:by], sound[by+1:])
+	left, reached := slices.Clone(r.mutants), map[string]int{}
+	for len(jobs) > 0 && len(left) > 0 && ctx.Err() == nil {
+		passed := 0
+		r.runAll(ctx, withMutants(jobs, left), func(o outcome) bool {
+			if o.failure == "" {
+				passed++
+				for name := range o.Rules {
+					reached[name]++
+				}
+			}
+			return o.failure == ""
+		})
+		if jobs = jobs[passed:]; len(jobs) > 0 {
+			left, jobs = r.tryAlone(ctx, jobs[0], left), jobs[1:]
 		}
 	}
-	fmt.Printf("%d of %d mutants were found; judge the others, since a mutation may change nothing\n", found, len(r.mutants))
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	for _, m := range left {
+		fmt.Printf("%v\n       MISSED, though %d runs that passed have reached it\n", m, reached[m.name])
+	}
+	fmt.Printf("%d of %d mutants were found; judge the others, since a mutation may change nothing\n", len(r.mutants)-len(left), len(r.mutants))
 	return nil
 }
 
-// hunt returns what became of a mutant, and the index of the run that has found it, or -1.
-func (r runner) hunt(ctx context.Context, m mutant, sound []outcome) (verdict string, by int) {
-	var jobs []job
-	var indexes []int
-	for i, o := range sound {
-		if o.Rules[m.name] > 0 {
-			o.off = m.name
-			jobs, indexes = append(jobs, o.job), append(indexes, i)
+// tryAlone repeats a job with each mutant whose line it reaches, reports those that make it fail, and returns the others.
+func (r runner) tryAlone(ctx context.Context, j job, mutants []mutant) (left []mutant) {
+	var alone []job
+	r.runAll(ctx, []job{j}, func(sound outcome) bool {
+		if sound.failure != "" {
+			reportFailure(sound)
+			return false
 		}
-	}
-	if jobs == nil {
-		return "MISSED: no run reaches it", -1
-	}
-	ran, changed := 0, 0
-	by = -1
-	r.runAll(ctx, jobs, func(o outcome) bool {
-		i := indexes[ran]
-		ran++
-		if o.failure != "" {
-			verdict, by = fmt.Sprintf("found by %s seed %d, run %d: %s", o.test, o.seed, ran, o.symptom()), i
-		} else if o.Trace != sound[i].Trace {
-			changed++
+		for _, m := range mutants {
+			if sound.Rules[m.name] > 0 {
+				alone = append(alone, withMutants([]job{j}, []mutant{m})...)
+			}
 		}
-		return by < 0
+		return true
 	})
-	return cmp.Or(verdict, fmt.Sprintf("MISSED in %d runs, of which it changed the course of %d", ran, changed)), by
+	left = slices.Clone(mutants)
+	r.runAll(ctx, alone, func(o outcome) bool {
+		if at := slices.IndexFunc(left, func(m mutant) bool { return m.name == o.off }); o.failure != "" {
+			fmt.Printf("%v\n       found by %s seed %d: %s\n", left[at], o.test, o.seed, o.symptom())
+			left = slices.Delete(left, at, at+1)
+		}
+		return true
+	})
+	return left
+}
+
+func withMutants(jobs []job, mutants []mutant) []job {
+	var names []string
+	for _, m := range mutants {
+		names = append(names, m.name)
+	}
+	jobs = slices.Clone(jobs)
+	for i := range jobs {
+		jobs[i].off = strings.Join(names, probe.Separator)
+	}
+	return jobs
 }

@@ -1,14 +1,19 @@
-// Package probe counts how often rules of the broker take effect in a simulation, and switches one of them off. It also
+// Package probe counts how often rules of the broker take effect in a simulation, and switches some of them off. It also
 // counts the paths taken. The calls are not in the broker's source: sim/probes.go inserts them when the simulation is built.
 package probe
 
 import (
 	"maps"
 	"os"
+	"slices"
+	"strings"
 )
 
+// Separator stands between the names of the rules that are switched off.
+const Separator = "|"
+
 var (
-	off    = os.Getenv("MILLRACE_SIM_RULE_OFF")
+	off    = strings.Split(os.Getenv("MILLRACE_SIM_RULE_OFF"), Separator)
 	counts = map[string]int{}
 	paths  = map[string]int{}
 )
@@ -16,7 +21,7 @@ var (
 // Rule is called where the named rule makes a difference, and reports whether it is switched on.
 func Rule(name string) bool {
 	counts[name]++
-	return name != off
+	return !slices.Contains(off, name)
 }
 
 // Counts returns how often each rule has made a difference.
