@@ -17,7 +17,11 @@ BENCHTIME  ?= 1s
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.1
 HOT        := ./perf/... ./diskio/... ./netio/... ./engine/... ./kafka/...
 CLUSTERTEST := ./test/cluster
-UNCLUSTERED = $$($(GO) list ./... | grep -v '/test/cluster$$')
+# $(call packages,A,B) lists the packages whose source matches A, and whose name does not match B.
+packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' ./... | \
+	while read -r name dir; do grep -qE '$(1)' "$$dir"/*.go && echo "$$name"; done | grep -Ev '$(2)')
+# With its default GOGC the compiler takes a tenth longer. The programs that it builds do not get this setting.
+export GOFLAGS += '-toolexec=env GOGC=400'
 # What bench-check compares with (HEAD where the tree has changes, else the commit before), and in which packages;
 # recovering and opening 10,000 shards take long and are S3's affair.
 BASE       ?=
@@ -62,7 +66,7 @@ Every change
   lint                   gofmt, vet, staticcheck, import rules and scripts
 
 Also in CI
-  test-long              all Go tests but the clusters', with invariants
+  test-long              the long tests but the clusters', with invariants
   test-cluster           clusters of real processes
   sim                    whole clusters on virtual time; ARGS=-help
   test-model-rules       the model of replication, which must fail without each rule
@@ -128,9 +132,11 @@ help:
 test:
 	CGO_ENABLED=0 $(GO) test -short -vet=off -p 4 -timeout 30m ./...
 
-# Every Go test but those of test-cluster at full length, with the costly checks that the tag turns on.
+# The packages that have long tests or open a store, at full length, with the costly checks of the engine and of Pebble that the tag
+# turns on. The others would only repeat what `make test` has run.
+LONG := testing\.Short|\.Long\b|millrace/(diskio/lsm|engine/indexstore|test/brokertest)"
 test-long:
-	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants $(UNCLUSTERED)
+	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants $(call packages,$(LONG),/test/cluster$$)
 
 # Clusters of real processes. These tests mostly wait for timeouts, hence several at once.
 test-cluster:
@@ -152,15 +158,15 @@ test-paho: build
 test-backends:
 	CGO_ENABLED=0 .ci/test-backends $(ARGS)
 
-# These packages drive a broker in another process. The detector sees it only where that program is built with it. The root
-# package only reads source files.
-BLACKBOX := ^millrace/test/
+# Only packages with goroutines or locks can race in their own tests. Those below test/ drive a broker in another process, which the
+# detector sees only where that program is built with it.
+CONCURRENT := \b(sync|atomic)\.|\bchan\b|^\s*go [a-z]
 # These cluster tests, and those of security and MQTT, run against a broker built with the detector and invariants.
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 # ARGS=-short leaves out the long tests, as CI does. The detector otherwise sleeps for a second whenever a process exits.
 race: export GORACE = atexit_sleep_ms=0
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race $(ARGS) $$($(GO) list ./... | grep -Ev '$(BLACKBOX)|^millrace$$')
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race $(ARGS) $(call packages,$(CONCURRENT),^millrace/test/)
 	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
@@ -172,15 +178,15 @@ race:
 	@! cat bin/race.* 2>/dev/null
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
 
-# With the tag sim, test/brokertest imports these packages, so their own tests cannot be built with it.
-UNSIMULATED := /cmd/(broker|cli)$$
+# The packages that have files for the tags invariants and sim.
+TAGGED := ./engine ./internal/sys ./test/brokertest ./sim/scenario
 lint: export CGO_ENABLED = 0
 lint:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
-	$(GO) vet -tags invariants,sim $$($(GO) list ./... | grep -Ev '$(UNSIMULATED)')
-	$(GO) run $(STATICCHECK) ./...
-	$(GO) run $(STATICCHECK) -tags invariants,sim ./internal/sys ./test/brokertest ./sim/scenario
+	$(GO) vet -tags invariants,sim $(TAGGED)
+	GOGC=200 $(GO) run $(STATICCHECK) ./...
+	GOGC=200 $(GO) run $(STATICCHECK) -tags invariants,sim $(TAGGED)
 	$(GO) test -run '^TestTidy' .
 	.ci/lint-scripts
 

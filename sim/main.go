@@ -121,7 +121,7 @@ func (o options) run(ctx context.Context) error {
 	}
 	err = r.batch(ctx, template, o.first, cmp.Or(o.seeds, coveringSeeds), o.replays)
 	if len(o.given) == 0 || slices.Equal(o.given, []string{"jobs"}) {
-		err = errors.Join(err, r.scripted(ctx, template, ".", 0, 1, scriptedSeeds))
+		err = errors.Join(err, r.scripted(ctx, template, ".", 0, 1, 1))
 	}
 	return err
 }

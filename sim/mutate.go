@@ -39,6 +39,9 @@ func (m mutant) String() string {
 // notMutated matches code that only reports or asserts, and the probes.
 var notMutated = regexp.MustCompile(`(?i)metrics|logger|\.log\.(info|warn|error|debug)|invariant|panic\(|assert|simprobe|\n`)
 
+// probeBody matches the body of an if statement that only counts a path.
+var probeBody = regexp.MustCompile(`^{ simprobe\.Path\("[^"]*"\) }$`)
+
 // swapped maps an operator to the one that a slip makes of it.
 var swapped = map[token.Token]token.Token{
 	token.LSS: token.LEQ, token.LEQ: token.LSS, token.GTR: token.GEQ, token.GEQ: token.GTR, token.EQL: token.NEQ, token.NEQ: token.EQL,
@@ -100,7 +103,9 @@ func (s source) mutants() (lines [][]mutant) {
 		for _, n := range list {
 			switch n := n.(type) {
 			case *ast.IfStmt:
-				mutate(n.Cond, condition, append(s.slips(n.Cond), "false"))
+				if !probeBody.MatchString(s.between(n.Body.Pos(), n.End())) {
+					mutate(n.Cond, condition, append(s.slips(n.Cond), "false"))
+				}
 			case *ast.ExprStmt, *ast.IncDecStmt:
 				mutate(n, statement, append(s.slips(n), ""))
 			case *ast.AssignStmt:

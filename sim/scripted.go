@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// scriptedSeeds is how many seeds each scripted test gets, unless -seeds is given.
+// scriptedSeeds is how many seeds -test gives each test, unless -seeds is given.
 const scriptedSeeds = 3
 
 var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -69,8 +69,8 @@ func (r runner) scripted(ctx context.Context, template job, pattern string, seed
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	fmt.Printf("%d scripted tests with %d seeds each: %.0f virtual seconds in %.1f CPU seconds\n",
-		len(names), seeds, virtual.Seconds(), cpu.Seconds())
+	fmt.Printf("%d runs of %d scripted tests: %.0f virtual seconds in %.1f CPU seconds\n",
+		len(jobs), len(names), virtual.Seconds(), cpu.Seconds())
 	if failed > 0 {
 		return fmt.Errorf("%d runs of scripted tests have failed", failed)
 	}
