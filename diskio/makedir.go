@@ -16,25 +16,23 @@ type Maker interface {
 	SyncDir(path string) error
 }
 
-// MakeDir creates a directory and its missing parents, and fsyncs the parent of each one that it created. Otherwise a power cut
-// could lose the directory entry, and with it data that was acknowledged later. It blocks.
+// MakeDir creates a directory and its missing parents, and makes their entries durable. Otherwise a power cut could lose the
+// directory, and with it data that was acknowledged later. It blocks.
 func MakeDir(fsys Maker, dir string) error {
-	var parents []string // parents of the missing directories
-	for at := filepath.Clean(dir); filepath.Dir(at) != at; at = filepath.Dir(at) {
-		if _, err := fsys.Size(at); !errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-		parents = append(parents, filepath.Dir(at))
+	dir = filepath.Clean(dir)
+	parent := filepath.Dir(dir)
+	if _, err := fsys.Size(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		// An operator may have just made it, or a process that was killed before its fsync. The parent may be closed to this user.
+		_ = fsys.SyncDir(parent)
+		return fsys.MkdirAll(dir)
+	}
+	if err := MakeDir(fsys, parent); err != nil {
+		return err
 	}
 	if err := fsys.MkdirAll(dir); err != nil {
 		return err
 	}
-	for _, parent := range parents {
-		if err := fsys.SyncDir(parent); err != nil {
-			return err
-		}
-	}
-	return nil
+	return fsys.SyncDir(parent)
 }
 
 // MakeHostDir is MakeDir on the operating system's file system, for use before an FS is open.

@@ -1,0 +1,21 @@
+package disktest
+
+import (
+	"testing"
+
+	"millrace/diskio"
+)
+
+func TestMakeDirIsDurableAfterAnInterruptedAttempt(t *testing.T) {
+	const dir = "/var/lib/data"
+	for after := range int64(5) {
+		d := New(1)
+		d.Inject(Fault{Kind: KindSyncDir, After: after, Times: -1})
+		_ = diskio.MakeDir(d, dir)
+		d.ClearFaults()
+		noError(t, diskio.MakeDir(d, dir))
+		if _, err := d.Crash(CrashDrop).List(dir); err != nil {
+			t.Errorf("after %d fsyncs of the first attempt: %v", after, err)
+		}
+	}
+}
