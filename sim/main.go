@@ -45,7 +45,7 @@ func main() {
 	flag.StringVar(&o.rules, "rules", "", "switch the rules that match this `regexp` off in turn, and search -seeds seeds for a failure")
 	flag.StringVar(&o.off, "off", "", "switch this `rule` off")
 	flag.BoolVar(&o.cover, "cover", false, "print the share of the broker's statements that the seeds reach, and write a profile")
-	flag.IntVar(&o.mutants, "mutants", 0, "put so many random one-line bugs into the data path in turn, and search for a failure")
+	flag.IntVar(&o.mutants, "mutants", 0, "put so many random one-line bugs into the data path, and search for a failure")
 	flag.Uint64Var(&o.draw, "draw", 1, "seed from which the mutants are drawn")
 	flag.StringVar(&o.only, "only", "", "search only for the drawn mutants whose file and line match this `regexp`")
 	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds run at once; each takes up to 1 GB")
