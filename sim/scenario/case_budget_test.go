@@ -87,3 +87,20 @@ func TestColdFetchReadsLittleBeyondItsLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestReadersThatKeepUpAreServedFromTheCache(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		leader := s.Nodes[0]
+		p := s.NewPartition(leader)
+		w := lab.WireClient{T: s.T, Node: leader, Topic: p.Topic}
+		p.Values(leader) // From now on the leader caches for consumers too.
+		missed := s.sumOf(leader, "cache_miss_bytes_total", "")
+		for offset := int64(1); offset < 10; offset++ {
+			w.Commit()
+			lab.Sees(s.T, "the error code of a Fetch", "0", lab.FetchedPart(w.Begin(w.LongPoll(offset, ""))()).ErrorCode)
+		}
+		lab.Sees(s.T, "whether there were misses at first, and how many bytes since", "true 0",
+			missed > 0, s.sumOf(leader, "cache_miss_bytes_total", "")-missed)
+	})
+}
