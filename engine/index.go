@@ -4,6 +4,7 @@ import (
 	"math"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"millrace/engine/ondisk"
 )
@@ -17,7 +18,14 @@ type segmentIndex struct {
 	flushed int   // entries[:flushed] are in the index store
 	last    int64 // position of the newest entry, in memory or not
 	queued  bool  // queued at the indexer
+
+	pins atomic.Int32
 }
+
+// pin keeps the entries in memory until unpin. Without it, they could be unloaded before the index store has them, or before the
+// reader who has loaded them is done.
+func (x *segmentIndex) pin()   { x.pins.Add(1) }
+func (x *segmentIndex) unpin() { x.pins.Add(-1) }
 
 // reset empties the in-memory index. If complete is true, the index is being built from the segment's start; otherwise its
 // entries have yet to be loaded.
@@ -115,11 +123,11 @@ func (x *segmentIndex) loaded(entries []ondisk.IndexEntry, stored bool) {
 	x.entries, x.from = merged, ondisk.SegmentHeaderSize
 }
 
-// unload frees the in-memory entries if all of them are in the index store.
+// unload frees the in-memory entries if all of them are in the index store, and they are not pinned.
 func (x *segmentIndex) unload() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.flushed < len(x.entries) {
+	if x.flushed < len(x.entries) || x.pins.Load() > 0 {
 		return
 	}
 	x.entries, x.flushed, x.from = nil, 0, math.MaxInt64

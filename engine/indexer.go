@@ -62,6 +62,8 @@ func (x *indexer) flush() {
 	b := x.store.index.NewBatch()
 	count := 0
 	for _, s := range queue {
+		s.index.pin()
+		defer s.index.unpin()
 		x.entries = s.index.unflushed(x.entries[:0])
 		if s.removed.Load() || s.shard.deleted.Load() {
 			continue
@@ -79,7 +81,8 @@ func (x *indexer) flush() {
 	x.store.metrics.IndexEntries.Add(int64(count))
 }
 
-// loadIndex loads a segment's index from the index store, or rebuilds it by a scan if the store has no entries. It blocks.
+// loadIndex loads a segment's index from the index store, or rebuilds it by a scan if the store has no entries. The caller
+// has pinned the index. It blocks.
 func (s *segment) loadIndex() error {
 	if s.index.complete() {
 		return nil

@@ -201,6 +201,8 @@ func (r *Reader) indexFloor(w *walk, blocking bool) error {
 	if !blocking {
 		return ErrNeedsLoad
 	}
+	w.segment.index.pin()
+	defer w.segment.index.unpin()
 	if err := w.segment.loadIndex(); err != nil {
 		return err
 	}

@@ -73,6 +73,8 @@ func (s *segment) surveyFrom(file io.ReaderAt, offset int64) *ondisk.Survey {
 	scan := &ondisk.Survey{File: file, Identity: sh.identity, Position: ondisk.SegmentHeaderSize, Size: s.published.Load(),
 		Next: s.base, End: s.next.Load()}
 	sh.mu.Unlock()
+	s.index.pin()
+	defer s.index.unpin()
 	if offset <= s.base || s.loadIndex() != nil {
 		return scan
 	}

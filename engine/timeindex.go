@@ -103,6 +103,8 @@ func (s *segment) search(t *timeSearch) error {
 		return err
 	}
 	defer h.release()
+	s.index.pin()
+	defer s.index.unpin()
 	if err := s.loadIndex(); err != nil {
 		return err
 	}
