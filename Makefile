@@ -66,7 +66,7 @@ Every change
   lint                   gofmt, vet, staticcheck, import rules and scripts
 
 Also in CI
-  test-long              the long tests but the clusters', with invariants
+  test-long              the long tests but the clusters', and the stores with invariants
   test-cluster           clusters of real processes
   sim                    whole clusters on virtual time; ARGS=-help
   test-model-rules       the model of replication, which must fail without each rule
@@ -132,11 +132,11 @@ help:
 test:
 	CGO_ENABLED=0 $(GO) test -short -vet=off -p 4 -timeout 30m ./...
 
-# The packages that have long tests or open a store, at full length, with the costly checks of the engine and of Pebble that the tag
-# turns on. The others would only repeat what `make test` has run.
-LONG := testing\.Short|\.Long\b|millrace/(diskio/lsm|engine/indexstore|test/brokertest)"
+# The packages that have long tests, at full length; the others would only repeat `make test`. Then the stores, with the costly checks of
+# the engine and of Pebble that the tag turns on. Whole brokers have those checks in `make sim`.
 test-long:
-	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants $(call packages,$(LONG),/test/cluster$$)
+	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m $(call packages,testing\.Short|\.Long\b,/test/cluster$$)
+	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants ./engine ./engine/indexstore ./meta
 
 # Clusters of real processes. These tests mostly wait for timeouts, hence several at once.
 test-cluster:
@@ -161,13 +161,14 @@ test-backends:
 # Only packages with goroutines or locks can race in their own tests. Those below test/ drive a broker in another process, which the
 # detector sees only where that program is built with it.
 CONCURRENT := \b(sync|atomic)\.|\bchan\b|^\s*go [a-z]
-# These cluster tests, and those of security and MQTT, run against a broker built with the detector and invariants.
+# These cluster tests, and those of security and MQTT, run against a broker built with the detector, which also turns on
+# Pebble's invariants.
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 # ARGS=-short leaves out the long tests, as CI does. The detector otherwise sleeps for a second whenever a process exits.
 race: export GORACE = atexit_sleep_ms=0
 race:
 	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race $(ARGS) $(call packages,$(CONCURRENT),^millrace/test/)
-	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
+	CGO_ENABLED=1 $(GO) build -race -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -short ./test/access ./test/mqtt
