@@ -207,6 +207,33 @@ func TestJournalUnderDiskErrors(t *testing.T) {
 	}
 }
 
+// The first append of a write fits into the active segment, and the second needs one that cannot be made.
+func TestV83JournalGoesOnAfterAWriteThatFailedInPart(t *testing.T) {
+	r := newJournalRig(t, 1, 0)
+	for r.at(0).active.tail < 180<<10 {
+		if err := r.round(10_000); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.disk.Inject(disktest.Fault{Kind: disktest.KindCreate, Path: ".msg", Err: syscall.ENOSPC})
+	sh, small, large := r.at(0), batchOf(1, 100, -1), batchOf(1, 30_000, -2)
+	sh.mu.Lock()
+	sh.queued = true // hold the writer back, so that both go in one write
+	sh.mu.Unlock()
+	for _, b := range []*testBatch{small, large} {
+		if err := sh.Submit(appendOf(b), b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sh.release()
+	if done := r.sink.wait(t, 2); (done[0].Err == nil) == (done[1].Err == nil) {
+		t.Fatalf("one append should fail: %v, %v", done[0].Err, done[1].Err)
+	}
+	r.values[0] = append(r.values[0], small.values[0])
+	r.rounds(3)
+	r.crash(disktest.CrashDrop)
+}
+
 func TestJournalOnAFullDisk(t *testing.T) {
 	r := newJournalRig(t, 1, 0)
 	r.rounds(20)

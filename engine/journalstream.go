@@ -60,7 +60,7 @@ func (j *journalStream) appendLocked(chunks []*chunk) error {
 	s, f := j.set.store, j.file
 	from, end := f.end-int64(len(f.tail)), f.end
 	for _, c := range chunks {
-		end += journal.HeaderSize + c.bytes
+		end += journal.HeaderSize + c.parts[0].end - c.parts[0].position // c.bytes also counts the appends that have failed.
 	}
 	to := (end + diskio.BlockBytes - 1) &^ (diskio.BlockBytes - 1)
 	if step := min(max(f.size, journalStepMin), journalStepMax); to > f.size && to-from < step/2 {

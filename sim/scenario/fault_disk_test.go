@@ -62,7 +62,7 @@ func (s *simulation) diskFaults() []fault {
 func hang(n *bt.Node, text string) (release func()) {
 	released := make(chan struct{})
 	n.BeforeDiskOperation = func(_ disktest.Kind, path string) {
-		if strings.Contains(path, text) {
+		if strings.Contains(path, text) && path != volumeStat {
 			<-released
 		}
 	}

@@ -45,7 +45,7 @@ func (s *simulation) throttleLinks(n *bt.Node) (end func()) {
 func delayData(n *bt.Node, delay time.Duration) (end func()) {
 	ended := make(chan struct{})
 	n.BeforeDiskOperation = func(_ disktest.Kind, path string) {
-		if !strings.Contains(path, "/meta") && path != n.DataDir { // A Raft snapshot fsyncs that directory.
+		if !strings.Contains(path, "/meta") && path != n.DataDir && path != volumeStat { // A Raft snapshot fsyncs that directory.
 			select {
 			case <-ended:
 			case <-time.After(delay):
