@@ -124,7 +124,7 @@ func (s *simulation) rotReplicas(id model.ShardID, nodes []*bt.Node) {
 			if len(logs) < 2 || logs[n] == nil {
 				continue
 			}
-			a := bt.Pick(logs[n]...)
+			a := withGaps(logs[n], bt.Pick(logs[n]...))
 			// Empty appends and neighbours are left out, since damage there reaches further than one replica's append.
 			near := func(b storedAppend) bool { return a.Base <= b.End && b.Base <= a.End }
 			if a.End <= shared && a.Header.RecordCount > 0 && !slices.ContainsFunc(taken, near) {
@@ -133,6 +133,19 @@ func (s *simulation) rotReplicas(id model.ShardID, nodes []*bt.Node) {
 			}
 		}
 	}
+}
+
+// withGaps adds to an append's offsets those that compaction has removed around it. Once its header is damaged, a replica cannot tell
+// that they are empty.
+func withGaps(log []storedAppend, a storedAppend) storedAppend {
+	i := slices.IndexFunc(log, func(b storedAppend) bool { return b.path == a.path && b.From == a.From })
+	if i > 0 {
+		a.Base = min(a.Base, log[i-1].End)
+	}
+	if i+1 < len(log) {
+		a.End = max(a.End, log[i+1].Base)
+	}
+	return a
 }
 
 // rotFreshAppends damages what a node has just written, while the disks of the others keep them from fetching it.
