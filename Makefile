@@ -136,7 +136,7 @@ test:
 # the engine and of Pebble that the tag turns on. Whole brokers have those checks in `make sim`.
 test-long:
 	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m $(call packages,testing\.Short|\.Long\b,/test/cluster$$)
-	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants ./engine ./engine/indexstore ./meta
+	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants ./engine ./meta
 
 # Clusters of real processes. These tests mostly wait for timeouts, hence several at once.
 test-cluster:
