@@ -17,7 +17,7 @@ func TestSegmentRollsAtItsAgeAndNotBefore(t *testing.T) {
 		n := s.Nodes[0]
 		w := lab.WireClient{T: s.T, Node: n, Topic: n.NewTopic(s.T, 1, map[string]string{"segment.ms": "20000"})}
 		segmentsAfter := func(seconds time.Duration) int {
-			time.Sleep(seconds * time.Second)
+			time.Sleep(seconds * time.Second) // The segment ages on virtual time.
 			w.Commit()
 			return len(segmentsOf(n))
 		}
