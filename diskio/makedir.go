@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"syscall"
 
 	"millrace/internal/sys"
 )
@@ -23,7 +24,9 @@ func MakeDir(fsys Maker, dir string) error {
 	parent := filepath.Dir(dir)
 	if _, err := fsys.Size(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
 		// An operator may have just made it, or a process that was killed before its fsync. The parent may be closed to this user.
-		_ = fsys.SyncDir(parent)
+		if err := fsys.SyncDir(parent); errors.Is(err, syscall.EIO) {
+			return err
+		}
 		return fsys.MkdirAll(dir)
 	}
 	if err := MakeDir(fsys, parent); err != nil {

@@ -76,7 +76,8 @@ var rules = append([]rule{
 
 	// The journal.
 	{"a withdrawn segment is superseded", aim{"log", "failed disk|full disk"}, "engine/roll.go", "previous.mustRoll = true", skipped},
-	{"a directory that exists is made durable", aim{"log", "wipe|^kill"}, "diskio/makedir.go", "_ = fsys.SyncDir(parent)", skipped},
+	{"a directory that exists is made durable", aim{"log", "wipe|^kill"}, "diskio/makedir.go",
+		"if err := fsys.SyncDir(parent); errors.Is(err, syscall.EIO) {\n\t\t\treturn err\n\t\t}", skipped},
 	{"the journal is replayed", logPower, "engine/journal/replay.go", "c.copyExtents(f, c.extents[s])",
 		"func() error { if !%[2]s { return nil }; return %[1]s }()"},
 	{"the journal is fsynced", logPower, "engine/journalstream.go", "err = f.Sync()", skipped},

@@ -1,6 +1,7 @@
 package disktest
 
 import (
+	"syscall"
 	"testing"
 
 	"millrace/diskio"
@@ -18,4 +19,13 @@ func TestMakeDirIsDurableAfterAnInterruptedAttempt(t *testing.T) {
 			t.Errorf("after %d fsyncs of the first attempt: %v", after, err)
 		}
 	}
+}
+
+func TestMakeDirReportsAFailedFsyncOfAnExistingDirectory(t *testing.T) {
+	d := New(1)
+	noError(t, d.MkdirAll("/data"))
+	d.Inject(Fault{Kind: KindSyncDir, Err: syscall.EACCES})
+	noError(t, diskio.MakeDir(d, "/data"))
+	d.Inject(Fault{Kind: KindSyncDir})
+	wantError(t, diskio.MakeDir(d, "/data"), syscall.EIO)
 }
