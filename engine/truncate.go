@@ -138,6 +138,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	}
 	// A checkpoint in flight holds changes that the cut's own checkpoint would miss.
 	sh.store.checkpointer.checkpoints.Lock()
+	sh.store.indexer.flush() // Recovery scans nothing below the cut's checkpoint either.
 	sh.mu.Lock()
 	s.recorded.Store(false)
 	s.sealed.Store(true)
