@@ -18,6 +18,7 @@ type segmentIndex struct {
 	flushed int   // entries[:flushed] are in the index store
 	last    int64 // position of the newest entry, in memory or not
 	queued  bool  // queued at the indexer
+	purges  bool  // what the index store has under the segment's name must go before entries are stored
 
 	pins atomic.Int32
 }
@@ -54,6 +55,16 @@ func (x *segmentIndex) add(e ondisk.IndexEntry) (queue bool) {
 	x.last = e.Position
 	queue = !x.queued
 	x.queued = true
+	return queue
+}
+
+// purge has the indexer delete the segment's stored entries. They may be those of an earlier segment with the same number, which a
+// power cut has lost. It reports whether the caller must queue the segment at the indexer.
+func (x *segmentIndex) purge() (queue bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	queue = !x.queued
+	x.purges, x.queued = true, true
 	return queue
 }
 
@@ -127,7 +138,7 @@ func (x *segmentIndex) loaded(entries []ondisk.IndexEntry, stored bool) {
 func (x *segmentIndex) unload() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.flushed < len(x.entries) || x.pins.Load() > 0 {
+	if x.flushed < len(x.entries) || x.purges || x.pins.Load() > 0 {
 		return
 	}
 	x.entries, x.flushed, x.from = nil, 0, math.MaxInt64
@@ -143,13 +154,13 @@ func (x *segmentIndex) truncate(position int64) {
 }
 
 // unflushed appends to dst the entries that are not in the index store yet, and marks them as flushed.
-func (x *segmentIndex) unflushed(dst []ondisk.IndexEntry) []ondisk.IndexEntry {
+func (x *segmentIndex) unflushed(dst []ondisk.IndexEntry) (_ []ondisk.IndexEntry, purges bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	dst = append(dst, x.entries[x.flushed:]...)
 	x.flushed = len(x.entries)
-	x.queued = false
-	return dst
+	purges, x.purges, x.queued = x.purges, false, false
+	return dst, purges
 }
 
 // replace installs the entries of a scan that covered the segment up to the position scanned. Entries that were added in the
@@ -163,7 +174,7 @@ func (x *segmentIndex) replace(scan *segmentIndex, scanned, written int64) {
 			merged = append(merged, e)
 		}
 	}
-	x.entries, x.from, x.flushed, x.queued = merged, ondisk.SegmentHeaderSize, 0, true
+	x.entries, x.from, x.flushed, x.queued, x.purges = merged, ondisk.SegmentHeaderSize, 0, true, true
 	x.last = ondisk.SegmentHeaderSize
 	if n := len(merged); n > 0 {
 		x.last = merged[n-1].Position

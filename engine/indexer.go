@@ -64,9 +64,13 @@ func (x *indexer) flush() {
 	for _, s := range queue {
 		s.index.pin()
 		defer s.index.unpin()
-		x.entries = s.index.unflushed(x.entries[:0])
+		var purges bool
+		x.entries, purges = s.index.unflushed(x.entries[:0])
 		if s.removed.Load() || s.shard.deleted.Load() {
 			continue
+		}
+		if purges {
+			b.DeleteIndex(s.id(), 0)
 		}
 		for i := range x.entries {
 			b.SetIndexEntry(s.id(), &x.entries[i])

@@ -107,6 +107,10 @@ func (s *segment) retentionTime() int64 {
 // noteAppend adds the stored append b to the in-memory index and the largest timestamp. It reports whether the segment
 // has to be queued for the indexer.
 func (s *segment) noteAppend(e *entry, b []byte, position int64) (queue bool) {
+	const firstEntry = ondisk.SegmentHeaderSize + ondisk.IndexStride // No entry points below it.
+	if position <= firstEntry && position+int64(len(b)) > firstEntry {
+		queue = s.index.purge()
+	}
 	first := ondisk.IndexEntry{Offset: e.base, Position: position, MaxBefore: s.maxTimestamp.Load()}
 	ondisk.IndexCandidates(first, b, e.maxTimestamp, func(at ondisk.IndexEntry) { queue = s.index.add(at) || queue })
 	s.noteTimestamp(e.maxTimestamp, e.base)
