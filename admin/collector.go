@@ -190,6 +190,9 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 	c.counter("engine_stalled_writes_total",
 		"Plain writes that took over 5 ms, so that another goroutine took over the partitions waiting behind them.", &m.StalledWrites)
 	c.counter("engine_writeback_bytes_total", "Bytes whose writeback the broker started before the kernel would have.", &m.WritebackBytes)
+	c.gauge("engine_disk_bytes_per_second", "The speed that writeback and reads from disk have lately reached.", &m.DiskSpeed)
+	c.value("engine_disk_wait_seconds_total", "Time for which reads from disk and background work have waited for their turn.",
+		prometheus.CounterValue, 1e-9, &m.DiskWaitNanos)
 	c.counter("engine_write_errors_total", "Segment writes that failed.", &m.WriteErrors)
 	c.histogram("engine_write_batch_bytes", "Bytes in one group of writes.", 1, &m.WriteBatchBytes)
 	c.histogram("engine_write_seconds", "Duration of one write.", microsecond, &m.WriteDuration)

@@ -112,7 +112,11 @@ func (f *file) WriteBack(pos, size int64, wait bool) error {
 		flags |= unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WAIT_AFTER
 	}
 	fd := f.fd.get()
-	if err := f.syncOnce(func() error { return unix.SyncFileRange(fd, pos, size, flags) }); err != nil {
+	err := f.syncOnce(func() error { return unix.SyncFileRange(fd, pos, size, flags) })
+	if (err == unix.ENOSYS || err == unix.EPERM) && unix.SyncFileRange(fd, 0, 0, 0) == err {
+		return nil // A sandbox refuses even the call that does nothing, so this was no error of the disk.
+	}
+	if err != nil {
 		return f.fail("write back", err)
 	}
 	return nil

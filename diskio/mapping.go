@@ -5,11 +5,16 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"sync/atomic"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
+
+// willNeedBytes is the most that one MADV_WILLNEED is certain to read. The kernel caps it at the device's read-ahead or request size,
+// and the rest would be faulted in page by page.
+const willNeedBytes = 128 << 10
 
 // mapping is a view of a file in the process's address space.
 //
@@ -156,7 +161,9 @@ func (m *mapping) loadPages(pos, end int64) error {
 	span := m.b[pos:min(end, int64(len(m.b)))]
 	// A reader that overtakes a prefetch streams too, or its single pages would break up the kernel's read-ahead.
 	if m.prefetches.Load() == 0 || !m.stream(pos, end) {
-		_ = unix.Madvise(span, unix.MADV_WILLNEED) // failure costs speed only
+		for step := range slices.Chunk(span, willNeedBytes) {
+			_ = unix.Madvise(step, unix.MADV_WILLNEED) // failure costs speed only
+		}
 	}
 	if !m.host.populate {
 		return m.readThrough(pos, end)

@@ -4,16 +4,15 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/iosched"
 	"millrace/engine/ondisk"
 )
-
-// checkpointBatch is how many shards share one commit to the index store.
-const checkpointBatch = 256
 
 // checkpointState tracks the changes to a shard since its last checkpoint.
 type checkpointState struct {
 	bytes   atomic.Int64 // bytes published since the last checkpoint
-	queued  atomic.Bool  // the shard is in the checkpointer's list
+	queued  atomic.Bool  // the shard is in the checkpointer's list of dirty shards
+	full    atomic.Bool  // and in that of full ones
 	version atomic.Int64 // version of the segment list; changed under the store's catalogue lock
 }
 
@@ -23,8 +22,8 @@ func (sh *Shard) noteChanged(bytes int64) {
 	if !sh.checkpoint.queued.Load() && !sh.checkpoint.queued.Swap(true) {
 		sh.store.checkpointer.changed(sh)
 	}
-	if most := sh.store.opts.CheckpointBytes; total >= most && total-bytes < most {
-		sh.store.checkpointer.kick()
+	if total >= sh.store.opts.CheckpointBytes && !sh.checkpoint.full.Load() && !sh.checkpoint.full.Swap(true) {
+		sh.store.checkpointer.filled(sh)
 	}
 }
 
@@ -106,7 +105,7 @@ func (c *captured) giveBack() {
 // checkpointAll fsyncs the shards' published bytes and then records their recovery points in the index store.
 func (k *checkpointer) checkpointAll(shards []*Shard) error {
 	for len(shards) > 0 {
-		n := min(len(shards), checkpointBatch)
+		n := min(len(shards), iosched.BatchMax)
 		if err := k.checkpointSome(shards[:n]); err != nil {
 			return err
 		}

@@ -3,26 +3,35 @@ package engine
 import (
 	"sync"
 	"time"
+
+	"millrace/engine/iosched"
+	"millrace/internal/fifo"
 )
 
 // checkpointer is the goroutine that bounds the work of recovery. A checkpoint has three stages: capture snapshots each
 // shard under its lock; one group commit fsyncs their segments; commit writes the snapshots to the index store. A snapshot
 // whose shard changed its list of segments in between is discarded and taken again later.
+//
+// It takes a few shards at a time and rests in between. That begins so early that each shard still meets its CheckpointInterval.
 type checkpointer struct {
 	store *Store
 	wake  chan struct{}
 	stop  chan struct{}
 
+	restUntil time.Time // Only shards that are overdue or full end the rest early.
+	retryAt   time.Time // after a failure
+
 	mu    sync.Mutex
-	dirty []dirtyShard // changed since their last checkpoint
+	dirty fifo.Queue[dirtyShard] // changed since their last checkpoint
+	full  fifo.Queue[*Shard]     // have reached CheckpointBytes
 
 	// checkpoints serializes checkpoints, so that an older one is never committed after a newer one.
 	checkpoints sync.Mutex
 }
 
 type dirtyShard struct {
-	shard *Shard
-	since time.Time
+	shard    *Shard
+	deadline time.Time
 }
 
 func newCheckpointer(s *Store) *checkpointer {
@@ -33,56 +42,112 @@ func (k *checkpointer) kick() {
 	signal(k.wake)
 }
 
-// changed queues a shard for a checkpoint.
+// changed queues a shard for a checkpoint within CheckpointInterval.
 func (k *checkpointer) changed(sh *Shard) {
 	k.mu.Lock()
-	k.dirty = append(k.dirty, dirtyShard{sh, time.Now()})
-	k.mu.Unlock()
-}
-
-func (k *checkpointer) run() {
-	o := &k.store.opts
-	tick := min(max(o.CheckpointInterval/8, 10*time.Millisecond), time.Second)
-	checkpoints := time.NewTicker(tick)
-	defer checkpoints.Stop()
-	for {
-		select {
-		case <-k.stop:
-			return
-		case <-k.wake:
-			k.syncEarly()
-			k.checkpointDue(time.Now())
-		case <-checkpoints.C:
-			k.checkpointDue(time.Now())
-		}
+	defer k.mu.Unlock()
+	k.dirty.Push(dirtyShard{sh, time.Now().Add(k.store.opts.CheckpointInterval)})
+	if k.dirty.Len() == 1 {
+		k.kick()
 	}
 }
 
-// checkpointDue checkpoints the shards that have reached CheckpointInterval or CheckpointBytes.
-func (k *checkpointer) checkpointDue(now time.Time) {
-	var due []*Shard
+// filled queues a shard for a checkpoint at once.
+func (k *checkpointer) filled(sh *Shard) {
 	k.mu.Lock()
-	kept := k.dirty[:0]
-	for _, d := range k.dirty {
-		if d.shard.checkpoint.bytes.Load() >= k.store.opts.CheckpointBytes || now.Sub(d.since) >= k.store.opts.CheckpointInterval {
-			d.shard.checkpoint.queued.Store(false)
-			due = append(due, d.shard)
-		} else {
-			kept = append(kept, d)
-		}
+	defer k.mu.Unlock()
+	k.full.Push(sh)
+	k.kick()
+}
+
+func (k *checkpointer) run() { runTimedRounds(k.wake, k.stop, k.round) }
+
+func (k *checkpointer) tick() time.Duration {
+	return min(max(k.store.opts.CheckpointInterval/8, 10*time.Millisecond), time.Second)
+}
+
+// round checkpoints one batch of shards, and returns the time until the next round.
+func (k *checkpointer) round(now time.Time) time.Duration {
+	k.syncEarly()
+	if now.Before(k.retryAt) {
+		return k.retryAt.Sub(now)
 	}
-	clear(k.dirty[len(kept):])
-	k.dirty = kept
-	k.mu.Unlock()
-	if len(due) == 0 {
-		return
+	if full := k.takeFull(); len(full) > 0 {
+		k.checkpoint(full)
 	}
-	if err := k.checkpointAll(due); err != nil {
-		k.store.log.Error("checkpoint failed", "shards", len(due), "err", err)
+	due, wait := k.takeDue(now)
+	if len(due) > 0 {
+		rest := k.store.io.step(len(due), func() { k.checkpoint(due) })
+		k.restUntil = time.Now().Add(rest)
+	}
+	return wait
+}
+
+func (k *checkpointer) checkpoint(shards []*Shard) {
+	if err := k.checkpointAll(shards); err != nil {
+		k.store.log.Error("checkpoint failed", "shards", len(shards), "err", err)
+		k.retryAt = time.Now().Add(k.tick())
 	}
 }
 
-// syncEarly fsyncs the oldest dirty files when they fill too much of the open-file cache, so that writers do not have to.
+func (k *checkpointer) takeFull() (full []*Shard) {
+	most := k.store.io.batch()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for k.full.Len() > 0 && len(full) < most {
+		sh := k.full.Take(0)
+		sh.checkpoint.full.Store(false)
+		if sh.checkpoint.bytes.Load() >= k.store.opts.CheckpointBytes { // It may have been queued again during its last checkpoint.
+			full = append(full, sh)
+		}
+	}
+	if k.full.Len() > 0 {
+		k.kick()
+	}
+	return full
+}
+
+// takeDue returns the next batch of shards that CheckpointInterval asks for, and the time until there may be another.
+func (k *checkpointer) takeDue(now time.Time) (due []*Shard, wait time.Duration) {
+	io, tick := k.store.io, k.tick()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.dirty.Len() == 0 {
+		return nil, time.Hour
+	}
+	most, left := io.batch(), k.dirty.All()[0].deadline.Sub(now)
+	if left <= 0 {
+		most = iosched.BatchMax
+	} else if now.Before(k.restUntil) {
+		return nil, min(k.restUntil.Sub(now), left)
+	}
+	lead := min(io.pacedDuration(k.dirty.Len())+2*tick, k.store.opts.CheckpointInterval/2)
+	if due = k.takeLocked(most, now.Add(lead)); len(due) == most {
+		return due, 0
+	}
+	return due, tick
+}
+
+// takeLocked removes up to most shards whose deadline is not after a time.
+func (k *checkpointer) takeLocked(most int, by time.Time) (due []*Shard) {
+	for len(due) < most && k.dirty.Len() > 0 && !k.dirty.All()[0].deadline.After(by) {
+		sh := k.dirty.Take(0).shard
+		sh.checkpoint.queued.Store(false)
+		due = append(due, sh)
+	}
+	return due
+}
+
+// checkpointDirty checkpoints all shards that have changed, without rests.
+func (k *checkpointer) checkpointDirty() error {
+	k.mu.Lock()
+	due := k.takeLocked(k.dirty.Len(), time.Now().Add(k.store.opts.CheckpointInterval))
+	k.mu.Unlock()
+	return k.checkpointAll(due)
+}
+
+// syncEarly fsyncs the oldest dirty files when they fill too much of the open-file cache. It is not paced, since writers are about
+// to wait for it.
 func (k *checkpointer) syncEarly() {
 	handles := &k.store.handles
 	if !handles.crowded.Swap(false) {

@@ -263,6 +263,7 @@ func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
 	if !c.usable() || sh.deleted.Load() || !sh.config.Load().CleanupCompact {
 		return errCleanStopped
 	}
+	c.store.GiveWay(bytes)
 	return c.throttle.wait(bytes)
 }
 

@@ -71,7 +71,8 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	job := &compact.Job{
 		Shard: sh.id, Dir: sh.dir, From: p.from, Now: p.now, DeleteRetention: config.DeleteRetention.Milliseconds(),
 		SegmentBytes: config.SegmentBytes, MemoryBytes: store.upkeep.Load().CleanMemoryBytes, ReserveBytes: store.opts.ReserveBytes,
-		Unfinished: fmt.Sprintf(".%x%s", time.Now().UnixNano(), ondisk.UnfinishedSuffix),
+		WindowBytes: 2 * store.io.piece.Load(),
+		Unfinished:  fmt.Sprintf(".%x%s", time.Now().UnixNano(), ondisk.UnfinishedSuffix),
 	}
 	for _, s := range p.segments {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})

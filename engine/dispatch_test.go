@@ -161,21 +161,6 @@ func TestWritersTakeOverFromAnEndedLoop(t *testing.T) {
 	wantValues(t, sh, 0, 3)
 }
 
-func TestWritebackStartsWhenDirtyPagesPileUp(t *testing.T) {
-	s := simStore(t, disktest.New(1), func(o *Options) { o.DirtyBytesMax = 4 << 20 })
-	all := openShards(s, 4)
-	for i, sh := range all {
-		if s.metrics.WritebackBytes.Load() != 0 {
-			t.Fatalf("writeback after %d MiB", i)
-		}
-		s.append(sh, batchOf(1, 1<<20, 1))
-	}
-	eventually(t, "writeback", func() bool { return s.metrics.WritebackBytes.Load() == 1<<20 })
-	if err := s.Close(); err != nil || s.metrics.DirtyBytes.Load() != 0 {
-		t.Errorf("closed with %d dirty bytes: %v", s.metrics.DirtyBytes.Load(), err)
-	}
-}
-
 func TestUnwatchLeavesOtherLoops(t *testing.T) {
 	var sh Shard
 	for _, loop := range []int{200, 0, 1, 64, 65, 129} {

@@ -41,7 +41,7 @@ func (e *expirer) run() {
 	}
 }
 
-// retain applies retention to all shards.
+// retain applies retention to all shards. It rests after each deletion, unless space is scarce or the next check is overdue.
 func (e *expirer) retain() {
 	if e.store.held() {
 		e.store.metrics.RetentionHeld.Add(1)
@@ -54,12 +54,18 @@ func (e *expirer) retain() {
 		e.store.metrics.RetentionHeld.Add(1)
 		e.store.log.Warn("clock jumped: time-based retention is paused", "looks", e.clock.hold)
 	}
+	deadline := time.Now().Add(max(e.store.opts.RetentionCheckInterval, e.store.opts.CheckpointInterval))
 	for _, sh := range e.store.all() {
 		if e.store.Failed() != nil || e.store.closing.Load() {
 			return
 		}
-		if err := sh.retain(e.store.clock.Earliest(now), byAge); err != nil {
-			e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
+		pause := e.store.io.step(0, func() {
+			if err := sh.retain(e.store.clock.Earliest(now), byAge); err != nil {
+				e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
+			}
+		})
+		if !e.store.space.scarce() && time.Now().Before(deadline) {
+			rest(e.stop, pause)
 		}
 	}
 }
@@ -68,7 +74,9 @@ func (e *expirer) retain() {
 func (e *expirer) reclaim() {
 	if e.store.metrics.SpaceLow.Load() != 0 {
 		// Only records below the high watermark can be deleted, and full replicas cannot raise it again after a crash.
-		e.store.checkpointer.checkpointDue(time.Now().Add(e.store.opts.CheckpointInterval))
+		if err := e.store.checkpointer.checkpointDirty(); err != nil {
+			e.store.log.Error("checkpoint failed", "err", err)
+		}
 	}
 	if e.store.held() {
 		return

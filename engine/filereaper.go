@@ -117,7 +117,10 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 		f.giveBack(s)
 	}
 	for i := 0; i < len(due) && !stopped(f.stop); i++ {
-		f.carryOut(&due[i])
+		if pause := f.store.io.step(0, func() { f.carryOut(&due[i]) }); pause > 0 && !f.store.space.scarce() {
+			rest(f.stop, pause)
+			f.store.handles.closeRetired()
+		}
 	}
 	if len(due) > 0 && f.store.space.scarce() {
 		f.store.space.check()

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -113,7 +114,7 @@ func (h *handle) close() error {
 		}
 	}
 	metrics.SegmentsOpen.Add(-1)
-	h.segment.forgetDirty()
+	h.segment.cleanUpTo(math.MaxInt64)
 	if err := h.file.Close(); err != nil && first == nil {
 		first = err
 	}

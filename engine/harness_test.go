@@ -171,6 +171,9 @@ func openTest(t testing.TB, o Options) *testStore {
 	t.Helper()
 	sink := newTestSink()
 	o.Sinks = []Sink{sink}
+	if virtualTime := time.Now().Year() == 2000; virtualTime {
+		o.Sinks[0] = struct{ Sink }{sink} // An event loop's poll would keep the clock from advancing.
+	}
 	s, err := Open(context.Background(), o)
 	if err != nil {
 		t.Fatal(err)

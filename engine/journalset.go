@@ -61,6 +61,11 @@ func (j *journalSet) pressed() bool {
 	return j.bytes() > j.bytesMax/2 || !j.store.space.ample.Load()
 }
 
+// hurried reports whether there is no time to rest between fsyncs.
+func (j *journalSet) hurried() bool {
+	return j.bytes() > j.bytesMax/4*3 || !j.store.space.ample.Load() || j.store.closing.Load()
+}
+
 func (j *journalSet) addSealed(f *journalFile) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -108,16 +113,30 @@ func (j *journalSet) oldest() *journalFile {
 	return j.sealed[0]
 }
 
-// retire removes a file once its segments are fsynced. A failed store keeps it for the next start.
-func (j *journalSet) retire(f *journalFile) error {
+// syncSegments fsyncs the segments that still depend on a file, a few at a time.
+func (j *journalSet) syncSegments(f *journalFile) (err error) {
 	s := j.store
 	var group syncGroup
 	for seg, end := range f.reach {
 		if seg.synced.Load() < end {
 			group.add(seg.shard)
 		}
+		if !j.hurried() && len(group.shards) >= s.io.batch() {
+			pause := s.io.step(len(group.shards), func() { err = group.sync(s) })
+			if err != nil {
+				return err
+			}
+			group.reset()
+			rest(j.stop, pause)
+		}
 	}
-	if err := group.sync(s); err != nil {
+	return group.sync(s)
+}
+
+// retire removes a file once its segments are fsynced. A failed store keeps it for the next start.
+func (j *journalSet) retire(f *journalFile) error {
+	s := j.store
+	if err := j.syncSegments(f); err != nil {
 		return err
 	}
 	if err := s.fs.Remove(filepath.Join(s.opts.Dir, f.id.MarkerName())); err != nil && !errors.Is(err, fs.ErrNotExist) {

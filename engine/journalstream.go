@@ -112,9 +112,7 @@ func (j *journalStream) writeDurablyLocked(b []byte, position int64) error {
 		err = f.Sync()
 	}
 	if err != nil {
-		s.metrics.SyncErrors.Add(1)
-		defer s.noteSyncFailed()
-		return s.fail(fmt.Errorf("sync %s: %w", f.Name(), err))
+		return s.failSync(fmt.Errorf("sync %s: %w", f.Name(), err))
 	}
 	path.Add(int64(len(b)))
 	s.metrics.Syncs.Add(1)

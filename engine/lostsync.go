@@ -14,6 +14,13 @@ import (
 // syncFailedName is the name of the marker file of a failed fsync.
 const syncFailedName = "sync.failed"
 
+// failSync stops all writes after a failed fsync, or a failed wait for writeback, and returns the error that later appends get.
+func (s *Store) failSync(err error) error {
+	s.metrics.SyncErrors.Add(1)
+	defer s.noteSyncFailed()
+	return s.fail(err)
+}
+
 // noteSyncFailed creates the marker file, unless the data directory has been moved or replaced.
 func (s *Store) noteSyncFailed() {
 	path := filepath.Join(s.opts.Dir, syncFailedName)

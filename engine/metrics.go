@@ -24,6 +24,8 @@ type Metrics struct {
 	StalledWrites     atomic.Int64 // ordinary writes so slow that a new goroutine took over the writer's queue
 	DirtyBytes        perf.Gauge   // gauge: estimated bytes written whose writeback or fsync has not begun
 	WritebackBytes    atomic.Int64 // bytes whose writeback was started early
+	DiskSpeed         atomic.Int64 // gauge: bytes per second that writeback and cold reads have lately reached
+	DiskWaitNanos     atomic.Int64 // how long cold reads and background work have waited for their turn at the disk
 	WriteErrors       atomic.Int64
 	WriteBatchBytes   Histogram    // bytes per batch of writes
 	WriteDuration     Histogram    // microseconds per write

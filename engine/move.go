@@ -11,6 +11,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/indexstore"
+	"millrace/engine/iosched"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -167,17 +168,29 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 		if err != nil {
 			return err
 		}
-		b := m.buffer[:chunk]
-		if _, err := h.file.ReadAt(b, at); err != nil {
-			return fmt.Errorf("read segment %s: %w: %w", s.path, ErrStorage, err)
-		}
-		if _, err := out.WriteAt(b, at); err != nil {
+		if err := m.copyChunk(h, out, at, m.buffer[:chunk]); err != nil {
 			return err
 		}
-		at += int64(len(b))
-		m.progress.Bytes.Add(int64(len(b)))
+		at += chunk
+		m.progress.Bytes.Add(chunk)
 	}
 	return out.Sync()
+}
+
+// copyChunk copies the bytes at a position through b. Until appends are blocked, it gives way to the producers of both disks.
+func (m *shardMove) copyChunk(from *handle, out diskio.File, at int64, b []byte) error {
+	yields := !m.progress.Swapping.Load()
+	if yields {
+		m.from.store.GiveWay(int64(len(b)))
+	}
+	if _, err := from.file.ReadAt(b, at); err != nil {
+		return fmt.Errorf("read segment %s: %w: %w", from.segment.path, ErrStorage, err)
+	}
+	if _, err := out.WriteAt(b, at); err != nil || !yields {
+		return err
+	}
+	defer m.to.io.end(m.to.io.begin(iosched.Background, int64(len(b))))
+	return out.WriteBack(at, int64(len(b)), true)
 }
 
 // pace waits until the rate allows more bytes to be copied, and returns how many, up to most.

@@ -82,7 +82,8 @@ type Options struct {
 	// GatherBytesMax limits the bytes waiting to be written or fsynced across all shards. Above it, Submit returns
 	// ErrBackpressure. Default 256 MiB.
 	GatherBytesMax int64
-	// DirtyBytesMax is the amount of dirty page cache at which the store starts writeback itself. Default 512 MiB.
+	// DirtyBytesMax is the amount of dirty page cache that writeback keeps the store below, or less on a slow disk. Default 512 MiB, or
+	// a sixteenth of the memory limit if that is less: the kernel begins its own writeback at about a tenth.
 	DirtyBytesMax int64
 	// ReserveBytes is the free space left for the index store and other users of the file system. Below it, appends are
 	// refused; see Store.Shortfall for what happens before. Default 16 MiB.
@@ -90,8 +91,8 @@ type Options struct {
 	// ProducersMax limits the number of producers that one shard tracks. Above it, the one that has been idle longest is
 	// evicted. Default 100,000.
 	ProducersMax int
-	// A shard is checkpointed once CheckpointBytes have been written since its last checkpoint, or CheckpointInterval after the
-	// first of those writes. Defaults 64 MiB and 1 minute.
+	// A shard is checkpointed once CheckpointBytes have been written since its last checkpoint, and within CheckpointInterval of
+	// the first of those writes. Defaults 64 MiB and 1 minute.
 	CheckpointBytes    int64
 	CheckpointInterval time.Duration
 	// ArchiveBlock is the number of completed transactions that a checkpoint moves to the index store together; default 512.
@@ -157,7 +158,9 @@ func (o *Options) EnsureDefaults() {
 	fill(&o.OpenSegmentsMax, openSegmentsLimit())
 	fill(&o.MappingsMax, o.OpenSegmentsMax)
 	fill(&o.GatherBytesMax, gatherBytesDefault)
-	fill(&o.DirtyBytesMax, dirtyBytesDefault)
+	if o.DirtyBytesMax == 0 {
+		o.DirtyBytesMax = min(dirtyBytesDefault, perf.MemoryBytes()/16)
+	}
 	fill(&o.ReserveBytes, reserveBytesDefault)
 	fill(&o.ProducersMax, producersMaxDefault)
 	fill(&o.JournalFileBytes, journalFileBytesDef)

@@ -6,6 +6,47 @@ const (
 	allocateMax = 32 << 20
 )
 
+// preallocator is the goroutines that reserve blocks for growing segments, off the append path.
+type preallocator struct {
+	queue chan *segment
+	stop  <-chan struct{}
+}
+
+func newPreallocator(stop <-chan struct{}) *preallocator {
+	return &preallocator{make(chan *segment, segmentQueueMax), stop}
+}
+
+// request queues a segment unless it is already queued. It does not block.
+func (p *preallocator) request(s *segment) {
+	if s.allocating.Swap(true) {
+		return
+	}
+	select {
+	case p.queue <- s:
+	default:
+		s.allocating.Store(false)
+	}
+}
+
+func (p *preallocator) run() {
+	for {
+		select {
+		case <-p.stop:
+			return
+		case s := <-p.queue:
+			p.serve(s)
+		}
+	}
+}
+
+func (p *preallocator) serve(s *segment) {
+	if h := s.acquire(); h != nil {
+		s.preallocate(h)
+		h.release()
+	}
+	s.allocating.Store(false)
+}
+
 // preallocationDue reports whether a segment that is written up to end has used half of its last preallocation step.
 func (s *segment) preallocationDue(end int64) bool {
 	allocated := s.allocated.Load()

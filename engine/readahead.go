@@ -67,7 +67,11 @@ func (r *readAhead) follow(sp *Span) {
 func (r *readAhead) run(h *handle) {
 	defer h.release()
 	for from, to := r.next(&h.ahead); from < to; from, to = r.next(&h.ahead) {
-		h.mapped(to).(diskio.Prefetcher).Prefetch(from, to)
+		m := h.mapped(to)
+		_ = h.segment.shard.store.io.loadInBackground(m, from, to, func(from, to int64) error {
+			m.(diskio.Prefetcher).Prefetch(from, to)
+			return nil // The reader reports errors.
+		})
 	}
 }
 

@@ -21,11 +21,16 @@ func (s *Stored) Len() int { return s.span.Len() }
 // Next returns the offset after the last leased append.
 func (s *Stored) Next() int64 { return s.tail.next }
 
+// Load brings cold bytes into the page cache, when it is their turn at the disk. Accessing the bytes reports any failure.
+func (s *Stored) Load() {
+	if !s.span.Resident() {
+		_ = s.span.Load()
+	}
+}
+
 // Bytes returns the mapped bytes, and blocks to load cold ones. Pass them to a system call or touch them under Guard.
 func (s *Stored) Bytes() []byte {
-	if !s.span.Resident() {
-		_ = s.span.Load() // This only reads ahead; accessing the bytes reports any failure.
-	}
+	s.Load()
 	return s.span.Bytes()
 }
 

@@ -185,9 +185,7 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	if s.preallocationDue(end) {
 		sh.store.preallocator.request(s)
 	}
-	if s.noteDirty(grown) {
-		sh.store.writeback.request(s)
-	}
+	s.noteDirty(grown)
 }
 
 // noteUnsynced remembers that the segment has bytes to be made durable.

@@ -242,6 +242,7 @@ type scrubReader struct {
 
 // ReadAt implements io.ReaderAt.
 func (r scrubReader) ReadAt(b []byte, position int64) (n int, err error) {
+	r.store.GiveWay(int64(len(b)))
 	began := time.Now()
 	// A direct read of dirty pages would force their writeback, and the writer would wait for that.
 	durable := int(min(max(r.segment.synced.Load()-position, 0), int64(len(b))))

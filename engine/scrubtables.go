@@ -83,6 +83,7 @@ type tableReader struct{ *scrubber }
 
 // ReadAt implements io.ReaderAt.
 func (r tableReader) ReadAt(b []byte, position int64) (int, error) {
+	r.store.GiveWay(int64(len(b)))
 	began := time.Now()
 	n, err := r.file.ReadAt(b, position)
 	r.store.metrics.ScrubbedBytes.Add(int64(n))

@@ -45,7 +45,8 @@ type segment struct {
 	writingBack atomic.Bool  // queued for writeback
 	handle      atomic.Pointer[handle]
 	pin         atomic.Int32 // unpinned, pinned or evicting
-	syncs       int          // fsyncs in progress; guarded by the store's syncEnded
+	syncs       int          // fsyncs and waits for writeback in progress; guarded by the store's syncEnded
+	syncers     int          // fsyncs in progress, and those that wait for syncs to fall to 0; guarded likewise
 	opening     sync.Mutex   // held while opening the file; never taken on an event loop
 	index       segmentIndex
 	committed   int64 // bytes known to be durable with the help of the journal; belongs to the group committer

@@ -51,8 +51,9 @@ type Store struct {
 	flushTimer   *flushTimer
 	fileReaper   *fileReaper
 	indexer      *indexer
-	preallocator *segmentJob
-	writeback    *segmentJob
+	io           *ioScheduler
+	preallocator *preallocator
+	writeback    *writeback
 	jobsStop     chan struct{}
 	checkpointer *checkpointer
 	expirer      *expirer
@@ -104,7 +105,7 @@ type loopEntry struct {
 	ring *ringWriter
 }
 
-// cpusPerHelper is how many CPUs share a goroutine for group commit, for writeback and for preallocation. These mostly
+// cpusPerHelper is how many CPUs share a goroutine for group commit, and one for preallocation. These mostly
 // wait for the disk, and a second committer on a small host only splits the batches.
 const cpusPerHelper = 4
 
@@ -166,7 +167,7 @@ func newStore(o Options, lock io.Closer) *Store {
 		s.committers = append(s.committers, newGroupCommitter(s))
 	}
 	s.flushTimer, s.fileReaper, s.indexer = newFlushTimer(s), newFileReaper(s), newIndexer(s)
-	s.preallocator, s.writeback = newPreallocator(s.jobsStop), newWriteback(s.jobsStop)
+	s.io, s.preallocator, s.writeback = newIOScheduler(s), newPreallocator(s.jobsStop), newWriteback(s)
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
 	s.scrubber = newScrubber(s)
@@ -177,6 +178,8 @@ func newStore(o Options, lock io.Closer) *Store {
 func (s *Store) start() {
 	for range s.committers {
 		s.helpers.Go(s.preallocator.run)
+	}
+	for range writebackWorkers {
 		s.helpers.Go(s.writeback.run)
 	}
 	for _, task := range s.backgroundTasks() {
@@ -190,8 +193,8 @@ type backgroundTask struct {
 	stop chan struct{}
 }
 
-// backgroundTasks lists the store's goroutines, except the writers, which must stop first, and the segment jobs, which jobsStop
-// stops.
+// backgroundTasks lists the store's goroutines, except the writers, which must stop first, and those of preallocation and
+// writeback, which jobsStop stops.
 func (s *Store) backgroundTasks() []backgroundTask {
 	tasks := []backgroundTask{
 		{s.flushTimer.run, s.flushTimer.stop},

@@ -117,11 +117,12 @@ func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
 }
 
 // syncTogether submits the group's fsyncs. The kernel reports a writeback error to only one fsync per open file, so
-// success counts only after concurrent fsyncs of the same files have succeeded too.
+// success counts only after concurrent fsyncs and writeback of the same files have succeeded too.
 func (g *syncGroup) syncTogether(s *Store, segments []*segment) error {
 	s.syncEnded.L.Lock()
 	for _, seg := range segments {
 		seg.syncs++
+		seg.syncers++
 	}
 	s.syncEnded.L.Unlock()
 	s.fs.Sync(g.ops)
@@ -141,6 +142,7 @@ func (g *syncGroup) syncTogether(s *Store, segments []*segment) error {
 		for seg.syncs > 0 && s.Failed() == nil {
 			s.syncEnded.Wait()
 		}
+		seg.syncers--
 	}
 	return s.Failed()
 }
@@ -239,7 +241,7 @@ func (sh *Shard) noteSynced(s *segment, upTo int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	s.synced.Store(max(s.synced.Load(), upTo))
-	s.forgetDirty()
+	s.cleanUpTo(max(s.synced.Load(), s.writtenBack.Load()))
 	if !s.unsynced {
 		return
 	}

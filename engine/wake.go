@@ -47,3 +47,16 @@ func runTimedRounds(wake, stop <-chan struct{}, round func(now time.Time) time.D
 		timer.Reset(round(time.Now()))
 	}
 }
+
+// rest sleeps for d, or until stop is closed.
+func rest(stop <-chan struct{}, d time.Duration) {
+	if d <= 0 {
+		return
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-stop:
+	case <-timer.C:
+	}
+}

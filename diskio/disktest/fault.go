@@ -25,6 +25,7 @@ const (
 	KindSyncDir                 // SyncDir
 	KindPreallocate             // Preallocate
 	KindMap                     // Map
+	KindWriteBack               // WriteBack that waits
 	kinds
 )
 
@@ -68,7 +69,8 @@ func (d *Disk) Inject(f Fault) {
 	d.faults = append(d.faults, &f)
 }
 
-// Before makes the disk call f before each read, and each operation that can affect what a crash leaves behind. f may block.
+// Before makes the disk call f before each read and wait for writeback, and each operation that can affect what a crash leaves
+// behind. f may block.
 func (d *Disk) Before(f func(k Kind, path string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -127,7 +129,7 @@ func (d *Disk) IsCut() bool {
 
 // admitLocked counts an operation and returns the fault that is due, if any.
 func (d *Disk) admitLocked(k Kind, path string) *Fault {
-	if before := d.before; before != nil && (k.changing() || k == KindRead) {
+	if before := d.before; before != nil && (k.changing() || k == KindRead || k == KindWriteBack) {
 		d.mu.Unlock()
 		before(k, path)
 		d.mu.Lock()

@@ -171,11 +171,18 @@ func (f *file) Sync() error {
 	return f.syncLocked()
 }
 
-// WriteBack implements diskio.File. It does nothing, since unsynced data may already survive a crash or not.
-func (f *file) WriteBack(int64, int64, bool) error {
+// WriteBack implements diskio.File. Success changes nothing, since unsynced data may already survive a crash or not. After a failure
+// the unsynced data never becomes durable, although the next Sync succeeds.
+func (f *file) WriteBack(_, _ int64, wait bool) error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if err := f.aliveLocked(); err != nil {
+	err := f.aliveLocked()
+	if err == nil && wait {
+		if err = f.disk.admitErrorLocked(KindWriteBack, f.name); err != nil && err != ErrCut {
+			f.node.sync(true)
+		}
+	}
+	if err != nil {
 		return fail("write back", f.name, err)
 	}
 	return nil

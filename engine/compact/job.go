@@ -24,6 +24,7 @@ type Job struct {
 	SegmentBytes    int64
 	MemoryBytes     int64 // limit of the key map
 	ReserveBytes    int64 // free disk space that must remain
+	WindowBytes     int64 // what may be queued at the disk without delaying others
 	// Last holds the last append of each producer whose last append is in the segments. That append is kept, without its
 	// records if necessary, so that a retry of it is still recognized as a duplicate.
 	Last map[int64]LastAppend
@@ -116,8 +117,11 @@ func (f *Failure) Is(target error) bool {
 	return f.Corrupt && target == ondisk.ErrCorrupt || !f.Corrupt && target == ondisk.ErrStorage
 }
 
-// cleanStride is the number of bytes read or written between reports.
-const cleanStride = 4 << 20
+// cleanStrideMax limits the number of bytes that are read or written between reports.
+const cleanStrideMax = 4 << 20
+
+// stride returns the number of bytes between reports, and of those whose writeback may be unfinished.
+func (j *Job) stride() int64 { return min(max(j.WindowBytes, 2*cleanWriteBytes), cleanStrideMax) }
 
 // compactor runs one job at a time. The stages, in order: fill maps each key in the dirty range to its last offset;
 // settle turns the map into a bitmap if memory allows; cleanGroup rewrites each group of segments and reports the new
@@ -210,7 +214,7 @@ func (c *compactor) pace(read, written int) error {
 	runtime.Gosched()
 	c.report.Read += int64(read)
 	c.report.Written += int64(written)
-	if c.report.Read+c.report.Written < cleanStride {
+	if c.report.Read+c.report.Written < c.job.stride() {
 		return nil
 	}
 	return c.ask()

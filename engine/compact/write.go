@@ -9,11 +9,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-const (
-	cleanWriteBytes = 256 << 10
-	// cleanWriteBackBytes bounds the dirty pages of compaction, since the kernel throttles all writers when there are many.
-	cleanWriteBackBytes = 8 << 20
-)
+const cleanWriteBytes = 256 << 10
 
 // errCleanSpace means that there is no room for the output of compaction next to the old segments.
 var errCleanSpace = fmt.Errorf("%w: too little free space to compact", ondisk.ErrStorage)
@@ -188,12 +184,12 @@ func (o *segmentOutput) flush() error {
 	return o.writeBack(int64(n))
 }
 
-// writeBack starts writeback of the last n bytes, and waits if too many are dirty.
+// writeBack starts writeback of the last n bytes, and waits if too many are queued at the disk.
 func (o *segmentOutput) writeBack(n int64) error {
 	err := o.file.WriteBack(o.position-n, n, false)
-	if err == nil && o.position-o.waited >= cleanWriteBackBytes {
-		err = o.file.WriteBack(o.waited, cleanWriteBackBytes/2, true)
-		o.waited += cleanWriteBackBytes / 2
+	if stride := o.compactor.job.stride(); err == nil && o.position-o.waited >= stride {
+		err = o.file.WriteBack(o.waited, o.position-stride/2-o.waited, true)
+		o.waited = o.position - stride/2
 	}
 	if err != nil {
 		return fmt.Errorf("write segment %s: %w: %w", o.segment.Path, ondisk.ErrStorage, err)

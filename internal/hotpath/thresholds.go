@@ -16,6 +16,8 @@ type Thresholds struct {
 	// HeadReadFrom is the size of a frame above which the next read is short. The next frame is likely to be large too, and more of
 	// it is then read directly instead of copied.
 	HeadReadFrom int
+	// LoopBusy is the fraction of its time that an event loop may work before it gives connections to another.
+	LoopBusy float64
 
 	// LoopWorkMax bounds the work that an event loop does for one Produce request, in about nanoseconds. A worker does the rest.
 	LoopWorkMax int64
@@ -37,11 +39,16 @@ type Thresholds struct {
 	// JournaledChunkMax is the size from which a chunk is not worth writing to the device twice, and its segment is fsynced.
 	// JournaledRoundMax bounds one write to the journal.
 	JournaledChunkMax, JournaledRoundMax int64
+	// DiskPieceMin and DiskPieceMax bound one request of writeback or of a cold read, whose size follows the disk's speed. Cloud volumes
+	// count 256 KiB as one operation.
+	DiskPieceMin, DiskPieceMax int64
 
 	// AnswerBytes bounds the records of an answer to a pull, and is the size at which a frame is sent. One append may exceed it.
 	AnswerBytes int
 	// BulkBytes bounds how far behind a follower may be on the live lane, where it would delay the followers that keep up.
 	BulkBytes int64
+	// LinkBusy is the load, in bytes per second, that one live link to a leader carries before the follower opens another.
+	LinkBusy float64
 	// ReceiverAnswers lets the goroutine that receives pulls send the answers, which saves waking the link's sender.
 	ReceiverAnswers bool
 	// CopiedAppendMax and CopiedRangeMax are the sizes below which a cached append and a range of a file are copied into the frame,
@@ -84,6 +91,7 @@ func Defaults() Thresholds {
 		GatheredReplyMax: 16 << 10,
 		DirectReadMin:    DirectReadDefault,
 		HeadReadFrom:     64 << 10,
+		LoopBusy:         0.6,
 
 		LoopWorkMax:    4 << 20,
 		LoopDecodedMax: 1 << 20,
@@ -96,9 +104,12 @@ func Defaults() Thresholds {
 		PaddedWriteMin:    4 << 10,
 		JournaledChunkMax: 64 << 10,
 		JournaledRoundMax: 8 << 20,
+		DiskPieceMin:      256 << 10,
+		DiskPieceMax:      8 << 20,
 
 		AnswerBytes:     1 << 20,
 		BulkBytes:       8 << 20,
+		LinkBusy:        100e6,
 		ReceiverAnswers: true,
 		CopiedAppendMax: 4 << 10,
 		CopiedRangeMax:  32 << 10,

@@ -111,6 +111,7 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)
 		o.MappingsMax = o.OpenSegmentsMax
 		o.GatherBytesMax = max(o.GatherBytesMax/int64(n), 16<<20)
+		o.DirtyBytesMax /= int64(n)
 	}
 	return o
 }

@@ -1,0 +1,148 @@
+// Package iosched decides when a data directory's bulk I/O may start: writeback, cold reads and background work. It is pure.
+// Times are readings of one monotonic clock.
+//
+// A block device serves its queue in order. So the bytes in flight are limited to a window, which is what the disk has lately moved
+// in a few milliseconds, and an fsync or a commit of the file system's journal never waits for longer than that. Writeback goes
+// first, since the kernel throttles all producers once dirty pages pile up. The other class keeps a share, so it cannot starve.
+package iosched
+
+import (
+	"time"
+
+	"millrace/internal/fifo"
+)
+
+const (
+	// windowTime is how long the disk needs for a full window. It is relaxedFactor times as long when latency does not matter.
+	windowTime    = 10 * time.Millisecond
+	relaxedFactor = 10
+	// windowPiecesMax limits the window of a disk that seems infinitely fast.
+	windowPiecesMax = 8
+
+	// backgroundShare is the divisor of the bytes that Background gets while Writeback always has more to do.
+	backgroundShare = 10
+
+	// Patience is how long the requests in flight may all hang before they no longer hold up others. A disk may well read while its
+	// writes hang.
+	Patience = 500 * time.Millisecond
+
+	// The speed is averaged over about speedMemory of busy time, and assumed to be that of a small cloud volume at first.
+	speedMemory  = 200 * time.Millisecond
+	assumedSpeed = 50e6
+)
+
+// Class is the priority of a request.
+type Class int
+
+// The classes. Each is served in order of arrival.
+const (
+	Writeback  Class = iota
+	Background       // cold reads, and work that nobody has to wait for
+	classes
+)
+
+// Queue holds the requests of one disk. T identifies a request to its caller. It is not safe for concurrent use.
+type Queue[T any] struct {
+	pieceMin, pieceMax int64
+
+	waiting [classes]fifo.Queue[request[T]]
+	passed  int64 // the bytes of Writeback that have overtaken the first request of Background
+
+	inFlight   int64
+	generation int           // counts how often the requests in flight were given up
+	progressAt time.Duration // when a request last ended, or began on an idle disk
+
+	movedBytes float64
+	busy       time.Duration
+}
+
+type request[T any] struct {
+	id    T
+	bytes int64
+}
+
+// Ticket is a request that has started.
+type Ticket struct {
+	bytes      int64
+	generation int
+}
+
+// New returns a queue whose pieces have sizes within the given bounds, in bytes.
+func New[T any](pieceMin, pieceMax int64) *Queue[T] {
+	return &Queue[T]{pieceMin: pieceMin, pieceMax: pieceMax, movedBytes: assumedSpeed * windowTime.Seconds(), busy: windowTime}
+}
+
+// Speed returns the bytes per second that the disk has lately moved while it had requests.
+func (q *Queue[T]) Speed() float64 { return q.movedBytes / max(q.busy, time.Microsecond).Seconds() }
+
+func (q *Queue[T]) window(relaxed bool) int64 {
+	bytes := q.Speed() * windowTime.Seconds()
+	if relaxed {
+		bytes *= relaxedFactor
+	}
+	return max(int64(min(bytes, float64(windowPiecesMax*q.pieceMax))), 2*q.pieceMin)
+}
+
+// Piece returns the size into which long transfers are to be cut. Several fit the window, so that the disk does not idle.
+func (q *Queue[T]) Piece(relaxed bool) int64 {
+	return min(max(q.window(relaxed)/4, q.pieceMin), q.pieceMax)
+}
+
+// Add queues a request.
+func (q *Queue[T]) Add(class Class, bytes int64, id T) { q.waiting[class].Push(request[T]{id, bytes}) }
+
+// Next starts the request whose turn it is, if the window has room for it. End or Withdraw must follow.
+func (q *Queue[T]) Next(now time.Duration, relaxed bool) (id T, t Ticket, ok bool) {
+	if q.inFlight > 0 && now-q.progressAt >= Patience {
+		q.count(now, 0)
+		q.inFlight = 0
+		q.generation++
+	}
+	class, ok := q.turn()
+	if !ok {
+		return id, t, false
+	}
+	r := q.waiting[class].All()[0]
+	if q.inFlight > 0 && q.inFlight+r.bytes > q.window(relaxed) {
+		return id, t, false
+	}
+	q.waiting[class].Drop(1)
+	if q.passed += r.bytes; class == Background || q.waiting[Background].Len() == 0 {
+		q.passed = 0
+	}
+	if q.inFlight == 0 {
+		q.progressAt = now
+	}
+	q.inFlight += r.bytes
+	return r.id, Ticket{r.bytes, q.generation}, true
+}
+
+func (q *Queue[T]) turn() (class Class, ok bool) {
+	writes, others := q.waiting[Writeback].All(), q.waiting[Background].All()
+	if len(others) > 0 && (len(writes) == 0 || q.passed >= (backgroundShare-1)*others[0].bytes) {
+		return Background, true
+	}
+	return Writeback, len(writes) > 0
+}
+
+// End notes that a request has moved its bytes.
+func (q *Queue[T]) End(now time.Duration, t Ticket) {
+	if t.generation == q.generation {
+		q.inFlight -= t.bytes
+		q.count(now, t.bytes)
+	}
+}
+
+// Withdraw ends a request that has not used the disk.
+func (q *Queue[T]) Withdraw(t Ticket) {
+	if t.generation == q.generation {
+		q.inFlight -= t.bytes
+	}
+}
+
+func (q *Queue[T]) count(now time.Duration, bytes int64) {
+	q.movedBytes, q.busy, q.progressAt = q.movedBytes+float64(bytes), q.busy+now-q.progressAt, now
+	if q.busy > speedMemory {
+		q.movedBytes, q.busy = q.movedBytes*float64(speedMemory)/2/float64(q.busy), speedMemory/2
+	}
+}

@@ -1,0 +1,118 @@
+package engine
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/iosched"
+	"millrace/internal/hotpath"
+)
+
+func TestWritebackKeepsUpWithOneBusySegment(t *testing.T) {
+	s := simStore(t, disktest.New(1), func(o *Options) { o.Thresholds = smallPieces() })
+	sh := s.shard(1, ShardConfig{})
+	for i := range int64(100) {
+		s.append(sh, batchOf(1, 100_000, i))
+	}
+	eventually(t, "little stays dirty", func() bool {
+		s.append(sh, batchOf(1, 20, 0))
+		return s.metrics.WritebackBytes.Load() > 9_000_000
+	})
+	if err := s.Close(); err != nil || s.metrics.DirtyBytes.Load() != 0 {
+		t.Errorf("closed with %d dirty bytes: %v", s.metrics.DirtyBytes.Load(), err)
+	}
+}
+
+func TestWritebackStartsWhenDirtyPagesPileUp(t *testing.T) {
+	s := simStore(t, disktest.New(1), func(o *Options) { o.DirtyBytesMax = 1 << 20 })
+	for i, sh := range openShards(s, 4) {
+		if s.metrics.WritebackBytes.Load() != 0 {
+			t.Fatalf("writeback after %d shards", i)
+		}
+		s.append(sh, batchOf(1, 300<<10, 1))
+	}
+	eventually(t, "writeback", func() bool { return s.metrics.WritebackBytes.Load() == 256<<10 })
+}
+
+// The kernel reports a writeback error once. An fsync that succeeds beside the wait that got it must not count.
+func TestFsyncBesideAFailingWritebackFails(t *testing.T) {
+	disk, entered, fail := disktest.New(1), make(chan struct{}, 1), make(chan struct{})
+	s := simStore(t, disk, func(o *Options) { o.Thresholds = smallPieces() })
+	sh := s.shard(1, ShardConfig{})
+	disk.Inject(disktest.Fault{Kind: disktest.KindWriteBack, Times: -1})
+	disk.Before(func(k disktest.Kind, _ string) {
+		if k == disktest.KindWriteBack {
+			signal(entered)
+			<-fail
+		}
+	})
+	s.append(sh, batchOf(1, 600_000, 1))
+	<-entered
+	result := make(chan error, 1)
+	go func() { result <- s.checkpointer.checkpointAll([]*Shard{sh}) }()
+	eventually(t, "the fsync has returned", func() bool {
+		s.syncEnded.L.Lock()
+		defer s.syncEnded.L.Unlock()
+		return sh.list.Load().active().syncers > 0 || len(result) > 0
+	})
+	close(fail)
+	if err := <-result; !errors.Is(err, ErrStorage) {
+		t.Errorf("the checkpoint returns %v", err)
+	}
+	eventually(t, "the next start is told", s.syncFailed)
+}
+
+// onVirtualTime runs a test with a store on a simulated disk.
+func onVirtualTime(t *testing.T, change func(*Options), test func(*testing.T, *testStore, *disktest.Disk)) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := disktest.New(1)
+		s := simStore(t, disk, change)
+		test(t, s, disk)
+	})
+}
+
+func TestReadsPassAWritebackThatHangs(t *testing.T) {
+	onVirtualTime(t, func(o *Options) { o.Thresholds = smallPieces() }, func(t *testing.T, s *testStore, disk *disktest.Disk) {
+		thaw := make(chan struct{})
+		defer close(thaw)
+		disk.Inject(disktest.Fault{Kind: disktest.KindWriteBack, Times: -1, Until: thaw})
+		s.append(s.shard(1, ShardConfig{}), batchOf(40, 100_000, 1))
+		synctest.Wait()
+		began := time.Now()
+		s.GiveWay(256 << 10)
+		if waited := time.Since(began); waited == 0 || waited > writebackWorkers*iosched.Patience {
+			t.Errorf("a read has waited for %v", waited)
+		}
+	})
+}
+
+func TestCheckpointsArePacedAndMeetTheirInterval(t *testing.T) {
+	const shards, interval = 200, 20 * time.Second
+	onVirtualTime(t, func(o *Options) { o.CheckpointInterval = interval }, func(t *testing.T, s *testStore, disk *disktest.Disk) {
+		began, all := time.Now(), openShards(s, shards)
+		disk.Before(func(k disktest.Kind, _ string) {
+			if k == disktest.KindSync {
+				time.Sleep(time.Millisecond)
+			}
+		})
+		burst := int64(0)
+		for before := int64(0); time.Since(began) < interval; before = s.metrics.Syncs.Load() {
+			s.append(all[0], batchOf(1, 20, 0))
+			time.Sleep(100 * time.Millisecond)
+			burst = max(burst, s.metrics.Syncs.Load()-before)
+		}
+		if done := s.metrics.Checkpoints.Load(); done < shards || burst > 35 {
+			t.Errorf("%d of %d checkpoints are in time, with up to %d fsyncs in 100 ms", done, shards, burst)
+		}
+		disk.Before(nil)
+	})
+}
+
+func smallPieces() hotpath.Thresholds {
+	t := hotpath.Defaults()
+	t.DiskPieceMax = t.DiskPieceMin
+	return t
+}
