@@ -53,8 +53,12 @@ type revocation loop
 // RunOnLoop closes the connections of deleted users.
 func (l *revocation) RunOnLoop(*netio.Loop) {
 	for g := range l.logins {
-		if g.conn.session.Revoked() {
-			g.end("its user was deleted")
-		}
+		g.endIfRevoked()
+	}
+}
+
+func (g *login) endIfRevoked() {
+	if g.conn.session.Revoked() {
+		g.end("its user was deleted")
 	}
 }

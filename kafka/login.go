@@ -47,6 +47,7 @@ type login struct {
 	state         loginState
 	timeout       *time.Timer // Non-nil while the connection counts in Server.strangers.
 	linger        *time.Timer // nil until a refusal
+	timed         bool        // timeout has been neither stopped nor served
 	frameBytesMax int
 	versionsSeen  bool
 	mechanism     string
@@ -56,7 +57,7 @@ type login struct {
 
 func newLogin(c *conn, from auth.Origin, settings config.Login) *login {
 	g := &login{conn: c, from: from, mechanisms: settings.Mechanisms}
-	g.timeout = time.AfterFunc(loginTimeout, func() { c.loop.net.Post(g) })
+	g.timeout, g.timed = time.AfterFunc(loginTimeout, func() { c.loop.net.Post(g) }), true
 	g.frameBytesMax = min(settings.FrameBytesMax, c.loop.server.node.Config.RequestBytesMax)
 	if crowded := c.loop.server.strangers.Add(1) > loginCrowd; crowded && settings.OAuth != nil {
 		g.frameBytesMax = min(g.frameBytesMax, crowdedTokenFrameBytes)
@@ -64,13 +65,18 @@ func newLogin(c *conn, from auth.Origin, settings config.Login) *login {
 		g.frameBytesMax = min(g.frameBytesMax, crowdedFrameBytes)
 	}
 	c.net.SetFrameBytesMax(g.frameBytesMax)
-	c.loop.logins[g] = struct{}{}
-	c.loop.hasLogins.Store(true)
+	c.loop.enrolLogin(g)
 	return g
+}
+
+func (l *loop) enrolLogin(g *login) {
+	l.logins[g] = struct{}{}
+	l.hasLogins.Store(true)
 }
 
 // RunOnLoop runs after loginTimeout or refusalLinger.
 func (g *login) RunOnLoop(*netio.Loop) {
+	g.timed = false
 	if g.linger != nil {
 		g.conn.net.Close("the login has failed")
 	} else if g.conn.session == nil {
@@ -89,7 +95,7 @@ func (g *login) end(reason string) {
 // settled stops the timeout for the first login.
 func (g *login) settled() {
 	if g.timeout != nil {
-		g.timeout.Stop()
+		g.timed = g.timed && !g.timeout.Stop()
 		g.timeout = nil
 		g.conn.loop.server.strangers.Add(-1)
 	}

@@ -141,15 +141,19 @@ func (s *Server) Close() {
 
 // OnOpen is called by netio.
 func (s *Server) OnOpen(c *netio.Conn) {
-	l := s.loops[c.Loop().Index()]
-	if l.net == nil { // Set only once, because workers read it.
-		l.net, l.inbox.Loop = c.Loop(), c.Loop()
-	}
-	st := &conn{net: c, loop: l, opened: s.o.Now()}
+	st := &conn{net: c, loop: s.loopOf(c), opened: s.o.Now()}
 	c.State = st
 	if s.node.Config.Access.Enabled {
 		st.identify()
 	}
+}
+
+func (s *Server) loopOf(c *netio.Conn) *loop {
+	l := s.loops[c.Loop().Index()]
+	if l.net == nil { // Set only once, because workers read it.
+		l.net, l.inbox.Loop = c.Loop(), c.Loop()
+	}
+	return l
 }
 
 // OnHalfClose is called by netio when the peer closes its sending side. The peer may be gone, so its long polls are answered at

@@ -92,7 +92,7 @@ func (a *acceptor) watch() error {
 	return a.server.loops[0].poller.AddRead(&netpoll.PollAttachment{FD: a.fd}, false)
 }
 
-// accept accepts pending connections and assigns each to the least loaded loop.
+// accept accepts pending connections and assigns each to a loop.
 func (a *acceptor) accept() {
 	s := a.server
 	for range acceptBatchMax {
@@ -136,7 +136,7 @@ func (s *Server) admit(c *Conn) {
 		_ = sys.Close(c.socket.fd)
 		return
 	}
-	c.loop = s.leastLoaded()
+	c.loop = s.place()
 	if c.loop.index == 0 {
 		c.loop.openConn(c)
 	} else {

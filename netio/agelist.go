@@ -63,10 +63,15 @@ func (l *ageList) expired(now time.Time, timeout time.Duration) *Conn {
 	return l.first.conn
 }
 
+// eachYounger calls f for the connections that are less than age old, youngest first. f must not change the list.
+func (l *ageList) eachYounger(now time.Time, age time.Duration, f func(*Conn)) {
+	for n := l.last; n != nil && n.at.Age(now) < age; n = n.previous {
+		f(n.conn)
+	}
+}
+
 // countYounger returns how many connections are less than age old.
 func (l *ageList) countYounger(now time.Time, age time.Duration) (count int64) {
-	for n := l.last; n != nil && n.at.Age(now) < age; n = n.previous {
-		count++
-	}
+	l.eachYounger(now, age, func(*Conn) { count++ })
 	return count
 }

@@ -61,6 +61,11 @@ type Conn struct {
 	ready      bool // in loop.ready
 	coalescing bool // in loop.coalescing
 	pumping    bool // in Loop.pump
+	draining   bool // in loop.leaving
+	departing  bool // in loop.deferred
+
+	destination *Loop   // the loop to which it is to move, or nil
+	work        float32 // the bytes that it has moved in the loop's current period, plus frameWork for each request
 
 	frameBytesMax int32         // 0 if only the server's limit applies
 	mutedUntil    Instant       // zero if it is not in loop.muted
@@ -208,5 +213,5 @@ func (c *Conn) stopped() bool {
 			c.loop.server.metrics.PausesExchanges.Add(1)
 		}
 	}
-	return now != pauseNone || c.held
+	return now != pauseNone || c.held || c.draining && !c.asm.gathering()
 }

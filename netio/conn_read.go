@@ -58,6 +58,10 @@ func (l *Loop) pump(c *Conn) {
 		c.showBytes()
 	}
 	c.settle()
+	if c.destination != nil && !c.departing && c.movable() {
+		c.departing = true
+		l.Defer((*departure)(c))
+	}
 }
 
 // settle closes c if it has nothing left to do, or notifies the handler of a half-close.
@@ -321,6 +325,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	l.server.metrics.FramesIn.Add(1)
 	c.open.push(x)
 	c.exchanges++
+	c.work += float32(len(frame) + frameWork)
 	l.idle.touch(&c.idle, c, x.Received)
 	x.fresh = true
 	c.listener.Handler.OnFrame(x)

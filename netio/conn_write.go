@@ -93,6 +93,7 @@ func (c *Conn) gather() []byte {
 func (c *Conn) sent(n int) {
 	c.outboundBytes -= int64(n)
 	c.takenBytes += int64(n)
+	c.work += float32(n)
 	c.loop.server.metrics.OutboundBytes.Add(-int64(n))
 	c.sentBytes += n
 	for x := c.sending.first; x != nil && c.sentBytes >= x.reply.Len(); x = c.sending.first {

@@ -40,6 +40,9 @@ type Listener struct {
 type Options struct {
 	Listeners []Listener
 	Loops     int // event loops; default: GOMAXPROCS minus one, at least one
+	// ByLoad fills one loop after another, and moves the connections of a Mover as the load changes. Otherwise connections are spread
+	// evenly over all loops, and stay.
+	ByLoad bool
 
 	// FrameBytesMax is the largest frame. A connection that announces a larger one is closed. The default is 100 MiB.
 	FrameBytesMax int

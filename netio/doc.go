@@ -3,7 +3,8 @@
 // protocols.
 //
 // Each connection belongs to one loop's goroutine. Handler methods are called there, and the methods of Conn and Exchange may
-// only be called there (see Exchange for the exceptions). Other goroutines submit work with Loop.Post.
+// only be called there (see Exchange for the exceptions). Other goroutines submit work with Loop.Post. With Options.ByLoad, a
+// connection may change loops between two requests (load.go, move.go).
 //
 // # How it is built
 //

@@ -44,6 +44,8 @@ type Loop struct {
 	muted []*Conn // unordered
 
 	coalescing []*Conn
+	leaving    []*Conn // connections that drain in order to move
+	meter      meter
 	deferred   []Task
 
 	// All connections, ordered by their last complete request or reply.
@@ -175,10 +177,24 @@ func (l *Loop) SetTimer(h Handler, at time.Time) { l.timer.setHandler(h, at) }
 
 // run serves events until the server stops.
 func (l *Loop) run() {
-	if err := l.poller.Polling(l.onEvent); err != nil && !l.stopping {
+	serve := l.onEvent
+	if l.server.balancer != nil {
+		serve = l.onTimedEvent
+	}
+	if err := l.poller.Polling(serve); err != nil && !l.stopping {
 		panic("netio: event loop failed: " + err.Error()) // a bad epoll descriptor: our bug
 	}
 	l.endSources()
+}
+
+// onTimedEvent is onEvent that also measures the loop's load.
+func (l *Loop) onTimedEvent(fd int, event netpoll.IOEvent, flags netpoll.IOFlags) error {
+	began := l.server.balancer.now()
+	err := l.onEvent(fd, event, flags)
+	if err == nil {
+		l.account(began)
+	}
+	return err
 }
 
 // onEvent serves one event of the poller.
@@ -279,6 +295,16 @@ func (l *Loop) openConn(c *Conn) {
 		l.server.left(c, CauseIO)
 		return
 	}
+	l.enlist(c)
+	c.Mute(c.hold)
+	if c.listener.TLS != nil {
+		l.beginHandshake(c)
+	} else {
+		l.serve(c)
+	}
+}
+
+func (l *Loop) enlist(c *Conn) {
 	for c.socket.fd >= len(l.conns) {
 		l.conns = append(l.conns, nil)
 	}
@@ -286,12 +312,6 @@ func (l *Loop) openConn(c *Conn) {
 	l.count++
 	l.idle.touch(&c.idle, c, l.now())
 	l.timer.sweepBy(l.timer.period)
-	c.Mute(c.hold)
-	if c.listener.TLS != nil {
-		l.beginHandshake(c)
-	} else {
-		l.serve(c)
-	}
 }
 
 // serve hands a connection to its handler.

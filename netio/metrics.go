@@ -76,6 +76,7 @@ type Metrics struct {
 	RefusedRate        atomic.Int64 // refused for far exceeding their address's connection rate
 	ConnectionsHeld    atomic.Int64 // delayed for exceeding their address's connection rate
 	ConnectionsMuted   atomic.Int64 // gauge: connections that are muted
+	ConnectionsMoved   atomic.Int64 // from one event loop to another
 	AcceptPauses       atomic.Int64 // times accepting paused for lack of file descriptors or kernel memory
 	AcceptHolds        atomic.Int64 // times accepting paused because of Limits.Rate
 	ConnectionRateMax  atomic.Int64 // gauge: Limits.Rate

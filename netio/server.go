@@ -21,6 +21,7 @@ type Server struct {
 	budget    *budget
 	limits    *limits
 	loops     []*Loop
+	balancer  *balancer // nil unless loops are used by load
 	addresses []string
 	ids       uint64 // the last connection ID; used only on loop 0
 	rate      bucket // rate limit across all listeners; used only on loop 0
@@ -46,7 +47,7 @@ func Start(o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{options: o, drained: make(chan struct{}, 1)}
+	s := &Server{options: o, drained: make(chan struct{}, 1), balancer: newBalancer(&o)}
 	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
 	s.budget.overdraft = 2 * int64(min(o.SmallFrameBytes, smallReadBytes)) // the start of a frame, and a stash
@@ -170,7 +171,17 @@ func (s *Server) signalDrained() {
 	}
 }
 
-// leastLoaded picks the loop for a new connection. Most connections of Kafka clients are idle, so it compares the number of
+// place picks the loop for a new connection.
+func (s *Server) place() *Loop {
+	if s.balancer == nil {
+		return s.leastLoaded()
+	}
+	l := s.loops[s.balancer.place()]
+	l.load.Add(1)
+	return l
+}
+
+// leastLoaded spreads new connections evenly. Most connections of Kafka clients are idle, so it compares the number of
 // active connections first.
 func (s *Server) leastLoaded() *Loop {
 	least := slices.MinFunc(s.loops, func(a, b *Loop) int {
@@ -206,8 +217,13 @@ func (s *Server) stop(ctx context.Context) error {
 	closed.Wait() // from here on no connection is added
 	s.draining.Store(true)
 	for _, l := range s.loops {
-		l.Post(taskFunc((*Loop).drain))
+		closed.Add(1)
+		l.Post(taskFunc(func(l *Loop) {
+			l.drain()
+			closed.Done()
+		}))
 	}
+	closed.Wait() // from here on none changes loops
 	var err error
 	if s.metrics.ConnectionsOpen.Load() > 0 {
 		timeout := time.NewTimer(s.options.DrainTimeout)
@@ -238,17 +254,23 @@ func (f taskFunc) RunOnLoop(l *Loop) { f(l) }
 func (l *Loop) drain() {
 	l.draining = true
 	for _, c := range l.conns {
-		if c != nil && c.handshake != nil {
-			l.close(c, CauseStop)
-		} else if c != nil {
-			c.enter(phaseFinishing)
-			c.dropInbound() // requests that were read may be waiting for this memory
-			c.listener.Handler.OnDrain(c)
-			l.markDirty(c)
+		if c != nil {
+			l.drainConn(c)
 		}
 	}
 	l.timer.period = min(l.timer.period, lingerPoll)
 	l.timer.sweepBy(l.timer.period)
+}
+
+func (l *Loop) drainConn(c *Conn) {
+	if c.handshake != nil {
+		l.close(c, CauseStop)
+		return
+	}
+	c.enter(phaseFinishing)
+	c.dropInbound() // requests that were read may be waiting for this memory
+	c.listener.Handler.OnDrain(c)
+	l.markDirty(c)
 }
 
 // closeStalled keeps peers that do not read from delaying a shutdown. The kernel still delivers what was already written.

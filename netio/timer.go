@@ -19,6 +19,7 @@ type timer struct {
 	shed      time.Time // when slow frames are next looked for, with Options.ShedSlowFrames
 	unmute    time.Time // when muted connections are next checked
 	coalesced time.Time // when coalescing ends
+	drained   time.Time // when connections that drain in order to move are read again
 	armed     time.Time // when the timerfd fires; zero if it is not armed
 	period    time.Duration
 }
@@ -62,7 +63,7 @@ func (t *timer) sweepBy(in time.Duration) {
 // arm sets the timerfd, unless it is already set to fire early enough. Firing early is harmless, and a handler that keeps
 // postponing its timer thus costs no system calls.
 func (t *timer) arm() {
-	at := earlier(earlier(earlier(t.sweep, t.shed), t.coalesced), earlier(t.accept, t.unmute))
+	at := earlier(earlier(earlier(t.sweep, t.shed), earlier(t.coalesced, t.drained)), earlier(t.accept, t.unmute))
 	for _, h := range t.handlers {
 		at = earlier(at, h.at)
 	}
@@ -109,6 +110,9 @@ func (l *Loop) onTimer() {
 	}
 	if !now.Before(t.coalesced) {
 		l.EndCoalescing()
+	}
+	if !now.Before(t.drained) {
+		l.endDraining()
 	}
 	t.accept = time.Time{}
 	for _, a := range l.acceptors {

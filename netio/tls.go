@@ -27,6 +27,12 @@ var errControlFlood = errors.New("too many TLS control messages")
 // PeerCertificate returns the client's verified certificate, or nil if it presented none.
 func (c *Conn) PeerCertificate() *x509.Certificate { return c.certificate }
 
+func (l *Loop) ensureCipherBuffers() {
+	if l.cipherIn == nil {
+		l.cipherIn, l.cipherOut = make([]byte, cipherChunkBytes), make([]byte, cipherChunkBytes+1024)
+	}
+}
+
 // tlsLayer runs an established TLS session on the event loop.
 type tlsLayer struct {
 	socket *socket

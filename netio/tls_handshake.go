@@ -48,9 +48,7 @@ type handshake struct {
 }
 
 func (l *Loop) beginHandshake(c *Conn) {
-	if l.cipherIn == nil {
-		l.cipherIn, l.cipherOut = make([]byte, cipherChunkBytes), make([]byte, cipherChunkBytes+1024)
-	}
+	l.ensureCipherBuffers()
 	c.socket.heard = true
 	c.handshake = &handshake{conn: c}
 	l.handshakes.all.touch(&c.handshake.age, c, l.now())

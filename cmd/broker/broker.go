@@ -294,7 +294,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 		OutboundBytesMax: b.config.OutboundBytesMax, ConnectionsMax: b.config.ConnectionsMax,
 		ConnectionsMaxPerAddress: cmp.Or(b.config.ConnectionsMaxPerAddress, -1), ConnectionsMaxOverrides: b.config.ConnectionsMaxOverrides,
 		IdleTimeout: orNever(b.config.ConnectionsMaxIdle), SlowTimeout: b.config.SlowReader, Pool: b.pool, Logger: logs.For(b.log, "netio"),
-		Thresholds: b.thresholds,
+		Thresholds: b.thresholds, ByLoad: b.config.NetLoops == 0,
 	}
 	network.EnsureDefaults()
 	b.partitions = partition.Start(partition.Options{

@@ -1,0 +1,118 @@
+package netio
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/panjf2000/gnet/v2/pkg/netpoll"
+)
+
+// A connection moves to another loop only while it has no exchange, so its replies cannot be reordered. One that pipelines may never
+// get there, so a busy loop stops reading from it until its replies are sent, for drainMax at most.
+const drainMax = time.Second
+
+// Mover is a Handler whose connections can change loops. Options.ByLoad needs it.
+type Mover interface {
+	// OnLeave is called on the old loop, for a connection without exchanges. It returns false if the connection has to stay.
+	// Otherwise nothing on that loop may use the connection again.
+	OnLeave(c *Conn) bool
+	// OnArrive is called on the new loop, which Conn.Loop then returns, before any other event of the connection.
+	OnArrive(c *Conn)
+}
+
+// sendTo makes c move to another loop as soon as it can, and reports whether it ever could.
+func (c *Conn) sendTo(to *Loop, drains bool) bool {
+	if _, moves := c.listener.Handler.(Mover); !moves || c.listener.WebSocket != nil || c.phase != phaseServing {
+		return false
+	}
+	l := c.loop
+	c.destination = to
+	if drains && !c.draining {
+		if len(l.leaving) == 0 {
+			l.timer.drained = l.now().Add(drainMax)
+			l.timer.arm()
+		}
+		c.draining, l.leaving = true, append(l.leaving, c)
+	}
+	l.markDirty(c)
+	return true
+}
+
+// endDraining resumes reading from the connections that have not left in time. They still leave if they get the chance.
+func (l *Loop) endDraining() {
+	for _, c := range l.leaving {
+		c.draining = false
+		l.markDirty(c)
+	}
+	clear(l.leaving)
+	l.leaving, l.timer.drained = l.leaving[:0], time.Time{}
+}
+
+// movable reports whether only the loop's table of connections and its idle list refer to c.
+func (c *Conn) movable() bool {
+	return c.phase == phaseServing && c.handshake == nil && c.socket.peer == peerSending && c.exchanges == 0 &&
+		!c.asm.gathering() && c.admission == admissionNone && c.readCharge == 0 &&
+		!c.dirty && !c.ready && !c.coalescing && !c.muted() && !c.loop.draining
+}
+
+// departure moves a connection at the end of an event, when no caller uses it any more.
+type departure Conn
+
+// RunOnLoop implements Task.
+func (d *departure) RunOnLoop(l *Loop) {
+	c := (*Conn)(d)
+	c.departing = false
+	if !c.movable() {
+		return
+	}
+	to := c.destination
+	c.destination = nil
+	if c.draining {
+		c.draining, l.leaving = false, removeConn(l.leaving, c)
+	}
+	if !c.listener.Handler.(Mover).OnLeave(c) {
+		l.markDirty(c)
+		return
+	}
+	_ = l.poller.Delete(c.socket.fd) // It fails only for a descriptor that is not registered.
+	l.conns[c.socket.fd] = nil
+	l.count--
+	l.idle.remove(&c.idle)
+	l.load.Add(-1)
+	l.server.metrics.ConnectionsMoved.Add(1)
+	to.Post((*arrival)(c))
+}
+
+func removeConn(list []*Conn, c *Conn) []*Conn {
+	for i := range list {
+		if last := len(list) - 1; list[i] == c {
+			list[i], list[last] = list[last], nil
+			return list[:last]
+		}
+	}
+	return list
+}
+
+// arrival takes a connection that has left another loop.
+type arrival Conn
+
+// RunOnLoop implements Task.
+func (a *arrival) RunOnLoop(l *Loop) {
+	c := (*Conn)(a)
+	c.loop = l
+	l.load.Add(1)
+	if secured, ok := c.socket.layer.(*tlsLayer); ok {
+		l.ensureCipherBuffers()
+		secured.loop = l
+	}
+	l.enlist(c)
+	c.listener.Handler.(Mover).OnArrive(c)
+	if err := l.poller.AddReadWrite(&netpoll.PollAttachment{FD: c.socket.fd}, true); err != nil {
+		l.server.options.Logger.Warn("connection not registered", slog.Any("error", err))
+		l.close(c, CauseIO)
+	} else if l.draining {
+		l.drainConn(c)
+	} else {
+		l.markDirty(c)
+	}
+}
