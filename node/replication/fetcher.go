@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,7 @@ type route struct {
 type fetcher struct {
 	route
 	r          *Replicator
+	striping   *striping
 	room       chan struct{} // a token for each frame in use
 	echo       atomic.Int64
 	partitions int // guarded by the replicator's lock
@@ -76,32 +78,35 @@ func (f *frame) release() {
 }
 
 // assign gives a partition the fetcher for its leader and lane, or none if leader is NoLeader. The caller must hold the
-// partition's lock. Stripes are assigned round-robin, which spreads each topic evenly whichever of its partitions the leader
-// has.
+// partition's lock.
 func (r *Replicator) assign(p *partition, leader int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p.fetcher != nil {
-		p.fetcher.partitions--
-	} else {
-		p.stripe, r.nextStripe[leader] = r.nextStripe[leader], (r.nextStripe[leader]+1)%r.stripes
+	previous := p.fetcher
+	if p.fetcher = nil; previous != nil {
+		previous.partitions--
 	}
-	p.fetcher = nil
 	if leader == cluster.NoLeader {
 		return
 	}
-	to := route{leader, p.lane, p.stripe, p.shard().Store()}
-	if p.lane == throttledLane { // its rate is per link
-		to.stripe = 0
+	s := r.stripingLocked(leader)
+	if previous == nil {
+		p.ordinal, s.next = s.next, s.next+1
 	}
+	to := route{leader, p.lane, r.stripeOf(p, s), p.shard().Store()}
 	f := r.fetchers[to]
 	if f == nil {
-		f = &fetcher{route: to, r: r, room: make(chan struct{}, framesMax), timer: time.NewTimer(0)}
+		f = &fetcher{route: to, r: r, striping: s, room: make(chan struct{}, framesMax), timer: time.NewTimer(0)}
 		r.fetchers[to] = f
 		r.goLocked(f.run)
 	}
 	p.fetcher = f
 	f.partitions++
+}
+
+// carries reports whether the fetcher is still the right one for a partition of its leader.
+func (f *fetcher) carries(p *partition) bool {
+	return f.lane == p.lane && f.stripe == f.r.stripeOf(p, f.striping) && f.store == p.shard().Store()
 }
 
 func (f *fetcher) run() {
@@ -161,8 +166,12 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if err := f.receive(conn); err != nil {
+		backlog, err := f.receive(conn)
+		if err != nil {
 			return err
+		}
+		if backlog > 0 { // A new replica would otherwise fill the page cache faster than the disk can empty it.
+			f.store.GiveWay(backlog)
 		}
 	}
 }
@@ -174,41 +183,50 @@ func (f *fetcher) use(conn *peer.Conn) {
 	f.conn, f.queued, f.timed = conn, nil, false
 }
 
-func (f *fetcher) receive(conn *peer.Conn) (err error) {
+// receive stores the records of one frame. It returns their size if they are all for replicas that catch up outside the ISR.
+func (f *fetcher) receive(conn *peer.Conn) (backlog int64, err error) {
 	r := f.r
 	received := r.frames.Get().(*frame).hold()
 	received.fetcher = f
 	defer received.release()
 	received.bytes, err = conn.Receive(received.bytes)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	in := fields.New(received.bytes)
 	f.echo.Store(in.Varint())
-	bytes := 0
+	bytes, stored, awaited := int64(0), int64(0), f.lane == liveLane
 	for len(in.Rest()) > 0 {
 		a, records := readAnswer(&in)
 		if in.Err() != nil {
 			break
 		}
-		bytes += a.bytes
+		bytes += int64(a.bytes)
 		p := r.partition(a.id)
 		if p == nil {
 			continue
 		}
 		p.mu.Lock()
 		store := p.takeAnswer(a, records, received)
+		awaited = awaited || slices.Contains(p.state.ISR, r.o.Session.NodeID)
 		p.mu.Unlock()
 		if !store {
 			continue
 		}
+		stored++
 		if err := f.round.AppendStored(p.shard(), records, p); err != nil {
 			p.Stored(err)
 		}
 	}
 	f.round.End()
-	r.Metrics.ReceivedBytes.Add(int64(bytes))
-	return in.Err()
+	r.Metrics.ReceivedBytes.Add(bytes)
+	if f.lane == liveLane {
+		f.striping.work.Add(bytes + stored*answerWork)
+	}
+	if awaited {
+		return 0, in.Err()
+	}
+	return bytes, in.Err()
 }
 
 // queue adds a pull to the next frame. sendNow or sendSoon must follow.

@@ -17,7 +17,7 @@ type following struct {
 	follower replica.Follower
 	fetcher  *fetcher // the fetcher that carries its pulls
 	lane     lane
-	stripe   int
+	ordinal  int   // among the partitions of its leader; it selects the stripe
 	cleaned  int64 // the compaction progress reported in the last pull
 
 	// busy is set while an answer is being applied. Meanwhile the role does not change, and no pull is sent.
@@ -42,7 +42,7 @@ func (p *partition) pull() {
 		p.stopFollowing()
 		return
 	}
-	if p.fetcher == nil || p.fetcher.lane != p.lane || p.fetcher.store != p.shard().Store() {
+	if p.fetcher == nil || !p.fetcher.carries(p) {
 		p.r.assign(p, p.state.Leader)
 	}
 	_, lastEpoch, settled := p.shard().Tail()

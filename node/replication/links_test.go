@@ -38,16 +38,22 @@ func TestPartitionsShareSeveralLinksThatBreakAndTurnAround(t *testing.T) {
 		}
 	}
 	load(leader)
-	follower.replicator.locked(func() {
-		for stripe := range testStripes {
-			if f := follower.replicator.fetchers[route{0, liveLane, stripe, follower.shard.Store()}]; f == nil || f.partitions != partitions/testStripes {
-				t.Errorf("link %d has not its share of the partitions", stripe)
+	appends := int64(2 * rounds)
+	eventually(t, "each link has its share of the partitions", func() bool {
+		leader.produceToAll(nil)
+		appends++
+		even := true
+		follower.replicator.locked(func() {
+			for stripe := range testStripes {
+				f := follower.replicator.fetchers[route{0, liveLane, stripe, follower.shard.Store()}]
+				even = even && f != nil && f.partitions == partitions/testStripes
 			}
-		}
+		})
+		return even
 	})
 	must(p.client.Operate(t.Context(), cluster.FenceBrokers{Brokers: []cluster.Session{leader.session}}))
 	load(follower)
-	p.awaitEqual(t, 2*rounds)
+	p.awaitEqual(t, appends)
 }
 
 func TestAppendsTakeNoLockOfTheReplicatorOrOfAnotherPartition(t *testing.T) {

@@ -111,9 +111,12 @@ func newPairOf(t *testing.T, partitions int) *pair {
 
 func (p *pair) start(t *testing.T, id int) *testBroker {
 	b := p.brokers[id]
+	thresholds := hotpath.Defaults()
+	thresholds.LinkBusy = 1 // Any traffic needs all links.
 	b.replicator = New(Options{Session: b.session, Peers: b.peers, Controller: p.client, Logger: slog.New(slog.DiscardHandler),
-		Config: p.config, Address: p.address, Shard: func(id model.ShardID) *engine.Shard { return b.shards[id.Partition] }})
-	b.replicator.stripes = testStripes
+		Thresholds: thresholds,
+		Config:     p.config, Address: p.address, Shard: func(id model.ShardID) *engine.Shard { return b.shards[id.Partition] }})
+	b.replicator.locked(func() { b.replicator.stripesMax = testStripes })
 	t.Cleanup(b.replicator.Close)
 	p.machine.OnChange(func(d cluster.Delta) { b.replicator.Apply(d, config.NewResolver(&config.Broker{}, nil, nil)) })
 	return b

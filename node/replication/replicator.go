@@ -71,7 +71,8 @@ type Replicator struct {
 	propose  signal
 	retry    signal    // early pulls may be due
 	frames   sync.Pool // of *frame
-	stripes  int       // links of one lane to one leader
+
+	stripesMax int // links of one lane to one leader
 
 	image        atomic.Pointer[cluster.Image]
 	partitions   sync.Map      // model.ShardID to *partition
@@ -83,20 +84,20 @@ type Replicator struct {
 	sendLimit    throttle
 	followerRate atomic.Int64
 
-	mu         sync.Mutex
-	feeds      map[*feed]bool
-	fetchers   map[route]*fetcher
-	nextStripe map[int32]int // by leader
-	proposals  map[*partition]*cluster.ISRChange
-	resigning  map[*partition]bool
+	mu        sync.Mutex
+	feeds     map[*feed]bool
+	fetchers  map[route]*fetcher
+	stripings map[int32]*striping // by leader
+	proposals map[*partition]*cluster.ISRChange
+	resigning map[*partition]bool
 }
 
 // New returns a replicator for a registered broker. The first Apply must name every topic.
 func New(o Options) *Replicator {
 	o.Thresholds.EnsureDefaults()
 	r := &Replicator{o: o, began: time.Now(), sweepNow: newSignal(), propose: newSignal(),
-		retry: newSignal(), stripes: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
-		feeds: map[*feed]bool{}, fetchers: map[route]*fetcher{}, nextStripe: map[int32]int{},
+		retry: newSignal(), stripesMax: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
+		feeds: map[*feed]bool{}, fetchers: map[route]*fetcher{}, stripings: map[int32]*striping{},
 		proposals: map[*partition]*cluster.ISRChange{}, resigning: map[*partition]bool{}}
 	r.image.Store(o.Controller.Image())
 	r.stalls.Store(new(Stalls))
@@ -170,6 +171,7 @@ func (r *Replicator) runSweeps() {
 			p.countStalls(stalls)
 		})
 		r.stalls.Store(stalls)
+		r.restripe()
 	}
 }
 

@@ -216,6 +216,7 @@ func (s *sender) announce(job *read, bytes int) {
 }
 
 func (s *sender) addLease(l *lease) {
+	l.Load() // sendfile would read cold bytes without waiting for its turn at the disk.
 	fd, position, isFile := l.File()
 	size := l.Len()
 	if size == 0 || isFile && size < s.r.o.Thresholds.CopiedRangeMax && s.copyRange(fd, position, size) {
