@@ -167,7 +167,7 @@ var rooms = []room{
 	{dir: "mqtt/packet", pure: true},
 	{dir: "mqtt/sys", pure: true},
 	{dir: "mqtt/filter", packages: []string{"github.com/RaduBerinde/btreemap"}, pure: true},
-	{dir: "bench", may: []string{"perf", "bench/profile"},
+	{dir: "bench", may: []string{"perf", "bench/profile", "bench/volume"},
 		packages: append([]string{
 			"github.com/HdrHistogram/hdrhistogram-go",
 			"golang.org/x/perf",
@@ -176,6 +176,7 @@ var rooms = []room{
 			"golang.org/x/sys",
 		}, clients...)},
 	{dir: "bench/forks", may: []string{"bench", "cmd/cli"}, packages: []string{"golang.org/x/perf"}}, // It is its own broker.
+	{dir: "bench/volume", packages: []string{"github.com/hanwen/go-fuse/v2", "golang.org/x/sys"}},
 	{dir: "bench/profile", may: []string{"perf/proc"}, packages: []string{"golang.org/x/exp/trace"}},
 	{dir: "cmd", may: []string{
 		"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt",

@@ -114,14 +114,16 @@ func (l *clientLoad) produced(context.Context) error {
 
 func (l *clientLoad) line(turn int64) []byte { return l.lines[turn%distinctLines] }
 
-// count adds a record that was acknowledged or received to t.
-func (l *clientLoad) count(t *tally, r *kgo.Record, now int64) {
+// count adds a record that was acknowledged or received to t, and returns its latency.
+func (l *clientLoad) count(t *tally, r *kgo.Record, now int64) time.Duration {
 	t.records.Add(1)
 	t.payloadBytes.Add(int64(len(r.Key) + len(r.Value)))
 	t.last.Store(now)
-	if due := l.schedule.at(0, int64(binary.BigEndian.Uint64(r.Key))); l.gate.measures(due) {
+	due := l.schedule.at(0, int64(binary.BigEndian.Uint64(r.Key)))
+	if l.gate.measures(due) {
 		record(t.latency, now-due, 1)
 	}
+	return time.Duration(now - due)
 }
 
 // traffic is a client's hook that counts its requests of one API, and their batches and bytes.
@@ -164,8 +166,10 @@ func (p *clientProducer) run(parent context.Context) error {
 	acknowledged := func(r *kgo.Record, err error) { // The client calls it from one goroutine at a time.
 		if err != nil {
 			fail(fmt.Errorf("produce to partition %d: %w", r.Partition, err))
-		} else {
-			l.count(&p.tally, r, l.runner.clock.now())
+			return
+		}
+		if latency, observe := l.count(&p.tally, r, l.runner.clock.now()), l.runner.options.Acknowledged; observe != nil {
+			observe(latency)
 		}
 	}
 	for turn := int64(p.index); !l.gate.stopped.Load() && sleep.For(ctx, feedEvery); {

@@ -50,6 +50,8 @@ type Options struct {
 	Probe func(ctx context.Context) error
 	// Mark, if not nil, is called at the start and at the end of a measured interval.
 	Mark func()
+	// Acknowledged, if not nil, gets the latency of each record of R1 and R2, also in the warm-up and from several goroutines.
+	Acknowledged func(latency time.Duration)
 	// Restart kills the broker, which must not lose acknowledged records, and starts it again at the same address without
 	// waiting for it. It returns the new process's start time. S3 requires it.
 	Restart func(ctx context.Context) (time.Time, error)

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"strconv"
 	"time"
 
 	"millrace/bench/peer"
+	"millrace/bench/volume"
 	"millrace/internal/sleep"
 	"millrace/perf/proc"
 )
@@ -18,12 +21,12 @@ const pollEvery = 20 * time.Millisecond
 type cluster struct {
 	*options
 	system string
-	spec   *peer.Spec
 	parent string
 	table  *table
 
 	dir                 string
 	nodes               []*peer.Process // nil while stopped
+	volumes             []*volume.Volume
 	topics              int
 	startTime, startCPU time.Duration
 }
@@ -42,14 +45,19 @@ func (c *cluster) measure(ctx context.Context) (failures error) {
 	for _, r := range c.rowsOf(c.system, c.parent) {
 		ctx, cancel := context.WithTimeout(ctx, rowTimeout)
 		defer cancel()
-		if err := c.start(ctx); err != nil {
+		rig := r.rig()
+		special := rig.confined || rig.settings != nil
+		if special {
+			c.stop()
+		}
+		if err := c.start(ctx, rig); err != nil {
 			return errors.Join(failures, c.blame("starting", err))
 		}
 		err := r.run(c, ctx)
 		if err != nil {
 			failures = errors.Join(failures, c.blame(r.name, err))
 		}
-		if err != nil || c.system != kafka {
+		if err != nil || c.system != kafka || special {
 			c.stop()
 		}
 	}
@@ -65,20 +73,11 @@ func (c *cluster) blame(step string, err error) error {
 	return err
 }
 
-func (c *cluster) start(ctx context.Context) (err error) {
+func (c *cluster) start(ctx context.Context, r rig) (err error) {
 	if c.nodes != nil {
 		return nil
 	}
-	c.dir, err = os.MkdirTemp(c.parent, "millrace-bench-cluster-")
-	if err != nil {
-		return err
-	}
-	count := 3
-	if c.system == single {
-		count = 1
-	}
-	c.nodes, err = c.spec.Cluster(ctx, c.dir, count)
-	if err != nil {
+	if err := c.prepare(ctx, r); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -87,6 +86,44 @@ func (c *cluster) start(ctx context.Context) (err error) {
 	}
 	c.startTime = time.Since(began)
 	c.startCPU, err = c.cpuTime()
+	return err
+}
+
+// prepare makes the nodes' directories, volumes and cgroups.
+func (c *cluster) prepare(ctx context.Context, r rig) (err error) {
+	parent, count := c.parent, 3
+	if parent == onVolumes {
+		parent = ""
+	}
+	if c.system == single || r.oneNode {
+		count = 1
+	}
+	if c.dir, err = os.MkdirTemp(parent, "millrace-bench-cluster-"); err != nil {
+		return err
+	}
+	for i := 0; i < count && (r.confined || c.parent == onVolumes); i++ {
+		v, err := volume.Mount(filepath.Join(c.dir, strconv.Itoa(i+1)))
+		if err != nil {
+			return err
+		}
+		c.volumes = append(c.volumes, v)
+	}
+	spec, err := c.specOf(ctx, c.system, r.settings, c.table.progress)
+	if err != nil {
+		return err
+	}
+	if c.nodes, err = spec.Cluster(ctx, c.dir, count); err != nil {
+		return err
+	}
+	for i, v := range c.volumes {
+		if r.confined { // The row slows the volume down once it is filled.
+			procs, failed := v.Confine(slowMemory)
+			c.nodes[i].Confine(procs, slowMemory)
+			err = errors.Join(err, failed)
+		} else {
+			err = errors.Join(err, v.Limit(volume.Speed{BytesPerSecond: 125e6, IOPS: 3000}))
+		}
+	}
 	return err
 }
 
@@ -117,8 +154,13 @@ func (c *cluster) stop() {
 	for _, n := range c.nodes {
 		n.Kill()
 	}
+	for _, v := range c.volumes {
+		if err := v.Close(); err != nil {
+			fmt.Fprintf(c.table.progress, "the volume at %s is not removed: %v\n", v.Dir, err)
+		}
+	}
 	os.RemoveAll(c.dir)
-	c.nodes, c.dir = nil, ""
+	c.nodes, c.volumes, c.dir = nil, nil, ""
 }
 
 func (c *cluster) cpuTime() (sum time.Duration, err error) {

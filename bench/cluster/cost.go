@@ -125,7 +125,7 @@ func (c *cluster) catchUp(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	if err := c.reassign(ctx, topic, ledBy(1)); err != nil {
+	if err := c.reassign(ctx, topic, 1, ledBy(1)); err != nil {
 		return fmt.Errorf("add a replica: %w", err)
 	}
 	if err := c.awaitISR(ctx, topic, 3); err != nil {

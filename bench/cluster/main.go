@@ -18,6 +18,7 @@ import (
 	"millrace/bench/compare"
 	"millrace/bench/internal/command"
 	"millrace/bench/peer"
+	"millrace/bench/volume"
 )
 
 const (
@@ -27,6 +28,9 @@ const (
 	other    = "other" // three nodes of the program that -other names
 	kafka    = "kafka"
 
+	// onVolumes in place of a directory gives each node a modelled cloud volume.
+	onVolumes = "volume"
+
 	rowTimeout = 15 * time.Minute
 )
 
@@ -35,6 +39,25 @@ type row struct {
 	name    string
 	systems []string
 	run     func(*cluster, context.Context) error
+}
+
+// rig is what a row needs besides three ordinary nodes.
+type rig struct {
+	oneNode  bool
+	confined bool // Each node has a volume and a memory limit, whatever the directory is.
+	settings []string
+}
+
+func (r row) rig() rig {
+	switch r.name {
+	case "cold-consumer":
+		return rig{oneNode: true, confined: true, settings: []string{"default.replication.factor=1", "min.insync.replicas=1"}}
+	case "cold-replica":
+		return rig{confined: true}
+	case "checkpoints":
+		return rig{settings: []string{"log.retention.check.interval.ms=5000"}}
+	}
+	return rig{}
 }
 
 // rows returns the experiments. Those that write a lot come last, so that writeback does not disturb the others.
@@ -53,20 +76,29 @@ func rows() []row {
 		{"cpu", append([]string{single}, secured...), (*cluster).produceCost},
 		{"catchup", secured, (*cluster).catchUp},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
+		{"checkpoints", []string{millrace, other}, (*cluster).checkpoints},
+		{"fsync", []string{millrace, other}, (*cluster).fsyncs},
+		{"cold-consumer", clusters, (*cluster).coldConsumer},
+		{"cold-replica", []string{millrace, other}, (*cluster).coldReplica},
 	}
 }
 
 type options struct {
-	binary, otherBinary, kafkaHome string
-	parts                          []int
-	rows, systems, dirs, settings  []string
-	rounds, megabytes, partitions  int
+	binary, otherBinary, kafkaHome, secret string
+	parts                                  []int
+	rows, systems, dirs, settings          []string
+	rounds, megabytes, partitions          int
+	long                                   time.Duration
 }
 
 func parse(args []string) (*options, error) {
 	o := &options{systems: []string{single, millrace, peerTLS, kafka}, dirs: []string{"/var/tmp", "/dev/shm"}}
 	for _, r := range rows() {
 		o.rows = append(o.rows, r.name)
+	}
+	known := o.rows
+	if os.Geteuid() != 0 {
+		o.rows = slices.DeleteFunc(slices.Clone(known), func(name string) bool { return row{name: name}.rig().confined })
 	}
 	flags := flag.NewFlagSet("bench-cluster", flag.ContinueOnError)
 	list := func(into *[]string, name, usage string, known []string) {
@@ -80,9 +112,9 @@ func parse(args []string) (*options, error) {
 			return nil
 		})
 	}
-	list(&o.rows, "rows", "what to measure", o.rows)
+	list(&o.rows, "rows", "what to measure; the cold rows need root", known)
 	list(&o.systems, "systems", "one millrace node, three, three with peer TLS, three of Apache Kafka", o.systems)
-	list(&o.dirs, "dirs", "directories below which data is written and removed", nil)
+	list(&o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
 	flags.Func("set", "`KEY=VALUE` for the millrace nodes; may be repeated", func(text string) error {
 		o.settings = append(o.settings, text)
 		return nil
@@ -100,6 +132,7 @@ func parse(args []string) (*options, error) {
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
 	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu and catchup")
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
+	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints and fsync measure")
 	switch err := flags.Parse(args); {
 	case err != nil:
 		return nil, err
@@ -107,6 +140,8 @@ func parse(args []string) (*options, error) {
 		return nil, fmt.Errorf("unexpected argument %q; -help lists the flags", flags.Arg(0))
 	case min(o.rounds, o.megabytes, o.partitions) < 1 || max(o.megabytes, o.partitions) > 1e6:
 		return nil, errors.New("-rounds, -mb and -partitions must be between 1 and 1000000")
+	case o.long < retentionTime || o.long > rowTimeout/2:
+		return nil, fmt.Errorf("-long must be between %v and %v", retentionTime, rowTimeout/2)
 	case !slices.ContainsFunc(o.systems, func(system string) bool { return o.rowsOf(system, o.dirs[0]) != nil }):
 		return nil, fmt.Errorf("none of the rows %v applies to the systems %v", o.rows, o.systems)
 	}
@@ -118,8 +153,8 @@ func parse(args []string) (*options, error) {
 
 func (o *options) rowsOf(system, dir string) (selected []row) {
 	for _, r := range rows() {
-		repeatsTimeouts := system == kafka && dir != o.dirs[0] && (r.name == "kill" || r.name == "freeze")
-		if slices.Contains(o.rows, r.name) && slices.Contains(r.systems, system) && !repeatsTimeouts {
+		repeats := dir != o.dirs[0] && (r.rig().confined || system == kafka && (r.name == "kill" || r.name == "freeze"))
+		if slices.Contains(o.rows, r.name) && slices.Contains(r.systems, system) && !repeats {
 			selected = append(selected, r)
 		}
 	}
@@ -127,6 +162,7 @@ func (o *options) rowsOf(system, dir string) (selected []row) {
 }
 
 func main() {
+	volume.ServeIfAsked()
 	command.Main("bench-cluster", func(ctx context.Context, args []string) error { return run(ctx, args, os.Stdout, os.Stderr) })
 }
 
@@ -136,35 +172,30 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if err != nil {
 		return err
 	}
-	common := []string{"default.replication.factor=3", "min.insync.replicas=2", "auto.leader.rebalance.enable=false"}
-	secret, err := writeSecret()
+	o.secret, err = writeSecret()
 	if err != nil {
 		return err
 	}
-	defer os.Remove(secret)
-	specs := map[string]*peer.Spec{
-		single:   peer.Millrace(millrace, o.binary, "", o.settings),
-		millrace: peer.Millrace(millrace, o.binary, "", slices.Concat(common, o.settings)),
-		other:    peer.Millrace(millrace, o.otherBinary, "", common),
-		peerTLS: peer.Millrace(millrace, o.binary, "",
-			slices.Concat(common, []string{"millrace.cluster.secret.file=" + secret}, o.settings)),
-	}
+	defer os.Remove(o.secret)
 	if slices.Contains(o.systems, kafka) {
-		specs[kafka], err = peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) })
+		spec, err := o.specOf(ctx, kafka, nil, progress)
 		if err != nil {
 			return fmt.Errorf("%w\n-systems single,millrace,tls runs without Kafka", err)
 		}
-		fmt.Fprintln(out, "Apache Kafka", specs[kafka].Version)
+		fmt.Fprintln(out, "Apache Kafka", spec.Version)
 	}
 	for _, dir := range o.dirs {
 		t := &table{systems: o.systems, progress: progress}
 		for range o.rounds {
 			for _, system := range o.systems {
-				c := &cluster{options: o, system: system, spec: specs[system], parent: dir, table: t}
+				c := &cluster{options: o, system: system, parent: dir, table: t}
 				err = errors.Join(err, c.measure(ctx))
 			}
 		}
 		host := compare.HostOf(dir)
+		if dir == onVolumes {
+			host.FileSystem = "ext4, 125 MB/s, 3,000 IOPS"
+		}
 		fmt.Fprintf(out, "\n%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n",
 			dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
 		err = errors.Join(err, t.print(out))
@@ -173,6 +204,22 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		}
 	}
 	return err
+}
+
+// specOf returns the spec of a system's nodes, with further settings.
+func (o *options) specOf(ctx context.Context, system string, more []string, progress io.Writer) (*peer.Spec, error) {
+	common := append([]string{"default.replication.factor=3", "min.insync.replicas=2", "auto.leader.rebalance.enable=false"}, more...)
+	switch system {
+	case kafka:
+		return peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) })
+	case other:
+		return peer.Millrace(millrace, o.otherBinary, "", common), nil
+	case single:
+		common = more
+	case peerTLS:
+		common = append(common, "millrace.cluster.secret.file="+o.secret)
+	}
+	return peer.Millrace(millrace, o.binary, "", slices.Concat(common, o.settings)), nil
 }
 
 // writeSecret returns the path of a temporary cluster secret.

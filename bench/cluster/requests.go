@@ -153,15 +153,21 @@ func (c *cluster) served(ctx context.Context, at int32, topic string) error {
 	return err
 }
 
-func (c *cluster) reassign(ctx context.Context, topic string, replicas []int32) error {
+// reassign gives the first partitions of a topic the same replicas.
+func (c *cluster) reassign(ctx context.Context, topic string, partitions int, replicas []int32) error {
+	asked := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: topic}
+	for p := range int32(partitions) {
+		asked.Partitions = append(asked.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p, Replicas: replicas})
+	}
 	r, err := ask[*kmsg.AlterPartitionAssignmentsResponse](ctx, c.node(1).Address,
-		&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: requestTimeoutMs,
-			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic,
-				Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}}}}})
-	if err != nil || len(r.Topics) == 0 || len(r.Topics[0].Partitions) == 0 {
+		&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: requestTimeoutMs, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{asked}})
+	if err != nil || len(r.Topics) == 0 || len(r.Topics[0].Partitions) < partitions {
 		return errors.Join(err, errIncomplete)
 	}
-	return kerr.ErrorForCode(r.Topics[0].Partitions[0].ErrorCode)
+	for _, p := range r.Topics[0].Partitions {
+		err = errors.Join(err, kerr.ErrorForCode(p.ErrorCode))
+	}
+	return err
 }
 
 // producer returns a function that appends one batch to partition 0 with acks=all.

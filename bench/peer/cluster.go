@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 )
 
 // seat holds a node's identity and ports.
@@ -20,8 +21,8 @@ type seat struct {
 
 func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
-// Cluster prepares nodes with the ids 1 to count below an empty directory, ready for Launch. One node is an
-// ordinary single broker. The spec must be Owned.
+// Cluster prepares nodes with the ids 1 to count in directories of those names below dir, ready for Launch. One
+// node is an ordinary single broker. The spec must be Owned.
 func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, error) {
 	ports, err := freePorts(3 * count)
 	if err != nil {
@@ -37,7 +38,7 @@ func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, 
 	for i := range count {
 		at.id, at.port, at.peerPort, at.adminPort = i+1, ports[i], ports[count+i], ports[2*count+i]
 		p := &Process{spec: s, dir: filepath.Join(dir, strconv.Itoa(at.id)), Address: loopback(at.port), Admin: s.admin(at)}
-		if err := os.Mkdir(p.dir, 0o755); err != nil {
+		if err := os.MkdirAll(p.dir, 0o755); err != nil {
 			return nil, err
 		}
 		p.argv, err = s.prepare(ctx, p.dir, at)
@@ -47,4 +48,15 @@ func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, 
 		nodes = append(nodes, p)
 	}
 	return nodes, nil
+}
+
+// Confine makes a node that is not launched yet join a cgroup, through its file cgroup.procs. A JVM gets a quarter of the memory as its
+// heap, which leaves the rest to the page cache.
+func (p *Process) Confine(procs string, memoryBytes int64) {
+	for i, arg := range p.argv {
+		if strings.HasPrefix(arg, "-Xms") || strings.HasPrefix(arg, "-Xmx") {
+			p.argv[i] = fmt.Sprint(arg[:4], memoryBytes/4)
+		}
+	}
+	p.argv = append([]string{"/bin/sh", "-c", `echo $$ >"$0" && exec "$@"`, procs}, p.argv...)
 }
