@@ -34,6 +34,9 @@ var paths = []path{
 	{"socket: gathered replies", connWrite, "out = append(out, x.reply.B...)", always},
 	{"socket: writev", connWrite, "return c.socket.writeVector(v)", always},
 
+	{"loops: a connection moves", "netio/move.go", "to.Post((*arrival)(c))", always},
+	{"loops: a connection is drained to move", "netio/move.go", "c.draining, l.leaving = true,", always},
+
 	{"decode: on the loop", producer, "err = shard.Submit(a, c.decoder)", always},
 	{"decode: on a worker", producer, "err = shard.SubmitLong(a, c.decoder)", always},
 	{"decode: begun on the loop, ended on a worker", producer, "l.server.metrics.ProducesLeft.Add(1)", "p.pending > 0"},
@@ -51,6 +54,9 @@ var paths = []path{
 	{"write: a follower's, at once", "engine/round.go", "return sh.AppendStored(stored, done)", always},
 	{"write: a follower's, with its frame", "engine/round.go", "return sh.appendStored(stored, done, r)", always},
 	{"write: padding", "engine/padding.go", "return aligned - p.end", always},
+	{"write: writeback", "engine/writeback.go", "s.writtenBack.Store(to)", always},
+	{"write: writeback waits for its turn", "engine/ioscheduler.go", "patience := time.NewTicker(", "class == iosched.Writeback"},
+	{"write: background work gives way", "engine/ioscheduler.go", "defer patience.Stop()", "class == iosched.Background"},
 	{"write: io_uring", "diskio/uring_writes.go", "s.vec.begin(op)", always},
 
 	{"fsync: segments", groupCommit, "return y.group.sync(y.store)", "len(y.group.shards) > 0 && len(chunks) > 0"},
@@ -67,6 +73,7 @@ var paths = []path{
 	{"replicate: cached and copied", sender, "s.buf = append(s.buf, b.Bytes()...)", always},
 	{"replicate: cached, by writev", sender, "s.addPart(peer.Part{Bytes: b.Bytes()})", always},
 	{"replicate: from the segment", sender, "s.addPart(records)", always},
+	{"replicate: several live links", "node/replication/stripes.go", "s.observedAt = now", "s.rule.Count() > 1"},
 	{"replicate: bulk lane", sender, "s.addLease(l)", "s.lane == bulkLane"},
 	{"replicate: a range copied", sender, "s.buf = grown", always},
 	{"replicate: sendfile", sender, "s.leased++", "isFile"},

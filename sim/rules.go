@@ -80,6 +80,7 @@ var rules = append([]rule{
 		"if err := fsys.SyncDir(parent); errors.Is(err, syscall.EIO) {\n\t\t\treturn err\n\t\t}", skipped},
 	{"the journal is replayed", logPower, "engine/journal/replay.go", "c.copyExtents(f, c.extents[s])",
 		"func() error { if !%[2]s { return nil }; return %[1]s }()"},
+	{"a failed writeback counts as a failed fsync", aim{"log", "failed writeback"}, "engine/writeback.go", "err != nil", asFalse},
 	{"the journal is fsynced", logPower, "engine/journalstream.go", "err = f.Sync()", skipped},
 	{"the journal continues a durable log", logPower, "engine/groupcommit.go", "c.followsDurable()", asTrue},
 	{"the journal outlives unsynced segments", logPower, "engine/journalset.go", "group.add(seg.shard)", skipped},

@@ -38,6 +38,7 @@ func (s *simulation) diskFaults() []fault {
 		{"rot", needsNode | needsReplicas, s.rot},
 		whileDown(lab.OldCopy, s.putBackOldCopy),
 		{"failed disk", needsNode | needsReplicas, s.failDisk},
+		{"failed writeback", needsNode | needsReplicas, s.failWriteback},
 		{"full disk", needsNode, func(n *bt.Node) func() {
 			n.Disk().SetCapacity(n.Disk().Used() + 1 + rand.Int64N(4096))
 			return func() { n.Disk().SetCapacity(0) }
@@ -108,7 +109,15 @@ func (s *simulation) putBackOldCopy(n *bt.Node) {
 
 // failDisk makes writes or fsyncs fail. The operator then reboots the host, and what was not durable is gone.
 func (s *simulation) failDisk(n *bt.Node) (end func()) {
-	kind := bt.Pick(disktest.KindWrite, disktest.KindSync)
+	return s.failOperations(n, bt.Pick(disktest.KindWrite, disktest.KindSync))
+}
+
+// failWriteback loses dirty pages, and tells only the one who waits for them.
+func (s *simulation) failWriteback(n *bt.Node) (end func()) {
+	return s.failOperations(n, disktest.KindWriteBack)
+}
+
+func (s *simulation) failOperations(n *bt.Node, kind disktest.Kind) (end func()) {
 	n.Disk().Inject(disktest.Fault{Kind: kind, After: rand.Int64N(10), Times: bt.Pick[int64](1, -1)})
 	return func() {
 		s.cutPower(n)

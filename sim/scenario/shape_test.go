@@ -57,7 +57,7 @@ func (s *simulation) start() {
 func (s *simulation) survivable(faults []fault) []fault {
 	return slices.DeleteFunc(faults, func(f fault) bool {
 		// A failed disk makes the only replica refuse messages, and the MQTT publishers do not send those again.
-		keepsFsynced := s.durable && (f.name == "power cut of all" || f.name == "failed disk" && s.run.Workload != "mqtt")
+		keepsFsynced := s.durable && (f.name == "power cut of all" || strings.HasPrefix(f.name, "failed ") && s.run.Workload != "mqtt")
 		return len(s.Nodes) == 1 && f.needs&needsPeers != 0 || s.Unreplicated && f.needs&needsReplicas != 0 && !keepsFsynced
 	})
 }

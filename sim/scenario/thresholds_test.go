@@ -39,6 +39,7 @@ func lowerProduceThresholds(t *hotpath.Thresholds) {
 	rarely(&t.GatheredReplyMax, 0, 100)
 	vary(&t.DirectReadMin, 1, 300)
 	vary(&t.HeadReadFrom, 0, 500)
+	vary(&t.LoopBusy, 0.0003, 0.001, 0.01) // Code takes no virtual time, so a loop's load is little more than its count of events.
 
 	vary(&t.LoopWorkMax, 1500, 3000, 10_000)
 	rarely(&t.LoopDecodedMax, 200, 2000)
@@ -51,9 +52,13 @@ func lowerProduceThresholds(t *hotpath.Thresholds) {
 	vary(&t.PaddedWriteMin, 1, 500)
 	vary(&t.JournaledChunkMax, 500, 2000)
 	rarely(&t.JournaledRoundMax, 1000, 4000)
+	if rand.IntN(3) > 0 {
+		t.DiskPieceMin, t.DiskPieceMax = bt.Pick[int64](1024, 4096), bt.Pick[int64](4096, 16_384)
+	}
 
 	vary(&t.AnswerBytes, 4000, 32_000) // With less, a follower on a slow link would never catch up.
 	vary(&t.BulkBytes, 8000, 64_000)
+	vary(&t.LinkBusy, 30_000, 300_000)
 	rarely(&t.ReceiverAnswers, false)
 	vary(&t.CopiedAppendMax, 0, 500, 2000)
 }

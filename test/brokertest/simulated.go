@@ -102,7 +102,7 @@ func (b *Broker) SetDisk(d *disktest.Disk) {
 		if b.BeforeDiskOperation != nil {
 			b.BeforeDiskOperation(k, path)
 		}
-		if k == disktest.KindSync || k == disktest.KindSyncDir {
+		if k == disktest.KindSync || k == disktest.KindSyncDir || k == disktest.KindWriteBack {
 			time.Sleep(kernel.DiskTime(FsyncMax-rand.N(2*time.Millisecond)) + b.SlowDisk)
 		} else if k == disktest.KindWrite && rand.IntN(4) == 0 {
 			time.Sleep(kernel.DiskTime(rand.N(200*time.Microsecond)) + b.SlowDisk/8)
