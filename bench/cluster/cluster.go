@@ -108,7 +108,7 @@ func (c *cluster) prepare(ctx context.Context, r rig) (err error) {
 		}
 		c.volumes = append(c.volumes, v)
 	}
-	spec, err := c.specOf(ctx, c.system, r.settings, c.table.progress)
+	spec, err := c.specOf(ctx, c.system, r, c.table.progress)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ type rig struct {
 func (r row) rig() rig {
 	switch r.name {
 	case "cold-consumer":
-		return rig{oneNode: true, confined: true, settings: []string{"default.replication.factor=1", "min.insync.replicas=1"}}
+		return rig{oneNode: true, confined: true}
 	case "cold-replica":
 		return rig{confined: true}
 	case "checkpoints":
@@ -178,7 +178,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	}
 	defer os.Remove(o.secret)
 	if slices.Contains(o.systems, kafka) {
-		spec, err := o.specOf(ctx, kafka, nil, progress)
+		spec, err := o.specOf(ctx, kafka, rig{}, progress)
 		if err != nil {
 			return fmt.Errorf("%w\n-systems single,millrace,tls runs without Kafka", err)
 		}
@@ -206,16 +206,17 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	return err
 }
 
-// specOf returns the spec of a system's nodes, with further settings.
-func (o *options) specOf(ctx context.Context, system string, more []string, progress io.Writer) (*peer.Spec, error) {
-	common := append([]string{"default.replication.factor=3", "min.insync.replicas=2", "auto.leader.rebalance.enable=false"}, more...)
+// specOf returns the spec of a system's nodes.
+func (o *options) specOf(ctx context.Context, system string, r rig, progress io.Writer) (*peer.Spec, error) {
+	common := r.settings
+	if system != single && !r.oneNode {
+		common = append(common, "default.replication.factor=3", "min.insync.replicas=2", "auto.leader.rebalance.enable=false")
+	}
 	switch system {
 	case kafka:
 		return peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) })
 	case other:
 		return peer.Millrace(millrace, o.otherBinary, "", common), nil
-	case single:
-		common = more
 	case peerTLS:
 		common = append(common, "millrace.cluster.secret.file="+o.secret)
 	}
