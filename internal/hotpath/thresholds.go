@@ -76,7 +76,7 @@ type Thresholds struct {
 	// default hold one block, and then StreamPieceBytes at a time.
 	StreamSpanMin, StreamHeadBytes, StreamPieceBytes int
 
-	// Parks lets a busy fetch session park its partitions that have no news.
+	// Parks lets a busy fetch session park its partitions that have no new records.
 	Parks bool
 	// PollBatchesMax bounds the cached batches that a long poll collects on each wakeup. Beyond it, the poll reads the segment, where
 	// checking for enough bytes takes constant time.

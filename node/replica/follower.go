@@ -22,13 +22,13 @@ func (f *Follower) Accept(a Answer) bool {
 	if a.Number != f.number {
 		return false
 	}
-	if a.Kind != News {
+	if a.Kind != Watermarks {
 		f.Cancel()
 	}
 	return true
 }
 
-// Adopt applies the marks of an accepted answer: at once for News, and for Records once they are stored, since only then is the
+// Adopt applies the marks of an accepted answer: at once for Watermarks, and for Records once they are stored, since only then is the
 // log known to match.
 func (f *Follower) Adopt(log Log, m Marks) {
 	_, _, end := log.Offsets()

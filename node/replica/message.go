@@ -8,7 +8,7 @@ type Marks struct {
 	Purged         int64 // the leader's Log.Purged; not set in pulls
 }
 
-// Pull confirms a follower's log and asks for the next records. It stays outstanding until it gets an answer other than News.
+// Pull confirms a follower's log and asks for the next records. It stays outstanding until it gets an answer other than Watermarks.
 type Pull struct {
 	Number    uint64 // increases within the follower's session
 	Epoch     int32  // the leader epoch, as the follower knows it
@@ -23,10 +23,10 @@ type Kind uint8
 
 // The kinds of Answer.
 const (
-	Records  Kind = iota // append the records that come with it, adopt the marks
-	News                 // adopt the marks
-	Diverged             // truncate
-	Restart              // empty the log and begin at LogStart
+	Records    Kind = iota // append the records that come with it, adopt the marks
+	Watermarks             // adopt the marks
+	Diverged               // truncate
+	Restart                // empty the log and begin at LogStart
 )
 
 // Answer answers the Pull of the same number.

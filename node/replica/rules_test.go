@@ -82,7 +82,7 @@ var rules = []rule{
 	{"a successor has an address", scripted, "successor.go", "image.Live(s.Leader)", asTrue},
 	{"numbered answers", 2, "follower.go", "a.Number != f.number", "(f.number == 0 || ruleOff != %q && %s)"},
 	{"a copy inherits what was purged", scripted, "follower.go", "log.RaisePurged(m.Purged)", skipped},
-	{"one answer per pull", scripted, "follower.go", "a.Kind != News", asFalse},
+	{"one answer per pull", scripted, "follower.go", "a.Kind != Watermarks", asFalse},
 	{"cut to the own end of the epoch", 9, "follower.go", "offset = min(a.EpochEnd, ownEnd)",
 		"if offset = a.EpochEnd; ruleOff != %q { %s }"},
 	{"no cut into what was cleaned", scripted, "follower.go", "offset < log.Cleaned()", asFalse},

@@ -30,8 +30,8 @@ type process struct {
 	epoch   int32 // the leader epoch of its current role
 
 	leader   *Leader
-	standing [nodesMax + 1]*standingPull
-	early    []standingPull // pulls made under a state that this node has not reached
+	pending  [nodesMax + 1]*pendingPull
+	early    []pendingPull // pulls made under a state that this node has not reached
 	proposed *cluster.ISRChange
 	stopping bool
 
@@ -46,7 +46,7 @@ type process struct {
 
 const never = time.Hour
 
-type standingPull struct {
+type pendingPull struct {
 	Pull
 	from    cluster.Session
 	version uint64 // of the follower's image
@@ -131,7 +131,7 @@ func (n *node) assumeRole() {
 	if p.LeaderEpoch != n.epoch {
 		n.epoch, n.leader, n.pullAt = p.LeaderEpoch, nil, 0
 		n.follower.Cancel()
-		clear(n.standing[:])
+		clear(n.pending[:])
 		if p.Leader == n.id {
 			n.log.lead(n.epoch)
 			w.checkNewLeader(n)
@@ -168,7 +168,7 @@ func (n *node) lead() {
 		n.produce()
 	}
 	n.review()
-	for _, s := range n.standing {
+	for _, s := range n.pending {
 		if s != nil {
 			n.serve(s)
 		}
@@ -193,7 +193,7 @@ func (n *node) review() {
 	w.checkCommitted(n)
 }
 
-func (n *node) takePull(s standingPull) {
+func (n *node) takePull(s pendingPull) {
 	ok := false
 	if n.leader != nil {
 		s.answer, ok = n.leader.Pull(n.image, s.from, s.Pull, n.w.now)
@@ -202,14 +202,14 @@ func (n *node) takePull(s standingPull) {
 		if n.w.tracing {
 			n.w.note("%d is pulled by %v: %+v", n.id, s.from, s.Pull)
 		}
-		n.standing[s.from.NodeID] = &s
+		n.pending[s.from.NodeID] = &s
 		n.review()
 	} else if s.version > n.image.Version {
 		n.early = append(n.early, s)
 	}
 }
 
-func (n *node) serve(s *standingPull) {
+func (n *node) serve(s *pendingPull) {
 	w, to, a := n.w, n.w.node(s.from.NodeID), s.answer
 	a.Marks = n.leader.Marks()
 	var records []*record
@@ -223,11 +223,11 @@ func (n *node) serve(s *standingPull) {
 		case a.HighWatermark <= s.HighWatermark && a.LogStart <= s.LogStart && a.TombstoneBound == s.TombstoneBound:
 			return
 		default:
-			a.Kind, s.Marks = News, a.Marks
+			a.Kind, s.Marks = Watermarks, a.Marks
 		}
 	}
-	if a.Kind != News {
-		n.standing[to.id] = nil
+	if a.Kind != Watermarks {
+		n.pending[to.id] = nil
 	}
 	w.send(n, to, to, func() {
 		if to.session == s.from { // a connection ends with its process
@@ -246,7 +246,7 @@ func (n *node) pull() {
 		return
 	}
 	n.pulls, n.pullAt, n.cleaned = n.pulls+1, never, n.log.Cleaned()
-	s := standingPull{Pull: n.follower.Pull(n.log, n.pulls, n.epoch, n.log.lastEpoch()), from: n.session, version: n.image.Version}
+	s := pendingPull{Pull: n.follower.Pull(n.log, n.pulls, n.epoch, n.log.lastEpoch()), from: n.session, version: n.image.Version}
 	to := n.w.node(p.Leader)
 	n.w.send(n, to, n, func() { to.takePull(s) })
 }
@@ -265,7 +265,7 @@ func (n *node) receive(a Answer, records []*record) {
 		n.w.note("%d accepts %+v %v", n.id, a, records)
 	}
 	switch a.Kind {
-	case News:
+	case Watermarks:
 		n.adopt(a.Marks)
 		return
 	case Records:

@@ -7,7 +7,7 @@ import (
 
 // addPlaceholders answers a pull that has reached damage. Once that cannot be mended, the follower gets placeholders and goes on,
 // so that a few lost records cannot keep a partition below min.insync.replicas.
-func (s *sender) addPlaceholders(at *seat, job *read, d engine.Damage) {
+func (s *sender) addPlaceholders(at *pendingPull, job *read, d engine.Damage) {
 	if d.State == engine.DamageMending || s.mayAcknowledge(job.id, job.shard, d) {
 		at.postpone()
 		return

@@ -1,10 +1,10 @@
 // Package replication copies partitions between the brokers of a cluster. It drives the rules of node/replica with the
 // engine's shards, the cluster state and peer links.
 //
-// A follower keeps one pull, its fetch request, outstanding per partition, so idle partitions cause no traffic. Its partitions
-// are spread over several links to each leader, so that no single core copies or encrypts them all. A fetcher sends the pulls
-// of one link; the leader's feed answers each as soon as there are records, with the bytes as they are stored. The next pull
-// confirms them. Raft is involved only when an ISR or a leader changes.
+// A follower keeps one pull, its fetch request, outstanding per partition, so idle partitions cause no traffic. It has one
+// link to each leader, and more while their load is too much for one core. A fetcher sends the pulls of one link; the leader's
+// feed answers each as soon as there are records, with the bytes as they are stored. The next pull confirms them. Raft is involved
+// only when an ISR or a leader changes. docs/contributing/append.md follows one append through the goroutines.
 //
 // Work moves in rounds. A frame carries the appends of all partitions that are due on its link. The follower gives it to one
 // writer, which then sends the next pulls. The goroutine that receives those answers them, and wakes each event loop once.

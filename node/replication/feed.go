@@ -14,20 +14,18 @@ import (
 	"millrace/netio/peer"
 )
 
-// newsDelay is how long a new high watermark waits to be sent together with the next records. Under load that halves the number
+// watermarkDelay is how long a new high watermark waits to be sent together with the next records. Under load that halves the number
 // of messages.
-const newsDelay = 5 * time.Millisecond
+const watermarkDelay = 5 * time.Millisecond
 
-// feed is the leader's end of a link. One goroutine receives pulls and, if it can take the turn, sends a frame of answers
+// feed is the leader's end of a link. One goroutine receives pulls and, if it can acquire the sender, sends a frame of answers
 // itself. Another goroutine sends the rest.
-//
-// The turn is the exclusive right to use the sender.
 type feed struct {
 	r      *Replicator
 	conn   *peer.Conn
-	sender sender      // used only by the holder of the turn
-	wake   signal      // passes the turn to runSender
-	timer  *time.Timer // fires for the seats in news and delayed
+	sender sender      // used only by the goroutine that has set sending
+	wake   signal      // hands the sender to runSender
+	timer  *time.Timer // fires for the pulls in updates and delayed
 
 	// Set by the first frame.
 	from cluster.Session
@@ -40,13 +38,13 @@ type feed struct {
 	round  engine.Round
 	early  map[model.ShardID]versionedPull // pulls made under a cluster state that this broker has not reached
 
-	mu        sync.Mutex
-	taken     bool // Someone holds the turn, and checks for more work before releasing it.
-	due       []*seat
-	news      []*seat
-	delayed   []*seat // seats held back by a throttle
-	newsDue   bool
-	keepalive bool // a frame is due, even an empty one
+	mu         sync.Mutex
+	sending    bool // A goroutine holds the sender, and checks for more work before releasing it.
+	due        []*pendingPull
+	updates    []*pendingPull
+	delayed    []*pendingPull // held back by a throttle
+	updatesDue bool
+	keepalive  bool // a frame is due, even an empty one
 }
 
 type versionedPull struct {
@@ -57,7 +55,7 @@ type versionedPull struct {
 func (r *Replicator) serve(conn *peer.Conn) {
 	f := &feed{r: r, conn: conn, wake: newSignal(), early: map[model.ShardID]versionedPull{}}
 	f.sender.feed = f
-	f.timer = time.AfterFunc(newsDelay, f.onTimer)
+	f.timer = time.AfterFunc(watermarkDelay, f.onTimer)
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { conn.Close() })
@@ -95,7 +93,7 @@ func (f *feed) takeFrame(frame []byte, first bool) error {
 	f.heard.Store(int64(h.echo))
 	f.limit.rate.Store(h.rate)
 	// On the other lanes, pulls would wait for the disk.
-	answers := f.lane == liveLane && f.r.o.Thresholds.ReceiverAnswers && f.takeTurn()
+	answers := f.lane == liveLane && f.r.o.Thresholds.ReceiverAnswers && f.acquireSender()
 	f.intake.Lock()
 	for in.Err() == nil && len(in.Rest()) > 0 {
 		if p := readPull(&in); in.Err() == nil {
@@ -131,7 +129,7 @@ func (f *feed) takePull(pulled versionedPull) {
 	}
 }
 
-// place gives a pull a seat or drops it. It returns true if the pull is ahead of this broker's state and must be retried.
+// place accepts a pull or drops it. It returns true if the pull is ahead of this broker's state and must be retried.
 func (f *feed) place(pulled *versionedPull) (early bool) {
 	p := f.r.partition(pulled.id)
 	if p == nil {
@@ -148,14 +146,14 @@ func (f *feed) place(pulled *versionedPull) (early bool) {
 			p.disconnect(f)
 		}
 		return false
-	case p.leader != nil && f.seat(p, image, pulled.pull):
+	case p.leader != nil && f.accept(p, image, pulled.pull):
 		return false
 	}
 	return pulled.version > image.Version || p.busy || p.gone // a new replica of the partition may be about to lead
 }
 
-// seat offers a pull to the partition's leader, and reports whether it was accepted.
-func (f *feed) seat(p *partition, image *cluster.Image, pulled pull) bool {
+// accept offers a pull to the partition's leader, and reports whether it was accepted.
+func (f *feed) accept(p *partition, image *cluster.Image, pulled pull) bool {
 	r, shard := f.r, p.shard()
 	if shard.State().Quarantined { // its offsets mean nothing, and would make followers truncate
 		return false
@@ -164,7 +162,7 @@ func (f *feed) seat(p *partition, image *cluster.Image, pulled pull) bool {
 	defer func() { p.log.round = nil }()
 	a, ok := p.leader.Pull(image, f.from, pulled.Pull, r.now())
 	if ok {
-		p.takeSeat(f, pulled, a)
+		p.holdPull(f, pulled, a)
 		p.review(image)
 	}
 	if next := pulled.Next; ok && pulled.corrupt {
@@ -173,8 +171,8 @@ func (f *feed) seat(p *partition, image *cluster.Image, pulled pull) bool {
 	return ok
 }
 
-// queue schedules an answer to a seat's pull. Like queueNews and delay, it requires the lock of the seat's partition.
-func (f *feed) queue(s *seat) {
+// queue schedules an answer to a pull. Like queueUpdate and delay, it requires the lock of the pull's partition.
+func (f *feed) queue(s *pendingPull) {
 	if s.due {
 		return
 	}
@@ -184,20 +182,21 @@ func (f *feed) queue(s *seat) {
 	f.wakeLocked()
 }
 
-func (f *feed) queueNews(s *seat) {
-	if s.news {
+// queueUpdate schedules new watermarks for a pull that still waits for records.
+func (f *feed) queueUpdate(s *pendingPull) {
+	if s.updateQueued {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s.news, f.news = true, append(f.news, s)
-	if len(f.news) == 1 {
-		f.timer.Reset(newsDelay)
+	s.updateQueued, f.updates = true, append(f.updates, s)
+	if len(f.updates) == 1 {
+		f.timer.Reset(watermarkDelay)
 	}
 }
 
-// delay queues a seat after d at the latest.
-func (f *feed) delay(s *seat, d time.Duration) {
+// delay queues a pull after d at the latest.
+func (f *feed) delay(s *pendingPull, d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s.due, f.delayed = true, append(f.delayed, s)
@@ -209,7 +208,7 @@ func (f *feed) delay(s *seat, d time.Duration) {
 func (f *feed) onTimer() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.due, f.delayed, f.newsDue = append(f.due, f.delayed...), nil, true
+	f.due, f.delayed, f.updatesDue = append(f.due, f.delayed...), nil, true
 	f.wakeLocked()
 }
 
@@ -244,29 +243,29 @@ func (f *feed) runSender(ctx context.Context) {
 }
 
 func (f *feed) wakeLocked() {
-	if !f.taken {
-		f.taken = true
+	if !f.sending {
+		f.sending = true
 		f.wake.raise()
 	}
 }
 
-func (f *feed) takeTurn() bool {
+func (f *feed) acquireSender() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	free := !f.taken
-	f.taken = true
+	free := !f.sending
+	f.sending = true
 	return free
 }
 
-// sendFrame builds and sends one frame. The caller must hold the turn, and keeps it only if there is more to send.
+// sendFrame builds and sends one frame. The caller must hold the sender, and keeps it only if there is more to send.
 func (f *feed) sendFrame() (more bool) {
 	s := &f.sender
 	f.mu.Lock()
 	if s.answered == len(s.batch) {
 		s.batch, s.answered, f.due = f.due, 0, slices.Delete(s.batch, 0, len(s.batch))
 	}
-	if len(f.news) > 0 && (f.newsDue || len(s.batch) > 0) {
-		s.told, f.news = f.news, s.told
+	if len(f.updates) > 0 && (f.updatesDue || len(s.batch) > 0) {
+		s.updating, f.updates = f.updates, s.updating
 		if len(f.delayed) == 0 {
 			f.timer.Stop()
 		}
@@ -274,18 +273,18 @@ func (f *feed) sendFrame() (more bool) {
 	if f.keepalive {
 		s.begin()
 	}
-	f.newsDue, f.keepalive = false, false
+	f.updatesDue, f.keepalive = false, false
 	f.mu.Unlock()
 
-	s.addNews()
+	s.addUpdates()
 	s.addAnswers()
 	if s.flush() != nil {
 		f.conn.Close()
-		return false // keep the turn for good, since the link is dead
+		return false // The link is dead, so nobody gets the sender again.
 	}
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.taken = s.answered < len(s.batch) || len(f.due) > 0 || f.newsDue || f.keepalive
-	return f.taken
+	f.sending = s.answered < len(s.batch) || len(f.due) > 0 || f.updatesDue || f.keepalive
+	return f.sending
 }

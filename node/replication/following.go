@@ -84,7 +84,7 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	if (p.probing || p.fault.err != nil) && p.takeLogStart(a.Answer) {
 		return false
 	}
-	if a.Kind == replica.News {
+	if a.Kind == replica.Watermarks {
 		p.adopt(a.Marks)
 		return false
 	}

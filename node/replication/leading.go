@@ -13,20 +13,20 @@ import (
 // leading is the state of a partition while this broker leads it.
 type leading struct {
 	leader   *replica.Leader // nil while this broker does not lead
-	seats    []*seat
+	pending  []*pendingPull
 	proposal *cluster.ISRChange // the pending change, also in Replicator.proposals
 }
 
-// seat holds the last pull of one follower. The partition's lock guards it.
-type seat struct {
+// pendingPull holds the last pull of one follower. The partition's lock guards it.
+type pendingPull struct {
 	p      *partition
 	feed   *feed // the feed on which the pull arrived
 	pull   pull  // its marks are updated to those last sent to the follower
 	answer replica.Answer
 
-	standing bool // not answered yet
-	due      bool // queued in the feed
-	news     bool // in feed.news
+	unanswered   bool // not answered yet
+	due          bool // queued in the feed
+	updateQueued bool // in feed.updates
 }
 
 func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
@@ -76,8 +76,8 @@ func (p *partition) prepare() {
 }
 
 func (p *partition) stopLeading() {
-	for _, s := range p.seats {
-		s.standing = false
+	for _, s := range p.pending {
+		s.unanswered = false
 	}
 	p.propose(nil)
 	p.leading = leading{}
@@ -124,20 +124,20 @@ func (p *partition) LogMoved() {
 // offer queues the outstanding pulls for which there are records or newer marks.
 func (p *partition) offer() {
 	limit, marks := p.leader.ReadLimit(), p.leader.Marks()
-	for _, s := range p.seats {
-		switch told := s.pull.Marks; {
-		case !s.standing:
+	for _, s := range p.pending {
+		switch sent := s.pull.Marks; {
+		case !s.unanswered:
 		case s.answer.Kind != replica.Records || s.pull.Next < limit || s.feed.lane != liveLane:
 			s.feed.queue(s)
-		case marks.HighWatermark > told.HighWatermark || marks.LogStart > told.LogStart || marks.TombstoneBound != told.TombstoneBound:
-			s.feed.queueNews(s)
+		case marks.HighWatermark > sent.HighWatermark || marks.LogStart > sent.LogStart || marks.TombstoneBound != sent.TombstoneBound:
+			s.feed.queueUpdate(s)
 		}
 	}
 }
 
-// seatOf returns the seat of a follower, or nil if the follower is not pulling.
-func (p *partition) seatOf(nodeID int32) *seat {
-	for _, s := range p.seats {
+// pendingOf returns the last pull of a follower, or nil if the follower is not pulling.
+func (p *partition) pendingOf(nodeID int32) *pendingPull {
+	for _, s := range p.pending {
 		if s.feed.from.NodeID == nodeID {
 			return s
 		}
@@ -145,26 +145,26 @@ func (p *partition) seatOf(nodeID int32) *seat {
 	return nil
 }
 
-func (p *partition) takeSeat(f *feed, pulled pull, a replica.Answer) {
-	s := p.seatOf(f.from.NodeID)
+func (p *partition) holdPull(f *feed, pulled pull, a replica.Answer) {
+	s := p.pendingOf(f.from.NodeID)
 	if s == nil || s.feed != f {
-		p.dropSeat(s)
-		s = &seat{p: p, feed: f}
-		p.seats = append(p.seats, s)
+		p.dropPull(s)
+		s = &pendingPull{p: p, feed: f}
+		p.pending = append(p.pending, s)
 	}
-	s.pull, s.answer, s.standing = pulled, a, true
+	s.pull, s.answer, s.unanswered = pulled, a, true
 }
 
-func (p *partition) dropSeat(s *seat) {
-	if at := slices.Index(p.seats, s); at >= 0 {
-		s.standing, p.seats = false, slices.Delete(p.seats, at, at+1)
+func (p *partition) dropPull(s *pendingPull) {
+	if at := slices.Index(p.pending, s); at >= 0 {
+		s.unanswered, p.pending = false, slices.Delete(p.pending, at, at+1)
 	}
 }
 
 // disconnect drops the pull that arrived on a feed.
 func (p *partition) disconnect(f *feed) {
-	if s := p.seatOf(f.from.NodeID); s != nil && s.feed == f {
-		p.dropSeat(s)
+	if s := p.pendingOf(f.from.NodeID); s != nil && s.feed == f {
+		p.dropPull(s)
 		p.leader.Disconnect(f.from.NodeID)
 	}
 }

@@ -83,12 +83,12 @@ func (p *partition) locked(f func()) {
 func (p *partition) diskJob(job func() error, done func(error)) {
 	r := p.r
 	found, _ := r.diskJobs.LoadOrStore(p.shard().Store(), make(chan struct{}, diskJobsMax))
-	turns := found.(chan struct{})
+	slots := found.(chan struct{})
 	r.spawn(func() {
 		select {
-		case turns <- struct{}{}:
+		case slots <- struct{}{}:
 			err := job()
-			<-turns
+			<-slots
 			p.locked(func() { done(err) })
 		case <-r.ctx.Done():
 		}

@@ -32,7 +32,7 @@ func (p *partition) takeLogStart(a replica.Answer) bool {
 		p.stopFollowing()
 		return true
 	case p.probing:
-	case a.Kind == replica.Records || a.Kind == replica.News:
+	case a.Kind == replica.Records || a.Kind == replica.Watermarks:
 		_, _, end := p.log.Offsets()
 		p.log.SetReplicatedEnd(min(a.LogStart, end))
 	default:

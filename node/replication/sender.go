@@ -16,9 +16,9 @@ import (
 // sender builds the frames of one feed.
 type sender struct {
 	*feed
-	batch    []*seat
-	answered int     // how many seats of batch are answered
-	told     []*seat // seats that are to be sent new marks
+	batch    []*pendingPull
+	answered int            // how many pulls of batch are answered
+	updating []*pendingPull // pulls that are to be sent new watermarks
 	buf      []byte
 	parts    []peer.Part
 	cut      int // buf up to here is in parts
@@ -55,17 +55,17 @@ func (s *sender) add(a answer) {
 	s.buf = a.append(s.buf)
 }
 
-func (s *sender) addNews() {
-	for _, at := range s.told {
+func (s *sender) addUpdates() {
+	for _, at := range s.updating {
 		at.p.mu.Lock()
-		at.news = false
-		if at.standing && !at.due {
+		at.updateQueued = false
+		if at.unanswered && !at.due {
 			at.pull.Marks = at.p.leader.Marks()
-			s.add(answer{id: at.p.id, Answer: replica.Answer{Number: at.pull.Number, Kind: replica.News, Marks: at.pull.Marks}})
+			s.add(answer{id: at.p.id, Answer: replica.Answer{Number: at.pull.Number, Kind: replica.Watermarks, Marks: at.pull.Marks}})
 		}
 		at.p.mu.Unlock()
 	}
-	s.told = slices.Delete(s.told, 0, len(s.told))
+	s.updating = slices.Delete(s.updating, 0, len(s.updating))
 }
 
 // addAnswers fills a frame from the queued pulls in their order, which shares the link evenly between partitions.
@@ -82,7 +82,7 @@ func (s *sender) addAnswers() {
 
 // addBare adds an answer without records. If the answer may empty the follower's log and the topic is tiered, the producer
 // state below the leader's local log start is sent with it.
-func (s *sender) addBare(at *seat, job *read) {
+func (s *sender) addBare(at *pendingPull, job *read) {
 	var producers []byte
 	if shard := at.p.shard(); job.Kind != replica.Records && shard.Config().RemoteStorage {
 		producers = shard.ProducersBelow(job.LogStart)
@@ -91,13 +91,13 @@ func (s *sender) addBare(at *seat, job *read) {
 	s.buf = append(s.buf, producers...)
 }
 
-// plan decides the answer to a seat's pull; ok is false if there is none yet.
-func (s *sender) plan(at *seat) (job read, ok bool) {
+// plan decides the answer to a pull; ok is false if there is none yet.
+func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 	p := at.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at.due = false
-	if !at.standing {
+	if !at.unanswered {
 		return job, false
 	}
 	job = read{
@@ -129,7 +129,7 @@ func (s *sender) plan(at *seat) (job read, ok bool) {
 		}
 		job.most = t.step(job.most)
 	}
-	at.standing = false
+	at.unanswered = false
 	return job, true
 }
 
@@ -172,7 +172,7 @@ func (s *sender) addCached(job *read) bool {
 	return true
 }
 
-func (s *sender) addRecords(at *seat, job *read) {
+func (s *sender) addRecords(at *pendingPull, job *read) {
 	if d, found := job.shard.DamageFrom(job.from); found && d.After <= job.from {
 		s.addPlaceholders(at, job, d)
 		return
@@ -274,4 +274,6 @@ func (s *sender) endFrame(err error) {
 }
 
 // postpone leaves a pull for the next sweep to answer.
-func (at *seat) postpone() { at.p.locked(func() { at.standing = slices.Contains(at.p.seats, at) }) }
+func (at *pendingPull) postpone() {
+	at.p.locked(func() { at.unanswered = slices.Contains(at.p.pending, at) })
+}

@@ -59,7 +59,7 @@ func (r *Replicator) Undisputed(id model.ShardID) bool {
 	// The controller counts the session from the last heartbeat, which may be an interval older than the last pull.
 	recent := r.o.Config.SessionTimeout - r.o.Config.HeartbeatInterval*3/2
 	for _, f := range p.leader.Followers() {
-		s := p.seatOf(f.NodeID)
+		s := p.pendingOf(f.NodeID)
 		pulls := s != nil && r.now()-time.Duration(s.feed.heard.Load()) < recent
 		if !pulls && (p.state.Eligible(f.NodeID) || p.leader.Awaits(f)) {
 			return false

@@ -19,7 +19,7 @@ import (
 // The delays by which the broker batches on purpose, as node/replication sets them. No other timer may hold up a client.
 const (
 	pullDelay = time.Millisecond     // of a follower's confirmation
-	newsDelay = 5 * time.Millisecond // of a high watermark on its way to the followers
+	watermarkDelay = 5 * time.Millisecond // of a high watermark on its way to the followers
 )
 
 const (
@@ -41,7 +41,7 @@ var (
 	roundTrip   = path{hops: 2}
 	written     = path{diskOperations: 1}
 	replicated  = path{hops: 2, diskOperations: 2, batching: 3 * pullDelay} // A follower may change to the bulk lane, and back.
-	toldOnward  = path{hops: 1, batching: newsDelay}
+	toldOnward  = path{hops: 1, batching: watermarkDelay}
 	fsyncedEach = path{diskOperations: 2 * 2 * calmPartitions} // a segment and its directory, at the leader and then at a follower
 	newFiles    = path{hops: 10, diskOperations: 40 * calmPartitions}
 	raftCommand = path{hops: 4, diskOperations: 4}
@@ -109,7 +109,7 @@ func (s *simulation) probeCalm(shares bool, last func(*calm)) {
 	rand.Shuffle(len(probes), func(i, j int) { probes[i], probes[j] = probes[j], probes[i] })
 	rested := rand.IntN(len(probes))
 	for i, run := range probes {
-		c.pause = rand.N(2 * newsDelay)
+		c.pause = rand.N(2 * watermarkDelay)
 		if i == rested {
 			c.pause = longRest
 		}
