@@ -78,9 +78,19 @@ func (k *checkpointer) round(now time.Time) time.Duration {
 	due, wait := k.takeDue(now)
 	if len(due) > 0 {
 		rest := k.store.io.step(len(due), func() { k.checkpoint(due) })
-		k.restUntil = time.Now().Add(rest)
+		k.restUntil = time.Now().Add(k.hurry(rest, len(due)))
 	}
 	return wait
+}
+
+// hurry shortens the rest after a batch of shards if the others would miss their deadline.
+func (k *checkpointer) hurry(rest time.Duration, batch int) time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.dirty.Len() == 0 {
+		return rest
+	}
+	return iosched.Hurry(rest, time.Until(k.dirty.All()[0].deadline), k.dirty.Len()/batch)
 }
 
 func (k *checkpointer) checkpoint(shards []*Shard) {
@@ -121,7 +131,8 @@ func (k *checkpointer) takeDue(now time.Time) (due []*Shard, wait time.Duration)
 	} else if now.Before(k.restUntil) {
 		return nil, min(k.restUntil.Sub(now), left)
 	}
-	lead := min(io.pacedDuration(k.dirty.Len())+2*tick, k.store.opts.CheckpointInterval/2)
+	// The margin is for an estimate that is too low, and for other jobs that share the pacer.
+	lead := min(3*io.pacedDuration(k.dirty.Len())+2*tick, k.store.opts.CheckpointInterval/2)
 	if due = k.takeLocked(most, now.Add(lead)); len(due) == most {
 		return due, 0
 	}

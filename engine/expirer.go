@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"millrace/engine/iosched"
 	"millrace/internal/logs"
 )
 
@@ -41,7 +42,7 @@ func (e *expirer) run() {
 	}
 }
 
-// retain applies retention to all shards. It rests after each deletion, unless space is scarce or the next check is overdue.
+// retain applies retention to all shards. It rests after each deletion, as far as free space and the time of the next check allow.
 func (e *expirer) retain() {
 	if e.store.held() {
 		e.store.metrics.RetentionHeld.Add(1)
@@ -55,7 +56,13 @@ func (e *expirer) retain() {
 		e.store.log.Warn("clock jumped: time-based retention is paused", "looks", e.clock.hold)
 	}
 	deadline := time.Now().Add(max(e.store.opts.RetentionCheckInterval, e.store.opts.CheckpointInterval))
-	for _, sh := range e.store.all() {
+	shards, led := e.store.all(), 0 // A follower's segments are deleted when its leader's are.
+	for _, sh := range shards {
+		if !sh.following.Load() {
+			led++
+		}
+	}
+	for _, sh := range shards {
 		if e.store.Failed() != nil || e.store.closing.Load() {
 			return
 		}
@@ -64,8 +71,9 @@ func (e *expirer) retain() {
 				e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
 			}
 		})
-		if !e.store.space.scarce() && time.Now().Before(deadline) {
-			rest(e.stop, pause)
+		if !sh.following.Load() && !e.store.space.scarce() {
+			led--
+			rest(e.stop, iosched.Hurry(pause, time.Until(deadline), led))
 		}
 	}
 }

@@ -132,15 +132,18 @@ func (sh *Shard) DeleteRecords(before int64) (logStart int64, err error) {
 
 // FollowLogStart raises the log start to the leader's, but not above the high watermark, and deletes the segments below
 // it, including the active one. It blocks if the log start moves.
-func (sh *Shard) FollowLogStart(offset int64) error {
+func (sh *Shard) FollowLogStart(offset int64) (err error) {
 	offset = min(offset, sh.highWatermark.Load())
 	if offset <= sh.logStart.Load() {
 		return nil
 	}
-	if _, err := sh.DeleteRecords(offset); err != nil {
-		return err
-	}
-	return sh.retain(0, false)
+	// A client may be waiting, so it does not rest. The leader has paced it, and this store's other jobs rest for it.
+	sh.store.io.step(0, func() {
+		if _, err = sh.DeleteRecords(offset); err == nil {
+			err = sh.retain(0, false)
+		}
+	})
+	return err
 }
 
 // deleteSegments raises the log start and removes the first n segments from the log. The log start and the segment list are

@@ -53,3 +53,9 @@ func (p *Pace) fileTime() time.Duration {
 	}
 	return p.perFile
 }
+
+// Hurry shortens a rest so that a job with so many more steps meets its deadline at an even pace. One that rested in full would have to
+// do the remainder in a burst. Half of the time that is left is kept for the steps themselves.
+func Hurry(rest, left time.Duration, steps int) time.Duration {
+	return max(min(rest, left/time.Duration(2*max(steps, 1))), 0)
+}

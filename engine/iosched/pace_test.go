@@ -36,3 +36,18 @@ func TestBatchFollowsTheDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestHurriedJobMeetsItsDeadlineWithoutABurst(t *testing.T) {
+	const work = 10 * time.Millisecond
+	left := 5 * time.Second
+	for steps := 99; steps >= 0; steps-- {
+		left -= work
+		rest := Hurry(restMax, left, steps)
+		if left -= rest; rest < work || left < 0 {
+			t.Fatalf("with %d steps to go it rests for %v, which leaves %v", steps, rest, left)
+		}
+	}
+	if late, early := Hurry(restMax, -time.Second, 5), Hurry(restMax, time.Hour, 5); late != 0 || early != restMax {
+		t.Errorf("a late job rests for %v, and an early one for %v", late, early)
+	}
+}
