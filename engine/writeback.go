@@ -11,8 +11,6 @@ import (
 const (
 	// writebackWorkers limits the pieces that are in flight or lined up at the I/O scheduler.
 	writebackWorkers = 8
-	// dirtyTimeMax limits the dirty pages to what the disk writes in this time. The kernel writes them all at once when they expire.
-	dirtyTimeMax = 500 * time.Millisecond
 	// segmentQueueMax limits the segments that wait for writeback, and those that wait for preallocation. One that finds its queue full
 	// tries again at its next write.
 	segmentQueueMax = 1024
@@ -42,7 +40,8 @@ func (w *writeback) due(dirty int64) bool {
 	if dirty < s.opts.Thresholds.DiskPieceMin/4 {
 		return false
 	}
-	most := min(s.opts.DirtyBytesMax, s.metrics.DiskSpeed.Load()/int64(time.Second/dirtyTimeMax))
+	// The kernel writes all dirty pages at once when they expire, which is to take a second at most. Less would make the pieces small.
+	most := min(s.opts.DirtyBytesMax, s.metrics.DiskSpeed.Load())
 	return dirty >= 2*s.io.piece.Load() || s.metrics.DirtyBytes.Estimate() > most && dirty*s.metrics.SegmentsOpen.Load() >= most
 }
 
