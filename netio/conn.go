@@ -3,7 +3,6 @@ package netio
 import (
 	"crypto/x509"
 	"net/netip"
-	"time"
 
 	"millrace/perf"
 )
@@ -39,7 +38,8 @@ type Conn struct {
 	sending       queue
 	sentBytes     int // bytes already sent of the first reply in sending
 	open          queue
-	exchanges     int // total in sending and open
+	exchanges     int32 // total in sending and open
+	frameBytesMax int32 // of inbound frames; 0 if only the server's limit applies
 	outboundBytes int64
 	takenBytes    int64 // reply bytes written to the socket since the connection was opened
 
@@ -64,12 +64,11 @@ type Conn struct {
 	draining   bool // in loop.leaving
 	departing  bool // in loop.deferred
 
-	destination *Loop   // the loop to which it is to move, or nil
+	destination uint16  // one more than the index of the loop to which it is to move, or 0
 	work        float32 // the bytes that it has moved in the loop's current period, plus frameWork for each request
 
-	frameBytesMax int32         // 0 if only the server's limit applies
-	mutedUntil    Instant       // zero if it is not in loop.muted
-	hold          time.Duration // how long to mute the connection once it is open
+	holdMillis int32   // how long to mute the connection once it is open
+	mutedUntil Instant // zero if it is not in loop.muted
 }
 
 // phase is the local end's progress towards being closed. It only moves forward, and may skip steps.

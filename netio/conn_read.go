@@ -58,7 +58,7 @@ func (l *Loop) pump(c *Conn) {
 		c.showBytes()
 	}
 	c.settle()
-	if c.destination != nil && !c.departing && c.movable() {
+	if c.destination != 0 && !c.departing && c.movable() {
 		c.departing = true
 		l.Defer((*departure)(c))
 	}

@@ -296,7 +296,7 @@ func (l *Loop) openConn(c *Conn) {
 		return
 	}
 	l.enlist(c)
-	c.Mute(c.hold)
+	c.Mute(time.Duration(c.holdMillis) * time.Millisecond)
 	if c.listener.TLS != nil {
 		l.beginHandshake(c)
 	} else {

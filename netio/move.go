@@ -26,7 +26,7 @@ func (c *Conn) sendTo(to *Loop, drains bool) bool {
 		return false
 	}
 	l := c.loop
-	c.destination = to
+	c.destination = uint16(to.index + 1)
 	if drains && !c.draining {
 		if len(l.leaving) == 0 {
 			l.timer.drained = l.now().Add(drainMax)
@@ -65,8 +65,8 @@ func (d *departure) RunOnLoop(l *Loop) {
 	if !c.movable() {
 		return
 	}
-	to := c.destination
-	c.destination = nil
+	to := l.server.loops[c.destination-1]
+	c.destination = 0
 	if c.draining {
 		c.draining, l.leaving = false, removeConn(l.leaving, c)
 	}

@@ -120,7 +120,9 @@ func (s *Server) Metrics() *Metrics { return &s.metrics }
 func (s *Server) entered(c *Conn) bool {
 	ok := c.listener.Unix
 	if !ok {
-		c.hold, ok = s.byAddress.take(c.address.Addr())
+		var hold time.Duration
+		hold, ok = s.byAddress.take(c.address.Addr())
+		c.holdMillis = int32((hold + time.Millisecond - 1).Milliseconds())
 	}
 	if !ok {
 		return s.refuse(c, &s.metrics.RefusedRate, "connection_creation_rate")
@@ -134,7 +136,7 @@ func (s *Server) entered(c *Conn) bool {
 	case addressFull:
 		return s.refuse(c, &s.metrics.RefusedPerAddress, "max.connections.per.ip and its overrides")
 	}
-	if c.hold > 0 {
+	if c.holdMillis > 0 {
 		s.metrics.ConnectionsHeld.Add(1)
 	}
 	s.ids++
