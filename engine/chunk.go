@@ -121,13 +121,28 @@ func (c *chunk) releaseBuffers() {
 	c.buffers = c.buffers[:0]
 }
 
+// newChunk allocates a chunk together with the first element of each of its slices. Most chunks hold one append, and with many
+// partitions each further allocation is a cache miss in every step.
+func newChunk() *chunk {
+	a := new(struct {
+		chunk
+		buffer [1]*perf.Buffer
+		entry  [1]entry
+		part   [1]part
+		op     [1]diskio.WriteOp
+		buf    [1][]byte
+	})
+	a.buffers, a.entries, a.parts, a.ops, a.bufs = a.buffer[:0], a.entry[:0], a.part[:0], a.op[:0], a.buf[:0]
+	return &a.chunk
+}
+
 // chunkPool keeps chunks for reuse.
 type chunkPool struct{ free sync.Pool }
 
 func (p *chunkPool) get(sh *Shard) *chunk {
 	c, _ := p.free.Get().(*chunk)
 	if c == nil {
-		c = new(chunk)
+		c = newChunk()
 	}
 	c.shard = sh
 	return c
