@@ -33,8 +33,17 @@ func (sh *Shard) ProducersBelow(offset int64) (encoded []byte) {
 }
 
 // Restart is Reset for a log that continues another log from start. producers is the result of the other's
-// ProducersBelow(start). The producer state becomes durable with the first checkpoint after an append.
+// ProducersBelow(start). No record could rebuild that state, so it is checkpointed at once.
 func (sh *Shard) Restart(start int64, producers []byte) error {
+	if err := sh.resetWith(start, producers); err != nil || len(producers) == 0 {
+		return err
+	}
+	sh.rollAndWait() // A checkpoint needs a segment.
+	return sh.store.checkpointer.checkpointSome([]*Shard{sh})
+}
+
+// resetWith is Reset with a producer state, which is then only in memory.
+func (sh *Shard) resetWith(start int64, producers []byte) error {
 	var states []producerState
 	for b := producers; len(b) > 0; {
 		if len(b) < 9 || len(b) < 9+int(b[8]) {

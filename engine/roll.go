@@ -148,15 +148,14 @@ func (sh *Shard) makeDir() error {
 	return nil
 }
 
-// rollIdle seals the active segment without an append, for retention.
+// rollIdle makes the log end in an empty segment, without an append.
 func (sh *Shard) rollIdle(now int64) {
-	s := sh.active
-	if s == nil {
-		return
-	}
-	if s.tail != ondisk.SegmentHeaderSize {
-		// The segment may end below the log start, in which case the new one begins at the log start.
-		if err := sh.roll(max(s.writtenNext, sh.logStart.Load()), now); err != nil {
+	if s := sh.active; s == nil || s.tail != ondisk.SegmentHeaderSize {
+		base := sh.logStart.Load() // The segment may end below the log start.
+		if s != nil {
+			base = max(base, s.writtenNext)
+		}
+		if err := sh.roll(base, now); err != nil {
 			sh.store.log.Warn("segment roll failed", "shard", sh.id.String(), "topic", sh.topicName, "err", err)
 			return
 		}
