@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"fmt"
 	"time"
 
 	"millrace/engine/iosched"
@@ -126,7 +125,7 @@ func (w *writeback) beginWait(s *segment) bool {
 
 func (w *writeback) endWait(s *segment, err error) {
 	if err != nil {
-		w.store.failSync(fmt.Errorf("write back %s: %w", s.path, err))
+		w.store.failSync(err)
 	}
 	w.store.syncEnded.L.Lock()
 	defer w.store.syncEnded.L.Unlock()

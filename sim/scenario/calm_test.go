@@ -18,7 +18,7 @@ import (
 
 // The delays by which the broker batches on purpose, as node/replication sets them. No other timer may hold up a client.
 const (
-	pullDelay = time.Millisecond     // of a follower's confirmation
+	pullDelay      = time.Millisecond     // of a follower's confirmation
 	watermarkDelay = 5 * time.Millisecond // of a high watermark on its way to the followers
 )
 
