@@ -102,6 +102,11 @@ func (s *segment) scanBelow(position int64) (*headerScan, error) {
 }
 
 func (sh *Shard) truncateTo(offset int64) error {
+	sh.mu.Lock()
+	if s := sh.active; s != nil && s.previous == sh.list.Load().active() { // An empty segment that rollIdle could not list has to go too.
+		sh.list.enlist(s, sh.store.fileReaper)
+	}
+	sh.mu.Unlock()
 	list := sh.list.Load()
 	i := list.find(offset)
 	s := list.segments[i]
