@@ -95,13 +95,13 @@ func TestCheckpointsArePacedAndMeetTheirInterval(t *testing.T) {
 		began, all := time.Now(), openShards(s, shards)
 		disk.Before(func(k disktest.Kind, _ string) {
 			if k == disktest.KindSync {
-				time.Sleep(time.Millisecond)
+				time.Sleep(time.Millisecond) // An fsync takes this long on virtual time.
 			}
 		})
 		burst := int64(0)
 		for before := int64(0); time.Since(began) < interval; before = s.metrics.Syncs.Load() {
 			s.append(all[0], batchOf(1, 20, 0))
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond) // The fsyncs are counted per window of virtual time.
 			burst = max(burst, s.metrics.Syncs.Load()-before)
 		}
 		if done := s.metrics.Checkpoints.Load(); done < shards || burst > 35 {

@@ -107,7 +107,8 @@ func (q *Queue[T]) Next(now time.Duration, relaxed bool) (id T, t Ticket, ok boo
 		return id, t, false
 	}
 	q.waiting[class].Drop(1)
-	if q.passed += r.bytes; class == Background || q.waiting[Background].Len() == 0 {
+	q.passed += r.bytes
+	if class == Background || q.waiting[Background].Len() == 0 {
 		q.passed = 0
 	}
 	if q.inFlight == 0 {

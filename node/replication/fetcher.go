@@ -83,7 +83,8 @@ func (r *Replicator) assign(p *partition, leader int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	previous := p.fetcher
-	if p.fetcher = nil; previous != nil {
+	p.fetcher = nil
+	if previous != nil {
 		previous.partitions--
 	}
 	if leader == cluster.NoLeader {
