@@ -2,6 +2,7 @@ package perf
 
 import (
 	"math"
+	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
@@ -21,4 +22,21 @@ func MemoryBytes() int64 {
 		}
 	}
 	return int64(least)
+}
+
+// heapPercent is the part of a cgroup's memory that the heap may use. The rest is for the page cache and for compaction.
+const heapPercent = 70
+
+// HeapLimit returns the memory that the heap may use, and what limits it: GOMEMLIMIT or the cgroup. It returns 0 if neither does.
+func HeapLimit() (bytes int64, origin string) {
+	if given := debug.SetMemoryLimit(-1); given < math.MaxInt64 {
+		bytes, origin = given, "GOMEMLIMIT"
+	}
+	host, hostErr := memlimit.FromSystem()
+	if limit, err := memlimit.FromCgroup(); err == nil && limit > 0 && (hostErr != nil || limit < host) {
+		if part := int64(limit / 100 * heapPercent); bytes == 0 || part < bytes {
+			bytes, origin = part, "the cgroup's memory limit"
+		}
+	}
+	return bytes, origin
 }

@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"millrace/internal/escape"
+	"millrace/meta/config"
+	"millrace/perf"
 )
 
 // Exit codes.
@@ -35,6 +38,8 @@ type App struct {
 	InTerminal, OutTerminal bool
 	// Context cancels the command. If it is nil, context.Background is used.
 	Context context.Context
+
+	heapLimit config.Setting // The default of config.MemoryLimit; empty if the process has no limit.
 }
 
 // Main runs the process's own command line and returns its exit code.
@@ -43,6 +48,9 @@ func Main(version string) int {
 		Args: os.Args[1:], In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Environ: os.Environ(), Version: version,
 		Terminal: term.IsTerminal(int(os.Stderr.Fd())), OutTerminal: term.IsTerminal(int(os.Stdout.Fd())),
 		InTerminal: term.IsTerminal(int(os.Stdin.Fd())),
+	}
+	if bytes, origin := perf.HeapLimit(); bytes > 0 {
+		a.heapLimit = config.Setting{Value: strconv.FormatInt(bytes, 10), Origin: origin}
 	}
 	return a.Run()
 }

@@ -117,6 +117,9 @@ func (a *App) loadSettings(flags settings.Flags) (*config.Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, given := merged[config.MemoryLimit]; !given && a.heapLimit.Value != "" {
+		merged[config.MemoryLimit] = a.heapLimit
+	}
 	loaded, err := config.ParseBroker(merged)
 	if err != nil {
 		if member, fault := config.ParseMember(merged); fault == nil && broker.IsMember(member.DataDirs) {
@@ -169,6 +172,10 @@ func (a *App) serve(
 	defer signal.Stop(hangups)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(garbagePercent)
+	}
+	if limit := loaded.Memory.Limit; limit > 0 {
+		debug.SetMemoryLimit(limit)
+		log.Info("memory budgets follow a limit; --print-config shows them", "setting", config.MemoryLimit, "bytes", limit)
 	}
 	if err := perf.RelaxTimers(); err != nil {
 		log.Debug("could not relax timers; the broker will use more CPU than necessary", "err", err)

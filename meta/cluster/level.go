@@ -27,8 +27,9 @@ const (
 	LevelMirror        Level = 10
 	LevelKeepAuto      Level = 11 // millrace.keep.compressed=auto in the cluster state
 	LevelJournal             = LevelKeepAuto
+	LevelLargeState    Level = 12 // commands, audits and snapshots whose cost does not grow with the whole state
 
-	LevelMax = LevelKeepAuto
+	LevelMax = LevelLargeState
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

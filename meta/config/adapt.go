@@ -73,9 +73,11 @@ func nearestSupported(d *Definition, text string) (bound int64, ok bool) {
 	return int64(min(max(n, low), high)), err == nil && n >= kafkaLow && (n < low || n > high)
 }
 
+const derivedFrom = "derived from "
+
 // derive sets name to a value implied by the setting from, so that DescribeConfigs and --print-config show that value too.
 func (p *brokerParser) derive(name string, value int64, from string) {
-	p.settings[name] = Setting{Value: strconv.FormatInt(value, 10), Origin: "derived from " + from}
+	p.settings[name] = Setting{Value: strconv.FormatInt(value, 10), Origin: derivedFrom + from}
 	p.check(name, p.settings[name])
 }
 
@@ -90,7 +92,7 @@ func (p *brokerParser) fitRequestQueue() {
 	needed := p.value(largest).Number
 	roomy := max(needed, p.value(request).Number*5/4) // one request may take only seven eighths of the queue
 	switch {
-	case !p.isSet(name) && given < roomy:
+	case !p.isGiven(name) && given < roomy:
 		needed = roomy
 	case given >= needed:
 		return

@@ -89,7 +89,8 @@ type Broker struct {
 	AdminWrite             bool
 	ProduceDecodedBytesMax int64 // millrace.produce.decoded.bytes.max; see DecodedLimit
 	ProduceDecodedSet      bool
-	CacheBytes             int64  // millrace.cache.bytes
+	CacheBytes             int64 // millrace.cache.bytes
+	Memory                 Memory
 	OutboundBytesMax       int64  // millrace.net.outbound.bytes.max
 	SchemaRegistryURL      string // Empty if there is no registry.
 	SchemaRegistryUserInfo string `json:"-"`

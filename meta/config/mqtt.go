@@ -19,21 +19,23 @@ const MQTTPacketBytesDefault = 1 << 20
 
 // MQTT holds the settings millrace.mqtt.*.
 type MQTT struct {
-	Listeners        []MQTTListener
-	Login            bool // The broker is secured: clients need a valid password or a certificate.
-	AllowAnonymous   bool // Admit clients without credentials even if Login is set.
-	PacketBytesMax   int  // see Broker.MQTTPacketLimit
-	PacketBytesSet   bool
-	ReceiveMax       uint16
-	InflightMax      uint16
-	AliasMax         uint16
-	KeepAliveMax     uint16 // seconds
-	SessionExpiryMax uint32 // seconds
-	FiltersMax       int
-	SessionsMax      int
-	RetainedBytesMax int64
-	QueueMessagesMax int
-	QueueBytesMax    int64
+	Listeners         []MQTTListener
+	Login             bool // The broker is secured: clients need a valid password or a certificate.
+	AllowAnonymous    bool // Admit clients without credentials even if Login is set.
+	PacketBytesMax    int  // see Broker.MQTTPacketLimit
+	PacketBytesSet    bool
+	ReceiveMax        uint16
+	InflightMax       uint16
+	AliasMax          uint16
+	KeepAliveMax      uint16 // seconds
+	SessionExpiryMax  uint32 // seconds
+	FiltersMax        int
+	SessionsMax       int
+	RetainedBytesMax  int64
+	SessionsBytesMax  int64
+	MailboxesBytesMax int64
+	QueueMessagesMax  int
+	QueueBytesMax     int64
 }
 
 // MQTTListener is one element of millrace.mqtt.listeners.
@@ -100,19 +102,21 @@ func (p *brokerParser) mqtt() MQTT {
 	number := func(name string) int64 { return p.value("millrace.mqtt." + name).Number }
 	listeners, _ := parseMQTTListeners(p.value("millrace.mqtt.listeners").List) // checked by its definition
 	return MQTT{
-		Listeners:        listeners,
-		PacketBytesMax:   int(number("packet.bytes.max")),
-		PacketBytesSet:   p.isSet("millrace.mqtt.packet.bytes.max"),
-		ReceiveMax:       uint16(number("receive.max")),
-		InflightMax:      uint16(number("inflight.max")),
-		AliasMax:         uint16(number("alias.max")),
-		KeepAliveMax:     uint16(number("keep.alive.max")),
-		SessionExpiryMax: uint32(number("session.expiry.max")),
-		FiltersMax:       int(number("filters.max")),
-		SessionsMax:      int(number("sessions.max")),
-		RetainedBytesMax: number("retained.index.bytes.max"),
-		QueueMessagesMax: int(number("queue.messages.max")),
-		QueueBytesMax:    number("queue.bytes.max"),
+		Listeners:         listeners,
+		PacketBytesMax:    int(number("packet.bytes.max")),
+		PacketBytesSet:    p.isSet("millrace.mqtt.packet.bytes.max"),
+		ReceiveMax:        uint16(number("receive.max")),
+		InflightMax:       uint16(number("inflight.max")),
+		AliasMax:          uint16(number("alias.max")),
+		KeepAliveMax:      uint16(number("keep.alive.max")),
+		SessionExpiryMax:  uint32(number("session.expiry.max")),
+		FiltersMax:        int(number("filters.max")),
+		SessionsMax:       int(number("sessions.max")),
+		RetainedBytesMax:  number("retained.index.bytes.max"),
+		SessionsBytesMax:  p.number(BudgetSessions),
+		MailboxesBytesMax: p.number(BudgetMailboxes),
+		QueueMessagesMax:  int(number("queue.messages.max")),
+		QueueBytesMax:     number("queue.bytes.max"),
 	}
 }
 

@@ -42,6 +42,7 @@ func parseWithout(settings Settings, waived map[string]string, member bool) (*Br
 			p.check(name, s)
 		}
 	}
+	p.fitMemory()
 	p.fitRequestQueue()
 	p.clustered = member || len(p.peerAddresses()) > 0 && !p.standsAlone()
 	if p.clustered {
@@ -194,7 +195,8 @@ func (p *brokerParser) process(b *Broker) {
 	b.AdminToken = p.value("millrace.admin.token").Text
 	b.AdminWrite = p.value("millrace.admin.write").Bool
 	b.ProduceDecodedBytesMax = p.number("millrace.produce.decoded.bytes.max")
-	b.ProduceDecodedSet = p.isSet("millrace.produce.decoded.bytes.max")
+	b.ProduceDecodedSet = p.isGiven("millrace.produce.decoded.bytes.max")
+	b.Memory = p.memory()
 	b.CacheBytes = p.number("millrace.cache.bytes")
 	b.OutboundBytesMax = p.number("millrace.net.outbound.bytes.max")
 	b.SlowReader = milliseconds(p.number("millrace.net.slow.reader.ms"))

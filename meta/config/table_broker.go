@@ -20,6 +20,7 @@ func brokerTable() []*Definition {
 	list = append(list, brokerGroups()...)
 	list = append(list, brokerConsumerGroups()...)
 	list = append(list, brokerTier()...)
+	list = append(list, brokerMemory()...)
 	list = append(list, brokerShareGroups()...)
 	_, streams := streamsConfigs()
 	list = append(list, streams...)

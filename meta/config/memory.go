@@ -1,0 +1,130 @@
+package config
+
+import (
+	"math"
+)
+
+// MemoryLimit is the setting that the defaults of all memory budgets follow.
+const MemoryLimit = "millrace.memory.bytes.max"
+
+// The memory budgets, each of which bounds one kind of state on one broker.
+const (
+	BudgetRequests     = "queued.max.request.bytes"
+	BudgetCache        = "millrace.cache.bytes"
+	BudgetProducers    = "millrace.producers.bytes.max"
+	BudgetGroups       = "millrace.groups.bytes.max"
+	BudgetTransactions = "millrace.transactions.bytes.max"
+	BudgetTierCache    = "millrace.tier.cache.bytes"
+	BudgetRetained     = "millrace.mqtt.retained.index.bytes.max"
+	BudgetSessions     = "millrace.mqtt.sessions.bytes.max"
+	BudgetMailboxes    = "millrace.mqtt.queue.index.bytes.max"
+)
+
+// budgetsPercent is the part of MemoryLimit that the budgets share. The rest is for partitions, connections and garbage.
+const budgetsPercent = 70
+
+// Memory holds the memory limit, and the budgets that have no other field in Broker. All are in bytes.
+type Memory struct {
+	Limit        int64 // Zero if there is none.
+	Producers    int64
+	Groups       int64
+	Transactions int64
+}
+
+// budget is one claim on the memory limit.
+type budget struct {
+	name    string
+	weight  int64  // Its size relative to the others.
+	percent int64  // The memory that it can use, relative to its value.
+	needs   string // A setting that turns the feature on, unless it is always on.
+}
+
+func budgets() []budget {
+	const mqtt = "millrace.mqtt.listeners"
+	return []budget{
+		{BudgetRequests, 20, 125, ""}, // Paused slow senders have an extra quarter.
+		{BudgetCache, 6, 100, ""},
+		{BudgetProducers, 12, 100, ""},
+		{BudgetGroups, 28, 100, ""},
+		{BudgetTransactions, 4, 100, ""},
+		{BudgetTierCache, 10, 100, TierURL},
+		{BudgetRetained, 8, 200, mqtt}, // The keys of compacted topics have a second index of this size.
+		{BudgetSessions, 8, 100, mqtt},
+		{BudgetMailboxes, 3, 100, mqtt},
+	}
+}
+
+func brokerMemory() []*Definition {
+	const follows = " If not set, it is lowered to fit " + MemoryLimit + "."
+	return []*Definition{
+		limited(MemoryLimit, Long, "0", 0, math.MaxInt64,
+			"The memory, in bytes, that the broker's heap may use. Memory budgets that are not set are lowered to fit into it together. "+
+				"If not set, it is GOMEMLIMIT or 70% of the cgroup's limit, whichever is lower. 0 means no limit."),
+		limited(BudgetProducers, Long, "2147483648", 1<<16, math.MaxInt64,
+			"The memory limit, in bytes, for the state of idempotent producers in all partitions of this broker. "+
+				"Beyond it, the state that has been idle longest is evicted."+follows),
+		limited(BudgetGroups, Long, "4294967296", 1<<16, math.MaxInt64,
+			"The memory limit, in bytes, for groups, their members and their committed offsets."+follows),
+		limited(BudgetTransactions, Long, "268435456", 1<<16, math.MaxInt64,
+			"The memory limit, in bytes, for transactional ids and their partitions. "+
+				"Beyond it, the longest idle are evicted, but never one with an open transaction."+follows),
+		limited(BudgetSessions, Long, "1073741824", 1<<16, math.MaxInt64,
+			"The memory limit, in bytes, for the MQTT sessions that this broker coordinates. Further clients are refused."+follows),
+		limited(BudgetMailboxes, Long, "1073741824", 1<<16, math.MaxInt64,
+			"The memory limit, in bytes, for the index of the messages queued for offline MQTT sessions."+follows),
+	}
+}
+
+// fitMemory lowers the budgets that are not set, so that those of the features in use fit into MemoryLimit together.
+func (p *brokerParser) fitMemory() {
+	limit := p.number(MemoryLimit)
+	if limit == 0 {
+		return
+	}
+	const limitMin = 32 << 20
+	limit = max(limit, limitMin)
+	var inUse []budget
+	var claimed int64
+	for _, b := range budgets() {
+		if b.needs == "" || p.settings[b.needs].Value != "" {
+			inUse, claimed = append(inUse, b), claimed+b.weight*b.percent
+		}
+	}
+	for _, b := range inUse {
+		p.lower(b.name, limit/claimed*budgetsPercent*b.weight)
+	}
+	// Compaction runs in a child process, in the part of a cgroup that the heap leaves free.
+	p.lower("log.cleaner.dedupe.buffer.size", limit/10)
+	p.fitRequests()
+}
+
+// fitRequests lowers the size of one request to fit a request queue that fitMemory has lowered, though never below the largest
+// message. fitRequestQueue then raises the queue as far as these sizes need.
+func (p *brokerParser) fitRequests() {
+	if !p.isDerived(BudgetRequests) {
+		return
+	}
+	const requestOverhead = 1 << 20
+	largest := max(p.number(BudgetRequests)*4/5, p.number("message.max.bytes")+requestOverhead)
+	p.lower("socket.request.max.bytes", largest)
+	p.lower("millrace.produce.decoded.bytes.max", largest)
+}
+
+// lower derives a value for the setting if it is not set and its default is higher.
+func (p *brokerParser) lower(name string, value int64) {
+	if !p.isSet(name) && !p.bad[name] && value < p.number(name) {
+		p.derive(name, value, MemoryLimit)
+	}
+}
+
+func (p *brokerParser) isDerived(name string) bool {
+	return p.settings[name].Origin == derivedFrom+MemoryLimit
+}
+
+// isGiven reports whether the operator has set name.
+func (p *brokerParser) isGiven(name string) bool { return p.isSet(name) && !p.isDerived(name) }
+
+func (p *brokerParser) memory() Memory {
+	return Memory{Limit: p.number(MemoryLimit), Producers: p.number(BudgetProducers), Groups: p.number(BudgetGroups),
+		Transactions: p.number(BudgetTransactions)}
+}
