@@ -221,6 +221,15 @@ groups:
           - max without (instance, pod) (max_over_time(millrace_mqtt_offline_overtaken_sessions[1h] offset 1h)) > 0
         labels: {severity: warning}
         annotations: {summary: "Retention has overtaken {{ $value }} more offline MQTT sessions"}
+      - alert: MillraceMemoryBudget
+        expr: millrace_budget_used_bytes > 0.75 * millrace_budget_limit_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has used three quarters of its memory for {{ $labels.budget }}"}
+      - alert: MillraceMemoryBudgetRefusing
+        expr: increase(millrace_budget_refusals_total[5m]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} refuses requests because its memory for {{ $labels.budget }} is full"}
       - alert: MillraceMQTTLimit
         expr: millrace_mqtt_sessions > 0.9 * millrace_mqtt_sessions_limit or increase(millrace_mqtt_retained_overflows_total[15m]) > 0
         labels: {severity: warning}

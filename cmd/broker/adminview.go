@@ -80,6 +80,7 @@ func (b *Broker) showAdmin() error {
 		admin.Net(b.net.Metrics()),
 		admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
 		admin.Limits(b.config, b.dirs.Disks),
+		admin.Budgets(b.budgets()),
 		admin.Cluster(b.node),
 		admin.Health(b.node),
 		admin.Damage(b.node),

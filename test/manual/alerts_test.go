@@ -27,7 +27,7 @@ func TestMonitoringPageHasEveryAlert(t *testing.T) {
 // otherAlerts are about neither disks nor replicas.
 var otherAlerts = regexp.MustCompile(`^Millrace(Down|NotLeader|ConnectionsRefused|CompactionBehind|HalfSecured|LogDropped|` +
 	`MetricsIncomplete|QueueStuck|DeadLettersWaiting|ControllerLinkLost|ClockSkewed|RaftUnstable|StateDiverged|UploadBehind|BackupOld|` +
-	`(Group|Certificate|Transaction|Mirror|MQTT|Store)\w+)$`)
+	`(Group|Memory|Certificate|Transaction|Mirror|MQTT|Store)\w+)$`)
 
 // The tests that fire an alert and follow its remedy restate the expression in Go. A comment above each restatement quotes the rule,
 // so that neither can change without the other.
