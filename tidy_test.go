@@ -129,12 +129,12 @@ var rooms = []room{
 	}, packages: clients},
 	{dir: "kafka/txnapi", may: []string{"access/acl", "node", "engine", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"},
 		packages: kmsg},
-	{dir: "kafka/txn", may: []string{"engine/model"}, packages: kmsg, pure: true},
+	{dir: "kafka/txn", may: []string{"engine/model"}, packages: append([]string{btree}, kmsg...), pure: true},
 	{dir: "kafka/wire", pure: true},
 	{dir: "kafka/layout", may: []string{"kafka/wire"}, packages: kmsg, pure: true},
 	{dir: "kafka/layout/gen", packages: kmsg},
 	{dir: "kafka/recordbatch", may: []string{"packed", "engine/model", "perf"}},
-	{dir: "kafka/group", may: []string{"engine/model", "kafka/txn", "perf"}, packages: kmsg, pure: true},
+	{dir: "kafka/group", may: []string{"engine/model", "kafka/txn", "perf"}, packages: append([]string{btree}, kmsg...), pure: true},
 	{dir: "kafka/purgatory", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
@@ -166,7 +166,7 @@ var rooms = []room{
 		tests: []string{"mqtt/offline", "mqtt/stored"}, pure: true},
 	{dir: "mqtt/packet", pure: true},
 	{dir: "mqtt/sys", pure: true},
-	{dir: "mqtt/filter", packages: []string{"github.com/RaduBerinde/btreemap"}, pure: true},
+	{dir: "mqtt/filter", packages: []string{btree}, pure: true},
 	{dir: "bench", may: []string{"perf", "bench/profile", "bench/volume"},
 		packages: append([]string{
 			"github.com/HdrHistogram/hdrhistogram-go",
@@ -211,7 +211,10 @@ var rooms = []room{
 	{dir: "", packages: nil},
 }
 
-const pebble = "github.com/cockroachdb/pebble/v2"
+const (
+	pebble = "github.com/cockroachdb/pebble/v2"
+	btree  = "github.com/RaduBerinde/btreemap"
+)
 
 var (
 	kmsg    = []string{"github.com/twmb/franz-go/pkg/kmsg", "github.com/twmb/franz-go/pkg/kerr", "github.com/twmb/franz-go/pkg/kversion"}
