@@ -49,7 +49,9 @@ func (d *Damage) current() bool {
 	if s.removed.Load() || sh.unusable() != nil || s.published.Load() < d.To {
 		return false
 	}
-	return d.End > sh.logStart.Load() || sh.config.Load().CleanupCompact // Compaction reads whole segments.
+	start := sh.logStart.Load()
+	// Readers walk from an index entry, which may lie before the log start, and compaction reads whole segments.
+	return d.End > start || d.Unreadable && s.next.Load() > start || sh.config.Load().CleanupCompact
 }
 
 // damageList is the known damage of a shard.

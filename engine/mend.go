@@ -20,7 +20,7 @@ type Donor func(patch.Request) (patch.Offer, error)
 // same size are written over the damage. Otherwise, as in a compacted log whose replicas differ, the segment is rewritten.
 // If only some appends are found, the rest remains as new damage. Calls for one shard must not overlap. Mend blocks.
 //
-// Errors: ErrNoCopy, ErrStaleCopy, ErrUnfitCopy, and those of the disk.
+// Errors: ErrNoCopy, ErrStaleCopy, ErrUnfitCopy, ErrUncommittedDamage, and those of the disk.
 func (sh *Shard) Mend(d Damage, donors []Donor) error {
 	sh = d.segment.shard
 	if err := sh.store.Failed(); err != nil {
@@ -130,6 +130,10 @@ type collector struct {
 	best    patch.Verdict // of the offers that were refused
 	doubted bool          // a donor failed that may have had a missing piece
 	cleaned int64         // the furthest that a supplier has compacted
+
+	// uncommitted is set if a placeholder reaches beyond the high watermark. It must not be stored: a follower would copy it
+	// like any append, and so commit records that nobody has.
+	uncommitted bool
 }
 
 func (sh *Shard) newCollector(d Damage, donors []Donor) *collector {
@@ -154,6 +158,8 @@ func (c *collector) collect() (appends []byte, err error) {
 
 func (c *collector) failure() error {
 	switch {
+	case c.found && c.uncommitted:
+		return ErrUncommittedDamage
 	case c.found:
 		return nil
 	case c.best == patch.Stale:
@@ -198,5 +204,6 @@ func (c *collector) piece() ([]byte, error) {
 		_, _ = donor(patch.Request{Compact: log.Level()}) // The next attempt asks again.
 	}
 	c.next, c.doubted = resume, c.doubted || failed
+	c.uncommitted = c.uncommitted || resume > sh.State().HighWatermark
 	return sh.Placeholders(*d, from, resume)
 }

@@ -177,6 +177,41 @@ func TestV71EachAppendComesFromWhoeverHasIt(t *testing.T) {
 	wantLog(t, r.Shard, log)
 }
 
+func TestV75UncommittedDamageLeavesNoPlaceholder(t *testing.T) {
+	leader, follower := newPair(t, ShardConfig{})
+	leader.put("a=1")
+	follower.catchUp(leader)
+	leader.SetReplicatedEnd(1)
+	leader.put("b=2")
+	leader.flip(1, inHeader)
+	leader.flip(0, inHeader)
+	leader.wantDamage("0-1")
+	if err := leader.mendAll(follower); !errors.Is(err, ErrUncommittedDamage) {
+		t.Fatal(err)
+	}
+	leader.wantDamage("0-1")
+	leader.SetReplicatedEnd(2)
+	if err := leader.mendAll(follower); !errors.Is(err, ErrNoCopy) {
+		t.Fatal(err)
+	}
+	leader.wantDamage("1-1")
+}
+
+func TestV84BadSectorBeforeTheLogStartIsRemoved(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{})
+	leader.put("a=" + strings.Repeat("x", 4000))
+	leader.put("b=2")
+	r.catchUp(leader)
+	r.SetReplicatedEnd(2)
+	_, err := r.DeleteRecords(1)
+	s := r.list.Load().active()
+	r.must(errors.Join(err, r.disk.BreakSector(s.path, 0)))
+	r.s.handles.forget(s)
+	r.wantDamage("0-0")
+	r.must(r.mendAll())
+	wantLog(t, r.Shard, "1:b=2")
+}
+
 func TestRewriteSurvivesAPowerCutAnywhere(t *testing.T) {
 	for n, finished := int64(0), false; !finished; n++ {
 		leader, r, log := filledPair(t, ShardConfig{})

@@ -148,6 +148,8 @@ func (w *segmentRewrite) replace(d Damage) error {
 		return fmt.Errorf("offsets %d to %d are unreadable, and a replica that may have them has not answered", d.Base, d.End-1)
 	case d.Same(&w.target):
 		return c.failure()
+	case c.uncommitted:
+		return ErrUncommittedDamage
 	}
 	return nil
 }

@@ -124,6 +124,7 @@ var rules = append([]rule{
 	// Mending.
 	{"damage is mended", logRot, "engine/mend.go", "verdict == patch.Usable", asFalse},
 	{"a patch is as compacted as its log", compactionRot, "engine/patch/patch.go", "from < l.Level() && o.Cleaned < l.Level()", asFalse},
+	{"no placeholder is stored above the high watermark", logFreshRot, "engine/mend.go", "c.found && c.uncommitted", asFalse},
 	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.mayAcknowledge(job.id, job.shard, d)", asFalse},
 	{"the only copy stays set aside", logUnclean, "engine/discard.go", "c.shard.epochInLog(st.End-1) != st.Header.LeaderEpoch", asFalse},
 
@@ -163,4 +164,5 @@ var rare = []string{
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",
+	"no placeholder is stored above the high watermark",
 }

@@ -70,7 +70,7 @@ var kinds = []kind{
 	{message: "copy of the cluster state belongs to another cluster", anywhere: disaster},
 
 	// A failing disk or object store names its error, which travels to other nodes too.
-	{details: saysStore, anywhere: storeDown},
+	{details: saysStore, here: outage, anywhere: storeDown},
 	{details: saysUnread, here: badSector, anywhere: refusal},
 	{message: "disk is full: appends are refused", here: refusal},
 	{message: "replica is faulty", details: saysRefused, here: refusal},

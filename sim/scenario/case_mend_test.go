@@ -222,6 +222,18 @@ func TestV74RecordsAreMendedWhenTheirLastCopyReturns(t *testing.T) {
 }
 
 func TestV75DamagedRecordIsNotAcknowledged(t *testing.T) {
+	damageFreshRecord(t, func(p rottenPartition, leader *bt.Node) { p.flip(leader, 5, bt.Pick[int64](inHeader, inRecords)) })
+}
+
+func TestV75DamageThatIsMendedInPartIsNotAcknowledged(t *testing.T) {
+	damageFreshRecord(t, func(p rottenPartition, leader *bt.Node) {
+		p.flip(leader, 5, inHeader)
+		p.flip(leader, 4, inHeader)
+	})
+}
+
+// damageFreshRecord has offset 5 damaged while only the leader has it, and the followers are writing offset 4.
+func damageFreshRecord(t *testing.T, damage func(p rottenPartition, leader *bt.Node)) {
 	simulate(t, nodes(3), func(s *simulation) {
 		p := s.newRottenPartition()
 		leader := s.Nodes[0]
@@ -235,7 +247,7 @@ func TestV75DamagedRecordIsNotAcknowledged(t *testing.T) {
 		answer := make(chan error)
 		go func() { answer <- p.Produce(leader, -1, "sixth") }()
 		time.Sleep(50 * time.Millisecond)
-		p.flip(leader, 5, bt.Pick[int64](inHeader, inRecords))
+		damage(p, leader)
 		for _, release := range releases {
 			release()
 		}

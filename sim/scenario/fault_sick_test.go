@@ -37,6 +37,7 @@ func (s *simulation) sicknesses() []fault {
 // throttleLinks limits the traffic between a node and its peers, but not that of clients.
 func (s *simulation) throttleLinks(n *bt.Node) (end func()) {
 	h := n.Host()
+	s.Unaware.Store(n, true) // Pulls that were long on their way tell it that it still leads.
 	h.Spared, h.BytesPerSecond = s.run.Clients, 16<<10
 	return func() { h.Spared, h.BytesPerSecond = nil, 0 }
 }
