@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"millrace/meta"
 	"millrace/meta/config"
 	"millrace/netio/peer"
 )
@@ -116,7 +117,7 @@ func checkReachable(s *config.Broker, remote string) error {
 // locate determines this node's peer address. In order of preference, that is the --cluster entry at which it reached itself,
 // the address that it advertises or is bound to, or the IP address from which it reaches the others. If patient is set, it
 // returns "" while an entry that does not answer may yet turn out to be its own, such as a DNS name that is still being
-// published.
+// published, or while only the name of another member leads to it.
 func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 	var own []string
 	source, unsure := "", false
@@ -137,6 +138,9 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 		return settled, nil
 	case len(own) > 1 && a.record.Address == "": // For a member, one of them is the stale name of another.
 		return "", fmt.Errorf("%s in --cluster are the same node: list each node once", strings.Join(own, " and "))
+	case len(own) == 1 && patient && a.mayBeStale(own[0], answers):
+		return "", delayf("%s leads to this node, but is the address of another member: correct that name; "+
+			"if this node has moved there, it goes on after %v", own[0], locateTimeout)
 	case len(own) == 1:
 		return own[0], nil
 	case a.self.Address != "":
@@ -151,6 +155,18 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 		return "", nil
 	}
 	return net.JoinHostPort(source, portOf(a.listen)), nil
+}
+
+// mayBeStale reports whether an entry that leads to this member is known as the address of another one. A node keeps its
+// address until it stops, so one that took a stale name for its own would be unreachable once the name is corrected.
+func (a *Agent) mayBeStale(entry string, answers []answer) bool {
+	if entry == a.listen || entry == a.self.Address { // The port is bound to it.
+		return false
+	}
+	return slices.Contains(a.record.Peers, entry) || slices.ContainsFunc(answers, func(r answer) bool {
+		own := slices.IndexFunc(r.Members, func(m meta.Member) bool { return m.NodeID == a.self.NodeID })
+		return own >= 0 && r.Members[own].Address != entry && slices.Contains(addresses(r.Members), entry)
+	})
 }
 
 // settled returns the --cluster entry that is known to be this node's, even if the stale name of another member resolves to

@@ -2,10 +2,12 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"millrace/meta"
 	"millrace/meta/config"
 	"millrace/netio/peer"
 )
@@ -75,4 +77,24 @@ func TestStaleNameOfAnotherMemberIsNotTakenForOwn(t *testing.T) {
 	f("", "", "a", self, stale)             // a founder is listed twice
 	f("b:1", "", "a", other, stale, member) // has the settings of another node
 	f("b:1", "a:1", "", other, stale)       // has moved
+}
+
+func TestMemberWhoseNameIsLateDoesNotTakeAStaleOne(t *testing.T) {
+	members := []meta.Member{{NodeID: 1, Address: "a:1"}, {NodeID: 2, Address: "b:1"}}
+	answers := []answer{{asked: "a:1", err: context.DeadlineExceeded}, {asked: "b:1", self: true}, {asked: "c:1", Members: members}}
+	f := func(want string, patient bool, nodeID int32, r record) {
+		t.Helper()
+		a := &Agent{options: Options{Settings: &config.Broker{}}, list: []string{"a:1", "b:1", "c:1"}, listen: ":1", record: r}
+		a.self.NodeID = nodeID
+		got, err := a.locate(answers, patient)
+		if _, waits := errors.AsType[delay](err); got != want || waits != (want == "") {
+			t.Errorf("address %q, %v; want %q", got, err, want)
+		}
+	}
+	remembered := record{Address: "a:1", Peers: []string{"b:1", "c:1"}}
+	f("", true, 1, remembered)
+	f("b:1", false, 1, remembered) // It has moved after all.
+	f("", true, 1, record{})       // wiped
+	f("b:1", true, 2, record{})
+	f("b:1", true, 4, record{}) // a new node on the host of a lost one
 }
