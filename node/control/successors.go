@@ -9,7 +9,7 @@ import (
 )
 
 // A broker whose disk hangs cannot apply the cluster state, so it does not learn who has taken its partitions. A client that
-// asks it and gets no leader may wait for seconds before it asks again. A broker without a lease therefore asks its peers.
+// asks it and gets no leader may wait for seconds before it asks again. A broker without a lease therefore asks its neighbours.
 
 const successorsQuery rpc.Query[successorsRequest, replica.Succession] = "control.successors"
 
@@ -29,12 +29,9 @@ func (a *Agent) followSuccessors() {
 			continue
 		}
 		image, self := a.o.Client.Image(), a.o.Session.NodeID
-		for _, b := range image.Brokers() {
-			if b.NodeID == self || b.Fenced {
-				continue
-			}
+		for _, id := range image.Neighbours(self) {
 			known := a.Hearsay()
-			if answer, err := successorsQuery.Ask(a.ctx, a.o.RPC, b.NodeID, successorsRequest{self, known.Heard(image)}); err == nil {
+			if answer, err := successorsQuery.Ask(a.ctx, a.o.RPC, id, successorsRequest{self, known.Heard(image)}); err == nil {
 				a.hearsay.Store(known.With(image, answer))
 			}
 		}

@@ -20,7 +20,7 @@ func (m *Monitor) watchController(session cluster.Session) {
 	for sleep.For(m.ctx, verdict.SampleEvery) {
 		var named []int32
 		if !m.leased() && m.o.Image().Current(session) {
-			named = askEach(m.ctx, findingsWait, m.livePeers(), func(ctx context.Context, id int32) (int32, error) {
+			named = askEach(m.ctx, findingsWait, m.neighbours(), func(ctx context.Context, id int32) (int32, error) {
 				return controllerQuery.Ask(ctx, m.o.RPC, id, struct{}{})
 			})
 		}

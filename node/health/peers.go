@@ -43,6 +43,8 @@ func (m *Monitor) livePeers() (ids []int32) {
 	return ids
 }
 
+func (m *Monitor) neighbours() []int32 { return m.o.Image().Neighbours(m.o.NodeID) }
+
 // PeersServe reports whether there are other unfenced brokers, and all of them answer. It works before this node has joined.
 func (m *Monitor) PeersServe(ctx context.Context) bool {
 	ids := m.livePeers()
@@ -74,12 +76,12 @@ func askEach[R any](ctx context.Context, timeout time.Duration, ids []int32, ask
 	return got
 }
 
-// survey asks the peers for the state of their disks. With links, it also has all links tested, and returns those of its own
-// that are fast.
+// survey asks the peers for the state of their disks. With links, it also has them test their links to this node's neighbours,
+// and returns the peers to which its own links are fast.
 func (m *Monitor) survey(links bool) (reaches []int32, peers []verdict.Peer) {
 	ids, request := m.livePeers(), checkRequest{}
 	if links {
-		request.Ping = ids
+		request.Ping = m.neighbours()
 	}
 	timeout := m.stall.Slow() * 3 / 2
 	if links { // The answers come over a slow link.
@@ -88,7 +90,10 @@ func (m *Monitor) survey(links bool) (reaches []int32, peers []verdict.Peer) {
 	peers = askEach(m.ctx, timeout, ids, func(ctx context.Context, id int32) (verdict.Peer, error) {
 		return checkQuery.Ask(ctx, m.o.RPC, id, request)
 	})
-	return m.ping(m.ctx, request.Ping), peers
+	if links {
+		reaches = m.ping(m.ctx, ids)
+	}
+	return reaches, peers
 }
 
 // ping returns those of the nodes that are not slow to take a large message.
@@ -204,7 +209,7 @@ type Clock struct {
 
 func (m *Monitor) compareClocks() {
 	for pause := time.Second; sleep.For(m.ctx, pause); pause = clocksEvery {
-		clocks := askEach(m.ctx, verdict.SkewMax/2, m.livePeers(), func(ctx context.Context, id int32) (Clock, error) {
+		clocks := askEach(m.ctx, verdict.SkewMax/2, m.neighbours(), func(ctx context.Context, id int32) (Clock, error) {
 			sent := time.Now()
 			theirs, err := pingQuery.Ask(ctx, m.o.RPC, id, "")
 			roundTrip := time.Since(sent)

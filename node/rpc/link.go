@@ -14,7 +14,10 @@ import (
 // poll must finish well within it.
 const silenceTimeout = 10 * time.Second
 
-// link carries this node's calls to one peer. It is dialed for the first call, and again for the first after a failure.
+// idleTimeout closes a link that has had no call. Otherwise one question to all nodes would leave a link to each for good.
+const idleTimeout = time.Minute
+
+// link carries this node's calls to one peer. It is dialed for the first call, and again for the first after it was closed.
 type link struct {
 	endpoint *Endpoint
 	id       LinkID
@@ -148,6 +151,8 @@ func (k *link) checkSilence() {
 	// A handler on a goroutine may be silent for as long as its context lasts.
 	switch left := max(silenceTimeout, k.endpoint.o.Timeout) - time.Since(k.heard); {
 	case k.pending == nil:
+	case len(k.pending) == 0 && time.Since(k.heard) > idleTimeout:
+		k.closeLocked(nil)
 	case len(k.pending) == 0:
 		k.watchdog.Reset(silenceTimeout)
 	case left > 0:
