@@ -2,8 +2,11 @@ package meta
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // barrier is a pending call of Barrier.
@@ -14,12 +17,21 @@ type barrier struct {
 	askedAt int64  // Tick at which that leader was first asked.
 	retryAt int64  // Tick at which to ask again.
 	index   uint64 // Index that must be applied; 0 until the leader has answered.
+
+	shared    bool              // see SharedBarrier
+	answering []*raftpb.Message // The learners' requests that this barrier of the leader stands for.
 }
 
 // Barrier makes a following read linearizable. It returns once a quorum has confirmed the leader after the call began and this
 // node has applied everything committed by then. It writes nothing, and waits for a leader until ctx is done.
-func (n *Node) Barrier(ctx context.Context) error {
-	b := &barrier{ctx: ctx, passed: make(chan struct{})}
+func (n *Node) Barrier(ctx context.Context) error { return n.pass(ctx, false) }
+
+// SharedBarrier is like Barrier, but on a learner may take a tick longer. The leader asks the voters once for all such barriers,
+// so their load does not grow with the number of learners.
+func (n *Node) SharedBarrier(ctx context.Context) error { return n.pass(ctx, true) }
+
+func (n *Node) pass(ctx context.Context, shared bool) error {
+	b := &barrier{ctx: ctx, passed: make(chan struct{}), shared: shared}
 	if err := n.post(ctx, func(l *loop) { l.barriers[l.nextID()] = b }); err != nil {
 		return err
 	}
@@ -47,10 +59,38 @@ func (l *loop) advanceBarriers() {
 			}
 			b.askedIn, b.retryAt = status.GetTerm(), l.ticks+retryTicks
 			if !l.unsureOfCommit() {
-				l.raft.ReadIndex(appendWords(nil, id))
+				l.raft.ReadIndex(b.requestContext(id))
 			}
 		}
 	}
+}
+
+// requestContext marks a shared barrier with a byte after its id. A leader of an earlier release just echoes that.
+func (b *barrier) requestContext(id uint64) []byte {
+	if b.shared {
+		return append(appendWords(nil, id), 1)
+	}
+	return appendWords(nil, id)
+}
+
+// defers keeps a learner's ReadIndex request for the next shared barrier, if the request allows that.
+func (l *loop) defers(m *raftpb.Message) bool {
+	mark, _ := cutWords(m.Entries[0].GetData(), new(uint64))
+	if len(mark) == 0 || !l.leading() || !slices.Contains(l.conf.Learners, m.GetFrom()) {
+		return false
+	}
+	n, o := l.node, l.inOffice()
+	if o.deferred == nil {
+		time.AfterFunc(n.options.Cluster.Tick, func() { _ = n.post(context.Background(), (*loop).beginSharedBarrier) })
+	}
+	o.deferred = append(o.deferred, m)
+	return true
+}
+
+// beginSharedBarrier begins after all the deferred requests have arrived, so its index is recent enough for each.
+func (l *loop) beginSharedBarrier() {
+	l.barriers[l.nextID()] = &barrier{ctx: context.Background(), passed: make(chan struct{}), answering: l.office.deferred}
+	l.office.deferred = nil
 }
 
 // barrierOverdue reports whether the leader of a term has left a barrier unanswered for slowLeaderTicks.
@@ -73,6 +113,11 @@ func (l *loop) confirmBarriers(states []raft.ReadState) {
 		cutWords(s.RequestCtx, &id)
 		if b := l.barriers[id]; b != nil && b.index == 0 {
 			b.index = s.Index
+			for _, m := range b.answering {
+				l.sendRaft([]*raftpb.Message{
+					{Type: raftpb.MsgReadIndexResp.Enum(), To: m.From, From: new(l.self()), Index: new(s.Index), Entries: m.Entries},
+				})
+			}
 		}
 	}
 }

@@ -17,6 +17,8 @@ type request struct {
 	Admit  *Admission
 	Update *Member
 	Remove *int32
+
+	PassVote *uint64 // a member id
 }
 
 type reply struct {
@@ -102,6 +104,8 @@ func (l *loop) handle(r *request) (got reply) {
 		got = l.admit(r.Admit)
 	case r.Update != nil:
 		got = l.update(*r.Update)
+	case r.PassVote != nil:
+		got = l.passVote(*r.PassVote)
 	default:
 		got.Refusal = "the leader does not know this request; upgrade it"
 	}

@@ -32,6 +32,7 @@ type office struct {
 	changing bool                 // A membership change is in the log but not yet applied.
 	ticked   bool                 // The current round includes a tick.
 	heir     uint64               // The target of the last leadership transfer.
+	deferred []*raftpb.Message    // The learners' requests that wait for the next shared barrier.
 }
 
 // Leader returns the node id of the leader; ok is false while none is known.
@@ -153,7 +154,7 @@ func (l *loop) handOver() bool {
 		return false
 	}
 	slices.SortStableFunc(heirs, func(a, b candidate) int {
-		return cmp.Or(count(b.fit)-count(a.fit), l.heard[b.ID].Compare(l.heard[a.ID]))
+		return cmp.Or(count(a.stopped)-count(b.stopped), count(b.fit)-count(a.fit), l.heard[b.ID].Compare(l.heard[a.ID]))
 	})
 	heir := heirs[0].ID
 	if heir == l.office.heir && len(heirs) > 1 {

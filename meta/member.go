@@ -40,6 +40,7 @@ type Membership struct {
 	Founding bool     // the cluster was founded for three voters and has not had them yet
 	Settled  bool     // no change of voters is in progress or needed
 
+	joint   bool // The voters are changing, and the old ones still count.
 	changed chan struct{}
 }
 

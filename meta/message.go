@@ -84,7 +84,7 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 	case raftpb.MsgProp:
 		drop = true
 	case raftpb.MsgReadIndex:
-		drop = len(m.Entries) != 1 || l.unsureOfCommit()
+		drop = len(m.Entries) != 1 || l.unsureOfCommit() || l.defers(m)
 	case raftpb.MsgTimeoutNow:
 		drop = l.node.Waiting() != nil
 	case raftpb.MsgPreVote:

@@ -72,6 +72,9 @@ type ClusterOptions struct {
 
 	// ReplaceSlowLeader starts an election if the leader's answers are late, although its heartbeats arrive.
 	ReplaceSlowLeader bool
+	// Stopped, if set, reports whether a node has begun a clean stop and has not returned since. Such a node votes only if no
+	// other can. It must not block.
+	Stopped func(nodeID int32) bool
 }
 
 // Enrollment identifies a node within its cluster. For a new directory it holds the result of Admit or, to found a cluster,

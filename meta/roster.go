@@ -135,7 +135,8 @@ func (l *loop) publishMembers() {
 		}
 	}
 	slices.SortFunc(next.Members, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	next.Settled = !leaving && !l.joint() && len(l.conf.Voters) == oddUpTo(min(l.roster.votersWanted(), len(next.Members)))
+	next.joint = l.joint()
+	next.Settled = !leaving && !next.joint && len(l.conf.Voters) == oddUpTo(min(l.roster.votersWanted(), len(next.Members)))
 	close(n.members.Swap(next).changed)
 	if slices.Contains(next.Former, l.self()) {
 		n.Dismiss()

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -12,10 +13,11 @@ import (
 // candidate is a member as the leader sees it.
 type candidate struct {
 	seat
-	leader bool
-	alive  bool // it answered within the election timeout
-	fit    bool // alive and caught up
-	lost   bool // silent for SilenceMax
+	leader  bool
+	alive   bool // it answered within the election timeout
+	fit     bool // alive and caught up
+	lost    bool // silent for SilenceMax
+	stopped bool // see ClusterOptions.Stopped
 }
 
 func (l *loop) candidates() []candidate {
@@ -29,12 +31,66 @@ func (l *loop) candidates() []candidate {
 		if _, ok := o.since[id]; !ok {
 			o.since[id] = time.Now()
 		}
-		c := candidate{seat: *s, leader: id == l.self(), alive: l.alive(id)}
+		c := candidate{seat: *s, leader: id == l.self(), alive: l.alive(id), stopped: l.node.stopped(s.NodeID)}
 		c.Voter, c.fit = !p.IsLearner, c.alive && p.Match >= max(o.mark, 1)
-		c.lost = min(l.silence(id), time.Since(o.since[id])) > l.node.options.Cluster.SilenceMax
+		c.lost = l.awaited(id) > l.node.options.Cluster.SilenceMax
 		list = append(list, c)
 	})
 	return list
+}
+
+// awaited returns for how long this leader has expected a message from a candidate in vain.
+func (l *loop) awaited(id uint64) time.Duration {
+	return min(l.silence(id), time.Since(l.office.since[id]))
+}
+
+func (n *Node) stopped(nodeID int32) bool {
+	c := n.options.Cluster
+	return c.Stopped != nil && c.Stopped(nodeID)
+}
+
+// PassVote waits until a learner has taken this node's place as a voter, or until none can. ClusterOptions.Stopped must already
+// be true of this node. The leader makes the change in any case, but may need this node's vote to commit it.
+func (n *Node) PassVote(ctx context.Context) error {
+	self := n.Identity().Member
+	votes := func(m Member) bool { return m.ID == self && m.Voter }
+	runningLearner := func(m Member) bool { return !m.Voter && !n.stopped(m.NodeID) }
+	for view := n.Membership(); ; view = n.Membership() {
+		passes := slices.ContainsFunc(view.Members, votes) && slices.ContainsFunc(view.Members, runningLearner)
+		if !passes && !view.joint || n.MajorityDown() {
+			return nil
+		}
+		// A leader of an earlier release refuses, and leaves the vote where it is.
+		if got := n.attempt(ctx, request{PassVote: &self}); got.Done || got.Refusal != "" {
+			return nil
+		}
+		if _, err := receive(ctx, n, time.After(callPause)); err != nil {
+			return err
+		}
+	}
+}
+
+// passVote takes the next step towards replacing a voter that stops, and is done once the quorum has nothing to gain from its
+// staying. Nobody is let go in the middle of a change, which needs a majority of the old voters too.
+func (l *loop) passVote(id uint64) reply {
+	candidates := l.candidates()
+	l.adjustMembers()
+	// A new leader has not heard from the learners yet, so one that is merely silent gets an election timeout.
+	successor := slices.ContainsFunc(candidates, func(c candidate) bool {
+		return !c.Voter && !c.Leaving && !c.stopped && !l.down(c.ID) && l.awaited(c.ID) < l.electionTimeout()
+	})
+	heir := slices.ContainsFunc(candidates, func(c candidate) bool { return c.Voter && c.alive && !c.Leaving && !c.stopped })
+	switch {
+	case l.node.MajorityDown():
+	case l.office.changing || l.joint():
+		return reply{}
+	case successor && slices.Contains(l.conf.Voters, id):
+		if id == l.self() && heir { // A leader always votes.
+			l.handOver()
+		}
+		return reply{}
+	}
+	return reply{Done: true}
 }
 
 // adjustMembers takes the next step towards the desired set of voters. A leaving member is demoted first and removed
@@ -62,7 +118,8 @@ func (l *loop) adjustMembers() {
 	}
 }
 
-// chooseVoters returns the members that should vote, always an odd number, or nil if no change is safe now.
+// chooseVoters returns the members that should vote, always an odd number, or nil if no change is safe now. A
+// voter that has stopped gives way to any learner that runs and is caught up, but is kept rather than have fewer voters.
 func chooseVoters(candidates []candidate, wanted int) (voters []uint64) {
 	var pool []candidate
 	current, expected := 0, 0
@@ -81,8 +138,8 @@ func chooseVoters(candidates []candidate, wanted int) (voters []uint64) {
 	racks, fit := map[string]int{}, 0
 	cost := func(c candidate) []int {
 		return []int{
-			count(!c.leader), count(c.lost), count(size < current && !c.fit), racks[c.Rack],
-			count(!c.Voter), count(!c.fit), int(c.NodeID),
+			count(!c.leader), count(c.lost), count(c.stopped), count(c.stopped && !c.Voter), count(size < current && !c.fit),
+			racks[c.Rack], count(!c.Voter), count(!c.fit), int(c.NodeID),
 		}
 	}
 	for range size {

@@ -1,10 +1,12 @@
 package meta
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -64,13 +66,13 @@ func TestSilentVoterIsReplaced(t *testing.T) {
 }
 
 func TestChooseVoters(t *testing.T) {
-	// A member is its rack and: v voter, u unfit, l lost, x leaving. The first one leads.
+	// A member is its rack and: v voter, u unfit, l lost, x leaving, s stopped. The first one leads.
 	f := func(members string, want ...uint64) {
 		t.Helper()
 		var list []candidate
 		for i, m := range strings.Fields(members) {
 			has := func(flag string) bool { return strings.Contains(m, flag) }
-			list = append(list, candidate{leader: i == 0, fit: !has("u"), lost: has("l"),
+			list = append(list, candidate{leader: i == 0, fit: !has("u"), lost: has("l"), stopped: has("s"),
 				seat: seat{Member: Member{ID: uint64(i + 1), NodeID: int32(i + 1), Rack: m[:1], Voter: has("v")}, Leaving: has("x")}})
 		}
 		if got := slices.Sorted(slices.Values(chooseVoters(list, 3))); !slices.Equal(got, want) {
@@ -88,4 +90,43 @@ func TestChooseVoters(t *testing.T) {
 	f("Av Av Avx", 1)
 	f("Av Av Avx Au")
 	f("Av Av Avx Aul", 1)
+	f("Av Bv Cvs A C", 1, 2, 5)
+	f("Av Bv Cvs A Cu", 1, 2, 4)
+	f("Av Bv Cvs Au", 1, 2, 3)
+	f("Av Bv Avs Cs", 1, 2, 3)
+	f("Av Bvs Cvs A B", 1, 4, 5)
+	f("Av Bvu Cvs A", 1, 2, 4)
+	f("Av Bv Cvsu", 1, 2, 3)
+	f("Av As As", 1, 2, 3)
+}
+
+func TestStoppedLeaderPassesItsVote(t *testing.T) {
+	var stopped atomic.Int32
+	g := startGroup(t, 4, ClusterOptions{Stopped: func(nodeID int32) bool { return nodeID == stopped.Load() }})
+	leaving := g.leader(g.hosts...)
+	stopped.Store(leaving.n().NodeID())
+	// On a busy host the learner may look silent, and then the leader is let go with its vote.
+	g.await("the vote is passed", func() bool {
+		g.must(leaving.n().PassVote(g.ctx))
+		return !slices.Contains(leaving.voters(), leaving.id)
+	})
+	left := g.others(leaving)
+	g.awaitVoters(3, left...)
+	leaving.crash()
+	left[0].crash()
+	left[1].propose(1)
+}
+
+func TestSharedBarrierSeesEarlierCommands(t *testing.T) {
+	g := startGroup(t, 5, ClusterOptions{})
+	g.lossy.Store(true)
+	for v := range uint64(10) {
+		_, err := g.hosts[0].n().Propose(g.ctx, 1, number(v))
+		for _, h := range g.hosts[3:] {
+			g.must(h.n().SharedBarrier(g.ctx))
+			if err == nil && !bytes.Contains(stateOf(h.n()), number(v)) {
+				t.Fatalf("node %d lacks command %d", h.n().NodeID(), v)
+			}
+		}
+	}
 }

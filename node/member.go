@@ -173,7 +173,8 @@ func (n *Node) Disconnected() error {
 	return nil
 }
 
-// Leave begins a clean stop by handing Raft and partition leadership to other brokers. It reports whether that succeeded.
+// Leave begins a clean stop by handing Raft and partition leadership to other brokers, and its vote to a learner. It reports
+// whether the partitions were handed over.
 func (n *Node) Leave(ctx context.Context) bool {
 	if n.Replication == nil || !n.Config.Cluster.ControlledShutdown || n.Disconnected() != nil {
 		return false
@@ -191,6 +192,11 @@ func (n *Node) Leave(ctx context.Context) bool {
 	if err != nil {
 		n.Logger.Warn("stopping without a handover: no majority of the voters answers", "err", err)
 		return false
+	}
+	passing, cancel := context.WithTimeout(ctx, leaveWait)
+	defer cancel()
+	if err := n.Raft.PassVote(passing); err != nil {
+		n.Logger.Info("stopping before a learner has taken this node's vote", "err", err)
 	}
 	offline := 0
 	for topic := range n.Image().Topics {

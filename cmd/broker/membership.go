@@ -40,6 +40,10 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 		Protection: sharedProtection(b.config), BeforeJoin: b.inheritProtection, Audit: b.access.audit,
 		CheckJoiner: func(enforces *config.Protection) error { return checkJoiner(b.machine.Image(), own, enforces) },
 		RequireTLS:  func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
+		Stopped: func(nodeID int32) bool {
+			registered := b.machine.Image().Broker(nodeID)
+			return registered != nil && registered.Stopped
+		},
 		OnWait: func(reason error) {
 			if b.start.waitFor(reason) && b.program.OnWait != nil {
 				b.program.OnWait(reason)

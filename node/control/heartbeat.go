@@ -56,9 +56,10 @@ func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })
 	}
-	for {
+	// Only the first heartbeat is urgent, since a lease may depend on it that has run for a while.
+	for barrier := a.o.Raft.Barrier; ; barrier = a.o.Raft.SharedBarrier {
 		began := a.now()
-		if err := a.heartbeat(ctx, conn); err != nil {
+		if err := a.heartbeat(ctx, conn, barrier); err != nil {
 			return err
 		}
 		a.lease.Store(&lease{began + a.o.Config.SessionTimeout, controller})
@@ -70,11 +71,11 @@ func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
 
 // heartbeat sends one heartbeat. It passes a Raft barrier first: a broker that cannot apply the cluster state must not count as
 // alive, and a deposed controller must not grant a lease.
-func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn) error {
+func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn, barrier func(context.Context) error) error {
 	deadline := time.Now().Add(a.o.Config.SessionTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	if err := a.o.Raft.Barrier(ctx); err != nil {
+	if err := barrier(ctx); err != nil {
 		return err
 	}
 	if b, traits := a.o.Client.Image().Broker(a.o.Session.NodeID), a.o.Traits(); b != nil && b.Traits != traits {

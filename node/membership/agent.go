@@ -26,6 +26,8 @@ type Options struct {
 	// OnWait is called with the reason why the start is waiting, and with nil when the wait is over.
 	OnWait func(reason error)
 	Logger *slog.Logger
+	// Stopped is passed on to meta.ClusterOptions.
+	Stopped func(nodeID int32) bool
 	// RequireTLS is passed on to peer.Options.
 	RequireTLS func() bool
 	// Protection is reported to joining nodes. When this node joins, BeforeJoin is called with the combined Protection of the
@@ -116,7 +118,7 @@ func (a *Agent) start(ctx context.Context) (err error) {
 		e, refusal = a.enroll(ctx, stored)
 		return e, refusal
 	}}
-	o.Cluster.ReplaceSlowLeader = a.options.Settings.Cluster.StallFailover
+	o.Cluster.ReplaceSlowLeader, o.Cluster.Stopped = a.options.Settings.Cluster.StallFailover, a.options.Stopped
 	a.Meta, err = meta.Open(ctx, o)
 	if err != nil {
 		return cmp.Or(refusal, err)
@@ -175,11 +177,33 @@ func (a *Agent) catchUp(ctx context.Context, peers []string) error {
 }
 
 func (a *Agent) whyNoQuorum(ctx context.Context, peers []string, founding bool) error {
-	missing := absentees(a.survey(ctx, a.list, peers, addresses(a.Meta.Members())), a.Meta.ClusterID())
+	answers := a.survey(ctx, a.list, peers, addresses(a.Meta.Members()))
+	missing := absentees(answers, a.Meta.ClusterID())
 	if founding {
 		return fmt.Errorf("the new cluster waits for its third voter: %s", missing)
 	}
-	return fmt.Errorf("waiting for a majority of the voters: %s; %s", missing, recoverAdvice)
+	return fmt.Errorf("waiting for a majority of the voters: %s%s; %s", a.lastVoters(answers), missing, recoverAdvice)
+}
+
+// lastVoters names the voters of a cluster that also has learners. Votes move when nodes stop, so it takes the newest state that
+// any running node has.
+func (a *Agent) lastVoters(answers []answer) string {
+	newest := answer{Members: a.Meta.Members(), Applied: a.Meta.Metrics().Applied.Load()}
+	for _, r := range answers {
+		if r.id.ClusterID == a.Meta.ClusterID() && r.Applied > newest.Applied {
+			newest = r
+		}
+	}
+	var voters []int32
+	for _, m := range newest.Members {
+		if m.Voter {
+			voters = append(voters, m.NodeID)
+		}
+	}
+	if len(voters) == len(newest.Members) {
+		return ""
+	}
+	return fmt.Sprintf("start the nodes that stopped last; the last voters known here are %v; ", voters)
 }
 
 const recoverAdvice = "if a majority is lost for good, see `millrace cluster recover --help`"
