@@ -240,7 +240,7 @@ func TestTidyFormatPageShowsGoldenBytes(t *testing.T) {
 // TestTidyBehaviourPage checks that every row of docs/reference/behaviour.md has a test, and every id in a test's name a row.
 func TestTidyBehaviourPage(t *testing.T) {
 	page := readPage(t, "behaviour.md")
-	prefix, oneID := regexp.MustCompile(`^Test([A-Z]\d\d)+`), regexp.MustCompile(`[A-Z]\d\d`)
+	prefix, oneID := regexp.MustCompile(`^Test([A-Z]\d{2,3})+`), regexp.MustCompile(`[A-Z]\d{2,3}`)
 	tested := map[string]bool{}
 	_, all := sources(t)
 	for _, s := range all {
@@ -257,7 +257,7 @@ func TestTidyBehaviourPage(t *testing.T) {
 			}
 		}
 	}
-	for _, row := range regexp.MustCompile(`(?m)^\| ([A-Z]\d\d) \|`).FindAllStringSubmatch(page, -1) {
+	for _, row := range regexp.MustCompile(`(?m)^\| ([A-Z]\d{2,3}) \|`).FindAllStringSubmatch(page, -1) {
 		if !tested[row[1]] {
 			t.Errorf("docs/reference/behaviour.md: no test is named Test%s...", row[1])
 		}
