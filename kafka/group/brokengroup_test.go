@@ -139,7 +139,7 @@ func (b *breakable) recovers(pending int) {
 	b.beat("new", 0)
 	b.expect("join after the pause", 0)
 	b.kept("after the pause", "g", 't', true)
-	if !b.store.groups["g"].managed.rules().(*consumer.State).Equal(b.c.consumer("g").State()) || !slices.Equal(b.aside, []string{"g"}) {
+	if !b.store.groupLocked("g").state().rules().(*consumer.State).Equal(b.c.consumer("g").State()) || !slices.Equal(b.aside, []string{"g"}) {
 		b.Fatalf("memory and store differ, or the wrong groups were set aside: %q", b.aside)
 	}
 }

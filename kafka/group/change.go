@@ -26,9 +26,11 @@ const (
 	kindStageOffset
 	kindShare
 	kindPutShare
-	kindDeleteShares // of one topic
-	kindStreams      // Deletes a share group's entries for one topic.
+	kindDeleteShares // Deletes a share group's entries for one topic.
+	kindStreams
 	kindShareCheckpoint
+	kindReplaceMember // From cluster.LevelLargeState on.
+	kindCount
 )
 
 // ErrMalformed is returned for bytes that are not a valid command or snapshot.
@@ -47,6 +49,9 @@ type Change struct {
 	Partition  int32
 	Offset     Offset
 	Share      SharePartition
+
+	Member   *ClassicMember // A static member that has restarted.
+	Position int32          // Its index in Classic.Members.
 
 	TransactionalID string // The transaction that stages an offset.
 	Transaction     *txn.Change
@@ -90,9 +95,11 @@ func (c *Change) size() int {
 	}
 	if c.Classic != nil {
 		for i := range c.Classic.Members {
-			m := &c.Classic.Members[i]
-			n += 64 + len(m.ID) + len(m.InstanceID) + len(m.ClientID) + len(m.Host) + len(m.Metadata) + len(m.Assignment)
+			n += c.Classic.Members[i].bytes()
 		}
+	}
+	if c.Member != nil {
+		n += c.Member.bytes()
 	}
 	return n
 }
@@ -119,6 +126,8 @@ func appendChange(dst []byte, c *Change) []byte {
 	switch c.kind {
 	case kindPutClassic:
 		dst = appendClassic(dst, c.Classic)
+	case kindReplaceMember:
+		dst = appendMember(binary.AppendVarint(dst, int64(c.Position)), c.Member)
 	case kindPutGeneration:
 		dst = binary.AppendVarint(dst, int64(c.Generation))
 	case kindConsumer:
@@ -160,8 +169,9 @@ func parseCommand(src []byte) ([]Change, error) {
 		return nil, fmt.Errorf("group command has version %d, but this build supports only %d: it was written by a newer one",
 			v, commandVersion)
 	}
-	changes := make([]Change, 0, 16)
-	for range r.Count(2) {
+	n := r.Count(2)
+	changes := make([]Change, 0, min(n, takeMax))
+	for range n {
 		changes = append(changes, r.change())
 	}
 	if err := r.End(); err != nil {
@@ -202,17 +212,20 @@ func appendClassic(dst []byte, c *Classic) []byte {
 	dst = binary.AppendVarint(dst, c.Changed)
 	dst = binary.AppendUvarint(dst, uint64(len(c.Members)))
 	for i := range c.Members {
-		m := &c.Members[i]
-		dst = fields.AppendText(dst, m.ID)
-		dst = fields.AppendText(dst, m.InstanceID)
-		dst = fields.AppendText(dst, m.ClientID)
-		dst = fields.AppendText(dst, m.Host)
-		dst = binary.AppendVarint(dst, int64(m.RebalanceTimeout))
-		dst = binary.AppendVarint(dst, int64(m.SessionTimeout))
-		dst = fields.AppendText(dst, string(m.Metadata))
-		dst = fields.AppendText(dst, string(m.Assignment))
+		dst = appendMember(dst, &c.Members[i])
 	}
 	return dst
+}
+
+func appendMember(dst []byte, m *ClassicMember) []byte {
+	dst = fields.AppendText(dst, m.ID)
+	dst = fields.AppendText(dst, m.InstanceID)
+	dst = fields.AppendText(dst, m.ClientID)
+	dst = fields.AppendText(dst, m.Host)
+	dst = binary.AppendVarint(dst, int64(m.RebalanceTimeout))
+	dst = binary.AppendVarint(dst, int64(m.SessionTimeout))
+	dst = append(binary.AppendUvarint(dst, uint64(len(m.Metadata))), m.Metadata...)
+	return append(binary.AppendUvarint(dst, uint64(len(m.Assignment))), m.Assignment...)
 }
 
 func appendOffset(dst []byte, o *Offset) []byte {
@@ -240,6 +253,8 @@ func (r *reader) change() Change {
 	switch c.kind {
 	case kindPutClassic:
 		c.Classic = r.classic()
+	case kindReplaceMember:
+		c.Position, c.Member = r.Int32(), new(r.member())
 	case kindStageOffset:
 		c.TransactionalID = r.Text()
 		fallthrough
@@ -295,10 +310,15 @@ func (r *reader) classic() *Classic {
 		c.Members = make([]ClassicMember, n)
 	}
 	for i := range c.Members {
-		c.Members[i] = ClassicMember{ID: r.Text(), InstanceID: r.Text(), ClientID: r.Text(), Host: r.Text(),
-			RebalanceTimeout: r.Int32(), SessionTimeout: r.Int32(), Metadata: []byte(r.Text()), Assignment: []byte(r.Text())}
+		c.Members[i] = r.member()
 	}
 	return c
+}
+
+func (r *reader) member() ClassicMember {
+	data := func() []byte { return append([]byte{}, r.Take(r.Count(1))...) }
+	return ClassicMember{ID: r.Text(), InstanceID: r.Text(), ClientID: r.Text(), Host: r.Text(),
+		RebalanceTimeout: r.Int32(), SessionTimeout: r.Int32(), Metadata: data(), Assignment: data()}
 }
 
 func (r *reader) offset() Offset {

@@ -367,7 +367,7 @@ func (w *world) turn() {
 				w.fail("restore: %v", err)
 			}
 			w.c.Lost(w.now)
-			*w.store = Store{groups: again.groups, offsets: again.offsets}
+			w.store.contents = again.contents
 			w.c.load(w.now)
 		}
 	}

@@ -83,6 +83,8 @@ type step interface{ Append(dst []byte) []byte }
 type durable interface {
 	Exists() bool
 	Epoch() int32
+	Members() int
+	Bytes() int
 	apply(s step) error
 	// steps returns the steps that rebuild this state from an empty one.
 	steps() []step
@@ -94,6 +96,8 @@ type durable interface {
 type rulesState[S step] interface {
 	Exists() bool
 	Epoch() int32
+	Members() int
+	Bytes() int
 	Apply(S) error
 	Changes() []S
 }

@@ -22,10 +22,8 @@ func (o Offset) Mirrored() bool { return o.Expires == mirroredExpiry }
 // committedHere reports whether the group has committed or staged an offset for the partition in this cluster. A copied offset
 // never replaces such an offset.
 func (g *stored) committedHere(p Place) bool {
-	if t := g.topics[p.Topic]; t != nil {
-		if o, ok := t.partitions[p.Partition]; ok && !o.Mirrored() {
-			return true
-		}
+	if o, ok := g.offsets.get(p.Topic, p.Partition); ok && !o.Mirrored() {
+		return true
 	}
 	return len(g.staged[p]) > 0
 }

@@ -19,39 +19,47 @@ type Recovered struct {
 // IDs are deleted with their staged offsets, so that a client that outlived the cluster cannot commit anything based on lost
 // records.
 func (s *Store) Recover(now int64, end func(model.ShardID) int64) (r Recovered, err error) {
+	ids := s.IDs()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range s.transactions {
+	for t := range s.transactions.All() {
 		if t.Phase == txn.Ongoing {
 			r.Aborted++
 		}
 	}
-	clear(s.transactions)
-	for id, g := range s.groups {
-		g.staged = nil
-		if err := g.dropMembers(now); err != nil {
+	s.transactions = txn.NewTable()
+	for _, id := range ids {
+		s.editLocked(id, func(g *stored) {
+			s.dropStagedLocked(g, func(Place) bool { return true })
+			r.Lowered += s.lowerLocked(g, now, end)
+			err = g.dropMembers(now)
+		})
+		if err != nil {
 			return r, err
 		}
-		for topic, t := range g.topics {
-			for partition, o := range t.partitions {
-				if last := end(model.ShardID{Topic: topic, Partition: partition}); o.Offset > last {
-					o.Offset, o.LeaderEpoch = last, -1
-					r.Lowered++
-				}
-				o.Committed = max(o.Committed, now) // Otherwise an old backup's offsets would expire at once.
-				t.partitions[partition] = o
-			}
-		}
-		for partition, p := range g.shares {
-			if last := end(partition); p.Start > last {
-				p.Start = last
-				g.shares[partition] = p
-				r.Lowered++
-			}
-		}
-		s.forgetLocked(id, g)
 	}
 	return r, nil
+}
+
+// lowerLocked returns how many offsets of the group it has lowered.
+func (s *Store) lowerLocked(g *stored, now int64, end func(model.ShardID) int64) (lowered int) {
+	for _, p := range g.placesIn(func(model.TopicID) bool { return true }) {
+		o, _ := g.offsets.get(p.Topic, p.Partition)
+		if last := end(model.ShardID{Topic: p.Topic, Partition: p.Partition}); o.Offset > last {
+			o.Offset, o.LeaderEpoch = last, -1
+			lowered++
+		}
+		o.Committed = max(o.Committed, now) // Otherwise an old backup's offsets would expire at once.
+		s.putOffsetLocked(g, p, o)
+	}
+	for partition, p := range g.shares {
+		if last := end(partition); p.Start > last {
+			p.Start = last
+			g.shares[partition] = p
+			lowered++
+		}
+	}
+	return lowered
 }
 
 func (g *stored) dropMembers(now int64) error {
@@ -59,14 +67,10 @@ func (g *stored) dropMembers(now int64) error {
 		g.generation += recoveryEpochs
 	}
 	if g.classic != nil {
-		g.classic = &Classic{ProtocolType: g.classic.ProtocolType, Generation: g.generation, Changed: now}
+		g.setClassic(&Classic{ProtocolType: g.classic.ProtocolType, Generation: g.generation, Changed: now})
 	}
 	if g.managed == nil {
 		return nil
 	}
-	k, _ := kindOf(g.kind)
-	epoch := g.managed.Epoch() + recoveryEpochs
-	g.managed = k.newState()
-	_, err := applySteps(g.managed, k.empty(epoch))
-	return err
+	return g.setEmpty(g.managed.epoch + recoveryEpochs)
 }

@@ -33,7 +33,7 @@ func TestRecover(t *testing.T) {
 	if p, _ := s.SharePartition("share", topic, 0); p.Start != 40 {
 		t.Errorf("share partition %+v", p)
 	}
-	if g := s.groups["g"]; len(g.classic.Members) > 0 || g.generation != 4+recoveryEpochs || s.hasStaged("g") || len(s.transactions) > 0 {
+	if g := s.groupLocked("g"); len(g.classic.Members) > 0 || g.generation != 4+recoveryEpochs || s.hasStaged("g") || s.transactions.Len() > 0 {
 		t.Errorf("left: %+v, %+v, transactions %v", g, g.classic, s.transactions)
 	}
 	for _, k := range kinds() {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"maps"
 	"slices"
 
 	"millrace/engine/model"
@@ -36,7 +35,7 @@ type ShareEntry struct {
 func (s *Store) SharePartition(group string, topic model.TopicID, partition int32) (SharePartition, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if g := s.groups[group]; g != nil {
+	if g := s.groupLocked(group); g != nil {
 		p, ok := g.shares[model.ShardID{Topic: topic, Partition: partition}]
 		return p, ok
 	}
@@ -47,7 +46,7 @@ func (s *Store) SharePartition(group string, topic model.TopicID, partition int3
 func (s *Store) SharePartitions(group string) []ShareEntry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if g := s.groups[group]; g != nil {
+	if g := s.groupLocked(group); g != nil {
 		return g.shareEntries()
 	}
 	return nil
@@ -91,19 +90,27 @@ func (g *stored) shareEntries() []ShareEntry {
 }
 
 // putShareLocked creates an entry. An existing entry is replaced only by an operator's change.
-func (s *Store) putShareLocked(c *Change) {
-	g, id := s.groupLocked(c.Group), model.ShardID{Topic: c.Topic, Partition: c.Partition}
+func (s *Store) putShareLocked(g *stored, c *Change) {
+	id := model.ShardID{Topic: c.Topic, Partition: c.Partition}
 	_, had := g.shares[id]
 	if had && !c.Share.Altered {
 		return
 	}
-	if g.shares == nil {
-		g.shares = map[model.ShardID]SharePartition{}
-	}
 	s.stateEpoch++
 	p := c.Share
 	p.StateEpoch = s.stateEpoch
-	g.shares[id], s.sharesChanged = p, s.sharesChanged || had
+	s.setShareLocked(g, id, p)
+	s.sharesChanged = s.sharesChanged || had
+}
+
+func (s *Store) setShareLocked(g *stored, id model.ShardID, p SharePartition) {
+	if g.shares == nil {
+		g.shares = map[model.ShardID]SharePartition{}
+	}
+	had := len(g.shares)
+	g.shares[id] = p
+	s.shareTopics.add(id.Topic, len(g.shares)-had)
+	s.usage.kept += shareBytes * (len(g.shares) - had)
 }
 
 // ShareCheckpoint returns the change that records a share-partition's start offset, which any node may propose. It has no effect
@@ -115,21 +122,26 @@ func ShareCheckpoint(group string, id model.ShardID, stateEpoch, start int64) Ch
 	}
 }
 
-func (s *Store) checkpointShareLocked(c *Change) {
-	g, id := s.groups[c.Group], model.ShardID{Topic: c.Topic, Partition: c.Partition}
-	if g == nil {
-		return
-	}
+func (g *stored) checkpointShare(c *Change) {
+	id := model.ShardID{Topic: c.Topic, Partition: c.Partition}
 	if p, ok := g.shares[id]; ok && p.StateEpoch == c.Share.StateEpoch {
 		p.Start, p.Altered = c.Share.Start, false
 		g.shares[id] = p
 	}
 }
 
-func (s *Store) dropSharesLocked(g *stored, topic model.TopicID) {
-	had := len(g.shares)
-	maps.DeleteFunc(g.shares, func(id model.ShardID, _ SharePartition) bool { return id.Topic == topic })
-	s.sharesChanged = s.sharesChanged || len(g.shares) < had
+func (s *Store) dropSharesLocked(g *stored, topics func(model.TopicID) bool) {
+	for id := range g.shares {
+		if topics(id.Topic) {
+			delete(g.shares, id)
+			s.shareTopics.add(id.Topic, -1)
+			s.usage.kept -= shareBytes
+			s.sharesChanged = true
+		}
+	}
+	if len(g.shares) == 0 {
+		g.shares = nil
+	}
 }
 
 // appendShare appends an entry without its state epoch, which the store assigns.
@@ -150,14 +162,10 @@ func appendShares(dst []byte, g *stored) []byte {
 	return dst
 }
 
-func (r *reader) shares() (all map[model.ShardID]SharePartition) {
+func (r *reader) shares(s *Store, g *stored) {
 	for range r.Count(len(model.TopicID{}) + 5) {
-		if all == nil {
-			all = map[model.ShardID]SharePartition{}
-		}
 		e := r.share()
 		e.StateEpoch = r.Varint()
-		all[model.ShardID{Topic: e.Topic, Partition: e.Partition}] = e.SharePartition
+		s.setShareLocked(g, model.ShardID{Topic: e.Topic, Partition: e.Partition}, e.SharePartition)
 	}
-	return all
 }

@@ -1,18 +1,19 @@
 package group
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"slices"
+	"io"
+
+	"github.com/RaduBerinde/btreemap"
 
 	"millrace/engine/model"
 	"millrace/internal/fields"
 	"millrace/kafka/txn"
 )
 
-// Snapshot versions, named by what each adds. Store.Snapshot writes the lowest version that can hold the state, so that nodes
+// Snapshot versions, named by what each adds. Store.View writes the lowest version that can hold the state, so that nodes
 // at a lower feature level get the same bytes.
 const (
 	snapshotConsumers    byte = 2
@@ -23,44 +24,42 @@ const (
 )
 
 func (s *Store) snapshotVersionLocked() byte {
-	if s.stateEpoch > 0 {
+	switch {
+	case s.stateEpoch > 0 || s.byKind[0].groups+s.byKind[kindConsumer].groups < s.groups.Len():
 		return snapshotKinds
-	}
-	for _, g := range s.groups {
-		if g.managed != nil && g.kind != kindConsumer {
-			return snapshotKinds
-		}
-	}
-	if len(s.transactions) > 0 {
+	case s.transactions.Len() > 0:
 		return snapshotTransactions
 	}
 	return snapshotConsumers
 }
 
-// Snapshot appends the whole state to dst: the same state gives the same bytes.
-func (s *Store) Snapshot(dst []byte) ([]byte, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	version := s.snapshotVersionLocked()
-	dst = append(dst, version)
-	ids := s.idsLocked()
-	dst = binary.AppendUvarint(dst, uint64(len(ids)))
-	for _, id := range ids {
-		dst = appendStored(fields.AppendText(dst, id), s.groups[id], version)
+// View returns the snapshot of the current state, which later changes do not reach; see meta.Machine. Taking it costs the same
+// at any size, and the same state gives the same bytes.
+func (s *Store) View() io.WriterTo {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.version++
+	version, groups, transactions, stateEpoch := s.snapshotVersionLocked(), s.groups.Clone(), s.transactions.Clone(), s.stateEpoch
+	return fields.View(func(w *fields.Writer) {
+		w.B = binary.AppendUvarint(append(w.B, version), uint64(groups.Len()))
+		for id, g := range groups.Ascend(btreemap.Min[string](), btreemap.Max[string]()) {
+			w.B = appendStored(fields.AppendText(w.B, id), g, version)
+			if !w.Spill() {
+				return
+			}
+		}
 		if version >= snapshotTransactions {
-			dst = appendStaged(dst, s.groups[id].staged)
+			transactions.Write(w)
 		}
 		if version >= snapshotKinds {
-			dst = appendShares(dst, s.groups[id])
+			w.B = binary.AppendVarint(w.B, stateEpoch)
 		}
-	}
-	if version >= snapshotTransactions {
-		dst = s.appendTransactionsLocked(dst)
-	}
-	if version >= snapshotKinds {
-		dst = binary.AppendVarint(dst, s.stateEpoch)
-	}
-	return dst, nil
+	})
+}
+
+// Snapshot appends the whole state to dst.
+func (s *Store) Snapshot(dst []byte) ([]byte, error) {
+	return append(dst, fields.Bytes(s.View())...), nil
 }
 
 func appendStored(dst []byte, g *stored, version byte) []byte {
@@ -68,80 +67,99 @@ func appendStored(dst []byte, g *stored, version byte) []byte {
 	if g.classic == nil {
 		dst = append(dst, 0)
 	} else {
-		dst = appendClassic(append(dst, 1), g.classic)
+		dst = appendClassic(append(dst, 1), &g.classic.Classic)
 	}
 	if version >= snapshotKinds {
 		dst = append(dst, g.kind)
 	}
-	var steps []step
-	if g.managed != nil {
-		steps = g.managed.steps()
+	switch {
+	case g.managed == nil:
+		dst = appendSteps(dst, nil)
+	case g.managed.state == nil:
+		dst = append(dst, g.managed.encoded...)
+	default:
+		dst = appendSteps(dst, g.steps())
 	}
-	dst = appendSteps(dst, steps)
-	topics := make([]model.TopicID, 0, len(g.topics))
-	for id := range g.topics {
-		topics = append(topics, id)
+	dst = appendOffsets(dst, g.offsets)
+	if version >= snapshotTransactions {
+		dst = appendStaged(dst, g.staged)
 	}
-	slices.SortFunc(topics, func(a, b model.TopicID) int { return bytes.Compare(a[:], b[:]) })
-	dst = binary.AppendUvarint(dst, uint64(len(topics)))
-	for _, id := range topics {
-		t := g.topics[id]
-		dst = fields.AppendText(append(dst, id[:]...), t.name)
-		partitions := make([]int32, 0, len(t.partitions))
-		for p := range t.partitions {
-			partitions = append(partitions, p)
-		}
-		slices.Sort(partitions)
-		dst = binary.AppendUvarint(dst, uint64(len(partitions)))
-		for _, p := range partitions {
-			o := t.partitions[p]
-			dst = appendOffset(binary.AppendVarint(dst, int64(p)), &o)
-		}
+	if version >= snapshotKinds {
+		dst = appendShares(dst, g)
 	}
 	return dst
 }
 
-// Restore replaces the state by that of a snapshot.
-func (s *Store) Restore(snapshot []byte) error {
+// appendOffsets appends a list of topics, each with its list of offsets.
+func appendOffsets(dst []byte, offsets offsetList) []byte {
+	counts := make([]uint64, 0, 16)
+	var topic *storedTopic
+	for o := range offsets.all() {
+		if o.topic != topic {
+			topic, counts = o.topic, append(counts, 0)
+		}
+		counts[len(counts)-1]++
+	}
+	dst, topic = binary.AppendUvarint(dst, uint64(len(counts))), nil
+	for o := range offsets.all() {
+		if o.topic != topic {
+			dst = binary.AppendUvarint(fields.AppendText(append(dst, o.topic.id[:]...), o.topic.name), counts[0])
+			topic, counts = o.topic, counts[1:]
+		}
+		value := o.value()
+		dst = appendOffset(binary.AppendVarint(dst, int64(o.partition)), &value)
+	}
+	return dst
+}
+
+// Load decodes a snapshot without touching the store, and returns the function that makes it the store's state; see meta.Machine.
+// No budget applies here: a state of any size opens.
+func (s *Store) Load(snapshot []byte) (install func(), err error) {
 	r := reader{fields.New(snapshot)}
 	version := r.Byte()
 	if r.Err() == nil && (version < 1 || version > snapshotVersion) {
-		return fmt.Errorf("restore groups: snapshot has version %d, but this build supports 1 to %d: it was written by a newer one",
+		return nil, fmt.Errorf("restore groups: snapshot has version %d, but this build supports 1 to %d: it was written by a newer one",
 			version, snapshotVersion)
 	}
-	groups, offsets := make(map[string]*stored), 0
+	loaded := NewStore() // Nobody else has it, so it needs no lock.
 	for range r.Count(4) {
 		id := r.Text()
-		g, err := r.stored(version)
+		loaded.editLocked(id, func(g *stored) { err = r.stored(loaded, g, version) })
 		if err != nil {
-			return fmt.Errorf("restore group %q: %w", id, err)
+			return nil, fmt.Errorf("restore group %q: %w", id, err)
 		}
-		groups[id] = g
-		offsets += g.count()
 	}
-	transactions := map[string]*txn.State{}
 	if version >= snapshotTransactions {
-		r.transactions(transactions)
+		loaded.transactions = txn.ParseTable(&r.Reader)
 	}
-	var stateEpoch int64
 	if version >= snapshotKinds {
-		stateEpoch = r.Varint()
+		loaded.stateEpoch = r.Varint()
 	}
 	if err := r.End(); err != nil {
-		return fmt.Errorf("restore groups: %w: %w", ErrMalformed, err)
+		return nil, fmt.Errorf("restore groups: %w: %w", ErrMalformed, err)
 	}
-	s.mu.Lock()
-	defer s.unlockAndTell()
-	s.stateEpoch, s.sharesChanged = stateEpoch, true
-	s.groups, s.offsets, s.transactions = groups, offsets, transactions
-	s.watch.noteAll()
-	return nil
+	return func() {
+		s.mu.Lock()
+		defer s.unlockAndTell()
+		s.contents, s.sharesChanged = loaded.contents, true
+		s.watch.noteAll()
+	}, nil
 }
 
-func (r *reader) stored(version byte) (*stored, error) {
-	g := &stored{generation: r.Int32()}
+// Restore replaces the state by that of a snapshot.
+func (s *Store) Restore(snapshot []byte) error {
+	install, err := s.Load(snapshot)
+	if err == nil {
+		install()
+	}
+	return err
+}
+
+// stored reads what appendStored wrote into a group of s.
+func (r *reader) stored(s *Store, g *stored, version byte) error {
+	g.generation = r.Int32()
 	if r.Byte() == 1 {
-		g.classic = r.classic()
+		g.setClassic(r.classic())
 	}
 	change := kindConsumer
 	if version >= snapshotKinds {
@@ -150,29 +168,25 @@ func (r *reader) stored(version byte) (*stored, error) {
 	if version >= snapshotConsumers {
 		if steps := r.steps(change); len(steps) > 0 {
 			k, _ := kindOf(change)
-			g.managed, g.kind = k.newState(), change
-			if _, err := applySteps(g.managed, steps); err != nil {
-				return nil, err
+			state := k.newState()
+			if _, err := applySteps(state, steps); err != nil {
+				return err
 			}
+			g.setManaged(change, state)
 		}
 	}
 	for range r.Count(len(model.TopicID{}) + 2) {
-		topic := r.ID()
-		t := &topicOffsets{name: r.Text(), partitions: make(map[int32]Offset)}
+		place := Place{Topic: r.ID(), Name: r.Text()}
 		for range r.Count(6) {
-			p := r.Int32()
-			t.partitions[p] = r.offset()
+			place.Partition = r.Int32()
+			s.putOffsetLocked(g, place, r.offset())
 		}
-		if g.topics == nil {
-			g.topics = make(map[model.TopicID]*topicOffsets)
-		}
-		g.topics[topic] = t
 	}
 	if version >= snapshotTransactions {
-		g.staged = r.staged()
+		r.staged(s, g)
 	}
 	if version >= snapshotKinds {
-		g.shares = r.shares()
+		r.shares(s, g)
 	}
-	return g, nil
+	return nil
 }

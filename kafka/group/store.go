@@ -1,50 +1,68 @@
 package group
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
+
+	"github.com/RaduBerinde/btreemap"
 
 	"millrace/engine/model"
 	"millrace/kafka/txn"
 )
 
-// Store is the durable state of all groups. It is a state machine of the cluster's Raft group. Apply, Snapshot and Restore must
-// be called from one goroutine; the other methods are safe for concurrent use.
+// Store is the durable state of all groups. It is a state machine of the cluster's Raft group, and safe for concurrent use.
+// No change of this release costs more with the number of groups, and no reader holds the lock for more than a slice of them.
 type Store struct {
-	mu      sync.RWMutex
-	groups  map[string]*stored
-	offsets int // The number of committed offsets in all groups.
+	mu sync.RWMutex
+	contents
+	watch *Watch // May be nil.
 
-	transactions map[string]*txn.State
-	watch        *Watch // May be nil.
-
-	stateEpoch    int64 // The highest SharePartition.StateEpoch assigned so far.
-	sharesChanged bool  // Whether the current change replaced or removed a SharePartition.
+	sharesChanged bool // Whether the current change replaced or removed a SharePartition.
 	onShareChange []func()
 }
 
-// stored is the durable state of one group.
-type stored struct {
-	classic    *Classic // Nil until a generation has completed its assignment.
-	generation int32    // The newest generation that has started.
-	managed    durable  // Nil unless it is a managed group.
-	kind       byte     // The kind of Change that built managed.
-	topics     map[model.TopicID]*topicOffsets
-	staged     map[Place][]staged
-	shares     map[model.ShardID]SharePartition
+// contents is the part of a Store that a snapshot replaces.
+type contents struct {
+	groups       *groupTree
+	transactions txn.Table
+	stateEpoch   int64 // The highest SharePartition.StateEpoch assigned so far.
+	// version rises with each View. A part of the state that has an older one may be in a view, and is copied before it changes.
+	version uint32
+
+	live       map[string]struct{}                // The groups that have members.
+	unused     *btreemap.BTreeMap[uint32, string] // The groups without members and data, in the order of their last change.
+	lastUnused uint32
+	lastExtra  *offsetExtra
+
+	topics       map[model.TopicID]*storedTopic
+	stagedTopics topicCounts
+	shareTopics  topicCounts
+	offsets      int // The number of committed offsets in all groups.
+	byKind       [kindCount]struct{ groups, empty int }
+	usage        usage
 }
 
-type topicOffsets struct {
-	name       string
-	partitions map[int32]Offset
+// topicCounts counts entries by their topic.
+type topicCounts map[model.TopicID]int
+
+func (c topicCounts) add(topic model.TopicID, n int) {
+	c[topic] += n
+	if c[topic] == 0 {
+		delete(c, topic)
+	}
 }
 
 // NewStore returns an empty store.
 func NewStore() *Store {
-	return &Store{groups: map[string]*stored{}, transactions: map[string]*txn.State{}}
+	return &Store{contents: contents{
+		groups: btreemap.New[string, *stored](treeDegree, strings.Compare), transactions: txn.NewTable(),
+		live: map[string]struct{}{}, unused: btreemap.New[uint32, string](treeDegree, cmp.Compare[uint32]),
+		topics: map[model.TopicID]*storedTopic{}, stagedTopics: topicCounts{}, shareTopics: topicCounts{},
+	}}
 }
 
 // Apply applies a command of AppendCommand; see meta.Machine. A change that contradicts its group's state is refused,
@@ -58,123 +76,120 @@ func (s *Store) Apply(command []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.unlockAndTell()
 	var result []byte
-	refused := map[string]bool{}
+	refused, deleted := map[string]bool{}, map[model.TopicID]bool{}
 	for i := range changes {
-		c := &changes[i]
-		if refused[c.Group] && c.kind != kindDeleteTopic && c.kind != kindTransaction && c.kind != kindStageOffset {
-			continue
-		}
-		if err := s.applyLocked(c); err != nil {
-			refused[c.Group] = true
-			result = refusal{c.Group, err.Error()}.append(result)
+		switch c := &changes[i]; {
+		case c.kind == kindDeleteTopic:
+			deleted[c.Topic] = true
+			if i+1 == len(changes) || changes[i+1].kind != kindDeleteTopic {
+				s.deleteTopicsLocked(deleted)
+				clear(deleted)
+			}
+		case c.kind == kindTransaction:
+			s.applyTransactionLocked(c.Transaction)
+		case !refused[c.Group] || c.kind == kindStageOffset:
+			s.editLocked(c.Group, func(g *stored) { err = s.applyLocked(g, c) })
+			if err != nil {
+				refused[c.Group] = true
+				result = refusal{c.Group, err.Error()}.append(result)
+			}
 		}
 	}
 	return result, nil
 }
 
-func (s *Store) applyLocked(c *Change) error {
-	if c.kind != kindDeleteTopic && c.kind != kindTransaction {
-		s.watch.note(c.Group)
-	}
+func (s *Store) applyLocked(g *stored, c *Change) error {
 	switch c.kind {
 	case kindPutClassic:
-		g := s.groupLocked(c.Group)
-		g.classic, g.generation = c.Classic, max(g.generation, c.Classic.Generation)
+		g.setClassic(c.Classic)
+		g.generation = max(g.generation, c.Classic.Generation)
+	case kindReplaceMember:
+		return g.replaceMember(c.Position, c.Member)
 	case kindPutGeneration:
-		g := s.groupLocked(c.Group)
 		g.generation = max(g.generation, c.Generation)
 	case kindDeleteGroup:
-		if g := s.groups[c.Group]; g != nil {
-			s.offsets -= g.count()
-			s.sharesChanged = s.sharesChanged || len(g.shares) > 0
-			delete(s.groups, c.Group)
-		}
+		all := func(model.TopicID) bool { return true }
+		s.dropOffsetsLocked(g)
+		s.dropStagedLocked(g, func(Place) bool { return true })
+		s.dropSharesLocked(g, all)
+		g.classic, g.generation, g.managed, g.kind = nil, 0, nil, 0
 	case kindPutOffset:
-		g, place := s.groupLocked(c.Group), Place{c.Topic, c.TopicName, c.Partition}
+		place := Place{c.Topic, c.TopicName, c.Partition}
 		if c.Offset.Mirrored() && g.committedHere(place) {
 			break
 		}
 		s.putOffsetLocked(g, place, c.Offset)
 		overtake(g.staged[place])
 	case kindStageOffset:
-		s.stageLocked(c)
-	case kindTransaction:
-		s.applyTransactionLocked(c.Transaction)
+		s.stageLocked(g, c)
 	case kindDeleteOffset:
-		if g := s.groups[c.Group]; g != nil {
-			g.dropStaged(c.Topic, c.Partition)
-			s.dropLocked(g, c.Topic, c.Partition)
-			s.forgetLocked(c.Group, g)
-		}
+		s.dropStagedLocked(g, func(p Place) bool { return p.Topic == c.Topic && (c.Partition < 0 || p.Partition == c.Partition) })
+		s.dropOffsetLocked(g, c.Topic, c.Partition)
 	case kindPutShare:
-		s.putShareLocked(c)
+		s.putShareLocked(g, c)
 	case kindShareCheckpoint:
-		s.checkpointShareLocked(c)
+		g.checkpointShare(c)
 	case kindDeleteShares:
-		if g := s.groups[c.Group]; g != nil {
-			s.dropSharesLocked(g, c.Topic)
-			s.forgetLocked(c.Group, g)
-		}
-	case kindDeleteTopic:
-		for id, g := range s.groups {
-			if t := g.topics[c.Topic]; t != nil {
-				s.offsets -= len(t.partitions)
-				delete(g.topics, c.Topic)
-				s.watch.note(id)
-			} else if len(g.staged) == 0 && len(g.shares) == 0 {
-				continue
-			}
-			g.dropStaged(c.Topic, -1)
-			s.dropSharesLocked(g, c.Topic)
-			s.forgetLocked(id, g)
-		}
+		s.dropSharesLocked(g, func(topic model.TopicID) bool { return topic == c.Topic })
 	default:
-		return s.operateLocked(c)
+		return g.operate(c)
 	}
 	return nil
 }
 
-func (s *Store) putOffsetLocked(g *stored, p Place, o Offset) {
-	t := g.topics[p.Topic]
-	if t == nil {
-		t = &topicOffsets{name: p.Name, partitions: make(map[int32]Offset)}
-		if g.topics == nil {
-			g.topics = make(map[model.TopicID]*topicOffsets)
-		}
-		g.topics[p.Topic] = t
+// replaceMember puts a static member that has restarted in the place of its former self.
+func (g *stored) replaceMember(position int32, m *ClassicMember) error {
+	if g.classic == nil || position < 0 || int(position) >= len(g.classic.Members) || g.classic.Members[position].InstanceID != m.InstanceID {
+		return errors.New("the stored group has no such static member")
 	}
-	had := len(t.partitions)
-	t.partitions[p.Partition] = o
-	s.offsets += len(t.partitions) - had
+	if g.classic.version != g.version {
+		g.setClassic(g.classicCopy())
+	}
+	old := &g.classic.Members[position]
+	if g.classic.Leader == old.ID {
+		g.classic.Leader = m.ID
+	}
+	g.classic.memberBytes += int32(m.bytes() - old.bytes())
+	*old = *m
+	return nil
 }
 
-// operateLocked applies an operation on a managed group. The group replaces any group of another kind, and may itself be
+// operate applies an operation on a managed group. The group replaces any group of another kind, and may itself be
 // downgraded to a classic one. The offsets stay.
 //
 // An operation that is refused halfway leaves the group without members: half an operation is unusable, and a rollback
 // would cost every operation a copy of the group.
-func (s *Store) operateLocked(c *Change) error {
-	g := s.groupLocked(c.Group)
-	defer s.forgetLocked(c.Group, g)
+func (g *stored) operate(c *Change) error {
 	k, _ := kindOf(c.kind)
-	state := g.managed
-	if g.kind != c.kind {
+	var state durable
+	switch {
+	case g.kind != c.kind:
 		state = k.newState()
+	case g.managed.version != g.version:
+		state = g.stateCopy()
+	default:
+		state = g.state()
 	}
 	epoch := state.Epoch()
 	if n, err := applySteps(state, c.steps); err != nil {
 		if n > 0 && g.kind == c.kind {
-			g.managed = k.newState()
-			_, emptyErr := applySteps(g.managed, k.empty(epoch+1))
-			return errors.Join(err, emptyErr)
+			return errors.Join(err, g.setEmpty(epoch+1))
 		}
 		return err
 	}
-	g.managed, g.kind, g.classic, g.generation = state, c.kind, c.Classic, c.Generation
-	if !state.Exists() {
-		g.managed, g.kind = nil, 0
-	}
+	g.setManaged(c.kind, state)
+	g.setClassic(c.Classic)
+	g.generation = c.Generation
 	return nil
+}
+
+// setEmpty replaces a managed group by one of the same kind without members.
+func (g *stored) setEmpty(epoch int32) error {
+	k, _ := kindOf(g.kind)
+	state := k.newState()
+	_, err := applySteps(state, k.empty(epoch))
+	g.setManaged(g.kind, state)
+	return err
 }
 
 // applySteps returns how many steps were applied before one was refused.
@@ -187,203 +202,27 @@ func applySteps(state durable, steps []step) (int, error) {
 	return len(steps), nil
 }
 
-func (s *Store) groupLocked(id string) *stored {
-	g := s.groups[id]
-	if g == nil {
-		g = &stored{}
-		s.groups[id] = g
-	}
-	return g
-}
-
-func (s *Store) dropLocked(g *stored, topic model.TopicID, partition int32) {
-	t := g.topics[topic]
-	if t == nil {
+// deleteTopicsLocked applies consecutive changes of kindDeleteTopic in one pass over the groups. Only coordinators of earlier
+// releases write them.
+func (s *Store) deleteTopicsLocked(topics map[model.TopicID]bool) {
+	maps.DeleteFunc(topics, func(id model.TopicID, _ bool) bool { return !s.keepsLocked(id) })
+	if len(topics) == 0 {
 		return
 	}
-	had := len(t.partitions)
-	delete(t.partitions, partition)
-	s.offsets += len(t.partitions) - had
-	if len(t.partitions) == 0 {
-		delete(g.topics, topic)
-	}
-}
-
-// forgetLocked deletes a group that has no state left.
-func (s *Store) forgetLocked(id string, g *stored) {
-	if g.classic == nil && g.generation == 0 && g.managed == nil && len(g.topics) == 0 && len(g.staged) == 0 && len(g.shares) == 0 {
-		delete(s.groups, id)
-	}
-}
-
-func (g *stored) count() int {
-	n := 0
-	for _, t := range g.topics {
-		n += len(t.partitions)
-	}
-	return n
-}
-
-// Offset returns a committed offset of a topic that exists.
-func (s *Store) Offset(group string, topic model.TopicID, partition int32) (Offset, bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if g := s.groups[group]; g != nil {
-		if t := g.topics[topic]; t != nil {
-			o, ok := t.partitions[partition]
-			return o, ok
+	deleted := func(id model.TopicID) bool { return topics[id] }
+	var ids []string
+	for id, g := range s.groups.Ascend(btreemap.Min[string](), btreemap.Max[string]()) {
+		if g.refersTo(deleted) {
+			ids = append(ids, id)
 		}
 	}
-	return Offset{}, false
-}
-
-// Committed is a committed offset with its topic and partition.
-type Committed struct {
-	Topic     model.TopicID
-	Name      string
-	Partition int32
-	Offset
-}
-
-// Offsets returns all committed offsets of a group, sorted by topic name and partition.
-func (s *Store) Offsets(group string) []Committed {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	g := s.groups[group]
-	if g == nil {
-		return nil
+	for _, id := range ids {
+		s.editLocked(id, func(g *stored) {
+			for _, p := range slices.Backward(g.placesIn(deleted)) {
+				s.dropOffsetLocked(g, p.Topic, p.Partition)
+			}
+			s.dropStagedLocked(g, func(p Place) bool { return topics[p.Topic] })
+			s.dropSharesLocked(g, deleted)
+		})
 	}
-	list := make([]Committed, 0, g.count())
-	for id, t := range g.topics {
-		for p, o := range t.partitions {
-			list = append(list, Committed{Topic: id, Name: t.name, Partition: p, Offset: o})
-		}
-	}
-	slices.SortFunc(list, func(a, b Committed) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
-	})
-	return list
-}
-
-// EachOffset calls f with every committed offset of a group, in no order. f must not block and must not call the store.
-func (s *Store) EachOffset(group string, f func(topic model.TopicID, partition int32, offset int64)) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	g := s.groups[group]
-	if g == nil {
-		return
-	}
-	for id, t := range g.topics {
-		for p, o := range t.partitions {
-			f(id, p, o.Offset)
-		}
-	}
-}
-
-// Sizes returns how many groups and offsets there are.
-func (s *Store) Sizes() (groups, offsets int) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return len(s.groups), s.offsets
-}
-
-// IDs returns the sorted IDs of all groups in the store.
-func (s *Store) IDs() []string {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.idsLocked()
-}
-
-// has reports whether the store has any state for a group.
-func (s *Store) has(group string) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.groups[group] != nil
-}
-
-// epoch returns a group's kind and its epoch or generation. The kind is 0 for a classic group; both are 0 for an unknown group.
-func (s *Store) epoch(group string) (kind byte, epoch int32) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	switch g := s.groups[group]; {
-	case g == nil:
-		return 0, 0
-	case g.managed != nil:
-		return g.kind, g.managed.Epoch()
-	default:
-		return 0, g.generation
-	}
-}
-
-// kept is the stored state from which a coordinator loads one group.
-type kept struct {
-	id         string
-	generation int32
-	classic    *Classic // May be nil. Read-only.
-	kind       byte     // The kind of a managed group, or 0.
-	steps      []step
-}
-
-// all returns the stored state of every group except its offsets, sorted by ID.
-func (s *Store) all() []kept {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	ids := s.idsLocked()
-	list := make([]kept, len(ids))
-	for i, id := range ids {
-		g := s.groups[id]
-		list[i] = kept{id: id, generation: g.generation, classic: g.classic}
-		if g.managed != nil {
-			list[i].kind, list[i].steps = g.kind, g.managed.steps()
-		}
-	}
-	return list
-}
-
-// fetchChecker is a rulesState that validates the member in an OffsetFetch request.
-type fetchChecker interface {
-	CheckFetch(memberID *string, epoch int32) error
-}
-
-// CheckFetch validates the member that fetches a group's offsets, if the group's state is a fetchChecker. Other groups, and
-// groups that do not exist, accept any caller.
-func (s *Store) CheckFetch(group string, memberID *string, epoch int32) error {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if g := s.groups[group]; g != nil && g.managed != nil {
-		if checker, ok := g.managed.rules().(fetchChecker); ok {
-			return checker.CheckFetch(memberID, epoch)
-		}
-	}
-	return nil
-}
-
-func (s *Store) idsLocked() []string {
-	ids := make([]string, 0, len(s.groups))
-	for id := range s.groups {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
-}
-
-// TopicsKept returns the topics for which any group has offsets or share-partitions.
-func (s *Store) TopicsKept() []model.TopicID {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	kept := map[model.TopicID]bool{}
-	for _, g := range s.groups {
-		for id := range g.topics {
-			kept[id] = true
-		}
-		for id := range g.shares {
-			kept[id.Topic] = true
-		}
-	}
-	list := make([]model.TopicID, 0, len(kept))
-	for id := range kept {
-		list = append(list, id)
-	}
-	slices.SortFunc(list, func(a, b model.TopicID) int { return bytes.Compare(a[:], b[:]) })
-	return list
 }

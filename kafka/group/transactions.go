@@ -23,40 +23,25 @@ type staged struct {
 }
 
 func (s *Store) applyTransactionLocked(c *txn.Change) {
-	if c.Delete {
-		delete(s.transactions, c.ID)
-		return
-	}
-	state := s.transactions[c.ID]
-	if state == nil {
-		state = new(txn.State)
-		s.transactions[c.ID] = state
-	}
-	state.Apply(c)
-	if !c.Phase.Decided() {
+	state := s.transactions.Apply(c)
+	if state == nil || !c.Phase.Decided() {
 		return
 	}
 	for _, id := range state.Groups() {
-		if g := s.groups[id]; g != nil {
-			s.endStagedLocked(g, c.ID, c.Phase == txn.PrepareCommit)
-			s.forgetLocked(id, g)
-			s.watch.note(id)
-		}
+		s.editLocked(id, func(g *stored) { s.endStagedLocked(g, c.ID, c.Phase == txn.PrepareCommit) })
 	}
 }
 
 // stageLocked stages an offset, keeping each partition's staged offsets in write order. An offset whose transaction is not open
 // is dropped, because nothing would ever commit or abort it.
-func (s *Store) stageLocked(c *Change) {
-	if t := s.transactions[c.TransactionalID]; t == nil || t.Phase != txn.Ongoing {
+func (s *Store) stageLocked(g *stored, c *Change) {
+	if t := s.transactions.Get(c.TransactionalID); t == nil || t.Phase != txn.Ongoing {
 		return
 	}
-	g, place := s.groupLocked(c.Group), Place{c.Topic, c.TopicName, c.Partition}
-	if g.staged == nil {
-		g.staged = map[Place][]staged{}
-	}
-	others := slices.DeleteFunc(g.staged[place], func(o staged) bool { return o.transaction == c.TransactionalID })
-	g.staged[place] = append(others, staged{transaction: c.TransactionalID, offset: c.Offset})
+	s.editStagedLocked(g, Place{c.Topic, c.TopicName, c.Partition}, func(list []staged) []staged {
+		others := slices.DeleteFunc(list, func(o staged) bool { return o.transaction == c.TransactionalID })
+		return append(others, staged{transaction: c.TransactionalID, offset: c.Offset})
+	})
 }
 
 func (s *Store) endStagedLocked(g *stored, transaction string, commit bool) {
@@ -69,10 +54,30 @@ func (s *Store) endStagedLocked(g *stored, transaction string, commit bool) {
 			s.putOffsetLocked(g, place, list[i].offset)
 			overtake(list[:i])
 		}
-		g.staged[place] = slices.Delete(list, i, i+1)
-		if len(list) == 1 {
-			delete(g.staged, place)
+		s.editStagedLocked(g, place, func(list []staged) []staged { return slices.Delete(list, i, i+1) })
+	}
+}
+
+// editStagedLocked lets edit change a partition's staged offsets in place and return them.
+func (s *Store) editStagedLocked(g *stored, place Place, edit func([]staged) []staged) {
+	count := func(list []staged, sign int) {
+		s.stagedTopics.add(place.Topic, sign*len(list))
+		for _, o := range list {
+			s.usage.live += sign * (stagedBytes + textBytes(place.Name) + textBytes(o.transaction) + textBytes(o.offset.Metadata))
 		}
+	}
+	count(g.staged[place], -1)
+	list := edit(g.staged[place])
+	count(list, 1)
+	if g.staged == nil {
+		g.staged = map[Place][]staged{}
+	}
+	g.staged[place] = list
+	if len(list) == 0 {
+		delete(g.staged, place)
+	}
+	if len(g.staged) == 0 {
+		g.staged = nil
 	}
 }
 
@@ -82,54 +87,35 @@ func overtake(list []staged) {
 	}
 }
 
-// dropStaged removes the staged offsets of one partition, or of the whole topic if partition is -1.
-func (g *stored) dropStaged(topic model.TopicID, partition int32) {
-	maps.DeleteFunc(g.staged, func(p Place, _ []staged) bool { return p.Topic == topic && (partition < 0 || p.Partition == partition) })
+func (s *Store) dropStagedLocked(g *stored, drops func(Place) bool) {
+	for place := range g.staged {
+		if drops(place) {
+			s.editStagedLocked(g, place, func([]staged) []staged { return nil })
+		}
+	}
 }
 
 // Unstable reports whether an open transaction has staged an offset for a partition.
-func (s *Store) Unstable(group string, place Place) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	g := s.groups[group]
-	return g != nil && len(g.staged[place]) > 0
+func (s *Store) Unstable(group string, place Place) (unstable bool) {
+	s.read(group, func(g *stored) { unstable = len(g.staged[place]) > 0 })
+	return unstable
 }
 
-func (s *Store) hasStaged(group string) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	g := s.groups[group]
-	return g != nil && len(g.staged) > 0
+func (s *Store) hasStaged(group string) (has bool) {
+	s.read(group, func(g *stored) { has = len(g.staged) > 0 })
+	return has
 }
 
 // allTransactions returns the state of every transactional ID, sorted by ID.
 func (s *Store) allTransactions() []txn.Change {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.transactionsLocked()
-}
-
-func (s *Store) transactionsLocked() (list []txn.Change) {
-	for _, id := range slices.Sorted(maps.Keys(s.transactions)) {
-		list = append(list, s.transactions[id].Whole())
+	s.mu.Lock()
+	table := s.transactions.Clone()
+	s.mu.Unlock()
+	list := make([]txn.Change, 0, table.Len())
+	for state := range table.All() {
+		list = append(list, state.Whole())
 	}
 	return list
-}
-
-func (s *Store) appendTransactionsLocked(dst []byte) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(s.transactions)))
-	for _, c := range s.transactionsLocked() {
-		dst = c.Append(dst)
-	}
-	return dst
-}
-
-func (r *reader) transactions(into map[string]*txn.State) {
-	for range r.Count(2) {
-		c := txn.ParseChange(&r.Reader)
-		into[c.ID] = new(txn.State)
-		into[c.ID].Apply(c)
-	}
 }
 
 func appendStaged(dst []byte, all map[Place][]staged) []byte {
@@ -146,15 +132,13 @@ func appendStaged(dst []byte, all map[Place][]staged) []byte {
 	return dst
 }
 
-func (r *reader) staged() (all map[Place][]staged) {
+func (r *reader) staged(s *Store, g *stored) {
 	for range r.Count(len(model.TopicID{}) + 3) {
-		if all == nil {
-			all = map[Place][]staged{}
-		}
-		place := Place{r.ID(), r.Text(), r.Int32()}
-		for range r.Count(7) {
-			all[place] = append(all[place], staged{r.Text(), r.offset(), r.Bool()})
-		}
+		s.editStagedLocked(g, Place{r.ID(), r.Text(), r.Int32()}, func(list []staged) []staged {
+			for range r.Count(7) {
+				list = append(list, staged{r.Text(), r.offset(), r.Bool()})
+			}
+			return list
+		})
 	}
-	return all
 }

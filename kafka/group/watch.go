@@ -68,12 +68,12 @@ func (w *Watch) noteAll() {
 func (s *Store) Membership(id string) (*Classic, []consumer.Change) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	switch g := s.groups[id]; {
+	switch g := s.groupLocked(id); {
 	case g == nil:
 		return nil, nil
 	case g.kind == kindConsumer:
-		return nil, g.managed.rules().(*consumer.State).Changes()
+		return nil, g.state().rules().(*consumer.State).Changes()
 	default:
-		return g.classic, nil
+		return g.classicCopy(), nil
 	}
 }

@@ -22,6 +22,7 @@ type State struct {
 	owners       map[model.TopicID]map[int32]string // Owner of each partition, assigned or pending revocation.
 	regexes      map[string][]string
 	names        map[string]int // Per topic, the number of members and regular expressions that name it.
+	bytes        int            // See Bytes.
 }
 
 var (
@@ -41,7 +42,10 @@ func (s *State) Apply(c Change) error {
 		s.owners, s.regexes = map[model.TopicID]map[int32]string{}, map[string][]string{}
 		s.names = map[string]int{}
 	}
-	return c.apply(s)
+	before := s.bytesOf(c)
+	err := c.apply(s)
+	s.bytes += s.bytesOf(c) - before
+	return err
 }
 
 // Exists reports whether the group has any state to store.

@@ -81,3 +81,20 @@ func (r Reported[K]) within(o Owned[K]) bool {
 	}
 	return r != nil
 }
+
+// Bytes estimates the memory of the set, given that of one of its keys.
+func (o Owned[K]) Bytes(keyBytes int) int {
+	n := MapBytes(len(o), keyBytes+8)
+	for _, partitions := range o {
+		n += MapBytes(len(partitions), 8)
+	}
+	return n
+}
+
+// Count returns the number of partitions.
+func (o Owned[K]) Count() (n int) {
+	for _, partitions := range o {
+		n += len(partitions)
+	}
+	return n
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/kafka/group/assignor"
+	"millrace/kafka/group/reconcile"
 )
 
 // Subscription holds the fields that a member sets through its requests.
@@ -26,6 +27,7 @@ type State struct {
 	epoch      int32
 	topicsHash uint64
 	members    map[string]*Member
+	bytes      int // See Bytes.
 }
 
 // Change is one durable change of a group, a value of one of the types below.
@@ -64,7 +66,40 @@ type DeleteGroup struct{}
 
 // Apply applies one change. It returns an error, and leaves the State unchanged, if the change is inconsistent with the group's
 // history.
-func (s *State) Apply(c Change) error { return c.apply(s) }
+func (s *State) Apply(c Change) error {
+	before := s.bytesOf(c)
+	err := c.apply(s)
+	s.bytes += s.bytesOf(c) - before
+	return err
+}
+
+// Members is the number of members.
+func (s *State) Members() int { return len(s.members) }
+
+// Bytes estimates the memory of the state.
+func (s *State) Bytes() int {
+	const stateBytes = 300
+	return stateBytes + s.bytes
+}
+
+// bytesOf estimates the memory of the member that c changes.
+func (s *State) bytesOf(c Change) int {
+	var m *Member
+	switch c := c.(type) {
+	case PutMember:
+		m = s.members[c.MemberID]
+	case Assign:
+		m = s.members[c.MemberID]
+	case DeleteMember:
+		m = s.members[c.MemberID]
+	}
+	if m == nil {
+		return 0
+	}
+	const memberBytes, textBytes, idBytes = 150, 16, 16
+	return memberBytes + reconcile.TextBytes(m.MemberID, m.RackID, m.ClientID, m.ClientHost) + textBytes*len(m.Topics) +
+		reconcile.TextBytes(m.Topics...) + reconcile.ListsBytes(m.Assigned, idBytes)
+}
 
 // Exists reports whether the group has any state to store.
 func (s *State) Exists() bool { return s.epoch > 0 || len(s.members) > 0 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"millrace/kafka/group/reconcile"
 )
 
 // State is the durable state of a group, built by applying its changes. The zero State is a group that does not exist.
@@ -19,6 +21,7 @@ type State struct {
 	statics map[string]string // Member ID by instance ID.
 	holders map[Task][]holder // The members that hold each task, assigned or pending revocation.
 	readers map[string]string // Subtopology ID by input topic.
+	bytes   int               // See Bytes.
 }
 
 type holder struct {
@@ -95,7 +98,41 @@ func (s *State) Apply(c Change) error {
 	if s.members == nil {
 		s.members, s.target, s.statics, s.holders = map[string]*Member{}, map[string]Assignment{}, map[string]string{}, map[Task][]holder{}
 	}
-	return c.apply(s)
+	before := s.bytesOf(c)
+	err := c.apply(s)
+	s.bytes += s.bytesOf(c) - before
+	return err
+}
+
+// Members is the number of members.
+func (s *State) Members() int { return len(s.members) }
+
+// Bytes estimates the memory of the state.
+func (s *State) Bytes() int {
+	const stateBytes, taskBytes = 1400, 100
+	return stateBytes + s.bytes + taskBytes*len(s.holders)
+}
+
+// bytesOf estimates the memory of the part of the state that c changes.
+func (s *State) bytesOf(c Change) int {
+	const memberBytes, subtopologyBytes, keyBytes = 350, 400, 24
+	id := changedMember(c)
+	switch c := c.(type) {
+	case TargetAssignment:
+		id = c.MemberID
+	case PutTopology:
+		if s.topology != nil {
+			return subtopologyBytes*len(s.topology.Subtopologies) + 3*len(s.topology.append(nil))
+		}
+	case DeleteGroup:
+		return 0
+	}
+	m := s.members[id]
+	if m == nil {
+		return 0
+	}
+	return memberBytes + 2*len(PutMember{m.Metadata}.Append(nil)) + reconcile.ListsBytes(s.target[id], keyBytes) +
+		m.Assigned.Bytes(keyBytes) + m.Pending.Bytes(keyBytes)
 }
 
 // Exists reports whether the group has any state to store.
