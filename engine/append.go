@@ -28,6 +28,8 @@ type Append struct {
 	// Mirrored marks a copy from another cluster. Its producer state is recorded but not validated, and it is refused with
 	// ErrDiverged unless Header.BaseOffset is the shard's next offset.
 	Mirrored bool
+	// Refusable lets the ProducerBudget refuse the append if its producer is not known. The broker's own producers are few.
+	Refusable bool
 	// Header holds the kind, flags, codec, producer fields and offset range. LastOffset-BaseOffset must be the number of
 	// records minus one; the shard shifts the range to its next offset. The Encoder fills in the timestamps in the Builder's
 	// header. After a successful Submit, Header is the header that was stored.
@@ -50,6 +52,8 @@ type Append struct {
 	LeaderEpoch    int32
 	// Duplicate reports that the append had already been stored.
 	Duplicate bool
+	// Crowds reports that a Refusable append needs a new producer state while there are very many. Submit sets it before it returns.
+	Crowds bool
 	// Err is nil after success. After an error the records are in the log, uncommitted, if BaseOffset is not -1.
 	Err error
 	// Next links the completed appends that are passed to a Sink.

@@ -209,10 +209,10 @@ func BenchmarkIdempotence(b *testing.B) {
 		h.BaseSequence = int32(int64(i) * records % (1 << 31))
 		h.LastSequence = int32((int64(i)*records + records - 1) % (1 << 31))
 		h.BaseOffset, h.LastOffset = int64(i)*records, int64(i)*records+records-1
-		if repeated, err := table.check(&h); err != nil || repeated != nil {
+		if repeated, err := table.byID[h.ProducerID].check(&h); err != nil || repeated != nil {
 			b.Fatal(repeated, err)
 		}
-		table.apply(&h, nil, int64(i), &undo)
+		table.apply(notedAppend{header: &h, now: int64(i)}, &undo)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/records, "ns/record")
 }

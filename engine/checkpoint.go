@@ -105,8 +105,8 @@ func (c *captured) giveBack() {
 // checkpointAll fsyncs the shards' published bytes and then records their recovery points in the index store.
 func (k *checkpointer) checkpointAll(shards []*Shard) error {
 	for len(shards) > 0 {
-		n := min(len(shards), iosched.BatchMax)
-		if err := k.checkpointSome(shards[:n]); err != nil {
+		n, err := k.checkpointSome(shards[:min(len(shards), iosched.BatchMax)])
+		if err != nil {
 			return err
 		}
 		shards = shards[n:]
@@ -114,23 +114,30 @@ func (k *checkpointer) checkpointAll(shards []*Shard) error {
 	return nil
 }
 
-func (k *checkpointer) checkpointSome(shards []*Shard) error {
+// packedBytesMax is the size of packed entries from which no further shard joins a commit, since a commit is built in memory.
+const packedBytesMax = 1 << 20
+
+// checkpointSome checkpoints the first n shards, and at least one, with one commit.
+func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 	k.checkpoints.Lock()
 	defer k.checkpoints.Unlock()
 	var taken []captured
 	var group syncGroup
-	for _, sh := range shards {
-		if c, ok := sh.capture(); ok {
+	for packed := 0; n < len(shards) && packed < packedBytesMax; n++ {
+		if c, ok := shards[n].capture(); ok {
 			taken = append(taken, c)
-			group.add(sh)
+			group.add(shards[n])
+			for _, state := range c.states {
+				packed += len(state.packed)
+			}
 		}
 	}
 	if len(taken) == 0 {
-		return nil
+		return n, nil
 	}
 	// Recovery scans nothing below a checkpoint, so the index entries there must be stored first.
 	k.store.indexer.flush()
-	err := group.sync(k.store)
+	err = group.sync(k.store)
 	if err == nil {
 		err = k.commit(taken)
 	}
@@ -139,7 +146,7 @@ func (k *checkpointer) checkpointSome(shards []*Shard) error {
 			taken[i].giveBack()
 		}
 	}
-	return err
+	return n, err
 }
 
 // commit writes the captured checkpoints, skipping shards that were deleted or whose segment list has changed since the

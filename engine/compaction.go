@@ -251,7 +251,7 @@ func (c *compactionScheduler) record(p *compactionPlan) error {
 		if n == len(p.segments) && p.shard.purged.saved.Load() >= purged {
 			return nil
 		}
-		if err := c.store.checkpointer.checkpointSome([]*Shard{p.shard}); err != nil {
+		if err := c.store.checkpointer.checkpointAll([]*Shard{p.shard}); err != nil {
 			return err
 		}
 	}

@@ -26,7 +26,7 @@ func (sh *Shard) discardFile(ctx context.Context, path string, end int64) error 
 	c := comparison{ctx: ctx, shard: sh, path: path, end: end, rested: time.Now()}
 	err := c.run()
 	if err == nil {
-		err = errors.Join(sh.Fault(), sh.store.checkpointer.checkpointSome([]*Shard{sh}))
+		err = errors.Join(sh.Fault(), sh.store.checkpointer.checkpointAll([]*Shard{sh}))
 	}
 	if sh.cleaned.cuts.Load() != cuts || sh.unusable() != nil {
 		return errLogChanged

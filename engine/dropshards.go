@@ -174,6 +174,7 @@ func (sh *Shard) markDeleted() bool {
 	}
 	sh.mu.Lock()
 	sh.deleted.Store(true)
+	sh.producers.clear()
 	sh.invalidateCaches()
 	sh.mu.Unlock()
 	sh.leave()

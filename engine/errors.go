@@ -27,6 +27,9 @@ var (
 	ErrInvalidProducerEpoch = errors.New("producer epoch is fenced")
 	// ErrUnknownProducer means that the append needs producer state that the shard does not have.
 	ErrUnknownProducer = errors.New("producer is not known")
+	// ErrTooManyProducers means that the ProducerBudget has no room for another producer. The caller should retry later.
+	ErrTooManyProducers = errors.New("the broker has no memory for more producers until others are idle: reuse producers, " +
+		"or raise millrace.producers.bytes.max")
 	// ErrNotEnrolled means that the append would open a transaction but has no valid Ticket.
 	ErrNotEnrolled = errors.New("partition is not known to be part of the transaction")
 	// ErrOpenTransaction means that the append is not part of its producer's open transaction.

@@ -113,13 +113,13 @@ func (e *expirer) expiryInterval() time.Duration {
 func (e *expirer) expireProducers() {
 	before := e.store.producerCutoff()
 	for _, sh := range e.store.all() {
-		sh.mu.Lock()
-		n := len(sh.producers.dropped)
-		sh.producers.expire(before)
-		changed := len(sh.producers.dropped) != n
-		sh.mu.Unlock()
-		if changed {
-			sh.noteChanged(0)
+		for n := evictionStep; n == evictionStep; {
+			sh.mu.Lock()
+			n = sh.producers.expire(before, evictionStep)
+			sh.mu.Unlock()
+			if n > 0 {
+				sh.noteChanged(int64(n) * e.store.producerCheckpointBytes())
+			}
 		}
 	}
 }

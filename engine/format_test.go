@@ -94,7 +94,7 @@ func FuzzIndexValues(f *testing.F) {
 		for _, kind := range ondisk.ShardKinds(stateKeys()) {
 			_ = k.Decode(kind, rest, value)
 		}
-		_, _ = parseProducer(rest, value)
+		_ = new(producerState).parseEntry(rest, value)
 		if e, ok := ondisk.ParseIndexEntry(key, value); ok && e.Position < ondisk.SegmentHeaderSize {
 			t.Fatal("entry before the first append")
 		}
@@ -118,7 +118,8 @@ func TestIndexValuesRoundTrip(t *testing.T) {
 	if err := m2.Parse(ondisk.AppendSegmentKey(nil, testID(1), 4)[ondisk.ShardKeySize:], m.Append(nil)); err != nil || m2 != m {
 		t.Errorf("segment %+v, %v", m2, err)
 	}
-	p, err := parseProducer(appendProducerKey(nil, testID(1), 9)[ondisk.ShardKeySize:],
+	var p producerState
+	err := p.parseEntry(appendProducerKey(nil, testID(1), 9)[ondisk.ShardKeySize:],
 		appendProducerValue(nil, 3, 4, []producerBatch{{1, 2, 3, 4, 5}, {6, 7, 8, 9, 10}}, nil))
 	if err != nil || p.id != 9 || p.epoch != 3 || p.seen != 4 || len(p.batches) != 2 || p.batches[1].lastOffset != 9 {
 		t.Errorf("producer %+v, %v", p, err)

@@ -10,7 +10,8 @@ import (
 // waits for the disk. If it returns nil, the shard owns the append until it is passed to its Sink. A retry of one of the
 // producer's last five batches completes the same way, with the original offsets. An error means that nothing was added:
 // ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted, ErrClosed, ErrBackpressure, ErrStalled,
-// ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction, ErrDiverged, or the encoder's error.
+// ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction, ErrDiverged, ErrTooManyProducers, or the
+// encoder's error.
 func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if err := sh.store.refusal(); err != nil {
 		return err
@@ -66,7 +67,7 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 		}
 		return ErrUnknownEpoch
 	}
-	a.Next, a.Err, a.Duplicate = nil, nil, false
+	a.Next, a.Err, a.Duplicate, a.Crowds = nil, nil, false, false
 	if a.Mirrored && a.Header.BaseOffset != sh.next {
 		return ErrDiverged
 	}
@@ -91,7 +92,11 @@ func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producerBatch, erro
 	if err := sh.checkTransactionLocked(&a.Header, a.Ticket); err != nil || a.Header.BaseSequence < 0 {
 		return nil, err
 	}
-	return sh.producers.check(&a.Header)
+	p := sh.producers.byID[a.Header.ProducerID]
+	if p == nil && a.Refusable {
+		return nil, sh.admitProducerLocked(a)
+	}
+	return p.check(&a.Header)
 }
 
 // encodeLocked encodes the append straight into the gathered chunk.
@@ -129,7 +134,7 @@ func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer in
 		append: a, at: sh.next, base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp,
 		records: int32(h.RecordCount), length: h.Length, buffer: buffer, position: uint32(position),
 	}
-	sh.states.note(notedAppend{header: h, stored: c.bytesOf(&n), now: now, pending: true})
+	sh.states.note(notedAppend{header: h, stored: c.bytesOf(&n), now: now, pending: true, submitted: a != nil && !a.Mirrored})
 	sh.next = h.LastOffset + 1
 	c.entries = append(c.entries, n)
 	c.bytes += int64(n.length)
@@ -141,6 +146,7 @@ func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer in
 // and fails if the original does.
 func (sh *Shard) gatherDuplicateLocked(a *Append, b *producerBatch) {
 	a.Duplicate = true
+	sh.producers.noteRetry(a.Header.ProducerID, sh.store.nowMillis())
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.baseOffset, b.lastOffset, b.maxTimestamp
 	c := sh.chunkLocked()
 	c.durable = c.durable || a.Durable

@@ -72,11 +72,15 @@ func (sh *Shard) checkEpochs() error {
 
 func (t *producerTable) checkLinks() error {
 	var last *producerState
-	linked := 0
+	linked, dirty, bytes := 0, 0, int64(0)
 	for p := t.head; p != nil; last, p = p, p.next {
 		if linked++; p.prev != last || t.byID[p.id] != p {
 			return fmt.Errorf("producer %d is linked wrongly", p.id)
 		}
+		dirty, bytes = dirty+int(byteOf(p.dirty)), bytes+producerBytes(cap(p.batches), p.marker != nil)
+	}
+	if dirty != t.dirty || bytes != t.bytes {
+		return fmt.Errorf("%d changed producers and %d bytes are counted as %d and %d", dirty, bytes, t.dirty, t.bytes)
 	}
 	if linked != len(t.byID) || t.tail != last {
 		return fmt.Errorf("%d of %d producers can expire", linked, len(t.byID))

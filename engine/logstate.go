@@ -48,7 +48,7 @@ type logState interface {
 	// checkpoint adds the changes since the last checkpoint, without pending appends. retry, if not nil, is called when
 	// the checkpoint is not committed, and marks those changes as unsaved again.
 	checkpoint(c *stateCheckpoint) (retry func())
-	// load restores the state from the accumulated checkpoints. After an error every kind is rebuilt from the whole log.
+	// load restores the state from the accumulated checkpoints. After ErrCorrupt every kind is rebuilt from the whole log.
 	load(c *stateCheckpoint) error
 	// inspect describes the state, one item per line. Equal logs give equal lines.
 	inspect() []string
@@ -61,14 +61,33 @@ type notedAppend struct {
 	now     int64 // milliseconds; only set for appends with a producer id
 	skipped int64 // how many offsets of the same leader epoch compaction removed just before the append
 	pending bool  // not written yet, so confirm or undo follows
+	// submitted means that this shard has accepted the append as the leader. Others were accepted elsewhere or earlier.
+	submitted bool
 }
 
 // stateCheckpoint is one kind's part of a checkpoint.
 type stateCheckpoint struct {
 	shared  *ondisk.CheckpointValue
 	entries []indexstore.StateEntry // applied in order
+	packed  []byte                  // further entries, for a kind that may have very many; see cutPacked
+	stored  bool                    // for load: the index store has entries of the kind. It leaves the producers' to be read from there.
 	// committed, if not nil, is called with Shard.mu held once the entries are in the index store.
 	committed func()
+}
+
+// packedHeadSize is the size of a packed entry before its value: a key of 8 bytes and the value's length u8.
+const packedHeadSize = 8 + 1
+
+// cutPacked returns the first packed entry of b, and the rest. An empty value is a deletion. If b is cut short, both are empty.
+func cutPacked(b []byte) (e indexstore.StateEntry, rest []byte) {
+	if len(b) < packedHeadSize || len(b) < packedHeadSize+int(b[8]) {
+		return e, nil
+	}
+	end := packedHeadSize + int(b[8])
+	if e.Key = b[:8]; end > packedHeadSize {
+		e.Value = b[packedHeadSize:end]
+	}
+	return e, b[end:]
 }
 
 // logStates holds a shard's states in the order of stateKinds.
@@ -150,6 +169,11 @@ func writeStates(b *indexstore.Batch, id model.ShardID, parts []stateCheckpoint)
 		for _, e := range parts[i].entries {
 			b.SetState(cmp.Or(e.Kind, kind.key), id, e)
 		}
+		for rest := parts[i].packed; len(rest) > 0; {
+			var e indexstore.StateEntry
+			e, rest = cutPacked(rest)
+			b.SetState(kind.key, id, e)
+		}
 	}
 }
 
@@ -158,7 +182,8 @@ func (l logStates) load(k *indexstore.ShardRecord) error {
 		return nil
 	}
 	for i, kind := range stateKinds() {
-		if err := l[i].load(&stateCheckpoint{shared: k.Checkpoint, entries: k.States[kind.key]}); err != nil {
+		entries, stored := k.States[kind.key]
+		if err := l[i].load(&stateCheckpoint{shared: k.Checkpoint, entries: entries, stored: stored}); err != nil {
 			return fmt.Errorf("load %s: %w", kind.name, err)
 		}
 	}

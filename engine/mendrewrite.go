@@ -59,7 +59,7 @@ func (sh *Shard) sealAndRecord(s *segment) error {
 		sh.rollAndWait()
 	}
 	if !s.recorded.Load() {
-		if err := errors.Join(sh.store.markUnclean(), sh.store.checkpointer.checkpointSome([]*Shard{sh})); err != nil {
+		if err := errors.Join(sh.store.markUnclean(), sh.store.checkpointer.checkpointAll([]*Shard{sh})); err != nil {
 			return err
 		}
 	}

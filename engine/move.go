@@ -241,7 +241,17 @@ func (m *shardMove) swap() error {
 	if err != nil {
 		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
+	sh.countProducersIn(nil) // Counted twice, its states would displace others.
 	moved, err := m.adopt(known, made)
+	defer func() {
+		if m.done {
+			return
+		}
+		if moved != nil {
+			moved.producers.clear()
+		}
+		sh.countProducersIn(store.opts.Producers)
+	}()
 	if err != nil {
 		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
@@ -279,7 +289,7 @@ func (m *shardMove) dropGone() error {
 	return nil
 }
 
-// adopt renames the copy to its final name and opens it as a shard of the target store.
+// adopt renames the copy to its final name and opens it as a shard of the target store. It may return a shard with an error.
 func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) {
 	sh := m.from
 	moved := newEmptyShard(m.to, sh.id, k.LogStart)
@@ -295,13 +305,13 @@ func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) 
 		var err error
 		moved, err = m.to.findLog(context.WithoutCancel(m.ctx), sh.id, k)
 		if err != nil {
-			return nil, err
+			return moved, err
 		}
 	} else if err := m.to.fs.RemoveAll(m.dir); err != nil {
 		return nil, err
 	}
 	if end := moved.logEnd.Load(); end != sh.logEnd.Load() {
-		return nil, fmt.Errorf("%w: the copy ends at offset %d, not %d", ErrCorrupt, end, sh.logEnd.Load())
+		return moved, fmt.Errorf("%w: the copy ends at offset %d, not %d", ErrCorrupt, end, sh.logEnd.Load())
 	}
 	moved.config = sh.config // shared, so that a config change during the swap is not lost
 	moved.topicName = sh.topicName
@@ -347,6 +357,7 @@ func SettleMoves(stores []*Store) error {
 				lose.store.mu.Lock()
 				delete(lose.store.orphans, id)
 				lose.store.mu.Unlock()
+				lose.countProducersIn(nil)
 				s.log.Error("shard is in two directories after an interrupted move, and one cannot be read: "+
 					"out of service until a start can read both", "shard", id.String(), "unreadable", keep.dir, "other", lose.dir)
 				continue
@@ -367,6 +378,7 @@ func SettleMoves(stores []*Store) error {
 			s.mu.Lock()
 			delete(s.orphans, id)
 			s.mu.Unlock()
+			sh.countProducersIn(nil)
 			s.log.Error("shard was moved to a directory that cannot be used: out of service until a start can read it",
 				"shard", id.String(), "moved_to", sh.movedTo, "old", sh.dir)
 			continue

@@ -31,6 +31,7 @@ const (
 	dirtyBytesDefault     = 512 << 20
 	reserveBytesDefault   = 16 << 20
 	producersMaxDefault   = 100_000
+	producerBytesDefault  = 2 << 30
 	checkpointBytesDef    = 64 << 20
 	checkpointIntervalDef = time.Minute
 	retentionIntervalDef  = 5 * time.Minute
@@ -88,8 +89,10 @@ type Options struct {
 	// ReserveBytes is the free space left for the index store and other users of the file system. Below it, appends are
 	// refused; see Store.Shortfall for what happens before. Default 16 MiB.
 	ReserveBytes int64
-	// ProducersMax limits the number of producers that one shard tracks. Above it, the one that has been idle longest is
-	// evicted. Default 100,000.
+	// Producers is shared by all stores. By default the store has 2 GiB of its own, and no state counts as in use.
+	Producers *ProducerBudget
+	// ProducersMax is the number of producers from which a shard evicts the one that has been idle longest for each new one, unless
+	// all are in use. Default 100,000.
 	ProducersMax int
 	// A shard is checkpointed once CheckpointBytes have been written since its last checkpoint, and within CheckpointInterval of
 	// the first of those writes. Defaults 64 MiB and 1 minute.
@@ -149,6 +152,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Cache == nil {
 		o.Cache = tailcache.New(0)
+	}
+	if o.Producers == nil {
+		o.Producers = NewProducerBudget(producerBytesDefault, 0, 1)
 	}
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(64 << 20)

@@ -2,7 +2,10 @@ package engine
 
 import (
 	"fmt"
+	"maps"
 	"math"
+	"slices"
+	"sync/atomic"
 
 	"millrace/engine/model"
 )
@@ -20,14 +23,24 @@ type producerBatch struct {
 
 // producerState is a shard's state of one producer. The states form a list ordered from least to most recently active.
 type producerState struct {
-	id         int64
-	epoch      int16
-	dirty      bool  // changed since the last checkpoint
+	id    int64
+	epoch int16
+	dirty bool   // changed since the last checkpoint
+	saved bool   // the index store may have an entry for it
+	bytes uint16 // what it is charged with
+	// retriedAfter is the seconds from seen to the last retry, which keeps the state in use but does not delay its expiry.
+	retriedAfter uint16
+
 	seen       int64 // when it last wrote, milliseconds
 	opened     int64 // when its latest transaction began, milliseconds; 0 if unknown (checkpoints omit it)
 	batches    []producerBatch
 	marker     *lastMarker // nil if the producer has had no marker
 	prev, next *producerState
+}
+
+// producerBytes returns the memory of a state: the struct, its place in a map that is half full, its batches and its marker.
+func producerBytes(batchCapacity int, marker bool) int64 {
+	return int64(80 + 40 + 32*batchCapacity + 32*int(byteOf(marker)))
 }
 
 // lastMarker is a producer's last transaction marker. It does not change the producer's epoch or batches, so a truncation that
@@ -78,10 +91,15 @@ type producerUndo struct {
 type producerTable struct {
 	byID       map[int64]*producerState
 	head, tail *producerState
-	dirty      []int64 // changed since the last checkpoint
-	dropped    []int64 // removed since the last checkpoint
-	max        int
-	evicted    int64
+	dirty      int     // how many states have changed since the last checkpoint
+	dropped    []int64 // saved, and removed since the last checkpoint
+	peak       int     // the most states that byID has held
+
+	budget       *ProducerBudget // nil if the table is not counted
+	bytes        int64
+	max          int           // from this many states on, a new one replaces an idle one
+	evictedBelow int64         // above the id of every evicted state
+	storeEvicted *atomic.Int64 // counts evictions while there is a budget
 
 	transactions *transactionTable // a producer with an open transaction is neither expired nor evicted; may be nil
 	// markers counts the markers since the table was created, and forgottenMarker is the highest number of any removed
@@ -106,11 +124,10 @@ func (t *producerTable) pinned(p *producerState) bool {
 }
 
 // check validates an append before it is written, by the rules of Kafka's ProducerAppendInfo. It returns the earlier batch of
-// which the append is a duplicate, if any. Errors: ErrInvalidProducerEpoch, ErrOutOfOrderSequence.
-func (t *producerTable) check(h *model.AppendHeader) (*producerBatch, error) {
-	p := t.byID[h.ProducerID]
+// which the append is a duplicate, if any. p may be nil. Errors: ErrInvalidProducerEpoch, ErrOutOfOrderSequence.
+func (p *producerState) check(h *model.AppendHeader) (*producerBatch, error) {
 	if p == nil {
-		return nil, nil // an unknown or expired producer may begin with any sequence
+		return nil, nil // an unknown, expired or evicted producer may begin with any sequence
 	}
 	if h.ProducerEpoch < p.newestEpoch() {
 		return nil, fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
@@ -141,8 +158,10 @@ func (t *producerTable) check(h *model.AppendHeader) (*producerBatch, error) {
 // nextSequence adds n to a sequence; 0 follows 2^31-1.
 func nextSequence(sequence, n int32) int32 { return int32(uint32(sequence+n) & math.MaxInt32) }
 
-// apply updates the producer's state for an append. If undo is not nil, it receives the previous state.
-func (t *producerTable) apply(h *model.AppendHeader, stored []byte, now int64, undo *producerUndo) {
+// apply updates the producer's state for an append. If undo is not nil, it receives the previous state. It reports whether the
+// state is new.
+func (t *producerTable) apply(a notedAppend, undo *producerUndo) (added bool) {
+	h, now := a.header, a.now
 	p := t.byID[h.ProducerID]
 	if undo != nil {
 		undo.id, undo.existed = h.ProducerID, p != nil
@@ -151,7 +170,9 @@ func (t *producerTable) apply(h *model.AppendHeader, stored []byte, now int64, u
 			undo.count = int8(copy(undo.batches[:], p.batches))
 		}
 	}
-	if p == nil {
+	added = p == nil
+	if added {
+		t.makeWay(now, a.submitted)
 		p = t.add(h.ProducerID)
 	} else {
 		t.unlink(p)
@@ -164,12 +185,23 @@ func (t *producerTable) apply(h *model.AppendHeader, stored []byte, now int64, u
 			p.opened = p.seen
 		}
 	}
-	p.seen = now
-	t.mark(p)
+	p.seen, p.retriedAfter = now, 0
 	if h.Kind == model.KindControl {
-		t.applyMarker(p, h, stored)
-		return
+		t.applyMarker(p, h, a.stored)
+	} else {
+		p.applyBatch(h)
 	}
+	t.mark(p)
+	return added
+}
+
+// noteRetry keeps the state of a producer in use while it repeats a batch.
+func (t *producerTable) noteRetry(id, now int64) {
+	p := t.byID[id]
+	p.retriedAfter = uint16(min(max(now-p.seen+999, 0)/1000, math.MaxUint16))
+}
+
+func (p *producerState) applyBatch(h *model.AppendHeader) {
 	if p.epoch != h.ProducerEpoch {
 		p.epoch = h.ProducerEpoch
 		p.batches = p.batches[:0]
@@ -232,53 +264,81 @@ func (t *producerTable) revert(u *producerUndo) {
 	t.mark(p)
 }
 
-// expire removes the producers that last wrote before the given time.
-func (t *producerTable) expire(before int64) {
-	for p := t.head; p != nil && p.seen < before; {
+// expire removes up to most producers that last wrote before the given time, and returns how many.
+func (t *producerTable) expire(before int64, most int) (n int) {
+	for p := t.head; p != nil && p.seen < before && n < most; {
 		next := p.next
 		if !t.pinned(p) {
 			t.drop(p)
+			n++
 		}
 		p = next
 	}
+	return n
 }
 
 func (t *producerTable) add(id int64) *producerState {
-	if t.byID == nil {
-		t.byID = make(map[int64]*producerState)
-	}
-	if t.max > 0 && len(t.byID) >= t.max {
-		t.evict()
-	}
 	p := &producerState{id: id, epoch: -1}
-	t.byID[id] = p
-	t.link(p)
+	t.insert(p)
 	return p
 }
 
-// evict removes the least recently active producer that has no open transaction, if there is one.
-func (t *producerTable) evict() {
-	for p := t.head; p != nil; p = p.next {
-		if !t.pinned(p) {
-			t.drop(p)
-			t.evicted++
-			return
-		}
+// insert adds p as the most recently active state.
+func (t *producerTable) insert(p *producerState) {
+	if t.byID == nil {
+		t.byID = make(map[int64]*producerState)
 	}
+	t.byID[p.id] = p
+	t.peak = max(t.peak, len(t.byID))
+	t.link(p)
+	p.bytes = uint16(producerBytes(cap(p.batches), p.marker != nil))
+	t.charge(int64(p.bytes), 1)
 }
+
+// shrunkMin is the number of states below which a table's map is not worth shrinking.
+const shrunkMin = 32
 
 func (t *producerTable) drop(p *producerState) {
 	t.forgottenMarker = max(t.forgottenMarker, t.lastMarker(p))
 	t.unlink(p)
 	delete(t.byID, p.id)
-	t.dropped = append(t.dropped, p.id)
+	t.charge(-int64(p.bytes), -1)
+	if p.dirty {
+		t.dirty--
+	}
+	if p.saved {
+		t.dropped = append(t.dropped, p.id)
+	}
+	if n := len(t.byID); t.peak >= shrunkMin && n <= t.peak/2 { // A map never gives memory back.
+		shrunk := make(map[int64]*producerState, n)
+		maps.Copy(shrunk, t.byID)
+		t.byID, t.peak = shrunk, n
+	}
 }
 
+// mark follows every change of a state.
 func (t *producerTable) mark(p *producerState) {
 	if !p.dirty {
 		p.dirty = true
-		t.dirty = append(t.dirty, p.id)
+		t.dirty++
 	}
+	if bytes := producerBytes(cap(p.batches), p.marker != nil); bytes != int64(p.bytes) {
+		t.charge(bytes-int64(p.bytes), 0)
+		p.bytes = uint16(bytes)
+	}
+}
+
+// takeChanged returns the ids of the states that were changed or removed since its last call. The changed ones are nearly all at the
+// end of the list.
+func (t *producerTable) takeChanged() (ids []int64) {
+	ids, t.dropped = slices.Grow(t.dropped, t.dirty), nil
+	for p := t.tail; t.dirty > 0; p = p.prev {
+		if p.dirty {
+			ids, p.dirty, p.saved = append(ids, p.id), false, true
+			t.dirty--
+		}
+	}
+	return ids
 }
 
 func (t *producerTable) link(p *producerState) {

@@ -1,13 +1,11 @@
 package engine
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
 
-	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -21,14 +19,21 @@ const journalKept = 8
 // producerLog is the logState that keeps the shard's producerTable in step with the log.
 type producerLog struct {
 	*producerTable
-	store   *Store
+	shard   *Shard
 	journal []producerUndo // one for each pending append of a producer, oldest first
 }
 
 func openProducers(sh *Shard) logState {
-	sh.producers = producerTable{max: sh.store.opts.ProducersMax, transactions: &sh.transactions.transactionTable}
-	return &producerLog{producerTable: &sh.producers, store: sh.store}
+	store := sh.store
+	sh.producers.clear()
+	sh.producers = producerTable{budget: store.opts.Producers, max: store.opts.ProducersMax, storeEvicted: &store.metrics.ProducersEvicted,
+		transactions: &sh.transactions.transactionTable}
+	return &producerLog{producerTable: &sh.producers, shard: sh}
 }
+
+// producerCheckpointBytes is what a new or removed state counts toward CheckpointBytes. It keeps a checkpoint, which is built in
+// memory, to about 16,000 of them.
+func (s *Store) producerCheckpointBytes() int64 { return s.opts.CheckpointBytes >> 14 }
 
 func (l *producerLog) note(a notedAppend) {
 	if a.header.ProducerID < 0 {
@@ -39,7 +44,9 @@ func (l *producerLog) note(a notedAppend) {
 		l.journal = append(l.journal, producerUndo{offset: a.header.LastOffset})
 		undo = &l.journal[len(l.journal)-1]
 	}
-	l.apply(a.header, a.stored, a.now, undo)
+	if l.apply(a, undo) {
+		l.shard.checkpoint.bytes.Add(l.shard.store.producerCheckpointBytes())
+	}
 }
 
 func (*producerLog) place(*segment, int64, *entry, []byte) {}
@@ -79,7 +86,7 @@ func (l *producerLog) cut(c *logCut) func() {
 		}
 	}
 	for _, s := range slices.Backward(c.segments) {
-		if len(incomplete) == 0 || !refillProducers(c, s, incomplete) || s.created < l.store.producerCutoff() {
+		if len(incomplete) == 0 || !refillProducers(c, s, incomplete) || s.created < l.shard.store.producerCutoff() {
 			break
 		}
 	}
@@ -112,7 +119,7 @@ func refillProducers(c *logCut, s *segment, incomplete map[int64]*producerState)
 	ok := c.replay(s, func(h model.AppendHeader, _ []byte) {
 		p := incomplete[h.ProducerID]
 		if p != nil && h.Kind != model.KindControl && (len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset) {
-			older.apply(&h, nil, 0, nil)
+			older.apply(notedAppend{header: &h}, nil)
 		}
 	})
 	if !ok {
@@ -140,26 +147,25 @@ func (l *producerLog) checkpoint(c *stateCheckpoint) func() {
 	if len(l.journal) == 0 && cap(l.journal) > journalKept {
 		l.journal = nil
 	}
-	changed := append(l.dropped, l.dirty...)
-	l.dropped, l.dirty = nil, nil
+	changed := l.takeChanged()
+	c.packed = make([]byte, 0, len(changed)*(packedHeadSize+producerHeadSize+producerBatchSize))
 	published := make(map[int64]*producerUndo) // the state before each producer's first pending append
 	for i := len(l.journal) - 1; i >= 0; i-- {
 		published[l.journal[i].id] = &l.journal[i]
 	}
 	for _, id := range changed {
-		e := indexstore.StateEntry{Key: binary.BigEndian.AppendUint64(nil, uint64(id))}
 		p, marker := l.byID[id], (*lastMarker)(nil)
 		if p != nil {
-			p.dirty, marker = false, p.marker // if the marker is still pending, recovery undoes it in cut
+			marker = p.marker // if the marker is still pending, recovery undoes it in cut
 		}
-		if u := published[id]; u != nil {
-			if u.existed {
-				e.Value = appendProducerValue(nil, u.epoch, u.seen, u.batches[:u.count], marker)
-			}
-		} else if p != nil {
-			e.Value = appendProducerValue(nil, p.epoch, p.seen, p.batches, marker)
+		switch u := published[id]; {
+		case u != nil && u.existed:
+			c.packed = appendProducer(c.packed, id, u.epoch, u.seen, u.batches[:u.count], marker)
+		case u == nil && p != nil:
+			c.packed = appendProducer(c.packed, id, p.epoch, p.seen, p.batches, marker)
+		default:
+			c.packed = append(binary.BigEndian.AppendUint64(c.packed, uint64(id)), 0)
 		}
-		c.entries = append(c.entries, e)
 	}
 	for id := range published {
 		l.markUnsaved(id)
@@ -174,26 +180,11 @@ func (l *producerLog) checkpoint(c *stateCheckpoint) func() {
 // markUnsaved makes the next checkpoint write or delete a producer.
 func (l *producerLog) markUnsaved(id int64) {
 	if p := l.byID[id]; p != nil {
+		p.saved = true
 		l.mark(p)
 	} else {
 		l.dropped = append(l.dropped, id)
 	}
-}
-
-func (l *producerLog) load(c *stateCheckpoint) (err error) {
-	saved := make([]producerState, len(c.entries))
-	for i, e := range c.entries {
-		saved[i], err = parseProducer(e.Key, e.Value)
-		if err != nil {
-			return err
-		}
-	}
-	slices.SortFunc(saved, func(a, b producerState) int { return cmp.Compare(a.seen, b.seen) })
-	for _, from := range saved {
-		p := l.add(from.id)
-		p.epoch, p.seen, p.batches, p.marker = from.epoch, from.seen, from.batches, from.marker
-	}
-	return nil
 }
 
 func (l *producerLog) inspect() (lines []string) {
@@ -208,12 +199,23 @@ func (l *producerLog) inspect() (lines []string) {
 }
 
 const (
+	producerHeadSize  = 1 + 1 + 2 + 8
 	producerBatchSize = 4 + 4 + 3*8
 	lastMarkerSize    = 2 + 4 + 8 + 1
 )
 
+func producerKey(id int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(id)) }
+
+// appendProducer appends a state as a packed entry.
+func appendProducer(dst []byte, id int64, epoch int16, seen int64, batches []producerBatch, m *lastMarker) []byte {
+	dst = append(binary.BigEndian.AppendUint64(dst, uint64(id)), 0)
+	at := len(dst)
+	dst = appendProducerValue(dst, epoch, seen, batches, m)
+	dst[at-1] = byte(len(dst) - at)
+	return dst
+}
+
 func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producerBatch, m *lastMarker) []byte {
-	dst = slices.Grow(dst, 12+len(batches)*producerBatchSize)
 	dst = append(dst, ondisk.ValueVersion, byte(len(batches)))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(epoch))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(seen))
@@ -232,27 +234,51 @@ func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producer
 	return dst
 }
 
-// parseProducer reads a producer's state.
-func parseProducer(rest, value []byte) (p producerState, err error) {
+// parseEntry is parse for a key and its value.
+func (p *producerState) parseEntry(key, value []byte) error {
+	if len(key) != 8 {
+		return fmt.Errorf("producer: %w", ErrCorrupt)
+	}
+	p.id = int64(binary.BigEndian.Uint64(key))
+	return p.parse(value)
+}
+
+// parse reads a stored state into p, and reuses the memory of p's batches.
+func (p *producerState) parse(value []byte) error {
 	be := binary.BigEndian
-	if n := len(value) - lastMarkerSize; n >= 12 && (n-12)%producerBatchSize == 0 {
+	p.batches, p.marker = p.batches[:0], nil
+	if n := len(value) - lastMarkerSize; n >= producerHeadSize && (n-producerHeadSize)%producerBatchSize == 0 {
 		b := value[n:]
 		p.marker = &lastMarker{Marker: model.Marker{CoordinatorEpoch: int32(be.Uint32(b[2:])), Commit: b[14] != 0},
 			epoch: int16(be.Uint16(b)), offset: int64(be.Uint64(b[6:]))}
 		value = value[:n]
 	}
-	if len(rest) != 8 || len(value) < 12 || value[0] != ondisk.ValueVersion || value[1] > producerBatchesMax ||
-		len(value)-12 != int(value[1])*producerBatchSize {
-		return p, fmt.Errorf("producer: %w", ErrCorrupt)
+	if len(value) < producerHeadSize || value[0] != ondisk.ValueVersion || value[1] > producerBatchesMax ||
+		len(value)-producerHeadSize != int(value[1])*producerBatchSize {
+		return fmt.Errorf("producer: %w", ErrCorrupt)
 	}
-	p.id = int64(be.Uint64(rest))
 	p.epoch = int16(be.Uint16(value[2:]))
 	p.seen = int64(be.Uint64(value[4:]))
-	for b := value[12:]; len(b) > 0; b = b[producerBatchSize:] {
+	for b := value[producerHeadSize:]; len(b) > 0; b = b[producerBatchSize:] {
 		p.batches = append(p.batches, producerBatch{
 			int32(be.Uint32(b)), int32(be.Uint32(b[4:])),
 			int64(be.Uint64(b[8:])), int64(be.Uint64(b[16:])), int64(be.Uint64(b[24:])),
 		})
 	}
-	return p, nil
+	return nil
+}
+
+// batchCapacity returns the capacity that push allocates for n batches.
+func batchCapacity(n int) int {
+	if n > 1 {
+		return producerBatchesMax
+	}
+	return n
+}
+
+// clone copies a state that parse has read.
+func (p *producerState) clone() *producerState {
+	c := *p
+	c.batches = append(make([]producerBatch, 0, batchCapacity(len(p.batches))), p.batches...)
+	return &c
 }

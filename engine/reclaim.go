@@ -71,7 +71,7 @@ func (sh *Shard) dropHead(old *segment) error {
 		return err
 	}
 	// The checkpoint moves recovery past the segment, and saves the state that only the deleted records could rebuild.
-	if err := store.checkpointer.checkpointSome([]*Shard{sh}); err != nil || !old.recorded.Load() {
+	if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil || !old.recorded.Load() {
 		return err
 	}
 	s, err := old.copyFrom(min(base, start), position)

@@ -1,6 +1,10 @@
 package engine
 
-import "millrace/engine/ondisk"
+import (
+	"math"
+
+	"millrace/engine/ondisk"
+)
 
 // settleCleaned restores the progress of compaction. If the log now ends below that offset, the progress is lowered, because
 // those offsets will be reused for records that were never compacted.
@@ -50,7 +54,7 @@ func (r *shardRecovery) settle() {
 	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
 	sh.states.trim(sh.logStart.Load())
 	sh.leaderEpoch.Store(sh.epochsLocked().latest())
-	sh.producers.expire(sh.store.producerCutoff())
+	sh.producers.expire(sh.store.producerCutoff(), math.MaxInt)
 	if r.scanned > 0 || r.cutAt >= 0 || r.known.Checkpoint == nil {
 		sh.noteChanged(r.scanned)
 	}

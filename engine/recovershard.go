@@ -24,7 +24,13 @@ const cutSuffix = ".cut"
 // recoverShard recovers one shard. A problem with the shard's own files quarantines the shard but does not fail the start, and
 // a shortage of host resources is waited out. An error means that the start must be aborted.
 func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (sh *Shard, err error) {
-	err = s.index.Fence.Try(func() error { sh, err = s.findLog(ctx, id, k); return err })
+	err = s.index.Fence.Try(func() error {
+		if sh != nil {
+			sh.producers.clear() // of the attempt before
+		}
+		sh, err = s.findLog(ctx, id, k)
+		return err
+	})
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -77,7 +83,9 @@ func (r *shardRecovery) run() error {
 	if err := r.readFile(); err != nil { // first, so that later messages can name the topic
 		return err
 	}
-	if err := sh.states.load(r.known); err != nil {
+	if err := sh.states.load(r.known); err != nil && !errors.Is(err, ErrCorrupt) {
+		return err
+	} else if err != nil {
 		sh.store.log.Error("index store entry is damaged", "shard", sh.id.String(), "err", err)
 		r.known.Damaged = true
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // recover opens the index store and recovers every shard of the data directory.
-func (s *Store) recover(ctx context.Context) error {
+func (s *Store) recover(ctx context.Context, endCensus func() producerRank) error {
 	_, err := s.opts.IndexFS.Stat(filepath.Join(s.opts.Dir, indexstore.DirName))
 	first := errors.Is(err, fs.ErrNotExist)
 	x, fresh, err := indexstore.Open(ctx, s.indexOptions())
@@ -40,7 +40,9 @@ func (s *Store) recover(ctx context.Context) error {
 		}
 		fresh = true
 	}
-	defer context.AfterFunc(ctx, s.GiveUp)() // recovery writes to the index store, which may stall too
+	s.producerFloor = endCensus()
+	defer func() { s.producerFloor = lowestRank() }() // A shard that is moved here has been counted already.
+	defer context.AfterFunc(ctx, s.GiveUp)()          // recovery writes to the index store, which may stall too
 	if err := s.checkClock(catalogue); err != nil {
 		return err
 	}
@@ -160,7 +162,9 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 	}
 	sh := newEmptyShard(s, id, k.LogStart)
 	sh.movedTo = k.MovedTo
+	s.mu.Lock()
 	s.orphans[id] = sh
+	s.mu.Unlock()
 	if len(k.Segments) > 0 {
 		sh.setQuarantine(fmt.Errorf(
 			"directory %s is missing; `millrace inspect --repair` brings the shard back without its records", sh.dir))
@@ -190,7 +194,6 @@ func (s *Store) recoverShards(
 	defer s.progress.end()
 	work := make(chan model.ShardID)
 	var group sync.WaitGroup
-	var mu sync.Mutex
 	var faults []error
 	for range min(max(runtime.GOMAXPROCS(0), recoveryDepth), s.handles.syncMax(), len(dirs)) {
 		group.Go(func() {
@@ -200,13 +203,13 @@ func (s *Store) recoverShards(
 					k = &indexstore.ShardRecord{LogStart: -1}
 				}
 				sh, err := s.recoverShard(ctx, id, k)
-				mu.Lock()
+				s.mu.Lock()
 				if err != nil {
 					faults = append(faults, err)
 				} else {
 					s.orphans[id] = sh
 				}
-				mu.Unlock()
+				s.mu.Unlock()
 				s.progress.shards.Add(1)
 			}
 		})
@@ -264,6 +267,6 @@ func (s *Store) indexOptions() *indexstore.Options {
 	o := &s.opts
 	return &indexstore.Options{
 		Dir: o.Dir, FS: o.IndexFS, CacheBytes: o.IndexCacheBytes, StateKeys: stateKeys(), Logger: o.Logger, Now: o.Now,
-		Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
+		BulkKey: keyProducer, VisitBulk: o.Producers.census.count, Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
 	}
 }

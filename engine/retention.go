@@ -160,7 +160,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	if n > 0 {
 		// Before deleting anything, make the first remaining segment's header durable, along with the producer state that could
 		// only be rebuilt from the deleted records.
-		if err := store.checkpointer.checkpointSome([]*Shard{sh}); err != nil {
+		if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
 			return err
 		}
 	}

@@ -57,7 +57,7 @@ type producerDriver struct {
 func (d *producerDriver) send(id int64, epoch int16, sequence, n int32) (base int64, duplicate bool, err error) {
 	h := model.AppendHeader{ProducerID: id, ProducerEpoch: epoch, BaseSequence: sequence,
 		LastSequence: nextSequence(sequence, n-1), Kind: model.KindData}
-	repeated, err := d.table.check(&h)
+	repeated, err := d.table.byID[id].check(&h)
 	if err != nil {
 		return -1, false, err
 	}
@@ -66,7 +66,7 @@ func (d *producerDriver) send(id int64, epoch int16, sequence, n int32) (base in
 	}
 	h.BaseOffset, h.LastOffset = d.next, d.next+int64(n)-1
 	var undo producerUndo
-	d.table.apply(&h, nil, d.next, &undo)
+	d.table.apply(notedAppend{header: &h, now: d.next}, &undo)
 	d.next += int64(n)
 	return h.BaseOffset, false, nil
 }
@@ -117,10 +117,10 @@ func TestProducerRevert(t *testing.T) {
 		if i == 2 {
 			h.ProducerEpoch, h.BaseSequence, h.LastSequence = 1, 0, 0
 		}
-		d.table.apply(&h, nil, 0, &undo[i])
+		d.table.apply(notedAppend{header: &h}, &undo[i])
 	}
 	var fresh producerUndo
-	d.table.apply(&model.AppendHeader{ProducerID: 5}, nil, 0, &fresh)
+	d.table.apply(notedAppend{header: &model.AppendHeader{ProducerID: 5}}, &fresh)
 	d.table.revert(&fresh)
 	for i := len(undo) - 1; i >= 0; i-- {
 		d.table.revert(&undo[i])
@@ -140,12 +140,12 @@ func TestD16ProducersAreBounded(t *testing.T) {
 	for i := range int64(200_000) {
 		d.want(i, 0, 0, 1, i, false, nil)
 	}
-	if n := len(d.table.byID); n != 1000 || d.table.evicted != 199_000 {
-		t.Errorf("%d producers, %d evicted", n, d.table.evicted)
+	if n := len(d.table.byID); n != 1000 || d.table.evictedBelow != 199_000 {
+		t.Errorf("%d producers, evicted below id %d", n, d.table.evictedBelow)
 	}
 	d.want(5, 0, 77, 1, 200_000, false, nil)      // evicted, so any sequence is accepted
 	d.want(199_999, 0, 0, 1, 199_999, true, nil)  // remembered
-	d.table.expire(199_500)                       // seen is the offset here
+	d.table.expire(199_500, math.MaxInt)          // seen is the offset here
 	d.want(199_400, 0, 1, 1, 200_001, false, nil) // as new
 	d.want(199_600, 0, 0, 1, 199_600, true, nil)  // remembered
 	if n := len(d.table.byID); n > 600 {

@@ -103,6 +103,9 @@ func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	if s.shard.store.witness.active.Load() { // replicas keep the last append of each epoch
 		noted.skipped = h.BaseOffset - s.next
 	}
+	if b := s.shard.store.opts.Producers; h.ProducerID >= 0 && b.passDue() {
+		b.makeRoom(s.now) // Idle states of recovered shards go before this shard's own, and no evictor may be running yet.
+	}
 	s.shard.states.note(noted)
 	s.shard.states.place(s.segment, s.position, &s.entry, b)
 	s.next, s.epoch = h.LastOffset+1, h.LeaderEpoch

@@ -174,7 +174,7 @@ type ProducerState struct {
 
 // Producers lists the producers that the shard tracks, least recently active first.
 func (sh *Shard) Producers() []ProducerState {
-	sh.mu.Lock()
+	sh = sh.lockCurrent()
 	defer sh.mu.Unlock()
 	out := make([]ProducerState, 0, len(sh.producers.byID))
 	for p := sh.producers.head; p != nil; p = p.next {

@@ -57,6 +57,7 @@ type Store struct {
 	jobsStop     chan struct{}
 	checkpointer *checkpointer
 	expirer      *expirer
+	evictor      *producerEvictor
 	compaction   *compactionScheduler
 	space        *spaceMonitor
 	verifier     *verifier
@@ -68,6 +69,8 @@ type Store struct {
 	deliverers   sync.Pool      // for callers without a deliverer of their own
 	tasks        sync.WaitGroup // the goroutines that write
 	helpers      sync.WaitGroup // all other goroutines
+
+	producerFloor producerRank // during recovery, the highest rank of a producer state that is not loaded
 
 	journal *journalSet
 	// firstNumber is the lowest segment number for a new shard. It keeps the journal entries of a dropped shard from fitting
@@ -113,6 +116,8 @@ const cpusPerHelper = 4
 // it. It logs progress of long work.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	o.EnsureDefaults()
+	endCensus := sync.OnceValue(o.Producers.census.end)
+	defer endCensus() // The other stores wait for this one, even if it fails.
 	if err := o.Validate(); err != nil {
 		return nil, fmt.Errorf("options of the shard store: %w", err)
 	}
@@ -128,12 +133,14 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		return nil, fmt.Errorf("lock data directory %s: %w", o.Dir, err)
 	}
 	s := newStore(o, lock)
+	o.Producers.join(s)
 	s.ringBytesMin = o.FS.RingBytesMin()
 	s.place, err = o.FS.Place(o.Dir)
 	if err == nil {
-		err = s.recover(ctx)
+		err = s.recover(ctx, endCensus)
 	}
 	if err != nil {
+		o.Producers.leave(s)
 		s.handles.closeAll()
 		if s.index != nil {
 			s.index.Close()
@@ -144,6 +151,9 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	s.space.check()
 	s.metrics.RecoveryNanos.Store(int64(time.Since(start)))
 	s.start()
+	if o.Producers.reached(producersEvicting) {
+		signal(o.Producers.wake)
+	}
 	return s, nil
 }
 
@@ -170,7 +180,8 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.io, s.preallocator, s.writeback = newIOScheduler(s), newPreallocator(s.jobsStop), newWriteback(s)
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
-	s.scrubber = newScrubber(s)
+	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}
+	s.producerFloor = lowestRank()
 	return s
 }
 
@@ -203,6 +214,7 @@ func (s *Store) backgroundTasks() []backgroundTask {
 		{s.indexer.run, s.indexer.stop},
 		{s.checkpointer.run, s.checkpointer.stop},
 		{s.expirer.run, s.expirer.stop},
+		{s.evictor.run, s.evictor.stop},
 		{s.compaction.run, s.compaction.stop},
 		{s.space.run, s.space.stop},
 		{s.verifier.run, s.verifier.stop},
@@ -403,6 +415,7 @@ func (s *Store) Close() error {
 		close(task.stop)
 	}
 	s.helpers.Wait()
+	s.opts.Producers.leave(s)
 	s.readAhead.stop()
 	for _, sh := range s.all() {
 		sh.FailWaiting(ErrClosed, nil)

@@ -82,7 +82,7 @@ func TestT43LateBatchOpensNoTransaction(t *testing.T) {
 	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1, ticket: &early}))
 	ok(r.send(sent{producer: 2, ticket: &others}))
 
-	r.producers.expire(1 << 62)
+	r.producers.expire(1<<62, 100)
 	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1, ticket: &early}))
 	deposed := r.Ticket()
 	r.Lead(1, Unreplicated)
@@ -139,7 +139,7 @@ func TestT45OpenTransactionPinsItsProducer(t *testing.T) {
 	for id := range int64(3) {
 		ok(r.send(sent{producer: 2 + id, plain: true}))
 	}
-	r.producers.expire(1 << 62)
+	r.producers.expire(1<<62, 100)
 	if a := ok(r.send(sent{producer: 1})); !a.Duplicate || len(r.Producers()) != 1 {
 		t.Fatalf("retry %+v, producers %+v", a, r.Producers())
 	}

@@ -44,6 +44,8 @@ type produceRequest struct {
 	work           int64       // The cost of appending so far; see recordWork.
 	accepted       int64       // Bytes of accepted batches.
 	recordErrors   int         // The number of bad records listed so far.
+	crowding       int         // Batches with engine.Append.Crowds,
+	crowdedOut     int         // and those of them that were refused.
 	throttled      int32       // The throttle time in milliseconds.
 
 	timeout      time.Duration
@@ -75,6 +77,7 @@ type produceTopic struct {
 type produceSlot struct {
 	partition  int32
 	code       int16
+	crowdedOut bool // Whether its producer was refused for lack of memory.
 	baseOffset int64
 	appendTime int64
 	logStart   int64
@@ -215,6 +218,9 @@ func (l *loop) answerProduce(p *produceRequest) {
 	l.server.answered(e)
 	l.server.metrics.ProducedBytes.Add(p.accepted)
 	e.conn.client.Produced.Add(p.accepted)
+	if p.crowding > 0 {
+		l.noteCrowding(p)
+	}
 	switch {
 	case p.acks != 0:
 		l.replyProduce(p)

@@ -18,16 +18,17 @@ const (
 )
 
 // firstBatches remembers, for one connection, the first batches of idempotent producers that were refused because this broker
-// could not accept the partition's records yet. A shard accepts any sequence number from an unknown producer. If it accepted
-// the second batch a moment later, the retry of the first would be permanently out of order.
+// could not accept the partition's records yet, or had no memory for the producer. A shard accepts any sequence number from an
+// unknown producer. If it accepted the second batch a moment later, the retry of the first would be permanently out of order.
 type firstBatches struct {
 	refused map[producerPartition]refusedBatch
 	until   time.Time // The latest expiry in refused.
 }
 
 type refusedBatch struct {
-	code  int16
-	until time.Time
+	code     int16
+	sequence int32 // Not 0 for a producer that returns after its eviction.
+	until    time.Time
 }
 
 type producerPartition struct {
@@ -53,14 +54,15 @@ func producerOf(topic node.TopicRef, partition int32, batch []byte) (key produce
 // note records the refusal of a batch.
 func (f *firstBatches) note(topic node.TopicRef, s *produceSlot, batch []byte) {
 	key, sequence := producerOf(topic, s.partition, batch)
-	if sequence != 0 || len(f.refused) >= firstBatchesMax || !mayBeStale(s.code) && s.code != errcode.NotEnoughReplicas {
+	first := s.crowdedOut || sequence == 0 && (mayBeStale(s.code) || s.code == errcode.NotEnoughReplicas)
+	if !first || len(f.refused) >= firstBatchesMax {
 		return
 	}
 	if f.refused == nil {
 		f.refused = make(map[producerPartition]refusedBatch)
 	}
 	f.until = time.Now().Add(firstBatchHold)
-	f.refused[key] = refusedBatch{s.code, f.until}
+	f.refused[key] = refusedBatch{s.code, sequence, f.until}
 }
 
 // refusal returns the code for a batch that would overtake a refused first one, or None.
@@ -69,7 +71,7 @@ func (f *firstBatches) refusal(topic node.TopicRef, partition int32, batch []byt
 		f.refused = nil
 	}
 	key, sequence := producerOf(topic, partition, batch)
-	if sequence == 0 || received.After(f.refused[key].until) {
+	if held := f.refused[key]; sequence == 0 || sequence == held.sequence || received.After(held.until) {
 		delete(f.refused, key)
 	}
 	return f.refused[key].code

@@ -115,7 +115,7 @@ func (c *producer) partition(p *produceRequest) bool {
 			p.catchesUp = true
 			return false
 		}
-		if s.code != errcode.None && (c.server.node.Clustered() || p.transactional) {
+		if s.code != errcode.None && (c.server.node.Clustered() || p.transactional || s.crowdedOut) {
 			first.note(p.ref(t), &s, records)
 		}
 	}
@@ -131,10 +131,13 @@ func (c *producer) partition(p *produceRequest) bool {
 // append checks one batch and hands it to its shard.
 func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, records []byte) bool {
 	a := c.newAppend(p)
-	a.Owner, a.Slot, a.Deadline = p, int32(len(p.slots)), p.diskDeadline
+	a.Owner, a.Slot, a.Deadline, a.Refusable = p, int32(len(p.slots)), p.diskDeadline, true
 	// Without a lease another broker may be about to lead, so acks=1 is treated as acks=all.
 	a.RequireHighWatermark = p.acks == -1 || p.acks == 1 && c.server.node.CutOff()
 	err := c.submit(p, s, to, records, a)
+	if a.Crowds {
+		p.crowding++
+	}
 	if err == nil {
 		s.shard, s.lastOffset = to.Shard, a.Header.LastOffset
 		p.pending++
@@ -150,6 +153,10 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	s.code = c.server.codeOfAppend(to.Shard, err)
 	s.message = err.Error()
+	if err == engine.ErrTooManyProducers {
+		s.crowdedOut = true
+		p.crowdedOut++
+	}
 	if s.code == errcode.MessageTooLarge && c.server.largeBatches.Due(time.Minute) {
 		c.server.o.Logger.Warn("batch refused", "topic", to.Topic.Name, "err", s.message) // few clients show the message
 	}

@@ -61,6 +61,7 @@ type Server struct {
 	damage     damageLog
 	slow       slowLog
 	keepAdvice keepAdvice
+	flood      producerFlood
 
 	// These limit log lines about things that clients retry.
 	refusedRequests, refusedTopics, largeBatches, largeRequests, offsetsFetches logs.Limiter

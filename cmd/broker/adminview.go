@@ -81,6 +81,7 @@ func (b *Broker) showAdmin() error {
 		admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
 		admin.Limits(b.config, b.dirs.Disks),
 		admin.Budgets(b.budgets()),
+		admin.Producers(&b.dirs.Producers.Metrics),
 		admin.Cluster(b.node),
 		admin.Health(b.node),
 		admin.Damage(b.node),

@@ -46,7 +46,10 @@ func (x *Store) catalogue(kinds ...byte) (map[model.ShardID]*ShardRecord, error)
 				return nil
 			}
 			k := of(id)
-			if err := k.Decode(kind, rest, value); err != nil {
+			if kind == x.bulkKey {
+				k.setStates(kind, nil)
+				x.visitBulk(value)
+			} else if err := k.Decode(kind, rest, value); err != nil {
 				k.Damaged = true
 				x.log.Error("index store entry is damaged", "shard", id.String(), "key", fmt.Sprintf("%x", key), "err", err)
 			}
@@ -87,12 +90,16 @@ func (k *ShardRecord) Decode(kind byte, rest, value []byte) error {
 		k.Dropped = true
 	case ondisk.KeyIndex, ondisk.KeyArchive: // loaded on demand
 	default:
-		if k.States == nil {
-			k.States = make(map[byte][]StateEntry)
-		}
-		k.States[kind] = append(k.States[kind], StateEntry{Key: slices.Clone(rest), Value: slices.Clone(value)})
+		k.setStates(kind, append(k.States[kind], StateEntry{Key: slices.Clone(rest), Value: slices.Clone(value)}))
 	}
 	return nil
+}
+
+func (k *ShardRecord) setStates(kind byte, entries []StateEntry) {
+	if k.States == nil {
+		k.States = make(map[byte][]StateEntry)
+	}
+	k.States[kind] = entries
 }
 
 // Distrust clears the fields that a full scan rebuilds.
@@ -114,6 +121,12 @@ func (x *Store) ScanState(kind byte, id model.ShardID, from, upTo []byte, visit 
 		func(_, value []byte) error { return visit(value) })
 }
 
+// ScanKind visits all of a shard's entries of one kind. key is the part after the shard. Both slices are valid during the call only.
+func (x *Store) ScanKind(kind byte, id model.ShardID, visit func(key, value []byte) error) error {
+	return x.scan(ondisk.AppendShardKey(nil, kind, id), ondisk.ShardKeyEnd(kind, id),
+		func(key, value []byte) error { return visit(key[ondisk.ShardKeySize:], value) })
+}
+
 // CopyShard durably copies a shard's entries to another store, with the given log start, and returns its record.
 func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRecord, error) {
 	const batchBytes = 1 << 20
@@ -130,6 +143,10 @@ func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRe
 			}
 			if err := b.raw.Set(key, value, nil); err != nil {
 				return err
+			}
+			if kind == x.bulkKey {
+				k.setStates(kind, nil)
+				return nil
 			}
 			_, rest, _ := ondisk.ParseShardKey(key)
 			return k.Decode(kind, rest, value)

@@ -31,27 +31,33 @@ const (
 	DamagedName = "index.damaged"
 )
 
-// Options configure Open. Only Watch may be left unset.
+// Options configure Open. Only Watch and the bulk fields may be left unset.
 type Options struct {
 	Dir        string // the data directory
 	FS         vfs.FS
 	CacheBytes int64
 	StateKeys  []byte // kinds of keys whose values the caller encodes, see StateEntry
-	Logger     *slog.Logger
-	Now        func() time.Time
-	Watch      func(waiting func() error) // receives a probe that says why writes are waiting
-	OnFail     func(error)                // called when a write has failed permanently
+	// BulkKey is one of StateKeys whose entries may not fit into memory. A ShardRecord lists that kind without its entries, which
+	// Load shows to VisitBulk and ScanKind reads.
+	BulkKey   byte
+	VisitBulk func(value []byte)
+	Logger    *slog.Logger
+	Now       func() time.Time
+	Watch     func(waiting func() error) // receives a probe that says why writes are waiting
+	OnFail    func(error)                // called when a write has failed permanently
 }
 
 // Store is the Pebble database of a data directory. It holds the sparse indexes, checkpoints, segment lists, log starts and
 // producers of all shards.
 type Store struct {
-	DB      *lsm.DB
-	Fence   *lsm.Fence
-	Dir     string
-	kinds   []byte // all kinds of keys that belong to shards
-	log     *slog.Logger
-	Damaged atomic.Bool // Pebble has reported corruption
+	DB        *lsm.DB
+	Fence     *lsm.Fence
+	Dir       string
+	kinds     []byte // all kinds of keys that belong to shards
+	bulkKey   byte
+	visitBulk func(value []byte)
+	log       *slog.Logger
+	Damaged   atomic.Bool // Pebble has reported corruption
 }
 
 // Open opens the store. A damaged one is renamed and replaced by an empty one, which fresh reports: the caller
@@ -87,7 +93,7 @@ func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
 }
 
 func tryOpen(ctx context.Context, o *Options, dir string) (x *Store, err error) {
-	x = &Store{Dir: dir, log: o.Logger, kinds: ondisk.ShardKinds(o.StateKeys)}
+	x = &Store{Dir: dir, log: o.Logger, kinds: ondisk.ShardKinds(o.StateKeys), bulkKey: o.BulkKey, visitBulk: o.VisitBulk}
 	x.Fence = lsm.NewFence(o.FS, o.Logger, "data directory", func(err error) {
 		o.OnFail(fmt.Errorf("index store %s: %w", dir, err))
 	})

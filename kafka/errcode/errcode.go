@@ -156,7 +156,7 @@ func ofWrapped(err error) int16 {
 		return RequestTimedOut // retriable
 	case is(engine.ErrClosed, engine.ErrNotLeader, engine.ErrStalled, node.ErrNotLeader):
 		return NotLeaderOrFollower
-	case is(node.ErrUnderMinISR):
+	case is(node.ErrUnderMinISR, engine.ErrTooManyProducers): // Every client retries it, and knows that nothing was stored.
 		return NotEnoughReplicas
 	case is(replication.ErrISRShrank):
 		return NotEnoughReplicasAfterAppend

@@ -2,10 +2,14 @@ package config
 
 import (
 	"math"
+	"time"
 )
 
 // MemoryLimit is the setting that the defaults of all memory budgets follow.
 const MemoryLimit = "millrace.memory.bytes.max"
+
+// ProducerIdleMin is the setting that says for how long a producer counts as in use.
+const ProducerIdleMin = "millrace.producers.idle.min.ms"
 
 // The memory budgets, each of which bounds one kind of state on one broker.
 const (
@@ -23,12 +27,14 @@ const (
 // budgetsPercent is the part of MemoryLimit that the budgets share. The rest is for partitions, connections and garbage.
 const budgetsPercent = 70
 
-// Memory holds the memory limit, and the budgets that have no other field in Broker. All are in bytes.
+// Memory holds the memory limit, and the budgets that have no other field in Broker, in bytes.
 type Memory struct {
 	Limit        int64 // Zero if there is none.
 	Producers    int64
 	Groups       int64
 	Transactions int64
+
+	ProducerIdleMin time.Duration
 }
 
 // budget is one claim on the memory limit.
@@ -62,7 +68,10 @@ func brokerMemory() []*Definition {
 				"If not set, it is GOMEMLIMIT or 70% of the cgroup's limit, whichever is lower. 0 means no limit."),
 		limited(BudgetProducers, Long, "2147483648", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for the state of idempotent producers in all partitions of this broker. "+
-				"Beyond it, the state that has been idle longest is evicted."+follows),
+				"Near it, the state that has been idle longest is evicted, and new producers are refused if none is idle."+follows),
+		limited(ProducerIdleMin, Int, "120000", 0, math.MaxInt32,
+			"How long, in milliseconds, a producer or transactional id must be idle before it may be evicted for lack of memory. "+
+				"It should cover the clients' delivery.timeout.ms, since a retry of an evicted producer is stored again."),
 		limited(BudgetGroups, Long, "4294967296", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for groups, their members and their committed offsets."+follows),
 		limited(BudgetTransactions, Long, "268435456", 1<<16, math.MaxInt64,
@@ -126,5 +135,5 @@ func (p *brokerParser) isGiven(name string) bool { return p.isSet(name) && !p.is
 
 func (p *brokerParser) memory() Memory {
 	return Memory{Limit: p.number(MemoryLimit), Producers: p.number(BudgetProducers), Groups: p.number(BudgetGroups),
-		Transactions: p.number(BudgetTransactions)}
+		Transactions: p.number(BudgetTransactions), ProducerIdleMin: milliseconds(p.number(ProducerIdleMin))}
 }

@@ -98,7 +98,15 @@ func (d *Set) Add(path string, fs diskio.FS) {
 
 // EngineOptions returns the engine options for one directory, with the broker-wide limits divided among the directories.
 func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
+	usable := 0
+	for _, at := range d.list {
+		if at.cause == nil {
+			usable++
+		}
+	}
+	d.Producers = engine.NewProducerBudget(settings.Memory.Producers, settings.Memory.ProducerIdleMin, usable)
 	o := engine.Options{
+		Producers:              d.Producers,
 		CheckClock:             settings.ClockCheck,
 		RetentionCheckInterval: settings.RetentionCheckInterval,
 		ReserveBytes:           settings.DiskFreeBytesMin,

@@ -23,6 +23,9 @@ const (
 // Set is a broker's data directories. The one that holds the cluster state comes first, and the others follow in the order of
 // log.dirs. Call Find, Open, Close and Release in that order; the last two may be called even if one of the first two failed.
 type Set struct {
+	// Producers is the budget that the stores share. EngineOptions sets it.
+	Producers *engine.ProducerBudget
+
 	list []*directory
 	mu   sync.Mutex // Guards preferred, and the fields of each directory from looked on.
 

@@ -1,0 +1,126 @@
+package engine
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// What happens as a ProducerBudget fills, in percent of its limit.
+const (
+	producersCrowded  = 75  // Appends that add a state are flagged, so that their client can be named.
+	producersKept     = 82  // The eviction of idle states ends here,
+	producersEvicting = 85  // and begins here.
+	producersScarce   = 90  // A new producer is refused by the shards that have more than their share of the reserve.
+	producersTrimmed  = 93  // The trimming of followers ends here.
+	producersFull     = 95  // All shards refuse unknown producers, and the largest followers are trimmed.
+	producersExceeded = 100 // An append that cannot be refused evicts a state of its own shard.
+
+	producersReserve = producersFull - producersScarce
+)
+
+// ProducerBudget bounds the memory of the producer states in all stores of a broker. It gives way in this order:
+//
+//  1. The states that have been idle longest are evicted, but none that is in use or has an open transaction. An evicted producer
+//     may continue with any sequence, like an expired one.
+//  2. Leaders refuse producers that they do not know, with ErrTooManyProducers.
+//  3. Followers and recovery cannot refuse, so they evict states that are in use, but still none with an open transaction. Such a
+//     replica, once it leads, would store a retry of that producer again.
+//
+// It is safe for concurrent use.
+type ProducerBudget struct {
+	Metrics ProducerMetrics
+
+	limit   int64
+	idleMin int64        // in milliseconds; a state that has been idle for less is in use
+	tables  atomic.Int64 // those that hold a state
+	passAt  atomic.Int64 // the use at which the next pass of eviction is due
+	wake    chan struct{}
+	census  producerCensus
+
+	mu     sync.Mutex // held during a pass of eviction
+	stores []*Store
+}
+
+// ProducerMetrics are the counters and gauges of a ProducerBudget. All may be read at any time.
+type ProducerMetrics struct {
+	Bytes        atomic.Int64 // gauge
+	States       atomic.Int64 // gauge: one for each producer in each shard
+	Evicted      atomic.Int64
+	EvictedInUse atomic.Int64 // the part of Evicted that was not idle
+	Refused      atomic.Int64 // appends
+}
+
+// NewProducerBudget returns a budget of the given bytes, in which a state counts as in use until it has been idle for idleMin.
+// stores is the number of stores that begin with it. They must be opened concurrently, since they agree on which states to load.
+func NewProducerBudget(bytes int64, idleMin time.Duration, stores int) *ProducerBudget {
+	b := &ProducerBudget{limit: bytes, idleMin: idleMin.Milliseconds(), wake: make(chan struct{}, 1)}
+	b.passAt.Store(b.percent(producersEvicting))
+	b.census.init(b.percent(producersFull), stores)
+	return b
+}
+
+func (b *ProducerBudget) percent(n int64) int64 { return b.limit / 100 * n }
+
+func (b *ProducerBudget) reached(percent int64) bool {
+	return b.Metrics.Bytes.Load() >= b.percent(percent)
+}
+
+func (b *ProducerBudget) passDue() bool { return b.Metrics.Bytes.Load() >= b.passAt.Load() }
+
+// share is each table's part of the reserve, which keeps a flood of producers in one partition from locking others out.
+func (b *ProducerBudget) share() int64 { return b.percent(producersReserve) / max(b.tables.Load(), 1) }
+
+// charge adds bytes and states, which may be negative, to a table and its budget.
+func (t *producerTable) charge(bytes, states int64) {
+	before := t.bytes
+	t.bytes += bytes
+	b := t.budget
+	if b == nil || bytes == 0 {
+		return
+	}
+	b.Metrics.Bytes.Add(bytes)
+	b.Metrics.States.Add(states)
+	if before == 0 {
+		b.tables.Add(1)
+	} else if t.bytes == 0 {
+		b.tables.Add(-1)
+	}
+	if bytes > 0 && b.passDue() {
+		signal(b.wake)
+	}
+}
+
+// setBudget moves the table's states to another budget, or with nil to none.
+func (t *producerTable) setBudget(b *ProducerBudget) {
+	bytes, states := t.bytes, int64(len(t.byID))
+	t.charge(-bytes, -states)
+	t.budget = b
+	t.charge(bytes, states)
+}
+
+// clear frees the table of a shard that is out of use, since others may still refer to the shard.
+func (t *producerTable) clear() {
+	t.setBudget(nil)
+	*t = producerTable{}
+}
+
+// countProducersIn is setBudget for a shard that may be shared.
+func (sh *Shard) countProducersIn(b *ProducerBudget) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.producers.setBudget(b)
+}
+
+// admitProducerLocked decides on an append whose producer has no state in the shard.
+func (sh *Shard) admitProducerLocked(a *Append) error {
+	t, b := &sh.producers, sh.store.opts.Producers
+	a.Crowds = b.reached(producersCrowded) || len(t.byID) >= t.max
+	// Ids are allocated in rising order, so one that is not above an evicted id has most likely been at work for long.
+	newcomer := a.Header.ProducerID >= t.evictedBelow
+	if b.reached(producersFull) || b.reached(producersScarce) && newcomer && t.bytes > b.share() {
+		b.Metrics.Refused.Add(1)
+		return ErrTooManyProducers
+	}
+	return nil
+}

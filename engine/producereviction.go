@@ -1,0 +1,198 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"millrace/internal/logs"
+)
+
+const (
+	// evictionStep limits how many states are evicted per lock acquisition, since appends wait for the lock.
+	evictionStep = 256
+	// evictionRetry is the time between passes while too few states are idle.
+	evictionRetry = 250 * time.Millisecond
+)
+
+// producerEvictor is the goroutine that makes room in the ProducerBudget. That of any store serves all stores.
+type producerEvictor struct {
+	store    *Store
+	stop     chan struct{}
+	lost     int64 // EvictedInUse at the last warning
+	warnings logs.Limiter
+}
+
+func (e *producerEvictor) run() { runTimedRounds(e.store.opts.Producers.wake, e.stop, e.round) }
+
+func (e *producerEvictor) round(now time.Time) time.Duration {
+	b := e.store.opts.Producers
+	b.makeRoom(e.store.nowMillis())
+	if lost := b.Metrics.EvictedInUse.Load(); lost > e.lost {
+		if _, ok := e.warnings.Allow(now, time.Minute); ok {
+			e.store.log.Warn("producer states in use were evicted: if this broker comes to lead, a retry may be stored twice",
+				"states", lost-e.lost, "bytes_max", b.limit, "remedy", "raise millrace.producers.bytes.max or the memory limit")
+			e.lost = lost
+		}
+	}
+	if b.reached(producersEvicting) {
+		return evictionRetry
+	}
+	return time.Hour
+}
+
+// join lets the budget evict from a store's shards.
+func (b *ProducerBudget) join(s *Store) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stores = append(b.stores, s)
+}
+
+// leave ends join, and no longer counts the store's states.
+func (b *ProducerBudget) leave(s *Store) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stores = slices.DeleteFunc(b.stores, func(other *Store) bool { return other == s })
+	for _, sh := range s.all() {
+		sh.countProducersIn(nil)
+	}
+}
+
+// evictable is what a pass of eviction knows of a shard.
+type evictable struct {
+	shard *Shard
+	idle  int64 // how long its first evictable state has been idle, in milliseconds; -1 if it has none
+	bytes int64
+}
+
+// makeRoom runs a pass of eviction if one is needed. The caller must hold no shard's lock.
+func (b *ProducerBudget) makeRoom(now int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.reached(producersEvicting) {
+		var list []evictable
+		for _, s := range b.stores {
+			for _, sh := range s.all() {
+				x := evictable{shard: sh}
+				if x.evict(now, b.idleMin, func(*producerTable) bool { return false }); x.bytes > 0 {
+					list = append(list, x)
+				}
+			}
+		}
+		b.evictIdle(list, now)
+		if b.reached(producersFull) {
+			b.trimFollowers(list, now)
+		}
+	}
+	// A pass visits every shard, so one that has found too little is not repeated for each new state.
+	b.passAt.Store(max(b.percent(producersEvicting), b.Metrics.Bytes.Load()+b.percent(1)))
+}
+
+// evictIdle evicts the states that have been idle longest. Each round takes those within an eighth of the longest time, which costs
+// far fewer locks than an exact order across shards.
+func (b *ProducerBudget) evictIdle(list []evictable, now int64) {
+	for b.reached(producersKept) {
+		longest := int64(-1)
+		for _, x := range list {
+			longest = max(longest, x.idle)
+		}
+		if longest < 0 {
+			return
+		}
+		idle := max(longest-longest/8, b.idleMin)
+		for i := range list {
+			if x := &list[i]; x.idle >= idle {
+				x.evict(now, b.idleMin, func(*producerTable) bool { return x.idle >= idle && b.reached(producersKept) })
+			}
+		}
+	}
+}
+
+// trimFollowers evicts states that are in use, from the followers that have the most. A follower that catches up sees the
+// producers of hours within seconds, and must not displace those of other partitions.
+func (b *ProducerBudget) trimFollowers(list []evictable, now int64) {
+	list = slices.DeleteFunc(list, func(x evictable) bool { return x.shard.Leads() })
+	level := int64(0)
+	for _, x := range list {
+		level = max(level, x.bytes)
+	}
+	for share := b.share(); level > share && b.reached(producersTrimmed); {
+		level = max(level*7/8, share)
+		for i := range list {
+			if x := &list[i]; x.bytes > level {
+				x.evict(now, 0, func(t *producerTable) bool { return t.bytes > level && b.reached(producersTrimmed) && !x.shard.Leads() })
+			}
+		}
+	}
+}
+
+// evict evicts states that have been idle for idleMin, in order, for as long as more returns true. It keeps x up to date.
+func (x *evictable) evict(now, idleMin int64, more func(*producerTable) bool) {
+	sh, t := x.shard, &x.shard.producers
+	for n := evictionStep; n == evictionStep; {
+		sh.mu.Lock()
+		x.idle, n = -1, 0
+		for p := t.head; t.budget != nil && n < evictionStep; n++ {
+			if p = t.nextIdle(p, now, idleMin); p == nil {
+				x.idle = -1
+				break
+			}
+			if x.idle = p.idleFor(now); !more(t) {
+				break
+			}
+			next := p.next
+			t.evict(p, now)
+			p = next
+		}
+		x.bytes = t.bytes
+		sh.mu.Unlock()
+		if n > 0 {
+			sh.noteChanged(int64(n) * sh.store.producerCheckpointBytes())
+		}
+	}
+}
+
+// idleFor returns the milliseconds since the producer's last append or retry. After the clock was set back, a time in the future
+// must not keep the state in use until the clock gets there.
+func (p *producerState) idleFor(now int64) int64 {
+	return distance(now, p.seen+int64(p.retriedAfter)*1000)
+}
+
+func distance(a, b int64) int64 { return max(a-b, b-a) }
+
+// nextIdle returns the first state from p on that has been idle for idleMin and has no open transaction, or nil.
+func (t *producerTable) nextIdle(p *producerState, now, idleMin int64) *producerState {
+	for ; p != nil && distance(now, p.seen) >= idleMin; p = p.next {
+		if p.idleFor(now) >= idleMin && !t.pinned(p) {
+			return p
+		}
+	}
+	return nil
+}
+
+// makeWay precedes the addition of a state. It evicts an idle one if the table is at its own limit, and any if the budget is
+// exceeded by an append that was not admitted.
+func (t *producerTable) makeWay(now int64, admitted bool) {
+	b, idleMin := t.budget, int64(0)
+	switch {
+	case b != nil && !admitted && b.reached(producersExceeded) && t.bytes > b.share():
+	case t.max == 0 || len(t.byID) < t.max:
+		return
+	case b != nil:
+		idleMin = b.idleMin
+	}
+	if p := t.nextIdle(t.head, now, idleMin); p != nil {
+		t.evict(p, now)
+	}
+}
+
+func (t *producerTable) evict(p *producerState, now int64) {
+	t.evictedBelow = max(t.evictedBelow, p.id+1)
+	t.drop(p)
+	if b := t.budget; b != nil {
+		t.storeEvicted.Add(1)
+		b.Metrics.Evicted.Add(1)
+		if p.idleFor(now) < b.idleMin {
+			b.Metrics.EvictedInUse.Add(1)
+		}
+	}
+}
