@@ -1,9 +1,9 @@
 package engine
 
 import (
+	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"millrace/diskio"
@@ -24,7 +24,7 @@ func (c *scrubber) scrubTables() error {
 			return err
 		}
 		for _, name := range names {
-			if name = filepath.Join(dir, name); strings.HasSuffix(name, lsm.TableSuffix) && c.tableDamaged(name) {
+			if name = filepath.Join(dir, name); verifierOf(name) != nil && c.tableDamaged(name) {
 				damaged = append(damaged, name)
 			}
 			if err := c.rest(); err != nil {
@@ -33,6 +33,17 @@ func (c *scrubber) scrubTables() error {
 		}
 	}
 	c.change(func(s *scrubState) { s.Tables = damaged })
+	return nil
+}
+
+// verifierOf returns nil for a file that is neither a table nor a snapshot, which counts as one.
+func verifierOf(name string) func(file io.ReaderAt, size int64) error {
+	switch filepath.Ext(name) {
+	case lsm.TableSuffix:
+		return lsm.VerifyTable
+	case lsm.SnapshotSuffix:
+		return lsm.VerifySnapshot
+	}
 	return nil
 }
 
@@ -69,10 +80,10 @@ func (c *scrubber) tableDamaged(name string) bool {
 func (c *scrubber) verifyTable(name string) (size int64, err error) {
 	path := filepath.Join(c.store.opts.Dir, name)
 	size, err = c.store.fs.Size(path)
-	if err != nil || c.file.Open(c.store.fs, path) != nil {
+	if err != nil || verifierOf(name) == nil || c.file.Open(c.store.fs, path) != nil {
 		return 0, nil
 	}
-	if err := lsm.VerifyTable(tableReader{c}, size); !diskio.Short(err) && !stopped(c.stop) {
+	if err := verifierOf(name)(tableReader{c}, size); !diskio.Short(err) && !stopped(c.stop) {
 		return size, err
 	}
 	return size, nil

@@ -1,48 +1,71 @@
 package meta
 
 import (
+	"context"
 	"fmt"
 	"slices"
-
-	"millrace/perf"
 )
 
 // audit detects nodes whose states have diverged. The leader appends an entry at which every node hashes its snapshot, and the
 // voters send their hashes to all members.
 type audit struct {
-	lastAt int64 // Tick of the last audit.
+	lastAt int64  // Tick of the last audit.
+	index  uint64 // Entry of the last audit.
 	own    stateHash
 	others map[uint64]stateHash // The latest hash from each member.
+
+	cancel  context.CancelFunc
+	hashing chan stateHash // Gets the hash that is being computed; nil if there is none.
+}
+
+// stop ends the hashing, if there is any, and waits for its goroutine.
+func (a *audit) stop() {
+	if a.hashing != nil {
+		a.cancel()
+		<-a.hashing
+	}
 }
 
 type stateHash struct{ index, sum uint64 }
 
 func (l *loop) startAudit() {
 	c := l.node.options.Cluster
-	if l.ticks-l.audit.lastAt >= int64(c.AuditInterval/c.Tick) && l.applied > l.audit.own.index && len(l.roster.Members) > 1 {
+	if l.ticks-l.audit.lastAt >= int64(c.AuditInterval/c.Tick) && l.applied > l.audit.index && len(l.roster.Members) > 1 {
 		l.audit.lastAt = l.ticks
 		_ = l.raft.Propose(appendPayload(nil, rosterMachine, 0, nil))
 	}
 }
 
-func (l *loop) hashState() error {
+// beginHash hashes the state as of this entry, beside the loop. A node that is still busy with an earlier audit skips this one.
+func (l *loop) beginHash() {
 	if !l.serving || l.applied+entriesKept < l.hard.GetCommit() {
-		return nil // The other nodes are long past this entry.
+		return // The other nodes are long past this entry.
 	}
-	state, err := l.state()
-	if err != nil {
-		return err
+	l.audit.lastAt, l.audit.index = l.ticks, l.applied
+	if l.audit.hashing != nil {
+		return
 	}
-	l.audit.lastAt, l.audit.own = l.ticks, stateHash{l.applied, uint64(len(state))<<32 | uint64(perf.UpdateCRC32C(0, state))}
+	ctx, cancel := context.WithCancel(context.Background())
+	index, state, hashing := l.applied, l.freeze(), make(chan stateHash, 1)
+	l.audit.cancel, l.audit.hashing = cancel, hashing
+	go func() {
+		defer cancel()
+		d, _ := state.encode(ctx, nowhere{}) // It fails only when stop cancels it, which drops the hash.
+		hashing <- stateHash{index, uint64(d.bytes)<<32 | uint64(d.crc)}
+	}()
+}
+
+// endHash announces this node's hash, and compares it with those that came first.
+func (l *loop) endHash(own stateHash) {
+	l.audit.own, l.audit.hashing = own, nil
 	for _, m := range l.node.Members() {
 		if m.ID != l.self() && slices.Contains(l.conf.Voters, l.self()) {
-			l.send(m.ID, appendWords([]byte{kindHash}, l.applied, l.audit.own.sum))
+			l.send(m.ID, appendWords([]byte{kindHash}, own.index, own.sum))
 		}
 	}
 	for from, h := range l.audit.others {
 		l.noteHash(from, h)
 	}
-	return nil
 }
 
 // noteHash records another voter's hash. It fails this node if a majority of the voters, and at least two, agree on a different

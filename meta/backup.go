@@ -3,31 +3,45 @@ package meta
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
+	"io"
+	"slices"
 )
 
-// Backup returns the state of the machines as of the last applied entry, and that entry's index. The state excludes the roster.
-// The Raft loop is blocked while the state is encoded.
-func (n *Node) Backup(ctx context.Context) (index uint64, state []byte, err error) {
+// Backup appends the state of the machines as of the last applied entry to dst, and returns that entry's index. The state excludes
+// the roster. It is encoded on the caller's goroutine.
+func (n *Node) Backup(ctx context.Context, dst []byte) (index uint64, _ []byte, err error) {
 	type backup struct {
-		index uint64
-		state []byte
-		err   error
+		index    uint64
+		state    frozen
+		expected int64
 	}
 	made := make(chan backup, 1)
-	if err := n.post(ctx, func(l *loop) {
-		state, err := appendSnapshot(make([]byte, 0, l.snapshotBytes), n.options.Machines)
-		made <- backup{l.applied, state, err}
-	}); err != nil {
+	if err := n.post(ctx, func(l *loop) { made <- backup{l.applied, freeze(n.options.Machines), l.snapshotBytes + l.logBytes} }); err != nil {
 		return 0, nil, err
 	}
 	b, err := receive(ctx, n, made)
-	return b.index, b.state, cmp.Or(err, b.err)
+	if err != nil {
+		return 0, nil, err
+	}
+	w := &buffer{b: slices.Grow(dst, int(b.expected))}
+	_, err = b.state.encode(ctx, io.NewOffsetWriter(w, int64(len(dst))))
+	return b.index, w.b, err
+}
+
+// FirstMachineEnd returns how many bytes of a state that Backup returned hold the machine with the lowest number. Those are a state
+// too. head is the beginning of the state; the result is at most stateBytes.
+func FirstMachineEnd(head []byte, stateBytes int64) int64 {
+	if len(head) < 1+machineHeaderBytes || head[0] != stateVersion {
+		return min(int64(len(head)), stateBytes) // LoadBackup reports it.
+	}
+	return min(1+machineHeaderBytes+int64(min(binary.BigEndian.Uint64(head[2:]), uint64(stateBytes))), stateBytes)
 }
 
 // LoadBackup fills machines with a state that Backup returned.
 func LoadBackup(state []byte, machines map[uint8]Machine) error {
-	return restoreSnapshot(state, machines)
+	return restoreState(state, machines)
 }
 
 // Create creates o.Dir, which must not exist, as the directory of a standalone broker with the current state of o.Machines. The
@@ -35,7 +49,7 @@ func LoadBackup(state []byte, machines map[uint8]Machine) error {
 // the final rename; if it fails, nothing is left behind.
 func Create(o Options, recovery uint64, commit func() error) error {
 	o.EnsureDefaults()
-	state, err := appendSnapshot(nil, o.Machines)
+	state, err := encodeState(o.Machines)
 	if err != nil {
 		return err
 	}

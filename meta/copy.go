@@ -2,11 +2,13 @@ package meta
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -22,6 +24,7 @@ type stateCopy struct {
 	id          identity
 	index, term uint64
 	state       []byte
+	crc         uint32 // Of the file that it was read from.
 }
 
 const (
@@ -30,31 +33,37 @@ const (
 	copyHeaderBytes = 4 + 1 + 8 + 8 + 1
 )
 
-func (c *stateCopy) append(dst []byte) []byte {
-	at := len(dst)
-	dst = append(dst, 0, 0, 0, 0, copyVersion)
-	dst = binary.BigEndian.AppendUint64(dst, c.index)
-	dst = binary.BigEndian.AppendUint64(dst, c.term)
+var errCopyDamaged = errors.New("it is damaged")
+
+// appendHeader appends what precedes the state, with a checksum of zero.
+func (c *stateCopy) appendHeader(dst []byte) []byte {
 	id := c.id.append(nil)
-	dst = append(append(dst, byte(len(id))), id...)
-	dst = append(dst, c.state...)
-	binary.BigEndian.PutUint32(dst[at:], perf.UpdateCRC32C(0, dst[at+4:]))
-	return dst
+	dst = appendWords(append(dst, 0, 0, 0, 0, copyVersion), c.index, c.term)
+	return append(append(dst, byte(len(id))), id...)
 }
 
-func (c *stateCopy) equal(other *stateCopy) bool {
-	return other != nil && c.id == other.id && c.index == other.index && c.term == other.term && bytes.Equal(c.state, other.state)
+// checksum returns that of a file with this header and a state.
+func (c *stateCopy) checksum(state digest) uint32 {
+	return digestOf(c.appendHeader(nil)[4:]).followedBy(state).crc
 }
 
-func parseCopy(b []byte) (c *stateCopy, err error) {
-	if len(b) < copyHeaderBytes || binary.BigEndian.Uint32(b) != perf.UpdateCRC32C(0, b[4:]) {
-		return nil, errors.New("it is damaged")
+// foreignTo reports whether a copy, which may be nil, belongs to another cluster.
+func (c *stateCopy) foreignTo(id identity) bool { return c != nil && c.id.clusterID != id.clusterID }
+
+func parseCopy(b []byte) (*stateCopy, error) {
+	return parseCopyHead(b, perf.CRC32C(b[min(4, len(b)):]))
+}
+
+// parseCopyHead decodes the beginning of a copy, given the checksum that the whole should begin with.
+func parseCopyHead(b []byte, crc uint32) (c *stateCopy, err error) {
+	if len(b) < copyHeaderBytes || binary.BigEndian.Uint32(b) != crc {
+		return nil, errCopyDamaged
 	}
 	end := copyHeaderBytes + int(b[copyHeaderBytes-1])
 	if b[4] != copyVersion || end > len(b) {
 		return nil, fmt.Errorf("version %d is unknown", b[4])
 	}
-	c = &stateCopy{index: binary.BigEndian.Uint64(b[5:]), term: binary.BigEndian.Uint64(b[13:]), state: b[end:]}
+	c = &stateCopy{index: binary.BigEndian.Uint64(b[5:]), term: binary.BigEndian.Uint64(b[13:]), state: b[end:], crc: crc}
 	c.id, err = parseIdentity(b[copyHeaderBytes:end])
 	if err != nil {
 		return nil, err
@@ -66,10 +75,44 @@ func parseCopy(b []byte) (c *stateCopy, err error) {
 // because the copy is just a fallback.
 func readCopy(o *Options) *stateCopy {
 	c, err := loadCopy(o)
+	warnOfUnreadableCopy(o, err)
+	return c
+}
+
+// readCopyHeader is like readCopy, but keeps no state in memory.
+func readCopyHeader(o *Options) *stateCopy {
+	path := o.Dir + copySuffix
+	c, err := scanCopy(o.FS, path)
+	if err != nil {
+		warnOfUnreadableCopy(o, fmt.Errorf("read %s: %w", path, err))
+		return nil
+	}
+	c.state = nil
+	return c
+}
+
+func warnOfUnreadableCopy(o *Options, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.Logger.Warn("copy of the cluster state cannot be read", "err", err)
 	}
-	return c
+}
+
+// scanCopy verifies a whole file, and decodes its beginning.
+func scanCopy(fsys vfs.FS, path string) (*stateCopy, error) {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	head, err := io.ReadAll(io.LimitReader(f, copyHeaderBytes+math.MaxUint8))
+	if err != nil {
+		return nil, err
+	}
+	d, err := copyOf(io.MultiReader(bytes.NewReader(head[min(4, len(head)):]), f))(context.Background(), nowhere{})
+	if err != nil {
+		return nil, err
+	}
+	return parseCopyHead(head, d.crc)
 }
 
 func loadCopy(o *Options) (c *stateCopy, err error) {
@@ -98,7 +141,7 @@ func (c *stateCopy) check(o *Options) (promised uint64, err error) {
 			"latter file and repair again",
 			o.Dir+copySuffix, c.id.clusterID, path)
 	}
-	if err := restoreSnapshot(c.state, o.Machines); err != nil {
+	if err := restoreState(c.state, o.Machines); err != nil {
 		return 0, fmt.Errorf("%s: %w", o.Dir+copySuffix, err)
 	}
 	return promised, nil
@@ -110,27 +153,62 @@ func readFile(fsys vfs.FS, path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(f)
+	var b bytes.Buffer
+	if info, err := f.Stat(); err == nil {
+		b.Grow(int(info.Size()) + bytes.MinRead) // Growing by steps would take a large state twice over.
+	}
+	_, err = b.ReadFrom(f)
+	return b.Bytes(), err
 }
 
-// write atomically and durably replaces the copy.
-func (c *stateCopy) write(o *Options) error {
+// write atomically and durably replaces the copy by one with this header and the given state.
+func (c *stateCopy) write(ctx context.Context, o *Options, state encoding) error {
 	path := o.Dir + copySuffix
 	f, err := createPrivate(o.FS, path+".new")
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(c.append(nil))
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	if _, err := c.writeAndClose(ctx, f, state); err != nil {
+		_ = o.FS.Remove(path + ".new") // It may hold the space that the log needs. The next write replaces what stays.
 		return err
 	}
 	if err := o.FS.Rename(path+".new", path); err != nil {
 		return err
 	}
 	return syncDir(o.FS, o.FS.PathDir(path))
+}
+
+// writeAndClose fills an empty file with this header and a state, and fsyncs it. It returns the digest of the state.
+func (c *stateCopy) writeAndClose(ctx context.Context, f vfs.File, state encoding) (digest, error) {
+	header := c.appendHeader(nil)
+	d, err := state(ctx, io.NewOffsetWriter(&steadyFile{File: f}, int64(len(header))))
+	if err == nil {
+		binary.BigEndian.PutUint32(header, c.checksum(d))
+		_, err = f.WriteAt(header, 0)
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	return d, errors.Join(err, f.Close())
+}
+
+// dirtyBytesMax bounds what one fsync of a large state writes, because the log's fsyncs queue behind it.
+const dirtyBytesMax = 4 << 20
+
+// steadyFile fsyncs a file as it grows.
+type steadyFile struct {
+	vfs.File
+	dirty int
+}
+
+// WriteAt implements io.WriterAt.
+func (f *steadyFile) WriteAt(b []byte, at int64) (int, error) {
+	n, err := f.File.WriteAt(b, at)
+	f.dirty += n
+	if err == nil && f.dirty >= dirtyBytesMax {
+		f.dirty, err = 0, f.SyncData()
+	}
+	return n, err
 }
 
 // createPrivate creates a file that other users cannot read: the state has password verifiers and secret configs, and the data
@@ -156,31 +234,32 @@ func syncDir(fsys vfs.FS, dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// foreign reports whether a copy, which may be nil, belongs to another cluster.
-func (l *loop) foreign(c *stateCopy) bool { return c != nil && c.id.clusterID != l.node.id.clusterID }
-
-// saveCopy writes the applied state to the copy. A failure is logged and does not fail the node.
-func (l *loop) saveCopy() {
-	o := &l.node.options
-	if l.applied == 0 {
+// writeCopy writes the state copy. A failure is logged and does not fail the node.
+func (s *save) writeCopy(ctx context.Context, state encoding) {
+	if s.header.index == 0 {
 		return // a new member has nothing yet
 	}
-	defer l.watchDisk()()
-	state, err := l.state()
-	saved := readCopy(o)
-	if err == nil && (saved == nil || l.foreign(saved)) {
+	o, saved := &s.node.options, readCopyHeader(&s.node.options)
+	var err error
+	if saved == nil || saved.foreignTo(s.header.id) {
 		_, err = o.FS.Stat(o.Dir) // The directory may have been moved away.
 	}
-	if err == nil && l.serving && l.foreign(saved) {
+	if err == nil && s.serving && saved.foreignTo(s.header.id) {
 		err = errors.New("the existing copy belongs to another cluster")
 	}
-	if err == nil {
-		c := stateCopy{id: l.node.id, index: l.applied, term: l.appliedTerm, state: state}
-		if !c.equal(saved) { // Saves an idle node two fsyncs when it stops.
-			err = c.write(o)
-		}
+	if err == nil && !s.isIn(ctx, saved) { // Saves an idle node two fsyncs when it stops.
+		err = s.header.write(ctx, o, state)
 	}
-	if err != nil {
+	if err != nil && ctx.Err() == nil {
 		o.Logger.Warn("copy of the cluster state cannot be written", "path", o.Dir+copySuffix, "err", err)
 	}
+}
+
+// isIn reports whether a copy, which may be nil, already has the state of this save.
+func (s *save) isIn(ctx context.Context, c *stateCopy) bool {
+	if c == nil || c.id != s.header.id || c.index != s.header.index || c.term != s.header.term {
+		return false
+	}
+	d, err := s.state.encode(ctx, nowhere{})
+	return err == nil && s.header.checksum(d) == c.crc
 }

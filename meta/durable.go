@@ -122,7 +122,7 @@ func checkNew(o *Options) error {
 	path := o.FS.PathJoin(o.Dir, durableName)
 	if info, err := o.FS.Stat(path); err != nil || info.Size() == 0 {
 		path = o.Dir + copySuffix
-		if saved := readCopy(o); saved == nil || o.Cluster != nil || saved.id.member != 0 && o.anyNode {
+		if saved := readCopyHeader(o); saved == nil || o.Cluster != nil || saved.id.member != 0 && o.anyNode {
 			return nil // a member gets the state back from its cluster
 		} else if saved.id.member != 0 {
 			return saved.id.check(o)

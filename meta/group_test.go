@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -17,12 +18,18 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"millrace/internal/fields"
 )
 
 // journal is a machine that keeps all its commands, each of 8 bytes, and answers with the command.
 type journal struct {
 	mu  sync.Mutex
 	all []byte
+
+	// stalled, if locked, keeps every view from being encoded.
+	stalled sync.RWMutex
+	views   atomic.Int64 // that have begun to be encoded
 }
 
 func (j *journal) Apply(command []byte) ([]byte, error) {
@@ -32,17 +39,32 @@ func (j *journal) Apply(command []byte) ([]byte, error) {
 	return bytes.Clone(command), nil
 }
 
-func (j *journal) Snapshot(dst []byte) ([]byte, error) {
+func (j *journal) commands() []byte {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return append(dst, j.all...), nil
+	return j.all
 }
 
-func (j *journal) Restore(b []byte) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.all = bytes.Clone(b)
-	return nil
+func (j *journal) View() io.WriterTo {
+	all := j.commands()
+	return fields.View(func(w *fields.Writer) {
+		j.views.Add(1)
+		j.stalled.RLock()
+		defer j.stalled.RUnlock()
+		for piece := range slices.Chunk(all, 1024) {
+			w.B = append(w.B, piece...)
+			w.Spill()
+		}
+	})
+}
+
+func (j *journal) Load(b []byte) (func(), error) {
+	all := bytes.Clone(b)
+	return func() {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.all = all
+	}, nil
 }
 
 // group is a Raft group in memory, with a network that can misbehave.
@@ -51,6 +73,7 @@ type group struct {
 	ctx     context.Context
 	options ClusterOptions
 	wanted  int
+	inline  bool // no snapshot files
 	hosts   []*host
 	byID    sync.Map // *host by member id
 	lossy   atomic.Bool
@@ -166,10 +189,9 @@ func (g *group) agreed(hosts ...*host) map[uint64]bool {
 	return seen
 }
 
-func stateOf(n *Node) []byte {
-	state, _ := n.options.Machines[1].Snapshot(nil)
-	return state
-}
+func journalOf(n *Node) *journal { return n.options.Machines[1].(*journal) }
+
+func stateOf(n *Node) []byte { return journalOf(n).commands() }
 
 func (h *host) n() *Node { return h.node.Load() }
 
@@ -217,6 +239,7 @@ func (h *host) start() {
 	o, c := testOptions(hostFS{errorfs.Wrap(h.disk, faults), &h.full}, &journal{}), h.g.options
 	c.Transport, c.Enroll = h, func(Identity) (Enrollment, error) { return h.enrolled, nil }
 	o.Cluster, o.SnapshotEntries = &c, 40
+	useSnapshotFiles(&o, !h.g.inline)
 	h.node.Store(mustOpen(h.g.t, o))
 	h.cut.Store(false)
 }
@@ -230,19 +253,23 @@ func (h *host) crash() {
 }
 
 func (h *host) Send(to uint64, message []byte) bool {
-	h.SendSnapshot(to, message, func(error) {})
+	h.carry(to, func() []byte { return message }, func(error) {})
 	if h.g.lossy.Load() && rand.IntN(5) == 0 {
-		h.SendSnapshot(to, message, func(error) {})
+		h.carry(to, func() []byte { return message }, func(error) {})
 	}
 	return true
 }
 
-func (h *host) SendSnapshot(to uint64, message []byte, done func(error)) {
+func (h *host) SendSnapshot(to uint64, message io.WriterTo, done func(error)) {
+	h.carry(to, func() []byte { return fields.Bytes(message) }, done)
+}
+
+func (h *host) carry(to uint64, message func() []byte, done func(error)) {
 	target, known := h.g.byID.Load(to)
 	lossy := h.g.lossy.Load()
 	lost := !known || h.cut.Load() || target.(*host).cut.Load() || lossy && rand.IntN(10) == 0
 	if !lost && h.g.ordered.Load() {
-		_ = target.(*host).n().Deliver(h.g.ctx, h.id, message)
+		_ = target.(*host).n().Deliver(h.g.ctx, h.id, message())
 		return
 	}
 	h.g.flights.Go(func() {
@@ -253,6 +280,6 @@ func (h *host) SendSnapshot(to uint64, message []byte, done func(error)) {
 		if lossy && rand.IntN(5) == 0 {
 			time.Sleep(rand.N(20 * time.Millisecond))
 		}
-		done(target.(*host).n().Deliver(h.g.ctx, h.id, message))
+		done(target.(*host).n().Deliver(h.g.ctx, h.id, message()))
 	})
 }

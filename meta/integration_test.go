@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/fields"
 	"millrace/meta"
 	"millrace/meta/cluster"
 )
@@ -27,7 +28,7 @@ func TestClusterStateSurvivesRestarts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, _ := m.Snapshot(nil); start > 0 && !bytes.Equal(got, want) {
+			if got := fields.Bytes(m.View()); start > 0 && !bytes.Equal(got, want) {
 				t.Fatalf("snapshot every %d, start %d: the image is not what it was", snapshotEntries, start)
 			}
 			c := cluster.NewClient(n, 1, m)
@@ -53,7 +54,7 @@ func TestClusterStateSurvivesRestarts(t *testing.T) {
 			if got := m.Image().TopicCount(); got != (start+1)*20 {
 				t.Fatalf("%d topics", got)
 			}
-			want, _ = m.Snapshot(nil)
+			want = fields.Bytes(m.View())
 			if err := n.Close(); err != nil {
 				t.Fatal(err)
 			}

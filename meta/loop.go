@@ -10,6 +10,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"millrace/perf"
 )
 
 // The most that one round of the loop takes from the proposal queue.
@@ -17,6 +19,9 @@ const (
 	roundProposals = 1024
 	roundBytes     = 4 << 20
 )
+
+// stepBytes bounds the commands that one step of the loop applies, so that a node that catches up still hears its ticks and messages.
+const stepBytes = 128 << 10
 
 // loop is the goroutine that owns the Raft node, the store and the machines.
 type loop struct {
@@ -43,6 +48,11 @@ type loop struct {
 	audit    audit
 	doubt    *doubt // nil unless the log may have lost its end
 
+	saving   *save               // nil unless one is running
+	outgoing map[uint64]outgoing // The snapshots in the messages that Raft has not handed over yet, by index.
+	incoming *incoming           // The snapshot that Raft was given in this step, or nil.
+
+	stepApplied   int // Bytes of the entries that this step has applied.
 	applied       uint64
 	appliedTerm   uint64
 	snapshotIndex uint64
@@ -59,6 +69,7 @@ func (n *Node) run(opened chan<- error) {
 	l := &loop{node: n, waiting: map[uint64]*proposal{}, session: rand.Uint64() >> 1,
 		barriers: map[uint64]*barrier{}, calls: map[uint64]*call{}, heard: map[uint64]time.Time{}}
 	l.lastID, l.election.down, l.audit.others = l.session, map[uint64]time.Time{}, map[uint64]stateHash{}
+	l.outgoing, n.machines = map[uint64]outgoing{}, withRoster(n.options.Machines, &l.roster)
 	err := l.open()
 	opened <- err
 	if err == nil {
@@ -71,6 +82,8 @@ func (n *Node) run(opened chan<- error) {
 	}
 	l.abandon()
 	n.publish(leadership{})
+	l.endSave()
+	l.audit.stop()
 	<-n.stop // a failed node keeps its directory locked until Close
 	if l.store != nil {
 		reported := n.Failed() != nil
@@ -100,25 +113,41 @@ func (l *loop) serve() error {
 		defer ticker.Stop()
 		ticks = ticker.C
 	}
+	always := make(chan struct{})
+	close(always)
 	for {
+		var unfinished <-chan struct{}
+		if l.stepApplied >= stepBytes {
+			unfinished = always
+		}
+		first := func(*loop) {}
 		select {
 		case p := <-n.proposals:
-			l.take(p)
-		case event := <-n.events:
-			event(l)
+			first = func(l *loop) { l.take(p) }
+		case first = <-n.events:
 		case <-ticks:
-			l.tick()
-			l.reviewDoubt()
+			first = func(l *loop) { l.tick(); l.reviewDoubt() }
 		case <-l.election.due:
-			l.campaignEarly()
+			first = (*loop).campaignEarly
+		case <-l.saved():
+			first = (*loop).endSave
+		case own := <-l.audit.hashing:
+			first = func(l *loop) { l.endHash(own) }
+		case <-unfinished:
 		case <-n.stop:
 			return nil
 		case <-n.failed:
 			return n.Failed()
 		}
-		if err := l.round(); err != nil {
+		var err error
+		took := perf.CPUTimeOf(func() {
+			first(l)
+			err = l.round()
+		})
+		if err != nil {
 			return err
 		}
+		n.metrics.StepMax.Store(max(n.metrics.StepMax.Load(), int64(took)))
 	}
 }
 
@@ -130,7 +159,8 @@ func (l *loop) round() error {
 	if err := l.node.Failed(); err != nil {
 		return err
 	}
-	for again := true; again; {
+	l.stepApplied = 0
+	for again := true; again && l.stepApplied < stepBytes; {
 		l.submit()
 		l.advanceBarriers()
 		again = l.raft.HasReady()
@@ -138,10 +168,13 @@ func (l *loop) round() error {
 			return err
 		}
 	}
+	l.dropIncoming()
 	l.office.ticked = false
 	if l.fresh && l.node.metrics.Proposals.Load() > 0 {
 		l.fresh = false
+		done := l.watchDisk()
 		l.saveCopy() // The copy written at startup is empty and would be mistaken for a new cluster state.
+		done()
 	}
 	return l.compact()
 }
@@ -163,9 +196,10 @@ func (l *loop) tick() {
 	}
 }
 
-// drive processes Raft's Ready until there is none left: it writes the log, sends messages and applies committed entries.
+// drive processes Raft's Ready until there is none left or the step is full: it writes the log, sends messages and applies
+// committed entries.
 func (l *loop) drive() error {
-	for l.raft.HasReady() {
+	for l.raft.HasReady() && (!l.serving || l.stepApplied < stepBytes) {
 		ready := l.raft.Ready()
 		// An established leader writes in parallel with its followers. Any other node must write first, because its messages
 		// assert what is on its disk.
@@ -182,6 +216,7 @@ func (l *loop) drive() error {
 			l.sendRaft(ready.Messages)
 		}
 		for _, e := range ready.CommittedEntries {
+			l.stepApplied += len(e.Data) + payloadHeaderBytes
 			if err := l.apply(e); err != nil {
 				return &entryError{index: e.GetIndex(), soleVoter: l.soleVoter() && len(l.conf.Learners) == 0, err: err}
 			}
@@ -203,26 +238,31 @@ func (l *loop) persist(ready *raft.Ready) error {
 		}
 	}
 	if !raft.IsEmptySnap(ready.Snapshot) {
-		if err := l.install(ready.Snapshot); err != nil {
+		if err := l.install(ready.Snapshot.GetMetadata()); err != nil {
 			return err
 		}
 	} else if !ready.MustSync && !slices.ContainsFunc(ready.CommittedEntries, changesMembers) {
 		return nil
 	}
+	return l.write(ready.Entries)
+}
+
+// write appends entries to the log, together with the latest hard state.
+func (l *loop) write(entries []*raftpb.Entry) error {
 	defer l.watchDisk()()
 	l.node.writing.Store(new(time.Now()))
 	defer l.node.writing.Store(nil)
-	if err := l.store.append(l.hard, ready.Entries, l.lastIndex()); err != nil {
-		return fmt.Errorf("write %d entries: %w", len(ready.Entries), err)
+	if err := l.store.append(l.hard, entries, l.lastIndex()); err != nil {
+		return fmt.Errorf("write %d entries: %w", len(entries), err)
 	}
 	if err := l.store.removed(); err != nil {
 		l.saveCopy() // The acknowledged changes no longer exist anywhere else.
 		return err
 	}
-	for _, e := range ready.Entries {
+	for _, e := range entries {
 		l.logBytes += int64(len(e.Data)) + payloadHeaderBytes
 	}
-	return l.memory.Append(ready.Entries)
+	return l.memory.Append(entries)
 }
 
 // WriteDelay returns how long the write to the log that is in progress has taken so far, or 0.
@@ -257,7 +297,8 @@ func (l *loop) apply(e *raftpb.Entry) error {
 		return err
 	}
 	if number == rosterMachine && len(l.roster.Members) > 0 {
-		return l.hashState()
+		l.beginHash()
+		return nil
 	}
 	machine := l.node.options.Machines[number]
 	if machine == nil {

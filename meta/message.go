@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 )
@@ -19,8 +18,9 @@ import (
 type Transport interface {
 	// Send reports whether the message was queued.
 	Send(to uint64, message []byte) bool
-	// SendSnapshot sends a large message without delaying others, and calls done once, from another goroutine.
-	SendSnapshot(to uint64, message []byte, done func(error))
+	// SendSnapshot sends a large message without delaying others. On another goroutine, it lets the message write itself and then
+	// calls done once.
+	SendSnapshot(to uint64, message io.WriterTo, done func(error))
 }
 
 // The first byte of a message; see docs/reference/format.md.
@@ -35,10 +35,25 @@ const (
 // Deliver takes ownership of a message from another member. It blocks while the node is busy. An error means that the message
 // is malformed, the node has stopped, or ctx is done.
 func (n *Node) Deliver(ctx context.Context, from uint64, message []byte) error {
-	event, err := parseMessage(from, message)
+	var event func(*loop)
+	var err error
+	if len(message) > 0 && message[0] == kindRaft {
+		m, state, malformed := parseRaft(message[1:])
+		if malformed == nil && m.GetType() == raftpb.MsgSnap {
+			return n.receiveSnapshot(ctx, from, m, state)
+		}
+		event, err = func(l *loop) { l.step(from, m) }, malformed
+	} else {
+		event, err = parseMessage(from, message)
+	}
 	if err != nil {
 		return fmt.Errorf("malformed message from member %x: %w", from, err)
 	}
+	return n.postFrom(ctx, from, event)
+}
+
+// postFrom queues the event for a member's message.
+func (n *Node) postFrom(ctx context.Context, from uint64, event func(*loop)) error {
 	return n.post(ctx, func(l *loop) {
 		l.heard[from] = time.Now()
 		event(l)
@@ -53,9 +68,6 @@ func parseMessage(from uint64, message []byte) (func(*loop), error) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	switch body := message[1:]; message[0] {
-	case kindRaft:
-		m := &raftpb.Message{}
-		return func(l *loop) { l.step(from, m) }, proto.Unmarshal(body, m)
 	case kindForward:
 		return parseForward(from, body)
 	case kindRequest:
@@ -115,28 +127,21 @@ func (l *loop) sendRaft(messages []*raftpb.Message) {
 		if m.GetType() == raftpb.MsgHeartbeat && !l.office.ticked && slices.Contains(l.conf.Learners, to) {
 			continue // Every barrier triggers a round of heartbeats, which only voters need.
 		}
-		message, err := proto.MarshalOptions{}.MarshalAppend([]byte{kindRaft}, m)
-		if err != nil {
-			panic(err)
-		}
 		if m.GetType() == raftpb.MsgSnap {
-			l.sendSnapshot(to, message)
+			l.sendSnapshot(m)
 		} else {
-			l.send(to, message)
+			l.send(to, appendRaft(m))
 		}
 	}
+	clear(l.outgoing)
 }
 
-func (l *loop) sendSnapshot(to uint64, message []byte) {
-	n := l.node
-	n.options.Cluster.Transport.SendSnapshot(to, message, func(err error) {
-		status := raft.SnapshotFailure
-		if err == nil {
-			status = raft.SnapshotFinish
-			n.metrics.SnapshotsSent.Add(1)
-		}
-		_ = n.post(context.Background(), func(l *loop) { l.raft.ReportSnapshot(to, status) })
-	})
+func appendRaft(m *raftpb.Message) []byte {
+	message, err := proto.MarshalOptions{}.MarshalAppend([]byte{kindRaft}, m)
+	if err != nil {
+		panic(err)
+	}
+	return message
 }
 
 func (l *loop) send(to uint64, message []byte) {

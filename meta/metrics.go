@@ -13,6 +13,7 @@ type Metrics struct {
 	LogEntries     atomic.Int64 // entries since the last snapshot
 	LogBytes       atomic.Int64
 	Waiting        atomic.Int64 // proposals without an answer, at most the queue and one batch
+	StepMax        atomic.Int64 // CPU time of the longest step of the loop since startup ended, in nanoseconds
 
 	Term              atomic.Int64
 	Commit            atomic.Int64 // index of the last entry known to be committed

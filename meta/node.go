@@ -30,7 +30,10 @@ type Node struct {
 	writing    atomic.Pointer[time.Time] // When the log write in progress began, or nil.
 	fence      *lsm.Fence                // Wraps the store's files; frozen exactly when the node has failed.
 	id         identity
-	events     chan func(*loop) // run by the loop
+	store      *store            // Other goroutines than the loop use it only for snapshots.
+	machines   map[uint8]Machine // Including the roster.
+	receiving  chan struct{}     // Holds a token while a snapshot is being received.
+	events     chan func(*loop)  // run by the loop
 	proposals  chan *proposal
 	stop       chan struct{}
 	stopOnce   sync.Once
@@ -84,6 +87,7 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 		options:   o,
 		proposals: make(chan *proposal, proposalsQueued),
 		events:    make(chan func(*loop), eventsQueued),
+		receiving: make(chan struct{}, 1),
 		removed:   make(chan struct{}),
 		stop:      make(chan struct{}),
 		failed:    make(chan struct{}),

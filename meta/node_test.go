@@ -5,11 +5,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +21,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
+
+	"millrace/internal/fields"
 )
 
 // counter adds up numbers and remembers how many commands it has seen.
@@ -39,18 +43,21 @@ func (c *counter) Apply(command []byte) ([]byte, error) {
 	return binary.BigEndian.AppendUint64(nil, c.sum), nil
 }
 
-func (c *counter) Snapshot(dst []byte) ([]byte, error) {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, c.sum), c.count), nil
+func (c *counter) View() io.WriterTo {
+	sum, count := c.state()
+	return fields.View(func(w *fields.Writer) { w.B = appendWords(w.B, sum, count) })
 }
 
-func (c *counter) Restore(b []byte) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(b) != 16 {
-		return fmt.Errorf("%d bytes", len(b))
+func (c *counter) Load(b []byte) (func(), error) {
+	var sum, count uint64
+	if rest, ok := cutWords(b, &sum, &count); !ok || len(rest) > 0 {
+		return nil, fmt.Errorf("%d bytes", len(b))
 	}
-	c.sum, c.count = binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
-	return nil
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.sum, c.count = sum, count
+	}, nil
 }
 
 func (c *counter) state() (sum, count uint64) {
@@ -63,6 +70,11 @@ func number(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 func testOptions(fs vfs.FS, m Machine) Options {
 	return Options{Dir: "meta", FS: fs, NodeID: 1, Sync: true, Machines: map[uint8]Machine{1: m}}
+}
+
+// useSnapshotFiles puts even the smallest state into a file.
+func useSnapshotFiles(o *Options, allowed bool) {
+	o.SnapshotFiles, o.SnapshotInlineBytes = func() bool { return allowed }, 1
 }
 
 func mustOpen(t testing.TB, o Options) *Node {
@@ -112,9 +124,7 @@ func TestReplaysAfterClose(t *testing.T) {
 				t.Fatalf("result %d, want %d", got, want)
 			}
 		}
-		if n.Metrics().Snapshots.Load() == 0 {
-			t.Fatal("no snapshot was taken")
-		}
+		waitFor(t, func() bool { return n.Metrics().Snapshots.Load() > 0 })
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -162,6 +172,7 @@ func TestCrashKeepsWhatWasAnswered(t *testing.T) {
 		c := &counter{}
 		o := testOptions(fs, c)
 		o.SnapshotEntries = 20
+		useSnapshotFiles(&o, round%3 > 0)
 		n := mustOpen(t, o)
 		base, _ := c.state()
 		const writers = 8
@@ -220,6 +231,7 @@ func waitFor(t *testing.T, condition func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatal("condition did not come true")
 		}
+		runtime.Gosched()
 	}
 }
 
@@ -298,7 +310,7 @@ func TestRemovedDirectory(t *testing.T) {
 		if saved == nil {
 			t.Fatalf("%s removed: no copy", name)
 		}
-		if err := restoreSnapshot(saved.state, testOptions(vfs.Default, c).Machines); err != nil {
+		if err := restoreState(saved.state, testOptions(vfs.Default, c).Machines); err != nil {
 			t.Error(err)
 		}
 		if sum, _ := c.state(); sum != 2 {
@@ -375,6 +387,7 @@ func TestEveryFaultKeepsWhatWasAnswered(t *testing.T) {
 		}))
 		o := testOptions(broken, &counter{})
 		o.SnapshotEntries = 5
+		useSnapshotFiles(&o, n%4 == 1)
 		node := mustOpen(t, o)
 		armed.Store(true)
 		var answered uint64

@@ -13,17 +13,12 @@ import (
 )
 
 // Machine is a state machine that is replicated by the group. It must be deterministic: the same commands
-// in the same order give the same state and the same results on every node and on every replay. All calls
-// come from one goroutine.
+// in the same order give the same state and the same results on every node and on every replay.
 type Machine interface {
 	// Apply applies one command and returns the result for its proposer. It must not retain the slice. A refused command is
 	// reported in the result. An error is only for a command that cannot be decoded. Like a panic it fails the node, because
 	// continuing would let this node's state diverge from the others.
 	Apply(command []byte) (result []byte, err error)
-	// Snapshot appends the whole state to dst.
-	Snapshot(dst []byte) ([]byte, error)
-	// Restore replaces the state with that of a snapshot. It must not retain the slice.
-	Restore(snapshot []byte) error
 }
 
 // CommandBytesMax is the maximum size of one command.
@@ -42,10 +37,14 @@ type Options struct {
 	Watch func(waiting func() error)
 
 	// SnapshotEntries and SnapshotBytes are the log length at which a snapshot of the machines replaces the log. They default
-	// to 10,000 entries and 4 MiB. A log that is smaller than the last snapshot is always kept, so that a large state is not
-	// rewritten too often.
+	// to 10,000 entries and 4 MiB. A log that takes less memory than half of the last snapshot is always kept, so that a large
+	// state is not rewritten too often.
 	SnapshotEntries int
 	SnapshotBytes   int64
+	// SnapshotFiles reports whether the feature level of the applied state allows snapshot files; by default it never does. They
+	// are used for a state above SnapshotInlineBytes, which defaults to 512 KiB.
+	SnapshotFiles       func() bool
+	SnapshotInlineBytes int64
 
 	// Cluster is nil for a standalone broker. If it is set, Enroll determines NodeID and ClusterID.
 	Cluster *ClusterOptions
@@ -105,6 +104,10 @@ func (o *Options) EnsureDefaults() {
 	if o.SnapshotBytes == 0 {
 		o.SnapshotBytes = 4 << 20
 	}
+	if o.SnapshotFiles == nil {
+		o.SnapshotFiles = func() bool { return false }
+	}
+	o.SnapshotInlineBytes = cmp.Or(o.SnapshotInlineBytes, memTableBytes/2)
 }
 
 // Validate reports all invalid options in one error.

@@ -31,7 +31,7 @@ func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
 	case saved != nil && saved.id.member != 0:
 		var r roster
 		s := &Survivor{Identity: saved.id.public(), Term: saved.term, Index: saved.index, FromCopy: true}
-		err := restoreSnapshot(saved.state, withRoster(o.Machines, &r))
+		err := restoreState(saved.state, withRoster(o.Machines, &r))
 		for _, m := range r.Members {
 			if !m.Replaced {
 				s.Members = append(s.Members, m.Member)

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -117,7 +118,7 @@ func openClone(ctx context.Context, o Options, saved *stateCopy, without func(na
 	}
 	o.FS, o.Logger = memory, slog.New(slog.DiscardHandler)
 	if saved != nil {
-		if err := saved.write(&o); err != nil {
+		if err := saved.write(ctx, &o, copyOf(bytes.NewReader(saved.state))); err != nil {
 			return nil, err
 		}
 	}

@@ -270,12 +270,12 @@ func TestRepairLooksAtTheCopy(t *testing.T) {
 		}
 	}
 	old := func(_ *stateCopy, b []byte) []byte { return b }
-	foreign := func(c *stateCopy, _ []byte) []byte { c.id.clusterID = newClusterID(); return c.append(nil) }
+	foreign := func(c *stateCopy, _ []byte) []byte { c.id.clusterID = newClusterID(); return encodeCopy(c) }
 	for _, gone := range []string{"MANIFEST", ".log"} {
 		f(gone, "up to change 3; changes 4 to 12 were acknowledged and are lost", old)
 		f(gone, "is of another cluster", foreign)
 	}
-	f("MANIFEST", "snapshot begins with 09", func(c *stateCopy, _ []byte) []byte { c.state[0] = 9; return c.append(nil) })
+	f("MANIFEST", "snapshot begins with 09", func(c *stateCopy, _ []byte) []byte { c.state[0] = 9; return encodeCopy(c) })
 	f("MANIFEST", "version 9 is unknown", func(_ *stateCopy, b []byte) []byte {
 		b[4] = 9
 		binary.BigEndian.PutUint32(b, perf.UpdateCRC32C(0, b[4:]))
@@ -314,4 +314,10 @@ func TestFailedFlushIsNotTriedForEver(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Error(err)
 	}
+}
+
+func encodeCopy(c *stateCopy) []byte {
+	b := append(c.appendHeader(nil), c.state...)
+	binary.BigEndian.PutUint32(b, c.checksum(digestOf(c.state)))
+	return b
 }

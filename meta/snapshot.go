@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 
@@ -8,108 +10,173 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// entriesKept is how many entries stay in memory after a snapshot, so that a follower that is slightly behind needs no
-// snapshot.
-const entriesKept = 1000
+const (
+	// entriesKept is how many entries stay in memory after a snapshot, so that a follower that is slightly behind needs no
+	// snapshot.
+	entriesKept = 1000
+	// entryOverheadBytes is about what an entry takes in memory beside its data.
+	entryOverheadBytes = 160
+)
 
-// compact replaces the log by a snapshot when it is long enough.
+// save writes a frozen state to the store as its snapshot, and then to the state copy. It may run beside the loop, one at a time.
+type save struct {
+	node     *Node
+	store    *store
+	state    frozen
+	header   stateCopy                // Without a state.
+	metadata *raftpb.SnapshotMetadata // nil if only the copy is written.
+	hard     *raftpb.HardState        // Set only if the loop waits, since it might otherwise write a newer one.
+	toFile   bool                     // A large state may go to a snapshot file.
+	serving  bool
+	expected int64 // About the most that the state can have grown to.
+	logBytes int64 // Of the entries that the snapshot replaces.
+
+	cancel context.CancelFunc
+	done   chan struct{}
+	stored int64 // The size of the snapshot, once the store has it.
+	err    error
+}
+
+// compact begins a snapshot when the log is long enough.
 func (l *loop) compact() error {
 	o, m := &l.node.options, &l.node.metrics
 	entries := int64(l.applied - l.snapshotIndex)
 	m.LogEntries.Store(entries)
 	m.LogBytes.Store(l.logBytes)
-	if entries < int64(o.SnapshotEntries) && l.logBytes < o.SnapshotBytes || l.logBytes < l.snapshotBytes {
+	short := entries < int64(o.SnapshotEntries) && l.logBytes < o.SnapshotBytes
+	if l.saving != nil || entries == 0 || short || l.logBytes+entries*entryOverheadBytes < l.snapshotBytes/2 {
 		return nil
 	}
-	return l.snapshot()
-}
-
-// snapshot writes the state of the machines in place of the log.
-func (l *loop) snapshot() error {
-	o, m := &l.node.options, &l.node.metrics
-	state, err := l.state()
-	if err != nil {
+	// The stored commit index must not be before the snapshot.
+	if err := l.write(nil); err != nil {
 		return err
 	}
-	metadata := &raftpb.SnapshotMetadata{Index: &l.applied, Term: &l.appliedTerm, ConfState: l.conf}
-	if err := l.store.snapshot(l.node.id, l.hard, metadata, state, l.applied); err != nil {
-		return fmt.Errorf("write snapshot at %d: %w", l.applied, err)
+	l.beginSave(l.newSnapshot())
+	return nil
+}
+
+// newSave returns a save of the copy alone.
+func (l *loop) newSave() *save {
+	return &save{node: l.node, store: l.store, state: l.freeze(), serving: l.serving,
+		header: stateCopy{id: l.node.id, index: l.applied, term: l.appliedTerm}}
+}
+
+func (l *loop) newSnapshot() *save {
+	s := l.newSave()
+	s.metadata, s.toFile = l.metadata(), l.node.options.SnapshotFiles()
+	s.expected, s.logBytes = l.snapshotBytes+l.logBytes, l.logBytes
+	return s
+}
+
+func (l *loop) metadata() *raftpb.SnapshotMetadata {
+	return &raftpb.SnapshotMetadata{Index: new(l.applied), Term: new(l.appliedTerm), ConfState: l.conf}
+}
+
+func (l *loop) beginSave(s *save) {
+	var ctx context.Context
+	ctx, s.cancel = context.WithCancel(context.Background())
+	s.done, l.saving = make(chan struct{}), s
+	go func() {
+		defer close(s.done)
+		if err := s.run(ctx); !errors.Is(err, context.Canceled) {
+			s.err = err
+		}
+	}()
+}
+
+// saved returns a channel that is closed when the running save has ended, or nil if there is none.
+func (l *loop) saved() <-chan struct{} {
+	if l.saving == nil {
+		return nil
 	}
-	upTo := l.applied
+	return l.saving.done
+}
+
+// endSave stops the running save, if there is one, and takes its result. Its failure fails the node.
+func (l *loop) endSave() {
+	s := l.saving
+	if s == nil {
+		return
+	}
+	s.cancel()
+	<-s.done
+	l.saving = nil
+	if err := errors.Join(s.err, l.dropEntries(s)); err != nil {
+		l.node.fence.Freeze(err)
+	}
+}
+
+// snapshot writes the state in place of the log, together with the identity and the hard state. It blocks, so it is for startup.
+func (l *loop) snapshot() error {
+	s := l.newSnapshot()
+	s.hard = l.hard
+	if err := s.run(context.Background()); err != nil {
+		return err
+	}
+	return l.dropEntries(s)
+}
+
+// saveCopy writes the applied state to the copy, and blocks. A failure is logged and does not fail the node.
+func (l *loop) saveCopy() {
+	l.endSave()
+	_ = l.newSave().run(context.Background()) // Only a snapshot can fail.
+}
+
+// dropEntries frees the entries that a save has replaced.
+func (l *loop) dropEntries(s *save) error {
+	if s.stored == 0 {
+		return nil
+	}
+	index := s.metadata.GetIndex()
+	upTo := index
 	if len(l.roster.Members) > 1 {
-		upTo -= min(entriesKept, l.applied-l.snapshotIndex)
+		upTo -= min(entriesKept, index-l.snapshotIndex)
 	}
 	if err := l.memory.Compact(upTo); err != nil && !errors.Is(err, raft.ErrCompacted) {
 		return fmt.Errorf("compact log to %d: %w", upTo, err)
 	}
-	l.snapshotIndex, l.snapshotBytes, l.logBytes = l.applied, int64(len(state)), 0
-	l.saveCopy()
-	m.Snapshots.Add(1)
-	m.SnapshotBytes.Store(l.snapshotBytes)
-	o.Logger.Debug("meta snapshot", "index", l.applied, "bytes", l.snapshotBytes)
+	l.snapshotIndex, l.snapshotBytes, l.logBytes = index, s.stored, l.logBytes-s.logBytes
+	l.node.metrics.Snapshots.Add(1)
+	l.node.metrics.SnapshotBytes.Store(s.stored)
+	l.node.options.Logger.Debug("meta snapshot", "index", index, "bytes", s.stored)
 	return nil
 }
 
-// state encodes the machines and, in a cluster, the roster.
-func (l *loop) state() ([]byte, error) {
-	machines := l.node.options.Machines
-	if len(l.roster.Members) > 0 {
-		machines = withRoster(machines, &l.roster)
+func (s *save) run(ctx context.Context) error {
+	if s.metadata == nil {
+		s.writeCopy(ctx, s.state.encode)
+		return nil
 	}
-	return appendSnapshot(make([]byte, 0, l.snapshotBytes), machines)
-}
-
-func (l *loop) restore(state []byte) error {
-	return restoreSnapshot(state, withRoster(l.node.options.Machines, &l.roster))
-}
-
-// install replaces the log and the state by the leader's snapshot.
-func (l *loop) install(snapshot *raftpb.Snapshot) error {
-	metadata := snapshot.GetMetadata()
-	index := metadata.GetIndex()
-	if err := l.restore(snapshot.Data); err != nil {
-		return fmt.Errorf("the leader's snapshot at %d: %w", index, err)
+	if err := s.writeSnapshot(ctx); err != nil {
+		return fmt.Errorf("write snapshot at %d: %w", s.header.index, err)
 	}
-	if err := l.store.snapshot(l.node.id, l.hard, metadata, snapshot.Data, max(index, l.lastIndex())); err != nil {
-		return fmt.Errorf("write the leader's snapshot at %d: %w", index, err)
-	}
-	if err := l.store.durable.set(index); err != nil {
-		return err
-	}
-	if err := l.memory.ApplySnapshot(&raftpb.Snapshot{Metadata: metadata}); err != nil {
-		return err
-	}
-	for _, p := range l.waiting {
-		if p.sentIn != 0 && p.sentIn <= metadata.GetTerm() {
-			l.answer(p, answer{err: ErrUnknownOutcome})
-		}
-	}
-	l.conf = metadata.ConfState
-	l.setApplied(index, metadata.GetTerm())
-	l.snapshotIndex, l.snapshotBytes, l.logBytes = index, int64(len(snapshot.Data)), 0
-	l.publishMembers()
-	l.saveCopy()
-	l.node.metrics.SnapshotsReceived.Add(1)
 	return nil
 }
 
-// storage is the log as Raft reads it.
-type storage struct {
-	*raft.MemoryStorage
-	loop *loop
-}
-
-// Snapshot implements raft.Storage. It always takes a new snapshot, since a member ignores one from before it joined.
-func (s storage) Snapshot() (*raftpb.Snapshot, error) {
-	l := s.loop
-	if l.conf == nil {
-		return nil, raft.ErrSnapshotTemporarilyUnavailable
+// writeSnapshot encodes the state once, for the store. The copy is made from those bytes.
+func (s *save) writeSnapshot(ctx context.Context) error {
+	inline := buffer{bytesMax: s.node.options.SnapshotInlineBytes}
+	if !s.toFile {
+		inline = buffer{b: make([]byte, 0, s.expected)}
 	}
-	state, err := l.state()
+	d, err := s.state.encode(ctx, &inline)
+	state := storedState{inline: inline.b}
+	if errors.Is(err, errBufferFull) {
+		state, d, err = s.store.writeSnapshotFile(ctx, &s.header, s.state.encode)
+	}
 	if err != nil {
-		l.node.fence.Freeze(err)
-		return nil, raft.ErrSnapshotTemporarilyUnavailable
+		return err
 	}
-	return &raftpb.Snapshot{Data: state,
-		Metadata: &raftpb.SnapshotMetadata{Index: new(l.applied), Term: new(l.appliedTerm), ConfState: l.conf}}, nil
+	replaced, err := s.store.snapshot(s.header.id, s.hard, s.metadata, state, s.header.index)
+	if err != nil {
+		return err
+	}
+	s.stored = d.bytes
+	s.store.removeSnapshotFile(replaced)
+	if state.file == "" {
+		s.writeCopy(ctx, copyOf(bytes.NewReader(state.inline)))
+	} else {
+		s.writeCopy(ctx, s.store.snapshotFileState(state.file, &s.header, d))
+	}
+	return nil
 }

@@ -10,19 +10,20 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// replayTarget is the startup time above which a snapshot is taken, to speed up the next startup.
+// replayTarget is the time for replaying the log above which a snapshot is taken, to speed up the next startup.
 const replayTarget = 100 * time.Millisecond
 
 // open replays the log into the machines up to the last entry known to be committed. A single voter needs no other votes, so it
 // campaigns immediately and applies its whole log.
 func (l *loop) open() error {
-	n, began := l.node, time.Now()
+	n := l.node
 	invalid := invalidRecord(n.options.FS, n.options.Dir) // before Pebble replaces its logs
 	var err error
 	l.store, err = openStore(&n.options, n.fence, &n.metrics)
 	if err != nil {
 		return err
 	}
+	n.store = l.store
 	if err := l.identify(); err != nil {
 		return err
 	}
@@ -32,6 +33,8 @@ func (l *loop) open() error {
 	if err := l.verify(); err != nil {
 		return err
 	}
+	l.store.removeStraySnapshotFiles()
+	began := time.Now()
 	if err := l.drive(); err != nil {
 		return err
 	}
@@ -119,7 +122,7 @@ func (l *loop) enroll(id *identity) (member uint64, err error) {
 	var stored Identity
 	if id != nil {
 		stored = id.public()
-	} else if saved := readCopy(o); saved != nil {
+	} else if saved := readCopyHeader(o); saved != nil {
 		stored = Identity{ClusterID: saved.id.clusterID, NodeID: saved.id.nodeID}
 	}
 	l.enrolled, err = o.Cluster.Enroll(stored)
@@ -132,7 +135,7 @@ func (l *loop) enroll(id *identity) (member uint64, err error) {
 
 func (l *loop) bootstrap(id identity) error {
 	o := &l.node.options
-	state, err := appendSnapshot(nil, o.Machines)
+	state, err := encodeState(o.Machines)
 	if err != nil {
 		return err
 	}
@@ -185,8 +188,8 @@ func (l *loop) verify() error {
 	}
 	l.node.found = last
 	l.node.foundTerm, _ = l.memory.Term(last)
-	saved := readCopy(o)
-	if l.foreign(saved) {
+	saved := readCopyHeader(o)
+	if saved.foreignTo(l.node.id) {
 		o.Logger.Warn("copy of the cluster state belongs to another cluster and will be replaced",
 			"path", o.Dir+copySuffix, "cluster", saved.id.clusterID)
 		saved = nil
@@ -223,7 +226,7 @@ func (l *loop) load() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", o.Dir, err)
 	}
-	if err := l.restore(stored.state); err != nil {
+	if err := restoreState(stored.state, l.node.machines); err != nil {
 		return fmt.Errorf("%s: %w", o.Dir, err)
 	}
 	l.memory = raft.NewMemoryStorage()
@@ -248,6 +251,7 @@ func (l *loop) load() error {
 		Storage:                   storage{l.memory, l},
 		Applied:                   l.applied,
 		MaxSizePerMsg:             roundBytes,
+		MaxCommittedSizePerReady:  stepBytes,
 		MaxInflightMsgs:           64,
 		MaxInflightBytes:          2 * roundBytes,
 		PreVote:                   true,

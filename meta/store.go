@@ -22,7 +22,7 @@ import (
 //
 //	i              the identity of the directory
 //	h              Raft's hard state
-//	s              the snapshot: length of its metadata u32, metadata, state of the machines
+//	s              the snapshot: length of its metadata u32, metadata, state of the machines or the name of its file
 //	e index u64    a log entry after the snapshot
 const (
 	keyIdentity  = 'i'
@@ -40,7 +40,8 @@ const (
 // lockFile is the file that pebble.LockDirectory creates.
 const lockFile = "LOCK"
 
-// store keeps the log, the hard state and the snapshot in Pebble. It belongs to the node's goroutine.
+// store keeps the log, the hard state and the snapshot in Pebble. It belongs to the node's goroutine, but a save may write a
+// snapshot meanwhile.
 type store struct {
 	db      *lsm.DB
 	lock    *pebble.Lock
@@ -49,8 +50,10 @@ type store struct {
 	held    *heldLogs
 	durable *durable // nil unless Options.Sync is set
 
-	fs   vfs.FS
-	path string // A file that exists as long as the directory does.
+	fs           vfs.FS
+	fence        *lsm.Fence
+	dir          string
+	snapshotFile string // The name of the stored snapshot's file, if it has one.
 }
 
 // openStore opens or creates the store. Damage and failed compactions freeze the fence, as failed writes do.
@@ -62,7 +65,7 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
 	}
-	s := &store{lock: lock, metrics: metrics, held: &heldLogs{fs: fence}, fs: o.FS, path: o.FS.PathJoin(o.Dir, lockFile)}
+	s := &store{lock: lock, metrics: metrics, held: &heldLogs{fs: fence}, fs: o.FS, fence: fence, dir: o.Dir}
 	err = markFormat(fence, o.Dir)
 	if err == nil {
 		s.db, err = lsm.Open(o.Dir, lsm.Options{
@@ -95,7 +98,7 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 // removed returns an error if the directory or its contents were deleted while the store was open. Writes would keep succeeding
 // in that case, but the next startup would find none of them.
 func (s *store) removed() error {
-	if _, err := s.fs.Stat(s.path); errors.Is(err, fs.ErrNotExist) {
+	if _, err := s.fs.Stat(s.fs.PathJoin(s.dir, lockFile)); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the cluster state was removed while it was in use: %w", err)
 	}
 	return nil
@@ -225,24 +228,29 @@ func (s *store) cut(b *pebble.Batch, end, last uint64) error {
 	return b.DeleteRange(entryKey(end+1), entryKey(last+1), nil)
 }
 
-// snapshot writes the identity and a new snapshot, and deletes the entries up to last. The hard state is written in the same
-// batch, since its commit index must be neither before the snapshot nor past the end of the log.
-func (s *store) snapshot(id identity, hard *raftpb.HardState, metadata *raftpb.SnapshotMetadata, state []byte, last uint64) error {
+// snapshot writes the identity and a new snapshot, and deletes the entries up to last. The stored commit index must be neither
+// before the snapshot nor past the end of the log, so the hard state is written in the same batch; it may be nil if the store's
+// already fits. snapshot returns the name of the snapshot file that is no longer needed, or "".
+func (s *store) snapshot(id identity, hard *raftpb.HardState, metadata *raftpb.SnapshotMetadata, state storedState,
+	last uint64,
+) (replaced string, err error) {
 	b := s.db.NewBatch()
-	hard = &raftpb.HardState{Term: hard.Term, Vote: hard.Vote, Commit: metadata.Index}
-	if err := errors.Join(b.Set([]byte{keyIdentity}, id.append(nil), nil), s.cut(b, metadata.GetIndex(), last)); err != nil {
-		return err
+	err = errors.Join(b.Set([]byte{keyIdentity}, id.append(nil), nil), s.cut(b, metadata.GetIndex(), last),
+		b.DeleteRange(entryKey(0), entryKey(metadata.GetIndex()+1), nil))
+	if err == nil && hard != nil {
+		err = s.putHardState(b, &raftpb.HardState{Term: hard.Term, Vote: hard.Vote, Commit: metadata.Index})
 	}
-	if err := s.putSnapshot(b, metadata, state); err != nil {
-		return err
+	if err == nil {
+		err = s.putSnapshot(b, metadata, state.value()) // Last, since a batch that grows is copied.
 	}
-	if err := s.putHardState(b, hard); err != nil {
-		return err
+	if err == nil {
+		err = s.commit(b)
 	}
-	if err := b.DeleteRange(entryKey(0), entryKey(metadata.GetIndex()+1), nil); err != nil {
-		return err
+	if err != nil {
+		return "", err
 	}
-	return s.commit(b)
+	replaced, s.snapshotFile = s.snapshotFile, state.file
+	return replaced, nil
 }
 
 func (s *store) putSnapshot(b *pebble.Batch, metadata *raftpb.SnapshotMetadata, state []byte) error {
@@ -250,9 +258,12 @@ func (s *store) putSnapshot(b *pebble.Batch, metadata *raftpb.SnapshotMetadata, 
 	if err != nil {
 		return fmt.Errorf("encode snapshot metadata: %w", err)
 	}
-	value := binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(m)+len(state)), uint32(len(m)))
-	value = append(append(value, m...), state...)
-	return b.Set([]byte{keySnapshot}, value, nil)
+	op := b.SetDeferred(1, 4+len(m)+len(state))
+	op.Key[0] = keySnapshot
+	binary.BigEndian.PutUint32(op.Value, uint32(len(m)))
+	copy(op.Value[4:], m)
+	copy(op.Value[4+len(m):], state)
+	return op.Finish()
 }
 
 func (s *store) putHardState(b *pebble.Batch, hard *raftpb.HardState) error {
@@ -299,6 +310,13 @@ func (s *store) load() (*loaded, error) {
 		return nil, fmt.Errorf("decode snapshot metadata: %w: %w", ErrDamaged, err)
 	}
 	l.state = b[end:]
+	if len(l.state) > 0 && l.state[0] == stateInFile {
+		s.snapshotFile = string(l.state[1:])
+		l.state, err = s.readSnapshotFile(s.snapshotFile, l.metadata.GetIndex())
+		if err != nil {
+			return nil, fmt.Errorf("read snapshot: %w", err)
+		}
+	}
 	return l, s.loadEntries(l)
 }
 

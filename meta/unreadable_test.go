@@ -31,7 +31,7 @@ func logWith(t *testing.T, data []byte, voters ...uint64) Options {
 		entries = append(entries, &raftpb.Entry{Index: new(uint64(i + 2)), Term: first.Term, Data: data})
 	}
 	if err := editStore(&o, func(s *store) error {
-		state, err := appendSnapshot(nil, o.Machines)
+		state, err := encodeState(o.Machines)
 		return errors.Join(err, s.bootstrap(identity{nodeID: 1, clusterID: newClusterID()}, first, state),
 			s.append(&raftpb.HardState{Term: first.Term, Commit: new(uint64(4))}, entries, 1))
 	}); err != nil {

@@ -182,6 +182,8 @@ func (b *Broker) openStores(ctx context.Context) error {
 		Dir: b.dirs.StateDir(), NodeID: b.config.NodeID, Sync: b.config.MetaFsync,
 		Machines: map[uint8]meta.Machine{offline.ClusterMachine: b.machine, offline.GroupMachine: b.groups},
 		Logger:   logs.For(b.log, "meta"), Watch: b.start.watch,
+
+		SnapshotFiles: func() bool { return b.machine.Image().Level >= cluster.LevelLargeState },
 	}
 	engineOptions := b.dirs.EngineOptions(b.config)
 	engineOptions.Cache, engineOptions.Thresholds = b.cache, b.thresholds

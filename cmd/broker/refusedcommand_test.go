@@ -41,7 +41,7 @@ func withMetaNode(t *testing.T, fs vfs.FS, machine uint8, f func(n *meta.Node, s
 	}
 	defer n.Close()
 	f(n, func() []byte {
-		state, err := machines[machine].Snapshot(nil)
+		_, state, err := n.Backup(t.Context(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

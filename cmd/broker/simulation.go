@@ -15,4 +15,5 @@ func varyThresholds(e *engine.Options, m *meta.Options) {
 	e.ArchiveBlock, e.OpenSegmentsMax = 2<<rand.IntN(4), 8<<rand.IntN(7)
 	e.MappingsMax = e.OpenSegmentsMax
 	m.SnapshotEntries = 20 << rand.IntN(6)
+	m.SnapshotInlineBytes = 64 << rand.IntN(8)
 }

@@ -2,6 +2,9 @@ package lsm
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
 	"io"
 	"io/fs"
 
@@ -11,6 +14,28 @@ import (
 
 // TableSuffix ends the names of Pebble's tables, which never change once they are complete.
 const TableSuffix = ".sst"
+
+// SnapshotSuffix ends the names of the files in which meta keeps a large snapshot beside its tables. Such a file begins with the
+// CRC-32C of all that follows and a version, which are written last.
+const SnapshotSuffix = ".snapshot"
+
+// VerifySnapshot checks the checksum of a snapshot file, unless that is still being written. It blocks.
+func VerifySnapshot(file io.ReaderAt, size int64) error {
+	var head [5]byte
+	if n, err := file.ReadAt(head[:], 0); n < len(head) && !errors.Is(err, io.EOF) {
+		return err
+	} else if head == [5]byte{} {
+		return nil
+	}
+	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
+	if _, err := io.Copy(sum, io.NewSectionReader(file, 4, size-4)); err != nil {
+		return err
+	}
+	if sum.Sum32() != binary.BigEndian.Uint32(head[:]) {
+		return errors.New("its checksum is wrong")
+	}
+	return nil
+}
 
 // VerifyTable checks the checksum of every block of a table, apart from any open database. It blocks.
 func VerifyTable(file io.ReaderAt, size int64) error {

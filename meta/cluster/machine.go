@@ -3,11 +3,14 @@ package cluster
 import (
 	"fmt"
 	"hash/maphash"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"millrace/internal/fields"
 )
 
 // TopicChange describes the change to one topic. Old is nil for a new topic, and New is nil for a deleted one.
@@ -27,8 +30,8 @@ type Delta struct {
 	ACLs          bool
 }
 
-// Machine is the replicated state machine. Image is safe for concurrent use; Apply, Snapshot and Restore must be called from a
-// single goroutine.
+// Machine is the replicated state machine. Apply, and what Load returns, must be called from a single goroutine; all else is safe
+// for concurrent use.
 type Machine struct {
 	image atomic.Pointer[Image]
 
@@ -91,17 +94,26 @@ func (m *Machine) Apply(command []byte) ([]byte, error) {
 	return result, nil
 }
 
-// Snapshot appends the whole state to dst.
-func (m *Machine) Snapshot(dst []byte) ([]byte, error) { return appendImage(dst, m.Image()), nil }
+// View returns the current image as a snapshot; see meta.Machine. It is encoded in one piece, which is far smaller than the image.
+func (m *Machine) View() io.WriterTo {
+	i := m.Image()
+	return fields.View(func(w *fields.Writer) { w.B = appendImage(w.B, i) })
+}
 
-// Restore replaces the state and notifies the listeners of the difference.
-func (m *Machine) Restore(snapshot []byte) error {
+// Load decodes a snapshot; see meta.Machine. install replaces the state and notifies the listeners of the difference.
+func (m *Machine) Load(snapshot []byte) (install func(), err error) {
 	i, err := parseImage(snapshot)
 	if err != nil {
-		return fmt.Errorf("restore cluster state: %w", err)
+		return nil, fmt.Errorf("restore cluster state: %w", err)
 	}
-	m.publish(difference(m.Image(), i))
-	return nil
+	before := m.Image()
+	d := difference(before, i)
+	return func() {
+		if now := m.Image(); now != before {
+			d = difference(now, i)
+		}
+		m.publish(d)
+	}, nil
 }
 
 // difference compares whole images; only a restore needs it.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 )
@@ -125,7 +126,8 @@ func (l *lineage) remember(name string) {
 
 // compareWith checks one backup. running is true if an earlier check has passed.
 func (b *Bucket) compareWith(ctx context.Context, o objstore.Object, running bool) error {
-	state, err := readState(ctx, b.observed, o)
+	// The first machine is the cluster's. Decoding the groups too would double the memory that they take.
+	state, err := readState(ctx, b.observed, o, meta.FirstMachineEnd)
 	if err != nil {
 		return err
 	}

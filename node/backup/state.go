@@ -18,6 +18,7 @@ const (
 	stateVersion     = 1
 	stateHeaderBytes = 4 + 1 + 8 + 1
 	statesKept       = 10
+	readPieceBytes   = 8 << 20
 )
 
 // ErrNewerFormat means that a backup was written by a later release.
@@ -48,22 +49,24 @@ func (s *State) protections() []*bool {
 	return []*bool{&s.Protection.Logins, &s.Protection.Kafka, &s.Protection.ACLs}
 }
 
-func (s *State) encode() []byte {
-	dst := append(make([]byte, 4, stateHeaderBytes+len(s.Machines)), stateVersion)
+// seal completes an object that has room for the header, followed by the state of the machines.
+func (s *State) seal(object []byte) []byte {
 	var bits byte
 	for i, on := range s.protections() {
 		if *on {
 			bits |= 1 << i
 		}
 	}
-	dst = append(append(binary.BigEndian.AppendUint64(dst, uint64(s.Taken.UnixMilli())), bits), s.Machines...)
-	binary.BigEndian.PutUint32(dst, perf.UpdateCRC32C(0, dst[4:]))
-	return dst
+	object[4], object[stateHeaderBytes-1] = stateVersion, bits
+	binary.BigEndian.PutUint64(object[5:], uint64(s.Taken.UnixMilli()))
+	binary.BigEndian.PutUint32(object, perf.UpdateCRC32C(0, object[4:]))
+	return object
 }
 
-func (s *State) decode(src []byte) error {
+// decode takes an object or its beginning, and the checksum that the whole should begin with.
+func (s *State) decode(src []byte, crc uint32) error {
 	switch {
-	case len(src) < stateHeaderBytes || binary.BigEndian.Uint32(src) != perf.UpdateCRC32C(0, src[4:]):
+	case len(src) < stateHeaderBytes || binary.BigEndian.Uint32(src) != crc:
 		return errDamaged
 	case src[4] != stateVersion:
 		return fmt.Errorf("version %d: %w", src[4], ErrNewerFormat)
@@ -93,7 +96,7 @@ func NewestState(ctx context.Context, store objstore.Store, epochMax uint64, ski
 		return nil, err
 	}
 	for _, o := range objects {
-		s, err := readState(ctx, store, o)
+		s, err := readState(ctx, store, o, allMachines)
 		if err == nil {
 			return s, nil
 		}
@@ -109,21 +112,43 @@ func NewestState(ctx context.Context, store objstore.Store, epochMax uint64, ski
 	return nil, errors.New("there is no backup of the cluster state")
 }
 
+// An extent returns how many bytes of the machines' state are wanted, given its beginning and its size.
+type extent func(head []byte, stateBytes int64) int64
+
+func allMachines(_ []byte, stateBytes int64) int64 { return stateBytes }
+
 // readState reads a backup. One that looks damaged is read a second time, since the damage may have happened in transit.
-func readState(ctx context.Context, store objstore.Store, o objstore.Object) (s *State, err error) {
+func readState(ctx context.Context, store objstore.Store, o objstore.Object, wanted extent) (s *State, err error) {
 	s = &State{Name: o.Name}
 	s.Epoch, _ = stateEpoch(o.Name)
 	for range 2 {
-		var data []byte
-		data, err = objstore.Get(ctx, store, o)
-		if err == nil {
-			err = s.decode(data)
-		}
+		err = s.read(ctx, store, o, wanted)
 		if !errors.Is(err, errDamaged) {
 			break
 		}
 	}
 	return s, err
+}
+
+// read verifies the whole object, piece by piece, and keeps what is wanted.
+func (s *State) read(ctx context.Context, store objstore.Store, o objstore.Object, wanted extent) error {
+	var kept []byte
+	var crc uint32
+	buffer := make([]byte, min(o.Size, readPieceBytes))
+	for position := int64(0); position < o.Size; position += readPieceBytes {
+		piece := buffer[:min(o.Size-position, readPieceBytes)]
+		if n, err := store.GetRange(ctx, o.Name, position, piece); err != nil {
+			return err
+		} else if n < len(piece) || o.Size < stateHeaderBytes {
+			return errDamaged
+		}
+		if position == 0 {
+			kept = make([]byte, 0, stateHeaderBytes+wanted(piece[stateHeaderBytes:], o.Size-stateHeaderBytes))
+			kept, piece = append(kept, piece[:4]...), piece[4:]
+		}
+		crc, kept = perf.UpdateCRC32C(crc, piece), append(kept, piece[:min(len(piece), cap(kept)-len(kept))]...)
+	}
+	return s.decode(kept, crc)
 }
 
 // Clusters returns the ids of the clusters that have a backup in a store. It lists a few objects of each directory, not all.
@@ -146,12 +171,12 @@ func Clusters(ctx context.Context, store objstore.Store) ([]string, error) {
 func (b *Bucket) saveState(ctx context.Context) error {
 	began, epoch := time.Now(), b.o.Cluster.Image().Store.Epoch
 	if b.saved != stateName(epoch, uint64(b.o.Raft.Metrics().Applied.Load())) {
-		index, machines, err := b.o.Raft.Backup(ctx)
+		index, object, err := b.o.Raft.Backup(ctx, make([]byte, stateHeaderBytes))
 		if err != nil {
 			return err
 		}
-		s := State{Name: stateName(epoch, index), Taken: began, Protection: b.o.Protection, Machines: machines}
-		if err := objstore.PutBytes(ctx, b, s.Name, s.encode()); err != nil {
+		s := State{Name: stateName(epoch, index), Taken: began, Protection: b.o.Protection}
+		if err := objstore.PutBytes(ctx, b, s.Name, s.seal(object)); err != nil {
 			return err
 		}
 		b.lineage.remember(s.Name)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/node/membership"
 	"millrace/objstore"
@@ -19,6 +20,33 @@ import (
 
 func example() State {
 	return State{Taken: time.UnixMilli(1_800_000_000_000), Protection: membership.Protection{Logins: true, ACLs: true}, Machines: []byte{1}}
+}
+
+func (s *State) encode() []byte { return s.seal(append(make([]byte, stateHeaderBytes), s.Machines...)) }
+
+func (s *State) decodeWhole(src []byte) error {
+	return s.decode(src, perf.CRC32C(src[min(4, len(src)):]))
+}
+
+func TestN104ComparingWithABackupKeepsOnlyTheClusterState(t *testing.T) {
+	first := []byte{1, 1, 0, 0, 0, 0, 0, 0, 0, 2, 'o', 'k'}
+	s, store := example(), objstore.Dir(t.TempDir())
+	s.Machines = slices.Concat(first, make([]byte, readPieceBytes+100))
+	f := func(object []byte, wanted extent, want []byte, wantErr error) {
+		t.Helper()
+		if err := objstore.PutBytes(t.Context(), store, "s", object); err != nil {
+			t.Fatal(err)
+		}
+		got, err := readState(t.Context(), store, objstore.Object{Name: "s", Size: int64(len(object))}, wanted)
+		if !errors.Is(err, wantErr) || !slices.Equal(got.Machines, want) || cap(got.Machines) > len(want) {
+			t.Errorf("kept %d bytes, want %d; error %v", cap(got.Machines), len(want), err)
+		}
+	}
+	object := s.encode()
+	f(object, meta.FirstMachineEnd, first, nil)
+	f(object, allMachines, s.Machines, nil)
+	object[len(object)-1]++
+	f(object, meta.FirstMachineEnd, nil, errDamaged)
 }
 
 func TestGoldenState(t *testing.T) {
@@ -31,13 +59,13 @@ func TestGoldenState(t *testing.T) {
 		t.Fatalf("encoded as %s", got)
 	}
 	var got State
-	if err := got.decode(want.encode()); err != nil || !reflect.DeepEqual(got, want) {
+	if err := got.decodeWhole(want.encode()); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("decoded as %+v, %v", got, err)
 	}
 	for i := range want.encode() {
 		flipped := want.encode()
 		flipped[i] ^= 0x10
-		if a, b := got.decode(flipped), got.decode(want.encode()[:i]); a != errDamaged || b != errDamaged {
+		if a, b := got.decodeWhole(flipped), got.decodeWhole(want.encode()[:i]); a != errDamaged || b != errDamaged {
 			t.Errorf("flipped at %d: %v; cut there: %v", i, a, b)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/internal/fields"
 	"millrace/meta"
 	"millrace/meta/config"
 )
@@ -20,16 +22,19 @@ import (
 // register is a machine that holds its last command.
 type register struct{ value atomic.Value }
 
-func (r *register) Apply(command []byte) ([]byte, error) { return nil, r.Restore(command) }
-
-func (r *register) Snapshot(dst []byte) ([]byte, error) {
-	value, _ := r.value.Load().(string)
-	return append(dst, value...), nil
+func (r *register) Apply(command []byte) ([]byte, error) {
+	r.value.Store(string(command))
+	return nil, nil
 }
 
-func (r *register) Restore(b []byte) error {
-	r.value.Store(string(b))
-	return nil
+func (r *register) View() io.WriterTo {
+	value, _ := r.value.Load().(string)
+	return fields.View(func(w *fields.Writer) { w.B = append(w.B, value...) })
+}
+
+func (r *register) Load(b []byte) (func(), error) {
+	value := string(b)
+	return func() { r.value.Store(value) }, nil
 }
 
 // startAgent starts a node on a free port. Without a list it founds a cluster.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -77,7 +78,7 @@ func (t *transport) Send(to uint64, message []byte) bool {
 }
 
 // SendSnapshot implements meta.Transport.
-func (t *transport) SendSnapshot(to uint64, message []byte, done func(error)) {
+func (t *transport) SendSnapshot(to uint64, message io.WriterTo, done func(error)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.agent.lifetime.Err() != nil {
@@ -94,16 +95,33 @@ func (t *transport) SendSnapshot(to uint64, message []byte, done func(error)) {
 
 // sendSnapshot returns only when the member has received the message, not when the kernel has buffered it. Otherwise Raft would
 // send another snapshot over a slow link.
-func sendSnapshot(ctx context.Context, c *peer.Conn, message []byte) error {
+func sendSnapshot(ctx context.Context, c *peer.Conn, message io.WriterTo) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	if err := cmp.Or(sendMessage(c, message), c.Send()); err != nil {
+	if _, err := message.WriteTo(pieceWriter{c}); err != nil {
+		return err
+	}
+	if err := cmp.Or(c.Send([]byte{1}), c.Send()); err != nil {
 		return err
 	}
 	if _, err := c.Receive(nil); !errors.Is(err, io.EOF) {
 		return err
 	}
 	return nil
+}
+
+// pieceWriter sends pieces of a message, none of which is the last.
+type pieceWriter struct{ c *peer.Conn }
+
+// Write implements io.Writer.
+func (w pieceWriter) Write(b []byte) (n int, err error) {
+	for piece := range slices.Chunk(b, pieceBytes) {
+		if err := w.c.Send(piece, []byte{0}); err != nil {
+			return n, err
+		}
+		n += len(piece)
+	}
+	return n, nil
 }
 
 // run sends a member's messages, and reports when its process is gone.

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -26,7 +27,7 @@ func TestSnapshotIsDoneWhenASlowMemberHasIt(t *testing.T) {
 		})
 		for _, m := range a.Meta.Members() {
 			if m.Address == b.Address() {
-				a.transport.SendSnapshot(m.ID, make([]byte, bytes), func(err error) { done <- err })
+				a.transport.SendSnapshot(m.ID, strings.NewReader(strings.Repeat("x", bytes)), func(err error) { done <- err })
 			}
 		}
 		select {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
 )
@@ -190,9 +191,9 @@ func (w *world) succeeded(before *cluster.Image, c cluster.Command) bool {
 
 // restored round-trips the state through a snapshot, so that anything a snapshot omits stays missing.
 func (w *world) restored() *cluster.Image {
-	snapshot, err := w.machine.Snapshot(nil)
+	install, err := w.machine.Load(fields.Bytes(w.machine.View()))
 	w.must(err)
-	w.must(w.machine.Restore(snapshot))
+	install()
 	return w.image()
 }
 
