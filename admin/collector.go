@@ -253,6 +253,8 @@ func Meta(n *meta.Node, machine *cluster.Machine) prometheus.Collector {
 	c.gauge("meta_proposals_waiting", "Raft proposals waiting for their result.", &m.Waiting)
 	c.gauge("meta_applied_index", "Index of the last applied Raft entry.", &m.Applied)
 	c.counter("meta_log_writes_total", "Writes to the Raft log.", &m.Writes)
+	c.value("raft_step_seconds_max", "CPU time of the longest step of the Raft goroutine since the node started.",
+		prometheus.GaugeValue, 1e-9, &m.StepMax)
 	c.counter("meta_snapshots_total", "Raft snapshots taken.", &m.Snapshots)
 	c.gauge("meta_snapshot_bytes", "Size of the last Raft snapshot.", &m.SnapshotBytes)
 	c.gauge("meta_log_entries", "Raft log entries since the last snapshot.", &m.LogEntries)
