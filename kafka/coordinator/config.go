@@ -13,6 +13,7 @@ import (
 	"millrace/kafka/group/share"
 	"millrace/kafka/group/streams"
 	"millrace/kafka/txn"
+	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
 
@@ -23,7 +24,9 @@ func (s *Service) groupOptions(topics *groupTopics) group.Options {
 		MembersMax: o.GroupMembersMax, OffsetMetadataMax: o.OffsetMetadataMax,
 		OffsetsRetention: o.OffsetsRetention, OffsetsCheck: o.OffsetsCheck, NewID: newMemberID,
 		Topics: topics, Resolve: s.regexes.resolve, ConsumerConfig: s.consumerConfig, ShareConfig: s.shareConfig, SetAside: s.logSetAside,
-		StreamsConfig: s.streamsConfig,
+		StreamsConfig: s.streamsConfig, BytesMax: int(o.Memory.Groups), OverBudget: s.logOverBudget,
+		Evicted:         func() { s.groupBudget.Evictions.Add(1) },
+		ReplacesMembers: func() bool { return s.node.Image().Level >= cluster.LevelLargeState },
 	}
 }
 

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,8 +16,9 @@ import (
 type regexResolver struct {
 	groups  *Service
 	mu      sync.Mutex
-	queue   []regexJob
-	running sync.WaitGroup // Tracks the worker goroutine, which exists only while the queue is not empty.
+	queue   []*regexJob
+	waiting map[string]*regexJob // The jobs of queue that have not begun, by group.
+	running sync.WaitGroup       // Tracks the worker goroutine, which exists only while the queue is not empty.
 }
 
 type regexJob struct {
@@ -27,11 +29,20 @@ type regexJob struct {
 // regexTimeout limits the time for matching one expression. After a timeout the expression keeps its previous topics.
 const regexTimeout = 500 * time.Millisecond
 
-// resolve queues a group's expressions for matching.
+// resolve queues a group's expressions for matching. A group has one waiting job at most, so the queue stays bounded even if
+// groups ask faster than expressions are matched.
 func (r *regexResolver) resolve(id string, regexes []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.queue = append(r.queue, regexJob{id, regexes})
+	if job := r.waiting[id]; job != nil {
+		job.regexes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(job.regexes, regexes))))
+		return
+	}
+	if r.waiting == nil {
+		r.waiting = map[string]*regexJob{}
+	}
+	r.waiting[id] = &regexJob{id, regexes}
+	r.queue = append(r.queue, r.waiting[id])
 	if len(r.queue) == 1 {
 		r.running.Go(r.work)
 	}
@@ -42,6 +53,7 @@ func (r *regexResolver) work() {
 	for {
 		r.mu.Lock()
 		job := r.queue[0]
+		delete(r.waiting, job.group)
 		r.mu.Unlock()
 		r.match(job)
 		r.mu.Lock()
@@ -54,7 +66,7 @@ func (r *regexResolver) work() {
 	}
 }
 
-func (r *regexResolver) match(job regexJob) {
+func (r *regexResolver) match(job *regexJob) {
 	g := r.groups
 	image := g.node.Image()
 	names := func(f func(string) bool) { image.Topics(func(t *cluster.Topic) bool { return f(t.Name) }) }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,15 +36,17 @@ type Service struct {
 	regexes regexResolver
 	markers sync.WaitGroup // one goroutine for each transaction that is ending
 
-	background sync.WaitGroup // Tracks the goroutines started by Go.
-	watermarks watermarks
+	background  sync.WaitGroup // Tracks the goroutines started by Go.
+	watermarks  watermarks
+	groupBudget GroupBudget
+	listing     chan struct{} // Has capacity 1, and is full while List runs a function.
 }
 
 // Start runs the coordinator until Stop, whenever this node is the Raft leader. Cancelling ctx aborts its proposals.
 func Start(ctx context.Context, o Options) *Service {
 	s := &Service{o: o, node: o.Node, ctx: ctx, started: time.Now(),
-		wake: make(chan struct{}, 1), done: make(chan struct{})}
-	s.regexes.groups = s
+		wake: make(chan struct{}, 1), done: make(chan struct{}), listing: make(chan struct{}, 1)}
+	s.regexes.groups, s.groupBudget.store = s, o.Groups
 	s.running, s.stop = context.WithCancel(context.Background())
 	if o.Node.Clustered() {
 		s.watermarks.reports = make(map[int32]*watermarkReport)
@@ -107,6 +110,20 @@ func (s *Service) Run(f func(*group.Coordinator, group.Now)) bool {
 // may only be called from such a function.
 func (s *Service) Go(f func()) { s.background.Go(f) }
 
+// List calls f with a listing of all groups on another goroutine, so that the coordinator does not wait for a long list. Such calls
+// take turns, which bounds their memory. f gets nil if this node has stopped being the coordinator. If it is not the coordinator to
+// begin with, List returns false and f never runs.
+func (s *Service) List(f func(*group.Listing)) bool {
+	return s.Run(func(*group.Coordinator, group.Now) {
+		s.Go(func() {
+			s.listing <- struct{}{}
+			defer func() { <-s.listing }()
+			listing, _ := askGroups(s, (*group.Coordinator).Listing)
+			f(listing)
+		})
+	})
+}
+
 // Context returns a context that Stop cancels.
 func (s *Service) Context() context.Context { return s.running }
 
@@ -139,7 +156,10 @@ func (s *Service) take(into []func(*group.Coordinator, group.Now)) (list []func(
 
 // onChange notifies the coordinator of created, deleted and expanded topics, and of changed configs.
 func (s *Service) onChange(d cluster.Delta) {
-	if len(d.Topics) > 0 {
+	// Most changes of topics are of leaders and replicas, which no group follows.
+	if slices.ContainsFunc(d.Topics, func(t cluster.TopicChange) bool {
+		return t.Old == nil || t.New == nil || t.Old.ID != t.New.ID || len(t.Old.Partitions) != len(t.New.Partitions)
+	}) {
 		s.Run(func(c *group.Coordinator, _ group.Now) { c.TopicsChanged() })
 	}
 	if d.BrokerConfigs || d.GroupConfigs {

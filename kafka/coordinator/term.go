@@ -55,6 +55,7 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 	topics := &groupTopics{image: s.node.Image()}
 	raft := newReplicator(tenure, s, term)
 	defer raft.stall.Stop()
+	defer s.groupBudget.loaded.Store(0)
 	options := s.groupOptions(topics)
 	options.Transactions = s.transactionOptions(tenure, term)
 	c := group.New(options, s.o.Groups, s.now())
@@ -78,6 +79,7 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 		topics.image = s.node.Image()
 		c.Tick(now)
 		raft.send()
+		s.groupBudget.loaded.Store(int64(c.Bytes()))
 		if at, ok := c.Deadline(); ok {
 			timer.Reset(at - time.Since(s.started))
 		}

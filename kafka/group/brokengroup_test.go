@@ -176,8 +176,9 @@ func TestPanicCostsOneGroup(t *testing.T) {
 	})
 	t.Run("offset expiry", func(t *testing.T) {
 		b := newBreakable(t, false)
-		b.c.consumer("g").Group = nil
+		b.c.consumer("g").Group, b.c.o.OffsetsRetention = nil, 0
 		b.pass(time.Second)
+		b.c.o.OffsetsRetention = time.Hour
 		b.recovers(0)
 	})
 	t.Run("classic group", func(t *testing.T) {

@@ -69,6 +69,7 @@ func (c *Coordinator) newGroup(id string) *classic {
 	g := &classic{id: id, byID: make(map[string]*member), byInstance: make(map[string]*member),
 		pending: make(map[string]*timer), unsynced: make(map[string]bool), stateSince: c.now.Unix, written: written{group: id}}
 	c.groups[id] = g
+	c.touch(id, 0)
 	return g
 }
 
@@ -151,11 +152,16 @@ func (g *classic) IsEmpty() bool { return g.state == empty }
 
 func (g *classic) yields() bool { return len(g.members) == 0 }
 
-func (g *classic) expendable(*Coordinator) bool { return g.state == empty && len(g.pending) == 0 }
+func (g *classic) idle(*Coordinator) bool { return g.state == empty && len(g.pending) == 0 }
+
+func (g *classic) expendable(c *Coordinator) bool { return g.idle(c) }
 
 func (g *classic) usage() (members, bytes int) {
 	for _, m := range g.members {
 		bytes += m.bytes()
+	}
+	for id := range g.pending {
+		bytes += len(g.id) + len(id)
 	}
 	return len(g.members) + len(g.pending), bytes
 }
@@ -177,10 +183,12 @@ func (c *Coordinator) dropPending(g *classic, id string) {
 	c.timers.stop(g.pending[id])
 	delete(g.pending, id)
 	c.members--
+	c.metadataBytes -= len(g.id) + len(id)
+	c.touch(g.id, 0)
 }
 
 func (m *member) bytes() int {
-	n := len(m.assignment)
+	n := len(m.id) + len(m.instance) + len(m.clientID) + len(m.assignment)
 	for i := range m.protocols {
 		n += len(m.protocols[i].name) + len(m.protocols[i].metadata)
 	}
@@ -335,13 +343,27 @@ func (c *Coordinator) keep(g *classic) {
 	c.emit(&g.written, Change{kind: kindPutClassic, Group: g.id, Classic: g.durable()})
 }
 
+// keepMember emits a static member of a stable group that has restarted. The store has the rest of the group, in the same order.
+func (c *Coordinator) keepMember(g *classic, m *member) {
+	if c.o.ReplacesMembers == nil || !c.o.ReplacesMembers() {
+		c.keep(g)
+		return
+	}
+	position := int32(slices.Index(g.members, m))
+	c.emit(&g.written, Change{kind: kindReplaceMember, Group: g.id, Position: position, Member: new(m.durable(g.protocol))})
+}
+
 // durable returns the part of g that is stored.
 func (g *classic) durable() *Classic {
 	k := &Classic{ProtocolType: g.protocolType, Protocol: g.protocol, Generation: g.generation, Leader: g.leader, Changed: g.stateSince}
 	for _, m := range g.members {
-		k.Members = append(k.Members, ClassicMember{ID: m.id, InstanceID: m.instance, ClientID: m.clientID, Host: m.host,
-			RebalanceTimeout: int32(m.rebalanceTimeout / time.Millisecond), SessionTimeout: int32(m.sessionTimeout / time.Millisecond),
-			Metadata: m.metadata(g.protocol), Assignment: m.assignment})
+		k.Members = append(k.Members, m.durable(g.protocol))
 	}
 	return k
+}
+
+func (m *member) durable(protocol string) ClassicMember {
+	return ClassicMember{ID: m.id, InstanceID: m.instance, ClientID: m.clientID, Host: m.host,
+		RebalanceTimeout: int32(m.rebalanceTimeout / time.Millisecond), SessionTimeout: int32(m.sessionTimeout / time.Millisecond),
+		Metadata: m.metadata(protocol), Assignment: m.assignment}
 }

@@ -125,7 +125,7 @@ func (c *Coordinator) ConsumerHeartbeat(now Now, req *kmsg.ConsumerGroupHeartbea
 		refuse(err)
 		return
 	}
-	g, err := c.consumerFor(req)
+	g, err := c.consumerFor(req, client)
 	if err != nil {
 		refuse(err)
 		return
@@ -135,7 +135,7 @@ func (c *Coordinator) ConsumerHeartbeat(now Now, req *kmsg.ConsumerGroupHeartbea
 		refuse(err)
 		return
 	}
-	if old := c.groups[g.ID()]; old != g {
+	if old := c.group(g.ID()); old != g {
 		if classic, ok := old.(*classic); ok {
 			c.dissolve(classic)
 		} else if old != nil {
@@ -149,16 +149,16 @@ func (c *Coordinator) ConsumerHeartbeat(now Now, req *kmsg.ConsumerGroupHeartbea
 
 // consumerFor returns the group that a heartbeat is for. Only a joining member can create a group. A new group is not in
 // c.groups yet: the caller puts it there, in place of any other group with that ID, once it has accepted the heartbeat.
-func (c *Coordinator) consumerFor(req *kmsg.ConsumerGroupHeartbeatRequest) (*consumerGroup, error) {
+func (c *Coordinator) consumerFor(req *kmsg.ConsumerGroupHeartbeatRequest, client Client) (*consumerGroup, error) {
 	g, joins := c.consumer(req.Group), req.MemberEpoch == 0
 	if g == nil && !joins {
 		return nil, c.notFound(req.Group, typeConsumer)
 	}
-	if err := c.admit(req.Group, joins, c.fitsConsumer(g, req)); err != nil || g != nil {
+	if err := c.admit(applicant{req.Group, client}, joins, g.growth(req)); err != nil || g != nil {
 		return g, err
 	}
 	options := c.consumerOptions(req.Group)
-	if old := c.groups[req.Group]; old == nil || old.yields() {
+	if old := c.group(req.Group); old == nil || old.yields() {
 		return newConsumer(consumer.New(req.Group, options, nil, c.rulesTime())), nil
 	}
 	old := c.classic(req.Group)
@@ -172,21 +172,20 @@ func (c *Coordinator) consumerFor(req *kmsg.ConsumerGroupHeartbeatRequest) (*con
 	return newConsumer(rules), nil
 }
 
-// fitsConsumer reports whether a heartbeat's subscription fits the coordinator's limits. A heartbeat of a known member that
-// carries no subscription always fits.
-func (c *Coordinator) fitsConsumer(g *consumerGroup, req *kmsg.ConsumerGroupHeartbeatRequest) bool {
-	var sizes map[string]int
+// growth returns what a heartbeat's subscription adds to g, which may be nil.
+func (g *consumerGroup) growth(req *kmsg.ConsumerGroupHeartbeatRequest) usage {
+	had := 0
 	if g != nil {
-		sizes = g.sizes
+		had = g.sizes[req.MemberID]
 	}
-	if _, known := sizes[req.MemberID]; known && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil {
-		return true
+	if req.MemberEpoch < 0 || had == 0 && req.MemberEpoch > 0 {
+		return usage{} // It leaves, or the rules will refuse it.
 	}
 	size := len(req.MemberID) + len(text(req.InstanceID)) + len(text(req.RackID)) + len(text(req.SubscribedTopicRegex))
 	for _, topic := range req.SubscribedTopicNames {
 		size += len(topic)
 	}
-	return c.hasRoom(sizes, req.MemberID, size)
+	return usage{live: memberGrowth(had, size)}
 }
 
 // ConsumerDescribe fills in a group of a ConsumerGroupDescribe response.

@@ -1,13 +1,14 @@
 package group
 
 import (
+	"cmp"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/engine/model"
 	"millrace/kafka/group/consumer"
 	"millrace/kafka/group/share"
 	"millrace/kafka/group/streams"
@@ -35,6 +36,7 @@ type Options struct {
 	OffsetMetadataMax                    int           // offset.metadata.max.bytes
 	OffsetsRetention                     time.Duration // offsets.retention.minutes
 	OffsetsCheck                         time.Duration // offsets.retention.check.interval.ms
+	BytesMax                             int           // millrace.groups.bytes.max; zero means no limit.
 	Transactions                         txn.Options
 
 	// NewID returns a unique string for use in a member ID.
@@ -52,9 +54,15 @@ type Options struct {
 	// SetAside is called when a group is set aside, with the reason and the length of the pause. After a panic it runs on the
 	// panicking stack. If it is nil, the coordinator panics instead, so that simulations cannot miss a fault.
 	SetAside func(group, reason string, pause time.Duration)
+	// OverBudget is called for each request that BytesMax has no room for, with what it asked for.
+	OverBudget func(group string, client Client, what string)
+	// Evicted is called for each group without members and offsets that is deleted to make room.
+	Evicted func()
+	// ReplacesMembers reports whether every store can apply a change of a single static member. Nil means no.
+	ReplacesMembers func() bool
 }
 
-// Coordinator holds the groups. It belongs to one goroutine.
+// Coordinator holds the groups that are in use; see loading.go. It belongs to one goroutine.
 type Coordinator struct {
 	o       Options
 	store   *Store
@@ -62,8 +70,17 @@ type Coordinator struct {
 	started time.Time // The origin of the monotonic clock, as a time.Time for managed groups.
 	timers  timers
 	now     Now
-	expiry  timer
 	aside   map[string]time.Duration // groups that were set aside, and until when (monotonic)
+
+	loading  timer
+	unloaded []string          // Groups that have members and may not be loaded yet.
+	changing map[string]uint64 // The sequence number of a group's last change, at least until that is applied.
+	touches  []touch           // Sorted by touch.after.
+	// blanks are groups that have lost their last offset and have nothing in the store. As in Kafka, they exist until the next expiry.
+	blanks map[string]bool
+
+	expiry timer
+	review topicReview
 
 	transactions   *txn.Coordinator
 	transactionLog transactionLog
@@ -74,8 +91,10 @@ type Coordinator struct {
 	applied uint64   // Sequence number of the last change applied to the store.
 	waiting []effect // Sorted by effect.after.
 
-	members       int // Members of all groups, including pending member IDs.
-	metadataBytes int // Metadata and assignment bytes of all members.
+	members       int    // Members of all groups, including pending member IDs.
+	metadataBytes int    // Ids, metadata and assignment bytes of all members.
+	promised      int    // What the unapplied changes will add to Store.Bytes.
+	lastEvicted   uint32 // The key in Store.unused up to which evictNext has looked.
 	metrics       Metrics
 }
 
@@ -86,10 +105,10 @@ type effect struct {
 	run   func()
 	lost  func() // Runs instead of run if the changes are lost.
 
-	ofTransaction bool // Whether it belongs to the transaction coordinator rather than to a group.
+	ofNoGroup bool // Whether it belongs to the transaction coordinator or to a sweep.
 }
 
-func (e *effect) isOf(group string) bool { return e.group == group && !e.ofTransaction }
+func (e *effect) isOf(group string) bool { return e.group == group && !e.ofNoGroup }
 
 // Metrics holds counters since the coordinator was created, and current gauges.
 type Metrics struct {
@@ -99,7 +118,7 @@ type Metrics struct {
 	MembersExpired int64
 	Refused        int64 // Requests refused by a limit of this package.
 	Members        int
-	MembersMax     int
+	MembersMax     int                // Members, and as many more small ones as the budget has room for.
 	KeptBytes      int                // Bytes of member metadata and assignments.
 	KeptBytesMax   int                // The limit of KeptBytes; assignments may exceed it slightly.
 	States         map[GroupState]int // The number of groups in each state.
@@ -117,51 +136,35 @@ type written struct {
 
 func (w *written) log() *written { return w }
 
-// Limits on the state that clients can make a coordinator hold.
+// Limits on the state that clients can make a coordinator hold, beside Options.BytesMax.
 const (
-	groupsMax        = 200_000
-	membersMax       = 200_000
 	metadataBytesMax = 128 << 20
 	recordBytesMax   = 16 << 20 // Per group for member metadata, and the same again for assignments.
 )
 
 // New returns a coordinator of the groups in store.
 func New(o Options, store *Store, now Now) *Coordinator {
+	o.BytesMax = cmp.Or(o.BytesMax, math.MaxInt/2)
 	c := &Coordinator{o: o, store: store, aside: make(map[string]time.Duration)}
 	c.load(now)
 	return c
 }
 
-// load rebuilds the in-memory state from the store.
+// load discards the in-memory state, and begins to rebuild it from the store.
 func (c *Coordinator) load(now Now) {
-	c.now = now
-	c.groups = make(map[string]anyGroup)
-	c.started = time.UnixMilli(now.Unix).Add(-now.Monotonic)
-	c.timers = timers{}
-	c.expiry = timer{}
-	c.members, c.metadataBytes = 0, 0
-	c.changes, c.waiting = nil, nil
-	c.taken, c.applied = c.emitted, c.emitted
-	for _, k := range c.store.all() {
-		c.loadKept(k)
+	*c = Coordinator{
+		o: c.o, store: c.store, aside: c.aside, metrics: c.metrics, emitted: c.emitted, taken: c.emitted, applied: c.emitted,
+		now: now, started: time.UnixMilli(now.Unix).Add(-now.Monotonic), transactionLog: transactionLog{c: c},
+		groups: map[string]anyGroup{}, changing: map[string]uint64{}, blanks: map[string]bool{}, unloaded: c.store.LiveIDs(),
 	}
-	c.timers.set(&c.expiry, now.Monotonic+c.o.OffsetsCheck, c.expireOffsets)
-	c.transactionLog = transactionLog{c: c}
+	c.loadSlice()
+	c.scheduleExpiry()
+	c.reviewShareTopics()
 	c.transactions = txn.New(c.o.Transactions, &c.transactionLog, c.store.allTransactions(), now)
 }
 
-func (c *Coordinator) loadKept(k kept) {
-	defer c.contain(k.id, nil)
-	if managed, ok := kindOf(k.kind); ok {
-		managed.load(c, k.id, k.steps)
-		return
-	}
-	g := c.newGroup(k.id)
-	if k.classic != nil {
-		c.loadGroup(g, k.classic)
-	}
-	c.resume(g, k.generation)
-}
+// Now returns the time of the latest call.
+func (c *Coordinator) Now() Now { return c.now }
 
 // Tick fires the timers that are due.
 func (c *Coordinator) Tick(now Now) {
@@ -170,6 +173,7 @@ func (c *Coordinator) Tick(now Now) {
 		c.fire(e)
 	}
 	c.transactions.Tick(now)
+	c.unloadIdle()
 }
 
 // Deadline returns the monotonic time at which Tick has something to do.
@@ -194,19 +198,19 @@ func (c *Coordinator) Take(dst []byte) (command []byte, upTo uint64) {
 	}
 	command = AppendCommand(dst, c.changes[:n])
 	c.taken += uint64(n)
-	if n == len(c.changes) {
-		clear(c.changes)
+	clear(c.changes[:n])
+	if n == len(c.changes) && cap(c.changes) <= takeMax {
 		c.changes = c.changes[:0]
-	} else {
-		c.changes = append([]Change(nil), c.changes[n:]...)
+	} else if c.changes = c.changes[n:]; len(c.changes) == 0 {
+		c.changes = nil
 	}
 	return command, c.taken
 }
 
-// Limits on one command. It ends with the change that reaches either of them.
+// Limits on one command. It ends with the change that reaches either of them. They keep applying it to a few milliseconds.
 const (
-	takeMax      = 10_000
-	takeBytesMax = 8 << 20
+	takeMax      = 4096
+	takeBytesMax = 1 << 20
 )
 
 // Applied notifies the coordinator that the changes up to sequence number upTo are in the store, and sends the replies that
@@ -227,6 +231,7 @@ func (c *Coordinator) Applied(now Now, upTo uint64, result []byte) {
 	if len(c.waiting) == 0 {
 		c.waiting = nil
 	}
+	c.unloadIdle()
 }
 
 // Lost notifies the coordinator that changes may not have been applied, or that this node is no longer the leader. All pending
@@ -256,8 +261,13 @@ func (c *Coordinator) emit(of *written, change Change) {
 		}
 	}
 	c.emitted++
-	of.changed = c.emitted
+	of.changed, c.changing[of.group] = c.emitted, c.emitted
 	c.changes = append(c.changes, change)
+	bytes := 0
+	if change.kind == kindPutOffset || change.kind == kindStageOffset {
+		bytes = offsetBytes + len(change.Offset.Metadata)
+	}
+	c.touch(of.group, bytes)
 }
 
 // settle runs f once all changes emitted for a group are applied. If they are lost, lost runs instead.
@@ -269,44 +279,21 @@ func (c *Coordinator) settle(of *written, f, lost func()) {
 	c.waiting = append(c.waiting, effect{group: of.group, after: c.emitted, run: f, lost: lost})
 }
 
-// DeleteTopic forgets all offsets of a topic that was deleted.
-func (c *Coordinator) DeleteTopic(topic model.TopicID) {
-	c.emitted++
-	c.changes = append(c.changes, Change{kind: kindDeleteTopic, Topic: topic})
-}
-
-// SweepTopics deletes the offsets of topics that no longer exist, that is, those deleted while no coordinator was running.
-func (c *Coordinator) SweepTopics(exists func(model.TopicID) bool) {
-	for _, id := range c.store.TopicsKept() {
-		if !exists(id) {
-			c.DeleteTopic(id)
-		}
-	}
-}
-
-// Metrics returns the current metrics.
+// Metrics returns the current metrics. Its cost follows the number of groups that have members.
 func (c *Coordinator) Metrics() Metrics {
+	c.loadLive()
 	m := c.metrics
-	m.Members, m.MembersMax = c.members, membersMax
+	m.Members, m.MembersMax = c.members, c.members+max(c.freeForLive(), 0)/(loadedMemberBytes+classicMemberBytes)
 	m.KeptBytes, m.KeptBytesMax = c.metadataBytes, metadataBytesMax
-	m.States = make(map[GroupState]int)
-	for s := state(0); s < stateCount; s++ {
-		m.States[GroupState{typeClassic, s.String()}] = 0
-	}
-	for _, k := range kinds() {
-		for _, state := range append(k.states, stateSetAside) {
-			m.States[GroupState{k.name, state}] = 0
-		}
-	}
-	for _, g := range c.groups {
-		s := c.shown(g)
-		m.States[GroupState{s.Type, s.State}]++
-	}
+	m.States = c.states()
 	return m
 }
 
 // TopicsChanged notifies all groups that topics were created, deleted or given more partitions.
-func (c *Coordinator) TopicsChanged() { c.tellAll(anyGroup.topicsChanged) }
+func (c *Coordinator) TopicsChanged() {
+	c.tellAll(anyGroup.topicsChanged)
+	c.reviewShareTopics()
+}
 
 // ConfigsChanged notifies all groups that their configs may have changed.
 func (c *Coordinator) ConfigsChanged() { c.tellAll(anyGroup.configsChanged) }

@@ -1,9 +1,6 @@
 package group
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -43,39 +40,6 @@ func (c *Coordinator) Describe(id string, version int16) (out kmsg.DescribeGroup
 	return out
 }
 
-// List returns the groups that are in one of the states and of one of the types, ignoring case. An empty filter matches all.
-func (c *Coordinator) List(states, types []string) []kmsg.ListGroupsResponseGroup {
-	has := func(list []string, name string) bool {
-		return len(list) == 0 || slices.ContainsFunc(list, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), name) })
-	}
-	list := []kmsg.ListGroupsResponseGroup{}
-	for id, g := range c.groups {
-		if s := g.summary(); has(states, s.State) && has(types, s.Type) {
-			out := kmsg.NewListGroupsResponseGroup()
-			out.Group, out.ProtocolType, out.GroupState, out.GroupType = id, g.protocolName(), s.State, s.Type
-			list = append(list, out)
-		}
-	}
-	slices.SortFunc(list, func(a, b kmsg.ListGroupsResponseGroup) int { return strings.Compare(a.Group, b.Group) })
-	return list
-}
-
-// Summary is one row in a list of groups.
-type Summary struct {
-	ID, Type, State string
-	Members         int
-}
-
-// Summaries lists the groups by id.
-func (c *Coordinator) Summaries() []Summary {
-	list := make([]Summary, 0, len(c.groups))
-	for _, g := range c.groups {
-		list = append(list, c.shown(g))
-	}
-	slices.SortFunc(list, func(a, b Summary) int { return strings.Compare(a.ID, b.ID) })
-	return list
-}
-
 // Member is one member of a group of any kind, for operators.
 type Member struct {
 	ID, InstanceID, ClientID, Host string
@@ -95,7 +59,7 @@ type Assigned struct {
 // Members lists the members of a group, in no order.
 func (c *Coordinator) Members(id string) []Member {
 	defer c.contain(id, nil)
-	if g := c.groups[id]; g != nil {
+	if g := c.group(id); g != nil {
 		return g.memberViews()
 	}
 	return nil

@@ -17,12 +17,14 @@ type bench struct {
 	c     *Coordinator
 	now   Now
 	ids   int
+
+	written, commandMax int // Bytes of all commands, and of the largest.
 }
 
 func newBench(t *testing.T) *bench {
 	b := &bench{T: t, store: NewStore(), now: Now{Unix: 1_000_000}}
 	b.c = New(Options{SessionTimeoutMin: 0, SessionTimeoutMax: 24 * time.Hour, MembersMax: 10, OffsetMetadataMax: 4096,
-		OffsetsRetention: time.Minute, OffsetsCheck: time.Second,
+		OffsetsRetention: time.Minute, OffsetsCheck: time.Second, OverBudget: func(string, Client, string) {}, Evicted: func() {},
 		NewID: func() string { b.ids++; return strconv.Itoa(b.ids) }}, b.store, b.now)
 	return b
 }
@@ -34,6 +36,7 @@ func (b *bench) apply() {
 		if len(command) == 0 {
 			return
 		}
+		b.written, b.commandMax = b.written+len(command), max(b.commandMax, len(command))
 		result, err := b.store.Apply(command)
 		if err != nil {
 			b.Fatal(err)

@@ -456,3 +456,12 @@ func TestHistories(t *testing.T) {
 		t.Errorf("%d rebalances in %d histories: nothing happened", rebalances, n)
 	}
 }
+
+// all returns the stored state of every group.
+func (s *Store) all() (list []kept) {
+	for _, id := range s.IDs() {
+		k, _ := s.kept(id)
+		list = append(list, k)
+	}
+	return list
+}

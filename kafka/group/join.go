@@ -1,6 +1,8 @@
 package group
 
 import (
+	"bytes"
+	"cmp"
 	"slices"
 	"time"
 
@@ -27,7 +29,7 @@ func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, r
 	j := &joining{req: req, client: client, reply: reply}
 	defer c.contain(req.Group, j.lost)
 	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
-	g, mixed, old := c.classic(req.Group), c.consumer(req.Group), c.groups[req.Group]
+	g, mixed, old := c.classic(req.Group), c.consumer(req.Group), c.group(req.Group)
 	switch {
 	case req.Group == "":
 		j.refuse(kerr.InvalidGroupID)
@@ -38,7 +40,7 @@ func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, r
 	case c.isAside(req.Group) && req.MemberID == "":
 		j.refuse(kerr.CoordinatorNotAvailable)
 		return
-	case mixed != nil && !mixed.IsEmpty() && c.hasRoom(mixed.sizes, req.MemberID, j.size()):
+	case mixed != nil && !mixed.IsEmpty():
 		c.joinConsumer(mixed, j)
 		return
 	case g == nil && mixed == nil && old != nil && !old.yields():
@@ -47,8 +49,11 @@ func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, r
 	case g == nil && req.MemberID != "":
 		j.refuse(kerr.UnknownMemberID)
 		return
-	case mixed != nil && !mixed.IsEmpty() || !c.admits(g, j):
+	case !c.admits(g, j):
 		c.metrics.Refused++
+		j.refuse(kerr.GroupMaxSizeReached)
+		return
+	case c.makeRoom(applicant{req.Group, client}, g.growth(j)) != nil:
 		j.refuse(kerr.GroupMaxSizeReached)
 		return
 	case g == nil && old != nil && (req.ProtocolType == "" || len(req.Protocols) == 0):
@@ -101,14 +106,26 @@ func (c *Coordinator) admits(g *classic, j *joining) bool {
 	if g != nil && g.byID[j.req.MemberID] != nil {
 		return g.state != preparing || g.byID[j.req.MemberID].join != nil || g.joining() < c.o.MembersMax
 	}
-	if c.members >= membersMax {
-		return false
-	}
 	if g == nil {
-		return len(c.groups) < groupsMax
+		return true
 	}
 	waits := g.pending[j.req.MemberID] != nil // A pending member ID is counted already.
 	return waits || len(g.pending) < c.o.MembersMax && (g.state == empty || len(g.members) < c.o.MembersMax)
+}
+
+// growth returns what the joining member adds to g, which may be nil.
+func (g *classic) growth(j *joining) (u usage) {
+	had := 0
+	if g != nil {
+		if m := cmp.Or(g.byID[j.req.MemberID], g.byInstance[text(j.req.InstanceID)]); m != nil {
+			had = m.bytes() - len(m.assignment)
+		}
+	}
+	if len(j.req.ProtocolType) > shortMetadataMax && (g == nil || g.protocolType != j.req.ProtocolType) {
+		u.kept = len(j.req.ProtocolType) // It outlasts the members.
+	}
+	u.live = memberGrowth(had, j.size())
+	return u
 }
 
 // metadataBytesWithout returns the bytes of IDs and metadata that all members but one add to the group's durable state.
@@ -119,7 +136,7 @@ func (g *classic) metadataBytesWithout(but string) int {
 	n := 0
 	for _, m := range g.members {
 		if m.id != but {
-			n += len(m.id) + len(m.instance) + len(m.clientID) + m.bytes() - len(m.assignment)
+			n += m.bytes() - len(m.assignment)
 		}
 	}
 	return n
@@ -152,6 +169,7 @@ func (c *Coordinator) joinNew(g *classic, j *joining) {
 	e := &timer{}
 	g.pending[id] = e
 	c.members++
+	c.metadataBytes += len(g.id) + len(id)
 	c.schedule(g.id, e, c.now.Monotonic+time.Duration(req.SessionTimeoutMillis)*time.Millisecond, func() {
 		c.dropPending(g, id)
 		c.completeWhenAllJoined(g)
@@ -244,6 +262,8 @@ func (c *Coordinator) replaceStatic(g *classic, old *member, id string, j *joini
 	if g.leader == old.id {
 		g.leader = id
 	}
+	subscription := old.metadata(g.protocol)
+	c.metadataBytes += len(id) + len(j.client.ID) - len(old.id) - len(old.clientID)
 	old.id, old.clientID, old.host = id, j.client.ID, j.client.Host
 	g.byID[id] = old
 	c.setProtocols(old, j.protocols)
@@ -255,8 +275,10 @@ func (c *Coordinator) replaceStatic(g *classic, old *member, id string, j *joini
 	}
 	// The other members are unaffected, so there is no rebalance. Before v9 Kafka names the old member ID as the leader, so
 	// that a returning leader does not compute an assignment.
-	c.keep(g)
-	g.subscribed = g.subscriptions()
+	c.keepMember(g, old)
+	if !bytes.Equal(subscription, old.metadata(g.protocol)) {
+		g.subscribed = g.subscriptions()
+	}
 	r := g.joined(old)
 	if r.LeaderID == id && j.req.Version < 9 {
 		r.LeaderID, r.Members = leader, nil

@@ -16,7 +16,7 @@ func kinds() []kind { return []kind{consumerKind(), shareKind(), streamsKind()} 
 
 // kind describes a kind of managed group to the coordinator and the store.
 type kind struct {
-	name   string   // its type in ListGroups
+	name   string   // its type and its protocol type in ListGroups
 	change byte     // the kind of the Change that carries one operation on such a group
 	states []string // The states that its groups can be in.
 
@@ -52,6 +52,8 @@ type anyGroup interface {
 	IsEmpty() bool
 	// yields reports whether a member of another kind of group may take over its id and its offsets.
 	yields() bool
+	// idle reports whether it may be unloaded once the store has its changes.
+	idle(c *Coordinator) bool
 	// expendable reports whether it may be deleted once it has no offsets.
 	expendable(c *Coordinator) bool
 	// drop takes it out of the coordinator's memory, with its timers.
@@ -70,9 +72,12 @@ type anyGroup interface {
 	unneeded(o *Committed) (since int64, ok bool)
 }
 
+// anyManaged is an anyGroup that embeds managed.
+type anyManaged interface{ base() *managed }
+
 // groupAs returns the group of an id if it is a G, else nil.
 func groupAs[G anyGroup](c *Coordinator, id string) G {
-	g, _ := c.groups[id].(G)
+	g, _ := c.group(id).(G)
 	return g
 }
 

@@ -15,7 +15,7 @@ type managed struct {
 	expire  timer
 	sizes   map[string]int // Each member's bytes, as counted in Coordinator.metadataBytes.
 	target  int32          // The last target assignment epoch seen, for counting rebalances.
-	emptied int64          // Unix milliseconds when it became empty; 0 if it has members or was loaded empty.
+	emptied int64          // Unix milliseconds when it became empty; 0 if it has members or that is unknown.
 }
 
 func newManaged(id string, change byte) managed {
@@ -36,7 +36,9 @@ func (g *managed) usage() (members, bytes int) {
 
 func (g *managed) yields() bool { return len(g.sizes) == 0 }
 
-func (g *managed) expendable(c *Coordinator) bool { return len(g.sizes) == 0 && !c.isAside(g.group) }
+func (g *managed) idle(c *Coordinator) bool { return len(g.sizes) == 0 && !c.isAside(g.group) }
+
+func (g *managed) expendable(c *Coordinator) bool { return g.idle(c) }
 
 func (g *managed) drop(c *Coordinator) {
 	for member := range g.sizes {
@@ -63,13 +65,6 @@ func (g *managed) unmeasure(c *Coordinator, member string) {
 		c.members--
 		c.metadataBytes -= size
 	}
-}
-
-// hasRoom reports whether the coordinator's limits allow a member of that size. If it is in sizes already, its old size is
-// deducted.
-func (c *Coordinator) hasRoom(sizes map[string]int, member string, size int) bool {
-	had, known := sizes[member]
-	return (known || c.members < membersMax) && c.metadataBytes-had+size <= metadataBytesMax
 }
 
 // wakeAt sets the group's one timer to a deadline of its rules, or stops it if there is none.
@@ -114,7 +109,7 @@ func notCoordinator() error { return refusalOf(kerr.NotCoordinator, kerr.NotCoor
 
 // notFound returns the error for a request that expects a group of the wanted type, when the ID is unused or has another type.
 func (c *Coordinator) notFound(id, wanted string) error {
-	if c.groups[id] == nil {
+	if c.group(id) == nil {
 		return refusalOf(kerr.GroupIDNotFound, "Group "+id+" not found.")
 	}
 	return refusalOf(kerr.GroupIDNotFound, "Group "+id+" is not a "+wanted+" group.")
@@ -123,7 +118,7 @@ func (c *Coordinator) notFound(id, wanted string) error {
 // occupied is like notFound, for a member that cannot join because a group of another type has the ID. Its message explains how
 // to free the ID.
 func (c *Coordinator) occupied(id, wanted string) error {
-	s := c.groups[id].summary()
+	s := c.group(id).summary()
 	remedy := fmt.Sprintf("that still has members (%d). Stop them and wait until it is Empty: "+
 		"a member that does not leave stays for its session timeout.", s.Members)
 	if s.Type == TypeShare || wanted == TypeShare {
@@ -132,18 +127,18 @@ func (c *Coordinator) occupied(id, wanted string) error {
 	return refusalOf(kerr.GroupIDNotFound, fmt.Sprintf("Group %s is not a %s group. It is a %s group %s", id, wanted, s.Type, remedy))
 }
 
-// admit returns an error if a heartbeat must be refused before it reaches its group's rules. fits is the result of hasRoom for
-// its member.
-func (c *Coordinator) admit(id string, joins, fits bool) error {
+// admit returns an error if a request that adds growth must be refused before it reaches its group's rules.
+func (c *Coordinator) admit(a applicant, joins bool, growth usage) error {
+	bytes := growth.kept + growth.live
 	switch {
-	case joins && c.isAside(id):
+	case joins && c.isAside(a.group):
 		return refusalOf(kerr.CoordinatorNotAvailable,
-			"Group "+id+" is set aside for one session timeout after an internal error; see the broker's log and retry.")
-	case !fits || c.groups[id] == nil && len(c.groups) >= groupsMax:
+			"Group "+a.group+" is set aside for one session timeout after an internal error; see the broker's log and retry.")
+	case bytes > 0 && c.metadataBytes+bytes > metadataBytesMax:
 		c.metrics.Refused++
-		return refusalOf(kerr.GroupMaxSizeReached, "The broker has reached its limit of groups, members or subscriptions.")
+		return refusalOf(kerr.GroupMaxSizeReached, "The broker has reached its limit of members' metadata and subscriptions.")
 	}
-	return nil
+	return c.makeRoom(a, growth)
 }
 
 // errorFields returns the error code and message that a response carries for err.

@@ -74,6 +74,11 @@ func (c *Coordinator) downgrade(old *consumerGroup, o consumer.Outcome) *written
 
 // joinConsumer answers a classic member's JoinGroup for a consumer-protocol group.
 func (c *Coordinator) joinConsumer(g *consumerGroup, j *joining) {
+	growth := usage{live: memberGrowth(g.sizes[j.req.MemberID], j.size())}
+	if err := c.admit(applicant{j.req.Group, j.client}, false, growth); err != nil {
+		j.refuse(err)
+		return
+	}
 	resp, o, err := g.JoinGroup(c.rulesTime(), consumer.Client(j.client), j.req)
 	if err != nil {
 		failed := failedJoin(resp.MemberID, 0)

@@ -1,7 +1,9 @@
 package group
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,8 +31,20 @@ func (g *stored) committedHere(p Place) bool {
 }
 
 // MirrorOffsets stores a group's offsets from a mirror's source, for the partitions in which it has committed none here. done
-// runs once they are durable.
+// runs once they are durable. It gets an error if the budget had no room for some of them.
 func (c *Coordinator) MirrorOffsets(now Now, group string, offsets []CommitOffset, done func(error)) {
+	c.now = now
+	growth := 0
+	for i := range offsets {
+		growth += c.offsetGrowth(group, &offsets[i])
+	}
+	if growth > 0 {
+		if full := c.makeRoom(applicant{group: group}, usage{kept: growth}); full != nil {
+			offsets = slices.DeleteFunc(slices.Clone(offsets), func(o CommitOffset) bool { return c.offsetGrowth(group, &o) > 0 })
+			stored := done
+			done = func(err error) { stored(cmp.Or(err, full)) }
+		}
+	}
 	var changes []Change
 	for _, o := range offsets {
 		old, ok := c.store.Offset(group, o.Topic, o.Partition)

@@ -20,6 +20,7 @@ type Commit struct {
 	Version    int16 // The version of the OffsetCommit request.
 	Retention  int64 // In milliseconds; -1 uses the broker's setting.
 	Offsets    []CommitOffset
+	Client     Client
 
 	transactionalID string // If set, the offsets are staged in this transaction.
 }
@@ -61,10 +62,15 @@ func (c *Coordinator) putOffsets(req *Commit) (codes []int16, w *written) {
 	if req.Retention >= 0 {
 		expires = c.now.Unix + req.Retention
 	}
+	refused := c.admitOffsets(req)
 	for i := range req.Offsets {
 		o := &req.Offsets[i]
 		if longer(o.Metadata, c.o.OffsetMetadataMax) {
 			codes[i] = kerr.OffsetMetadataTooLarge.Code
+			continue
+		}
+		if refused != nil && refused[i] {
+			codes[i] = kerr.GroupMaxSizeReached.Code
 			continue
 		}
 		c.metrics.Commits++
@@ -98,16 +104,16 @@ func longer(s string, most int) bool {
 // committer checks that the sender may commit, and returns the group's change tracker. A commit without a generation creates
 // the group if necessary.
 func (c *Coordinator) committer(req *Commit) (*written, error) {
-	switch g := c.groups[req.Group]; {
+	switch g := c.group(req.Group); {
 	case g != nil:
 		return g.log(), g.mayCommit(c, req)
 	case req.Generation >= 0 && req.Version >= 9:
 		return nil, kerr.GroupIDNotFound
 	case req.Generation >= 0:
 		return nil, kerr.IllegalGeneration
-	case len(c.groups) >= groupsMax:
-		c.metrics.Refused++
-		return nil, kerr.GroupMaxSizeReached
+	}
+	if err := c.makeRoom(applicant{req.Group, req.Client}, usage{kept: offsetBytes * len(req.Offsets)}); err != nil {
+		return nil, err
 	}
 	return c.newGroup(req.Group).log(), nil
 }
@@ -168,7 +174,7 @@ func (c *Coordinator) DeleteOffsets(now Now, group string, places []Place, done 
 	})
 	lost := func() { answer(kerr.NotCoordinator) }
 	defer c.contain(group, lost)
-	g := c.groups[group]
+	g := c.group(group)
 	switch {
 	case group == "":
 		answer(kerr.InvalidGroupID)
@@ -206,7 +212,7 @@ func (c *Coordinator) DeleteGroup(now Now, group string, done func(err error)) {
 	c.now = now
 	done = once(done)
 	defer c.contain(group, func() { done(kerr.NotCoordinator) })
-	g := c.groups[group]
+	g := c.group(group)
 	switch {
 	case g == nil:
 		done(kerr.GroupIDNotFound)
@@ -219,50 +225,6 @@ func (c *Coordinator) DeleteGroup(now Now, group string, done func(err error)) {
 	w := g.log()
 	c.emit(w, Change{kind: kindDeleteGroup, Group: group})
 	c.settle(w, func() { done(nil) }, func() { done(kerr.NotCoordinator) })
-}
-
-// expireOffsets deletes expired offsets (KIP-211), and empty groups that have no offsets left.
-func (c *Coordinator) expireOffsets() {
-	c.timers.set(&c.expiry, c.now.Monotonic+c.o.OffsetsCheck, c.expireOffsets)
-	for id, g := range c.groups {
-		left, known := c.expireIn(id, g.log(), g.unneeded)
-		if known && left == 0 && g.expendable(c) {
-			if c.store.has(id) {
-				c.emit(g.log(), Change{kind: kindDeleteGroup, Group: id})
-			}
-			g.drop(c)
-		}
-	}
-}
-
-// expireIn deletes a group's expired offsets and returns how many are left. It does nothing and returns known == false while
-// the group has unapplied changes or staged offsets. unneeded is the group's anyGroup.unneeded.
-func (c *Coordinator) expireIn(id string, w *written, unneeded func(*Committed) (since int64, ok bool)) (left int, known bool) {
-	defer c.contain(id, nil)
-	if w.changed > c.applied || c.store.hasStaged(id) {
-		return 0, false
-	}
-	kept := c.store.Offsets(id)
-	left = len(kept)
-	for i := range kept {
-		o := &kept[i]
-		since, ok := unneeded(o)
-		if !ok || !o.expired(since, c.now.Earliest(), c.o.OffsetsRetention.Milliseconds()) {
-			continue
-		}
-		left--
-		c.metrics.Expired++
-		c.emit(w, Change{kind: kindDeleteOffset, Group: id, Topic: o.Topic, Partition: o.Partition})
-	}
-	return left, true
-}
-
-// expired reports whether an offset that has not been needed since the given time has expired.
-func (o *Committed) expired(since, now, retention int64) bool {
-	if o.Expires >= 0 {
-		return now >= o.Expires
-	}
-	return now-since >= retention
 }
 
 // unneeded counts retention from when the group lost its last member. It counts from the commit if the group never had members,

@@ -59,7 +59,7 @@ func (c *Coordinator) setAside(id, reason string) {
 	}
 	steps := append([]step{k.end}, k.empty(epoch+1)...)
 	k.load(c, id, steps)
-	c.groups[id].(interface{ base() *managed }).base().record(c, steps, max(epoch+1, 1))
+	c.groups[id].(anyManaged).base().record(c, steps, max(epoch+1, 1))
 }
 
 func (c *Coordinator) isAside(id string) bool {
@@ -68,8 +68,7 @@ func (c *Coordinator) isAside(id string) bool {
 }
 
 // shown returns a group's summary for operators, with the state SetAside where that applies.
-func (c *Coordinator) shown(g anyGroup) Summary {
-	s := g.summary()
+func (c *Coordinator) shown(s Summary) Summary {
 	if s.Type != typeClassic && c.isAside(s.ID) {
 		s.State = stateSetAside
 	}
@@ -90,7 +89,7 @@ func (c *Coordinator) discard(id string) {
 	}
 	c.waiting = slices.DeleteFunc(c.waiting, func(e effect) bool { return e.isOf(id) })
 	for _, e := range slices.Clone(c.timers.heap) {
-		if e != &c.expiry && e.group == id {
+		if e.owned && e.group == id {
 			c.timers.stop(e)
 		}
 	}

@@ -8,6 +8,7 @@ func TestW51PartitionAddedWhileNobodyCoordinates(t *testing.T) {
 	s.beat("a", -1, nil)
 	s.topic.partitions++
 	s.restart()
+	s.c.Tick(s.now)
 	s.apply()
 	s.wantStarts("-1@1 -1@2 0@3 ")
 }

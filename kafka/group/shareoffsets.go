@@ -68,7 +68,7 @@ type ShareStart struct {
 // share.auto.offset.reset.
 func (c *Coordinator) AlterShareOffsets(now Now, id string, starts []ShareStart, done func(error)) {
 	c.onEmptyShare(now, id, done, func(g *shareGroup) (*shareGroup, error) {
-		if g == nil && c.groups[id] != nil {
+		if g == nil && c.group(id) != nil {
 			return nil, c.notFound(id, TypeShare)
 		}
 		fresh, newTopics := 0, map[model.TopicID]consumer.Topic{}
@@ -79,7 +79,7 @@ func (c *Coordinator) AlterShareOffsets(now Now, id string, starts []ShareStart,
 				fresh += int(t.Partitions)
 			}
 		}
-		if err := c.admit(id, false, fresh == 0 || c.metadataBytes+shareEntryBytes*fresh <= metadataBytesMax); err != nil {
+		if err := c.admit(applicant{group: id}, false, usage{kept: shareEntryBytes * fresh}); err != nil {
 			return nil, err
 		}
 		if g == nil {

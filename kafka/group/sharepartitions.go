@@ -66,10 +66,12 @@ func (s *Store) OnShareChange(f func()) {
 	s.onShareChange = append(s.onShareChange, f)
 }
 
-// unlockAndTell unlocks the store after a change, and calls the OnShareChange listeners if share entries changed.
+// unlockAndTell unlocks the store after a change, publishes its size, and calls the OnShareChange listeners if share entries changed.
 func (s *Store) unlockAndTell() {
 	changed, listeners := s.sharesChanged, s.onShareChange
 	s.sharesChanged = false
+	s.keptBytes.Store(int64(s.usage.kept))
+	s.liveBytes.Store(int64(s.usage.live))
 	s.mu.Unlock()
 	if changed {
 		for _, f := range listeners {

@@ -178,30 +178,30 @@ func (c *Coordinator) shareFor(req *kmsg.ShareGroupHeartbeatRequest, client Clie
 	switch {
 	case g == nil && !joins:
 		return nil, c.notFound(req.GroupID, TypeShare)
-	case g == nil && c.groups[req.GroupID] != nil:
+	case g == nil && c.group(req.GroupID) != nil:
 		return nil, c.occupied(req.GroupID, TypeShare)
 	}
-	if err := c.admit(req.GroupID, joins, c.fitsShare(g, req, client)); err != nil || g != nil {
+	if err := c.admit(applicant{req.GroupID, client}, joins, c.shareGrowth(g, req, client)); err != nil || g != nil {
 		return g, err
 	}
 	return c.createShare(req.GroupID), nil
 }
 
-// fitsShare reports whether a heartbeat's subscription fits the coordinator's limits. g may be nil.
-func (c *Coordinator) fitsShare(g *shareGroup, req *kmsg.ShareGroupHeartbeatRequest, client Client) bool {
+// shareGrowth returns what a heartbeat's subscription adds to g, which may be nil.
+func (c *Coordinator) shareGrowth(g *shareGroup, req *kmsg.ShareGroupHeartbeatRequest, client Client) (growth usage) {
 	if req.SubscribedTopicNames == nil || req.MemberEpoch < 0 {
-		return true
+		return growth
 	}
 	if g == nil {
 		g = &shareGroup{}
 	}
-	size := shareMemberBytes(req.MemberID, text(req.RackID), client, req.SubscribedTopicNames)
+	growth.live = memberGrowth(g.sizes[req.MemberID], shareMemberBytes(req.MemberID, text(req.RackID), client, req.SubscribedTopicNames))
 	for _, name := range req.SubscribedTopicNames {
 		if t, ok := c.o.Topics.Topic(name); ok {
-			size += shareEntryBytes * (int(t.Partitions) - len(g.entries[t.ID]))
+			growth.kept += shareEntryBytes * (int(t.Partitions) - len(g.entries[t.ID]))
 		}
 	}
-	return c.hasRoom(g.sizes, req.MemberID, size)
+	return growth
 }
 
 // ShareDescribe fills in a group of a ShareGroupDescribe response.
@@ -249,7 +249,7 @@ func (g *shareGroup) yields() bool { return false }
 
 // expendable is false for a group that has entries: without them, its unread records would be skipped.
 func (g *shareGroup) expendable(c *Coordinator) bool {
-	return len(g.entries) == 0 && g.managed.expendable(c)
+	return len(g.entries) == 0 && g.idle(c)
 }
 
 func (g *shareGroup) drop(c *Coordinator) {

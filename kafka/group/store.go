@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/RaduBerinde/btreemap"
 
@@ -20,6 +21,8 @@ type Store struct {
 	mu sync.RWMutex
 	contents
 	watch *Watch // May be nil.
+
+	keptBytes, liveBytes atomic.Int64 // contents.usage as of the last command, for readers that must not wait.
 
 	sharesChanged bool // Whether the current change replaced or removed a SharePartition.
 	onShareChange []func()

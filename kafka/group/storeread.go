@@ -148,14 +148,6 @@ func (s *Store) kept(group string) (k kept, ok bool) {
 	return k, ok
 }
 
-func (s *Store) all() (list []kept) {
-	for _, id := range s.IDs() {
-		k, _ := s.kept(id)
-		list = append(list, k)
-	}
-	return list
-}
-
 // fetchChecker is a rulesState that validates the member in an OffsetFetch request.
 type fetchChecker interface {
 	CheckFetch(memberID *string, epoch int32) error
@@ -184,7 +176,20 @@ func (s *Store) TopicsKept() []model.TopicID {
 	return slices.Compact(list)
 }
 
-// keepsLocked reports whether a topic is among TopicsKept.
+// topicsShared returns the topics that have share-partitions.
+func (s *Store) topicsShared() []model.TopicID {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Collect(maps.Keys(s.shareTopics))
+}
+
+// keeps reports whether a topic is among TopicsKept.
+func (s *Store) keeps(topic model.TopicID) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.keepsLocked(topic)
+}
+
 func (s *Store) keepsLocked(topic model.TopicID) bool {
 	return s.topics[topic] != nil || s.stagedTopics[topic] > 0 || s.shareTopics[topic] > 0
 }

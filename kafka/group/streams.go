@@ -29,8 +29,9 @@ func streamsKind() kind {
 
 func (c *Coordinator) newStreams(id string, state *streams.State) *streamsGroup {
 	g := &streamsGroup{managed: newManaged(id, kindStreams)}
-	admit := func(r *streams.Request, growth int) error {
-		return c.admit(id, r.Joins(), growth <= 0 && !r.Joins() || c.hasRoom(g.sizes, r.MemberID, g.sizes[r.MemberID]+growth))
+	admit := func(r *streams.Request, size, topology int) error {
+		growth := usage{kept: max(topology, 0), live: memberGrowth(g.sizes[r.MemberID], size)}
+		return c.admit(applicant{id, Client{ID: r.ClientID, Host: r.ClientHost}}, r.Joins(), growth)
 	}
 	g.Group = streams.New(id, streams.Options{Config: c.o.StreamsConfig(id), Topics: c.o.Topics, Admit: admit}, state, c.rulesTime())
 	g.target = state.TargetEpoch()
@@ -82,7 +83,7 @@ func (c *Coordinator) StreamsHeartbeat(now Now, r *streams.Request, reply Reply,
 	reply = once(reply)
 	refuse := func(err error) { reply(StreamsRefusal(err)) }
 	defer c.contain(r.Group, func() { refuse(notCoordinator()) })
-	old, g := c.groups[r.Group], groupAs[*streamsGroup](c, r.Group)
+	old, g := c.group(r.Group), groupAs[*streamsGroup](c, r.Group)
 	if g == nil {
 		switch {
 		case !r.Joins():

@@ -57,9 +57,8 @@ func (c *Coordinator) assign(g *classic, list []kmsg.SyncGroupRequestGroupAssign
 	for i := range list {
 		total += len(list[i].MemberAssignment)
 	}
-	if total > recordBytesMax || c.metadataBytes+total > metadataBytesMax+recordBytesMax {
+	if !c.admitsAssignments(g, total) {
 		// Do as Kafka does when the record is too large for its log: fail the assignment and rebalance again.
-		c.metrics.Refused++
 		for _, m := range g.members {
 			m.answerSync(failedSync(kerr.UnknownServerError.Code))
 		}
@@ -85,6 +84,19 @@ func (c *Coordinator) assign(g *classic, list []kmsg.SyncGroupRequestGroupAssign
 		c.armSession(g, m, m.sessionTimeout)
 		c.settle(&g.written, func() { reply(r) }, func() { reply(failedSync(kerr.NotCoordinator.Code)) })
 	}
+}
+
+// admitsAssignments reports whether the limits allow g to have assignments of so many bytes. The budget refuses only large ones.
+func (c *Coordinator) admitsAssignments(g *classic, bytes int) bool {
+	if bytes > recordBytesMax || c.metadataBytes+bytes > metadataBytesMax+recordBytesMax {
+		c.metrics.Refused++
+		return false
+	}
+	for _, m := range g.members {
+		bytes -= max(len(m.assignment), smallMemberBytes)
+	}
+	leader := g.byID[g.leader]
+	return c.makeRoom(applicant{g.id, Client{ID: leader.clientID, Host: leader.host}}, usage{live: bytes}) == nil
 }
 
 func (c *Coordinator) setAssignment(m *member, b []byte) {

@@ -10,7 +10,8 @@ type timer struct {
 	at    time.Duration
 	index int // Position in the heap plus one, or 0 if the timer is not set.
 	fire  func()
-	group string // The owning group; unused for Coordinator.expiry.
+	group string
+	owned bool // Whether it belongs to group. Otherwise it is the coordinator's.
 }
 
 // timers is a heap of the timers of all groups. It runs on the monotonic time that each call passes in.
@@ -51,13 +52,13 @@ func (t *timers) set(e *timer, at time.Duration, fire func()) {
 
 // schedule sets a timer of a group.
 func (c *Coordinator) schedule(group string, e *timer, at time.Duration, fire func()) {
-	e.group = group
+	e.group, e.owned = group, true
 	c.timers.set(e, at, fire)
 }
 
 // fire runs a timer that is due.
 func (c *Coordinator) fire(e *timer) {
-	if e != &c.expiry {
+	if e.owned {
 		defer c.contain(e.group, nil)
 	}
 	f := e.fire

@@ -76,9 +76,12 @@ func TestT49StagedOffsetsCountAgainstTheBoundOnGroups(t *testing.T) {
 	b.restart()
 	b.c.Transactions().Init(b.now, txn.Init{ID: "a", Producer: txn.Producer{ID: -1, Epoch: -1}, Timeout: 1000, SpareID: 1},
 		func(txn.Result) {})
-	for i := range groupsMax - 1 {
-		b.c.groups[strconv.Itoa(i)] = nil
+	b.commit("last", "", -1, 0, -1)
+	b.c.o.BytesMax = int(b.store.Bytes()) + 20*loadedGroupBytes
+	for i := 0; b.c.free(newGroupsPercent) > loadedGroupBytes+100; i++ {
+		b.commit(strconv.Itoa(i), "", -1, 0, -1)
 	}
+	b.c.o.BytesMax -= 200
 	var got []int16
 	for _, group := range []string{"last", "beyond", "last"} {
 		commit := &Commit{Group: group, Generation: -1, Retention: -1, Offsets: make([]CommitOffset, 1)}

@@ -29,7 +29,7 @@ func (l *transactionLog) Settle(applied, lost func()) {
 		applied()
 		return
 	}
-	l.c.waiting = append(l.c.waiting, effect{ofTransaction: true, after: l.c.emitted, run: applied, lost: lost})
+	l.c.waiting = append(l.c.waiting, effect{ofNoGroup: true, after: l.c.emitted, run: applied, lost: lost})
 }
 
 // CommitInTransaction stages offsets, to be committed or dropped when the transaction ends. q adds the group to the

@@ -18,7 +18,7 @@ func (s *Service) OffsetCommit(r *call.Request) {
 	req := r.Body.(*kmsg.OffsetCommitRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 	commit := &group.Commit{Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID,
-		Generation: req.Generation, Version: r.Version, Retention: -1}
+		Generation: req.Generation, Version: r.Version, Retention: -1, Client: clientOf(r)}
 	if r.Version < 5 {
 		commit.Retention = req.RetentionTimeMillis
 	}

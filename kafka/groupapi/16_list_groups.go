@@ -17,8 +17,13 @@ import (
 func (s *Service) ListGroups(r *call.Request) {
 	req := r.Body.(*kmsg.ListGroupsRequest)
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
-	list := func(c *group.Coordinator, _ group.Now) {
-		resp.Groups = c.List(req.StatesFilter, req.TypesFilter)
+	list := func(listing *group.Listing) {
+		if listing == nil {
+			resp.ErrorCode = errcode.NotCoordinator
+			r.Reply(resp)
+			return
+		}
+		resp.Groups = listing.List(req.StatesFilter, req.TypesFilter)
 		if rights := r.Session.Rights(); !rights.Allows(r.Operation, acl.Cluster, acl.ClusterName) {
 			resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool {
 				return !rights.Allows(r.Operation, acl.Group, g.Group)
@@ -26,7 +31,7 @@ func (s *Service) ListGroups(r *call.Request) {
 		}
 		r.Reply(resp)
 	}
-	if s.coordinator.Run(list) {
+	if s.coordinator.List(list) {
 		return
 	}
 	switch coordinator := s.node.ControllerID(); {

@@ -2,6 +2,7 @@ package groupapi
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,7 +21,8 @@ func (s *Service) DeleteGroups(r *call.Request) {
 	req := r.Body.(*kmsg.DeleteGroupsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)
 	var seen call.Seen[string]
-	var allowed []int
+	var allowed []string
+	rows := map[string]int{}
 	ctx, cancel := context.WithTimeout(r.Ctx, lettersWait) // for all groups together
 	defer cancel()
 	for _, id := range req.Groups {
@@ -34,28 +36,26 @@ func (s *Service) DeleteGroups(r *call.Request) {
 		}
 		if out.ErrorCode == errcode.None {
 			out.ErrorCode = errcode.NotCoordinator
-			allowed = append(allowed, len(resp.Groups))
+			allowed, rows[id] = append(allowed, id), len(resp.Groups)
 		}
 		resp.Groups = append(resp.Groups, out)
 	}
-	if len(allowed) == 0 {
-		r.Reply(resp)
-		return
-	}
-	left := len(allowed)
-	remove := func(c *group.Coordinator, now group.Now) {
-		for _, i := range allowed {
-			out := &resp.Groups[i]
-			c.DeleteGroup(now, out.Group, func(err error) {
-				out.ErrorCode, out.ErrorMessage = codeOfGroup(err)
-				left--
-				if left == 0 {
-					r.Reply(resp)
-				}
-			})
+	var left atomic.Int64 // The deletions in flight, and one until all have begun.
+	left.Store(1)
+	ended := func() {
+		if left.Add(-1) == 0 {
+			r.Reply(resp)
 		}
 	}
-	if !s.coordinator.Run(remove) {
-		r.Reply(resp)
-	}
+	s.each(allowed, func(c *group.Coordinator, id string) {
+		if c == nil {
+			return
+		}
+		left.Add(1)
+		out := &resp.Groups[rows[id]]
+		c.DeleteGroup(c.Now(), id, func(err error) {
+			out.ErrorCode, out.ErrorMessage = codeOfGroup(err)
+			ended()
+		})
+	}, ended)
 }

@@ -44,7 +44,7 @@ func New(o Options) *Service {
 	return &Service{o: o, node: o.Node, coordinator: o.Coordinator, store: o.Coordinator.GroupStore()}
 }
 
-// groupsInTurn is how many groups of one request are described before the coordinator serves other requests.
+// groupsInTurn is how many groups of one request are handled before the coordinator serves other requests.
 const groupsInTurn = 256
 
 // each calls show for every distinct group in ids, and then calls end. Duplicates are dropped because one description can take

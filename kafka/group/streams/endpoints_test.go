@@ -21,7 +21,7 @@ func joinThreads(t testing.TB, threads, perEndpoint int) {
 	config := Config{SessionTimeout: time.Hour, HeartbeatInterval: 5 * time.Second, InitialDelay: 3 * time.Second, MembersMax: threads}
 	topics := topicSet{"in": int32(2 * threads)}
 	now := time.UnixMilli(1e12)
-	g := New("g", Options{Config: config, Topics: topics, Admit: func(*Request, int) error { return nil }}, &State{}, now)
+	g := New("g", Options{Config: config, Topics: topics, Admit: func(*Request, int, int) error { return nil }}, &State{}, now)
 	clients, known := make([]client, threads), make([]int32, threads)
 	for i := range clients {
 		clients[i] = client{id: fmt.Sprint("m", i), process: fmt.Sprint("p", i/max(perEndpoint, 1))}

@@ -12,8 +12,8 @@ import (
 type Options struct {
 	Config Config
 	Topics consumer.Topics
-	// Admit returns an error if the member may not join, or may not grow the group's state by growth bytes.
-	Admit func(r *Request, growth int) error
+	// Admit returns an error if the member may not join, may not have size bytes, or may not grow the topology by growth bytes.
+	Admit func(r *Request, size, growth int) error
 }
 
 // Group is one streams group: a durable State plus timers and other transient state.

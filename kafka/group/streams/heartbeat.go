@@ -156,11 +156,11 @@ func checkTasks(r *Request, m *Member, t *Topology, l *layout) error {
 
 // admit checks that the coordinator's limits allow a member of that size, and its topology.
 func (g *Group) admit(r *Request, size int) error {
-	had, _ := g.MemberBytes(r.MemberID)
+	growth := 0
 	if r.topology != nil {
-		size += len(r.encoded) - len(g.encoded)
+		growth = len(r.encoded) - len(g.encoded)
 	}
-	return g.opts.Admit(r, size-had)
+	return g.opts.Admit(r, size, growth)
 }
 
 // begin gives an empty group, which may not exist yet, the topology of its first member.

@@ -92,7 +92,7 @@ func (w *world) keep(o Outcome) {
 func (w *world) failOver() {
 	state := &State{}
 	w.replay(state, w.stored.Changes())
-	w.g = New("g", Options{Config: w.config, Topics: w.topics, Admit: func(*Request, int) error { return nil }}, state, w.now)
+	w.g = New("g", Options{Config: w.config, Topics: w.topics, Admit: func(*Request, int, int) error { return nil }}, state, w.now)
 }
 
 func (w *world) configure(change func(*Config)) {

@@ -1,0 +1,35 @@
+package coordinator
+
+import (
+	"sync/atomic"
+	"time"
+
+	"millrace/internal/logs"
+	"millrace/kafka/group"
+)
+
+// GroupBudget is the use of millrace.groups.bytes.max on this node. It is safe for concurrent use and never blocks.
+type GroupBudget struct {
+	Evictions, Refusals atomic.Int64
+
+	store  *group.Store
+	loaded atomic.Int64 // The coordinator's own memory; 0 while this node is not the coordinator.
+	lines  logs.Limiter
+}
+
+// GroupBudget returns the figures of the groups' memory budget.
+func (s *Service) GroupBudget() *GroupBudget { return &s.groupBudget }
+
+// Used returns the memory of groups, in bytes.
+func (b *GroupBudget) Used() int64 { return b.store.Bytes() + b.loaded.Load() }
+
+func (s *Service) logOverBudget(id string, client group.Client, what string) {
+	b := &s.groupBudget
+	b.Refusals.Add(1)
+	if suppressed, ok := b.lines.Allow(time.Now(), time.Minute); ok {
+		clip := func(text string) string { return text[:min(len(text), 256)] }
+		s.o.Logger.Warn("groups: the memory budget is full; committed offsets are kept; "+group.WayOut, "refused", what, "group", clip(id),
+			"client_id", clip(client.ID), "host", client.Host, "used_bytes", b.Used(), "limit_bytes", s.node.Config.Memory.Groups,
+			"suppressed", suppressed)
+	}
+}
