@@ -21,6 +21,8 @@ const (
 	// pullDelay is how long a pull waits to be batched with others, mainly those of the partitions whose records arrived in the
 	// same frame.
 	pullDelay = time.Millisecond
+	// unusedTimeout closes a link that carries no partition. Otherwise a follower would keep one alive to every former leader.
+	unusedTimeout = 30 * time.Second
 )
 
 type route struct {
@@ -137,6 +139,12 @@ func (f *fetcher) needed() bool {
 	if f.partitions == 0 {
 		delete(f.r.fetchers, f.route)
 	}
+	return f.partitions > 0
+}
+
+func (f *fetcher) used() bool {
+	f.r.mu.Lock()
+	defer f.r.mu.Unlock()
 	return f.partitions > 0
 }
 
@@ -264,14 +272,21 @@ func (f *fetcher) sendNow() {
 	}
 }
 
-// sendPulls sends what sendNow has not, and keeps the link alive.
+// sendPulls sends what sendNow has not, and keeps the link alive while it is in use.
 func (f *fetcher) sendPulls(ctx context.Context, conn *peer.Conn) {
 	keepalive := time.NewTicker(f.r.o.Config.HeartbeatInterval)
 	defer keepalive.Stop()
+	usedAt := f.r.now()
 	for err := error(nil); err == nil; {
 		select {
 		case <-f.timer.C:
 		case <-keepalive.C:
+			if f.used() {
+				usedAt = f.r.now()
+			} else if f.r.now()-usedAt > unusedTimeout {
+				conn.Close()
+				return
+			}
 		case <-ctx.Done():
 			return
 		}
