@@ -91,6 +91,19 @@ func (l *loop) challengeSlowLeader(status raft.BasicStatus) {
 	}
 }
 
+// applyCommitted prepares this node for taking over, and reports whether it could. Raft does not campaign while a change of the
+// voters waits to be applied, and the leader would then take no proposal for an election timeout.
+func (l *loop) applyCommitted() bool {
+	if l.applied >= l.raft.BasicStatus().GetCommit() {
+		return true
+	}
+	err := l.drive()
+	if err != nil {
+		l.node.fence.Freeze(err)
+	}
+	return err == nil
+}
+
 func (l *loop) leaderSlow() bool {
 	return l.ticks < l.election.slowUntil && l.election.slowIn == l.raft.BasicStatus().GetTerm()
 }

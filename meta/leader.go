@@ -149,7 +149,9 @@ func (l *loop) handOver() bool {
 	if status := l.raft.BasicStatus(); status.RaftState != raft.StateLeader || status.LeadTransferee != raft.None {
 		return status.LeadTransferee != raft.None
 	}
-	heirs := slices.DeleteFunc(l.candidates(), func(c candidate) bool { return c.leader || !c.Voter || !c.alive || c.Leaving })
+	heirs := slices.DeleteFunc(l.candidates(), func(c candidate) bool {
+		return c.leader || !slices.Contains(l.conf.Voters, c.ID) || !c.alive || c.Leaving
+	})
 	if len(heirs) == 0 {
 		return false
 	}

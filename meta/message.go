@@ -98,7 +98,7 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 	case raftpb.MsgReadIndex:
 		drop = len(m.Entries) != 1 || l.unsureOfCommit() || l.defers(m)
 	case raftpb.MsgTimeoutNow:
-		drop = l.node.Waiting() != nil
+		drop = l.node.Waiting() != nil || !l.applyCommitted()
 	case raftpb.MsgPreVote:
 		drop = l.outranks(from, m)
 		if l.leaderSlow() {
