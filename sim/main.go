@@ -24,7 +24,7 @@ type options struct {
 	seed                  uint64
 	test, workload        string
 	faults, off, rules    string
-	seconds, jobs         int
+	seconds, jobs, nodes  int
 	cover                 bool
 	mutants               int
 	draw                  uint64
@@ -42,6 +42,7 @@ func main() {
 	flag.StringVar(&o.workload, "workload", "", "use this workload for all seeds, instead of each in turn")
 	flag.StringVar(&o.faults, "faults", "", "inject only the faults that match this `regexp`")
 	flag.IntVar(&o.seconds, "seconds", 0, "virtual seconds of faults per seed (default 30)")
+	flag.IntVar(&o.nodes, "nodes", 0, "with -test N115, grow the cluster to so many nodes, and print its figures")
 	flag.StringVar(&o.rules, "rules", "", "switch the rules that match this `regexp` off in turn, and search -seeds seeds for a failure")
 	flag.StringVar(&o.off, "off", "", "switch this `rule` off")
 	flag.BoolVar(&o.cover, "cover", false, "print the share of the broker's statements that the seeds reach, and write a profile")
@@ -81,6 +82,9 @@ func (o options) check() error {
 	if (gave("draw") || gave("only")) && o.mutants < 1 {
 		return errors.New("-draw and -only need a positive number of -mutants")
 	}
+	if gave("nodes") && (o.test == "" || o.nodes < 6 || o.nodes > 252 || o.nodes%3 != 0) {
+		return errors.New("-nodes needs -test, and a multiple of 3 from 6 to 252: three racks in one subnet")
+	}
 	if _, err := regexp.Compile(o.only); err != nil {
 		return fmt.Errorf("-only: %w", err)
 	}
@@ -107,7 +111,7 @@ func (o options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	template := job{test: randomTest, workload: o.workload, faults: o.faults, off: o.off, seconds: o.seconds}
+	template := job{test: randomTest, workload: o.workload, faults: o.faults, off: o.off, seconds: o.seconds, nodes: o.nodes}
 	switch {
 	case o.rules != "":
 		return r.proveRules(ctx, template, o.rules, o.first, cmp.Or(o.seeds, 500))

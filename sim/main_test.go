@@ -43,6 +43,7 @@ func TestWrongFlagsAreRefusedBeforeTheBuild(t *testing.T) {
 	f("must be positive", func(o *options) { o.first = 0 }, "first")
 	f("must be positive", func(*options) {}, "seeds")
 	f("-workload has no effect with -test", func(o *options) { o.test, o.workload = "N68", "log" }, "test", "workload")
+	f("a multiple of 3", func(o *options) { o.test, o.nodes = "N115", 10 }, "test", "nodes")
 	f("-faults: ", func(o *options) { o.faults = "(" }, "faults")
 	f("choose one of log, chain", func(o *options) { o.workload = "nope" }, "workload")
 	f("no rule", func(o *options) { o.off = "nope" }, "off")

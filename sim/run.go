@@ -29,7 +29,7 @@ type job struct {
 	test                  string
 	seed                  uint64
 	workload, faults, off string
-	seconds               int
+	seconds, nodes        int
 	replay                bool // with logging, and with another pace of garbage collection
 }
 
@@ -47,13 +47,17 @@ func (j job) command() string {
 	if j.seconds > 0 {
 		line += fmt.Sprint(" -seconds ", j.seconds)
 	}
+	if j.nodes > 0 {
+		line += fmt.Sprint(" -nodes ", j.nodes)
+	}
 	return line
 }
 
 // environ is the whole environment of the run, so that nothing of the caller's can change it.
 func (j job) environ() []string {
 	env := []string{"GOMAXPROCS=1", fmt.Sprint("MILLRACE_TEST_SEED=", j.seed), "MILLRACE_TEST_FAULTS=" + j.faults,
-		"MILLRACE_SIM_WORKLOAD=" + j.workload, "MILLRACE_SIM_RULE_OFF=" + j.off, fmt.Sprint("MILLRACE_SIM_SECONDS=", j.seconds)}
+		"MILLRACE_SIM_WORKLOAD=" + j.workload, "MILLRACE_SIM_RULE_OFF=" + j.off, fmt.Sprint("MILLRACE_SIM_SECONDS=", j.seconds),
+		fmt.Sprint("MILLRACE_SIM_NODES=", j.nodes)}
 	if j.replay {
 		return append(env, "GOGC=150", "MILLRACE_SIM_LOG=1")
 	}
@@ -103,7 +107,7 @@ func limitCPU(p *os.Process, limit time.Duration) (stop func()) {
 
 // run runs a job, and copies its output to echo.
 func (r runner) run(ctx context.Context, j job, echo io.Writer) outcome {
-	more := time.Duration(j.seconds) * time.Second
+	more := time.Duration(j.seconds+j.nodes*j.nodes/10) * time.Second
 	cmd := exec.CommandContext(ctx, r.binary, "-test.v", "-test.run=^"+j.test+"$", "-test.timeout="+(wallMax+more).String())
 	var out bytes.Buffer
 	cmd.Env, cmd.Stdout = j.environ(), io.MultiWriter(&out, echo)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"time"
 )
 
@@ -60,6 +62,11 @@ func (r runner) scripted(ctx context.Context, template job, pattern string, seed
 	failed := 0
 	r.runAll(ctx, jobs, func(o outcome) bool {
 		virtual, cpu = virtual+o.Virtual, cpu+o.cpu
+		if template.nodes > 0 {
+			for _, name := range slices.Sorted(maps.Keys(o.Counts)) {
+				fmt.Printf("seed %d: %s: %d\n", o.seed, name, o.Counts[name])
+			}
+		}
 		if o.failure != "" {
 			failed++
 			reportFailure(o)

@@ -125,6 +125,16 @@ func (h *Host) LoseConnections(port uint16) {
 	}
 }
 
+// Connections counts the host's connections that have a port at either end.
+func (h *Host) Connections(port uint16) (count int) {
+	for _, s := range h.someSockets(1) {
+		if s.local.Port() == port || s.remote.Port() == port {
+			count++
+		}
+	}
+	return count
+}
+
 func (h *Host) someSockets(oneIn int) (chosen []*socket) {
 	for _, f := range world.files {
 		if f != nil && f.socket != nil && f.owner.Host == h && rand.IntN(oneIn) == 0 {
