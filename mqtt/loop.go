@@ -43,9 +43,9 @@ func newLoop(s *Server, n *netio.Loop) *loop {
 }
 
 // BeforeTopicsChange implements topics.Observer.
-func (l *loop) BeforeTopicsChange() {
+func (l *loop) BeforeTopicsChange(old *cluster.Image) {
 	l.sessionsBefore = l.catalog.Sessions
-	l.router.BeforeTopicsChange()
+	l.router.BeforeTopicsChange(old)
 }
 
 // AfterTopicsChange implements topics.Observer.

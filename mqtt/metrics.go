@@ -49,6 +49,9 @@ type Metrics struct {
 // OfflineBacklog sums up the backlog of the offline sessions.
 type OfflineBacklog = metrics.OfflineBacklog
 
+// Budgets returns the live figures of the memory budgets.
+func (s *Server) Budgets() *metrics.Budgets { return &s.host.Metrics.Budgets }
+
 // Metrics returns the current values. It does not block.
 func (s *Server) Metrics() Metrics {
 	c := &s.host.Metrics

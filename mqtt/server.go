@@ -94,7 +94,7 @@ func (s *Server) start() error {
 		o := netio.Options{
 			Beside: s.options.Beside, Loops: 1, Handler: handler{s}, Pool: s.options.Pool, Logger: s.options.Logger,
 			FrameBytesMax:    packetBytesMax,
-			InflightBytesMax: int64(max(64<<20, 4*packetBytesMax)),
+			InflightBytesMax: int64(max(s.host.Fit(64<<20, 16), 4*packetBytesMax)),
 			SmallFrameBytes:  smallPacketBytes,
 			StallTimeout:     min(stallTimeout, n.Config.SlowReader),
 			ShedSlowFrames:   true,

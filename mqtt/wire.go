@@ -29,14 +29,17 @@ type (
 		Positions []position
 		Missed    []position
 		Window    int
+		Names     [][]byte
 	}
 
 	response struct {
-		Status   status
-		Session  session.Record
-		Claims   claimTimes
-		Messages []reference
-		From     string
+		Status    status
+		Session   session.Record
+		Claims    claimTimes
+		Messages  []reference
+		From      string
+		Refused   []int
+		Allowance int64
 	}
 
 	reference struct {
@@ -50,7 +53,7 @@ func encodeRequest(q *call.Request) request {
 	return request{
 		Op: operation(q.Op), Repeated: q.Repeated, Wait: q.Wait,
 		ClientID: q.ClientID, Session: q.Session, Clean: q.Clean, Evicted: q.Evicted,
-		Filter: q.Filter, From: q.From, Window: q.Window,
+		Filter: q.Filter, From: q.From, Window: q.Window, Names: q.Names,
 		Positions: convert[position](q.Positions), Missed: convert[position](q.Missed),
 	}
 }
@@ -59,13 +62,14 @@ func (q *request) decode() *call.Request {
 	return &call.Request{
 		Op: call.Op(q.Op), Repeated: q.Repeated, Wait: q.Wait,
 		ClientID: q.ClientID, Session: q.Session, Clean: q.Clean, Evicted: q.Evicted,
-		Filter: q.Filter, From: q.From, Window: q.Window,
+		Filter: q.Filter, From: q.From, Window: q.Window, Names: q.Names,
 		Positions: convert[stored.Position](q.Positions), Missed: convert[stored.Position](q.Missed),
 	}
 }
 
 func encodeResponse(r *call.Response) *response {
 	w := &response{Status: status(r.Status), Session: r.Session, Claims: convert[position](r.Claims), From: r.From}
+	w.Refused, w.Allowance = r.Refused, r.Allowance
 	w.Messages = slices.Grow(w.Messages, len(r.Messages))
 	for _, m := range r.Messages {
 		w.Messages = append(w.Messages, reference{position(m.Position), m.QoS, m.Retain})
@@ -75,6 +79,7 @@ func encodeResponse(r *call.Response) *response {
 
 func (w *response) decode() *call.Response {
 	r := &call.Response{Status: call.Status(w.Status), Session: w.Session, Claims: convert[stored.Position](w.Claims), From: w.From}
+	r.Refused, r.Allowance = w.Refused, w.Allowance
 	r.Messages = slices.Grow(r.Messages, len(w.Messages))
 	for _, m := range w.Messages {
 		r.Messages = append(r.Messages, call.Reference{Position: stored.Position(m.Position), QoS: m.QoS, Retain: m.Retain})

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"strconv"
 
+	"millrace/admin"
 	"millrace/internal/logs"
 	"millrace/meta/config"
 	"millrace/mqtt"
+	"millrace/mqtt/metrics"
 )
 
 // serveMQTT opens the MQTT listeners. A cluster member without any may still coordinate the sessions.
@@ -44,6 +46,22 @@ func (b *Broker) serveMQTT() (err error) {
 		b.log.Info("serving MQTT", "url", b.config.MQTT.Listeners[i].Scheme+"://"+address)
 	}
 	return nil
+}
+
+func (b *Broker) mqttBudgets() []admin.Budget {
+	if len(b.config.MQTT.Listeners) == 0 && !b.node.Clustered() {
+		return nil
+	}
+	row := func(name string, limit int64, figures *metrics.Budget) admin.Budget {
+		return admin.Budget{Name: name, Limit: limit, Used: figures.Used.Load, Refusals: figures.Refusals.Load}
+	}
+	limits, figures := b.config.MQTT, b.mqtt.Budgets()
+	return []admin.Budget{
+		row("mqtt_retained", limits.RetainedBytesMax, &figures.Retained),
+		row("mqtt_keys", limits.RetainedBytesMax, &figures.Keys),
+		row("mqtt_sessions", limits.SessionsBytesMax, &figures.Sessions),
+		row("mqtt_queues", limits.MailboxesBytesMax, &figures.Queues),
+	}
 }
 
 // MQTT returns the MQTT server, which may have no listeners.

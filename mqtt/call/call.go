@@ -21,11 +21,11 @@ const GroupsMax = 10_000
 // nodes.
 type Op uint8
 
-// The operations. The loop at Session.Holder serves OpEvict. The coordinator serves the others, which all carry ClientID
-// and Session.Token. Each comment lists the further fields of the request and, after the arrow, those of the response.
+// The operations. The loop at Session.Holder serves OpEvict. The coordinator serves the others, which but for OpAdmit all carry
+// ClientID and Session.Token. Each comment lists the further fields of the request and, after the arrow, those of the response.
 const (
 	OpEvict    Op = iota + 4 // Session.Token
-	OpAcquire                // Session, Clean, Evicted -> Session, Claims
+	OpAcquire                // Session, Clean, Evicted -> Session, Claims, Allowance
 	OpSave                   // Session.Body, Positions to copy -> Messages
 	OpRelease                // Session, Clean to discard the will
 	OpRetained               // Filter, From, Positions -> Messages, From
@@ -33,7 +33,11 @@ const (
 	OpSettle                 // Filter, Positions, Missed
 	OpLeave                  // Filter
 	OpAmend                  // Session.Body, which is an amendment; needs feature level 6
+	OpAdmit                  // Names -> Refused, Allowance; between nodes it needs feature level 12
 )
+
+// NameCost returns what a retained message counts against an allowance: the most that its name adds to the retained index.
+func NameCost(name []byte) int64 { return int64(64 + len(name)) }
 
 // Status is the outcome of a request. The values are part of the protocol between nodes.
 type Status uint8
@@ -64,6 +68,7 @@ type Request struct {
 	Positions []stored.Position
 	Missed    []stored.Position // Those of Positions whose records were deleted before they could be sent.
 	Window    int
+	Names     [][]byte // The names of retained messages that are about to be published.
 }
 
 // Response is a call's result.
@@ -73,6 +78,9 @@ type Response struct {
 	Claims   stored.ClaimTimes
 	Messages []Reference
 	From     string // The name at which the retained messages continue, or empty after the last.
+
+	Refused   []int // The indexes, in rising order, of those of Request.Names for which the retained index has no room.
+	Allowance int64 // The NameCost up to which the calling loop may now publish retained messages without OpAdmit.
 }
 
 // Reference identifies a message that the coordinator assigns to a subscriber.

@@ -30,7 +30,7 @@ type Conn struct {
 	user     *auth.Session          // nil without security
 	rights   *rights.Rights         // nil if no ACLs apply
 	meter    *meter                 // nil until there is a quota
-	deferred *deferral              // nil until a QoS 2 message waits for a save
+	deferred *deferral              // nil until a message waits for a save or for admission
 	index    *subscriptionIndex     // nil until there are many subscriptions
 	shares   []*fanout.Subscription // The shared subscriptions.
 	settled  func()                 // It runs once all earlier packets are answered.
@@ -135,7 +135,25 @@ func (c *Conn) waitsForServer() bool {
 }
 
 // pace pauses or resumes reading from the socket.
-func (c *Conn) pace() { c.net.Pause(c.waitsForServer() || bufferLen(c.out.pending) > 4*outputBytesMax) }
+func (c *Conn) pace() { c.net.Pause(c.waitsForServer() || c.outputBacklogged()) }
+
+func (c *Conn) outputBacklogged() bool { return bufferLen(c.out.pending) > 4*outputBytesMax }
+
+// transfers reports whether a client that cannot be heard has made progress since the last sweep: it is in the middle of a large
+// packet, behind which its pings wait, or it takes output while its packets are not read.
+func (c *Conn) transfers() bool {
+	progress := int64(c.net.PartialBytes())
+	if c.outputBacklogged() {
+		progress += c.net.TakenBytes()
+	}
+	if progress == 0 {
+		delete(c.hub.transfers, c.token)
+		return false
+	}
+	before := c.hub.transfers[c.token]
+	c.hub.transfers[c.token] = progress
+	return progress != before
+}
 
 // Run implements fanout.Sink.
 func (c *Conn) Run() {
@@ -192,6 +210,7 @@ func (c *Conn) End(reason packet.Reason) {
 			c.explain(reason, nil)
 		}
 	}
+	c.session.TimedOut = reason == packet.KeepAliveTimeout
 	if reason != packet.Success {
 		l.Metrics.Disconnects[reason].Add(1)
 		l.Logger.Debug("MQTT client disconnected",
@@ -216,7 +235,7 @@ func (c *Conn) sweep() {
 		c.heard = l.Instant()
 		l.Warn("large MQTT packets wait for memory that half-received ones hold; " +
 			"slow senders take turns, and those that stall are disconnected")
-	case serving && c.waitsForServer():
+	case serving && (c.waitsForServer() || c.transfers()):
 		c.heard = l.Instant()
 	case c.session.Timeout(silent) != packet.Success:
 		c.End(c.session.Timeout(silent))

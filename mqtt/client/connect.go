@@ -89,6 +89,7 @@ func (h *handshake) acquire(evicted uint64) {
 			c.End(packet.QuotaExceeded)
 			return
 		}
+		c.hub.renewAllowance(r)
 		h.resume(&r.Session, r.Claims)
 	})
 }

@@ -16,6 +16,8 @@ type deferral struct {
 	conn    *Conn
 	appends []deferredAppend
 	bytes   int
+	// unadmitted has the messages that are a step further back: they wait for the admission of a retained one (admission.go).
+	unadmitted []unadmittedAppend
 }
 
 type deferredAppend struct {
@@ -24,7 +26,15 @@ type deferredAppend struct {
 	ticket session.Ticket
 }
 
-// len returns the number of messages that are held back. q may be nil.
+// deferral returns c.deferred, which it creates if need be.
+func (c *Conn) deferral() *deferral {
+	if c.deferred == nil {
+		c.deferred = &deferral{conn: c}
+	}
+	return c.deferred
+}
+
+// len returns the number of messages that wait for a save. q may be nil.
 func (q *deferral) len() int {
 	if q == nil {
 		return 0
@@ -33,23 +43,33 @@ func (q *deferral) len() int {
 }
 
 func (q *deferral) add(f *topics.Feed, r *model.Record, ticket session.Ticket) {
+	q.appends = append(q.appends, q.hold(f, r, ticket))
+	q.conn.session.RequestSave()
+}
+
+// hold copies a record, and counts it until it is passed to release.
+func (q *deferral) hold(f *topics.Feed, r *model.Record, ticket session.Ticket) deferredAppend {
 	size := partition.RecordSize(r)
-	q.appends = append(q.appends, deferredAppend{f, partition.AppendRecord(make([]byte, 0, size), r), ticket})
 	q.bytes += size
 	q.conn.hub.catalog.StagedBytes += size
-	q.conn.session.RequestSave()
 	if q.bytes > topics.BacklogBytesMax {
 		q.conn.session.Throttle()
 	}
+	return deferredAppend{f, partition.AppendRecord(make([]byte, 0, size), r), ticket}
+}
+
+func (q *deferral) release(d deferredAppend, into *model.Record) {
+	q.bytes -= len(d.record)
+	q.conn.hub.catalog.StagedBytes -= len(d.record)
+	partition.NextRecord(&d.record, into)
 }
 
 // flush appends the first n messages after a successful save, or refuses them after a failed one.
 func (q *deferral) flush(n int, saved bool) {
 	var r model.Record
 	for _, d := range q.appends[:n] {
-		q.bytes -= len(d.record)
-		q.conn.hub.catalog.StagedBytes -= len(d.record)
-		if saved && partition.NextRecord(&d.record, &r) {
+		q.release(d, &r)
+		if saved {
 			d.feed.Appender.Append(&r, topics.Waiter{Publisher: q.conn, Ticket: d.ticket})
 		} else {
 			q.conn.Published(d.ticket, packet.Unspecified)

@@ -150,6 +150,7 @@ func (h *Hub) forget(token uint64) {
 	h.releasing--
 	delete(h.conns, token)
 	delete(h.stalls, token)
+	delete(h.transfers, token)
 	for _, reply := range h.evictors[token] {
 		reply(&call.Response{})
 	}

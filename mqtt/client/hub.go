@@ -32,6 +32,7 @@ type Hub struct {
 	conns         map[uint64]*Conn                  // By token. A closed connection stays until its session is released.
 	evictors      map[uint64][]func(*call.Response) // The replies that wait for a connection's release, by its token.
 	stalls        map[uint64]offline.Stall          // By token, for the persistent clients that have deliveries without a copy.
+	transfers     map[uint64]int64                  // By token, for the clients in a long transfer; see Conn.transfers.
 	releasing     int                               // The number of closed connections in conns.
 	bufferedBytes int                               // The capacity of the output buffers that have not been passed to netio yet.
 	connected     time.Time                         // When the node last had a controller.
@@ -39,6 +40,9 @@ type Hub struct {
 	turnsAway     bool        // The node has no controller, and has given up its clients.
 	reviewDue     atomic.Bool // A call of review has been posted.
 	statistics    statistics
+	allowance     allowance
+
+	allOutputBytesMax int64
 
 	// Scratch space.
 	placer     rights.Placer
@@ -55,7 +59,9 @@ func NewHub(
 	h := &Hub{
 		loop: loop, catalog: catalog, router: router, calls: calls, connected: loop.Now,
 		conns: map[uint64]*Conn{}, evictors: map[uint64][]func(*call.Response){}, stalls: map[uint64]offline.Stall{},
-		placer: rights.Placer{Node: loop.Node, Catalog: catalog},
+		placer: rights.Placer{Node: loop.Node, Catalog: catalog}, transfers: map[uint64]int64{},
+
+		allOutputBytesMax: int64(loop.Fit(allOutputBytesMax, 8)),
 	}
 	h.statistics.sample = sample
 	return h

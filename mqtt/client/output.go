@@ -10,7 +10,7 @@ const (
 	// packets are no longer read either.
 	outputBytesMax = 256 << 10
 	// allOutputBytesMax is the unsent output of all connections at which deliveries only continue for connections whose
-	// own unsent output stays within smallBytes.
+	// own unsent output stays within smallBytes. It is lower if memory is short.
 	allOutputBytesMax = 256 << 20
 	smallBytes        = 1 << 10
 )
@@ -52,7 +52,7 @@ func (c *Conn) hasRoom(n int) bool {
 	}
 	unsent := bufferLen(c.out.pending) + bufferLen(c.out.withheld) + int(c.net.OutboundBytes())
 	all := int64(c.hub.bufferedBytes*c.hub.loop.Loops) + c.net.ServerOutboundBytes()
-	return unsent < outputBytesMax && (all < allOutputBytesMax || unsent+n <= smallBytes)
+	return unsent < outputBytesMax && (all < c.hub.allOutputBytesMax || unsent+n <= smallBytes)
 }
 
 func (c *Conn) discardOutput() {

@@ -63,21 +63,28 @@ func (c *Conn) publish(p *packet.Publish) {
 	if p.QoS == 2 {
 		o.Serial = c.session.Receive(h.loop.Millis(), p, ticket, stored.PartitionTag(f.ID))
 	}
-	if durable || c.noLocal {
+	if durable || c.noLocal || p.Retain { // A late will needs to know whether the retained message is its own session's.
 		o.Publisher = c.reader.Number
 	}
 	h.origin = o.Append(h.origin[:0])
 	record.ProtocolData = h.origin
-	if durable && c.deferred == nil {
-		c.deferred = &deferral{conn: c}
-	}
-	if durable || c.deferred.len() > 0 {
-		c.deferred.add(f, &record, ticket)
+	// Without an acknowledgement, nobody is told that a message is retained.
+	if asks := p.Retain && p.QoS > 0 && len(p.Payload) > 0 && f.IsOpen && !h.allows(record.Key); asks || c.deferred.admitting() {
+		c.deferral().awaitAdmission(f, &record, ticket, durable, asks)
 	} else {
-		f.Appender.Append(&record, topics.Waiter{Publisher: c, Ticket: ticket})
+		c.append(f, &record, ticket, durable)
 	}
-	if f.Appender.Backlogged() {
+	if f.Appender.Backlogged() || h.catalog.StagedBytes > h.catalog.StagedBytesHigh {
 		c.session.Throttle()
+	}
+}
+
+// append passes a record to its partition. If it is durable, it first waits for the save of its receipt.
+func (c *Conn) append(f *topics.Feed, r *model.Record, ticket session.Ticket, durable bool) {
+	if durable || c.deferred.len() > 0 {
+		c.deferral().add(f, r, ticket)
+	} else {
+		f.Appender.Append(r, topics.Waiter{Publisher: c, Ticket: ticket})
 	}
 }
 

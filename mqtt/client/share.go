@@ -28,7 +28,7 @@ func (c *Conn) mayShare(s *fanout.Subscription) bool {
 // shareRequest returns a request to a subscription's group. Unless op is call.OpTake, it carries the finished deliveries.
 func (c *Conn) shareRequest(op call.Op, s *fanout.Subscription) *call.Request {
 	q := c.request(op)
-	q.Filter, q.Window = s.Filter, min(int(c.session.Window), fanout.QueueMax/2)
+	q.Filter, q.Window = s.Filter, c.session.ShareWindow()
 	if op != call.OpTake {
 		q.Positions, s.Share.Settled = s.Share.Settled, nil
 		q.Missed, s.Share.Missed = s.Share.Missed, nil

@@ -150,7 +150,8 @@ func (c *Conn) subscribe(p *packet.Subscribe) {
 				reasons[i] = packet.QuotaExceeded
 			}
 			if r.Status == call.Full {
-				h.loop.Warn("MQTT subscription refused: there are too many shared groups", "client_id", c.clientID, "limit", call.GroupsMax)
+				h.loop.Warn("MQTT subscription refused: there are too many shared groups, or sessions have no memory left",
+					"client_id", c.clientID, "limit", call.GroupsMax)
 			}
 			all.Done()
 		})

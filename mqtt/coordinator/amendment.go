@@ -25,6 +25,16 @@ func amendmentKey(id string, number int) string {
 	return string(binary.BigEndian.AppendUint64([]byte(stored.AmendmentKey), uint64(number))) + id
 }
 
+// setAmendments replaces a session's amendments, and counts them against the budget of the sessions.
+func (co *coordinator) setAmendments(id string, a amendments) {
+	co.table.Beside += int64(a.bytes - co.amendments[id].bytes)
+	if a.keys == 0 {
+		delete(co.amendments, id)
+	} else {
+		co.amendments[id] = a
+	}
+}
+
 // amend serves call.OpAmend.
 func (co *coordinator) amend(id string, update session.Record, done func(call.Status)) {
 	d := co.table.Check(id, update.Token)
@@ -33,12 +43,12 @@ func (co *coordinator) amend(id string, update session.Record, done func(call.St
 		return
 	}
 	a := co.amendments[id]
-	if a.bytes+len(update.Body) > len(d.Record.Body) || co.table.Bytes() > tableBytesMax {
+	if a.bytes+len(update.Body) > len(d.Record.Body) || co.table.Used() > co.table.BytesMax {
 		update.Body = stored.ApplyAmendments(d.Record.Body, append(a.pending, update.Body))
-		co.apply(id, co.table.Save(id, update), done)
+		co.save(id, update, done)
 		return
 	}
-	co.amendments[id] = amendments{append(a.pending, update.Body), a.bytes + len(update.Body), a.keys + 1}
+	co.setAmendments(id, amendments{append(a.pending, update.Body), a.bytes + len(update.Body), a.keys + 1})
 	co.Write(amendmentKey(id, a.keys), update.Body, done)
 }
 
@@ -57,7 +67,7 @@ func (co *coordinator) mergeAmendments(id string) {
 		s, _ := co.table.Get(id)
 		s.Body = co.amended(id, s.Body)
 		co.table.Put(id, s.Encode())
-		co.amendments[id] = amendments{bytes: a.bytes, keys: a.keys}
+		co.setAmendments(id, amendments{bytes: a.bytes, keys: a.keys})
 	}
 }
 
@@ -66,7 +76,7 @@ func (co *coordinator) dropAmendments(id string) {
 	for number := co.amendments[id].keys - 1; number >= 0; number-- {
 		co.Write(amendmentKey(id, number), nil, nil)
 	}
-	delete(co.amendments, id)
+	co.setAmendments(id, amendments{})
 }
 
 // loadAmendment applies an amendment's record from the log. key is the part after stored.AmendmentKey.
@@ -75,9 +85,9 @@ func (co *coordinator) loadAmendment(key string, value []byte) {
 	number, id := int(r.Uint64()), string(r.Rest())
 	switch a := co.amendments[id]; {
 	case value != nil:
-		co.amendments[id] = amendments{append(a.pending, slices.Clone(value)), a.bytes + len(value), max(a.keys, number+1)}
+		co.setAmendments(id, amendments{append(a.pending, slices.Clone(value)), a.bytes + len(value), max(a.keys, number+1)})
 	case number == 0: // dropAmendments deletes this one last.
-		delete(co.amendments, id)
+		co.setAmendments(id, amendments{})
 	}
 }
 
@@ -85,6 +95,6 @@ func (co *coordinator) loadAmendment(key string, value []byte) {
 func (co *coordinator) loadSession(id string, value []byte) {
 	co.table.Put(id, value)
 	if keys := co.amendments[id].keys; keys > 0 {
-		co.amendments[id] = amendments{keys: keys}
+		co.setAmendments(id, amendments{keys: keys})
 	}
 }

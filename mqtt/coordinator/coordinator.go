@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+	"time"
 
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/mqtt/call"
 	"millrace/mqtt/eventloop"
 	"millrace/mqtt/mapping"
+	"millrace/mqtt/metrics"
 	"millrace/mqtt/offline"
 	"millrace/mqtt/retained"
 	"millrace/mqtt/session"
@@ -17,11 +19,8 @@ import (
 	"millrace/mqtt/topics"
 )
 
-const (
-	// TableBuckets is the number of buckets in the session table.
-	TableBuckets  = 1 << 15
-	tableBytesMax = 1 << 30
-)
+// TableBuckets is the number of buckets in the session table.
+const TableBuckets = 1 << 15
 
 // statuses maps the registry's answers to those of the protocol between nodes.
 var statuses = [...]call.Status{
@@ -65,9 +64,15 @@ func newCoordinator(r *Role, epoch int32) *coordinator {
 		amendments: map[string]amendments{}, groups: map[string]*Group{}, joined: map[string][]*member{},
 		wills: wills{appenders: map[*topics.Feed]*topics.Appender{}, producerID: -1},
 	}
+	var outline stored.Outline
 	co.table = session.Registry{
-		Table: session.NewTable(TableBuckets), SessionsMax: l.Config.SessionsMax, BytesMax: tableBytesMax,
+		Table: session.NewTable(TableBuckets), SessionsMax: l.Config.SessionsMax, BytesMax: l.Config.SessionsBytesMax,
 		Clustered: l.Node.Clustered(), Alive: r.catalog.Alive,
+		FenceSeconds: uint32((l.Node.Config.Cluster.SessionTimeout + call.Timeout) / time.Second),
+		FilterBytes: func(body []byte) int {
+			outline.Parse(body)
+			return outline.FilterBytes()
+		},
 	}
 	co.retained = retained.New(l, r.catalog, r.router, co)
 	co.office = newOffice(co)
@@ -107,6 +112,10 @@ func (co *coordinator) load() {
 				co.dropAmendments(id)
 			}
 		}
+		co.table.Loaded()
+		if co.table.Crowded() {
+			co.warnOfSessions("stored MQTT sessions leave no memory for new ones")
+		}
 		co.report()
 		co.loop.Logger.Info("coordinating MQTT sessions", "sessions", co.table.Len(), "shared_groups", len(co.groups))
 	})
@@ -129,6 +138,9 @@ func (co *coordinator) close() {
 	m.Groups.Store(0)
 	m.Retained.Store(0)
 	m.QueuedBytes.Store(0)
+	for _, b := range [...]*metrics.Budget{&m.Budgets.Retained, &m.Budgets.Keys, &m.Budgets.Sessions, &m.Budgets.Queues} {
+		b.Used.Store(0)
+	}
 }
 
 func (co *coordinator) report() {
@@ -136,6 +148,19 @@ func (co *coordinator) report() {
 	m.Sessions.Store(int64(co.table.Len()))
 	m.Offline.Store(int64(co.table.Offline()))
 	m.Groups.Store(int64(len(co.groups)))
+	m.Budgets.Sessions.Used.Store(co.table.Used())
+}
+
+// refuseForMemory counts and logs a request that the budget of the sessions has no room for.
+func (co *coordinator) refuseForMemory(id string) {
+	clientID, user := call.SplitSessionKey(id)
+	co.loop.Metrics.Budgets.Sessions.Refusals.Add(1)
+	co.warnOfSessions("MQTT sessions and subscriptions refused", "client_id", clientID, "user", user)
+}
+
+func (co *coordinator) warnOfSessions(what string, attributes ...any) {
+	co.loop.Warn(what+": raise millrace.mqtt.sessions.bytes.max or lower millrace.mqtt.session.expiry.max",
+		append(attributes, "sessions", co.table.Len(), "bytes", co.table.Used(), "limit", co.table.BytesMax)...)
 }
 
 // Write appends a record to mqtt.sessions. done, which may be nil, gets call.OK or call.Retry.
@@ -159,7 +184,7 @@ func (co *coordinator) append(key, value []byte, done func(committed bool, offse
 }
 
 // Backlogged reports whether so many writes are uncommitted that requests and optional writes have to wait.
-func (co *coordinator) Backlogged() bool { return co.log.Bytes() > topics.StagedBytesMax/4 }
+func (co *coordinator) Backlogged() bool { return co.log.Bytes() > co.catalog.StagedBytesHigh }
 
 // store replaces a session, or deletes it if it has ended. done, which may be nil, may run before store returns.
 func (co *coordinator) store(id string, s session.Record, done func(call.Status)) {
@@ -200,12 +225,14 @@ func (co *coordinator) apply(id string, d session.Decision, done func(call.Statu
 func (co *coordinator) serve(q *call.Request, reply func(*call.Response)) {
 	id, done := q.ClientID, func(s call.Status) { reply(&call.Response{Status: s}) }
 	switch {
+	case q.Op == call.OpAdmit:
+		reply(co.retained.Admit(q))
 	case co.Backlogged() || !co.willsReady():
 		done(call.Retry)
 	case q.Op == call.OpAcquire:
 		co.acquire(q, reply)
 	case q.Op == call.OpSave && len(q.Positions) > 0:
-		co.apply(id, co.table.Save(id, q.Session), func(s call.Status) {
+		co.save(id, q.Session, func(s call.Status) {
 			if s == call.OK {
 				co.loop.Later(func() { co.keepStalled(q, reply) })
 			} else {
@@ -213,7 +240,7 @@ func (co *coordinator) serve(q *call.Request, reply func(*call.Response)) {
 			}
 		})
 	case q.Op == call.OpSave:
-		co.apply(id, co.table.Save(id, q.Session), done)
+		co.save(id, q.Session, done)
 	case q.Op == call.OpAmend:
 		co.amend(id, q.Session, done)
 	case q.Op == call.OpRelease:
@@ -229,6 +256,17 @@ func (co *coordinator) serve(q *call.Request, reply func(*call.Response)) {
 			co.serveGroup(q, &d.Record, reply)
 		}
 	}
+}
+
+func (co *coordinator) save(id string, update session.Record, done func(call.Status)) {
+	if co.table.Used() > co.table.BytesMax { // The registry then compares the subscriptions with those that it has.
+		co.mergeAmendments(id)
+	}
+	d := co.table.Save(id, update)
+	if d.Status == session.Full {
+		co.refuseForMemory(id)
+	}
+	co.apply(id, d, done)
 }
 
 func (co *coordinator) acquire(q *call.Request, reply func(*call.Response)) {
@@ -250,11 +288,15 @@ func (co *coordinator) acquire(q *call.Request, reply func(*call.Response)) {
 	case session.Held:
 		r.Session = d.Record
 	case session.Full:
-		co.loop.Warn("MQTT sessions refused: raise millrace.mqtt.sessions.max or lower millrace.mqtt.session.expiry.max",
-			"sessions", co.table.Len(), "bytes", co.table.Bytes())
+		if co.table.Len() < co.table.SessionsMax {
+			co.refuseForMemory(id)
+		} else {
+			co.loop.Warn("MQTT sessions refused: raise millrace.mqtt.sessions.max or lower millrace.mqtt.session.expiry.max",
+				"sessions", co.table.Len(), "bytes", co.table.Bytes())
+		}
 	}
 	co.apply(id, d, func(s call.Status) {
-		r.Status, r.Claims = s, co.claims
+		r.Status, r.Claims, r.Allowance = s, co.claims, co.retained.Allowance()
 		reply(r)
 	})
 }
@@ -290,13 +332,14 @@ func (co *coordinator) tick() {
 		co.brokers = brokers
 		co.table.NodesChanged()
 	}
-	hasRoom := func() bool { return catalog.StagedBytes < topics.StagedBytesMax/4 }
+	hasRoom := func() bool { return catalog.StagedBytes < 2*catalog.StagedBytesHigh && co.wills.checking < checkingMax }
 	co.table.Tend(l.Millis(), hasRoom, func(id string, d session.Decision) {
 		d.Record.Body = co.amended(id, d.Record.Body)
 		co.apply(id, d, nil)
 	})
 	co.retained.Tick()
 	l.Metrics.QueuedBytes.Store(co.office.Bytes())
+	l.Metrics.Budgets.Queues.Used.Store(co.office.Memory())
 	if co.retained.Loaded() {
 		co.office.Tick(l.Millis(), l.Every(eventloop.CheckpointTicks))
 	}

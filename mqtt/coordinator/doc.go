@@ -3,7 +3,7 @@
 // hands out offsets rather than messages, and a new leader rebuilds its state from the logs.
 //
 // The decisions are made by pure packages, and this package connects them to the logs:
-//   - session.Registry decides on sessions and wills (coordinator.go, amendment.go, will.go).
+//   - session.Registry decides on sessions and wills (coordinator.go, amendment.go, will.go, latewill.go).
 //   - offline.Office queues and copies messages (queue.go, rescue.go).
 //   - share.Group leases the messages of shared subscriptions (group.go).
 //

@@ -7,6 +7,7 @@ import (
 	"millrace/mqtt/call"
 	"millrace/mqtt/eventloop"
 	"millrace/mqtt/fanout"
+	"millrace/mqtt/filter"
 	"millrace/mqtt/offline"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
@@ -18,6 +19,15 @@ import (
 // pollDuration is how long a member's long poll waits for messages.
 const pollDuration = call.Timeout / 2
 
+const (
+	// These are the memory of a group and of a member, without the filter and the session key.
+	groupBytes, memberBytes = 700, 280
+	// scarceQueueMax is how many messages a group queues while the offline queue has no memory left. The rest waits in the log.
+	scarceQueueMax = 8
+	// savedMembersRate is about how many members a group writes in a second, since each save has them all.
+	savedMembersRate = 1000
+)
+
 // Group runs the rules of one shared subscription: it reads the logs for a share.Group, answers the members' calls and
 // stores the group. It lasts as long as any member's session.
 type Group struct {
@@ -27,6 +37,7 @@ type Group struct {
 	rules       *share.Group[poll]
 	starting    []func() // The requests that wait for the group's first positions, or nil once it has started.
 
+	queueBytes    int64 // What its queue counts in offline.Office.Memory.
 	savedAt       time.Time
 	savedProgress int64
 }
@@ -52,6 +63,7 @@ func (co *coordinator) newGroup(text string) *Group {
 	g := &Group{coordinator: co, filter: text, rules: share.NewGroup[poll](co.log.Feed.ID), savedAt: co.loop.Now}
 	g.reader.Init(co.role.router, g)
 	co.groups[text] = g
+	co.table.Beside += g.cost()
 	co.report()
 	return g
 }
@@ -93,6 +105,9 @@ func (co *coordinator) serveGroup(q *call.Request, s *session.Record, reply func
 		done(call.OK)
 	case g == nil && len(co.groups) >= call.GroupsMax:
 		done(call.Full)
+	case m == nil && co.table.Used() > co.table.BytesMax:
+		co.refuseForMemory(q.ClientID)
+		done(call.Full)
 	case g == nil || g.starting != nil:
 		if g == nil {
 			g = co.newGroup(q.Filter)
@@ -104,7 +119,7 @@ func (co *coordinator) serveGroup(q *call.Request, s *session.Record, reply func
 			m = g.rules.Join(q.ClientID, s.Number)
 			g.list(m)
 		}
-		m.Connect(s.Token, q.Window)
+		g.rules.Connect(m, s.Token, q.Window)
 		g.reader.Wake()
 		if !q.Wait {
 			g.save(done)
@@ -123,6 +138,14 @@ func (g *Group) Filter() string { return g.filter }
 
 // Attended reports whether any member is connected.
 func (g *Group) Attended() bool { return g.rules.Attended() }
+
+func (g *Group) cost() int64 { return int64(groupBytes + 4*filter.Cost(g.filter)) }
+
+// account brings the memory of the group's queue up to date in the budget of the offline queue.
+func (g *Group) account(queueBytes int64) {
+	g.coordinator.office.Charge(queueBytes - g.queueBytes)
+	g.queueBytes = queueBytes
+}
 
 // key returns the group's key in mqtt.sessions, under which it also holds its copies.
 func (g *Group) key() string { return stored.InternalKey + g.filter }
@@ -150,10 +173,12 @@ func (g *Group) start(ends []stored.Position) {
 // list adds a new member to coordinator.joined.
 func (g *Group) list(m *member) {
 	m.Data.group = g
+	g.coordinator.table.Beside += int64(memberBytes + len(m.ID))
 	g.coordinator.joined[m.ID] = append(g.coordinator.joined[m.ID], m)
 }
 
 func (g *Group) unlist(m *member) {
+	g.coordinator.table.Beside -= int64(memberBytes + len(m.ID))
 	joined := g.coordinator.joined
 	joined[m.ID] = slices.DeleteFunc(joined[m.ID], func(other *member) bool { return other == m })
 	if len(joined[m.ID]) == 0 {
@@ -200,6 +225,8 @@ func (g *Group) dissolve() {
 	co := g.coordinator
 	g.stop()
 	delete(co.groups, g.filter)
+	co.table.Beside -= g.cost()
+	g.account(0)
 	co.Write(g.key(), nil, nil)
 	co.office.Settle(g.key(), nil)
 	co.report()
@@ -207,6 +234,9 @@ func (g *Group) dissolve() {
 
 // Full implements fanout.Sink.
 func (g *Group) Full() bool {
+	if g.coordinator.office.OutOfMemory() {
+		return g.rules.Full(scarceQueueMax, 0)
+	}
 	return g.rules.Full(fanout.QueueMax, g.coordinator.loop.Config.QueueMessagesMax)
 }
 
@@ -214,6 +244,7 @@ func (g *Group) Full() bool {
 func (g *Group) Accept(m *topics.Message, qos, flags byte) {
 	if qos > 0 || g.rules.Attended() && !g.coordinator.role.router.SkipsStale(m, qos) {
 		g.rules.Accept(stored.Delivery{Shard: m.Feed.ID, Offset: m.Offset, QoS: qos, Flags: flags})
+		g.account(g.rules.QueueBytes())
 		g.reader.Wake()
 	}
 }
@@ -235,7 +266,10 @@ func (g *Group) Backlog() (queued, inflight int) { return len(g.rules.Queue()), 
 // Run implements fanout.Sink.
 func (g *Group) Run() {
 	g.rules.Lease()
-	for _, m := range g.rules.Members() {
+	if g.coordinator.groups[g.filter] == g {
+		g.account(g.rules.QueueBytes())
+	}
+	for _, m := range g.rules.Connected() {
 		if m.Data.reply == nil {
 			continue
 		}
@@ -256,19 +290,20 @@ func (g *Group) Run() {
 
 func (g *Group) sweep() {
 	l := g.coordinator.loop
-	for _, m := range g.rules.Members() {
+	for _, m := range g.rules.Connected() {
 		if l.Now.Sub(m.Data.since) > pollDuration {
 			m.Data.end(call.OK)
 		}
 	}
 	if l.Every(eventloop.CheckpointTicks) {
 		g.rules.RetryCopies()
+		g.rules.Trim()
 	}
 	if g.rules.WantsCopies() {
 		g.reader.Wake()
 	}
-	age := l.Now.Sub(g.savedAt)
-	due := g.rules.Changed() && age >= session.SaveInterval || age >= session.IdleInterval && g.reader.Progress() != g.savedProgress
+	age, interval := l.Now.Sub(g.savedAt), session.SaveInterval*time.Duration(1+len(g.rules.Members())/savedMembersRate)
+	due := g.rules.Changed() && age >= interval || age >= session.IdleInterval && g.reader.Progress() != g.savedProgress
 	if due && !g.coordinator.Backlogged() {
 		g.save(nil)
 	}

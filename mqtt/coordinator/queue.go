@@ -16,8 +16,9 @@ import (
 type queueHost struct{ co *coordinator }
 
 func newOffice(co *coordinator) *offline.Office {
+	c := &co.loop.Config
 	return offline.NewOffice(offline.Options{
-		Limits:     offline.Limits{MessagesMax: co.loop.Config.QueueMessagesMax, BytesMax: co.loop.Config.QueueBytesMax},
+		Limits:     offline.Limits{MessagesMax: c.QueueMessagesMax, BytesMax: c.QueueBytesMax, MemoryMax: c.MailboxesBytesMax},
 		Table:      &co.table,
 		Home:       co.log.Feed.ID,
 		Logs:       queueHost{co},
@@ -76,8 +77,13 @@ func (h queueHost) Abandoned(id string, count int, bytes int64) {
 	h.co.loop.ReportAbandoned(clientID, count, bytes)
 }
 
-func (h queueHost) Crowded() {
-	h.co.loop.Warn("too many offline MQTT sessions to keep their messages beyond retention: lower millrace.mqtt.session.expiry.max")
+func (h queueHost) Crowded(id string) {
+	l := h.co.loop
+	clientID, _ := call.SplitSessionKey(id)
+	l.Metrics.Budgets.Queues.Refusals.Add(1)
+	l.Warn("too many offline MQTT sessions to keep their messages beyond retention: "+
+		"raise millrace.mqtt.queue.index.bytes.max or lower millrace.mqtt.session.expiry.max",
+		"client_id", clientID, "limit", l.Config.MailboxesBytesMax)
 }
 
 // offlineReaders is the value of fanout.Router.OfflineReaders.
@@ -109,6 +115,8 @@ func (r *mailboxReader) Locate(id model.ShardID) bool {
 }
 
 func (r *mailboxReader) CaughtUp() bool { return r.reader.CaughtUp() }
+
+func (r *mailboxReader) CursorBytes() int { return r.reader.CursorBytes() }
 
 func (r *mailboxReader) Snapshot() *stored.State { return r.reader.Snapshot(r.reader.Subscriptions()) }
 

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"context"
 
 	"millrace/engine/model"
@@ -17,6 +18,7 @@ type wills struct {
 	appenders  map[*topics.Feed]*topics.Appender
 	producerID int64 // The ID for new appenders, or -1 on a single broker.
 	renewing   bool
+	checking   int // The number of late wills that are being compared with the retained message of their name.
 }
 
 // prepareWills gets a producer ID for the wills and then runs done, possibly at once.
@@ -92,14 +94,40 @@ func (co *coordinator) publishWill(id string, s session.Record, done func(call.S
 			done(call.Retry)
 		}
 	}
-	var record model.Record
 	will := co.table.TakeWill(id, &s)
-	f, reason := co.role.placer.PlaceWill(will, s.Number>>1, &record)
+	clientID, user := call.SplitSessionKey(id)
+	var record model.Record
+	place := func() *topics.Feed {
+		f, reason := co.role.placer.PlaceWill(will, s.Number>>1, &record)
+		if f == nil {
+			co.loop.Warn("MQTT will dropped", "client_id", clientID, "user", user, "reason", metrics.ReasonName(reason))
+			finish(false, -1)
+		}
+		return f
+	}
+	f := place()
 	if f == nil {
-		clientID, user := call.SplitSessionKey(id)
-		co.loop.Warn("MQTT will dropped", "client_id", clientID, "user", user, "reason", metrics.ReasonName(reason))
-		finish(false, -1)
 		return
 	}
-	co.wills.appender(f).Append(&record, topics.Waiter{Done: finish})
+	if !co.isLate(&s, f, &record) {
+		co.wills.appender(f).Append(&record, topics.Waiter{Done: finish})
+		return
+	}
+	will = bytes.Clone(will)
+	co.checkLateWill(&s, f, bytes.Clone(record.Key), func(superseded bool) {
+		if superseded {
+			co.loop.Logger.Debug("MQTT will dropped, because its name has a newer retained message", "client_id", clientID, "user", user)
+		}
+		if superseded || co.closed {
+			finish(false, -1)
+			return
+		}
+		co.catalog.WhenReady(new(false), func() { // The topics may have changed meanwhile.
+			if co.closed {
+				finish(false, -1)
+			} else if f := place(); f != nil {
+				co.wills.appender(f).Append(&record, topics.Waiter{Done: finish})
+			}
+		})
+	})
 }

@@ -43,6 +43,14 @@ func (h *Host) Warn(message string, attributes ...any) {
 	}
 }
 
+// Fit returns a limit on buffers or caches, in bytes: most, or a share of the broker's memory limit if that is less.
+func (h *Host) Fit(most, share int) int {
+	if limit := h.Node.Config.Memory.Limit; limit > 0 {
+		return int(min(int64(most), limit/int64(share)))
+	}
+	return most
+}
+
 // Enabled reports whether the cluster's feature level allows MQTT's records. If not, it logs how to raise the level.
 func (h *Host) Enabled() bool {
 	err := h.Node.Image().Require(cluster.LevelMQTT, "MQTT")

@@ -211,6 +211,9 @@ func (r *Reader) Behind(yield func(*topics.Feed, int64) bool) {
 	}
 }
 
+// CursorBytes returns the memory of the reader's positions in the feeds in which it is not at the tail.
+func (r *Reader) CursorBytes() int { return 32*len(r.cursors) + 8*cap(r.cursors) }
+
 // Lag returns the number of records that the reader has yet to examine.
 func (r *Reader) Lag() (records int64) {
 	for i := 0; r.behind > 0 && i < len(r.cursors); i++ {

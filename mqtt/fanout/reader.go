@@ -141,6 +141,9 @@ func (r *Reader) count(s *Subscription, n int) {
 	x := r.router
 	if strings.HasPrefix(s.Filter, mapping.KafkaPrefix) {
 		x.kafkaCount += n
+		if r.offline {
+			x.viaKafka[r] = struct{}{} // An offline reader keeps its subscriptions until Close.
+		}
 	}
 	if !r.offline {
 		x.onlineCount += int64(n)
@@ -157,6 +160,7 @@ func (r *Reader) Close() {
 	}
 	r.setFeeds(nil, nil)
 	delete(r.router.readers, r)
+	delete(r.router.viaKafka, r)
 	if r.router.Index == r {
 		r.router.Index = nil
 	}

@@ -35,12 +35,14 @@ type Router struct {
 	guarded bool // There is an authorizer.
 
 	readers         map[*Reader]struct{} // All attached readers except the offline ones.
+	viaKafka        map[*Reader]struct{} // The offline readers that have a $kafka/ subscription.
 	online, offline filter.Tree[*Subscription]
 	onlineCount     int64             // The subscriptions of readers that are not offline, including shared ones.
 	offlineCount    int               // The entries of the offline tree.
 	kafkaCount      int               // The subscriptions whose filter begins with $kafka/.
 	retainedSerial  uint64            // Counts the subscriptions that were owed retained messages.
 	routings        map[*Reader]int64 // During a change of the topics, the old routing of each reader that is behind.
+	openDiffers     bool              // That change affects the open topics.
 
 	turnPages int                 // The pages scanned in this turn.
 	postponed fifo.Queue[*Reader] // The readers that continue scanning in a later turn.
@@ -59,7 +61,10 @@ type Router struct {
 
 // NewRouter returns the router of a loop.
 func NewRouter(loop *eventloop.Loop, catalog *topics.Catalog) *Router {
-	return &Router{loop: loop, catalog: catalog, guarded: loop.Node.Config.Access.Authorizer, readers: map[*Reader]struct{}{}}
+	return &Router{
+		loop: loop, catalog: catalog, guarded: loop.Node.Config.Access.Authorizer,
+		readers: map[*Reader]struct{}{}, viaKafka: map[*Reader]struct{}{},
+	}
 }
 
 // Readers yields the attached readers, except those of offline sessions.
@@ -79,6 +84,22 @@ func (x *Router) allReaders(yield func(*Reader) bool) {
 	}
 	if x.OfflineReaders != nil {
 		x.OfflineReaders(yield)
+	}
+}
+
+// affectedReaders yields the readers that the current change of the topics may concern. Most offline readers only follow the
+// open topics, and creating another topic must not cost time for each of them.
+func (x *Router) affectedReaders(yield func(*Reader) bool) {
+	if x.openDiffers {
+		x.allReaders(yield)
+		return
+	}
+	for _, set := range [...]map[*Reader]struct{}{x.readers, x.viaKafka} {
+		for r := range set {
+			if !yield(r) {
+				return
+			}
+		}
 	}
 }
 
@@ -108,9 +129,9 @@ func (x *Router) Truncate(f *topics.Feed, end int64) {
 }
 
 // BeforeTopicsChange must be called as topics.Observer describes, and be followed by AfterTopicsChange.
-func (x *Router) BeforeTopicsChange() {
-	x.routings = map[*Reader]int64{}
-	for r := range x.allReaders {
+func (x *Router) BeforeTopicsChange(old *cluster.Image) {
+	x.routings, x.openDiffers = map[*Reader]int64{}, x.catalog.OpenDiffers(old)
+	for r := range x.affectedReaders {
 		if r.behind > 0 {
 			x.routings[r] = r.routing()
 		}
@@ -123,7 +144,7 @@ func (x *Router) AfterTopicsChange(old *cluster.Image) {
 	if x.loop.Node.Clustered() {
 		since -= topics.ClaimSlack.Milliseconds()
 	}
-	for r := range x.allReaders {
+	for r := range x.affectedReaders {
 		r.attach(func(f *topics.Feed) stored.Position {
 			if _, existed := old.Partition(f.ID); existed != nil {
 				return f.At(-since)

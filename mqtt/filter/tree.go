@@ -10,6 +10,17 @@ type Tree[T comparable] struct {
 	exact map[string][]T
 	root  node[T]
 	edges map[edge[T]]*node[T] // All nodes share one map, because most have a single child.
+	// places has the index of each value that is far down the list of its filter. Without it, removing a fleet that subscribes
+	// to one filter would take quadratic time.
+	places map[filtered[T]]int
+}
+
+// searchedMax is how many values of a filter are found by a linear search.
+const searchedMax = 256
+
+type filtered[T comparable] struct {
+	filter string
+	value  T
 }
 
 type edge[T comparable] struct {
@@ -26,10 +37,10 @@ type node[T comparable] struct {
 // Add adds a value under a filter.
 func (t *Tree[T]) Add(filter string, value T) {
 	if t.exact == nil {
-		t.exact, t.edges = map[string][]T{}, map[edge[T]]*node[T]{}
+		t.exact, t.edges, t.places = map[string][]T{}, map[edge[T]]*node[T]{}, map[filtered[T]]int{}
 	}
 	if !Wild(filter) {
-		t.exact[filter] = append(t.exact[filter], value)
+		t.exact[filter] = t.with(t.exact[filter], filter, value)
 		return
 	}
 	n := &t.root
@@ -42,13 +53,13 @@ func (t *Tree[T]) Add(filter string, value T) {
 		n = child
 		n.filters++
 	}
-	n.values = append(n.values, value)
+	n.values = t.with(n.values, filter, value)
 }
 
 // Remove undoes an Add.
 func (t *Tree[T]) Remove(filter string, value T) {
 	if !Wild(filter) {
-		t.exact[filter] = without(t.exact[filter], value)
+		t.exact[filter] = t.without(t.exact[filter], filter, value)
 		if len(t.exact[filter]) == 0 {
 			delete(t.exact, filter)
 		}
@@ -63,12 +74,28 @@ func (t *Tree[T]) Remove(filter string, value T) {
 		}
 		n = child
 	}
-	n.values = without(n.values, value)
+	n.values = t.without(n.values, filter, value)
 }
 
-func without[T comparable](values []T, value T) []T {
+func (t *Tree[T]) with(values []T, filter string, value T) []T {
+	if len(values) >= searchedMax {
+		t.places[filtered[T]{filter, value}] = len(values)
+	}
+	return append(values, value)
+}
+
+func (t *Tree[T]) without(values []T, filter string, value T) []T {
 	last := len(values) - 1
-	values[slices.Index(values, value)] = values[last]
+	i, far := t.places[filtered[T]{filter, value}]
+	if !far {
+		i = slices.Index(values, value)
+	}
+	delete(t.places, filtered[T]{filter, value})
+	delete(t.places, filtered[T]{filter, values[last]})
+	if i >= searchedMax && i < last {
+		t.places[filtered[T]{filter, values[last]}] = i
+	}
+	values[i] = values[last]
 	return slices.Delete(values, last, last+1)
 }
 

@@ -1,6 +1,7 @@
 package filter
 
 import (
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -31,5 +32,22 @@ func TestTreeAndMatchAgree(t *testing.T) {
 	}
 	if len(tree.exact)+len(tree.edges) > 0 || tree.root.plus != nil || tree.root.hash != nil {
 		t.Errorf("left over: %+v", tree)
+	}
+}
+
+func TestManyValuesOfOneFilterAreRemovedWithoutASearch(t *testing.T) {
+	for _, filter := range []string{"a", "a/#"} {
+		var tree Tree[int]
+		left := rand.New(rand.NewPCG(1, 1)).Perm(3 * searchedMax)
+		for value := range left {
+			tree.Add(filter, value)
+		}
+		for ; len(left) > 0; left = left[1:] {
+			got := slices.Sorted(slices.Values(tree.AppendMatches(nil, []byte("a"))))
+			if !slices.Equal(got, slices.Sorted(slices.Values(left))) || len(tree.places) != max(len(left)-searchedMax, 0) {
+				t.Fatalf("%s has %d values and %d places, want %d values", filter, len(got), len(tree.places), len(left))
+			}
+			tree.Remove(filter, left[0])
+		}
 	}
 }

@@ -30,6 +30,17 @@ type Counters struct {
 	Throttled                                       [cluster.ConnectionCreationRate]atomic.Int64 // by quota
 	Disconnects                                     [256]atomic.Int64                            // by reason code
 	Totals                                          [len(sys.Totals{})]atomic.Int64              // The counts that only $SYS reports.
+
+	Budgets Budgets
+}
+
+// Budgets are the live figures of the memory budgets. Only the coordinator uses memory from them.
+type Budgets struct{ Retained, Keys, Sessions, Queues Budget }
+
+// Budget has the figures of one memory budget.
+type Budget struct {
+	Used     atomic.Int64 // in bytes
+	Refusals atomic.Int64 // The messages or sessions for which there was no room.
 }
 
 // OfflineBacklog sums up the backlog of the offline sessions.

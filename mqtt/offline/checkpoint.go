@@ -65,7 +65,7 @@ func (o *Office) Flush(now int64, mayAdopt bool, done func(committed bool, offse
 		done(true, -1)
 		return
 	}
-	adopted := mayAdopt && o.adoptAll()
+	adopted := mayAdopt && o.adoptAll(now)
 	var changed []*Mailbox
 	for _, m := range o.open {
 		if m.needsSave() {

@@ -25,6 +25,8 @@ type copies struct {
 	held     map[string][]*messageCopy        // by the key of a session or shared group
 	awaited  map[*messageCopy][]func()        // Callbacks that run when the copy's write has succeeded or failed.
 	bytes    int64
+
+	count, holds int64 // The number of copies, and of references to them.
 }
 
 type messageCopy struct {
@@ -51,6 +53,7 @@ func (cs *copies) adopt(list []*messageCopy) {
 	for _, c := range list {
 		cs.byOffset[c.offset] = c
 		cs.bytes += int64(c.size)
+		cs.count++
 		cs.hold(c)
 	}
 }
@@ -82,6 +85,7 @@ func (cs *copies) acquire(source stored.Position, r *model.Record) *messageCopy 
 		}
 		cs.bySource[source] = c
 		cs.bytes += int64(c.size)
+		cs.count++
 		cs.write(c, value)
 	}
 	cs.hold(c)
@@ -109,11 +113,13 @@ func (cs *copies) write(c *messageCopy, value []byte) {
 
 func (cs *copies) hold(c *messageCopy) {
 	c.holders++
+	cs.holds++
 	cs.bytes += holdBytes
 }
 
 func (cs *copies) release(list []*messageCopy) {
 	for _, c := range list {
+		cs.holds--
 		cs.bytes -= holdBytes
 		c.holders--
 		if c.holders > 0 {
@@ -124,6 +130,7 @@ func (cs *copies) release(list []*messageCopy) {
 			delete(cs.bySource, c.source)
 		}
 		cs.bytes -= int64(c.size)
+		cs.count--
 		cs.write(c, nil)
 	}
 }

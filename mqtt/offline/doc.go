@@ -4,7 +4,8 @@
 //
 // An Office runs on the coordinator for one term (queues.go). It gives each offline session a Mailbox, which queues the
 // messages that the session is owed (mailbox.go). Their records are copied to mqtt.sessions, which is compacted and has no
-// retention (copies.go). A checkpoint spares idle mailboxes from being saved as the logs grow (checkpoint.go).
+// retention (copies.go). A checkpoint spares idle mailboxes from being saved as the logs grow (checkpoint.go). All of this
+// stays within a memory budget (memory.go).
 //
 // Receivers without a mailbox get copies through a Rescue (rescue.go): connected clients that have stopped acknowledging,
 // which a Stall detects (stall.go), and shared groups.

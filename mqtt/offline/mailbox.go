@@ -23,6 +23,8 @@ type Reader interface {
 	Locate(id model.ShardID) bool
 	// CaughtUp reports whether the reader has offered the mailbox all matching messages below the tails.
 	CaughtUp() bool
+	// CursorBytes returns the memory of the reader's positions.
+	CursorBytes() int
 	// Snapshot returns the reader's subscriptions and positions.
 	Snapshot() *stored.State
 	// Wake makes the reader run soon.
@@ -44,7 +46,8 @@ type Mailbox struct {
 	// deliveries have yet to be copied.
 	kept  []*messageCopy
 	bytes int64 // The size of the copies that the queue refers to.
-	cost  int32 // The estimated memory of the mailbox itself.
+	base  int32 // The memory of the mailbox and its subscriptions.
+	cost  int32 // What it counts in Office.Memory: base, its queue and its positions.
 
 	changed  bool // The mailbox has changed since it was last saved.
 	followed bool // The value of stored.State.Followed at the last save.
@@ -81,6 +84,7 @@ func (m *Mailbox) AddRetained(deliveries []stored.Delivery) {
 	m.queue = append(m.queue, deliveries...)
 	m.changed = true
 	m.list()
+	m.account()
 }
 
 // keep copies the record of d, which is the first delivery that is not in m.kept yet.
@@ -93,6 +97,7 @@ func (m *Mailbox) keep(d stored.Delivery, r *model.Record) {
 	}
 	m.kept, m.changed = append(m.kept, c), true
 	m.list()
+	m.account()
 }
 
 // CopyQueued copies the messages that were queued without their records: those that the session was owed when it went
@@ -128,6 +133,7 @@ func (m *Mailbox) CopyQueued() {
 // Review ends a run of the reader. It schedules a save if the mailbox has fallen behind or caught up, and a retry if
 // congestion has kept it from finishing.
 func (m *Mailbox) Review() {
+	m.account()
 	caughtUp := m.reader.CaughtUp()
 	if m.followed != caughtUp {
 		m.list()

@@ -9,7 +9,6 @@ import (
 	"millrace/engine/model"
 	"millrace/internal/fields"
 	"millrace/internal/fifo"
-	"millrace/mqtt/filter"
 	"millrace/mqtt/session"
 	"millrace/mqtt/stored"
 )
@@ -17,11 +16,6 @@ import (
 const (
 	// sessionShare is the divisor of Limits.BytesMax that gives the limit for one session or shared group.
 	sessionShare = 16
-
-	// mailboxesBytesMax limits the estimated memory of all mailboxes. Further offline sessions get no mailbox.
-	mailboxesBytesMax = 1 << 30
-	mailboxBytes      = 400 // The estimate for a mailbox without subscriptions.
-	filterBytes       = 200 // The estimate for a subscription, plus 8 for each unit of filter.Cost.
 
 	// tickOpensMax is how many stored sessions one tick examines after a failover.
 	tickOpensMax = 5000
@@ -31,6 +25,7 @@ const (
 type Limits struct {
 	MessagesMax int   // millrace.mqtt.queue.messages.max, for each session
 	BytesMax    int64 // millrace.mqtt.queue.bytes.max, for all sessions together
+	MemoryMax   int64 // millrace.mqtt.queue.index.bytes.max, the budget for Office.Memory
 }
 
 // Logs provides the facts about the logs that the rules depend on. Its methods return at once and change nothing.
@@ -67,8 +62,8 @@ type Effects interface {
 	// Abandoned reports that a session is being ended for lost messages. count and bytes are to be compared with Limits,
 	// to tell whether one of them was the cause.
 	Abandoned(id string, count int, bytes int64)
-	// Crowded reports that an offline session gets no mailbox because the mailboxes use too much memory.
-	Crowded()
+	// Crowded reports that an offline session gets no mailbox because of Limits.MemoryMax.
+	Crowded(id string)
 }
 
 // Options are the parts of an Office. All are required.
@@ -95,7 +90,7 @@ type Office struct {
 	stopped bool
 
 	open    map[string]*Mailbox  // by session key
-	bytes   int                  // The estimated memory of the open mailboxes.
+	bytes   int64                // The memory of the open mailboxes, and what was passed to Charge.
 	unsaved fifo.Queue[*Mailbox] // Mailboxes that may have changed since they were last saved.
 	stalled fifo.Queue[*Mailbox] // Mailboxes that wait for the log, for room or for the retained index.
 
@@ -103,6 +98,10 @@ type Office struct {
 	bucket    int                     // The next bucket to examine.
 	loaded    map[uint64]*messageCopy // The copies found by Replay, by number.
 	inherited []*messageCopy          // The same copies, held until all sessions have been examined.
+
+	// Once there is room again, another pass gives mailboxes to the sessions that went without.
+	crowded bool // A session has gone without since the last such pass began.
+	revisit int  // The number of buckets that this pass has yet to examine.
 
 	checkpoint checkpoint
 }
@@ -164,9 +163,9 @@ func (o *Office) Mailboxes(yield func(*Mailbox) bool) {
 // Bytes returns the size of all copies, as it is counted against Limits.BytesMax.
 func (o *Office) Bytes() int64 { return o.copies.bytes }
 
-// Congested reports whether new copies have to wait, because they would exceed Limits.BytesMax or the log is backlogged.
+// Congested reports whether new copies have to wait, because they would exceed the Limits or the log is backlogged.
 func (o *Office) Congested() bool {
-	return o.copies.bytes >= o.options.Limits.BytesMax || o.logs.Backlogged()
+	return o.copies.bytes >= o.options.Limits.BytesMax || o.OutOfMemory() || o.logs.Backlogged()
 }
 
 // Tick does the periodic work: it wakes stalled mailboxes, examines more stored sessions after a failover, and advances
@@ -181,8 +180,9 @@ func (o *Office) Tick(now int64, checkpointDue bool) {
 		m.reader.Wake()
 	}
 	o.checkpoint.debt = max(o.checkpoint.debt-tickBytesMax, 0)
-	if o.adoptAll() {
+	if o.adoptAll(now) {
 		o.advanceCheckpoint(now, checkpointDue)
+		o.adoptCrowded(now)
 	}
 }
 
@@ -195,7 +195,7 @@ func (o *Office) Store(now int64, id string, s *session.Record, write func(value
 	}
 	value := o.table.Store(now, id, s)
 	write(value)
-	o.follow(id, value)
+	o.follow(now, id, value)
 }
 
 // store is Store for a change that the Office itself has decided on.
@@ -205,7 +205,7 @@ func (o *Office) store(now int64, id string, s session.Record) {
 
 // follow opens or closes a session's mailbox and releases its copies after the session has been written. value is nil if
 // the session has ended.
-func (o *Office) follow(id string, value []byte) {
+func (o *Office) follow(now int64, id string, value []byte) {
 	s, _ := session.ParseRecord(value)
 	isOffline := s.Token == 0 && s.Number != 0
 	if m := o.open[id]; m != nil {
@@ -218,49 +218,60 @@ func (o *Office) follow(id string, value []byte) {
 	case s.Number == 0 || s.Number == s.Token && len(s.Body) == 0: // The session has ended, or a new one replaces it.
 		o.copies.settle(id, nil)
 	case len(s.Body) > 0 && (isOffline || holdsCopies) && o.logs.Enabled():
-		o.adopt(id, &s)
+		o.adopt(now, id, s)
 	}
 }
 
 // adopt makes a stored session hold the copies that it refers to, and gives it a mailbox if it is offline and needs one.
-func (o *Office) adopt(id string, s *session.Record) {
+func (o *Office) adopt(now int64, id string, s session.Record) {
 	state, _ := stored.ParseState(s.Body)
 	o.copies.settle(id, state.Deliveries)
-	cost := mailboxBytes + len(id)
-	for _, sub := range state.Subscriptions {
-		cost += filterBytes + 8*filter.Cost(sub.Filter)
-	}
-	switch {
-	case s.Token != 0 || !state.Queues():
-		return
-	case state.Followed: // Its positions depend on the checkpoint, so it needs a mailbox whatever the limits are.
-	case o.options.Limits.MessagesMax == 0:
-		return
-	case o.bytes+cost > mailboxesBytesMax:
-		o.effects.Crowded()
+	if s.Token != 0 || !state.Queues() || o.options.Limits.MessagesMax == 0 && !state.Followed {
 		return
 	}
-	m := &Mailbox{office: o, id: id, number: s.Number, queue: state.Deliveries, cost: int32(cost), followed: state.Followed}
-	o.open[id] = m
-	o.bytes += cost
-	if state.Followed {
+	followed, cost := state.Followed, mailboxCost(id, state.Subscriptions)
+	if followed {
 		state.Positions = o.checkpoint.apply(o.logs.Starts(state, state.Subscriptions))
 	}
-	m.reader = o.effects.OpenReader(m, s.Number, state)
+	switch {
+	case o.admits(cost):
+		m := &Mailbox{office: o, id: id, number: s.Number, queue: state.Deliveries, base: int32(cost), followed: followed}
+		o.open[id] = m
+		m.reader = o.effects.OpenReader(m, s.Number, state)
+		m.account()
+	case followed: // Nothing will examine the logs for it, so its positions must no longer move with the checkpoint.
+		state.Followed = false
+		s.Body = state.Encode()
+		o.store(now, id, s)
+	default:
+		o.crowded = true
+		o.effects.Crowded(id)
+	}
+}
+
+// adoptBucket adopts the sessions of a bucket that have no mailbox, and returns the number of all its sessions.
+func (o *Office) adoptBucket(now int64, bucket int, connectedToo bool) (seen int) {
+	var ids []string
+	o.table.Each(bucket, func(id []byte, s session.Record) {
+		seen++
+		if o.open[string(id)] == nil && len(s.Body) > 0 && (connectedToo || s.Token == 0) {
+			ids = append(ids, string(id))
+		}
+	})
+	for _, id := range ids {
+		s, _ := o.table.Get(id)
+		o.adopt(now, id, s)
+	}
+	return seen
 }
 
 // adoptAll continues the pass over the sessions that were loaded from the log, and reports whether it is complete.
-func (o *Office) adoptAll() bool {
+func (o *Office) adoptAll(now int64) bool {
 	for seen := 0; o.bucket < o.table.Buckets(); o.bucket++ {
-		if seen >= tickOpensMax {
+		if seen >= tickOpensMax || seen > 0 && o.logs.Backlogged() {
 			return false
 		}
-		o.table.Each(o.bucket, func(id []byte, s session.Record) {
-			seen++
-			if o.open[string(id)] == nil && len(s.Body) > 0 {
-				o.adopt(string(id), &s)
-			}
-		})
+		seen += o.adoptBucket(now, o.bucket, true)
 	}
 	o.copies.release(o.inherited)
 	o.inherited = nil
@@ -270,7 +281,7 @@ func (o *Office) adoptAll() bool {
 func (o *Office) close(m *Mailbox) {
 	if !m.closed {
 		m.closed = true
-		o.bytes -= int(m.cost)
+		o.bytes -= int64(m.cost)
 		delete(o.open, m.id)
 		m.reader.Close()
 	}
@@ -284,7 +295,8 @@ func (o *Office) HandOver(now int64, id string) {
 		return
 	}
 	if o.open[id] == nil && o.bucket < o.table.Buckets() {
-		o.adopt(id, &s)
+		o.adopt(now, id, s)
+		s, _ = o.table.Get(id)
 	}
 	if m := o.open[id]; m != nil {
 		s.Body, _ = m.encode(s.Body, false)

@@ -18,7 +18,7 @@ import (
 
 // TestScenarios plays the files in testdata; -rewrite records their transcripts. A case has one command on each line:
 //
-//	reset [messages=N] [bytes=N]   starts over with empty logs and these limits
+//	reset [messages=N] [bytes=N] [memory=N]   starts over with empty logs and these limits
 //	connect ID [clean]             a client acquires its session, which subscribes to ID/# with QoS 1 if it is new
 //	read ID                        the client takes all its messages into flight, and saves its session
 //	ack ID                         it acknowledges them, and saves its session
@@ -28,7 +28,7 @@ import (
 //	retention                      deletes all messages
 //	tick [N] [due]                 runs N ticks; with due, each asks for a checkpoint
 //	flush                          the coordinator's node prepares to stop
-//	failover                       another coordinator takes over, and uncommitted writes are lost
+//	failover [memory=N]            another coordinator takes over, and uncommitted writes are lost
 //	hold [writes] [reads] [backlog]   from now on these wait, or the log is backlogged, and the rest goes on
 //	commit                         commits one held write
 //	usage                          prints the bytes counted against the limit
@@ -92,6 +92,7 @@ func (s *scenario) play(words []string) {
 	case "reset":
 		*s = scenario{t: s.t, logs: new(offlinetest.Logs), clients: map[string]*device{}, copies: map[string]int64{}}
 		s.limits = offline.Limits{MessagesMax: s.number(args, "messages=", 1000), BytesMax: int64(s.number(args, "bytes=", 1<<20))}
+		s.limits.MemoryMax = int64(s.number(args, "memory=", 1<<20))
 		s.elect()
 	case "connect":
 		s.connect(args[0], slices.Contains(args, "clean"))
@@ -113,6 +114,7 @@ func (s *scenario) play(words []string) {
 			w.fail()
 		}
 		s.co.Stop()
+		s.limits.MemoryMax = int64(s.number(args, "memory=", int(s.limits.MemoryMax)))
 		s.elect()
 	case "hold":
 		s.held = args

@@ -3,9 +3,11 @@
 // The index is derived from the logs, so the two always agree on which message of a name was last. It keeps only names and
 // offsets in memory, and copies the messages to mqtt.retained, where they outlive retention. Records that are retained only
 // because their topic is compacted get no copy; that topic is read from its start instead (compacted.go).
+// New names are admitted within a memory budget (budget.go).
 package retained
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -21,10 +23,8 @@ import (
 )
 
 const (
-	entryBytes      = 512    // An upper estimate of the index's memory for a name, not counting the name itself.
-	partMax         = 1024   // The limit on the messages in one response, and on the names that one tick prunes.
-	seeksMax        = 16_384 // The limit on the index seeks for one response.
-	clearedBytesMax = 64 << 20
+	partMax  = 1024   // The limit on the messages in one response, and on the names that one tick prunes, in each set of names.
+	stepsMax = 32_768 // The limit on the steps of the search for one response, likewise.
 )
 
 // Log is where an Index stores its checkpoint: the coordinator's log.
@@ -43,19 +43,20 @@ type Index struct {
 	catalog   *topics.Catalog
 	log       Log
 	copies    *topics.Appender // It appends to mqtt.retained.
-	names     *filter.Index[entry]
 	compacted map[model.TopicID]*compactedTopic
 
-	// Names that have a copy and names of compacted topics have separate budgets, so neither can crowd out the other.
-	copiedBytes, compactedBytes int64
-	loaded, stopped             bool
+	// Names that have a copy and keys of compacted topics have separate budgets, so neither can crowd out the other. No name is
+	// in both.
+	copied, keys names
+	codec        codec
+
+	loaded, stopped bool
+	unloaded        int64 // The offsets of mqtt.retained that Load has yet to read, or -1 while that is unknown.
+	skipped         int   // The messages for which Load has found no room.
 
 	// cleared has the empty messages that removed names, until the reader has caught up. A name may have moved between
 	// partitions, so an older message of it can be read after the one that removed it.
-	cleared      map[string]entry
-	clearedBytes int
-
-	pruned string // The last name that prune examined.
+	cleared *filter.Index
 
 	checkpoint    []byte // The checkpoint that waits for the copies before it to be committed, or nil.
 	uncommitted   int    // The number of those copies.
@@ -64,22 +65,19 @@ type Index struct {
 	origin []byte // Scratch space.
 }
 
-// entry describes the retained message of a name.
-type entry struct {
-	source    stored.Position
-	copy      int64 // The offset in mqtt.retained, or -1 until the copy is committed.
-	timestamp int64
-	expires   int64
-	qos       byte
-	inTable   bool // The message is retained only because its topic is compacted.
-	truncated bool // The original was lost to a truncation, so the source offset will be another record's.
+// names is a set of names with their encoded entries.
+type names struct {
+	*filter.Index
+	pruned string // The name at which prune continues.
 }
 
 // New returns an empty index, which serves nothing until it is loaded. catalog.Retained must exist.
 func New(loop *eventloop.Loop, catalog *topics.Catalog, router *fanout.Router, log Log) *Index {
 	x := &Index{
 		loop: loop, catalog: catalog, log: log, copies: topics.NewAppender(catalog.Retained, -1),
-		names: filter.NewIndex[entry](), compacted: map[model.TopicID]*compactedTopic{},
+		copied: names{Index: filter.NewIndex()}, keys: names{Index: filter.NewIndex()}, cleared: filter.NewIndex(),
+		codec:     codec{epoch: loop.Millis(), numbers: map[model.ShardID]int{}},
+		compacted: map[model.TopicID]*compactedTopic{}, unloaded: -1,
 	}
 	x.reader.InitIndex(router, x)
 	return x
@@ -94,7 +92,7 @@ func (x *Index) Loaded() bool { return x.loaded }
 // Load reads mqtt.retained in the background, and then follows the logs from a checkpoint, or from their start if that is
 // empty. claims returns the coordinator's current claim times.
 func (x *Index) Load(checkpoint []byte, claims func() stored.ClaimTimes) {
-	x.catalog.FindEnds(x.catalog.Open, func(found []stored.Position) {
+	x.catalog.FindEnds(append(slices.Clip(x.catalog.Open), x.Feed()), func(found []stored.Position) {
 		ends := map[model.ShardID]int64{}
 		for _, end := range found {
 			if end.Offset >= 0 {
@@ -103,6 +101,9 @@ func (x *Index) Load(checkpoint []byte, claims func() stored.ClaimTimes) {
 		}
 		var m mapping.Message
 		x.Feed().Replay(0, &x.stopped, func(r *model.Record) bool {
+			if end, known := ends[x.Feed().ID]; known {
+				x.unloaded = max(end-r.Offset, 0)
+			}
 			m.Load(r)
 			if m.Name != nil {
 				// Only committed records are copied, so a log that ends below the original has been truncated.
@@ -113,6 +114,9 @@ func (x *Index) Load(checkpoint []byte, claims func() stored.ClaimTimes) {
 		}, func() {
 			s, _ := stored.ParseState(checkpoint)
 			x.loaded = true
+			if x.skipped > 0 {
+				x.warnOfOverflow("messages", x.skipped)
+			}
 			x.reader.Restore(s, claims(), nil)
 		})
 	})
@@ -132,8 +136,8 @@ func (x *Index) Full() bool { return x.copies.Backlogged() }
 func (x *Index) Run() {
 	x.followCompacted()
 	x.reader.CatchUp()
-	if x.loaded && x.reader.AtTails() {
-		x.cleared = nil
+	if x.cleared.Len() > 0 && x.loaded && x.reader.AtTails() {
+		x.cleared = filter.NewIndex()
 	}
 }
 
@@ -145,18 +149,18 @@ func (x *Index) Accept(m *topics.Message, _, _ byte) {
 	}
 	// Only compacted topics offer records without the retain flag.
 	source, inTable := m.Feed.At(m.Offset), !m.Retain
-	old := x.names.Get(string(m.Name))
-	exists := old != nil
-	if inTable && !exists && !x.indexes(m.Feed.ID) {
+	old, exists := x.get(m.Name)
+	exists = exists && !old.reserved
+	if inTable && !exists && !x.indexes(m.Feed.ID) || exists && old.supersedes(m) {
 		return
 	}
-	if clearing, cleared := x.cleared[string(m.Name)]; exists && old.supersedes(m) || cleared && clearing.supersedes(m) {
+	if clearing := x.cleared.Get(m.Name); clearing != nil && new(x.codec.decode(clearing)).supersedes(m) {
 		return
 	}
 	if exists && inTable && !old.inTable {
-		x.withdraw(m, old)
+		x.withdraw(m, &old)
 	}
-	e := x.put(&m.Message, entry{source: source, copy: -1, inTable: inTable})
+	x.put(&m.Message, entry{source: source, copy: -1, inTable: inTable})
 	if inTable {
 		return
 	}
@@ -166,7 +170,7 @@ func (x *Index) Accept(m *topics.Message, _, _ byte) {
 	}
 	x.origin = (&mapping.Origin{QoS: m.QoS, Source: source}).Append(x.origin[:0])
 	record.Key, record.ProtocolData = m.Name, x.origin
-	x.copy(&record, e)
+	x.copy(&record, source)
 }
 
 // withdraw deletes the copy that a record of a compacted topic replaces. The tombstone names the old original, so that it
@@ -177,92 +181,100 @@ func (x *Index) withdraw(by *topics.Message, old *entry) {
 		x.origin = (&mapping.Origin{Source: old.source}).Append(x.origin[:0])
 		tombstone.ProtocolData = x.origin
 	}
-	x.copy(&tombstone, nil)
+	x.copy(&tombstone, stored.Position{})
 }
 
-// supersedes reports whether m is a record that is read again after a restart, or an older one from another partition.
-// Offsets alone cannot tell, because a truncation reuses them.
-func (e *entry) supersedes(m *topics.Message) bool {
-	if e.source.Shard == m.Feed.ID {
-		return e.source.Offset >= m.Offset && e.timestamp >= m.TimestampDelta
+func (x *Index) get(name []byte) (e entry, exists bool) {
+	value := x.copied.Get(name)
+	if value == nil {
+		value = x.keys.Get(name)
 	}
-	return e.timestamp > m.TimestampDelta
+	if value == nil {
+		return e, false
+	}
+	return x.codec.decode(value), true
 }
 
-// put makes a message the retained message of its name, and returns its entry. It returns nil if the index is full, or if
-// the payload is empty, which removes the name.
-func (x *Index) put(m *mapping.Message, value entry) *entry {
-	name := string(m.Name)
-	e := x.names.Get(name)
-	value.timestamp, value.expires, value.qos = m.TimestampDelta, m.Expires, m.QoS
-	delete(x.cleared, name)
+func (x *Index) namesOf(e *entry) *names {
+	if e.inTable {
+		return &x.keys
+	}
+	return &x.copied
+}
+
+// put makes a message the retained message of its name, unless the name is new and the index is full. An empty payload
+// removes the name.
+func (x *Index) put(m *mapping.Message, e entry) {
+	e.timestamp, e.expires, e.qos = m.TimestampDelta, m.Expires, m.QoS
+	x.cleared.Remove(m.Name)
+	old, exists := x.get(m.Name)
+	replaces := exists && len(m.Value) > 0 && old.inTable == e.inTable
+	if replaces {
+		x.count(&old, -1)
+	} else if exists {
+		x.forget(m.Name, &old)
+	}
 	switch {
 	case len(m.Value) == 0:
-		if e != nil {
-			x.forget(name, e)
-		}
-		x.noteCleared(name, value)
-		return nil
-	case e != nil:
-		x.account(name, e, -1)
-	case *x.budgetOf(&value) >= x.loop.Config.RetainedBytesMax:
-		x.loop.Metrics.RetainedOverflow.Add(1)
-		x.loop.Warn("retained MQTT messages are stored but not served: raise millrace.mqtt.retained.index.bytes.max",
-			"names", x.names.Len())
-		return nil
+		x.noteCleared(m.Name, &e)
+	case replaces || x.fits(m, &e):
+		x.namesOf(&e).Put(m.Name, x.codec.encode(&e))
+		x.count(&e, 1)
+		x.report()
 	default:
-		e = x.names.Add(name)
+		x.overflow(m.Name, &e)
 	}
-	*e = value
-	x.account(name, e, 1)
-	return e
 }
 
-func (x *Index) budgetOf(e *entry) *int64 {
-	if e.inTable {
-		return &x.compactedBytes
+func (x *Index) count(e *entry, n int) {
+	if e.reserved {
+		return
 	}
-	return &x.copiedBytes
-}
-
-func (x *Index) account(name string, e *entry, n int) {
-	*x.budgetOf(e) += int64(n * (entryBytes + len(name)))
 	x.loop.Metrics.Retained.Add(int64(n))
 	if t := x.compacted[e.source.Shard.Topic]; e.inTable && t != nil {
 		t.names += n
 	}
 }
 
-func (x *Index) noteCleared(name string, by entry) {
+func (x *Index) noteCleared(name []byte, by *entry) {
 	if by.source.Shard.Topic.IsZero() || x.loaded && x.reader.AtTails() {
 		return
 	}
-	if x.cleared == nil || x.clearedBytes > clearedBytesMax { // At the limit, start over: the newest removals matter most.
-		x.cleared, x.clearedBytes = map[string]entry{}, 0
+	if x.cleared.Bytes() > clearedBytesMax { // At the limit, start over: the newest removals matter most.
+		x.cleared = filter.NewIndex()
 	}
-	x.cleared[name] = by
-	x.clearedBytes += entryBytes + len(name)
+	x.cleared.Put(name, x.codec.encode(by))
 }
 
-func (x *Index) forget(name string, e *entry) {
-	x.names.Remove(name)
-	x.account(name, e, -1)
+func (x *Index) forget(name []byte, e *entry) {
+	x.namesOf(e).Remove(name)
+	x.count(e, -1)
+	x.report()
 }
 
-// copy appends a record to mqtt.retained. Once that is committed it points e, which may be nil, at the copy, unless e has
-// been replaced by then.
-func (x *Index) copy(r *model.Record, e *entry) {
-	var source stored.Position
-	if e != nil {
-		source = e.source
-	}
+// copy appends a record to mqtt.retained. Once that is committed it points the entry of the record's name at the copy, if
+// that entry is still of the message at source.
+func (x *Index) copy(r *model.Record, source stored.Position) {
+	name := bytes.Clone(r.Key)
 	x.copies.Append(r, topics.Waiter{Done: func(committed bool, offset int64) {
-		if committed && e != nil && e.source == source {
+		if e, exists := x.get(name); committed && exists && e.source == source {
 			e.copy = offset
+			x.namesOf(&e).Put(name, x.codec.encode(&e))
 		}
 		x.uncommitted--
 		x.reader.Wake()
 	}})
+}
+
+// Reached reports whether the index reflects all records below the positions.
+func (x *Index) Reached(positions []stored.Position) bool {
+	return x.loaded && x.reader.Reached(positions)
+}
+
+// Latest returns the position of the original of a name's retained message, and its timestamp.
+func (x *Index) Latest(name []byte) (source stored.Position, timestamp int64, exists bool) {
+	e, exists := x.get(name)
+	return e.source, e.timestamp, exists && !e.reserved && !e.truncated && !x.obsolete(&e)
 }
 
 // Serve answers a call.OpRetained request with the next part of the retained messages that match its filter. It may call
@@ -272,25 +284,43 @@ func (x *Index) Serve(q *call.Request, reply func(*call.Response)) {
 		reply(&call.Response{Status: call.Retry})
 		return
 	}
-	r := &call.Response{}
-	r.From = x.names.Search(q.Filter, q.From, seeksMax, func(_ string, e *entry) bool {
-		start, ok := stored.Find(q.Positions, e.source.Shard)
-		if ok && !e.truncated && !session.RetainedIsDue(e.source.Offset, start.Offset) || x.obsolete(e) {
-			return true
-		}
-		at := e.source
-		if e.copy >= 0 {
-			at = x.Feed().At(e.copy)
-		}
-		r.Messages = append(r.Messages, call.Reference{Position: at, QoS: e.qos})
-		return len(r.Messages) < partMax
-	})
+	keys, copied := x.search(&x.keys, q, ""), x.search(&x.copied, q, "")
+	// A response has one name at which to continue, so the search that got further is repeated up to where the other stopped.
+	if keys.From != "" && (copied.From == "" || keys.From < copied.From) {
+		copied = x.search(&x.copied, q, keys.From)
+	} else if copied.From != keys.From {
+		keys = x.search(&x.keys, q, copied.From)
+	}
+	r := &call.Response{Messages: append(copied.Messages, keys.Messages...), From: copied.From}
 	slices.SortFunc(r.Messages, func(a, b call.Reference) int { return cmp.Compare(a.Position.Offset, b.Position.Offset) })
 	if r.From == "" {
 		reply(r)
 	} else { // Replying in a later turn lets the sockets be served between the parts of a long search.
 		x.loop.Post(func() { reply(r) })
 	}
+}
+
+// search returns the next part of the messages that a request is owed in a set of names. Unless until is empty, the part ends
+// there, which must not be further than a search without it gets.
+func (x *Index) search(in *names, q *call.Request, until string) (part call.Response) {
+	rest := in.Search(q.Filter, q.From, stepsMax, func(name, value []byte) bool {
+		if until != "" && string(name) >= until {
+			return false
+		}
+		e := x.codec.decode(value)
+		start, ok := stored.Find(q.Positions, e.source.Shard)
+		if ok && !e.truncated && !session.RetainedIsDue(e.source.Offset, start.Offset) || e.reserved || x.obsolete(&e) {
+			return true
+		}
+		at := e.source
+		if e.copy >= 0 {
+			at = x.Feed().At(e.copy)
+		}
+		part.Messages = append(part.Messages, call.Reference{Position: at, QoS: e.qos})
+		return len(part.Messages) < partMax
+	})
+	part.From = cmp.Or(until, rest)
+	return part
 }
 
 // obsolete reports whether a message has expired, or belongs to a compacted topic that is no longer indexed.
@@ -313,7 +343,8 @@ func (x *Index) Tick() {
 		x.copies.Trim()
 	}
 	x.followCompacted()
-	x.prune()
+	x.prune(&x.copied)
+	x.prune(&x.keys)
 }
 
 // Flush writes a checkpoint before the node stops, unless a copy is still uncommitted. done may run before Flush returns.
@@ -327,18 +358,24 @@ func (x *Index) Flush(done func(call.Status)) {
 }
 
 // prune examines the next few names and removes the obsolete ones.
-func (x *Index) prune() {
-	for i := 0; i < partMax && !x.Full(); i++ {
-		name, e := x.names.Next(x.pruned)
-		x.pruned = name
-		if e == nil {
-			return
+func (x *Index) prune(in *names) {
+	if x.Full() {
+		return
+	}
+	var obsolete [][]byte
+	examined := 0
+	in.pruned = in.Scan(in.pruned, func(name, value []byte) bool {
+		if e := x.codec.decode(value); x.obsolete(&e) {
+			obsolete = append(obsolete, bytes.Clone(name))
 		}
-		if x.obsolete(e) {
-			x.forget(name, e)
-			if !e.inTable {
-				x.copy(&model.Record{Key: []byte(name), TimestampDelta: x.loop.Millis()}, nil)
-			}
+		examined++
+		return examined < partMax
+	})
+	for _, name := range obsolete {
+		e, _ := x.get(name)
+		x.forget(name, &e)
+		if !e.inTable && !e.reserved {
+			x.copy(&model.Record{Key: name, TimestampDelta: x.loop.Millis()}, stored.Position{})
 		}
 	}
 }

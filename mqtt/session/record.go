@@ -29,6 +29,7 @@ type Record struct {
 	Expiry    uint32 // In seconds, like WillDelay and KeepAlive.
 	WillDelay uint32
 	KeepAlive uint16
+	Silence   uint32 // For how many seconds before LeftAt an offline session's client may already have been gone.
 	Will      []byte // This package does not interpret Will or Body.
 	Body      []byte // The subscriptions, positions and messages in flight.
 
@@ -40,6 +41,10 @@ type Record struct {
 // LeftAt returns the time from which an offline session's expiry and will delay count, in Unix milliseconds. If the session's
 // node died, that time may be in the future.
 func (s *Record) LeftAt() int64 { return s.leftAt }
+
+// GoneSince returns the earliest time at which the client of an offline session may have gone, in Unix milliseconds. A retained
+// message that another client has published since then is newer than the session's will.
+func (s *Record) GoneSince() int64 { return s.leftAt - 1000*int64(s.Silence) }
 
 // Logged reports whether changes of the session are written to the log.
 func (s *Record) Logged() bool { return !s.volatile }
@@ -61,8 +66,12 @@ func (s *Record) dueAt() int64 {
 
 // Encode returns the stored form.
 func (s *Record) Encode() []byte {
+	loopOrSilence := int64(s.Holder.Loop)
+	if s.Token == 0 { // An offline session has no holder, and releases that know no Silence ignore that field.
+		loopOrSilence = int64(s.Silence)
+	}
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, 64+len(s.Will)+len(s.Body)), s.Number)
-	for _, n := range [...]int64{int64(s.Token), int64(s.Holder.Node), s.Holder.Epoch, int64(s.Holder.Loop),
+	for _, n := range [...]int64{int64(s.Token), int64(s.Holder.Node), s.Holder.Epoch, loopOrSilence,
 		int64(s.Expiry), int64(s.WillDelay), int64(s.KeepAlive), s.leftAt} {
 		b = binary.AppendVarint(b, n)
 	}
@@ -76,5 +85,8 @@ func ParseRecord(b []byte) (s Record, ok bool) {
 	s = Record{Number: r.Uint64(), Token: uint64(r.Varint()), Holder: Address{int32(r.Varint()), r.Varint(), int(r.Varint())},
 		Expiry: uint32(r.Varint()), WillDelay: uint32(r.Varint()), KeepAlive: uint16(r.Varint()), leftAt: r.Varint(),
 		orphaned: r.Bool(), volatile: r.Bool(), Will: r.Take(r.Count(1)), Body: r.Rest()}
+	if s.Token == 0 {
+		s.Silence, s.Holder.Loop = uint32(s.Holder.Loop), 0
+	}
 	return s, r.Err() == nil
 }

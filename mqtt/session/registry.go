@@ -9,7 +9,7 @@ import (
 const (
 	// orphanKeepAlive, in seconds, is assumed for a client without a keep-alive whose node has died.
 	orphanKeepAlive = 60
-	// smallWillBytes is the size of the largest will with which an existing session may connect while the table is full.
+	// smallWillBytes is the size of the largest will with which a client may connect while the table is full.
 	smallWillBytes = 1 << 10
 	// tendSessionsMax limits the sessions that one call of Tend examines.
 	tendSessionsMax = 20_000
@@ -53,14 +53,32 @@ type Decision struct {
 type Registry struct {
 	Table
 	SessionsMax int
-	BytesMax    int
+	// BytesMax is the budget for Used. No session is ever evicted for it. From seven eighths of it on, new persistent sessions are
+	// refused, and beyond all of it further subscriptions too.
+	BytesMax int64
+	// Beside is the memory that the caller holds for the sessions outside the table. The caller keeps it up to date.
+	Beside int64
+	// FilterBytes returns the size of the subscriptions in a Body. If it is nil, the whole Body counts.
+	FilterBytes func(body []byte) int
 	Clustered   bool
+	// FenceSeconds is how long after the death of a node its loops may still count as Alive.
+	FenceSeconds uint32
 	// Alive reports whether a loop may still serve its connections.
 	Alive func(Address) bool
 
 	publishing map[string]bool // The client IDs whose will is being appended.
 	bucket     int             // The bucket that Tend examined last.
+	inherited  int64           // The value of Used when the table was loaded.
 }
+
+// Used returns the memory of the sessions.
+func (r *Registry) Used() int64 { return r.Memory() + r.Beside }
+
+// Crowded reports whether new persistent sessions are refused for lack of memory.
+func (r *Registry) Crowded() bool { return r.Used() > r.BytesMax-r.BytesMax/8 }
+
+// Loaded must be called once the table has been filled from the log, which may have more than BytesMax.
+func (r *Registry) Loaded() { r.inherited = r.Used() }
 
 // Acquire decides on a CONNECT. claim has the connection's Token and Holder and the terms of the session. evicted is the token
 // of a connection that is known to be closed, or 0. If the session is resumed, the Number of the resulting Record differs from
@@ -75,7 +93,7 @@ func (r *Registry) Acquire(now int64, id string, claim Record, cleanStart bool, 
 		if old.Token != evicted && r.Alive(old.Holder) {
 			return Decision{Status: Held, Record: Record{Token: old.Token, Holder: old.Holder}}
 		}
-		old.orphan(now)
+		old.orphan(now, r.FenceSeconds)
 	}
 	resumes := repeated || exists && !cleanStart && old.Expiry > 0 && old.endsAt() > now
 	switch {
@@ -83,8 +101,8 @@ func (r *Registry) Acquire(now int64, id string, claim Record, cleanStart bool, 
 		return Decision{Status: Retry}
 	case len(old.Will) > 0 && (old.dueAt() <= now || !resumes && !old.orphaned):
 		return Decision{Retry, PublishWill, old}
-	case !exists && r.count >= r.SessionsMax, r.bytes > r.BytesMax && (!exists || len(claim.Will) > smallWillBytes):
-		return Decision{Status: Full}
+	case !exists && r.count >= r.SessionsMax, r.Crowded() && (old.Expiry == 0 && claim.Expiry > 0 || len(claim.Will) > smallWillBytes):
+		return Decision{Status: Full} // A session that ends with its connection cannot pile up, so memory never locks it out.
 	}
 	claim.Number = claim.Token
 	if resumes {
@@ -126,8 +144,16 @@ func (r *Registry) Save(id string, update Record) Decision {
 	return d
 }
 
+// hasRoom reports whether a session's body may be replaced. Its positions and messages in flight grow and shrink as its client
+// makes progress, so beyond the budget they may still grow, until the table has half a budget more.
 func (r *Registry) hasRoom(oldBody, newBody []byte) bool {
-	return len(newBody) <= len(oldBody) || r.bytes <= r.BytesMax
+	switch used := r.Used(); {
+	case len(newBody) <= len(oldBody) || used <= r.BytesMax:
+		return true
+	case r.FilterBytes == nil || used-max(r.BytesMax, r.inherited) > r.BytesMax/2:
+		return false
+	}
+	return r.FilterBytes(newBody) <= r.FilterBytes(oldBody)
 }
 
 // Release decides what happens to a session when its connection ends. last has the connection's Token, the final Expiry and
@@ -148,7 +174,7 @@ func (r *Registry) Release(now int64, id string, last Record, discardWill, repea
 		s.Will = nil
 	}
 	s.Token, s.Holder, s.leftAt = 0, Address{}, now
-	s.Expiry, s.WillDelay = last.Expiry, last.WillDelay
+	s.Expiry, s.WillDelay, s.Silence = last.Expiry, last.WillDelay, last.Silence
 	return settle(now, s)
 }
 
@@ -162,10 +188,11 @@ func settle(now int64, s Record) Decision {
 
 // orphan marks a session as offline because its node has died. If there is a will, the client only counts as gone once its
 // keep-alive would have run out.
-func (s *Record) orphan(now int64) {
+func (s *Record) orphan(now int64, fenceSeconds uint32) {
 	s.Token, s.Holder, s.orphaned, s.leftAt = 0, Address{}, true, now
 	if len(s.Will) > 0 {
-		s.leftAt += 1500 * int64(cmp.Or(s.KeepAlive, orphanKeepAlive))
+		grace := 1500 * int64(cmp.Or(s.KeepAlive, orphanKeepAlive))
+		s.leftAt, s.Silence = now+grace, uint32(grace/1000)+1+fenceSeconds
 	}
 }
 
@@ -193,11 +220,11 @@ func (r *Registry) TakeWill(id string, s *Record) (will []byte) {
 }
 
 // WillDone records that the will is in the log, or never will be. s is the record that was passed to TakeWill, which the
-// caller stores next. If the offline queue has ended the session meanwhile, WillDone ends s too, so that it is not revived.
+// caller stores next. If the offline queue has saved or ended the session meanwhile, WillDone brings s up to date.
 func (r *Registry) WillDone(id string, s *Record) {
 	delete(r.publishing, id)
-	if current, ok := r.Get(id); ok && current.Token == 0 && current.Expiry == 0 {
-		s.Expiry, s.Body = 0, nil
+	if current, ok := r.Get(id); ok && current.Token == 0 {
+		s.Expiry, s.Body = current.Expiry, bytes.Clone(current.Body)
 	}
 }
 
@@ -238,7 +265,7 @@ func (r *Registry) tendBucket(now int64, take func(string, Decision)) (seen int)
 	for _, id := range ids {
 		s, _ := r.Get(id)
 		if s.Token != 0 {
-			s.orphan(now)
+			s.orphan(now, r.FenceSeconds)
 		}
 		take(id, settle(now, s))
 	}

@@ -1,6 +1,10 @@
 package session
 
-import "testing"
+import (
+	"bytes"
+	"strings"
+	"testing"
+)
 
 // Otherwise a coordinator that fails before the first write is committed would publish the will of a client that said goodbye.
 func TestRepeatedReleaseWaitsForTheLogAgain(t *testing.T) {
@@ -59,4 +63,39 @@ func TestSessionEndedWhileItsWillIsAppendedStaysEnded(t *testing.T) {
 	if r.Store(now, "c", &s) != nil {
 		t.Errorf("the session is back as %+v", s)
 	}
+}
+
+func TestWillDoesNotBringBackABodyThatWasReplacedMeanwhile(t *testing.T) {
+	const now = 1_800_000_000_000
+	r := &Registry{Table: NewTable(1)}
+	s := Record{Number: 1, Expiry: NeverExpires, Will: []byte("will"), Body: []byte("following")}
+	r.Store(now, "c", &s)
+	r.TakeWill("c", &s)
+	r.Store(now, "c", &Record{Number: 1, Expiry: NeverExpires, Will: []byte("will"), Body: []byte("behind")})
+	r.WillDone("c", &s)
+	if string(s.Body) != "behind" || s.Will != nil {
+		t.Errorf("the session is stored as %+v", s)
+	}
+}
+
+func TestFullTableLetsMessagesInFlightGrowButNotSubscriptions(t *testing.T) {
+	const now = 1_800_000_000_000
+	r := &Registry{Table: NewTable(1), BytesMax: 1000, FilterBytes: func(body []byte) int { return bytes.Count(body, []byte("f")) }}
+	r.Store(now, "stored", &Record{Number: 2, Expiry: NeverExpires, Body: make([]byte, 5000)})
+	r.Store(now, "c", &Record{Number: 1, Token: 1, Expiry: 60, Body: []byte("f")})
+	r.Loaded()
+	f := func(body string, want Status) {
+		t.Helper()
+		d := r.Save("c", Record{Token: 1, Expiry: 60, Body: []byte(body)})
+		if d.Status != want {
+			t.Fatalf("got status %d, want %d", d.Status, want)
+		}
+		if d.Step == Store {
+			r.Store(now, "c", &d.Record)
+		}
+	}
+	f("ff", Full)
+	f("f"+strings.Repeat("m", 600), OK)
+	f("f"+strings.Repeat("m", 601), Full)
+	f("f", OK)
 }

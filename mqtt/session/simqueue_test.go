@@ -11,9 +11,12 @@ import (
 
 // chooseQueueLimits gives some histories limits that are reached, and a few no offline queue at all.
 func chooseQueueLimits(rng *rand.Rand) offline.Limits {
-	limits := offline.Limits{MessagesMax: []int{0, 3, 10, 1000, 1000, 1000}[rng.IntN(6)], BytesMax: roomyBytes}
-	if rng.IntN(5) == 0 {
+	limits := offline.Limits{MessagesMax: []int{0, 3, 10, 1000, 1000, 1000}[rng.IntN(6)], BytesMax: roomyBytes, MemoryMax: roomyBytes}
+	switch rng.IntN(5) {
+	case 0:
 		limits.BytesMax = 16 * 400 // A session has room for three copies.
+	case 1:
+		limits.MemoryMax = 1500 // There is room for one mailbox with a few messages, or for two empty ones.
 	}
 	return limits
 }
@@ -55,7 +58,7 @@ func (s *simulation) deleteAfterRest() {
 	for _, d := range s.devices {
 		r, ok := s.logs.Session(d.String())
 		inTable, _ := s.registry.Get(d.String())
-		if !ok || r.Token != 0 || inTable.Token != 0 || s.queueLimits.BytesMax < roomyBytes {
+		if !ok || r.Token != 0 || inTable.Token != 0 || min(s.queueLimits.BytesMax, s.queueLimits.MemoryMax) < roomyBytes {
 			continue
 		}
 		// The count must not rely on the queue, so it includes the messages after the stored position.

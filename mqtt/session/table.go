@@ -35,6 +35,10 @@ func (t *Table) Offline() int { return t.offline }
 // Bytes returns the size of all client ids and encoded records.
 func (t *Table) Bytes() int { return t.bytes }
 
+// Memory returns what the sessions take of the heap: their entries, and the room that the buckets keep for growth. It does not
+// depend on their history, so that a table that fits also fits when it is loaded again.
+func (t *Table) Memory() int64 { return int64(t.bytes+8*t.count) * 9 / 8 }
+
 // find returns the bucket of a client ID, the range of its entry in that bucket, and its record or nil.
 func (t *Table) find(id string) (bucket, start, end int, value []byte) {
 	bucket = int(maphash.String(t.seed, id) % uint64(len(t.buckets)))
@@ -67,7 +71,7 @@ func (t *Table) Put(id string, value []byte) {
 	if ok {
 		need += 8 + len(id) + len(value)
 	}
-	if need > cap(b) || need < cap(b)/2 { // Growing with append would leave more room unused.
+	if need > cap(b) || need < cap(b)*3/4 { // Growing with append would leave more room unused.
 		b = append(make([]byte, 0, need+need/8), b...)
 	}
 	if ok {

@@ -10,6 +10,10 @@ import (
 // windowMax limits the unacknowledged deliveries of a client, whatever its Receive Maximum is.
 const windowMax = 1024
 
+// shareWindowDefault limits the messages that a shared group leases to a client that states no Receive Maximum, so that a slow
+// member does not hoard what others could take.
+const shareWindowDefault = 128
+
 // Terms are the parameters that CONNECT and CONNACK negotiate.
 type Terms struct {
 	PacketBytesMax uint32 // The largest packet that the client accepts, or 0 until that is known.
@@ -21,6 +25,9 @@ type Terms struct {
 	Version        packet.Version
 	HasWill        bool
 	Bridge         bool
+	TimedOut       bool // The connection was closed because its keep-alive had run out.
+
+	statedWindow bool
 }
 
 // Negotiate sets the terms from a valid CONNECT. It returns the client ID and the properties of CONNACK, or the reason to
@@ -72,6 +79,7 @@ func (t *Terms) adopt(p *packet.Connect, limits *config.MQTT) {
 		AliasMax:       min(uint16(number(packet.TopicAliasMaximum, 0)), limits.AliasMax),
 		Expiry:         number(packet.SessionExpiry, 0),
 	}
+	_, t.statedWindow = p.Properties.Number(packet.ReceiveMaximum)
 	if t.HasWill {
 		t.WillDelay, _ = p.Will.Properties.Number(packet.WillDelay)
 	}
@@ -97,6 +105,14 @@ func (t *Terms) Disconnect(body []byte, limits *config.MQTT) packet.Reason {
 	return packet.Success
 }
 
+// ShareWindow returns how many unacknowledged messages the client may have of one shared subscription.
+func (t *Terms) ShareWindow() int {
+	if t.statedWindow {
+		return int(t.Window)
+	}
+	return min(int(t.Window), shareWindowDefault)
+}
+
 // Persistent reports whether the session outlasts the connection.
 func (t *Terms) Persistent() bool { return t.Expiry > 0 }
 
@@ -105,5 +121,9 @@ func (t *Terms) Fits(b []byte) bool { return t.PacketBytesMax == 0 || len(b) <= 
 
 // Claim returns the fields that the Registry needs in every request from the connection with the given token.
 func (t *Terms) Claim(token uint64) Record {
-	return Record{Token: token, Expiry: t.Expiry, WillDelay: t.WillDelay, KeepAlive: t.KeepAlive}
+	s := Record{Token: token, Expiry: t.Expiry, WillDelay: t.WillDelay, KeepAlive: t.KeepAlive}
+	if t.TimedOut {
+		s.Silence = uint32(t.KeepAlive)*3/2 + 2 // The timeout is noticed a little late.
+	}
+	return s
 }

@@ -82,7 +82,7 @@ const (
 func newWorld(clustered bool) *world {
 	w := &world{
 		now: worldStart, clustered: clustered, bytesMax: 1 << 20,
-		queueLimits: offline.Limits{MessagesMax: 1000, BytesMax: roomyBytes},
+		queueLimits: offline.Limits{MessagesMax: 1000, BytesMax: roomyBytes, MemoryMax: roomyBytes},
 		limits: config.MQTT{
 			PacketBytesMax: 1 << 20, ReceiveMax: 1000, InflightMax: 1024,
 			KeepAliveMax: 65535, SessionExpiryMax: NeverExpires, SessionsMax: 100,
@@ -188,7 +188,7 @@ func (w *world) elect() {
 	}
 	// With one bucket, the order of Tend does not depend on the table's hash.
 	w.registry = &Registry{
-		Table: NewTable(1), SessionsMax: w.limits.SessionsMax, BytesMax: w.bytesMax, Clustered: w.clustered, Alive: w.alive,
+		Table: NewTable(1), SessionsMax: w.limits.SessionsMax, BytesMax: int64(w.bytesMax), Clustered: w.clustered, Alive: w.alive,
 	}
 	w.queue = offlinetest.NewCoordinator(offlinetest.Options{
 		Logs: &w.logs, Table: w.registry, Limits: w.queueLimits,

@@ -9,7 +9,7 @@ import (
 
 // FindStalls is the periodic check for members that have stopped acknowledging. It reports whether it found a new one.
 func (g *Group[T]) FindStalls() (found bool) {
-	for _, m := range g.members {
+	for _, m := range g.connected {
 		var oldest stored.Position
 		if leases := m.leased.All(); len(leases) > 0 {
 			oldest = leases[0].Position()
@@ -27,7 +27,7 @@ func (g *Group[T]) RetryCopies() { g.uncopied = true }
 
 // WantsCopies reports whether the group may have messages that need a copy.
 func (g *Group[T]) WantsCopies() bool {
-	return g.uncopied && (g.queue.Len() > 0 || slices.ContainsFunc(g.members, func(m *Member[T]) bool { return m.stalled }))
+	return g.uncopied && (g.queue.Len() > 0 || slices.ContainsFunc(g.connected, func(m *Member[T]) bool { return m.stalled }))
 }
 
 // BeginCopy returns the messages that nobody is about to deliver and for which needsCopy returns true: the leases of
@@ -44,7 +44,7 @@ func (g *Group[T]) BeginCopy(needsCopy func(stored.Delivery) bool) (wanted []sto
 			}
 		}
 	}
-	for _, m := range g.members {
+	for _, m := range g.connected {
 		if m.stalled {
 			add(g.leases(m))
 		}
@@ -60,7 +60,7 @@ func (g *Group[T]) BeginCopy(needsCopy func(stored.Delivery) bool) (wanted []sto
 func (g *Group[T]) EndCopy(copies offline.Redirects) {
 	g.copying = false
 	copies.Apply(g.queue.All(), g.home)
-	for _, m := range g.members {
+	for _, m := range g.connected {
 		for _, d := range m.leased.All() {
 			offset, ok := copies[d.Position()]
 			if !ok {

@@ -22,8 +22,10 @@ import (
 type Group[T any] struct {
 	home    model.ShardID // The partition of mqtt.sessions, where the copies are.
 	members []*Member[T]
-	last    int                         // The index of the member that was last offered a message.
-	queue   fifo.Queue[stored.Delivery] // The messages that are not leased.
+	// connected has the members that have a connection. Offline ones can pile up, so no work for a message may visit them.
+	connected []*Member[T]
+	last      int                         // The index in connected of the member that was last offered a message.
+	queue     fifo.Queue[stored.Delivery] // The messages that are not leased.
 
 	uncopied bool // There may be new messages that need a copy.
 	copying  bool // BeginCopy has returned messages, and EndCopy has not been called yet.
@@ -53,6 +55,15 @@ func NewGroup[T any](home model.ShardID) *Group[T] { return &Group[T]{home: home
 // Members returns the members. The slice is valid until the next Join or Remove.
 func (g *Group[T]) Members() []*Member[T] { return g.members }
 
+// Connected returns the connected members. The slice is valid until the next Connect or Disconnect.
+func (g *Group[T]) Connected() []*Member[T] { return g.connected }
+
+// QueueBytes returns the memory of the messages that are not leased.
+func (g *Group[T]) QueueBytes() int64 { return int64(g.queue.Len()) * offline.DeliveryBytes * 3 / 2 } // The queue keeps room to grow.
+
+// Trim frees the memory of an empty queue.
+func (g *Group[T]) Trim() { g.queue.Trim(0) }
+
 // Queue returns the messages that are not leased, oldest first.
 func (g *Group[T]) Queue() []stored.Delivery { return g.queue.All() }
 
@@ -73,10 +84,15 @@ func (g *Group[T]) Remove(m *Member[T]) {
 }
 
 // RemoveAll removes all members, when the group is dissolved or its coordinator stops.
-func (g *Group[T]) RemoveAll() { g.members = nil }
+func (g *Group[T]) RemoveAll() { g.members, g.connected = nil, nil }
 
 // Connect records the member's connection, and how many leases it may hold at a time.
-func (m *Member[T]) Connect(token uint64, window int) { m.token, m.window = token, window }
+func (g *Group[T]) Connect(m *Member[T], token uint64, window int) {
+	if m.token == 0 {
+		g.connected = append(g.connected, m)
+	}
+	m.token, m.window = token, window
+}
 
 // Token returns the token of the member's connection, or 0 if it is offline.
 func (m *Member[T]) Token() uint64 { return m.token }
@@ -90,17 +106,16 @@ func (g *Group[T]) Disconnect(m *Member[T]) {
 	g.queue.Truncate(0)
 	g.queue.Push(pending...)
 	g.uncopied = true
+	g.connected = slices.DeleteFunc(g.connected, func(other *Member[T]) bool { return other == m })
 	*m = Member[T]{ID: m.ID, Number: m.Number, Data: m.Data}
 }
 
 // Attended reports whether any member is connected.
-func (g *Group[T]) Attended() bool {
-	return slices.ContainsFunc(g.members, func(m *Member[T]) bool { return m.token != 0 })
-}
+func (g *Group[T]) Attended() bool { return len(g.connected) > 0 }
 
 // consuming reports whether any member is connected and acknowledges its messages.
 func (g *Group[T]) consuming() bool {
-	return slices.ContainsFunc(g.members, func(m *Member[T]) bool { return m.token != 0 && !m.stalled })
+	return slices.ContainsFunc(g.connected, func(m *Member[T]) bool { return !m.stalled })
 }
 
 // Full reports whether the group takes no more messages. While members consume, the queue holds activeMax messages and
@@ -121,9 +136,9 @@ func (g *Group[T]) Truncated(id model.ShardID, end int64) { stored.Truncate(g.qu
 
 // Lease assigns queued messages, round robin, to the connected members that have room.
 func (g *Group[T]) Lease() {
-	for refused := 0; g.queue.Len() > 0 && refused < len(g.members); refused++ {
-		g.last = (g.last + 1) % len(g.members)
-		if m := g.members[g.last]; m.token != 0 && m.leased.Len() < m.window {
+	for refused := 0; g.queue.Len() > 0 && refused < len(g.connected); refused++ {
+		g.last = (g.last + 1) % len(g.connected)
+		if m := g.connected[g.last]; m.leased.Len() < m.window {
 			m.leased.Push(g.queue.Take(0))
 			g.uncopied = g.uncopied || m.stalled
 			refused = -1

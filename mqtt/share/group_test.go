@@ -22,7 +22,7 @@ type member = Member[struct{}]
 func newGroup(count int64, windows ...int) (*Group[struct{}], []*member) {
 	g := NewGroup[struct{}](home)
 	for i, window := range windows {
-		g.Join(fmt.Sprint("m", i), uint64(i+1)).Connect(uint64(i+1), window)
+		g.Connect(g.Join(fmt.Sprint("m", i), uint64(i+1)), uint64(i+1), window)
 	}
 	for offset := range count {
 		g.Accept(stored.Delivery{Shard: topic, Offset: offset, QoS: 1})
@@ -134,4 +134,13 @@ func TestStoredGroupKeepsLeasesAndLivingMembers(t *testing.T) {
 	}
 	again.Truncated(topic, 2)
 	expect(t, again.Queue(), "0 1 -1")
+}
+
+func TestOfflineMembersAreNotAmongThoseThatMessagesVisit(t *testing.T) {
+	g, m := newGroup(0, 1, 1, 1)
+	g.Disconnect(m[1])
+	g.Connect(m[0], m[0].Token(), 2)
+	if !slices.Equal(g.Connected(), []*member{m[0], m[2]}) || len(g.Members()) != 3 {
+		t.Errorf("%d of %d members are connected", len(g.Connected()), len(g.Members()))
+	}
 }

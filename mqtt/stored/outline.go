@@ -24,6 +24,14 @@ type OutlinedSubscription struct {
 	Options packet.Options
 }
 
+// FilterBytes returns the size of the filters.
+func (o *Outline) FilterBytes() (n int) {
+	for _, s := range o.Subscriptions {
+		n += len(s.Filter)
+	}
+	return n
+}
+
 // Parse reads the outline of an encoded State. It reuses the memory of o.
 func (o *Outline) Parse(b []byte) {
 	var topic model.TopicID

@@ -33,7 +33,7 @@ const ClaimSlack = 5 * time.Second
 // Observer is notified of the changes that a Catalog detects.
 type Observer interface {
 	// BeforeTopicsChange is called when topics, partitions or their configs have changed, before the feeds are updated.
-	BeforeTopicsChange()
+	BeforeTopicsChange(old *cluster.Image)
 	// AfterTopicsChange is called once the feeds are up to date. old is the previous cluster state, or nil at first.
 	AfterTopicsChange(old *cluster.Image)
 	// AfterImageChange is called last, after any change of the cluster state or the settings.
@@ -60,17 +60,20 @@ type Catalog struct {
 
 	// StagedBytes is the size of the records that wait to be appended. Whoever holds records back adds them here.
 	StagedBytes int
+	// StagedBytesHigh is the value of StagedBytes beyond which each publisher waits for its acknowledgements.
+	StagedBytesHigh int
 
-	loop         *eventloop.Loop
-	partitions   *partition.Client
-	settings     *config.Resolver
-	feeds        map[model.ShardID]*Feed
-	claims       filter.Tree[*cluster.Topic]
-	pages        pageCache
-	summaryBytes int
-	fencings     int   // The number of calls to DropFenced.
-	producerID   int64 // -1 on a single broker, where the outcome of an append is always known
-	preparing    bool  // A goroutine is creating the topics or fetching a producer ID.
+	loop            *eventloop.Loop
+	partitions      *partition.Client
+	settings        *config.Resolver
+	feeds           map[model.ShardID]*Feed
+	claims          filter.Tree[*cluster.Topic]
+	pages           pageCache
+	summaryBytes    int
+	summaryBytesMax int
+	fencings        int   // The number of calls to DropFenced.
+	producerID      int64 // -1 on a single broker, where the outcome of an append is always known
+	preparing       bool  // A goroutine is creating the topics or fetching a producer ID.
 
 	// Scratch space.
 	claimed  []*cluster.Topic
@@ -84,6 +87,8 @@ type Catalog struct {
 // NewCatalog returns the catalog of a loop. It is empty until the first Sync.
 func NewCatalog(loop *eventloop.Loop, partitions *partition.Service) *Catalog {
 	c := &Catalog{loop: loop, Limits: loop.Config, feeds: map[model.ShardID]*Feed{}, producerID: -1}
+	c.StagedBytesHigh = max(loop.Fit(StagedBytesMax/4, 32*loop.Loops), BacklogBytesMax)
+	c.summaryBytesMax = loop.Fit(summaryBytesMax, 32*loop.Loops)
 	c.partitions = partitions.NewClient(loop, loop.Net, c.onAdvance)
 	return c
 }
@@ -104,7 +109,7 @@ func (c *Catalog) Sync() {
 	changed := c.settings != settings || topicsDiffer(old, image)
 	c.Image, c.settings = image, settings
 	if changed {
-		c.Observer.BeforeTopicsChange()
+		c.Observer.BeforeTopicsChange(old)
 		c.listTopics()
 		c.Observer.AfterTopicsChange(old)
 	}
@@ -116,11 +121,25 @@ func topicsDiffer(old, image *cluster.Image) bool {
 		return true
 	}
 	for t := range image.Topics {
-		if was := old.TopicByID(t.ID); was == nil || was.ConfigVersion != t.ConfigVersion {
+		if was := old.TopicByID(t.ID); was == nil || was.ConfigVersion != t.ConfigVersion || was.Mirroring() != t.Mirroring() {
 			return true
 		}
 	}
 	return false
+}
+
+// OpenDiffers reports whether the open topics, their partitions or their configs have changed since an older cluster state.
+func (c *Catalog) OpenDiffers(old *cluster.Image) bool {
+	lacks := func(image, of *cluster.Image) bool {
+		for t := range of.Topics {
+			other := image.TopicByID(t.ID)
+			if IsOpen(t) && (other == nil || other.ConfigVersion != t.ConfigVersion || len(other.Partitions) != len(t.Partitions)) {
+				return true
+			}
+		}
+		return false
+	}
+	return old == nil || lacks(old, c.Image) || lacks(c.Image, old)
 }
 
 func (c *Catalog) listTopics() {

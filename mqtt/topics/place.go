@@ -40,6 +40,7 @@ func (c *Catalog) Place(p *packet.Publish, spread uint64, r *model.Record) (*Fee
 	f := c.Feed(model.ShardID{Topic: topic.ID, Partition: int32(spread % uint64(len(topic.Partitions)))})
 	switch limit := f.config.MessageBytesMax; {
 	case topic.Mirroring():
+		c.loop.Warn("MQTT message refused: its Kafka topic is a mirror topic until `millrace mirror promote`", "topic", topic.Name)
 		return nil, packet.NotAuthorized
 	case partition.RecordSize(r) > limit && p.SentSize() > limit: // A client can only know the size of what it sent.
 		return nil, packet.QuotaExceeded

@@ -12,7 +12,7 @@ import (
 const (
 	// SummaryRecords is the number of offsets in a block.
 	SummaryRecords = 4096
-	// summaryBytesMax limits the summaries of one loop. Beyond it, arbitrary ones are dropped.
+	// summaryBytesMax limits the summaries of one loop, unless memory is short. Beyond it, arbitrary ones are dropped.
 	summaryBytesMax = 64 << 20
 	summaryOverhead = 96
 	// pageBlocksMax limits the blocks that are summarized from one page, which can span many after compaction.
@@ -70,7 +70,7 @@ func (f *Feed) Summarize(p *Page) {
 		}
 		from = end
 	}
-	if c.summaryBytes > summaryBytesMax {
+	if c.summaryBytes > c.summaryBytesMax {
 		c.trimSummaries()
 	}
 }
@@ -78,7 +78,7 @@ func (f *Feed) Summarize(p *Page) {
 func (c *Catalog) trimSummaries() {
 	for _, f := range c.feeds {
 		for block := range f.summaries {
-			if c.summaryBytes <= summaryBytesMax {
+			if c.summaryBytes <= c.summaryBytesMax {
 				return
 			}
 			f.forgetSummary(block)

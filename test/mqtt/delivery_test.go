@@ -206,3 +206,18 @@ func TestSessionsFindTheirFewMessagesInALongLog(t *testing.T) {
 		f.nothingMore(s, name)
 	}
 }
+
+func TestQ61SharedSubscriberGetsItsReceiveMaximum(t *testing.T) {
+	f := shared(t)
+	stated := f.client(v5, none.WithNumber(packet.ReceiveMaximum, 1000)...).Subscribe("$share/stated/q61", 1)
+	silent := f.client(v3).Subscribe("$share/silent/q61", 1)
+	f.publishRange(f.client(v3), "q61", 0, 1001)
+	for c, window := range map[*bt.MQTT]int{stated: 1000, silent: 128} {
+		var last bt.MQTTPacket
+		for range window {
+			last = c.Expect("q61 *")
+		}
+		c.Ping()
+		c.Ack(packet.TypePuback, last.ID).Expect("q61 *")
+	}
+}

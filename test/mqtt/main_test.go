@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -92,6 +93,17 @@ func (f *fixture) restart(stop func(testing.TB)) {
 	stop(f)
 	f.broker.Restart(f)
 	f.addr, f.conn = f.broker.MQTTAddr(f, "mqtt"), nil
+}
+
+// reconfigure kills the broker and starts it with other settings.
+func (f *fixture) reconfigure(pairs ...string) {
+	f.broker.Kill(f)
+	b, err := bt.Launch(filepath.Dir(f.broker.DataDir), settings(pairs...))
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Cleanup(b.End)
+	*f = *on(f.T, b)
 }
 
 func (f *fixture) connect(p packet.Connect, expected ...string) *bt.MQTT {

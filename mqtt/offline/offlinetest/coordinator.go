@@ -238,4 +238,4 @@ func (c *Coordinator) Overtaken(model.ShardID, int64) {}
 func (c *Coordinator) Abandoned(id string, _ int, _ int64) { c.o.OnAbandon(id) }
 
 // Crowded implements offline.Effects.
-func (c *Coordinator) Crowded() { panic("the model has too few sessions to run out of mailboxes") }
+func (c *Coordinator) Crowded(string) {}

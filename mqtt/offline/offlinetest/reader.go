@@ -42,6 +42,8 @@ func (r *reader) Locate(model.ShardID) bool { return true }
 
 func (r *reader) CaughtUp() bool { return r.live }
 
+func (r *reader) CursorBytes() int { return 0 }
+
 func (r *reader) Wake() { r.woken = true }
 
 func (r *reader) Close() {
