@@ -35,7 +35,28 @@ type applicant struct {
 }
 
 // Bytes returns the memory of the groups in the store, with the coordinator's copy of managed groups. It does not block.
-func (s *Store) Bytes() int64 { return s.keptBytes.Load() + s.liveBytes.Load() }
+func (s *Store) Bytes() int64 {
+	bytes := s.keptBytes.Load() + s.liveBytes.Load()
+	if s.copied.Load() {
+		bytes += s.copyBytes.Load()
+	}
+	return bytes
+}
+
+// The memory that the reader of a Watch needs for a group and for an offset, in bytes.
+const (
+	CopiedGroupBytes  = 180
+	CopiedOffsetBytes = 14
+)
+
+// CountCopy says whether Bytes includes the memory for the reader of a Watch.
+func (s *Store) CountCopy(counts bool) { s.copied.Store(counts) }
+
+func (s *Store) publishBytesLocked() {
+	s.keptBytes.Store(int64(s.usage.kept))
+	s.liveBytes.Store(int64(s.usage.live))
+	s.copyBytes.Store(int64(CopiedGroupBytes*s.groups.Len() + CopiedOffsetBytes*s.offsets))
+}
 
 // Bytes returns the memory that the coordinator needs beside Store.Bytes.
 func (c *Coordinator) Bytes() int {

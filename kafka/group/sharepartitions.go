@@ -70,8 +70,7 @@ func (s *Store) OnShareChange(f func()) {
 func (s *Store) unlockAndTell() {
 	changed, listeners := s.sharesChanged, s.onShareChange
 	s.sharesChanged = false
-	s.keptBytes.Store(int64(s.usage.kept))
-	s.liveBytes.Store(int64(s.usage.live))
+	s.publishBytesLocked()
 	s.mu.Unlock()
 	if changed {
 		for _, f := range listeners {

@@ -22,7 +22,8 @@ type Store struct {
 	contents
 	watch *Watch // May be nil.
 
-	keptBytes, liveBytes atomic.Int64 // contents.usage as of the last command, for readers that must not wait.
+	keptBytes, liveBytes, copyBytes atomic.Int64 // As of the last command, for readers that must not wait.
+	copied                          atomic.Bool  // See CountCopy.
 
 	sharesChanged bool // Whether the current change replaced or removed a SharePartition.
 	onShareChange []func()

@@ -63,6 +63,7 @@ func Start(o Options) *Service {
 	s := &Service{o: o, stop: stop, done: make(chan struct{}), endDuty: func() {}}
 	o.Node.OnSettings(func(*config.Resolver) { s.review() })
 	o.Node.Cluster.OnChange(func(cluster.Delta) { s.review() })
+	s.review()
 	go s.run(ctx)
 	return s
 }
@@ -92,10 +93,11 @@ func (s *Service) currentDuty() duty {
 	return duty{}
 }
 
-// review cancels the current duty if it no longer applies.
+// review cancels the current duty if it no longer applies. Any node may get the duty, so all count its memory.
 func (s *Service) review() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.o.Groups.CountCopy(s.o.Node.Settings().FillsOffsetsTopic())
 	if s.currentDuty() != s.duty {
 		s.endDuty()
 	}

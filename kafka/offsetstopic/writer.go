@@ -67,6 +67,7 @@ func (w *writer) load(ctx context.Context, client *partition.Client, shard model
 	})
 	select {
 	case <-loaded:
+		w.contents.merge()
 		return nil
 	case <-ctx.Done():
 		w.loop.Post(func() { *cancelled = true })
