@@ -191,8 +191,14 @@ func (c *Coordinator) Take(dst []byte) (command []byte, upTo uint64) {
 	if len(c.changes) == 0 {
 		return nil, c.taken
 	}
-	n, size := 0, 0
+	n, size, groups := 0, 0, 0
 	for n < len(c.changes) && n < takeMax && size < takeBytesMax {
+		if n == 0 || c.changes[n].Group != c.changes[n-1].Group {
+			if groups == takeGroupsMax {
+				break
+			}
+			groups++
+		}
 		size += c.changes[n].size()
 		n++
 	}
@@ -207,10 +213,11 @@ func (c *Coordinator) Take(dst []byte) (command []byte, upTo uint64) {
 	return command, c.taken
 }
 
-// Limits on one command. It ends with the change that reaches either of them. They keep applying it to a few milliseconds.
+// Limits on one command. It ends when it reaches one of them, so that applying it takes milliseconds.
 const (
-	takeMax      = 4096
-	takeBytesMax = 1 << 20
+	takeMax       = 4096
+	takeGroupsMax = 1024
+	takeBytesMax  = 1 << 20
 )
 
 // Applied notifies the coordinator that the changes up to sequence number upTo are in the store, and sends the replies that

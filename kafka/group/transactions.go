@@ -106,13 +106,15 @@ func (s *Store) hasStaged(group string) (has bool) {
 	return has
 }
 
-// allTransactions returns the state of every transactional ID, sorted by ID.
+// allTransactions returns the state of every transactional ID, the longest idle first.
 func (s *Store) allTransactions() []txn.Change {
 	s.mu.Lock()
 	table := s.transactions.Clone()
 	s.mu.Unlock()
-	list := make([]txn.Change, 0, table.Len())
-	for state := range table.All() {
+	// txn.New wants this order, and pointers sort several times faster than changes.
+	states := slices.SortedFunc(table.All(), func(a, b *txn.State) int { return cmp.Compare(a.Updated, b.Updated) })
+	list := make([]txn.Change, 0, len(states))
+	for _, state := range states {
 		list = append(list, state.Whole())
 	}
 	return list
