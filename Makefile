@@ -114,6 +114,7 @@ Benchmarks
   bench-replication      the CPU of three replicas
   bench-scrub            producers beside the scrubber
   bench-growth           up to 100,000 partitions
+  bench-ageing           what clients leave behind, under a memory limit
   bench-state            a cluster state of 1,000,000 partitions
   bench-contention       the busiest goroutines and locks
   bench-forks            what each fork of the hot path saves
@@ -385,6 +386,11 @@ bench-micro:
 # names another build to measure.
 bench-growth:
 	CGO_ENABLED=0 $(GO) test ./test/storage -run '^$$' -bench '^BenchmarkGrowth$$' -benchtime 1x -timeout 1h
+
+# Three nodes in cgroups, filled with producers, groups and retained messages. It needs root; ROWS=256MiB/all selects some.
+.PHONY: bench-ageing
+bench-ageing:
+	CGO_ENABLED=0 $(GO) test ./test/ageing -run '^$$' -bench '^BenchmarkAgeing$$/$(ROWS)' -benchtime 1x -timeout 2h
 
 # The cluster state with 100 brokers and up to 1,000,000 partitions.
 bench-state:

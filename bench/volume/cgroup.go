@@ -2,8 +2,10 @@ package volume
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,8 +18,21 @@ const (
 	limitFileV2 = "memory.max"
 )
 
-// newCgroup makes a cgroup below this process's, or with version 2 beside it, since there only an empty one can limit its children.
-func newCgroup(name string) (dir, limitFile string, err error) {
+// NewCgroup makes a cgroup with a memory limit, and returns the file through which a process joins it.
+func NewCgroup(name string, bytes int64) (procs string, remove func() error, err error) {
+	dir, limitFile, err := makeCgroup(name)
+	if err != nil {
+		return "", nil, fmt.Errorf("make a cgroup: %w", err)
+	}
+	remove = func() error { return whileBusy(func() error { return unix.Rmdir(dir) }) }
+	if err := os.WriteFile(filepath.Join(dir, limitFile), []byte(strconv.FormatInt(bytes, 10)), 0); err != nil {
+		return "", nil, errors.Join(err, remove())
+	}
+	return filepath.Join(dir, "cgroup.procs"), remove, nil
+}
+
+// makeCgroup makes a cgroup below this process's, or with version 2 beside it, since there only an empty one can limit its children.
+func makeCgroup(name string) (dir, limitFile string, err error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return "", "", err

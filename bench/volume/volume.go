@@ -176,14 +176,14 @@ func (v *Volume) Close() (err error) {
 // Confine makes a cgroup with a memory limit for the volume's user, and returns the file through which a process joins it. Close
 // removes it.
 func (v *Volume) Confine(bytes int64) (procs string, err error) {
-	dir, limitFile, err := newCgroup("millrace-bench-" + filepath.Base(v.device))
+	procs, remove, err := NewCgroup("millrace-bench-"+filepath.Base(v.device), bytes)
 	if err != nil {
-		return "", fmt.Errorf("make a cgroup: %w", err)
+		return "", err
 	}
-	v.undo = append(v.undo, func() error { return whileBusy(func() error { return unix.Rmdir(dir) }) })
-	err = os.WriteFile(filepath.Join(dir, limitFile), []byte(strconv.FormatInt(bytes, 10)), 0)
-	if limitFile == limitFileV1 { // Version 2 limits dirty pages to a fifth of the cgroup's memory by itself.
-		err = errors.Join(err, v.tune("bdi/strict_limit", "1", "bdi/max_bytes", strconv.FormatInt(bytes/5, 10)))
+	v.undo = append(v.undo, remove)
+	// Version 2 limits dirty pages to a fifth of the cgroup's memory by itself.
+	if _, missing := os.Stat(filepath.Join(filepath.Dir(procs), limitFileV1)); missing == nil {
+		err = v.tune("bdi/strict_limit", "1", "bdi/max_bytes", strconv.FormatInt(bytes/5, 10))
 	}
-	return filepath.Join(dir, "cgroup.procs"), err
+	return procs, err
 }

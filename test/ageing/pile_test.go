@@ -1,0 +1,122 @@
+package ageing
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/mqtt/packet"
+	bt "millrace/test/brokertest"
+	"millrace/test/checker"
+)
+
+const (
+	// partitions is the size of the topic that the short-lived producers write to. Each leaves a state in every partition.
+	partitions      = 100
+	offsetsPerGroup = 10
+)
+
+// pile is how much clients leave behind.
+type pile struct{ producerStates, groups, retained int }
+
+func (p pile) divided(by int) pile { return pile{p.producerStates / by, p.groups / by, p.retained / by} }
+
+// leave makes the pile, and returns how much of it the cluster has refused.
+func (c *cluster) leave(p pile) (refused pile) {
+	var kinds sync.WaitGroup
+	kinds.Go(func() { refused.producerStates = c.leaveProducers(p.producerStates / partitions) })
+	kinds.Go(func() { refused.groups = c.leaveGroups(p.groups) })
+	kinds.Go(func() { refused.retained = c.leaveRetained(p.retained) })
+	kinds.Wait()
+	return refused
+}
+
+// share divides n steps among clients, and adds up what they return.
+func share(n, clients int, client func(first, end int) int) int {
+	var sum atomic.Int64
+	var all sync.WaitGroup
+	for i := range min(n, clients) {
+		all.Go(func() { sum.Add(int64(client(i*n/min(n, clients), (i+1)*n/min(n, clients)))) })
+	}
+	all.Wait()
+	return int(sum.Load())
+}
+
+func (c *cluster) leaveProducers(n int) (refused int) {
+	return share(n, 16, func(first, end int) (refused int) {
+		conn := bt.Dial(c.t, c.Nodes[0].Addr)
+		conn.ClientID = kmsg.StringPtr("short-lived")
+		parts := make([]bt.Part, partitions)
+		for range end - first {
+			id, epoch := conn.ProducerID()
+			records := bt.BatchOf("x").Idempotent(id, epoch, 0).Encode()
+			for i := range parts {
+				parts[i] = bt.Part{Partition: int32(i), Records: records}
+			}
+			for _, answer := range conn.ProduceParts(9, -1, c.wide, parts...) {
+				if answer.ErrorCode != bt.ErrNone {
+					refused++
+				}
+			}
+		}
+		return refused
+	})
+}
+
+func groupName(i int) string { return fmt.Sprintf("console-consumer-%07d", i) }
+
+// commit sets a group's offsets in the first partitions of the wide topic, as a consumer without membership does.
+func (c *cluster) commit(conn *bt.Conn, group string, offset int64) (code int16) {
+	topic := kmsg.OffsetCommitRequestTopic{Topic: c.wide.Name}
+	for p := range int32(offsetsPerGroup) {
+		topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p, Offset: offset, LeaderEpoch: -1})
+	}
+	req := &kmsg.OffsetCommitRequest{Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{topic}}
+	return conn.Request(req, 8).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
+}
+
+func (c *cluster) leaveGroups(n int) (refused int) {
+	coordinator := c.Controller(c.t, c.Nodes[0])
+	return share(n, 200, func(first, end int) (refused int) {
+		conn := bt.Dial(c.t, coordinator.Addr)
+		for i := first; i < end; i++ {
+			if c.commit(conn, groupName(i), 0) != bt.ErrNone {
+				refused++
+			}
+		}
+		return refused
+	})
+}
+
+func (c *cluster) dialMQTT(n *bt.Node) *bt.MQTT {
+	client := bt.DialMQTT(c.t, checker.MQTTAddr(n), packet.V5)
+	client.Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte(bt.FreshName("device")), CleanStart: true}))
+	client.Expect("20 0000*")
+	return client
+}
+
+func retainedName(i int) string { return fmt.Sprintf("plant/device-%07d/state", i) }
+
+func (c *cluster) leaveRetained(n int) (refused int) {
+	const window, reasonFailed = 200, 0x80
+	return share(n, 8, func(first, end int) (refused int) {
+		client := c.dialMQTT(c.Nodes[1])
+		for ; first < end; first += window {
+			var packets []byte
+			count := min(window, end-first)
+			for i := range count {
+				m := packet.Publish{Name: []byte(retainedName(first + i)), Payload: []byte("on"), ID: uint16(i + 1), QoS: 1, Retain: true}
+				packets = m.Append(packets, packet.V5)
+			}
+			client.Send(packets)
+			for range count {
+				if ack := client.Expect("40 *"); len(ack.Body) > 2 && ack.Body[2] >= reasonFailed {
+					refused++
+				}
+			}
+		}
+		return refused
+	})
+}
