@@ -50,7 +50,7 @@ func age(b *testing.B, mebibytes int, left pile) {
 		b.ReportMetric(time.Since(began).Seconds(), unit)
 	}
 	var refused pile
-	term := c.highest("millrace_raft_term")
+	term := c.highest("millrace_meta_term")
 	pause := c.beside(func() {
 		timed("s/fill", func() { refused = c.leave(left) })
 		coordinator := c.Controller(b, c.Nodes[0])
@@ -58,7 +58,7 @@ func age(b *testing.B, mebibytes int, left pile) {
 		timed("s/groups-api", func() { get(b, "http://"+coordinator.AdminAddr+"/api/groups?sort=lag") })
 	})
 	c.check(left, refused)
-	if elections := c.highest("millrace_raft_term") - term; elections > 0 {
+	if elections := c.highest("millrace_meta_term") - term; elections > 0 {
 		b.Errorf("%.0f elections", elections)
 	}
 	b.ReportMetric(pause.Seconds(), "s/pause")
