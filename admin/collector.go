@@ -1,12 +1,7 @@
 package admin
 
 import (
-	"context"
-	"crypto/sha256"
-	"fmt"
 	"log/slog"
-	"strconv"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -335,59 +330,6 @@ func Kafka(s *kafka.Server, host *node.Node) prometheus.Collector {
 		}
 	})
 	return c
-}
-
-// lagsMax limits the lag series, of which there is one per group and partition. group_lag_unshown counts the rest.
-const lagsMax = 20_000
-
-// labelBytesMax limits a group's label, which each of its lag series repeats. A group id can be 32 KiB long.
-const labelBytesMax = 1024
-
-// groupLabel escapes a group id. A long one is truncated and ends in its hash, which keeps it distinct.
-func groupLabel(id string) string {
-	label := escape.Label(id)
-	if len(label) <= labelBytesMax {
-		return label
-	}
-	return fmt.Sprintf("%s...%x", strings.ToValidUTF8(label[:labelBytesMax], ""), sha256.Sum256([]byte(id)))
-}
-
-// groupLags returns a function that exports the series for each group and partition.
-func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Metric) {
-	lag := c.describe("group_lag",
-		"Records after a group's committed offset; for a share group, unfinished records.", "group", "topic", "partition")
-	start := c.describe("share_start_offset", "Offset below which a share group has finished every record.", "group", "topic", "partition")
-	unavailable := c.describe("share_unavailable", "1 for a share-partition whose leader does not answer or cannot load its state.",
-		"group", "topic", "partition")
-	unshown := c.describe("group_lag_unshown",
-		"Committed offsets and share-partitions whose lag is not exported, since there are too many.")
-	return func(out chan<- prometheus.Metric) {
-		id, label := "", ""
-		export := func(d *prometheus.Desc, value int64, group, topic string, partition int32) {
-			if group != id {
-				id, label = group, groupLabel(group)
-			}
-			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), label, topic, strconv.Itoa(int(partition)))
-		}
-		all := server.Groups().GroupLags()
-		shown := all[:min(len(all), lagsMax)]
-		for _, l := range shown {
-			export(lag, l.Records, l.Group, l.Topic, l.Partition)
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), 2*surveyTimeout)
-		defer cancel()
-		queues, left := server.Queues(ctx, server.Groups().GroupStore().IDs(), lagsMax-len(shown))
-		for _, q := range queues {
-			if measured(&q) {
-				export(lag, q.Lag, q.Group, q.Topic, q.Partition)
-				export(start, q.Start, q.Group, q.Topic, q.Partition)
-				export(unavailable, 0, q.Group, q.Topic, q.Partition)
-			} else if q.Unknown {
-				export(unavailable, 1, q.Group, q.Topic, q.Partition)
-			}
-		}
-		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(len(all)-len(shown)+left))
-	}
 }
 
 // Groups exports the coordinator of groups.

@@ -26,51 +26,109 @@ type GroupRow struct {
 	LagRate  *float64 `json:"lag_growth_per_second"` // From commit to commit; negative while the group catches up.
 
 	Uncommitted int `json:"uncommitted"` // Assigned partitions without a committed offset.
+	Unknown     int `json:"unknown"`     // Partitions that are missing from Lag because their end is not known.
 
 	trend       trend
+	committed   int64
+	assigned    []groupOffset // The uncommitted partitions, with those whose end is not known.
 	uncommitted []groupOffset
 	queues      []queueRow // Set for share groups.
 }
 
+// groupRows returns the groups that have members, and those that have committed most recently. Rates exist only for these.
 func (v *view) groupRows() []GroupRow {
 	return v.groupBoard.look(func(before []GroupRow, since float64) []GroupRow {
 		old := make(map[string]*GroupRow, len(before))
 		for i := range before {
 			old[before[i].ID] = &before[i]
 		}
-		summaries, _ := v.Kafka.Groups().GroupSummaries()
-		queues, uncommitted := v.queuesOf(summaries), v.uncommitted()
-		rows := make([]GroupRow, 0, len(summaries))
-		for _, s := range summaries {
-			row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members, queues: queues[s.ID]}
-			var committed int64
-			if row.queues != nil {
-				row.Offsets, row.Lag, committed = sumQueues(row.queues)
-			} else {
-				row.Offsets, row.Lag, committed = v.Kafka.Groups().GroupLagSum(s.ID)
-			}
-			row.addUncommitted(uncommitted[s.ID])
-			for _, u := range row.uncommitted {
-				committed += u.Offset
-			}
-			now := position{partitions: row.Offsets + row.Uncommitted, committed: committed, lag: row.Lag}
+		rows := v.rowsOf(v.Kafka.Groups().WatchedGroups(), v.uncommitted())
+		for i := range rows {
+			row := &rows[i]
+			now := position{partitions: row.Offsets + row.Uncommitted, committed: row.committed, lag: row.Lag}
 			if o := old[row.ID]; o != nil {
-				row.trend = o.trend.next(now, since, s.Members > 0)
+				row.trend = o.trend.next(now, since, row.Members > 0)
 			} else {
 				row.trend = newTrend(now)
 			}
 			row.ReadRate, row.LagRate = row.trend.readRate, row.trend.lagRate
-			rows = append(rows, row)
 		}
 		return rows
 	})
 }
 
-func (g *GroupRow) addUncommitted(partitions []groupOffset) {
-	g.uncommitted, g.Uncommitted = partitions, len(partitions)
-	for _, u := range partitions {
-		g.Lag += u.Lag
+func (v *view) rowsOf(summaries []group.Summary, uncommitted map[string][]groupOffset) []GroupRow {
+	queues, lags := v.queuesOf(summaries), v.Kafka.Groups().Lags()
+	rows := make([]GroupRow, 0, len(summaries))
+	for _, s := range summaries {
+		row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members, queues: queues[s.ID]}
+		if row.queues != nil {
+			row.setSum(sumQueues(row.queues))
+		} else {
+			row.setSum(lags.Sum(s.ID, nil))
+		}
+		row.addUncommitted(uncommitted[s.ID])
+		rows = append(rows, row)
 	}
+	return rows
+}
+
+// emptyRows returns the rows of groups that groupRows leaves out, which have no members.
+func (v *view) emptyRows(ids []string) []GroupRow {
+	var summaries []group.Summary
+	for _, id := range ids {
+		if s, ok := v.Kafka.Groups().GroupStore().EmptySummary(id); ok {
+			summaries = append(summaries, s)
+		}
+	}
+	return v.rowsOf(summaries, nil)
+}
+
+// hasUnwatched reports whether groupRows leaves groups out.
+func (v *view) hasUnwatched() bool {
+	groups, _ := v.Kafka.Groups().GroupStore().Sizes()
+	return groups > coordinator.WatchedMax
+}
+
+// unwatched counts the groups that a caller may see and that are not among rows, and those of them whose id contains part. It
+// returns the first of the latter.
+func (v *view) unwatched(c caller, rows []GroupRow, part string, most int) (total, matches int, first []string) {
+	if !v.hasUnwatched() {
+		return 0, 0, nil
+	}
+	watched := make(map[string]bool, len(rows))
+	for i := range rows {
+		watched[groupID(&rows[i])] = true
+	}
+	v.Kafka.Groups().GroupStore().EachID(func(id string) {
+		if watched[id] || !c.sees(acl.Group, id) {
+			return
+		}
+		total++
+		if part == "" || strings.Contains(escape.ID(id), part) {
+			matches++
+			if len(first) < most {
+				first = append(first, id)
+			}
+		}
+	})
+	return total, matches, first
+}
+
+func (g *GroupRow) setSum(sum coordinator.LagSum) {
+	g.Offsets, g.Unknown, g.Lag, g.committed = sum.Offsets, sum.Unknown, sum.Lag, sum.Committed
+}
+
+func (g *GroupRow) addUncommitted(partitions []groupOffset) {
+	g.uncommitted = nil
+	for _, u := range partitions {
+		if u.unknown {
+			g.Unknown++
+			continue
+		}
+		g.uncommitted, g.Lag, g.committed = append(g.uncommitted, u), g.Lag+u.Lag, g.committed+u.Offset
+	}
+	g.assigned, g.Uncommitted = partitions, len(g.uncommitted)
 }
 
 func groupID(g *GroupRow) string { return escape.ParseID(g.ID) }
@@ -84,45 +142,54 @@ func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
 	for t := range v.Image().Topics {
 		hidden[t.ID] = !c.sees(acl.Topic, t.Name)
 	}
+	lags := v.Kafka.Groups().Lags()
 	for i := range rows {
 		g := &rows[i]
-		uncommitted := visible(c, acl.Topic, g.uncommitted, func(u *groupOffset) string { return u.Topic })
-		affected := len(uncommitted) < len(g.uncommitted)
+		assigned := visible(c, acl.Topic, g.assigned, func(u *groupOffset) string { return u.Topic })
+		affected := len(assigned) < len(g.assigned)
 		if seen := visible(c, acl.Topic, g.queues, func(q *queueRow) string { return q.Topic }); len(seen) < len(g.queues) {
-			g.Offsets, g.Lag, _ = sumQueues(seen)
+			g.setSum(sumQueues(seen))
 			g.queues, g.ReadRate, g.LagRate = seen, nil, nil
 		}
-		v.Kafka.Groups().GroupStore().EachOffset(groupID(g), func(topic model.TopicID, _ int32, _ int64) {
+		sum := lags.Sum(groupID(g), func(topic model.TopicID) bool {
 			affected = affected || hidden[topic]
+			return !hidden[topic]
 		})
 		if affected {
-			lags := v.visibleLags(c, groupID(g))
-			g.Offsets, g.Lag, g.ReadRate, g.LagRate = len(lags), 0, nil, nil
-			for _, l := range lags {
-				g.Lag += l.Records
-			}
-			g.addUncommitted(uncommitted)
+			g.setSum(sum)
+			g.ReadRate, g.LagRate = nil, nil
+			g.addUncommitted(assigned)
 		}
 	}
 	return rows
 }
 
 func (v *view) visibleLags(c caller, id string) []coordinator.GroupLag {
-	return visible(c, acl.Topic, v.Kafka.Groups().GroupLagsOf(id), func(l *coordinator.GroupLag) string { return l.Topic })
+	return visible(c, acl.Topic, v.Kafka.Groups().Lags().Of(id), func(l *coordinator.GroupLag) string { return l.Topic })
+}
+
+// groupList is a list of groups that may not have considered all of them.
+type groupList[T any] struct {
+	List[T]
+	Unranked int `json:"unranked"` // Long idle groups whose lag was not looked at.
 }
 
 func (v *view) groups(p *parameters) (any, error) {
 	order := p.choice("sort", "id", "lag", "rate")
-	rows := v.withoutHiddenTopics(p.caller, visible(p.caller, acl.Group, v.groupRows(), groupID))
-	return listed(p, rows, func(g *GroupRow) string { return g.ID }, func(a, b *GroupRow) int {
+	rows := visible(p.caller, acl.Group, v.groupRows(), groupID)
+	total, matches, first := v.unwatched(p.caller, rows, p.text("filter"), listMax)
+	rows = v.withoutHiddenTopics(p.caller, slices.Concat(rows, v.emptyRows(first)))
+	list := listed(p, rows, func(g *GroupRow) string { return g.ID }, func(a, b *GroupRow) int {
 		switch order {
 		case "lag":
-			return cmp.Compare(b.Lag, a.Lag)
+			return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(b.Unknown, a.Unknown))
 		case "rate":
 			return byRate(a.ReadRate, b.ReadRate)
 		}
 		return strings.Compare(a.ID, b.ID)
-	}), nil
+	})
+	list.Total, list.Matches = list.Total+total-len(first), list.Matches+matches-len(first)
+	return groupList[GroupRow]{list, matches - len(first)}, nil
 }
 
 type groupMember struct {
@@ -147,6 +214,8 @@ type groupOffset struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"` // The committed offset; without one, the log start offset.
 	Lag       int64  `json:"lag"`
+
+	unknown bool // The partition's leader has not answered.
 }
 
 type groupDetail struct {
@@ -163,16 +232,19 @@ type groupDetail struct {
 
 func (v *view) group(p *parameters) (any, error) {
 	out := groupDetail{MemberList: []groupMember{}, OffsetList: []groupOffset{}}
-	id, found := escape.ParseID(p.text("id")), false
-	escaped := escape.ID(id)
-	for _, row := range v.groupRows() {
-		if row.ID == escaped {
-			out.GroupRow, found = v.withoutHiddenTopics(p.caller, []GroupRow{row})[0], true
-		}
+	id := escape.ParseID(p.text("id"))
+	rows, escaped := v.groupRows(), escape.ID(id)
+	if i := slices.IndexFunc(rows, func(row GroupRow) bool { return row.ID == escaped }); i >= 0 {
+		rows = []GroupRow{rows[i]}
+	} else if v.hasUnwatched() {
+		rows = v.emptyRows([]string{id})
+	} else {
+		rows = nil
 	}
-	if !found {
+	if len(rows) == 0 {
 		return nil, refusef(http.StatusNotFound, "there is no group %q", id)
 	}
+	out.GroupRow = v.withoutHiddenTopics(p.caller, rows)[0]
 	out.Denied = p.denied(acl.Group, id, acl.Read, acl.Delete)
 	if out.Type == group.TypeStreams {
 		obstacle := v.Kafka.Groups().StreamsObstacle(id)
@@ -206,7 +278,7 @@ func (v *view) group(p *parameters) (any, error) {
 			out.OffsetsLeft++
 			continue
 		}
-		out.OffsetList = append(out.OffsetList, groupOffset{l.Topic, l.Partition, l.Offset, l.Records})
+		out.OffsetList = append(out.OffsetList, groupOffset{Topic: l.Topic, Partition: l.Partition, Offset: l.Offset, Lag: l.Records})
 	}
 	return out, nil
 }

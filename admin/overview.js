@@ -66,8 +66,9 @@ export function overviewView(kit) {
       verdict.replaceChildren(...faults.map(([text, view]) =>
         h("p", { class: "bad" }, kit.visible(text), " ", h("a", { href: kit.go(view, {}) }, "Details"))));
       if (all && !faults.length) verdict.append(h("p", { class: "good" }, "All nodes are healthy, and all replicas are in sync."));
-      lagging.update(groups.rows.filter((/** @type {{lag: number}} */ g) => g.lag > 0),
-        groups.total ? "No group has lag." : "There are no groups to show.");
+      lagging.update(groups.rows.filter((/** @type {{lag: number, unknown: number}} */ g) => g.lag > 0 || g.unknown > 0),
+        groups.unranked ? `No recently used group has lag; ${whole(groups.unranked)} others were not looked at.` :
+          groups.total ? "No group has lag." : "There are no groups to show.");
       busiest.update(topics.rows, "There are no topics to show.");
       kit.setText(trafficTitle, nodes.length > 1 ? "Traffic of node " + o.node_id : "Traffic");
       charts.forEach((c) => c.update(points, new Date(o.now).getTime()));

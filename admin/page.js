@@ -265,9 +265,11 @@ const topicColumns = [
   { title: "Records in", number: true, text: (t) => perSecond(count)(t.records_in_per_second), sort: "rate" },
   { title: "Growth", number: true, text: (t) => perSecond(bytes)(t.bytes_growth_per_second) },
 ];
+// groupLag keeps a lag that lacks partitions from looking like a small one.
+const groupLag = (g) => !g.unknown ? whole(g.lag) : g.lag ? "at least " + whole(g.lag) : "unknown";
 // trend says in words where a group's lag is going.
-function trend({ lag, lag_growth_per_second: growth, records_committed_per_second: read }) {
-  if (growth === null) return "–";
+function trend({ lag, unknown, lag_growth_per_second: growth, records_committed_per_second: read }) {
+  if (growth === null || unknown) return "–";
   if (growth !== 0) return (growth > 0 ? "falls behind by " : "catches up by ") + perSecond(count)(Math.abs(growth));
   return lag === 0 || read > 0 ? "keeps up" : "unchanged";
 }
@@ -276,7 +278,7 @@ const groupColumns = [
   { title: "State", text: (g) => g.state },
   { title: "Type", text: (g) => g.type },
   { title: "Members", number: true, text: (g) => whole(g.members) },
-  { title: "Lag", number: true, text: (g) => whole(g.lag), sort: "lag" },
+  { title: "Lag", number: true, text: groupLag, sort: "lag" },
   { title: "Trend", text: trend, alarm: (g) => g.lag_growth_per_second > 0 },
   { title: "Committed", number: true, text: (g) => perSecond(count)(g.records_committed_per_second), sort: "rate" },
 ];
@@ -306,7 +308,8 @@ function listView(name, title, columns, key, orders, forms = []) {
       async update() {
         const l = await ask(name, { sort, filter: filter.value, limit: 200 });
         changes.show(session.create_topics ? [] : ["CREATE"]);
-        setText(left, `${whole(l.rows.length)} of ${whole(l.matches)}` + (l.matches < l.total ? ` that match, ${whole(l.total)} in total` : ""));
+        setText(left, `${whole(l.rows.length)} of ${whole(l.matches)}` + (l.matches < l.total ? ` that match, ${whole(l.total)} in total` : "") +
+          (l.unranked && sort !== "id" ? `; ${whole(l.unranked)} long idle groups are not ranked` : ""));
         rows.update(l.rows);
       },
     };
@@ -394,7 +397,7 @@ function topicView(given) {
       sum.update([t]); rows.update(t.rows); tier.update(t.rows);
       pages.hidden = t.partitions <= page; back.disabled = from === 0; on.disabled = from + page >= t.partitions;
       const groups = await ask("topic/groups", { name });
-      readers.update(groups.rows, "No group reads this topic.");
+      readers.update(groups.rows, groups.unranked ? "No recently used group reads this topic." : "No group reads this topic.");
       setText(moreReaders, groups.total > groups.rows.length ? whole(groups.total - groups.rows.length) + " more with less lag are not shown." : "");
       configs.update(denied.includes("DESCRIBE_CONFIGS") ? [] : (await ask("topic/configs", { name })).rows, "You lack DESCRIBE_CONFIGS on this topic.");
       await rules.update();

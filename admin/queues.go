@@ -5,6 +5,7 @@ import (
 
 	"millrace/internal/escape"
 	"millrace/kafka"
+	"millrace/kafka/coordinator"
 	"millrace/kafka/group"
 )
 
@@ -48,12 +49,14 @@ func (v *view) queuesOf(groups []group.Summary) map[string][]queueRow {
 	return rows
 }
 
-// sumQueues returns the number of queues whose lag is known, and the sums of their lags and of their start offsets.
-func sumQueues(queues []queueRow) (n int, lag, starts int64) {
+// sumQueues adds up the lags and the start offsets of queues.
+func sumQueues(queues []queueRow) (sum coordinator.LagSum) {
 	for _, q := range queues {
-		if q.Lag != nil {
-			n, lag, starts = n+1, lag+*q.Lag, starts+*q.Start
+		if q.Lag == nil {
+			sum.Unknown++
+			continue
 		}
+		sum.Offsets, sum.Lag, sum.Committed = sum.Offsets+1, sum.Lag+*q.Lag, sum.Committed+*q.Start
 	}
-	return n, lag, starts
+	return sum
 }

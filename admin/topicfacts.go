@@ -55,6 +55,7 @@ type readerRow struct {
 	Lag     int64  `json:"lag"`
 
 	Uncommitted int `json:"uncommitted,omitempty"`
+	Unknown     int `json:"unknown,omitempty"`
 }
 
 // topicGroups lists the groups that have committed offsets, start offsets or assigned partitions in a topic, highest lag first.
@@ -64,34 +65,23 @@ func (v *view) topicGroups(p *parameters) (any, error) {
 		return nil, err
 	}
 	var rows []readerRow
-	for _, g := range visible(p.caller, acl.Group, v.groupRows(), groupID) {
-		row := readerRow{ID: g.ID, State: g.State, Members: g.Members}
-		v.Kafka.Groups().GroupStore().EachOffset(groupID(&g), func(topic model.TopicID, _ int32, _ int64) {
-			if topic == t.ID {
-				row.Offsets++
-			}
-		})
-		for _, q := range g.queues {
-			if q.Topic == t.Name {
-				row.Offsets, row.Lag = row.Offsets+1, row.Lag+*cmp.Or(q.Lag, new(int64))
-			}
+	groups, lags := visible(p.caller, acl.Group, v.groupRows(), groupID), v.Kafka.Groups().Lags()
+	for _, g := range groups {
+		var in GroupRow
+		if g.queues != nil {
+			in.setSum(sumQueues(slices.DeleteFunc(slices.Clone(g.queues), func(q queueRow) bool { return q.Topic != t.Name })))
+		} else {
+			in.setSum(lags.Sum(groupID(&g), func(topic model.TopicID) bool { return topic == t.ID }))
 		}
-		for _, u := range g.uncommitted {
-			if u.Topic == t.Name {
-				row.Uncommitted, row.Lag = row.Uncommitted+1, row.Lag+u.Lag
-			}
+		offsets := in.Offsets + in.Unknown
+		in.addUncommitted(slices.DeleteFunc(slices.Clone(g.assigned), func(u groupOffset) bool { return u.Topic != t.Name }))
+		if offsets+len(in.assigned) > 0 {
+			rows = append(rows, readerRow{ID: g.ID, State: g.State, Members: g.Members, Offsets: offsets, Lag: in.Lag,
+				Uncommitted: in.Uncommitted, Unknown: in.Unknown})
 		}
-		if row.Offsets+row.Uncommitted == 0 {
-			continue
-		}
-		for _, l := range v.Kafka.Groups().GroupLagsOf(groupID(&g)) {
-			if l.Topic == t.Name {
-				row.Lag += l.Records
-			}
-		}
-		rows = append(rows, row)
 	}
-	return listed(p, rows, func(r *readerRow) string { return r.ID }, func(a, b *readerRow) int {
+	_, unranked, _ := v.unwatched(p.caller, groups, p.text("filter"), 0)
+	return groupList[readerRow]{listed(p, rows, func(r *readerRow) string { return r.ID }, func(a, b *readerRow) int {
 		return cmp.Or(cmp.Compare(b.Lag, a.Lag), strings.Compare(a.ID, b.ID))
-	}), nil
+	}), unranked}, nil
 }

@@ -25,7 +25,7 @@ func (v *view) ledExtents(topics []string) map[string]map[int32]extent {
 }
 
 // uncommitted returns, by group, the partitions that are assigned to a member but have no committed offset. The member's position
-// is not known, so all their records count as lag. Partitions whose leader does not respond are left out.
+// is not known, so all their records count as lag.
 func (v *view) uncommitted() map[string][]groupOffset {
 	assigned, topics := v.Kafka.Groups().Uncommitted(), map[string]bool{}
 	for _, list := range assigned {
@@ -47,9 +47,8 @@ func (v *view) uncommitted() map[string][]groupOffset {
 	for id, list := range assigned {
 		for _, a := range list {
 			for _, p := range a.Partitions {
-				if e, known := extents[a.Topic][p]; known {
-					rows[id] = append(rows[id], groupOffset{Topic: a.Topic, Partition: p, Offset: e.Start, Lag: e.End - e.Start})
-				}
+				e, known := extents[a.Topic][p]
+				rows[id] = append(rows[id], groupOffset{Topic: a.Topic, Partition: p, Offset: e.Start, Lag: e.End - e.Start, unknown: !known})
 			}
 		}
 	}

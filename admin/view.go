@@ -123,7 +123,9 @@ func (v *view) overview(p *parameters) (any, error) {
 		Brokers: []Registered{}, Disks: []datadir.Disk{}, Bounded: []Gauge{}, Limited: !p.sees(acl.Cluster, acl.ClusterName),
 	}
 	if p.session.Restricted() {
-		out.Topics, out.Partitions, out.Groups = 0, 0, len(visible(p.caller, acl.Group, v.groupRows(), groupID))
+		rows := visible(p.caller, acl.Group, v.groupRows(), groupID)
+		unwatched, _, _ := v.unwatched(p.caller, rows, "", 0)
+		out.Topics, out.Partitions, out.Groups = 0, 0, len(rows)+unwatched
 		for t := range image.Topics {
 			if p.sees(acl.Topic, t.Name) {
 				out.Topics++

@@ -97,6 +97,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Group {{ $labels.group }} falls behind on {{ $labels.topic }}"}
+      - alert: MillraceGroupLagUnshown
+        expr: millrace_group_lag_unshown_live > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} partitions of groups with members have no lag series"}
       # Raise the time if one record may take longer, with its retries.
       - alert: MillraceQueueStuck
         expr: (millrace_group_lag > 0 and changes(millrace_share_start_offset[5m]) == 0) or millrace_share_unavailable == 1

@@ -10,49 +10,50 @@ type GroupLag struct {
 	Records      int64 // The records between Offset and the high watermark; never negative.
 }
 
-// GroupLags returns the lag of every committed offset, sorted by group, topic and partition. Like the other lag functions, it
-// omits partitions for which no replica has reported a high watermark.
-func (s *Service) GroupLags() []GroupLag {
-	s.refreshWatermarks()
-	var list []GroupLag
-	for _, id := range s.o.Groups.IDs() {
-		list = s.appendGroupLags(list, id)
-	}
-	return list
+// LagSum is a group's position, summed over its committed offsets.
+type LagSum struct {
+	Offsets        int // Those in partitions whose high watermark is known.
+	Unknown        int // The others, which count in neither sum.
+	Lag, Committed int64
 }
 
-// GroupLagsOf returns the lags of one group, by topic and partition.
-func (s *Service) GroupLagsOf(id string) []GroupLag {
+// Lags measures groups against the high watermarks that the replicas have reported.
+type Lags struct{ s *Service }
+
+// Lags asks other nodes for their high watermarks, and waits briefly for them. One result serves many groups.
+func (s *Service) Lags() Lags {
 	s.refreshWatermarks()
-	return s.appendGroupLags(nil, id)
+	return Lags{s}
 }
 
-// GroupLagSum returns how many offsets a group has committed, and the sums of their lags and of the offsets.
-func (s *Service) GroupLagSum(id string) (offsets int, lag, committed int64) {
-	s.refreshWatermarks()
-	s.o.Groups.EachOffset(id, func(topic model.TopicID, partition int32, offset int64) {
-		high, known := s.highWatermark(model.ShardID{Topic: topic, Partition: partition})
-		if !known {
-			return
-		}
-		offsets++
-		lag += max(high-offset, 0)
-		committed += offset
-	})
-	return offsets, lag, committed
-}
-
-func (s *Service) appendGroupLags(list []GroupLag, id string) []GroupLag {
-	image := s.node.Image()
-	for _, o := range s.o.Groups.Offsets(id) {
+// Of returns the lags of one group, by topic and partition. It omits partitions for which no replica has reported a high watermark.
+func (l Lags) Of(id string) (list []GroupLag) {
+	image := l.s.node.Image()
+	for _, o := range l.s.o.Groups.Offsets(id) {
 		topic := image.TopicByID(o.Topic)
 		if topic == nil {
 			continue
 		}
-		if high, known := s.highWatermark(model.ShardID{Topic: o.Topic, Partition: o.Partition}); known {
+		if high, known := l.s.highWatermark(model.ShardID{Topic: o.Topic, Partition: o.Partition}); known {
 			list = append(list, GroupLag{Group: id, Topic: topic.Name, Partition: o.Partition, Offset: o.Offset.Offset,
 				Records: max(high-o.Offset.Offset, 0)})
 		}
 	}
 	return list
+}
+
+// Sum adds up a group's offsets in the topics that exist and, unless counts is nil, that it accepts.
+func (l Lags) Sum(id string, counts func(model.TopicID) bool) (sum LagSum) {
+	image := l.s.node.Image()
+	l.s.o.Groups.EachOffset(id, func(topic model.TopicID, partition int32, offset int64) {
+		if counts != nil && !counts(topic) {
+			return
+		}
+		if high, known := l.s.highWatermark(model.ShardID{Topic: topic, Partition: partition}); known {
+			sum.Offsets, sum.Lag, sum.Committed = sum.Offsets+1, sum.Lag+max(high-offset, 0), sum.Committed+offset
+		} else if image.TopicByID(topic) != nil {
+			sum.Unknown++
+		}
+	})
+	return sum
 }

@@ -38,6 +38,7 @@ type Service struct {
 
 	background  sync.WaitGroup // Tracks the goroutines started by Go.
 	watermarks  watermarks
+	ranking     ranking
 	groupBudget GroupBudget
 	listing     chan struct{} // Has capacity 1, and is full while List runs a function.
 }
@@ -53,6 +54,7 @@ func Start(ctx context.Context, o Options) *Service {
 		watermarksQuery.Answer(o.Node.RPC, s.localWatermarks)
 		topicWatermarksQuery.Answer(o.Node.RPC, s.watermarksOf)
 		answerView(s, summariesQuery, summariesOf)
+		answerView(s, loadedQuery, loadedOf)
 		answerView(s, uncommittedQuery, s.uncommittedOf)
 		answerView(s, membersQuery, (*group.Coordinator).Members)
 		answerView(s, obstacleQuery, (*group.Coordinator).StreamsObstacle)
@@ -142,6 +144,7 @@ func (s *Service) Stop() {
 	s.markers.Wait()
 	s.background.Wait()
 	s.watermarks.wait()
+	s.ranking.wait()
 }
 
 func (s *Service) coordinatesLocked() bool { return s.tenure != nil && s.tenure.Err() == nil }

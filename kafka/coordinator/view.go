@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	summariesQuery   = "group summaries"
+	summariesQuery   = "group summaries" // Only nodes of earlier releases ask for all groups.
+	loadedQuery      = "loaded groups"
 	membersQuery     = "group members"
 	uncommittedQuery = "group uncommitted"
 	obstacleQuery    = "group obstacle"
@@ -78,15 +79,22 @@ func show[T any](s *Service, query string, read view[T], id string) (answer T, c
 	return read(group.New(o, s.o.Groups, s.now()), id), false
 }
 
-// GroupSummaries lists the cluster's groups by id. If the coordinator does not answer, current is false and the list is
-// what this node has stored.
-func (s *Service) GroupSummaries() (list []group.Summary, current bool) {
-	found, current := show(s, summariesQuery, summariesOf, "")
-	for _, g := range found {
+// WatchedGroups lists, by id, the groups that the coordinator holds and the RecentGroups. If the coordinator does not answer, the
+// list is what this node has stored.
+func (s *Service) WatchedGroups() (list []group.Summary) {
+	loaded, _ := show(s, loadedQuery, loadedOf, "")
+	listed := make(map[string]bool, len(loaded))
+	for _, g := range loaded {
 		g.Summary.ID = string(g.ID)
-		list = append(list, g.Summary)
+		list, listed[g.Summary.ID] = append(list, g.Summary), true
 	}
-	return list, current
+	for _, id := range s.RecentGroups() {
+		if g, stored := s.o.Groups.EmptySummary(id); stored && !listed[id] {
+			list = append(list, g)
+		}
+	}
+	slices.SortFunc(list, func(a, b group.Summary) int { return strings.Compare(a.ID, b.ID) })
+	return list
 }
 
 // summary carries a group.Summary between nodes. Its ID is bytes, because JSON would alter invalid UTF-8.
@@ -95,14 +103,17 @@ type summary struct {
 	ID []byte
 }
 
-func summariesOf(c *group.Coordinator, _ string) (list []summary) {
-	for _, g := range c.Summaries() {
+func summariesOf(c *group.Coordinator, _ string) []summary { return carried(c.Summaries()) }
+func loadedOf(c *group.Coordinator, _ string) []summary    { return carried(c.Listing().Loaded()) }
+
+func carried(groups []group.Summary) (list []summary) {
+	for _, g := range groups {
 		list = append(list, summary{g, []byte(g.ID)})
 	}
 	return list
 }
 
-// GroupMembers lists the members of a group of any kind by id, from the same source as GroupSummaries.
+// GroupMembers lists the members of a group of any kind by id, from the same source as WatchedGroups.
 func (s *Service) GroupMembers(id string) []group.Member {
 	list, _ := show(s, membersQuery, (*group.Coordinator).Members, id)
 	slices.SortFunc(list, func(a, b group.Member) int { return strings.Compare(a.ID, b.ID) })
@@ -110,7 +121,7 @@ func (s *Service) GroupMembers(id string) []group.Member {
 }
 
 // Uncommitted returns, by group, the existing partitions that are assigned to a member and have no committed offset, from the same
-// source as GroupSummaries. Share groups have no such offsets and are left out.
+// source as WatchedGroups. Share groups have no such offsets and are left out.
 func (s *Service) Uncommitted() map[string][]group.Assigned {
 	found, _ := show(s, uncommittedQuery, s.uncommittedOf, "")
 	byGroup := map[string][]group.Assigned{}
@@ -127,7 +138,7 @@ type uncommitted struct {
 
 func (s *Service) uncommittedOf(c *group.Coordinator, _ string) (list []uncommitted) {
 	image := s.node.Image()
-	for _, g := range c.Summaries() {
+	for _, g := range c.Listing().Loaded() {
 		if g.Members == 0 || g.Type == group.TypeShare {
 			continue
 		}
@@ -157,7 +168,7 @@ func (s *Service) uncommittedOf(c *group.Coordinator, _ string) (list []uncommit
 	return list
 }
 
-// StreamsObstacle returns why a streams group is NotReady, from the same source as GroupSummaries.
+// StreamsObstacle returns why a streams group is NotReady, from the same source as WatchedGroups.
 func (s *Service) StreamsObstacle(id string) streams.Obstacle {
 	obstacle, _ := show(s, obstacleQuery, (*group.Coordinator).StreamsObstacle, id)
 	return obstacle

@@ -1,0 +1,111 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"millrace/internal/escape"
+	"millrace/kafka"
+	"millrace/kafka/coordinator"
+)
+
+// lagsMax limits the lag series, of which there is one per group and partition. group_lag_unshown counts the rest.
+const lagsMax = 20_000
+
+// labelBytesMax limits a group's label, which each of its lag series repeats. A group id can be 32 KiB long.
+const labelBytesMax = 1024
+
+// groupLabel escapes a group id. A long one is truncated and ends in its hash, which keeps it distinct.
+func groupLabel(id string) string {
+	label := escape.Label(id)
+	if len(label) <= labelBytesMax {
+		return label
+	}
+	return fmt.Sprintf("%s...%x", strings.ToValidUTF8(label[:labelBytesMax], ""), sha256.Sum256([]byte(id)))
+}
+
+// lagScrape exports the lag series of one scrape.
+type lagScrape struct {
+	lag, start, unavailable *prometheus.Desc
+
+	server *kafka.Server
+	lags   coordinator.Lags
+	out    chan<- prometheus.Metric
+
+	offsets, queues int // The series so far.
+	queuesLeft      int
+}
+
+// groupLags returns a function that exports the series for each group and partition. Groups with members come first, those
+// with the most lag before the others, and then the groups that have committed most recently.
+func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Metric) {
+	labels := []string{"group", "topic", "partition"}
+	blank := lagScrape{
+		server: server,
+		lag:    c.describe("group_lag", "Records after a group's committed offset; for a share group, unfinished records.", labels...),
+		start:  c.describe("share_start_offset", "Offset below which a share group has finished every record.", labels...),
+		unavailable: c.describe("share_unavailable",
+			"1 for a share-partition whose leader does not answer or cannot load its state.", labels...),
+	}
+	unshown := c.describe("group_lag_unshown",
+		"Committed offsets and share-partitions whose lag is not exported, since there are too many or it is not known.")
+	unshownLive := c.describe("group_lag_unshown_live", "The part of group_lag_unshown that belongs to groups with members.")
+	return func(out chan<- prometheus.Metric) {
+		s, store := blank, server.Groups().GroupStore()
+		s.out, s.lags = out, server.Groups().Lags()
+		live, lagOf, liveOffsets := store.LiveIDs(), map[string]int64{}, 0
+		for _, id := range live {
+			sum := s.lags.Sum(id, nil)
+			lagOf[id], liveOffsets = sum.Lag, liveOffsets+sum.Offsets+sum.Unknown
+		}
+		slices.SortFunc(live, func(a, b string) int { return cmp.Or(cmp.Compare(lagOf[b], lagOf[a]), strings.Compare(a, b)) })
+		s.export(live)
+		out <- prometheus.MustNewConstMetric(unshownLive, prometheus.GaugeValue, float64(max(liveOffsets-s.offsets, 0)+s.queuesLeft))
+		s.export(slices.DeleteFunc(slices.Clone(server.Groups().RecentGroups()), func(id string) bool {
+			_, exported := lagOf[id]
+			return exported
+		}))
+		_, offsets := store.Sizes()
+		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(max(offsets-s.offsets, 0)+s.queuesLeft))
+	}
+}
+
+func (s *lagScrape) room() int { return lagsMax - s.offsets - s.queues }
+
+// export sends the series of some groups, as far as there is room.
+func (s *lagScrape) export(ids []string) {
+	id, label := "", ""
+	send := func(d *prometheus.Desc, value int64, group, topic string, partition int32) {
+		if group != id {
+			id, label = group, groupLabel(group)
+		}
+		s.out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), label, topic, strconv.Itoa(int(partition)))
+	}
+	for i := 0; i < len(ids) && s.room() > 0; i++ {
+		lags := s.lags.Of(ids[i])
+		for _, l := range lags[:min(len(lags), s.room())] {
+			send(s.lag, l.Records, l.Group, l.Topic, l.Partition)
+			s.offsets++
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*surveyTimeout)
+	defer cancel()
+	queues, left := s.server.Queues(ctx, ids, s.room())
+	s.queues, s.queuesLeft = s.queues+len(queues), s.queuesLeft+left
+	for _, q := range queues {
+		if measured(&q) {
+			send(s.lag, q.Lag, q.Group, q.Topic, q.Partition)
+			send(s.start, q.Start, q.Group, q.Topic, q.Partition)
+			send(s.unavailable, 0, q.Group, q.Topic, q.Partition)
+		} else if q.Unknown {
+			send(s.unavailable, 1, q.Group, q.Topic, q.Partition)
+		}
+	}
+}
