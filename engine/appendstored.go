@@ -48,7 +48,7 @@ func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) erro
 		// The append begins below the log start, so it needs a segment with a lower base offset than those left in the empty
 		// log.
 		if end, _, settled := sh.Tail(); end == start && settled {
-			if err := sh.resetWith(start, sh.ProducersBelow(start)); err != nil {
+			if err := sh.Restart(start, sh.ProducersBelow(start)); err != nil {
 				return err
 			}
 		}

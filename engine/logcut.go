@@ -61,6 +61,9 @@ func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 // rewindStates rewinds the loaded state to the point where recovery begins its scan. resumed says that the checkpoint covers
 // the log below that point.
 func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bool) error {
+	if onlyInherited(r.known) {
+		return nil // They lie below the log start, so the scan continues them.
+	}
 	if !resumed {
 		return r.forgetStates()
 	}

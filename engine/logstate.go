@@ -169,21 +169,34 @@ func writeStates(b *indexstore.Batch, id model.ShardID, parts []stateCheckpoint)
 		for _, e := range parts[i].entries {
 			b.SetState(cmp.Or(e.Kind, kind.key), id, e)
 		}
-		for rest := parts[i].packed; len(rest) > 0; {
-			var e indexstore.StateEntry
-			e, rest = cutPacked(rest)
-			b.SetState(kind.key, id, e)
-		}
+		writePacked(b, kind.key, id, parts[i].packed)
 	}
 }
 
-func (l logStates) load(k *indexstore.ShardRecord) error {
+func writePacked(b *indexstore.Batch, kind byte, id model.ShardID, packed []byte) {
+	for len(packed) > 0 {
+		var e indexstore.StateEntry
+		e, packed = cutPacked(packed)
+		b.SetState(kind, id, e)
+	}
+}
+
+// onlyInherited reports whether a shard has no state in the index store but the producers that Restart has stored.
+func onlyInherited(k *indexstore.ShardRecord) bool {
+	_, stored := k.States[keyProducer]
+	return stored && len(k.States) == 1 && k.Checkpoint == nil && !k.Damaged
+}
+
+func (sh *Shard) loadStates(k *indexstore.ShardRecord) error {
+	if onlyInherited(k) {
+		return stateOf[*producerLog](sh).loadBelow(k.LogStart)
+	}
 	if k.Checkpoint == nil {
 		return nil
 	}
 	for i, kind := range stateKinds() {
 		entries, stored := k.States[kind.key]
-		if err := l[i].load(&stateCheckpoint{shared: k.Checkpoint, entries: entries, stored: stored}); err != nil {
+		if err := sh.states[i].load(&stateCheckpoint{shared: k.Checkpoint, entries: entries, stored: stored}); err != nil {
 			return fmt.Errorf("load %s: %w", kind.name, err)
 		}
 	}

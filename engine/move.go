@@ -309,6 +309,10 @@ func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) 
 		}
 	} else if err := m.to.fs.RemoveAll(m.dir); err != nil {
 		return nil, err
+	} else if onlyInherited(k) {
+		if err := moved.loadStates(k); err != nil {
+			return moved, err
+		}
 	}
 	if end := moved.logEnd.Load(); end != sh.logEnd.Load() {
 		return moved, fmt.Errorf("%w: the copy ends at offset %d, not %d", ErrCorrupt, end, sh.logEnd.Load())

@@ -195,6 +195,11 @@ func TestD19FollowerThatCatchesUpDisplacesOnlyItsOwnProducers(t *testing.T) {
 	if len(led.Producers()) != 500 || len(steady.Producers()) != 100 || b.budget.Metrics.EvictedInUse.Load() < 4600 {
 		t.Fatalf("%d and %d producers", len(led.Producers()), len(steady.Producers()))
 	}
+	behind.mu.Lock()
+	if n := cap(stateOf[*producerLog](behind).journal); n > 2*journalOwned {
+		t.Errorf("the shard keeps room to undo %d appends", n)
+	}
+	behind.mu.Unlock()
 	behind.Lead(1, Unreplicated)
 	if a := expect(t, nil)(b.send(behind, b.nextID-200, 0)); !a.Duplicate {
 		t.Errorf("a recent producer's retry at the new leader: %+v", a)

@@ -31,17 +31,8 @@ func (sh *Shard) ProducersBelow(offset int64) (encoded []byte) {
 }
 
 // Restart is Reset for a log that continues another log from start. producers is the result of the other's
-// ProducersBelow(start). No record could rebuild that state, so it is checkpointed at once.
+// ProducersBelow(start). No record could rebuild that state, so it is stored in one commit with the log start.
 func (sh *Shard) Restart(start int64, producers []byte) error {
-	if err := sh.resetWith(start, producers); err != nil || len(producers) == 0 {
-		return err
-	}
-	sh.rollAndWait() // A checkpoint needs a segment.
-	return sh.store.checkpointer.checkpointAll([]*Shard{sh})
-}
-
-// resetWith is Reset with a producer state, which is then only in memory.
-func (sh *Shard) resetWith(start int64, producers []byte) error {
 	var states []*producerState
 	var p producerState
 	for rest := producers; len(rest) > 0; {
@@ -52,16 +43,18 @@ func (sh *Shard) resetWith(start int64, producers []byte) error {
 		}
 		states = append(states, p.clone())
 	}
-	if err := sh.Reset(start); err != nil {
-		return err
-	}
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	for _, p := range slices.Backward(states) {
+	slices.Reverse(states)
+	return sh.reset(start, false, states)
+}
+
+// inheritProducersLocked gives an empty log the states of the log that it continues, and returns them packed.
+func (sh *Shard) inheritProducersLocked(states []*producerState) (packed []byte) {
+	for _, p := range states {
 		if sh.producers.byID[p.id] == nil {
+			p.saved = true
 			sh.producers.insert(p)
-			sh.producers.mark(p)
+			packed = appendProducer(packed, p.id, p.epoch, p.seen, p.batches, p.marker)
 		}
 	}
-	return nil
+	return packed
 }

@@ -1,31 +1,44 @@
 package engine
 
 import (
+	"errors"
 	"testing"
 
 	"millrace/diskio/disktest"
 )
 
-func TestRestartedLogKnowsItsProducersAfterAPowerCut(t *testing.T) {
-	disk := disktest.New(1)
-	s := simStore(t, disk, nil)
-	send := func(sh *Shard) int64 {
-		b := batchOf(3, 10, 1)
-		a := appendOf(b)
-		a.Header.ProducerID, a.Header.ProducerEpoch, a.Header.BaseSequence, a.Header.LastSequence = 1, 2, 0, 2
-		if err := sh.Submit(a, b); err != nil {
-			t.Fatal(err)
+func TestD21RestartedLogKnowsItsProducersAfterAPowerCut(t *testing.T) {
+	leader, ok := newLeader(t, ShardConfig{}), expect(t, nil)
+	ok(leader.send(sent{producer: 1, plain: true}))
+	producers := leader.ProducersBelow(1)
+	for cut, finished := int64(1), false; !finished; cut++ {
+		r := newReplica(t, uint64(cut), ShardConfig{})
+		r.disk.CutAfter(cut)
+		r.must(r.Restart(1, producers))
+		r.Lead(0, Unreplicated)
+		_, err := r.send(sent{producer: 2, plain: true})
+		finished = err == nil && !r.disk.IsCut()
+		for _, mode := range []disktest.CrashMode{disktest.CrashKeep, disktest.CrashDrop} {
+			if r.restart(mode); r.State().LogStart == 0 {
+				if finished {
+					t.Fatal("the log has not started over")
+				}
+				continue
+			}
+			r.Lead(1, Unreplicated)
+			if a := ok(r.send(sent{producer: 1, plain: true})); !a.Duplicate || a.BaseOffset != 0 {
+				t.Fatalf("cut after %d operations: the retry is answered with offset %d", cut, a.BaseOffset)
+			}
 		}
-		return s.sink.wait(t, 1)[0].BaseOffset
 	}
-	source := s.shard(1, ShardConfig{})
-	send(source)
-	if err := s.shard(2, ShardConfig{}).Restart(3, source.ProducersBelow(3)); err != nil {
-		t.Fatal(err)
-	}
-	s, _ = crashed(t, s, disk, disktest.CrashDrop)
-	sh := s.shard(2, ShardConfig{})
-	if at, end := send(sh), sh.State().LogEnd; at != 0 || end != 3 {
-		t.Errorf("the retry is answered with offset %d, and the log ends at %d", at, end)
+}
+
+func TestRestartedLogIsMovedWithItsProducers(t *testing.T) {
+	b := newBudgeted(t, 1000, "/a", "/b")
+	source, sh := b.stores[0].shard(1, ShardConfig{}), b.stores[0].shard(2, ShardConfig{})
+	b.flood(source, 3)
+	err := errors.Join(sh.Restart(3, source.ProducersBelow(3)), sh.Move(t.Context(), b.stores[1].Store, nil, new(MoveProgress)))
+	if err != nil || len(sh.Producers()) != 3 {
+		t.Errorf("%v; producers %+v", err, sh.Producers())
 	}
 }

@@ -100,6 +100,11 @@ func (l *producerLog) load(c *stateCheckpoint) error {
 	if !c.stored {
 		return nil
 	}
+	return l.loadBelow(math.MaxInt64)
+}
+
+// loadBelow loads the states that fit and lie wholly below an offset, and deletes the others.
+func (l *producerLog) loadBelow(end int64) error {
 	var kept []*producerState
 	var p producerState
 	store, left := l.shard.store, leftProducers{shard: l.shard}
@@ -107,7 +112,7 @@ func (l *producerLog) load(c *stateCheckpoint) error {
 		if err := p.parseEntry(key, value); err != nil {
 			return err
 		}
-		if p.rank().compare(store.producerFloor) <= 0 && !l.pinned(&p) {
+		if rank := p.rank(); rank.offset >= end || rank.compare(store.producerFloor) <= 0 && !l.pinned(&p) {
 			l.evictedBelow = max(l.evictedBelow, p.id+1)
 			return left.add(p.id)
 		}

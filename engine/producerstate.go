@@ -16,11 +16,18 @@ const keyProducer = 'p'
 // journalKept is the largest capacity of the undo journal that an idle shard keeps after a checkpoint.
 const journalKept = 8
 
+// journalOwned is the capacity beyond which the undo journal is borrowed from the store. A follower that catches up has thousands of
+// appends pending, in one shard after the other.
+const journalOwned = 64
+
 // producerLog is the logState that keeps the shard's producerTable in step with the log.
 type producerLog struct {
 	*producerTable
 	shard   *Shard
 	journal []producerUndo // one for each pending append of a producer, oldest first
+
+	borrowed *[]producerUndo // holds journal for Store.undoJournals, or nil
+	owned    []producerUndo  // the shard's own journal meanwhile
 }
 
 func openProducers(sh *Shard) logState {
@@ -41,12 +48,22 @@ func (l *producerLog) note(a notedAppend) {
 	}
 	var undo *producerUndo
 	if a.pending {
+		if len(l.journal) >= journalOwned && l.borrowed == nil {
+			l.borrowJournal()
+		}
 		l.journal = append(l.journal, producerUndo{offset: a.header.LastOffset})
 		undo = &l.journal[len(l.journal)-1]
 	}
 	if l.apply(a, undo) {
 		l.shard.checkpoint.bytes.Add(l.shard.store.producerCheckpointBytes())
 	}
+}
+
+func (l *producerLog) borrowJournal() {
+	if l.borrowed, _ = l.shard.store.undoJournals.Get().(*[]producerUndo); l.borrowed == nil {
+		l.borrowed = new([]producerUndo)
+	}
+	l.owned, l.journal = l.journal, append((*l.borrowed)[:0], l.journal...)
 }
 
 func (*producerLog) place(*segment, int64, *entry, []byte) {}
@@ -57,6 +74,11 @@ func (l *producerLog) confirm(end int64) {
 		n++
 	}
 	l.journal = append(l.journal[:0], l.journal[n:]...)
+	if len(l.journal) == 0 && l.borrowed != nil {
+		*l.borrowed = l.journal
+		l.shard.store.undoJournals.Put(l.borrowed)
+		l.journal, l.borrowed, l.owned = l.owned[:0], nil, nil
+	}
 }
 
 func (l *producerLog) undo(end int64) {

@@ -83,7 +83,7 @@ func (r *shardRecovery) run() error {
 	if err := r.readFile(); err != nil { // first, so that later messages can name the topic
 		return err
 	}
-	if err := sh.states.load(r.known); err != nil && !errors.Is(err, ErrCorrupt) {
+	if err := sh.loadStates(r.known); err != nil && !errors.Is(err, ErrCorrupt) {
 		return err
 	} else if err != nil {
 		sh.store.log.Error("index store entry is damaged", "shard", sh.id.String(), "err", err)

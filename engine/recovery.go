@@ -162,6 +162,11 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 	}
 	sh := newEmptyShard(s, id, k.LogStart)
 	sh.movedTo = k.MovedTo
+	if onlyInherited(k) {
+		if err := sh.loadStates(k); err != nil {
+			sh.setQuarantine(err)
+		}
+	}
 	s.mu.Lock()
 	s.orphans[id] = sh
 	s.mu.Unlock()

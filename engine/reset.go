@@ -16,12 +16,12 @@ const divergedSuffix = ".diverged"
 // quarantined or damaged shard, whose files are kept under another name. Leases keep their bytes. A crash leaves the old
 // log, an empty one or, if it was damaged, a quarantined shard. Evidence does not report a reset, so the replica must have
 // left the ISR before. It blocks.
-func (sh *Shard) Reset(start int64) error { return sh.reset(start, false) }
+func (sh *Shard) Reset(start int64) error { return sh.reset(start, false, nil) }
 
 // SetAside is Reset for a log whose records may exist nowhere else. Its files are kept under another name.
-func (sh *Shard) SetAside(start int64) error { return sh.reset(start, true) }
+func (sh *Shard) SetAside(start int64) error { return sh.reset(start, true, nil) }
 
-func (sh *Shard) reset(start int64, keep bool) error {
+func (sh *Shard) reset(start int64, keep bool, producers []*producerState) error {
 	if start < 0 {
 		return fmt.Errorf("reset shard %s to %d: %w", sh.id, start, ErrOffsetOutOfRange)
 	}
@@ -50,9 +50,9 @@ func (sh *Shard) reset(start int64, keep bool) error {
 	}
 	cause := sh.damaged()
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
-	sh.clearLog(start)
+	inherited := sh.clearLog(start, producers)
 	sh.FailWaiting(ErrNotLeader, nil)
-	if err := sh.resetFiles(start, cause, keep); err != nil {
+	if err := sh.resetFiles(start, cause, keep, inherited); err != nil {
 		sh.setQuarantine(fmt.Errorf("reset to offset %d: %w", start, err))
 		return sh.unusable()
 	}
@@ -61,8 +61,9 @@ func (sh *Shard) reset(start int64, keep bool) error {
 	return nil
 }
 
-// clearLog empties the log in memory, and keeps checkpoints and compactions in progress from recording the old one.
-func (sh *Shard) clearLog(start int64) {
+// clearLog empties the log in memory, and keeps checkpoints and compactions in progress from recording the old one. It returns
+// the given producers as packed entries.
+func (sh *Shard) clearLog(start int64, producers []*producerState) []byte {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
@@ -87,10 +88,11 @@ func (sh *Shard) clearLog(start int64) {
 	sh.cleaned.horizon.Store(0)
 	sh.cleaned.held.Store(0)
 	sh.cleaned.wanted.Store(0)
+	return sh.inheritProducersLocked(producers)
 }
 
 // resetFiles renames the shard's directory, and then replaces the shard's entries in the index store.
-func (sh *Shard) resetFiles(start int64, damage error, keep bool) error {
+func (sh *Shard) resetFiles(start int64, damage error, keep bool, producers []byte) error {
 	store := sh.store
 	if sh.dirMade.Load() {
 		suffix := damagedSuffix
@@ -127,5 +129,8 @@ func (sh *Shard) resetFiles(start int64, damage error, keep bool) error {
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}
 	}
-	return store.index.ResetShard(sh.id, start)
+	b := store.index.NewBatch()
+	store.index.ResetShard(b, sh.id, start)
+	writePacked(b, keyProducer, sh.id, producers)
+	return store.index.Commit(b, true)
 }

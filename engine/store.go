@@ -67,6 +67,7 @@ type Store struct {
 	stall        stall
 	refusals     refusals
 	deliverers   sync.Pool      // for callers without a deliverer of their own
+	undoJournals sync.Pool      // see journalOwned
 	tasks        sync.WaitGroup // the goroutines that write
 	helpers      sync.WaitGroup // all other goroutines
 

@@ -196,14 +196,12 @@ func (x *Store) DropShards(ids ...model.ShardID) error {
 	return x.Commit(b, true)
 }
 
-// ResetShard replaces all entries of a shard with a log start offset, atomically and durably.
-func (x *Store) ResetShard(id model.ShardID, logStart int64) error {
-	b := x.NewBatch()
+// ResetShard adds to a batch the replacement of all entries of a shard with a log start offset.
+func (x *Store) ResetShard(b *Batch, id model.ShardID, logStart int64) {
 	for _, kind := range x.kinds {
 		b.DeleteKind(kind, id)
 	}
 	b.SetLogStart(id, logStart)
-	return x.Commit(b, true)
 }
 
 // SegmentIndex reads a segment's index entries below the position limit.
