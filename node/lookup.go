@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"slices"
 
 	"millrace/access/acl"
@@ -102,6 +103,7 @@ type Lookup struct {
 	views map[model.TopicID]*topicView // If nil, only last is cached.
 	last  *topicView                   // The most recent view. Requests list a topic's partitions consecutively.
 	image *cluster.Image               // The image in which last was found.
+	swept uint64                       // The version of the image by which views was last swept.
 }
 
 // topicView is one version of a topic under one version of the settings.
@@ -179,6 +181,10 @@ func (l *Lookup) view(ref *TopicRef) (*topicView, error) {
 	image, settings := l.node.Image(), l.node.Settings()
 	if v := l.last; l.image == image && v.settings == settings && ref.names(v.topic) {
 		return v, nil
+	}
+	if l.swept < l.node.reconciler.removed.Load() { // A view would keep a deleted topic's shards in memory.
+		maps.DeleteFunc(l.views, func(id model.TopicID, v *topicView) bool { return image.TopicByID(id) != v.topic })
+		l.swept, l.last, l.image = image.Version, nil, nil
 	}
 	topic, err := ref.find(image)
 	if err != nil {

@@ -3,7 +3,11 @@ package node
 import (
 	"context"
 	"log/slog"
+	"runtime"
+	"slices"
 	"testing"
+	"time"
+	"weak"
 
 	"millrace/diskio/disktest"
 	"millrace/engine"
@@ -43,6 +47,25 @@ func newTestNodeWith(t testing.TB, settings config.Settings) *Node {
 
 func createTopic(t testing.TB, n *Node, name string) *cluster.Topic {
 	return must(n.CreateTopics(t.Context(), cluster.CreateTopics{Topics: []cluster.NewTopic{n.NewTopic(name)}}, false))[0].Topic
+}
+
+func TestLookupLetsGoOfDeletedTopics(t *testing.T) {
+	n := newTestNode(t)
+	lookup, kept := n.CachedLookup(), TopicRef{ID: createTopic(t, n, "kept").ID, ByID: true}
+	var shards []weak.Pointer[engine.Shard]
+	for range 20 {
+		id := createTopic(t, n, "t").ID
+		shards = append(shards, weak.Make(must(lookup.Partition(TopicRef{ID: id, ByID: true}, 0)).Shard))
+		must(n.Controller.DeleteTopics(t.Context(), cluster.DeleteTopics{IDs: []model.TopicID{id}}))
+	}
+	must(lookup.Partition(kept, 0))
+	for deadline := time.Now().Add(time.Minute); len(shards) > 0; runtime.GC() { // Shards are dropped in the background.
+		shards = slices.DeleteFunc(shards, func(p weak.Pointer[engine.Shard]) bool { return p.Value() == nil })
+		if time.Now().After(deadline) {
+			t.Fatalf("%d shards stay in memory, and %d views", len(shards), len(lookup.views))
+		}
+	}
+	runtime.KeepAlive(&lookup)
 }
 
 func TestLookupFollowsChanges(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -26,6 +27,8 @@ type reconciler struct {
 	wake     chan struct{}
 	stop     chan struct{} // closed by close
 	ended    sync.WaitGroup
+
+	removed atomic.Uint64 // The version of the last image that has deleted a topic, or taken a replica from this broker.
 }
 
 func newReconciler(n *Node) *reconciler {
@@ -45,21 +48,24 @@ func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
 		changes = slices.Concat(changes, everyTopic(d.Image).Topics)
 	}
 	for _, change := range changes {
-		r.follow(change, settings)
+		if dropped := r.follow(change, settings); dropped || change.New == nil {
+			r.removed.Store(d.Image.Version)
+		}
 	}
 	r.started = true
 }
 
-func (r *reconciler) follow(change cluster.TopicChange, resolver *config.Resolver) {
+func (r *reconciler) follow(change cluster.TopicChange, resolver *config.Resolver) (dropped bool) {
 	if change.Old != nil {
 		for p := range change.Old.Partitions {
 			if r.hosts(change.Old, int32(p)) && (change.New == nil || !r.hosts(change.New, int32(p))) {
 				r.drop(model.ShardID{Topic: change.Old.ID, Partition: int32(p)})
+				dropped = true
 			}
 		}
 	}
 	if change.New == nil {
-		return
+		return dropped
 	}
 	settings := shardConfig(resolver, change.New)
 	for p := range change.New.Partitions {
@@ -67,6 +73,7 @@ func (r *reconciler) follow(change cluster.TopicChange, resolver *config.Resolve
 			r.ensure(change.New, int32(p), settings)
 		}
 	}
+	return dropped
 }
 
 func (r *reconciler) hosts(t *cluster.Topic, partition int32) bool {
