@@ -43,11 +43,13 @@ type loop struct {
 	freeFetches   []*fetchRequest
 	freeParkings  []*parking
 	freeBytes     int // The memory retained by pooled requests.
+	freeBytesMax  int
 	freeAppends   *engine.Append
 }
 
 func newLoop(s *Server) *loop {
 	l := &loop{server: s, lookup: s.node.CachedLookup(), logins: map[*login]struct{}{}}
+	l.freeBytesMax = int(s.node.Config.Memory.Fit(freeBytesMax, 64*int64(s.o.Loops)))
 	l.inbox = s.node.NewInbox(l.wake)
 	l.reader = fetchReader{server: s, lookup: &l.lookup, seen: make(map[fetchsession.Key]int)}
 	l.producer = newProducer(s, l)
@@ -138,7 +140,7 @@ const (
 
 // keeps reports whether a request that retains the given bytes may join a pool of n others, and counts it if so.
 func (l *loop) keeps(n, bytes int) bool {
-	if n >= freeListMax || l.freeBytes+bytes > freeBytesMax {
+	if n >= freeListMax || l.freeBytes+bytes > l.freeBytesMax {
 		return false
 	}
 	l.freeBytes += bytes

@@ -25,6 +25,9 @@ import (
 // keyMax bounds the table of APIs.
 const keyMax = 128
 
+// sessionBytesMax limits the memory of all fetch sessions.
+const sessionBytesMax = 64 << 20
+
 // Server answers the Kafka protocol. It implements netio.Handler.
 // Close it after the netio server has stopped and before the engine is closed.
 type Server struct {
@@ -61,7 +64,7 @@ type Server struct {
 	damage     damageLog
 	slow       slowLog
 	keepAdvice keepAdvice
-	flood      producerFlood
+	flood      node.Flood
 
 	// These limit log lines about things that clients retry.
 	refusedRequests, refusedTopics, largeBatches, largeRequests, offsetsFetches logs.Limiter
@@ -75,7 +78,7 @@ func New(o Options) (*Server, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{o: o, node: o.Node, thresholds: &o.Node.Thresholds, started: time.Now(), ctx: ctx, cancel: cancel,
-		sessions: fetchsession.NewCache(o.Node.Config.FetchSessionSlots)}
+		sessions: fetchsession.NewCache(o.Node.Config.FetchSessionSlots, o.Node.Config.Memory.Fit(sessionBytesMax, 32))}
 	s.serving, s.stopServing = context.WithCancel(ctx)
 	s.partitionCatchUp = &catchUp{server: s, waitMax: partitionCatchUpMax}
 	s.metadataCatchUp = &catchUp{server: s, waitMax: metadataCatchUpMax}

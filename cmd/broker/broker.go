@@ -101,7 +101,7 @@ type Program struct {
 // Open starts a broker and returns once clients can connect. It blocks during crash recovery; cancelling ctx aborts the start.
 // On an error, everything that was started is closed again.
 func Open(ctx context.Context, settings *config.Broker, program Program, log *slog.Logger) (*Broker, error) {
-	pool := perf.NewPool(max(poolRetainBytes, poolRetainBytesPerCPU*int64(runtime.GOMAXPROCS(0))))
+	pool := perf.NewPool(settings.Memory.Fit(max(poolRetainBytes, poolRetainBytesPerCPU*int64(runtime.GOMAXPROCS(0))), 12))
 	b := &Broker{config: settings, program: program, log: log, pool: pool, machine: cluster.NewMachine(),
 		cache: tailcache.New(settings.CacheBytes), groups: group.NewStore(), thresholds: hotpath.From(ctx)}
 	if err := b.open(ctx); err != nil {

@@ -69,7 +69,7 @@ func (s *Service) transactionOptions(tenure context.Context, term func() uint64)
 		s.o.Logger.Info("transaction aborted and its producer fenced", "transactional_id", id[:min(len(id), 256)], "reason", reason)
 	}
 	return txn.Options{TimeoutMax: s.node.Config.TransactionTimeoutMax, Expiration: s.node.Config.TransactionalIDExpiration,
-		Forced: forced, WriteMarkers: write}
+		Budget: &s.TransactionBudget, Forced: forced, WriteMarkers: write}
 }
 
 func (s *Service) logSetAside(id, reason string, pause time.Duration) {

@@ -9,6 +9,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/group"
 	"millrace/kafka/group/consumer"
+	"millrace/kafka/txn"
 	"millrace/meta/cluster"
 	"millrace/node"
 	"millrace/perf"
@@ -41,6 +42,9 @@ type Service struct {
 	ranking     ranking
 	groupBudget GroupBudget
 	listing     chan struct{} // Has capacity 1, and is full while List runs a function.
+
+	// TransactionBudget bounds the transactional ids while this node coordinates.
+	TransactionBudget txn.Budget
 }
 
 // Start runs the coordinator until Stop, whenever this node is the Raft leader. Cancelling ctx aborts its proposals.
@@ -48,6 +52,7 @@ func Start(ctx context.Context, o Options) *Service {
 	s := &Service{o: o, node: o.Node, ctx: ctx, started: time.Now(),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), listing: make(chan struct{}, 1)}
 	s.regexes.groups, s.groupBudget.store = s, o.Groups
+	s.TransactionBudget.Bytes, s.TransactionBudget.IdleMin = o.Node.Config.Memory.Transactions, o.Node.Config.Memory.ProducerIdleMin
 	s.running, s.stop = context.WithCancel(context.Background())
 	if o.Node.Clustered() {
 		s.watermarks.reports = make(map[int32]*watermarkReport)

@@ -20,16 +20,17 @@ var (
 const idleMillis = 120_000
 
 const (
-	// partitionsMax limits the total number of partitions in all sessions. Each takes about 250 bytes.
-	partitionsMax = 1 << 18
+	// partitionBytes is the approximate memory of a partition in a session.
+	partitionBytes = 256
 	// nameBytesMax is the length of the longest valid topic name. Longer names are not added to a session.
 	nameBytesMax = 249
 )
 
 // Cache holds a limited number of sessions, with a limited total of partitions. It is safe for concurrent use.
 type Cache struct {
-	slots   int
-	follows atomic.Int64 // The number of partitions in all sessions.
+	slots         int
+	partitionsMax int64
+	follows       atomic.Int64 // The number of partitions in all sessions.
 
 	byID sync.Map // a copy of sessions that every Fetch reads without a lock
 
@@ -38,9 +39,9 @@ type Cache struct {
 	evicted  int64
 }
 
-// NewCache returns a cache of slots sessions.
-func NewCache(slots int) *Cache {
-	return &Cache{slots: slots, sessions: make(map[int32]*Session)}
+// NewCache returns a cache of slots sessions, whose partitions take up to the given bytes.
+func NewCache(slots int, bytes int64) *Cache {
+	return &Cache{slots: slots, partitionsMax: bytes / partitionBytes, sessions: make(map[int32]*Session)}
 }
 
 // Len returns the number of sessions.
@@ -50,7 +51,7 @@ func (c *Cache) Len() int {
 	return len(c.sessions)
 }
 
-// Evicted returns how many sessions lost their slot to a new one.
+// Evicted returns how many sessions made way for a new one.
 func (c *Cache) Evicted() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,16 +59,18 @@ func (c *Cache) Evicted() int64 {
 }
 
 // Create creates a session sized for the given number of partitions, whose next request must carry epoch 1. It returns nil if
-// no slot is free and no session has been idle long enough to evict, or if the total of partitions would be too high. The
-// client then continues without a session.
+// there is no slot or no room for the partitions, even after evicting the sessions that have been idle long enough. The client then
+// continues without a session.
 func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int) *Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.follows.Load()+int64(partitions) > partitionsMax {
+	if int64(partitions) > c.partitionsMax {
 		return nil
 	}
-	if len(c.sessions) >= c.slots && !c.evictLocked(nowMillis) {
-		return nil
+	for len(c.sessions) >= c.slots || c.follows.Load()+int64(partitions) > c.partitionsMax {
+		if !c.evictLocked(nowMillis) {
+			return nil
+		}
 	}
 	id := rand.Int32N(1<<31-1) + 1
 	for c.sessions[id] != nil {

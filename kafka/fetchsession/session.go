@@ -99,7 +99,7 @@ const leftSession = math.MinInt64
 
 // grow counts n more partitions and returns whether that is allowed.
 func (s *Session) grow(n int64) bool {
-	if n > 0 && s.cache.follows.Load()+n > partitionsMax {
+	if n > 0 && s.cache.follows.Load()+n > s.cache.partitionsMax {
 		return false
 	}
 	for {

@@ -8,7 +8,7 @@ import (
 	"millrace/internal/fields"
 )
 
-// Size estimates the change's size in bytes, encoded or in memory.
+// Size estimates the change's encoded size in bytes.
 func (c *Change) Size() int {
 	n := 128 + len(c.ID) + 32*len(c.Partitions)
 	for _, group := range c.Groups {

@@ -14,7 +14,6 @@ import (
 // Limits on the state that clients can make a coordinator hold.
 const (
 	idsMax        = 200_000
-	bytesMax      = 256 << 20
 	partitionsMax = 100_000 // Per transaction.
 	groupsMax     = 1000
 )
@@ -64,6 +63,7 @@ type Markers struct {
 type Options struct {
 	TimeoutMax time.Duration // transaction.max.timeout.ms
 	Expiration time.Duration // transactional.id.expiration.ms
+	Budget     *Budget       // If nil, only the number of ids is limited.
 	// Forced is called with the reason for each transaction that the coordinator aborts.
 	Forced func(id, reason string)
 	// WriteMarkers retries until every partition has its marker or is deleted, and then calls written asynchronously on the
@@ -80,6 +80,8 @@ type Result struct {
 	// Logged is set if the result is backed by a change replicated for this request. Other results may come from a deposed
 	// coordinator.
 	Logged bool
+	// Crowds is set if an Init has asked for a new id while there are very many.
+	Crowds bool
 }
 
 // Codes returns the code of each partition of an Enrolment.
@@ -103,7 +105,7 @@ type Coordinator struct {
 	owners map[int64]*entry    // By the producer IDs in Producer and Marker.
 	byUse  list.List           // Holds *entry, least recently used first.
 	active map[*entry]struct{} // The entries that Tick checks.
-	bytes  int
+	bytes  int64
 	ticked time.Duration
 	ends   Ends
 }
@@ -112,7 +114,6 @@ type Coordinator struct {
 type entry struct {
 	State
 	use      *list.Element
-	bytes    int
 	deadline time.Duration // When an ongoing transaction times out, or a completion must be recorded.
 	unsaved  bool          // Whether it is complete while the store still has it as decided.
 	waiting  []waiter      // Requests that wait for the markers.
@@ -128,6 +129,7 @@ type waiter struct {
 
 // New returns a coordinator for the stored transactional IDs, and resumes writing their markers.
 func New(o Options, log Log, stored []Change, now Now) *Coordinator {
+	o.Budget = cmp.Or(o.Budget, new(Budget))
 	c := &Coordinator{o: o, log: log, now: now, ids: map[string]*entry{}, owners: map[int64]*entry{}, active: map[*entry]struct{}{}}
 	slices.SortStableFunc(stored, func(a, b Change) int { return cmp.Compare(a.Updated, b.Updated) })
 	for i := range stored {
@@ -163,25 +165,20 @@ func (c *Coordinator) apply(change *Change) *entry {
 	} else {
 		delete(c.owners, e.Producer.ID)
 		delete(c.owners, e.Marker.ID)
+		c.bytes -= e.Bytes()
 	}
-	c.bytes -= e.bytes
 	if change.Delete {
 		c.byUse.Remove(e.use)
 		delete(c.ids, e.ID)
 		delete(c.active, e)
 		return e
 	}
-	header := (&Change{Record: change.Record}).Size()
-	if e.Phase != Ongoing {
-		e.bytes = header
-	}
 	e.Apply(change)
 	c.owners[e.Producer.ID] = e
 	if e.Marker != nobody {
 		c.owners[e.Marker.ID] = e
 	}
-	e.bytes += change.Size() - header
-	c.bytes += e.bytes
+	c.bytes += e.Bytes()
 	c.byUse.MoveToBack(e.use)
 	e.unsaved = false
 	if e.Phase == Ongoing || e.Phase.Decided() {
@@ -207,26 +204,6 @@ func (c *Coordinator) awaitMarkers(e *entry, done func(Result), again func()) {
 	e.waiting = append(e.waiting, waiter{c.now.Monotonic + markerWait, again, func(code int16) { done(Result{Code: code}) }})
 }
 
-// makeRoom evicts the least recently used IDs until the given number of IDs and bytes fits, and reports whether it does.
-// Unfinished transactions and keep are never evicted.
-func (c *Coordinator) makeRoom(ids, bytes int, keep *entry) bool {
-	full := func() bool { return len(c.ids)+ids > idsMax || c.bytes+bytes > bytesMax }
-	for at := c.byUse.Front(); at != nil && full(); {
-		e := at.Value.(*entry)
-		at = at.Next()
-		if e != keep {
-			c.forgetIdle(e)
-		}
-	}
-	return !full()
-}
-
-func (c *Coordinator) forgetIdle(e *entry) {
-	if e.Phase != Ongoing && !e.Phase.Decided() {
-		c.emit(&Change{Record: Record{ID: e.ID}, Delete: true})
-	}
-}
-
 // Deadline returns the monotonic time at which Tick may have something to do.
 func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
 	if len(c.active) > 0 {
@@ -235,7 +212,7 @@ func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
 	return c.ticked + 10*tickInterval, len(c.ids) > 0
 }
 
-// Tick aborts transactions that have timed out, ends waits, records completions and forgets expired ids.
+// Tick aborts transactions that have timed out, ends waits, records completions and forgets ids that have expired or do not fit.
 func (c *Coordinator) Tick(now Now) {
 	c.now = now
 	if now.Monotonic < c.ticked+tickInterval {
@@ -245,14 +222,8 @@ func (c *Coordinator) Tick(now Now) {
 	for e := range c.active {
 		c.tend(e)
 	}
-	for at := c.byUse.Front(); at != nil; {
-		e := at.Value.(*entry)
-		at = at.Next()
-		if now.Earliest()-e.Updated < c.o.Expiration.Milliseconds() {
-			break
-		}
-		c.forgetIdle(e)
-	}
+	c.forget(nil, func(e *entry) bool { return now.Earliest()-e.Updated >= c.o.Expiration.Milliseconds() })
+	c.makeRoom(0, 0, 100, nil) // The last coordinator may have had a larger budget.
 }
 
 func (c *Coordinator) tend(e *entry) {

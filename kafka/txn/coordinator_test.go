@@ -22,6 +22,7 @@ type world struct {
 	markers []func(Now)
 	events  []string
 	spare   int64
+	budget  Budget
 }
 
 func newWorld(t *testing.T) *world {
@@ -35,7 +36,7 @@ func (w *world) load() {
 	for _, s := range w.store {
 		stored = append(stored, s.Whole())
 	}
-	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Forced: func(string, string) {},
+	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Budget: &w.budget, Forced: func(string, string) {},
 		WriteMarkers: func(m Markers, written func(Now)) func() {
 			w.events = append(w.events, fmt.Sprintf("markers %v commit=%v in %d", m.Producer, m.Commit, len(m.Partitions)))
 			w.markers = append(w.markers, written)
@@ -209,7 +210,7 @@ func TestLastEpochGivesWayToANewProducerID(t *testing.T) {
 func TestIdleIDsMakeRoomAndOpenOnesStay(t *testing.T) {
 	w, _ := open(t, 0)
 	w.c.Init(w.now, Init{ID: "idle", Producer: nobody, Timeout: 1, SpareID: 1}, w.done)
-	w.c.bytes = bytesMax
+	w.budget.Bytes = (w.c.bytes/newIDsPercent + 1) * 100
 	w.c.Init(w.now, Init{ID: "next", Producer: nobody, Timeout: 1, SpareID: 2}, w.done)
 	w.sees("{1 0}; {2 0}")
 	w.c.Init(w.now, Init{ID: strings.Repeat("x", 1000), Producer: nobody, Timeout: 1, SpareID: 3}, w.done)

@@ -46,7 +46,7 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 		r = Result{Code: kerr.TransactionAbortable.Code, Missing: change.Partitions}
 	case len(e.partitions)+len(change.Partitions) > partitionsMax || len(e.groups)+len(change.Groups) > groupsMax:
 		r.Code = kerr.TransactionAbortable.Code
-	case !c.makeRoom(0, change.Size(), e):
+	case !c.admit(0, change.participantBytes(), 100, e):
 		r.Code = kerr.CoordinatorNotAvailable.Code
 	default:
 		c.open(e, change)

@@ -23,13 +23,14 @@ func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 	c.now = now
 	e, named := c.ids[q.ID], q.Producer != nobody
 	next := Record{ID: q.ID, Producer: Producer{q.SpareID, 0}, Previous: nobody, Marker: nobody, Timeout: q.Timeout, Started: -1}
+	crowds := e == nil && c.crowded()
 	switch {
 	case q.Timeout <= 0 || time.Duration(q.Timeout)*time.Millisecond > c.o.TimeoutMax:
 		done(Result{Code: kerr.InvalidTransactionTimeout.Code})
 		return
 	case e == nil:
-		if !c.makeRoom(1, (&Change{Record: next}).Size(), nil) {
-			done(Result{Code: kerr.CoordinatorNotAvailable.Code})
+		if !c.admit(1, (&State{Record: next}).Bytes(), newIDsPercent, nil) {
+			done(Result{Code: kerr.CoordinatorNotAvailable.Code, Crowds: true})
 			return
 		}
 	case named && q.Producer != e.Producer && (q.Producer != e.Previous || e.Phase == Ongoing):
@@ -48,10 +49,11 @@ func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 		next.Producer, next.Previous = bump(e.Producer, q.SpareID), q.Producer
 	}
 	if e != nil {
+		next.ID = e.ID                                                             // The request's string would be a further copy.
 		next.Marker, next.Committed, next.Raises = e.Marker, e.Committed, e.Raises // Judge needs the last decision.
 	}
 	c.emit(&Change{Record: next})
-	c.reply(done, Result{Producer: next.Producer, Logged: true})
+	c.reply(done, Result{Producer: next.Producer, Logged: true, Crowds: crowds})
 }
 
 // bump returns the producer's next epoch, or the spare id once the epochs are used up.

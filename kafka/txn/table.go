@@ -15,6 +15,7 @@ import (
 type Table struct {
 	states *btreemap.BTreeMap[string, *tableEntry]
 	clones uint64
+	bytes  int64
 }
 
 type tableEntry struct {
@@ -31,6 +32,9 @@ func NewTable() Table {
 
 // Len returns the number of transactional ids.
 func (t *Table) Len() int { return t.states.Len() }
+
+// Bytes returns the sum of State.Bytes.
+func (t *Table) Bytes() int64 { return t.bytes }
 
 // Get returns the state of an id, or nil. It is read-only, and valid until the next Apply.
 func (t *Table) Get(id string) *State {
@@ -49,11 +53,14 @@ func (t *Table) All() iter.Seq[*State] {
 
 // Apply applies a change and returns the new state as Get does, or nil after a deletion.
 func (t *Table) Apply(c *Change) *State {
+	id, e, ok := t.states.Get(c.ID)
+	if ok {
+		t.bytes -= e.Bytes()
+	}
 	if c.Delete {
 		t.states.Delete(c.ID)
 		return nil
 	}
-	id, e, ok := t.states.Get(c.ID)
 	if !ok {
 		id = c.ID
 	}
@@ -67,13 +74,14 @@ func (t *Table) Apply(c *Change) *State {
 	}
 	e.Apply(c)
 	e.ID = id // The key and the record share one string.
+	t.bytes += e.Bytes()
 	return &e.State
 }
 
 // Clone returns a table that later changes do not reach. It is read-only, and any goroutine may read it. For t, Clone is a write.
 func (t *Table) Clone() Table {
 	t.clones++
-	return Table{states: t.states.Clone()}
+	return Table{states: t.states.Clone(), bytes: t.bytes}
 }
 
 // Write encodes the table; see docs/reference/format.md.

@@ -10,6 +10,8 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
 	"millrace/kafka/txn"
+	"millrace/meta/config"
+	"millrace/node"
 )
 
 // InitProducerId (22), versions 0 to 5: v3 adds the producer's current ID and epoch (KIP-360), v4 adds PRODUCER_FENCED
@@ -51,7 +53,23 @@ func (s *Service) initProducer(r *call.Request, req *kmsg.InitProducerIDRequest)
 	}
 	producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	q := txn.Init{ID: *id, Producer: producer, Timeout: req.TransactionTimeoutMillis, SpareID: spare}
-	return s.ask(r.Ctx, func(c *group.Coordinator, now group.Now, done func(txn.Result)) { c.Transactions().Init(now, q, done) })
+	result := s.ask(r.Ctx, func(c *group.Coordinator, now group.Now, done func(txn.Result)) { c.Transactions().Init(now, q, done) })
+	if result.Crowds {
+		s.noteCrowding(r, result.Code)
+	}
+	return result
+}
+
+// noteCrowding counts a request for a new transactional ID while the coordinator has very many.
+func (s *Service) noteCrowding(r *call.Request, code int16) {
+	refused := 0
+	if code != errcode.None {
+		refused = 1
+	}
+	if report, due := s.flood.Note(node.FloodClient{ID: r.ClientID, User: r.Session.User(), Host: node.HostOf(r.Remote)}, 1, refused); due {
+		s.node.Logger.Warn("very many transactional ids: idle ones are evicted, and new ones refused if none is idle", report,
+			"remedy", "make this client reuse its transactional.id, or raise "+config.BudgetTransactions)
+	}
 }
 
 // spareID returns an unused producer ID. Without a quorum, only the rest of the current block is available.

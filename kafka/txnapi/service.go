@@ -31,6 +31,7 @@ type Service struct {
 	coordinator Coordinator
 	markers     *MarkerWriter
 	requests    sync.WaitGroup
+	flood       node.Flood
 }
 
 // New returns a service. It starts serving the calls of other brokers, and ends hanging transactions until ctx is done.

@@ -24,6 +24,9 @@ const (
 	BudgetMailboxes    = "millrace.mqtt.queue.index.bytes.max"
 )
 
+// memoryLimitMin is the lowest MemoryLimit that sizes follow.
+const memoryLimitMin = 32 << 20
+
 // budgetsPercent is the part of MemoryLimit that the budgets share. The rest is for partitions, connections and garbage.
 const budgetsPercent = 70
 
@@ -76,7 +79,7 @@ func brokerMemory() []*Definition {
 			"The memory limit, in bytes, for groups, their members and their committed offsets."+follows),
 		limited(BudgetTransactions, Long, "268435456", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for transactional ids and their partitions. "+
-				"Beyond it, the longest idle are evicted, but never one with an open transaction."+follows),
+				"Near it, the longest idle are evicted, and new ids are refused if none is idle."+follows),
 		limited(BudgetSessions, Long, "1073741824", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for the MQTT sessions that this broker coordinates. Further clients are refused."+follows),
 		limited(BudgetMailboxes, Long, "1073741824", 1<<16, math.MaxInt64,
@@ -90,8 +93,7 @@ func (p *brokerParser) fitMemory() {
 	if limit == 0 {
 		return
 	}
-	const limitMin = 32 << 20
-	limit = max(limit, limitMin)
+	limit = max(limit, memoryLimitMin)
 	var inUse []budget
 	var claimed int64
 	for _, b := range budgets() {

@@ -114,6 +114,9 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 		Held:                   d.RetentionHeld,
 		ScrubbedStores:         []string{StateName},
 	}
+	// Each partition keeps up to two blocks of ended transactions in memory.
+	const archiveBlock, limitPerTransaction = 512, 2 << 20
+	o.ArchiveBlock = int(settings.Memory.Fit(archiveBlock, limitPerTransaction))
 	if n := len(d.list); n > 1 {
 		o.EnsureDefaults()
 		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)

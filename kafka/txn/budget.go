@@ -1,0 +1,96 @@
+package txn
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// Budget bounds the memory of transactional ids. Only the coordinator applies it, by deleting ids through the log, so all nodes keep
+// the same ids whatever their own budgets are. It outlives a coordinator, and its counters may be read at any time.
+type Budget struct {
+	Bytes   int64         // 0 means no limit.
+	IdleMin time.Duration // An id that has changed within this time is in use, and is not evicted.
+
+	Evicted, Refused atomic.Int64
+}
+
+const (
+	// newIDsPercent is the part of the budget up to which new ids are accepted. The rest is for the transactions of known ids.
+	newIDsPercent = 90
+	// crowdedPercent is the part of the budget from which Result.Crowds is set.
+	crowdedPercent = 75
+	// deletionsMax limits the ids that one request or tick deletes, and so the size of a Raft command.
+	deletionsMax = 1000
+)
+
+// The memory of an id's parts, on the node that coordinates. It holds each twice: in the store and in the coordinator.
+const (
+	idBytes        = 480
+	setBytes       = 2 * 200 // for the first partition, and for the first group
+	partitionBytes = 2 * 36
+	groupBytes     = 2 * 32
+)
+
+// Bytes returns the memory that the state counts toward the Budget.
+func (s *State) Bytes() int64 {
+	n := idBytes + 2*len(s.ID) + len(s.partitions)*partitionBytes + (min(len(s.partitions), 1)+min(len(s.groups), 1))*setBytes
+	for group := range s.groups {
+		n += groupBytes + 2*len(group)
+	}
+	return int64(n)
+}
+
+// participantBytes returns an upper bound on what the change's participants add to Bytes.
+func (c *Change) participantBytes() int64 {
+	n := 2*setBytes + len(c.Partitions)*partitionBytes
+	for _, group := range c.Groups {
+		n += groupBytes + 2*len(group)
+	}
+	return int64(n)
+}
+
+// exceeds reports whether further ids and bytes would pass the given percentage of the budget, or the limit of ids.
+func (c *Coordinator) exceeds(ids int, bytes, percent int64) bool {
+	most := c.o.Budget.Bytes
+	return len(c.ids)+ids > idsMax || most > 0 && c.bytes+bytes > most/100*percent
+}
+
+func (c *Coordinator) crowded() bool {
+	return c.exceeds(idsMax-idsMax/100*crowdedPercent, 0, crowdedPercent)
+}
+
+// admit is makeRoom for a request, which is refused if there is none.
+func (c *Coordinator) admit(ids int, bytes, percent int64, keep *entry) bool {
+	ok := c.makeRoom(ids, bytes, percent, keep)
+	if !ok {
+		c.o.Budget.Refused.Add(1)
+	}
+	return ok
+}
+
+// makeRoom evicts the longest idle ids until the given ids and bytes fit into a percentage of the budget, and reports whether they do.
+// Ids that are in use, unfinished transactions and keep are never evicted.
+func (c *Coordinator) makeRoom(ids int, bytes, percent int64, keep *entry) bool {
+	full := func() bool { return c.exceeds(ids, bytes, percent) }
+	c.o.Budget.Evicted.Add(c.forget(keep, func(e *entry) bool {
+		idle := c.now.Unix - e.Updated // It is negative if the last coordinator's clock was ahead.
+		return full() && max(idle, -idle) >= c.o.Budget.IdleMin.Milliseconds()
+	}))
+	return !full()
+}
+
+// forget deletes ids, the longest idle first, until due returns false. It skips keep and unfinished transactions, and returns how
+// many it has deleted.
+func (c *Coordinator) forget(keep *entry, due func(*entry) bool) (n int64) {
+	for at := c.byUse.Front(); at != nil && n < deletionsMax; {
+		e := at.Value.(*entry)
+		if at = at.Next(); !due(e) {
+			break
+		}
+		if e != keep && e.Phase != Ongoing && !e.Phase.Decided() {
+			c.emit(&Change{Record: Record{ID: e.ID}, Delete: true})
+			n++
+		}
+	}
+	return n
+}
