@@ -16,7 +16,10 @@ import (
 
 // extraRunsMax limits the total number of window runs that a node's share-partitions hold beyond queue.RunsGranted each. A run
 // takes 56 bytes, and twice that while it is rewritten.
-const extraRunsMax = 1 << 20
+const (
+	extraRunsMax = 1 << 20
+	runBytes     = 2 * 56
+)
 
 // Partition is a share-partition, for one leader epoch and one state epoch.
 type Partition struct {
@@ -76,7 +79,7 @@ func (p *Partition) lock() bool {
 	if p.window == nil {
 		return false
 	}
-	p.window.Cramped = p.service.extraRuns.Load() >= extraRunsMax
+	p.window.Cramped = p.service.extraRuns.Load() >= p.service.extraRunsMax
 	if c != p.config {
 		p.config = c
 		// Dead letters in the group's own source topic would be delivered to it again, in an endless loop.

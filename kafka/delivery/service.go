@@ -37,12 +37,13 @@ type Options struct {
 
 // Service holds the share-partitions and share sessions of one node. It is safe for concurrent use.
 type Service struct {
-	o       Options
-	state   *sharestate.Log
-	started time.Time // The origin of the clock for record locks.
-	ctx     context.Context
-	stop    context.CancelFunc
-	sink    int // The service's index among the engine's sinks.
+	o            Options
+	state        *sharestate.Log
+	started      time.Time // The origin of the clock for record locks.
+	ctx          context.Context
+	stop         context.CancelFunc
+	extraRunsMax int64 // lower than the constant in a small heap
+	sink         int   // The service's index among the engine's sinks.
 
 	loop   *work.Serial
 	writer *Writer // Runs on loop and writes the changes that no request waits for. Created on demand.
@@ -73,6 +74,8 @@ type Service struct {
 func Start(o Options) *Service {
 	s := &Service{o: o, started: time.Now(), loop: work.NewSerial(), reviewDue: make(chan struct{}, 1),
 		letters: make(chan struct{}, letterWritersMax), groups: map[string]*Group{}, byShard: map[*engine.Shard][]*Partition{}}
+	memory := o.Node.Config.Memory
+	s.unpacked.bytesMax, s.extraRunsMax = int(memory.Fit(unpackedBytesMax, 32)), memory.Fit(extraRunsMax, 16*runBytes)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.state = sharestate.Start(sharestate.Options{Node: o.Node, Partitions: o.Partitions, Logger: o.Logger,
 		StateEpoch: func(group string, id model.ShardID) (int64, bool) {

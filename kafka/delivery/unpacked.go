@@ -19,6 +19,8 @@ const (
 // unpackedCache holds the decompressed content of packed appends, so that several fetches can take slices of one. It evicts the
 // oldest first.
 type unpackedCache struct {
+	bytesMax int
+
 	mu       sync.Mutex
 	contents map[appendID][]byte // never changed
 	order    fifo.Queue[appendID]
@@ -61,7 +63,7 @@ func (c *unpackedCache) put(id appendID, content []byte) {
 	} else if c.contents[id] != nil {
 		return
 	}
-	for c.order.Len() > 0 && (c.bytes+len(content) > unpackedBytesMax || c.order.Len() >= unpackedAppendsMax) {
+	for c.order.Len() > 0 && (c.bytes+len(content) > c.bytesMax || c.order.Len() >= unpackedAppendsMax) {
 		oldest := c.order.Take(0)
 		c.bytes -= len(c.contents[oldest])
 		delete(c.contents, oldest)

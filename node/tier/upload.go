@@ -53,6 +53,9 @@ type staging struct {
 	skipped []*localDamage // damaged ranges left out of the object
 }
 
+// objectBytesMax lowers that constant in a small heap.
+func (s *Service) objectBytesMax() int64 { return s.o.Config.Memory.Fit(objectBytesMax, 16) }
+
 func (u *uploader) getStaging() *staging {
 	if st, ok := u.staging.Get().(*staging); ok {
 		return st
@@ -108,7 +111,7 @@ func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) 
 		p.pendingSince = now
 	}
 	r := l.shard.Reader()
-	full := r.Behind(from)-r.Behind(l.state.LastStable) >= objectBytesMax
+	full := r.Behind(from)-r.Behind(l.state.LastStable) >= s.objectBytesMax()
 	return now.After(p.retryAt) && (upkeep || full || p.wanted || now.Sub(p.pendingSince) >= interval)
 }
 
@@ -284,7 +287,7 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 			return errOvertaken
 		case !listed:
 			return &localDamage{from, from, err, "the list of their aborted transactions cannot be read; check the disk"}
-		case w.Bytes() > 0 && w.Bytes()+int64(st.stored.Len()) > objectBytesMax:
+		case w.Bytes() > 0 && w.Bytes()+int64(st.stored.Len()) > s.objectBytesMax():
 			return nil
 		case err == nil:
 			err = st.addStored(l.state.LastStable)
