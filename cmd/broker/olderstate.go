@@ -77,19 +77,19 @@ func (b *Broker) avoidUsedProducerIDs() {
 // warnOfOffsetsBeyondLogs names the groups that would skip new records, because a single broker's log has lost what they had read.
 // The offsets stay as they are, since clients may commit any.
 func (b *Broker) warnOfOffsetsBeyondLogs() {
-	warned := 0
-	for _, id := range b.groups.IDs() {
-		for _, o := range b.groups.Offsets(id) {
-			shard := b.dirs.Shard(model.ShardID{Topic: o.Topic, Partition: o.Partition})
-			if shard == nil || shard.Fault() != nil || !shard.Leads() || o.Offset.Offset <= shard.State().LogEnd {
-				continue
+	ends := map[model.TopicID][]int64{}
+	for topic := range b.machine.Image().Topics {
+		for partition := range topic.Partitions {
+			end := int64(-1)
+			shard := b.dirs.Shard(model.ShardID{Topic: topic.ID, Partition: int32(partition)})
+			if shard != nil && shard.Fault() == nil && shard.Leads() {
+				end = shard.State().LogEnd
 			}
-			b.log.Warn("group's offset is beyond the log's end, so it may skip new records: run `millrace group reset-offsets`",
-				"group", id, "topic", o.Name, "partition", o.Partition, "offset", o.Offset.Offset, "log_end", shard.State().LogEnd)
-			warned++
-			if warned == groupsWarnedMax {
-				return
-			}
+			ends[topic.ID] = append(ends[topic.ID], end)
 		}
+	}
+	for _, o := range b.groups.Overruns(ends, groupsWarnedMax) {
+		b.log.Warn("group's offset is beyond the log's end, so it may skip new records: run `millrace group reset-offsets`",
+			"group", o.Group, "topic", o.Topic, "partition", o.Partition, "offset", o.Offset, "log_end", o.LogEnd)
 	}
 }

@@ -17,7 +17,7 @@ func consumerKind() kind {
 	return kind{
 		name: typeConsumer, change: kindConsumer, states: consumer.Phases(),
 		parse:    parserOf(consumer.ParseChange),
-		newState: func() durable { return durableOf[consumer.Change]{&consumer.State{}} },
+		newState: func() durable { return durableOf[consumer.Change, *consumer.State]{&consumer.State{}} },
 		end:      consumer.DeleteGroup{},
 		empty:    func(epoch int32) []step { return stepsOf(consumer.EmptyState(epoch).Changes()) },
 		load:     (*Coordinator).loadConsumer,

@@ -91,6 +91,7 @@ type durable interface {
 	Members() int
 	Bytes() int
 	apply(s step) error
+	clone() durable
 	// steps returns the steps that rebuild this state from an empty one.
 	steps() []step
 	// rules returns its rulesState.
@@ -107,12 +108,19 @@ type rulesState[S step] interface {
 	Changes() []S
 }
 
-// durableOf adapts a rulesState to the durable interface.
-type durableOf[S step] struct{ rulesState[S] }
+// clonable is a rulesState whose own type is R.
+type clonable[S step, R any] interface {
+	rulesState[S]
+	Clone() R
+}
 
-func (d durableOf[S]) apply(s step) error { return d.Apply(s.(S)) }
-func (d durableOf[S]) rules() any         { return d.rulesState }
-func (d durableOf[S]) steps() []step      { return stepsOf(d.Changes()) }
+// durableOf adapts a rulesState to the durable interface.
+type durableOf[S step, R clonable[S, R]] struct{ clonable[S, R] }
+
+func (d durableOf[S, R]) apply(s step) error { return d.Apply(s.(S)) }
+func (d durableOf[S, R]) clone() durable     { return durableOf[S, R]{d.Clone()} }
+func (d durableOf[S, R]) rules() any         { return d.clonable }
+func (d durableOf[S, R]) steps() []step      { return stepsOf(d.Changes()) }
 
 func stepsOf[S step](changes []S) []step {
 	steps := make([]step, len(changes))

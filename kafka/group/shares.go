@@ -24,7 +24,7 @@ func shareKind() kind {
 	return kind{
 		name: TypeShare, change: kindShare, states: []string{share.PhaseEmpty, share.PhaseStable},
 		parse:    parserOf(share.ParseChange),
-		newState: func() durable { return durableOf[share.Change]{&share.State{}} },
+		newState: func() durable { return durableOf[share.Change, *share.State]{&share.State{}} },
 		end:      share.DeleteGroup{},
 		empty:    emptyShare,
 		load:     (*Coordinator).loadShare,

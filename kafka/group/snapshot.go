@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 
@@ -122,8 +123,14 @@ func (s *Store) Load(snapshot []byte) (install func(), err error) {
 			version, snapshotVersion)
 	}
 	loaded := NewStore() // Nobody else has it, so it needs no lock.
-	for range r.Count(4) {
+	last := ""
+	for i := range r.Count(4) {
 		id := r.Text()
+		if i > 0 && id <= last {
+			r.Fail(errors.New("groups are out of order"))
+			break
+		}
+		last = id
 		loaded.editLocked(id, func(g *stored) { err = r.stored(loaded, g, version) })
 		if err != nil {
 			return nil, fmt.Errorf("restore group %q: %w", id, err)
@@ -175,13 +182,7 @@ func (r *reader) stored(s *Store, g *stored, version byte) error {
 			g.setManaged(change, state)
 		}
 	}
-	for range r.Count(len(model.TopicID{}) + 2) {
-		place := Place{Topic: r.ID(), Name: r.Text()}
-		for range r.Count(6) {
-			place.Partition = r.Int32()
-			s.putOffsetLocked(g, place, r.offset())
-		}
-	}
+	r.offsets(s, g)
 	if version >= snapshotTransactions {
 		r.staged(s, g)
 	}
@@ -189,4 +190,31 @@ func (r *reader) stored(s *Store, g *stored, version byte) error {
 		r.shares(s, g)
 	}
 	return nil
+}
+
+// offsets reads what appendOffsets wrote. They come in order, so each page is made once.
+func (r *reader) offsets(s *Store, g *stored) {
+	var buffer [pageOffsetsMax]storedOffset
+	page, last := buffer[:0], storedOffset{}
+	addPage := func() {
+		g.offsets = append(g.offsets, offsetPage{offsets: fitted(page, 0)})
+		s.usage.kept += g.offsets[len(g.offsets)-1].bytes()
+		page = page[:0]
+	}
+	for range r.Count(len(model.TopicID{}) + 2) {
+		place := Place{Topic: r.ID(), Name: r.Text()}
+		for range r.Count(6) {
+			partition, o := r.Int32(), r.offset()
+			if last.topic != nil && last.compare(&place.Topic, partition) >= 0 {
+				r.Fail(errors.New("offsets are out of order"))
+			}
+			last = storedOffset{s.holdTopicLocked(place), s.extraLocked(o, nil), o.Offset, o.Committed, partition, o.LeaderEpoch}
+			if page = append(page, last); len(page) == pageOffsetsMax {
+				addPage()
+			}
+		}
+	}
+	if len(page) > 0 {
+		addPage()
+	}
 }

@@ -170,7 +170,7 @@ func (g *stored) operate(c *Change) error {
 	case g.kind != c.kind:
 		state = k.newState()
 	case g.managed.version != g.version:
-		state = g.stateCopy()
+		state = g.state().clone()
 	default:
 		state = g.state()
 	}

@@ -114,15 +114,11 @@ func (g *stored) steps() []step {
 	return r.steps(g.kind)
 }
 
-// state returns the state of a managed group, which is read-only.
+// state returns the state of a managed group. It is read-only if a view may have it.
 func (g *stored) state() durable {
 	if g.managed.state != nil {
 		return g.managed.state
 	}
-	return g.stateCopy()
-}
-
-func (g *stored) stateCopy() durable {
 	k, _ := kindOf(g.kind)
 	state := k.newState()
 	if _, err := applySteps(state, g.steps()); err != nil {

@@ -52,6 +52,31 @@ func (s *Store) EachOffset(group string, f func(topic model.TopicID, partition i
 	})
 }
 
+// Overrun is a committed offset beyond the end of its log.
+type Overrun struct {
+	Group, Topic   string
+	Partition      int32
+	Offset, LogEnd int64
+}
+
+// Overruns returns the first offsets, by group, that are beyond their logs. ends has the log end offsets of topics by partition, and
+// -1 where that is unknown.
+func (s *Store) Overruns(ends map[model.TopicID][]int64, most int) (list []Overrun) {
+	var topic *storedTopic
+	var end []int64
+	s.each(func(id string, g *stored) {
+		for o := range g.offsets.all() {
+			if o.topic != topic {
+				topic, end = o.topic, ends[o.topic.id]
+			}
+			if p := int(o.partition); p >= 0 && p < len(end) && end[p] >= 0 && o.offset > end[p] && len(list) < most {
+				list = append(list, Overrun{id, topic.name, o.partition, o.offset, end[p]})
+			}
+		}
+	})
+	return list
+}
+
 // read calls f under the lock if the store has any state for a group, and reports whether it has.
 func (s *Store) read(group string, f func(*stored)) bool {
 	s.mu.RLock()

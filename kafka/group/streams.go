@@ -20,7 +20,7 @@ func streamsKind() kind {
 	return kind{
 		name: TypeStreams, change: kindStreams, states: streams.Phases(),
 		parse:    parserOf(streams.ParseChange),
-		newState: func() durable { return durableOf[streams.Change]{&streams.State{}} },
+		newState: func() durable { return durableOf[streams.Change, *streams.State]{&streams.State{}} },
 		end:      streams.DeleteGroup{},
 		empty:    func(epoch int32) []step { return stepsOf(streams.EmptyState(epoch).Changes()) },
 		load:     (*Coordinator).loadStreams,

@@ -48,6 +48,17 @@ func (s *State) Apply(c Change) error {
 	return err
 }
 
+// Clone returns a copy that changes of s do not reach, and the other way round.
+func (s *State) Clone() *State {
+	c := *s
+	c.members, c.statics, c.target = maps.Clone(s.members), maps.Clone(s.statics), maps.Clone(s.target)
+	c.owners, c.regexes, c.names = maps.Clone(s.owners), maps.Clone(s.regexes), maps.Clone(s.names)
+	for topic, owners := range c.owners {
+		c.owners[topic] = maps.Clone(owners)
+	}
+	return &c
+}
+
 // Exists reports whether the group has any state to store.
 func (s *State) Exists() bool { return s.epoch > 0 || len(s.members) > 0 }
 

@@ -96,6 +96,15 @@ func (w *world) settle(o Outcome) {
 	for _, c := range o.Changes {
 		bytes = c.Append(bytes)
 	}
+	if len(bytes) > 0 {
+		frozen, before := w.stored, New("g", Options{}, w.stored, w.now).state
+		w.stored = frozen.Clone()
+		defer func() {
+			if !frozen.Equal(before) {
+				w.t.Fatal("a change of a clone has reached the original")
+			}
+		}()
+	}
 	for len(bytes) > 0 {
 		c, n, err := ParseChange(bytes)
 		if err != nil {

@@ -101,6 +101,16 @@ func (s *State) bytesOf(c Change) int {
 		reconcile.TextBytes(m.Topics...) + reconcile.ListsBytes(m.Assigned, idBytes)
 }
 
+// Clone returns a copy that changes of s do not reach, and the other way round.
+func (s *State) Clone() *State {
+	c := *s
+	c.members = maps.Clone(s.members)
+	for id, m := range c.members {
+		c.members[id] = new(*m)
+	}
+	return &c
+}
+
 // Exists reports whether the group has any state to store.
 func (s *State) Exists() bool { return s.epoch > 0 || len(s.members) > 0 }
 

@@ -135,6 +135,16 @@ func (s *State) bytesOf(c Change) int {
 		m.Assigned.Bytes(keyBytes) + m.Pending.Bytes(keyBytes)
 }
 
+// Clone returns a copy that changes of s do not reach, and the other way round.
+func (s *State) Clone() *State {
+	c := *s
+	c.members, c.target, c.statics, c.holders = maps.Clone(s.members), maps.Clone(s.target), maps.Clone(s.statics), maps.Clone(s.holders)
+	for task, holders := range c.holders {
+		c.holders[task] = slices.Clone(holders)
+	}
+	return &c
+}
+
 // Exists reports whether the group has any state to store.
 func (s *State) Exists() bool { return s.topology != nil }
 

@@ -84,7 +84,10 @@ func (w *world) replay(s *State, changes []Change) {
 
 func (w *world) keep(o Outcome) {
 	w.Helper()
+	frozen, before := w.stored, encode(w.stored.Changes())
+	w.stored = frozen.Clone()
 	w.replay(w.stored, o.Changes)
+	w.equal(encode(frozen.Changes()), before)
 	w.equal(encode(w.stored.Changes()), encode(w.g.state.Changes()))
 }
 
