@@ -60,8 +60,11 @@ func (n *Node) PassVote(ctx context.Context) error {
 		if !passes && !view.joint || n.MajorityDown() {
 			return nil
 		}
-		// A leader of an earlier release refuses, and leaves the vote where it is.
-		if got := n.attempt(ctx, request{PassVote: &self}); got.Done || got.Refusal != "" {
+		// The leader may be stopping too, so an answer gets little time.
+		attempt, cancel := context.WithTimeout(ctx, n.options.Cluster.Tick)
+		got := n.attempt(attempt, request{PassVote: &self})
+		cancel()
+		if got.Done || got.Refusal != "" { // A leader of an earlier release refuses, and leaves the vote where it is.
 			return nil
 		}
 		if _, err := receive(ctx, n, time.After(callPause)); err != nil {
