@@ -82,7 +82,7 @@ func TestShrinkFromFiveNodesToThree(t *testing.T) {
 	o.cli(0, three+" --move-only", "only the listed nodes have replicas")
 	o.cli(0, "cluster status --check")
 
-	// Both are voters, so the second can stop only after the first has been replaced.
+	// Both are voters, and pass their votes to the nodes that stay.
 	o.Node(1).Terminate(t)
 	o.Node(2).Terminate(t)
 	o.cli(0, three, "removed node 1", "removed node 2")
