@@ -87,6 +87,7 @@ Faults, for hours
   crash-mqtt             kills under MQTT clients
   crash-transactions     kills under transactions
   crash-shares           kills under share groups
+  sim-large              60 simulated nodes: growth, a lost rack, a rolling restart
   test-models            many histories of the pure rules of replication and MQTT
   fuzz                   every fuzz target
   hostile                hostile clients beside good ones
@@ -236,6 +237,12 @@ test-models:
 .PHONY: sim
 sim:
 	CGO_ENABLED=0 $(GO) run ./sim $(ARGS)
+
+# A cluster that grows from 6 nodes to NODES in three racks. `make sim` runs the same with 15.
+NODES ?= 60
+.PHONY: sim-large
+sim-large:
+	CGO_ENABLED=0 $(GO) run ./sim -test N115 -seeds 1 -nodes $(NODES) $(ARGS)
 
 # The model of replication must fail with any one rule switched off.
 test-model-rules:
