@@ -177,10 +177,13 @@ func (v *view) describeBroker(out *Overview) {
 // workersLabel returns the name under which the page shows a class of workers. kind is the class's label in metrics.
 func workersLabel(kind string) string {
 	jobs := map[string]string{
-		work.Ordinary.String(): "ordinary requests",
-		work.Large.String():    "large requests",
-		work.Busy.String():     "large appends and compression",
-		work.Replies.String():  "large fetch responses",
+		work.Ordinary.String():  "ordinary requests",
+		work.Large.String():     "large requests",
+		work.Busy.String():      "large appends and compression",
+		work.Replies.String():   "large fetch responses",
+		work.Wide.String():      "metadata of all topics",
+		work.Urgent.String():    "commits and heartbeats",
+		work.Expanding.String(): "highly compressed batches",
 	}
 	return "workers for " + cmp.Or(jobs[kind], kind)
 }

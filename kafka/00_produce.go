@@ -42,6 +42,9 @@ type produceRequest struct {
 	partitionsLeft int         // Partitions of the current topic in rest.
 	refusal        int16       // If set, every partition gets this code and nothing is appended.
 	work           int64       // The cost of appending so far; see recordWork.
+	unpackCredit   int64       // What its batches have earned and not used on a worker; see expansionMax.
+	expands        bool        // It has used that up.
+	demoted        bool        // It has just done so, and has yet to change queues.
 	accepted       int64       // Bytes of accepted batches.
 	recordErrors   int         // The number of bad records listed so far.
 	crowding       int         // Batches with engine.Append.Crowds,

@@ -69,7 +69,7 @@ func (l *loop) estimated(e *exchange, bytes int64, err error) {
 		return
 	}
 	e.charged = bytes
-	if len(l.waiting) > 0 || !e.Charge(bytes) {
+	if len(l.waiting) > 0 && !e.urgent() || !e.Charge(bytes) { // Those that are overtaken get their turn by overdraw.
 		l.waiting = append(l.waiting, e)
 		l.armTimer()
 		return

@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"bytes"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
@@ -20,6 +22,7 @@ type job struct {
 	request  call.Request
 	loop     *loop
 	e        *exchange
+	class    work.Class
 	detached bool         // no slice of the body points into the frame
 	reserved int          // partitions counted in Server.wide
 	reply    *perf.Buffer // If nil, the connection is closed.
@@ -33,10 +36,7 @@ func (l *loop) work(e *exchange) {
 	j.request = call.Request{Ctx: l.server.ctx, Version: e.version, ClientID: string(e.clientID), Listener: e.conn.advertisedListener(),
 		Remote: e.Conn.RemoteAddress(), Connection: e.Conn.ID(), Session: e.conn.session,
 		Lookup: l.server.node.Lookup(), Quota: e.conn.quota, Transport: j}
-	class := work.Ordinary
-	if e.charged > largeRequest {
-		class = work.Large
-	}
+	j.class = l.classOf(e)
 	if e.api.key == keyListOffsets { // A search by time reads the log.
 		l.watchWorker(&j.wait, e.conn)
 	}
@@ -44,11 +44,46 @@ func (l *loop) work(e *exchange) {
 	case e.api.key == keyApiVersions:
 		j.run() // Clients send it first, it takes microseconds, and slow requests must not delay it.
 	case c != nil && c.needed(e):
-		c.then(func() { l.server.node.Work.Run(class, j.run) })
+		c.then(func() { l.server.node.Work.Run(j.class, j.run) })
 	default:
-		l.server.node.Work.Run(class, j.run)
+		l.server.node.Work.Run(j.class, j.run)
 		l.net.Yield() // The coordinator yields too, and would otherwise be left behind a loop that waits with the only P.
 	}
+}
+
+// classOf picks the queue of an admitted request, so that none waits behind a crowd of far more expensive ones.
+func (l *loop) classOf(e *exchange) work.Class {
+	switch {
+	case e.charged > largeRequest:
+		return work.Large
+	case e.urgent():
+		return work.Urgent
+	case e.api.key == keyMetadata && asksForAllTopics(e.version, e.body) && l.server.node.Image().PartitionCount() >= widePartitionsMin:
+		return work.Wide
+	}
+	return work.Ordinary
+}
+
+// urgent reports whether a request is small and keeps a member in its group, commits offsets or moves a transaction on.
+func (e *exchange) urgent() bool {
+	switch kmsg.Key(e.api.key) {
+	case kmsg.OffsetCommit, kmsg.JoinGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.SyncGroup,
+		kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat,
+		kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn, kmsg.TxnOffsetCommit:
+		return e.charged <= largeRequest
+	}
+	return false
+}
+
+// asksForAllTopics reports whether a Metadata request begins with a null list, which version 0 writes as an empty one.
+func asksForAllTopics(version int16, body []byte) bool {
+	switch {
+	case version == 0:
+		return bytes.HasPrefix(body, []byte{0, 0, 0, 0})
+	case version < 9:
+		return bytes.HasPrefix(body, []byte{0xff})
+	}
+	return bytes.HasPrefix(body, []byte{0})
 }
 
 func (j *job) run() {

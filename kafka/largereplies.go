@@ -3,7 +3,9 @@ package kafka
 import (
 	"sync"
 
+	"millrace/internal/fifo"
 	"millrace/netio"
+	"millrace/node/work"
 )
 
 // A request of a few bytes may ask for a description of every partition. Such responses are called wide. They are built for at
@@ -14,28 +16,42 @@ const (
 	widePartitionOnWire = 48 // The approximate size of a partition in a response.
 )
 
-// wideReplies is a semaphore that counts the partitions of the wide responses being built.
+// wideReplies is a semaphore that counts the partitions of the wide responses being built. It serves waiters in order, and wakes
+// only those that it admits.
 type wideReplies struct {
-	mu   sync.Mutex
-	free sync.Cond // on mu
-	used int
+	mu      sync.Mutex
+	used    int
+	waiting fifo.Queue[wideWaiter]
+}
+
+type wideWaiter struct {
+	partitions int
+	admitted   chan struct{}
 }
 
 // acquire waits until n more partitions may be described. Holders never wait for a waiter, so it cannot deadlock.
 func (w *wideReplies) acquire(n int) {
+	admitted := make(chan struct{})
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	for w.used > 0 && w.used+n > widePartitionsMax {
-		w.free.Wait()
-	}
-	w.used += n
+	w.waiting.Push(wideWaiter{n, admitted})
+	w.admitLocked()
+	w.mu.Unlock()
+	<-admitted
 }
 
 func (w *wideReplies) release(n int) {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.used -= n
-	w.mu.Unlock()
-	w.free.Broadcast()
+	w.admitLocked()
+}
+
+func (w *wideReplies) admitLocked() {
+	for w.waiting.Len() > 0 && (w.used == 0 || w.used+w.waiting.All()[0].partitions <= widePartitionsMax) {
+		first := w.waiting.Take(0)
+		w.used += first.partitions
+		close(first.admitted)
+	}
 }
 
 // Reserve implements call.Transport.
@@ -48,7 +64,11 @@ func (j *job) Reserve(partitions int) bool {
 		j.reason = "the request covers too many partitions while slow readers hold much of queued.max.request.bytes"
 		return false
 	}
-	s.wide.acquire(partitions)
+	if j.class == work.Ordinary { // A crowd of these would take all the workers of ordinary requests.
+		s.node.Work.Aside(j.class, func() { s.wide.acquire(partitions) })
+	} else {
+		s.wide.acquire(partitions)
+	}
 	j.reserved, j.request.ReplyBytes = partitions, partitions*widePartitionOnWire
 	return true
 }

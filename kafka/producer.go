@@ -28,7 +28,15 @@ const (
 	partitionWork = 1024
 )
 
-// errNotOnLoop means that a batch must be appended by a worker.
+// On a worker of class work.Busy, the batches of a request may decompress to expansionMax times their size, plus expansionSlack. A
+// request that needs more is continued in work.Expanding. So a decompression bomb, which costs its sender next to nothing, delays
+// only its like.
+const (
+	expansionMax   = 16
+	expansionSlack = 2 << 20
+)
+
+// errNotOnLoop means that a batch must be appended by a worker, or by one of another class.
 var errNotOnLoop = errors.New("batch is too much work for an event loop, or is queued behind one that is")
 
 // producer appends the batches of Produce requests. Each loop has one, and a worker takes one from a pool.
@@ -261,12 +269,25 @@ func (c *producer) open(p *produceRequest, s *produceSlot) error {
 		if most < limits.DecodedBytesMax {
 			limits.UnpackBytesMax = most
 		}
+	} else if !p.expands && batch.Codec() != model.CodecNone {
+		p.unpackCredit += expansionMax * int64(len(batch.Records))
+		if most := max(p.unpackCredit+expansionSlack, 1); most < limits.DecodedBytesMax {
+			limits.UnpackBytesMax = most
+		}
 	}
 	err := c.decoder.Open(batch, limits)
 	if limits.UnpackBytesMax > 0 && errors.Is(err, recordbatch.ErrTooLarge) || err == nil && c.loop != nil && c.decoder.Compresses() {
+		p.demoted = c.loop == nil
 		return errNotOnLoop
 	}
-	p.work += records + int64(c.decoder.DecodedBytes())
+	unpacked := int64(c.decoder.DecodedBytes())
+	if err != nil && batch.Codec() != model.CodecNone { // A stream may be invalid only at its very end.
+		unpacked = limits.UnpackBytesMax
+	}
+	p.work += records + unpacked
+	if c.loop == nil && batch.Codec() != model.CodecNone {
+		p.unpackCredit -= unpacked
+	}
 	if err != nil {
 		return err
 	}
@@ -322,6 +343,10 @@ func (l *loop) leave(p *produceRequest) {
 		l.server.enrolling.Go(p.enrol)
 		return
 	}
+	if p.expands {
+		l.server.node.Work.Run(work.Expanding, p.runOnWorker)
+		return
+	}
 	l.server.metrics.ProducesLeft.Add(1)
 	l.server.node.Work.Run(work.Busy, p.runOnWorker)
 }
@@ -347,6 +372,9 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 		p.finished(a)
 	}
 	switch {
+	case p.demoted:
+		p.demoted, p.expands = false, true
+		c.loop.leave(p)
 	case p.enrols: // A worker has stopped for the coordinator. Another attempt on the loop would only return the batch to a worker.
 		c.loop.leave(p)
 	case p.catchesUp || p.enrolled:

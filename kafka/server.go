@@ -82,7 +82,6 @@ func New(o Options) (*Server, error) {
 	s.serving, s.stopServing = context.WithCancel(ctx)
 	s.partitionCatchUp = &catchUp{server: s, waitMax: partitionCatchUpMax}
 	s.metadataCatchUp = &catchUp{server: s, waitMax: metadataCatchUpMax}
-	s.wide.free.L = &s.wide.mu
 	s.producers.New = func() any { return newProducer(s, nil) }
 	s.encoders.New = func() any {
 		c := new(fetchEncoder)

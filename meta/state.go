@@ -84,7 +84,7 @@ func (m frozenMachine) header(length int64) []byte {
 func (f frozen) stream(to io.Writer, head func(stateBytes int64) []byte) (written int64, err error) {
 	lengths, total := make([]int64, len(f)), int64(1)
 	for i, m := range f {
-		lengths[i], err = m.view.WriteTo(perf.YieldingWriter{Writer: io.Discard})
+		lengths[i], err = m.view.WriteTo(&cursor{ctx: context.Background(), to: nowhere{}})
 		if err != nil {
 			return 0, err
 		}
@@ -97,7 +97,7 @@ func (f frozen) stream(to io.Writer, head func(stateBytes int64) []byte) (writte
 		if err != nil {
 			return written, err
 		}
-		body, err := m.view.WriteTo(perf.YieldingWriter{Writer: to})
+		body, err := m.view.WriteTo(&cursor{ctx: context.Background(), to: inOrder{to}})
 		written += body
 		if err != nil {
 			return written, err
@@ -116,18 +116,19 @@ func copyOf(r io.Reader) encoding {
 }
 
 // cursorPieceBytes bounds what a cursor writes before it gives way to other goroutines.
-const cursorPieceBytes = 32 << 10
+const cursorPieceBytes = 128 << 10
 
 // cursor writes in sequence, and keeps the digest of what it has written.
 type cursor struct {
 	ctx context.Context
 	to  io.WriterAt
 	digest
+	yielder perf.Yielder
 }
 
 // Write implements io.Writer.
 func (c *cursor) Write(b []byte) (written int, err error) {
-	for piece := range slices.Chunk(b, 4*cursorPieceBytes) {
+	for piece := range slices.Chunk(b, cursorPieceBytes) {
 		if c.ctx.Err() != nil {
 			return written, context.Cause(c.ctx)
 		}
@@ -136,12 +137,18 @@ func (c *cursor) Write(b []byte) (written int, err error) {
 			return written, err
 		}
 		written, c.digest = written+len(piece), digest{c.bytes + int64(len(piece)), sum}
-		if len(piece) >= cursorPieceBytes {
-			perf.GiveWay()
+		if len(piece) >= cursorPieceBytes/4 {
+			c.yielder.GiveWay()
 		}
 	}
 	return written, nil
 }
+
+// inOrder lets a cursor write to a stream.
+type inOrder struct{ io.Writer }
+
+// WriteAt implements io.WriterAt.
+func (w inOrder) WriteAt(b []byte, _ int64) (int, error) { return w.Write(b) }
 
 // nowhere takes an encoding of which only the digest is wanted.
 type nowhere struct{}

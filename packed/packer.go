@@ -60,12 +60,13 @@ func (p *Packer) Pack(dst []byte, m Method, content []byte) ([]byte, error) {
 	p.out.b = dst
 	defer func() { p.out.b = nil }()
 	w.begin(&p.out, len(content))
+	var y perf.Yielder
 	for step := range slices.Chunk(content, packStepBytes) {
 		if _, err := w.Write(step); err != nil {
 			return dst, err
 		}
 		if len(step) == packStepBytes {
-			perf.GiveWay()
+			y.GiveWay()
 		}
 	}
 	if err := w.Close(); err != nil {

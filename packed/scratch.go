@@ -32,6 +32,7 @@ type scratch struct {
 	buffer  *perf.Buffer
 	charged int64
 	max     int64
+	yielder perf.Yielder
 }
 
 // begin empties the buffer for a stream that is expected to hold guess bytes.
@@ -55,7 +56,7 @@ func (s *scratch) data() []byte {
 func (s *scratch) extend(n int) {
 	s.buffer.B = s.buffer.B[:len(s.buffer.B)+n]
 	if s.Yields {
-		perf.GiveWay()
+		s.yielder.GiveWay()
 	}
 }
 

@@ -3,6 +3,7 @@ package perf
 import (
 	"io"
 	"runtime"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -12,7 +13,42 @@ import (
 // docs/reference/performance.md).
 func GiveWay() {
 	runtime.Gosched()
-	_, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0)
+	yieldThread()
+}
+
+func yieldThread() { _, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }
+
+const (
+	// yieldCostly is the time from which a yield has given a whole slice to other work, and not just let a woken thread pass.
+	yieldCostly = time.Millisecond
+	// yieldStepTime is about the least work between two yields, and yieldsSkippedMax bounds the effect of one long pause.
+	yieldStepTime    = 25 * time.Microsecond
+	yieldsSkippedMax = 1000
+)
+
+// Yielder gives way for work of very many steps. On a host whose CPUs are all taken, each yield to the kernel forfeits a time slice:
+// the work takes tens of times as long, and all that time its thread holds a P and has the lowest priority, also for the goroutines
+// that it runs in between. So after a costly yield, a Yielder works for about as long before it yields to the kernel again. The
+// zero value is ready.
+type Yielder struct{ skipped int }
+
+// GiveWay is like the function of that name.
+func (y *Yielder) GiveWay() {
+	runtime.Gosched()
+	y.ration(func() time.Duration {
+		began := time.Now()
+		yieldThread()
+		return time.Since(began)
+	})
+}
+
+// ration calls yield, which returns how long it took, unless this one is to be skipped.
+func (y *Yielder) ration(yield func() time.Duration) {
+	if y.skipped > 0 {
+		y.skipped--
+	} else if took := yield(); took >= yieldCostly {
+		y.skipped = int(min(took/yieldStepTime, yieldsSkippedMax))
+	}
 }
 
 // GiveWayAt calls GiveWay once every 512 iterations of a loop, given the loop index.
@@ -50,7 +86,8 @@ func Copy(dst, src []byte) int {
 }
 
 func copyLong(dst, src []byte) (n int) {
-	for total := min(len(dst), len(src)); n < total; GiveWay() {
+	var y Yielder
+	for total := min(len(dst), len(src)); n < total; y.GiveWay() {
 		n += copy(dst[n:], src[n:min(n+longStepBytes, total)])
 	}
 	return n

@@ -90,6 +90,7 @@ func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 	*res = Result{NextOffset: in.From, AtBlock: in.AtBlock}
 	appendStart := int64(math.MinInt64)
 	yielded := 0
+	var yielder perf.Yielder
 	for res.Consumed < len(in.Span) && res.NextOffset < in.UpTo {
 		rest := in.Span[res.Consumed:]
 		var err error
@@ -102,7 +103,7 @@ func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 		}
 		if in.Yields && res.Consumed-yielded >= yieldBytes {
 			yielded = res.Consumed
-			perf.GiveWay()
+			yielder.GiveWay()
 		}
 		if err != nil && len(dst) == e.start {
 			return dst, err

@@ -11,17 +11,24 @@ import (
 // in it.
 type Class int
 
-// All classes but Ordinary are CPU-heavy: they share one concurrency limit and are served round-robin.
+// The classes are served round-robin. Those that are heavy share one concurrency limit; each other class has its own.
 const (
-	Ordinary Class = iota // little CPU; may block on the disk or on Raft
-	Large                 // requests that take megabytes to decode and answer; may block
-	Busy                  // appending, decompressing and compressing large amounts of data
-	Replies               // encoding large fetch replies
+	Ordinary  Class = iota // little CPU; may block on the disk or on Raft
+	Large                  // requests that take megabytes to decode and answer; may block
+	Busy                   // appending, decompressing and compressing large amounts of data
+	Replies                // encoding large fetch replies
+	Wide                   // describing all of many partitions
+	Urgent                 // small commits and heartbeats, which go on to a coordinator
+	Expanding              // batches that decompress to far more than was sent
 	classes
 )
 
 // String returns the class's label in metrics.
-func (c Class) String() string { return [classes]string{"ordinary", "large", "busy", "replies"}[c] }
+func (c Class) String() string {
+	return [classes]string{"ordinary", "large", "busy", "replies", "wide", "urgent", "expanding"}[c]
+}
+
+func (c Class) heavy() bool { return c >= Large && c <= Wide }
 
 const (
 	ordinaryMax = 64
@@ -45,15 +52,18 @@ func New() *Scheduler { return &Scheduler{heavyMax: max(1, runtime.GOMAXPROCS(0)
 // classMax returns a class's concurrency limit. No class may use all CPU-heavy slots, so that a Large job that waits for Raft
 // cannot stall the other classes.
 func (s *Scheduler) classMax(c Class) int {
-	if c == Ordinary {
+	switch c {
+	case Ordinary, Urgent:
 		return ordinaryMax + s.replaced
+	case Expanding:
+		return s.heavyMax/2 + s.replaced
 	}
 	return s.heavyMax - 1 + s.replaced
 }
 
 func (s *Scheduler) hasRoomLocked(c Class) bool {
-	heavy := s.running[Large] + s.running[Busy] + s.running[Replies]
-	return s.running[c] < s.classMax(c) && (c == Ordinary || heavy < s.heavyMax+s.replaced)
+	heavy := s.running[Large] + s.running[Busy] + s.running[Replies] + s.running[Wide]
+	return s.running[c] < s.classMax(c) && (!c.heavy() || heavy < s.heavyMax+s.replaced)
 }
 
 // Run starts or queues a job. It does not block.
@@ -75,6 +85,23 @@ func (s *Scheduler) Replace(stuck int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replaced = min(stuck, replacedMax)
+	s.startQueuedLocked()
+}
+
+// Aside lends the slot of the calling job, which is of class c, to another while wait blocks. Afterwards the job goes on even if
+// the class is full, so what it has waited for must itself limit such jobs.
+func (s *Scheduler) Aside(c Class, wait func()) {
+	s.mu.Lock()
+	s.running[c]--
+	s.startQueuedLocked()
+	s.mu.Unlock()
+	wait()
+	s.mu.Lock()
+	s.running[c]++
+	s.mu.Unlock()
+}
+
+func (s *Scheduler) startQueuedLocked() {
 	for c := range classes {
 		for ; len(s.queues[c]) > 0 && s.hasRoomLocked(c); s.queues[c] = s.queues[c][1:] {
 			s.running[c]++

@@ -1,6 +1,7 @@
 package limits
 
 import (
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -8,11 +9,13 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/perf/proc"
 	bt "millrace/test/brokertest"
 )
 
@@ -216,8 +219,54 @@ func TestBombDecompression(t *testing.T) {
 		})
 	}
 	all.Wait()
-	w.grown("decompression bombs", decodedMax+bombSlack)
+	w.grown("decompression bombs", decodedMax+2*bombSlack) // One is decompressed while the next is being found out.
 	bt.Want(t, "log end", bystander.LogEnd(topic, 0), 0)
+}
+
+// The wait is measured in the broker's CPU time, which a busy host does not stretch. A bystander that queues behind the bombs
+// waits for nearly all of it.
+func TestL12BystandersDoNotWaitForDecompressionBombs(t *testing.T) {
+	bt.Long(t)
+	if bt.Outside() != "" {
+		t.Skip("measures a broker of its own")
+	}
+	b := bt.Start(t, nil)
+	bystander, topic, target := bt.Dial(t, b.Addr), b.NewTopic(t, 1, nil), b.NewTopic(t, 1, nil)
+	noise := make([]byte, 300<<10) // too large for an event loop to decompress
+	rand.Read(noise)
+	batches := []*bt.Batch{bt.BatchOf("small"), bt.BatchOf(string(noise)).Compressed(bt.Gzip)}
+	bomb := bt.BatchOf("").Compressed(bt.Gzip)
+	bomb.Payload = bt.Compress(bt.Gzip, make([]byte, decodedMax+1<<20))
+	cpu := func() time.Duration {
+		used, err := proc.CPUTime(b.Pid)
+		bt.Want(t, "CPU time", err, nil)
+		return used
+	}
+	bystander.MustProduce(topic, 0, batches[1])
+	const bombs = 40
+	raw, began, started := bomb.Encode(), cpu(), time.Now()
+	var left atomic.Int32
+	left.Store(bombs)
+	for range bombs {
+		c := bt.Dial(t, b.Addr)
+		c.Send(bt.ProduceRequest(9, -1, target, bt.Part{Records: raw}), 9)
+		go func() {
+			defer left.Add(-1)
+			answerOrClose(t, c, "a bomb")
+		}()
+	}
+	var longest, longestWall time.Duration
+	for i := 0; left.Load() > 0; i++ {
+		before, sent := cpu(), time.Now()
+		bystander.MustProduce(topic, 0, batches[i%len(batches)])
+		longest, longestWall = max(longest, cpu()-before), max(longestWall, time.Since(sent))
+		time.Sleep(10 * time.Millisecond) // The bystander's own work is to be a small part of the total.
+	}
+	total := cpu() - began
+	t.Logf("the bombs took %v of CPU in %v; the longest wait was %v of CPU, and %v", total, time.Since(started), longest, longestWall)
+	if longest > total/3 {
+		t.Error("a bystander waited for the bombs")
+	}
 }
 
 // TestBombWideRequests sends valid requests with very many entries. Each is answered or its connection is closed, and their
