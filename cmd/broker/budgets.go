@@ -5,10 +5,12 @@ import "millrace/admin"
 // budgets lists the memory budgets of the features in use. meta/config/memory.go sizes them.
 func (b *Broker) budgets() []admin.Budget {
 	producers, transactions := &b.dirs.Producers.Metrics, &b.kafka.Groups().TransactionBudget
+	groups := b.kafka.Groups().GroupBudget()
 	return append([]admin.Budget{
 		{Name: "requests", Limit: b.config.QueuedRequestBytesMax, Used: b.net.Metrics().InflightBytes.Load},
 		{Name: "producers", Limit: b.config.Memory.Producers, Used: producers.Bytes.Load, Evictions: producers.Evicted.Load,
 			Refusals: producers.Refused.Load},
+		{Name: "groups", Limit: b.config.Memory.Groups, Used: groups.Used, Evictions: groups.Evictions.Load, Refusals: groups.Refusals.Load},
 		{Name: "transactions", Limit: transactions.Bytes, Used: b.groups.TransactionBytes, Evictions: transactions.Evicted.Load,
 			Refusals: transactions.Refused.Load},
 	}, b.mqttBudgets()...)

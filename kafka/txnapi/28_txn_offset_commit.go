@@ -9,6 +9,7 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
 	"millrace/kafka/txn"
+	"millrace/node"
 )
 
 // TxnOffsetCommit (28), versions 0 to 6: v2 adds leader epochs, v3 the member and its generation (KIP-447), v4
@@ -18,7 +19,8 @@ import (
 func (s *Service) CommitOffsets(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.TxnOffsetCommitRequest)
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
-	commit := &group.Commit{Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation, Retention: -1}
+	commit := &group.Commit{Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation, Retention: -1,
+		Client: group.Client{ID: r.ClientID, Host: "/" + node.HostOf(r.Remote)}}
 	refusal := cmp.Or(mayUseGroup(r, req.TransactionalID, req.Group), s.admit(req.TransactionalID))
 	if refusal == errcode.None && req.Group == "" {
 		refusal = errcode.InvalidGroupID

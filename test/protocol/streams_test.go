@@ -125,7 +125,7 @@ func TestR21StreamsGroupSurvivesRestarts(t *testing.T) {
 	}
 }
 
-func TestTopologyOfAnEmptyGroupCountsAsMetadata(t *testing.T) {
+func TestTopologyOfAnEmptyGroupCountsTowardTheBudget(t *testing.T) {
 	b, c, topic := startForStreams(t)
 	b.SkipOnKafka(t, "the test reads metrics")
 	m := c.NewThread("g", topic.Name, kmsg.TopicInfo{
@@ -134,7 +134,8 @@ func TestTopologyOfAnEmptyGroupCountsAsMetadata(t *testing.T) {
 	})
 	m.Beat()
 	m.Leave()
-	bt.Eventually(t, "the topology counts", func() bool { return b.Metric(t, "millrace_group_kept_bytes") > 10_000 })
+	const used = `millrace_budget_used_bytes{budget="groups"}`
+	bt.Eventually(t, "the topology counts", func() bool { return b.Metric(t, used) > 10_000 })
 	bt.Want(t, "delete", c.DeleteGroup("g"), 0)
-	bt.Eventually(t, "nothing counts", func() bool { return b.Metric(t, "millrace_group_kept_bytes") == 0 })
+	bt.Eventually(t, "nothing counts", func() bool { return b.Metric(t, used) == 0 })
 }
