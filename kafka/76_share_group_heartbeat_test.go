@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/internal/fields"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -24,8 +25,7 @@ func TestW01ShareGroupsWaitForTheirLevel(t *testing.T) {
 		{config.DeadLetterTopic: "dlq.t"}, {config.TakesDeadLetters: "true"}} {
 		equal(h, "a config is refused", h.s.node.CheckLevel(configs) != nil, true)
 	}
-	snapshot, _ := h.apply.groups.Snapshot(nil)
-	equal(h, "snapshot", string(snapshot), "\x02\x00")
+	equal(h, "snapshot", string(fields.Bytes(h.apply.groups.View())), "\x02\x00")
 
 	if _, err := h.s.node.Controller.RaiseLevel(t.Context(), cluster.RaiseLevel{Level: cluster.LevelShareGroups}); err != nil {
 		t.Fatal(err)

@@ -121,27 +121,8 @@ func (l *Listing) Summaries() []Summary {
 	return list
 }
 
-// Live lists the groups that have members, by id.
-func (l *Listing) Live() (list []Summary) {
-	l.each(false, func(g listed) {
-		if g.Members > 0 {
-			list = append(list, g.Summary)
-		}
-	})
-	return list
-}
-
 // Summaries is Listing.Summaries on the coordinator's goroutine.
 func (c *Coordinator) Summaries() []Summary { return c.Listing().Summaries() }
-
-// Summary returns the summary of one group.
-func (c *Coordinator) Summary(id string) (s Summary, ok bool) {
-	defer c.contain(id, nil)
-	if g := c.group(id); g != nil {
-		return c.shown(g.summary()), true
-	}
-	return s, false
-}
 
 // states counts the groups by type and state.
 func (c *Coordinator) states() map[GroupState]int {

@@ -58,11 +58,6 @@ func (s *Store) View() io.WriterTo {
 	})
 }
 
-// Snapshot appends the whole state to dst.
-func (s *Store) Snapshot(dst []byte) ([]byte, error) {
-	return append(dst, fields.Bytes(s.View())...), nil
-}
-
 func appendStored(dst []byte, g *stored, version byte) []byte {
 	dst = binary.AppendVarint(dst, int64(g.generation))
 	if g.classic == nil {
@@ -151,15 +146,6 @@ func (s *Store) Load(snapshot []byte) (install func(), err error) {
 		s.contents, s.sharesChanged = loaded.contents, true
 		s.watch.noteAll()
 	}, nil
-}
-
-// Restore replaces the state by that of a snapshot.
-func (s *Store) Restore(snapshot []byte) error {
-	install, err := s.Load(snapshot)
-	if err == nil {
-		install()
-	}
-	return err
 }
 
 // stored reads what appendStored wrote into a group of s.

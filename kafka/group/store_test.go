@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/kafka/group/consumer"
 )
 
@@ -47,6 +48,18 @@ func TestCommandBytes(t *testing.T) {
 	}
 }
 
+func TestCommandBytesOfAStaticMember(t *testing.T) {
+	const want = "0101" + "0f0167" + "06" + "016101690163022f68c0a90790bf050101020203"
+	change := Change{kind: kindReplaceMember, Group: "g", Position: 3, Member: &someChanges()[0].Classic.Members[0]}
+	command := AppendCommand(nil, []Change{change})
+	if got := hex.EncodeToString(command); got != want {
+		t.Errorf("command\n%s, want\n%s", got, want)
+	}
+	if result, err := storeOf(t, someChanges()...).Apply(command); err != nil || len(parseRefusals(result)) != 1 {
+		t.Errorf("a member that the group lacks: result %q, error %v", result, err)
+	}
+}
+
 func storeOf(t testing.TB, changes ...Change) *Store {
 	t.Helper()
 	s := NewStore()
@@ -54,6 +67,20 @@ func storeOf(t testing.TB, changes ...Change) *Store {
 		t.Fatal(err)
 	}
 	return s
+}
+
+// Snapshot appends the whole state to dst.
+func (s *Store) Snapshot(dst []byte) ([]byte, error) {
+	return append(dst, fields.Bytes(s.View())...), nil
+}
+
+// Restore replaces the state by that of a snapshot.
+func (s *Store) Restore(snapshot []byte) error {
+	install, err := s.Load(snapshot)
+	if err == nil {
+		install()
+	}
+	return err
 }
 
 func snapshotOf(t testing.TB, s *Store) []byte {
