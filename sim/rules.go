@@ -99,6 +99,7 @@ var rules = append([]rule{
 	{"a repeated batch waits for the watermark", logCuts, "engine/watermark.go",
 		"e.last < high", "(%[1]s || e.append.Duplicate && !%[2]s)"},
 	{"sequences have no gaps", logCuts, "engine/producers.go", "h.BaseSequence != nextSequence(last, 1)", asFalse},
+	{"groups with offsets are never evicted", logAny, "kafka/group/stored.go", "!g.hasData()", asTrue},
 	{"OffsetFetch asks a quorum", logPauses, "kafka/coordinator/term.go", "s.node.Raft.Barrier(ctx) == nil", asTrue},
 
 	// Transactions.
