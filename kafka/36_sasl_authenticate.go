@@ -40,6 +40,7 @@ func (g *login) authenticate(e *exchange) {
 			return
 		}
 	}
+	g.checking = true
 	l.server.loginSteps.Go(func() {
 		step := &loginStep{login: g, e: e}
 		step.reply, step.session, step.err = conversation.Step(l.server.serving, message)
@@ -51,6 +52,7 @@ func (g *login) authenticate(e *exchange) {
 // RunOnLoop sends the answer.
 func (s *loginStep) RunOnLoop(*netio.Loop) {
 	g, e, c := s.login, s.e, s.login.conn
+	g.checking = false
 	resp := &kmsg.SASLAuthenticateResponse{Version: e.version, SASLAuthBytes: s.reply}
 	if s.session.Revoked() {
 		s.err = auth.ErrCredentials

@@ -49,6 +49,7 @@ type login struct {
 	linger        *time.Timer // nil until a refusal
 	timed         bool        // timeout has been neither stopped nor served
 	frameBytesMax int
+	checking      bool // The broker is checking a message, so it is not the client that takes long.
 	versionsSeen  bool
 	mechanism     string
 	bare          bool // after SaslHandshake v0, messages come without a request header
@@ -79,6 +80,9 @@ func (g *login) RunOnLoop(*netio.Loop) {
 	g.timed = false
 	if g.linger != nil {
 		g.conn.net.Close("the login has failed")
+	} else if g.checking && g.timeout != nil {
+		g.timeout.Reset(loginTimeout)
+		g.timed = true
 	} else if g.conn.session == nil {
 		g.end("no SASL login within " + loginTimeout.String())
 	}

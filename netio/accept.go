@@ -99,7 +99,7 @@ func (a *acceptor) accept() {
 		if a.held() {
 			return
 		}
-		if a.listener.Proxies != nil && len(s.loops[0].proxied.byFD) >= proxiedMax {
+		if a.listener.Proxies != nil && !s.loops[0].hasRoomForProxied() {
 			a.pause(proxiedPause)
 			return
 		}

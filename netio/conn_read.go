@@ -185,7 +185,7 @@ func (c *Conn) readDirect(t *turn) bool {
 func (c *Conn) noteProgress(n int, now time.Time) {
 	received := c.asm.received()
 	if n >= received || n > received%progressBytes {
-		c.loop.receiving.touch(&c.receiving, c, now)
+		c.restartStallTimer(now)
 		if c.loop.timer.shed.IsZero() {
 			c.loop.watchSlowFrames(now)
 		}

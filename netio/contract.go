@@ -52,8 +52,8 @@ type Options struct {
 	// SmallFrameBytes is the size up to which frames are read even if InflightBytesMax is exhausted, which can cost about that
 	// much extra memory per connection. It is for handlers that retain no frames. The default is 0.
 	SmallFrameBytes int
-	// StallTimeout closes a connection whose partial frame grows by less than 4 KiB in that time while others wait for memory.
-	// It defaults to SlowTimeout, which is also the time that a slow frame has to complete if there is no room to park it.
+	// StallTimeout closes a connection whose partial frame grows, over that time, at less than 4 KiB per SlowTimeout while others wait
+	// for memory. It defaults to SlowTimeout, which is also the time that a slow frame has to complete if there is no room to park it.
 	StallTimeout time.Duration
 	// ShedSlowFrames is for many untrusted peers. A frame is then charged at most twice what has arrived, at the price of more
 	// copying. A slow one that cannot be parked is closed as soon as memory is short, and while there are slow frames the newest
@@ -78,7 +78,7 @@ type Options struct {
 	DrainTimeout      time.Duration // how long Stop waits for pending replies; default 5 s
 	DrainStallTimeout time.Duration // how long Stop waits for a peer that reads nothing; default 250 ms
 
-	HandshakeTimeout time.Duration // from accept to the end of the TLS handshake; default 10 s
+	HandshakeTimeout time.Duration // for each answer of a client in a TLS handshake, and for a PROXY header; default 10 s
 	HandshakesMax    int           // TLS handshakes in progress; more wait unread; default 1,000
 
 	Thresholds hotpath.Thresholds

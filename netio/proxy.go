@@ -9,20 +9,18 @@ import (
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 )
 
-const (
-	// proxiedMax limits the connections that are waiting for their PROXY header. At the limit, further ones stay in the
-	// kernel's backlog, and each header has only proxyGrace to arrive.
-	proxiedMax = 256
-	proxyGrace = time.Second
-)
+// proxiedMin is how many connections may always wait for their PROXY header. More do while the server has room for them; after that,
+// new ones stay in the kernel's backlog. None is closed to make room: some balancers send the header only with the client's first
+// bytes, and a slow client that is dropped comes back.
+const proxiedMin = 256
 
 var (
 	errProxyLate       = errors.New("the PROXY header did not arrive in time")
 	errProxyUnexpected = errors.New("a PROXY header came from an address that is not listed")
 )
 
-// proxied holds the connections from proxies whose header is incomplete. They stay on loop 0 and do not count against any
-// limit, so that each is admitted only once, under its client's address. A partial header is left in the kernel.
+// proxied holds the connections from proxies whose header is incomplete. They stay on loop 0 and are admitted only once,
+// under the client's address. A partial header is left in the kernel.
 type proxied struct {
 	byFD map[int]*Conn
 	ages ageList // ordered by accept time, linked through Conn.idle
@@ -32,7 +30,14 @@ func (n *Listener) expectsHeaderFrom(a netip.Addr) bool {
 	return slices.ContainsFunc(n.Proxies, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// awaitHeader starts waiting for the PROXY header of a new connection. Like the functions below, it runs on loop 0.
+// hasRoomForProxied reports whether another connection may wait for its header. Beyond proxiedMin, those that wait count as open
+// connections, and take at most about half of the free ones. Like the functions below, it runs on loop 0.
+func (l *Loop) hasRoomForProxied() bool {
+	waiting, limits := len(l.proxied.byFD), l.server.limits
+	return waiting < proxiedMin || waiting < limits.most()-limits.count()
+}
+
+// awaitHeader starts waiting for the PROXY header of a new connection.
 func (l *Loop) awaitHeader(c *Conn) {
 	if err := l.poller.AddRead(&netpoll.PollAttachment{FD: c.socket.fd}, true); err != nil {
 		l.server.options.Logger.Warn("connection not registered", "error", err)
@@ -43,6 +48,9 @@ func (l *Loop) awaitHeader(c *Conn) {
 		l.proxied.byFD = map[int]*Conn{}
 	}
 	l.proxied.byFD[c.socket.fd] = c
+	if len(l.proxied.byFD) > proxiedMin {
+		l.server.limits.enter(netip.Addr{})
+	}
 	l.proxied.ages.touch(&c.idle, c, l.now())
 	l.timer.sweepBy(l.timer.period)
 	l.readHeader(c)
@@ -75,6 +83,9 @@ func (l *Loop) readHeader(c *Conn) {
 }
 
 func (l *Loop) forgetProxied(c *Conn) {
+	if len(l.proxied.byFD) > proxiedMin {
+		l.server.limits.leave(netip.Addr{})
+	}
 	delete(l.proxied.byFD, c.socket.fd)
 	l.proxied.ages.remove(&c.idle)
 }
@@ -91,9 +102,6 @@ func (l *Loop) dropProxied(c *Conn, fault error) {
 
 func (l *Loop) sweepProxied(now time.Time) {
 	timeout := l.server.options.HandshakeTimeout
-	if len(l.proxied.byFD) >= proxiedMax {
-		timeout = min(timeout, proxyGrace)
-	}
 	for c := l.proxied.ages.expired(now, timeout); c != nil; c = l.proxied.ages.expired(now, timeout) {
 		l.dropProxied(c, errProxyLate)
 	}

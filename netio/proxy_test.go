@@ -170,12 +170,24 @@ func TestBadAndSlowProxyHeadersAreClosed(t *testing.T) {
 	}
 }
 
-func TestSilentProxyConnectionsMakeRoom(t *testing.T) {
-	s := start(t, behindProxy(Options{HandshakeTimeout: time.Hour}, "127.0.0.0/8"))
-	oldest := dial(t, s)
-	for range proxiedMax - 1 {
-		dial(t, s)
+func TestL14SlowProxyHeadersAreNotDroppedForOthers(t *testing.T) {
+	const free = 700
+	s := start(t, behindProxy(Options{HandshakeTimeout: time.Hour, ConnectionsMax: free}, "127.0.0.0/8"))
+	var slow []net.Conn
+	for range proxiedMin + 10 {
+		slow = append(slow, dial(t, s))
 	}
 	wantAddress(t, dial(t, s), v1Header, "192.0.2.1:1000")
-	closedByPeer(t, oldest)
+	for len(slow) < free {
+		slow = append(slow, dial(t, s))
+	}
+	eventually(t, "those that wait count", func() bool { return s.limits.count() > (free-proxiedMin)/2 })
+	if open := s.limits.count(); open > (free-proxiedMin)/2+2 {
+		t.Errorf("%d of %d connections are taken", open, free)
+	}
+	for _, c := range slow {
+		wantAddress(t, c, v1Header, "192.0.2.1:1000")
+		c.Close()
+	}
+	eventually(t, "only the prompt client is left", func() bool { return s.limits.count() == 1 })
 }

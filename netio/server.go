@@ -28,9 +28,10 @@ type Server struct {
 	byAddress addressRates
 	refusals  logs.Limiter
 
-	handshakeCPU  chan struct{} // semaphore that limits computing handshakes to half of the CPUs
-	tlsFailures   failureLog
-	proxyFailures failureLog
+	handshakeSlots atomic.Int32  // taken, by all loops
+	handshakeCPU   chan struct{} // semaphore that limits computing handshakes to half of the CPUs
+	tlsFailures    failureLog
+	proxyFailures  failureLog
 
 	running  sync.WaitGroup // goroutines of the loops and of handshakes
 	stopOnce sync.Once

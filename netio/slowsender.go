@@ -66,12 +66,18 @@ func (l *Loop) watchSlowFrames(now time.Time) {
 	}
 }
 
+func (c *Conn) restartStallTimer(now time.Time) {
+	c.stallMark = int32(c.asm.received())
+	c.loop.receiving.touch(&c.receiving, c, now)
+}
+
 // sweepStalledFrames closes connections whose peer has stalled in the middle of a frame, but only while memory is short.
 func (l *Loop) sweepStalledFrames(now time.Time) {
 	stall := l.server.options.StallTimeout
+	least := max(1, int(progressBytes*stall.Seconds()/l.server.options.SlowTimeout.Seconds())) // A short timeout asks for no higher rate.
 	for c := l.receiving.expired(now, stall); c != nil; c = l.receiving.expired(now, stall) {
-		if !c.awaitsPeer() || l.server.metrics.ConnectionsWaiting.Load() == 0 {
-			l.receiving.touch(&c.receiving, c, now)
+		if !c.awaitsPeer() || l.server.metrics.ConnectionsWaiting.Load() == 0 || c.asm.received()-int(c.stallMark) >= least {
+			c.restartStallTimer(now)
 			continue
 		}
 		l.logClose(c, "stalled frame while memory is short")

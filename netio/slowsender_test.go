@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"sync"
 	"testing"
 	"time"
 )
@@ -138,4 +139,39 @@ func TestShedSlowFramesLetALargeFramePass(t *testing.T) {
 		c.Close()
 	}
 	balanced(t, s)
+}
+
+// The devices are more than the memory holds, send under 4 KiB in each StallTimeout for a while, and begin anew when they are closed.
+func TestL15CrowdOfSlowSendersThatComeBackGetsThrough(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes several seconds")
+	}
+	t.Parallel()
+	const devices, size, stall = 16, 200_000, 400 * time.Millisecond
+	s := start(t, Options{Loops: 1, FrameBytesMax: size, InflightBytesMax: 2 << 20, SmallFrameBytes: 64 << 10,
+		StallTimeout: stall, ShedSlowFrames: true})
+	frame, deadline := appendFrame(nil, make([]byte, size)), time.Now().Add(2*time.Minute)
+	attempt := func() bool {
+		c := dial(t, s)
+		defer c.Close()
+		sent, err := c.Write(frame[:size-3000])
+		for ; err == nil && sent < len(frame); sent += 250 {
+			time.Sleep(stall / 5) // The link is slow.
+			_, err = c.Write(frame[sent:min(sent+250, len(frame))])
+		}
+		_, err = readFrame(c)
+		return err == nil
+	}
+	var all sync.WaitGroup
+	for range devices {
+		all.Go(func() {
+			for !attempt() && time.Now().Before(deadline) {
+			}
+		})
+	}
+	all.Wait()
+	t.Logf("%d attempts were closed", s.metrics.Closed(CauseStalled))
+	if arrived := s.metrics.FramesIn.Load(); arrived != devices {
+		t.Errorf("%d of %d frames arrived", arrived, devices)
+	}
 }

@@ -5,41 +5,28 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"time"
 )
 
-const (
-	handshakeBytesMax = 64 << 10 // the most input that a handshake may consume
-	// handshakeGrace is how long a client may take to answer the server's hello while others wait for its slot.
-	handshakeGrace = time.Second
-	handshakePoll  = 50 * time.Millisecond // the sweep period while connections wait for a slot
-)
+const handshakeBytesMax = 64 << 10 // the most input that a handshake may consume
 
 var (
-	errHandshakeTimeout = errors.New("the client did not finish within millrace.tls.handshake.ms")
-	errHandshakeEvicted = errors.New("the client stalled while all handshake slots were taken")
-	errHandshakeSize    = errors.New("the client sent more than 64 KiB")
+	errHandshakeTimeout = errors.New("the client did not answer within millrace.tls.handshake.ms")
+	errHandshakeNoSlot  = errors.New("the client waited too long for a slot, because very many handshakes are slow or stalled; " +
+		"max.connections.per.ip limits those of one address")
+	errHandshakeSize = errors.New("the client sent more than 64 KiB")
 )
-
-// handshakes holds the unfinished TLS handshakes of one loop. A connection acquires a slot, and with it memory, only once its
-// first record has completely arrived in the kernel.
-type handshakes struct {
-	all      ageList // ordered by accept time
-	queued   ageList // waiting for a slot
-	answered ageList // holding a slot, ordered by when their first step finished
-	running  int     // slots taken
-}
 
 // handshake is a connection's TLS handshake. crypto/tls cannot suspend a handshake, so it runs on a goroutine, one step at a
 // time. The loop does all I/O. The goroutine owns layer.memory from each send on resume until it posts the handshake back to
 // the loop.
 type handshake struct {
-	conn                  *Conn
-	age, queued, answered ageNode
-	layer                 *tlsLayer     // nil until it has a slot
-	resume                chan struct{} // closed to cancel
-	lent                  bool
-	received              int
+	conn        *Conn
+	age, queued ageNode
+	line        *ageList      // that queued is in; nil unless it waits for a slot
+	layer       *tlsLayer     // nil until it has a slot
+	resume      chan struct{} // closed to cancel
+	lent        bool
+	received    int
 
 	// Written by the goroutine.
 	computing bool // holds a token of Server.handshakeCPU
@@ -51,7 +38,7 @@ func (l *Loop) beginHandshake(c *Conn) {
 	l.ensureCipherBuffers()
 	c.socket.heard = true
 	c.handshake = &handshake{conn: c}
-	l.handshakes.all.touch(&c.handshake.age, c, l.now())
+	l.handshakes.due.touch(&c.handshake.age, c, l.now())
 	l.server.metrics.HandshakesOpen.Add(1)
 }
 
@@ -85,33 +72,22 @@ func (h *handshake) awaitHello() error {
 	case c.socket.peer != peerSending && c.socket.shut():
 		return io.EOF
 	case len(start) >= recordHeadBytes && len(start) >= min(recordHeadBytes+recordSize(start), recordBytesMax):
-		if h.queued.conn == nil {
-			l.handshakes.queued.touch(&h.queued, c, l.now())
-			l.startHandshakes()
+		if h.line == nil {
+			h.awaitSlot()
 		}
 	}
 	return nil
 }
 
-// startHandshakes fills the free slots, newest connection first: in a flood the oldest would time out anyway, and a new
-// client does not wait behind them.
-func (l *Loop) startHandshakes() {
-	all, o := &l.handshakes, &l.server.options
-	for all.queued.last != nil && all.running < max(1, o.HandshakesMax/o.Loops) && !l.draining {
-		c := all.queued.last.conn
-		h := c.handshake
-		all.queued.remove(&h.queued)
-		all.running++
-		h.resume = make(chan struct{}, 1)
-		h.layer = &tlsLayer{socket: &c.socket, loop: l, memory: memoryConn{wait: h.wait}}
-		h.layer.conn = tls.Server(&h.layer.memory, c.listener.TLS)
-		l.server.running.Go(h.run)
-		c.socket.readable = true
-		l.markDirty(c)
-	}
-	if all.queued.last != nil {
-		l.timer.sweepBy(handshakePoll)
-	}
+// start begins the handshake, which now has a slot.
+func (h *handshake) start() {
+	c, l := h.conn, h.conn.loop
+	h.resume = make(chan struct{}, 1)
+	h.layer = &tlsLayer{socket: &c.socket, loop: l, memory: memoryConn{wait: h.wait}}
+	h.layer.conn = tls.Server(&h.layer.memory, c.listener.TLS)
+	l.server.running.Go(h.run)
+	c.socket.readable = true
+	l.markDirty(c)
 }
 
 // step sends the goroutine's output and hands it the next input.
@@ -160,17 +136,12 @@ func (h *handshake) establish() {
 
 // release frees the slot and cancels the goroutine.
 func (h *handshake) release() {
-	l := h.conn.loop
-	l.handshakes.all.remove(&h.age)
-	l.handshakes.queued.remove(&h.queued)
-	l.handshakes.answered.remove(&h.answered)
-	l.server.metrics.HandshakesOpen.Add(-1)
+	h.conn.loop.server.metrics.HandshakesOpen.Add(-1)
 	if h.layer != nil {
 		close(h.resume)
 		h.layer.keep(nil, nil)
-		l.handshakes.running--
-		l.startHandshakes()
 	}
+	h.leaveLines()
 }
 
 // RunOnLoop implements Task: the goroutine has finished a step.
@@ -179,8 +150,8 @@ func (h *handshake) RunOnLoop(l *Loop) {
 		return
 	}
 	h.lent = false
-	if h.answered.conn == nil {
-		l.handshakes.answered.touch(&h.answered, h.conn, l.now())
+	if len(h.layer.memory.out) > 0 { // The client has the whole timeout to answer. A handshake has at most three such flights.
+		l.handshakes.due.touch(&h.age, h.conn, l.now())
 	}
 	l.markDirty(h.conn)
 }
@@ -215,19 +186,5 @@ func (h *handshake) endTurn() {
 		h.computing = false
 		<-h.conn.loop.server.handshakeCPU
 		h.conn.loop.Post(h)
-	}
-}
-
-func (l *Loop) sweepHandshakes(now time.Time) {
-	all, timeout := &l.handshakes, l.server.options.HandshakeTimeout
-	for c := all.all.expired(now, timeout); c != nil; c = all.all.expired(now, timeout) {
-		c.failTLS(errHandshakeTimeout)
-	}
-	for n := all.answered.first; n != nil && all.queued.first != nil && n.at.Age(now) >= handshakeGrace; {
-		c := n.conn
-		n = n.next
-		if !c.handshake.lent {
-			c.failTLS(errHandshakeEvicted)
-		}
 	}
 }

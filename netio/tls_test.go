@@ -137,20 +137,6 @@ func TestS30SilentTLSClientIsClosed(t *testing.T) {
 	eventually(t, "three failures", func() bool { return s.metrics.Closed(CauseTLS) == 3 && s.metrics.HandshakesOpen.Load() == 0 })
 }
 
-func TestStalledHandshakeYieldsItsSlot(t *testing.T) {
-	s, config := startTLS(t, Options{Loops: 1, HandshakesMax: 1})
-	hello := clientHello(config)
-	send(t, dial(t, s), hello[:len(hello)-1]) // takes no slot
-	stalled := dial(t, s)
-	send(t, stalled, hello)
-	_, err := stalled.Read(make([]byte, 1))
-	must(t, err)
-	echoes(t, tls.Client(dial(t, s), config), 10)
-	if n := s.metrics.Closed(CauseTLS); n != 1 {
-		t.Fatalf("%d handshakes evicted, want 1", n)
-	}
-}
-
 func TestUnixListenerAndFrameLimit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), strings.Repeat("d", 120), "admin.sock")
 	must(t, os.Mkdir(filepath.Dir(path), 0o700))

@@ -39,9 +39,13 @@ func (h *handshake) login(p *packet.Connect) {
 	switch certificate := c.net.PeerCertificate(); {
 	case l.Config.Login && len(p.Password) > 0:
 		name, password := string(p.Username), string(p.Password)
+		c.checking = true
 		l.Running.Go(func() {
 			user, err := l.Node.Access.LoginPassword(l.Context, from, name, password)
-			l.Post(func() { finish(user, err) })
+			l.Post(func() {
+				c.checking = false
+				finish(user, err)
+			})
 		})
 	case certificate == nil && l.Config.Login && !l.Config.AllowAnonymous:
 		finish(nil, l.Node.Access.RefuseAnonymous(from))

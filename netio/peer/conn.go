@@ -30,6 +30,8 @@ const (
 // Conn is a link between two nodes. Only one goroutine at a time may call Receive; all other methods are safe for concurrent
 // use.
 type Conn struct {
+	host string // The remote address without its port, if the connection was accepted.
+
 	network       *Network
 	socket        net.Conn
 	reader        *bufio.Reader

@@ -17,9 +17,11 @@ import (
 const (
 	// handshakeTimeout limits a whole Dial, and the handshake of an accepted connection.
 	handshakeTimeout = 10 * time.Second
-	// handshakesMax limits the accepted connections that have not authenticated yet. Beyond it the oldest is closed, so idle
-	// connections cannot lock real peers out.
-	handshakesMax = 256
+	// handshakesMax limits the accepted connections of one address that have not authenticated yet, and handshakesTotalMax those
+	// of all. Beyond a limit the oldest is closed, so idle connections cannot lock real peers out. The total has room for all the
+	// links that a large cluster dials at once to a node that has started.
+	handshakesMax      = 256
+	handshakesTotalMax = 2048
 	// linksMax limits the total number of connections. Beyond it, dialers get ErrNotServed.
 	linksMax = 8192
 	// acceptBackoff is the pause after a failed accept, which usually means that file descriptors ran out.
@@ -200,6 +202,7 @@ func (n *Network) acceptLoop() {
 		socket, err := n.listener.Accept()
 		if err == nil {
 			c := n.track(socket)
+			c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String()) // Every accepted socket has both parts.
 			if oldest := n.beginHandshake(c); oldest != nil {
 				oldest.Close()
 			}
@@ -275,8 +278,17 @@ func (n *Network) beginHandshake(c *Conn) *Conn {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.handshakes = append(n.handshakes, c)
-	if len(n.handshakes) > handshakesMax {
-		return n.handshakes[0]
+	own, oldest := 0, 0
+	for i, other := range slices.Backward(n.handshakes) {
+		if other.host == c.host {
+			own, oldest = own+1, i
+		}
+	}
+	if own <= handshakesMax {
+		oldest = 0
+	}
+	if own > handshakesMax || len(n.handshakes) > handshakesTotalMax {
+		return n.handshakes[oldest]
 	}
 	return nil
 }

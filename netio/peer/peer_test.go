@@ -151,6 +151,19 @@ func TestOtherHostsNeedASecretAndAreLoggedOnce(t *testing.T) {
 	}
 }
 
+func TestHandshakesOfManyNodesAreNotDropped(t *testing.T) {
+	var n Network
+	begin := func(host byte) *Conn { return n.beginHandshake(&Conn{host: string(rune(host))}) }
+	for i := range handshakesTotalMax {
+		if begin(byte(i%100)) != nil {
+			t.Fatalf("handshake %d drops another", i)
+		}
+	}
+	if dropped := begin(200); dropped != n.handshakes[0] {
+		t.Error("the total is not limited")
+	}
+}
+
 func TestIdleConnectionsNeitherLockOutNorLog(t *testing.T) {
 	n := start(t, "a", Identity{})
 	before := must(n.Dial(t.Context(), n.address, Raft))
