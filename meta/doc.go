@@ -3,6 +3,7 @@
 //
 // A standalone broker is a group of one voter and uses the same code path as a cluster. One goroutine owns the Raft node, the
 // store and the machines. It batches proposals from any number of goroutines, so that they share one write and one fsync.
+// It does nothing that grows with the machines' state: audits, snapshots and backups encode a frozen view on other goroutines.
 //
 // In a cluster every node is a member. It joins as a learner (Admit), and the leader keeps one, three or five members as voters.
 // In a cluster, Open does not wait for a leader; the machines are up to date only after Barrier.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"time"
 
@@ -13,12 +14,19 @@ import (
 )
 
 // Machine is a state machine that is replicated by the group. It must be deterministic: the same commands
-// in the same order give the same state and the same results on every node and on every replay.
+// in the same order give the same state and the same results on every node and on every replay. Apply, View and install
+// are called from one goroutine, which also keeps the group alive, so each must be quick.
 type Machine interface {
 	// Apply applies one command and returns the result for its proposer. It must not retain the slice. A refused command is
 	// reported in the result. An error is only for a command that cannot be decoded. Like a panic it fails the node, because
 	// continuing would let this node's state diverge from the others.
 	Apply(command []byte) (result []byte, err error)
+	// View returns the present state, at a cost that does not grow with it. Other goroutines then encode it, any number of times and
+	// while Apply goes on. Equal states give equal bytes.
+	View() io.WriterTo
+	// Load decodes what a view has written, on any goroutine and without changing the machine. install then replaces the machine's
+	// state with the result. Neither retains the slice.
+	Load(state []byte) (install func(), err error)
 }
 
 // CommandBytesMax is the maximum size of one command.

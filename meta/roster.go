@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"io"
 	"maps"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"millrace/internal/fields"
 )
 
 // rosterMachine is the roster's machine number in a snapshot. A standalone broker has no roster.
@@ -31,13 +34,16 @@ type seat struct {
 // Apply implements Machine.
 func (r *roster) Apply([]byte) ([]byte, error) { return nil, errors.New("the roster has no commands") }
 
-// Snapshot implements Machine.
-func (r *roster) Snapshot(dst []byte) ([]byte, error) { return appendJSON(dst, r), nil }
+// View implements Machine.
+func (r *roster) View() io.WriterTo {
+	state := appendJSON(nil, r)
+	return fields.View(func(w *fields.Writer) { w.B = append(w.B, state...) })
+}
 
-// Restore implements Machine.
-func (r *roster) Restore(snapshot []byte) error {
-	*r = roster{}
-	return json.Unmarshal(snapshot, r)
+// Load implements Machine.
+func (r *roster) Load(state []byte) (install func(), err error) {
+	var loaded roster
+	return func() { *r = loaded }, json.Unmarshal(state, &loaded)
 }
 
 func withRoster(machines map[uint8]Machine, r *roster) map[uint8]Machine {

@@ -29,7 +29,7 @@ type frozenMachine struct {
 
 func freeze(machines map[uint8]Machine) (f frozen) {
 	for _, number := range slices.Sorted(maps.Keys(machines)) {
-		f = append(f, frozenMachine{number, viewOf(machines[number])})
+		f = append(f, frozenMachine{number, machines[number].View()})
 	}
 	return f
 }
@@ -185,12 +185,12 @@ func encodeState(machines map[uint8]Machine) ([]byte, error) {
 
 // loadState decodes each machine's state, on any goroutine; install then gives it to the machines. A machine that was added after
 // the state was written keeps its empty state.
-func loadState(src []byte, machines map[uint8]Machine) (install func() error, err error) {
+func loadState(src []byte, machines map[uint8]Machine) (install func(), err error) {
 	if len(src) == 0 || src[0] != stateVersion {
 		return nil, fmt.Errorf("snapshot begins with %x, not with version %d: it is damaged or was written by a newer program",
 			src[:min(1, len(src))], stateVersion)
 	}
-	var installs []func() error
+	var installs []func()
 	for src = src[1:]; len(src) > 0; {
 		if len(src) < machineHeaderBytes || binary.BigEndian.Uint64(src[1:]) > uint64(len(src)-machineHeaderBytes) {
 			return nil, fmt.Errorf("snapshot is damaged: it ends within the state of machine %d", src[0])
@@ -200,27 +200,24 @@ func loadState(src []byte, machines map[uint8]Machine) (install func() error, er
 		if m == nil {
 			return nil, fmt.Errorf("snapshot holds the state of machine %d, which this program does not have", number)
 		}
-		install, err := loadInto(m, src[machineHeaderBytes:end])
+		install, err := m.Load(src[machineHeaderBytes:end])
 		if err != nil {
 			return nil, fmt.Errorf("restore machine %d: %w", number, err)
 		}
 		installs, src = append(installs, install), src[end:]
 	}
-	return func() error {
+	return func() {
 		for _, install := range installs {
-			if err := install(); err != nil {
-				return err
-			}
+			install()
 		}
-		return nil
 	}, nil
 }
 
 // restoreState replaces the state of the machines.
 func restoreState(src []byte, machines map[uint8]Machine) error {
 	install, err := loadState(src, machines)
-	if err != nil {
-		return err
+	if err == nil {
+		install()
 	}
-	return install()
+	return err
 }

@@ -117,7 +117,7 @@ func cutField(src []byte, path ...protowire.Number) (rest, value []byte) {
 
 // incoming is a snapshot from the leader, ready to be installed.
 type incoming struct {
-	install func() error
+	install func()
 	state   storedState
 	bytes   int64
 	err     error       // Why it cannot be installed. That fails the node only if Raft accepts the snapshot.
@@ -175,13 +175,11 @@ func (l *loop) dropIncoming() {
 // install replaces the log and the state by the leader's snapshot.
 func (l *loop) install(metadata *raftpb.SnapshotMetadata) error {
 	index, in := metadata.GetIndex(), l.incoming
-	l.endSave()
-	if in.err == nil {
-		in.err = in.install()
-	}
 	if in.err != nil {
 		return fmt.Errorf("the leader's snapshot at %d: %w", index, in.err)
 	}
+	l.endSave()
+	in.install()
 	replaced, err := l.store.snapshot(l.node.id, l.hard, metadata, in.state, max(index, l.lastIndex()))
 	if err != nil {
 		return fmt.Errorf("write the leader's snapshot at %d: %w", index, err)
