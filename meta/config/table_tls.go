@@ -74,7 +74,7 @@ func brokerTLS() []*Definition {
 	check, valid := atLeast(1)
 	return append(list, &Definition{Name: "millrace.tls.handshake.ms", Type: Int, Default: "10000",
 		Check: check, Valid: valid, Importance: Low,
-		Doc: "How long a client has to complete its TLS handshake after connecting, and a load balancer to send its PROXY header."})
+		Doc: "How long a client has for each of its messages in a TLS handshake, and a load balancer to send its PROXY header."})
 }
 
 const rowsOfJavaTLS = `

@@ -40,6 +40,7 @@ type Conn struct {
 
 	closed      bool
 	busy        bool // A packet is being served, and the next must wait.
+	checking    bool // Its password waits to be checked, which does not count against its timeout.
 	loading     bool // The record of the first queued delivery is being fetched.
 	fetching    bool // Retained messages are being fetched.
 	interactive bool // The client has sent a PUBLISH or PUBREC; see coalesceAcks.
@@ -235,7 +236,7 @@ func (c *Conn) sweep() {
 		c.heard = l.Instant()
 		l.Warn("large MQTT packets wait for memory that half-received ones hold; " +
 			"slow senders take turns, and those that stall are disconnected")
-	case serving && (c.waitsForServer() || c.transfers()):
+	case serving && (c.waitsForServer() || c.transfers()), c.checking:
 		c.heard = l.Instant()
 	case c.session.Timeout(silent) != packet.Success:
 		c.End(c.session.Timeout(silent))
