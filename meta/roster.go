@@ -111,9 +111,11 @@ func (l *loop) applyMembers(e *raftpb.Entry) error {
 		return errors.New("a change of membership that this program cannot read")
 	}
 	if len(c.Context) > 0 { // The entry that leaves a joint configuration has no roster.
-		if err := l.roster.Restore(c.Context); err != nil {
+		install, err := l.roster.Load(c.Context)
+		if err != nil {
 			return err
 		}
+		install()
 	}
 	l.conf = nil // Raft may ask for a snapshot before it returns the new configuration
 	l.conf = l.raft.ApplyConfChange(c)
