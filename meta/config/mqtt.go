@@ -155,9 +155,10 @@ func brokerMQTT() []*Definition {
 		limited("millrace.mqtt.sessions.max", Int, "1000000", 1, 10_000_000,
 			"The maximum number of MQTT sessions in the cluster, connected or offline. Further clients are refused."),
 		limited("millrace.mqtt.retained.index.bytes.max", Long, "1073741824", 0, math.MaxInt64,
-			"The memory limit for the index of retained MQTT messages, in bytes. "+
-				"Each topic name uses 512 bytes plus its length. Once the index is full, messages with new names are stored "+
-				"but not served as retained. The keys of compacted topics have a separate limit of the same size."),
+			"The memory limit for the index of retained MQTT messages, in bytes. A topic name uses about 25 bytes, plus what sets it "+
+				"apart from its neighbour. From seven eighths of the limit on, retained messages with new names are refused or, "+
+				"with QoS 0 and from Kafka, stored but not served. The keys of compacted topics have a separate limit of the same size. "+
+				"If not set, it is lowered to fit "+MemoryLimit+"."),
 		limited("millrace.mqtt.queue.messages.max", Int, "1000", 0, math.MaxUint16,
 			"The maximum number of messages per offline MQTT session that are kept beyond their topic's retention. "+
 				"Further messages remain only in their topic, and the session ends if retention deletes them."),

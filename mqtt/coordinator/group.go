@@ -21,7 +21,7 @@ const pollDuration = call.Timeout / 2
 
 const (
 	// These are the memory of a group and of a member, without the filter and the session key.
-	groupBytes, memberBytes = 700, 280
+	groupBytes, memberBytes = 450, 200
 	// scarceQueueMax is how many messages a group queues while the offline queue has no memory left. The rest waits in the log.
 	scarceQueueMax = 8
 	// savedMembersRate is about how many members a group writes in a second, since each save has them all.

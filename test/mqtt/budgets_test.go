@@ -196,6 +196,7 @@ type forgetful struct{ testing.TB }
 
 func (forgetful) Cleanup(func()) {}
 
+// Package filter has the same test for the retained index.
 func TestBudgetsCountTheHeap(t *testing.T) {
 	bt.Long(t)
 	f, server := embedded(t)
@@ -203,7 +204,7 @@ func TestBudgetsCountTheHeap(t *testing.T) {
 	b := server.Budgets()
 	sample := func() (heap, counted int64) {
 		memory() // The first collection only ages the pools.
-		return int64(memory().HeapAlloc), b.Retained.Used.Load() + b.Sessions.Used.Load() + b.Queues.Used.Load()
+		return int64(memory().HeapAlloc), b.Sessions.Used.Load() + b.Queues.Used.Load()
 	}
 	measure := func(what string, n int64, pileUp func(), done func(mqtt.Metrics) bool) {
 		t.Helper()
@@ -219,17 +220,6 @@ func TestBudgetsCountTheHeap(t *testing.T) {
 	}
 	c := f.client(v3)
 	f.leaveSessions(1, numbered("warm/"))
-	f.retainRange(0, 20_000) // This brings the buffers to their size.
-	measure("retained messages", 30*count, func() { f.retainRange(20_000, 20_000+30*count) },
-		func(m mqtt.Metrics) bool { return m.Retained == 20_000+30*count })
-	measure("offline sessions", count, func() {
-		f.leaveSessions(count, func(i int) string { return fmt.Sprintf("site/%d/cmd/#", i) })
-	}, func(m mqtt.Metrics) bool { return m.Offline.Subscriptions == count+1 })
-	measure("queued messages", 10*count, func() {
-		for i := range count {
-			f.publishRange(c, fmt.Sprintf("site/%d/cmd/open", i), 0, 10)
-		}
-	}, func(m mqtt.Metrics) bool { return m.Offline.Lag == 10*count })
 	measure("shared groups", count, func() {
 		for i := range count / 100 {
 			worker := f.connect(persistent(v5, fmt.Sprint("worker", i)), newSession)
@@ -238,5 +228,13 @@ func TestBudgetsCountTheHeap(t *testing.T) {
 			}
 			worker.Disconnect()
 		}
+	}, func(m mqtt.Metrics) bool { return m.Offline.Subscriptions == count+1 })
+	measure("offline sessions", count, func() {
+		f.leaveSessions(count, func(i int) string { return fmt.Sprintf("site/%d/cmd/#", i) })
 	}, func(m mqtt.Metrics) bool { return m.Offline.Subscriptions == 2*count+1 })
+	measure("queued messages", 10*count, func() {
+		for i := range count {
+			f.publishRange(c, fmt.Sprintf("site/%d/cmd/open", i), 0, 10)
+		}
+	}, func(m mqtt.Metrics) bool { return m.Offline.Lag == 10*count })
 }
