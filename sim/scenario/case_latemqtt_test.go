@@ -44,12 +44,13 @@ func TestQ60WillOfADeadNodeSparesANewerRetainedMessage(t *testing.T) {
 
 func TestQ60WillAfterARestartSparesANewerRetainedMessage(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
-		s.startWithRetained()
+		checker.ServeMQTT(s.Lab)
+		s.StartAlone()
 		n := s.Nodes[0]
 		s.goOnline(n, "back", 60)
 		s.goOnline(n, "away", 60)
 		n.Kill(s.T)
-		s.StartAll()
+		n.Restart(s.T)
 		s.goOnline(n, "back", 0)
 		s.wantOnlyAwayOffline(n)
 	})
@@ -68,7 +69,8 @@ func TestQ60WillOfASilentClientSparesANewerRetainedMessage(t *testing.T) {
 
 func TestQ63PacketThatTakesLongerThanTheKeepAlive(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
-		s.startWithRetained()
+		checker.ServeMQTT(s.Lab)
+		s.StartAlone()
 		c := bt.DialMQTT(s.T, checker.MQTTAddr(s.Nodes[0]), packet.V5)
 		c.Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, CleanStart: true, KeepAlive: 10})).Expect("20 0000*")
 		raw := retainedState("image", strings.Repeat("x", 60_000)).Append(nil, packet.V5)
