@@ -81,9 +81,11 @@ func brokerMemory() []*Definition {
 			"The memory limit, in bytes, for transactional ids and their partitions. "+
 				"Near it, the longest idle are evicted, and new ids are refused if none is idle."+follows),
 		limited(BudgetSessions, Long, "1073741824", 1<<16, math.MaxInt64,
-			"The memory limit, in bytes, for the MQTT sessions that this broker coordinates. Further clients are refused."+follows),
+			"The memory limit, in bytes, for the MQTT sessions that this broker coordinates. "+
+				"From seven eighths of it on, new persistent sessions are refused."+follows),
 		limited(BudgetMailboxes, Long, "1073741824", 1<<16, math.MaxInt64,
-			"The memory limit, in bytes, for the index of the messages queued for offline MQTT sessions."+follows),
+			"The memory limit, in bytes, for the index of the messages queued for offline MQTT sessions and shared groups. "+
+				"Beyond it, their messages wait in their topics."+follows),
 	}
 }
 
@@ -94,14 +96,13 @@ func (p *brokerParser) fitMemory() {
 		return
 	}
 	limit = max(limit, memoryLimitMin)
-	var inUse []budget
 	var claimed int64
 	for _, b := range budgets() {
 		if b.needs == "" || p.settings[b.needs].Value != "" {
-			inUse, claimed = append(inUse, b), claimed+b.weight*b.percent
+			claimed += b.weight * b.percent
 		}
 	}
-	for _, b := range inUse {
+	for _, b := range budgets() { // Also the others: a node without MQTT listeners may have to coordinate the sessions.
 		p.lower(b.name, limit/claimed*budgetsPercent*b.weight)
 	}
 	// Compaction runs in a child process, in the part of a cgroup that the heap leaves free.
