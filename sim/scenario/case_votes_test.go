@@ -108,7 +108,7 @@ func TestN111VoteLeavesItsRackOnlyIfItMust(t *testing.T) {
 		voter := bt.Pick(s.voters()...)
 		learner := s.Node((voter.ID+2)%6 + 1)
 		s.stopWithin(stopMax, voter)
-		bt.Want(s.T, "racks of the voters", racksOf(s.voters()), "abc")
+		s.awaitVoterInEachRack() // A learner of another rack may have been the first to answer a new controller.
 		s.stopWithin(stopMax, learner)
 		if racks := racksOf(s.voters()); len(racks) != 3 || strings.Contains(racks, rackOf(voter)) {
 			s.T.Errorf("rack %s has stopped, and the voters are in %s", rackOf(voter), racks)
