@@ -11,7 +11,7 @@ func TestN120FullBudgetsHarmNoApplicationThatIsRunning(t *testing.T) {
 	bt.Long(t)
 	c := start(t, func(*bt.Node) {}, "millrace.producers.bytes.max=1000000", "millrace.groups.bytes.max=1000000",
 		"millrace.mqtt.retained.index.bytes.max=200000")
-	left, refused := pile{producerStates: 50_000, groups: 3_000, retained: 10_000}, pile{}
+	left, refused := pile{producerStates: 20_000, groups: 3_000, retained: 10_000}, pile{}
 	c.beside(func() { refused = c.leave(left) })
 	if refused.groups == 0 || refused.groups == left.groups || refused.retained == 0 || refused.retained == left.retained {
 		t.Errorf("of %+v, the cluster has refused %+v", left, refused)

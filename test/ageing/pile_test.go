@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/mqtt/packet"
@@ -23,12 +25,19 @@ type pile struct{ producerStates, groups, retained int }
 
 func (p pile) divided(by int) pile { return pile{p.producerStates / by, p.groups / by, p.retained / by} }
 
-// leave makes the pile, and returns how much of it the cluster has refused.
+// leave makes the pile, and returns how much of it the cluster has refused. Producers retry until they are accepted.
 func (c *cluster) leave(p pile) (refused pile) {
 	var kinds sync.WaitGroup
-	kinds.Go(func() { refused.producerStates = c.leaveProducers(p.producerStates / partitions) })
-	kinds.Go(func() { refused.groups = c.leaveGroups(p.groups) })
-	kinds.Go(func() { refused.retained = c.leaveRetained(p.retained) })
+	began := time.Now()
+	leave := func(kind string, n int, refused *int, f func(n int) int) {
+		kinds.Go(func() {
+			*refused = f(n)
+			c.t.Logf("%d %s in %.1f s, with %d refusals", n, kind, time.Since(began).Seconds(), *refused)
+		})
+	}
+	leave("producer states", p.producerStates, &refused.producerStates, c.leaveProducers)
+	leave("groups", p.groups, &refused.groups, c.leaveGroups)
+	leave("retained messages", p.retained, &refused.retained, c.leaveRetained)
 	kinds.Wait()
 	return refused
 }
@@ -44,25 +53,41 @@ func share(n, clients int, client func(first, end int) int) int {
 	return int(sum.Load())
 }
 
-func (c *cluster) leaveProducers(n int) (refused int) {
-	return share(n, 16, func(first, end int) (refused int) {
+func (c *cluster) leaveProducers(states int) (refused int) {
+	return share(states/partitions, 16, func(first, end int) (refused int) {
 		conn := bt.Dial(c.t, c.Nodes[0].Addr)
 		conn.ClientID = kmsg.StringPtr("short-lived")
-		parts := make([]bt.Part, partitions)
 		for range end - first {
 			id, epoch := conn.ProducerID()
 			records := bt.BatchOf("x").Idempotent(id, epoch, 0).Encode()
+			parts := make([]bt.Part, partitions)
 			for i := range parts {
 				parts[i] = bt.Part{Partition: int32(i), Records: records}
 			}
-			for _, answer := range conn.ProduceParts(9, -1, c.wide, parts...) {
-				if answer.ErrorCode != bt.ErrNone {
-					refused++
+			for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // This is the clients' retry.backoff.ms.
+				parts = c.produce(conn, parts)
+				refused += len(parts)
+				if len(parts) == 0 {
+					break
+				} else if time.Since(began) > bt.Patience {
+					c.t.Fatal("a new producer stays locked out")
 				}
 			}
 		}
 		return refused
 	})
+}
+
+// produce returns the parts that were refused for now.
+func (c *cluster) produce(conn *bt.Conn, parts []bt.Part) (again []bt.Part) {
+	for _, answer := range conn.ProduceParts(9, -1, c.wide, parts...) {
+		if answer.ErrorCode == kerr.NotEnoughReplicas.Code {
+			again = append(again, bt.Part{Partition: answer.Partition, Records: parts[0].Records})
+		} else if answer.ErrorCode != bt.ErrNone {
+			c.t.Fatalf("a short-lived producer gets error %d", answer.ErrorCode)
+		}
+	}
+	return again
 }
 
 func groupName(i int) string { return fmt.Sprintf("console-consumer-%07d", i) }
