@@ -96,6 +96,13 @@ func TestG27UnusedGroupsGiveWay(t *testing.T) {
 	if !b.store.has("offsets") || !b.store.has("member") {
 		t.Error("a group with offsets or members was evicted")
 	}
+
+	b.c.o.BytesMax = 1 << 30
+	for i := range groups {
+		b.leave(uuid(i), b.join(uuid(i), nil, "t").MemberID)
+	}
+	b.c.o.BytesMax = 100_000
+	b.wantCodes("a new group far above the budget", b.put("new", "", 0), 0)
 }
 
 func TestG28FullBudgetRefusesOnlyGrowth(t *testing.T) {

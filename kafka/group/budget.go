@@ -78,23 +78,29 @@ func (c *Coordinator) makeRoom(a applicant, growth usage) error {
 	bytes := growth.kept + growth.live
 	switch {
 	case c.group(a.group) == nil:
-		return c.makeRoomFor(a, "a new group", func() bool { return loadedGroupBytes+len(a.group)+bytes <= c.free(newGroupsPercent) })
+		return c.makeRoomFor(a, "a new group", loadedGroupBytes+len(a.group)+bytes, func() int { return c.free(newGroupsPercent) })
 	case growth.kept > 0:
-		return c.makeRoomFor(a, "further offsets", func() bool { return bytes <= c.free(newOffsetsPercent) })
+		return c.makeRoomFor(a, "further offsets", bytes, func() int { return c.free(newOffsetsPercent) })
 	case growth.live > 0:
-		return c.makeRoomFor(a, "members or pending offsets", func() bool { return bytes <= c.freeForLive() })
+		return c.makeRoomFor(a, "members or pending offsets", bytes, c.freeForLive)
 	}
 	return nil
 }
 
-// makeRoomFor evicts groups that have neither members nor offsets, the longest unused first, until fits is satisfied.
-func (c *Coordinator) makeRoomFor(a applicant, what string, fits func() bool) error {
-	for tries := 0; !fits(); tries++ {
-		if tries == evictionsMax || !c.evictNext(a.group) {
-			c.metrics.Refused++
-			c.o.OverBudget(a.group, a.client, what)
-			return refusalOf(kerr.GroupMaxSizeReached, "The broker's memory for groups has no room for "+what+": "+WayOut+".")
+// makeRoomFor evicts groups that have neither members nor offsets, the longest unused first, until so many bytes are free. Far above
+// the budget that would take too long, so it is enough to evict more than the request adds.
+func (c *Coordinator) makeRoomFor(a applicant, what string, bytes int, free func() int) error {
+	before := c.free(100)
+	for tries := 0; free() < bytes; tries++ {
+		if tries < evictionsMax && c.evictNext(a.group) {
+			continue
 		}
+		if c.free(100)-before >= bytes {
+			break
+		}
+		c.metrics.Refused++
+		c.o.OverBudget(a.group, a.client, what)
+		return refusalOf(kerr.GroupMaxSizeReached, "The broker's memory for groups has no room for "+what+": "+WayOut+".")
 	}
 	return nil
 }
