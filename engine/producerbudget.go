@@ -8,13 +8,13 @@ import (
 
 // What happens as a ProducerBudget fills, in percent of its limit.
 const (
-	producersCrowded  = 75  // Appends that add a state are flagged, so that their client can be named.
-	producersKept     = 82  // The eviction of idle states ends here,
-	producersEvicting = 85  // and begins here.
-	producersScarce   = 90  // A new producer is refused by the shards that have more than their share of the reserve.
-	producersTrimmed  = 93  // The trimming of followers ends here.
-	producersFull     = 95  // All shards refuse unknown producers, and the largest followers are trimmed.
-	producersExceeded = 100 // An append that cannot be refused evicts a state of its own shard.
+	producersCrowded  = 75 // Appends that add a state are flagged, so that their client can be named.
+	producersKept     = 82 // The eviction of idle states ends here,
+	producersEvicting = 85 // and begins here.
+	producersScarce   = 90 // A new producer is refused by the shards that have more than their share of the reserve.
+	producersTrimmed  = 93 // The trimming of followers ends here.
+	producersFull     = 95 // All shards refuse unknown producers, and the largest followers are trimmed.
+	producersExceeded = 99 // An append that cannot be refused evicts a state of its own shard.
 
 	producersReserve = producersFull - producersScarce
 )

@@ -257,7 +257,7 @@ func TestD20ReplayOfAWholeLogStaysWithinTheBudget(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.open(500, "/a")
-	b.wantPercent(99, 100)
+	b.wantPercent(92, 93)
 	sh := b.stores[0].shard(1, ShardConfig{})
 	if a := expect(t, nil)(b.send(sh, b.nextID-400, 0)); !a.Duplicate {
 		t.Errorf("the retry of a recent producer: %+v", a)

@@ -65,7 +65,21 @@ type evictable struct {
 }
 
 // makeRoom runs a pass of eviction if one is needed. The caller must hold no shard's lock.
-func (b *ProducerBudget) makeRoom(now int64) {
+func (b *ProducerBudget) makeRoom(now int64) { b.pass(now, func(sh *Shard) bool { return !sh.Leads() }) }
+
+// settle ends a store's recovery. A replay makes old states look recent, and shards that are loaded after it may exceed the budget.
+// No shard serves clients yet, so all are trimmed like followers.
+func (b *ProducerBudget) settle(now int64) {
+	if b.reached(producersExceeded) {
+		b.pass(now, func(*Shard) bool { return true })
+	}
+	if b.reached(producersEvicting) {
+		signal(b.wake)
+	}
+}
+
+// pass evicts idle states and, if that is not enough, states in use from the shards that follow.
+func (b *ProducerBudget) pass(now int64, follows func(*Shard) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.reached(producersEvicting) {
@@ -80,7 +94,7 @@ func (b *ProducerBudget) makeRoom(now int64) {
 		}
 		b.evictIdle(list, now)
 		if b.reached(producersFull) {
-			b.trimFollowers(list, now)
+			b.trimFollowers(list, now, follows)
 		}
 	}
 	// A pass visits every shard, so one that has found too little is not repeated for each new state.
@@ -109,8 +123,8 @@ func (b *ProducerBudget) evictIdle(list []evictable, now int64) {
 
 // trimFollowers evicts states that are in use, from the followers that have the most. A follower that catches up sees the
 // producers of hours within seconds, and must not displace those of other partitions.
-func (b *ProducerBudget) trimFollowers(list []evictable, now int64) {
-	list = slices.DeleteFunc(list, func(x evictable) bool { return x.shard.Leads() })
+func (b *ProducerBudget) trimFollowers(list []evictable, now int64, follows func(*Shard) bool) {
+	list = slices.DeleteFunc(list, func(x evictable) bool { return !follows(x.shard) })
 	level := int64(0)
 	for _, x := range list {
 		level = max(level, x.bytes)
@@ -119,7 +133,7 @@ func (b *ProducerBudget) trimFollowers(list []evictable, now int64) {
 		level = max(level*7/8, share)
 		for i := range list {
 			if x := &list[i]; x.bytes > level {
-				x.evict(now, 0, func(t *producerTable) bool { return t.bytes > level && b.reached(producersTrimmed) && !x.shard.Leads() })
+				x.evict(now, 0, func(t *producerTable) bool { return t.bytes > level && b.reached(producersTrimmed) && follows(x.shard) })
 			}
 		}
 	}

@@ -151,10 +151,8 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	s.space.check()
 	s.metrics.RecoveryNanos.Store(int64(time.Since(start)))
+	o.Producers.settle(s.nowMillis())
 	s.start()
-	if o.Producers.reached(producersEvicting) {
-		signal(o.Producers.wake)
-	}
 	return s, nil
 }
 
