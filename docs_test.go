@@ -86,7 +86,7 @@ var formatPhrases = map[string]map[string]string{
 		"version u8 (%d), index u64":         "copyVersion",
 		"| 0 | version | u8 | %d |":          "payloadVersion",
 		"| %d | command | the rest":          "payloadHeaderBytes",
-		"the machines: version u8 (%d)":      "snapshotVersion",
+		"the machines: version u8 (%d)":      "stateVersion",
 	},
 	"meta/cluster": {
 		"its kind u8, its version u8 (%d)": "commandVersion",
