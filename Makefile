@@ -274,7 +274,7 @@ crash-shares:
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
 # Rolling upgrades under load from RELEASED, the last release, which is built from git.
-RELEASED ?= c50f4b9
+RELEASED ?= 1fb137a
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
 		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|N98MixedVersions|V14)' $(CLUSTERTEST)

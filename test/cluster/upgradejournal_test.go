@@ -10,12 +10,12 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// The last release would ignore a journal, which may hold the only copy of acknowledged records. It learns the feature level only
+// An older release would ignore a journal, which may hold the only copy of acknowledged records. It learns the feature level only
 // after it has recovered the logs, and then marks the stop as clean, so the next start must not rely on that mark.
-func TestN62LastReleaseRefusesAJournal(t *testing.T) {
+func TestN62OlderReleaseRefusesAJournal(t *testing.T) {
 	released := os.Getenv("MILLRACE_TEST_RELEASED")
 	if released == "" {
-		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
+		t.Skip("MILLRACE_TEST_RELEASED does not name a release without the journal: make test-upgrade-older")
 	}
 	const partitions = 12
 	o := operated{t, bt.NewCluster(t, 1)}
@@ -42,7 +42,7 @@ func TestN62LastReleaseRefusesAJournal(t *testing.T) {
 	wantRefusal := func(reason string) {
 		logged := len(n.Log())
 		n.Spawn(t)
-		o.is("the exit status of the last release", n.AwaitExit(t), 1)
+		o.is("the exit status of the older release", n.AwaitExit(t), 1)
 		if log := n.Log()[logged:]; !strings.Contains(log, reason) {
 			t.Errorf("its log lacks %q:\n%s", reason, log)
 		}
