@@ -65,7 +65,9 @@ type evictable struct {
 }
 
 // makeRoom runs a pass of eviction if one is needed. The caller must hold no shard's lock.
-func (b *ProducerBudget) makeRoom(now int64) { b.pass(now, func(sh *Shard) bool { return !sh.Leads() }) }
+func (b *ProducerBudget) makeRoom(now int64) {
+	b.pass(now, func(sh *Shard) bool { return !sh.Leads() })
+}
 
 // settle ends a store's recovery. A replay makes old states look recent, and shards that are loaded after it may exceed the budget.
 // No shard serves clients yet, so all are trimmed like followers.

@@ -10,7 +10,6 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
 	"millrace/kafka/txn"
-	"millrace/meta/config"
 	"millrace/node"
 )
 
@@ -68,7 +67,7 @@ func (s *Service) noteCrowding(r *call.Request, code int16) {
 	}
 	if report, due := s.flood.Note(node.FloodClient{ID: r.ClientID, User: r.Session.User(), Host: node.HostOf(r.Remote)}, 1, refused); due {
 		s.node.Logger.Warn("very many transactional ids: idle ones are evicted, and new ones refused if none is idle", report,
-			"remedy", "make this client reuse its transactional.id, or raise "+config.BudgetTransactions)
+			"remedy", "make this client reuse its transactional.id, or raise millrace.transactions.bytes.max")
 	}
 }
 
