@@ -50,7 +50,8 @@ func (p *preallocator) serve(s *segment) {
 // preallocationDue reports whether a segment that is written up to end has used half of its last preallocation step.
 func (s *segment) preallocationDue(end int64) bool {
 	allocated := s.allocated.Load()
-	return end >= allocateMin && allocated-end <= min(end, allocateMax)/2 && s.nextAllocation(end)-max(allocated, end) >= allocateMin/4
+	return end >= max(allocateMin, s.allocateAt.Load()) && allocated-end <= min(end, allocateMax)/2 &&
+		s.nextAllocation(end)-max(allocated, end) >= allocateMin/4
 }
 
 // nextAllocation returns the end position of the next preallocation step, capped at segment.bytes.
@@ -63,14 +64,16 @@ func (s *segment) nextAllocation(end int64) int64 {
 func (s *segment) preallocate(h *handle) {
 	end := s.written.Load()
 	from, to := max(s.allocated.Load(), end), s.nextAllocation(end)
-	if s.sealed.Load() || to-from < allocateMin/4 || !s.shard.store.space.spares(to-from) {
+	if s.sealed.Load() || to-from < allocateMin/4 {
 		return
 	}
-	if h.file.Preallocate(from, to-from) == nil {
-		s.allocated.Store(to)
-		// If the segment was sealed in the meantime, the fileReaper may already have released its tail.
-		if s.sealed.Load() {
-			h.file.ReleasePreallocated()
-		}
+	if !s.shard.store.space.spares(to-from) || h.file.Preallocate(from, to-from) != nil {
+		s.allocateAt.Store(to) // Otherwise every append would ask the file system again.
+		return
+	}
+	s.allocated.Store(to)
+	// If the segment was sealed in the meantime, the fileReaper may already have released its tail.
+	if s.sealed.Load() {
+		h.file.ReleasePreallocated()
 	}
 }
