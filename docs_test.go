@@ -147,6 +147,7 @@ var formatPhrases = map[string]map[string]string{
 		"machine 2: version u8 (%d)":        "snapshotVersion",
 		"| %d | streams group |":            "kindStreams",
 		"| %d | checkpoint of a share-":     "kindShareCheckpoint",
+		"| %d | static member of a":         "kindReplaceMember",
 		"| %d | classic group |":            "kindPutClassic",
 		"| %d | delete group |":             "kindDeleteGroup",
 		"| %d | committed offset |":         "kindPutOffset",

@@ -14,7 +14,7 @@ type Budget struct {
 // Budgets exports the memory budgets under common names, so that one alert covers them all.
 func Budgets(budgets []Budget) prometheus.Collector {
 	c := &collector{}
-	used := c.describe("budget_used_bytes", "Memory that a kind of state uses.", "budget")
+	used := c.describe("budget_bytes", "Memory that a kind of state uses.", "budget")
 	limit := c.describe("budget_limit_bytes", "Memory that a kind of state may use.", "budget")
 	evictions := c.describe("budget_evictions_total", "Idle entries evicted because their memory budget was full.", "budget")
 	refusals := c.describe("budget_refusals_total", "Requests refused because their memory budget was full.", "budget")

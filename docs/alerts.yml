@@ -227,7 +227,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Retention has overtaken {{ $value }} more offline MQTT sessions"}
       - alert: MillraceMemoryBudget
-        expr: millrace_budget_used_bytes > 0.75 * millrace_budget_limit_bytes
+        expr: millrace_budget_bytes > 0.75 * millrace_budget_limit_bytes
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has used three quarters of its memory for {{ $labels.budget }}"}

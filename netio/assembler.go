@@ -23,7 +23,8 @@ type assembler struct {
 	head   [HeadBytesMax]byte
 	// headLength is the number of bytes in head. It is reset after each frame.
 	headLength uint8
-	last       int // size of the previous frame, if that was gathered
+	last       int32 // size of the previous frame, if that was gathered
+	stallMark  int32 // what the frame had received when its stall timer was last restarted
 }
 
 // next consumes chunk up to the end of one frame. It returns the frame, or nil if chunk ended first, and the rest of chunk. If
@@ -147,7 +148,7 @@ func (a *assembler) complete() (frame []byte, owned *perf.Buffer) {
 		return nil, nil
 	}
 	owned = a.body
-	a.body, a.room, a.sized, a.headLength, a.last = nil, 0, false, 0, a.size
+	a.body, a.room, a.sized, a.headLength, a.last = nil, 0, false, 0, int32(a.size)
 	return owned.B, owned
 }
 

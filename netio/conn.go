@@ -31,7 +31,6 @@ type Conn struct {
 	stash       *perf.Buffer
 	stashOffset int32
 	readCharge  int32 // budget reserved for the next read; at most chunkBytes
-	stallMark   int32 // what the frame in asm had received when its stall timer was last restarted
 	bodyCharge  int64 // budget held for the frame in asm
 
 	// Outbound exchanges are kept in request order. sending holds those whose replies are being sent, and open holds the rest,

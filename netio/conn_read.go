@@ -149,7 +149,7 @@ func (c *Conn) widen() bool {
 	}
 	room := c.asm.step()
 	if !c.asm.frugal { // Expect this frame to fill as much room as the previous one.
-		room = max(room, min(c.asm.last, c.asm.size, bodyBytesMiddle))
+		room = max(room, min(int(c.asm.last), c.asm.size, bodyBytesMiddle))
 	}
 	if more := int64(room) - c.bodyCharge; more > 0 {
 		if c.asm.size <= c.loop.server.options.SmallFrameBytes {
@@ -198,7 +198,7 @@ func (c *Conn) readChunk(t *turn) bool {
 	chunk := l.chunk
 	if c.readCharge == 0 {
 		chunk = chunk[:min(l.server.options.SmallFrameBytes, smallReadBytes)]
-	} else if !c.asm.gathering() && c.asm.last > l.server.options.Thresholds.HeadReadFrom {
+	} else if !c.asm.gathering() && int(c.asm.last) > l.server.options.Thresholds.HeadReadFrom {
 		chunk = chunk[:headReadBytes]
 	}
 	n, ok := c.read(chunk)

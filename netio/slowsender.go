@@ -67,7 +67,7 @@ func (l *Loop) watchSlowFrames(now time.Time) {
 }
 
 func (c *Conn) restartStallTimer(now time.Time) {
-	c.stallMark = int32(c.asm.received())
+	c.asm.stallMark = int32(c.asm.received())
 	c.loop.receiving.touch(&c.receiving, c, now)
 }
 
@@ -76,7 +76,7 @@ func (l *Loop) sweepStalledFrames(now time.Time) {
 	stall := l.server.options.StallTimeout
 	least := max(1, int(progressBytes*stall.Seconds()/l.server.options.SlowTimeout.Seconds())) // A short timeout asks for no higher rate.
 	for c := l.receiving.expired(now, stall); c != nil; c = l.receiving.expired(now, stall) {
-		if !c.awaitsPeer() || l.server.metrics.ConnectionsWaiting.Load() == 0 || c.asm.received()-int(c.stallMark) >= least {
+		if !c.awaitsPeer() || l.server.metrics.ConnectionsWaiting.Load() == 0 || c.asm.received()-int(c.asm.stallMark) >= least {
 			c.restartStallTimer(now)
 			continue
 		}

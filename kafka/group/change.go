@@ -30,7 +30,7 @@ const (
 	kindStreams
 	kindShareCheckpoint
 	kindReplaceMember // From cluster.LevelLargeState on.
-	kindCount
+	changeKinds
 )
 
 // ErrMalformed is returned for bytes that are not a valid command or snapshot.

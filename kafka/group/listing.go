@@ -76,7 +76,7 @@ func (l *Listing) each(all bool, f func(listed)) {
 }
 
 // kindNames returns the type of each kind of group, which for a managed group is also its protocol type.
-func kindNames() (names [kindCount]string) {
+func kindNames() (names [changeKinds]string) {
 	names[0] = typeClassic
 	for _, k := range kinds() {
 		names[k.change] = k.name
@@ -151,7 +151,7 @@ func (c *Coordinator) states() map[GroupState]int {
 }
 
 // countEmpty counts the groups without members by their kind, but for those named.
-func (s *Store) countEmpty(except []string) (counts [kindCount]int) {
+func (s *Store) countEmpty(except []string) (counts [changeKinds]int) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for kind := range counts {

@@ -46,7 +46,7 @@ type contents struct {
 	stagedTopics topicCounts
 	shareTopics  topicCounts
 	offsets      int // The number of committed offsets in all groups.
-	byKind       [kindCount]struct{ groups, empty int }
+	byKind       [changeKinds]struct{ groups, empty int }
 	usage        usage
 }
 

@@ -68,7 +68,7 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 		s.StartAll()
 		leader.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
 		for _, n := range s.Nodes {
-			used := n.Metric(s.T, `millrace_budget_used_bytes{budget="producers"}`)
+			used := n.Metric(s.T, `millrace_budget_bytes{budget="producers"}`)
 			lost := n.Metric(s.T, "millrace_producer_states_evicted_in_use_total")
 			if used < 50_000 || used > 65536 || lost > 0 && n != leader { // A replay makes idle producers look recent.
 				s.T.Errorf("node %d uses %v bytes, and has evicted %v states in use", n.ID, used, lost)

@@ -124,7 +124,7 @@ func (c *cluster) check(left, refused pile) {
 		series := seriesOf(c.t, n)
 		for name, used := range series {
 			// Requests that were admitted together may all grow a budget at once.
-			if budget, ok := strings.CutPrefix(name, "millrace_budget_used_bytes"); ok && used > 1.1*series["millrace_budget_limit_bytes"+budget] {
+			if budget, ok := strings.CutPrefix(name, "millrace_budget_bytes"); ok && used > 1.1*series["millrace_budget_limit_bytes"+budget] {
 				c.t.Errorf("node %d: %s is %.0f of %.0f", n.ID, name, used, series["millrace_budget_limit_bytes"+budget])
 			}
 		}

@@ -134,7 +134,7 @@ func TestTopologyOfAnEmptyGroupCountsTowardTheBudget(t *testing.T) {
 	})
 	m.Beat()
 	m.Leave()
-	const used = `millrace_budget_used_bytes{budget="groups"}`
+	const used = `millrace_budget_bytes{budget="groups"}`
 	bt.Eventually(t, "the topology counts", func() bool { return b.Metric(t, used) > 10_000 })
 	bt.Want(t, "delete", c.DeleteGroup("g"), 0)
 	bt.Eventually(t, "nothing counts", func() bool { return b.Metric(t, used) == 0 })
