@@ -98,7 +98,7 @@ func TestT55FloodOfTransactionalIDsLeavesAnOpenTransactionAlone(t *testing.T) {
 		time.Sleep(10 * time.Second) // The ids become idle.
 		lab.Sees(s.T, "the new id, and the commit", "0 0", initOf("new"), open.End(3, true))
 		of := func(name string) float64 { return n.Metric(s.T, "millrace_budget_"+name+`{budget="transactions"}`) }
-		if used := of("used_bytes"); used < 50_000 || used > 65536 || of("evictions_total") == 0 || of("refusals_total") == 0 ||
+		if used := of("bytes"); used < 50_000 || used > 65536 || of("evictions_total") == 0 || of("refusals_total") == 0 ||
 			!strings.Contains(n.Log(), "very many transactional ids") {
 			s.T.Errorf("%v bytes, %v evictions, %v refusals, or the log names no client", used, of("evictions_total"), of("refusals_total"))
 		}

@@ -23,7 +23,9 @@ const (
 // pile is how much clients leave behind.
 type pile struct{ producerStates, groups, retained int }
 
-func (p pile) divided(by int) pile { return pile{p.producerStates / by, p.groups / by, p.retained / by} }
+func (p pile) divided(by int) pile {
+	return pile{p.producerStates / by, p.groups / by, p.retained / by}
+}
 
 // leave makes the pile, and returns how much of it the cluster has refused. Producers retry until they are accepted.
 func (c *cluster) leave(p pile) (refused pile) {
