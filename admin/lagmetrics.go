@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"millrace/internal/escape"
 	"millrace/kafka"
 	"millrace/kafka/coordinator"
+	"millrace/kafka/group"
 )
 
 // lagsMax limits the lag series, of which there is one per group and partition. group_lag_unshown counts the rest.
@@ -57,7 +59,9 @@ func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Me
 	unshown := c.describe("group_lag_unshown",
 		"Committed offsets and share-partitions whose lag is not exported, since there are too many or it is not known.")
 	unshownLive := c.describe("group_lag_unshown_live", "The part of group_lag_unshown that belongs to groups with members.")
+	uncommitted := c.describe("group_uncommitted_partitions", "Assigned partitions that have no committed offset, and so no lag.", "group")
 	return func(out chan<- prometheus.Metric) {
+		exportUncommitted(uncommitted, server.Groups().Uncommitted(), out)
 		s, store := blank, server.Groups().GroupStore()
 		s.out, s.lags = out, server.Groups().Lags()
 		live, lagOf, liveOffsets := store.LiveIDs(), map[string]int64{}, 0
@@ -74,6 +78,16 @@ func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Me
 		}))
 		_, offsets := store.Sizes()
 		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(max(offsets-s.offsets, 0)+s.queuesLeft))
+	}
+}
+
+func exportUncommitted(d *prometheus.Desc, byGroup map[string][]group.Assigned, out chan<- prometheus.Metric) {
+	for _, id := range slices.Sorted(maps.Keys(byGroup))[:min(len(byGroup), lagsMax)] {
+		partitions := 0
+		for _, a := range byGroup[id] {
+			partitions += len(a.Partitions)
+		}
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(partitions), groupLabel(id))
 	}
 }
 

@@ -166,5 +166,5 @@ var rare = []string{
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",
-	"no placeholder is stored above the high watermark",
+	"no placeholder is stored above the high watermark", "a failed writeback counts as a failed fsync",
 }

@@ -69,6 +69,8 @@ func explainGroup(group string, err error) error {
 		hint = "there is no such topic or partition; see `millrace topic list`"
 	case errors.Is(err, kerr.CoordinatorNotAvailable), errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress):
 		hint = "the group's coordinator is not ready; try again"
+	case errors.Is(err, kerr.GroupMaxSizeReached):
+		hint = "the group has too many members, or millrace.groups.bytes.max is used up; the coordinator's log says which"
 	case errors.Is(err, kerr.UnsupportedVersion):
 		hint = "the broker does not support this, or not at its feature level (`millrace cluster status`)"
 	}

@@ -23,12 +23,21 @@ func (s *Service) GroupBudget() *GroupBudget { return &s.groupBudget }
 // Used returns the memory of groups, in bytes.
 func (b *GroupBudget) Used() int64 { return b.store.Bytes() + b.loaded.Load() }
 
+const budgetIsFull = "groups: the memory budget is full; committed offsets are kept; " + group.WayOut
+
+// logIfFull tells of stored groups that exceed the budget, as they may after an upgrade or under a lower limit.
+func (s *Service) logIfFull() {
+	if used, limit := s.groupBudget.Used(), s.node.Config.Memory.Groups; used > limit {
+		s.o.Logger.Warn(budgetIsFull, "used_bytes", used, "limit_bytes", limit)
+	}
+}
+
 func (s *Service) logOverBudget(id string, client group.Client, what string) {
 	b := &s.groupBudget
 	b.Refusals.Add(1)
 	if suppressed, ok := b.lines.Allow(time.Now(), time.Minute); ok {
 		clip := func(text string) string { return text[:min(len(text), 256)] }
-		s.o.Logger.Warn("groups: the memory budget is full; committed offsets are kept; "+group.WayOut, "refused", what, "group", clip(id),
+		s.o.Logger.Warn(budgetIsFull, "refused", what, "group", clip(id),
 			"client_id", clip(client.ID), "host", client.Host, "used_bytes", b.Used(), "limit_bytes", s.node.Config.Memory.Groups,
 			"suppressed", suppressed)
 	}

@@ -59,6 +59,7 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 	options := s.groupOptions(topics)
 	options.Transactions = s.transactionOptions(tenure, term)
 	c := group.New(options, s.o.Groups, s.now())
+	s.logIfFull()
 	raft.coordinator = c
 	raft.sweepTopics()
 	timer := time.NewTimer(time.Hour)

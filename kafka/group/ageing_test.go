@@ -35,8 +35,12 @@ func newAgeing(t *testing.T) *bench {
 func uuid(n int) string { return fmt.Sprintf("%036d", n*7919%1_000_003) }
 
 // put commits offsets for some partitions of historyTopic from outside the group, and returns their codes.
-func (b *bench) put(group, metadata string, partitions ...int32) (codes []int16) {
-	req := &Commit{Group: group, Generation: -1, Version: 9, Retention: -1}
+func (b *bench) put(group, metadata string, partitions ...int32) []int16 {
+	return b.putAs(group, "", -1, metadata, partitions...)
+}
+
+func (b *bench) putAs(group, member string, generation int32, metadata string, partitions ...int32) (codes []int16) {
+	req := &Commit{Group: group, MemberID: member, Generation: generation, Version: 9, Retention: -1}
 	for _, p := range partitions {
 		req.Offsets = append(req.Offsets, CommitOffset{Topic: historyTopic, Name: "t", Partition: p, Offset: 1, Metadata: metadata})
 	}
@@ -327,4 +331,20 @@ func TestAccountedBytesAreNearTheHeap(t *testing.T) {
 		b.c.StreamsHeartbeat(b.now, r, func(kmsg.Response) {}, nil)
 		b.apply()
 	})
+}
+
+func TestG28MembersCommitFirstOffsetsFarAboveTheBudget(t *testing.T) {
+	b := newAgeing(t)
+	for i := range 1000 {
+		b.put(uuid(i), "", 0)
+	}
+	b.c.o.BytesMax = 50_000
+	member := b.consumerBeat(uuid(0), "m", 0)
+	committed := int32(0)
+	for b.putAs(uuid(0), "m", member.MemberEpoch, "", committed+1)[0] == 0 {
+		committed++
+	}
+	if want := int32(b.c.o.BytesMax / 100 * reservePercent / offsetBytes); committed != want {
+		t.Errorf("a member has committed %d first offsets, want %d", committed, want)
+	}
 }

@@ -14,6 +14,9 @@ const (
 	newOffsetsPercent = 95
 	// livePercent is what members and staged offsets may always use, even if offsets have overrun a budget that was lowered.
 	livePercent = 10
+	// reservePercent is what one coordinator grants beyond newOffsetsPercent to groups that have members. Their clients would
+	// otherwise read a partition again and again, and most of them do not report a failed automatic commit.
+	reservePercent = 10
 )
 
 // The coordinator's own memory for a loaded group and for a member, in bytes, beside Coordinator.metadataBytes.
@@ -26,7 +29,7 @@ const (
 const evictionsMax = 256
 
 // WayOut tells operators what to do about a full budget.
-const WayOut = "delete unused groups, lower offsets.retention.minutes, or raise millrace.groups.bytes.max or the memory limit"
+const WayOut = "delete unused groups, or restart with a lower offsets.retention.minutes, a higher millrace.groups.bytes.max or more memory"
 
 // applicant is who asks for room.
 type applicant struct {
@@ -79,12 +82,22 @@ func (c *Coordinator) makeRoom(a applicant, growth usage) error {
 	switch {
 	case c.group(a.group) == nil:
 		return c.makeRoomFor(a, "a new group", loadedGroupBytes+len(a.group)+bytes, func() int { return c.free(newGroupsPercent) })
+	case growth.kept > 0 && c.drawsOnReserve(a.group, bytes):
 	case growth.kept > 0:
 		return c.makeRoomFor(a, "further offsets", bytes, func() int { return c.free(newOffsetsPercent) })
 	case growth.live > 0:
 		return c.makeRoomFor(a, "members or pending offsets", bytes, c.freeForLive)
 	}
 	return nil
+}
+
+// drawsOnReserve takes bytes from the reserve if the group needs them and may have them.
+func (c *Coordinator) drawsOnReserve(id string, bytes int) bool {
+	if c.free(newOffsetsPercent) >= bytes || c.group(id).summary().Members == 0 || c.reserveUsed+bytes > c.o.BytesMax/100*reservePercent {
+		return false
+	}
+	c.reserveUsed += bytes
+	return true
 }
 
 // makeRoomFor evicts groups that have neither members nor offsets, the longest unused first, until so many bytes are free. Far above
@@ -169,6 +182,9 @@ func (c *Coordinator) admitOffsets(req *Commit) (refused []bool) {
 		most += stagedBytes + len(req.Offsets[i].Metadata)
 	}
 	if most <= c.free(newOffsetsPercent) {
+		if c.free(newGroupsPercent) > 0 {
+			c.reserveUsed = 0
+		}
 		return nil
 	}
 	noneStaged := req.transactionalID != "" && c.makeRoom(a, usage{live: most}) != nil

@@ -93,6 +93,7 @@ type Coordinator struct {
 
 	members       int    // Members of all groups, including pending member IDs.
 	metadataBytes int    // Ids, metadata and assignment bytes of all members.
+	reserveUsed   int    // See reservePercent.
 	promised      int    // What the unapplied changes will add to Store.Bytes.
 	lastEvicted   uint32 // The key in Store.unused up to which evictNext has looked.
 	metrics       Metrics

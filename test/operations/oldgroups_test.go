@@ -84,3 +84,12 @@ func TestI17EveryGroupCanBeFoundAmongMoreThanAreWatched(t *testing.T) {
 	b.AdminJSON(t, "group", &oldest, "id", "console-0")
 	bt.Want(t, "the oldest group", oldest, row{"console-0", 1})
 }
+
+func TestI16PartitionsWithoutACommitAreCounted(t *testing.T) {
+	b := bt.StartForConsumers(t)
+	topic := b.NewTopic(t, 3, nil)
+	member := b.NewConsumer(t, "stuck", topic.Name)
+	member.Join()
+	bt.Settle(t, 3, member)
+	bt.Want(t, "partitions", b.Metric(t, fmt.Sprintf("millrace_group_uncommitted_partitions{group=%q}", member.Group)), 3)
+}
