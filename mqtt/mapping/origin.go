@@ -15,6 +15,7 @@ const (
 	hasPublisher = 1 << 2
 	hasSource    = 1 << 3
 	isState      = 1 << 4
+	isUnserved   = 1 << 5 // Releases that do not know this flag ignore it, so it needs no feature level.
 )
 
 // StateMark is the protocol data of the records in mqtt.sessions. A Kafka producer cannot set protocol data, so it cannot
@@ -32,6 +33,7 @@ type Origin struct {
 	Publisher uint64          // The number of the publishing session, for No Local and QoS 2, or 0 if not recorded.
 	Serial    uint64          // The sequence number among that session's QoS 2 messages.
 	Source    stored.Position // In a record of mqtt.retained, the position of the original.
+	Unserved  bool            // In a record with a Source, the index had no room for the name.
 }
 
 // Append appends the protocol data.
@@ -41,7 +43,11 @@ func (o *Origin) Append(dst []byte) []byte {
 		dst = binary.BigEndian.AppendUint64(append(dst, protocolTag, o.QoS|hasPublisher), o.Publisher)
 		return binary.AppendUvarint(dst, o.Serial)
 	case !o.Source.Shard.Topic.IsZero():
-		return o.Source.Append(append(dst, protocolTag, o.QoS|hasSource), new(model.TopicID))
+		flags := o.QoS | hasSource
+		if o.Unserved {
+			flags |= isUnserved
+		}
+		return o.Source.Append(append(dst, protocolTag, flags), new(model.TopicID))
 	}
 	return append(dst, protocolTag, o.QoS)
 }
@@ -57,6 +63,6 @@ func (o *Origin) Parse(data []byte) {
 	if data[1]&hasPublisher != 0 {
 		o.Publisher, o.Serial = r.Uint64(), r.Uvarint()
 	} else if data[1]&hasSource != 0 {
-		o.Source = stored.ParsePosition(&r, new(model.TopicID))
+		o.Source, o.Unserved = stored.ParsePosition(&r, new(model.TopicID)), data[1]&isUnserved != 0
 	}
 }

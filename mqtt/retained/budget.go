@@ -7,7 +7,7 @@ import (
 	"millrace/mqtt/mapping"
 )
 
-// The index never evicts a name, so a publisher must learn before its acknowledgement that there is no room for a new one. Yet
+// A loaded index never evicts a name, so a publisher must learn before its acknowledgement that there is no room for a new one. Yet
 // publishers should not wait for the coordinator while there is plenty. So each loop gets an allowance, a small part of the free
 // room, against which it counts its retained messages as if all their names were new. A loop whose allowance does not cover a
 // message asks for its name to be admitted. Admission ends at seven eighths of the budget. The rest is for the allowances that
@@ -30,7 +30,7 @@ func (x *Index) room() int64 {
 
 // fits reports whether there is room for a new name. Only a message that may have been admitted gets the last eighth.
 func (x *Index) fits(m *mapping.Message, e *entry) bool {
-	if admitted := m.QoS > 0 && mapping.FromMQTT(m.Record); e.inTable || admitted || !x.loaded {
+	if admitted := m.QoS > 0 && mapping.FromMQTT(m.Record); !m.Unserved && (e.inTable || admitted || !x.loaded) {
 		return x.namesOf(e).Bytes() < x.loop.Config.RetainedBytesMax
 	}
 	return x.room() > 0

@@ -3,7 +3,7 @@
 // The index is derived from the logs, so the two always agree on which message of a name was last. It keeps only names and
 // offsets in memory, and copies the messages to mqtt.retained, where they outlive retention. Records that are retained only
 // because their topic is compacted get no copy; that topic is read from its start instead (compacted.go).
-// New names are admitted within a memory budget (budget.go).
+// New names are admitted within a memory budget (budget.go), and a start restores the names that were served (load.go).
 package retained
 
 import (
@@ -86,42 +86,6 @@ func New(loop *eventloop.Loop, catalog *topics.Catalog, router *fanout.Router, l
 // Feed returns the partition of mqtt.retained that the index was created for.
 func (x *Index) Feed() *topics.Feed { return x.copies.Feed }
 
-// Loaded reports whether Load has finished.
-func (x *Index) Loaded() bool { return x.loaded }
-
-// Load reads mqtt.retained in the background, and then follows the logs from a checkpoint, or from their start if that is
-// empty. claims returns the coordinator's current claim times.
-func (x *Index) Load(checkpoint []byte, claims func() stored.ClaimTimes) {
-	x.catalog.FindEnds(append(slices.Clip(x.catalog.Open), x.Feed()), func(found []stored.Position) {
-		ends := map[model.ShardID]int64{}
-		for _, end := range found {
-			if end.Offset >= 0 {
-				ends[end.Shard] = end.Offset
-			}
-		}
-		var m mapping.Message
-		x.Feed().Replay(0, &x.stopped, func(r *model.Record) bool {
-			if end, known := ends[x.Feed().ID]; known {
-				x.unloaded = max(end-r.Offset, 0)
-			}
-			m.Load(r)
-			if m.Name != nil {
-				// Only committed records are copied, so a log that ends below the original has been truncated.
-				end, known := ends[m.Source.Shard]
-				x.put(&m, entry{source: m.Source, copy: r.Offset, truncated: known && m.Source.Offset >= end})
-			}
-			return true
-		}, func() {
-			s, _ := stored.ParseState(checkpoint)
-			x.loaded = true
-			if x.skipped > 0 {
-				x.warnOfOverflow("messages", x.skipped)
-			}
-			x.reader.Restore(s, claims(), nil)
-		})
-	})
-}
-
 // Stop ends the index's term.
 func (x *Index) Stop() {
 	x.stopped = true
@@ -160,7 +124,7 @@ func (x *Index) Accept(m *topics.Message, _, _ byte) {
 	if exists && inTable && !old.inTable {
 		x.withdraw(m, &old)
 	}
-	x.put(&m.Message, entry{source: source, copy: -1, inTable: inTable})
+	fitted := x.put(&m.Message, entry{source: source, copy: -1, inTable: inTable})
 	if inTable {
 		return
 	}
@@ -168,7 +132,7 @@ func (x *Index) Accept(m *topics.Message, _, _ byte) {
 	if len(m.Value) == 0 {
 		record.Value, record.Headers = nil, nil
 	}
-	x.origin = (&mapping.Origin{QoS: m.QoS, Source: source}).Append(x.origin[:0])
+	x.origin = (&mapping.Origin{QoS: m.QoS, Source: source, Unserved: !fitted}).Append(x.origin[:0])
 	record.Key, record.ProtocolData = m.Name, x.origin
 	x.copy(&record, source)
 }
@@ -202,9 +166,9 @@ func (x *Index) namesOf(e *entry) *names {
 	return &x.copied
 }
 
-// put makes a message the retained message of its name, unless the name is new and the index is full. An empty payload
-// removes the name.
-func (x *Index) put(m *mapping.Message, e entry) {
+// put makes a message the retained message of its name, or returns false if the name is new and the index is full. An empty
+// payload removes the name.
+func (x *Index) put(m *mapping.Message, e entry) bool {
 	e.timestamp, e.expires, e.qos = m.TimestampDelta, m.Expires, m.QoS
 	x.cleared.Remove(m.Name)
 	old, exists := x.get(m.Name)
@@ -223,7 +187,9 @@ func (x *Index) put(m *mapping.Message, e entry) {
 		x.report()
 	default:
 		x.overflow(m.Name, &e)
+		return false
 	}
+	return true
 }
 
 func (x *Index) count(e *entry, n int) {

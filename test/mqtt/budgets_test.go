@@ -54,7 +54,7 @@ func TestQ56RetainedMessageWithoutRoomIsRefused(t *testing.T) {
 	const limit = 100_000
 	f := own(t, fmt.Sprint("millrace.mqtt.retained.index.bytes.max=", limit))
 	accepted := f.retainRange(0, 6000)
-	if used := f.budget("used_bytes", "mqtt_retained"); len(accepted) < limit/40 || used < limit*3/4 || used > limit {
+	if used := f.budget("bytes", "mqtt_retained"); len(accepted) < limit/40 || used < limit*3/4 || used > limit {
 		t.Fatalf("%d names were accepted, in %d bytes", len(accepted), used)
 	}
 	f.equal(f.budget("refusals_total", "mqtt_retained"), 6000-len(accepted))
@@ -109,13 +109,51 @@ func TestQ57MoreRetainedMessagesThanFitAtAStart(t *testing.T) {
 	f.awaitRetainedCopy("r/2999")
 	f.reconfigure("millrace.mqtt.retained.index.bytes.max=20000")
 	served := f.served("r/#")
-	if used := f.budget("used_bytes", "mqtt_retained"); len(served) < 500 || !served["r/0"] || used > 25_000 {
+	if used := f.budget("bytes", "mqtt_retained"); len(served) < 500 || !served["r/2999"] || used > 25_000 {
 		t.Errorf("%d names are served, from %d bytes", len(served), used)
 	}
 	f.logged("stored but not served")
 	f.equal(len(f.retainRange(3000, 3001)), 0)
 	f.reconfigure()
 	f.equal(f.served("r/#"), all)
+}
+
+func TestQ64UnservedNamesDoNotDisplaceServedOnes(t *testing.T) {
+	bt.Long(t)
+	const fleet, flood, limit = 1000, 4000, 60_000
+	f := own(t, fmt.Sprint("millrace.mqtt.retained.index.bytes.max=", limit), "log.cleaner.backoff.ms=50")
+	want := f.retainRange(0, fleet)
+	var raw []byte
+	for i := range flood {
+		m := retained(fmt.Sprint("flood/", i), "x")
+		m.QoS = 0
+		raw = m.Append(raw, v5)
+	}
+	c := f.client(v5).Send(raw).Publish(message("r/end", "", 1))
+	f.logged("stored but not served")
+
+	// The fleet's updates and compaction leave the flood at the start of mqtt.retained.
+	f.equal(f.retainRange(0, fleet), want)
+	conn, copies := f.kafka("mqtt.retained")
+	f.equal(conn.AlterTopic(copies.Name, bt.Change("segment.ms", 0, new("100")), bt.Change("min.cleanable.dirty.ratio", 0, new("0"))), 0)
+	bt.Eventually(t, "compaction", func() bool {
+		c.Publish(retained("r/0", "x"))
+		return f.stored(copies.Name, fmt.Sprint("r/", fleet-1)) == "x mqtt.retain=1" && f.stored(copies.Name, "flood/3999") != ""
+	})
+	c.Publish(retained("flood/3999", ""))
+	bt.Eventually(t, "the tombstone", func() bool { return strings.HasSuffix(f.stored(copies.Name, "flood/3999"), "null") })
+	for _, stop := range []func(testing.TB){f.broker.Stop, f.broker.Kill} {
+		f.restart(stop)
+		f.equal(f.served("r/#"), want)
+		f.equal(f.retainRange(0, fleet), want)
+		f.equal(f.budget("bytes", "mqtt_retained") < limit, true)
+	}
+
+	// A larger budget serves the flood too, but for the name that was cleared.
+	f.reconfigure()
+	all := f.served("#")
+	f.equal(len(all), fleet+flood-1)
+	f.equal(all["flood/3999"], false)
 }
 
 func TestRetainedMessagesAndKeysAreServedOnceAcrossParts(t *testing.T) {
@@ -156,7 +194,7 @@ func TestQ58SessionsFillTheirBudget(t *testing.T) {
 	f.connect(persistent(v5, "new"), "20 009700", "closed")
 	f.logged("raise millrace.mqtt.sessions.bytes.max")
 	f.equal(f.budget("refusals_total", "mqtt_sessions"), 1)
-	f.equal(f.budget("used_bytes", "mqtt_sessions") > 160_000, true)
+	f.equal(f.budget("bytes", "mqtt_sessions") > 160_000, true)
 
 	// A stored session goes on, though its messages in flight make it larger. So does a client that leaves nothing behind.
 	back := f.connect(persistent(v5, "device39"), oldSession)
@@ -183,7 +221,7 @@ func TestQ59OfflineSessionsWithoutRoomForAQueue(t *testing.T) {
 	for i := range 20 {
 		c.Publish(message(long(i), "second", 1))
 	}
-	f.equal(f.budget("used_bytes", "mqtt_queues") <= 65536, true)
+	f.equal(f.budget("bytes", "mqtt_queues") <= 65536, true)
 	f.restart(f.broker.Stop)
 	f.connect(persistent(v5, "device0"), oldSession, long(0)+" first q1", long(0)+" second q1")
 	for i := 1; i < 20; i++ {
