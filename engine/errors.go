@@ -29,7 +29,7 @@ var (
 	ErrUnknownProducer = errors.New("producer is not known")
 	// ErrTooManyProducers means that the ProducerBudget has no room for another producer. The caller should retry later.
 	ErrTooManyProducers = errors.New("the broker has no memory for more producers until others are idle: reuse producers, " +
-		"or raise millrace.producers.bytes.max")
+		"or raise millrace.producers.bytes.max and restart the broker")
 	// ErrNotEnrolled means that the append would open a transaction but has no valid Ticket.
 	ErrNotEnrolled = errors.New("partition is not known to be part of the transaction")
 	// ErrOpenTransaction means that the append is not part of its producer's open transaction.

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"millrace/engine/model"
 )
 
 // What happens as a ProducerBudget fills, in percent of its limit.
@@ -23,7 +25,8 @@ const (
 //
 //  1. The states that have been idle longest are evicted, but none that is in use or has an open transaction. An evicted producer
 //     may continue with any sequence, like an expired one.
-//  2. Leaders refuse producers that they do not know, with ErrTooManyProducers.
+//  2. Leaders refuse producers that they do not know, with ErrTooManyProducers. They admit those in a transaction: the
+//     coordinator bounds them, and their markers would add the states anyway.
 //  3. Followers and recovery cannot refuse, so they evict states that are in use, but still none with an open transaction. Such a
 //     replica, once it leads, would store a retry of that producer again.
 //
@@ -116,6 +119,9 @@ func (sh *Shard) countProducersIn(b *ProducerBudget) {
 func (sh *Shard) admitProducerLocked(a *Append) error {
 	t, b := &sh.producers, sh.store.opts.Producers
 	a.Crowds = b.reached(producersCrowded) || len(t.byID) >= t.max
+	if a.Header.Flags&model.FlagTransactional != 0 {
+		return nil
+	}
 	// Ids are allocated in rising order, so one that is not above an evicted id has most likely been at work for long.
 	newcomer := a.Header.ProducerID >= t.evictedBelow
 	if b.reached(producersFull) || b.reached(producersScarce) && newcomer && t.bytes > b.share() {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"log/slog"
 	"math"
 	"runtime"
 	"sync"
@@ -25,6 +26,7 @@ type budgeted struct {
 	budget *ProducerBudget
 	stores []*testStore
 	nextID int64
+	log    logText
 }
 
 func newBudgeted(t *testing.T, states int64, dirs ...string) *budgeted {
@@ -41,6 +43,7 @@ func (b *budgeted) open(states int64, dirs ...string) {
 		opening.Go(func() {
 			b.stores[i] = simStore(b.T, b.disk, func(o *Options) {
 				o.Dir, o.Producers, o.Now = dir, b.budget, func() time.Time { return time.UnixMilli(b.now.Load()) }
+				o.Logger = slog.New(slog.NewTextHandler(&b.log, nil))
 			})
 		})
 	}
@@ -267,6 +270,36 @@ func TestD20ReplayOfAWholeLogStaysWithinTheBudget(t *testing.T) {
 	if n := len(sh.producers.dropped); n != 0 {
 		t.Errorf("%d states that were never stored wait for their deletion", n)
 	}
+}
+
+func TestD22StartCountsAndLogsTheStatesInUseThatItEvicts(t *testing.T) {
+	b := newBudgeted(t, 10_000, "/a")
+	sh := b.stores[0].shard(1, ShardConfig{})
+	b.flood(sh, 300)
+	b.pass(time.Hour)
+	b.flood(sh, 1200)
+	b.close()
+	b.open(1000, "/a")
+	m := &b.budget.Metrics
+	if want := 1200 - m.States.Load(); want <= 0 || m.EvictedInUse.Load() != want || m.Evicted.Load() != want+300 {
+		t.Errorf("%d states are loaded, %d evicted, and %d of those in use", m.States.Load(), m.Evicted.Load(), m.EvictedInUse.Load())
+	}
+	eventually(t, "a warning", func() bool { return b.log.has("in use were evicted") })
+}
+
+func TestD23ProducerInATransactionIsAdmittedToAFullBudget(t *testing.T) {
+	b, ok := newBudgeted(t, 1000, "/a"), expect(t, nil)
+	sh := b.stores[0].shard(1, ShardConfig{})
+	b.flood(sh, 2000)
+	for id := int64(1e6); id < 1e6+100; id++ {
+		expect(t, ErrTooManyProducers)(b.send(sh, id, 0))
+		a := producerAppend(id, 0)
+		a.Header.Flags = model.FlagTransactional
+		expect(t, ErrNotEnrolled)(b.submit(sh, a))
+		a.Ticket = new(sh.Ticket())
+		ok(b.submit(sh, a))
+	}
+	b.wantPercent(99, 101)
 }
 
 func TestProducersOfShardsOutOfUseAreNotCounted(t *testing.T) {

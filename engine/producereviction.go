@@ -29,8 +29,9 @@ func (e *producerEvictor) round(now time.Time) time.Duration {
 	b.makeRoom(e.store.nowMillis())
 	if lost := b.Metrics.EvictedInUse.Load(); lost > e.lost {
 		if _, ok := e.warnings.Allow(now, time.Minute); ok {
-			e.store.log.Warn("producer states in use were evicted: if this broker comes to lead, a retry may be stored twice",
-				"states", lost-e.lost, "bytes_max", b.limit, "remedy", "raise millrace.producers.bytes.max or the memory limit")
+			e.store.log.Warn("producer states in use were evicted: where this broker leads, now or later, a retry may be stored twice",
+				"states", lost-e.lost, "bytes_max", b.limit,
+				"remedy", "raise millrace.producers.bytes.max or the memory limit, and restart the broker")
 			e.lost = lost
 		}
 	}
@@ -75,7 +76,7 @@ func (b *ProducerBudget) settle(now int64) {
 	if b.reached(producersExceeded) {
 		b.pass(now, func(*Shard) bool { return true })
 	}
-	if b.reached(producersEvicting) {
+	if b.reached(producersEvicting) || b.Metrics.EvictedInUse.Load() > 0 { // The evictor also logs what the start has evicted.
 		signal(b.wake)
 	}
 }

@@ -108,12 +108,16 @@ func (l *producerLog) loadBelow(end int64) error {
 	var kept []*producerState
 	var p producerState
 	store, left := l.shard.store, leftProducers{shard: l.shard}
+	budget, now := store.opts.Producers, store.nowMillis()
 	err := store.index.ScanKind(keyProducer, l.shard.id, func(key, value []byte) error {
 		if err := p.parseEntry(key, value); err != nil {
 			return err
 		}
 		if rank := p.rank(); rank.offset >= end || rank.compare(store.producerFloor) <= 0 && !l.pinned(&p) {
 			l.evictedBelow = max(l.evictedBelow, p.id+1)
+			if rank.offset < end && p.idleFor(now) < budget.idleMin {
+				budget.Metrics.EvictedInUse.Add(1)
+			}
 			return left.add(p.id)
 		}
 		kept = append(kept, p.clone())

@@ -9,8 +9,7 @@ import (
 func (l *loop) noteCrowding(p *produceRequest) {
 	c := p.e.conn
 	by := node.FloodClient{ID: c.client.ID, User: c.session.User(), Host: node.HostOf(c.net.RemoteAddress())}
-	if report, due := l.server.flood.Note(by, p.crowding, p.crowdedOut); due {
-		l.server.o.Logger.Warn("very many idempotent producers: idle ones are evicted, and new ones refused if none is idle", report,
-			"remedy", "make this client reuse its producer, or raise "+config.BudgetProducers)
+	if report, due := l.server.flood.Note(by, p.crowding, p.crowdedOut, "producer", config.BudgetProducers); due {
+		l.server.o.Logger.Warn("very many idempotent producers: idle ones are evicted, and new ones refused if none is idle", report)
 	}
 }

@@ -75,7 +75,7 @@ func TestProduceContinuesAPipeWithoutDuplicates(t *testing.T) {
 }
 
 func TestProduceNamesDuplicatesAfterAGap(t *testing.T) {
-	p := &production{skipped: 10, progress: &progress{}, beyond: new(atomic.Pointer[error])}
+	p := &production{skipped: 10, progress: &progress{}, complaint: &complaint{}, beyond: new(atomic.Pointer[error])}
 	for index, err := range map[uint64]error{0: nil, 1: kerr.InvalidTimestamp, 2: nil, 3: kerr.InvalidTimestamp} {
 		p.settle(index, &kgo.Record{}, err)
 	}
@@ -85,7 +85,7 @@ func TestProduceNamesDuplicatesAfterAGap(t *testing.T) {
 }
 
 func TestProduceWarnsOfDuplicatesAfterATimeout(t *testing.T) {
-	p := &production{progress: &progress{}, beyond: new(atomic.Pointer[error])}
+	p := &production{progress: &progress{}, complaint: &complaint{}, beyond: new(atomic.Pointer[error])}
 	p.settle(0, &kgo.Record{}, kerr.RequestTimedOut)
 	if err := p.outcome(nil); !strings.Contains(err.Error(), "may have stored") {
 		t.Error(err)

@@ -252,6 +252,7 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 	ctx, stop := interruptible(parent)
 	defer stop()
 	complaint, beyond := &complaint{}, &atomic.Pointer[error]{}
+	f.client.traffic().tap = complaint.tap
 	batchBytes := f.batchBytes // Set below, before the first record makes the client read it.
 	opts = append(opts, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes }),
 		kgo.WithHooks(complaint), kgo.WithLogger(complaint),
@@ -363,7 +364,7 @@ func (p *production) outcome(readErr error) error {
 	written := p.progress.records.Load()
 	switch {
 	case p.failed != nil:
-		cause := explain(p.topic, p.failed)
+		cause := p.complaint.explain(p.topic, p.failed)
 		if beyond := p.beyond.Load(); beyond != nil {
 			cause = *beyond
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,7 +19,26 @@ var errConnectionLost = errors.New("the connection closed during a produce reque
 // complaint remembers the broker's last error for a produce request. The client retries most errors and finally reports only a
 // timeout. The underlying error appears only in its log, so complaint acts as the client's logger. It is safe for concurrent
 // use.
-type complaint struct{ last atomic.Pointer[error] }
+type complaint struct {
+	last     atomic.Pointer[error]
+	messages sync.Map // The broker's latest error message for each error code; see tap.
+}
+
+// explain is the function of that name with the broker's own message, if it gave one.
+func (c *complaint) explain(topic string, err error) error {
+	refused := new(kerr.Error)
+	if !errors.As(err, &refused) {
+		return explain(topic, err)
+	}
+	message, ok := c.messages.Load(refused.Code)
+	switch {
+	case !ok:
+		return explain(topic, err)
+	case refused == kerr.NotEnoughReplicas: // It has several causes, so the usual hint may be wrong.
+		return &hinted{text: fmt.Sprintf("topic %s: %s; %s", topic, brief(err), message), err: err}
+	}
+	return fmt.Errorf("%w (the broker says: %s)", explain(topic, err), message)
+}
 
 // reason returns the cause of a produce timeout, or kgo.ErrRecordTimeout if the broker gave none.
 func (c *complaint) reason() error {

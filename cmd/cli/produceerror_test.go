@@ -17,16 +17,17 @@ type refuser struct {
 	t        *testing.T
 	listener net.Listener
 	code     int16
+	message  *string // If set, the broker speaks a version of Produce that has error messages.
 }
 
-func refuse(t *testing.T, code int16) *refuser {
+func refuse(t *testing.T, code int16, message *string) *refuser {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { listener.Close() })
-	r := &refuser{t: t, listener: listener, code: code}
+	r := &refuser{t: t, listener: listener, code: code, message: message}
 	go func() {
 		for {
 			conn, err := listener.Accept()
@@ -58,6 +59,9 @@ func (r *refuser) serve(conn net.Conn) {
 		}
 		answer.SetVersion(version)
 		out := append(make([]byte, 4), request[4:8]...)
+		if key == kmsg.Produce.Int16() && answer.IsFlexible() {
+			out = append(out, 0) // The header has no tags.
+		}
 		out = answer.AppendTo(out)
 		binary.BigEndian.PutUint32(out, uint32(len(out)-4))
 		if _, err := conn.Write(out); err != nil {
@@ -71,7 +75,8 @@ func (r *refuser) answer(key, version int16, body []byte) kmsg.Response {
 	switch kmsg.Key(key) {
 	case kmsg.ApiVersions:
 		answer := kmsg.NewApiVersionsResponse()
-		for key, highest := range map[kmsg.Key]int16{kmsg.Produce: 7, kmsg.Metadata: 7, kmsg.ApiVersions: 3} {
+		produce := map[bool]int16{false: 7, true: 9}[r.message != nil]
+		for key, highest := range map[kmsg.Key]int16{kmsg.Produce: produce, kmsg.Metadata: 7, kmsg.ApiVersions: 3} {
 			answer.ApiKeys = append(answer.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: int16(key), MaxVersion: highest})
 		}
 		return &answer
@@ -84,13 +89,15 @@ func (r *refuser) answer(key, version int16, body []byte) kmsg.Response {
 		return &answer
 	case kmsg.Produce:
 		request := kmsg.NewProduceRequest()
-		request.SetVersion(version)
+		if request.SetVersion(version); request.IsFlexible() {
+			body = body[1:] // the tags of the header
+		}
 		if err := request.ReadFrom(body); err != nil {
 			r.t.Errorf("produce request: %v", err)
 			return nil
 		}
 		answer := kmsg.NewProduceResponse()
-		partitions := []kmsg.ProduceResponseTopicPartition{{ErrorCode: r.code, BaseOffset: -1}}
+		partitions := []kmsg.ProduceResponseTopicPartition{{ErrorCode: r.code, BaseOffset: -1, ErrorMessage: r.message}}
 		answer.Topics = []kmsg.ProduceResponseTopic{{Topic: "a", Partitions: partitions}}
 		return &answer
 	}
@@ -101,7 +108,7 @@ func (r *refuser) answer(key, version int16, body []byte) kmsg.Response {
 func TestProduceRefused(t *testing.T) {
 	f := func(code int16, want string) {
 		t.Helper()
-		r := refuse(t, code)
+		r := refuse(t, code, nil)
 		got, _, errOut := run(t, "x\n", "produce", "a", "--acks", "1", "--timeout", "1s", "--broker", r.listener.Addr().String())
 		if got != 1 || !strings.Contains(errOut, want) || strings.Contains(errOut, "timed out") {
 			t.Errorf("code %d: %q, want %q", got, errOut, want)
@@ -112,6 +119,19 @@ func TestProduceRefused(t *testing.T) {
 	f(kerr.InvalidRecord.Code, "topic a: INVALID_RECORD; a topic whose cleanup.policy is compact requires a key")
 	f(kerr.InvalidRecord.Code, "max.decompressed.message.bytes")
 	f(kerr.InvalidTimestamp.Code, "topic a: INVALID_TIMESTAMP; a record's timestamp is too far from the broker's clock")
+}
+
+func TestD25ProduceShowsTheBrokersMessage(t *testing.T) {
+	f := func(code int16, want string) {
+		t.Helper()
+		r := refuse(t, code, new("no room"))
+		got, _, errOut := run(t, "x\n", "produce", "a", "--acks", "1", "--timeout", "1s", "--broker", r.listener.Addr().String())
+		if got != 1 || !strings.Contains(errOut, want) {
+			t.Errorf("code %d: %q, want %q", got, errOut, want)
+		}
+	}
+	f(kerr.NotEnoughReplicas.Code, "topic a: NOT_ENOUGH_REPLICAS; no room; 1 record not acknowledged")
+	f(kerr.InvalidRecord.Code, "(the broker says: no room); 1 record not acknowledged")
 }
 
 // TestProduceRequestTooLarge checks that a connection closed by the broker is reported, with the remedy.

@@ -11,7 +11,10 @@ import (
 )
 
 // transfers tracks when a command's traffic with brokers last made progress. --timeout counts from that moment.
-type transfers struct{ transfer.Meter }
+type transfers struct {
+	transfer.Meter
+	tap func(net.Conn) net.Conn // If set before the first client is created, it wraps every connection.
+}
 
 // traffic returns the transfers that all clients of the command share. It creates them on the first call, which comes from
 // creating the first client.
@@ -31,7 +34,10 @@ func (t *transfers) watching(dial dialFunc) dialFunc {
 		if err != nil {
 			return nil, err
 		}
-		return t.Watch(conn), nil
+		if conn = t.Watch(conn); t.tap != nil {
+			conn = t.tap(conn)
+		}
+		return conn, nil
 	}
 }
 

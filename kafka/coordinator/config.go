@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"millrace/internal/logs"
 	"millrace/kafka/group"
 	"millrace/kafka/group/consumer"
 	"millrace/kafka/group/share"
@@ -68,8 +69,16 @@ func (s *Service) transactionOptions(tenure context.Context, term func() uint64)
 	forced := func(id, reason string) {
 		s.o.Logger.Info("transaction aborted and its producer fenced", "transactional_id", id[:min(len(id), 256)], "reason", reason)
 	}
+	warnings := map[bool]*logs.Limiter{false: {}, true: {}} // A flood of unused ids must not hide the loss of one that has run.
+	evicted := func(id string, ran bool, idle time.Duration) {
+		if suppressed, ok := warnings[ran].Allow(time.Now(), time.Minute); ok {
+			s.o.Logger.Warn("transactional id evicted for lack of memory: a Java producer that still has it must be restarted",
+				"transactional_id", id[:min(len(id), 256)], "ran_transactions", ran, "idle", idle.String(), "suppressed", suppressed,
+				"remedy", "reuse transactional ids, or raise "+config.BudgetTransactions+" and restart the broker")
+		}
+	}
 	return txn.Options{TimeoutMax: s.node.Config.TransactionTimeoutMax, Expiration: s.node.Config.TransactionalIDExpiration,
-		Budget: &s.TransactionBudget, Forced: forced, WriteMarkers: write}
+		Budget: &s.TransactionBudget, Forced: forced, Evicted: evicted, WriteMarkers: write}
 }
 
 func (s *Service) logSetAside(id, reason string, pause time.Duration) {

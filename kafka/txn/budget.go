@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"container/list"
 	"sync/atomic"
 	"time"
 )
@@ -9,7 +10,7 @@ import (
 // the same ids whatever their own budgets are. It outlives a coordinator, and its counters may be read at any time.
 type Budget struct {
 	Bytes   int64         // 0 means no limit.
-	IdleMin time.Duration // An id that has changed within this time is in use, and is not evicted.
+	IdleMin time.Duration // An id that has changed within this time is in use, and is not evicted. See also ranIdleFactor.
 
 	Evicted, Refused atomic.Int64
 }
@@ -21,6 +22,9 @@ const (
 	crowdedPercent = 75
 	// deletionsMax limits the ids that one request or tick deletes, and so the size of a Raft command.
 	deletionsMax = 1000
+	// ranIdleFactor times IdleMin is how long an id that has run a transaction counts as in use. Its producer may be waiting for work,
+	// and Java's does not recover from the loss of its id.
+	ranIdleFactor = 30
 )
 
 // The memory of an id's parts, on the node that coordinates. It holds each twice: in the store and in the coordinator.
@@ -69,28 +73,49 @@ func (c *Coordinator) admit(ids int, bytes, percent int64, keep *entry) bool {
 }
 
 // makeRoom evicts the longest idle ids until the given ids and bytes fit into a percentage of the budget, and reports whether they do.
-// Ids that are in use, unfinished transactions and keep are never evicted.
+// Ids that never ran a transaction go first. Ids that are in use, unfinished transactions and keep are never evicted.
 func (c *Coordinator) makeRoom(ids int, bytes, percent int64, keep *entry) bool {
 	full := func() bool { return c.exceeds(ids, bytes, percent) }
-	c.o.Budget.Evicted.Add(c.forget(keep, func(e *entry) bool {
+	due := func(e *entry) bool {
+		idleMin := c.o.Budget.IdleMin.Milliseconds()
+		if e.ran() {
+			idleMin *= ranIdleFactor
+		}
 		idle := c.now.Unix - e.Updated // It is negative if the last coordinator's clock was ahead.
-		return full() && max(idle, -idle) >= c.o.Budget.IdleMin.Milliseconds()
-	}))
+		return full() && max(idle, -idle) >= idleMin
+	}
+	c.forget(keep, due, func(e *entry) {
+		c.o.Budget.Evicted.Add(1)
+		c.o.Evicted(e.ID, e.ran(), c.since(e.Updated))
+	})
 	return !full()
 }
 
-// forget deletes ids, the longest idle first, until due returns false. It skips keep and unfinished transactions, and returns how
-// many it has deleted.
-func (c *Coordinator) forget(keep *entry, due func(*entry) bool) (n int64) {
-	for at := c.byUse.Front(); at != nil && n < deletionsMax; {
-		e := at.Value.(*entry)
-		if at = at.Next(); !due(e) {
-			break
-		}
-		if e != keep && e.Phase != Ongoing && !e.Phase.Decided() {
-			c.emit(&Change{Record: Record{ID: e.ID}, Delete: true})
-			n++
+// forget deletes ids from each list of byUse, the longest idle first, until due returns false. It skips keep and unfinished
+// transactions, and calls deleted for the others.
+func (c *Coordinator) forget(keep *entry, due func(*entry) bool, deleted func(*entry)) {
+	n := 0
+	for i := range c.byUse {
+		for at := c.byUse[i].Front(); at != nil && n < deletionsMax; {
+			e := at.Value.(*entry)
+			if at = at.Next(); !due(e) {
+				break
+			}
+			if e != keep && e.Phase != Ongoing && !e.Phase.Decided() {
+				deleted(c.emit(&Change{Record: Record{ID: e.ID}, Delete: true}))
+				n++
+			}
 		}
 	}
-	return n
+}
+
+// ran reports whether the id has ever run a transaction. Init resets the phase, but keeps the marker.
+func (r *Record) ran() bool { return r.Phase != Empty || r.Marker != nobody }
+
+// listOf returns the list of byUse in which e belongs.
+func (c *Coordinator) listOf(e *entry) *list.List {
+	if e.ran() {
+		return &c.byUse[1]
+	}
+	return &c.byUse[0]
 }

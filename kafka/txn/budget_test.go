@@ -49,6 +49,26 @@ func TestT56CoordinatorWithASmallerBudgetEvictsInSteps(t *testing.T) {
 	}
 }
 
+func TestT57IDThatHasRunATransactionIsEvictedLastAndLate(t *testing.T) {
+	w, p := open(t, 0)
+	w.budget.Bytes, w.budget.IdleMin = 100*idBytes, time.Minute
+	w.end(p, true, true).write().init(nobody).replicate(true) // The producer restarts, and waits for work.
+	w.spare = 100_000                                         // All further ids have the same size.
+	room := w.failOver().flood(200)
+	for range ranIdleFactor - 1 {
+		if n := w.pass(time.Minute).flood(200); n != room || w.store["a"] == nil {
+			t.Fatalf("after %v, %d of %d ids are replaced, and the one that has run is %+v", w.now.Monotonic, n, room, w.store["a"])
+		}
+	}
+	if w.pass(time.Minute).flood(room); w.store["a"] == nil {
+		t.Fatal("it is evicted before ids that never ran a transaction")
+	}
+	n := w.flood(200)
+	if first, last := w.evicted[0], w.evicted[len(w.evicted)-1]; n != 1 || first != "id-100001 false 1m0s" || last != "a true 30m0s" {
+		t.Errorf("%d further ids are accepted; the first eviction is %q and the last %q", n, first, last)
+	}
+}
+
 // tableLog applies changes to a table at once, through their encoding.
 type tableLog struct{ Table }
 

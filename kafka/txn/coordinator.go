@@ -66,6 +66,8 @@ type Options struct {
 	Budget     *Budget       // If nil, only the number of ids is limited.
 	// Forced is called with the reason for each transaction that the coordinator aborts.
 	Forced func(id, reason string)
+	// Evicted is called for each id that is deleted to make room, with whether it has ever run a transaction.
+	Evicted func(id string, ran bool, idle time.Duration)
 	// WriteMarkers retries until every partition has its marker or is deleted, and then calls written asynchronously on the
 	// coordinator's goroutine. The returned function cancels it.
 	WriteMarkers func(m Markers, written func(Now)) (cancel func())
@@ -103,7 +105,7 @@ type Coordinator struct {
 	now    Now
 	ids    map[string]*entry
 	owners map[int64]*entry    // By the producer IDs in Producer and Marker.
-	byUse  list.List           // Holds *entry, least recently used first.
+	byUse  [2]list.List        // Hold *entry, least recently used first: the ids that never ran a transaction, and the others.
 	active map[*entry]struct{} // The entries that Tick checks.
 	bytes  int64
 	ticked time.Duration
@@ -161,14 +163,14 @@ func (c *Coordinator) apply(change *Change) *entry {
 	e := c.ids[change.ID]
 	if e == nil {
 		e = &entry{}
-		e.use, c.ids[change.ID] = c.byUse.PushBack(e), e
+		c.ids[change.ID] = e
 	} else {
 		delete(c.owners, e.Producer.ID)
 		delete(c.owners, e.Marker.ID)
 		c.bytes -= e.Bytes()
+		c.listOf(e).Remove(e.use)
 	}
 	if change.Delete {
-		c.byUse.Remove(e.use)
 		delete(c.ids, e.ID)
 		delete(c.active, e)
 		return e
@@ -179,7 +181,7 @@ func (c *Coordinator) apply(change *Change) *entry {
 		c.owners[e.Marker.ID] = e
 	}
 	c.bytes += e.Bytes()
-	c.byUse.MoveToBack(e.use)
+	e.use = c.listOf(e).PushBack(e)
 	e.unsaved = false
 	if e.Phase == Ongoing || e.Phase.Decided() {
 		c.active[e] = struct{}{}
@@ -222,7 +224,7 @@ func (c *Coordinator) Tick(now Now) {
 	for e := range c.active {
 		c.tend(e)
 	}
-	c.forget(nil, func(e *entry) bool { return now.Earliest()-e.Updated >= c.o.Expiration.Milliseconds() })
+	c.forget(nil, func(e *entry) bool { return now.Earliest()-e.Updated >= c.o.Expiration.Milliseconds() }, func(*entry) {})
 	c.makeRoom(0, 0, 100, nil) // The last coordinator may have had a larger budget.
 }
 
@@ -255,11 +257,13 @@ func (c *Coordinator) Describe(id string) (Change, bool) {
 	return Change{}, false
 }
 
-// List returns all transactional ids, the longest idle first.
+// List returns all transactional ids, in the order in which they would be evicted.
 func (c *Coordinator) List() []Record {
 	records := make([]Record, 0, len(c.ids))
-	for at := c.byUse.Front(); at != nil; at = at.Next() {
-		records = append(records, at.Value.(*entry).Record)
+	for i := range c.byUse {
+		for at := c.byUse[i].Front(); at != nil; at = at.Next() {
+			records = append(records, at.Value.(*entry).Record)
+		}
 	}
 	return records
 }

@@ -23,6 +23,7 @@ type world struct {
 	events  []string
 	spare   int64
 	budget  Budget
+	evicted []string
 }
 
 func newWorld(t *testing.T) *world {
@@ -37,6 +38,9 @@ func (w *world) load() {
 		stored = append(stored, s.Whole())
 	}
 	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Budget: &w.budget, Forced: func(string, string) {},
+		Evicted: func(id string, ran bool, idle time.Duration) {
+			w.evicted = append(w.evicted, fmt.Sprint(id, " ", ran, " ", idle))
+		},
 		WriteMarkers: func(m Markers, written func(Now)) func() {
 			w.events = append(w.events, fmt.Sprintf("markers %v commit=%v in %d", m.Producer, m.Commit, len(m.Partitions)))
 			w.markers = append(w.markers, written)

@@ -65,9 +65,9 @@ func (s *Service) noteCrowding(r *call.Request, code int16) {
 	if code != errcode.None {
 		refused = 1
 	}
-	if report, due := s.flood.Note(node.FloodClient{ID: r.ClientID, User: r.Session.User(), Host: node.HostOf(r.Remote)}, 1, refused); due {
-		s.node.Logger.Warn("very many transactional ids: idle ones are evicted, and new ones refused if none is idle", report,
-			"remedy", "make this client reuse its transactional.id, or raise millrace.transactions.bytes.max")
+	by := node.FloodClient{ID: r.ClientID, User: r.Session.User(), Host: node.HostOf(r.Remote)}
+	if report, due := s.flood.Note(by, 1, refused, "transactional.id", "millrace.transactions.bytes.max"); due {
+		s.node.Logger.Warn("very many transactional ids: idle ones are evicted, and new ones refused if none is idle", report)
 	}
 }
 

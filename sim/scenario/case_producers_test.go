@@ -42,7 +42,7 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 		}
 		flood()
 		if !strings.Contains(leader.Log(), "very many idempotent producers") {
-			s.T.Error("the log names no client")
+			s.T.Error("the log has no warning")
 		}
 
 		// Room is made between the two batches of some attempt. If the second were accepted, the first could never be.
@@ -100,7 +100,7 @@ func TestT55FloodOfTransactionalIDsLeavesAnOpenTransactionAlone(t *testing.T) {
 		of := func(name string) float64 { return n.Metric(s.T, "millrace_budget_"+name+`{budget="transactions"}`) }
 		if used := of("bytes"); used < 50_000 || used > 65536 || of("evictions_total") == 0 || of("refusals_total") == 0 ||
 			!strings.Contains(n.Log(), "very many transactional ids") {
-			s.T.Errorf("%v bytes, %v evictions, %v refusals, or the log names no client", used, of("evictions_total"), of("refusals_total"))
+			s.T.Errorf("%v bytes, %v evictions, %v refusals, or the log has no warning", used, of("evictions_total"), of("refusals_total"))
 		}
 	})
 }
