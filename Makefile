@@ -277,14 +277,16 @@ crash-shares:
 RELEASED ?= 1fb137a
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
-		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|N98MixedVersions|V14)' $(CLUSTERTEST)
+		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|V14)' $(CLUSTERTEST)
 
 # The same from the second release; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back.
+# Last, sick nodes beside the third release, which does not hand over.
 PREVIOUS ?= 75b1d9e
 .PHONY: test-upgrade-older
-test-upgrade-older: bin/at-dde39af/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
+test-upgrade-older: bin/at-dde39af/bin/millrace bin/at-c50f4b9/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< MILLRACE_TEST_PREVIOUS=$(CURDIR)/$(lastword $^) MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -timeout 30m -run '^Test(N62|HalfSecuredClusterWarnsBelowItsLevel)' $(CLUSTERTEST)
+	MILLRACE_TEST_RELEASED=$(CURDIR)/$(word 2,$^) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestN98MixedVersions' $(CLUSTERTEST)
 
 # The program of an earlier commit.
 bin/at-%/bin/millrace:
