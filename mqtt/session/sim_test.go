@@ -285,7 +285,7 @@ func (s *simulation) leave() {
 	s.rest(0)
 	s.crash(0)
 	s.crash(1)
-	for range 3 {
+	for range 5 { // A session that had no room for a mailbox gets one late, and is saved later still.
 		s.rest(2 * time.Hour)
 	}
 	for _, a := range last {
