@@ -43,7 +43,7 @@ func TestG28GroupsFillTheirBudgetAndTheCoordinatorDies(t *testing.T) {
 		}
 		budget := func(name string) bool { return s.sumOf(first, "budget_"+name, `budget="groups"`) > 0 }
 		lab.Sees(s.T, "whether groups were evicted and refused, and the way out is logged", "true true true",
-			budget("evictions_total"), budget("refusals_total"), strings.Contains(first.Log(), "raise millrace.groups.bytes.max"))
+			budget("evictions_total"), budget("refusals_total"), strings.Contains(first.Log(), "a higher millrace.groups.bytes.max"))
 
 		restart := func() {
 			static.ID = ""
