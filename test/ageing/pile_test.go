@@ -32,6 +32,9 @@ func (c *cluster) leave(p pile) (refused pile) {
 	var kinds sync.WaitGroup
 	began := time.Now()
 	leave := func(kind string, n int, refused *int, f func(n int) int) {
+		if n == 0 {
+			return
+		}
 		kinds.Go(func() {
 			*refused = f(n)
 			c.t.Logf("%d %s in %.1f s, with %d refusals", n, kind, time.Since(began).Seconds(), *refused)
