@@ -84,7 +84,8 @@ func cutPacked(b []byte) (e indexstore.StateEntry, rest []byte) {
 		return e, nil
 	}
 	end := packedHeadSize + int(b[8])
-	if e.Key = b[:8]; end > packedHeadSize {
+	e.Key = b[:8]
+	if end > packedHeadSize {
 		e.Value = b[packedHeadSize:end]
 	}
 	return e, b[end:]

@@ -153,7 +153,8 @@ func (x *evictable) evict(now, idleMin int64, more func(*producerTable) bool) {
 				x.idle = -1
 				break
 			}
-			if x.idle = p.idleFor(now); !more(t) {
+			x.idle = p.idleFor(now)
+			if !more(t) {
 				break
 			}
 			next := p.next

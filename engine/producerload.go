@@ -175,7 +175,8 @@ func (l *leftProducers) commit() error {
 	store := l.shard.store
 	store.metrics.ProducersEvicted.Add(l.states)
 	store.opts.Producers.Metrics.Evicted.Add(l.states)
-	if l.states = 0; len(l.entries) == 0 {
+	l.states = 0
+	if len(l.entries) == 0 {
 		return nil
 	}
 	b := store.index.NewBatch()

@@ -159,6 +159,20 @@ func tellWaiting(log *slog.Logger, reason error) {
 	tellManager(log, state)
 }
 
+// tuneRuntime sets the garbage collector and the timers of this process for a broker.
+func tuneRuntime(log *slog.Logger, loaded *config.Broker) {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(garbagePercent)
+	}
+	if limit := loaded.Memory.Limit; limit > 0 {
+		debug.SetMemoryLimit(limit)
+		log.Info("memory budgets follow a limit; --print-config shows them", "setting", config.MemoryLimit, "bytes", limit)
+	}
+	if err := perf.RelaxTimers(); err != nil {
+		log.Debug("could not relax timers; the broker will use more CPU than necessary", "err", err)
+	}
+}
+
 // serve runs a broker until it is interrupted or expelled from its cluster. again reloads the settings on SIGHUP, and onReady,
 // which may be nil, receives the listeners' addresses.
 func (a *App) serve(
@@ -170,16 +184,7 @@ func (a *App) serve(
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // A SIGHUP during startup is queued and handled afterwards.
 	defer signal.Stop(hangups)
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(garbagePercent)
-	}
-	if limit := loaded.Memory.Limit; limit > 0 {
-		debug.SetMemoryLimit(limit)
-		log.Info("memory budgets follow a limit; --print-config shows them", "setting", config.MemoryLimit, "bytes", limit)
-	}
-	if err := perf.RelaxTimers(); err != nil {
-		log.Debug("could not relax timers; the broker will use more CPU than necessary", "err", err)
-	}
+	tuneRuntime(log, loaded)
 	nodeID := slog.Any("node_id", loaded.NodeID)
 	if !loaded.NodeIDSet && (loaded.Cluster.Enabled || broker.IsMember(loaded.DataDirs)) {
 		nodeID = slog.Attr{} // The cluster assigns the id later.

@@ -206,9 +206,12 @@ func (c *Coordinator) Take(dst []byte) (command []byte, upTo uint64) {
 	command = AppendCommand(dst, c.changes[:n])
 	c.taken += uint64(n)
 	clear(c.changes[:n])
-	if n == len(c.changes) && cap(c.changes) <= takeMax {
+	switch {
+	case n < len(c.changes):
+		c.changes = c.changes[n:]
+	case cap(c.changes) <= takeMax:
 		c.changes = c.changes[:0]
-	} else if c.changes = c.changes[n:]; len(c.changes) == 0 {
+	default:
 		c.changes = nil
 	}
 	return command, c.taken
