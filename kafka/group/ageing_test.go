@@ -292,6 +292,7 @@ func TestAccountedBytesAreNearTheHeap(t *testing.T) {
 			add(b, uuid(i), i)
 		}
 		used, counted := (heap()-before)/n, (int(b.store.Bytes())+b.c.Bytes())/n
+		counted -= len(b.store.SharePartitions(uuid(0))) * deliveryBytes(uuid(0)) // TestW65 in test/ageing measures that part.
 		t.Logf("%s: %d bytes, %d counted", name, used, counted)
 		if counted < used*85/100 || counted > used*140/100 || counted > most {
 			t.Errorf("%s: %d bytes are counted as %d; at most %d are expected", name, used, counted, most)

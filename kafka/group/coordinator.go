@@ -275,8 +275,11 @@ func (c *Coordinator) emit(of *written, change Change) {
 	of.changed, c.changing[of.group] = c.emitted, c.emitted
 	c.changes = append(c.changes, change)
 	bytes := 0
-	if change.kind == kindPutOffset || change.kind == kindStageOffset {
+	switch change.kind {
+	case kindPutOffset, kindStageOffset:
 		bytes = offsetBytes + len(change.Offset.Metadata)
+	case kindPutShare:
+		bytes = deliveryBytes(change.Group)
 	}
 	c.touch(of.group, bytes)
 }

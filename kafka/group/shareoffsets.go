@@ -79,7 +79,7 @@ func (c *Coordinator) AlterShareOffsets(now Now, id string, starts []ShareStart,
 				fresh += int(t.Partitions)
 			}
 		}
-		if err := c.admit(applicant{group: id}, false, usage{kept: shareEntryBytes * fresh}); err != nil {
+		if err := c.admitShare(applicant{group: id}, false, 0, fresh); err != nil {
 			return nil, err
 		}
 		if g == nil {

@@ -181,27 +181,38 @@ func (c *Coordinator) shareFor(req *kmsg.ShareGroupHeartbeatRequest, client Clie
 	case g == nil && c.group(req.GroupID) != nil:
 		return nil, c.occupied(req.GroupID, TypeShare)
 	}
-	if err := c.admit(applicant{req.GroupID, client}, joins, c.shareGrowth(g, req, client)); err != nil || g != nil {
+	member, partitions := c.shareGrowth(g, req, client)
+	if err := c.admitShare(applicant{req.GroupID, client}, joins, member, partitions); err != nil || g != nil {
 		return g, err
 	}
 	return c.createShare(req.GroupID), nil
 }
 
-// shareGrowth returns what a heartbeat's subscription adds to g, which may be nil.
-func (c *Coordinator) shareGrowth(g *shareGroup, req *kmsg.ShareGroupHeartbeatRequest, client Client) (growth usage) {
+// admitShare is admit for a share group that grows by a member's bytes and by share-partitions.
+func (c *Coordinator) admitShare(a applicant, joins bool, member, partitions int) error {
+	growth := usage{kept: partitions * shareEntryBytes, live: member}
+	if err := c.admit(a, joins, growth); err != nil || partitions <= 0 {
+		return err
+	}
+	growth.kept += partitions * deliveryBytes(a.group) // This counts against the budget, but is no metadata of the coordinator.
+	return c.makeRoom(a, growth)
+}
+
+// shareGrowth returns the bytes and share-partitions that a heartbeat's subscription adds to g, which may be nil.
+func (c *Coordinator) shareGrowth(g *shareGroup, req *kmsg.ShareGroupHeartbeatRequest, client Client) (member, partitions int) {
 	if req.SubscribedTopicNames == nil || req.MemberEpoch < 0 {
-		return growth
+		return 0, 0
 	}
 	if g == nil {
 		g = &shareGroup{}
 	}
-	growth.live = memberGrowth(g.sizes[req.MemberID], shareMemberBytes(req.MemberID, text(req.RackID), client, req.SubscribedTopicNames))
+	member = memberGrowth(g.sizes[req.MemberID], shareMemberBytes(req.MemberID, text(req.RackID), client, req.SubscribedTopicNames))
 	for _, name := range req.SubscribedTopicNames {
 		if t, ok := c.o.Topics.Topic(name); ok {
-			growth.kept += shareEntryBytes * (int(t.Partitions) - len(g.entries[t.ID]))
+			partitions += int(t.Partitions) - len(g.entries[t.ID])
 		}
 	}
-	return growth
+	return member, partitions
 }
 
 // ShareDescribe fills in a group of a ShareGroupDescribe response.

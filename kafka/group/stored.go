@@ -57,6 +57,10 @@ const (
 	mapBytes           = 400 // A map of staged offsets or share-partitions with few entries.
 )
 
+// deliveryBytes returns the memory that a share-partition of a group needs outside of this package, on a node that leads it and
+// the state topic: its loaded window, and a key in each of that topic's 8 partitions.
+func deliveryBytes(group string) int { return 2200 + 9*len(group) }
+
 // textBytes returns the memory of a string's or slice's bytes.
 func textBytes[T string | []byte](text T) int { return (len(text) + 15) &^ 15 }
 
@@ -157,7 +161,7 @@ func (g *stored) usage(id string) (u usage) {
 		u.live += mapBytes
 	}
 	if len(g.shares) > 0 {
-		u.kept += mapBytes
+		u.kept += mapBytes + len(g.shares)*deliveryBytes(id)
 	}
 	return u
 }
