@@ -17,6 +17,7 @@ func Shares(s *delivery.Service) prometheus.Collector {
 	locks := c.describe("share_locks", "Records currently locked by members of share groups.")
 	letters := c.describe("share_dead_letters_waiting", "Records whose dead letters are not stored yet.")
 	sessions := c.describe("share_sessions", "Share sessions; the limit is group.share.max.share.sessions.")
+	loaded := c.describe("share_partitions_loaded", "Share-partitions in memory. Those of idle groups are unloaded.")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		t := s.Totals()
 		count := func(d *prometheus.Desc, n int64, labels ...string) {
@@ -30,7 +31,7 @@ func Shares(s *delivery.Service) prometheus.Collector {
 		count(archived, t.Acknowledged[queue.Reject], "reject")
 		count(archived, t.Removed, "retention")
 		count(timeouts, t.TimedOut)
-		for d, n := range map[*prometheus.Desc]int64{locks: t.Locks, letters: t.DeadLetters, sessions: t.Sessions} {
+		for d, n := range map[*prometheus.Desc]int64{locks: t.Locks, letters: t.DeadLetters, sessions: t.Sessions, loaded: t.Loaded} {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n))
 		}
 	})

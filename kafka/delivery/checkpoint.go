@@ -38,16 +38,22 @@ func (s *Service) checkpoint(ctx context.Context) error {
 	return nil
 }
 
-// checkpoints returns the start offsets that have moved, in partitions whose records a restore can bring back.
 func (s *Service) checkpoints() (changes []group.Change) {
 	for _, p := range s.all() {
-		if !p.found.Shard.Config().RemoteStorage {
-			continue
-		}
-		entry, _ := s.o.Groups.SharePartition(p.group.Name, p.id.Topic, p.id.Partition)
-		if status := p.status(); !status.Unknown && status.Start >= 0 && status.Start != entry.Start {
-			changes = append(changes, group.ShareCheckpoint(p.group.Name, p.id, p.entry.StateEpoch, status.Start))
+		if change, due := p.checkpoint(); due {
+			changes = append(changes, change)
 		}
 	}
 	return changes
+}
+
+// checkpoint returns the start offset if it has moved, and if a restore can bring the partition's records back.
+func (p *Partition) checkpoint() (change group.Change, due bool) {
+	if !p.found.Shard.Config().RemoteStorage {
+		return change, false
+	}
+	entry, _ := p.service.o.Groups.SharePartition(p.group.Name, p.id.Topic, p.id.Partition)
+	status := p.status()
+	due = !status.Unknown && status.Start >= 0 && status.Start != entry.Start
+	return group.ShareCheckpoint(p.group.Name, p.id, p.entry.StateEpoch, status.Start), due
 }

@@ -2,7 +2,9 @@
 // the coordinator's job and is not checked here.
 //
 // A Partition is one group's state in one partition, called a share-partition: a queue.Window under a mutex, and the fetches
-// that wait on it. It is loaded from kafka/sharestate on first use, and dropped when its leader epoch or state epoch changes.
+// that wait on it. It is loaded from kafka/sharestate on first use, and dropped when its leader epoch or state epoch changes,
+// or when its group is idle.
+//
 // Members are spread over the event loops. Each loop acquires records under the mutex, encodes them outside it with its Reader,
 // and releases those that did not fit. The loop's Writer makes acknowledgements durable. A failed write is retried, never
 // rolled back.

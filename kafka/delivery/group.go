@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"millrace/engine/model"
 	"millrace/kafka/sharestate"
@@ -19,6 +20,8 @@ type Group struct {
 	service *Service
 	holders int // Reference count of sessions, share-partitions and callers. Guarded by Service.mu.
 	config  atomic.Pointer[groupConfig]
+
+	released time.Duration // When a session or caller last let go of it. Guarded by Service.mu.
 
 	mu         sync.RWMutex
 	partitions map[model.ShardID]*Partition
@@ -48,6 +51,7 @@ func (s *Service) hold(name string) *Group {
 func (s *Service) release(g *Group) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	g.released = s.now()
 	s.releaseLocked(g)
 }
 
@@ -126,13 +130,18 @@ func (g *Group) holds(member string) bool {
 }
 
 // drop unloads a share-partition and wakes all fetches that wait on it.
-func (p *Partition) drop() {
+func (p *Partition) drop() { p.dropIf(func() bool { return true }) }
+
+// dropIf is drop if wanted, which is called with Service.mu, Group.mu and p.mu held, returns true.
+func (p *Partition) dropIf(wanted func() bool) {
 	s, g, shard := p.service, p.group, p.found.Shard
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.partitions[p.id] != p {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if g.partitions[p.id] != p || !wanted() {
 		return
 	}
 	delete(g.partitions, p.id)
@@ -142,8 +151,6 @@ func (p *Partition) drop() {
 		delete(s.byShard, shard)
 		shard.Unwatch(s.sink)
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.endAttemptLocked()
 	if p.window != nil {
 		s.retired.Add(p.window.Tally)

@@ -40,7 +40,8 @@ type Partition struct {
 	dropped bool
 	begun   bool // Whether it has a start offset, stored or from the group store.
 	config  *config.Share
-	durable int64 // the highest sequence whose write has succeeded
+	changed Ticket // of the last change that must be written
+	durable int64  // the highest sequence whose write has succeeded
 	timer   *time.Timer
 	timerAt time.Duration // When the timer fires, or 0 if it is not set.
 
@@ -162,6 +163,9 @@ func (p *Partition) limitLocked(state engine.State) int64 {
 // Ticket identifies the acknowledgements that a share-partition has applied up to some point. Pass it to Durable.
 type Ticket int64
 
+// noteChangeLocked records that the state must be written. Only a snapshot that is taken later has a sequence as high.
+func (p *Partition) noteChangeLocked() { p.changed = Ticket(p.service.sequence.Load() + 1) }
+
 // Acknowledge applies ascending, disjoint acks, or fails with an error of package queue. Unless they are all renewals, w writes
 // the new state, and the caller may confirm them once Durable returns true.
 func (p *Partition) Acknowledge(member string, acks []queue.Ack, w *Writer) (Ticket, error) {
@@ -175,8 +179,9 @@ func (p *Partition) Acknowledge(member string, acks []queue.Ack, w *Writer) (Tic
 	for _, a := range acks {
 		if a.Verdict != queue.Renew {
 			p.signalLocked()
+			p.noteChangeLocked()
 			w.add(p)
-			return Ticket(p.service.sequence.Load() + 1), nil
+			return p.changed, nil
 		}
 	}
 	return 0, nil

@@ -92,6 +92,7 @@ func Start(o Options) *Service {
 	o.Node.Cluster.OnChange(func(cluster.Delta) { s.reviewSoon() })
 	o.Node.OnSettings(func(*config.Resolver) { s.reviewSoon() })
 	s.spawn(s.reviewForever)
+	s.spawn(s.unloadForever)
 	if o.Node.Bucket != nil {
 		s.spawn(s.checkpointForever)
 	}
@@ -155,8 +156,9 @@ func (s *Service) all() []*Partition {
 	return slices.Concat(slices.Collect(maps.Values(s.byShard))...)
 }
 
-// save schedules a write of p's state, without waiting for it.
+// save schedules a write of p's state, without waiting for it. p.mu must be held.
 func (s *Service) save(p *Partition) {
+	p.noteChangeLocked()
 	s.loop.Post(func() {
 		if s.writer == nil {
 			s.writer = s.NewWriter(s.loop, nil, func() {})

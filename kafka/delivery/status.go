@@ -149,7 +149,7 @@ func (p *Partition) status() Status {
 // Totals holds metrics summed over all share-partitions and sessions of this node.
 type Totals struct {
 	queue.Tally
-	Locks, DeadLetters, Sessions int64
+	Locks, DeadLetters, Sessions, Loaded int64
 }
 
 // Totals returns the current totals. It locks every share-partition in turn.
@@ -158,6 +158,7 @@ func (s *Service) Totals() Totals {
 	defer s.mu.RUnlock()
 	t := Totals{Tally: s.retired, Sessions: s.sessions.Load()}
 	for _, partitions := range s.byShard {
+		t.Loaded += int64(len(partitions))
 		for _, p := range partitions {
 			p.mu.Lock()
 			if p.window != nil {
