@@ -76,6 +76,7 @@ Also in CI
   test-s3                tiering and restore on an S3 server
   test-backends          both disk backends on two file systems
   test-differential      the same requests to Apache Kafka
+  test-kafka             Apache Kafka's own integration tests; CI runs ARGS=short
   test-upgrade           rolling upgrades from a release
   test-templates         what the Helm chart renders
   test-dist              installs and removes each package
@@ -298,6 +299,11 @@ KAFKA ?= start
 .PHONY: test-differential
 test-differential:
 	MILLRACE_TEST_KAFKA=$(KAFKA) CGO_ENABLED=0 $(GO) test -count=1 -vet=off ./test/differential
+
+# Apache Kafka's own integration tests, from its published jars; needs Java 17 and Maven. ARGS=-help lists the options.
+.PHONY: test-kafka
+test-kafka: build
+	CGO_ENABLED=0 $(GO) run ./test/kafka $(ARGS)
 
 # What the Helm chart renders. `make test` skips these tests where helm is missing; this installs it.
 .PHONY: test-templates
