@@ -34,6 +34,8 @@ type nodeRow struct {
 	Report      *nodeReport `json:"report"` // nil if it is fenced or did not respond
 	// Findings are the stalls and the clock skew of a node without a report, if it still answers for those.
 	Findings []string `json:"findings,omitempty"`
+	// Down marks a fenced node that answers neither this node nor any other.
+	Down bool `json:"down,omitempty"`
 }
 
 // nodeReport holds the facts that only the node itself knows.
@@ -92,8 +94,8 @@ func (v *view) cluster(p *parameters) (any, error) {
 		if slices.ContainsFunc(out.Nodes, func(n *nodeRow) bool { return n.State == "fenced" }) {
 			findings := v.Health.AllFindings()
 			for _, n := range out.Nodes {
-				if n.Report == nil {
-					n.Findings = findings[n.NodeID]
+				if texts, answers := findings[n.NodeID]; n.Report == nil {
+					n.Findings, n.Down = texts, n.State == "fenced" && !answers
 				}
 			}
 		}

@@ -7,7 +7,7 @@
  *   damaged_ranges: number,
  *   filling?: string[]}} NodeReport
  * @typedef {Lag & {state: string, voter: boolean, peer_address: string, rack: string, leaders: number, replicas: number,
- *   in_sync: number, report: ?NodeReport, findings?: string[]}} ClusterNode
+ *   in_sync: number, report: ?NodeReport, findings?: string[], down?: boolean}} ClusterNode
  * @typedef {Counts & {name: string}} TroubledTopic
  * @typedef {{disconnected: string, raft_leader: number, raft_term: number, partitions: Counts,
  *   troubled_topics: TroubledTopic[], nodes: ClusterNode[]}} Cluster
@@ -62,13 +62,22 @@ const complaints = ({ report, findings }) => !report ? findings ?? [] : [
   ...(report.filling ?? []).map((directory) => `data directory ${directory} has less than 10% of its disk available`),
 ];
 
+/** @type {(n: ClusterNode) => string} */
+const nodeState = (n) => n.down ? "down" : n.state;
+
+/** @type {Record<string, string>} */
+const stateMeanings = {
+  down: ": no other node gets an answer from it",
+  fenced: ": it is running, but leads no partition until the controller accepts its heartbeats",
+};
+
 /**
  * Returns a line for each problem that needs attention.
  * @param {Cluster} cluster
  */
 export function clusterFaults({ nodes, partitions }) {
   return [
-    ...nodes.filter((n) => n.state !== "up").map((n) => `Node ${n.node_id} is ${n.state}.`),
+    ...nodes.filter((n) => n.state !== "up").map((n) => `Node ${n.node_id} is ${nodeState(n)}${stateMeanings[nodeState(n)] ?? ""}.`),
     ...nodes.flatMap((n) => complaints(n).map((text) => `Node ${n.node_id}: ${text}`)),
     ...partitions.offline ? [`Offline partitions: ${partitions.offline}`] : [],
     ...partitions.under_min_isr ? [`Partitions that refuse acks=all: ${partitions.under_min_isr}`] : [],
@@ -110,7 +119,7 @@ export function partitionColumns(kit, topic) {
 /** @type {(kit: Kit) => Column<ClusterNode>[]} */
 const nodeColumns = (kit) => [
   { title: "Node", text: (n) => String(n.node_id) },
-  { title: "State", text: (n) => n.state, alarm: (n) => n.state !== "up" },
+  { title: "State", text: nodeState, alarm: (n) => n.state !== "up" },
   { title: "Raft", text: (n) => n.voter ? "voter" : "learner" },
   { title: "Peer address", text: (n) => n.peer_address || unknown },
   { title: "Rack", text: (n) => n.rack || unknown },

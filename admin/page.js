@@ -159,12 +159,20 @@ function changeForm(button, fields, make, done = refresh) {
   } }, ...fields, h("button", {}, button));
 }
 
-// changesOf takes pairs of an ACL operation and its form. show offers those that are not denied, if the broker takes changes.
+// whyReadOnly says why the page offers none of the changes that need these ACL operations, or returns "" if it offers some.
+function whyReadOnly(operations, denied) {
+  if (!session.write) return "This page is read-only. To make changes here, start this node with millrace.admin.write=true.";
+  if (!operations.every((operation) => denied.includes(operation))) return "";
+  return `To make changes here, this user needs an ACL that allows ${[...new Set(operations)].join(" or ")}.`;
+}
+
+// changesOf takes pairs of an ACL operation and its form. show offers those that are not denied, or says why there are none.
 function changesOf(...pairs) {
-  const element = h("section", { hidden: true }, h("h2", {}, "Change"), ...pairs.map(([, form]) => form));
-  return { element, show(denied = []) {
+  const forms = h("section", { hidden: true }, h("h2", {}, "Change"), ...pairs.map(([, form]) => form)), why = h("p", { class: "soft" });
+  return { element: h("div", { hidden: pairs.length === 0 }, forms, why), show(denied = []) {
     for (const [operation, form] of pairs) form.hidden = denied.includes(operation);
-    element.hidden = !session.write || pairs.every(([, form]) => form.hidden);
+    setText(why, whyReadOnly(pairs.map(([operation]) => operation), denied));
+    forms.hidden = why.textContent !== "";
   } };
 }
 
@@ -292,7 +300,7 @@ const clientColumns = [
 ];
 
 const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text),
-  mayWrite: () => session.write, seesCluster: () => session.describe_cluster, chart, points: () => past.load(), count, ago, topicColumns, groupColumns };
+  whyReadOnly, seesCluster: () => session.describe_cluster, chart, points: () => past.load(), count, ago, topicColumns, groupColumns };
 
 // listView is a list with a filter and an order.
 function listView(name, title, columns, key, orders, forms = []) {

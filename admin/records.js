@@ -10,7 +10,8 @@
  *   unavailable: {partition: number, reason: string}[], partitions_left: number}} Look
  * @typedef {Omit<import("./cluster.js").Kit, "ask"> & {
  *   ask: (path: string, parameters?: object, body?: object) => Promise<any>, time: (ms: number) => string, say: (text: string) => void,
- *   here: (view: string, parameters: object) => void, field: (label: string, input: HTMLElement) => HTMLElement, mayWrite: () => boolean,
+ *   here: (view: string, parameters: object) => void, field: (label: string, input: HTMLElement) => HTMLElement,
+ *   whyReadOnly: (operations: string[], denied: string[]) => string,
  *   Refused: ErrorConstructor}} Kit
  */
 
@@ -347,13 +348,15 @@ function produceForm(kit, topic, done) {
     } catch (e) { kit.say(/** @type {Error} */ (e).message); }
     send.disabled = false;
   }
-  const element = h("details", { class: "produce", hidden: true }, h("summary", {}, "Produce a record"),
+  const why = h("p", { class: "soft" });
+  const form = h("details", { class: "produce", hidden: true }, h("summary", {}, "Produce a record"),
     h("form", { id: "produce", onsubmit }, field("Key", key), field("Partition", partition), field("Value format", kind),
       field("Value", value), field("Headers, one NAME=VALUE per line", headers), send, told));
   return {
-    element,
+    element: h("div", {}, form, why),
     async offer() {
-      element.hidden = !kit.mayWrite() || ((await kit.ask("topic", { name: topic, limit: 1 })).denied ?? []).includes("WRITE");
+      kit.setText(why, kit.whyReadOnly(["WRITE"], (await kit.ask("topic", { name: topic, limit: 1 })).denied ?? []));
+      form.hidden = why.textContent !== "";
     },
   };
 }

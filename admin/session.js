@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{user: string, method: string, describe_cluster: boolean, node_id?: number, describe_quotas?: boolean,
- *   mqtt?: boolean, mirror?: boolean}} Session
+ *   mqtt?: boolean, mirror?: boolean, write?: boolean}} Session
  */
 
 /** @type {(id: string) => HTMLElement} */
@@ -32,6 +32,7 @@ export function showSession(session) {
   byId("logout").hidden = session.method !== "cookie";
   byId("logout").onclick = () => submit("logout", {});
   byId("where").textContent = session.node_id === undefined ? "" : "node " + session.node_id;
+  byId("read-only").hidden = session.write !== false;
   byId("quotas").hidden = !session.describe_quotas;
   byId("mqtt").hidden = !(session.mqtt && session.describe_cluster);
   byId("mirror").hidden = !(session.mirror && session.describe_cluster);

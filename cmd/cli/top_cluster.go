@@ -23,6 +23,7 @@ type clusterHealth struct {
 			Health string `json:"health"`
 		} `json:"report"`
 		Findings []string `json:"findings,omitempty"` // of a node without a report
+		Down     bool     `json:"down,omitempty"`     // It is fenced, and no node gets an answer from it.
 	} `json:"nodes"`
 }
 
@@ -30,6 +31,9 @@ type clusterHealth struct {
 func (c *clusterHealth) write(out io.Writer, health string) {
 	var down []string
 	for _, n := range c.Nodes {
+		if n.Down {
+			n.State = "down"
+		}
 		if n.State != "up" {
 			down = append(down, fmt.Sprintf("node %d is %s", n.ID, n.State))
 		}

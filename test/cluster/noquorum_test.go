@@ -87,7 +87,7 @@ func TestOfflinePartitionIsExplained(t *testing.T) {
 	o.awaitOutput("topic describe "+topic.Name,
 		"partitions [1 2]: no leader: only the replicas [3] have all records, and their nodes are down")
 	o.awaitOutput("topic describe --json "+topic.Name, `"unavailable": "no leader`)
-	o.awaitTop(o.Node(1), "2 of 3 nodes up; partitions: 2 offline", "UNHEALTHY: node 3 is fenced", "3 (2 unavailable)")
+	o.awaitTop(o.Node(1), "2 of 3 nodes up; partitions: 2 offline", "UNHEALTHY: node 3 is down", "3 (2 unavailable)")
 }
 
 func (o operated) awaitTop(n *brokertest.Node, texts ...string) {

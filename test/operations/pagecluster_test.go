@@ -20,13 +20,15 @@ func TestPageShowsALostNode(t *testing.T) {
 			browser.await(text, "document.body?.innerText.includes('"+text+"')")
 		}
 	}
-	f("", "Node 3 is fenced")
+	f("", "Node 3 is down", "read-only")
+	wantGet(t, c.Node(1).Broker, "/api/cluster", `200 .*"state":"fenced"[^}]*"down":true`)
 	f("cluster", "Offline partitions: 1", "<b>rack</b>", "0 of 2")
 	f("topics?sort=condition", "1 offline", "1 at min ISR")
 	wantGet(t, c.Node(1).Broker, "/api/topics?sort=condition", `200 .*"rows":\[{"name":"`+lost.Name+
 		`"[^}]*"condition":"offline","partitions_in_condition":1},{"name":"`+topic.Name+`"[^}]*"condition":"at min ISR"`)
 	f("topic?name="+lost.Name, "offline", "≥ 0")
-	f("topic?name="+topic.Name, "at min ISR", "node 3: 1")
+	f("topic?name="+topic.Name, "at min ISR", "node 3: 1", "millrace.admin.write=true")
+	f("records?topic="+topic.Name, "Records", "millrace.admin.write=true")
 	if faults := browser.reported(); len(faults) > 0 {
 		t.Error(faults)
 	}
