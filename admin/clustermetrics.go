@@ -25,6 +25,13 @@ func Cluster(n *node.Node) prometheus.Collector {
 	c.gauge("cluster_brokers_unprotected",
 		"Brokers that lack logins or ACLs which another broker enforces, or still let anonymous clients be super users.",
 		function(func() int64 { return int64(len(n.Unprotected())) }))
+	c.counter("cluster_unclean_elections_total", "Elections by this node of a leader that may lack acknowledged records.",
+		function(func() int64 {
+			if !n.Clustered() {
+				return 0
+			}
+			return n.Control.UncleanElections.Load()
+		}))
 	c.gauge("cluster_lease", "1 while this node is in contact with a controller. Otherwise its view of the cluster may be stale.",
 		function(func() int64 { return int64(oneIf(!n.Clustered() || n.Control.Leased())) }))
 	return c

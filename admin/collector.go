@@ -9,6 +9,7 @@ import (
 	"millrace/internal/escape"
 	"millrace/internal/logs"
 	"millrace/kafka"
+	"millrace/kafka/errcode"
 	"millrace/kafka/group"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -139,7 +140,11 @@ func Net(m *netio.Metrics) prometheus.Collector {
 	c.counter("net_pauses_exchanges_total",
 		"Times a connection was paused because it had too many requests in progress.", &m.PausesExchanges)
 	closed := c.describe("net_connections_closed_total", "Connections closed, by cause.", "cause")
+	open := c.describe("net_listener_connections", "Open connections, by listener.", "listener")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
+		for name, n := range m.ByListener {
+			sendGauge(out, open, n.Load(), escape.Label(name))
+		}
 		for _, cause := range netio.Causes() {
 			out <- prometheus.MustNewConstMetric(closed, prometheus.CounterValue, float64(m.Closed(cause)), cause.String())
 		}
@@ -310,7 +315,16 @@ func Kafka(s *kafka.Server, host *node.Node) prometheus.Collector {
 		out <- prometheus.MustNewConstMetric(measured, prometheus.GaugeValue, float64(n))
 		out <- prometheus.MustNewConstMetric(measuredLimit, prometheus.GaugeValue, float64(most))
 	})
+	c.requests(s)
+	return c
+}
+
+// requests exports the latency and the errors of each API. An error has a series once it has occurred.
+func (c *collector) requests(s *kafka.Server) {
+	m := s.Metrics()
 	requests := c.describe("kafka_request_seconds", "Time from the last byte of a request to its response.", "api")
+	failures := c.describe("kafka_request_errors_total",
+		"Error codes in responses, counted for each topic, partition or other item that has one.", "api", "error")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		for key := range m.Requests {
 			name, ok := s.APIName(key)
@@ -327,9 +341,11 @@ func Kafka(s *kafka.Server, host *node.Node) prometheus.Collector {
 				}
 			}
 			out <- prometheus.MustNewConstHistogram(requests, count, float64(r.Micros.Load())*microsecond, buckets, name)
+			for code, n := range r.Errors.All {
+				out <- prometheus.MustNewConstMetric(failures, prometheus.CounterValue, float64(n), name, errcode.Name(code))
+			}
 		}
 	})
-	return c
 }
 
 // Groups exports the coordinator of groups.

@@ -46,7 +46,7 @@ type totals struct {
 func (v *view) totals(self *proc.Process) totals {
 	m := v.Kafka.Metrics()
 	t := totals{at: time.Now(), produced: m.ProducedBytes.Load(), fetched: m.FetchedBytes.Load(), recordsOut: m.FetchedRecords.Load(),
-		recordsIn:   v.engine(func(m *engine.Metrics) int64 { return m.Records.Load() }),
+		recordsIn:   v.engine(func(m *engine.Metrics) int64 { return m.RecordsIn.Load() }),
 		syncs:       v.engine(func(m *engine.Metrics) int64 { return m.SyncDuration.Count() }),
 		syncMicros:  v.engine(func(m *engine.Metrics) int64 { return m.SyncDuration.Sum.Load() }),
 		connections: v.Net.ConnectionsOpen.Load()}

@@ -76,7 +76,7 @@ func Start(o Options) (*Server, error) {
 	}
 	own := []prometheus.Collector{build(o.Version), logDrops(o.Logger)}
 	if !sys.Simulated { // The real process's figures would differ in each replay.
-		own = append(own, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
+		own = append(own, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector(), processIO())
 	}
 	err = s.Export(own...)
 	if err != nil {

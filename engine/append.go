@@ -34,6 +34,8 @@ type Append struct {
 	// records minus one; the shard shifts the range to its next offset. The Encoder fills in the timestamps in the Builder's
 	// header. After a successful Submit, Header is the header that was stored.
 	Header model.AppendHeader
+	// ReceivedBytes is the size in which the records arrived, for Throughput. With 0, their stored size is counted.
+	ReceivedBytes uint32
 	// Ticket is needed by the first append of a transaction.
 	Ticket *Ticket
 	// Deadline is when the caller stops waiting for a slow disk, or zero. The shard does not look at it; see AbandonUnwritten.

@@ -22,7 +22,8 @@ type entry struct {
 	maxTimestamp int64
 	records      int32
 	length       uint32
-	buffer       int32 // see chunk.buffer
+	received     uint32 // its bytes for Throughput; 0 for a copy from another replica
+	buffer       int32  // see chunk.buffer
 	position     uint32
 }
 

@@ -124,6 +124,7 @@ func (d *deliverer) publish(c *chunk) {
 	sh := c.shard
 	metrics := d.store.metrics
 	records, bytes, appends := int64(0), int64(0), int64(0)
+	var submitted intake
 	for i := range c.parts {
 		p := &c.parts[i]
 		for j := p.from; j < p.to; j++ {
@@ -134,6 +135,7 @@ func (d *deliverer) publish(c *chunk) {
 				records += int64(e.records)
 				bytes += int64(e.length)
 				appends++
+				submitted.add(e)
 			}
 		}
 	}
@@ -151,6 +153,7 @@ func (d *deliverer) publish(c *chunk) {
 		metrics.Records.Add(records)
 		metrics.AppendBytes.Add(bytes)
 		metrics.GatheredBytes.Add(-bytes)
+		submitted.count(sh)
 		sh.noteChanged(bytes)
 		d.logMoved(sh)
 	}

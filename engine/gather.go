@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 
 	"millrace/engine/model"
@@ -133,6 +134,9 @@ func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer in
 	n := entry{
 		append: a, at: sh.next, base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp,
 		records: int32(h.RecordCount), length: h.Length, buffer: buffer, position: uint32(position),
+	}
+	if a != nil {
+		n.received = cmp.Or(a.ReceivedBytes, h.Length)
 	}
 	sh.states.note(notedAppend{header: h, stored: c.bytesOf(&n), now: now, pending: true, submitted: a != nil && !a.Mirrored})
 	sh.next = h.LastOffset + 1

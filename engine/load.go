@@ -14,7 +14,7 @@ func (sh *Shard) Traffic() (written, fetched int64) {
 	if active := sh.list.Load().active(); active != nil {
 		written += active.published.Load()
 	}
-	return written, sh.consumerCache.ServedBytes.Load()
+	return written, sh.throughput.BytesOut.Load()
 }
 
 // Spare returns the bytes that can be appended before the directory counts as full. It is negative if the directory is full.

@@ -12,6 +12,7 @@ import (
 type Metrics struct {
 	Appends           perf.Counter // appends published
 	Records           perf.Counter // records published
+	RecordsIn         perf.Counter // those of them that were submitted here, and not copied from another replica
 	AppendBytes       perf.Counter // bytes published, in stored format
 	AppendErrors      atomic.Int64 // appends that failed after Submit accepted them
 	DuplicateAppends  atomic.Int64

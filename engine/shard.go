@@ -48,6 +48,7 @@ type Shard struct {
 	reader        Reader
 	consumerCache tailcache.Log
 	followerCache tailcache.Log
+	throughput    *Throughput
 	flushWaits    atomic.Bool  // its flush.ms timer is running
 	fileStale     atomic.Bool  // shard.json must be rewritten
 	journaled     atomic.Bool  // a journal file may name its segments
@@ -225,7 +226,7 @@ func (sh *Shard) setQuarantine(err error) {
 // newShard makes an empty shard in memory.
 func newShard(s *Store, id model.ShardID) *Shard {
 	sh := &Shard{id: id, identity: id.Identity(), store: s, dir: filepath.Join(s.opts.Dir, id.String()),
-		config: new(atomic.Pointer[ShardConfig])}
+		config: new(atomic.Pointer[ShardConfig]), throughput: new(Throughput)}
 	sh.loop = noLoop
 	sh.consumerCache.Init(s.opts.Cache)
 	sh.followerCache.Init(s.opts.Cache)

@@ -195,6 +195,9 @@ func (p *produceRequest) finished(a *engine.Append) {
 	s := &p.slots[a.Slot]
 	if a.Err != nil {
 		s.code, s.message, p.failed = p.e.conn.loop.server.codeOfAppend(s.shard, a.Err), a.Err.Error(), true
+		if a.BaseOffset < 0 {
+			countRefusedAppend(s.shard, s.code)
+		}
 	}
 	if a.Err == nil || a.Err == errNotReplicated || s.code == errcode.NotEnoughReplicasAfterAppend {
 		s.baseOffset, s.logStart = a.BaseOffset, a.LogStartOffset
@@ -223,6 +226,9 @@ func (l *loop) answerProduce(p *produceRequest) {
 	e.conn.client.Produced.Add(p.accepted)
 	if p.crowding > 0 {
 		l.noteCrowding(p)
+	}
+	for i := 0; p.failed && i < len(p.slots); i++ {
+		l.server.errorCounts(e).add(p.slots[i].code)
 	}
 	switch {
 	case p.acks != 0:

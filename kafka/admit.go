@@ -3,6 +3,7 @@ package kafka
 import (
 	"time"
 
+	"millrace/kafka/errcode"
 	"millrace/netio"
 	"millrace/node/work"
 	"millrace/perf"
@@ -19,6 +20,7 @@ const requestTooLarge = "request would take more memory than half of queued.max.
 func (l *loop) admit(e *exchange) {
 	version := e.version
 	if e.api.key == keyApiVersions && version > e.api.max {
+		l.server.errorCounts(e).add(errcode.UnsupportedVersion)
 		l.reply(e, l.server.apiVersionsTooNew(e.correlation))
 		return
 	}

@@ -72,6 +72,7 @@ func (f *fetchRequest) replyWithoutTopics() *perf.Buffer {
 	if f.code != errcode.None || f.sessionEpoch <= 0 {
 		f.sessionID = 0
 	}
+	f.loop.server.errorCounts(f.e).add(f.code)
 	f.beginReply(&w)
 	w.b = wire.AppendArrayLength(w.b, 0, w.flexible)
 	reply.B = wire.AppendNoTags(w.b, w.flexible)
@@ -148,6 +149,8 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	version := f.e.version
 	high, stable, start := s.state.HighWatermark, s.state.LastStable, s.state.LogStart
 	if s.code != errcode.None {
+		f.loop.server.errorCounts(f.e).add(s.code)
+		countFailedRead(s.found.Shard, s.code)
 		high, stable, start = -1, -1, -1
 		s.state = engine.State{HighWatermark: -1, LastStable: -1, LogStart: -1}
 	}

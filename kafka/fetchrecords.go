@@ -79,9 +79,8 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 		}
 	}
 	if s.recordBytes > 0 {
-		log := s.found.Shard.ConsumerCache()
-		log.ServedBytes.Add(int64(s.recordBytes))
-		traffic := &log.Cache().Consumers
+		s.found.Shard.Throughput().Served(s.recordBytes)
+		traffic := &s.found.Shard.ConsumerCache().Cache().Consumers
 		traffic.HitBytes.Add(int64(hit))
 		traffic.MissBytes.Add(int64(s.recordBytes - hit))
 	}

@@ -147,6 +147,7 @@ func (j *job) encodeBounded(response kmsg.Response) {
 }
 
 func (j *job) encode(response kmsg.Response, room int) {
+	j.loop.server.countErrors(j.e, response)
 	j.reply = j.loop.server.o.Pool.Reserve(room)
 	j.reply.B = response.AppendTo(wire.BeginReply(j.reply.B, j.e.correlation, j.e.flexible() && j.e.api.key != keyApiVersions))
 	wire.EndReply(j.reply.B)

@@ -24,6 +24,7 @@ type metadataResponse struct {
 	topics                int
 	creates               bool
 	created               map[string]int16
+	errors                *ErrorCounts
 	encoded               []byte // Set by AppendTo.
 }
 
@@ -39,7 +40,7 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 	asked, image := m.asked, m.image
 	w := metadataWriter{
 		node: m.node, b: dst, version: m.Version, flexible: m.IsFlexible(),
-		ofTopics: asked.operations.topics, rights: asked.rights,
+		ofTopics: asked.operations.topics, rights: asked.rights, errors: m.errors,
 	}
 	w.int32From(3, 0) // see SetThrottle
 	w.brokers(m.brokers)
@@ -88,6 +89,7 @@ type metadataWriter struct {
 	version  int16
 	flexible bool
 	rights   acl.Rights
+	errors   *ErrorCounts
 	ofTopics bool // authorized operations of topics were asked for
 }
 
@@ -141,6 +143,7 @@ func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
 // failedTopic writes a topic that cannot be described. Its name is null only if it was requested by ID, since those versions
 // allow null. Otherwise a missing name is sent as an empty string.
 func (w *metadataWriter) failedTopic(t *askedTopic, code int16) {
+	w.errors.add(code)
 	w.b = wire.AppendInt16(w.b, code)
 	if t.id.IsZero() || t.invalid {
 		w.b = wire.AppendString(w.b, t.name, w.flexible)
@@ -188,6 +191,7 @@ func (w *metadataWriter) partition(image *cluster.Image, id model.ShardID, p *cl
 	if leader < 0 {
 		code = errcode.LeaderNotAvailable
 	}
+	w.errors.add(code)
 	w.b = wire.AppendInt16(w.b, code)
 	w.b = wire.AppendInt32(w.b, id.Partition)
 	w.b = wire.AppendInt32(w.b, leader)

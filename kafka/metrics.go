@@ -27,6 +27,8 @@ type Metrics struct {
 	SlowRequests, SlowClients atomic.Int64
 	// CorruptReads counts reads that hit damaged or unreadable bytes.
 	CorruptReads atomic.Int64
+
+	errorFields errorFieldCache
 }
 
 // ThrottleMetrics counts the requests after which clients were throttled by one quota.
@@ -40,6 +42,7 @@ type RequestMetrics struct {
 	Count  perf.Counter
 	Micros perf.Counter                 // The total time from the last byte of a request to its response.
 	Below  [latencyBuckets]perf.Counter // Bucket i is for latencies up to 64 us << i; the last has no limit.
+	Errors ErrorCounts
 }
 
 // latencyBuckets covers latencies from 64 us to about 17 minutes.

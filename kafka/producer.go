@@ -140,6 +140,7 @@ func (c *producer) partition(p *produceRequest) bool {
 func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, records []byte) bool {
 	a := c.newAppend(p)
 	a.Owner, a.Slot, a.Deadline, a.Refusable = p, int32(len(p.slots)), p.diskDeadline, true
+	a.ReceivedBytes = uint32(len(records))
 	// Without a lease another broker may be about to lead, so acks=1 is treated as acks=all.
 	a.RequireHighWatermark = p.acks == -1 || p.acks == 1 && c.server.node.CutOff()
 	err := c.submit(p, s, to, records, a)
@@ -161,6 +162,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	s.code = c.server.codeOfAppend(to.Shard, err)
 	s.message = err.Error()
+	countRefusedAppend(to.Shard, s.code)
 	if err == engine.ErrTooManyProducers {
 		s.crowdedOut = true
 		p.crowdedOut++

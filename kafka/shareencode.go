@@ -31,11 +31,30 @@ func (l *loop) sendShare(f *shareRequest) {
 	if size > leastReply {
 		e.Charge(int64(size)) // limitReply checked for room, and acquired records are sent in any case.
 	}
+	f.count()
 	reply := f.encode(c.throttle(cluster.ConsumerByteRate, float64(size)), int(records/max(f.batchSize, 1)))
 	l.freeShare(f)
 	c.share = nil
 	c.alone--
 	l.reply(e, reply)
+}
+
+// count adds the response to the errors of its API and to the throughput of its partitions.
+func (f *shareRequest) count() {
+	counts := f.loop.server.errorCounts(f.e)
+	counts.add(f.code)
+	for i := 0; i < len(f.slots) && f.code == errcode.None; i++ {
+		s := &f.slots[i]
+		counts.add(s.code)
+		counts.add(s.ackCode)
+		if s.partition == nil {
+			continue
+		}
+		countFailedRead(s.partition.Shard(), s.code)
+		if size := s.batches.to - s.batches.from; size > 0 {
+			s.partition.Shard().Throughput().Served(size)
+		}
+	}
 }
 
 // encode builds the response of either API. splits is the number of extra acquired ranges that batchSize causes.

@@ -92,6 +92,9 @@ type Metrics struct {
 	PausesOutbound     atomic.Int64 // times a connection was paused because of OutboundBytesMax
 	PausesExchanges    atomic.Int64 // times a connection was paused because it had too many open exchanges
 	ConnectionsWaiting atomic.Int64 // gauge: connections that wait for InflightBytesMax
+
+	// ByListener holds the gauge of open connections for the name of each listener. The map does not change after Start.
+	ByListener map[string]*atomic.Int64
 }
 
 // Closed returns how many connections were closed for the cause.

@@ -84,7 +84,9 @@ func (s *Server) open() error {
 		s.loops = append(s.loops, l)
 	}
 	first := s.loops[0]
+	s.metrics.ByListener = map[string]*atomic.Int64{}
 	for _, n := range s.options.Listeners {
+		s.metrics.ByListener[n.Name] = new(atomic.Int64)
 		a, err := s.listen(n)
 		if err != nil {
 			return err
@@ -144,6 +146,7 @@ func (s *Server) entered(c *Conn) bool {
 	c.id = s.ids
 	s.metrics.ConnectionsTotal.Add(1)
 	s.metrics.ConnectionsOpen.Add(1)
+	s.metrics.ByListener[c.listener.Name].Add(1)
 	return true
 }
 
@@ -160,6 +163,7 @@ func (s *Server) refuse(c *Conn, count *atomic.Int64, limit string) bool {
 // left updates the counts for a closed connection.
 func (s *Server) left(c *Conn, cause Cause) {
 	s.metrics.closed[cause].Add(1)
+	s.metrics.ByListener[c.listener.Name].Add(-1)
 	s.limits.leave(c.address.Addr())
 	c.loop.busy.Store(min(c.loop.busy.Load(), c.loop.load.Add(-1)))
 	if s.metrics.ConnectionsOpen.Add(-1) == 0 && s.draining.Load() {

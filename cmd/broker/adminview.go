@@ -83,6 +83,7 @@ func (b *Broker) showAdmin() error {
 		admin.Budgets(b.budgets()),
 		admin.Producers(&b.dirs.Producers.Metrics),
 		admin.Cluster(b.node),
+		admin.Topics(b.node),
 		admin.Health(b.node),
 		admin.Damage(b.node),
 		admin.Store(b.node),

@@ -42,9 +42,6 @@ type Form struct{ LeaderEpoch, Codec, Level int32 }
 
 // Log is the cached part of one log. Call Init first.
 type Log struct {
-	// ServedBytes is for readers to count what they have sent of this log, whether from the cache or from segment files.
-	ServedBytes atomic.Int64
-
 	cache      *Cache
 	stripe     *stripe
 	generation atomic.Uint64

@@ -37,6 +37,9 @@ type Options struct {
 
 // Agent is one broker's part in the control plane. It is safe for concurrent use.
 type Agent struct {
+	// UncleanElections counts the partitions for which this node has made a replica the leader that was not eligible.
+	UncleanElections atomic.Int64
+
 	o       Options
 	began   time.Time
 	ctx     context.Context

@@ -80,6 +80,7 @@ func (a *Agent) elect(
 	outcomes, err := client.Operate(ctx, cluster.ElectLeaders{Elections: elections})
 	for i, outcome := range outcomes {
 		if e := elections[i]; !outcome.Failed() {
+			a.UncleanElections.Add(1)
 			a.o.Logger.Warn("no eligible replica: the longest log leads, records may be lost",
 				"topic", image.TopicByID(e.ID.Topic).Name, "partition", e.ID.Partition, "leader", e.Leader.NodeID)
 		}

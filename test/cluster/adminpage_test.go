@@ -79,8 +79,8 @@ func TestAdminShowsTheClusterFromAnyNode(t *testing.T) {
 	checkDoctor(t, asked, other)
 
 	other.Kill(t)
-	expect("/metrics", `_offline 1\n`, `_under_replicated 1\n`, `_at_min_isr 1\n`,
-		`_under_min_isr 0\n`, `_fenced 1\n`, `_voters 3\n`, `_lease 1\n`)
+	expect("/metrics", `_offline 1\n`, `partitions_under_replicated 1\n`, `partitions_at_min_isr 1\n`,
+		`partitions_under_min_isr 0\n`, `_fenced 1\n`, `_voters 3\n`, `_lease 1\n`)
 	brokertest.Dial(t, controller.Addr).MustProduce(shared, 0, brokertest.NewBatch(brokertest.Values(time.Now().UnixMilli(), "b", "c")...))
 	awaitOutput(t, adminCall(controller, "/metrics"), fmt.Sprintf(`_lag_records{replica="%d"} 2\n`, other.ID),
 		`replication_sent_bytes_total [1-9]`, `_isr_shrinks_total [1-9]`)

@@ -1,0 +1,45 @@
+package engine
+
+import "sync/atomic"
+
+// Throughput counts what clients have written to and read from one shard since it was opened. Copies between replicas are not
+// counted. The shard counts what it stores, and the protocols count the rest. It refers to nothing, so a reader may keep it after
+// the shard is gone.
+type Throughput struct {
+	// These count the appends that were submitted here and added to the log. The bytes are those of Append.ReceivedBytes.
+	Appends, RecordsIn, BytesIn atomic.Int64
+	// RefusedAppends counts the batches that were not stored although this broker leads the partition.
+	RefusedAppends atomic.Int64
+	// These count the reads that returned records, and the bytes in which those were sent.
+	Reads, BytesOut atomic.Int64
+	// FailedReads counts the reads that met damage or a failing disk.
+	FailedReads atomic.Int64
+}
+
+// Throughput returns the shard's counters. A shard that has moved to another directory has new ones.
+func (sh *Shard) Throughput() *Throughput { return sh.throughput }
+
+// Served counts a read whose records were sent in this many bytes.
+func (t *Throughput) Served(bytes int) {
+	t.Reads.Add(1)
+	t.BytesOut.Add(int64(bytes))
+}
+
+// intake sums the appends of a chunk that were submitted here.
+type intake struct{ appends, records, bytes int64 }
+
+func (in *intake) add(e *entry) {
+	if e.received > 0 {
+		in.appends, in.records, in.bytes = in.appends+1, in.records+int64(e.records), in.bytes+int64(e.received)
+	}
+}
+
+func (in *intake) count(sh *Shard) {
+	if in.appends == 0 {
+		return
+	}
+	sh.throughput.Appends.Add(in.appends)
+	sh.throughput.RecordsIn.Add(in.records)
+	sh.throughput.BytesIn.Add(in.bytes)
+	sh.store.metrics.RecordsIn.Add(in.records)
+}
