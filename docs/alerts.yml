@@ -117,22 +117,22 @@ groups:
   - name: millrace-cluster
     rules:
       - alert: MillracePartitionsOffline
-        expr: max without (instance, pod) (millrace_cluster_partitions_offline and millrace_cluster_lease == 1) > 0
+        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_offline and millrace_cluster_lease == 1) > 0
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} partitions have no leader"}
       - alert: MillraceUnderMinISR
-        expr: max without (instance, pod) (millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1) > 0
+        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1) > 0
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} partitions refuse acks=all"}
       - alert: MillraceAtMinISR
-        expr: max without (instance, pod) (millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1) > 0
+        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} partitions cannot afford to lose another replica"}
       - alert: MillraceUnderReplicated
-        expr: max without (instance, pod) (millrace_cluster_partitions_under_replicated and millrace_cluster_lease == 1) > 0
+        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_replicated and millrace_cluster_lease == 1) > 0
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} partitions have replicas out of sync"}
@@ -152,12 +152,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The clock of {{ $labels.instance }} differs from those of the other nodes"}
       - alert: MillraceBrokerFenced
-        expr: max without (instance, pod) (millrace_cluster_brokers_fenced and millrace_cluster_lease == 1) > 0
+        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_brokers_fenced and millrace_cluster_lease == 1) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} brokers are down or cut off"}
       - alert: MillraceReassignmentSlow
-        expr: max without (instance, pod) (millrace_cluster_partitions_reassigning and millrace_cluster_lease == 1) > 0
+        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_reassigning and millrace_cluster_lease == 1) > 0
         for: 6h
         labels: {severity: warning}
         annotations: {summary: "Partitions have been moving for six hours"}
@@ -222,8 +222,8 @@ groups:
       # Compares with the earlier maximum, because a new coordinator reports 0 until it has counted.
       - alert: MillraceMQTTOfflinePastRetention
         expr: >-
-          max without (instance, pod) (millrace_mqtt_offline_overtaken_sessions)
-          - max without (instance, pod) (max_over_time(millrace_mqtt_offline_overtaken_sessions[1h] offset 1h)) > 0
+          max without (instance, pod, kubernetes_pod_name) (millrace_mqtt_offline_overtaken_sessions)
+          - max without (instance, pod, kubernetes_pod_name) (max_over_time(millrace_mqtt_offline_overtaken_sessions[1h] offset 1h)) > 0
         labels: {severity: warning}
         annotations: {summary: "Retention has overtaken {{ $value }} more offline MQTT sessions"}
       - alert: MillraceMemoryBudget

@@ -18,16 +18,18 @@ import (
 // These tests bring about the state in which an alert of docs/alerts.yml fires, and follow each remedy that docs/monitoring.md
 // gives for it. An alert is named by the gauge in its expression, which onCall.worst evaluates:
 //
-//	MillracePartitionsOffline: max without (instance, pod) (millrace_cluster_partitions_offline and millrace_cluster_lease == 1) >
-//		0
-//	MillraceUnderMinISR: max without (instance, pod) (millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1) >
-//		0
-//	MillraceAtMinISR: max without (instance, pod) (millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1) > 0
-//	MillraceUnderReplicated: max without (instance, pod) (millrace_cluster_partitions_under_replicated and millrace_cluster_lease
-//		== 1) > 0
-//	MillraceBrokerFenced: max without (instance, pod) (millrace_cluster_brokers_fenced and millrace_cluster_lease == 1) > 0
-//	MillraceReassignmentSlow: max without (instance, pod) (millrace_cluster_partitions_reassigning and millrace_cluster_lease ==
-//		1) > 0
+//	MillracePartitionsOffline: max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_offline and millrace_cluster_lease == 1) > 0
+//	MillraceUnderMinISR: max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1) > 0
+//	MillraceAtMinISR: max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1) > 0
+//	MillraceUnderReplicated: max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_under_replicated and millrace_cluster_lease == 1) > 0
+//	MillraceBrokerFenced: max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_brokers_fenced and millrace_cluster_lease == 1) > 0
+//	MillraceReassignmentSlow: max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_reassigning and millrace_cluster_lease == 1) > 0
 const (
 	alertPartitionsOffline = "millrace_cluster_partitions_offline"
 	alertUnderMinISR       = "millrace_cluster_partitions_under_min_isr"

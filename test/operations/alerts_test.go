@@ -21,6 +21,7 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 	m.Generation = -1
 	m.Commit(8, topic, 1, nil) // lag shows with the first offset
 	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.BatchOf("one"))
+	bt.Dial(t, b.Addr).Fetch(topic, 1, 0) // An error has a series once it has occurred.
 	m.AlterShareOffset("queue", topic.Name, 0, 0)
 	bt.Eventually(t, "the queue shows", func() bool {
 		exported = b.Metrics(t)
@@ -39,9 +40,9 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 	}, exported
 }
 
-// Every metric that an alert rule or the dashboard uses must be one that a broker exports.
+// Every metric that a rule or the dashboard uses must be one that a broker exports.
 func TestAlertsLookAtMetricsThatExist(t *testing.T) {
-	rules, board := readDoc(t, "alerts.yml"), readDoc(t, "grafana.json")
+	rules, board := readDoc(t, "alerts.yml")+readDoc(t, "jmx-rules.yml"), readDoc(t, "grafana.json")
 	is, exported := exportedNames(t)
 	seen := 0
 	for _, name := range regexp.MustCompile(`millrace_[a-z_]+`).FindAllString(rules+board, -1) {
@@ -54,7 +55,7 @@ func TestAlertsLookAtMetricsThatExist(t *testing.T) {
 		t.Errorf("only %d names were found", seen)
 	}
 	promtool(t, exported, "check", "metrics")
-	promtool(t, "", "check", "rules", "../../docs/alerts.yml")
+	promtool(t, "", "check", "rules", "../../docs/alerts.yml", "../../docs/jmx-rules.yml")
 	promtool(t, "", "check", "rules", boardAsRules(t, board))
 }
 
@@ -66,6 +67,11 @@ func TestAlertsTellOfTheStoreBeforeADiskIsFull(t *testing.T) {
 func TestAlertNamesALostLinkToTheController(t *testing.T) {
 	bt.Long(t)
 	promtool(t, "", "test", "rules", "testdata/link-alerts.yml")
+}
+
+func TestRecordingRulesGiveKafkasNames(t *testing.T) {
+	bt.Long(t)
+	promtool(t, "", "test", "rules", "testdata/jmx-rules.yml")
 }
 
 // Every exported limit has a matching usage metric, and a lightly loaded broker stays below it.
