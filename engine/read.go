@@ -159,7 +159,7 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 			return err
 		}
 	}
-	*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes)}
+	*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes), form: sp.Form}
 	hinted := false
 	if sp.resume.segment == s {
 		w.from = sp.resume.entry
@@ -173,7 +173,7 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	}
 	err := Guard(w)
 	if hinted && errors.Is(err, errBadLanding) {
-		*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes)}
+		*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes), form: sp.Form}
 		err = r.indexFloor(w, blocking)
 		if err == nil {
 			err = Guard(w)

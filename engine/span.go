@@ -14,6 +14,22 @@ type Lease interface {
 	Release()
 }
 
+// Form is an encoding in which a reader sends records. It estimates the size of an append there, between 1 and its stored length.
+type Form func(*model.AppendHeader) int64
+
+// Stored converts a size in the form to stored bytes, for appends that are like h. The nil Form is the stored one.
+func (f Form) Stored(h *model.AppendHeader, size int) int {
+	if f == nil {
+		return size
+	}
+	return int(int64(size) * int64(h.Length) / f(h))
+}
+
+// Sent is the inverse of Stored.
+func (f Form) Sent(h *model.AppendHeader, stored int) int {
+	return int(int64(stored) * f(h) / int64(h.Length))
+}
+
 // Span is a lease on stored bytes, obtained from Reader.Read or Borrow. It holds whole appends and blocks, and may begin at a
 // block in the middle of an append. Release ends the lease, after which the Span can be reused. It is not safe for concurrent
 // use.
@@ -27,6 +43,8 @@ type Span struct {
 	Offset int64
 	// LogEnd is the shard's log end when the bytes were chosen.
 	LogEnd int64
+	// Form is an input of the next reads. If it is set, their maxBytes counts bytes in that form instead of stored ones.
+	Form Form
 
 	handle     *handle
 	mapping    diskio.Mapping
@@ -51,6 +69,10 @@ func (sp *Span) Borrowed() bool { return sp.lease != nil }
 func (sp *Span) SegmentEndsBelow(offset int64) bool {
 	return sp.handle != nil && sp.handle.segment.sealed.Load() && sp.handle.segment.next.Load() < offset
 }
+
+// Limited reports whether the segment has more bytes than the read asked for. The span may still be well below maxBytes, since it
+// ends with a block.
+func (sp *Span) Limited() bool { return sp.handle != nil && sp.end < sp.walk.limit }
 
 // Bytes returns the leased bytes, which are not verified, and are empty at the log end. They may be accessed only under
 // diskio.Guard, and only if Resident is true or after Load.

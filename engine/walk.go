@@ -28,6 +28,7 @@ type walk struct {
 	from   ondisk.IndexEntry // where to begin
 	offset int64             // what to find
 	most   int64             // the requested number of bytes
+	form   Form              // what most counts, until the append is found
 	ending int64             // the requested end position
 	floor  ondisk.IndexEntry // an entry at or below ending
 	floors bool              // floor is valid
@@ -45,6 +46,9 @@ type walk struct {
 func (w *walk) RunGuarded() error {
 	if err := w.seek(); err != nil {
 		return err
+	}
+	if w.most < w.limit-w.start {
+		w.most = int64(w.form.Stored(&w.header, int(w.most)))
 	}
 	if err := w.measure(); err != nil {
 		return err

@@ -68,8 +68,9 @@ type fetchRequest struct {
 	connPrev *fetchRequest
 	connNext *fetchRequest
 
-	capped  bool         // Whether a partition has more records than one response can carry; see due.
-	planned int          // The planned bytes of records.
+	capped  bool         // Whether there are more records than one response can carry; see due.
+	offered int          // The bytes that count towards minBytes; see due.
+	planned int          // The cached and stored bytes that the response is made from.
 	reply   *perf.Buffer // The encoded response.
 	stream  fetchStream  // Used if the response has holes.
 	hints   leaderHints
@@ -164,8 +165,8 @@ func (l *loop) attempt(f *fetchRequest) {
 	switch {
 	case outOfReach:
 		l.fetchOnWorker(f, work.Ordinary)
-	case hurried || f.due(total, failed):
-		if of := f.encoders(total); of != work.Ordinary {
+	case hurried || f.due(failed):
+		if of := f.encoders(); of != work.Ordinary {
 			l.fetchOnWorker(f, of)
 			return
 		}
@@ -181,11 +182,11 @@ func (l *loop) attempt(f *fetchRequest) {
 
 func (f *fetchRequest) thresholds() *hotpath.Thresholds { return f.loop.server.thresholds }
 
-// due reports whether f should be answered now, with total bytes available. A response takes each partition's records from one
-// segment or remote chunk, with a limited list of aborted transactions. If that has capped it, waiting would not add more
-// records.
-func (f *fetchRequest) due(total int, failed bool) bool {
-	return failed || total >= f.minBytes || f.capped || f.maxWait <= 0 || len(f.slots) == 0 && !f.partial
+// due reports whether f, which is planned, should be answered now. As in Kafka, a partition with more records than its limit counts
+// as that limit, although a response ends with a whole block or batch. A response takes each partition's records from one segment
+// or remote chunk, with a limited list of aborted transactions. If that or maxBytes has capped it, waiting would not add more records.
+func (f *fetchRequest) due(failed bool) bool {
+	return failed || f.offered >= f.minBytes || f.capped || f.maxWait <= 0 || len(f.slots) == 0 && !f.partial
 }
 
 // resolve finds each partition's shard and validates the request for it. It reports whether any partition has an error.
@@ -271,10 +272,10 @@ func (s *fetchSlot) checkDivergence() {
 }
 
 // plan leases the bytes that each partition can serve, within the limits of the request. Unless block is set, it touches
-// neither the disk nor non-resident pages, and returns outOfReach if it would have to.
+// neither the disk nor non-resident pages, and returns outOfReach if it would have to. total is the room that the records need.
 func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	left := f.maxBytes
-	f.aborted, f.capped = f.aborted[:0], false
+	f.aborted, f.capped, f.offered, f.planned = f.aborted[:0], false, 0, 0
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
@@ -295,30 +296,57 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 		limit := max(min(s.maxBytes, left), 1)
 		cached, full := f.planCached(s, limit, left == f.maxBytes)
 		total, left, limit = total+cached, left-cached, limit-cached
-		if full {
-			total += limit // Otherwise a min_bytes close to the limit would never be reached.
-		}
-		if full || s.spanOffset >= s.upTo {
-			continue
-		}
-		err := s.found.Log().ReadUnlessStalled(&s.span, s.spanOffset, s.upTo, limit, block)
-		if errors.Is(err, engine.ErrNeedsLoad) {
-			f.releaseSpans()
-			return 0, true
-		}
-		if err != nil {
-			if cached == 0 {
+		f.planned += cached
+		if !full && s.spanOffset < s.upTo {
+			sent, err := f.planSpan(s, limit, block)
+			if errors.Is(err, engine.ErrNeedsLoad) {
+				f.releaseSpans()
+				return 0, true
+			}
+			if err != nil && cached == 0 {
 				f.readFailed(s, err)
 			}
-			continue
+			left -= sent
 		}
-		s.spanBytes = len(s.span.Bytes())
-		f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
+		f.offered += s.offers(cached, full, total == 0)
 		total += min(s.spanBytes, limit)
-		left -= s.spanBytes
 	}
-	f.planned = min(total, max(f.maxBytes, 1))
-	return f.planned, false
+	f.capped = f.capped || left <= 0 && total > 0
+	return min(total, max(f.maxBytes, 1)), false
+}
+
+// planSpan leases the stored bytes for limit bytes of the response, and estimates how many they will be there.
+func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, err error) {
+	form := engine.Form(recordbatch.ServedSize)
+	s.span.Form = form
+	err = s.found.Log().ReadUnlessStalled(&s.span, s.spanOffset, s.upTo, limit, block)
+	s.span.Form = nil // The later reads of a stream count stored bytes.
+	if err != nil || s.span.Len() == 0 {
+		return 0, err
+	}
+	s.spanBytes = s.span.Len()
+	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
+	sent = form.Sent(&s.span.Header, s.spanBytes)
+	if sent > limit { // Only a part of its one block is encoded.
+		f.planned += form.Stored(&s.span.Header, limit)
+	} else {
+		f.planned += s.spanBytes
+	}
+	return sent, nil
+}
+
+// offers returns how much a planned partition counts towards minBytes. A span counts by its stored size: an estimate of its size
+// in the response may be too low, and would then hold up a consumer. first is whether the span begins the response, whose first
+// batch may exceed the limits.
+func (s *fetchSlot) offers(cached int, full, first bool) int {
+	bytes := max(s.maxBytes, 1)
+	if !full && !s.span.Limited() {
+		bytes = min(bytes, cached+s.spanBytes)
+	}
+	if first && s.spanBytes > 0 {
+		bytes = max(bytes, int(s.span.Header.Length))
+	}
+	return bytes
 }
 
 // listAborted lists the slot's aborted transactions. It must run before the records are leased: a shard forgets a transaction

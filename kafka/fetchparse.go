@@ -46,6 +46,7 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 	f.maxWait = min(max(time.Duration(r.Int32()), 0)*time.Millisecond, maxWaitMax)
 	f.minBytes, f.maxBytes = int(r.Int32()), int(r.Int32())
 	f.maxBytes = max(min(f.maxBytes, l.server.node.Config.FetchBytesMax), 0)
+	f.minBytes = min(f.minBytes, max(f.maxBytes, 1))
 	f.readCommitted = r.Int8() == 1
 	id, epoch := int32(0), int32(-1)
 	if version >= 7 {

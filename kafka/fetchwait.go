@@ -182,21 +182,20 @@ func (f *fetchRequest) runOnWorker(of work.Class) {
 		return
 	}
 	f.releaseSpans()
-	total, _ := f.plan(true)
-	if next := f.encoders(total); next != work.Ordinary && next != of {
+	f.plan(true)
+	if next := f.encoders(); next != work.Ordinary && next != of {
 		f.loop.server.node.Work.Run(next, f.encodeOnWorker)
 		return
 	}
 	f.encodeOnWorker()
 }
 
-// encoders returns the class of worker that must encode a response of total bytes. work.Ordinary means that an event loop can
-// do it.
-func (f *fetchRequest) encoders(total int) work.Class {
+// encoders returns the class of worker that must encode the planned response. work.Ordinary means that an event loop can do it.
+func (f *fetchRequest) encoders() work.Class {
 	switch {
 	case f.compresses():
 		return work.Busy
-	case total-f.splicedBytes()-f.streamedBytes() > f.thresholds().LoopReplyMax:
+	case f.planned-f.splicedBytes()-f.streamedBytes() > f.thresholds().LoopReplyMax:
 		return work.Replies
 	}
 	return work.Ordinary
@@ -234,8 +233,8 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 		return
 	}
 	failed := d.resolve(f)
-	total, outOfReach := f.plan(false)
-	if !outOfReach && !hurried && !f.due(total, failed) {
+	_, outOfReach := f.plan(false)
+	if !outOfReach && !hurried && !f.due(failed) {
 		f.releaseSpans()
 		f.loop.net.Post(f)
 		return

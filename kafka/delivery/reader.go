@@ -185,10 +185,14 @@ func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 		return 0
 	}
 	defer r.span.Release()
-	if p.log().Read(&r.span, offset, limit, 2*enough, false) != nil || r.span.Borrowed() {
+	if p.log().Read(&r.span, offset, limit, 2*enough, false) != nil || r.span.Borrowed() || r.span.SegmentEndsBelow(limit) {
 		return enough
 	}
-	return int(int64(r.span.Len()) * count / (limit - offset))
+	stored := r.span.Len()
+	if r.span.Limited() { // It may end far earlier, before a large record.
+		stored = max(stored, 2*enough)
+	}
+	return int(int64(stored) * count / (limit - offset))
 }
 
 // step delivers or skips some offsets from r.at on, or sets r.full.

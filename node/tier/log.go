@@ -78,7 +78,11 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 		return l.Read(sp, offset, upTo, maxBytes, block)
 	}
 	part := tierformat.Seek(c.appends, l.Shard.Identity(), offset, maxBytes)
-	sp.Header, sp.AtBlock, sp.Offset, sp.LogEnd = part.Header, part.AtBlock, max(offset, part.Header.BaseOffset), l.Shard.State().LogEnd
+	sp.Header = part.Header
+	if sp.Form != nil && part.End < len(c.appends) {
+		part = tierformat.Seek(c.appends, l.Shard.Identity(), offset, sp.Form.Stored(&sp.Header, maxBytes))
+	}
+	sp.AtBlock, sp.Offset, sp.LogEnd = part.AtBlock, max(offset, part.Header.BaseOffset), l.Shard.State().LogEnd
 	sp.Borrow(c, c.appends, part.Start, part.End)
 	return nil
 }

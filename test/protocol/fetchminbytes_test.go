@@ -1,8 +1,12 @@
 package protocol
 
 import (
+	"crypto/rand"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -49,4 +53,66 @@ func TestE29MinBytesBehindTheEndOfASegment(t *testing.T) {
 		p := fetchWithoutWaiting(c, bt.FetchRequest(9, 0, topic, bt.FetchFrom{Offset: offset}), size*3/2)
 		bt.Want(t, "first offset", decoded(t, "records", p.RecordBatches)[0].Records[0].Offset, offset)
 	}
+}
+
+func TestE31MinBytesWithABacklog(t *testing.T) {
+	const limit = 200_000
+	b, c := start(t)
+	f := func(codec int16, size, count, batches int) {
+		t.Helper()
+		topic := b.NewTopic(t, 2, nil)
+		if codec != bt.None {
+			b.SkipOnKafka(t, "it has no such config")
+			topic = b.NewTopic(t, 2, map[string]string{"millrace.keep.compressed": "true"})
+		}
+		value := make([]byte, size)
+		rand.Read(value)
+		for i := range 2 * batches {
+			c.MustProduce(topic, int32(i%2), bt.BatchOf(slices.Repeat([]string{string(value)}, count)...).Compressed(codec))
+		}
+		from := []bt.FetchFrom{{Partition: 0, BytesMax: limit}, {Partition: 1, BytesMax: limit}}
+		for _, version := range []int16{9, 12, 12} { // The first bypasses the cache, and the second fills it.
+			short := bt.FetchRequest(version, 0, topic, from...)
+			short.MaxBytes = limit * 3 / 2
+			for what, p := range map[string]kmsg.FetchResponseTopicPartition{
+				"one full partition":  fetchWithoutWaiting(c, bt.FetchRequest(version, 0, topic, from[0]), limit),
+				"two full partitions": fetchWithoutWaiting(c, bt.FetchRequest(version, 0, topic, from...), 2*limit),
+				"a full response":     fetchWithoutWaiting(c, short, 100*limit),
+			} {
+				bt.Want(t, fmt.Sprintf("records of %d bytes, v%d, %s", size, version, what), len(p.RecordBatches) > 0, true)
+			}
+		}
+		req, began := bt.FetchRequest(12, 50, topic, from[0]), time.Now()
+		req.MinBytes = 2 * limit
+		c.FetchParts(req)
+		bt.Want(t, "it waited for more than the partition's limit", time.Since(began) >= 50*time.Millisecond, true)
+	}
+	f(bt.None, 10, 900, 20)
+	f(bt.None, 1000, 15, 20)
+	f(bt.None, 1000, 300, 1)
+	f(bt.None, 120_000, 1, 2)
+	f(bt.LZ4, 30_000, 1, 10)
+}
+
+func TestE31MinBytesWithAnOversizedFirstBatch(t *testing.T) {
+	b, c := start(t)
+	topic := b.NewTopic(t, 1, nil)
+	c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("v", 100_000)))
+	p := fetchWithoutWaiting(c, bt.FetchRequest(12, 0, topic, bt.FetchFrom{BytesMax: 1000}), 50_000)
+	bt.Want(t, "batches", len(decoded(t, "records", p.RecordBatches)), 1)
+}
+
+func TestE33ShareFetchWithMinBytesAndABacklog(t *testing.T) {
+	b, c := start(t)
+	f := func(minBytes int32, sizes ...int) {
+		t.Helper()
+		q := workQueueOn(t, b, b.NewTopic(t, 1, map[string]string{"segment.bytes": "1048576", "max.message.bytes": "2000000"}), nil)
+		for _, size := range sizes {
+			c.MustProduce(q.topic, 0, bt.BatchOf(strings.Repeat("v", size)))
+		}
+		got := q.a.Take(func(r *kmsg.ShareFetchRequest) { r.MinBytes = minBytes })
+		bt.Want(t, got+" begins with the first record", strings.HasPrefix(got, "0-"), true)
+	}
+	f(100_000, 10, 300_000)                 // The read ends before the large record.
+	f(1_500_000, 600_000, 600_000, 600_000) // No segment has enough.
 }

@@ -1,0 +1,20 @@
+package recordbatch
+
+import "millrace/engine/model"
+
+// ServedSize estimates from its header how many bytes AppendBatches makes of an append. Tiny records shrink to a quarter of their
+// stored size. The estimate tends to be high, by a few bytes a record, and is at most the stored length.
+func ServedSize(h *model.AppendHeader) int64 {
+	size := int64(h.Length) - model.HeaderSize
+	if h.Packed() || h.RecordCount == 0 || h.BlockCount == 0 {
+		return HeaderSize + size
+	}
+	records, blocks := int64(h.RecordCount), int64(h.BlockCount)
+	size -= blocks*model.BlockHeaderSize + records*model.RecordOverhead
+	// A record has a byte each for attributes, timestamp, key and headers, an offset delta, and its own and its value's length.
+	overhead := 4 + varintLen(records/blocks) + 2*varintLen(size/records)
+	if h.MaxTimestamp != h.BaseTimestamp {
+		overhead-- // size already counts the timestamps of some records.
+	}
+	return min(size+blocks*HeaderSize+records*int64(overhead), int64(h.Length))
+}
