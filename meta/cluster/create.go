@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/binary"
 	"fmt"
 	"strings"
 )
@@ -103,8 +102,7 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 		return nil, Outcome{ErrInvalidReplicationFactor,
 			fmt.Sprintf("replication factor must be larger than 0, not %d", n.ReplicationFactor)}
 	}
-	start := binary.BigEndian.Uint32(n.ID[:])
-	return t.placed(int(n.Partitions), int(n.ReplicationFactor), start)
+	return t.placed(n.ID, nil, int(n.Partitions), int(n.ReplicationFactor))
 }
 
 func (t *transaction) checkRoom(count int) Outcome {

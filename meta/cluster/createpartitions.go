@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
 )
@@ -55,7 +54,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	if n.Assignments != nil {
 		more, o = t.assigned(n.Assignments, factor)
 	} else {
-		more, o = t.placed(int(count), factor, binary.BigEndian.Uint32(topic.ID[:])+uint32(have))
+		more, o = t.placed(topic.ID, topic.Partitions, int(count), factor)
 	}
 	if o.Failed() {
 		return o

@@ -2,13 +2,19 @@ package cluster
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"millrace/engine/model"
 )
 
-// placed assigns new partitions to brokers: leaders round-robin, and followers preferably in other racks. Fenced brokers get
-// replicas only if there are too few live ones.
-func (t *transaction) placed(count, factor int, start uint32) ([]Partition, Outcome) {
+// LevelEvenPlacement is the level from which a topic's replicas are evened out. Every node must compute the same placement.
+const LevelEvenPlacement = LevelLargeState
+
+// placed assigns the partitions that follow a topic's existing ones to brokers: leaders round-robin, and followers preferably in
+// other racks. Fenced brokers get replicas only if there are too few live ones.
+func (t *transaction) placed(id model.TopicID, existing []Partition, count, factor int) ([]Partition, Outcome) {
 	var live, fenced []*Broker
 	for _, b := range t.next.brokers {
 		switch {
@@ -35,25 +41,97 @@ func (t *transaction) placed(count, factor int, start uint32) ([]Partition, Outc
 	// Each round of leaders gets different followers, so that a failed broker's load is spread over all the others.
 	n := uint64(len(live))
 	period := n * max(n-1, 1)
-	partitions := make([]Partition, count)
-	var chosen, others []*Broker
+	first, evens := binary.BigEndian.Uint32(id[:]), t.next.Level >= LevelEvenPlacement
+	var roundStart uint64
+	if evens { // Only a whole round is even, so the first one begins with the topic's first partition.
+		roundStart = uint64(first) % n
+	}
+	lists := make([][]*Broker, count)
+	var others []*Broker
 	for i := range uint64(count) {
 		if i >= period {
-			partitions[i] = partitions[i-period]
+			lists[i] = lists[i-period]
 			continue
 		}
-		turn := (uint64(start) + i) % period
-		leader, round := turn%n, turn/n
+		turn := uint64(first+uint32(len(existing))) + i
+		leader, round := turn%n, (turn+period-roundStart)%period/n
 		others = append(append(others[:0], live[leader+1:]...), live[:leader]...)
 		others = append(others, others[:round]...)
-		chosen = spread(append(chosen[:0], live[leader]), others[round:], factor)
+		lists[i] = spread(spread([]*Broker{live[leader]}, others[round:], factor), slices.Clone(fenced), factor)
+	}
+	if evens && factor < len(live) {
+		evenOut(lists, live, existing)
+	}
+	partitions := make([]Partition, count)
+	for i, list := range lists {
+		if same := i - int(period); same >= 0 && slices.Equal(list, lists[same]) {
+			partitions[i] = partitions[same]
+			continue
+		}
 		replicas := make([]int32, factor)
-		for r, b := range spread(chosen, slices.Clone(fenced), factor) {
+		for r, b := range list {
 			replicas[r] = b.NodeID
 		}
 		partitions[i] = t.newPartition(replicas)
 	}
 	return partitions, Outcome{}
+}
+
+// evenOut moves followers in lists to brokers that have fewer replicas of the topic, until no such move is left that keeps a
+// partition's racks as diverse. Rounds alone leave it uneven if the last is incomplete, racks differ in size, or brokers are new.
+// The lists may share memory, and hold only the given brokers.
+func evenOut(lists [][]*Broker, brokers []*Broker, existing []Partition) {
+	loads, index := make([]int, len(brokers)), make(map[int32]int, len(brokers))
+	for at, b := range brokers {
+		index[b.NodeID] = at
+	}
+	for i := range existing {
+		for _, id := range existing[i].Target() {
+			if at, live := index[id]; live {
+				loads[at]++
+			}
+		}
+	}
+	for _, list := range lists {
+		for _, b := range list {
+			loads[index[b.NodeID]]++
+		}
+	}
+	for moved := true; moved && slices.Max(loads)-slices.Min(loads) > 1; {
+		moved = false
+		for i, list := range lists {
+			for r := len(list) - 1; r > 0; r-- {
+				from := index[list[r].NodeID]
+				if to := lighter(list, r, brokers, loads, loads[from]-1); to >= 0 {
+					list = slices.Clone(list)
+					list[r], lists[i], moved = brokers[to], list, true
+					loads[from]--
+					loads[to]++
+				}
+			}
+		}
+	}
+}
+
+// lighter returns the index of the least loaded broker that could replace list[r], or -1 if no such load is below the bound.
+func lighter(list []*Broker, r int, brokers []*Broker, loads []int, bound int) int {
+	best, neighbours := -1, inRack(list, list[r].Rack)
+	for at, b := range brokers {
+		if loads[at] < bound && (b.Rack == list[r].Rack || inRack(list, b.Rack) < max(neighbours, 1)) && !slices.Contains(list, b) {
+			best, bound = at, loads[at]
+		}
+	}
+	return best
+}
+
+// inRack counts the brokers in a rack. Those without one are all apart.
+func inRack(brokers []*Broker, rack string) (count int) {
+	for _, b := range brokers {
+		if rack != "" && b.Rack == rack {
+			count++
+		}
+	}
+	return count
 }
 
 // alternateRacks orders brokers so that each rack's are evenly spaced. Otherwise spread would favour the first of a rack.
@@ -76,13 +154,7 @@ func spread(chosen, candidates []*Broker, factor int) []*Broker {
 	for len(chosen) < factor && len(candidates) > 0 {
 		best, least := 0, len(chosen)
 		for at := 0; at < len(candidates) && least > 0; at++ {
-			used := 0
-			for _, b := range chosen {
-				if b.Rack != "" && b.Rack == candidates[at].Rack {
-					used++
-				}
-			}
-			if used < least {
+			if used := inRack(chosen, candidates[at].Rack); used < least {
 				best, least = at, used
 			}
 		}

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
+
+	"millrace/engine/model"
 )
 
 func (m *members) place(n NewTopic, want Code) *Topic {
@@ -70,4 +73,97 @@ func TestPlacementIsEvenAndSpansRacks(t *testing.T) {
 	f("a,a,a,b,b,b,c,c,c", 3, 3)
 	f("a,a,a,b,b,b,c,c,c", 2, 2)
 	f("a,a,b,b", 3, 2)
+}
+
+// evenMembers returns brokers in the given racks, at the level of even placement.
+func evenMembers(t *testing.T, racks []string) *members {
+	m := newMembers(t)
+	for i, rack := range racks {
+		c := m.registration(int32(i + 1))
+		c.Rack, c.LevelMax = rack, LevelMax
+		m.register(c, OK)
+		m.unfence(c.NodeID)
+	}
+	if o, err := m.RaiseLevel(m.Context(), RaiseLevel{LevelEvenPlacement}); err != nil || o[0].Failed() {
+		t.Fatal(o, err)
+	}
+	return m
+}
+
+// grown places a topic whose partition count passes through counts.
+func (m *members) grown(seed byte, factor int, counts ...int) (all []Partition) {
+	for _, count := range counts {
+		more, o := newTransaction(m.Image()).placed(model.TopicID{3: seed}, all, count-len(all), factor)
+		if o.Failed() {
+			m.Fatal(o)
+		}
+		all = append(all, more...)
+	}
+	return all
+}
+
+func TestN122ATopicIsEvenOverBrokersAndRacks(t *testing.T) {
+	span := func(counts []int) int { return slices.Max(counts) - slices.Min(counts) }
+	rough := 0
+	for _, layout := range []string{",,,,", "a,a,b,b", "a,b,b,a,c,c", "a,a,a,b,b,b,c,c,c", "a,b,c,d", "a,a,b,b,c", "a,a,a,b,b"} {
+		racks := strings.Split(layout, ",")
+		m, n, names := evenMembers(t, racks), len(racks), slices.Compact(slices.Sorted(slices.Values(racks)))
+		f := func(seed byte, factor int, counts ...int) {
+			leaders, replicas, partitions := make([]int, n), make([]int, n), m.grown(seed, factor, counts...)
+			for _, p := range partitions {
+				used := map[string]bool{}
+				for _, id := range p.Replicas {
+					used[racks[id-1]] = true
+					replicas[id-1]++
+				}
+				leaders[p.Leader-1]++
+				if len(used) != min(factor, len(names)) || m.Image().checkReplicas(p.Replicas, nil).Failed() {
+					t.Fatalf("%s: replicas %v", layout, p.Replicas)
+				}
+			}
+			worst := span(replicas)
+			if n%len(names) != 0 { // A small rack's brokers get more.
+				worst = span(replicas[:2])
+			}
+			if worst == 2 && len(partitions) < n { // It can take a chain of moves to mend that, and evenOut tries none.
+				rough++
+			} else if span(leaders) > 1 || worst > 1 {
+				t.Errorf("%s, seed %d, factor %d, partitions %v: leaders %v, replicas %v", layout, seed, factor, counts, leaders, replicas)
+			}
+		}
+		for seed := range byte(n * (n - 1)) {
+			for factor := 2; factor <= 3; factor++ {
+				for count := 1; count <= 2*n; count++ {
+					f(seed, factor, count)
+				}
+				f(seed, factor, n, 3*n)
+				f(seed, factor, n-1, 2*n)
+				f(seed, factor, n*n+1)
+			}
+		}
+	}
+	if rough > 2 {
+		t.Errorf("%d small topics have two more replicas on one broker than on another", rough)
+	}
+}
+
+func TestN122NewPartitionsFavourNewBrokers(t *testing.T) {
+	old := evenMembers(t, []string{"a", "b"}).grown(0, 2, 8)
+	more, _ := newTransaction(evenMembers(t, []string{"a", "b", "a", "b"}).Image()).placed(model.TopicID{}, old, 4, 2)
+	for _, p := range more {
+		if p.Replicas[1] < 3 {
+			t.Errorf("replicas %v: the follower is on a broker that has 8 already", p.Replicas)
+		}
+	}
+}
+
+// Every node computes a placement for itself, so below the level it must be that of the released programs.
+func TestPlacementBelowItsLevel(t *testing.T) {
+	var got [][]int32
+	for _, p := range newMembers(t, "a", "a", "b", "b").grown(5, 2, 3, 8) {
+		got = append(got, p.Replicas)
+	}
+	if want := "[[3 1] [2 3] [4 2] [1 4] [3 1] [2 3] [4 2] [1 3]]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
 }
