@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"millrace/engine/model"
@@ -13,8 +12,8 @@ import (
 )
 
 // The source's retention.bytes, and the disks that were sized for it, count compressed bytes. So mirror topics keep their
-// batches compressed, unless the operator has set config.KeepCompressed on the topic or the brokers. The setting becomes a
-// topic config, which stays after the promotion and can be changed at any time.
+// batches compressed, unless the operator has set config.KeepCompressed on the topic or the brokers. The topic inherits
+// the setting, which stays after the promotion and can be overridden at any time.
 
 // brokersChooseCompression reports whether the brokers set config.KeepCompressed to true or false. Auto does not count, since
 // it would decompress compacted topics.
@@ -24,7 +23,7 @@ func brokersChooseCompression(settings *config.Resolver) bool {
 }
 
 func choosesCompression(t *cluster.Topic) bool {
-	_, set := t.Configs[config.KeepCompressed]
+	_, set := config.Override(t.Configs, config.KeepCompressed)
 	return set
 }
 
@@ -37,46 +36,25 @@ func (c *cursor) packing(sent model.Codec) packed.Method {
 	return packed.Kept(c.local.Config, sent)
 }
 
-// keepCompression sets config.KeepCompressed on the mirror topics for which neither the topic nor the brokers set it.
+// keepCompression gives config.KeepCompressed to the mirror topics for which neither the topic nor the brokers set it.
 func (s *Service) keepCompression(ctx context.Context) error {
 	if brokersChooseCompression(s.node.Settings()) {
 		return nil
 	}
-	values := map[string]string{}
-	for _, t := range topicsWhere(s.node.Image(), func(t *cluster.Topic) bool { return t.Mirroring() && !choosesCompression(t) }) {
-		values[t.Name] = "true"
+	image, stored := s.node.Image(), config.KeepCompressed
+	if inherits(image) {
+		stored = config.Inherited(stored)
 	}
-	return s.setConfig(ctx, config.KeepCompressed, values)
-}
-
-// setConfig sets one config on several topics; values is keyed by topic name. Topics that no longer exist are skipped.
-func (s *Service) setConfig(ctx context.Context, name string, values map[string]string) error {
-	for topics := range slices.Chunk(slices.Sorted(maps.Keys(values)), topicsPerCommand) {
-		var command cluster.AlterConfigs
-		for _, topic := range topics {
-			t := s.node.Image().TopicByName([]byte(topic))
-			if t == nil {
-				continue
-			}
-			configs := map[string]string{}
-			maps.Copy(configs, t.Configs)
-			configs[name] = values[topic]
-			command.Resources = append(command.Resources,
-				cluster.ResourceConfigs{Kind: cluster.TopicResource, Name: topic, Version: t.ConfigVersion, Configs: configs})
+	err := s.editConfigs(ctx, topicsWhere(image, (*cluster.Topic).Mirroring), func(t *cluster.Topic, configs map[string]string) {
+		// Below cluster.LevelInherited, the mirror has set it as the topic's own config.
+		pinned := configs[config.KeepCompressed] == "true" && configs[stored] == "" && !slices.Contains(t.Mirror.Copied, config.KeepCompressed)
+		if pinned || !choosesCompression(t) {
+			delete(configs, config.KeepCompressed)
+			configs[stored] = "true"
 		}
-		bounded, cancel := context.WithTimeout(ctx, requestTimeout)
-		outcomes, err := s.node.Controller.AlterConfigs(bounded, command)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("set %s: %w", name, err)
-		}
-		for i, o := range outcomes {
-			// Start and a controller round may make the same change concurrently, and then one of them is refused.
-			t := s.node.Image().TopicByName([]byte(command.Resources[i].Name))
-			if o.Failed() && t != nil && t.Configs[name] != values[t.Name] {
-				return fmt.Errorf("set %s of topic %s: %w", name, t.Name, o.Err())
-			}
-		}
+	})
+	if err != nil {
+		return fmt.Errorf("set %s: %w", config.KeepCompressed, err)
 	}
 	return nil
 }

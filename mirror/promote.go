@@ -65,6 +65,8 @@ type promotion struct {
 	src    *source
 	topics []*cluster.Topic // to promote, as last seen
 	out    Promotion
+	// inherits is whether the cluster was at cluster.LevelInherited when the attempt began.
+	inherits bool
 }
 
 // refusal is a state of the source that forbids a promotion, as opposed to a failure to read it.
@@ -99,7 +101,7 @@ func (p *promotion) inTurn(ctx context.Context) error {
 	if err := p.fenceAgain(ctx); err != nil {
 		return err
 	}
-	p.out.Ended = !p.node.Image().Mirror.Active()
+	p.out.Ended, p.inherits = !p.node.Image().Mirror.Active(), inherits(p.node.Image())
 	if len(p.topics) == 0 && (!p.All || p.out.Ended) {
 		return nil
 	}
@@ -232,7 +234,7 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 	if p.All { // this is the last chance to report them
 		p.out.Notes = append(p.out.Notes, topics.leftOut...)
 	}
-	p.out.Notes = append(p.out.Notes, p.compareDefaults(ctx, md, topics.defaults)...)
+	p.out.Notes = slices.Concat(p.out.Notes, p.compareDefaults(ctx, md, topics.defaults), driftNotes(p.node.Image(), p.topics, md))
 	return nil
 }
 
@@ -303,9 +305,10 @@ func (p *promotion) finish(ctx context.Context, leaders survey, groups int, limi
 	if err := p.propose(ctx, command); err != nil {
 		return fmt.Errorf("%w: repeat the command", err)
 	}
-	if err := p.finishRaising(ctx, limits); err != nil {
+	if err := p.finishPinning(ctx, limits); err != nil {
 		return err
 	}
+	p.followBrokers(ctx)
 	p.describe(leaders, groups)
 	p.o.Logger.Info("mirror topics promoted", "topics", someOf(namesOf(p.topics)), "forced", p.Force, "mirror_ended", p.All)
 	// Wait until all nodes know of the promotion. A lagging node would refuse a producer that arrives at once, and the producer

@@ -3,20 +3,21 @@ package mirror
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
 
 	"millrace/engine"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 )
 
 // Retention starts with the promotion, using the source's retention.bytes. But the copy may be larger than the source's log,
 // for example if its batches were stored decompressed, and its segments have different boundaries. If that would delete records
-// which the source keeps, the promotion raises the limit.
+// which the source keeps, the promotion raises the limit. It does that through config.RetentionBytesMin, because a tool that
+// manages the topic would undo a change of retention.bytes itself, which is the only way below cluster.LevelInherited.
 
-const retentionBytes = "retention.bytes"
+const retentionBytes = config.RetentionBytes
 
 // logSize holds the sizes of a partition that size-based retention depends on.
 type logSize struct {
@@ -63,8 +64,8 @@ func limitFor(limit int64, size logSize, sourceBytes int64) int64 {
 func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error) {
 	settings := p.node.Settings()
 	bounded := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool {
-		config := settings.Topic(t.Configs)
-		return !config.CleanupDelete || config.RetentionBytes <= 0
+		effective := settings.Topic(t.Configs)
+		return !effective.CleanupDelete || effective.RetentionBytes <= 0
 	})
 	if len(bounded) == 0 {
 		return nil, nil
@@ -79,7 +80,7 @@ func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error
 	}
 	raised := map[string]string{}
 	for _, t := range bounded {
-		old := settings.Topic(t.Configs).RetentionBytes
+		old := settings.RetentionBytes(t.Configs)
 		limit, largest := old, int64(0)
 		for i := range t.Partitions {
 			at := topicPartition{t.Name, int32(i)}
@@ -97,9 +98,12 @@ func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error
 		}
 		if limit > old {
 			raised[t.Name] = strconv.FormatInt(limit, 10)
+			lower := fmt.Sprintf("millrace config set topic %s retention.bytes=%d", t.Name, old)
+			if p.inherits {
+				lower = fmt.Sprintf("millrace topic alter %s --delete-config %s", t.Name, config.RetentionBytesMin)
+			}
 			text := fmt.Sprintf("the promotion raises retention.bytes from %d to %d: a partition takes %s here, "+
-				"and would lose records that the source keeps; once they are read, "+
-				"`millrace config set topic %s retention.bytes=%[1]d` lowers it again", old, limit, bytesText(largest), t.Name)
+				"and would lose records that the source keeps; once they are read, `%s` lowers it again", old, limit, bytesText(largest), lower)
 			p.out.Notes = append(p.out.Notes, TopicNote{t.Name, text})
 		}
 	}
@@ -116,9 +120,26 @@ func (p *promotion) partitionSize(t *cluster.Topic, partition int, leaders surve
 	return r.Size
 }
 
-// raiseLimits sets the new limits on the topics that are still following, as if they came from the source. If the promotion
-// then fails, the next round restores the source's real limits.
+// raiseLimits stores the new limits, in place of those of an earlier attempt.
 func (p *promotion) raiseLimits(ctx context.Context, limits map[string]string) error {
+	if !p.inherits {
+		return p.pinLimits(ctx, limits)
+	}
+	err := p.editConfigs(ctx, p.topics, func(t *cluster.Topic, configs map[string]string) {
+		delete(configs, config.RetentionBytesMin)
+		if limit := limits[t.Name]; limit != "" {
+			configs[config.RetentionBytesMin] = limit
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("raise retention.bytes: %w: repeat the command", err)
+	}
+	return nil
+}
+
+// pinLimits sets the new limits on the topics that are still following, as if they came from the source. If the promotion
+// then fails, the next round restores the source's real limits.
+func (p *promotion) pinLimits(ctx context.Context, limits map[string]string) error {
 	var topics []cluster.SourceTopic
 	for _, t := range p.topics {
 		if limits[t.Name] == "" || !t.Following() {
@@ -142,18 +163,16 @@ func (p *promotion) raiseLimits(ctx context.Context, limits map[string]string) e
 	return nil
 }
 
-// finishRaising runs after a promotion. It sets the new limits on the topics that were stopped, whose copied configs could not
-// be changed until now.
-func (p *promotion) finishRaising(ctx context.Context, limits map[string]string) error {
-	left := map[string]string{}
-	for _, t := range p.topics {
-		if limit := limits[t.Name]; limit != "" && t.Configs[retentionBytes] != limit {
-			left[t.Name] = limit
-		}
-	}
-	if err := p.setConfig(ctx, retentionBytes, left); err != nil {
+// finishPinning runs after a promotion. It sets the new limits on the topics that were stopped, whose copied configs pinLimits could
+// not change.
+func (p *promotion) finishPinning(ctx context.Context, limits map[string]string) error {
+	left := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool {
+		return p.inherits || limits[t.Name] == "" || t.Configs[retentionBytes] == limits[t.Name]
+	})
+	err := p.editConfigs(ctx, left, func(t *cluster.Topic, configs map[string]string) { configs[retentionBytes] = limits[t.Name] })
+	if err != nil {
 		return fmt.Errorf("the topics are promoted, but retention may delete records of %s: raise their retention.bytes at once (%w)",
-			someOf(slices.Sorted(maps.Keys(left))), err)
+			someOf(namesOf(left)), err)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func TestCopiedConfigs(t *testing.T) {
 	}
 	f("segment.ms", "5", set, "", "map[segment.ms:5] []")
 	f("segment.ms", "5", inherited, "", "map[] []")
-	f("retention.ms", "5", inherited, "", "map[retention.ms:5] []")
+	f("retention.ms", "5", inherited, "", "map[millrace.inherited.retention.ms:5] []")
 	f("retention.ms", "soon", set, "", "map[] [retention.ms]")
 	f("vendor.feature", "on", set, "", "map[] [vendor.feature]")
 	f("remote.storage.enable", "true", set, "", "map[] [remote.storage.enable]")

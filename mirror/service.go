@@ -60,6 +60,7 @@ func Open(o Options) *Service {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.copier, s.controller = newCopier(s), newController(s)
 	probeQuery.Answer(s.node.RPC, s.answerProbe)
+	defaultsQuery.Answer(s.node.RPC, s.answerDefaults)
 	reportQuery.Answer(s.node.RPC, s.copier.answerReport)
 	roundQuery.Answer(s.node.RPC, s.controller.answerRound)
 	promoteQuery.Answer(s.node.RPC, s.controller.answerPromote)

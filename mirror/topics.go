@@ -96,12 +96,16 @@ func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r 
 		return r, err
 	}
 	var changed []cluster.SourceTopic
+	var defaults map[string]string
+	if inherits(image) {
+		defaults = sourceDefaults(ctx, src, md, described.Resources)
+	}
 	for _, resource := range described.Resources {
 		origin, local := md.topics[resource.ResourceName], image.TopicByName([]byte(resource.ResourceName))
 		if _, asked := slices.BinarySearch(names, resource.ResourceName); !asked {
 			continue
 		}
-		t, err := s.sourceTopic(origin, &resource, local, &r)
+		t, err := s.sourceTopic(origin, &resource, defaults, local, &r)
 		if err != nil {
 			r.fail(image, resource.ResourceName, err)
 		} else if local == nil || len(local.Partitions) < int(t.Partitions) || !local.HasCopied(t.Configs) {
@@ -150,9 +154,11 @@ func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.S
 	return err
 }
 
-// sourceTopic describes a topic of the source as it should exist here. local is nil if it does not exist yet.
+// sourceTopic describes a topic of the source as it should exist here. defaults is the result of sourceDefaults, or nil
+// below cluster.LevelInherited. local is nil if the topic does not exist yet.
 func (s *Service) sourceTopic(
-	origin *kmsg.MetadataResponseTopic, configs *kmsg.DescribeConfigsResponseResource, local *cluster.Topic, r *topicSync,
+	origin *kmsg.MetadataResponseTopic, configs *kmsg.DescribeConfigsResponseResource, defaults map[string]string,
+	local *cluster.Topic, r *topicSync,
 ) (cluster.SourceTopic, error) {
 	t := cluster.SourceTopic{NewTopic: s.node.NewTopic(*origin.Topic), SourceID: origin.TopicID}
 	if err := codeError(configs.ErrorCode, configs.ErrorMessage); err != nil {
@@ -171,6 +177,14 @@ func (s *Service) sourceTopic(
 	var left []string
 	t.Partitions = int32(len(origin.Partitions))
 	t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local))
+	if defaults == nil {
+		t.Configs = pin(t.Configs)
+	} else {
+		underlay(t.Configs, defaults, local)
+	}
+	if _, set := config.Override(t.Configs, messageBytesMax); set { // behind a fence, the default is the topic's limit
+		left = slices.DeleteFunc(left, func(name string) bool { return name == messageBytesMax })
+	}
 	if len(left) > 0 {
 		r.notes = append(r.notes, TopicNote{t.Name, "configs that are not copied: " + strings.Join(left, ", ")})
 	}
@@ -186,14 +200,7 @@ func (s *Service) unfencedLimit(name string, local *cluster.Topic) string {
 }
 
 // decidesWhatIsKept reports whether a config is copied even if it is only a default of the source's brokers.
-func decidesWhatIsKept(name string) bool {
-	switch name {
-	case "retention.ms", retentionBytes, "cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", messageBytesMax,
-		"message.timestamp.type":
-		return true
-	}
-	return false
-}
+func decidesWhatIsKept(name string) bool { return slices.Contains(config.SourceDefaults(), name) }
 
 // isOfTheCluster reports whether a config is about the source's brokers, storage or MQTT names rather than its records.
 func isOfTheCluster(name string) bool {
@@ -201,7 +208,13 @@ func isOfTheCluster(name string) bool {
 		strings.HasPrefix(name, "local.retention.") || name == config.MQTTTopics
 }
 
-// copiedConfigs returns the configs to set here, and the names of those that are set on the source and left out.
+// canCopy reports whether a config of the source is valid here, and is no fence.
+func canCopy(name, value string) bool {
+	return !isOfTheCluster(name) && !(name == messageBytesMax && value == "0") &&
+		config.CheckTopicConfigs(map[string]string{name: value}) == nil
+}
+
+// copiedConfigs returns the configs to set or inherit here, and the names of those that are set on the source and left out.
 func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfencedLimit string) (copied map[string]string, left []string) {
 	copied = map[string]string{}
 	for _, c := range described {
@@ -213,10 +226,12 @@ func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfen
 			} else {
 				left = append(left, c.Name)
 			}
-		case isOfTheCluster(c.Name) || config.CheckTopicConfigs(map[string]string{c.Name: *c.Value}) != nil:
+		case !canCopy(c.Name, *c.Value):
 			left = append(left, c.Name)
-		default:
+		case c.Source == kmsg.ConfigSourceDynamicTopicConfig:
 			copied[c.Name] = *c.Value
+		default:
+			copied[config.Inherited(c.Name)] = *c.Value
 		}
 	}
 	slices.Sort(left)

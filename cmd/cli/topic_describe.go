@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -13,6 +15,7 @@ import (
 
 	"millrace/engine/footprint"
 	"millrace/internal/escape"
+	"millrace/meta/config"
 	"millrace/node"
 )
 
@@ -22,6 +25,7 @@ type topicDescription struct {
 	ID                string                 `json:"id"`
 	ReplicationFactor int                    `json:"replication_factor"`
 	Configs           []configDescription    `json:"configs"`
+	Inherited         map[string]string      `json:"inherited,omitempty"` // from the source of a mirror, by stored name
 	Partitions        []partitionDescription `json:"partitions"`
 	Size              footprint.Size         `json:"size,omitzero"`
 	Advice            string                 `json:"advice,omitempty"`
@@ -149,10 +153,23 @@ func describeTopics(ctx context.Context, adm *session, names []string, allConfig
 					t.Configs = append(t.Configs, configDescription{c.Key, c.Value, c.Source.String()})
 				}
 			}
+			t.Inherited = inheritedValues(rc.Configs)
 		}
 		list = append(list, t)
 	}
 	return list, nil
+}
+
+func inheritedValues(configs []kadm.Config) map[string]string {
+	values := map[string]string{}
+	for _, c := range configs {
+		for _, synonym := range c.Synonyms {
+			if config.IsInherited(synonym.Key) {
+				values[synonym.Key] = deref(synonym.Value)
+			}
+		}
+	}
+	return values
 }
 
 func (a *App) printTopic(t *topicDescription, separate bool) error {
@@ -171,6 +188,11 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 			value = *c.Value
 		}
 		if _, err := escape.Fprintf(a.Out, "  %s=%s\n", c.Name, value); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.Inherited)) {
+		if _, err := escape.Fprintf(a.Out, "  %s=%s\n", name, t.Inherited[name]); err != nil {
 			return err
 		}
 	}

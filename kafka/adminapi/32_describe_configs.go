@@ -134,7 +134,8 @@ func (s *Service) checkBrokerName(name string) string {
 // shared describes a config. A default that topics or groups inherit is built once and reused, because a request may list tens
 // of thousands of them.
 func (d *configDescriber) shared(e *config.Entry) kmsg.DescribeConfigsResponseResourceConfig {
-	if e.Source == config.SourceTopic || e.Source == config.SourceGroup || e.Definition == nil || e.Definition.Scope == config.ScopeBroker {
+	if e.Source == config.SourceTopic || e.Source == config.SourceGroup || e.Definition == nil || e.Definition.Scope == config.ScopeBroker ||
+		e.Inherits() {
 		return d.config(e)
 	}
 	out, ok := d.defaults[e.Definition]
@@ -190,7 +191,7 @@ func configSource(s config.Source) kmsg.ConfigSource {
 		return kmsg.ConfigSourceDynamicBrokerConfig
 	case config.SourceDynamicDefaultBroker:
 		return kmsg.ConfigSourceDynamicDefaultBrokerConfig
-	case config.SourceStaticBroker:
+	case config.SourceStaticBroker, config.SourceInherited: // No tool takes a static setting for the topic's own, or copies it.
 		return kmsg.ConfigSourceStaticBrokerConfig
 	case config.SourceLogger:
 		return kmsg.ConfigSourceDynamicBrokerLoggerConfig

@@ -42,8 +42,8 @@ func replacement(in *kmsg.AlterConfigsRequestResource) *alteration {
 		a.refuse(errcode.InvalidRequest, "a config appears in the request more than once")
 		return a
 	}
-	a.compute = func(scope config.Scope, _ map[string]string) (map[string]string, error) {
-		return configs, config.CheckConfigs(scope, configs)
+	a.compute = func(scope config.Scope, current map[string]string) (map[string]string, error) {
+		return config.Replace(scope, current, configs)
 	}
 	return a
 }

@@ -188,7 +188,7 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		a.refuse(errcode.InvalidRequest, "configs of resource type %d are not supported", a.kind)
 		return out, false
 	}
-	configs, err := a.compute(scope, current)
+	configs, err := s.computed(image, a, scope, current)
 	if err == nil {
 		err = s.node.CheckLevel(configs)
 	}

@@ -52,6 +52,7 @@ func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	changed := *topic
 	changed.Configs = r.Configs
 	changed.ConfigVersion = t.versionAfter(topic.ConfigVersion)
+	t.forgetCopied(&changed)
 	t.put(&changed)
 	return Outcome{}
 }

@@ -27,7 +27,8 @@ const (
 	LevelMirror        Level = 10
 	LevelKeepAuto      Level = 11 // millrace.keep.compressed=auto in the cluster state
 	LevelJournal             = LevelKeepAuto
-	LevelLargeState    Level = 12 // commands, audits and snapshots whose cost does not grow with the whole state
+	LevelLargeState    Level = 12              // commands, audits and snapshots whose cost does not grow with the whole state
+	LevelInherited           = LevelLargeState // topics inherit the defaults of a mirror's source
 
 	LevelMax = LevelLargeState
 )

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -79,7 +80,7 @@ type TopicMirror struct {
 	// EndEpoch is the first leader epoch in which nothing is copied; 0 while the topic follows.
 	EndEpoch int32
 
-	Copied  []string      // Sorted names of the configs copied from the source.
+	Copied  []string      // Sorted stored names of the configs copied from the source; see also forgetCopied.
 	Current time.Time     // A compacted topic has caught up with the source at least to this time.
 	Missed  []OffsetRange // Deleted on the source before they were copied; the last missedRangesMax.
 	Ends    []int64       // End offset of the mirrored records per partition, once promoted.
@@ -278,7 +279,7 @@ func (t *Topic) CheckMirrorConfigs(configs map[string]string) Outcome {
 	if !t.Mirroring() {
 		return Outcome{}
 	}
-	if name := t.keepsCopied(configs); name != "" {
+	if name := cmp.Or(t.keepsCopied(configs), t.shadowsCopied(configs)); name != "" {
 		return mirrorRefusal("%s of mirror topic %q is the source's: change it there, or first run `millrace mirror promote %[2]s`",
 			name, t.Name)
 	}

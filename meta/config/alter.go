@@ -110,7 +110,7 @@ func Alter(scope Scope, current map[string]string, ops []Op) (map[string]string,
 	if len(faults) > 0 {
 		return nil, join(faults)
 	}
-	return next, CheckConfigs(scope, next)
+	return next, CheckConfigs(scope, OwnConfigs(next))
 }
 
 // CheckConfigs checks the overrides of a resource. Those of a topic also have to pass Resolver.CheckTopic.

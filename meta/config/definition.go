@@ -83,6 +83,7 @@ type Source uint8
 const (
 	SourceTopic                Source = iota + 1 // override of the topic
 	SourceGroup                                  // override of the group
+	SourceInherited                              // default that the topic has from the source of a mirror
 	SourceDynamicBroker                          // dynamic config of this broker
 	SourceDynamicDefaultBroker                   // dynamic config of all brokers
 	SourceStaticBroker                           // file, flag or environment of this broker
@@ -92,7 +93,7 @@ const (
 
 // String returns the words that --print-config shows.
 func (s Source) String() string {
-	names := [...]string{"", "topic", "group", "dynamic broker", "dynamic default", "static", "default", "logger"}
+	names := [...]string{"", "topic", "group", "inherited", "dynamic broker", "dynamic default", "static", "default", "logger"}
 	if int(s) >= len(names) {
 		return ""
 	}

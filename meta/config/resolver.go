@@ -62,6 +62,7 @@ func (r *Resolver) search(d *Definition, overrides map[string]string) []found {
 		own = SourceGroup
 	}
 	add(d, 1, overrides, own)
+	all = append(all, d.inherited(overrides, Inherited(d.Name))...)
 	for _, place := range []struct {
 		values map[string]string
 		source Source
@@ -205,6 +206,9 @@ func (r *Resolver) describe(definitions []*Definition, overrides map[string]stri
 			if s := BrokerDefinition(d.Synonyms[0].Name); !s.Null {
 				synonyms = append(synonyms, SynonymValue{Name: s.Name, Value: s.Default, Source: SourceDefault})
 			}
+		}
+		if least, set := overrides[RetentionBytesMin]; set && d.Name == RetentionBytes {
+			synonyms = append(synonyms, SynonymValue{Name: RetentionBytesMin, Value: least, Source: SourceInherited})
 		}
 		e := d.entry(synonyms)
 		if len(all) > 0 {

@@ -55,7 +55,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		LogAppendTime:               value("message.timestamp.type").Text == "LogAppendTime",
 		TimestampBeforeMaxMS:        number("message.timestamp.before.max.ms"),
 		TimestampAfterMaxMS:         number("message.timestamp.after.max.ms"),
-		RetentionBytes:              number("retention.bytes"),
+		RetentionBytes:              r.raisedRetentionBytes(overrides),
 		RetentionAge:                -1,
 		SegmentBytes:                number("segment.bytes"),
 		SegmentAge:                  duration("segment.ms"),

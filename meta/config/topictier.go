@@ -36,7 +36,7 @@ func topicTiering() []*Definition {
 
 // own returns the value of a config in a topic's overrides, or the zero value if it is not overridden.
 func own(configs map[string]string, name string) (v Parsed) {
-	if text, set := configs[name]; set {
+	if text, set := Override(configs, name); set {
 		v, _ = TopicDefinition(name).parse(text)
 	}
 	return v

@@ -153,7 +153,8 @@ func (c *Catalog) listTopics() {
 	c.claims, c.Open = filter.Tree[*cluster.Topic]{}, nil
 	largest := c.settings.Topic(nil).MessageBytesMax
 	for t := range c.Image.Topics {
-		if own, err := strconv.Atoi(t.Configs["max.message.bytes"]); err == nil {
+		text, _ := config.Override(t.Configs, "max.message.bytes")
+		if own, err := strconv.Atoi(text); err == nil {
 			largest = max(largest, own)
 		}
 		if IsOpen(t) {

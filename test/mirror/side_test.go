@@ -61,18 +61,18 @@ type side struct {
 }
 
 func newMillrace(t *testing.T, nodes int, settings ...string) *side {
-	s := &side{t: t}
 	if nodes > 1 {
 		// A killed node is fenced at once. A node that stalls with the host must not be fenced.
-		s.cluster = bt.StartCluster(t, nodes, append(settings, "min.insync.replicas=2", "broker.session.timeout.ms=30000")...)
-		for _, n := range s.cluster.Nodes {
-			s.brokers = append(s.brokers, n.Broker)
-		}
-	} else {
-		s.brokers = []*bt.Broker{bt.Start(t, pairs(settings...))}
+		return sideOf(t, bt.StartCluster(t, nodes, append(settings, "min.insync.replicas=2", "broker.session.timeout.ms=30000")...))
 	}
-	for _, b := range s.brokers {
-		s.addrs = append(s.addrs, b.Addr)
+	b := bt.Start(t, pairs(settings...))
+	return (&side{t: t, addrs: []string{b.Addr}, brokers: []*bt.Broker{b}}).connect()
+}
+
+func sideOf(t *testing.T, c *bt.Cluster) *side {
+	s := &side{t: t, addrs: c.Addrs(), cluster: c}
+	for _, n := range c.Nodes {
+		s.brokers = append(s.brokers, n.Broker)
 	}
 	return s.connect()
 }
@@ -403,7 +403,10 @@ func (s *side) config(name, key string) string {
 }
 
 func (s *side) setConfig(name, key, value string) error {
-	altered, err := s.admin.AlterTopicConfigs(s.ctx(), []kadm.AlterConfig{{Name: key, Value: &value}}, name)
+	return outcome(s.admin.AlterTopicConfigs(s.ctx(), []kadm.AlterConfig{{Name: key, Value: &value}}, name))
+}
+
+func outcome(altered kadm.AlterConfigsResponses, err error) error {
 	if err != nil || altered[0].Err == nil {
 		return err
 	}

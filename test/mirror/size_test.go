@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -79,7 +80,7 @@ func TestX31BatchesStayCompressed(t *testing.T) {
 }
 
 // The broker's setting makes the copy as the first release of the mirror did.
-func TestX32PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
+func TestX32X41PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
 	parallel(t)
 	p := newPair(compressingSource(t), 1, eagerDeletes, bt.KeepCompressed+"=false")
 	checked, forced := p.topic("t", 1, smallLimit, smallSegment), p.topic("u", 1, smallLimit, smallSegment)
@@ -90,6 +91,7 @@ func TestX32PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
 	dryRun := p.want(0, "would promote", "promote", checked, "--dry-run")
 	must(t, equal(p.dst.config(checked, "retention.bytes"), "2000000"))
 	outputs := []string{dryRun, p.want(0, "promoted", "promote", checked), p.want(0, "promoted", "promote", forced, "--force")}
+	must(t, equal(p.dst.own(checked), p.src.own(checked)), p.dst.declare(checked, smallLimit, smallSegment))
 	p.dst.awaitRetention()
 	must(t, equal(len(p.dst.read(checked, 0, false)), logLines), equal(len(p.dst.read(forced, 0, false)), logLines))
 	must(t, equal(strings.Contains(started, "several times the space"), true))
@@ -97,13 +99,13 @@ func TestX32PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
 		must(t, equal(strings.Contains(out, "raises retention.bytes from 2000000 to "), true))
 	}
 
-	must(t, p.dst.setConfig(checked, "retention.bytes", "2000000"))
+	p.dst.cli("altered", strings.Fields(regexp.MustCompile("`millrace (.*)` lowers it").FindStringSubmatch(outputs[1])[1])...)
 	await(t, "retention applies", func() error { return equal(len(p.dst.read(checked, 0, false)) < logLines, true) })
 }
 
 func TestX32StoppedTopicGetsItsLimitToo(t *testing.T) {
 	parallel(t)
-	p := newPair(compressingSource(t), 1, bt.KeepCompressed+"=false")
+	p := newPair(compressingSource(t), 1, eagerDeletes, bt.KeepCompressed+"=false")
 	name := p.topic("t", 1, smallLimit, smallSegment)
 	p.src.produceLogLines(name)
 	p.start()
@@ -112,9 +114,8 @@ func TestX32StoppedTopicGetsItsLimitToo(t *testing.T) {
 	must(t, err)
 	p.awaitStates("stopped")
 	p.want(0, "raises retention.bytes", "promote", name, "--force")
-	var limit int64
-	_, err = fmt.Sscan(p.dst.config(name, "retention.bytes"), &limit)
-	must(t, err, equal(limit > p.dst.size(name)-1<<20, true))
+	p.dst.awaitRetention()
+	must(t, equal(len(p.dst.read(name, 0, false)), logLines))
 }
 
 func TestX33StartComparesSizeAndFreeSpace(t *testing.T) {
