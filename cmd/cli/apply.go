@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"millrace/access/acl"
 	"millrace/cmd/cli/strimzi"
 	"millrace/internal/escape"
 )
@@ -21,11 +24,13 @@ var errDrift = errors.New("the cluster differs from the files")
 // applier is one run of apply.
 type applier struct {
 	*App
-	client               clientFlags
-	paths                []string
-	secrets, owner       string
-	prune, dryRun, check bool
+	client                      clientFlags
+	paths, protected            []string
+	secrets, owner              string
+	prune, exact, dryRun, check bool
 
+	absolute  []string        // the paths, unless one is a pipe
+	seen      map[string]bool // the files and directories that were read, with links resolved
 	files     strimzi.Files
 	passwords map[string]string // by user
 	missing   []*strimzi.Declared
@@ -34,16 +39,18 @@ type applier struct {
 }
 
 func (a *App) applyCommand() *cobra.Command {
-	r := &applier{App: a, passwords: map[string]string{}}
+	r := &applier{App: a, passwords: map[string]string{}, seen: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use: "apply -f PATH", Short: "Make topics, users, ACLs and quotas match Strimzi's KafkaTopic and KafkaUser files", Args: noArgs,
 		Long: `Make topics, users, ACLs and quotas match Strimzi's KafkaTopic and KafkaUser files, and print the differences.
-The files are checked before the first change. Nothing is deleted without --prune, and partitions are never lowered.
+The files are checked before the first change, and partitions are never lowered. Without --exact or --prune nothing is deleted,
+so a right that you remove from a file stays in force.
 
 A password is read from the file SECRET/KEY under --secrets, or else from the variable MILLRACE_SECRET_<SECRET>_<KEY>.
 SECRET and KEY are those of the user's secretKeyRef; by default they are the user's name and "password".`,
-		Example: `  millrace apply -f kafka/ --dry-run
-  millrace apply -f kafka/ --secrets /run/secrets --owner shop --prune
+		Example: `  millrace apply -f kafka/ --exact --dry-run
+  millrace apply -f kafka/ --exact --secrets /run/secrets --owner shop --prune
+  kubectl kustomize overlays/prod | millrace apply -f - --exact --owner prod
   millrace apply -f kafka/ --check`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := r.checkFlags(cmd); err != nil {
@@ -60,6 +67,8 @@ SECRET and KEY are those of the user's secretKeyRef; by default they are the use
 	f.StringArrayVarP(&r.paths, "filename", "f", nil, "`PATH` of a YAML file or a directory, or - for standard input; repeatable")
 	f.StringVar(&r.secrets, "secrets", "", "`DIR` with each password in a file SECRET/KEY, as Kubernetes mounts Secrets")
 	f.StringVar(&r.owner, "owner", "", "`NAME` under which the cluster remembers what these files declare (default: their absolute path)")
+	f.BoolVar(&r.exact, "exact", false, "delete the configs, ACLs and quotas that a declared topic or user has beyond those in its file")
+	f.StringArrayVar(&r.protected, "protect-user", nil, "refuse files that set the password of user `NAME`, and never delete it; repeatable")
 	f.BoolVar(&r.prune, "prune", false, "delete what this owner has declared before and the files no longer do, topics included")
 	f.BoolVar(&r.dryRun, "dry-run", false, "print and validate the changes, but make none")
 	f.BoolVar(&r.check, "check", false, "like --dry-run, but exit with 3 if the cluster differs from the files")
@@ -74,11 +83,14 @@ func (r *applier) checkFlags(cmd *cobra.Command) error {
 	switch {
 	case len(r.paths) == 0:
 		return usagef("name the files: millrace apply -f DIR")
+	case slices.ContainsFunc(r.protected, func(name string) bool { return name == "" || strings.HasPrefix(name, acl.UserPrefix) }):
+		return usagef("--protect-user takes the name of a user, without %s", acl.UserPrefix)
 	case !regexp.MustCompile(`^[\w.-]{0,249}$`).MatchString(r.owner):
 		return usagef("--owner %q must consist of up to 249 of the characters a-z A-Z 0-9 . _ -", r.owner)
 	}
 	r.dryRun = r.dryRun || r.check
-	r.owner = cmp.Or(r.owner, ownerOf(r.paths))
+	r.absolute = absolutePaths(r.paths)
+	r.owner = cmp.Or(r.owner, strings.Join(r.absolute, ","))
 	if r.owner == "" && r.prune {
 		return usagef("--prune needs --owner NAME for input from a pipe, which has no path to recognize it by")
 	}
@@ -90,10 +102,12 @@ func (r *applier) run(ctx context.Context, s *session) error {
 	if err := r.readCluster(ctx); err != nil {
 		return err
 	}
+	r.readLeftOut()
 	plan, refused, err := r.plan(ctx)
 	if err != nil {
 		return err
 	}
+	r.warn(slices.Concat(r.files.CompareDefaults(r.cluster), plan.Warnings))
 	faults := append(r.missingPasswords(), refused...)
 	if r.dryRun {
 		for _, change := range plan.Changes {
@@ -117,13 +131,16 @@ func (r *applier) run(ctx context.Context, s *session) error {
 	return nil
 }
 
-// readCluster reads the claims, and the resources that the files declare or the owner has claimed.
+// readCluster reads the claims, the brokers' settings, and the resources that the files declare or the owner has claimed.
 func (r *applier) readCluster(ctx context.Context) (err error) {
 	r.cluster = strimzi.NewCluster()
 	if r.cluster.Claims, err = r.session.readClaims(ctx); err != nil {
 		if err = r.withoutClaims(err); err != nil {
 			return err
 		}
+	}
+	if err := r.readSettings(ctx); err != nil {
+		return fmt.Errorf("read the brokers' settings: %w", err)
 	}
 	names := map[strimzi.Kind][]string{}
 	for _, d := range r.files.Resources {
@@ -231,7 +248,25 @@ func (r *applier) printSummary(plan *strimzi.Plan) {
 	if r.files.Skipped > 0 {
 		text += "; skipped " + count(int64(r.files.Skipped), "other document")
 	}
-	fmt.Fprintln(r.Out, text)
+	fmt.Fprintln(r.Out, text+r.rightsInForce(plan))
+}
+
+// rightsInForce returns the end of the last line, which is all that many people read of a job's log.
+func (r *applier) rightsInForce(plan *strimzi.Plan) string {
+	declared, undeclared := plan.Rights()
+	text := fmt.Sprintf("; %d rights that the files do not grant are still in force: ", declared+undeclared)
+	if declared+undeclared == 1 {
+		text = "; 1 right that the files do not grant is still in force: "
+	}
+	switch {
+	case declared+undeclared == 0:
+		return ""
+	case undeclared == 0 && !r.exact:
+		return text + "revoke with --exact"
+	case declared == 0 && !r.prune:
+		return text + "revoke with --prune"
+	}
+	return text + "see the lines with !"
 }
 
 func (r *applier) warn(notes []strimzi.Note) {

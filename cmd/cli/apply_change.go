@@ -19,7 +19,9 @@ import (
 
 // plan works out the changes, and asks the broker whether it would accept them, as far as the protocol allows: for topics and quotas.
 func (r *applier) plan(ctx context.Context) (plan *strimzi.Plan, faults []strimzi.Note, _ error) {
-	plan = strimzi.NewPlan(r.files.Resources, r.cluster, strimzi.Options{Owner: r.owner, Prune: r.prune, Login: r.client.user})
+	plan = strimzi.NewPlan(&r.files, r.cluster, strimzi.Options{
+		Owner: r.owner, Paths: r.absolute, Prune: r.prune, Exact: r.exact, Login: r.client.user, Protected: r.protected,
+	})
 	var dropped []strimzi.Note
 	for _, change := range plan.Changes {
 		if change.Declared == nil {

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,7 +17,7 @@ import (
 	"millrace/cmd/cli/strimzi"
 )
 
-// describedTopicsMax limits the topics of one DescribeConfigs request, whose response has about 2 KB for each.
+// describedTopicsMax limits the topics of one DescribeConfigs request, whose response has about 4 KB for each.
 const describedTopicsMax = 500
 
 // topicMetadata returns those of the named topics that exist, or all if names is nil.
@@ -70,7 +71,7 @@ func (s *session) describeTopics(ctx context.Context, c *strimzi.Cluster, names 
 		resources = append(resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: id.Name})
 	}
 	for chunk := range slices.Chunk(resources, describedTopicsMax) {
-		resp, err := (&kmsg.DescribeConfigsRequest{Resources: chunk}).RequestWith(ctx, s)
+		resp, err := (&kmsg.DescribeConfigsRequest{Resources: chunk, IncludeSynonyms: true}).RequestWith(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -79,13 +80,26 @@ func (s *session) describeTopics(ctx context.Context, c *strimzi.Cluster, names 
 				return explain(r.ResourceName, err)
 			}
 			for _, config := range r.Configs {
-				if config.Source == kmsg.ConfigSourceDynamicTopicConfig && config.Value != nil {
-					c.Set(strimzi.ID{Kind: strimzi.Topic, Name: r.ResourceName}, strimzi.Item{Type: strimzi.Config, Name: config.Name}, *config.Value)
-				}
+				addConfig(c, r.ResourceName, config)
 			}
 		}
 	}
 	return nil
+}
+
+// addConfig adds a topic's own config to c, and notes the value that the topic has or would have without one.
+func addConfig(c *strimzi.Cluster, topic string, config kmsg.DescribeConfigsResponseResourceConfig) {
+	switch {
+	case config.Value == nil:
+	case config.Source != kmsg.ConfigSourceDynamicTopicConfig:
+		c.Inherit(topic, config.Name, *config.Value)
+	default:
+		c.Set(strimzi.ID{Kind: strimzi.Topic, Name: topic}, strimzi.Item{Type: strimzi.Config, Name: config.Name}, *config.Value)
+		// A synonym that ends otherwise, such as log.retention.hours, has another unit.
+		if next := config.ConfigSynonyms; len(next) > 1 && next[1].Value != nil && strings.HasSuffix(next[1].Name, config.Name) {
+			c.Inherit(topic, config.Name, *next[1].Value)
+		}
+	}
 }
 
 func countIn(ids, among []int32) (n int) {

@@ -24,6 +24,10 @@ type claimKey struct {
 type claimValue struct {
 	TopicID string   `json:"topic_id,omitempty"` // A topic that was deleted and created again is not the claimed one.
 	Items   []string `json:"items,omitempty"`    // sorted
+	// These tell a resource that was removed from one that was renamed or skipped. Old claims have none of them.
+	Object string   `json:"object,omitempty"` // metadata.name
+	Label  string   `json:"label,omitempty"`  // strimzi.io/cluster
+	Paths  []string `json:"paths,omitempty"`  // the absolute paths of the run, if the owner is a name
 	// Released takes the place of a tombstone. The last record of the topic then always remains, and shows readers the end.
 	Released bool `json:"released,omitempty"`
 }
@@ -74,5 +78,24 @@ func (c Claim) released() Claim { return Claim{c.claimKey, claimValue{Released: 
 // supersedes reports whether an owner that declares a resource ends another owner's claim on it. Without that, one run from a
 // laptop, or on a single file, would protect the resource from --prune for ever.
 func supersedes(owner, other string) bool {
-	return owner != "" && strings.HasPrefix(other, "/") && (!strings.HasPrefix(owner, "/") || strings.HasPrefix(other, owner+"/"))
+	return owner != "" && isPath(other) && (!isPath(owner) || strings.HasPrefix(other, owner+"/"))
+}
+
+func isPath(owner string) bool { return strings.HasPrefix(owner, "/") }
+
+// Encloses reports whether a run on these absolute paths reads only files that the run which made the claim would read.
+func (c Claim) Encloses(paths []string) bool {
+	return len(paths) > 0 && !slices.ContainsFunc(paths, func(path string) bool {
+		return !slices.ContainsFunc(c.Paths, func(dir string) bool { return within(path, dir) })
+	})
+}
+
+// within reports whether a clean path is dir or lies below it.
+func within(path, dir string) bool {
+	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
+}
+
+func (v claimValue) equal(w claimValue) bool {
+	return v.TopicID == w.TopicID && v.Object == w.Object && v.Label == w.Label && slices.Equal(v.Items, w.Items) &&
+		slices.Equal(v.Paths, w.Paths)
 }

@@ -19,8 +19,9 @@ type document struct {
 	APIVersion string `yaml:"apiVersion"`
 	Kind       string
 	Metadata   struct {
-		Name   string
-		Labels map[string]string `yaml:",omitempty"`
+		Name        string
+		Labels      map[string]string `yaml:",omitempty"`
+		Annotations map[string]string `yaml:",omitempty"`
 	}
 	Spec any
 }
@@ -65,6 +66,9 @@ func Export(c *Cluster, strimziCluster string) (text []byte, warnings []string, 
 		}
 		if id.Kind == Topic {
 			d.describeTopic(id.Name, items, objectName)
+			if inherited := c.inEffect(id.Name); len(inherited) > 0 {
+				d.Metadata.Annotations = map[string]string{inheritedAnnotation: inherited.annotation()}
+			}
 		} else if err := checkUserName(id.Name, items.Has(Item{Type: Password})); err != nil || id.Name == "" {
 			warnings = append(warnings, fmt.Sprintf("user %q is left out: no KafkaUser can have that name", id.Name))
 			continue
@@ -81,7 +85,30 @@ func Export(c *Cluster, strimziCluster string) (text []byte, warnings []string, 
 			return nil, nil, err
 		}
 	}
-	return out.Bytes(), warnings, nil
+	return out.Bytes(), append(warnings, topicWarnings(c)...), nil
+}
+
+// topicWarnings names what the topics may not get from their files in another cluster.
+func topicWarnings(c *Cluster) (warnings []string) {
+	var inheriting tally
+	foreign := map[string]bool{}
+	for _, id := range slices.SortedFunc(maps.Keys(c.Resources), compareIDs) {
+		if id.Kind == Topic {
+			inheriting.add(id.Name, NewCluster().shortfalls("", c.inEffect(id.Name)))
+		}
+		for item := range c.Resources[id] {
+			if item.Type == Config && (strings.HasPrefix(item.Name, "millrace.") || strings.HasPrefix(item.Name, "mqtt.")) {
+				foreign[item.Name] = true
+			}
+		}
+	}
+	for _, s := range inheriting.order {
+		warnings = append(warnings, fmt.Sprintf("for %s, the files do not set the default %s", inheriting.subject(s), s))
+	}
+	for _, name := range slices.Sorted(maps.Keys(foreign)) {
+		warnings = append(warnings, "Apache Kafka does not know the config "+name+": remove it from files that are meant for Kafka")
+	}
+	return warnings
 }
 
 func (d *document) describeTopic(name string, items Items, objectName *regexp.Regexp) {

@@ -36,6 +36,12 @@ func (f field) child(path string, line int, node *yaml.Node) field {
 	return field{f.files, strings.TrimPrefix(path, "."), Place{f.place.File, line}, node}
 }
 
+// quiet returns the field in a form whose faults and warnings are dropped.
+func (f field) quiet() field {
+	f.files = new(Files)
+	return f
+}
+
 func (f field) present() bool { return f.node != nil }
 
 func (f field) fault(format string, args ...any) {

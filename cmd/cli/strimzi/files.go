@@ -2,6 +2,7 @@ package strimzi
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -37,6 +38,10 @@ type Declared struct {
 	Secret Secret // if it has a Password item
 	Place  Place  // of its name
 	places map[Item]Place
+
+	object, label string    // metadata.name and strimzi.io/cluster
+	inherited     Retention // from inheritedAnnotation
+	skipped       string    // why the document is not applied, or ""
 }
 
 // PlaceOf returns where an item is declared, or else where the resource is.
@@ -55,13 +60,39 @@ func (d *Declared) set(item Item, value string, f field) {
 type Files struct {
 	// StrimziCluster, if set before Add, skips the resources that are labelled for another cluster.
 	StrimziCluster string
+	Dir            string // the working directory, which relative names of files start from
 
 	Resources        []*Declared
 	Skipped          int // documents of other kinds or clusters
 	Faults, Warnings []Note
 
-	label Note // the first cluster label
-	byKey map[ID]*Declared
+	label          Note // the first cluster label
+	byKey          map[ID]*Declared
+	skipped        []*Declared     // the topics and users that are there but are not applied; they may be incomplete
+	doubts         []Note          // signs that files are missing
+	read           map[string]bool // by absolute name, whether a file has a topic or a user
+	kafkas         []kafkaResource
+	kustomizations []kustomization
+}
+
+// Label returns the strimzi.io/cluster that the resources are for, or "".
+func (files *Files) Label() string { return cmp.Or(files.StrimziCluster, files.label.Text) }
+
+// Doubt notes a sign that files are missing, with the way out. It becomes a fault if a topic or a user would be deleted.
+func (files *Files) Doubt(place Place, text string) {
+	files.doubts = append(files.doubts, Note{place, text})
+}
+
+// Spare keeps the resources in other files, which the owner has applied before and this run leaves out, from being deleted.
+func (files *Files) Spare(other *Files) {
+	for _, d := range slices.Concat(other.Resources, other.skipped) {
+		d.skipped = "-f names only a part of this owner's files"
+		files.skipped = append(files.skipped, d)
+	}
+	files.doubts = slices.Concat(files.doubts, other.doubts)
+	for _, fault := range other.Faults {
+		files.Doubt(fault.Place, "this file of the same owner has a fault: "+fault.Text)
+	}
 }
 
 // Add reads the YAML or JSON documents of one file.
@@ -71,10 +102,14 @@ func (files *Files) Add(name string, text []byte) {
 		files.Faults = append(files.Faults, syntaxFault(name, text, err))
 		return
 	}
-	before := len(files.Faults)
+	before, resources := len(files.Faults), len(files.Resources)+len(files.skipped)
 	for _, node := range documents {
 		files.addDocument(field{files: files, place: Place{File: name}}.child("", node.Line, node), true)
 	}
+	if files.read == nil {
+		files.read = map[string]bool{}
+	}
+	files.read[files.absolute(name)] = len(files.Resources)+len(files.skipped) > resources
 	slices.SortStableFunc(files.Faults[before:], func(a, b Note) int { return a.Place.Line - b.Place.Line })
 }
 
@@ -134,6 +169,7 @@ func (files *Files) addDocument(f field, top bool) {
 	}
 	if f.node.Kind != yaml.MappingNode {
 		files.Skipped++
+		files.skipNested(f)
 		return
 	}
 	document := f.mapping()
@@ -155,8 +191,36 @@ func (files *Files) addDocument(f field, top bool) {
 		document.get("kind").fault("must be KafkaTopic, KafkaUser or another kind of Strimzi")
 	case kind == "" && document.get("spec").present() && document.get("metadata").present():
 		document.get("kind").required()
+	case isKustomization(document, kind):
+		files.Skipped++
+		files.kustomizations = append(files.kustomizations, kustomization{mapping: f.quiet().mapping()})
+	case ours && kind == "kafka":
+		files.Skipped++
+		files.addKafka(f)
 	default:
 		files.Skipped++
+		files.skipNested(f)
+	}
+}
+
+// skipNested finds the topics and users inside a skipped document, such as a template or the values of a chart. It follows no
+// alias, whose anchor it visits anyway.
+func (files *Files) skipNested(f field) {
+	for i, node := range f.node.Content {
+		kind := strings.ToLower(node.Value)
+		if f.node.Kind == yaml.MappingNode && i%2 == 1 && f.node.Content[i-1].Value == "kind" && (kind == "kafkatopic" || kind == "kafkauser") {
+			files.skip(f, kind == "kafkatopic", "it lies inside a document of another kind")
+		} else if len(node.Content) > 0 {
+			files.skipNested(field{files, "", Place{f.place.File, node.Line}, node})
+		}
+	}
+}
+
+// skip notes a resource that is not applied, so that it is not taken for a removed one.
+func (files *Files) skip(f field, isTopic bool, reason string) {
+	if d := readResource(f.quiet().mapping(), isTopic); d.object != "" || d.Name != "" {
+		d.skipped = reason
+		files.skipped = append(files.skipped, d)
 	}
 }
 
@@ -165,22 +229,35 @@ func isOtherKind(kind string) bool {
 		"kafkamirrormaker", "kafkamirrormaker2", "kafkarebalance"}, kind)
 }
 
-func (files *Files) addResource(document mapping, isTopic bool) {
-	document.only("apiVersion", "kind", "metadata", "spec", "status")
-	metadata := document.need("metadata").mapping("name", "namespace", "labels", "annotations", "creationTimestamp",
+func readMetadata(document mapping) mapping {
+	return document.need("metadata").mapping("name", "namespace", "labels", "annotations", "creationTimestamp",
 		"deletionGracePeriodSeconds", "deletionTimestamp", "finalizers", "generateName", "generation", "managedFields",
 		"ownerReferences", "resourceVersion", "selfLink", "uid")
-	if !files.selects(metadata.get("labels").mapping().get(clusterLabel)) {
-		files.Skipped++
-		return
-	}
-	name := metadata.need("name")
-	d := &Declared{Items: Items{}, Mode: modeOf(metadata), Place: name.place, places: map[Item]Place{}}
+}
+
+func readResource(document mapping, isTopic bool) *Declared {
+	metadata := readMetadata(document)
+	name, annotations := metadata.need("name"), metadata.get("annotations").mapping()
+	d := &Declared{Items: Items{}, Mode: modeOf(annotations, isTopic), Place: name.place, places: map[Item]Place{},
+		object: name.quiet().text(), label: metadata.get("labels").mapping().get(clusterLabel).text()}
 	if isTopic {
+		d.inherited = parseAnnotation(annotations.get(inheritedAnnotation).text())
 		d.readTopic(name, document.get("spec"))
 	} else {
 		d.readUser(name, document.get("spec"))
 	}
+	return d
+}
+
+func (files *Files) addResource(document mapping, isTopic bool) {
+	document.only("apiVersion", "kind", "metadata", "spec", "status")
+	label := readMetadata(document.quiet().mapping()).get("labels").mapping().get(clusterLabel)
+	if !files.selects(label) {
+		files.Skipped++
+		files.skip(document.field, isTopic, fmt.Sprintf("its label %s is %s", clusterLabel, label.text()))
+		return
+	}
+	d := readResource(document, isTopic)
 	key := d.ID
 	if isTopic { // The broker validates each new topic alone, so it would notice a collision only after it has created the first.
 		key.Name = strings.ReplaceAll(key.Name, ".", "_")
@@ -191,6 +268,8 @@ func (files *Files) addResource(document mapping, isTopic bool) {
 		return
 	case isTopic && IsInternal(d.Name):
 		files.Warnings = append(files.Warnings, Note{d.Place, fmt.Sprintf("%s is internal, and is skipped", d.ID)})
+		d.skipped = "its topicName is that of an internal topic"
+		files.skipped = append(files.skipped, d)
 		return
 	case d.Mode == Unmanaged: // Strimzi renames a resource by declaring it twice, once unmanaged.
 	case twice && first.ID != d.ID:
@@ -215,16 +294,21 @@ func (files *Files) selects(label field) bool {
 	case files.label.Text == "":
 		files.label = Note{label.place, name}
 	case name != files.label.Text:
-		label.fault("is %q, but %q at %s: choose one with --strimzi-cluster", name, files.label.Text, files.label.Place)
+		files.Faults = append(files.Faults, Note{label.place,
+			fmt.Sprintf("%s is %q, but %q at %s: choose one with --strimzi-cluster", label.path, name, files.label.Text, files.label.Place)})
 		return false
 	}
 	return true
 }
 
-func modeOf(metadata mapping) Mode {
-	annotations, truth := metadata.get("annotations").mapping(), map[string]bool{"true": true, "false": false}
+func modeOf(annotations mapping, isTopic bool) Mode {
+	managed, truth := annotations.get("strimzi.io/managed"), map[string]bool{"true": true, "false": false}
+	if !isTopic && !choice(managed.quiet(), truth, true) {
+		managed.files.Warnings = append(managed.files.Warnings, Note{managed.place,
+			"strimzi.io/managed counts for topics only, so this user is applied: strimzi.io/pause-reconciliation leaves it alone"})
+	}
 	switch {
-	case !choice(annotations.get("strimzi.io/managed"), truth, true):
+	case isTopic && !choice(managed, truth, true):
 		return Unmanaged
 	case choice(annotations.get("strimzi.io/pause-reconciliation"), truth, false):
 		return Paused

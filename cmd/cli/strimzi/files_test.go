@@ -138,9 +138,11 @@ func TestSecretOfAUser(t *testing.T) {
 func FuzzFiles(f *testing.F) {
 	f.Add(topic("a", "partitions: &n 2\nreplicas: *n\nconfig: {<<: {x: 1}, y: [a, 0.5]}"))
 	f.Add(user("a", withPassword+"\nquotas: {requestPercentage: 5}\n"+rules("{resource: {type: group, name: g}, operations: [Read]}")))
+	f.Add("kind: Kustomization\nresources: [a]\npatches: [{path: f, target: {kind: Kafka.*}}]\n---\nobjects: [&a {kind: KafkaUser, spec: *a}]")
 	f.Add("&a {kind: List, items: [*a], <<: *a}")
 	f.Fuzz(func(t *testing.T, text string) {
 		files := read(text)
+		files.CheckKustomizations()
 		for _, fault := range files.Faults {
 			if fault.Place.Line < 1 || fault.Place.Line > len(text)+1 {
 				t.Fatal(fault)
@@ -148,7 +150,7 @@ func FuzzFiles(f *testing.F) {
 		}
 		if len(files.Faults) == 0 {
 			m := newModel()
-			m.apply(files.Resources, Options{Owner: "o"}, -1)
+			m.apply(files, Options{Owner: "o"}, -1)
 			m.wantExportable(t)
 		}
 	})

@@ -24,7 +24,7 @@ type Step struct {
 	Action   Action
 	Item     Item
 	Old, New string
-	Reason   string // for Keep
+	Reason   string // why it is kept, or what its removal costs
 }
 
 // String returns the step's line in a diff.
@@ -57,16 +57,19 @@ func (s Step) unchecked() bool {
 type Change struct {
 	ID
 	Action   Action
-	Steps    []Step    // none if a topic is removed or kept whole
-	Reason   string    // why a topic is kept whole
+	Steps    []Step    // none if a topic is removed, or a resource is kept whole
+	Reason   string    // why it is kept whole
 	Declared *Declared // nil if the resource has left the files
 }
 
 // Options are the choices of the command line.
 type Options struct {
-	Owner string // If it is empty, nothing is claimed or removed.
-	Prune bool
-	Login string // the user that runs the command, if known
+	Owner     string   // If it is empty, nothing is claimed or pruned.
+	Paths     []string // the absolute paths of the files; none for a pipe
+	Prune     bool     // Delete what the owner has declared before, and no longer does.
+	Exact     bool     // Delete the items of declared resources that the files do not declare.
+	Login     string   // the user that runs the command, if known
+	Protected []string // the users whose passwords the files may not touch
 }
 
 // Plan is what makes a cluster match the files.
@@ -76,18 +79,23 @@ type Plan struct {
 	Changes   []Change
 	Unchanged int
 	Faults    []Note // differences that apply cannot remove; the plan must not be run
+	Warnings  []Note
 
 	options  Options
+	files    *Files
 	cluster  *Cluster
 	declared map[ID]*Declared
 	claims   map[ID][]Claim
 	wanted   map[ID][]string // the items of the owner's claims, once the plan has run
+	held     map[ID]bool     // the owner's claims that stay as they are
+	deletes  bool            // A topic or a user is removed.
 }
 
 // NewPlan compares the cluster with the files.
-func NewPlan(resources []*Declared, cluster *Cluster, options Options) *Plan {
-	p := &Plan{options: options, cluster: cluster, declared: map[ID]*Declared{}, claims: map[ID][]Claim{}, wanted: map[ID][]string{}}
-	for _, d := range resources {
+func NewPlan(files *Files, cluster *Cluster, options Options) *Plan {
+	p := &Plan{options: options, files: files, cluster: cluster, declared: map[ID]*Declared{}, claims: map[ID][]Claim{},
+		wanted: map[ID][]string{}, held: map[ID]bool{}}
+	for _, d := range files.Resources {
 		if p.declared[d.ID] == nil || d.Mode != Unmanaged {
 			p.declared[d.ID] = d
 		}
@@ -98,13 +106,15 @@ func NewPlan(resources []*Declared, cluster *Cluster, options Options) *Plan {
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(p.declared), compareIDs) {
-		if d := p.declared[id]; d.Mode == Managed {
+		d := p.declared[id]
+		p.held[id] = d.Mode == Paused
+		if d.Mode == Managed {
 			p.planDeclared(d)
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(p.claims), compareIDs) {
-		if _, owned := p.ownClaim(id); owned && p.declared[id] == nil {
-			p.planUndeclared(id)
+		if own, owned := p.ownClaim(id); owned && p.declared[id] == nil {
+			p.planUndeclared(own)
 		}
 	}
 	if i := slices.IndexFunc(p.Changes, func(c Change) bool { return c.ID == ID{User, options.Login} }); i >= 0 {
@@ -143,7 +153,19 @@ func (p *Plan) ends(c Claim) bool {
 	return d != nil && d.Mode == Managed && supersedes(p.options.Owner, c.Owner)
 }
 
+func (p *Plan) isSuper(id ID) bool {
+	return id.Kind == User && slices.Contains(p.cluster.SuperUsers, id.Name)
+}
+
+func (p *Plan) protects(id ID) bool {
+	return id.Kind == User && slices.Contains(p.options.Protected, id.Name)
+}
+
 func (p *Plan) planDeclared(d *Declared) {
+	if p.isSuper(d.ID) {
+		p.Warnings = append(p.Warnings, Note{d.Place, d.ID.String() +
+			" is a super user, so no ACL limits it: give the KafkaUser another name, unless it is meant to do everything"})
+	}
 	actual := p.cluster.Resources[d.ID]
 	change := Change{ID: d.ID, Action: Add, Declared: d}
 	p.wanted[d.ID] = []string{}
@@ -155,6 +177,8 @@ func (p *Plan) planDeclared(d *Declared) {
 		switch {
 		case !actual.Has(item):
 			step.Action = Add
+		case item.Type == Password && step.Old == PasswordUnchecked && p.protects(d.ID):
+			continue
 		case normalValue(step.Old) != normalValue(step.New):
 			step.Action = Alter
 		default:
@@ -187,6 +211,11 @@ func (p *Plan) checked(d *Declared, s Step) Step {
 	switch {
 	case s.Item.Type == ACL && p.cluster.NoACLs:
 		problem = "has ACLs, but the cluster enforces none: set authorizer.class.name on its brokers"
+	case s.Item.Type == Password && p.protects(d.ID):
+		p.Faults = append(p.Faults, Note{d.PlaceOf(s.Item), d.ID.String() + " is the login of the cluster's own tools, so files may not " +
+			"set its password: give the KafkaUser another name; `millrace user passwd` changes the password"})
+		s.Action, s.Reason = Keep, "protected"
+		return s
 	case s.Action != Alter:
 		return s
 	case s.Item.Type == Partitions && d.Items.Count(Partitions) < p.cluster.Resources[d.ID].Count(Partitions):
@@ -207,56 +236,6 @@ func (p *Plan) checked(d *Declared, s Step) Step {
 	return s
 }
 
-// surplus returns the steps for the items that a resource has beyond the declared ones, which are nil if it has left the files.
-func (p *Plan) surplus(id ID, declared Items) (steps []Step) {
-	own, _ := p.ownClaim(id)
-	actual := p.cluster.Resources[id]
-	for _, item := range actual.sorted() {
-		if item.Type <= Replicas || declared.Has(item) {
-			continue
-		}
-		step := Step{Action: Keep, Item: item, Old: actual[item]}
-		switch {
-		case p.otherOwner(id, func(c Claim) bool { return c.covers(item) }) != "":
-			continue
-		case !own.covers(item) && (declared == nil || item.Type == Password || isThrottle(item)):
-			continue // A KafkaUser without authentication says nothing about the password.
-		case !own.covers(item):
-			step.Reason = "no record that apply set it: add it to the files, or delete it by hand"
-		case !p.options.Prune:
-			step.Reason = prunable
-		case id == ID{User, p.options.Login} && declared == nil, id == ID{User, p.options.Login} && item.Type == Password:
-			step.Reason = "this command's login: prune as another user"
-		default:
-			step.Action = Remove
-		}
-		if step.Action == Keep && own.covers(item) {
-			p.wanted[id] = append(p.wanted[id], item.String())
-		}
-		steps = append(steps, step)
-	}
-	return steps
-}
-
-const prunable = "left the files: --prune deletes it"
-
-func (p *Plan) planUndeclared(id ID) {
-	change := Change{ID: id, Action: Remove}
-	switch other := p.otherOwner(id, func(Claim) bool { return true }); {
-	case id.Kind == User:
-		if change.Steps = p.surplus(id, nil); len(change.Steps) == 0 {
-			return
-		}
-		change.Action = actionOf(change.Steps, Remove)
-	case other != "":
-		change.Action, change.Reason = Keep, "left the files, and is handed over to "+other+", which has declared it too"
-	case !p.options.Prune:
-		own, _ := p.ownClaim(id)
-		change.Action, change.Reason, p.wanted[id] = Keep, prunable+", with all its records", own.Items
-	}
-	p.Changes = append(p.Changes, change)
-}
-
 // Drift reports whether the cluster differs from the files. A password that cannot be checked does not count.
 func (p *Plan) Drift() bool {
 	return slices.ContainsFunc(p.Changes, func(c Change) bool { return len(c.Steps) != 1 || !c.Steps[0].unchecked() })
@@ -270,25 +249,38 @@ func (p *Plan) Claims(done int) (records []Claim) {
 	}
 	pending := map[ID]bool{}
 	for _, c := range p.Changes[done:] {
-		pending[c.ID] = true
+		pending[c.ID] = c.Declared != nil || c.Action != Keep // A renamed topic is given up at once: no later run may know of it.
 	}
 	for _, c := range p.cluster.Claims {
 		_, wanted := p.wanted[c.ID]
-		paused := p.declared[c.ID] != nil && p.declared[c.ID].Mode == Paused
-		if !pending[c.ID] && (p.ends(c) || c.Owner == p.options.Owner && !wanted && !paused) {
+		if !pending[c.ID] && (p.ends(c) || c.Owner == p.options.Owner && !wanted && !p.held[c.ID]) {
 			records = append(records, c.released())
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(p.wanted), compareIDs) {
-		c := Claim{claimKey{p.options.Owner, id}, claimValue{Items: slices.Sorted(slices.Values(p.wanted[id]))}}
-		if id.Kind == Topic {
-			c.TopicID = p.cluster.TopicIDs[id.Name]
-		}
-		if old, ok := p.ownClaim(id); !pending[id] && (!ok || !slices.Equal(old.Items, c.Items)) {
+		old, claimed := p.ownClaim(id)
+		if c := p.newClaim(id, old); !pending[id] && (!claimed || !old.equal(c.claimValue)) {
 			records = append(records, c)
 		}
 	}
 	// New claims go first, so that a topic is never without one.
 	slices.Reverse(records)
 	return records
+}
+
+// newClaim returns the owner's claim on a resource once the plan has run.
+func (p *Plan) newClaim(id ID, old Claim) Claim {
+	c := Claim{claimKey{p.options.Owner, id}, old.claimValue}
+	c.Items = slices.Sorted(slices.Values(p.wanted[id]))
+	if id.Kind == Topic {
+		c.TopicID = p.cluster.TopicIDs[id.Name]
+	}
+	if d := p.declared[id]; d != nil {
+		c.Object, c.Label = d.object, d.label
+		// A run on a part of the files, or on a pipe, leaves the record of the whole.
+		if !isPath(c.Owner) && len(p.options.Paths) > 0 && !old.Encloses(p.options.Paths) {
+			c.Paths = p.options.Paths
+		}
+	}
+	return c
 }

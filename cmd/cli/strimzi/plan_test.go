@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,9 +27,9 @@ func (m *model) create(name string) {
 }
 
 // apply makes up to limit changes, or all if it is negative.
-func (m *model) apply(resources []*Declared, options Options, limit int) *Plan {
+func (m *model) apply(files *Files, options Options, limit int) *Plan {
 	m.Claims = m.log.Claims()
-	p := NewPlan(resources, m.Cluster, options)
+	p := NewPlan(files, m.Cluster, options)
 	if len(p.Faults) > 0 {
 		return p
 	}
@@ -63,7 +64,7 @@ func (m *model) wantExportable(t *testing.T) {
 	if err != nil || len(files.Faults) > 0 || len(files.Resources) != len(m.Resources) {
 		t.Fatalf("%v, %v, %d resources:\n%s", err, files.Faults, len(m.Resources), text)
 	}
-	if p := NewPlan(files.Resources, &Cluster{Resources: m.Resources}, Options{}); p.Drift() {
+	if p := NewPlan(files, &Cluster{Resources: m.Resources}, Options{}); p.Drift() {
 		t.Fatalf("%s\ndiffers from its cluster: %s", text, diff(p))
 	}
 }
@@ -89,7 +90,7 @@ func history(t *testing.T) (*model, func(options Options, text, want string)) {
 	return m, func(options Options, text, want string) {
 		t.Helper()
 		files := read(text)
-		if got := diff(m.apply(files.Resources, options, -1)); got != want || len(files.Faults) > 0 {
+		if got := diff(m.apply(files, options, -1)); got != want || len(files.Faults) > 0 {
 			t.Errorf("diff %s, faults %v\nwant %s", got, files.Faults, want)
 		}
 	}
@@ -154,7 +155,7 @@ func TestPlanOfAUser(t *testing.T) {
 	f(pruning("o"), "", "- user a; - acl allow Alter on cluster") // The password was set by hand.
 
 	m.Set(id, password, PasswordUnchecked)
-	if NewPlan(read(user("a", withPassword)).Resources, m.Cluster, Options{}).Drift() {
+	if NewPlan(read(user("a", withPassword)), m.Cluster, Options{}).Drift() {
 		t.Error("a password that cannot be checked counts as drift")
 	}
 	m.Set(id, password, PasswordDiffers)
@@ -168,22 +169,22 @@ func TestPlanOfAUser(t *testing.T) {
 }
 
 func TestClaimsKeepTheirStoredForm(t *testing.T) {
-	files := read(topic("a", "config: {x: 1}") + user("a", withPassword+"\nquotas: {requestPercentage: 1}\n"+
+	files := read(topic("b, labels: {strimzi.io/cluster: c}", "topicName: a\nconfig: {x: 1}") + user("a", withPassword+"\nquotas: {requestPercentage: 1}\n"+
 		rules("{resource: {type: topic, name: t, patternType: prefix}, operation: Read, host: '::1'}")))
 	m, got := newModel(), ""
-	for _, claim := range m.apply(files.Resources, Options{Owner: "o"}, -1).Claims(2) {
+	for _, claim := range m.apply(files, Options{Owner: "o", Paths: []string{"/d"}}, -1).Claims(2) {
 		key, value := claim.Record()
 		got += fmt.Sprintf("%s %s\n", key, value)
 	}
 	want := `{"owner":"o","kind":"user","name":"a"} ` +
-		`{"items":["acl allow Read on topic prefix \"t\" from ::1","password","quota request_percentage"]}` + "\n" +
-		`{"owner":"o","kind":"topic","name":"a"} {"topic_id":"1","items":["config x"]}` + "\n"
+		`{"items":["acl allow Read on topic prefix \"t\" from ::1","password","quota request_percentage"],"object":"a","paths":["/d"]}` + "\n" +
+		`{"owner":"o","kind":"topic","name":"a"} {"topic_id":"1","items":["config x"],"object":"b","label":"c","paths":["/d"]}` + "\n"
 	if got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
 
-func randomFiles(random *rand.Rand) []*Declared {
+func randomFiles(random *rand.Rand) *Files {
 	pick := func(words ...string) string { return words[random.IntN(len(words))] }
 	text := ""
 	for _, name := range []string{"a", "A_b", "'yes'"} {
@@ -196,7 +197,7 @@ func randomFiles(random *rand.Rand) []*Declared {
 					", operations: ["+pick("Read", "All, Read")+"]}"))
 		}
 	}
-	return read(text).Resources
+	return read(text)
 }
 
 // Two owners apply random files, some runs fail halfway, and somebody edits the cluster by hand.
@@ -215,10 +216,10 @@ func TestRandomHistories(t *testing.T) {
 				if random.IntN(8) == 0 {
 					m.Set(ID{User, "a"}, Item{Type: Quota, Name: "producer_byte_rate"}, "1")
 				}
-				options, resources := Options{Owner: owner, Prune: random.IntN(2) == 0}, randomFiles(random)
+				options, files := Options{Owner: owner, Prune: random.IntN(2) == 0, Exact: random.IntN(3) == 0}, randomFiles(random)
 				before, limit := contents(m.Resources), max(-1, random.IntN(12)-8)
-				p := m.apply(resources, options, limit)
-				declared, others, after := declaredIn(resources), declaredIn(now[other]), contents(m.Resources)
+				p := m.apply(files, options, limit)
+				declared, others, after := declaredIn(files.Resources), declaredIn(now[other]), contents(m.Resources)
 				for key, value := range before {
 					_, stays := after[key]
 					_, wanted := declared[key]
@@ -227,7 +228,7 @@ func TestRandomHistories(t *testing.T) {
 					if _, topicStays := after[topic]; stays && strings.HasSuffix(key, "partitions") && after[key] < value {
 						t.Fatalf("%s was lowered: %s", key, diff(p))
 					} else if !stays && (topicStays || key == topic || strings.HasPrefix(key, "user")) &&
-						(!options.Prune || wanted || shared || !ever[owner][key]) {
+						(wanted || shared || !(options.Prune && ever[owner][key] || options.Exact && declares(files, topic))) {
 						t.Fatalf("%s was deleted: %s", key, diff(p))
 					}
 				}
@@ -235,8 +236,8 @@ func TestRandomHistories(t *testing.T) {
 					ever[owner][key] = true
 				}
 				if now[owner] = nil; limit < 0 && len(p.Faults) == 0 {
-					now[owner] = resources
-					m.wantSettled(t, resources, options)
+					now[owner] = files.Resources
+					m.wantSettled(t, files, options)
 				}
 			}
 			m.wantExportable(t)
@@ -244,16 +245,20 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
+func declares(files *Files, resource string) bool {
+	return slices.ContainsFunc(files.Resources, func(d *Declared) bool { return d.ID.String() == resource })
+}
+
 // wantSettled checks that the cluster has what the files declare, and that a second run does and writes nothing.
-func (m *model) wantSettled(t *testing.T, resources []*Declared, options Options) {
+func (m *model) wantSettled(t *testing.T, files *Files, options Options) {
 	t.Helper()
 	actual := contents(m.Resources)
-	for key, value := range declaredIn(resources) {
+	for key, value := range declaredIn(files.Resources) {
 		if got, ok := actual[key]; !ok || got != value {
 			t.Fatalf("%s is %q, want %q", key, got, value)
 		}
 	}
-	if p := m.apply(resources, options, -1); !maps.Equal(actual, contents(m.Resources)) || len(p.Claims(len(p.Changes))) > 0 {
+	if p := m.apply(files, options, -1); !maps.Equal(actual, contents(m.Resources)) || len(p.Claims(len(p.Changes))) > 0 {
 		t.Fatalf("the second run: %s; claims %v", diff(p), p.Claims(len(p.Changes)))
 	}
 }

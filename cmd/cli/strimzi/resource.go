@@ -120,10 +120,18 @@ type Cluster struct {
 	TopicIDs  map[string]string // by name; the ID is empty before Kafka 2.8
 	Claims    []Claim
 	NoACLs    bool // The cluster has no authorizer.
+
+	// These are empty if the cluster does not tell.
+	Defaults   Retention
+	SuperUsers []string
+
+	inherited map[string]Retention // by topic
 }
 
 // NewCluster returns an empty cluster.
-func NewCluster() *Cluster { return &Cluster{Resources: map[ID]Items{}, TopicIDs: map[string]string{}} }
+func NewCluster() *Cluster {
+	return &Cluster{Resources: map[ID]Items{}, TopicIDs: map[string]string{}, inherited: map[string]Retention{}}
+}
 
 // Set sets an item, and creates its resource if necessary.
 func (c *Cluster) Set(id ID, item Item, value string) {
@@ -156,7 +164,8 @@ func (c *Cluster) AddQuota(user, quota string, value float64) bool {
 
 // IsInternal reports whether a topic belongs to the broker or to apply itself.
 func IsInternal(topic string) bool {
-	return slices.Contains([]string{"__consumer_offsets", "__transaction_state", "__share_group_state", ClaimsTopic}, topic)
+	return slices.Contains([]string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata",
+		acl.MQTTSessionsTopic, acl.MQTTRetainedTopic, ClaimsTopic}, topic)
 }
 
 // isThrottle reports whether an item is one of the configs that exist only while replicas move.
@@ -164,14 +173,19 @@ func isThrottle(item Item) bool {
 	return item.Type == Config && strings.HasSuffix(item.Name, ".replication.throttled.replicas")
 }
 
-// Place is a line of a file.
+// Place is a line of a file. The line is 0 for the file as a whole.
 type Place struct {
 	File string
 	Line int
 }
 
 // String returns FILE:LINE.
-func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
+func (p Place) String() string {
+	if p.Line == 0 {
+		return p.File
+	}
+	return fmt.Sprintf("%s:%d", p.File, p.Line)
+}
 
 // Note is a fault or a warning about a line.
 type Note struct {

@@ -106,8 +106,7 @@ func (d *Declared) readAuthentication(f field) {
 
 // readSecret returns the field that names the secret. It does not list unknown keys, one of which may be a mistyped password.
 func (d *Declared) readSecret(password field) field {
-	quiet := password
-	quiet.files = new(Files)
+	quiet := password.quiet()
 	reference := quiet.mapping("valueFrom").get("valueFrom").mapping("secretKeyRef").get("secretKeyRef").mapping("name", "key", "optional")
 	d.Secret = Secret{reference.get("name").required().name(), reference.get("key").required().name(), true}
 	if len(quiet.files.Faults) > 0 || d.Secret.Path() == "" {

@@ -1,0 +1,200 @@
+package strimzi
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func labelled(name, label string) string {
+	return name + ", labels: {strimzi.io/cluster: " + label + "}"
+}
+
+// prune applies files for a label, as the owner o, and compares the diff.
+func (m *model) prune(t *testing.T, label, text, want string) {
+	t.Helper()
+	files := &Files{StrimziCluster: label}
+	files.Add("f", []byte(text))
+	if got := diff(m.apply(files, pruning("o"), -1)); got != want || len(files.Faults) > 0 {
+		t.Errorf("diff %s, faults %v\nwant %s", got, files.Faults, want)
+	}
+}
+
+// age turns the claims into those that earlier releases write.
+func (m *model) age() {
+	for _, c := range m.log.Claims() {
+		c.Object, c.Label, c.Paths = "", "", nil
+		m.log.Add(c.Record())
+	}
+}
+
+func TestSkippedIsNotRemoved(t *testing.T) {
+	const tls = "authentication: {type: tls}\nquotas: {requestPercentage: 1}"
+	for _, old := range []bool{false, true} {
+		m, other := newModel(), topic("z", "")
+		both := func(label, spec string) string {
+			return topic(labelled("a", label), spec) + user(labelled("u", label), tls) + other
+		}
+		m.prune(t, "x", both("x", ""), "+ topic a; + topic z; + user CN=u; + quota request_percentage: 1")
+		if old {
+			m.age()
+		}
+		m.prune(t, "x", both("typo", ""), "! topic a; ! user CN=u")
+		m.prune(t, "x", both("typo", "topicName: b\npartitions: many"), "! topic a; ! user CN=u")
+		m.prune(t, "x", other+"---\nkind: Template\nobjects:\n- {kind: KafkaTopic, metadata: {name: a}}\n"+
+			"- {kind: List, items: [{kind: KafkaUser, metadata: {name: u}}]}", "! topic a; ! user CN=u")
+		m.prune(t, "x", other, "- topic a; - user CN=u; - quota request_percentage: 1")
+	}
+}
+
+func TestEachLabelPrunesItsOwn(t *testing.T) {
+	m := newModel()
+	a, b, c := topic(labelled("a", "x"), ""), topic(labelled("b", "y"), ""), topic(labelled("c", "y"), "")
+	m.prune(t, "x", a+b+c, "+ topic a")
+	m.prune(t, "y", a+b+c, "+ topic b; + topic c")
+	m.prune(t, "x", a+b+c, "")
+	m.prune(t, "x", a, "")
+	m.prune(t, "", a, "! topic b; ! topic c")
+	m.prune(t, "y", c, "- topic b")
+
+	twins := topic(labelled("a", "x"), "config: {retention.ms: -1}") + topic(labelled("a", "y"), "") + c
+	m.prune(t, "x", twins, "~ topic a; + config retention.ms: -1")
+	m.prune(t, "y", twins, "! topic a; ! config retention.ms: -1 (no record that apply set it)")
+}
+
+func TestRenamedIsNotRemoved(t *testing.T) {
+	for _, old := range []bool{false, true} {
+		m := newModel()
+		f := func(text, want string) {
+			t.Helper()
+			if old {
+				m.age()
+			}
+			m.prune(t, "", text, want)
+		}
+		f(topic("a", ""), "+ topic a")
+		f(topic("a", "topicName: b"), "+ topic b; ! topic a")
+		f(topic("a", "topicName: c"), "+ topic c; ! topic b")
+		f(topic("other", "topicName: c"), "")
+		m.prune(t, "", topic("other", "topicName: __consumer_offsets"), "! topic c")
+		f(topic("d", ""), "+ topic d; - topic c") // The topics a and b were given up.
+	}
+}
+
+func TestRenameSurvivesARunThatFails(t *testing.T) {
+	m := newModel()
+	m.prune(t, "", topic("a", "topicName: b"), "+ topic b")
+	m.age()
+	renamed := topic("a", "topicName: c") + topic("d", "")
+	m.apply(read(renamed), pruning("o"), 1)
+	m.prune(t, "", renamed, "+ topic d")
+}
+
+func TestUserOfAnotherTypeLosesItsOldRights(t *testing.T) {
+	m := newModel()
+	m.prune(t, "", user("a", withPassword), "+ user a; + password")
+	m.prune(t, "", user("a, annotations: {strimzi.io/pause-reconciliation: 'true'}", "authentication: {type: tls}"), "")
+	m.prune(t, "", user("a", "authentication: {type: tls}"), "- user a; - password")
+}
+
+func TestManagedCountsForTopicsOnly(t *testing.T) {
+	text := user("a, annotations: {strimzi.io/managed: 'false'}", withPassword)
+	newModel().prune(t, "", text, "+ user a; + password")
+	if warnings := read(text).Warnings; len(warnings) != 1 || !strings.Contains(warnings[0].Text, "topics only") {
+		t.Error(warnings)
+	}
+}
+
+func TestMQTTStateIsNeverPruned(t *testing.T) {
+	m := newModel()
+	m.create("mqtt.sessions")
+	m.log.Add(Claim{claimKey{"o", ID{Topic, "mqtt.sessions"}}, claimValue{TopicID: "1"}}.Record())
+	m.prune(t, "", topic("mqtt.retained", "")+topic("mqtt", ""), "+ topic mqtt")
+}
+
+func TestExactRevokes(t *testing.T) {
+	m, f := history(t)
+	may := func(operation string) string {
+		return user("a", rules("{resource: {type: cluster}, operation: "+operation+"}"))
+	}
+	rights := func(options Options, text, want string) {
+		t.Helper()
+		m.Claims = m.log.Claims()
+		if declared, undeclared := NewPlan(read(text), m.Cluster, options).Rights(); fmt.Sprint(declared, undeclared) != want {
+			t.Errorf("%d and %d rights stay in force, want %s", declared, undeclared, want)
+		}
+	}
+	plain, exact := Options{Owner: "o"}, Options{Owner: "o", Exact: true}
+	f(plain, may("All")+user("b", withPassword)+topic("t", ""),
+		"+ topic t; + user a; + acl allow All on cluster; + user b; + password")
+	m.AddQuota("a", "request_percentage", 1)
+	m.Set(ID{User, "a"}, Item{Type: Password}, PasswordMatches)
+	rights(plain, may("Read"), "1 1")
+	rights(exact, may("Read"), "0 1")
+	f(exact, may("Read"), "~ user a; + acl allow Read on cluster; - quota request_percentage: 1; - acl allow All on cluster; "+
+		"! topic t; ! user b; ! password (left the files)")
+	f(exact, may("Read")+user("b", "")+topic("t", ""), "~ user b; - password")
+
+	// A named owner keeps what it declares, and a path does not.
+	f(Options{Owner: "/checkout/1", Exact: true}, may("Alter"),
+		"~ user a; + acl allow Alter on cluster; ! acl allow Read on cluster (owner o declares it)")
+	f(Options{Exact: true}, may("Read"), "~ user a; - acl allow Alter on cluster")
+
+	// The login does not shut itself out, unless it needs no ACL.
+	self := Options{Owner: "p", Exact: true, Login: "a"}
+	f(Options{}, may("Write"), "~ user a; + acl allow Write on cluster")
+	f(self, may("Read"), "! user a; ! acl allow Write on cluster (this command's login)")
+	m.SuperUsers = []string{"a"}
+	f(self, may("Read"), "~ user a; - acl allow Write on cluster")
+}
+
+func TestExactDoesNotShortenWhatWasSetByHand(t *testing.T) {
+	f := func(defaults Retention, name, value string, want Action) {
+		t.Helper()
+		m := newModel()
+		m.create("a")
+		m.Defaults = defaults
+		m.Set(ID{Topic, "a"}, Item{Type: Config, Name: name}, value)
+		if p := m.apply(read(topic("a", "")), Options{Owner: "o", Exact: true, Prune: true}, -1); p.Changes[0].Steps[0].Action != want {
+			t.Errorf("%s with defaults %v, want %c", diff(p), defaults, want)
+		}
+	}
+	stock := DefaultsOf(nil)
+	f(stock, "retention.ms", "-1", Keep)
+	f(stock, "retention.ms", "604800001", Keep)
+	f(stock, "retention.ms", "604800000", Remove)
+	f(nil, "retention.ms", "1", Keep)
+	f(stock, "retention.bytes", "1000", Remove)
+	f(Retention{"retention.bytes": "999"}, "retention.bytes", "1000", Keep)
+	f(stock, "cleanup.policy", "compact", Keep)
+	f(stock, "cleanup.policy", "", Keep)
+	f(stock, "cleanup.policy", "compact,delete", Remove)
+	f(stock, "min.compaction.lag.ms", "1", Keep)
+	f(stock, "remote.storage.enable", "true", Keep)
+	f(stock, "mqtt.topics", "a/#", Keep)
+	f(stock, "millrace.keep.compressed", "true", Remove)
+	f(Retention{"retention.bytes": "999"}, "millrace.keep.compressed", "true", Keep)
+	f(nil, "max.message.bytes", "1", Remove)
+
+	m, g := history(t)
+	m.Defaults = stock
+	g(Options{Owner: "o"}, topic("a", "config: {retention.ms: -1}"), "+ topic a; + config retention.ms: -1")
+	m.Inherit("a", "retention.ms", "5")
+	g(Options{Owner: "o", Exact: true}, topic("a", ""), "~ topic a; - config retention.ms: -1 (the default, 5, keeps less)")
+}
+
+func TestProtectedUser(t *testing.T) {
+	m, f := history(t)
+	id, password, admin := ID{User, "admin"}, Item{Type: Password}, user("admin", withPassword)
+	o := Options{Owner: "o", Prune: true, Exact: true, Protected: []string{"admin"}}
+	f(o, admin, "+ user admin; ! password (protected); f:6")
+	m.Set(id, password, PasswordDiffers)
+	f(o, admin, "! user admin; ! password (protected); f:6")
+	for _, state := range []string{PasswordUnchecked, PasswordMatches} {
+		m.Set(id, password, state)
+		f(o, admin, "")
+	}
+	f(o, user("admin", ""), "")
+	f(o, admin, "")
+	f(o, "", "")
+}
