@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"millrace/test/brokertest"
 )
 
 func resourceFile(kind, metadata, spec string) string {
@@ -32,6 +34,7 @@ func (s *secured) remove(name string) {
 }
 
 func TestI30PruneSparesWhatStillHasAFile(t *testing.T) {
+	brokertest.Long(t)
 	s := newSecured(t)
 	s.serve()
 	topic := func(name, label, spec string) string {
@@ -106,6 +109,7 @@ func TestI33PatchIsNotTakenForTheResource(t *testing.T) {
 }
 
 func TestExportLeavesOutMQTTStateAndCarriesDefaults(t *testing.T) {
+	brokertest.Long(t)
 	s := newSecured(t)
 	s.serve("--set", "log.retention.hours=720")
 	for _, name := range []string{"mqtt", "mqtt.retained", "mqtt.sessions"} {
