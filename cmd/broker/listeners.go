@@ -15,16 +15,16 @@ import (
 	"millrace/netio"
 )
 
-// checkListeners logs a warning if a listener accepts unauthenticated clients from other hosts.
+// checkListeners refuses listeners that need the same port, and logs a warning if one accepts unauthenticated clients from other hosts.
 func checkListeners(settings *config.Broker, log *slog.Logger) error {
 	for _, l := range settings.Listeners {
 		if !config.IsLoopback(l.Host) && (!settings.Access.Enabled || settings.Access.Logins[l.Name].Open) {
 			log.Warn("listening beyond this host without authentication: whoever reaches the port can read, write and delete everything",
 				"listener", l.Name, "address", net.JoinHostPort(l.Host, strconv.Itoa(l.Port)))
-			return nil
+			break
 		}
 	}
-	return nil
+	return checkOwnPorts(settings)
 }
 
 // resolvePorts returns the advertised address of each listener. It replaces port 0 by a free port, because the broker must

@@ -36,7 +36,7 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 	b.start.stage("joining the cluster")
 	own := b.config.Protection()
 	b.membership, err = membership.Start(ctx, membership.Options{
-		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, Logger: o.Logger,
+		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, CheckAddress: b.checkPeerAddress, Logger: o.Logger,
 		Protection: sharedProtection(b.config), BeforeJoin: b.inheritProtection, Audit: b.access.audit,
 		CheckJoiner: func(enforces *config.Protection) error { return checkJoiner(b.machine.Image(), own, enforces) },
 		RequireTLS:  func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },

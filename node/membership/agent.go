@@ -23,6 +23,8 @@ type Options struct {
 	Meta     meta.Options // Start fills in Cluster.
 	// CheckEmpty returns an error if the data directories hold partitions. Only a node that knows its cluster may have any.
 	CheckEmpty func() error
+	// CheckAddress, if set, may refuse the address that the peer port is bound to, before any peer learns of it.
+	CheckAddress func(listen string) error
 	// OnWait is called with the reason why the start is waiting, and with nil when the wait is over.
 	OnWait func(reason error)
 	Logger *slog.Logger
@@ -93,6 +95,11 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	listener, err := a.bind(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if o.CheckAddress != nil {
+		if err := o.CheckAddress(a.listen); err != nil {
+			return nil, errors.Join(err, listener.Close())
+		}
 	}
 	a.Network = peer.New(peer.Options{
 		Listener: a.guard(listener), Secret: secret, PreviousSecret: previous, RequireTLS: o.RequireTLS, Logger: o.Logger,
