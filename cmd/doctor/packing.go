@@ -17,7 +17,7 @@ import (
 
 const packingTimeMax = 5 * time.Second
 
-// Packing names the topics in the data directories that millrace.keep.compressed would shrink by half or more.
+// Packing names the topics in the data directories that millrace.keep.compressed=auto would shrink by half or more.
 // configOf returns nil for an unknown topic.
 func Packing(dataDirs []string, configOf func(topic string) *topicconfig.Topic) (found []Finding) {
 	var logs []footprint.Log
@@ -31,23 +31,18 @@ func Packing(dataDirs []string, configOf func(topic string) *topicconfig.Topic) 
 			var shard struct{ Topic string }
 			text, err := os.ReadFile(filepath.Join(dir, e.Name(), ondisk.ShardFileName))
 			if err == nil && json.Unmarshal(text, &shard) == nil && cluster.CheckTopicName(shard.Topic) == nil {
-				logs = append(logs, footprint.Log{DataDir: dir, ID: id, Topic: shard.Topic})
+				logs = append(logs, footprint.Log{DataDir: dir, ID: id, Topic: shard.Topic, Config: configOf(shard.Topic)})
 			}
 		}
 	}
 	footprint.Estimate(logs, time.Now().Add(packingTimeMax))
 	sizes := footprint.ByTopic(logs)
 	for _, topic := range slices.Sorted(maps.Keys(sizes)) {
-		if s := sizes[topic]; s.Advice(topic) != "" && wouldPack(topic, configOf(topic)) {
+		if s := sizes[topic]; s.Advice(topic) != "" {
 			found = append(found, Finding{Check: "size of topic " + topic, Level: Note, Repair: s.Advice(topic),
 				Found: fmt.Sprintf("%d bytes, stored decompressed although its producers compress", s.Bytes),
 				Says:  fmt.Sprintf("kept compressed, new records would take about %d%% of the disk and network", 100*s.Packed/s.Bytes)})
 		}
 	}
 	return found
-}
-
-// wouldPack reports whether setting millrace.keep.compressed can change anything.
-func wouldPack(name string, t *topicconfig.Topic) bool {
-	return t == nil || !t.Keeps(name) && t.Compression != topicconfig.CompressionUncompressed
 }

@@ -26,7 +26,7 @@ const (
 type Size struct {
 	Bytes   int64 `json:"bytes"`         // on disk
 	Content int64 `json:"content_bytes"` // of the uncompressed records
-	Packed  int64 `json:"packed_bytes"`  // on disk with millrace.keep.compressed; Bytes if that is set already
+	Packed  int64 `json:"packed_bytes"`  // on disk with millrace.keep.compressed=auto; Bytes if it keeps batches already
 }
 
 // Plus returns the sum of two sizes.
@@ -39,7 +39,7 @@ func (s Size) Advice(topic string) string {
 	if s.Bytes == 0 || 2*s.Packed > s.Bytes {
 		return ""
 	}
-	return "millrace config set topic " + topic + " millrace.keep.compressed=true"
+	return "millrace config set topic " + topic + " millrace.keep.compressed=auto"
 }
 
 // Log is one shard to estimate.
@@ -47,7 +47,7 @@ type Log struct {
 	DataDir string
 	ID      model.ShardID
 	Topic   string
-	// Config is nil if unknown. The topic then counts as packed if its newest samples are.
+	// Config is nil if unknown. Whatever it says, the topic counts as packed if its newest samples are.
 	Config *topicconfig.Topic
 	Stored int64 // size without padding; if 0, the file sizes are used
 	Size   Size  // the result
@@ -89,7 +89,7 @@ func (l *Log) list() {
 func (l *Log) estimate(s *sampler, probes int64) {
 	var content, packed, found float64
 	s.identity, s.config, s.lastPacked = l.ID.Identity(), cmp.Or(l.Config, new(topicconfig.Topic)), false
-	s.keeps = s.config.Keeps(l.Topic)
+	s.topic = l.Topic
 	width := min(l.bytes/probes, probeBytes)
 	for i := range probes {
 		position, in := (l.bytes-width)*i/(probes-1), l.segments
@@ -107,7 +107,7 @@ func (l *Log) estimate(s *sampler, probes int64) {
 	}
 	bytes := cmp.Or(l.Stored, l.bytes)
 	l.Size = Size{bytes, int64(content / found * float64(bytes)), int64(packed / found * float64(bytes))}
-	if l.Config == nil && s.lastPacked {
+	if s.lastPacked {
 		l.Size.Packed = bytes
 	}
 }

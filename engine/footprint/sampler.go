@@ -23,7 +23,7 @@ const (
 type sampler struct {
 	identity   uint32
 	config     *topicconfig.Topic
-	keeps      bool // the topic keeps compressed batches already
+	topic      string
 	lastPacked bool // the last compressed batch seen was stored packed
 
 	file                  sys.File
@@ -88,10 +88,10 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 		return Size{}
 	}
 	size.Content = int64(len(s.content)) * all / seen
-	if codec := packed.Kept(s.config, h.Codec).Codec; codec != model.CodecNone && !s.keeps {
+	if codec := packed.KeptByAuto(s.config, s.topic, h.Codec).Codec; codec != model.CodecNone && !s.config.Keeps(s.topic) {
 		var err error
 		s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content)
-		if err == nil {
+		if err == nil && packed.Halved(len(s.body), len(s.content)) {
 			size.Packed = model.HeaderSize + int64(len(s.body))*all/seen
 		}
 	}

@@ -52,11 +52,13 @@ func TestPackedSizesAndAdvice(t *testing.T) {
 	if len(found.Records) != 1 || found.Records[0].Offset != 1234 {
 		t.Errorf("search: %+v", found)
 	}
-	const advice = "config set topic decoded " + bt.KeepCompressed + "=true"
+	const advice = "config set topic decoded " + bt.KeepCompressed + "=auto"
 	commandPrints(t, "topic describe decoded"+at, advice)
+	c.MustProduce(b.CreateTopic(t, "compacted", 1, map[string]string{"cleanup.policy": "compact"}), 0, bt.LogBatch(bt.LZ4, 0))
+	commandPrints(t, "topic describe compacted"+at, "compacted  id", "!config set") // The advice would change nothing.
 	commandPrints(t, "topic describe plain "+kept.Name+at, "% of the content", "!config set")
 	commandPrints(t, "shard list --json "+kept.Name+at, `"content_bytes": 2`)
-	commandPrints(t, "doctor --data-dir "+b.DataDir, advice, "!topic plain", "!"+kept.Name)
+	commandPrints(t, "doctor --data-dir "+b.DataDir, advice, "!topic plain", "!topic compacted", "!"+kept.Name)
 	commandPrints(t, advice+at)
 	commandPrints(t, "topic describe decoded"+at, "!config set")
 }
