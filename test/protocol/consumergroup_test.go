@@ -443,3 +443,48 @@ func TestConfigsOfGroups(t *testing.T) {
 	}
 	bt.Want(t, "resources of the group", ours, 1)
 }
+
+func TestH12AssignmentsWithUserDataPreventAnUpgrade(t *testing.T) {
+	b := bt.StartForConsumers(t)
+	topic := b.NewTopic(t, 2, nil)
+	f := func(protocol string, userData []byte, want int16) {
+		t.Helper()
+		old := b.NewMember(t, bt.FreshName("h12"), topic.Name)
+		old.Protocols = []string{protocol}
+		bt.Want(t, "join", old.Enter()().ErrorCode, bt.ErrNone)
+		assignment := string((&kmsg.ConsumerMemberAssignment{UserData: userData}).AppendTo(nil))
+		bt.Want(t, "sync", old.Sync(map[string]string{old.ID: assignment}).ErrorCode, bt.ErrNone)
+		young := b.NewConsumer(t, old.Group, topic.Name)
+		bt.Want(t, protocol, young.Join().ErrorCode, want)
+		if want == bt.ErrNone {
+			return
+		}
+		bt.Want(t, "the classic member goes on", old.Heartbeat(), bt.ErrNone)
+		bt.Want(t, "its assignment", string(old.Sync(nil).MemberAssignment), assignment)
+		bt.Want(t, "leave", old.Leave(), bt.ErrNone)
+		bt.Want(t, "once the group is empty", young.Join().ErrorCode, bt.ErrNone)
+	}
+	f("custom", []byte{1}, bt.ErrGroupNotFound)
+	f("range", []byte{1}, bt.ErrGroupNotFound)
+	f("custom", []byte{}, bt.ErrNone)
+	b.SkipOnKafka(t, "it refuses the sticky assignors too")
+	f("sticky", []byte{1}, bt.ErrNone)
+	f("cooperative-sticky", []byte{1}, bt.ErrNone)
+}
+
+func TestH13KafkaStreamsNeverSharesAGroupWithTheConsumerProtocol(t *testing.T) {
+	b := bt.StartForConsumers(t)
+	b.SkipOnKafka(t, "it sends the stream thread an assignment without tasks")
+	topic := b.NewTopic(t, 2, nil)
+	thread := b.NewMember(t, bt.FreshName("h13"), topic.Name)
+	thread.Protocols = []string{"stream"}
+	stray := b.NewConsumer(t, thread.Group, topic.Name)
+	bt.Want(t, "join", thread.Enter()().ErrorCode, bt.ErrNone)
+	bt.Want(t, "a consumer before the first assignment", stray.Join().ErrorCode, bt.ErrGroupNotFound)
+	bt.Want(t, "leave", thread.Leave(), bt.ErrNone)
+	bt.Want(t, "a consumer in the empty group", stray.Join().ErrorCode, bt.ErrNone)
+	thread.ID = ""
+	bt.Want(t, "a thread beside the consumer", thread.Join().ErrorCode, bt.ErrInconsistentProtocol)
+	bt.Want(t, "the consumer leaves", stray.Leave(-1), bt.ErrNone)
+	thread.JoinAlone(t)
+}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -82,6 +83,9 @@ func (g *Group) checkJoin(req *kmsg.JoinGroupRequest, id, instance string) error
 	}
 	if len(id) > stringBytesMax || len(instance) > stringBytesMax {
 		return refuse(kerr.InvalidRequest, "A member or instance id is longer than %d bytes.", stringBytesMax)
+	}
+	if slices.ContainsFunc(req.Protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return p.Name == streamsProtocol }) {
+		return refuse(kerr.InconsistentGroupProtocol, "Kafka Streams cannot join the consumer group %s, which assigns no tasks.", g.id)
 	}
 	if !g.supports(req.ProtocolType, req.Protocols) {
 		return refuse(kerr.InconsistentGroupProtocol, "Member %s's protocols are not supported.", id)

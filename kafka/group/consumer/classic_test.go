@@ -143,7 +143,7 @@ func TestH09Upgrade(t *testing.T) {
 			c.Members[1].MemberID != "b" || !slices.Equal(o.Removed, []string{"n"}) {
 			t.Fatalf("%+v", o)
 		}
-		got, err := parseAssignment(c.Members[1].Assignment, w.topics)
+		got, _, err := parseAssignment(c.Members[1].Assignment, w.topics)
 		if err != nil || !slices.Equal(got[w.topics.byName["t"].ID], []int32{1}) {
 			t.Errorf("b is given %v, %v", got, err)
 		}

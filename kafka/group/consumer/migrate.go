@@ -44,7 +44,8 @@ func (c Config) CanUpgrade(members int) bool {
 // heartbeat is refused, the caller discards the Group and keeps the classic one. Otherwise it deletes the classic group
 // together with these changes, and fails its pending joins and syncs with REBALANCE_IN_PROGRESS.
 //
-// It returns GROUP_ID_NOT_FOUND if a member's metadata or assignment cannot be parsed.
+// It returns GROUP_ID_NOT_FOUND if a member's metadata or assignment cannot be parsed, or if the member needs user data in its
+// assignment, which only a classic leader can compute.
 func FromClassic(id string, opts Options, c ClassicGroup, now time.Time) (*Group, error) {
 	g := New(id, opts, nil, now)
 	epoch := max(c.Generation, 0)
@@ -56,9 +57,14 @@ func FromClassic(id string, opts Options, c ClassicGroup, now time.Time) (*Group
 		if err != nil {
 			return nil, refuse(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group: %v.", id, err)
 		}
-		partitions, err := parseAssignment(m.Assignment, opts.Topics)
+		partitions, userData, err := parseAssignment(m.Assignment, opts.Topics)
 		if err != nil {
 			return nil, refuse(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group: %v.", id, err)
+		}
+		// Kafka Streams is known by its protocol, since its members have no assignments until their first rebalance ends.
+		if len(userData) > 0 && needsUserData(c.Protocol) || m.offers(streamsProtocol) {
+			return nil, refuse(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group: its members use Kafka Streams or a "+
+				"custom assignor, whose user data would be lost. Use another group id, or first move them to a built-in assignor.", id)
 		}
 		g.emit(PutMember{Subscription{
 			MemberID: m.MemberID, InstanceID: m.InstanceID, RackID: e.rack, ClientID: m.ClientID, ClientHost: m.ClientHost,
@@ -85,6 +91,10 @@ func FromClassic(id string, opts Options, c ClassicGroup, now time.Time) (*Group
 	}
 	g.emit(TargetEpoch{Epoch: epoch})
 	return g, nil
+}
+
+func (m *ClassicGroupMember) offers(protocol string) bool {
+	return slices.ContainsFunc(m.Protocols, func(p Protocol) bool { return p.Name == protocol })
 }
 
 // metadata returns the member's metadata for the protocol, falling back to that of its first protocol.

@@ -12,6 +12,15 @@ import (
 // ProtocolType is the protocol type of classic groups of consumers.
 const ProtocolType = "consumer"
 
+// streamsProtocol is the assignor of Kafka Streams in a classic group. Its members get their tasks as user data.
+const streamsProtocol = "stream"
+
+// needsUserData reports whether the members of a protocol may depend on the user data in their assignments. The sticky assignors
+// of librdkafka and sarama put only a hint for their own next run there.
+func needsUserData(protocol string) bool {
+	return protocol != "sticky" && protocol != "cooperative-sticky"
+}
+
 // embedded is the parsed metadata of a classic consumer (the embedded consumer protocol), versions 0 to 3.
 type embedded struct {
 	version int16
@@ -50,18 +59,18 @@ func (g *Group) ownedTopics(e embedded) reported {
 
 // parseAssignment parses the assignment that a classic leader gave to a member, leaving out unknown topics. Empty input is an
 // empty assignment.
-func parseAssignment(src []byte, topics Topics) (map[model.TopicID][]int32, error) {
+func parseAssignment(src []byte, topics Topics) (found map[model.TopicID][]int32, userData []byte, err error) {
 	if len(src) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	var a kmsg.ConsumerMemberAssignment
 	if err := a.ReadFrom(src); err != nil {
-		return nil, fmt.Errorf("parse consumer assignment: %w", err)
+		return nil, nil, fmt.Errorf("parse consumer assignment: %w", err)
 	}
 	if a.Version < 0 {
-		return nil, fmt.Errorf("parse consumer assignment: %w", errMalformed)
+		return nil, nil, fmt.Errorf("parse consumer assignment: %w", errMalformed)
 	}
-	found := map[model.TopicID][]int32{}
+	found = map[model.TopicID][]int32{}
 	for _, t := range a.Topics {
 		if topic, ok := topics.Topic(t.Topic); ok {
 			for _, p := range t.Partitions {
@@ -71,7 +80,7 @@ func parseAssignment(src []byte, topics Topics) (map[model.TopicID][]int32, erro
 			}
 		}
 	}
-	return found, nil
+	return found, a.UserData, nil
 }
 
 // appendAssignment encodes partitions as the assignment of a classic member. Topics that do not exist any

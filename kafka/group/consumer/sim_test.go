@@ -250,7 +250,7 @@ func (s *sim) classicStep(c *simClient) {
 		var resp *kmsg.SyncGroupResponse
 		resp, err = s.g.SyncGroup(s.now, req)
 		if err == nil {
-			got, bad := parseAssignment(resp.MemberAssignment, s.topics)
+			got, _, bad := parseAssignment(resp.MemberAssignment, s.topics)
 			if bad != nil {
 				s.t.Fatal(bad)
 			}
