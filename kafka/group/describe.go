@@ -11,11 +11,7 @@ func (c *Coordinator) Describe(id string, version int16) (out kmsg.DescribeGroup
 	out.Group = id
 	defer c.contain(id, func() { out.ErrorCode, out.Members = kerr.NotCoordinator.Code, nil })
 	g := c.classic(id)
-	switch {
-	case id == "" && version < 6:
-		out.ErrorCode = kerr.InvalidGroupID.Code
-		return out
-	case g == nil:
+	if g == nil {
 		out.State = "Dead"
 		if version >= 6 {
 			out.ErrorCode, out.ErrorMessage = errorFields(c.notFound(id, typeClassic))

@@ -17,12 +17,17 @@ type Commit struct {
 	MemberID   string
 	InstanceID *string
 	Generation int32 // Negative for clients that store offsets without being members.
-	Version    int16 // The version of the OffsetCommit request.
+	Version    int16 // The version of the OffsetCommit or TxnOffsetCommit request.
 	Retention  int64 // In milliseconds; -1 uses the broker's setting.
 	Offsets    []CommitOffset
 	Client     Client
 
 	transactionalID string // If set, the offsets are staged in this transaction.
+}
+
+// knowsNewCodes reports whether the sender understands GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH. Others get ILLEGAL_GENERATION.
+func (c *Commit) knowsNewCodes() bool {
+	return c.Version >= 9 || c.transactionalID != "" && c.Version >= 6
 }
 
 // CommitOffset is one offset of a Commit. Its partition must exist.
@@ -106,8 +111,12 @@ func longer(s string, most int) bool {
 func (c *Coordinator) committer(req *Commit) (*written, error) {
 	switch g := c.group(req.Group); {
 	case g != nil:
-		return g.log(), g.mayCommit(c, req)
-	case req.Generation >= 0 && req.Version >= 9:
+		err := g.mayCommit(c, req)
+		if code(err) == kerr.StaleMemberEpoch.Code && !req.knowsNewCodes() {
+			err = kerr.IllegalGeneration
+		}
+		return g.log(), err
+	case req.Generation >= 0 && req.knowsNewCodes():
 		return nil, kerr.GroupIDNotFound
 	case req.Generation >= 0:
 		return nil, kerr.IllegalGeneration
@@ -123,9 +132,6 @@ func (g *consumerGroup) mayCommit(_ *Coordinator, req *Commit) error {
 	check, err := g.State().CheckCommit(req.MemberID, req.InstanceID, req.Generation, req.transactionalID != "", req.Version)
 	for i := 0; err == nil && i < len(req.Offsets); i++ {
 		err = check.Partition(req.Offsets[i].Topic, req.Offsets[i].Partition)
-	}
-	if req.transactionalID != "" && code(err) == kerr.StaleMemberEpoch.Code { // producers know only the classic code
-		return kerr.IllegalGeneration
 	}
 	return err
 }

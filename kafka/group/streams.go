@@ -119,6 +119,7 @@ func (c *Coordinator) StreamsHeartbeat(now Now, r *streams.Request, reply Reply,
 func StreamsRefusal(err error) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
 	resp.ErrorCode, resp.ErrorMessage = errorFields(err)
+	resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
 	return resp
 }
 

@@ -3,6 +3,7 @@ package groupapi
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,10 +26,14 @@ const creationTimeout = 5 * time.Second
 
 // StreamsGroupHeartbeat responds once the state that the response reveals is replicated.
 func (s *Service) StreamsGroupHeartbeat(r *call.Request) {
-	client := clientOf(r)
-	beat, err := streams.NewRequest(r.Body.(*kmsg.StreamsGroupHeartbeatRequest), client.ID, client.Host)
+	req, client := r.Body.(*kmsg.StreamsGroupHeartbeatRequest), clientOf(r)
+	if err := authorizeTopology(r, req.Topology); err != nil {
+		r.Reply(group.StreamsRefusal(err))
+		return
+	}
+	beat, err := streams.NewRequest(req, client.ID, client.Host)
 	if err == nil && beat.Joins() {
-		err = s.checkStreamsJoin(r, beat.Topics())
+		err = s.checkStreamsJoin(beat.Topics())
 	}
 	if err != nil {
 		r.Reply(group.StreamsRefusal(err))
@@ -37,7 +42,27 @@ func (s *Service) StreamsGroupHeartbeat(r *call.Request) {
 	s.streamsHeartbeat(r, beat)
 }
 
-func (s *Service) checkStreamsJoin(r *call.Request, topics []string) error {
+// authorizeTopology refuses a topology, valid or not, that names a topic which the client may not describe. t may be nil.
+func authorizeTopology(r *call.Request, t *kmsg.StreamsGroupHeartbeatRequestTopology) error {
+	if t == nil {
+		return nil
+	}
+	for _, s := range t.Subtopologies {
+		names := slices.Concat(s.SourceTopics, s.RepartitionSinkTopics)
+		for _, internal := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
+			names = append(names, internal.Topic)
+		}
+		for _, name := range names {
+			if !r.Session.Authorize(acl.Describe, acl.Topic, name) {
+				return &consumer.Refusal{Code: kerr.TopicAuthorizationFailed,
+					Message: fmt.Sprintf("Joining a streams group needs DESCRIBE on topic %.249s.", name)}
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Service) checkStreamsJoin(topics []string) error {
 	if err := s.node.Image().Require(cluster.LevelStreamsGroups, "group.protocol=streams"); err != nil {
 		return &consumer.Refusal{Code: kerr.UnsupportedVersion, Message: err.Error()}
 	}
@@ -48,9 +73,6 @@ func (s *Service) checkStreamsJoin(r *call.Request, topics []string) error {
 		case node.IsOwnTopic(name) || name == node.ReservedTopic:
 			return &consumer.Refusal{Code: kerr.StreamsInvalidTopology,
 				Message: "A topology cannot use the broker's internal topic " + name + "."}
-		case !r.Session.Authorize(acl.Describe, acl.Topic, name):
-			return &consumer.Refusal{Code: kerr.TopicAuthorizationFailed,
-				Message: "Joining a streams group needs DESCRIBE on topic " + name + "."}
 		}
 	}
 	return nil

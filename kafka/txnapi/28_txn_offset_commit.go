@@ -13,14 +13,15 @@ import (
 )
 
 // TxnOffsetCommit (28), versions 0 to 6: v2 adds leader epochs, v3 the member and its generation (KIP-447), v4
-// TRANSACTION_ABORTABLE. v5 adds the group to the transaction implicitly (KIP-890), and v6 names topics by ID.
+// TRANSACTION_ABORTABLE. v5 adds the group to the transaction implicitly (KIP-890), and v6 names topics by ID and has the
+// codes GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
 
 // CommitOffsets stages offsets until the transaction ends.
 func (s *Service) CommitOffsets(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.TxnOffsetCommitRequest)
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 	commit := &group.Commit{Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation, Retention: -1,
-		Client: group.Client{ID: r.ClientID, Host: "/" + node.HostOf(r.Remote)}}
+		Version: r.Version, Client: group.Client{ID: r.ClientID, Host: "/" + node.HostOf(r.Remote)}}
 	refusal := cmp.Or(mayUseGroup(r, req.TransactionalID, req.Group), s.admit(req.TransactionalID))
 	if refusal == errcode.None && req.Group == "" {
 		refusal = errcode.InvalidGroupID

@@ -17,6 +17,8 @@ func TestR20StreamsGroupsActWithTheClientsRights(t *testing.T) {
 	f.equal(m.Beat(), "error 30")
 	f.only("read group", "all topic in")
 	f.equal(m.Beat(), "error 29")
+	invalid := f.as("alice").NewThread("g", "in", kmsg.TopicInfo{Topic: "g-changelog", NumPartitions: 1})
+	f.equal(invalid.Beat(), "error 29")
 	f.only("read group", "describe topic")
 	f.equal(m.Beat(), "0 active, 0 standby, status 3")
 	f.equal(strings.Contains(m.Last.Status[0].StatusDetail, "TOPIC_AUTHORIZATION_FAILED"), true)

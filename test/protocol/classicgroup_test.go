@@ -489,3 +489,12 @@ func TestG24TopicThatIsDeleted(t *testing.T) {
 	again := b.CreateTopic(t, topic.Name, 1, nil)
 	bt.Want(t, "offset", m.Committed("g24", again).Offset, -1)
 }
+
+func TestG32EmptyGroupIDIsDescribedAsUnknown(t *testing.T) {
+	c := bt.Dial(t, bt.StartForGroups(t).Addr)
+	for version, want := range map[int16]int16{0: bt.ErrNone, 5: bt.ErrNone, 6: bt.ErrGroupNotFound} {
+		d := c.DescribeGroup(version, "")
+		bt.Want(t, "state", d.State, "Dead")
+		bt.Want(t, "code", d.ErrorCode, want)
+	}
+}

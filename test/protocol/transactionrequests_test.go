@@ -370,6 +370,25 @@ func TestT28OnlyCurrentMembersStageOffsets(t *testing.T) {
 		as(classic.Group, "stranger", classic.Generation, classic.Instance), as(bt.FreshName("group"), "", 3, nil))
 }
 
+func TestT58StaleCommittersInVersion6(t *testing.T) {
+	b := bt.StartForConsumers(t, "group.streams.initial.rebalance.delay.ms", "0")
+	x := bt.Dial(t, b.Addr).NewTransactor(b.NewTopic(t, 1, nil))
+	f := func(group, member, want string) {
+		t.Helper()
+		ahead := func(r *kmsg.TxnOffsetCommitRequest) { r.MemberID, r.Generation = member, 100 }
+		codes(t, "v5 and v6", want, staged(x, 5, group, ahead), staged(x, 6, group, ahead))
+	}
+	classic, consumer := b.NewMember(t, bt.FreshName("group"), x.Topic.Name), b.NewConsumer(t, bt.FreshName("group"), x.Topic.Name)
+	thread := x.Conn.NewThread(bt.FreshName("group"), x.Topic.Name)
+	classic.JoinAlone(t)
+	consumer.Join()
+	thread.Beat()
+	f(classic.Group, classic.ID, "[22 22]")
+	f(consumer.Group, consumer.ID, "[22 113]")
+	f(thread.Group, thread.ID, "[22 113]")
+	f(bt.FreshName("group"), "member", "[22 69]")
+}
+
 func TestT29BadOffsetsInATransaction(t *testing.T) {
 	x, group := newTransactor(t), bt.FreshName("group")
 	type request = kmsg.TxnOffsetCommitRequest

@@ -26,11 +26,8 @@ func (s *State) CheckCommit(c Committer, topic string, partition int32) error {
 	case c.Epoch == m.Epoch:
 		return nil
 	}
-	switch since, held := m.Since(Key{s.readers[topic], Active}, partition); {
-	case held && since <= c.Epoch && c.Epoch < m.Epoch:
+	if since, held := m.Since(Key{s.readers[topic], Active}, partition); held && since <= c.Epoch && c.Epoch < m.Epoch {
 		return nil
-	case c.Transactional: // producers know only the classic code
-		return kerr.IllegalGeneration
 	}
 	return kerr.StaleMemberEpoch
 }
