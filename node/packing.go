@@ -25,6 +25,9 @@ func (n *Node) CheckLevel(configs map[string]string) error {
 	if name := config.OfStreamsGroups(configs); name != "" && n.Image().Level < cluster.LevelStreamsGroups {
 		return n.Image().Require(cluster.LevelStreamsGroups, name)
 	}
+	if name := config.OfLaterStreamsGroups(configs); name != "" && n.Image().Level < cluster.LevelLargeState {
+		return n.Image().Require(cluster.LevelLargeState, name)
+	}
 	if config.Tiered(configs) && n.Image().Level < cluster.LevelTiering {
 		return n.Image().Require(cluster.LevelTiering, config.RemoteStorage)
 	}

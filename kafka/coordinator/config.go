@@ -38,6 +38,7 @@ func (s *Service) consumerConfig(id string) consumer.Config {
 	c := consumer.DefaultConfig()
 	c.SessionTimeout, c.HeartbeatInterval, c.AssignmentInterval = g.ConsumerSession, g.ConsumerHeartbeat, g.ConsumerAssignment
 	c.MembersMax, c.ClassicMax, c.Assignors = b.ConsumersMax, b.GroupMembersMax, b.ConsumerAssignors
+	c.RegexInterval = g.RegexRefresh
 	c.Policy, _ = consumer.ParsePolicy(b.ConsumerMigration)
 	return c
 }
@@ -52,7 +53,8 @@ func (s *Service) shareConfig(id string) share.Config {
 func (s *Service) streamsConfig(id string) streams.Config {
 	c := s.node.Settings().Streams(s.node.Image().GroupConfigs(id).Configs)
 	return streams.Config{SessionTimeout: c.Session, HeartbeatInterval: c.Heartbeat, AssignmentInterval: c.Assignment,
-		InitialDelay: c.InitialDelay, Standbys: c.Standbys, MembersMax: c.MembersMax}
+		InitialDelay: c.InitialDelay, Standbys: c.Standbys, MembersMax: c.MembersMax, RackTags: c.RackTags,
+		TaskOffsetInterval: c.TaskOffsetInterval, AcceptableRecoveryLag: c.RecoveryLag}
 }
 
 func (s *Service) transactionOptions(tenure context.Context, term func() uint64) txn.Options {

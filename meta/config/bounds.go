@@ -33,7 +33,7 @@ func boundsOf(name string, setting func(name string) Parsed) (low, high int64) {
 func bounded(config *Definition, floor int64, low, high string) []*Definition {
 	lowName, highName := boundNames(config.Name)
 	return []*Definition{
-		numbered("group."+config.Name, Int, config.Default, floor, "",
+		numbered("group."+config.Name, config.Type, config.Default, floor, "",
 			"Default of "+config.Name+" for groups that do not set it. "+config.Doc),
 		numbered(lowName, Int, low, floor, "", "The lowest "+config.Name+" that a group may set."),
 		numbered(highName, Int, high, floor, "", "The highest "+config.Name+" that a group may set."),
@@ -67,7 +67,7 @@ func (r *Resolver) CheckGroup(overrides map[string]string) error {
 			low, high := boundsOf(d.Name, r.broker)
 			if v, err := d.parse(value); err == nil && (v.Number < low || v.Number > high) {
 				faults = append(faults, &Error{Kind: KindInvalid, Name: d.Name, Value: value,
-					Reason: fmt.Sprintf("must be in the range %d to %d inclusive, as the broker's settings say", max(low, 0), high)})
+					Reason: "must be " + rangeText(low, high) + ", as the broker's settings say"})
 			}
 		}
 		if session, ok := sessionOf(d.Name); ok {
@@ -83,6 +83,13 @@ func (r *Resolver) CheckGroup(overrides map[string]string) error {
 	return join(conflicts)
 }
 
+func rangeText(low, high int64) string {
+	if high == math.MaxInt64 {
+		return fmt.Sprint("at least ", low)
+	}
+	return fmt.Sprintf("in the range %d to %d inclusive", max(low, 0), high)
+}
+
 // compareGroupBounds reports the defaults of group configs that are out of their bounds.
 func (p *brokerParser) compareGroupBounds() {
 	for _, d := range GroupDefinitions() {
@@ -96,6 +103,8 @@ func (p *brokerParser) compareGroupBounds() {
 			p.fault(lowName, "is above "+highName)
 		case p.value(name).Number > high && low == math.MinInt64:
 			p.fault(name, "is above "+highName)
+		case p.value(name).Number < low && high == math.MaxInt64:
+			p.fault(name, "is below "+lowName)
 		case p.value(name).Number < low || p.value(name).Number > high:
 			p.fault(name, "must be from "+lowName+" to "+highName)
 		}

@@ -13,6 +13,7 @@ type Group struct {
 	ConsumerSession    time.Duration // consumer.session.timeout.ms
 	ConsumerHeartbeat  time.Duration // consumer.heartbeat.interval.ms
 	ConsumerAssignment time.Duration // consumer.assignment.interval.ms
+	RegexRefresh       time.Duration // group.consumer.regex.refresh.interval.ms
 }
 
 // groupTable lists the configs of groups of every kind.
@@ -28,7 +29,8 @@ func groupTable() []*Definition {
 	streams, _ := streamsConfigs()
 	list = slices.Concat(list, shareGroupConfigs(), streams)
 	list = append(list, definitionsOf(NoMeaning, "Whether the group's assignment is computed on a background thread. "+
-		"Accepted, and changes nothing: the coordinator computes it directly.", "", `consumer.assignor.offload.enable boolean "true"`)...)
+		"Accepted, and changes nothing: the coordinator computes it directly.", "",
+		"consumer.assignor.offload.enable boolean \"true\"\nstreams.assignor.offload.enable boolean \"true\"")...)
 	for _, d := range list {
 		d.Scope, d.Importance, d.Standing = ScopeGroup, Medium, cmp.Or(d.Standing, Effective)
 	}
@@ -56,6 +58,8 @@ func brokerConsumerGroups() []*Definition {
 			"The lowest consumer.assignment.interval.ms that a group may set."),
 		numbered("group.consumer.max.assignment.interval.ms", Int, "15000", 0, "",
 			"The highest consumer.assignment.interval.ms that a group may set."),
+		numbered("group.consumer.regex.refresh.interval.ms", Int, "600000", 10_000, "",
+			"How often the regular expressions of subscriptions are matched again while no topic is created or deleted."),
 		numbered("group.consumer.max.size", Int, "2147483647", 1, "",
 			"The maximum number of members in a group that uses the consumer protocol."),
 		checked(&Definition{Name: "group.consumer.assignors", Type: List, Default: "uniform,range",
@@ -108,6 +112,7 @@ func (r *Resolver) Group(overrides map[string]string) Group {
 		ConsumerSession:    value("consumer.session.timeout.ms"),
 		ConsumerHeartbeat:  value("consumer.heartbeat.interval.ms"),
 		ConsumerAssignment: value("consumer.assignment.interval.ms"),
+		RegexRefresh:       milliseconds(r.broker("group.consumer.regex.refresh.interval.ms").Number),
 	}
 }
 

@@ -1,9 +1,14 @@
 package config
 
 import (
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
+
+const rackTags = "streams.rack.aware.assignment.tags"
 
 // Streams holds the values that take effect for one streams group (KIP-1071).
 type Streams struct {
@@ -13,6 +18,10 @@ type Streams struct {
 	InitialDelay time.Duration // streams.initial.rebalance.delay.ms
 	Standbys     int           // streams.num.standby.replicas
 	MembersMax   int           // group.streams.max.size
+
+	RackTags           []string      // streams.rack.aware.assignment.tags
+	TaskOffsetInterval time.Duration // streams.task.offset.interval.ms
+	RecoveryLag        int64         // streams.acceptable.recovery.lag
 }
 
 // Streams returns the effective settings of a streams group with these overrides.
@@ -25,6 +34,10 @@ func (r *Resolver) Streams(overrides map[string]string) Streams {
 		InitialDelay: milliseconds(number("streams.initial.rebalance.delay.ms")),
 		Standbys:     int(number("streams.num.standby.replicas")),
 		MembersMax:   int(r.broker("group.streams.max.size").Number),
+
+		RackTags:           r.groupValue(rackTags, overrides).List,
+		TaskOffsetInterval: milliseconds(number("streams.task.offset.interval.ms")),
+		RecoveryLag:        number("streams.acceptable.recovery.lag"),
 	}
 }
 
@@ -33,6 +46,17 @@ func OfStreamsGroups(configs map[string]string) string {
 	for _, d := range GroupDefinitions() {
 		if _, set := configs[d.Name]; set && strings.HasPrefix(d.Name, "streams.") {
 			return d.Name
+		}
+	}
+	return ""
+}
+
+// OfLaterStreamsGroups returns the name of a config in configs that the first releases with streams groups do not know, or "".
+func OfLaterStreamsGroups(configs map[string]string) string {
+	for _, name := range []string{rackTags, "streams.task.offset.interval.ms", "streams.acceptable.recovery.lag", "streams.assignor.name",
+		"streams.num.warmup.replicas", "streams.assignor.offload.enable"} {
+		if _, set := configs[name]; set {
+			return name
 		}
 	}
 	return ""
@@ -60,6 +84,32 @@ func streamsConfigs() (group, broker []*Definition) {
 		"How long an empty streams group waits for more members before it assigns tasks.")
 	add("streams.num.standby.replicas", "0", 0, "", "2",
 		"The number of standby replicas, which are copies in other processes, of each stateful task's state.")
-	return group, append(broker, numbered("group.streams.max.size", Int, "2147483647", 1, "",
-		"The maximum number of members in a streams group."))
+	add("streams.task.offset.interval.ms", "60000", 1, "15000", "",
+		"How often members of a streams group report the offsets of their state, by which the broker finds the best place for a task.")
+	lag := numbered("streams.acceptable.recovery.lag", Long, "10000", 0, "group.streams.acceptable.recovery.lag",
+		"The lag in records up to which a task's state counts as caught up. It is passed on to the members of a streams group.")
+	tags := &Definition{Name: rackTags, Type: List, Check: tagKeys, Synonyms: []Synonym{{Name: "group." + rackTags, Factor: 1}},
+		Doc: "The client tags (client.tag.KEY) in whose values a task and its standbys should differ."}
+	group = append(group, lag, tags,
+		&Definition{Name: "streams.assignor.name", Type: String, Default: "sticky", Standing: Refused,
+			Reason: "the only task assignor is sticky, and Java classes cannot be loaded: leave it out",
+			Doc:    "The task assignor of a streams group. Only the default is accepted, because Java classes cannot be loaded."},
+		without(numbered("streams.num.warmup.replicas", Int, "2", 0, "",
+			"The number of warm-up tasks of a streams group. Accepted, and changes nothing: the broker assigns only standbys.")))
+	return group, append(broker, bounded(lag, 0, "", "")[0],
+		&Definition{Name: "group." + rackTags, Type: List, Doc: "Default of " + rackTags + " for groups that do not set it. " + tags.Doc},
+		numbered("group.streams.max.size", Int, "2147483647", 1, "", "The maximum number of members in a streams group."))
+}
+
+func tagKeys(v Parsed) error {
+	const tagsMax = 64 // As many as a member may have.
+	switch {
+	case len(v.List) > tagsMax:
+		return fmt.Errorf("it has %d keys, %d are allowed", len(v.List), tagsMax)
+	case v.Text != "" && len(v.List) != strings.Count(v.Text, ",")+1:
+		return errors.New("a key is empty")
+	case len(slices.Compact(slices.Sorted(slices.Values(v.List)))) < len(v.List):
+		return errors.New("a key is listed twice")
+	}
+	return nil
 }

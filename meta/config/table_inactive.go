@@ -38,8 +38,8 @@ func brokerWithoutEffect() []*Definition {
 	accept("Tunes Kafka's share coordinator, share group assignor or creation of dead-letter topics. "+
 		"In millrace a partition's leader keeps the delivery state, assignments are computed immediately, and dead letters "+
 		"wait until their topic exists.", rowsOfShares)
-	accept("Configures the assignor of streams groups. millrace always uses the sticky assignor, which ignores racks when it "+
-		"places standbys.", rowsOfStreams)
+	accept("Configures the assignor of streams groups. millrace always uses the sticky assignor, and assigns no warm-up "+
+		"tasks.", rowsOfStreams)
 	accept("Tunes Kafka's offsets topic or group coordinator threads. millrace keeps groups and offsets in the "+
 		"cluster state.", rowsOfOffsets)
 	accept("Tunes Kafka's controller quorum or metadata log. millrace limits and compacts its Raft log automatically.", rowsOfQuorum)
@@ -184,6 +184,7 @@ remote.log.storage.manager.impl.prefix string "rsm.config."
 	rowsOfTransactions = `
 add.partitions.to.txn.retry.backoff.max.ms int "100"
 add.partitions.to.txn.retry.backoff.ms int "20"
+producer.id.expiration.check.interval.ms int "600000"
 transaction.abort.timed.out.transaction.cleanup.interval.ms int "10000"
 transaction.partition.verification.enable boolean "true" dynamic
 transaction.remove.expired.transaction.cleanup.interval.ms int "3600000"
@@ -197,16 +198,22 @@ transaction.two.phase.commit.enable boolean "false"
 	rowsOfShares = `
 errors.deadletterqueue.auto.create.topics.enable boolean "false" dynamic
 group.share.assignment.interval.ms int "1000" dynamic
+group.share.assignor.offload.enable boolean "true"
 group.share.assignors list "simple"
+group.share.dlq.manager.class.name string "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager"
+group.share.initialize.retry.interval.ms int "30000"
 group.share.max.assignment.interval.ms int "15000"
 group.share.min.assignment.interval.ms int "0"
+group.share.persister.class.name string "org.apache.kafka.server.share.persister.DefaultStatePersister"
 share.coordinator.append.linger.ms int "-1"
 share.coordinator.cached.buffer.max.bytes int "1048588" dynamic
+share.coordinator.cold.partition.snapshot.interval.ms int "300000"
 share.coordinator.load.buffer.size int "5242880"
 share.coordinator.snapshot.update.records.per.snapshot int "500"
 share.coordinator.state.topic.compression.codec int "0"
 share.coordinator.state.topic.min.isr short "2"
 share.coordinator.state.topic.num.partitions int "50"
+share.coordinator.state.topic.prune.interval.ms int "300000"
 share.coordinator.state.topic.replication.factor short "3"
 share.coordinator.state.topic.segment.bytes int "104857600"
 share.coordinator.threads int "1"
@@ -215,13 +222,16 @@ share.fetch.purgatory.purge.interval.requests int "1000"
 `
 	rowsOfStreams = `
 group.streams.assignors list "sticky"
-group.streams.rack.aware.assignment.tags list ""
+group.streams.max.warmup.replicas int "20"
+group.streams.num.warmup.replicas int "2"
 `
 	rowsOfOffsets = `
+group.consumer.assignor.offload.enable boolean "true"
 group.coordinator.append.linger.ms int "-1"
 group.coordinator.background.threads int "2"
 group.coordinator.cached.buffer.max.bytes int "1048588" dynamic
 group.coordinator.threads int "4"
+group.streams.assignor.offload.enable boolean "true"
 offsets.commit.timeout.ms int "5000"
 offsets.load.buffer.size int "5242880"
 offsets.topic.compression.codec int "0"

@@ -39,6 +39,27 @@ func TestR01R09StreamsVersionsAndConfigs(t *testing.T) {
 	bt.Want(t, "interval", a.Last.HeartbeatIntervalMillis, 7000)
 }
 
+func TestR24ConfigsThatMembersAreTold(t *testing.T) {
+	_, c, topic := startForStreams(t)
+	m := c.NewThread(topic.Name, topic.Name)
+	told := func() string {
+		return fmt.Sprint(m.Beat(), "; ", m.Last.TaskOffsetIntervalMillis, m.Last.AcceptableRecoveryLag)
+	}
+	bt.Eventually(t, "the defaults", func() bool { return told() == "2 active, 0 standby; 60000 10000" })
+	f := func(name, good, bad string) {
+		t.Helper()
+		bt.Want(t, name, fmt.Sprint(c.SetGroupConfig(m.Group, name, good), c.SetGroupConfig(m.Group, name, bad)), "0 40")
+	}
+	f("streams.task.offset.interval.ms", "45000", "14999")
+	f("streams.acceptable.recovery.lag", "5000000000", "-1")
+	f("streams.rack.aware.assignment.tags", "zone, cluster", "zone,,cluster")
+	f("streams.rack.aware.assignment.tags", "zone", "zone,zone")
+	f("streams.assignor.name", "sticky", "com.example.Assignor")
+	f("streams.num.warmup.replicas", "5", "-1")
+	f("streams.assignor.offload.enable", "false", "maybe")
+	bt.Eventually(t, "the group's values", func() bool { return told() == "2 active, 0 standby, status 6; 45000 5000000000" })
+}
+
 func TestR05R07InternalTopics(t *testing.T) {
 	b, c, topic := startForStreams(t)
 	b.SkipOnKafka(t, "it creates internal topics after its reply")

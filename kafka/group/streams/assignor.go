@@ -13,6 +13,7 @@ const assignorName = "sticky"
 // applicant is the assignor's input for one member.
 type applicant struct {
 	process  string
+	rack     rack
 	previous Assignment        // Its previous target, which may name tasks that no longer exist.
 	offsets  []kmsg.TaskOffset // Offsets of the task state that its process has on disk.
 }
@@ -51,7 +52,8 @@ type plan struct {
 //
 // The members' numbers of active tasks differ by at most one, as do their numbers of stateful active tasks. Within that
 // constraint a task stays where it is, or else moves to a process that has its state. Each stateful task gets the requested
-// number of standbys, if there are enough other processes. Running assign on its own result changes nothing.
+// number of standbys, if there are enough other processes. They go to racks that the task's other copies are not in, even if
+// that makes the load uneven. Running assign on its own result changes nothing.
 func assign(members []applicant, sets []taskSet, standbys int) []Assignment {
 	if len(members) == 0 {
 		return nil
@@ -201,19 +203,21 @@ func (p *plan) placeStandbys(count int) {
 		return nil
 	})
 	place(func(task *placement) *thread {
-		return task.warmThread(func(t *thread) bool { return t.load < quota && !task.isIn(t.process) })
+		unfit := p.unfitFor(task.copiesWithout(nil))
+		return task.warmThread(func(t *thread) bool { return t.load < quota && !unfit(t.process) })
 	})
-	place(func(task *placement) *thread { return p.least(task.isIn) })
+	place(func(task *placement) *thread { return p.least(p.unfitFor(task.copiesWithout(nil))) })
 	for p.moveStandbys() {
 	}
 }
 
-// moveStandbys moves standbys where that evens out the load, and reports whether it moved any.
+// moveStandbys moves standbys to better racks, or where that evens out the load, and reports whether it moved any. Each move
+// lowers the overlap of racks, or keeps it and lowers the spread of the load, so repeating it ends.
 func (p *plan) moveStandbys() (moved bool) {
 	for _, task := range p.stateful {
 		for i, from := range task.standbys {
-			to := p.least(func(other *process) bool { return other != from.process && task.isIn(other) })
-			if to.load+1 < from.load {
+			unfit := p.unfitFor(task.copiesWithout(from))
+			if to := p.least(unfit); unfit(from.process) || to.load+1 < from.load {
 				task.standbys[i], moved = to, true
 				p.add(from, -1)
 				p.add(to, 1)

@@ -15,13 +15,19 @@ func TestAssignorProperties(t *testing.T) {
 			sets = append(sets, taskSet{fmt.Sprint(i), 1 + rng.Int32N(12), rng.IntN(3) > 0})
 		}
 		var members []applicant
-		standbys := rng.IntN(3)
+		standbys, racks := rng.IntN(3), make([]rack, 5)
+		for i := range racks {
+			for range seed % 3 {
+				racks[i] = append(racks[i], fmt.Sprint(rng.IntN(3)))
+			}
+		}
 		for range 12 {
 			if len(members) > 1 && rng.IntN(3) == 0 {
 				i := rng.IntN(len(members))
 				members = slices.Delete(members, i, i+1)
 			} else {
-				members = slices.Insert(members, rng.IntN(len(members)+1), applicant{process: fmt.Sprint(rng.IntN(5))})
+				process := rng.IntN(len(racks))
+				members = slices.Insert(members, rng.IntN(len(members)+1), applicant{process: fmt.Sprint(process), rack: racks[process]})
 			}
 			result := assign(members, sets, standbys)
 			if fault := faultOfAssignment(members, sets, standbys, result); fault != "" {
@@ -38,20 +44,20 @@ func TestAssignorProperties(t *testing.T) {
 }
 
 func faultOfAssignment(members []applicant, sets []taskSet, standbys int, result []Assignment) string {
-	processes := map[string]bool{}
+	processes, racks := map[string]bool{}, map[string]bool{}
 	for _, m := range members {
-		processes[m.process] = true
+		processes[m.process], racks[fmt.Sprint(m.rack)] = true, true
 	}
 	active, stateful, had, kept := make([]int, len(members)), make([]int, len(members)), make([]int, len(members)),
 		make([]int, len(members))
 	for _, set := range sets {
 		for p := range set.count {
 			var roles [2]int
-			in := map[string]bool{}
+			in, inRacks := map[string]bool{}, map[string]bool{}
 			for i, m := range members {
 				for _, role := range []Role{Active, Standby} {
 					if slices.Contains(result[i][Key{set.subtopology, role}], p) {
-						roles[role], in[m.process] = roles[role]+1, true
+						roles[role], in[m.process], inRacks[fmt.Sprint(m.rack)] = roles[role]+1, true, true
 					}
 				}
 				has, was := slices.Contains(result[i][Key{set.subtopology, Active}], p),
@@ -63,6 +69,9 @@ func faultOfAssignment(members []applicant, sets []taskSet, standbys int, result
 			}
 			if want := count(set.stateful) * min(standbys, len(processes)-1); roles != [2]int{1, want} || len(in) != 1+want {
 				return fmt.Sprintf("task %s_%d has roles %v in %d processes", set.subtopology, p, roles, len(in))
+			}
+			if len(members[0].rack) == 1 && len(inRacks) != min(len(in), len(racks)) {
+				return fmt.Sprintf("task %s_%d has %d copies in %d of %d racks", set.subtopology, p, len(in), len(inRacks), len(racks))
 			}
 		}
 	}

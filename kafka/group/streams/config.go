@@ -17,6 +17,11 @@ type Config struct {
 	InitialDelay       time.Duration // how long an empty group waits for more members before it assigns tasks
 	Standbys           int           // The number of standbys for each stateful task.
 	MembersMax         int
+	// RackTags are the keys of the client tags in whose values the copies of a task should differ.
+	RackTags []string
+	// TaskOffsetInterval and AcceptableRecoveryLag tell members when to report the offsets of their state.
+	TaskOffsetInterval    time.Duration
+	AcceptableRecoveryLag int64
 }
 
 // Limits on a group. A request that exceeds one gets the error or status named beside it.
@@ -31,12 +36,6 @@ const (
 // waitingInterval caps the heartbeat interval while a member waits for an assignment, because a task is not processed between
 // its revocation and the next heartbeat of its new owner.
 const waitingInterval = 500 * time.Millisecond
-
-// Settings for reporting task offsets that are sent to members, with Apache Kafka's values.
-const (
-	taskOffsetInterval    = time.Minute
-	acceptableRecoveryLag = 10_000
-)
 
 func refuse(code *kerr.Error, format string, args ...any) error {
 	return &consumer.Refusal{Code: code, Message: fmt.Sprintf(format, args...)}

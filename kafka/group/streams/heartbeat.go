@@ -3,6 +3,7 @@ package streams
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -59,7 +60,7 @@ func (g *Group) Heartbeat(now time.Time, r *Request) (*kmsg.StreamsGroupHeartbea
 	rebalance := g.put(m, replaced, said)
 	g.offsets[m.MemberID] = offsets
 	g.noteShutdown(r)
-	if hash := l.hash(g.opts.Config.Standbys); rebalance || hash != g.state.epoch.LayoutHash {
+	if hash := l.hash(&g.opts.Config); rebalance || hash != g.state.epoch.LayoutHash {
 		g.emit(GroupEpoch{g.state.Epoch() + 1, hash})
 	}
 	g.updateTarget(now)
@@ -190,7 +191,8 @@ func (g *Group) put(m, replaced *Member, said Metadata) (rebalance bool) {
 	case isNew || !bytes.Equal(PutMember{said}.Append(nil), PutMember{m.Metadata}.Append(nil)):
 		g.emit(PutMember{said})
 	}
-	return isNew || said.ProcessID != m.ProcessID
+	keys := g.opts.Config.RackTags
+	return isNew || said.ProcessID != m.ProcessID || !slices.Equal(said.rack(keys), m.rack(keys))
 }
 
 // fill completes a response. before is the member's assignment when the request arrived.
@@ -209,9 +211,14 @@ func (g *Group) fill(resp *kmsg.StreamsGroupHeartbeatResponse, r *Request, befor
 		resp.Status = append(resp.Status, *newStatus(statusShutdown,
 			"Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", by))
 	}
+	if missing := m.lacks(g.opts.Config.RackTags); len(missing) > 0 && r.Version >= 1 { // Version 0 has no such status.
+		resp.Status = append(resp.Status, *newStatus(statusMissingTags,
+			"Standbys are placed by the client tags %s, which this instance lacks: set client.tag.KEY for each.", summarize(missing)))
+	}
 	resp.MemberEpoch, resp.HeartbeatIntervalMillis = m.Epoch, int32(interval.Milliseconds())
-	resp.TaskOffsetIntervalMillis = int32(taskOffsetInterval.Milliseconds())
-	resp.AcceptableRecoveryLag, resp.AcceptableRecoveryLagLegacy = acceptableRecoveryLag, acceptableRecoveryLag
+	resp.TaskOffsetIntervalMillis = int32(g.opts.Config.TaskOffsetInterval.Milliseconds())
+	resp.AcceptableRecoveryLag = g.opts.Config.AcceptableRecoveryLag
+	resp.AcceptableRecoveryLagLegacy = int32(min(resp.AcceptableRecoveryLag, math.MaxInt32))
 	// A member that reports other tasks than it is assigned may have missed a reply.
 	if r.Joins() || !before.Same(m.Assigned) || r.owned != nil && !equalAssignments(r.owned, m.Assigned.Lists()) {
 		tasks := m.Assigned.Lists()

@@ -252,7 +252,7 @@ func TestR14Commits(t *testing.T) {
 	f(Committer{"", -1, true, 0}, 0, nil)
 	f(Committer{"a", before, false, 9}, 0, nil)
 	f(Committer{"a", before, false, 9}, 1, kerr.StaleMemberEpoch)
-	f(Committer{"a", before, true, 0}, 1, kerr.IllegalGeneration)
+	f(Committer{"a", before, true, 0}, 1, kerr.StaleMemberEpoch)
 	f(Committer{"b", before, false, 9}, 1, kerr.StaleMemberEpoch)
 	w.equal([]bool{w.stored.CheckFetch(&a.id, a.epoch) == nil, w.stored.CheckFetch(&a.id, before) == nil,
 		w.stored.CheckFetch(nil, -1) == nil}, []bool{true, false, true})
@@ -302,4 +302,34 @@ func TestRestartedProcessGetsTheTasksWhoseStateItHas(t *testing.T) {
 	})
 	w.settle(a, b)
 	w.equal(b.beat(), "0_0 0_2")
+}
+
+func TestR23StandbysFollowClientTags(t *testing.T) {
+	w := newWorld(t, topicSet{"in": 3}, stateful("in", "log"))
+	w.configure(func(c *Config) { c.Standbys = 1 })
+	in := func(zone string) func(*beat) {
+		return func(r *beat) { r.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: "zone", Value: zone}} }
+	}
+	a, b, c := w.client("a"), w.client("b"), w.client("c")
+	standbys := func() []int {
+		w.settle(a, b, c)
+		return []int{len(taskNames("%s%d", a.standby)), len(taskNames("%s%d", b.standby)), len(taskNames("%s%d", c.standby))}
+	}
+	a.beat(in("east"))
+	b.beat(in("east"))
+	c.beat(in("west"))
+	w.equal(standbys(), []int{1, 1, 1})
+	w.configure(func(c *Config) { c.RackTags = []string{"zone"} })
+	w.equal(standbys()[2], 2)
+	b.beat(in("west"))
+	w.equal(standbys()[0], 2)
+	epoch := w.stored.Epoch()
+	w.failOver()
+	w.settle(a, b, c)
+	w.equal(w.stored.Epoch(), epoch)
+
+	v1 := func(r *beat) { r.Version = 1 }
+	w.equal(strings.Contains(a.beat(v1), "status"), false)
+	w.configure(func(c *Config) { c.RackTags = []string{"zone", "host"} })
+	w.equal([]bool{strings.Contains(a.beat(), "status"), strings.HasSuffix(a.beat(v1), "status 6")}, []bool{false, true})
 }

@@ -3,6 +3,7 @@ package streams
 import (
 	"cmp"
 	"fmt"
+	"hash/crc32"
 	"hash/fnv"
 	"maps"
 	"slices"
@@ -20,6 +21,7 @@ const (
 	statusMissingInternals int8 = 3
 	statusShutdown         int8 = 4
 	statusDelayed          int8 = 5
+	statusMissingTags      int8 = 6
 )
 
 type status = kmsg.StreamsGroupHeartbeatResponseStatus
@@ -189,6 +191,10 @@ func summarize(names []string) string {
 }
 
 // hash covers every input of the target assignment except the members.
-func (l *layout) hash(standbys int) uint64 {
-	return l.tasksHash + uint64(standbys)
+func (l *layout) hash(c *Config) uint64 {
+	sum := l.tasksHash + uint64(c.Standbys)
+	for _, key := range c.RackTags {
+		sum += uint64(crc32.ChecksumIEEE([]byte(key)))
+	}
+	return sum
 }

@@ -3,6 +3,7 @@ package streams
 import (
 	"cmp"
 	"container/heap"
+	"fmt"
 )
 
 // thread is a member in a plan.
@@ -18,6 +19,7 @@ type process struct {
 	ranked
 	threads ranking[*thread]
 	load    int
+	rack    rack // That of its first thread.
 }
 
 func (p *process) least() *thread { return p.threads.items[0] }
@@ -26,6 +28,7 @@ func (p *process) least() *thread { return p.threads.items[0] }
 type loads struct {
 	threads   []*thread
 	processes ranking[*process]
+	racks     [][]*process // The processes, grouped by equal rack.
 }
 
 func newLoads(members []applicant) *loads {
@@ -35,11 +38,16 @@ func newLoads(members []applicant) *loads {
 			cmp.Compare(a.least().member, b.least().member))
 	}
 	byLoad := func(a, b *thread) int { return cmp.Or(cmp.Compare(a.load, b.load), cmp.Compare(a.member, b.member)) }
-	byID := map[string]*process{}
+	byID, byRack := map[string]*process{}, map[string]int{}
 	for i, m := range members {
 		p := byID[m.process]
 		if p == nil {
-			p = &process{threads: ranking[*thread]{compare: byLoad}}
+			p = &process{threads: ranking[*thread]{compare: byLoad}, rack: m.rack}
+			name := fmt.Sprintf("%q", m.rack)
+			if _, known := byRack[name]; !known {
+				byRack[name], l.racks = len(l.racks), append(l.racks, nil)
+			}
+			l.racks[byRack[name]] = append(l.racks[byRack[name]], p)
 			byID[m.process] = p
 			l.processes.Push(p) // All loads are 0, so insertion order is a valid heap.
 		}

@@ -83,6 +83,27 @@ type Metadata struct {
 	Tags             []Tag
 }
 
+// rack returns the member's values of these tags. A tag that it lacks is empty.
+func (m *Metadata) rack(keys []string) rack {
+	values := make(rack, len(keys))
+	for _, t := range m.Tags {
+		if i := slices.Index(keys, t.Key); i >= 0 {
+			values[i] = t.Value
+		}
+	}
+	return values
+}
+
+// lacks returns the keys for which the member has no value.
+func (m *Metadata) lacks(keys []string) (missing []string) {
+	for i, value := range m.rack(keys) {
+		if value == "" {
+			missing = append(missing, keys[i])
+		}
+	}
+	return missing
+}
+
 // Member is one member of the group. A Member that State returns is immutable: the next change replaces it.
 type Member struct {
 	Metadata

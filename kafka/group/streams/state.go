@@ -40,7 +40,7 @@ type Change interface {
 // GroupEpoch sets the epoch of the group.
 type GroupEpoch struct {
 	Epoch      int32
-	LayoutHash uint64 // Hash of the tasks and the number of standbys.
+	LayoutHash uint64 // Hash of the tasks and the settings for standbys.
 }
 
 // PutTopology sets the topology.

@@ -30,7 +30,7 @@ func (g *Group) updateTarget(now time.Time) {
 	ids := s.MemberIDs()
 	members := make([]applicant, len(ids))
 	for i, id := range ids {
-		members[i] = applicant{s.members[id].process(), s.target[id], g.offsets[id].current}
+		members[i] = applicant{s.members[id].process(), s.members[id].rack(g.opts.Config.RackTags), s.target[id], g.offsets[id].current}
 	}
 	for i, tasks := range assign(members, sets, g.opts.Config.Standbys) {
 		if !equalAssignments(s.target[ids[i]], tasks) {
