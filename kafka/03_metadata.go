@@ -34,7 +34,7 @@ func (s *Server) metadata(r *call.Request) kmsg.Response {
 	creates := !asked.all && asked.mayCreate && s.node.Config.AutoCreateTopics
 	if creates {
 		created = s.autoCreate(r, asked.missing(r, s.node.Image(), autoCreateMax))
-	} else if asked.offsets && asked.sees(node.OffsetsTopic) && s.node.Image().TopicByName([]byte(node.OffsetsTopic)) == nil {
+	} else if s.missesOffsetsTopic(asked) {
 		s.autoCreate(r, []string{node.OffsetsTopic})
 	}
 	image := s.node.Image()
@@ -49,6 +49,17 @@ func (s *Server) metadata(r *call.Request) kmsg.Response {
 	}
 	resp.ControllerID = s.node.ControllerID()
 	return resp
+}
+
+// missesOffsetsTopic reports whether the request expects node.OffsetsTopic, which does not exist. Kafka creates it for the first
+// group, so its tools expect it in the list of all topics from then on. That list permits creation when Java asks for it.
+func (s *Server) missesOffsetsTopic(asked *metadataAsked) bool {
+	expected := asked.offsets
+	if asked.all && asked.mayCreate && asked.version >= 4 {
+		groups, _ := s.coordinator.GroupStore().Sizes()
+		expected = groups > 0
+	}
+	return expected && asked.sees(node.OffsetsTopic) && s.node.Image().TopicByName([]byte(node.OffsetsTopic)) == nil
 }
 
 // extent counts the partitions, topics and name bytes of the response. It also audits denied topics.

@@ -10,7 +10,7 @@ var (
 	ErrUnknownTopicID   = errors.New("no topic has that id")
 	ErrUnknownPartition = errors.New("the topic has no such partition")
 	ErrNotLeader        = errors.New("this broker does not lead the partition")
-	ErrInternalTopic    = errors.New(OffsetsTopic + " is read-only: offsets are committed through a consumer group")
+	ErrInternalTopic    = errors.New("this internal topic is read-only: offsets are committed through a consumer group or a transaction")
 	ErrShareStateTopic  = errors.New(ShareStateTopic + " is read-only: records are acknowledged through a share group")
 	ErrMQTTTopic        = errors.New("only the MQTT server writes this topic: " +
 		"to retain a message, produce it to mqtt with the header mqtt.retain=1")

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"strconv"
 
 	"millrace/access/acl"
@@ -15,6 +16,10 @@ import (
 // the topic gets a read-only stand-in, which is empty unless config.FillOffsetsTopic is on.
 const OffsetsTopic = "__consumer_offsets"
 
+// TransactionStateTopic is where Kafka keeps transactions. They are part of the cluster state too, so a client that creates the
+// topic gets a read-only stand-in that stays empty.
+const TransactionStateTopic = "__transaction_state"
+
 // ShareStateTopic stores the acknowledgements of share groups, in ShareStatePartitions partitions. That many nodes or event
 // loops can each write to a partition of their own.
 const (
@@ -24,13 +29,21 @@ const (
 	shareStateSegmentBytes = "16777216"
 )
 
-// internalIDPrefix is the prefix of the topic ids of both internal topics. The names alone cannot identify them, because users
-// may have created ordinary topics with those names.
+// internalIDPrefix is the prefix of the topic ids of the internal topics. The names alone cannot identify them, because earlier
+// releases let users create ordinary topics with those names.
 const internalIDPrefix = "internal"
 
-// IsInternal reports whether t is the stand-in for OffsetsTopic, or ShareStateTopic.
+// IsInternal reports whether t is ShareStateTopic, or the stand-in for OffsetsTopic or TransactionStateTopic.
 func IsInternal(t *cluster.Topic) bool {
-	return (t.Name == OffsetsTopic || t.Name == ShareStateTopic) && string(t.ID[:len(internalIDPrefix)]) == internalIDPrefix
+	return hasInternalName(t.Name) && hasInternalID(t.ID)
+}
+
+func hasInternalName(name string) bool {
+	return name == OffsetsTopic || name == ShareStateTopic || name == TransactionStateTopic
+}
+
+func hasInternalID(id model.TopicID) bool {
+	return string(id[:len(internalIDPrefix)]) == internalIDPrefix
 }
 
 // CheckOffsetsTopic returns an error if config.FillOffsetsTopic cannot take effect. Below its feature level, the topic's leader
@@ -82,30 +95,56 @@ func CheckClaims(topic string, configs map[string]string) error {
 
 // IsOwnTopic reports whether name is that of one of the broker's internal topics.
 func IsOwnTopic(name string) bool {
-	return name == OffsetsTopic || name == ShareStateTopic || isMQTTState(name)
+	return hasInternalName(name) || isMQTTState(name)
 }
 
 func isMQTTState(topic string) bool {
 	return topic == acl.MQTTRetainedTopic || topic == acl.MQTTSessionsTopic
 }
 
-// AutoTopic is NewTopic for a topic that is created because a client asked for its metadata.
+// AutoTopic is NewTopic for a topic that a client names. The name of an internal topic gives that topic.
 func (n *Node) AutoTopic(name string) cluster.NewTopic {
-	t := n.NewTopic(name)
-	if name == OffsetsTopic {
-		copy(t.ID[:], internalIDPrefix)
-		t.Partitions, t.ReplicationFactor = 1, int16(min(3, n.placeable()))
+	t, level := n.NewTopic(name), n.Image().Level
+	switch {
+	case name == OffsetsTopic, name == TransactionStateTopic && level >= cluster.LevelLargeState:
+		t.Partitions = 1
+	case name == ShareStateTopic && level >= cluster.LevelShareGroups:
+		t.Partitions = ShareStatePartitions
+	default:
+		return t
 	}
-	if name == ShareStateTopic && n.Image().Level >= cluster.LevelShareGroups {
-		copy(t.ID[:], internalIDPrefix)
-		t.Partitions, t.ReplicationFactor = ShareStatePartitions, int16(min(3, n.placeable()))
-		t.Configs = map[string]string{"cleanup.policy": "compact", "segment.bytes": shareStateSegmentBytes, "min.compaction.lag.ms": "0"}
-		// A share group's topic may require more in-sync replicas than the default, and its acknowledgements must be as durable.
-		if t.ReplicationFactor == 3 {
-			t.Configs["min.insync.replicas"] = strconv.Itoa(max(2, n.Settings().Topic(nil).MinInsyncReplicas))
-		}
-	}
+	copy(t.ID[:], internalIDPrefix)
+	t.ReplicationFactor = int16(min(3, n.placeable()))
+	t.Configs = n.internalConfigs(&t)
 	return t
+}
+
+// FitInternal completes an AutoTopic whose counts and configs a client has replaced. It returns an error if the topic is internal
+// and has too few partitions for its purpose.
+func (n *Node) FitInternal(t *cluster.NewTopic) error {
+	configs := n.internalConfigs(t)
+	if configs == nil {
+		return nil
+	}
+	if max(int(t.Partitions), len(t.Assignments)) < ShareStatePartitions {
+		return fmt.Errorf("%s needs at least %d partitions", t.Name, ShareStatePartitions)
+	}
+	maps.Copy(configs, t.Configs)
+	t.Configs = configs
+	return nil
+}
+
+// internalConfigs returns the configs of the internal ShareStateTopic, and nil for any other topic.
+func (n *Node) internalConfigs(t *cluster.NewTopic) map[string]string {
+	if t.Name != ShareStateTopic || !hasInternalID(t.ID) {
+		return nil
+	}
+	configs := map[string]string{"cleanup.policy": "compact", "segment.bytes": shareStateSegmentBytes, "min.compaction.lag.ms": "0"}
+	// A share group's topic may require more in-sync replicas than the default, and its acknowledgements must be as durable.
+	if t.ReplicationFactor >= 3 || len(t.Assignments) > 0 && len(t.Assignments[0]) >= 3 {
+		configs["min.insync.replicas"] = strconv.Itoa(max(2, n.Settings().Topic(nil).MinInsyncReplicas))
+	}
+	return configs
 }
 
 // OwnRef returns the reference by which the broker itself reads or writes a topic.

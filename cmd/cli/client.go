@@ -225,6 +225,8 @@ func explain(topic string, err error) error {
 		hint = fmt.Sprintf("it already exists; `millrace topic describe %s` shows it, and --if-not-exists suppresses this error", topic)
 	case errors.Is(err, kerr.InvalidTopicException) && topic == node.OffsetsTopic:
 		hint = "it is read-only; `millrace group reset-offsets` changes offsets"
+	case errors.Is(err, kerr.InvalidTopicException) && node.IsOwnTopic(topic):
+		hint = "it is read-only; only the broker writes it"
 	case errors.Is(err, kerr.InvalidTopicException):
 		hint = "a name has 1 to 249 of the characters a-z A-Z 0-9 . _ - and is neither . nor .."
 	case errors.Is(err, kerr.InvalidReplicationFactor):

@@ -83,11 +83,11 @@ func TestFollowTellsOfLettersThatWait(t *testing.T) {
 	startConsume(t, b.address, "jobs --share q --follow --acknowledge reject").await("dead letters wait: the name dead")
 }
 
-func TestUsersTopicNamedLikeTheShareStateIsDeletedWithoutForce(t *testing.T) {
+func TestShareStateIsProtectedOnceItExists(t *testing.T) {
 	f := commandsAt(t, serve(t, t.TempDir()).address)
 	f(0, "absent", "topic delete __share_group_state --if-exists")
 	f(0, "", "topic create __share_group_state")
-	f(0, "deleted", "topic delete __share_group_state")
+	f(1, "--force", "topic delete __share_group_state")
 }
 
 func TestFollowEndsWhenItsTopicIsCreatedAgain(t *testing.T) {

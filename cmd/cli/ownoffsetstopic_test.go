@@ -2,7 +2,7 @@ package cli
 
 import "testing"
 
-func TestOwnOffsetsTopicStaysWritable(t *testing.T) {
+func TestOffsetsTopicStaysInternal(t *testing.T) {
 	t.Parallel()
 	b := servePiped(t, t.TempDir())
 	f, produce := commandChecker(t, "--timeout 1m -b "+b.Listeners), "produce __consumer_offsets --file "+inputFile(t, "v\n")
@@ -10,6 +10,6 @@ func TestOwnOffsetsTopicStaysWritable(t *testing.T) {
 	f(0, "topic list --json", "[]")
 	f(0, "topic delete __consumer_offsets", "deleted")
 	f(0, "topic create __consumer_offsets", "created")
-	f(0, produce, "produced 1 record")
-	f(0, "topic list", "__consumer_offsets")
+	f(1, produce, "read-only")
+	f(0, "topic list --json", "[]")
 }

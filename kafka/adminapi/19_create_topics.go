@@ -52,6 +52,9 @@ func (s *Service) Create(r *call.Request) *kmsg.CreateTopicsResponse {
 			continue
 		}
 		topic, code, message := s.newTopic(image, in)
+		if err := s.node.FitInternal(&topic); err != nil && code == errcode.None {
+			code, message = errcode.InvalidPartitions, err.Error()
+		}
 		if !mayClaim(r.Session, nil, topic.Configs) {
 			code, message = errcode.ClusterAuthorizationFailed, claimDenied
 		}
@@ -194,7 +197,8 @@ func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTop
 	if in.Topic == node.ReservedTopic {
 		return refuse(errcode.InvalidRequest, "topic %q is reserved", in.Topic)
 	}
-	topic := s.node.NewTopic(in.Topic)
+	topic := s.node.AutoTopic(in.Topic)
+	topic.Configs = nil
 	if len(in.Configs) > 0 {
 		topic.Configs = make(map[string]string, len(in.Configs))
 	}

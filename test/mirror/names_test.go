@@ -9,10 +9,11 @@ import (
 func TestX36NamesThatBeginWithUnderscores(t *testing.T) {
 	ownSource(t)
 	p, plain := single(t, 1)
-	for _, name := range []string{"__connect-offsets", "__canary", "__transaction_state"} {
+	for _, name := range []string{"__connect-offsets", "__canary"} {
 		p.src.create(name, 1)
 		p.src.produce(name, 0, "a")
 	}
+	p.src.create("__transaction_state", 1)
 	p.want(0, "topic __canary: it is left out because.*topic __transaction_state: it is left out although.*mirroring 2 topics",
 		"start", p.src.addrs[0], "--topics", ".*|__connect-.*|__transaction_state")
 	p.same(plain, "__connect-offsets")

@@ -1,7 +1,8 @@
 package protocol
 
 import (
-	"path/filepath"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,22 +89,31 @@ func TestOffsetsTopicCatchesUpAndRepeatsNothing(t *testing.T) {
 	bt.Want(t, "records of the new topic", awaitOffsetsTopic(t, c, "kept=1 moved=2"), 2)
 }
 
-func TestOrdinaryOffsetsTopicRefusesTheSetting(t *testing.T) {
+func TestG33CreatedOffsetsTopicIsTheInternalOne(t *testing.T) {
 	t.Parallel()
 	b := bt.Start(t, map[string]string{config.FillOffsetsTopic: "false"})
-	c, topic := bt.Dial(t, b.Addr), b.CreateTopic(t, "__consumer_offsets", 1, nil)
-	c.MustProduce(topic, 0, bt.BatchOf("mine"))
-	code, message := c.SetBrokerConfigs(true, map[string]string{config.FillOffsetsTopic: "true"})
-	if code == bt.ErrNone || !strings.Contains(message, "ordinary topic") {
-		t.Errorf("code %d: %s", code, message)
+	c := bt.Dial(t, b.Addr)
+	for _, name := range []string{"__consumer_offsets", "__transaction_state"} {
+		topic := b.CreateTopic(t, name, 5, nil)
+		described := c.Request(bt.MetadataRequest(name), 12).(*kmsg.MetadataResponse).Topics[0]
+		bt.Want(t, name, fmt.Sprint(described.IsInternal, len(described.Partitions)), "true 5")
+		bt.Want(t, "produce", c.ProduceParts(9, -1, topic, bt.Part{Records: bt.BatchOf("v").Encode()})[0].ErrorCode, 17)
 	}
-	bt.Want(t, "source of cleanup.policy", c.TopicConfig(t, topic.Name, "cleanup.policy").Source, kmsg.ConfigSourceDefaultConfig)
-	b.Stop(t)
-	again, err := bt.Launch(filepath.Dir(b.DataDir), map[string]string{config.FillOffsetsTopic: "true"})
-	if err == nil {
-		again.End()
+	plain := &bt.Member{Conn: c, Group: "plain", Generation: -1}
+	bt.Want(t, "commit", plain.Commit(8, b.NewTopic(t, 1, nil), 1, nil), bt.ErrNone)
+	switchOffsetsTopic(t, c, "true")
+	awaitOffsetsTopic(t, c, "plain=1")
+}
+
+func TestG34OffsetsTopicIsListedOnceAGroupExists(t *testing.T) {
+	t.Parallel()
+	b := bt.Start(t, map[string]string{"auto.create.topics.enable": "false"})
+	c, topic := bt.Dial(t, b.Addr), b.NewTopic(t, 1, nil)
+	listed := func(mayCreate bool) bool {
+		all := c.Request(&kmsg.MetadataRequest{AllowAutoTopicCreation: mayCreate}, 12).(*kmsg.MetadataResponse).Topics
+		return slices.ContainsFunc(all, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == "__consumer_offsets" && t.IsInternal })
 	}
-	if err == nil || !strings.Contains(err.Error(), "ordinary topic") {
-		t.Errorf("start with the setting: %v", err)
-	}
+	bt.Want(t, "without a group", listed(true), false)
+	bt.Want(t, "commit", (&bt.Member{Conn: c, Group: "g", Generation: -1}).Commit(8, topic, 1, nil), bt.ErrNone)
+	bt.Want(t, "without and with creation, and afterwards", fmt.Sprint(listed(false), listed(true), listed(false)), "false true true")
 }
