@@ -181,15 +181,17 @@ func TestGate(t *testing.T) {
 }
 
 func TestLatency(t *testing.T) {
-	h := newHistogram()
+	r, h := newRecorder(), newHistogram()
 	for i := range int64(10_000) {
-		record(h, (i+1)*100_000, 1) // 0.1 ms to 1 s
+		r.record((i+1)*100_000, 1) // 0.1 ms to 1 s
 	}
-	record(h, int64(time.Hour), 1) // beyond the bound
-	record(h, -5, 1)
+	r.record(int64(48*time.Hour), 1) // beyond the bound
+	r.record(-5, 1)
+	r.moveTo(h)
+	r.moveTo(h)
 	l := newLatency("x", h)
 	near := func(got, want float64) bool { return got > want*0.998 && got < want*1.002 }
-	if l.Count != 10_002 || !near(l.P50, 500) || !near(l.P90, 900) || !near(l.P99, 990) || !near(l.P999, 999) || !near(l.Max, 120_000) {
+	if l.Count != 10_002 || !near(l.P50, 500) || !near(l.P90, 900) || !near(l.P99, 990) || !near(l.P999, 999) || !near(l.Max, 86_400_000) {
 		t.Errorf("%+v", l)
 	}
 }
@@ -284,12 +286,39 @@ func TestAcknowledged(t *testing.T) {
 	f(wire.Ack{Partition: 1, BaseOffset: 30}, "base offset 30, expected 20")
 	f(wire.Ack{Partition: 1, BaseOffset: 10}, "base offset 10, expected 20")
 	f(wire.Ack{Partition: 2}, "does not have")
-	f(wire.Ack{Partition: 0, Code: 3}, "UNKNOWN_TOPIC_OR_PARTITION")
 	p.lane.sole = false
 	f(wire.Ack{Partition: 1, BaseOffset: 30}, "")
 	if !slices.Equal(p.acked, []int64{0, 30}) {
 		t.Errorf("acknowledged %v", p.acked)
 	}
+	// A batch that was sent again may be stored twice, but only a leader's own acknowledgement may be lost.
+	p.lane.sole, p.resent, p.settings.Acks = true, true, -1
+	f(wire.Ack{Partition: 1, BaseOffset: 50}, "")
+	if turn := (laneOf{partitions: 2, place: 1, surplus: &p.surplus[1]}).turn(50, 10); turn != 7 {
+		t.Errorf("the fourth batch of the second partition is taken for request %d", turn)
+	}
+	f(wire.Ack{Partition: 1, BaseOffset: 50}, "base offset 50, expected 60")
+	p.settings.Acks = 1
+	f(wire.Ack{Partition: 1, BaseOffset: 50}, "")
+}
+
+func TestAccount(t *testing.T) {
+	f := func(moved bool, acks int, end int64, ok bool) {
+		t.Helper()
+		l := &loadOf{topic: &topic{partitions: 1}, settings: Settings{Acks: acks},
+			producers: []*producer{{acked: []int64{100}, repeated: []int64{20}}}}
+		l.topic.moved.Store(moved)
+		if err := new(runner).account(l, []int64{end}); (err == nil) != ok {
+			t.Errorf("moved %v, acks %d, end offset %d: %v", moved, acks, end, err)
+		}
+	}
+	f(false, -1, 100, true)
+	f(false, -1, 110, false)
+	f(false, 1, 90, false)
+	f(true, -1, 120, true)
+	f(true, -1, 130, false)
+	f(true, -1, 90, false)
+	f(true, 1, 90, true)
 }
 
 func TestRequestsGoRoundThePartitions(t *testing.T) {
@@ -302,8 +331,8 @@ func TestRequestsGoRoundThePartitions(t *testing.T) {
 		}
 		p := newProducer(&topic{name: "t", partitions: partitions}, l, c, Settings{PerRequest: per, Batch: 1, Size: 10})
 		var got [][]int32
-		for _, e := range p.encoded {
-			got = append(got, e.Partitions)
+		for _, e := range p.cycle {
+			got = append(got, e.partitions)
 		}
 		if fmt.Sprint(got) != want {
 			t.Errorf("%d by %d: %v, want %s", partitions, per, got, want)
@@ -319,20 +348,16 @@ func TestRequestsGoRoundThePartitions(t *testing.T) {
 func TestLanes(t *testing.T) {
 	f := func(connections int, want string, leaders ...string) {
 		t.Helper()
-		got, err := (&topic{partitions: len(leaders), leaders: leaders}).lanes(connections)
-		text := fmt.Sprint(got)
-		if err != nil {
-			text = err.Error()
-		}
-		if !strings.Contains(text, want) {
+		if text := fmt.Sprint((&topic{partitions: len(leaders), leaders: leaders}).lanes(connections)); text != want {
 			t.Errorf("%v over %d: %s, want %s", leaders, connections, text, want)
 		}
 	}
-	f(1, "[{a [0 1 2] true}]", "a", "a", "a")
-	f(2, "[{a [0 2] true} {a [1] true}]", "a", "a", "a")
-	f(3, "[{a [0] false} {a [0] false} {a [0] false}]", "a")
-	f(2, "[{a [0 2] true} {b [1] true}]", "a", "b", "a")
-	f(1, "led by 2 brokers", "a", "b")
+	f(1, "[{[0 1 2] true}]", "a", "a", "a")
+	f(2, "[{[0 2] true} {[1] true}]", "a", "a", "a")
+	f(3, "[{[0] false} {[0] false} {[0] false}]", "a")
+	f(2, "[{[0 2] true} {[1] true}]", "a", "b", "a")
+	f(1, "[{[0] true} {[1] true}]", "a", "b")
+	f(3, "[{[0] true} {[1] true} {[2] true}]", "a", "b", "b")
 }
 
 // unusedAddress returns a loopback address on which nothing listens.

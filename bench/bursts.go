@@ -76,7 +76,7 @@ func (b *bursts) turn(ctx context.Context) error {
 	for _, p := range b.load.producers {
 		p.gate = &gate{limit: burstBytes / int64(len(producers))}
 		p.gate.marked.Store(1)
-		err = errors.Join(err, p.runSaturated())
+		err = errors.Join(err, p.produce(ctx))
 	}
 	middle, failed := m.mark()
 	if err = errors.Join(err, failed); err != nil {

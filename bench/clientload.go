@@ -46,7 +46,7 @@ func newClientLoad(r *runner, t *topic, s Settings, g *gate) *clientLoad {
 }
 
 func (l *clientLoad) newClient(options ...kgo.Opt) (*kgo.Client, error) {
-	client, err := kgo.NewClient(slices.Concat(l.runner.clientOptions(), []kgo.Opt{kgo.SeedBrokers(l.runner.options.Broker)}, options)...)
+	client, err := kgo.NewClient(slices.Concat(l.runner.clientOptions(), options)...)
 	if err == nil {
 		l.clients = append(l.clients, client)
 	}
@@ -58,7 +58,7 @@ func (l *clientLoad) connect(ctx context.Context) (err error) {
 	s, assigned := l.settings, make(chan struct{}, l.settings.Readers)
 	for i := range s.Readers {
 		g := &clientGroup{load: l, next: make([]int64, s.Partitions)}
-		g.fetched, g.latency = true, newHistogram()
+		g.fetched, g.latency = true, newRecorder()
 		signal := sync.OnceFunc(func() { assigned <- struct{}{} })
 		g.client, err = l.newClient(kgo.ConsumerGroup(l.groupName(i)), kgo.ConsumeTopics(l.topic.name),
 			kgo.FetchMaxWait(500*time.Millisecond), kgo.WithHooks(traffic{&g.tally, kmsg.Fetch}),
@@ -70,7 +70,7 @@ func (l *clientLoad) connect(ctx context.Context) (err error) {
 	}
 	for i := range s.Connections {
 		p := &clientProducer{load: l, index: i}
-		p.latency, p.lag = newHistogram(), newHistogram()
+		p.latency, p.lag = newRecorder(), newRecorder()
 		p.client, err = l.newClient(kgo.DefaultProduceTopic(l.topic.name), kgo.ProducerLinger(s.Linger),
 			kgo.ProducerBatchCompression(kgo.Lz4Compression()), kgo.MaxBufferedRecords(bufferedMax),
 			kgo.WithHooks(traffic{&p.tally, kmsg.Produce}))
@@ -121,7 +121,7 @@ func (l *clientLoad) count(t *tally, r *kgo.Record, now int64) time.Duration {
 	t.last.Store(now)
 	due := l.schedule.at(0, int64(binary.BigEndian.Uint64(r.Key)))
 	if l.gate.measures(due) {
-		record(t.latency, now-due, 1)
+		t.latency.record(now-due, 1)
 	}
 	return time.Duration(now - due)
 }
@@ -175,7 +175,7 @@ func (p *clientProducer) run(parent context.Context) error {
 	for turn := int64(p.index); !l.gate.stopped.Load() && sleep.For(ctx, feedEvery); {
 		for now := l.runner.clock.now(); l.schedule.at(0, turn) <= now && ctx.Err() == nil; turn += int64(len(l.producers)) {
 			if due := l.schedule.at(0, turn); l.gate.measures(due) {
-				record(p.lag, now-due, 1)
+				p.lag.record(now-due, 1)
 			}
 			p.client.Produce(ctx, &kgo.Record{Key: binary.BigEndian.AppendUint64(nil, uint64(turn)), Value: l.line(turn)}, acknowledged)
 		}

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -42,27 +43,46 @@ func (g *gate) measures(at int64) bool {
 	return m != 0 && at >= m
 }
 
-// tally counts one worker's work. The counters may be read at any time, the histograms only after the worker has returned.
+// tally counts one worker's work. It is safe for concurrent use.
 type tally struct {
 	fetched                            bool // False for a producer.
 	requests, batches, records         atomic.Int64
 	payloadBytes, sentBytes, recvBytes atomic.Int64
 	last                               atomic.Int64 // Time of the latest update.
-	latency                            *hdrhistogram.Histogram
-	lag                                *hdrhistogram.Histogram // Delay from scheduled to actual send; nil without a schedule.
-	_                                  [64]byte                // Keeps workers from sharing a cache line.
+	latency                            *recorder
+	lag                                *recorder // Delay from scheduled to actual send; nil without a schedule.
+	_                                  [64]byte  // Keeps workers from sharing a cache line.
 }
 
 // latencyMax is the largest value in a histogram, in microseconds. Larger samples are clamped to it.
-const latencyMax = int64(2 * time.Minute / time.Microsecond)
+const latencyMax = int64(24 * time.Hour / time.Microsecond)
 
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, latencyMax, 3) }
 
+// recorder collects latencies until they are taken. Several workers may share one.
+type recorder struct {
+	mu      sync.Mutex
+	samples *hdrhistogram.Histogram
+}
+
+func newRecorder() *recorder { return &recorder{samples: newHistogram()} }
+
 // record adds n samples of a latency given in nanoseconds.
-func record(h *hdrhistogram.Histogram, nanos, n int64) {
+func (r *recorder) record(nanos, n int64) {
 	micros := min(max((nanos+500)/1000, 1), latencyMax)
-	// Within the bounds of the histogram this cannot fail.
-	_ = h.RecordValues(micros, n)
+	r.mu.Lock()
+	_ = r.samples.RecordValues(micros, n) // Within the bounds of the histogram this cannot fail.
+	r.mu.Unlock()
+}
+
+// moveTo adds the samples to h and forgets them.
+func (r *recorder) moveTo(h *hdrhistogram.Histogram) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.samples.TotalCount() > 0 {
+		h.Merge(r.samples)
+		r.samples.Reset()
+	}
 }
 
 // unsent corrects for coordinated omission. It records the connection's requests n, n+step, ... that were scheduled before the
@@ -71,7 +91,7 @@ func (t *tally) unsent(g *gate, s *schedule, connection int, n, step, values int
 	last := t.last.Load()
 	for end := min(g.over.Load(), last); s.at(connection, n) < end; n += step {
 		if due := s.at(connection, n); g.measures(due) {
-			record(t.latency, last-due, values)
+			t.latency.record(last-due, values)
 		}
 	}
 }

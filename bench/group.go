@@ -85,7 +85,7 @@ func (r *runner) coordinator(ctx context.Context, kind int8, key string, probe f
 		if err == nil {
 			return address, nil
 		}
-		if try == coordinatorTries || !kerr.IsRetriable(err) {
+		if try == coordinatorTries || !kerr.IsRetriable(err) && !(r.clustered() && passing(err)) {
 			return "", fmt.Errorf("find the coordinator of %s: %w", key, err)
 		}
 		if !sleep.For(ctx, settleEvery) {
@@ -255,7 +255,7 @@ func (r *runner) commits(ctx context.Context, members []*member, s Settings) (*F
 	var committers []*committer
 	for i, of := range members {
 		c := &committer{member: of, clock: r.clock, gate: m.gate, partition: int32(i)}
-		c.latency = newHistogram()
+		c.latency = newRecorder()
 		committers = append(committers, c)
 	}
 	m.readers = workers(committers)

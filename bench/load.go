@@ -61,23 +61,21 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 }
 
 // connect opens the producers' connections. The producers are controlled by g.
-func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
+func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) (err error) {
 	s := l.settings
-	lanes, err := l.topic.lanes(s.producers())
-	if err != nil {
-		return err
+	lanes := l.topic.lanes(s.producers())
+	if len(lanes) > s.producers() && s.Role != roleIdle {
+		l.settings.Connections = len(lanes)
+		r.note("the load has %d connections, one for each leader", len(lanes))
 	}
 	if s.Rate > 0 {
 		l.schedule = &schedule{rate: s.Rate, connections: len(lanes)}
 	}
 	for i, lane := range lanes {
-		if s.Role == roleEndToEnd && !lane.sole {
-			return fmt.Errorf("a broker has more connections than partitions: lower --connections")
-		}
 		p := newProducer(l.topic, lane, l.content, s)
 		p.clock, p.gate, p.schedule, p.index = r.clock, g, l.schedule, i
 		if l.schedule != nil {
-			p.lag = newHistogram()
+			p.lag = newRecorder()
 		}
 		if s.Idempotent {
 			p.producerID, p.producerEpoch, err = r.producerID(ctx)
@@ -85,8 +83,8 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
 				return err
 			}
 		}
-		p.conn, err = r.options.Dialer.Dial(ctx, lane.address)
-		if err != nil {
+		p.route.runner = r
+		if err := p.route.connect(ctx); err != nil {
 			return err
 		}
 		l.producers = append(l.producers, p)
@@ -100,23 +98,13 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
 // readers opens one reader per leader, which together cover the topic. from holds each partition's start offset, or is nil to
 // start at 0.
 func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *atomic.Pointer[[]int64]) ([]*reader, error) {
-	lanes, err := l.topic.lanes(l.topic.leaderCount())
-	if err != nil {
-		return nil, err
-	}
 	var all []*reader
-	for _, lane := range lanes {
-		offsets := make([]int64, len(lane.partitions))
-		for i, p := range lane.partitions {
-			if from != nil {
-				offsets[i] = from[p]
-			}
-		}
-		reader := newReader(l.topic, lane.partitions, offsets)
+	for _, lane := range l.topic.lanes(1) {
+		reader := newReader(l.topic, lane.partitions, from)
 		reader.clock, reader.ends, reader.limits = r.clock, ends, follow()
 		reader.check = checker{content: l.content, unpack: kgo.DefaultDecompressor()}
-		reader.conn, err = r.options.Dialer.Dial(ctx, lane.address)
-		if err != nil {
+		reader.route.runner = r
+		if err := reader.route.connect(ctx); err != nil {
 			return nil, err
 		}
 		all = append(all, reader)
@@ -158,30 +146,33 @@ func (l *loadOf) acknowledged() []int64 {
 	return all
 }
 
-// settle waits, with acks=0, until everything that was sent is in the log. Otherwise it returns at once.
-func (r *runner) settle(ctx context.Context, l *loadOf) error {
-	if l.settings.Acks != 0 {
-		return nil
-	}
+// settle returns the end offsets once everything that was produced can be read. With acks=all and the same leaders, it need not ask.
+func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
 	want := l.acknowledged()
+	if acks := l.settings.Acks; !l.topic.moved.Load() && (acks == -1 || acks == 1 && !r.clustered()) {
+		return want, nil
+	}
 	var before []int64
-	for moved := time.Now(); ; {
+	for grown := time.Now(); ; {
 		ends, err := r.ends(ctx, l.topic)
 		if err != nil {
-			return err
-		}
-		now := r.clock.now()
-		if slices.Equal(ends, want) {
-			l.producers[0].last.Store(now)
-			return nil
+			return nil, err
 		}
 		if !slices.Equal(ends, before) {
-			before, moved = ends, time.Now()
-		} else if time.Since(moved) > reachTimeout {
-			return missing(l.topic, ends, want)
+			before, grown = ends, time.Now()
+			if l.settings.Acks == 0 {
+				l.producers[0].last.Store(r.clock.now())
+			}
+		}
+		arrived := true
+		for i := range ends {
+			arrived = arrived && ends[i] >= want[i]
+		}
+		if arrived || time.Since(grown) > reachTimeout {
+			return ends, r.account(l, ends)
 		}
 		if !sleep.For(ctx, pollEvery) {
-			return context.Cause(ctx)
+			return nil, context.Cause(ctx)
 		}
 	}
 }
@@ -195,13 +186,35 @@ func missing(t *topic, ends, want []int64) error {
 	return nil
 }
 
+// account compares the end offsets with the acknowledged records. After a change of leaders, a batch that was sent again may be
+// stored twice, and one that not all replicas had to acknowledge may be lost.
+func (r *runner) account(l *loadOf, ends []int64) error {
+	want := l.acknowledged()
+	if !l.topic.moved.Load() {
+		return missing(l.topic, ends, want)
+	}
+	var twice, lost int64
+	for i, end := range ends {
+		most := want[i]
+		for _, p := range l.producers {
+			most += p.repeated[i]
+		}
+		twice, lost = twice+max(end-want[i], 0), lost+max(want[i]-end, 0)
+		if end <= most && (end > want[i] || l.settings.Acks != -1) {
+			want[i] = end
+		}
+	}
+	r.note("the load followed a change of leaders: the latencies include the pause; %d records were stored twice, and %d lost", twice, lost)
+	return missing(l.topic, ends, want)
+}
+
 // verify checks that the topic's end offsets match the acknowledged records, and reads its tail back.
 func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 	ends, err := r.ends(ctx, l.topic)
 	if err != nil {
 		return 0, err
 	}
-	if err := missing(l.topic, ends, l.acknowledged()); err != nil {
+	if err := r.account(l, ends); err != nil {
 		return 0, err
 	}
 	from := slices.Clone(ends)
@@ -243,8 +256,7 @@ func (r *runner) fill(ctx context.Context, l *loadOf, bytes int64) ([]int64, err
 	if _, err := m.run(ctx); err != nil {
 		return nil, fmt.Errorf("filling the topic: %w", err)
 	}
-	ends := f.acknowledged()
-	return ends, nil
+	return r.settle(ctx, f)
 }
 
 // runProduce runs the workloads that only produce.
@@ -267,7 +279,10 @@ func (r *runner) produce(ctx context.Context, l *loadOf) (*Figures, error) {
 		return nil, err
 	}
 	m.producers = workers(l.producers)
-	m.produced = func(ctx context.Context) error { return r.settle(ctx, l) }
+	m.produced = func(ctx context.Context) error {
+		_, err := r.settle(ctx, l)
+		return err
+	}
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err
@@ -387,18 +402,15 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 		m.readers = append(m.readers, workers(readers)...)
 	}
 	m.produced = func(ctx context.Context) error {
-		if err := r.settle(ctx, l); err != nil {
-			return err
-		}
-		ends := l.acknowledged()
+		ends, err := r.settle(ctx, l)
 		known.Store(&ends)
-		return nil
+		return err
 	}
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err
 	}
-	f.describe(r.part, s)
+	f.describe(r.part, l.settings)
 	f.Verified, err = r.verify(ctx, l)
 	return f, err
 }
@@ -407,7 +419,7 @@ func (l *loadOf) lanesByPartition() []laneOf {
 	all := make([]laneOf, l.topic.partitions)
 	for c, p := range l.producers {
 		for i, partition := range p.lane.partitions {
-			all[partition] = laneOf{connection: c, place: i, partitions: len(p.lane.partitions)}
+			all[partition] = laneOf{connection: c, place: i, partitions: len(p.lane.partitions), surplus: &p.surplus[partition]}
 		}
 	}
 	return all

@@ -209,13 +209,13 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 	all := produced.plus(fetched)
 	if len(m.producers) > 0 {
 		f.Produced = newFlow(produced, f.Seconds)
-		m.addLatency(f, "produce", m.producers, func(t *tally) *hdrhistogram.Histogram { return t.latency })
-		m.addLatency(f, SendAfterDue, m.producers, func(t *tally) *hdrhistogram.Histogram { return t.lag })
+		m.addLatency(f, "produce", m.producers, func(t *tally) *recorder { return t.latency })
+		m.addLatency(f, SendAfterDue, m.producers, func(t *tally) *recorder { return t.lag })
 	}
 	if len(m.readers) > 0 {
 		f.Fetched = newFlow(fetched, f.Seconds)
 		if m.fetchName != "" {
-			m.addLatency(f, m.fetchName, m.readers, func(t *tally) *hdrhistogram.Histogram { return t.latency })
+			m.addLatency(f, m.fetchName, m.readers, func(t *tally) *recorder { return t.latency })
 		}
 	}
 	if len(m.neighbours) > 0 {
@@ -236,7 +236,7 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 }
 
 // addLatency merges the workers' histograms and adds their percentiles to f.
-func (m *measurement) addLatency(f *Figures, of string, workers []worker, which func(*tally) *hdrhistogram.Histogram) {
+func (m *measurement) addLatency(f *Figures, of string, workers []worker, which func(*tally) *recorder) {
 	var all *hdrhistogram.Histogram
 	for _, w := range workers {
 		h := which(w.own())
@@ -246,7 +246,7 @@ func (m *measurement) addLatency(f *Figures, of string, workers []worker, which 
 		if all == nil {
 			all = newHistogram()
 		}
-		all.Merge(h)
+		h.moveTo(all)
 	}
 	if all != nil && all.TotalCount() > 0 {
 		l := newLatency(of, all)

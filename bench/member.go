@@ -178,7 +178,7 @@ func (c *committer) run(ctx context.Context) error {
 		c.requests.Add(1)
 		c.last.Store(now)
 		if c.gate.measures(at) {
-			record(c.latency, now-at, 1)
+			c.latency.record(now-at, 1)
 		}
 	}
 	return nil

@@ -173,7 +173,7 @@ func (s *subscriber) run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.conn.Close)()
 	p := s.from
 	if p.schedule != nil {
-		s.latency = newHistogram()
+		s.latency = newRecorder()
 	}
 	want, qos := make([]byte, p.settings.Size), byte(p.settings.QoS)
 	var acks []byte
@@ -191,7 +191,7 @@ func (s *subscriber) run(ctx context.Context) error {
 			acks = append(append(acks, wire.MQTTPuback, 2), body[2+len(p.name):][:2]...)
 		}
 		if p.schedule != nil && p.gate.measures(p.schedule.at(0, n)) {
-			record(s.latency, p.clock.now()-p.schedule.at(0, n), 1)
+			s.latency.record(p.clock.now()-p.schedule.at(0, n), 1)
 		}
 		got = got.plus(counts{requests: 1, records: 1, payloadBytes: int64(len(want)), recvBytes: int64(2 + len(body))})
 		if !s.conn.Drained() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,39 +20,53 @@ const (
 	produceTimeoutMs = 30_000
 )
 
-// producer is one connection that produces.
+// producer produces to the partitions of one lane. After a change of leaders it sends the unanswered requests again.
 type producer struct {
 	tally
 	clock    clock
 	gate     *gate
 	settings Settings
-	conn     *wire.Conn
+	route    *route
 	lane     lane
-	encoded  []*wire.Produce // Pre-encoded requests, used round-robin.
+	cycle    []request // Pre-encoded requests, used round-robin.
 	content  *content
 	schedule *schedule // Nil to send as fast as responses arrive.
 	index    int       // This connection's index in the schedule.
 
+	head    int64   // The number of the oldest request that is not answered.
+	granted int64   // The requests below this number have passed the gate.
+	sentAt  []int64 // Without a schedule, when each request of the window was first sent.
+	resent  bool    // The log may hold a batch twice.
+
 	producerID    int64
 	producerEpoch int16
-	sequence      []int32 // Indexed by partition, like the next two.
-	expected      []int64 // The next expected base offset.
-	acked         []int64 // Acknowledged records.
+	sequence      []int32        // Indexed by partition, like the next four.
+	expected      []int64        // The next expected base offset.
+	acked         []int64        // Acknowledged records.
+	repeated      []int64        // Records that were sent again, without sequence numbers.
+	surplus       []atomic.Int64 // How far the offsets of a sole producer are ahead of acked.
 	acks          []wire.Ack
-	out           []byte
 }
 
-// sent is a request in flight.
-type sent struct {
-	at      int64 // When it was sent, or scheduled if there is a schedule.
-	request int32
+// request is a batch for each of some partitions. It has one piece, unless their leaders have moved apart.
+type request struct {
+	partitions []int32
+	pieces     []piece
 }
 
-// newProducer encodes the requests of a lane.
+// piece is the part of a request that goes to one leader.
+type piece struct {
+	*wire.Produce
+	link *link
+}
+
+// newProducer lays out the requests of a lane.
 func newProducer(t *topic, l lane, c *content, s Settings) *producer {
-	p := &producer{settings: s, lane: l, content: c, producerID: -1, producerEpoch: -1,
-		sequence: make([]int32, t.partitions), expected: make([]int64, t.partitions), acked: make([]int64, t.partitions)}
-	p.latency = newHistogram()
+	p := &producer{settings: s, lane: l, content: c, producerID: -1, producerEpoch: -1, sentAt: make([]int64, s.Window),
+		sequence: make([]int32, t.partitions), expected: make([]int64, t.partitions), acked: make([]int64, t.partitions),
+		repeated: make([]int64, t.partitions), surplus: make([]atomic.Int64, t.partitions)}
+	p.latency = newRecorder()
+	p.route = &route{topic: t, partitions: l.partitions, opened: p.encode}
 	n, per := len(l.partitions), min(s.PerRequest, len(l.partitions))
 	// Request k carries batches k*per to (k+1)*per of an endless cycle over the partitions, so the requests repeat after
 	// n/gcd(n, per).
@@ -60,7 +75,7 @@ func newProducer(t *topic, l lane, c *content, s Settings) *producer {
 		for j := range partitions {
 			partitions[j] = l.partitions[(k*per+j)%n]
 		}
-		p.encoded = append(p.encoded, wire.NewProduce(t.name, partitions, c.batch, int16(s.Acks), produceTimeoutMs))
+		p.cycle = append(p.cycle, request{partitions: partitions})
 	}
 	return p
 }
@@ -72,171 +87,205 @@ func gcd(a, b int) int {
 	return a
 }
 
+// encode encodes the requests for the current leaders, and goes back to the oldest that is not answered.
+func (p *producer) encode() {
+	for k := range p.cycle {
+		r := &p.cycle[k]
+		links, led := p.route.byLeader(r.partitions)
+		r.pieces = make([]piece, len(links))
+		for i, l := range links {
+			r.pieces[i] = piece{wire.NewProduce(p.route.topic.name, led[i], p.content.batch, int16(p.settings.Acks), produceTimeoutMs), l}
+		}
+	}
+	if p.granted == 0 {
+		return
+	}
+	p.last.Store(p.clock.now()) // The requests that became due meanwhile have waited until now.
+	p.resent = !p.settings.Idempotent
+	for partition, records := range p.acked {
+		p.sequence[partition] = int32(records & math.MaxInt32)
+	}
+	for n := p.head; n < p.granted && p.resent; n++ {
+		for _, partition := range p.request(n).partitions {
+			p.repeated[partition] += int64(p.settings.Batch)
+		}
+	}
+}
+
 // run produces until the gate closes and everything is answered.
 func (p *producer) run(ctx context.Context) error {
-	defer p.conn.Close()
-	var err error
-	switch {
-	case p.settings.Acks == 0:
-		err = p.runBlind(ctx)
-	case p.schedule != nil:
-		err = p.runPaced(ctx)
-	default:
-		err = p.runSaturated()
-	}
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
+	defer func() { p.route.hangUp() }()
+	return p.produce(ctx)
+}
+
+// produce is run, but keeps the connections.
+func (p *producer) produce(ctx context.Context) error {
+	err := p.route.follow(ctx, &p.tally, func() error {
+		switch {
+		case p.settings.Acks == 0:
+			return p.runBlind(ctx)
+		case p.schedule != nil:
+			return p.runPaced(ctx)
+		}
+		return p.runSaturated()
+	})
+	if err == nil && p.schedule != nil {
+		p.unsent(p.gate, p.schedule, p.index, p.granted, 1, 1)
 	}
 	return err
 }
 
 // runSaturated keeps the window full.
 func (p *producer) runSaturated() error {
-	flight := make([]sent, p.settings.Window)
-	var head, tail int64 // Requests answered and requests sent.
-	for {
-		for tail-head < int64(len(flight)) && p.leave(tail) {
-			flight[tail%int64(len(flight))] = sent{p.clock.now(), p.turn(tail)}
+	window := int64(len(p.sentAt))
+	for tail := p.head; ; {
+		for ; tail-p.head < window; tail++ {
+			if tail == p.granted {
+				if !p.leave() {
+					break
+				}
+				p.sentAt[tail%window] = p.clock.now()
+			}
 			if err := p.gather(tail); err != nil {
 				return err
 			}
-			tail++
 		}
-		if head == tail {
+		if p.head == tail {
 			return nil
 		}
-		if !p.conn.Ready() {
+		if pieces := p.request(p.head).pieces; len(pieces) > 1 || !pieces[0].link.conn.Ready() {
 			if err := p.flush(); err != nil {
 				return err
 			}
 		}
-		frame, err := p.conn.Read()
+		received, err := p.read()
 		if err != nil {
 			return err
 		}
-		if err := p.answered(frame, int32(head), flight[head%int64(len(flight))]); err != nil {
+		if err := p.answered(p.sentAt[p.head%window], received); err != nil {
 			return err
 		}
-		head++
 	}
 }
 
 // flights tracks the unanswered requests of an open loop. The receiver blocks only on the socket and never on the sender,
 // because every wake-up costs the load generator CPU time.
 type flights struct {
-	queue    chan sent // Its capacity is the window.
+	queue    chan int64 // When each was due. Its capacity is the window.
 	answered atomic.Int64
 	total    atomic.Int64 // Requests sent, or -1 until the sender has finished.
 }
 
 // runPaced sends on the schedule, and measures latency from each request's scheduled time.
-func (p *producer) runPaced(ctx context.Context) error {
-	f := &flights{queue: make(chan sent, p.settings.Window)}
+func (p *producer) runPaced(parent context.Context) error {
+	f, first := &flights{queue: make(chan int64, p.settings.Window)}, p.head
 	f.total.Store(-1)
-	ctx, cancel := context.WithCancelCause(ctx)
+	f.answered.Store(first)
+	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
-	received := make(chan error, 1)
-	go func() {
-		err := p.receive(f)
-		if err != nil {
-			cancel(err) // The sender may be blocked on the full queue.
-		}
-		received <- err
-	}()
-	sending := make(chan error, 1)
-	go func() {
-		n, err := p.send(ctx, f)
-		f.total.Store(n)
-		if err != nil || ctx.Err() != nil {
-			p.conn.Close() // Abandon the requests in flight.
-		} else if f.answered.Load() == n {
-			p.conn.Interrupt()
-		}
-		sending <- err
-	}()
-	if err := <-received; err != nil {
-		<-sending // Any error of the sender has the same cause.
-		return err
+	abandon := func(err error) { // The sender may be blocked on the full queue, and either side on a socket.
+		cancel(err)
+		p.route.hangUp()
 	}
-	err := <-sending
-	p.unsent(p.gate, p.schedule, p.index, f.total.Load(), 1, 1)
-	return err
+	received := make(chan struct{})
+	go func() {
+		defer close(received)
+		if err := p.receive(f); err != nil {
+			abandon(err)
+		}
+	}()
+	n, err := p.send(ctx, f, first)
+	f.total.Store(n)
+	if err != nil {
+		abandon(err)
+	} else if f.answered.Load() == n {
+		for _, l := range p.route.links {
+			l.conn.Interrupt()
+		}
+	}
+	<-received
+	return context.Cause(ctx)
 }
 
-// send returns how many requests it has sent.
-func (p *producer) send(ctx context.Context, f *flights) (int64, error) {
+// send begins with request n, and returns the number after its last one.
+func (p *producer) send(ctx context.Context, f *flights, n int64) (int64, error) {
 	pace, err := newPacer(p.clock)
 	if err != nil {
-		return 0, err
+		return n, err
 	}
 	defer pace.release()
-	for n := int64(0); ; n++ {
+	for ; ; n++ {
 		due := p.schedule.at(p.index, n)
-		if goOn, err := pace.until(ctx, p.gate, due); !goOn || !p.leave(n) {
-			return n, err
-		}
-		if p.gate.measures(due) {
-			record(p.lag, p.clock.now()-due, 1)
+		if n == p.granted {
+			if goOn, err := pace.until(ctx, p.gate, due); !goOn || !p.leave() {
+				return n, err
+			}
+			if p.gate.measures(due) {
+				p.lag.record(p.clock.now()-due, 1)
+			}
 		}
 		select {
-		case f.queue <- sent{due, p.turn(n)}:
+		case f.queue <- due:
 		case <-ctx.Done():
 			return n, nil
 		}
-		if err := p.conn.Write(p.prepared(n)); err != nil {
-			return n + 1, err
+		for _, piece := range p.request(n).pieces {
+			if err := piece.link.conn.Write(p.prepared(piece, n)); err != nil {
+				return n + 1, err
+			}
 		}
 	}
 }
 
 func (p *producer) receive(f *flights) error {
-	for n := int64(0); f.total.Load() != n; {
-		frame, err := p.conn.Read()
+	for f.total.Load() != p.head {
+		received, err := p.read()
 		if err != nil {
-			if f.total.Load() == n {
+			if f.total.Load() == p.head {
 				return nil // Everything was answered before the sender finished.
 			}
 			return err
 		}
 		select {
-		case s := <-f.queue:
-			if err := p.answered(frame, int32(n), s); err != nil {
+		case due := <-f.queue:
+			if err := p.answered(due, received); err != nil {
 				return err
 			}
 		default:
 			return errors.New("received a response without a request")
 		}
-		n++
-		f.answered.Store(n)
+		f.answered.Store(p.head)
 	}
 	return nil
 }
 
 // runBlind produces with acks=0: a request counts once the kernel has accepted it.
 func (p *producer) runBlind(ctx context.Context) error {
-	for n := int64(0); ctx.Err() == nil && p.leave(n); n++ {
-		if err := p.gather(n); err != nil {
+	for ctx.Err() == nil && (p.head < p.granted || p.leave()) {
+		if err := p.gather(p.head); err != nil {
 			return err
 		}
-		request := p.encoded[p.turn(n)]
-		for _, partition := range request.Partitions {
+		for _, partition := range p.request(p.head).partitions {
 			p.acked[partition] += int64(p.settings.Batch)
 		}
-		p.count(len(request.Partitions), len(request.Frame), 0)
+		p.count(0)
 	}
 	return p.flush()
 }
 
-func (p *producer) turn(n int64) int32 { return int32(n % int64(len(p.encoded))) }
+func (p *producer) request(n int64) *request { return &p.cycle[n%int64(len(p.cycle))] }
 
-// leave reports whether the gate allows the n-th request.
-func (p *producer) leave(n int64) bool {
-	return p.gate.take(int64(p.content.plain * len(p.encoded[p.turn(n)].Partitions)))
+// leave reports whether the gate allows another request.
+func (p *producer) leave() bool {
+	if !p.gate.take(int64(p.content.plain * len(p.request(p.granted).partitions))) {
+		return false
+	}
+	p.granted++
+	return true
 }
 
-// prepared returns the n-th request with its correlation ID and sequence numbers filled in.
-func (p *producer) prepared(n int64) []byte {
-	r := p.encoded[p.turn(n)]
+// prepared returns a piece of the n-th request with its correlation ID and sequence numbers filled in.
+func (p *producer) prepared(r piece, n int64) []byte {
 	wire.SetCorrelation(r.Frame, int32(n))
 	if p.settings.Idempotent {
 		for i, partition := range r.Partitions {
@@ -249,81 +298,119 @@ func (p *producer) prepared(n int64) []byte {
 
 // gather sends the n-th request, or buffers it until flush if it is small.
 func (p *producer) gather(n int64) error {
-	frame := p.prepared(n)
-	if len(frame) <= gatherBytes {
-		p.out = append(p.out, frame...)
-		if len(p.out) < 4*gatherBytes {
-			return nil
+	for _, piece := range p.request(n).pieces {
+		if err := piece.link.gather(p.prepared(piece, n)); err != nil {
+			return err
 		}
-		return p.flush()
 	}
-	if err := p.flush(); err != nil {
-		return err
-	}
-	return p.conn.Write(frame)
+	return nil
 }
 
 func (p *producer) flush() error {
-	if len(p.out) == 0 {
+	for _, l := range p.route.links {
+		if err := l.flush(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *link) gather(frame []byte) error {
+	if len(frame) <= gatherBytes {
+		l.out = append(l.out, frame...)
+		if len(l.out) < 4*gatherBytes {
+			return nil
+		}
+		return l.flush()
+	}
+	if err := l.flush(); err != nil {
+		return err
+	}
+	return l.conn.Write(frame)
+}
+
+func (l *link) flush() error {
+	if len(l.out) == 0 {
 		return nil
 	}
-	err := p.conn.Write(p.out)
-	p.out = p.out[:0]
+	err := l.conn.Write(l.out)
+	l.out = l.out[:0]
 	return err
 }
 
-// answered checks and counts the response to the oldest request in flight.
-func (p *producer) answered(frame []byte, correlation int32, s sent) error {
+// read parses the responses to the oldest request in flight into p.acks, and returns their size. It fails if a batch was refused.
+func (p *producer) read() (bytes int, err error) {
+	p.acks = p.acks[:0]
+	for _, piece := range p.request(p.head).pieces {
+		frame, err := piece.link.conn.Read()
+		if err != nil {
+			return 0, err
+		}
+		got, err := wire.Correlation(frame)
+		if err != nil {
+			return 0, err
+		}
+		if got != int32(p.head) {
+			return 0, fmt.Errorf("got correlation id %d, expected %d", got, int32(p.head))
+		}
+		p.acks, err = wire.ParseProduce(p.acks, frame)
+		if err != nil {
+			return 0, fmt.Errorf("parse a produce response: %w", err)
+		}
+		bytes += len(frame) + 4
+	}
+	for _, a := range p.acks {
+		if err := kerr.ErrorForCode(a.Code); err != nil {
+			return 0, fmt.Errorf("produce to partition %d: %w", a.Partition, err)
+		}
+	}
+	return bytes, nil
+}
+
+// answered checks and counts what read has parsed. The request was sent or due at the given time.
+func (p *producer) answered(at int64, receivedBytes int) error {
 	now := p.clock.now()
-	got, err := wire.Correlation(frame)
-	if err != nil {
-		return err
-	}
-	if got != correlation {
-		return fmt.Errorf("got correlation id %d, expected %d", got, correlation)
-	}
-	p.acks, err = wire.ParseProduce(p.acks[:0], frame)
-	if err != nil {
-		return fmt.Errorf("parse a produce response: %w", err)
-	}
-	request := p.encoded[s.request]
-	if len(p.acks) != len(request.Partitions) {
-		return fmt.Errorf("a produce request for %d partitions was answered for %d", len(request.Partitions), len(p.acks))
+	if asked := len(p.request(p.head).partitions); len(p.acks) != asked {
+		return fmt.Errorf("a produce request for %d partitions was answered for %d", asked, len(p.acks))
 	}
 	for _, a := range p.acks {
 		if err := p.acknowledged(a); err != nil {
 			return err
 		}
 	}
-	if p.gate.measures(s.at) {
-		record(p.latency, now-s.at, 1)
+	if p.gate.measures(at) {
+		p.latency.record(now-at, 1)
 	}
-	p.count(len(request.Partitions), len(request.Frame), len(frame)+4)
+	p.count(receivedBytes)
 	return nil
 }
 
 func (p *producer) acknowledged(a wire.Ack) error {
-	if err := kerr.ErrorForCode(a.Code); err != nil {
-		return fmt.Errorf("produce to partition %d: %w", a.Partition, err)
-	}
 	if a.Partition < 0 || int(a.Partition) >= len(p.expected) {
 		return fmt.Errorf("the response names partition %d, which the topic does not have", a.Partition)
 	}
 	due := p.expected[a.Partition]
-	if a.BaseOffset < due || p.lane.sole && a.BaseOffset != due {
+	mayLose := p.resent && p.settings.Acks != -1 // A new leader may lack what only the old one has acknowledged.
+	if a.BaseOffset < due && !mayLose || a.BaseOffset > due && p.lane.sole && !p.resent {
 		return fmt.Errorf("partition %d: a batch got base offset %d, expected %d", a.Partition, a.BaseOffset, due)
+	}
+	if p.resent {
+		p.surplus[a.Partition].Store(a.BaseOffset - p.acked[a.Partition])
 	}
 	p.expected[a.Partition] = a.BaseOffset + int64(p.settings.Batch)
 	p.acked[a.Partition] += int64(p.settings.Batch)
 	return nil
 }
 
-func (p *producer) count(batches, sentBytes, receivedBytes int) {
-	p.requests.Add(1)
-	p.batches.Add(int64(batches))
-	p.records.Add(int64(batches * p.settings.Batch))
-	p.payloadBytes.Add(int64(batches * p.content.plain))
-	p.sentBytes.Add(int64(sentBytes))
-	p.recvBytes.Add(int64(receivedBytes))
-	p.last.Store(p.clock.now())
+// count counts the oldest request in flight as done.
+func (p *producer) count(receivedBytes int) {
+	r := p.request(p.head)
+	batches := int64(len(r.partitions))
+	c := counts{requests: 1, batches: batches, records: batches * int64(p.settings.Batch), payloadBytes: batches * int64(p.content.plain),
+		recvBytes: int64(receivedBytes)}
+	for _, piece := range r.pieces {
+		c.sentBytes += int64(len(piece.Frame))
+	}
+	p.add(c, p.clock.now())
+	p.head++
 }

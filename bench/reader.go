@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,13 +21,12 @@ func follow() wire.FetchLimits {
 	return wire.FetchLimits{WaitMs: 500, MinBytes: 1, MaxBytes: 50 << 20, MaxPartitionBytes: 1 << 20}
 }
 
-// reader is one connection that fetches all its partitions and verifies the records.
+// reader fetches all its partitions and verifies the records.
 type reader struct {
 	tally
 	clock  clock
 	gate   *gate // Consulted before each fetch unless there is a schedule; may be nil.
-	conn   *wire.Conn
-	topic  string
+	route  *route
 	limits wire.FetchLimits
 	check  checker
 	// ends holds, for each partition of the topic, the offset at which reading stops. It holds nil until those are known.
@@ -39,52 +39,90 @@ type reader struct {
 	schedule   *schedule
 	producers  []laneOf // by partition, with a schedule
 
-	at      []wire.Position // The next offset in each of its partitions.
-	slot    []int           // Maps a partition to its index in at, or to -1 if another reader has it.
-	pending []wire.Position
-	parts   []wire.Fetched
-	out     []byte
+	next     []int64 // The next offset, by partition of the topic.
+	fetchers []*fetcher
+}
+
+// fetcher is a reader's connection to one leader.
+type fetcher struct {
+	*reader
+	conn       *wire.Conn
+	partitions []int32
+	leads      []bool // by partition of the topic
+	pending    []wire.Position
+	parts      []wire.Fetched
+	out        []byte
 }
 
 // laneOf locates a partition in the schedule: its producer's connection, and its index among that producer's partitions.
-type laneOf struct{ connection, place, partitions int }
+type laneOf struct {
+	connection, place, partitions int
+	surplus                       *atomic.Int64 // see producer
+}
 
-// newReader returns a reader that starts at the given offsets.
+// turn returns the number of the producer's request that carried an offset, if batches have per records.
+func (l laneOf) turn(offset, per int64) int64 {
+	return max(offset-l.surplus.Load(), 0)/per*int64(l.partitions) + int64(l.place)
+}
+
+// newReader returns a reader that starts at the given offsets by partition, or at 0 if from is nil.
 func newReader(t *topic, partitions []int32, from []int64) *reader {
-	r := &reader{topic: t.name, slot: make([]int, t.partitions)}
-	r.fetched, r.latency = true, newHistogram()
-	for i := range r.slot {
-		r.slot[i] = -1
-	}
-	for i, p := range partitions {
-		r.slot[p] = i
-		r.at = append(r.at, wire.Position{Partition: p, Offset: from[i]})
-	}
+	r := &reader{next: make([]int64, t.partitions)}
+	r.fetched, r.latency = true, newRecorder()
+	r.route = &route{topic: t, partitions: partitions, opened: r.split}
+	copy(r.next, from)
 	return r
+}
+
+// split makes a fetcher for each leader.
+func (r *reader) split() {
+	links, led := r.route.byLeader(r.route.partitions)
+	r.fetchers = nil
+	for i, l := range links {
+		f := &fetcher{reader: r, conn: l.conn, partitions: led[i], leads: make([]bool, len(r.next))}
+		for _, partition := range led[i] {
+			f.leads[partition] = true
+		}
+		r.fetchers = append(r.fetchers, f)
+	}
 }
 
 // run reads until all is read or the gate closes.
 func (r *reader) run(ctx context.Context) error {
-	defer r.conn.Close()
+	defer func() { r.route.hangUp() }()
 	err := r.read(ctx)
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
+	if err == nil {
+		r.missed()
 	}
 	return err
 }
 
+// read is run, but keeps the connections. The fetchers run side by side, so that a long poll delays no other leader's records.
 func (r *reader) read(ctx context.Context) error {
+	return r.route.follow(ctx, &r.tally, func() (first error) {
+		var running sync.WaitGroup
+		var failed sync.Once
+		for _, f := range r.fetchers {
+			running.Go(func() {
+				if err := f.fetch(ctx); err != nil {
+					failed.Do(func() { first = err })
+					r.route.hangUp()
+				}
+			})
+		}
+		running.Wait()
+		return first
+	})
+}
+
+func (r *fetcher) fetch(ctx context.Context) error {
 	gated := r.gate != nil && r.schedule == nil
 	for correlation := int32(0); ctx.Err() == nil; correlation++ {
-		if gated && r.gate.stopped.Load() {
-			return nil
-		}
-		if !r.wants() {
-			r.missed()
+		if gated && r.gate.stopped.Load() || !r.wants() {
 			return nil
 		}
 		began := r.clock.now()
-		r.out = wire.AppendFetch(r.out[:0], correlation, r.topic, r.pending, r.limits)
+		r.out = wire.AppendFetch(r.out[:0], correlation, r.route.topic.name, r.pending, r.limits)
 		if err := r.conn.Write(r.out); err != nil {
 			return err
 		}
@@ -98,7 +136,7 @@ func (r *reader) read(ctx context.Context) error {
 			return err
 		}
 		if r.roundTrips && r.gate.measures(began) {
-			record(r.latency, now-began, 1)
+			r.latency.record(now-began, 1)
 		}
 		if gated {
 			r.gate.take(int64(plain))
@@ -108,30 +146,30 @@ func (r *reader) read(ctx context.Context) error {
 }
 
 // wants fills pending with the partitions that are to be fetched, and returns false when all is read.
-func (r *reader) wants() bool {
+func (r *fetcher) wants() bool {
 	var ends []int64
 	if known := r.ends.Load(); known != nil {
 		ends = *known
 	}
 	for range 2 {
 		r.pending = r.pending[:0]
-		for _, p := range r.at {
-			if ends == nil || p.Offset < ends[p.Partition] {
-				r.pending = append(r.pending, p)
+		for _, p := range r.partitions {
+			if ends == nil || r.next[p] < ends[p] {
+				r.pending = append(r.pending, wire.Position{Partition: p, Offset: r.next[p]})
 			}
 		}
 		if len(r.pending) > 0 || !r.again {
 			break
 		}
-		for i := range r.at {
-			r.at[i].Offset = 0
+		for _, p := range r.partitions {
+			r.next[p] = 0
 		}
 	}
 	return len(r.pending) > 0
 }
 
 // take verifies and counts one response, and returns the uncompressed size of its batches.
-func (r *reader) take(frame []byte, correlation int32, now int64) (int, error) {
+func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) {
 	got, err := wire.Correlation(frame)
 	if err != nil {
 		return 0, err
@@ -146,6 +184,11 @@ func (r *reader) take(frame []byte, correlation int32, now int64) (int, error) {
 	}
 	if err := kerr.ErrorForCode(code); err != nil {
 		return 0, fmt.Errorf("fetch: %w", err)
+	}
+	for _, part := range r.parts { // Nothing is taken from a response that is going to be asked for again.
+		if err := kerr.ErrorForCode(part.Code); err != nil {
+			return 0, fmt.Errorf("fetch of partition %d: %w", part.Partition, err)
+		}
 	}
 	plain, bytes, fresh := 0, 0, int64(0)
 	for _, part := range r.parts {
@@ -171,16 +214,13 @@ func (r *reader) take(frame []byte, correlation int32, now int64) (int, error) {
 	return plain, nil
 }
 
-func (r *reader) takePartition(part wire.Fetched, now int64) (plain int, records int64, err error) {
-	if err := kerr.ErrorForCode(part.Code); err != nil {
-		return 0, 0, err
-	}
-	if part.Partition < 0 || int(part.Partition) >= len(r.slot) || r.slot[part.Partition] < 0 {
+func (r *fetcher) takePartition(part wire.Fetched, now int64) (plain int, records int64, err error) {
+	if part.Partition < 0 || int(part.Partition) >= len(r.leads) || !r.leads[part.Partition] {
 		return 0, 0, fmt.Errorf("the partition was not requested")
 	}
-	at := &r.at[r.slot[part.Partition]]
+	next := &r.next[part.Partition]
 	for left := part.Records; len(left) > 0; {
-		size, fresh, bytes, err := r.check.batch(left, at.Offset)
+		size, fresh, bytes, err := r.check.batch(left, *next)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -189,9 +229,9 @@ func (r *reader) takePartition(part wire.Fetched, now int64) (plain int, records
 		}
 		r.batches.Add(1)
 		if r.schedule != nil {
-			r.arrived(part.Partition, at.Offset, fresh, now)
+			r.arrived(part.Partition, *next, fresh, now)
 		}
-		at.Offset += fresh
+		*next += fresh
 		records += fresh
 		plain += bytes
 		left = left[size:]
@@ -204,11 +244,10 @@ func (r *reader) arrived(partition int32, from, records, now int64) {
 	per := int64(len(r.check.content.values))
 	l := r.producers[partition]
 	for offset := from; offset < from+records; {
-		batch := offset / per
-		n := min((batch+1)*per, from+records) - offset
-		due := r.schedule.at(l.connection, batch*int64(l.partitions)+int64(l.place))
+		n := min((offset/per+1)*per, from+records) - offset
+		due := r.schedule.at(l.connection, l.turn(offset, per))
 		if r.gate.measures(due) {
-			record(r.latency, now-due, n)
+			r.latency.record(now-due, n)
 		}
 		offset += n
 	}
@@ -220,8 +259,8 @@ func (r *reader) missed() {
 		return
 	}
 	per := int64(len(r.check.content.values))
-	for _, at := range r.at {
-		l := r.producers[at.Partition]
-		r.unsent(r.gate, r.schedule, l.connection, at.Offset/per*int64(l.partitions)+int64(l.place), int64(l.partitions), per)
+	for _, partition := range r.route.partitions {
+		l := r.producers[partition]
+		r.unsent(r.gate, r.schedule, l.connection, l.turn(r.next[partition], per), int64(l.partitions), per)
 	}
 }

@@ -21,21 +21,29 @@ import (
 	"millrace/perf/proc"
 )
 
-// mournEvery is the interval at which to check that the broker's process is alive.
-const mournEvery = 250 * time.Millisecond
+const (
+	// mournEvery is the interval at which to check that the broker's process is alive.
+	mournEvery = 250 * time.Millisecond
+	// A part that fails with a change in the cluster is tried partTries times, repeatAfter apart.
+	partTries   = 3
+	repeatAfter = 3 * time.Second
+)
 
 // Options configure Run.
 type Options struct {
-	Workload  string   // an ID of Workloads
-	Broker    string   // HOST:PORT
-	BrokerPID int      // The broker's process on this host, or 0 not to measure its resource usage.
-	PeerPIDs  []int    // The cluster's other brokers. Their CPU time is added, and peak memory is the maximum over all.
-	Admin     string   // HOST:PORT of millrace's admin endpoint for reading metrics; optional.
-	Given     []string // Flag names of the fields of Settings that override the workload's defaults.
-	Settings  Settings
-	Parts     []int       // The numbers of the parts to run, from 1; nil runs all.
-	Version   string      // This program's version, for the result.
-	Dialer    wire.Dialer // for the Kafka protocol
+	Workload     string   // an ID of Workloads
+	Broker       string   // HOST:PORT
+	Seeds        []string // Further addresses of the same cluster, in case Broker is down.
+	BrokerPID    int      // The broker's process on this host, or 0 not to measure its resource usage.
+	PeerPIDs     []int    // The cluster's other brokers. Their CPU time is added, and peak memory is the maximum over all.
+	Admin        string   // HOST:PORT of millrace's admin endpoint for reading metrics; optional.
+	Given        []string // Flag names of the fields of Settings that override the workload's defaults.
+	Settings     Settings
+	Replicas     int               // The replication factor of the topics; 0 leaves it to the cluster.
+	TopicConfigs map[string]string // These override the workload's.
+	Parts        []int             // The numbers of the parts to run, from 1; nil runs all.
+	Version      string            // This program's version, for the result.
+	Dialer       wire.Dialer       // for the Kafka protocol
 	// Progress, if not nil, is called about twice a second from one goroutine.
 	Progress func(Status)
 	// DropCaches empties the page cache of the broker's host. If nil, this host's cache is dropped, which needs root.
@@ -89,6 +97,7 @@ type runner struct {
 	number   int
 	of       int
 	phase    string
+	notes    []string     // for the figures of the current part
 	files    func() error // drops the page cache
 }
 
@@ -158,20 +167,37 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	return result, nil
 }
 
+// runPart begins again if a leader or coordinator changes under a workload that cannot follow it, such as that of a group.
 func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
+	r.notes = nil
 	before := r.written(ctx)
 	figures, err := r.workload.run(ctx, r, s)
+	for try := 1; err != nil && try < partTries && r.clustered() && passing(err) && sleep.For(ctx, repeatAfter); try++ {
+		r.notes = nil
+		r.note("the part was measured again after a change in the cluster: %v", err)
+		figures, err = r.workload.run(ctx, r, s)
+	}
 	if err == nil && len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
 		figures[0].RingShare = r.written(ctx).ringShare(before)
 	}
+	for i := 0; err == nil && i < len(figures); i++ {
+		figures[i].Notes = append(figures[i].Notes, r.notes...)
+	}
 	return figures, err
+}
+
+// note adds a note to the figures of the current part, unless they have it.
+func (r *runner) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(r.notes, text) {
+		r.notes = append(r.notes, text)
+	}
 }
 
 // reach connects the admin client that creates topics. MQTT workloads need none.
 func (r *runner) reach(ctx context.Context) (err error) {
 	random := make([]byte, 4)
 	rand.Read(random)
-	prefix := fmt.Sprintf("millrace-bench-%s-%s-", strings.ToLower(r.workload.ID), hex.EncodeToString(random))
+	prefix := fmt.Sprintf("%s%s-%s-", namePrefix, strings.ToLower(r.workload.ID), hex.EncodeToString(random))
 	switch {
 	case r.workload.Protocol == wire.MQTT:
 		r.admin = &admin{prefix: prefix}
@@ -180,12 +206,20 @@ func (r *runner) reach(ctx context.Context) (err error) {
 		return &UsageError{fmt.Errorf("%s needs --client-config with security.protocol=SSL or SASL_SSL", r.workload.ID)}
 	}
 	r.admin, err = connect(ctx, r.options.Broker, prefix, r.clientOptions()...)
+	if err == nil {
+		r.replicas, r.configs = r.options.Replicas, r.options.TopicConfigs
+	}
 	return err
 }
 
-// clientOptions returns the security options of a franz-go client.
+// clientOptions returns the options of every franz-go client. It finds a new leader as soon as Java's client would.
 func (r *runner) clientOptions() []kgo.Opt {
-	options := []kgo.Opt{kgo.DialTLSConfig(r.options.Dialer.TLS)}
+	seeds := append([]string{r.options.Broker}, r.options.Seeds...)
+	if r.admin != nil && r.clustered() {
+		seeds = r.brokers
+	}
+	options := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.DialTLSConfig(r.options.Dialer.TLS), kgo.MetadataMinAge(retryBackoff),
+		kgo.RetryBackoffFn(func(fails int) time.Duration { return min(time.Duration(fails)*retryBackoff, time.Second) })}
 	if mechanism := r.options.Dialer.SASL; mechanism != nil {
 		options = append(options, kgo.SASL(mechanism))
 	}

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -251,7 +252,7 @@ func (c *shareConsumer) run(ctx context.Context) error {
 	for c.group.left.Load() > 0 && c.gate.take(0) {
 		got, err := c.fetch()
 		*accepts = (*accepts)[:0]
-		if err != nil && !backedOff(ctx, err) {
+		if errors.Is(err, errShareSession) || err != nil && !backedOff(ctx, err) {
 			return err
 		}
 		records, err := c.verify(got)
@@ -280,6 +281,8 @@ func (c *shareConsumer) run(ctx context.Context) error {
 	return err
 }
 
+var errShareSession = errors.New("the share session or an acknowledgement failed")
+
 // fetch sends the request. Only the partition's error can be retriable; a failed session or acknowledgement fails the run.
 func (c *shareConsumer) fetch() (got kmsg.ShareFetchResponseTopicPartition, err error) {
 	res, err := wire.Call[*kmsg.ShareFetchResponse](c.conn, c.request)
@@ -291,7 +294,7 @@ func (c *shareConsumer) fetch() (got kmsg.ShareFetchResponseTopicPartition, err 
 		got = res.Topics[0].Partitions[0]
 	}
 	if res.ErrorCode != 0 || got.AcknowledgeErrorCode != 0 {
-		return got, fmt.Errorf("share fetch: error code %d, acknowledgement error code %d", res.ErrorCode, got.AcknowledgeErrorCode)
+		return got, fmt.Errorf("%w: %w", errShareSession, kerr.ErrorForCode(cmp.Or(res.ErrorCode, got.AcknowledgeErrorCode)))
 	}
 	return got, kerr.ErrorForCode(got.ErrorCode)
 }

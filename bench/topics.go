@@ -1,11 +1,15 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -22,22 +26,29 @@ const (
 	pingTimeout   = 3 * time.Second // For a broker that has responded before.
 	deleteTimeout = 20 * time.Second
 	pollEvery     = 20 * time.Millisecond
+
+	// namePrefix begins the names of all topics and groups.
+	namePrefix = "millrace-bench-"
 )
 
-// admin creates and deletes topics. It is used from one goroutine.
+// admin creates and deletes topics, from one goroutine. Any goroutine may ask it about them.
 type admin struct {
-	client *kgo.Client
-	adm    *kadm.Client
-	prefix string // Prefix of this run's topic names.
-	made   []string
-	count  int
+	client   *kgo.Client
+	adm      *kadm.Client
+	brokers  []string          // The addresses of all brokers that were up at the start.
+	prefix   string            // Prefix of this run's topic names.
+	replicas int               // of each topic; 0 leaves it to the cluster
+	configs  map[string]string // of each topic, over those of the workload
+	made     []string
+	count    int
 }
 
 // topic is a topic that this run created.
 type topic struct {
 	name       string
 	partitions int
-	leaders    []string // HOST:PORT, by partition
+	leaders    []string    // HOST:PORT, by partition, as they were at first.
+	moved      atomic.Bool // A worker has had to look for a new leader.
 }
 
 // connect returns an admin client, or an error within reachTimeout if the broker does not respond.
@@ -50,7 +61,11 @@ func connect(ctx context.Context, broker, prefix string, options ...kgo.Opt) (*a
 	}
 	ping, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	if err := client.Ping(ping); err != nil {
+	var cluster *kmsg.MetadataResponse
+	if err = client.Ping(ping); err == nil {
+		cluster, err = (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ping, client)
+	}
+	if err != nil {
 		client.Close()
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
@@ -59,87 +74,152 @@ func connect(ctx context.Context, broker, prefix string, options ...kgo.Opt) (*a
 	}
 	adm := kadm.NewClient(client)
 	adm.SetTimeoutMillis(int32(adminTimeout.Milliseconds()))
-	return &admin{client: client, adm: adm, prefix: prefix}, nil
+	return &admin{client: client, adm: adm, prefix: prefix, brokers: slices.Sorted(maps.Values(addresses(cluster)))}, nil
 }
 
-// make creates a topic and waits until all its partitions serve requests, because some brokers announce a leader before that
-// node knows that it leads.
+func addresses(m *kmsg.MetadataResponse) map[int32]string {
+	all := map[int32]string{}
+	for _, b := range m.Brokers {
+		all[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	return all
+}
+
+// clustered reports whether a partition has somewhere else to go.
+func (a *admin) clustered() bool { return len(a.brokers) > 1 }
+
+// make creates a topic and waits until all its partitions serve requests.
 func (a *admin) make(ctx context.Context, partitions int, configs map[string]string) (*topic, error) {
-	a.count++
-	t := &topic{name: a.prefix + strconv.Itoa(a.count), partitions: partitions}
-	values := map[string]*string{}
-	for k, v := range configs {
-		values[k] = &v
-	}
-	// Record the name first, so that the topic is deleted even if the response is lost.
-	a.made = append(a.made, t.name)
-	created, err := a.adm.CreateTopic(ctx, int32(partitions), -1, values, t.name)
+	topics, err := a.makeAll(ctx, 1, partitions, configs)
 	if err != nil {
-		if created.ErrMessage != "" {
-			err = fmt.Errorf("%w (%s)", err, created.ErrMessage)
-		}
-		return nil, fmt.Errorf("create topic %s with %d partitions: %w", t.name, partitions, err)
+		return nil, err
 	}
+	return topics[0], nil
+}
+
+// makeAll is make for several topics. They may exist already, since the processes of a load all create them, and since a request
+// is repeated if the controller changes.
+func (a *admin) makeAll(ctx context.Context, count, partitions int, configs map[string]string) ([]*topic, error) {
+	values := map[string]*string{}
+	for _, each := range []map[string]string{configs, a.configs} {
+		for k, v := range each {
+			values[k] = &v
+		}
+	}
+	topics := make([]*topic, count)
+	for i := range topics {
+		a.count++
+		topics[i] = &topic{name: a.prefix + strconv.Itoa(a.count), partitions: partitions}
+	}
+	for some := range slices.Chunk(topics, max(topicPartitionsMax/partitions, 1)) {
+		// Record the names first, so that the topics are deleted even if the response is lost.
+		a.made = append(a.made, namesOf(some)...)
+		if err := a.persist(ctx, func(ctx context.Context) error { return a.create(ctx, some, values) }); err != nil {
+			return nil, err
+		}
+	}
+	for _, t := range topics {
+		if err := a.awaitLeaders(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	return topics, nil
+}
+
+func namesOf(topics []*topic) []string {
+	names := make([]string, len(topics))
+	for i, t := range topics {
+		names[i] = t.name
+	}
+	return names
+}
+
+func (a *admin) create(ctx context.Context, topics []*topic, configs map[string]*string) error {
+	created, err := a.adm.CreateTopics(ctx, int32(topics[0].partitions), int16(cmp.Or(a.replicas, -1)), configs, namesOf(topics)...)
+	for _, t := range topics {
+		failed := cmp.Or(err, created[t.name].Err)
+		if failed == nil || errors.Is(failed, kerr.TopicAlreadyExists) {
+			continue
+		}
+		if message := created[t.name].ErrMessage; message != "" {
+			failed = fmt.Errorf("%w (%s)", failed, message)
+		}
+		if errors.Is(failed, kerr.TopicAuthorizationFailed) {
+			a.made = slices.DeleteFunc(a.made, func(name string) bool { return created[name].Err != nil })
+			failed = fmt.Errorf("%w; the user needs all operations on the topics and groups %s*", failed, namePrefix)
+		}
+		return fmt.Errorf("create topic %s with %d partitions: %w", t.name, t.partitions, failed)
+	}
+	return nil
+}
+
+// awaitLeaders fills in t.leaders. It also asks them, because some brokers announce a leader before that node knows that it leads.
+func (a *admin) awaitLeaders(ctx context.Context, t *topic) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	for {
-		missing, err := a.leaders(ctx, t)
-		if err == nil && missing == 0 {
+		t.leaders, err = a.leadersOf(ctx, t)
+		if i := slices.Index(t.leaders, ""); i >= 0 {
+			err = fmt.Errorf("partition %d has none", i)
+		}
+		if err == nil {
 			_, err = a.ends(ctx, t)
-			if err == nil {
-				return t, nil
-			}
+		}
+		if err == nil {
+			return nil
 		}
 		if !sleep.For(ctx, pollEvery) {
-			return nil, fmt.Errorf("topic %s: %d of %d partitions have no leader, or it does not answer yet (%v): %w",
-				t.name, missing, partitions, err, context.Cause(ctx))
+			return fmt.Errorf("topic %s: not all leaders answer yet (%v): %w", t.name, err, context.Cause(ctx))
 		}
 	}
 }
 
-// leaders fills in t.leaders and returns the number of partitions without a leader.
-func (a *admin) leaders(ctx context.Context, t *topic) (missing int, err error) {
-	m, err := a.adm.Metadata(ctx, t.name)
+// leadersOf returns the address of each partition's leader, or "" where there is none. It bypasses the client's cache.
+func (a *admin) leadersOf(ctx context.Context, t *topic) ([]string, error) {
+	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &t.name}}}).RequestWith(ctx, a.client)
 	if err != nil {
-		return t.partitions, err
+		return nil, err
 	}
-	addresses := map[int32]string{}
-	for _, b := range m.Brokers {
-		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-	}
-	d := m.Topics[t.name]
-	if d.Err != nil {
-		return t.partitions, d.Err
-	}
-	t.leaders = make([]string, t.partitions)
-	for i := range t.leaders {
-		p, ok := d.Partitions[int32(i)]
-		t.leaders[i] = addresses[p.Leader]
-		if !ok || p.Err != nil || t.leaders[i] == "" {
-			missing++
+	brokers, leaders := addresses(m), make([]string, t.partitions)
+	for _, d := range m.Topics {
+		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
+			return nil, err
+		}
+		for _, p := range d.Partitions {
+			if p.Partition >= 0 && int(p.Partition) < len(leaders) {
+				leaders[p.Partition] = brokers[p.Leader]
+			}
 		}
 	}
-	return missing, nil
+	return leaders, nil
 }
 
-// ends returns the end offset of each partition.
-func (a *admin) ends(ctx context.Context, t *topic) ([]int64, error) {
-	listed, err := a.adm.ListEndOffsets(ctx, t.name)
-	if err != nil {
-		return nil, fmt.Errorf("end offsets of %s: %w", t.name, err)
-	}
-	ends := make([]int64, t.partitions)
-	for i := range ends {
-		o, ok := listed.Lookup(t.name, int32(i))
-		if !ok {
-			return nil, fmt.Errorf("end offset of %s partition %d: the broker did not answer for it", t.name, i)
+// ends returns the end offset of each partition, topic after topic.
+func (a *admin) ends(ctx context.Context, topics ...*topic) (ends []int64, err error) {
+	err = a.persist(ctx, func(ctx context.Context) error {
+		listed, err := a.adm.ListEndOffsets(ctx, namesOf(topics)...)
+		if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok && len(shards.Errs) > 0 {
+			err = shards.Errs[0].Err
 		}
-		if o.Err != nil {
-			return nil, fmt.Errorf("end offset of %s partition %d: %w", t.name, i, o.Err)
+		if err != nil {
+			return fmt.Errorf("end offsets of %s: %w", topics[0].name, err)
 		}
-		ends[i] = o.Offset
-	}
-	return ends, nil
+		ends = ends[:0]
+		for _, t := range topics {
+			for i := range t.partitions {
+				o, ok := listed.Lookup(t.name, int32(i))
+				if !ok {
+					o.Err = kerr.UnknownTopicOrPartition
+				}
+				if o.Err != nil {
+					return fmt.Errorf("end offset of %s partition %d: %w", t.name, i, o.Err)
+				}
+				ends = append(ends, o.Offset)
+			}
+		}
+		return nil
+	})
+	return ends, err
 }
 
 // producerID requests the ID and epoch of a new idempotent producer.
@@ -198,13 +278,13 @@ func (a *admin) close() {
 
 // lane is one connection's share of a topic: some partitions that have the same leader.
 type lane struct {
-	address    string
 	partitions []int32
 	sole       bool // No other connection produces to these partitions.
 }
 
-// lanes distributes the partitions over connections. If there are more connections than partitions, several share a partition.
-func (t *topic) lanes(connections int) ([]lane, error) {
+// lanes distributes the partitions over connections, of which it makes at least one for each leader. If there are more
+// connections than partitions, several share a partition.
+func (t *topic) lanes(connections int) []lane {
 	var addresses []string
 	led := map[string][]int32{}
 	for p, address := range t.leaders {
@@ -213,25 +293,22 @@ func (t *topic) lanes(connections int) ([]lane, error) {
 		}
 		led[address] = append(led[address], int32(p))
 	}
-	if connections < len(addresses) {
-		return nil, fmt.Errorf("the partitions are led by %d brokers, which %s cannot reach: raise --connections",
-			len(addresses), plural(connections, "connection"))
-	}
-	all := make([]lane, connections)
+	all, own := make([]lane, max(connections, len(addresses))), map[string][]*lane{}
 	for i := range all {
-		all[i].address = addresses[i%len(addresses)]
-	}
-	for n, address := range addresses {
-		var own []*lane
-		for i := n; i < connections; i += len(addresses) {
-			own = append(own, &all[i])
+		// Further connections go where they get the most partitions.
+		address := slices.MaxFunc(addresses, func(a, b string) int { return len(led[a])*(len(own[b])+1) - len(led[b])*(len(own[a])+1) })
+		if i < len(addresses) {
+			address = addresses[i]
 		}
-		partitions := led[address]
-		for i := range max(len(partitions), len(own)) {
-			l := own[i%len(own)]
+		own[address] = append(own[address], &all[i])
+	}
+	for address, partitions := range led {
+		lanes := own[address]
+		for i := range max(len(partitions), len(lanes)) {
+			l := lanes[i%len(lanes)]
 			l.partitions = append(l.partitions, partitions[i%len(partitions)])
-			l.sole = len(partitions) >= len(own)
+			l.sole = len(partitions) >= len(lanes)
 		}
 	}
-	return all, nil
+	return all
 }

@@ -74,7 +74,7 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 	}
 	m := r.measurement(s)
 	for _, p := range producers {
-		p.gate, p.latency = m.gate, newHistogram()
+		p.gate, p.latency = m.gate, newRecorder()
 	}
 	m.producers = workers(producers)
 	f, err := m.run(ctx)
@@ -234,7 +234,7 @@ func (p *transactor) run(ctx context.Context) error {
 		now := p.clock.now()
 		p.add(each, now)
 		if p.gate.measures(at) {
-			record(p.latency, now-at, 1)
+			p.latency.record(now-at, 1)
 		}
 	}
 	return nil
@@ -290,9 +290,11 @@ func (p *transactor) commit(ctx context.Context) error {
 	}
 }
 
-// backedOff reports whether a request should be retried after err, and if so sleeps first.
+// backedOff reports whether a request should be retried after err, and if so sleeps first. That is of no use if the request
+// belongs on another node.
 func backedOff(ctx context.Context, err error) bool {
-	if err != kerr.ConcurrentTransactions && !kerr.IsRetriable(err) {
+	if err != kerr.ConcurrentTransactions && !kerr.IsRetriable(err) ||
+		errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.NotCoordinator) {
 		return false
 	}
 	time.Sleep(transactionBackoff)

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -61,13 +62,15 @@ func (a *App) benchListCommand() *cobra.Command {
 
 // benchFlags are the options of bench run.
 type benchFlags struct {
-	broker     string
-	configFile string
-	pid        int
-	settings   bench.Settings
-	bytes      string
-	acks       string
-	asJSON     bool
+	broker       string
+	configFile   string
+	pid          int
+	settings     bench.Settings
+	bytes        string
+	acks         string
+	replicas     int
+	topicConfigs []string
+	asJSON       bool
 }
 
 func (a *App) benchRunCommand() *cobra.Command {
@@ -91,8 +94,14 @@ Everything that is read back is verified; wrong or missing records make the run 
 		"process id of the broker, if it runs on this host; enables measuring its CPU, memory and disk use")
 	flags.StringVar(&f.configFile, "client-config", "", clientConfigUsage)
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
+	f.addTopicFlags(flags)
 	f.addSettings(flags)
 	return cmd
+}
+
+func (f *benchFlags) addTopicFlags(flags *pflag.FlagSet) {
+	flags.IntVar(&f.replicas, "replication-factor", 0, "replicas of each partition; the cluster's default if not given")
+	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil, "KEY=VALUE of a config of the topics; repeatable")
 }
 
 func (f *benchFlags) addSettings(flags *pflag.FlagSet) {
@@ -138,9 +147,11 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *benchFlags) error
 		if err != nil {
 			return err
 		}
-		o.Broker, o.Dialer = client.brokers[0], wire.Dialer{TLS: c.TLS, SASL: c.SASL}
+		o.Broker, o.Seeds, o.Dialer = client.brokers[0], client.brokers[1:], wire.Dialer{TLS: c.TLS, SASL: c.SASL}
 	} else if f.configFile != "" {
 		return usagef("%s needs an open MQTT listener and takes no --client-config", o.Workload)
+	} else if o.Replicas != 0 || len(o.TopicConfigs) > 0 {
+		return usagef("%s creates no topic, so --replication-factor and --topic-config do not apply", o.Workload)
 	}
 	if a.Terminal {
 		o.Progress = func(s bench.Status) { fmt.Fprintf(a.Err, "\r\033[K%s", statusLine(s)) }
@@ -189,7 +200,15 @@ func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 		}
 		f.settings.Acks = acks
 	}
-	own := []string{"broker", "broker-pid", "client-config", "json", "help"}
+	if flags.Changed("replication-factor") && (f.replicas < 1 || f.replicas > math.MaxInt16) {
+		return o, usagef("--replication-factor %d must be between 1 and %d", f.replicas, math.MaxInt16)
+	}
+	o.Replicas = f.replicas
+	o.TopicConfigs, err = keyValues("topic-config", f.topicConfigs)
+	if err != nil {
+		return o, err
+	}
+	own := []string{"broker", "broker-pid", "client-config", "json", "help", "replication-factor", "topic-config"}
 	flags.Visit(func(flag *pflag.Flag) {
 		if !slices.Contains(own, flag.Name) {
 			o.Given = append(o.Given, flag.Name)
@@ -197,6 +216,19 @@ func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 	})
 	o.Settings = f.settings
 	return o, nil
+}
+
+// keyValues parses the values of a repeated flag.
+func keyValues(flag string, pairs []string) (map[string]string, error) {
+	all := map[string]string{}
+	for _, pair := range pairs {
+		key, value, ok := strings.Cut(pair, "=")
+		if key = strings.TrimSpace(key); !ok || key == "" {
+			return nil, usagef("--%s %q is not KEY=VALUE", flag, pair)
+		}
+		all[key] = strings.TrimSpace(value)
+	}
+	return all, nil
 }
 
 // parseSize parses a byte count with an optional decimal (kB, MB, GB) or binary (KiB, MiB, GiB) unit.

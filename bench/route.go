@@ -1,0 +1,168 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/bench/wire"
+	"millrace/internal/sleep"
+)
+
+const (
+	retryBackoff = 100 * time.Millisecond // This is the Java client's retry.backoff.ms.
+	// followMax is how long a partition may be without a leader. It is below stallMax, whose error says less.
+	followMax = stallMax - 5*time.Second
+	// silenceMax is how long a worker waits for a response before it asks whether its leaders are still the same.
+	silenceMax = time.Second
+)
+
+// route is a worker's way to the leaders of its partitions. It begins as one connection, and has one for each leader once the
+// partitions have moved apart.
+type route struct {
+	runner     *runner
+	topic      *topic
+	partitions []int32
+	leaders    []string // by partition of the topic
+	opened     func()   // Called whenever links has been replaced.
+
+	links     map[string]*link // By address; nil while closed.
+	connected context.Context  // Its end closes the links.
+	hangUp    context.CancelFunc
+}
+
+// link is a connection, with the requests that wait for its next write.
+type link struct {
+	conn *wire.Conn
+	out  []byte
+}
+
+// connect opens the route ahead of the measurement. If a leader has just changed, it leaves that to follow.
+func (r *route) connect(ctx context.Context) error {
+	r.leaders = r.topic.leaders
+	r.connected, r.hangUp = context.WithCancel(ctx)
+	if err := r.open(); err != nil && !(r.runner.clustered() && passing(err)) {
+		return err
+	}
+	return nil
+}
+
+func (r *route) open() error {
+	links := map[string]*link{}
+	for _, partition := range r.partitions {
+		address := r.leaders[partition]
+		if address == "" {
+			return fmt.Errorf("partition %d: %w", partition, kerr.LeaderNotAvailable)
+		}
+		if links[address] == nil {
+			conn, err := r.runner.options.Dialer.Dial(r.connected, address)
+			if err != nil {
+				return err
+			}
+			links[address] = &link{conn: conn}
+		}
+	}
+	r.links = links
+	r.opened()
+	return nil
+}
+
+// byLeader returns the links that lead to some partitions, and the partitions of each.
+func (r *route) byLeader(partitions []int32) (links []*link, led [][]int32) {
+	for _, partition := range partitions {
+		l := r.links[r.leaders[partition]]
+		i := slices.Index(links, l)
+		if i < 0 {
+			i, links, led = len(links), append(links, l), append(led, nil)
+		}
+		led[i] = append(led[i], partition)
+	}
+	return links, led
+}
+
+// follow runs work, and again on new connections whenever it fails as it does when a leader changes. t counts its responses.
+func (r *route) follow(ctx context.Context, t *tally, work func() error) error {
+	answered, since := int64(-1), time.Time{}
+	for {
+		err := r.try(ctx, t, work)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err == nil || !r.runner.clustered() || !passing(err) && !errors.Is(err, context.Canceled):
+			return err
+		case t.requests.Load() != answered:
+			answered, since = t.requests.Load(), time.Now()
+		case time.Since(since) > followMax:
+			return fmt.Errorf("no leader has served the request for %v: %v", followMax, err)
+		}
+		r.topic.moved.Store(true)
+		r.hangUp()
+		r.links = nil
+		r.connected, r.hangUp = context.WithCancel(ctx)
+		sleep.For(ctx, retryBackoff)
+		if leaders, err := r.currentLeaders(ctx); err == nil {
+			r.leaders = leaders
+		}
+	}
+}
+
+func (r *route) try(ctx context.Context, t *tally, work func() error) error {
+	defer context.AfterFunc(ctx, r.hangUp)()
+	if r.runner.clustered() {
+		var watching sync.WaitGroup
+		defer watching.Wait()
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		watching.Go(func() { r.watch(ctx, t) })
+	}
+	if r.links == nil {
+		if err := r.open(); err != nil {
+			return err
+		}
+	}
+	return work()
+}
+
+// watch hangs up on a leader that is silent and has been replaced, since a frozen or unreachable node closes no connection.
+func (r *route) watch(ctx context.Context, t *tally) {
+	for before := t.requests.Load(); sleep.For(ctx, silenceMax); before = t.requests.Load() {
+		if t.requests.Load() != before {
+			continue
+		}
+		leaders, err := r.currentLeaders(ctx)
+		if err == nil && slices.ContainsFunc(r.partitions, func(p int32) bool { return leaders[p] != r.leaders[p] }) {
+			r.hangUp()
+			return
+		}
+	}
+}
+
+// currentLeaders gives up soon, because the question may have gone to the node that is silent.
+func (r *route) currentLeaders(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, silenceMax)
+	defer cancel()
+	return r.runner.leadersOf(ctx, r.topic)
+}
+
+// passing reports whether err is of the kind that a change of a leader or coordinator causes.
+func passing(err error) bool {
+	return kerr.IsRetriable(err) && !errors.Is(err, kerr.CorruptMessage) ||
+		errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// persist repeats a request for up to followMax while it fails as it does when a leader changes.
+func (a *admin) persist(ctx context.Context, ask func(ctx context.Context) error) error {
+	for began := time.Now(); ; {
+		err := ask(ctx)
+		if err == nil || !a.clustered() || !passing(err) || time.Since(began) > followMax || !sleep.For(ctx, retryBackoff) {
+			return err
+		}
+	}
+}
