@@ -85,6 +85,7 @@ func (b *Broker) showAdmin() error {
 		admin.Cluster(b.node),
 		admin.Topics(b.node),
 		admin.Health(b.node),
+		admin.Host(b.dirs.Disks),
 		admin.Damage(b.node),
 		admin.Store(b.node),
 		admin.Access(&b.node.Access.Metrics, b.access.auditDropped),
