@@ -115,6 +115,7 @@ Benchmarks
   bench-tier             the cost of tiered storage
   bench-replication      the CPU of three replicas
   bench-scrub            producers beside the scrubber
+  bench-estimate         the estimate of tune against a modelled volume
   bench-growth           up to 100,000 partitions
   bench-ageing           what clients leave behind, under a memory limit
   bench-state            a cluster state of 1,000,000 partitions
@@ -393,6 +394,11 @@ bench-forks:
 .PHONY: bench-replication
 bench-replication: build
 	CGO_ENABLED=0 $(GO) run ./bench/cluster -rows cpu -systems single,millrace,tls -dirs /var/tmp -rounds 3 $(ARGS)
+
+# Fails if a load that tune estimates is off by more than a quarter on a modelled volume. It needs root; ARGS=-help lists the options.
+.PHONY: bench-estimate
+bench-estimate: build
+	CGO_ENABLED=0 $(GO) run ./bench/estimate $(ARGS)
 
 bench-micro:
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)

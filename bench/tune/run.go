@@ -77,32 +77,37 @@ func (o *Options) Validate() error {
 // Run searches for the best settings and returns its report. Invalid options are a *bench.UsageError. It works in a temporary
 // directory below each of DataDirs. It removes those and stops its brokers before it returns, even if ctx is cancelled.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	if err := o.Validate(); err != nil {
-		return nil, err
-	}
-	if err := Refuse(o.DataDirs); err != nil {
-		return nil, err
-	}
 	if o.Tunables == nil {
 		o.Tunables = Tunables(o.Facts)
 	}
-	bytes := int64(bytesMax)
-	for _, dir := range o.DataDirs {
-		bytes = min(bytes, compare.FreeRoom(dir)/roomShare)
-		if bytes < bytesMin {
-			return nil, &bench.UsageError{Err: fmt.Errorf("--data-dir %s: there is too little free space on its file system: "+
-				"%d MB are needed", dir, bytesMin*roomShare/1_000_000)}
-		}
-	}
-	dirs, remove, err := fresh(o.DataDirs, dirPattern)
+	m, remove, err := newMachine(o)
 	if err != nil {
 		return nil, err
 	}
-	m := &machine{options: o, dirs: dirs, loads: o.Goal.loads(o.Duration, bytes)}
 	s := &search{options: o, measure: m.measure, say: m.say}
-	m.left = s.left
+	m.loads, m.left = o.Goal.loads(o.Duration, m.bytes), s.left
 	report, err := s.run(ctx)
 	return report, errors.Join(err, remove())
+}
+
+// newMachine checks the options and the free space, and creates the temporary directories.
+func newMachine(o Options) (m *machine, remove func() error, err error) {
+	if err := o.Validate(); err != nil {
+		return nil, nil, err
+	}
+	if err := Refuse(o.DataDirs); err != nil {
+		return nil, nil, err
+	}
+	m = &machine{options: o, bytes: bytesMax}
+	for _, dir := range o.DataDirs {
+		m.bytes = min(m.bytes, compare.FreeRoom(dir)/roomShare)
+		if m.bytes < bytesMin {
+			return nil, nil, &bench.UsageError{Err: fmt.Errorf("--data-dir %s: there is too little free space on its file system: "+
+				"%d MB are needed", dir, bytesMin*roomShare/1_000_000)}
+		}
+	}
+	m.dirs, remove, err = fresh(o.DataDirs, dirPattern)
+	return m, remove, err
 }
 
 // fresh creates a temporary directory below each of the given ones.
@@ -128,6 +133,7 @@ func fresh(below []string, pattern string) (dirs []string, remove func() error, 
 type machine struct {
 	options Options
 	dirs    []string
+	bytes   int64 // The most that a workload may write.
 	loads   []load
 	left    func() time.Duration
 }

@@ -29,23 +29,27 @@ type tuneFlags struct {
 	dataDir, goal, out string
 	rounds             int
 	seconds            float64
-	asJSON             bool
+	asJSON, estimate   bool
 }
 
 func (a *App) tuneCommand() *cobra.Command {
 	var f tuneFlags
 	cmd := &cobra.Command{
 		Use:   "tune",
-		Short: "Find the best settings for this host",
-		Long: `Find the best settings for this host. The command measures the file system, fsyncs, memory and the loopback.
+		Short: "Estimate the load that this host will carry, and find its best settings",
+		Long: `Estimate the load that a node on this host will carry, and find its best settings. The estimate follows from the
+disk's sustained speed and the broker's CPU cost; --estimate stops there, after about half a minute.
+
+The command goes on to measure the file system, memory and the loopback.
 It then starts brokers with each promising setting, alternating with the defaults, and runs workloads of
 millrace bench on them. A setting is recommended only if it beats the defaults by more than noise, and does so
 again in a second measurement. With several directories, each is measured and the brokers use all of them.
 
 All files go into a temporary directory in each --data-dir, which is removed at the end, even after Ctrl-C or a
 failure. No broker may run in --data-dir meanwhile. --out FILE writes the settings as a file for serve --config.
-docs/contributing/benchmarking.md describes the method.`,
-		Example: `  millrace tune --data-dir /var/lib/millrace --out tuned.properties
+docs/benchmarking.md explains the estimate, and docs/contributing/benchmarking.md the search.`,
+		Example: `  millrace tune --data-dir /var/lib/millrace --estimate
+  millrace tune --data-dir /var/lib/millrace --out tuned.properties
   millrace tune --data-dir /var/lib/millrace --for durability --json > tune.json`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.tune(cmd, &f) },
@@ -58,13 +62,15 @@ docs/contributing/benchmarking.md describes the method.`,
 	flags.Float64Var(&f.seconds, "seconds", 2, "how long each workload is measured on each start")
 	flags.StringVarP(&f.out, "out", "o", "", "file to write the settings to; it must not exist")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
+	flags.BoolVar(&f.estimate, "estimate", false, "only estimate the load, and try no settings")
 	return cmd
 }
 
 // tuned is the output of tune --json.
 type tuned struct {
 	*tune.Report
-	Measured *hostspeed.Report `json:"host_measured"`
+	Measured *hostspeed.Report `json:"host_measured,omitempty"`
+	Capacity *tune.Capacity    `json:"capacity"`
 }
 
 func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
@@ -73,6 +79,9 @@ func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 	}
 	if f.dataDir == "" {
 		return usagef("name the directory on the disk that the broker will use: --data-dir DIR")
+	}
+	if f.estimate && f.out != "" {
+		return usagef("--estimate tries no settings, so there are none for --out")
 	}
 	if err := vacant(f.out); err != nil {
 		return err
@@ -104,7 +113,7 @@ func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 		}
 		defer remove()
 	}
-	measured, report, err := a.tuneIn(ctx, o)
+	result, err := a.tuneIn(ctx, o, f.estimate)
 	err = a.endBenchRun(err)
 	switch {
 	case err != nil && ctx.Err() != nil && !errors.As(err, new(*bench.UsageError)):
@@ -113,33 +122,64 @@ func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 		return err
 	}
 	if f.out != "" {
-		if err := writeNew(f.out, report.Config()); err != nil {
+		if err := writeNew(f.out, result.Config()); err != nil {
 			return err
 		}
 	}
 	if f.asJSON {
-		return a.printJSON(tuned{report, measured})
+		return a.printJSON(result)
 	}
-	return a.printTune(measured, report, dirs, f.out)
+	if err := a.printCapacity(result.Capacity); err != nil || f.estimate {
+		return err
+	}
+	fmt.Fprintln(a.Out)
+	return a.printTune(result.Measured, result.Report, dirs, f.out)
 }
 
-// tuneIn measures the host and then tries the candidate settings.
-func (a *App) tuneIn(ctx context.Context, o tune.Options) (*hostspeed.Report, *tune.Report, error) {
-	if err := tune.Refuse(o.DataDirs); err != nil {
-		return nil, nil, err
-	}
-	a.say("measuring the file system, memory and loopback")
-	measured, err := hostspeed.Measure(ctx, o.DataDirs, min(hostTime, 4*o.Duration))
-	if err != nil {
-		return nil, nil, err
-	}
+// tuneIn estimates the load. Unless that is all, it measures the host and then tries the candidate settings.
+func (a *App) tuneIn(ctx context.Context, o tune.Options, onlyEstimate bool) (t tuned, err error) {
 	cpus, err := perf.AllowedCPUs()
 	if err != nil {
-		return nil, nil, err
+		return t, err
 	}
-	o.Facts = tune.Facts{CPUs: len(cpus), Ring: measured.Probe.Uring, RingReason: measured.Probe.UringReason}
-	report, err := tune.Run(ctx, o)
-	return measured, report, err
+	o.Facts.CPUs = len(cpus)
+	t.Capacity, err = tune.Estimate(ctx, o)
+	if err != nil || onlyEstimate {
+		return t, err
+	}
+	a.say("measuring the file system, memory and loopback")
+	t.Measured, err = hostspeed.Measure(ctx, o.DataDirs, min(hostTime, 4*o.Duration))
+	if err != nil {
+		return t, err
+	}
+	o.Facts.Ring, o.Facts.RingReason = t.Measured.Probe.Uring, t.Measured.Probe.UringReason
+	t.Report, err = tune.Run(ctx, o)
+	return t, err
+}
+
+// printCapacity prints what the disks can do, and the loads that follow.
+func (a *App) printCapacity(c *tune.Capacity) error {
+	err := a.table(func(w *tabwriter.Writer) {
+		fmt.Fprintln(w, "DISK\tSUSTAINED WRITES\tCOLD READS\tIOPS\tFSYNC P99")
+		for _, d := range c.Disks {
+			fmt.Fprintf(w, "%s\t%s MB/s\t%s MB/s\t%.0f\t%s ms\n", escape.Label(d.Directory), compare.Number(d.WriteMB),
+				compare.Number(d.ReadMB), d.IOPS, compare.Number(d.FsyncP99))
+		}
+	})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(a.Out, "\nthe broker takes %s CPU seconds for a GB of 1 KB records and one consumer, and has %s\n\n",
+		compare.Number(c.CPUSecondsPerGB), count(int64(c.CPUs), "CPU"))
+	err = a.table(func(w *tabwriter.Writer) {
+		fmt.Fprintln(w, "ONE NODE CARRIES\tMB/S\tLIMITED BY")
+		names := []string{"if consumers keep up", "with fsync before each acknowledgement", "if a consumer reads as much from disk"}
+		for i, load := range []tune.Load{c.Plain, c.Fsync, c.ColdRead} {
+			fmt.Fprintf(w, "%s\t%s\t%s\n", names[i], compare.Number(load.MB), load.LimitedBy)
+		}
+	})
+	fmt.Fprintln(a.Out, "these are records as stored, the node's copies of other leaders' included; the network is not measured")
+	return err
 }
 
 // vacant returns an error if file exists or cannot be created.

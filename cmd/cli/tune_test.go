@@ -44,6 +44,7 @@ func TestTuneUsage(t *testing.T) {
 	f(`--for "speed" must be one of`, "--data-dir", dir, "--for", "speed")
 	f("--rounds 0", "--data-dir", dir, "--rounds", "0")
 	f("--seconds 1000", "--data-dir", dir, "--seconds", "1000")
+	f("none for --out", "--data-dir", dir, "--estimate", "--out", dir+"/x")
 	f("already exists", "--data-dir", dir, "--out", file)
 	f("is not a directory", "--data-dir", dir, "--out", dir+"/none/x")
 	f("--out: write the settings", "--data-dir", dir, "--out", "/proc/self/x")
@@ -68,6 +69,7 @@ func TestTune(t *testing.T) {
 	var r struct {
 		tune.Report
 		Measured hostspeed.Report `json:"host_measured"`
+		Capacity tune.Capacity
 	}
 	if err := json.Unmarshal(stdout.Bytes(), &r); cmd.ProcessState.ExitCode() != 0 || err != nil {
 		t.Fatalf("code %d, %v\n%s", cmd.ProcessState.ExitCode(), err, stderr.String())
@@ -75,6 +77,9 @@ func TestTune(t *testing.T) {
 	if r.Outcome != tune.FewRounds || len(r.Settings) != 0 || r.Host.FileSystem == "" ||
 		len(r.Measured.Figures) < 15 || len(r.Control.Rows) != 6 {
 		t.Errorf("%+v", r)
+	}
+	if c := r.Capacity; len(c.Disks) != 1 || c.CPUSecondsPerGB == 0 || c.Plain.MB == 0 || c.Plain.MB > c.Disks[0].WriteMB {
+		t.Errorf("two directories on one disk: %+v", c)
 	}
 	swept := 0
 	for _, tunable := range r.Tunables {
