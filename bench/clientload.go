@@ -1,17 +1,20 @@
 package bench
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/maphash"
+	"maps"
+	"math"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,202 +22,338 @@ import (
 )
 
 const (
-	distinctLines = 50_000           // So many that no batch holds a line twice.
-	feedEvery     = time.Millisecond // A producer is given the records that are due at this interval.
-	bufferedMax   = 100_000          // Records in each producer.
+	// A producer buffers at most bufferedMax records, and all of a process together about bufferedAllMax.
+	bufferedMax, bufferedAllMax = 100_000, 2_000_000
+	// quietTime is how long the topics must not grow before the other processes' producers count as finished.
+	quietTime = 5 * time.Second
 )
 
-// clientLoad is a load of franz-go clients, which batch, keep fetch sessions and commit offsets as applications do. A record's
-// key is its turn in the schedule, from which its due time and its value follow.
+// clientLoad is a load of franz-go clients, which batch, keep fetch sessions and commit offsets as applications do.
+//
+// Several processes deal the producers and consumers among them. They do not talk to each other: the names of topics and groups
+// follow from their options, they start by the clock, and they see each other's progress in the cluster.
 type clientLoad struct {
-	runner    *runner
-	topic     *topic
-	settings  Settings
-	gate      *gate
-	lines     [][]byte
-	schedule  schedule
+	runner   *runner
+	settings Settings
+	gate     *gate
+	topics   []*topic
+	groups   []*clientGroup // of all processes
+	values   [][]byte
+	seed     maphash.Seed
+	hashes   map[uint64]bool // of the values
+
 	clients   []*kgo.Client
 	producers []*clientProducer
-	groups    []*clientGroup
-	total     atomic.Int64 // All acknowledged records, or -1 while the producers run.
+	consumers []*clientConsumer
+
+	start       int64         // on the run's clock
+	gap         atomic.Uint64 // The bits of a float64: nanoseconds between two records of one producer.
+	notBefore   atomic.Int64  // Records that were due earlier and are not sent yet are left out.
+	reading     context.Context
+	stopReading context.CancelFunc
+	stored      int64 // The sum of the end offsets.
+	appendTime  atomic.Bool
+	extras      []Extra
 }
 
-func newClientLoad(r *runner, t *topic, s Settings, g *gate) *clientLoad {
-	l := &clientLoad{runner: r, topic: t, settings: s, gate: g, lines: logLines(distinctLines)}
-	l.total.Store(-1)
-	return l
+// clientGroup is a consumer group on one topic.
+type clientGroup struct {
+	name  string
+	topic *topic
+	next  []atomic.Int64 // The offset after the last record that this process has received, by partition.
+	local bool           // This process has a member.
 }
 
-func (l *clientLoad) newClient(options ...kgo.Opt) (*kgo.Client, error) {
-	client, err := kgo.NewClient(slices.Concat(l.runner.clientOptions(), options)...)
+// runClients creates the topics and measures real clients on them.
+func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]string, values [][]byte) (*Figures, error) {
+	r.phase = "preparing"
+	m := r.measurement(s)
+	l := &clientLoad{runner: r, settings: s, gate: m.gate, values: values, seed: maphash.MakeSeed(), hashes: map[uint64]bool{}}
+	for _, v := range values {
+		l.hashes[maphash.Bytes(l.seed, v)] = true
+	}
+	l.reading, l.stopReading = context.WithCancel(ctx)
+	defer l.close(ctx)
+	if err := l.connect(ctx, configs); err != nil {
+		return nil, err
+	}
+	if err := l.awaitStart(ctx, m); err != nil {
+		return nil, err
+	}
+	m.producers, m.readers, m.produced = workers(l.producers), workers(l.consumers), l.finish
+	m.fetchName, m.clients, m.timeline.groups = DueToReceived, true, int64(s.Readers)
+	if s.Backlog > 0 {
+		m.prelude = l.backlog
+	}
+	stopSearch := l.searchIfAsked(ctx)
+	f, err := m.run(ctx)
+	stopSearch()
+	if err != nil {
+		return nil, err
+	}
+	if l.appendTime.Load() {
+		r.note("the topics have LogAppendTime, so %q counts from the append", DueToReceived)
+	}
+	f.Part, f.Settings, f.Durability, f.Extras = r.part, s, s.durability(), l.extras
+	f.Count = &Count{Acknowledged: sum(m.producers).records, Stored: l.stored, Received: sum(m.readers).records}
+	if s.Role == RoleFile {
+		f.sumIntervals()
+	}
+	if r.options.Processes > 1 {
+		return f, nil // Only the merged figures can be judged.
+	}
+	f.describe(r.part, s)
+	return f, f.checkCount()
+}
+
+// connect creates the topics, and this process's share of the clients.
+func (l *clientLoad) connect(ctx context.Context, configs map[string]string) (err error) {
+	r, s := l.runner, l.settings
+	topics, processes := max(s.Topics, 1), max(r.options.Processes, 1)
+	// A client has a connection to each broker, one for the metadata, and a timer or one to its coordinator.
+	if err := enoughFiles(topics*(s.Connections+s.Readers*s.Members)/processes*(len(r.brokers)+2) + spareFiles); err != nil {
+		return &UsageError{err}
+	}
+	if s.batchBytes() > batchBytesMax {
+		configs = maps.Collect(maps.All(configs))
+		configs["max.message.bytes"] = strconv.Itoa(s.batchBytes())
+	}
+	r.phase = "creating topics"
+	l.topics, err = r.makeAll(ctx, topics, s.Partitions, configs)
+	if err != nil {
+		return err
+	}
+	dealt := 0
+	mine := func() bool { dealt++; return (dealt-1)%processes == max(r.options.Process-1, 0) }
+	for i := range topics * s.Connections {
+		if mine() {
+			l.producers = append(l.producers, &clientProducer{load: l, index: i, topic: l.topics[i/s.Connections]})
+		}
+	}
+	for i := range topics * s.Readers {
+		t := l.topics[i/s.Readers]
+		g := &clientGroup{name: t.name + "-" + strconv.Itoa(i%s.Readers), topic: t, next: make([]atomic.Int64, t.partitions)}
+		l.groups = append(l.groups, g)
+		for range s.Members {
+			if mine() {
+				g.local, l.consumers = true, append(l.consumers, &clientConsumer{load: l, group: g})
+			}
+		}
+	}
+	return l.newClients()
+}
+
+// newClients gives each worker a client. Histograms are large, so there are only as many as can be used at once.
+func (l *clientLoad) newClients() (err error) {
+	stripes := runtime.GOMAXPROCS(0)
+	for i, p := range l.producers {
+		if i < stripes {
+			p.latency, p.lag = newRecorder(), newRecorder()
+		}
+		p.latency, p.lag = l.producers[i%stripes].latency, l.producers[i%stripes].lag
+		p.client, err = l.newClient(l.settings.producerOptions(), kgo.DefaultProduceTopic(p.topic.name),
+			kgo.MaxBufferedRecords(min(bufferedMax, bufferedAllMax/len(l.producers))), kgo.WithHooks(traffic{&p.tally, kmsg.Produce}))
+		if err != nil {
+			return err
+		}
+	}
+	for i, c := range l.consumers {
+		if i < stripes {
+			c.latency = newRecorder()
+		}
+		c.fetched, c.latency = true, l.consumers[i%stripes].latency
+		c.client, err = l.newClient(l.settings.consumerOptions(), kgo.ConsumerGroup(c.group.name), kgo.ConsumeTopics(c.group.topic.name),
+			kgo.WithHooks(traffic{&c.tally, kmsg.Fetch}))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *clientLoad) newClient(settings []kgo.Opt, options ...kgo.Opt) (*kgo.Client, error) {
+	client, err := kgo.NewClient(slices.Concat(l.runner.clientOptions(), []kgo.Opt{kgo.ClientID(clientID)}, settings, options)...)
 	if err == nil {
 		l.clients = append(l.clients, client)
 	}
 	return client, err
 }
 
-// connect creates the clients, and waits until the groups have their partitions.
-func (l *clientLoad) connect(ctx context.Context) (err error) {
-	s, assigned := l.settings, make(chan struct{}, l.settings.Readers)
-	for i := range s.Readers {
-		g := &clientGroup{load: l, next: make([]int64, s.Partitions)}
-		g.fetched, g.latency = true, newRecorder()
-		signal := sync.OnceFunc(func() { assigned <- struct{}{} })
-		g.client, err = l.newClient(kgo.ConsumerGroup(l.groupName(i)), kgo.ConsumeTopics(l.topic.name),
-			kgo.FetchMaxWait(500*time.Millisecond), kgo.WithHooks(traffic{&g.tally, kmsg.Fetch}),
-			kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { signal() }))
-		if err != nil {
-			return err
-		}
-		l.groups = append(l.groups, g)
+// awaitStart waits until every group has all its members, and then for the common start.
+func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
+	r, start := l.runner, l.runner.options.Start
+	deadline, advice := time.Now().Add(adminTimeout), ""
+	if !start.IsZero() {
+		deadline = start.Add(m.warmup)
+		advice = ": start all processes with the same file and flags, and leave them more time before --start"
 	}
-	for i := range s.Connections {
-		p := &clientProducer{load: l, index: i}
-		p.latency, p.lag = newRecorder(), newRecorder()
-		p.client, err = l.newClient(kgo.DefaultProduceTopic(l.topic.name), kgo.ProducerLinger(s.Linger),
-			kgo.ProducerBatchCompression(kgo.Lz4Compression()), kgo.MaxBufferedRecords(bufferedMax),
-			kgo.WithHooks(traffic{&p.tally, kmsg.Produce}))
-		if err != nil {
-			return err
+	// The first records then wait for no login. They report whatever fails here.
+	_ = r.openIdle(ctx, len(l.producers), func(ctx context.Context, i int) error {
+		return l.producers[i].client.EnsureProduceConnectionIsOpen(ctx)
+	})
+	r.phase = "waiting for the consumers"
+	for {
+		err := l.formed(ctx)
+		late := time.Now().After(deadline)
+		if err == nil && !late {
+			break
 		}
-		l.producers = append(l.producers, p)
-	}
-	for range s.Readers {
-		select {
-		case <-assigned:
-		case <-ctx.Done():
+		if err == nil {
+			err = errors.New("preparing took too long")
+		}
+		if late || errors.Is(err, kerr.GroupAuthorizationFailed) {
+			return fmt.Errorf("%v%s", err, advice)
+		}
+		if !r.idle(ctx, retryBackoff) {
 			return context.Cause(ctx)
-		case <-time.After(adminTimeout):
-			return fmt.Errorf("a consumer group got no partitions within %v", adminTimeout)
 		}
 	}
-	l.schedule = schedule{start: l.runner.clock.now() + scheduleLead, rate: s.Rate, connections: 1}
+	if !start.IsZero() {
+		r.phase = "waiting for " + start.UTC().Format(time.RFC3339)
+		if !r.idle(ctx, time.Until(start)) {
+			return context.Cause(ctx)
+		}
+		m.warmup = min(max(time.Until(deadline), 0), m.warmup)
+	}
+	r.phase, l.start = "measuring", r.clock.now()
+	if s := l.settings; s.Rate > 0 {
+		l.setGap(s.Rate, len(l.topics)*s.Connections)
+	}
 	return nil
 }
 
-func (l *clientLoad) groupName(i int) string { return l.topic.name + "-" + strconv.Itoa(i) }
-
-// close ends the clients and deletes their groups. Errors are ignored, since they do not affect the figures.
-func (l *clientLoad) close(ctx context.Context) {
-	for _, client := range l.clients {
-		client.Close()
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
-	defer cancel()
-	for i := range l.groups {
-		_, _ = l.runner.adm.DeleteGroups(ctx, l.groupName(i))
-	}
+// setGap makes each producer send its share of a rate.
+func (l *clientLoad) setGap(rate float64, producers int) {
+	l.gap.Store(math.Float64bits(1e9 * float64(producers) / rate))
 }
 
-// produced tells the groups how many records there are.
-func (l *clientLoad) produced(context.Context) error {
-	l.total.Store(sum(workers(l.producers)).records)
+// formed returns nil if all groups are stable and complete.
+func (l *clientLoad) formed(ctx context.Context) error {
+	if len(l.groups) == 0 {
+		return nil
+	}
+	described, err := l.runner.adm.DescribeGroups(ctx, groupNames(l.groups)...)
+	if err != nil {
+		return fmt.Errorf("describe the groups: %w", err)
+	}
+	for _, g := range l.groups {
+		d := described[g.name]
+		if errors.Is(d.Err, kerr.GroupAuthorizationFailed) {
+			return fmt.Errorf("group %s: %w", g.name, d.Err)
+		}
+		if d.State != "Stable" || len(d.Members) != l.settings.Members {
+			return fmt.Errorf("group %s has not formed, with %d of %d consumers", g.name, len(d.Members), l.settings.Members)
+		}
+	}
 	return nil
 }
 
-func (l *clientLoad) line(turn int64) []byte { return l.lines[turn%distinctLines] }
-
-// count adds a record that was acknowledged or received to t, and returns its latency.
-func (l *clientLoad) count(t *tally, r *kgo.Record, now int64) time.Duration {
-	t.records.Add(1)
-	t.payloadBytes.Add(int64(len(r.Key) + len(r.Value)))
-	t.last.Store(now)
-	due := l.schedule.at(0, int64(binary.BigEndian.Uint64(r.Key)))
-	if l.gate.measures(due) {
-		t.latency.record(now-due, 1)
+func groupNames(groups []*clientGroup) []string {
+	names := make([]string, len(groups))
+	for i, g := range groups {
+		names[i] = g.name
 	}
-	return time.Duration(now - due)
+	return names
 }
 
-// traffic is a client's hook that counts its requests of one API, and their batches and bytes.
-type traffic struct {
-	tally *tally
-	api   kmsg.Key
+// storedRecords returns the sum of all end offsets.
+func (l *clientLoad) storedRecords(ctx context.Context) (records int64, err error) {
+	ends, err := l.runner.ends(ctx, l.topics...)
+	for _, end := range ends {
+		records += end
+	}
+	return records, err
 }
 
-// OnBrokerE2E implements kgo.HookBrokerE2E.
-func (t traffic) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
-	if key == t.api.Int16() {
-		t.tally.sentBytes.Add(int64(e.BytesWritten))
-		t.tally.recvBytes.Add(int64(e.BytesRead))
-		if key == kmsg.Produce.Int16() || e.BytesRead > emptyFetchBytes { // Empty long polls would hide a stall.
-			t.tally.requests.Add(1)
+// lag returns how many records the groups have not committed.
+func (l *clientLoad) lag(ctx context.Context, groups []*clientGroup) (records int64, err error) {
+	ends, err := l.runner.ends(ctx, l.topics...)
+	if err != nil {
+		return 0, err
+	}
+	stored := map[*topic]int64{}
+	for i, end := range ends {
+		stored[l.topics[i/l.settings.Partitions]] += end
+	}
+	committed := l.runner.adm.FetchManyOffsets(ctx, groupNames(groups)...) // A group that fails to answer lags until it does.
+	for _, g := range groups {
+		records += stored[g.topic]
+		for _, o := range committed[g.name].Fetched[g.topic.name] {
+			records -= max(o.At, 0)
 		}
 	}
+	return records, nil
 }
 
-// emptyFetchBytes is more than a Fetch response without partitions has.
-const emptyFetchBytes = 32
-
-// OnProduceBatchWritten implements kgo.HookProduceBatchWritten.
-func (t traffic) OnProduceBatchWritten(kgo.BrokerMetadata, string, int32, kgo.ProduceBatchMetrics) {
-	t.tally.batches.Add(1)
-}
-
-// clientProducer produces its share of the schedule's turns.
-type clientProducer struct {
-	tally
-	load   *clientLoad
-	client *kgo.Client
-	index  int
-}
-
-func (p *clientProducer) run(parent context.Context) error {
-	ctx, fail := context.WithCancelCause(parent)
-	defer fail(nil)
-	l := p.load
-	acknowledged := func(r *kgo.Record, err error) { // The client calls it from one goroutine at a time.
+// finish stops the consumers once they have read everything. It is called when this process's producers are done.
+func (l *clientLoad) finish(ctx context.Context) (err error) {
+	defer l.stopReading()
+	several := l.runner.options.Processes > 1
+	if several && len(l.consumers) == 0 && !l.cleansAlone() {
+		return nil
+	}
+	acknowledged := sum(workers(l.producers)).records
+	for grown := time.Now(); several || l.stored < acknowledged; sleep.For(ctx, retryBackoff) {
+		stored, err := l.storedRecords(ctx)
 		if err != nil {
-			fail(fmt.Errorf("produce to partition %d: %w", r.Partition, err))
-			return
+			return err
 		}
-		if latency, observe := l.count(&p.tally, r, l.runner.clock.now()), l.runner.options.Acknowledged; observe != nil {
-			observe(latency)
+		if stored != l.stored {
+			l.stored, grown = stored, time.Now()
 		}
-	}
-	for turn := int64(p.index); !l.gate.stopped.Load() && sleep.For(ctx, feedEvery); {
-		for now := l.runner.clock.now(); l.schedule.at(0, turn) <= now && ctx.Err() == nil; turn += int64(len(l.producers)) {
-			if due := l.schedule.at(0, turn); l.gate.measures(due) {
-				p.lag.record(now-due, 1)
-			}
-			p.client.Produce(ctx, &kgo.Record{Key: binary.BigEndian.AppendUint64(nil, uint64(turn)), Value: l.line(turn)}, acknowledged)
+		if time.Since(grown) > quietTime || !several && stored >= acknowledged {
+			break
 		}
 	}
-	if err := p.client.Flush(ctx); err != nil && ctx.Err() == nil {
-		return err
-	}
-	return context.Cause(ctx)
-}
-
-// clientGroup is a consumer group of one member, which must get every record once.
-type clientGroup struct {
-	tally
-	load   *clientLoad
-	client *kgo.Client
-	next   []int64 // by partition
-}
-
-func (g *clientGroup) run(ctx context.Context) error {
-	l := g.load
-	for l.total.Load() < 0 || g.records.Load() < l.total.Load() {
-		poll, cancel := context.WithTimeout(ctx, sampleEvery)
-		fetches := g.client.PollFetches(poll)
-		cancel()
-		if err := fetches.Err(); err != nil && !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
-			return fmt.Errorf("fetch: %w", errors.Join(err, context.Cause(ctx)))
+	local := slices.DeleteFunc(slices.Clone(l.groups), func(g *clientGroup) bool { return !g.local })
+	for len(local) > 0 {
+		lag := l.stored*int64(l.settings.Readers) - sum(workers(l.consumers)).records
+		if several {
+			lag, err = l.lag(ctx, local)
 		}
-		now := l.runner.clock.now()
-		for r := range fetches.RecordsAll() {
-			if r.Offset != g.next[r.Partition] || len(r.Key) != 8 || r.Key[0] != 0 ||
-				!bytes.Equal(r.Value, l.line(int64(binary.BigEndian.Uint64(r.Key)))) {
-				return fmt.Errorf("partition %d: got another record at offset %d than was produced at %d", r.Partition, r.Offset, g.next[r.Partition])
-			}
-			g.next[r.Partition]++
-			l.count(&g.tally, r, now)
+		if err != nil || lag <= 0 {
+			return err
 		}
-	}
-	if got, want := g.records.Load(), l.total.Load(); got != want {
-		return fmt.Errorf("a group got %d records, and %d were acknowledged", got, want)
+		if !sleep.For(ctx, retryBackoff) {
+			return context.Cause(ctx)
+		}
 	}
 	return nil
+}
+
+// cleansAlone reports whether this process deletes the topics of a load without groups, in which none can tell that it is the last.
+func (l *clientLoad) cleansAlone() bool {
+	return l.settings.Readers == 0 && l.runner.options.Process <= 1
+}
+
+// close ends the clients and deletes their groups. Of several processes, the last one to leave the groups deletes them and the
+// topics. Errors are ignored, since they do not affect the figures.
+func (l *clientLoad) close(ctx context.Context) {
+	l.stopReading()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*deleteTimeout)
+	defer cancel()
+	leaving, left := context.WithTimeout(ctx, reachTimeout)
+	defer left()
+	var closing sync.WaitGroup
+	for _, client := range l.clients {
+		closing.Go(func() {
+			_ = client.LeaveGroupContext(leaving) // The coordinator may be gone.
+			client.Close()
+		})
+	}
+	closing.Wait()
+	if !l.runner.answers(ctx) {
+		return
+	}
+	last := l.cleansAlone()
+	if names := groupNames(l.groups); len(names) > 0 {
+		described, _ := l.runner.adm.DescribeGroups(ctx, names...)
+		last = l.runner.options.Processes <= 1 || !slices.ContainsFunc(names, func(g string) bool { return len(described[g].Members) > 0 })
+		if last {
+			_, _ = l.runner.adm.DeleteGroups(ctx, names...)
+		}
+	}
+	if !last && l.topics != nil {
+		l.runner.made = nil
+	}
 }

@@ -78,7 +78,8 @@ func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures
 	if err := r.files(); err != nil {
 		return nil, err
 	}
-	m := &measurement{runner: r, gate: new(gate), duration: s.Duration, lead: true, fetchName: "fetch"}
+	m := &measurement{runner: r, gate: new(gate), duration: s.Duration, lead: true, fetchName: "fetch",
+		timeline: timeline{every: r.options.interval()}}
 	r.phase = "measuring"
 	var known atomic.Pointer[[]int64]
 	known.Store(&ends)

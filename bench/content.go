@@ -75,16 +75,13 @@ func text(size int) []byte {
 // compressor returns the function that compresses a batch's records with a codec, or nil for no compression. LZ4 frames match
 // those of the Java producer and librdkafka: independent blocks of 64 KiB, without a content checksum.
 func compressor(codec string) (wire.Compress, error) {
-	codecs := map[string]kgo.CompressionCodec{"gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
-		"zstd": kgo.ZstdCompression()}
-	if codec == "lz4" {
+	switch codec {
+	case "none":
+		return nil, nil
+	case "lz4":
 		return packLZ4, nil
 	}
-	c, ok := codecs[codec]
-	if !ok {
-		return nil, nil
-	}
-	made, err := kgo.DefaultCompressor(c)
+	made, err := kgo.DefaultCompressor(clientCodec(codec))
 	if err != nil {
 		return nil, fmt.Errorf("codec %s: %w", codec, err)
 	}

@@ -2,9 +2,11 @@
 // requests over raw connections, reads the records back with every checksum verified, and measures the resources that the
 // broker's process uses meanwhile. docs/contributing/benchmarking.md describes the method.
 //
-// Run executes one of the Workloads. It deletes the topics that it created before it returns, even if it fails or its
+// R1, R2 and the workload files of ReadFile use real clients instead, which several processes may share; Merge adds their results.
+//
+// Run executes one of the Workloads or a file. It deletes the topics that it created before it returns, even if it fails or its
 // context is cancelled. Results carry their unit in their names; a GB is 1e9 bytes, and payload is counted in bytes of
 // uncompressed v2 batches.
 //
-// The package knows a broker only by its address and process ID.
+// The package knows a broker only by its address, its process ID and its metrics.
 package bench

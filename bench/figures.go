@@ -11,11 +11,15 @@ import (
 type Result struct {
 	Workload string     `json:"workload"`
 	Summary  string     `json:"summary"`
+	Changed  string     `json:"changed_by,omitempty"` // The flags that overrode the workload, for the caller to fill in.
 	Broker   string     `json:"broker"`
 	Began    time.Time  `json:"began"`
 	Ended    time.Time  `json:"ended"`
 	Host     Host       `json:"host"`
 	Parts    []*Figures `json:"parts"`
+	// Share is set in the result of one of several processes, and Processes in the merged result.
+	Share     *Share `json:"share,omitempty"`
+	Processes int    `json:"processes,omitempty"`
 }
 
 // Host describes the machine on which the load generator ran, and the broker's CPUs if they are known.
@@ -48,6 +52,15 @@ type Figures struct {
 	// Verified is the number of records that were read back and checked afterwards, in addition to those in Fetched.
 	Verified int64    `json:"verified_records,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+
+	Intervals  []Interval  `json:"intervals,omitempty"`
+	Count      *Count      `json:"records,omitempty"`
+	Nodes      []Node      `json:"nodes,omitempty"`
+	Generators []Generator `json:"load_processes,omitempty"`
+	// Carried says whether a file's load was carried. It is nil after a search for the highest rate.
+	Carried *bool  `json:"carried,omitempty"`
+	Verdict string `json:"verdict,omitempty"`
+	Limit   string `json:"limit,omitempty"`
 }
 
 // Flow is the traffic in one direction, produced or fetched.
@@ -77,6 +90,12 @@ type Usage struct {
 	ReadWriteCalls   int64   `json:"read_write_calls"`
 }
 
+// The names of the latencies until a record is acknowledged, and until a consumer has it.
+const (
+	Produce       = "produce"
+	DueToReceived = "due to received"
+)
+
 // SendAfterDue names the load generator's own latency: how long after its scheduled time an open-loop request was sent. Unless
 // it is far below the other latencies, those reflect this host rather than the broker.
 const SendAfterDue = "sent after due"
@@ -92,7 +111,7 @@ type Latency struct {
 	P9999 float64 `json:"p99_99_ms"`
 	Max   float64 `json:"max_ms"`
 	// Histogram holds all samples, in microseconds, in HdrHistogram's compressed V2 encoding as base64. It is empty unless
-	// Options.Histograms is set.
+	// Options.Histograms is set or there are several processes.
 	Histogram string `json:"histogram,omitempty"`
 }
 
@@ -125,6 +144,15 @@ func newLatency(of string, h *hdrhistogram.Histogram) Latency {
 	at := func(percentile float64) float64 { return float64(h.ValueAtPercentile(percentile)) / 1000 }
 	return Latency{Of: of, Count: h.TotalCount(), P50: at(50), P90: at(90), P99: at(99), P999: at(99.9),
 		P9999: at(99.99), Max: float64(h.Max()) / 1000}
+}
+
+// with adds the histogram if it is wanted.
+func (l Latency) with(h *hdrhistogram.Histogram, wanted bool) Latency {
+	if wanted {
+		encoded, _ := h.Encode(hdrhistogram.V2CompressedEncodingCookieBase) // It writes only to memory, so it cannot fail.
+		l.Histogram = string(encoded)
+	}
+	return l
 }
 
 // PoolLatencies merges the histograms of latencies and returns their percentiles. ok is false if none has a histogram.

@@ -17,6 +17,7 @@ func (c clock) now() int64 { return int64(time.Since(c.began)) }
 type gate struct {
 	marked  atomic.Int64 // Start of the measured interval, or 0 during the warm-up.
 	stopped atomic.Bool
+	paused  atomic.Bool  // Consumers let a backlog build up.
 	over    atomic.Int64 // When the duration elapsed, or 0 if it has not or the byte limit came first.
 	limit   int64        // In bytes, or 0 for no limit.
 	taken   atomic.Int64

@@ -251,7 +251,7 @@ func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) 
 // commits measures the rate of offset commits, and checks that the broker stored the last one of each partition.
 func (r *runner) commits(ctx context.Context, members []*member, s Settings) (*Figures, error) {
 	m := r.measurement(s)
-	m.fetchName = "commit"
+	m.fetchName, m.timeline.every = "commit", 0 // Intervals count records.
 	var committers []*committer
 	for i, of := range members {
 		c := &committer{member: of, clock: r.clock, gate: m.gate, partition: int32(i)}

@@ -98,6 +98,11 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) (err error) {
 // readers opens one reader per leader, which together cover the topic. from holds each partition's start offset, or is nil to
 // start at 0.
 func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *atomic.Pointer[[]int64]) ([]*reader, error) {
+	if l.topic.moved.Load() {
+		if err := r.awaitLeaders(ctx, l.topic); err != nil {
+			return nil, err
+		}
+	}
 	var all []*reader
 	for _, lane := range l.topic.lanes(1) {
 		reader := newReader(l.topic, lane.partitions, from)
@@ -132,7 +137,8 @@ func workers[W worker](of []W) []worker {
 // measurement returns a measurement with the warm-up, duration and byte limit of the settings.
 func (r *runner) measurement(s Settings) *measurement {
 	r.phase = "measuring"
-	return &measurement{runner: r, gate: &gate{limit: s.Bytes}, warmup: s.Warmup, duration: s.Duration, onMark: r.options.Mark}
+	return &measurement{runner: r, gate: &gate{limit: s.Bytes}, warmup: s.Warmup, duration: s.Duration, onMark: r.options.Mark,
+		timeline: timeline{every: r.options.interval()}}
 }
 
 // acknowledged returns the number of acknowledged records in each partition.
@@ -307,15 +313,15 @@ func (f *Figures) describe(part string, s Settings) {
 		return
 	}
 	f.Durability = s.durability()
-	reached, unit := f.Produced.RequestsPerSecond, "requests"
-	if s.Role == RoleProduction {
-		reached, unit = f.Produced.RecordsPerSecond, "records"
+	unit := "requests"
+	if s.hasClients() {
+		unit = "records"
 	}
-	if s.Rate > 0 && reached < 0.98*s.Rate {
+	if s.Rate > 0 && !f.reachedRate() {
 		f.Notes = append(f.Notes, fmt.Sprintf("the rate of %.0f %s/s was not reached: the latencies reflect a growing queue", s.Rate, unit))
 	}
 	for _, l := range f.Latencies {
-		if l.Of == SendAfterDue && l.P99 > 1+float64(s.Linger.Milliseconds())/2 {
+		if l.Of == SendAfterDue && s.Rate > 0 && l.P99 > 1+float64(s.Linger.Milliseconds())/2 {
 			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the requests were sent %.1f ms or more after they were due: "+
 				"this host is too busy, or the window too small, to measure lower latencies", l.P99))
 		}
@@ -394,7 +400,7 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 			return nil, err
 		}
 		if s.Role == roleEndToEnd {
-			m.fetchName = "due to received"
+			m.fetchName = DueToReceived
 			for _, reader := range readers {
 				reader.gate, reader.schedule, reader.producers = m.gate, l.schedule, l.lanesByPartition()
 			}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -44,7 +46,13 @@ type measurement struct {
 	// readers and before reading the broker's usage.
 	produced func(ctx context.Context) error
 	// lead makes the readers, not the producers, determine when the part ends. They then start after the warm-up.
-	lead      bool
+	lead bool
+	// prelude, if not nil, runs from the end of the warm-up. The duration counts from the end of the interval in which it returns.
+	prelude func(ctx context.Context) error
+	// clients is set for real clients, whose progress shows only in records because they repeat refused requests forever.
+	clients   bool
+	timeline  timeline
+	stop      mark         // The counters when the load stopped.
 	fetchName string       // Label of the readers' latency, or empty to omit it.
 	onMark    func()       // Called at each mark; may be nil.
 	base      atomic.Int64 // Payload bytes at the first mark, for the progress display.
@@ -56,7 +64,7 @@ type mark struct {
 	produced, fetched counts
 	neighbour         counts
 	broker            proc.Usage
-	self              time.Duration
+	self, idle        time.Duration // CPU time of this process, and idle time of its CPUs.
 }
 
 // run performs the measurement and returns its figures, after all workers have returned.
@@ -73,8 +81,9 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 
 	producers, readers := newCrew(ctx, cancel), newCrew(ctx, cancel)
 	begin, err := m.begin(ctx, producers, readers)
+	var nodes []Node
 	if err == nil {
-		err = m.finish(ctx, producers, readers)
+		nodes, err = m.finish(ctx, begin, producers, readers)
 	}
 	m.gate.stopped.Store(true)
 	if err != nil {
@@ -91,7 +100,9 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	}
 	stopSide()
 	side.Wait()
-	return m.figures(begin, end, peak), nil
+	f := m.figures(begin, end, peak)
+	f.Nodes = nodes
+	return f, nil
 }
 
 // begin starts the workers, waits for the warm-up and takes the first mark. Without a warm-up the mark is
@@ -133,41 +144,83 @@ func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark
 	return begin, nil
 }
 
-// finish waits for the end of the measured part.
-func (m *measurement) finish(ctx context.Context, producers, readers *crew) error {
-	over := make(<-chan time.Time)
-	if m.duration > 0 {
-		timer := time.NewTimer(m.duration)
-		defer timer.Stop()
-		over = timer.C
-	}
+// finish waits for the end of the measured part, and returns what the nodes' metrics say about it.
+func (m *measurement) finish(ctx context.Context, begin mark, producers, readers *crew) ([]Node, error) {
+	m.timeline.begin, m.timeline.last, m.timeline.totals = begin.at, begin, map[string]*hdrhistogram.Histogram{}
 	lead := producers
 	if m.lead || len(m.producers) == 0 {
 		lead = readers
 	}
-	select {
-	case <-lead.done():
-	case <-over:
-		m.gate.over.Store(m.runner.clock.now())
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	over := make(chan struct{})
+	nodes := m.watchNodes(ctx, over)
+	err := m.await(ctx, lead)
 	m.gate.stopped.Store(true)
+	close(over)
+	if err != nil {
+		return nil, err
+	}
+	m.cut(m.counters(), false)
+	m.stop = m.timeline.last
 	producers.wait()
 	if m.produced != nil && ctx.Err() == nil {
 		if err := m.produced(ctx); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	readers.wait()
-	return context.Cause(ctx)
+	return nodes(), context.Cause(ctx)
+}
+
+// await cuts intervals until the duration is over or the leading workers have returned.
+func (m *measurement) await(ctx context.Context, lead *crew) error {
+	t := &m.timeline
+	end, next := int64(math.MaxInt64), int64(math.MaxInt64)
+	if t.every > 0 {
+		next = t.begin + int64(t.every)
+	}
+	var done <-chan struct{}
+	if !m.clients { // A process may have no producers.
+		done = lead.done()
+	}
+	prelude := make(chan error, 1)
+	if m.prelude != nil {
+		go func() { prelude <- m.prelude(ctx) }()
+	} else if m.duration > 0 {
+		end = t.begin + int64(m.duration)
+	}
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case err := <-prelude:
+			if err != nil {
+				return err
+			}
+			end = next + int64(m.duration)
+		case <-time.After(time.Duration(min(next, end) - m.runner.clock.now())):
+			if end <= next {
+				m.gate.over.Store(m.runner.clock.now())
+				return nil
+			}
+			m.cut(m.counters(), false)
+			next += int64(t.every)
+		}
+	}
+}
+
+// counters returns a mark without the broker's usage.
+func (m *measurement) counters() mark {
+	return mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), neighbour: sum(m.neighbours),
+		self: ownCPU(), idle: proc.IdleTime(m.runner.cpus)}
 }
 
 func (m *measurement) mark() (mark, error) {
 	if m.onMark != nil {
 		m.onMark()
 	}
-	k := mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), neighbour: sum(m.neighbours), self: ownCPU()}
+	k := m.counters()
 	if m.runner.process == nil {
 		return k, nil
 	}
@@ -209,15 +262,12 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 	all := produced.plus(fetched)
 	if len(m.producers) > 0 {
 		f.Produced = newFlow(produced, f.Seconds)
-		m.addLatency(f, "produce", m.producers, func(t *tally) *recorder { return t.latency })
-		m.addLatency(f, SendAfterDue, m.producers, func(t *tally) *recorder { return t.lag })
 	}
 	if len(m.readers) > 0 {
 		f.Fetched = newFlow(fetched, f.Seconds)
-		if m.fetchName != "" {
-			m.addLatency(f, m.fetchName, m.readers, func(t *tally) *recorder { return t.latency })
-		}
 	}
+	m.addLatencies(f, end)
+	f.Generators = []Generator{m.generator(begin)}
 	if len(m.neighbours) > 0 {
 		beside := end.neighbour.minus(begin.neighbour)
 		f.Neighbour, all = newFlow(beside, f.Seconds), all.plus(beside)
@@ -235,28 +285,26 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 	return f
 }
 
-// addLatency merges the workers' histograms and adds their percentiles to f.
-func (m *measurement) addLatency(f *Figures, of string, workers []worker, which func(*tally) *recorder) {
-	var all *hdrhistogram.Histogram
-	for _, w := range workers {
-		h := which(w.own())
-		if h == nil {
-			continue
+// addLatencies closes the timeline, and adds its intervals and the percentiles of all of them to f.
+func (m *measurement) addLatencies(f *Figures, end mark) {
+	m.cut(end, true)
+	f.Intervals = m.timeline.intervals
+	o := m.runner.options
+	for _, source := range m.latencySources() {
+		if h := m.timeline.totals[source.of]; h != nil {
+			f.Latencies = append(f.Latencies, newLatency(source.of, h).with(h, o.Processes > 1 || o.Histograms && source.of != SendAfterDue))
 		}
-		if all == nil {
-			all = newHistogram()
-		}
-		h.moveTo(all)
 	}
-	if all != nil && all.TotalCount() > 0 {
-		l := newLatency(of, all)
-		if m.runner.options.Histograms && of != SendAfterDue {
-			// Encoding writes only to memory, so it cannot fail.
-			encoded, _ := all.Encode(hdrhistogram.V2CompressedEncodingCookieBase)
-			l.Histogram = string(encoded)
-		}
-		f.Latencies = append(f.Latencies, l)
+}
+
+// generator returns this process's use of its CPUs until the load stopped.
+func (m *measurement) generator(begin mark) Generator {
+	cores := func(d time.Duration) float64 { return ratio(float64(d), float64(m.stop.at-begin.at)) }
+	u := Utilization{CPU: cores(m.stop.self - begin.self), CPUs: float64(runtime.GOMAXPROCS(0))}
+	if m.stop.idle > 0 {
+		u.HostBusy = max(1-cores(m.stop.idle-begin.idle)/float64(len(m.runner.cpus)), 0)
 	}
+	return Generator{Utilization: u}
 }
 
 // watch reports progress, and cancels the run if it stalls.
@@ -273,11 +321,15 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 			all := sum(m.producers).plus(sum(m.readers)).plus(sum(m.neighbours))
 			marked := m.gate.marked.Load()
 			m.runner.status(m, all.payloadBytes-m.base.Load(), marked)
-			if all.requests != before.requests {
+			switch {
+			case all.records != before.records || all.requests != before.requests && !m.clients || m.gate.paused.Load():
 				before, moved = all, now
-			} else if now.Sub(moved) > stallMax {
+			case now.Sub(moved) <= stallMax:
+			case m.clients:
+				cancel(fmt.Errorf("no record was acknowledged or received for %v: are enough replicas in sync, "+
+					"and do all load processes run with the same file and flags?", stallMax))
+			default:
 				cancel(fmt.Errorf("the broker has not answered for %v", stallMax))
-				return
 			}
 		}
 	}

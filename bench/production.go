@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -26,17 +27,19 @@ const (
 	P99Bound = 100 * time.Millisecond
 	// R2 doubles the rate until the bound breaks, and then bisects.
 	bisections = 3
+
+	distinctValues = 50_000
 )
 
 func productionWorkloads() []Workload {
 	small := Settings{Role: RoleProduction, Partitions: 48, Connections: 4, PerRequest: 1, Window: idempotentWindow, Batch: 1,
 		Size: logLineBytes, LogLines: true, Rate: 5000, Linger: 10 * time.Millisecond, Duration: 15 * time.Second, Warmup: 3 * time.Second,
-		Acks: -1, Codec: "lz4", Idempotent: true, Readers: 2}
+		Acks: -1, Codec: "lz4", Idempotent: true, Readers: 2, Members: 1}
 	wide := with(small, func(s *Settings) { s.Partitions = 1000 })
 	name := func(s Settings) string {
 		return fmt.Sprintf("%s, %.0f records/s%s", plural(s.Partitions, "partition"), s.Rate, map[bool]string{true: ", fsync"}[s.Flush])
 	}
-	accepts := []string{"partitions", "connections", "rate", "duration", "warmup", "readers"}
+	accepts := []string{"partitions", "connections", "rate", "duration", "warmup", "readers", "size", "codec", "acks"}
 	return []Workload{
 		{ID: "R1", Summary: "production: 4 idempotent lz4 producers of keyed log lines and 2 groups, small batches, with and without fsync",
 			name: name, accepts: accepts, run: runProduction, parts: []Settings{
@@ -58,6 +61,15 @@ func (a *admin) keepAuto(ctx context.Context, configs map[string]string) {
 	}
 }
 
+// productionValues returns so many values that no batch holds one twice.
+func (s *Settings) productionValues() [][]byte {
+	if s.LogLines {
+		return logLines(distinctValues)
+	}
+	bytes := min(8*mb/s.Size, distinctValues) * s.Size
+	return slices.Collect(slices.Chunk(text(bytes)[:bytes], s.Size))
+}
+
 func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	r.phase = "preparing"
 	configs := map[string]string{}
@@ -65,23 +77,11 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 		configs["flush.messages"] = "1"
 	}
 	r.keepAuto(ctx, configs)
-	t, err := r.make(ctx, s.Partitions, configs)
+	f, err := r.runClients(ctx, s, configs, s.productionValues())
 	if err != nil {
 		return nil, err
 	}
-	m := r.measurement(s)
-	load := newClientLoad(r, t, s, m.gate)
-	defer load.close(ctx)
-	if err := load.connect(ctx); err != nil {
-		return nil, err
-	}
-	m.producers, m.readers, m.produced, m.fetchName = workers(load.producers), workers(load.groups), load.produced, "due to received"
-	f, err := m.run(ctx)
-	if err != nil {
-		return nil, err
-	}
-	f.describe(r.part, s)
-	f.Verified = load.total.Load()
+	f.Verified = f.Count.Acknowledged
 	records := float64(f.Produced.Records)
 	if u := f.Broker; u != nil {
 		f.Extras = append(f.Extras, Extra{ExtraCPU, ratio(u.CPUSeconds*1e6, records), "us"})
@@ -91,7 +91,7 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 	}
 	f.Extras = append(f.Extras, Extra{ExtraBatch, ratio(records, float64(f.Produced.Batches)), ""},
 		Extra{ExtraToConsumer, ratio(float64(f.Fetched.ReceivedBytes), float64(f.Fetched.Records)), "B/record"})
-	if configs[keepConfig] != "" {
+	if configs[keepConfig] != "" && r.configs[keepConfig] == "" {
 		f.Notes = append(f.Notes, "the topic has "+keepConfig+"=auto")
 	}
 	return []*Figures{f}, nil

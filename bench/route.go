@@ -154,7 +154,8 @@ func (r *route) currentLeaders(ctx context.Context) ([]string, error) {
 // passing reports whether err is of the kind that a change of a leader or coordinator causes.
 func passing(err error) bool {
 	return kerr.IsRetriable(err) && !errors.Is(err, kerr.CorruptMessage) ||
-		errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.DeadlineExceeded) ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // persist repeats a request for up to followMax while it fails as it does when a leader changes.

@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -18,6 +17,7 @@ import (
 
 	"millrace/bench/wire"
 	"millrace/internal/sleep"
+	"millrace/perf"
 	"millrace/perf/proc"
 )
 
@@ -31,14 +31,23 @@ const (
 
 // Options configure Run.
 type Options struct {
-	Workload     string   // an ID of Workloads
-	Broker       string   // HOST:PORT
-	Seeds        []string // Further addresses of the same cluster, in case Broker is down.
-	BrokerPID    int      // The broker's process on this host, or 0 not to measure its resource usage.
-	PeerPIDs     []int    // The cluster's other brokers. Their CPU time is added, and peak memory is the maximum over all.
-	Admin        string   // HOST:PORT of millrace's admin endpoint for reading metrics; optional.
-	Given        []string // Flag names of the fields of Settings that override the workload's defaults.
-	Settings     Settings
+	Workload  string    // an ID of Workloads
+	File      *Workload // from ReadFile, in place of Workload
+	Broker    string    // HOST:PORT
+	Seeds     []string  // Further addresses of the same cluster, in case Broker is down.
+	BrokerPID int       // The broker's process on this host, or 0 not to measure its resource usage.
+	PeerPIDs  []int     // The cluster's other brokers. Their CPU time is added, and peak memory is the maximum over all.
+	Admin     string    // HOST:PORT of millrace's admin endpoint for reading metrics; optional.
+	Given     []string  // Flag names of the fields of Settings that override the workload's defaults.
+	Settings  Settings
+	Clients   map[string]string // Settings of real clients, by the names of Java's.
+	Nodes     []Endpoint        // Their metrics give the figures of Figures.Nodes.
+	// Processes, if above 1, share a file's load. This is number Process, from 1. Their warm-up begins at Start.
+	Process, Processes int
+	Start              time.Time
+	// Interval is the length of Figures.Intervals; 0 means IntervalDefault. OnInterval, if not nil, gets each as it ends.
+	Interval     time.Duration
+	OnInterval   func(part string, i Interval, first bool)
 	Replicas     int               // The replication factor of the topics; 0 leaves it to the cluster.
 	TopicConfigs map[string]string // These override the workload's.
 	Parts        []int             // The numbers of the parts to run, from 1; nil runs all.
@@ -93,6 +102,7 @@ type runner struct {
 	clock    clock
 	process  *proc.Process // Nil if the broker's PID was not given.
 	peers    []*proc.Process
+	cpus     []int // of this process
 	part     string
 	number   int
 	of       int
@@ -104,21 +114,16 @@ type runner struct {
 // Run runs a workload and returns its figures. It rejects invalid options with a *UsageError before it touches the broker. It
 // deletes its topics before it returns, even if the context is cancelled.
 func Run(parent context.Context, o Options) (*Result, error) {
-	w := Find(o.Workload)
-	if w == nil {
-		return nil, &UsageError{fmt.Errorf("there is no workload %q", o.Workload)}
+	if err := o.Validate(); err != nil {
+		return nil, err
 	}
-	parts, err := w.partsWith(o.Given, o.Settings)
-	if err != nil {
-		return nil, &UsageError{err}
-	}
+	w := o.workload()
+	parts, err := o.Settled()
 	if w.ID == "S3" && o.Restart == nil {
 		return nil, &UsageError{errors.New("S3 kills and restarts the broker, so it needs `bench compare`, which starts the broker itself")}
 	}
-	for i := range parts {
-		parts[i].scale(o.Scale)
-	}
 	r := &runner{options: o, workload: w, clock: clock{time.Now()}, of: len(parts), files: o.DropCaches}
+	r.cpus, _ = perf.AllowedCPUs() // Without them, the host's utilization is unknown.
 	if r.files == nil {
 		r.files = dropCaches
 		if w.ID == "F2" {
@@ -143,6 +148,9 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	pages := NewWarmPages()
 	defer pages.Close()
 	result := &Result{Workload: w.ID, Summary: w.Summary, Broker: o.Broker, Began: time.Now().UTC(), Host: r.host()}
+	if o.Processes > 1 {
+		result.Share = &Share{Process: o.Process, Processes: o.Processes, Start: o.Start.UTC(), Load: o.Fingerprint()}
+	}
 	for i, s := range parts {
 		if o.Parts != nil && !slices.Contains(o.Parts, i+1) {
 			continue
@@ -170,18 +178,24 @@ func Run(parent context.Context, o Options) (*Result, error) {
 // runPart begins again if a leader or coordinator changes under a workload that cannot follow it, such as that of a group.
 func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 	r.notes = nil
-	before := r.written(ctx)
+	if n := len(r.options.Nodes); n > 0 && n < len(r.brokers) {
+		r.note("--admin names %d of the %d nodes; one of the others may be busier", n, len(r.brokers))
+	}
+	before := r.localSeries(ctx)
 	figures, err := r.workload.run(ctx, r, s)
-	for try := 1; err != nil && try < partTries && r.clustered() && passing(err) && sleep.For(ctx, repeatAfter); try++ {
+	for try := 1; err != nil && try < partTries && !s.hasClients() && r.clustered() && passing(err) && sleep.For(ctx, repeatAfter); try++ {
 		r.notes = nil
 		r.note("the part was measured again after a change in the cluster: %v", err)
 		figures, err = r.workload.run(ctx, r, s)
 	}
 	if err == nil && len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
-		figures[0].RingShare = r.written(ctx).ringShare(before)
+		figures[0].RingShare = series{}.addGrowth(before, r.localSeries(ctx)).ringShare()
 	}
 	for i := 0; err == nil && i < len(figures); i++ {
 		figures[i].Notes = append(figures[i].Notes, r.notes...)
+		if r.options.Processes <= 1 {
+			figures[i].judge()
+		}
 	}
 	return figures, err
 }
@@ -195,9 +209,12 @@ func (r *runner) note(format string, args ...any) {
 
 // reach connects the admin client that creates topics. MQTT workloads need none.
 func (r *runner) reach(ctx context.Context) (err error) {
-	random := make([]byte, 4)
-	rand.Read(random)
-	prefix := fmt.Sprintf("%s%s-%s-", namePrefix, strings.ToLower(r.workload.ID), hex.EncodeToString(random))
+	for _, e := range r.options.Nodes {
+		if _, err := e.scrape(ctx); err != nil {
+			return err
+		}
+	}
+	prefix := r.newPrefix()
 	switch {
 	case r.workload.Protocol == wire.MQTT:
 		r.admin = &admin{prefix: prefix}
@@ -210,6 +227,19 @@ func (r *runner) reach(ctx context.Context) (err error) {
 		r.replicas, r.configs = r.options.Replicas, r.options.TopicConfigs
 	}
 	return err
+}
+
+// newPrefix returns the beginning of this run's names, which only the processes of one load have in common.
+func (r *runner) newPrefix() string {
+	random := make([]byte, 4)
+	rand.Read(random)
+	switch o := r.options; {
+	case o.Processes > 1:
+		return fmt.Sprintf("%s%d-%s-", namePrefix, o.Start.Unix(), o.Fingerprint())
+	case o.File != nil:
+		return fmt.Sprintf("%sfile-%x-", namePrefix, random)
+	}
+	return fmt.Sprintf("%s%s-%x-", namePrefix, strings.ToLower(r.workload.ID), random)
 }
 
 // clientOptions returns the options of every franz-go client. It finds a new leader as soon as Java's client would.
@@ -363,6 +393,14 @@ func (r *runner) host() Host {
 	return h
 }
 
+// idle shows the current phase and sleeps. It returns false if ctx is done.
+func (r *runner) idle(ctx context.Context, d time.Duration) bool {
+	if r.options.Progress != nil {
+		r.options.Progress(Status{Workload: r.workload.ID, Part: r.part, Number: r.number, Of: r.of, Phase: r.phase, Left: -1})
+	}
+	return sleep.For(ctx, d)
+}
+
 // status reports progress of a measurement.
 func (r *runner) status(m *measurement, bytes, marked int64) {
 	if r.options.Progress == nil {
@@ -376,7 +414,7 @@ func (r *runner) status(m *measurement, bytes, marked int64) {
 	}
 	s.Bytes, s.Elapsed = bytes, time.Duration(r.clock.now()-marked)
 	s.BytesPerSecond = ratio(float64(bytes), s.Elapsed.Seconds())
-	if m.duration > 0 {
+	if m.duration > 0 && m.prelude == nil {
 		s.Left = max(m.duration-s.Elapsed, 0)
 	}
 	if s.Total > 0 && s.BytesPerSecond > 0 {

@@ -5,33 +5,41 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"millrace/bench/omb"
 )
 
 // Settings are the parameters of one part of a workload.
 type Settings struct {
-	Partitions  int           `json:"partitions"`
-	Connections int           `json:"connections"`               // Producer connections; in S1, all connections.
-	PerRequest  int           `json:"partitions_per_request"`    // one batch each
-	Window      int           `json:"window"`                    // requests in flight on a connection
-	Batch       int           `json:"batch_records"`             // records
-	Size        int           `json:"record_bytes"`              // of a record's value
-	Rate        float64       `json:"rate_per_second,omitempty"` // Total requests per second, or 0 to saturate.
-	Bytes       int64         `json:"bytes,omitempty"`           // Payload that ends the measurement, or 0 for no limit.
-	Duration    time.Duration `json:"duration_ns,omitempty"`     // Time that ends the measurement, or 0 for no limit.
-	Warmup      time.Duration `json:"warmup_ns"`
-	Linger      time.Duration `json:"linger_ns,omitempty"`         // of a real client
-	Acks        int           `json:"acks"`                        // -1, 0 or 1
-	Codec       string        `json:"codec"`                       // none, gzip, snappy, lz4 or zstd
-	Idempotent  bool          `json:"idempotent"`                  // Batches carry sequence numbers.
-	Readers     int           `json:"readers,omitempty"`           // each reads all partitions
-	PerFetch    int           `json:"records_per_fetch,omitempty"` // of a share consumer
-	Idle        int           `json:"idle_connections,omitempty"`  // S1
-	Flush       bool          `json:"fsync_before_acks,omitempty"` // flush.messages=1
-	LogLines    bool          `json:"log_lines,omitempty"`         // values are JSON log lines
-	Packed      bool          `json:"keep_compressed,omitempty"`   // millrace.keep.compressed=true, where the broker has it
-	QoS         int           `json:"qos,omitempty"`               // of MQTT
-	Many        int           `json:"partitions_beside,omitempty"` // S2
-	Role        string        `json:"role,omitempty"`              // Selects a variant of the workload.
+	Partitions  int            `json:"partitions"`
+	Connections int            `json:"connections"`               // Producer connections; in S1, all connections.
+	PerRequest  int            `json:"partitions_per_request"`    // one batch each
+	Window      int            `json:"window"`                    // requests in flight on a connection
+	Batch       int            `json:"batch_records"`             // records
+	Size        int            `json:"record_bytes"`              // of a record's value
+	Rate        float64        `json:"rate_per_second,omitempty"` // Total requests per second, or 0 to saturate.
+	Bytes       int64          `json:"bytes,omitempty"`           // Payload that ends the measurement, or 0 for no limit.
+	Duration    time.Duration  `json:"duration_ns,omitempty"`     // Time that ends the measurement, or 0 for no limit.
+	Warmup      time.Duration  `json:"warmup_ns"`
+	Linger      time.Duration  `json:"linger_ns,omitempty"`         // of a real client
+	Acks        int            `json:"acks"`                        // -1, 0 or 1
+	Codec       string         `json:"codec"`                       // none, gzip, snappy, lz4 or zstd
+	Idempotent  bool           `json:"idempotent"`                  // Batches carry sequence numbers.
+	Readers     int            `json:"readers,omitempty"`           // each reads all partitions
+	PerFetch    int            `json:"records_per_fetch,omitempty"` // of a share consumer
+	Idle        int            `json:"idle_connections,omitempty"`  // S1
+	Flush       bool           `json:"fsync_before_acks,omitempty"` // flush.messages=1
+	LogLines    bool           `json:"log_lines,omitempty"`         // values are JSON log lines
+	Packed      bool           `json:"keep_compressed,omitempty"`   // millrace.keep.compressed=true, where the broker has it
+	QoS         int            `json:"qos,omitempty"`               // of MQTT
+	Many        int            `json:"partitions_beside,omitempty"` // S2
+	Topics      int            `json:"topics,omitempty"`            // of a file
+	Members     int            `json:"consumers_per_group,omitempty"`
+	Keys        string         `json:"keys,omitempty"` // A constant of package omb, or empty to number the records.
+	Backlog     int64          `json:"backlog_bytes,omitempty"`
+	DrainRatio  float64        `json:"backlog_drain_ratio,omitempty"`
+	Client      ClientSettings `json:"client,omitzero"`
+	Role        string         `json:"role,omitempty"` // Selects a variant of the workload.
 }
 
 // DurationMin is the shortest measured part.
@@ -87,6 +95,8 @@ func (s *Settings) set(name string, given Settings) {
 		s.Readers = given.Readers
 	case "idle":
 		s.Idle = given.Idle
+	case "backlog":
+		s.Backlog = given.Backlog
 	}
 }
 
@@ -98,6 +108,10 @@ func (s *Settings) override(names []string, given Settings) {
 		s.set(n, given)
 	}
 	has := func(name string) bool { return slices.Contains(names, name) }
+	if s.hasClients() {
+		s.LogLines, s.Idempotent = s.LogLines && !has("size"), s.Acks == -1
+		return
+	}
 	if has("duration") && !has("bytes") && was.Bytes > 0 {
 		s.Bytes = 0
 	}
@@ -153,6 +167,7 @@ func (s *Settings) scale(share float64) {
 		return
 	}
 	s.Bytes = max(int64(float64(s.Bytes)*share), min(s.Bytes, scaledBytes))
+	s.Backlog = int64(float64(s.Backlog) * share)
 	s.Duration = max(time.Duration(float64(s.Duration)*share), min(s.Duration, scaledTime))
 	if share < shortScale {
 		s.Warmup = time.Duration(float64(s.Warmup) * share / shortScale)
@@ -184,14 +199,18 @@ func (s *Settings) validate() error {
 	between("partitions", s.Partitions, 1, partitionsMax)
 	between("connections", s.Connections, 1, connectionsMax)
 	between("window", s.Window, 1, windowMax)
+	sizeMax, rateMax := sizeMax, rateMax
+	if s.Role == RoleFile {
+		sizeMax, rateMax = omb.SizeBytesMax, omb.RateMax
+	}
 	between("size", s.Size, 1, sizeMax)
 	between("batch", s.Batch, 1, batchBytesMax)
 	between("per-request", s.PerRequest, 1, partitionsMax)
-	if s.Readers != 0 {
+	if s.Readers != 0 && s.Role != RoleFile {
 		between("readers", s.Readers, 1, 1000)
 	}
 	refuse(s.Idle < 0 || s.Idle > connectionsMax, "--idle %d must be between 0 and %d", s.Idle, connectionsMax)
-	refuse(s.Rate != 0 && !(s.Rate >= rateMin && s.Rate <= rateMax),
+	refuse(s.Rate != 0 && !(s.Rate >= rateMin && s.Rate <= float64(rateMax)),
 		"--rate %v must be 0 (as fast as possible) or between %d and %d per second", s.Rate, rateMin, rateMax)
 	refuse(s.Bytes < 0, "--bytes %d is below 0", s.Bytes)
 	refuse(s.Duration < 0 || s.Duration > 0 && s.Duration < DurationMin, "--duration %v is below the minimum of %v",
@@ -200,7 +219,8 @@ func (s *Settings) validate() error {
 	refuse(s.Bytes == 0 && s.Duration == 0, "with neither --bytes nor --duration the run would not end")
 	refuse(s.Acks < -1 || s.Acks > 1, "--acks %d must be all (-1), 1 or 0", s.Acks)
 	refuse(!slices.Contains(Codecs(), s.Codec), "--codec %q must be one of %v", s.Codec, Codecs())
-	if errs == nil {
+	refuse(s.Role == RoleProduction && s.Rate == 0, "--rate 0: latency is measured at a fixed rate; R2 searches for the highest")
+	if errs == nil && !s.hasClients() {
 		s.validateTogether(refuse)
 	}
 	return errors.Join(errs...)
@@ -239,8 +259,7 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 	refuse(s.Role == roleGroup && s.Duration > groupDurationMax, "--duration %v: %v at most, since members send no heartbeats",
 		s.Duration, groupDurationMax)
 	refuse(s.Role == roleEndToEnd && s.PerRequest > 1, "--per-request %d: end-to-end latency needs one batch per request", s.PerRequest)
-	fixedRateRoles := []string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside, roleBesideSaturation, roleBesideLarge,
-		RoleProduction}
+	fixedRateRoles := []string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside, roleBesideSaturation, roleBesideLarge}
 	refuse(slices.Contains(fixedRateRoles, s.Role) && s.Rate == 0, "--rate 0: latency is measured at a fixed rate")
 }
 

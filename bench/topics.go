@@ -27,6 +27,7 @@ const (
 	deleteTimeout = 20 * time.Second
 	pollEvery     = 20 * time.Millisecond
 
+	clientID = "millrace-bench"
 	// namePrefix begins the names of all topics and groups.
 	namePrefix = "millrace-bench-"
 )
@@ -47,13 +48,13 @@ type admin struct {
 type topic struct {
 	name       string
 	partitions int
-	leaders    []string    // HOST:PORT, by partition, as they were at first.
+	leaders    []string    // HOST:PORT, by partition; each worker follows changes in a copy.
 	moved      atomic.Bool // A worker has had to look for a new leader.
 }
 
 // connect returns an admin client, or an error within reachTimeout if the broker does not respond.
 func connect(ctx context.Context, broker, prefix string, options ...kgo.Opt) (*admin, error) {
-	options = append([]kgo.Opt{kgo.SeedBrokers(broker), kgo.ClientID("millrace-bench"),
+	options = append([]kgo.Opt{kgo.SeedBrokers(broker), kgo.ClientID(clientID),
 		kgo.DialTimeout(reachTimeout), kgo.RetryTimeout(reachTimeout)}, options...)
 	client, err := kgo.NewClient(options...)
 	if err != nil {
@@ -245,9 +246,7 @@ func (a *admin) clean(ctx context.Context) error {
 	if len(a.made) == 0 {
 		return nil
 	}
-	ping, stop := context.WithTimeout(ctx, pingTimeout)
-	defer stop()
-	if err := a.client.Ping(ping); err != nil {
+	if !a.answers(ctx) {
 		return fmt.Errorf("topics %v were not deleted: the broker does not answer", a.made)
 	}
 	deleted, err := a.adm.DeleteTopics(ctx, a.made...)
@@ -267,6 +266,19 @@ func (a *admin) clean(ctx context.Context) error {
 		return fmt.Errorf("topics %v were not deleted: %w", left, errs[0])
 	}
 	return nil
+}
+
+// answers reports whether a broker answers, and lets the client learn the controller. Each try goes to another broker.
+func (a *admin) answers(ctx context.Context) bool {
+	for range a.brokers {
+		ping, stop := context.WithTimeout(ctx, pingTimeout)
+		_, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ping, a.client)
+		stop()
+		if err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // close closes the client.

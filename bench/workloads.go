@@ -36,7 +36,8 @@ type Workload struct {
 	name     func(s Settings) string // Names a part; nil if there is only one.
 	accepts  []string                // The flags that apply to this workload.
 	run      func(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
-	reads    bool // The measured interval writes nothing, so it needs no warm memory.
+	file     *workloadFile // Nil for a built-in workload.
+	reads    bool          // The measured interval writes nothing, so it needs no warm memory.
 }
 
 // Find returns the workload, or nil.

@@ -47,7 +47,8 @@ func (c *comparison) takes(s step) time.Duration {
 		takes += c.Plan.Warm
 	}
 	for _, id := range c.Plan.Workloads {
-		for _, p := range bench.Find(id).Parts(c.Plan.Scale) {
+		parts, _ := new(c.load(id)).Settled()
+		for _, p := range parts {
 			takes += guess(p)
 		}
 	}

@@ -35,7 +35,11 @@ func MetricsOf(f *bench.Figures) []Metric {
 	paced := f.Settings.Rate > 0 && f.Produced != nil
 	single := f.Produced != nil && f.Settings.Batch == 1 && f.Settings.PerRequest == 1 && f.Neighbour == nil // a request is a record
 	byRecord := f.Settings.Role == bench.RoleShare || f.Settings.Role == bench.RolePlainFetch
-	if flow := sumOf(f); !paced && (f.Produced != nil || f.Fetched != nil) {
+	file := f.Settings.Role == bench.RoleFile
+	if file {
+		all = append(all, Metric{MetricThroughput, "records/s", "higher", noiseOther, f.Produced.RecordsPerSecond})
+	}
+	if flow := sumOf(f); !file && !paced && (f.Produced != nil || f.Fetched != nil) {
 		unit, value := "MB/s", flow.PayloadMBPerSec
 		if f.Settings.Role == bench.RoleMQTT {
 			unit, value = "deliveries/s", f.Fetched.RecordsPerSecond
@@ -54,6 +58,7 @@ func MetricsOf(f *bench.Figures) []Metric {
 	if u := f.Broker; u != nil {
 		unit, value := "s/GB", u.CPUSecondsPerGB
 		switch {
+		case file:
 		case f.Settings.Role == bench.RoleMQTT:
 			unit, value = "us/delivery", u.CPUMicrosPerReq
 		case f.Settings.Role == bench.RoleTransactions:
@@ -64,6 +69,13 @@ func MetricsOf(f *bench.Figures) []Metric {
 			unit, value = "ns/record", u.CPUNanosPerRec
 		}
 		all = append(all, Metric{MetricCPU, unit, "lower", noiseCPU, value})
+	}
+	if len(f.Nodes) > 0 {
+		cores := 0.0
+		for _, n := range f.Nodes {
+			cores += n.CPU
+		}
+		all = append(all, Metric{"CPU of all nodes", "cores", "lower", noiseCPU, cores})
 	}
 	for _, l := range f.Latencies {
 		if !paced || l.Of == bench.SendAfterDue {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"millrace/bench"
 )
 
 // whoMax is the number of parts that a note names.
@@ -25,13 +27,30 @@ func (r *Report) notes() []string {
 		notes = append(notes, fmt.Sprintf("%d of %d rows have ratios that vary by more than %.0f %%: "+
 			"this host was too noisy to measure the size of the difference", noisy, len(r.Rows), spreadMax*100))
 	}
-	if r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs" {
+	if !r.Brokers[0].Owned && !r.Brokers[1].Owned {
+		notes = append(notes, "both sides were already running: the host that is described here only generated the load")
+	} else if r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs" {
 		notes = append(notes, "the data was in memory ("+r.Host.FileSystem+"): these figures say nothing about a disk")
 	}
 	if shares := r.ringShares(); shares != nil {
 		notes = append(notes, "share of "+r.Brokers[0].Name+"'s appended bytes that went through io_uring: "+strings.Join(shares, "; "))
 	}
+	for side, results := range r.lastRound() {
+		for _, result := range results {
+			if f := result.Parts[0]; f.Verdict != "" {
+				notes = append(notes, fmt.Sprintf("%s on %s, last round: %s; %s", result.Workload, r.Brokers[side].Name, f.Verdict, f.Limit))
+			}
+		}
+	}
 	return append(notes, r.told()...)
+}
+
+// lastRound returns the results of each side's latest start.
+func (r *Report) lastRound() (sides [2][]*bench.Result) {
+	for _, s := range r.Starts {
+		sides[s.Side] = s.Results
+	}
+	return sides
 }
 
 // ringShares returns, for each part that produces, the median share of bytes written through io_uring.

@@ -142,6 +142,7 @@ func (r *Report) sections() []section {
 		bars("throughput", "Throughput", "Saturated: as fast as the broker answers. Higher is better.", is(MetricThroughput)),
 		bars("cpu", "Broker CPU", "CPU time of the broker's process for the work done. Lower is better.", is(MetricCPU)),
 		curves,
+		r.overTime(),
 		bars("memory", "Memory", "Peak of the broker's anonymous and shared memory; "+
 			"mapped file pages count as page cache and are left out. Lower is better.", is(MetricMemory)),
 		bars("other", "Starts, connections, partitions", "Lower is better.",
@@ -159,13 +160,17 @@ func isPercentile(metric string) bool {
 
 func (r *Report) facts() []fact {
 	h, p := r.Host, r.Plan
+	turn := "a fresh start of each broker"
+	if !r.Brokers[0].Owned || !r.Brokers[1].Owned {
+		turn = "new topics on each side"
+	}
 	facts := []fact{
 		{"Command", r.Command},
 		{"millrace", strings.TrimSpace(r.Millrace + " " + r.Commit)},
 		{r.Brokers[1].Name, r.Brokers[1].Version},
 		{"Workloads", strings.Join(p.Workloads, ", ")},
-		{"Rounds", fmt.Sprintf("%d, in each a fresh start of each broker, %s then %s (%s)",
-			p.Rounds, r.Brokers[0].Name, r.Brokers[1].Name, strings.Join(p.Placements, ", "))},
+		{"Rounds", fmt.Sprintf("%d, in each %s, %s then %s (%s)",
+			p.Rounds, turn, r.Brokers[0].Name, r.Brokers[1].Name, strings.Join(p.Placements, ", "))},
 		{"Share of the full workloads", fmt.Sprintf("%.4g", p.Scale)},
 		{"Warm-up of " + r.Brokers[1].Name, p.Warm.String()},
 		{"Began", r.Began.Format(time.RFC3339)},

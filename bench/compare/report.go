@@ -49,6 +49,8 @@ type Plan struct {
 	Placements []string      `json:"placements"`
 	Scale      float64       `json:"scale"`   // Fraction of each workload's default bytes and duration.
 	Warm       time.Duration `json:"warm_ns"` // How long B is warmed up before it is measured.
+	// Loads holds a fingerprint of each workload file with its flags, and the settings of the topics.
+	Loads []string `json:"loads,omitempty"`
 }
 
 // Host is where the comparison ran.
@@ -155,6 +157,7 @@ func (r *Report) goesOn(earlier *Report) error {
 		}
 	}
 	same("workloads", r.Plan.Workloads, earlier.Plan.Workloads)
+	same("workload files and their flags", r.Plan.Loads, earlier.Plan.Loads)
 	same("rounds", r.Plan.Rounds, earlier.Plan.Rounds)
 	same("placements", r.Plan.Placements, earlier.Plan.Placements)
 	same("scale", r.Plan.Scale, earlier.Plan.Scale)

@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -22,11 +23,15 @@ const RoundsMax = 1000
 
 // Options say what to compare and how.
 type Options struct {
-	A, B    *peer.Spec
-	Plan    Plan
-	Out     string // The directory of the report, created if missing.
-	Dir     string // Where to create the temporary data directory; the default is Out.
-	Resume  bool   // Continue the comparison in Out, if there is one.
+	A, B  *peer.Spec
+	Plan  Plan
+	Files []*bench.Workload // Plan.Workloads may name these too.
+	// Load has the replicas and topic configs of all workloads, and the settings that change the files.
+	Load    bench.Options
+	Nodes   [2][]bench.Endpoint // of A and B
+	Out     string              // The directory of the report, created if missing.
+	Dir     string              // Where to create the temporary data directory; the default is Out.
+	Resume  bool                // Continue the comparison in Out, if there is one.
 	Command string
 	Version string // of this program
 	Commit  string
@@ -124,24 +129,53 @@ func (c *comparison) validate() error {
 	refuse(p.Warm < 0, "--warm %v is below 0", p.Warm)
 	refuse(len(p.Workloads) == 0, "no workload is named")
 	for i, id := range p.Workloads {
-		w := bench.Find(id)
+		w := c.find(id)
 		refuse(w == nil, "there is no workload %q; see `millrace bench list`", id)
 		if w != nil {
 			refuse(!c.B.Speaks(w.Protocol), "workload %s needs %v, which %s does not speak", id, w.Protocol, c.B.Name)
 			if err := bench.Feasible(w); err != nil {
 				errs = append(errs, fmt.Errorf("workload %s: %w", id, err))
 			}
+			errs = append(errs, new(c.load(id)).Validate())
 		}
 		refuse(slices.Contains(p.Workloads[:i], id), "workload %s is named twice", id)
-		refuse(id == "S3" && !c.B.Owned(), "S3 kills the broker: it needs one that is started here, not %s", c.B.Name)
 	}
-	refuse(slices.Contains(p.Placements, Pinned) && !c.B.Owned(), "the broker at %s is already running, so it cannot be pinned: "+
-		"use --placement unpinned, and pin it yourself when you start it", c.B.Name)
+	for _, s := range []*peer.Spec{c.A, c.B} {
+		refuse(slices.Contains(p.Workloads, "S3") && !s.Owned(), "S3 kills the broker: it needs one that is started here, not %s", s.Name)
+		refuse(slices.Contains(p.Placements, Pinned) && !s.Owned(), "the broker at %s is already running, so it cannot be pinned: "+
+			"use --placement unpinned, and pin it yourself when you start it", s.Name)
+	}
 	return errors.Join(errs...)
+}
+
+// file returns the workload file of an ID, or nil.
+func (c *comparison) file(id string) *bench.Workload {
+	if i := slices.IndexFunc(c.Files, func(w *bench.Workload) bool { return w.ID == id }); i >= 0 {
+		return c.Files[i]
+	}
+	return nil
+}
+
+func (c *comparison) find(id string) *bench.Workload { return cmp.Or(c.file(id), bench.Find(id)) }
+
+// load returns the options of a workload that are the same on both sides.
+func (c *comparison) load(id string) bench.Options {
+	o := bench.Options{Replicas: c.Load.Replicas, TopicConfigs: c.Load.TopicConfigs}
+	if c.file(id) != nil {
+		o = c.Load
+	}
+	o.Workload, o.File, o.Scale, o.Version, o.Histograms, o.Progress = id, c.file(id), c.Plan.Scale, c.Version, true, c.progress
+	return o
 }
 
 // plan creates the empty report, and takes over the starts of an earlier one when resuming.
 func (c *comparison) plan() error {
+	for _, w := range c.Files {
+		c.Plan.Loads = append(c.Plan.Loads, w.ID+" "+new(c.load(w.ID)).Fingerprint())
+	}
+	if c.Load.Replicas > 0 || len(c.Load.TopicConfigs) > 0 {
+		c.Plan.Loads = append(c.Plan.Loads, fmt.Sprint("topics ", c.Load.Replicas, c.Load.TopicConfigs))
+	}
 	c.report = &Report{Format: Format, Command: c.Command, Millrace: c.Version, Commit: c.Commit,
 		Began: time.Now().UTC(), Plan: c.Plan, Host: HostOf(c.Dir), Starts: []Start{}}
 	if slices.Contains(c.Plan.Placements, Pinned) {
@@ -239,7 +273,7 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 	c.say("round %d of %d, %s: starting %s%s", s.round, c.Plan.Rounds, s.placement, c.spec(s).Name, c.leftText())
 	var protocols []wire.Protocol
 	for _, id := range c.Plan.Workloads {
-		protocols = append(protocols, bench.Find(id).Protocol)
+		protocols = append(protocols, c.find(id).Protocol)
 	}
 	p, err := c.spec(s).Start(ctx, dir, broker, protocols...)
 	if err != nil {
@@ -263,7 +297,7 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 }
 
 func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, start *Start) error {
-	if s.side == 1 && c.Plan.Warm > 0 && slices.ContainsFunc(c.Plan.Workloads, overKafka) {
+	if s.side == 1 && c.Plan.Warm > 0 {
 		if err := c.warmUp(ctx, p); err != nil {
 			return fmt.Errorf("warming up: %w", err)
 		}
@@ -279,24 +313,26 @@ func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, sta
 	return nil
 }
 
-func overKafka(id string) bool { return bench.Find(id).Protocol != wire.MQTT }
+// builtInOverKafka reports whether an ID is that of a built-in workload of the Kafka protocol.
+func builtInOverKafka(id string) bool {
+	w := bench.Find(id)
+	return w != nil && w.Protocol != wire.MQTT
+}
 
 // options returns the options for running one workload against p.
 func (c *comparison) options(id string, p *peer.Process) bench.Options {
-	var dialer wire.Dialer
-	protocol := bench.Find(id).Protocol
-	if protocol == wire.KafkaTLS {
-		dialer.TLS = &tls.Config{RootCAs: p.Roots}
+	o, spec, protocol := c.load(id), c.spec(c.current), c.find(id).Protocol
+	o.Broker, o.Seeds, o.Dialer, o.BrokerPID, o.Admin = p.AddressOf(protocol), spec.Seeds, spec.Dialer, p.PID, p.Admin
+	o.Nodes = c.Nodes[c.current.side]
+	if protocol == wire.KafkaTLS && o.Dialer.TLS == nil {
+		o.Dialer.TLS = &tls.Config{RootCAs: p.Roots}
 	}
-	return bench.Options{
-		Workload: id, Broker: p.AddressOf(protocol), Dialer: dialer, BrokerPID: p.PID, Admin: p.Admin,
-		Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
-		Restart: func(ctx context.Context) (time.Time, error) {
-			p.Kill()
-			err := p.Launch(ctx)
-			return p.Began, err
-		},
+	o.Restart = func(ctx context.Context) (time.Time, error) {
+		p.Kill()
+		err := p.Launch(ctx)
+		return p.Began, err
 	}
+	return o
 }
 
 // warmFillRate sizes the backlog of a reading warm-up in proportion to its duration, in bytes per second.
@@ -304,6 +340,21 @@ const warmFillRate = 50e6
 
 // warmUp exercises a broker before it is measured, so that its JIT compiler has run and its buffers have grown.
 func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
+	for _, w := range c.Files {
+		if !c.B.Owned() {
+			break // It is warm from the file's own warm-up and from earlier rounds.
+		}
+		c.say("warming up %s with %s for %v", c.B.Name, w.ID, c.Plan.Warm)
+		o := c.options(w.ID, p)
+		o.Scale, o.BrokerPID, o.Given = 0, 0, append(slices.Clone(o.Given), "duration", "warmup", "backlog")
+		o.Settings.Duration, o.Settings.Warmup, o.Settings.Backlog = max(c.Plan.Warm, bench.DurationMin), 0, 0
+		if _, err := bench.Run(ctx, o); err != nil {
+			return err
+		}
+	}
+	if !slices.ContainsFunc(c.Plan.Workloads, builtInOverKafka) {
+		return nil
+	}
 	c.say("warming up %s for %v", c.spec(c.current).Name, c.Plan.Warm)
 	ids := []string{"P1", "P3", "F1"}
 	if p.Roots != nil {
@@ -313,7 +364,7 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 	if slices.Contains(c.Plan.Workloads, "X1") { // its three parts take as long again
 		ids = append(ids, "X1")
 	}
-	if slices.ContainsFunc(c.Plan.Workloads, func(id string) bool { return id[0] == 'Q' }) {
+	if slices.ContainsFunc(c.Plan.Workloads, func(id string) bool { return id[0] == 'Q' && c.file(id) == nil }) {
 		ids = append(ids, "Q2", "Q4")
 	}
 	for _, id := range ids {

@@ -93,7 +93,7 @@ func (s *Spec) Start(ctx context.Context, dir string, cpus []int, protocols ...w
 }
 
 func (s *Spec) reach(ctx context.Context, protocols []wire.Protocol) error {
-	if len(protocols) > 0 && protocols[0] != wire.Kafka {
+	if len(protocols) > 0 && protocols[0] != wire.Kafka || len(s.Seeds) > 0 || s.Dialer.TLS != nil || s.Dialer.SASL != nil {
 		return nil // the workload reports it
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

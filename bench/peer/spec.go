@@ -20,6 +20,9 @@ type Spec struct {
 	Configuration string
 	// Command is the command line, with DIR and PORT as placeholders.
 	Command string
+	// Dialer and Seeds say how a broker that is already running is reached, beside its address.
+	Dialer wire.Dialer
+	Seeds  []string
 
 	lacks    []wire.Protocol
 	hasAdmin bool

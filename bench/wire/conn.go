@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -68,7 +69,8 @@ func (d Dialer) Dial(ctx context.Context, address string) (*Conn, error) {
 	context.AfterFunc(ctx, func() { raw.Close() })
 	c := &Conn{raw: raw, in: bufio.NewReaderSize(raw, readBuffer), address: address}
 	if d.SASL != nil {
-		if err := c.login(ctx, d.SASL); err != nil {
+		_ = raw.SetDeadline(time.Now().Add(dialTimeout)) // This fails only on a closed connection, as the login then does.
+		if err := errors.Join(c.login(ctx, d.SASL), raw.SetDeadline(time.Time{})); err != nil {
 			c.Close()
 			return nil, fmt.Errorf("log in at %s: %w", address, err)
 		}

@@ -27,7 +27,7 @@ func TestBenchUsage(t *testing.T) {
 			t.Errorf("%q: code %d, out %q, err %q; want %q", args, code, out, errOut, want)
 		}
 	}
-	f("name a subcommand: list, run, compare, scale or chart")
+	f("name a subcommand: list, run, report, compare, scale or chart")
 	f("name one workload", "run")
 	f(`no workload "P99"`, "run", "P99")
 	f(`--bytes: "many" is not a number of bytes`, "run", "P1", "--bytes", "many")

@@ -41,16 +41,22 @@ type compareFlags struct {
 	warm             time.Duration
 	out, dir         string
 	resume, asJSON   bool
+
+	load     workloadFlags
+	clusters [2]clusterFlags // For sides that are already running.
 }
 
 func (a *App) benchCompareCommand() *cobra.Command {
 	var f compareFlags
 	cmd := &cobra.Command{
-		Use:   "compare",
+		Use:   "compare [FILE...]",
 		Short: "Run workloads against millrace and another broker side by side",
 		Long: `Run workloads against millrace and another broker, alternating between them, and report whether the differences exceed
 noise. The command starts both brokers on fresh data directories, which it removes at the end. Apache Kafka runs
 from its published jars (needs Java 17 and Maven; they are kept in the user's cache directory).
+
+Each FILE is a workload file of the OpenMessaging Benchmark. With --broker or --client-config, the first side is
+a cluster that is already running, and nothing is started for it.
 
 --against is one of
   kafka       Apache Kafka ` + peer.KafkaVersion + `, or the one installed in --against-home
@@ -64,9 +70,9 @@ summary chart of throughput and CPU time). To continue an interrupted comparison
 with --resume.`,
 		Example: `  millrace bench compare --workloads P1,P3,L1,F1 --rounds 3 --bytes 1GB
   millrace bench compare --against 127.0.0.1:9092 --against-pid $(pidof redpanda) --unpinned
+  millrace bench compare orders.yaml --broker millrace1:9092 --against kafka1:9092 --rounds 4
   millrace bench compare --rounds 7 --placement both --out full --resume`,
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.benchCompare(cmd, &f) },
+		RunE: func(cmd *cobra.Command, files []string) error { return a.benchCompare(cmd, files, &f) },
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.against, "against", "kafka",
@@ -87,11 +93,17 @@ with --resume.`,
 	flags.StringVar(&f.dir, "dir", "", "parent directory of the data directories; the output directory if not given")
 	flags.BoolVar(&f.resume, "resume", false, "continue the comparison in --out, if there is one")
 	flags.BoolVar(&f.asJSON, "json", false, "print the report as JSON")
+	flags.StringVarP(&f.clusters[0].broker, "broker", "b", "", "HOST:PORT of a running cluster, in place of starting millrace")
+	flags.StringVar(&f.clusters[0].configFile, "client-config", "", "`FILE` of Kafka client properties for that cluster")
+	flags.StringSliceVar(&f.clusters[0].admins, "admin", nil, adminsUsage)
+	flags.StringVar(&f.clusters[1].configFile, "against-client-config", "", "`FILE` of Kafka client properties for --against HOST:PORT")
+	flags.StringSliceVar(&f.clusters[1].admins, "against-admin", nil, "as --admin, for --against HOST:PORT")
+	f.load.add(flags)
 	return cmd
 }
 
-func (a *App) benchCompare(cmd *cobra.Command, f *compareFlags) error {
-	if err := refuseEmpty(cmd, "against", "against-home", "placement", "bytes", "out", "dir"); err != nil {
+func (a *App) benchCompare(cmd *cobra.Command, files []string, f *compareFlags) error {
+	if err := refuseEmpty(cmd, "broker", "client-config", "against-client-config", "against", "against-home", "placement", "bytes", "out", "dir"); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("workloads") && len(f.workloads) == 0 {
@@ -99,7 +111,7 @@ func (a *App) benchCompare(cmd *cobra.Command, f *compareFlags) error {
 	}
 	ctx, stop := interruptible(cmd.Context(), abandoned()...)
 	defer stop()
-	o, err := a.compareOptions(ctx, cmd, f)
+	o, err := a.compareOptions(ctx, cmd, files, f)
 	if err != nil {
 		return err
 	}
@@ -114,7 +126,7 @@ func (a *App) benchCompare(cmd *cobra.Command, f *compareFlags) error {
 	return a.printCompare(report, o.Out)
 }
 
-func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, f *compareFlags) (compare.Options, error) {
+func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, files []string, f *compareFlags) (compare.Options, error) {
 	o := compare.Options{
 		Dir: f.dir, Resume: f.resume, Version: a.Version, Commit: commit(), Command: "millrace " + strings.Join(a.Args, " "),
 		Say: a.say, Plan: compare.Plan{Rounds: f.rounds, Warm: f.warm, Scale: 1},
@@ -136,10 +148,69 @@ func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, f *compare
 		}
 		o.Plan.Scale = float64(bytes) / fullBytes
 	}
+	if err := f.readFiles(cmd, files, &o); err != nil {
+		return o, err
+	}
 	if err := a.plan(f, &o.Plan); err != nil {
 		return o, err
 	}
-	return o, a.sides(ctx, cmd, f, &o)
+	if err := a.sides(ctx, cmd, f, &o); err != nil {
+		return o, err
+	}
+	return o, a.runningSides(cmd, f, &o)
+}
+
+// readFiles adds the workload files, and the flags that change them, to o.
+func (f *compareFlags) readFiles(cmd *cobra.Command, files []string, o *compare.Options) error {
+	for _, path := range files {
+		w, err := readWorkload(path)
+		if err != nil {
+			return err
+		}
+		o.Files, o.Plan.Workloads = append(o.Files, w), append(o.Plan.Workloads, w.ID)
+	}
+	if err := f.load.apply(cmd.Flags(), &o.Load); err != nil {
+		return err
+	}
+	if len(files) == 0 && len(o.Load.Given)+len(o.Load.Clients) > 0 {
+		return usagef("--%s applies only to workload files", append(o.Load.Given, "client-set")[0])
+	}
+	return nil
+}
+
+// firstRuns reports whether the first side is a cluster that is already running.
+func (f *compareFlags) firstRuns() bool {
+	return f.clusters[0].broker != "" || f.clusters[0].configFile != ""
+}
+
+// runningSides sets up the access to the sides that are already running.
+func (a *App) runningSides(cmd *cobra.Command, f *compareFlags, o *compare.Options) error {
+	first, other := &f.clusters[0], &f.clusters[1]
+	switch {
+	case f.firstRuns() && len(f.settings) > 0:
+		return usagef("--set %s: the cluster is already running", f.settings[0])
+	case !f.firstRuns() && len(first.admins) > 0:
+		return usagef("--admin requires --broker or --client-config: the command measures the brokers that it starts")
+	case o.B.Owned() && (other.configFile != "" || len(other.admins) > 0):
+		return usagef("--against-client-config and --against-admin require --against HOST:PORT")
+	}
+	if f.firstRuns() {
+		access, err := first.access(cmd, a.Environ)
+		if err != nil {
+			return err
+		}
+		o.A, o.Nodes[0] = peer.Running(access.Broker, 0), access.Nodes
+		o.A.Dialer, o.A.Seeds = access.Dialer, access.Seeds
+	}
+	if !o.B.Owned() {
+		other.broker, other.foreign = f.against, true
+		access, err := other.access(cmd, a.Environ)
+		if err != nil {
+			return err
+		}
+		o.B.Dialer, o.Nodes[1] = access.Dialer, access.Nodes
+	}
+	return nil
 }
 
 // directories checks --dir and gives --out its default.
@@ -167,12 +238,12 @@ func (a *App) plan(f *compareFlags, p *compare.Plan) error {
 	for _, w := range f.workloads {
 		p.Workloads = append(p.Workloads, strings.ToUpper(strings.TrimSpace(w)))
 	}
-	if len(f.workloads) == 0 {
+	if len(p.Workloads) == 0 {
 		for _, w := range bench.Workloads() {
-			if !f.knownToSpeak(w.Protocol) {
+			if !f.knownToSpeak(w.Protocol) || f.firstRuns() && w.Protocol != wire.Kafka {
 				continue
 			}
-			if w.ID == "S3" && strings.Contains(f.against, ":") {
+			if w.ID == "S3" && (strings.Contains(f.against, ":") || f.firstRuns()) {
 				continue // S3 kills the broker, and this one was not started by the command.
 			}
 			if err := bench.Feasible(&w); err != nil {
@@ -199,7 +270,7 @@ func (a *App) plan(f *compareFlags, p *compare.Plan) error {
 		p.Placements = []string{compare.Pinned, compare.Unpinned}
 	case "":
 		p.Placements = []string{compare.Pinned}
-		if strings.Contains(f.against, ":") {
+		if strings.Contains(f.against, ":") || f.firstRuns() {
 			p.Placements = []string{compare.Unpinned}
 		}
 	default:
@@ -289,7 +360,7 @@ func (a *App) printCompare(r *compare.Report, out string) error {
 		fmt.Fprintf(w, "WORKLOAD\tFIGURE\tUNIT\t%s\t%s\tRATIO (RANGE)\tVERDICT\n",
 			strings.ToUpper(r.Brokers[0].Name), strings.ToUpper(r.Brokers[1].Name))
 		for _, row := range r.Rows {
-			name := strings.TrimSpace(row.Workload + " " + row.Part)
+			name := escape.Label(strings.TrimSpace(row.Workload + " " + row.Part))
 			if len(r.Plan.Placements) > 1 {
 				name += ", " + row.Placement
 			}
@@ -300,8 +371,8 @@ func (a *App) printCompare(r *compare.Report, out string) error {
 	if err != nil {
 		return err
 	}
-	lines := []string{fmt.Sprintf("\nmedians of %s; ratio: median of millrace / %s over the pairs, with its range",
-		count(int64(r.Plan.Rounds), "round"), r.Brokers[1].Name)}
+	lines := []string{fmt.Sprintf("\nmedians of %s; ratio: median of %s / %s over the pairs, with its range",
+		count(int64(r.Plan.Rounds), "round"), r.Brokers[0].Name, r.Brokers[1].Name)}
 	for _, d := range r.Durability() {
 		lines = append(lines, "acknowledged means, "+d)
 	}

@@ -17,14 +17,16 @@ type benchRow struct {
 	value func(f *bench.Figures) string
 }
 
-// printBench prints the parts of a result side by side, followed by notes. changed lists the flags that overrode the workload's
-// defaults.
-func (a *App) printBench(r *bench.Result, changed string) error {
+// printBench prints the parts of a result side by side, followed by notes.
+func (a *App) printBench(r *bench.Result) error {
 	summary := r.Summary
-	if changed != "" {
-		summary += "\nchanged by" + changed
+	if r.Changed != "" {
+		summary += "\nchanged by " + r.Changed
 	}
-	if _, err := fmt.Fprintf(a.Out, "%s: %s\n%s\n\n", r.Workload, summary, escape.Text(hostLine(r))); err != nil {
+	if s := r.Parts[0].Settings; s.Role == bench.RoleFile {
+		summary += "\n" + fileLine(s)
+	}
+	if _, err := fmt.Fprint(a.Out, escape.Text(fmt.Sprintf("%s: %s\n%s\n\n", r.Workload, summary, hostLine(r)))); err != nil {
 		return err
 	}
 	err := a.table(func(w *tabwriter.Writer) {
@@ -80,7 +82,32 @@ func benchNotes(r *bench.Result) []string {
 			add("note: " + n)
 		}
 	}
+	return append(lines, benchVerdicts(r)...)
+}
+
+// benchVerdicts returns the answers: whether the load was carried, and what limits it.
+func benchVerdicts(r *bench.Result) (lines []string) {
+	if s := r.Share; s != nil {
+		return []string{fmt.Sprintf("these are the figures of process %d of %d; `millrace bench report` merges their JSON", s.Process, s.Processes)}
+	}
+	for _, f := range r.Parts {
+		for _, line := range []string{f.Verdict, f.Limit} {
+			if line != "" {
+				lines = append(lines, strings.TrimPrefix(f.Part+": "+line, ": "))
+			}
+		}
+	}
 	return lines
+}
+
+// fileLine describes the load of a workload file.
+func fileLine(s bench.Settings) string {
+	line := fmt.Sprintf("%s of %s, each with %s and %s", count(int64(s.Topics), "topic"), count(int64(s.Partitions), "partition"),
+		count(int64(s.Connections), "producer"), count(int64(s.Readers), "group"))
+	if s.Readers > 0 {
+		line += " of " + count(int64(s.Members), "consumer")
+	}
+	return line + fmt.Sprintf("; values of %d B, compression %s, linger %v", s.Size, s.Codec, s.Linger)
 }
 
 func hostLine(r *bench.Result) string {
@@ -88,6 +115,9 @@ func hostLine(r *bench.Result) string {
 	line := fmt.Sprintf("broker %s", r.Broker)
 	if h.BrokerPID != 0 {
 		line += fmt.Sprintf(" (process %d on CPUs %s)", h.BrokerPID, h.BrokerCPUs)
+	}
+	if r.Processes > 1 {
+		return line + fmt.Sprintf("; load from %d processes, the first on %d CPUs, %s, Linux %s", r.Processes, h.CPUs, h.CPU, h.Kernel)
 	}
 	return line + fmt.Sprintf("; load on CPUs %s of %d, %s, Linux %s", h.LoadCPUs, h.CPUs, h.CPU, h.Kernel)
 }
@@ -115,6 +145,7 @@ func benchRows(r *bench.Result) []benchRow {
 	flow("neighbour's", func(f *bench.Figures) *bench.Flow { return f.Neighbour })
 	rows = append(rows, latencyRows(r)...)
 	rows = append(rows, usageRows()...)
+	rows = append(rows, nodeRows(r)...)
 	rows = append(rows, extraRows(r)...)
 	rows = append(rows, benchRow{"load CPU per GB", func(f *bench.Figures) string { return unlessZero("%.2f s", f.LoadPerGB) }},
 		benchRow{"read back and verified", func(f *bench.Figures) string {
@@ -157,6 +188,25 @@ func usageRows() []benchRow {
 			return size(u.DiskWrittenBytes) + ", " + size(u.DiskReadBytes)
 		}),
 	}
+}
+
+// nodeRows returns what the metrics of each node say.
+func nodeRows(r *bench.Result) (rows []benchRow) {
+	for i, n := range r.Parts[0].Nodes {
+		add := func(name string, value func(n bench.Node) string) {
+			rows = append(rows, benchRow{escape.Label(n.Admin) + " " + name, func(f *bench.Figures) string {
+				if i >= len(f.Nodes) || f.Nodes[i].Seconds == 0 {
+					return "no metrics"
+				}
+				return value(f.Nodes[i])
+			}})
+		}
+		add("CPU", func(n bench.Node) string { return fmt.Sprintf("%.2f of %.0f cores", n.CPU, n.CPUs) })
+		add("disk", func(n bench.Node) string {
+			return fmt.Sprintf("%.1f MB/s written", n.WrittenMB) + unlessZero(", %.0f %% busy", 100*n.DiskBusy)
+		})
+	}
+	return rows
 }
 
 // latencyRows returns rows for each kind of latency that any part reports.

@@ -1,0 +1,68 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"millrace/internal/sleep"
+)
+
+const (
+	backlogEvery = 500 * time.Millisecond // The cluster is asked for the backlog this often.
+	// drainStallMax is how long a backlog may fail to shrink before the run goes on without draining it.
+	drainStallMax = time.Minute
+	// keepingUp is how far, in time, consumers may be behind without that being a backlog.
+	keepingUp = 2 * time.Second
+)
+
+// backlogRecords returns the backlog to build, summed over the groups.
+func (s *Settings) backlogRecords() int64 { return s.Backlog / int64(s.Size) }
+
+// backlogAllowed returns the backlog that may remain at a rate, summed over the groups.
+func (s *Settings) backlogAllowed(rate float64) int64 {
+	return int64((1-s.DrainRatio)*float64(s.backlogRecords()) + (keepingUp+s.Linger).Seconds()*rate*float64(s.Readers))
+}
+
+// backlog pauses the consumers until the backlog has its size, and returns when they have drained it. It goes by what the cluster
+// reports, so that all processes agree.
+func (l *clientLoad) backlog(ctx context.Context) error {
+	s, began := l.settings, time.Now()
+	l.gate.paused.Store(true)
+	first, err := l.storedRecords(ctx)
+	for stored, grown := first, began; err == nil && (stored-first)*int64(s.Readers) < s.backlogRecords(); {
+		sleep.For(ctx, backlogEvery)
+		before := stored
+		stored, err = l.storedRecords(ctx)
+		if stored != before {
+			grown = time.Now()
+		} else if time.Since(grown) > stallMax {
+			err = fmt.Errorf("the backlog has not grown for %v", stallMax)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	l.gate.paused.Store(false)
+	built := time.Now()
+	l.extras = append(l.extras, Extra{"backlog built in", built.Sub(began).Seconds(), "s"})
+	// A rate that was not reached must not pass a real backlog off as the usual delay.
+	rate := float64(s.backlogRecords()) / float64(s.Readers) / built.Sub(began).Seconds()
+	for lowest, shrunk := int64(math.MaxInt64), built; time.Since(shrunk) < drainStallMax; {
+		sleep.For(ctx, backlogEvery)
+		lag, err := l.lag(ctx, l.groups)
+		if err != nil {
+			return err
+		}
+		if lag <= s.backlogAllowed(rate) {
+			l.extras = append(l.extras, Extra{"backlog drained in", time.Since(built).Seconds(), "s"})
+			return nil
+		}
+		if lag < lowest {
+			lowest, shrunk = lag, time.Now()
+		}
+	}
+	l.runner.note("the backlog was not drained: it did not shrink for %v", drainStallMax)
+	return nil
+}

@@ -1,0 +1,207 @@
+package bench
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"math"
+	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/bench/omb"
+	"millrace/internal/sleep"
+)
+
+const (
+	// burstMax is how many records a producer is given before it looks at the clock again.
+	burstMax = 256
+	// distinctKeys is the number of keys that the OpenMessaging Benchmark has. Each has ten characters.
+	distinctKeys = 10_000
+	feedNapMax   = 200 * time.Millisecond
+)
+
+// clientWorker is what a producer and a consumer have in common.
+type clientWorker struct {
+	tally
+	client *kgo.Client
+	waited atomic.Int64 // The sum of all latencies, in microseconds.
+}
+
+// count adds a record that was acknowledged or received, and returns its latency.
+func (w *clientWorker) count(l *clientLoad, r *kgo.Record, now int64) time.Duration {
+	due := r.Timestamp.UnixNano() - l.runner.clock.began.UnixNano()
+	w.records.Add(1)
+	w.payloadBytes.Add(int64(len(r.Key) + len(r.Value)))
+	w.waited.Add((now - due) / 1000)
+	w.last.Store(now)
+	if l.gate.measures(due) {
+		w.latency.record(now-due, 1)
+	}
+	return time.Duration(now - due)
+}
+
+// traffic is a client's hook that counts its requests of one API, and their batches and bytes.
+type traffic struct {
+	tally *tally
+	api   kmsg.Key
+}
+
+// OnBrokerE2E implements kgo.HookBrokerE2E.
+func (t traffic) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
+	if key == t.api.Int16() {
+		t.tally.sentBytes.Add(int64(e.BytesWritten))
+		t.tally.recvBytes.Add(int64(e.BytesRead))
+		if key == kmsg.Produce.Int16() || e.BytesRead > emptyFetchBytes { // An empty long poll is no work.
+			t.tally.requests.Add(1)
+		}
+	}
+}
+
+// emptyFetchBytes is more than a Fetch response without partitions has.
+const emptyFetchBytes = 32
+
+// OnProduceBatchWritten implements kgo.HookProduceBatchWritten.
+func (t traffic) OnProduceBatchWritten(kgo.BrokerMetadata, string, int32, kgo.ProduceBatchMetrics) {
+	t.tally.batches.Add(1)
+}
+
+// OnFetchBatchRead implements kgo.HookFetchBatchRead.
+func (t traffic) OnFetchBatchRead(kgo.BrokerMetadata, string, int32, kgo.FetchBatchMetrics) {
+	t.tally.batches.Add(1)
+}
+
+// clientProducer produces at a steady rate. Records are due on whole milliseconds, so their timestamps say exactly when, and a
+// consumer in any process can measure their latency without an extra byte in them.
+type clientProducer struct {
+	clientWorker
+	load  *clientLoad
+	topic *topic
+	index int // among the producers of all topics and processes
+}
+
+func (p *clientProducer) run(parent context.Context) error {
+	ctx, fail := context.WithCancelCause(parent)
+	defer fail(nil)
+	l := p.load
+	acknowledged := func(r *kgo.Record, err error) {
+		if err != nil {
+			fail(fmt.Errorf("produce to %s partition %d: %w", r.Topic, r.Partition, err))
+			return
+		}
+		if latency, observe := p.count(l, r, l.runner.clock.now()), l.runner.options.Acknowledged; observe != nil {
+			observe(latency)
+		}
+	}
+	if err := p.feed(ctx, acknowledged); err != nil {
+		return err
+	}
+	if err := p.client.Flush(ctx); err != nil && ctx.Err() == nil {
+		return err
+	}
+	return context.Cause(ctx)
+}
+
+// feed gives the client each record when it is due. What the warm-up has left undone is not carried into the measurement.
+func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record, error)) error {
+	l := p.load
+	pace, err := newPacer(l.runner.clock)
+	if err != nil {
+		return err
+	}
+	defer pace.release()
+	began, producers := l.runner.clock.began.UnixNano(), len(l.topics)*l.settings.Connections
+	next := float64(l.start) + math.Float64frombits(l.gap.Load())*float64(p.index)/float64(producers)
+	for turn := p.index; ctx.Err() == nil && !l.gate.stopped.Load(); {
+		next = max(next, float64(max(l.notBefore.Load(), l.gate.marked.Load())))
+		stamp := time.Unix(0, began+int64(next)).Truncate(time.Millisecond).Add(time.Millisecond)
+		due := stamp.UnixNano() - began
+		late := l.runner.clock.now() - due
+		if late < 0 {
+			if err := pace.sleep(min(time.Duration(-late), feedNapMax)); err != nil {
+				return err
+			}
+			continue
+		}
+		gap, n := math.Float64frombits(l.gap.Load()), int64(0)
+		for ; int64(next) < due && n < burstMax && !l.gate.stopped.Load(); n, next, turn = n+1, next+gap, turn+producers {
+			p.client.Produce(ctx, &kgo.Record{Key: l.key(turn), Value: l.values[turn%len(l.values)], Timestamp: stamp}, acknowledged)
+		}
+		if l.gate.measures(due) {
+			p.lag.record(late, n)
+		}
+	}
+	return nil
+}
+
+// key returns the key of the record with a given number.
+func (l *clientLoad) key(turn int) []byte {
+	const tenDigits = 1_000_000_000
+	switch l.settings.Keys {
+	case omb.NoKey:
+		return nil
+	case omb.RoundRobin:
+		return strconv.AppendInt(nil, int64(tenDigits+turn/(len(l.topics)*l.settings.Connections)%distinctKeys), 10)
+	case omb.RandomKey:
+		return strconv.AppendInt(nil, tenDigits+rand.Int64N(distinctKeys), 10)
+	}
+	return binary.BigEndian.AppendUint64(nil, uint64(turn))
+}
+
+// clientConsumer is a member of a group, which must get every record.
+type clientConsumer struct {
+	clientWorker
+	load  *clientLoad
+	group *clientGroup
+}
+
+func (c *clientConsumer) run(ctx context.Context) error {
+	l := c.load
+	defer context.AfterFunc(ctx, l.stopReading)()
+	for l.reading.Err() == nil {
+		if l.gate.paused.Load() {
+			sleep.For(l.reading, sampleEvery)
+			continue
+		}
+		fetches := c.client.PollFetches(l.reading)
+		for _, e := range fetches.Errors() { // The client rejoins its group and finds new leaders by itself.
+			if l.reading.Err() == nil && !passing(e.Err) && !errors.As(e.Err, new(*kgo.ErrGroupSession)) {
+				return fmt.Errorf("fetch from %s: %w", c.group.topic.name, e.Err)
+			}
+		}
+		now := l.runner.clock.now()
+		for r := range fetches.RecordsAll() {
+			if err := c.take(r, now); err != nil {
+				return fmt.Errorf("%s partition %d: %w", r.Topic, r.Partition, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *clientConsumer) take(r *kgo.Record, now int64) error {
+	l := c.load
+	if int(r.Partition) >= len(c.group.next) {
+		return errors.New("the partition was added during the run")
+	}
+	next := &c.group.next[r.Partition]
+	switch want := next.Load(); {
+	case r.Offset < want:
+		return nil // The group has rebalanced, and goes on from its committed offset.
+	case r.Offset > want && l.runner.options.Processes <= 1: // With several, another may have had the partition.
+		return fmt.Errorf("got offset %d, expected %d: records are missing, unless retention or compaction has deleted them", r.Offset, want)
+	case !l.hashes[maphash.Bytes(l.seed, r.Value)]:
+		return fmt.Errorf("the record at offset %d is not what was produced: %d bytes %.40q", r.Offset, len(r.Value), r.Value)
+	case r.Attrs.TimestampType() == 1:
+		l.appendTime.Store(true)
+	}
+	next.Store(r.Offset + 1)
+	c.count(l, r, now)
+	return nil
+}

@@ -1,0 +1,109 @@
+package bench
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const sampleFile = "topics: 1\npartitionsPerTopic: 3\nmessageSize: 4\npayloadFile: payload/p.data\nproducersPerTopic: 1\n" +
+	"subscriptionsPerTopic: 2\nconsumerPerSubscription: 1\nproducerRate: 100\ntestDurationMinutes: 1\n"
+
+// readSample reads a file as Windows saves it, from a tree like that of the OpenMessaging Benchmark.
+func readSample(t *testing.T, text, payload string) (*Workload, error) {
+	dir := t.TempDir()
+	for name, content := range map[string]string{"workloads/w.yaml": "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"), "payload/p.data": payload} {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil || os.WriteFile(path, []byte(content), 0o644) != nil {
+			t.Fatal("cannot write", path, err)
+		}
+	}
+	return ReadFile(filepath.Join(dir, "workloads/w.yaml"))
+}
+
+func TestFileValues(t *testing.T) {
+	w, err := readSample(t, sampleFile, "a\r\nb")
+	if err != nil || w.ID != "w" || !slices.EqualFunc(w.file.values(4), [][]byte{[]byte("a\r\nb")}, bytes.Equal) {
+		t.Fatalf("%+v, %v", w, err)
+	}
+	if _, err := readSample(t, sampleFile, "abcd\n"); err == nil || !strings.Contains(err.Error(), "has 5 bytes") {
+		t.Errorf("a payload of another size: %v", err)
+	}
+	w, _ = readSample(t, sampleFile+"useRandomizedPayloads: true\nrandomBytesRatio: 0.25\nrandomizedPayloadPoolSize: 3\n", "")
+	values := w.file.values(100)
+	if len(values) != 3 || bytes.Equal(values[0], values[1]) || len(bytes.TrimRight(values[2], "\x00")) != 25 {
+		t.Errorf("%x", values)
+	}
+}
+
+func TestFileOptions(t *testing.T) {
+	f := func(old, replacement string, o Options, want string) {
+		t.Helper()
+		var err error
+		o.File, err = readSample(t, strings.Replace(sampleFile, old, replacement, 1), "abcd")
+		if err == nil {
+			err = o.Validate()
+		}
+		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%q, %+v: %v, want %q", replacement, o, err, want)
+		}
+	}
+	of := func(processes int) Options {
+		return Options{Process: 1, Processes: processes, Start: time.Now().Add(time.Hour)}
+	}
+	set := func(key, value string) Options { return Options{Clients: map[string]string{key: value}} }
+	f("", "", of(3), "")
+	f("", "", of(4), "too few for 4 processes")
+	f("", "", Options{Process: 1, Processes: 2}, "needs --start")
+	f("", "", Options{Start: time.Unix(1, 0)}, "has passed")
+	f("Rate: 100", "Rate: 0", of(2), "needs a producer and a consumer")
+	f("Rate: 100", "Rate: 0\nconsumerBacklogSizeGB: 1", Options{}, "needs a fixed rate")
+	f("Rate: 100", "Rate: 10000000", Options{}, "")
+	f("topics: 1", "topics: 10000", Options{}, "over 3 processes")
+	f("p.data", "none", Options{}, "")
+	f("p.data", "none", set("compression.type", "LZ4"), "compression depends on it")
+	f("", "", set("acks", "1"), "")
+	f("", "", set("linger", "1"), "not one of acks")
+	f("", "", set("linger.ms", "-1"), "between 0 and")
+	f("", "", set("max.in.flight.requests.per.connection", "1"), "unless enable.idempotence=false")
+	f("", "", Options{Given: []string{"window"}}, "does not apply")
+}
+
+func TestProductionTakesSizeCodecAndAcks(t *testing.T) {
+	for _, acks := range []int{0, 1} {
+		o := Options{Workload: "R1", Given: []string{"size", "codec", "acks"}, Settings: Settings{Size: 3000, Codec: "zstd", Acks: acks}}
+		parts, err := o.Settled()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := parts[0]; s.Idempotent || s.Acks != acks || s.Codec != "zstd" || len(s.productionValues()[7]) != 3000 {
+			t.Errorf("%+v", s)
+		}
+	}
+}
+
+// TestRateSearch runs two searches against one queue, whose capacity halves on the way.
+func TestRateSearch(t *testing.T) {
+	searches, queued := []*rateSearch{newRateSearch(), newRateSearch()}, 0.0
+	for _, capacity := range []float64{400_000, 200_000} {
+		served, longest := 0.0, 0.0
+		for second := range 130 {
+			offered := searches[0].rate + searches[1].rate
+			done := min(queued+offered, capacity)
+			queued += offered - done
+			for _, s := range searches {
+				s.step(done*s.rate/offered, 300*time.Millisecond+time.Duration(queued/capacity*1e9))
+			}
+			if second >= 30 {
+				served, longest = served+done/100, max(longest, queued/capacity)
+			}
+		}
+		if served < 0.95*capacity || longest > 1 {
+			t.Errorf("found %.0f of %.0f, with a queue of up to %.1f s", served, capacity, longest)
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package bench
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"millrace/internal/textfile"
+)
+
+const resultBytesMax = 1 << 30
+
+// Share says which part of a load a result is.
+type Share struct {
+	Process   int       `json:"process"` // from 1
+	Processes int       `json:"processes"`
+	Start     time.Time `json:"start"`
+	Load      string    `json:"load"` // Options.Fingerprint
+}
+
+// ReadResult reads the JSON of a result.
+func ReadResult(path string) (*Result, error) {
+	raw, err := textfile.Read(path, resultBytesMax)
+	if err != nil {
+		return nil, err
+	}
+	r := new(Result)
+	if err := json.Unmarshal(raw, r); err != nil {
+		return nil, fmt.Errorf("%s is not the JSON of `bench run`, or the run has failed: %w", path, err)
+	}
+	if len(r.Parts) == 0 || slices.Contains(r.Parts, nil) ||
+		r.Share != nil && (len(r.Parts) != 1 || r.Parts[0].Count == nil || r.Share.Processes > ProcessesMax) {
+		return nil, fmt.Errorf("%s is not the JSON of `bench run`", path)
+	}
+	return r, nil
+}
+
+// Merge returns the result of a load from those of all its processes. Counts and histograms are added, so the percentiles are
+// those of all records.
+func Merge(results []*Result) (*Result, error) {
+	if len(results) == 1 && results[0].Share == nil {
+		return results[0], nil
+	}
+	if err := checkShares(results); err != nil {
+		return nil, err
+	}
+	results = slices.SortedFunc(slices.Values(results), func(a, b *Result) int { return a.Share.Process - b.Share.Process })
+	merged, first := *results[0], results[0].Parts[0]
+	f := &Figures{Settings: first.Settings, Durability: first.Durability, Extras: first.Extras, Count: new(Count)}
+	merged.Share, merged.Processes, merged.Parts = nil, len(results), []*Figures{f}
+	var latencies []Latency
+	var timelines [][]Interval
+	for _, r := range results {
+		part := r.Parts[0]
+		merged.Ended = slices.MaxFunc([]time.Time{merged.Ended, r.Ended}, time.Time.Compare)
+		latencies, timelines = append(latencies, part.Latencies...), append(timelines, part.Intervals)
+		f.add(part, r.Share.Process)
+	}
+	var err error
+	f.Latencies, err = poolAll(latencies)
+	if err == nil {
+		f.Intervals, err = mergeTimelines(timelines)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.sumIntervals()
+	if f.Produced == nil {
+		return nil, errors.New("no process has produced anything")
+	}
+	f.LoadPerGB = ratio(f.LoadCPU, float64(sumFlows([]*Flow{f.Produced, f.Fetched}, 0).PayloadBytes)/gb)
+	f.Verified = f.Count.Received
+	f.describe("", f.Settings)
+	f.judge()
+	return &merged, f.checkCount()
+}
+
+func checkShares(results []*Result) error {
+	first, seen := results[0].Share, map[int]bool{}
+	for _, r := range results {
+		switch s := r.Share; {
+		case s == nil:
+			return fmt.Errorf("a result of %s is complete by itself: only those of `bench run --process` are merged", r.Workload)
+		case !s.Start.Equal(first.Start):
+			return fmt.Errorf("the results are of different runs, which started at %s and %s",
+				first.Start.Format(time.RFC3339), s.Start.Format(time.RFC3339))
+		case s.Load != first.Load:
+			return fmt.Errorf("processes %d and %d had different workload files or flags", first.Process, s.Process)
+		case seen[s.Process]:
+			return fmt.Errorf("process %d is given twice", s.Process)
+		}
+		seen[r.Share.Process] = true
+	}
+	for process := 1; process <= first.Processes; process++ {
+		if !seen[process] {
+			return fmt.Errorf("the result of process %d of %d is missing", process, first.Processes)
+		}
+	}
+	return nil
+}
+
+// add adds what a process has measured, apart from flows and latencies.
+func (f *Figures) add(part *Figures, process int) {
+	f.LoadCPU += part.LoadCPU
+	f.Broker = cmp.Or(f.Broker, part.Broker)
+	f.Count.Acknowledged += part.Count.Acknowledged
+	f.Count.Received += part.Count.Received
+	f.Count.Stored = max(f.Count.Stored, part.Count.Stored)
+	for _, g := range part.Generators {
+		g.Process = process
+		f.Generators = append(f.Generators, g)
+	}
+	for _, n := range part.Nodes {
+		if !slices.ContainsFunc(f.Nodes, func(other Node) bool { return other.Admin == n.Admin }) {
+			f.Nodes = append(f.Nodes, n)
+		}
+	}
+	for _, note := range part.Notes {
+		if !slices.Contains(f.Notes, note) {
+			f.Notes = append(f.Notes, note)
+		}
+	}
+}
+
+// mergeTimelines adds the intervals of the same number, and all tails. After a backlog, a process may have one more than another.
+func mergeTimelines(timelines [][]Interval) (merged []Interval, err error) {
+	backlogs := make([]int64, len(timelines))
+	for n, tail := 0, false; !tail; n++ {
+		var same []Interval
+		tail = !slices.ContainsFunc(timelines, func(t []Interval) bool { return n < len(t) && !t[n].Tail })
+		for process, t := range timelines {
+			at := n
+			if tail {
+				at = len(t) - 1
+			}
+			if at >= 0 && at < len(t) && t[at].Tail == tail {
+				same, backlogs[process] = append(same, t[at]), *cmp.Or(t[at].Backlog, new(int64))
+			}
+		}
+		if len(same) == 0 {
+			break
+		}
+		i, err := mergeIntervals(same)
+		if err != nil {
+			return nil, err
+		}
+		for process := 0; i.Backlog != nil && process < len(backlogs); process++ {
+			*i.Backlog += backlogs[process]
+		}
+		merged = append(merged, i)
+	}
+	return merged, nil
+}
+
+func mergeIntervals(same []Interval) (merged Interval, err error) {
+	var produced, fetched []*Flow
+	var latencies []Latency
+	for _, i := range same {
+		merged.End += i.End / float64(len(same))
+		merged.Seconds += i.Seconds / float64(len(same))
+		produced, fetched, latencies = append(produced, i.Produced), append(fetched, i.Fetched), append(latencies, i.Latencies...)
+	}
+	merged.Tail, merged.Produced, merged.Fetched = same[0].Tail, sumFlows(produced, merged.Seconds), sumFlows(fetched, merged.Seconds)
+	if same[0].Backlog != nil {
+		merged.Backlog = new(int64)
+	}
+	merged.Latencies, err = poolAll(latencies)
+	return merged, err
+}
+
+// poolAll pools the latencies of each name.
+func poolAll(latencies []Latency) (pooled []Latency, err error) {
+	for _, of := range []string{Produce, SendAfterDue, DueToReceived} {
+		l, ok, err := PoolLatencies(of, slices.DeleteFunc(slices.Clone(latencies), func(l Latency) bool { return l.Of != of }))
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			pooled = append(pooled, l)
+		}
+	}
+	return pooled, nil
+}

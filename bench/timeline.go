@@ -1,0 +1,126 @@
+package bench
+
+import (
+	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+)
+
+// IntervalDefault is the length of an interval unless Options.Interval is set.
+const IntervalDefault = 10 * time.Second
+
+// Interval holds the figures of a stretch of a part. A latency counts where its request or record was completed.
+type Interval struct {
+	End      float64 `json:"end_seconds"` // since the end of the warm-up
+	Seconds  float64 `json:"seconds"`
+	Produced *Flow   `json:"produced,omitempty"`
+	Fetched  *Flow   `json:"fetched,omitempty"`
+	// Backlog is the number of acknowledged records that the groups have not received at the end. In one of several processes it
+	// is only a term of that sum, and may be negative.
+	Backlog   *int64    `json:"backlog_records,omitempty"`
+	Latencies []Latency `json:"latencies,omitempty"`
+	// Tail marks the last interval if it holds what was still under way when the load stopped.
+	Tail bool `json:"tail,omitempty"`
+}
+
+// Latency returns the latency of the given name, which has a count of 0 if the interval has none.
+func (i *Interval) Latency(of string) Latency { return latencyOf(i.Latencies, of) }
+
+func latencyOf(all []Latency, of string) Latency {
+	for _, l := range all {
+		if l.Of == of {
+			return l
+		}
+	}
+	return Latency{Of: of}
+}
+
+// timeline cuts a measurement into intervals.
+type timeline struct {
+	every     time.Duration // 0 for a measurement that only prepares or verifies
+	groups    int64         // The consumer groups of each topic, if the backlog is of interest.
+	begin     int64
+	last      mark
+	intervals []Interval
+	totals    map[string]*hdrhistogram.Histogram // by Latency.Of
+}
+
+// latencySource is where the samples of one kind of latency are.
+type latencySource struct {
+	of      string
+	workers []worker
+	which   func(*tally) *recorder
+}
+
+func (m *measurement) latencySources() []latencySource {
+	latency := func(t *tally) *recorder { return t.latency }
+	all := []latencySource{{Produce, m.producers, latency}, {SendAfterDue, m.producers, func(t *tally) *recorder { return t.lag }}}
+	if m.fetchName != "" {
+		all = append(all, latencySource{m.fetchName, m.readers, latency})
+	}
+	return all
+}
+
+// cut ends an interval at a mark, and moves its latencies to the totals.
+func (m *measurement) cut(k mark, tail bool) {
+	t, o := &m.timeline, m.runner.options
+	produced, fetched := k.produced.minus(t.last.produced), k.fetched.minus(t.last.fetched)
+	i := Interval{End: float64(k.at-t.begin) / 1e9, Seconds: float64(k.at-t.last.at) / 1e9, Tail: tail}
+	t.last = k
+	if len(m.producers) > 0 {
+		i.Produced = newFlow(produced, i.Seconds)
+	}
+	if len(m.readers) > 0 {
+		i.Fetched = newFlow(fetched, i.Seconds)
+	}
+	if t.groups > 0 {
+		i.Backlog = new(t.groups*k.produced.records - k.fetched.records)
+	}
+	for _, source := range m.latencySources() {
+		h := newHistogram()
+		for _, w := range source.workers {
+			if r := source.which(w.own()); r != nil {
+				r.moveTo(h)
+			}
+		}
+		if h.TotalCount() == 0 {
+			continue
+		}
+		if t.totals[source.of] == nil {
+			t.totals[source.of] = newHistogram()
+		}
+		t.totals[source.of].Merge(h)
+		i.Latencies = append(i.Latencies, newLatency(source.of, h).with(h, o.Processes > 1))
+	}
+	if t.every == 0 || tail && produced.records+fetched.records == 0 && i.Latencies == nil {
+		return
+	}
+	t.intervals = append(t.intervals, i)
+	if whole := i.Seconds > 0.9*t.every.Seconds() || len(t.intervals) > 1 || m.runner.workload.file != nil; o.OnInterval != nil && whole && !tail {
+		o.OnInterval(m.runner.part, i, len(t.intervals) == 1)
+	}
+}
+
+// sumIntervals makes the flows those of the intervals without the tail, so that a slow end does not lower the rates.
+func (f *Figures) sumIntervals() {
+	var produced, fetched []*Flow
+	f.Seconds = 0
+	for _, i := range f.Intervals {
+		if !i.Tail {
+			produced, fetched, f.Seconds = append(produced, i.Produced), append(fetched, i.Fetched), f.Seconds+i.Seconds
+		}
+	}
+	f.Produced, f.Fetched = sumFlows(produced, f.Seconds), sumFlows(fetched, f.Seconds)
+}
+
+// sumFlows returns nil if all flows are nil.
+func sumFlows(flows []*Flow, seconds float64) (sum *Flow) {
+	var all counts
+	for _, f := range flows {
+		if f != nil {
+			all = all.plus(counts{f.Requests, f.Batches, f.Records, f.PayloadBytes, f.SentBytes, f.ReceivedBytes})
+			sum = newFlow(all, seconds)
+		}
+	}
+	return sum
+}

@@ -1,0 +1,200 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"math"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"millrace/bench"
+	"millrace/bench/wire"
+	"millrace/cmd/clientconfig"
+)
+
+// workloadFlags change a workload, in bench run and bench compare.
+type workloadFlags struct {
+	settings              bench.Settings
+	bytes, backlog, acks  string
+	replicas              int
+	topicConfigs, clients []string
+	overrides             *pflag.FlagSet // The flags that stand for a field of settings.
+}
+
+// add adds the flags that apply to a workload file.
+func (f *workloadFlags) add(flags *pflag.FlagSet) {
+	s, own := &f.settings, pflag.NewFlagSet("", pflag.ContinueOnError)
+	own.IntVar(&s.Partitions, "partitions", 0, "partitions of each topic")
+	own.IntVar(&s.Size, "size", 0, "bytes of a record's value")
+	own.Float64Var(&s.Rate, "rate", 0, "records per second of a file, R1 and R2, otherwise requests; 0 goes as fast as it can")
+	own.StringVar(&f.backlog, "backlog", "", "backlog that a file builds and drains, such as 10GB, or 0")
+	own.DurationVar(&s.Duration, "duration", 0, "stop measuring after this time")
+	own.DurationVar(&s.Warmup, "warmup", 0, "how long to run before measuring")
+	own.StringVar(&f.acks, "acks", "", "all, 1 or 0")
+	own.StringVar(&s.Codec, "codec", "", strings.Join(bench.Codecs(), ", "))
+	f.overrides = own
+	flags.AddFlagSet(own)
+	flags.IntVar(&f.replicas, "replication-factor", 0, "replicas of each partition; the cluster's default if not given")
+	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil, "KEY=VALUE of a config of the topics; repeatable")
+	flags.StringArrayVar(&f.clients, "client-set", nil, "KEY=VALUE of a producer or consumer setting, such as linger.ms=5; repeatable")
+}
+
+// addBuiltIn adds the flags that only built-in workloads have. It follows add.
+func (f *workloadFlags) addBuiltIn(flags *pflag.FlagSet) {
+	s, own := &f.settings, f.overrides
+	own.IntVar(&s.Connections, "connections", 0, "producer connections")
+	own.IntVar(&s.PerRequest, "per-request", 0, "partitions in a produce request, one batch each")
+	own.IntVar(&s.Window, "window", 0, "requests in flight on a connection")
+	own.IntVar(&s.Batch, "batch", 0, "records in a batch")
+	own.StringVar(&f.bytes, "bytes", "", "stop measuring after this much payload, such as 500MB or 4GB")
+	own.BoolVar(&s.Idempotent, "idempotent", false, "produce idempotently, with sequence numbers")
+	own.IntVar(&s.Readers, "readers", 0, "number of consumers; each reads all records")
+	own.IntVar(&s.Idle, "idle", 0, "idle connections of S1 and MQ4")
+	flags.AddFlagSet(own)
+}
+
+// apply validates the flags that package bench does not check itself, and puts all of them into o.
+func (f *workloadFlags) apply(flags *pflag.FlagSet, o *bench.Options) (err error) {
+	flags.Visit(func(flag *pflag.Flag) {
+		if f.overrides.Lookup(flag.Name) != nil {
+			o.Given = append(o.Given, flag.Name)
+		}
+	})
+	o.Settings, o.Replicas = f.settings, f.replicas
+	if slices.Contains(o.Given, "bytes") {
+		o.Settings.Bytes, err = parseSize(f.bytes)
+		if err != nil {
+			return usagef("--bytes: %w", err)
+		}
+	}
+	if flags.Changed("backlog") && f.backlog != "0" {
+		o.Settings.Backlog, err = parseSize(f.backlog)
+		if err != nil {
+			return usagef("--backlog: %w", err)
+		}
+	}
+	if flags.Changed("acks") {
+		acks, ok := map[string]int{"all": -1, "-1": -1, "1": 1, "0": 0}[f.acks]
+		if !ok {
+			return usagef("--acks %q must be all, 1 or 0", f.acks)
+		}
+		o.Settings.Acks = acks
+	}
+	if flags.Changed("replication-factor") && (f.replicas < 1 || f.replicas > math.MaxInt16) {
+		return usagef("--replication-factor %d must be between 1 and %d", f.replicas, math.MaxInt16)
+	}
+	o.TopicConfigs, err = keyValues("topic-config", f.topicConfigs)
+	if err == nil {
+		o.Clients, err = keyValues("client-set", f.clients)
+	}
+	return err
+}
+
+// readWorkload reads a workload file. All its faults are usage errors.
+func readWorkload(path string) (*bench.Workload, error) {
+	w, err := bench.ReadFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && bench.Find(strings.ToUpper(path)) != nil:
+		return nil, usagef("%s is a built-in workload: name it with --workloads", path)
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, usagef("there is no workload %q, and no such file; millrace bench list shows the built-in ones", path)
+	case err != nil:
+		return nil, usagef("%w", err)
+	}
+	return w, nil
+}
+
+const adminsUsage = "HOST:PORT of the admin endpoint of each millrace node, separated by commas; adds their CPU and disk figures"
+
+// clusterFlags say how a benchmark reaches a running cluster.
+type clusterFlags struct {
+	broker, configFile string
+	admins             []string
+	foreign            bool // The credentials in the environment are not for this cluster.
+
+	client clientFlags // Set by access.
+}
+
+// access returns options with the addresses, credentials and admin endpoints.
+func (f *clusterFlags) access(cmd *cobra.Command, environ []string) (o bench.Options, err error) {
+	// The benchmark has connections of its own, so a failure may be blamed on the advertised addresses at once.
+	f.client = clientFlags{cmd: cmd, configFile: f.configFile, brokers: []string{f.broker}, timeout: 10 * time.Second, connected: true}
+	var config clientconfig.Config
+	if !f.foreign {
+		config, err = f.client.access(cmd.Context())
+	} else if f.configFile != "" {
+		if config, err = clientconfig.Load(f.configFile, environ); err != nil {
+			err = usagef("client config: %w", err)
+		}
+	}
+	if err != nil {
+		return o, err
+	}
+	for _, address := range f.client.brokers {
+		seed, err := brokerAddress(address)
+		if err != nil {
+			return o, err
+		}
+		o.Seeds = append(o.Seeds, seed)
+	}
+	o.Broker, o.Seeds, o.Dialer = o.Seeds[0], o.Seeds[1:], wire.Dialer{TLS: config.TLS, SASL: config.SASL}
+	for _, address := range f.admins {
+		admin := &adminClient{address: strings.TrimSpace(address), config: config}
+		for _, pair := range environ {
+			if token, ok := strings.CutPrefix(pair, tokenName+"="); ok && !f.foreign {
+				admin.token = token
+			}
+		}
+		if _, _, err := net.SplitHostPort(admin.address); err != nil && !strings.Contains(address, "://") {
+			admin.address = net.JoinHostPort(strings.Trim(admin.address, "[]"), defaultAdminPort)
+		}
+		admin.http = http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config.TLS},
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+		o.Nodes = append(o.Nodes, bench.Endpoint{Address: admin.address, Metrics: admin.metrics})
+	}
+	return o, nil
+}
+
+// brokerAddress adds the default port.
+func brokerAddress(address string) (string, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		host, port = strings.Trim(address, "[]"), "9092"
+	}
+	if host == "" || port == "" {
+		return "", usagef("--broker %q is not HOST:PORT", address)
+	}
+	return net.JoinHostPort(host, port), nil
+}
+
+// metrics returns the text of /metrics. It prefers the token to the login, which must be a super user's.
+func (c *adminClient) metrics(ctx context.Context) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(c.base(), "/metrics")+"/metrics", nil)
+	if err != nil {
+		return nil, usagef("--admin %q is not HOST:PORT or http://HOST:PORT", c.address)
+	}
+	if c.token != "" {
+		req.Header.Set("Authorization", "Bearer "+c.token)
+	} else if c.config.User != "" {
+		req.SetBasicAuth(c.config.User, string(c.config.Password))
+	}
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return nil, c.unreachable(cmp.Or(errors.Unwrap(err), err))
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, bench.MetricsBytesMax))
+	if err == nil && resp.StatusCode != http.StatusOK {
+		return nil, c.refusal(resp, text)
+	}
+	return text, err
+}
