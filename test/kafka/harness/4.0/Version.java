@@ -2,7 +2,6 @@ package harness;
 
 import kafka.log.UnifiedLog;
 import kafka.server.metadata.KRaftMetadataCache;
-import org.apache.kafka.common.test.ClusterInstance;
 import org.apache.kafka.image.MetadataImage;
 import org.apache.kafka.server.authorizer.Authorizer;
 import org.apache.kafka.server.common.KRaftVersion;
@@ -17,10 +16,6 @@ final class Version {
 
     static void replaceBrokers(String program) {
         TestKit.replaceBrokers(program);
-    }
-
-    static Object brokers(Object clusterInstance) {
-        return ((ClusterInstance) clusterInstance).brokers().values();
     }
 
     static Object metadataCache(int nodeId, MetadataImage image) {

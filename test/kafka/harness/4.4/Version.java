@@ -1,7 +1,7 @@
 package harness;
 
 import org.apache.kafka.common.internals.Plugin;
-import org.apache.kafka.common.test.ClusterInstance;
+import org.apache.kafka.connect.runtime.isolation.PluginDiscoveryMode;
 import org.apache.kafka.image.MetadataImage;
 import org.apache.kafka.metadata.KRaftMetadataCache;
 import org.apache.kafka.server.authorizer.Authorizer;
@@ -14,14 +14,12 @@ final class Version {
 
     static void prepareTests() {
         TestKit.prepareTests();
+        // Each Connect worker would also scan every class of every jar for plugins.
+        Hooks.replace("org.apache.kafka.connect.runtime.WorkerConfig", "pluginDiscovery", call -> PluginDiscoveryMode.SERVICE_LOAD);
     }
 
     static void replaceBrokers(String program) {
         TestKit.replaceBrokers(program);
-    }
-
-    static Object brokers(Object clusterInstance) {
-        return ((ClusterInstance) clusterInstance).brokers().values();
     }
 
     static Object metadataCache(int nodeId, MetadataImage image) {

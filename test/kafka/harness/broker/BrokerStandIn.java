@@ -2,6 +2,7 @@ package harness;
 
 import java.util.Locale;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.utils.Time;
@@ -12,6 +13,7 @@ final class BrokerStandIn implements Call.Handler {
     final Cluster cluster;
     final Node node;
     private final SharedStandIn shared;
+    private volatile BrokerState idleState = BrokerState.NOT_RUNNING;
 
     BrokerStandIn(Call constructor) {
         shared = Hooks.standIn(constructor.args()[0], SharedStandIn.class);
@@ -23,7 +25,10 @@ final class BrokerStandIn implements Call.Handler {
     public Object answer(Call call) throws Exception {
         switch (call.method()) {
             case "startup" -> cluster.start(node);
-            case "shutdown" -> cluster.stop(node);
+            case "shutdown" -> {
+                cluster.stop(node);
+                idleState = BrokerState.SHUTTING_DOWN; // Kafka's brokers stay in this state.
+            }
             case "awaitShutdown" -> { }
             default -> {
                 return describe(call);
@@ -46,11 +51,12 @@ final class BrokerStandIn implements Call.Handler {
     private Object use(Call call) throws Exception {
         cluster.launch();
         return switch (call.method()) {
-            case "brokerState" -> node.wanted ? BrokerState.RUNNING : BrokerState.NOT_RUNNING;
+            case "brokerState" -> node.wanted ? BrokerState.RUNNING : idleState;
             case "brokerId" -> node.id;
             case "clusterId" -> cluster.anyNode().metadata().clusterId();
             case "boundPort" -> port(call.arg(ListenerName.class));
-            case "socketServer", "dataPlaneRequestProcessor" -> Stubs.of(call.returns(), this::describe);
+            case "socketServer", "dataPlaneRequestProcessor", "lifecycleManager" -> Stubs.of(call.returns(), this::describe);
+            case "initialUnfenceFuture" -> CompletableFuture.completedFuture(null);
             case "isConsumerGroupProtocolEnabled", "isShareGroupProtocolEnabled", "isStreamsGroupProtocolEnabled" -> true;
             case "metadataCache" -> Stubs.of(call.returns(), new MetadataStandIn(cluster, node));
             case "authorizer", "authorizerPlugin" -> AuthorizerStandIn.of(cluster, shared.config);

@@ -39,7 +39,7 @@ final class ControllerStandIn implements Call.Handler {
         }
         for (Feature feature : Feature.PRODUCTION_FEATURES) {
             short level = bootstrap.featureLevel(feature.featureName());
-            if (feature != Feature.KRAFT_VERSION && level < feature.defaultLevel(bootstrap.metadataVersion())) {
+            if (feature != Feature.KRAFT_VERSION && level < feature.defaultLevel(MetadataVersion.LATEST_PRODUCTION)) {
                 Notes.add("lower feature level: " + feature.featureName() + "=" + level);
             }
         }

@@ -1,8 +1,11 @@
 package harness;
 
 import java.io.IOException;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import kafka.cluster.Partition;
+import org.apache.kafka.clients.admin.DescribeProducersOptions;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.message.ListOffsetsRequestData.ListOffsetsPartition;
@@ -11,8 +14,9 @@ import org.apache.kafka.common.message.MetadataResponseData.MetadataResponsePart
 import org.apache.kafka.common.requests.ListOffsetsRequest;
 import org.apache.kafka.common.requests.ListOffsetsResponse;
 import org.apache.kafka.storage.internals.log.LogConfig;
+import org.apache.kafka.storage.internals.log.ProducerStateEntry;
 
-/** Answers for a broker's replica manager and log manager, and for their partitions and logs, by Metadata and ListOffsets. */
+/** Answers for a broker's replica manager and log manager, and for their partitions and logs, by requests to the node. */
 record ReplicasStandIn(Cluster cluster, Node node) implements Call.Handler {
     @Override
     public Object answer(Call call) throws Exception {
@@ -36,6 +40,7 @@ record ReplicasStandIn(Cluster cluster, Node node) implements Call.Handler {
         return state(id) == null ? null : Stubs.of(Partition.class, call -> switch (call.method()) {
             case "log", "localLogOrException" -> log(id);
             case "leaderLogIfLocal" -> state(id).leaderId() == node.id ? log(id) : null;
+            case "leaderIdIfLocal" -> state(id).leaderId() == node.id ? node.id : null;
             case "isLeader" -> state(id).leaderId() == node.id;
             case "getLeaderEpoch" -> state(id).leaderEpoch();
             case "leaderReplicaIdOpt" -> state(id).leaderId() < 0 ? null : state(id).leaderId();
@@ -54,10 +59,27 @@ record ReplicasStandIn(Cluster cluster, Node node) implements Call.Handler {
                 }
                 yield offset(id, ListOffsetsRequest.CONSUMER_REPLICA_ID, ListOffsetsRequest.LATEST_TIMESTAMP);
             }
+            case "producerStateManager" -> Stubs.of(call.returns(), inner -> switch (inner.method()) {
+                case "activeProducers" -> producers(id);
+                default -> throw inner.reachesIntoJvm();
+            });
             case "topicId" -> node.metadata().topics().find(id.topic()).topicId();
             case "config" -> new LogConfig(cluster.configs(new ConfigResource(ConfigResource.Type.TOPIC, id.topic()), true));
             default -> throw call.reachesIntoJvm();
         });
+    }
+
+    private Map<Long, ProducerStateEntry> producers(TopicPartition id) throws Exception {
+        Map<Long, ProducerStateEntry> entries = new HashMap<>();
+        var options = new DescribeProducersOptions().brokerId(node.id);
+        for (var producer : cluster.admin().describeProducers(List.of(id), options).partitionResult(id).get().activeProducers()) {
+            entries.put(producer.producerId(), Stubs.of(ProducerStateEntry.class, call -> switch (call.method()) {
+                case "producerId" -> producer.producerId();
+                case "producerEpoch" -> (short) producer.producerEpoch();
+                default -> throw call.reachesIntoJvm();
+            }));
+        }
+        return entries;
     }
 
     private long offset(TopicPartition id, int replicaId, long timestamp) throws IOException {

@@ -9,7 +9,9 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.apache.kafka.common.requests.MetadataRequest;
+import org.apache.kafka.common.test.ClusterInstance;
 import org.apache.kafka.common.test.KafkaClusterTestKit;
+import org.apache.kafka.test.TestUtils;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.TestTemplateInvocationContext;
 
@@ -65,8 +67,9 @@ final class TestKit {
         Hooks.disable(SCALA_UTILS, "ensureConsistentKRaftMetadata");
         Hooks.disable(KIT + "ClusterInstance", "ensureConsistentMetadata");
         // The originals also look for the partitions' files.
-        Hooks.replace(SCALA_UTILS, "verifyTopicDeletion", call -> awaitDeletion(call.args()[call.args().length - 1], call));
-        Hooks.replace(KIT + "ClusterInstance", "waitTopicDeletion", call -> awaitDeletion(Version.brokers(call.self()), call));
+        Hooks.replace(SCALA_UTILS, "verifyTopicDeletion", call -> awaitTopic(call.args()[call.args().length - 1], call, 0));
+        Hooks.replace(KIT + "ClusterInstance", "waitTopicDeletion", call -> awaitTopic(brokersOfKit(call), call, 0));
+        Hooks.replace(KIT + "ClusterInstance", "waitForTopic", call -> awaitTopic(brokersOfKit(call), call, call.arg(Integer.class)));
         Hooks.replace(SCALA_UTILS, "createOffsetsTopicWithAdmin", TestKit::createOffsetsTopic);
 
         // The tests would expect API versions that Kafka has not released.
@@ -100,11 +103,18 @@ final class TestKit {
         return Stubs.elements(collection).stream().map(broker -> Hooks.standIn(broker, BrokerStandIn.class)).toList();
     }
 
-    private static Object awaitDeletion(Object brokers, Call call) throws InterruptedException {
-        String topic = call.arg(String.class);
-        for (BrokerStandIn broker : brokers(brokers)) {
-            org.apache.kafka.test.TestUtils.waitForCondition(
-                () -> !broker.node.wanted || broker.node.metadata().topics().find(topic) == null, "topic " + topic + " is still listed");
+    private static Object brokersOfKit(Call call) {
+        return ((ClusterInstance) call.self()).brokers().values();
+    }
+
+    /** Waits until the running brokers list the call's topic with that many partitions, or for 0 not at all. */
+    private static Object awaitTopic(Object brokers, Call call, int partitions) throws InterruptedException {
+        String name = call.arg(String.class);
+        for (BrokerStandIn broker : brokers(brokers).stream().filter(broker -> broker.node.wanted).toList()) {
+            TestUtils.waitForCondition(() -> {
+                var topic = broker.node.metadata().topics().find(name);
+                return partitions == 0 ? topic == null : topic != null && topic.partitions().size() == partitions;
+            }, "topic " + name + " does not have " + partitions + " partitions");
         }
         return null;
     }

@@ -23,6 +23,8 @@ public final class Agent implements ClassFileTransformer {
     /** The argument is the program to test. Without one, the tests run Apache Kafka's own brokers. */
     public static void premain(String program, Instrumentation instrumentation) {
         Comparisons.install();
+        // A client registers its MBean anew for each of its metrics.
+        Hooks.disable("org.apache.kafka.common.metrics.JmxReporter", "init", "metricChange", "metricRemoval");
         Version.prepareTests();
         if (program != null && !program.isEmpty()) {
             Version.replaceBrokers(program);

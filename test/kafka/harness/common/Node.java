@@ -109,7 +109,7 @@ final class Node {
         proxies.clear();
         String text = Files.readString(log);
         Files.delete(log);
-        System.out.print("--- log of node " + id + "\n" + text);
+        Log.CURRENT.print("--- log of node " + id + "\n" + text);
         return text;
     }
 

@@ -1,6 +1,5 @@
 package harness;
 
-import java.io.PrintStream;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.LinkedHashSet;
@@ -22,15 +21,13 @@ final class Reporter implements TestExecutionListener {
     record Case(int index, String status, double seconds, List<String> errors, List<String> notes) {}
 
     private final Set<String> pending;
-    private final PrintStream log;
     private final Consumer<Map<String, Object>> events;
     private final List<Case> cases = new ArrayList<>();
     private String method = "";
     private long startNanos = System.nanoTime();
 
-    Reporter(List<String> methods, PrintStream log, Consumer<Map<String, Object>> events) {
+    Reporter(List<String> methods, Consumer<Map<String, Object>> events) {
         this.pending = new LinkedHashSet<>(methods);
-        this.log = log;
         this.events = events;
     }
 
@@ -42,7 +39,7 @@ final class Reporter implements TestExecutionListener {
             }
             method = source.getMethodName();
             startNanos = System.nanoTime();
-            log.println("=== " + method + " " + test.getDisplayName());
+            Log.CURRENT.println("=== " + method + " " + test.getDisplayName());
             events.accept(Map.of("event", "start", "method", method));
         }
     }
@@ -88,7 +85,7 @@ final class Reporter implements TestExecutionListener {
         if (result.getStatus() == TestExecutionResult.Status.FAILED) {
             failures.add(result.getThrowable().orElseThrow());
         }
-        failures.forEach(failure -> failure.printStackTrace(log));
+        failures.forEach(failure -> failure.printStackTrace(Log.CURRENT));
         String status = !failures.isEmpty() ? "failed" : result.getStatus() == TestExecutionResult.Status.ABORTED ? "skipped" : "passed";
         List<String> errors = failures.stream().map(Reporter::describe).distinct().toList();
         return new Case(index(test), status, (System.nanoTime() - startNanos) / 1_000_000 / 1e3, errors, Notes.takeNotes());

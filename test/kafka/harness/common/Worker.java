@@ -22,6 +22,7 @@ import org.junit.platform.launcher.TestPlan;
 import org.junit.platform.launcher.core.LauncherConfig;
 import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
+import org.slf4j.LoggerFactory;
 
 /**
  * Runs the test classes that the driver names on standard input, one at a time, since tests change the JVM's output, JAAS
@@ -53,18 +54,15 @@ public final class Worker {
 
     private void run(Job job) throws IOException {
         Properties properties = (Properties) System.getProperties().clone();
-        try (PrintStream log = new PrintStream(new FileOutputStream(job.log(), true), true, StandardCharsets.UTF_8)) {
-            System.setOut(log);
-            System.setErr(log);
-            List<MethodSource> methods = discover(job.className()).stream().filter(m -> m.getMethodName().matches(job.methods())).toList();
-            List<String> names = methods.stream().map(MethodSource::getMethodName).distinct().toList();
-            send(Map.of("event", "plan", "methods", names));
-            launcher.execute(
-                request(methods.stream().map(m -> DiscoverySelectors.selectMethod(m.getJavaClass(), m.getJavaMethod())).toList()),
-                new Reporter(names, log, this::send));
-            Cluster.closeAll();
-            Hooks.forgetStandIns();
-        }
+        Log.CURRENT.switchTo(job.log());
+        List<MethodSource> methods = discover(job.className()).stream().filter(m -> m.getMethodName().matches(job.methods())).toList();
+        List<String> names = methods.stream().map(MethodSource::getMethodName).distinct().toList();
+        LoggerFactory.getLogger(Worker.class); // The first logger fixes where all write.
+        send(Map.of("event", "plan", "methods", names));
+        launcher.execute(request(methods.stream().map(m -> DiscoverySelectors.selectMethod(m.getJavaClass(), m.getJavaMethod())).toList()),
+            new Reporter(names, this::send));
+        Cluster.closeAll();
+        Hooks.forgetStandIns();
         System.setProperties(properties);
         send(Map.of("event", "done", "spoiled", Thread.activeCount() > THREADS_MAX));
     }
