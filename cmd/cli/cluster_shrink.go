@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"millrace/internal/escape"
 )
 
 // shrunkNodesMin is the smallest cluster that tolerates a failure.
@@ -20,6 +22,7 @@ type shrinkFlags struct {
 	throttle   rateFlag
 	moveOnly   bool
 	ifResolves string
+	optional   string
 }
 
 func (a *App) clusterShrinkCommand() *cobra.Command {
@@ -39,7 +42,7 @@ stay, and no replication factor is lowered.`,
 			if len(f.keep) == 0 {
 				return usagef("list the nodes that stay with --keep; `millrace cluster status` shows their peer addresses")
 			}
-			if err := refuseEmpty(cmd, "if-resolves"); err != nil {
+			if err := refuseEmpty(cmd, "if-resolves", "optional-unless"); err != nil {
 				return err
 			}
 			if f.ifResolves != "" {
@@ -51,6 +54,11 @@ stay, and no replication factor is lowered.`,
 					return fmt.Errorf("--if-resolves: %w", err)
 				}
 			}
+			if f.optional != "" {
+				if due, err := a.shrinkIsDue(cmd.Context(), &client, f); !due {
+					return err
+				}
+			}
 			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error { return a.shrink(ctx, s, f) })
 		},
 	}
@@ -59,7 +67,46 @@ stay, and no replication factor is lowered.`,
 	cmd.Flags().StringSliceVar(&f.keep, "keep", nil, "the peer addresses of the nodes that stay, as `HOST:PORT,...`")
 	cmd.Flags().BoolVar(&f.moveOnly, "move-only", false, "move the replicas away, and leave the nodes running")
 	cmd.Flags().StringVar(&f.ifResolves, "if-resolves", "", "do nothing, not even connect, if DNS says that `HOST` does not exist")
+	cmd.Flags().StringVar(&f.optional, "optional-unless", "",
+		"unless `FILE` exists, do nothing if the cluster does not answer or none of its surplus nodes is running")
 	return cmd
+}
+
+// shrinkIsDue reports whether a node is about to be stopped: the caller's file says so, or the cluster has a surplus node that
+// runs. Any other change must not depend on the cluster, since it may be meant to mend it.
+func (a *App) shrinkIsDue(parent context.Context, client *clientFlags, f shrinkFlags) (due bool, _ error) {
+	if expected, err := exists(f.optional); expected || err != nil {
+		return expected, err
+	}
+	ctx, stop := interruptible(parent)
+	defer stop()
+	err := client.admin(ctx, func(ctx context.Context, s *session) error {
+		q, err := s.quorum(ctx)
+		if err != nil {
+			return err
+		}
+		v, err := s.currentView(ctx)
+		if err != nil {
+			return err
+		}
+		for id, address := range q.peers {
+			due = due || v.up(id) && !slices.ContainsFunc(f.keep, sameAddress(address))
+		}
+		return nil
+	})
+	switch {
+	case ctx.Err() != nil:
+		return false, errors.New("interrupted")
+	case err != nil:
+		escape.Fprintf(a.Out, "nothing to do: no scale-down is expected, and the cluster cannot be asked: %s\n", err.Error())
+	case !due:
+		fmt.Fprintln(a.Out, "nothing to do: no surplus node is running")
+	}
+	return due, nil
+}
+
+func sameAddress(peer string) func(listed string) bool {
+	return func(listed string) bool { return strings.EqualFold(strings.TrimSpace(listed), peer) }
 }
 
 func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
@@ -107,7 +154,7 @@ func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
 func surplusNodes(peers map[int32]string, keep []string) (surplus []int32, err error) {
 	unknown := slices.Clone(keep)
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
-		same := func(address string) bool { return strings.EqualFold(strings.TrimSpace(address), peers[id]) }
+		same := sameAddress(peers[id])
 		if unknown = slices.DeleteFunc(unknown, same); !slices.ContainsFunc(keep, same) {
 			surplus = append(surplus, id)
 		}

@@ -12,20 +12,16 @@ import (
 
 func (a *App) kubernetesCommand() *cobra.Command {
 	var accountDir string
-	cmd := &cobra.Command{
-		Use:   "kubernetes",
-		Short: "Steps that the Helm chart runs in its Pods",
-		Args:  noArgs,
-		RunE:  func(*cobra.Command, []string) error { return usagef("name a subcommand: secret, rack") },
-	}
-	cmd.PersistentFlags().StringVar(&accountDir, "account", "", "`DIR` with the service account's token, ca.crt and namespace")
 	open := func() (*kubernetes.Client, error) {
 		if accountDir == "" {
 			return nil, usagef("name the directory of the service account's token with --account DIR")
 		}
 		return kubernetes.Open(accountDir, a.Environ)
 	}
-	cmd.AddCommand(a.kubernetesSecretCommand(open), a.kubernetesRackCommand(open))
+	cmd := parentCommand("kubernetes", "Steps for the Helm chart's Pods, which have no shell", a.kubernetesSecretCommand(open),
+		a.kubernetesRackCommand(open), a.kubernetesMaintenanceCommand(), a.kubernetesRejoinCommand(), a.kubernetesRetentionCommand())
+	cmd.PersistentFlags().StringVar(&accountDir, "account", "",
+		"`DIR` with the service account's token, ca.crt and namespace, for secret and rack")
 	return cmd
 }
 

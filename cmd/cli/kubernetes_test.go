@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -74,4 +77,50 @@ func TestKubernetesSteps(t *testing.T) {
 	f(2, "NODE LABEL FILE", "rack", "host1")
 	environ = nil
 	f(1, "run this command in a Pod", "secret", "keys")
+}
+
+func TestKubernetesMaintenanceWaitsWhileItsFileExists(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "pod.maintenance")
+	// f calls act once the command says that it waits.
+	f := func(wantCode int, act func(interrupt func())) {
+		t.Helper()
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		said, out := io.Pipe()
+		code := make(chan int)
+		go func() {
+			defer close(code)
+			defer out.Close()
+			code <- (&App{Context: ctx, Args: []string{"kubernetes", "maintenance", file}, Out: out, Err: io.Discard}).Run()
+		}()
+		if line, _ := bufio.NewReader(said).ReadString('\n'); !strings.Contains(line, "-c maintenance") {
+			t.Errorf("it says %q", line)
+		}
+		act(cancel)
+		if got := <-code; got != wantCode {
+			t.Errorf("code %d, want %d", got, wantCode)
+		}
+	}
+	f(1, func(interrupt func()) { interrupt() })
+	f(0, func(func()) { os.Remove(file) })
+}
+
+func TestKubernetesStepsOnADataDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	f := func(wantCode int, want string, wantHeld bool, args ...string) {
+		t.Helper()
+		code, out, errOut := run(t, "", append(append([]string{"kubernetes"}, args...), "--data-dir", dir)...)
+		if held, _ := exists(filepath.Join(dir, "retention.hold")); code != wantCode || !strings.Contains(out+errOut, want) || held != wantHeld {
+			t.Errorf("%q: code %d, %q, held %t", args, code, out+errOut, held)
+		}
+	}
+	f(1, "no such file", false, "retention", "resume")
+	f(0, "paused", true, "retention", "pause")
+	f(2, "stop", true, "retention", "pause", "stop")
+	f(1, "has not run in a cluster", true, "rejoin")
+	f(0, "compaction run", false, "retention", "resume")
+	f(0, "compaction run", false, "retention", "resume")
 }

@@ -79,7 +79,7 @@ func TestShrinkFromFiveNodesToThree(t *testing.T) {
 	o.cli(1, three+",misspelled:9093", `no node has the peer address "misspelled:9093"`)
 	o.cli(1, three, "wide-0 has 4 replicas")
 	o.cli(0, "topic delete wide")
-	o.cli(0, three+" --move-only", "only the listed nodes have replicas")
+	o.cli(0, three+" --move-only --optional-unless "+t.TempDir()+"/absent", "only the listed nodes have replicas")
 	o.cli(0, "cluster status --check")
 
 	// Both are voters, and pass their votes to the nodes that stay.
@@ -89,4 +89,37 @@ func TestShrinkFromFiveNodesToThree(t *testing.T) {
 	o.cli(0, "cluster status --wait 1m", "voters [3 4 5]")
 	o.cli(0, three+",joining:9093")
 	verify()
+}
+
+func TestN127OptionalShrinkHoldsUpOnlyAScaleDown(t *testing.T) {
+	o := operate(t)
+	keep := "cluster shrink --move-only --keep " + o.Node(1).PeerAddr + "," + o.Node(2).PeerAddr + " --optional-unless "
+	expected, unexpected := keep+t.TempDir(), keep+t.TempDir()+"/absent"
+	o.cli(1, unexpected, "only 2 nodes would stay")
+	o.Node(3).Stop(t)
+	o.cli(0, unexpected, "no surplus node is running")
+	o.cli(1, expected, "only 2 nodes would stay")
+	o.Node(2).Kill(t)
+	o.Node(1).Kill(t)
+	o.cli(0, unexpected+" --timeout 1s", "the cluster cannot be asked")
+	o.cli(1, expected+" --timeout 1s", "no broker answers")
+}
+
+func TestN128RejoinKeepsThePartitions(t *testing.T) {
+	o := operate(t)
+	n, topic := o.Node(3), o.NewTopic(t, nil, []int32{3})
+	o.fill(topic, 5, 10)
+	runOffline(t, n, "in use by a broker", "kubernetes", "rejoin")
+	n.Stop(t)
+	runOffline(t, n, "meta.old-", "kubernetes", "rejoin")
+	runOffline(t, n, "the next start gets the state", "kubernetes", "rejoin")
+	n.Restart(t)
+	o.cli(0, "cluster status --wait 1m", "voters [1 2 3]")
+	o.cli(0, "consume "+topic.Name, strings.Repeat("xxxxxxxxxx ", 4)+"xxxxxxxxxx")
+
+	for _, n := range o.Others() {
+		n.Kill(t)
+	}
+	runOffline(t, n, "now the only voter", "cluster", "recover", "--dry-run=false")
+	runOffline(t, n, "node 3 is the only voter", "kubernetes", "rejoin")
 }

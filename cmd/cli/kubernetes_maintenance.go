@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/cmd/offline"
+	"millrace/diskio"
+	"millrace/internal/escape"
+	"millrace/internal/sleep"
+	"millrace/node/datadir"
+)
+
+const maintenancePoll = 250 * time.Millisecond
+
+// exists tells a missing file from one that cannot be examined.
+func exists(path string) (bool, error) {
+	_, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (a *App) kubernetesMaintenanceCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "maintenance FILE",
+		Short: "Wait while a file exists, which keeps a Pod's broker from starting",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 1 || args[0] == "" {
+				return usagef("name one file: %s FILE", cmd.CommandPath())
+			}
+			ctx, stop := interruptible(cmd.Context())
+			defer stop()
+			for first := true; ; first = false {
+				if held, err := exists(args[0]); !held {
+					return err
+				}
+				if first {
+					fmt.Fprintln(a.Out, "in maintenance: the broker starts when this Pod has left the chart's value `maintenance`; "+
+						"until then, run commands with `kubectl exec POD -c maintenance`")
+				}
+				if !sleep.For(ctx, maintenancePoll) {
+					return errors.New("interrupted") // After a success, Kubernetes would start the broker.
+				}
+			}
+		},
+	}
+}
+
+// dataDirStep completes a command that works on one data directory.
+func (a *App) dataDirStep(cmd *cobra.Command, step func(ctx context.Context, dir string) error) *cobra.Command {
+	dir := cmd.Flags().StringP("data-dir", "d", "", "the node's data directory; of several, the one with meta")
+	cmd.Use, cmd.Args = cmd.Use+" --data-dir DIR", noArgs
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *dir == "" {
+			return usagef("name the node's data directory: --data-dir DIR")
+		}
+		defer a.restoreOwner(*dir)
+		return step(cmd.Context(), *dir)
+	}
+	return cmd
+}
+
+func (a *App) kubernetesRejoinCommand() *cobra.Command {
+	return a.dataDirStep(&cobra.Command{
+		Use:   "rejoin",
+		Short: "Move a stopped node's meta directory away, so that it joins its cluster again",
+		Long: `Rename the directory meta. The node's next start gets the cluster state from the other nodes, and keeps its partitions.
+This is for a node whose volume comes from a snapshot, and for the other survivors after cluster recover.`,
+	}, a.rejoin)
+}
+
+func (a *App) rejoin(ctx context.Context, dir string) error {
+	aside, err := offline.Rejoin(ctx, dir)
+	if err != nil {
+		return err
+	}
+	if aside != "" {
+		escape.Fprintf(a.Out, "moved the cluster state to %s\n", aside)
+	}
+	_, err = fmt.Fprintln(a.Out, "the next start gets the state from the cluster and keeps the partitions")
+	return err
+}
+
+func (a *App) kubernetesRetentionCommand() *cobra.Command {
+	return parentCommand("retention", "Pause or resume a node's retention and compaction, whether or not it runs",
+		a.dataDirStep(&cobra.Command{Use: "pause", Short: "Create " + datadir.HoldName}, a.pauseRetention),
+		a.dataDirStep(&cobra.Command{Use: "resume", Short: "Remove " + datadir.HoldName}, a.resumeRetention))
+}
+
+// pauseRetention creates the directory too, since an empty node needs the file before its first start.
+func (a *App) pauseRetention(_ context.Context, dir string) error {
+	if err := diskio.MakeHostDir(dir); err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	if err := datadir.Hold(dir); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(a.Out, "retention and compaction are paused")
+	return err
+}
+
+func (a *App) resumeRetention(_ context.Context, dir string) error {
+	if _, err := os.Stat(dir); err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	if err := os.Remove(filepath.Join(dir, datadir.HoldName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_, err := fmt.Fprintln(a.Out, "retention and compaction run")
+	return err
+}
