@@ -25,6 +25,7 @@ manage() {
 put() {
   { mkdir -p "$to/bin" && [ -w "$to/bin" ]; } || fail "cannot write to $to: use sudo, or set PREFIX=\$HOME/.local"
   install "$here/bin/millrace" "$to/bin/millrace"
+  rm -rf "$to/share/millrace/chart" # Helm would render a template that an earlier release has left.
   (cd "$here" && find share -type f) | while read -r file; do
     install -D -m 644 "$here/$file" "$to/$file"
   done
@@ -49,7 +50,8 @@ remove() {
   rm -f "$to/bin/millrace" "$to/share/man/man1/millrace.1" "$to"/share/man/man1/millrace-*.1 \
     "$to/share/bash-completion/completions/millrace" "$to/share/zsh/site-functions/_millrace" \
     "$to/share/fish/vendor_completions.d/millrace.fish"
-  rm -rf "$to/share/doc/millrace"
+  rm -rf "$to/share/doc/millrace" "$to/share/millrace/chart"
+  rmdir "$to/share/millrace" 2>/dev/null || true # Below ~/.local, a user may keep data there.
 }
 
 case $* in

@@ -16,6 +16,7 @@ contents:
   - {src: stage/broker.properties, dst: /etc/millrace/broker.properties, type: config|noreplace}
   - {src: man1/*, dst: /usr/share/man/man1/}
   - {src: stage/share/doc/millrace, dst: /usr/share/doc/millrace, type: tree}
+  - {src: stage/share/millrace, dst: /usr/share/millrace, type: tree}
   - {src: stage/share/doc/millrace/LICENSE, dst: /usr/share/doc/millrace/copyright, packager: deb}
   - {src: stage/share/bash-completion/completions/millrace, dst: /usr/share/bash-completion/completions/millrace}
   - {src: stage/share/fish/vendor_completions.d/millrace.fish, dst: /usr/share/fish/vendor_completions.d/millrace.fish}

@@ -16,6 +16,9 @@ install -D -m 644 -t "$dir/share/doc/millrace" "$src/LICENSE" "$src"/*.md
 for pages in docs docs/reference docs/contributing docs/images; do
   install -D -m 644 -t "$dir/share/doc/millrace/$pages" "$src/$pages"/*.*
 done
+for part in . files templates; do
+  find "$src/packaging/helm/millrace/$part" -maxdepth 1 -type f -exec install -D -m 644 -t "$dir/share/millrace/chart/$part" {} +
+done
 "$program" docs man "$dir/share/man/man1"
 completion bash bash-completion/completions/millrace
 completion zsh zsh/site-functions/_millrace

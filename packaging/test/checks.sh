@@ -18,6 +18,7 @@ first_commands() {
 # installed PREFIX
 installed() {
   ls "$1"/share/{man/man1/millrace-serve.1*,bash-completion/completions/millrace,zsh/*/_millrace,fish/*/millrace.fish}
+  diff -r /src/packaging/helm/millrace "$1/share/millrace/chart"
 }
 
 # use_service PREFIX TOPIC also reads what earlier installations wrote.
