@@ -62,11 +62,11 @@ func startKube(t *testing.T) *kube {
 	shared := []string{"--kubeconfig=" + k.config("default"), "--leader-elect=false", "--secure-port=0"}
 	k.daemon("kube-scheduler", shared...)
 	k.daemon("kube-controller-manager", append(shared, "--root-ca-file="+k.ca.File, "--controllers=statefulset,job,disruption,"+
-		"serviceaccount,root-ca-cert-publisher,endpointslice,garbagecollector,persistentvolume-binder,pvc-protection")...)
+		"serviceaccount,root-ca-cert-publisher,endpointslice,garbagecollector,persistentvolume-binder,pvc-protection,resourcequota")...)
 	for i := range hostCount {
 		k.addHost(fmt.Sprint("host", i), fmt.Sprint("zone", i%3))
 	}
-	for i := range 16 {
+	for i := range 40 {
 		must(t, k.call("POST", "/api/v1/persistentvolumes", fmt.Sprintf(`{"metadata": {"name": "disk%d"},
 			"spec": {"capacity": {"storage": "100Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/unused"}}}`, i), nil))
 	}

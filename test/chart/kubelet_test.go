@@ -24,19 +24,22 @@ type pod struct {
 	wanted        context.Context // It ends when the Pod is deleted.
 }
 
+// errNoGrace is the cause of a deletion with `kubectl delete --now`, which kills the containers.
+var errNoGrace = errors.New("deleted without a grace period")
+
 func (k *kube) startKubelet() {
-	deletions := map[string]context.CancelFunc{}
+	deletions := map[string]context.CancelCauseFunc{}
 	k.every(300*time.Millisecond, func() error {
 		pods, err := k.list("/api/v1/pods")
 		for _, o := range pods {
 			if uid := o.Metadata.UID; o.Spec.NodeName != "" && deletions[uid] == nil {
 				n := len(deletions)
 				p := &pod{kube: k, object: o, link: fmt.Sprint("pod", n), address: fmt.Sprintf("10.77.%d.%d", 1+n/200, 1+n%200)}
-				p.wanted, deletions[uid] = context.WithCancel(k.t.Context())
+				p.wanted, deletions[uid] = context.WithCancelCause(k.t.Context())
 				k.routines.Go(func() { k.report(p.live()) })
 			}
 			if cancel := deletions[o.Metadata.UID]; cancel != nil && o.Metadata.DeletionTimestamp != "" {
-				cancel()
+				cancel(map[int]error{1: errNoGrace}[o.Metadata.DeletionGracePeriodSeconds])
 			}
 		}
 		return err
@@ -113,10 +116,15 @@ func (p *pod) runContainer(c container, initial bool) error {
 		return err
 	}
 	defer log.Close()
-	name := p.Metadata.Namespace + "_" + p.Metadata.Name
+	name := p.Metadata.Namespace + "_" + p.Metadata.Name + "_" + c.Name
 	cmd := exec.CommandContext(p.wanted, "podman", p.podmanArgs(name, c)...)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.Cancel = func() error {
+		if errors.Is(context.Cause(p.wanted), errNoGrace) {
+			return run("podman kill " + name)
+		}
+		return cmd.Process.Signal(syscall.SIGTERM)
+	}
 	cmd.WaitDelay = time.Duration(p.Spec.TerminationGracePeriodSeconds) * time.Second
 	if err := cmd.Start(); err != nil {
 		return err
@@ -132,7 +140,7 @@ func (p *pod) runContainer(c container, initial bool) error {
 	}
 	for ready := false; pause(running, time.Second); {
 		_ = p.writeVolumes() // The files of a deleted object stay.
-		if now := p.passes(c.LivenessProbe) && p.passes(c.ReadinessProbe); now != ready {
+		if now := !initial && p.passes(c.LivenessProbe) && p.passes(c.ReadinessProbe); now != ready {
 			ready = now
 			p.setStatus("Running", ready)
 		}

@@ -28,6 +28,9 @@ func TestLive(t *testing.T) {
 	t.Run("defaults", func(t *testing.T) { defaults(k.operate(t, "defaults")) })
 	t.Run("features", func(t *testing.T) { features(k.operate(t, "features")) })
 	t.Run("template", func(t *testing.T) { renderedElsewhere(k.operate(t, "rendered")) })
+	t.Run("users", func(t *testing.T) { usersOfAReleasedInstall(k.operate(t, "users")) })
+	t.Run("pending", func(t *testing.T) { shrinkPastAPendingPod(k.operate(t, "pending")) })
+	t.Run("maintenance", func(t *testing.T) { maintenance(k.operate(t, "maintenance")) })
 }
 
 func securedUnderLoad(o operator) {
@@ -85,9 +88,7 @@ func defaults(o operator) {
 	o.sh("helm uninstall millrace; kubectl wait --for=delete pods" + brokers + "--timeout=90s")
 	o.sh(o.guide("Install")[0])
 	bt.Want(o.T, "the Secret", o.sh(secret), credentials)
-	for _, block := range o.guide("Install with TLS and logins") {
-		o.sh(strings.ReplaceAll(block, ".kafka.", "."+o.namespace+"."))
-	}
+	o.follow("Install with TLS and logins")
 	o.sh(millrace+"consume notes", "kept")
 	o.refused("millrace topic list --broker millrace.$NAMESPACE.svc.cluster.local", "TLS")
 }
@@ -125,6 +126,57 @@ END
 	// There are four hosts, so a fifth Pod has none to itself.
 	o.sh("kubectl scale statefulset millrace --replicas=5")
 	o.until("kubectl get pods" + brokers + "-o jsonpath='{..conditions[*].message}' | grep anti-affinity")
+}
+
+// usersOfAReleasedInstall begins with the chart of the last release, which knows neither exact nor client certificates.
+func usersOfAReleasedInstall(o operator) {
+	o.sh(`mv packaging current; cp -rL "$MILLRACE_TEST_CHART/released/packaging" .`)
+	o.follow("Install with TLS and logins")
+	topics := o.guide("Topics and users")
+	o.sh(strings.ReplaceAll(strings.Join(topics, ""), ", exact: true", ""))
+	verifyRecords := o.startLoad()
+	o.sh("rm -r packaging; mv current packaging; "+upgrade+"--reuse-values", "cannot log in until you set auth.clientCASecret")
+	o.sh("echo 'external: {type: NodePort, nodePort: 31092}' >> millrace.yaml")
+	o.follow("Client certificates")
+	verifyRecords()
+
+	const audit = " --client-config audit.properties"
+	o.sh("millrace consume orders --count 1 >/dev/null" + audit)
+	o.refused("millrace topic delete orders"+audit, "AUTHORIZATION_FAILED")
+	o.sh("echo ssl.endpoint.identification.algorithm= >> audit.properties") // The certificate lacks the hosts' addresses.
+	o.sh("millrace consume orders >/dev/null --broker " + hostAddress("host0") + ":31192" + audit)
+	o.refused("cat tls.key tls.crt > audit.pem; millrace topic list"+audit, "certificate")
+
+	const sync = "kubectl create configmap topics --from-file=strimzi --dry-run=client -o yaml | kubectl apply -f -; " +
+		upgrade + "-f millrace.yaml --set apply.exact=true"
+	o.sh("sed -i 's/Read, Write, Describe/Read/' strimzi/orders.yaml; " + sync)
+	o.refused("echo late | millrace produce orders --client-config shop.properties", "AUTHORIZATION_FAILED")
+	o.refused(`echo '{apiVersion: kafka.strimzi.io/v1, kind: KafkaUser, metadata: {name: admin}, spec: {authentication:
+		{type: scram-sha-512, password: {valueFrom: {secretKeyRef: {name: shop, key: password}}}}}}' | tr -d '\t\n' > strimzi/admin.yaml
+		`+sync, "user admin is protected")
+	o.refused(`sed 's/"shop"/"admin"/' shop.properties > admin.properties; millrace topic list --client-config admin.properties`,
+		"SASL_AUTHENTICATION_FAILED")
+	o.sh("helm test millrace")
+}
+
+// shrinkPastAPendingPod scales from five to three while Pod 3 has no host and so no name. Pod 4 has the only replica of a partition.
+func shrinkPastAPendingPod(o operator) {
+	o.sh(`kubectl create quota cpu --hard=limits.cpu=20
+		echo '{resources: {limits: {cpu: 1}}, jobs: {labels: {sidecar.istio.io/inject: "false"}}}' > values.yaml`)
+	o.until("kubectl get quota cpu -o jsonpath='{.status.used}' | grep limits.cpu")
+	o.sh(upgrade + "-f values.yaml --set replicas=5")
+	o.sh("kubectl get pods -l sidecar.istio.io/inject=false", "millrace-secret")
+	o.sh(millrace + "topic create lone -p 5 -r 1; for i in 0 1 2 3 4; do echo $i | " + millrace + "produce lone --partition $i; done")
+	o.sh(millrace + "cluster shrink --move-only --keep=millrace-{0,1,2,4}.millrace-nodes.$NAMESPACE.svc.cluster.local:9093")
+	o.sh(millrace + "topic create spread -p 10 -r 3")
+	o.sh(`kubectl patch pv "$(kubectl get pvc data-millrace-3 -o jsonpath='{.spec.volumeName}')" -p '{"spec": {"nodeAffinity": {"required":
+		{"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["gone"]}]}]}}}}'
+		kubectl delete pod millrace-3`)
+	o.until("kubectl get pod millrace-3 | grep Pending && ! getent hosts millrace-3.millrace-nodes.$NAMESPACE.svc.cluster.local")
+	o.sh(upgrade + "-f values.yaml")
+	o.sh("kubectl logs job/millrace-move", "lone", "spread")
+	o.sh("kubectl logs job/millrace-remove", "removed node 4", "removed node 5")
+	o.sh(millrace+"cluster status --wait 1m; "+millrace+"consume lone | sort", "voters [1 2 3]", "0 1 2 3 4")
 }
 
 // renderedElsewhere applies the output of helm template twice. Like Argo CD, it runs the hooks of an upgrade at the install too.

@@ -7,12 +7,14 @@ type object struct {
 		Name, Namespace, UID string
 		Labels, Annotations  map[string]string
 		DeletionTimestamp    string
+
+		DeletionGracePeriodSeconds int
 	}
 	Data map[string]string
 	Spec struct {
 		podSpec
 		Template struct {
-			Metadata struct{ Annotations map[string]string }
+			Metadata struct{ Labels, Annotations map[string]string }
 			Spec     podSpec
 		}
 		Type, ClusterIP string
@@ -45,7 +47,7 @@ type container struct {
 		Name, MountPath string
 		ReadOnly        bool
 	}
-	Resources                     struct{ Limits struct{ Memory string } }
+	Resources                     struct{ Limits struct{ CPU, Memory string } }
 	ReadinessProbe, LivenessProbe *probe
 }
 

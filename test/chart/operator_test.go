@@ -19,9 +19,13 @@ import (
 	"millrace/cmd/clientconfig"
 )
 
-// execByPodman serves `kubectl exec POD -- COMMAND`, for which the API server would need a real kubelet.
+// execByPodman serves `kubectl exec POD [-c CONTAINER] -- COMMAND`, for which the API server would need a real kubelet.
 const execByPodman = `kubectl() {
-	if [ "$1" = exec ]; then pod=$2; shift 3; podman exec -i "${NAMESPACE}_$pod" "$@"; else command kubectl "$@"; fi
+	if [ "$1" != exec ]; then command kubectl "$@"; return; fi
+	local pod=$2 container=millrace
+	if [ "$3" = -c ]; then container=$4; shift 2; fi
+	shift 3
+	podman exec -i "${NAMESPACE}_${pod}_$container" "$@"
 }
 `
 
@@ -38,7 +42,7 @@ func (k *kube) operate(t *testing.T, namespace string) operator {
 	must(t, err)
 	o := operator{t, k, namespace, t.TempDir(),
 		append(os.Environ(), "KUBECONFIG="+k.config(namespace), "NAMESPACE="+namespace, "PATH="+root+"/bin:"+os.Getenv("PATH"))}
-	o.sh("mkdir -p packaging/helm; cp -rL " + root + `/packaging/helm/millrace packaging/helm
+	o.sh("mkdir -p packaging/helm; cp -r " + root + `/packaging/helm/millrace packaging/helm
 		kubectl create namespace $NAMESPACE; kubectl label namespace $NAMESPACE pod-security.kubernetes.io/enforce=restricted`)
 	t.Cleanup(func() {
 		logs, _ := filepath.Glob(k.logFile(namespace, "*", "*"))
@@ -88,14 +92,14 @@ func (o operator) until(script string) {
 	o.sh("for i in $(seq 150); do { " + script + "; } >/dev/null 2>&1 && exit; sleep 1; done; " + script)
 }
 
-// guide returns the sh blocks under a heading of docs/kubernetes.md.
+// guide returns the sh blocks under a heading of docs/kubernetes.md, with the operator's namespace in the host names.
 func (o operator) guide(heading string) (blocks []string) {
 	page, err := os.ReadFile("../../docs/kubernetes.md")
 	must(o, err)
-	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	_, section, _ := strings.Cut(string(page), "## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
 	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		blocks = append(blocks, match[1])
+		blocks = append(blocks, strings.ReplaceAll(match[1], ".kafka.svc.", "."+o.namespace+".svc."))
 	}
 	if blocks == nil {
 		o.Fatalf("the guide has no commands under %q", heading)

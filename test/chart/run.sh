@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # run.sh [FLAG...]: runs the chart's tests, including the live ones, with the given flags of a Go test program. Needs root, podman,
 # runc, iproute2, openssl, Java and Maven. Kubernetes' programs come from conda-forge, unless micromamba is missing and PATH has them.
+# RELEASED is the commit whose chart is upgraded.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -18,7 +19,7 @@ if [[ ${1:-} == --inside ]]; then
   podman load -q -i "$work/image.tar"
   podman tag localhost/millrace:test docker.io/library/millrace:latest docker.io/library/millrace:next
   cd test/chart
-  "$work/chart.test" -test.v -test.timeout 30m "$@"
+  "$work/chart.test" -test.v -test.timeout 60m "$@"
   exit
 fi
 
@@ -41,6 +42,7 @@ clean() {
 trap clean EXIT
 CGO_ENABLED=0 "${GO:-go}" test -vet=off -c -o "$work/chart.test" ./test/chart
 RELEASE="test" SOURCE_DATE_EPOCH=0 packaging/image.sh "$work/image.tar" LICENSE "$("${GO:-go}" env GOARCH)=bin/millrace"
+git archive --prefix=released/ "${RELEASED:?}" packaging/helm docs | tar -x -C "$work"
 cat >"$work/containers.conf" <<EOF
 [containers]
 cgroups = "no-conmon"

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -184,12 +185,13 @@ image: {pullSecrets: [registry]}
 storage: {className: fast}
 shrinkThrottle: 50MB
 tls: {certManager: {issuerRef: {name: ca, kind: ClusterIssuer}, extraNames: [kafka.example.org]}}
-auth: {enabled: true, superUsers: [anna]}
+auth: {enabled: true, superUsers: [anna], clientCASecret: clients}
 apply:
   resources: [{apiVersion: kafka.strimzi.io/v1, kind: KafkaTopic, metadata: {name: orders}, spec: {config: {retention.ms: 604800000}}}]
   configMap: topics
   secrets: [anna]
   prune: true
+  exact: true
 external:
   type: LoadBalancer
   domain: example.org
@@ -199,7 +201,7 @@ external:
 racks: {enabled: true}
 tiering: {url: "s3://logs/prod", region: west, endpoint: "https://s3.example.org", credentialsSecret: s3}
 mqtt: {enabled: true}
-monitoring: {serviceMonitor: true, alerts: true, dashboard: true, labels: {release: prometheus}}
+monitoring: {serviceMonitor: true, alerts: true, jmxRules: true, dashboard: true, labels: {release: prometheus}}
 networkPolicy: {enabled: true, clients: [], admin: []}
 spread: required
 nodeSelector: {disk: ssd}
@@ -219,8 +221,8 @@ func TestEverythingOn(t *testing.T) {
 	r := render(t, everything)
 	for pod, want := range map[string]string{"0": "192.0.2.1", "1": "2001:db8::2", "3": "millrace-3.example.org"} {
 		b, set := r.broker("millrace-" + pod)
-		bt.Want(t, "advertised outside", b.Listeners[1].AdvertisedHost, want)
-		bt.Want(t, "protocols", b.Listeners[0].Protocol+" "+b.Listeners[1].Protocol, "SASL_SSL SASL_SSL")
+		bt.Want(t, "advertised outside", b.Listeners[2].AdvertisedHost+" "+b.Listeners[3].AdvertisedHost, want+" "+want)
+		bt.Want(t, "protocols", b.Listeners[0].Protocol+" "+b.Listeners[2].Protocol, "SASL_SSL SASL_SSL")
 		bt.Want(t, "ACLs, HTTPS and MQTT", b.Access.Authorizer && b.AdminTLS && len(b.MQTT.Listeners) == 1, true)
 		bt.Want(t, "super users", strings.Join(b.Access.SuperUsers, " "), "User:admin User:anna")
 		bt.Want(t, "rack", b.Rack, "content-of-rack-as-mounted")
@@ -231,9 +233,11 @@ func TestEverythingOn(t *testing.T) {
 	r.has("Service/millrace-0-external", `"address":"first"`, `"scheme":"internal"`, `"192.0.2.0/24"`, `pod-name":"millrace-0"`)
 	r.has("Service/millrace-external", `hostname":"millrace.example.org"`, `"port":8883`)
 	bt.Want(t, "another node's annotation", r.objects["Service/millrace-1-external"].Metadata.Annotations["address"], "")
-	r.has("ServiceMonitor/millrace", `"scheme":"https"`, `"release":"prometheus"`)
+	r.has("ServiceMonitor/millrace", `"scheme":"https"`, `"release":"prometheus"`, "kubernetes_pod_name",
+		`"millrace","targetLabel":"strimzi_io_cluster"`, `"millrace-kafka","targetLabel":"strimzi_io_name"`)
+	r.has("PrometheusRule/millrace-jmx", `"release":"prometheus"`, `"record":"kafka_server_`)
 	r.has("PrometheusRule/millrace", `"spec":{"groups":[`, "{{ $labels.instance }}")
-	r.has("NetworkPolicy/millrace", `{"ports":[{"port":9094},{"port":8883}]}`)
+	r.has("NetworkPolicy/millrace", `{"ports":[{"port":9094},{"port":9096},{"port":8883}]}`, `[{"port":9092},{"port":9095},{"port":8883}]`)
 	bt.Want(t, "the admin port is open", strings.Contains(r.text["NetworkPolicy/millrace"], "9644"), false)
 	r.has("ConfigMap/millrace", "604800000")
 	r.has("ServiceAccount/millrace", `"role":"logs"`)
@@ -292,6 +296,9 @@ func TestBadValuesAreRefused(t *testing.T) {
 		"external: {type: LoadBalancer, allowAnonymous: true}":      "Pod 0 has no address to advertise",
 		"tls: {secretName: a, certManager: {issuerRef: {name: b}}}": "set either secretName",
 		"tiering: {region: west}":                                   "set tiering.url",
+		"auth: {enabled: true, clientCASecret: a}":                  "clientCASecret needs",
+		"maintenance: [3]":                                          "there is no Pod 3",
+		"monitoring: {strimziLabels: true}":                         "needs monitoring.serviceMonitor",
 		"apply: {prune: true}":                                      "nothing to apply",
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -329,4 +336,38 @@ func TestRequiredSpreadKeepsPodsApart(t *testing.T) {
 	const own = "affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: shelf}]}}"
 	render(t, "spread: required\n"+own).has("StatefulSet/millrace",
 		`Execution":[{"topologyKey":"shelf"},{"labelSelector":`, `"topologyKey":"kubernetes.io/hostname"}]`)
+}
+
+func TestClientCertificatesGetPortsOfTheirOwn(t *testing.T) {
+	t.Parallel()
+	const secured = "tls: {secretName: pair}\nexternal: {type: NodePort}\nauth: {enabled: true"
+	r := render(t, secured+", clientCASecret: clients}")
+	b, set := r.broker("millrace-2")
+	var listeners []string
+	for _, l := range b.Listeners {
+		listeners = append(listeners, fmt.Sprint(l.Protocol, " ", l.Port, " ", l.AdvertisedPort))
+	}
+	bt.Want(t, "listeners", strings.Join(listeners, ", "), "SASL_SSL 9092 9092, SSL 9095 9095, SASL_SSL 9094 30095, SSL 9096 30195")
+	for _, name := range []string{"mtls", "external_mtls"} {
+		bt.Want(t, name, set["listener.name."+name+".ssl.client.auth"].Value, "required")
+	}
+	r.has("Service/millrace", `"port":9095`)
+	r.has("Service/millrace-external", `"nodePort":30192,"port":9096`)
+	r.has("Service/millrace-2-external", `"nodePort":30195,"port":9096`)
+	r.has("StatefulSet/millrace", `{"items":[{"key":"ca.crt","path":"ca.crt"}],"secretName":"clients"}`)
+	for name, text := range render(t, secured+"}").text {
+		bt.Want(t, name+" has them without a CA", strings.Contains(strings.ToLower(text), "mtls"), false)
+	}
+}
+
+// With --reuse-values, Helm takes the defaults of the chart that was installed, which lack the newer keys.
+func TestValuesOfTheLastRelease(t *testing.T) {
+	t.Parallel()
+	const values = `{jobs: null, maintenance: null, auth: {clientCASecret: null, enabled: true}, apply: {exact: null, configMap: topics},
+monitoring: {jmxRules: null, strimziLabels: null, serviceMonitor: true}}`
+	r := render(t, values)
+	for name, text := range render(t, regexp.MustCompile(`\w+: null,`).ReplaceAllString(values, "")).text {
+		bt.Want(t, name, r.text[name], text)
+	}
+	bt.Want(t, "a policy that would cut off other namespaces", r.text["NetworkPolicy/millrace"], "")
 }

@@ -30,6 +30,9 @@ shutdownWaitSeconds: 1800
 # The rate at which replicas move off the nodes that a scale-down removes, such as 50MB. Empty for no limit.
 shrinkThrottle: ""
 
+# The numbers of the Pods that start without their broker, for repair, recovery and restore. Delete a running Pod to stop its broker.
+maintenance: []
+
 # A Secret with the keys cluster.secret, admin-token and, with auth, admin-password. If empty, a Job creates one, once.
 existingSecret: ""
 
@@ -44,12 +47,14 @@ auth:
   enabled: false # SCRAM logins, with the super user admin
   acls: true # with logins, refuse what no ACL allows
   superUsers: [] # further user names
+  clientCASecret: "" # a Secret with ca.crt; clients with a certificate from that CA log in on port 9095, and from outside on 9096
 
 # Topics, users, ACLs and quotas in Strimzi's format, applied after every install and upgrade.
 apply:
   resources: [] # KafkaTopic and KafkaUser objects
   configMap: "" # an existing ConfigMap of such files
   secrets: [] # the Secrets that hold the users' passwords
+  exact: false # recommended: revoke the ACLs, quotas and configs that a declared user or topic has beyond its file
   prune: false # delete what has left the files, including topics with their records
 
 # Access from outside Kubernetes, through one Service for each node and one to bootstrap from.
@@ -57,7 +62,7 @@ external:
   type: "" # LoadBalancer or NodePort
   domain: "" # each node advertises POD.DOMAIN
   nodes: [] # by Pod number: {host: NAME or ADDRESS, annotations: {...}}; host takes precedence over domain
-  nodePort: 30092 # NodePort: the port to bootstrap from; the nodes take those after it
+  nodePort: 30092 # NodePort: the port to bootstrap from; the nodes take those after it. Client certificates use each plus 100.
   annotations: {} # of all these Services
   sourceRanges: [] # LoadBalancer: the networks that may connect
   allowAnonymous: false # allow this without auth
@@ -77,12 +82,15 @@ mqtt:
   enabled: false # port 1883, or 8883 with TLS
 
 monitoring:
-  serviceMonitor: false # this and alerts need the Prometheus Operator
+  serviceMonitor: false # this and the rules need the Prometheus Operator
   alerts: false
-  labels: {} # by which Prometheus selects these two
+  jmxRules: false # recording rules with the names of Kafka's JMX exporter; implies the next
+  strimziLabels: false # the ServiceMonitor adds the labels by which Strimzi's dashboards select
+  labels: {} # by which Prometheus selects the ServiceMonitor and the rules
   dashboard: false # a ConfigMap with the label grafana_dashboard, for Grafana's sidecar
 
-# Lists of NetworkPolicy peers. The peer port is open only to the nodes, and the external port to everybody.
+# Without this policy, Pods of every namespace can connect. With it, the peer port is open only to the nodes, the external ports to
+# everybody, and the others to these lists of NetworkPolicy peers.
 networkPolicy:
   enabled: false
   clients: [{podSelector: {}}] # Kafka and MQTT; by default the Pods of this namespace
@@ -95,9 +103,17 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
+# For the chart's Jobs, their Pods, and the Pod of helm test. A Job with a sidecar that keeps running never ends.
+jobs:
+  resources: {} # empty to request 10m and 32Mi, with limits of 500m and 512Mi
+  labels: {} # such as {sidecar.istio.io/inject: "false"}
+  annotations: {}
+
+# For the brokers' Pods.
 podLabels: {}
 podAnnotations: {}
 serviceAccountAnnotations: {}
+
 podSecurityContext:
   runAsNonRoot: true
   fsGroup: 65532 # null on OpenShift, which assigns one

@@ -25,12 +25,62 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* A container that runs one short command. */}}
+{{/* The broker's container, without its command, ports and probes. The container for maintenance is the same. */}}
+{{- define "millrace.brokerContainer" -}}
+{{ include "millrace.container" . }}
+resources: {{ toJson .Values.resources }}
+env:
+  - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+  - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+  - {name: MILLRACE_CLIENT_CONFIG, value: /etc/millrace/config/client.properties}
+  {{- with ((.Values.resources).limits).memory }}
+  - {name: GOMEMLIMIT, value: {{ include "millrace.goMemoryLimit" . }}}
+  {{- end }}
+  {{- range .Values.extraEnv }}
+  - {{ toJson . }}
+  {{- end }}
+{{- with .Values.tiering.credentialsSecret }}
+envFrom: [{secretRef: {name: {{ quote . }}}}]
+{{- end }}
+volumeMounts:
+  - {name: data, mountPath: /data}
+  - {name: config, mountPath: /etc/millrace/config, readOnly: true}
+  - {name: secret, mountPath: /etc/millrace/secret, readOnly: true}
+  {{- if include "millrace.tlsSecret" . }}
+  - {name: tls, mountPath: /etc/millrace/tls, readOnly: true}
+  {{- end }}
+  {{- if .Values.auth.clientCASecret }}
+  - {name: client-ca, mountPath: /etc/millrace/client-ca, readOnly: true}
+  {{- end }}
+  {{- if .Values.racks.enabled }}
+  - {name: rack, mountPath: /etc/millrace/rack, readOnly: true}
+  {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/*
+A container that runs one short command. It has a limit for the CPU because a quota on limits refuses any Pod without one. The
+default stands here because `helm upgrade --reuse-values` does not see keys that are new in values.yaml.
+*/}}
 {{- define "millrace.step" -}}
 {{ include "millrace.container" . }}
+{{- with (.Values.jobs).resources }}
+resources: {{ toJson . }}
+{{- else }}
 resources:
   requests: {cpu: 10m, memory: 32Mi}
-  limits: {memory: 512Mi}
+  limits: {cpu: 500m, memory: 512Mi}
+{{- end }}
+{{- end }}
+
+{{/* Takes the root, a component and annotations, and returns the labels and annotations of a Job or its Pod. The chart's own win. */}}
+{{- define "millrace.jobMarks" -}}
+{{- $ := first . }}{{ $jobs := $.Values.jobs | default dict }}
+{{- $labels := dict "app.kubernetes.io/component" (index . 1) "app.kubernetes.io/managed-by" $.Release.Service -}}
+labels: {{ merge $labels (include "millrace.releaseLabels" $ | fromYaml) ($jobs.labels | default dict) | toJson }}
+annotations: {{ merge (index . 2) ($jobs.annotations | default dict) | toJson }}
 {{- end }}
 
 {{/* A step that connects to the cluster as its administrator. More mounts may follow. */}}
@@ -74,24 +124,21 @@ volumes:
 
 {{/* Takes the root, a name, the events, a weight and the number of retries. The Pod's spec follows. */}}
 {{- define "millrace.hookJob" -}}
-{{- $ := first . -}}
+{{- $ := first . }}
+{{- $hook := dict "helm.sh/hook" (index . 2) "helm.sh/hook-weight" (index . 3 | toString)
+  "helm.sh/hook-delete-policy" "before-hook-creation" "helm.sh/hook-output-log-policy" "hook-failed" -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "millrace.metadata" (list $ (print "-" (index . 1))) | nindent 2 }}
-  annotations:
-    helm.sh/hook: {{ index . 2 }}
-    helm.sh/hook-weight: {{ index . 3 | quote }}
-    helm.sh/hook-delete-policy: before-hook-creation
-    helm.sh/hook-output-log-policy: hook-failed
+  name: {{ include "millrace.name" $ }}-{{ index . 1 }}
+  namespace: {{ $.Release.Namespace | quote }}
+  {{- include "millrace.jobMarks" (list $ (index . 1) $hook) | nindent 2 }}
 spec:
   backoffLimit: {{ index . 4 }}
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels:
-        {{- include "millrace.releaseLabels" $ | nindent 8 }}
-        app.kubernetes.io/component: {{ index . 1 }}
+      {{- include "millrace.jobMarks" (list $ (index . 1) dict) | nindent 6 }}
 {{- end }}
 
 {{/* The brokers' affinity, as JSON. A spread constraint alone would accept two Pods on a host once every host has one. */}}

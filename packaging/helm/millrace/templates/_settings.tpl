@@ -5,6 +5,12 @@
 {{- $listeners := "INTERNAL://:9092,PEER://:9093" -}}
 {{- $advertised := printf "INTERNAL://%s:9092,PEER://%s:9093" $host $host -}}
 {{- $protocols := print "INTERNAL:" $protocol -}}
+{{- $mutual := list }}
+{{- if $values.auth.clientCASecret }}
+  {{- $listeners = print $listeners ",MTLS://:9095" }}
+  {{- $advertised = printf "%s,MTLS://%s:9095" $advertised $host }}
+  {{- $mutual = list "MTLS" }}
+{{- end }}
 {{- with $values.external.type }}
   {{- $outside := include "millrace.externalHost" (list $ $i) | default "${pod:HOST_IP}" }}
   {{- if contains ":" $outside }}{{ $outside = printf "[%s]" $outside }}{{ end }}
@@ -12,8 +18,19 @@
   {{- $listeners = print $listeners ",EXTERNAL://:9094" }}
   {{- $advertised = printf "%s,EXTERNAL://%s:%d" $advertised $outside $port }}
   {{- $protocols = print $protocols ",EXTERNAL:" $protocol }}
+  {{- if $mutual }}
+    {{- $listeners = print $listeners ",EXTERNAL_MTLS://:9096" }}
+    {{- $advertised = printf "%s,EXTERNAL_MTLS://%s:%d" $advertised $outside (ternary (add $port 100) 9096 (eq . "NodePort")) }}
+    {{- $mutual = append $mutual "EXTERNAL_MTLS" }}
+  {{- end }}
 config.providers: pod
 config.providers.pod.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
+{{- end }}
+{{- range $mutual }}
+  {{- $protocols = printf "%s,%s:SSL" $protocols . }}
+listener.name.{{ lower . }}.ssl.client.auth: required
+listener.name.{{ lower . }}.ssl.truststore.type: PEM
+listener.name.{{ lower . }}.ssl.truststore.location: /etc/millrace/client-ca/ca.crt
 {{- end }}
 listeners: {{ $listeners | quote }}
 advertised.listeners: {{ $advertised | quote }}

@@ -9,6 +9,9 @@ data:
   {{ include "millrace.name" $ }}-{{ $i }}.properties: |
     {{- include "millrace.brokerProperties" (list $ $i) | trim | nindent 4 }}
   {{- end }}
+  {{- range .Values.maintenance }}
+  {{ include "millrace.name" $ }}-{{ int . }}.maintenance: "true"
+  {{- end }}
   {{- with .Values.apply.resources }}
   resources.json: {{ dict "apiVersion" "v1" "kind" "List" "items" . | toPrettyJson | quote }}
   {{- end }}

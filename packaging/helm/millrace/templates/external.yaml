@@ -35,6 +35,13 @@ spec:
       {{- if eq $external.type "NodePort" }}
       nodePort: {{ add $external.nodePort 1 $i }}
       {{- end }}
+    {{- if $.Values.auth.clientCASecret }}
+    - name: kafka-mtls
+      port: 9096
+      {{- if eq $external.type "NodePort" }}
+      nodePort: {{ add $external.nodePort 101 $i }}
+      {{- end }}
+    {{- end }}
     {{- if and $.Values.mqtt.enabled (lt $i 0) }}
     - {name: mqtt, port: {{ include "millrace.mqttPort" $ }}}
     {{- end }}

@@ -1,5 +1,5 @@
 {{- $apply := .Values.apply }}
-{{- if or $apply.resources $apply.configMap -}}
+{{- if and (or $apply.resources $apply.configMap) (not .Values.maintenance) -}}
 {{ include "millrace.hookJob" (list . "apply" "post-install,post-upgrade" 1 2) }}
     spec:
       {{- include "millrace.clientPod" (list . false) | nindent 6 }}
@@ -25,6 +25,7 @@
           args:
             - apply
             - --owner=helm-{{ .Release.Name }}
+            - --protect-user=admin # Also without logins, which may be turned on later.
             {{- if $apply.resources }}
             - -f=/etc/millrace/config/resources.json
             {{- end }}
@@ -33,6 +34,9 @@
             {{- end }}
             {{- if $apply.secrets }}
             - --secrets=/etc/millrace/passwords
+            {{- end }}
+            {{- if $apply.exact }}
+            - --exact
             {{- end }}
             {{- if $apply.prune }}
             - --prune

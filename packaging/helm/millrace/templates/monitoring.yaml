@@ -25,6 +25,11 @@ spec:
       # A Pod's address changes at every restart, but its name does not.
       relabelings:
         - {action: replace, sourceLabels: [namespace, pod], separator: /, targetLabel: instance}
+        {{- if or $monitoring.strimziLabels $monitoring.jmxRules }}
+        - {action: replace, sourceLabels: [pod], targetLabel: kubernetes_pod_name}
+        - {action: replace, replacement: {{ include "millrace.name" . | quote }}, targetLabel: strimzi_io_cluster}
+        - {action: replace, replacement: {{ include "millrace.name" . }}-kafka, targetLabel: strimzi_io_name}
+        {{- end }}
 {{- end }}
 {{- if $monitoring.alerts }}
 ---
@@ -35,6 +40,16 @@ metadata:
     {{- with $monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   {{- .Files.Get "files/alerts.yml" | nindent 2 }}
+{{- end }}
+{{- if $monitoring.jmxRules }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  {{- include "millrace.metadata" (list . "-jmx") | nindent 2 }}
+    {{- with $monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  {{- .Files.Get "files/jmx-rules.yml" | nindent 2 }}
 {{- end }}
 {{- if $monitoring.dashboard }}
 ---

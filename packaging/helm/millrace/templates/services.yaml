@@ -7,6 +7,9 @@ spec:
     {{- include "millrace.brokerLabels" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092}
+    {{- if .Values.auth.clientCASecret }}
+    - {name: kafka-mtls, port: 9095}
+    {{- end }}
     {{- if .Values.mqtt.enabled }}
     - {name: mqtt, port: {{ include "millrace.mqttPort" . }}}
     {{- end }}
@@ -25,3 +28,6 @@ spec:
     - {name: kafka, port: 9092}
     - {name: peer, port: 9093}
     - {name: admin, port: 9644}
+    {{- if .Values.auth.clientCASecret }}
+    - {name: kafka-mtls, port: 9095}
+    {{- end }}

@@ -15,7 +15,8 @@ spec:
     metadata:
       labels: {{ merge (include "millrace.brokerLabels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
       {{- $checksum := print (include "millrace.brokerProperties" (list . 0)) (.Values.external.nodes | default list | toJson) | sha256sum }}
-      annotations: {{ merge (dict "checksum/settings" $checksum) (.Values.podAnnotations | default dict) | toJson }}
+      {{- $default := dict "kubectl.kubernetes.io/default-container" "millrace" }}
+      annotations: {{ merge (dict "checksum/settings" $checksum) (.Values.podAnnotations | default dict) $default | toJson }}
     spec:
       {{- include "millrace.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}
@@ -33,39 +34,38 @@ spec:
             matchLabels:
               {{- include "millrace.brokerLabels" $ | nindent 14 }}
         {{- end }}
-      {{- if .Values.racks.enabled }}
+      # Init containers run one at a time, so they can have the broker's resources without adding to the Pod's.
       initContainers:
+        {{- if .Values.racks.enabled }}
         - name: rack
-          {{- include "millrace.step" . | nindent 10 }}
+          {{- include "millrace.container" . | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
           args: [kubernetes, rack, --account=/etc/millrace/account, $(NODE), {{ quote .Values.racks.label }}, /etc/millrace/rack/rack]
           env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
           volumeMounts:
             - {name: account, mountPath: /etc/millrace/account, readOnly: true}
             - {name: rack, mountPath: /etc/millrace/rack}
-      {{- end }}
+        {{- end }}
+        # The ConfigMap decides, since a change of this template would restart all Pods, and only as far as they become ready.
+        - name: maintenance
+          {{- include "millrace.brokerContainer" . | nindent 10 }}
+          args: [kubernetes, maintenance, /etc/millrace/config/$(POD).maintenance]
       containers:
         - name: millrace
-          {{- include "millrace.container" . | nindent 10 }}
+          {{- include "millrace.brokerContainer" . | nindent 10 }}
           args: [serve, --config=/etc/millrace/config/$(POD).properties]
-          env:
-            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
-            - {name: MILLRACE_CLIENT_CONFIG, value: /etc/millrace/config/client.properties}
-            {{- with ((.Values.resources).limits).memory }}
-            - {name: GOMEMLIMIT, value: {{ include "millrace.goMemoryLimit" . }}}
-            {{- end }}
-            {{- range .Values.extraEnv }}
-            - {{ toJson . }}
-            {{- end }}
-          {{- with .Values.tiering.credentialsSecret }}
-          envFrom: [{secretRef: {name: {{ quote . }}}}]
-          {{- end }}
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: peer, containerPort: 9093}
             - {name: admin, containerPort: 9644}
+            {{- if .Values.auth.clientCASecret }}
+            - {name: mtls, containerPort: 9095}
+            {{- end }}
             {{- if .Values.external.type }}
             - {name: external, containerPort: 9094}
+            {{- if .Values.auth.clientCASecret }}
+            - {name: external-mtls, containerPort: 9096}
+            {{- end }}
             {{- end }}
             {{- if .Values.mqtt.enabled }}
             - {name: mqtt, containerPort: {{ include "millrace.mqttPort" . }}}
@@ -79,25 +79,14 @@ spec:
             httpGet: {path: /healthz, port: 9644, scheme: {{ $scheme }}}
             timeoutSeconds: 5
             failureThreshold: 6
-          resources: {{ toJson .Values.resources }}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: config, mountPath: /etc/millrace/config, readOnly: true}
-            - {name: secret, mountPath: /etc/millrace/secret, readOnly: true}
-            {{- if $tls }}
-            - {name: tls, mountPath: /etc/millrace/tls, readOnly: true}
-            {{- end }}
-            {{- if .Values.racks.enabled }}
-            - {name: rack, mountPath: /etc/millrace/rack, readOnly: true}
-            {{- end }}
-            {{- range .Values.extraVolumeMounts }}
-            - {{ toJson . }}
-            {{- end }}
       volumes:
         - {name: config, configMap: {name: {{ $name }}}}
         - {name: secret, secret: {secretName: {{ include "millrace.secret" . | quote }}, defaultMode: 288}} # 0440
         {{- with $tls }}
         - {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+        {{- end }}
+        {{- with .Values.auth.clientCASecret }}
+        - {name: client-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}} # It may hold the CA's key too.
         {{- end }}
         {{- if .Values.racks.enabled }}
         - {name: rack, emptyDir: {}}

@@ -1,13 +1,12 @@
-{{- $topic := "millrace-helm-test" -}}
+{{- $topic := "millrace-helm-test" }}
+{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
+  "helm.sh/hook-output-log-policy" "hook-failed" -}}
 apiVersion: v1
 kind: Pod
 metadata:
-  {{- include "millrace.metadata" (list . "-test") | nindent 2 }}
-    app.kubernetes.io/component: test
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
+  name: {{ include "millrace.name" . }}-test
+  namespace: {{ .Release.Namespace | quote }}
+  {{- include "millrace.jobMarks" (list . "test" $hook) | nindent 2 }}
 spec:
   {{- include "millrace.clientPod" (list . false) | nindent 2 }}
   activeDeadlineSeconds: 240

@@ -36,6 +36,14 @@ turn off min.insync.replicas or the ACLs.
 {{- if and $values.auth.superUsers (not $values.auth.enabled) }}
   {{- fail "auth.superUsers needs auth.enabled=true" }}
 {{- end }}
+{{- if and $values.auth.clientCASecret (not (and $values.auth.enabled (include "millrace.tlsSecret" .))) }}
+  {{- fail "auth.clientCASecret needs auth.enabled=true, and tls.secretName or tls.certManager.issuerRef" }}
+{{- end }}
+{{- range $values.maintenance }}
+  {{- if ge (int .) (int $values.replicas) }}
+    {{- fail (printf "maintenance: there is no Pod %d; list the Pods' numbers, which begin at 0, and not the node ids" (int .)) }}
+  {{- end }}
+{{- end }}
 {{- if and (or $values.apply.secrets $values.apply.prune) (not (or $values.apply.resources $values.apply.configMap)) }}
   {{- fail "apply: there is nothing to apply; set apply.resources or apply.configMap, or unset apply.secrets and apply.prune" }}
 {{- end }}
@@ -45,6 +53,9 @@ turn off min.insync.replicas or the ACLs.
   {{- else if and .credentialsSecret .podRole }}
     {{- fail "tiering: set either credentialsSecret or podRole" }}
   {{- end }}
+{{- end }}
+{{- if and $values.monitoring.strimziLabels (not $values.monitoring.serviceMonitor) }}
+  {{- fail "monitoring.strimziLabels needs monitoring.serviceMonitor=true" }}
 {{- end }}
 {{- if $external.type }}
   {{- if not (or $values.auth.enabled $external.allowAnonymous) }}
