@@ -314,7 +314,7 @@ test-templates:
 # The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.
 .PHONY: test-chart
 test-chart: build
-	GO='$(GO)' test/chart/run.sh $(ARGS)
+	GO='$(GO)' RELEASED=$(RELEASED) test/chart/run.sh $(ARGS)
 
 # The program must compile without the assembly for amd64.
 .PHONY: build-arm64
@@ -431,11 +431,12 @@ bench-crosscheck: build
 	-bench/clients/setup/setup.sh rdkafka_performance
 	$(GO) run ./bench/crosscheck -rdkafka "$${MILLRACE_CLIENTS_CACHE:-$$HOME/.cache/millrace-clients}/rdkafka_performance/rdkafka_performance"
 
-# These pages are written from the tables that the broker itself runs on.
+# These pages are written from the tables that the broker itself runs on. The Helm chart can read no file outside itself.
 docs: build
 	./bin/millrace docs configuration > docs/reference/configuration.md
 	./bin/millrace docs inactive-settings > docs/reference/inactive-settings.md
 	./bin/millrace docs protocol > docs/reference/protocol.md
+	cp docs/alerts.yml docs/grafana.json docs/jmx-rules.yml packaging/helm/millrace/files
 
 # The longer matrix of clients; its result table is docs/reference/clients.md.
 test-clients: build

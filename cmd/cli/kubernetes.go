@@ -19,7 +19,8 @@ func (a *App) kubernetesCommand() *cobra.Command {
 		return kubernetes.Open(accountDir, a.Environ)
 	}
 	cmd := parentCommand("kubernetes", "Steps for the Helm chart's Pods, which have no shell", a.kubernetesSecretCommand(open),
-		a.kubernetesRackCommand(open), a.kubernetesMaintenanceCommand(), a.kubernetesRejoinCommand(), a.kubernetesRetentionCommand())
+		a.kubernetesRackCommand(open), a.kubernetesMaintenanceCommand(), a.kubernetesRejoinCommand(),
+		a.kubernetesPauseCommand(), a.kubernetesResumeCommand())
 	cmd.PersistentFlags().StringVar(&accountDir, "account", "",
 		"`DIR` with the service account's token, ca.crt and namespace, for secret and rack")
 	return cmd

@@ -90,10 +90,14 @@ func (a *App) rejoin(ctx context.Context, dir string) error {
 	return err
 }
 
-func (a *App) kubernetesRetentionCommand() *cobra.Command {
-	return parentCommand("retention", "Pause or resume a node's retention and compaction, whether or not it runs",
-		a.dataDirStep(&cobra.Command{Use: "pause", Short: "Create " + datadir.HoldName}, a.pauseRetention),
-		a.dataDirStep(&cobra.Command{Use: "resume", Short: "Remove " + datadir.HoldName}, a.resumeRetention))
+func (a *App) kubernetesPauseCommand() *cobra.Command {
+	return a.dataDirStep(&cobra.Command{
+		Use: "pause-retention", Short: "Create " + datadir.HoldName + ", which pauses a node's retention and compaction",
+	}, a.pauseRetention)
+}
+
+func (a *App) kubernetesResumeCommand() *cobra.Command {
+	return a.dataDirStep(&cobra.Command{Use: "resume-retention", Short: "Remove " + datadir.HoldName}, a.resumeRetention)
 }
 
 // pauseRetention creates the directory too, since an empty node needs the file before its first start.

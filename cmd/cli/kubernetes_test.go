@@ -117,10 +117,10 @@ func TestKubernetesStepsOnADataDirectory(t *testing.T) {
 			t.Errorf("%q: code %d, %q, held %t", args, code, out+errOut, held)
 		}
 	}
-	f(1, "no such file", false, "retention", "resume")
-	f(0, "paused", true, "retention", "pause")
-	f(2, "stop", true, "retention", "pause", "stop")
+	f(1, "no such file", false, "resume-retention")
+	f(0, "paused", true, "pause-retention")
+	f(2, "stop", true, "pause-retention", "stop")
 	f(1, "has not run in a cluster", true, "rejoin")
-	f(0, "compaction run", false, "retention", "resume")
-	f(0, "compaction run", false, "retention", "resume")
+	f(0, "compaction run", false, "resume-retention")
+	f(0, "compaction run", false, "resume-retention")
 }

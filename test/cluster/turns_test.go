@@ -91,7 +91,7 @@ func TestShrinkFromFiveNodesToThree(t *testing.T) {
 	verify()
 }
 
-func TestN127OptionalShrinkHoldsUpOnlyAScaleDown(t *testing.T) {
+func TestOptionalShrinkHoldsUpOnlyAScaleDown(t *testing.T) {
 	o := operate(t)
 	keep := "cluster shrink --move-only --keep " + o.Node(1).PeerAddr + "," + o.Node(2).PeerAddr + " --optional-unless "
 	expected, unexpected := keep+t.TempDir(), keep+t.TempDir()+"/absent"
@@ -105,7 +105,7 @@ func TestN127OptionalShrinkHoldsUpOnlyAScaleDown(t *testing.T) {
 	o.cli(1, expected+" --timeout 1s", "no broker answers")
 }
 
-func TestN128RejoinKeepsThePartitions(t *testing.T) {
+func TestRejoinKeepsThePartitions(t *testing.T) {
 	o := operate(t)
 	n, topic := o.Node(3), o.NewTopic(t, nil, []int32{3})
 	o.fill(topic, 5, 10)
