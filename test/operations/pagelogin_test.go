@@ -51,6 +51,8 @@ func TestPageFollowsTheUsersRights(t *testing.T) {
 	sees("invalid user name")
 	logIn("right")
 	sees("orders", "wages", "Clients", "Access", "Quotas", "nodes are healthy", "millrace-")
+	browser.eval("location.hash = '#/topics'")
+	sees("needs an ACL that allows CREATE", "Create topic", "read-only")
 	browser.eval("location.hash = '#/topic?name=orders'")
 	sees("Add partitions", "Delete topic", "Set config", "ACLs that apply")
 	rule(kmsg.ACLOperationAll, kmsg.ACLPermissionTypeDeny)
