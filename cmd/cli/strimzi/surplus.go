@@ -106,7 +106,7 @@ func (p *Plan) isSpared(own Claim) bool {
 	case d != nil && d.Mode == Paused:
 		p.held[own.ID] = true
 	case d != nil:
-		keep("topicName at %s names another topic: apply gives this one up, so delete it by hand once it is read", d.Place)
+		keep("topicName may have renamed it, as at %s: apply gives it up, so delete it by hand once it is read", d.Place)
 	case own.Label != "" && label != "" && own.Label != label:
 		p.held[own.ID] = true
 		keep("left the files, but had the label %s: --prune with --strimzi-cluster %[1]s deletes it", own.Label)
