@@ -132,7 +132,7 @@ func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
 	if w.version >= 10 {
 		w.b = append(w.b, t.ID[:]...)
 	}
-	w.internal(node.IsInternal(t))
+	w.internal(w.node.ListedAsInternal(t))
 	w.b = wire.AppendArrayLength(w.b, len(t.Partitions), w.flexible)
 	for i := range t.Partitions {
 		w.partition(image, model.ShardID{Topic: t.ID, Partition: int32(i)}, &t.Partitions[i])

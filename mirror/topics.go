@@ -160,7 +160,7 @@ func (s *Service) sourceTopic(
 	origin *kmsg.MetadataResponseTopic, configs *kmsg.DescribeConfigsResponseResource, defaults map[string]string,
 	local *cluster.Topic, r *topicSync,
 ) (cluster.SourceTopic, error) {
-	t := cluster.SourceTopic{NewTopic: s.node.NewTopic(*origin.Topic), SourceID: origin.TopicID}
+	t := cluster.SourceTopic{NewTopic: s.node.AutoTopic(*origin.Topic), SourceID: origin.TopicID}
 	if err := codeError(configs.ErrorCode, configs.ErrorMessage); err != nil {
 		return t, fmt.Errorf("DescribeConfigs at the source: %w", err)
 	}

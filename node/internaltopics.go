@@ -110,6 +110,9 @@ func (n *Node) AutoTopic(name string) cluster.NewTopic {
 		t.Partitions = 1
 	case name == ShareStateTopic && level >= cluster.LevelShareGroups:
 		t.Partitions = ShareStatePartitions
+	case isMQTTState(name):
+		t.ReplicationFactor = max(t.ReplicationFactor, n.mqttStateReplicas())
+		return t
 	default:
 		return t
 	}

@@ -61,7 +61,7 @@ func TestI30PruneSparesWhatStillHasAFile(t *testing.T) {
 	s.want(1, "two: --prune would delete topic c, but this directory is empty", "", prune)
 	s.remove("kafka/two")
 	s.want(0, "^- topic c\n.* 1 deleted", "", prune)
-	s.want(0, `\nA .*\n_millrace_apply .*\na .*\nb .*\n$`, "", "topic list @admin")
+	s.want(0, `\nA .*\n_millrace_apply .*\na .*\nb .*\n$`, "", "topic list --internal @admin")
 }
 
 func TestI31FilesCannotReplaceTheDeploymentsLogin(t *testing.T) {

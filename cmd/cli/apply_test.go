@@ -90,7 +90,7 @@ func TestApplyChangesThePasswordOfItsLogin(t *testing.T) {
 		t.Fatalf("code %d: %s", code, &out)
 	}
 	s.write("new.properties", s.read("client.properties"), "sasl.username=admin", "sasl.password=hunter2")
-	s.want(0, "_millrace_apply(?s:.*)orders", "", "topic list @new")
+	s.want(0, "_millrace_apply(?s:.*)orders", "", "topic list --internal @new")
 }
 
 func TestApplyTakesFilesForKafka3(t *testing.T) {

@@ -95,7 +95,7 @@ func (d *partitionDescriber) topic(name string) bool {
 		d.resp.Topics = append(d.resp.Topics, out)
 		return true
 	}
-	out.TopicID, out.IsInternal = t.ID, node.IsInternal(t)
+	out.TopicID, out.IsInternal = t.ID, d.node.ListedAsInternal(t)
 	from := 0
 	if name == d.first {
 		from = min(d.firstPartition, len(t.Partitions))

@@ -11,6 +11,7 @@ import (
 	"millrace/meta/config"
 	"millrace/mqtt/call"
 	"millrace/mqtt/eventloop"
+	"millrace/node"
 	"millrace/node/rpc"
 )
 
@@ -67,9 +68,9 @@ func (c *Catalog) WhenReady(cancelled *bool, f func()) {
 func createTopics(ctx context.Context, h *eventloop.Host) error {
 	create, alter := cluster.CreateTopics{Time: time.Now()}, cluster.AlterConfigs{}
 	for _, name := range []string{DefaultTopic, SessionsTopic, RetainedTopic} {
-		want := h.Node.NewTopic(name)
+		want := h.Node.AutoTopic(name)
 		if name != DefaultTopic {
-			want.Partitions, want.Configs = 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "67108864"}
+			want.Partitions, want.Configs = 1, node.MQTTStateConfigs()
 		} else if n := h.Config.PacketBytesMax; n > max(config.MQTTPacketBytesDefault, h.Node.Settings().Topic(nil).MessageBytesMax) {
 			want.Configs = map[string]string{"max.message.bytes": strconv.Itoa(n)}
 		}
