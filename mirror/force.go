@@ -25,6 +25,7 @@ func (p *promotion) force(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.out.Notes = sessionNotes(p.topics)
 	for _, t := range p.topics {
 		for i := range t.Partitions {
 			if r, _ := before.of(t, i); r.OpenTransactions {

@@ -234,7 +234,8 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 	if p.All { // this is the last chance to report them
 		p.out.Notes = append(p.out.Notes, topics.leftOut...)
 	}
-	p.out.Notes = slices.Concat(p.out.Notes, p.compareDefaults(ctx, md, topics.defaults), driftNotes(p.node.Image(), p.topics, md))
+	p.out.Notes = slices.Concat(p.out.Notes, p.compareDefaults(ctx, md, topics.defaults), driftNotes(p.node.Image(), p.topics, md),
+		sessionNotes(p.topics))
 	return nil
 }
 

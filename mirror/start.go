@@ -122,9 +122,9 @@ func (s *Service) Start(ctx context.Context, request StartRequest) (out Started,
 	s.o.Logger.Info("mirror started", "source", strings.Join(src.Addresses, ","), "source_cluster_id", src.ClusterID)
 	topics, err := s.syncTopics(ctx, src, md)
 	space, spaceNotes := s.compareSpace(ctx, src, free)
-	out = Started{src.ClusterID, image.Mirror.Active(), namesOf(topicsWhere(s.node.Image(), (*cluster.Topic).Mirroring)),
-		append([]TopicNote{}, topics.skipped...),
-		append([]TopicNote{}, slices.Concat(topics.failed, topics.leftOut, topics.notes, spaceNotes)...), space}
+	mirrored := topicsWhere(s.node.Image(), (*cluster.Topic).Mirroring)
+	out = Started{src.ClusterID, image.Mirror.Active(), namesOf(mirrored), append([]TopicNote{}, topics.skipped...),
+		append([]TopicNote{}, slices.Concat(topics.failed, topics.leftOut, topics.notes, spaceNotes, sessionNotes(mirrored))...), space}
 	if err != nil {
 		out.Notes = append(out.Notes, TopicNote{Text: "not all topics are created yet: " + err.Error()})
 	}

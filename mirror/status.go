@@ -79,7 +79,7 @@ func (s *Service) Status(ctx context.Context, visible func(topic string) bool) S
 	s.addRound(ctx, &out, m, visible)
 	topics := topicsWhere(image, func(t *cluster.Topic) bool { return visible(t.Name) })
 	out.Faults = append(out.Faults, holdUpFaults(topics, leaders)...)
-	out.Notes = append(out.Notes, inheritedNotes(topics, s.node.Settings())...)
+	out.Notes = slices.Concat(out.Notes, sessionNotes(topics), inheritedNotes(topics, s.node.Settings()))
 	for _, t := range topics {
 		row, faults := topicStatus(t, leaders)
 		_, row.Fenced = m.Fences[t.Name]
