@@ -447,15 +447,16 @@ test-clients-cluster: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
 
 # The cases of the mirror from an Apache Kafka of each size in KAFKA_NODES, with Java, librdkafka and Kafka Streams too.
+# MirrorMaker 2 takes the way back, and one case begins on RELEASED.
 KAFKA_NODES ?= 1 3
 MIRROR_KILLS ?= 100
 MIRROR_OUTAGE_SECONDS ?= 300
 .PHONY: test-mirror
-test-mirror:
+test-mirror: bin/at-$(RELEASED)/bin/millrace
 	bench/clients/setup/setup.sh java python
 	for nodes in $(KAFKA_NODES); do \
 		MILLRACE_TEST_KAFKA_NODES=$$nodes MILLRACE_TEST_KILLS=$(MIRROR_KILLS) MILLRACE_TEST_OUTAGE_SECONDS=$(MIRROR_OUTAGE_SECONDS) CGO_ENABLED=0 \
-			$(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -v ./test/mirror $(ARGS) || exit; \
+			MILLRACE_TEST_RELEASED=$(CURDIR)/$< $(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -v ./test/mirror $(ARGS) || exit; \
 	done
 
 # Six clients by TLS, mutual TLS and each SASL mechanism, on one node and on three, and Apache Kafka's tools for users and ACLs.
