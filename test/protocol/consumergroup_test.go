@@ -331,7 +331,9 @@ func TestH09OneGroupTwoProtocols(t *testing.T) {
 	bt.Want(t, "junk metadata", junk.Join().ErrorCode, bt.ErrMemberIDRequired)
 	bt.Want(t, "junk metadata", junk.Join().ErrorCode, bt.ErrInconsistentProtocol)
 	junk.Kind = "connect"
-	bt.Want(t, "another protocol type", junk.Join().ErrorCode, bt.ErrInconsistentProtocol)
+	refused := junk.Join()
+	bt.Want(t, "another protocol type", refused.ErrorCode, bt.ErrInconsistentProtocol)
+	bt.Want(t, "member id in the refusal", refused.MemberID, "")
 
 	bt.Want(t, "the young one goes", young.Leave(-1), bt.ErrNone)
 	bt.Eventually(t, "the group is classic again", func() bool { return old.DescribeGroup(6, group).ErrorCode == bt.ErrNone })

@@ -18,7 +18,7 @@ import (
 // members, and the member may send SyncGroup at once.
 func (g *Group) JoinGroup(now time.Time, client Client, req *kmsg.JoinGroupRequest) (*kmsg.JoinGroupResponse, Outcome, error) {
 	resp := kmsg.NewPtrJoinGroupResponse()
-	resp.Version, resp.Generation, resp.MemberID = req.Version, -1, req.MemberID
+	resp.Version, resp.Generation = req.Version, -1
 	instance := ""
 	if req.InstanceID != nil {
 		instance = *req.InstanceID
