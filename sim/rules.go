@@ -157,6 +157,7 @@ var rules = append([]rule{
 		"why = lacks(t, r)", "if %[1]s; why != \"\" && !%[2]s { why = \"\" }"},
 	{"a promotion waits for the copy", sameRule, "mirror/promote.go", "last.matches(p.topics, leaders)",
 		"func() error { err := %[1]s; if err != nil && !%[2]s { return nil }; return err }()"},
+	{"inherited defaults outlast a replacement of the configs", sourceFaults, "meta/config/inherited.go", "next[name] = value", skipped},
 }, wakeUps...)
 
 // rare lists the rules that a batch of 100 seeds does not reliably reach.

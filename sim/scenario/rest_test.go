@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -64,7 +65,7 @@ func (s *simulation) emptyAndWeigh() {
 	s.Await("all topics are deleted", func() bool {
 		metadata, _ := s.ask(s.Nodes[0], kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse)
 		return metadata != nil && !slices.ContainsFunc(metadata.Topics, func(t kmsg.MetadataResponseTopic) bool {
-			return !t.IsInternal && !s.deleteTopic(kmsg.DeleteTopicsRequestTopic{Topic: t.Topic})
+			return !strings.HasPrefix(*t.Topic, "__") && !s.deleteTopic(kmsg.DeleteTopicsRequestTopic{Topic: t.Topic})
 		})
 	})
 	for _, n := range s.Nodes {

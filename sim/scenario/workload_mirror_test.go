@@ -38,9 +38,11 @@ func (s *simulation) mirror(source *lab.Lab, flags ...string) {
 }
 
 // startMirror copies topics from a broker or a cluster that has faults too. In the end it promotes them under more faults. The
-// promoted logs must then hold all that the source has acknowledged or served, and has not deleted.
+// promoted logs must then hold all that the source has acknowledged or served, and has not deleted. That includes old records
+// which only a default of the source keeps, after the configs of their topic are replaced.
 func (s *simulation) startMirror() {
-	cluster := bt.NewCluster(s.T, bt.Pick(1, 3, 3), "group.initial.rebalance.delay.ms=0", "log.retention.check.interval.ms=500")
+	cluster := bt.NewCluster(s.T, bt.Pick(1, 3, 3), "group.initial.rebalance.delay.ms=0", "log.retention.check.interval.ms=500",
+		sourceRetention)
 	source := &lab.Lab{Cluster: cluster, T: s.T, Slowdown: s.Slowdown, Variety: s.Variety}
 	if len(source.Nodes) == 1 {
 		source.StartAlone()
@@ -56,6 +58,7 @@ func (s *simulation) startMirror() {
 	if rand.IntN(2) == 0 { // Its deletions overtake a mirror that lags.
 		topics = append(topics, checker.StartTrimmed(source, replicated))
 	}
+	aged := s.newAgedTopic(source)
 	s.mirror(source)
 	s.special = append(s.special, s.sourceFaults(source)...)
 	awaitCopies := func() {
@@ -63,7 +66,7 @@ func (s *simulation) startMirror() {
 			s.awaitCopy(w)
 		}
 	}
-	s.loads = append(s.loads, load{topics, awaitCopies, func() { s.promote(source, topics) }})
+	s.loads = append(s.loads, load{topics, awaitCopies, func() { s.promote(source, topics, aged) }})
 }
 
 // sourceFaults lose no data, since a source whose log diverges stops the mirror.
@@ -124,7 +127,7 @@ func (s *simulation) awaitCopy(w *checker.Workload) {
 	}
 }
 
-func (s *simulation) promote(source *lab.Lab, topics []*checker.Workload) {
+func (s *simulation) promote(source *lab.Lab, topics []*checker.Workload, aged bt.Topic) {
 	lagging, _ := routes(bt.Pick(s.Nodes...), source.Nodes...)
 	time.AfterFunc(rand.N(20*time.Second), block(kernel.Drop, lagging...))
 	time.Sleep(time.Second)
@@ -137,16 +140,22 @@ func (s *simulation) promote(source *lab.Lab, topics []*checker.Workload) {
 	go func() {
 		defer close(promoted)
 		time.Sleep(rand.N(time.Second))
-		for _, w := range topics {
+		promote := func(name string) {
 			s.Await("the topic is promoted", func() bool {
-				out, err := s.mirrorCommand("promote", w.Topic.Name)
+				out, err := s.mirrorCommand("promote", name)
 				return err == nil || strings.Contains(out, "not a mirror topic")
 			})
 		}
+		for _, w := range topics {
+			promote(w.Topic.Name)
+		}
+		promote(aged.Name)
+		s.redeclare(aged)
 	}()
 	s.injectFaults(5 * time.Second)
 	<-promoted
 	s.heal()
+	s.verifyAged(aged)
 	for _, w := range topics {
 		w.ForgetEpochs()
 		s.verifyCopy(w)

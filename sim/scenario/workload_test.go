@@ -43,7 +43,7 @@ func workloads() []workload {
 		{"compaction", (*simulation).compactOften, func(s *simulation) { s.startRemoving(maps.Clone) }},
 		{"tiering", (*simulation).addBucket, (*simulation).startTiering},
 		{"disaster", (*simulation).addBucket, (*simulation).startDisaster},
-		{"mirror", nothing, (*simulation).startMirror},
+		{"mirror", (*simulation).expireOften, (*simulation).startMirror},
 	}
 	for i, w := range all {
 		all[i].start = func(s *simulation) {
