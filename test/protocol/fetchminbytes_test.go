@@ -94,11 +94,17 @@ func TestE31MinBytesWithABacklog(t *testing.T) {
 	f(bt.LZ4, 30_000, 1, 10)
 }
 
+// mapSegment reads a partition's first segment once, since the fetch that has to open it never waits.
+func mapSegment(c *bt.Conn, topic bt.Topic) {
+	c.FetchParts(bt.FetchRequest(9, 0, topic, bt.FetchFrom{}))
+}
+
 func TestE31MinBytesWithAnOversizedFirstBatch(t *testing.T) {
 	b, c := start(t)
 	topic := b.NewTopic(t, 1, nil)
 	c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("v", 100_000)))
-	p := fetchWithoutWaiting(c, bt.FetchRequest(12, 0, topic, bt.FetchFrom{BytesMax: 1000}), 50_000)
+	mapSegment(c, topic)
+	p := fetchWithoutWaiting(c, bt.FetchRequest(9, 0, topic, bt.FetchFrom{BytesMax: 1000}), 50_000)
 	bt.Want(t, "batches", len(decoded(t, "records", p.RecordBatches)), 1)
 }
 
@@ -110,6 +116,7 @@ func TestE33ShareFetchWithMinBytesAndABacklog(t *testing.T) {
 		for _, size := range sizes {
 			c.MustProduce(q.topic, 0, bt.BatchOf(strings.Repeat("v", size)))
 		}
+		mapSegment(c, q.topic)
 		got := q.a.Take(func(r *kmsg.ShareFetchRequest) { r.MinBytes = minBytes })
 		bt.Want(t, got+" begins with the first record", strings.HasPrefix(got, "0-"), true)
 	}
