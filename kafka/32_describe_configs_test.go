@@ -2,10 +2,15 @@ package kafka
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/errcode"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
 )
 
 // described lists entries as name=value source [synonyms].
@@ -66,4 +71,42 @@ func TestI11TypesAndDocumentation(t *testing.T) {
 	c = ask[*kmsg.DescribeConfigsResponse](h, 4, req).Resources[0].Configs[0]
 	equal(h, "read-only", c.ReadOnly, true)
 	equal(h, "source", c.Source, kmsg.ConfigSourceStaticBrokerConfig)
+}
+
+// Kafka's reassignment tool and its tests take a throttle that is listed for one that is set.
+func TestI21ThrottlesAreListedOnlyIfSet(t *testing.T) {
+	h := newHandlerTest(t)
+	for _, name := range []string{"leader.replication.throttled.rate", "follower.replication.throttled.rate",
+		"replica.alter.log.dirs.io.max.bytes.per.second"} {
+		listed := func() bool { return strings.Contains(h.described(4, brokerKind, "1"), name) }
+		equal(h, "listed at first", listed(), false)
+		equal(h, "by name", strings.HasPrefix(h.described(4, brokerKind, "1", name), name+"=9223372036854775807 5"), true)
+		equal(h, "set", h.increment(brokerKind, "1", false, configOp{name, 0, "123"}), 0)
+		equal(h, "listed when set", listed(), true)
+		equal(h, "delete", h.increment(brokerKind, "1", false, configOp{name, 1, "NULL"}), 0)
+		equal(h, "listed afterwards", listed(), false)
+	}
+}
+
+func TestI22BrokerIDIsTheNodeID(t *testing.T) {
+	h := newHandlerTest(t)
+	equal(h, "broker.id", h.described(4, brokerKind, "1", "broker.id"), "broker.id=1 4 [broker.id=1 4]\n")
+}
+
+func TestI23InternalSegmentBytes(t *testing.T) {
+	h, name := newHandlerTest(t), config.InternalSegmentBytes
+	h.refused(errcode.InvalidConfig, topicToCreate("small", 1, 1, name, "1000"))
+	if _, err := h.s.node.Controller.RaiseLevel(t.Context(), cluster.RaiseLevel{Level: cluster.LevelLargeState}); err != nil {
+		t.Fatal(err)
+	}
+	f := func(topic string, segmentBytes int64, configs ...string) {
+		t.Helper()
+		out := h.createTopics(7, false, topicToCreate(topic, 1, 1, configs...))[0]
+		echoed := slices.ContainsFunc(out.Configs, func(c kmsg.CreateTopicsResponseTopicConfig) bool { return c.Name == name })
+		equal(h, "echoed", echoed, len(configs) > 0)
+		equal(h, "described", strings.Contains(h.described(4, topicKind, topic), name), len(configs) > 0)
+		equal(h, "segment bytes", h.s.node.Replica(out.TopicID, 0).Config().SegmentBytes, segmentBytes)
+	}
+	f("plain", 1<<30)
+	f("small", 1000, name, "1000", "segment.bytes", "2000000")
 }

@@ -205,7 +205,7 @@ func decidesWhatIsKept(name string) bool { return slices.Contains(config.SourceD
 // isOfTheCluster reports whether a config is about the source's brokers, storage or MQTT names rather than its records.
 func isOfTheCluster(name string) bool {
 	return strings.HasSuffix(name, ".throttled.replicas") || strings.HasPrefix(name, "remote.") ||
-		strings.HasPrefix(name, "local.retention.") || name == config.MQTTTopics
+		strings.HasPrefix(name, "local.retention.") || name == config.MQTTTopics || name == config.InternalSegmentBytes
 }
 
 // canCopy reports whether a config of the source is valid here, and is no fence.

@@ -19,6 +19,9 @@ func (n *Node) CheckLevel(configs map[string]string) error {
 	if _, set := configs[config.FillOffsetsTopic]; set && n.Image().Level < cluster.LevelOffsetsTopic {
 		return n.Image().Require(cluster.LevelOffsetsTopic, config.FillOffsetsTopic)
 	}
+	if _, set := configs[config.InternalSegmentBytes]; set && n.Image().Level < cluster.LevelLargeState {
+		return n.Image().Require(cluster.LevelLargeState, config.InternalSegmentBytes)
+	}
 	if name := config.OfShareGroups(configs); name != "" && n.Image().Level < cluster.LevelShareGroups {
 		return n.Image().Require(cluster.LevelShareGroups, name)
 	}

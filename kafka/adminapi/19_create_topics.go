@@ -157,6 +157,9 @@ func fillCreated(
 func (s *Service) defaultConfigs() []kmsg.CreateTopicsResponseTopicConfig {
 	var configs []kmsg.CreateTopicsResponseTopicConfig
 	for _, e := range s.node.Settings().DescribeTopic(nil) {
+		if !e.Listed() {
+			continue
+		}
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.ReadOnly, c.Source, c.IsSensitive = e.Name, e.ReadOnly, int8(configSource(e.Source)), e.Sensitive
 		if !e.Null {
@@ -174,6 +177,9 @@ func withOwn(defaults []kmsg.CreateTopicsResponseTopicConfig, own map[string]str
 		return defaults
 	}
 	configs := slices.Clone(defaults)
+	if _, set := own[config.InternalSegmentBytes]; set { // The defaults do not list it.
+		configs = append(configs, kmsg.CreateTopicsResponseTopicConfig{Name: config.InternalSegmentBytes})
+	}
 	for i := range configs {
 		if value, ok := own[configs[i].Name]; ok {
 			configs[i].Value, configs[i].Source = kmsg.StringPtr(value), int8(kmsg.ConfigSourceDynamicTopicConfig)

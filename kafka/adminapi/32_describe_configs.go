@@ -77,7 +77,7 @@ func (d *configDescriber) describe(out *kmsg.DescribeConfigsResponseResource, in
 		out.Configs = make([]kmsg.DescribeConfigsResponseResourceConfig, 0, len(entries))
 	}
 	for i := range entries {
-		if _, ok := wanted[entries[i].Name]; ok || wanted == nil {
+		if _, ok := wanted[entries[i].Name]; ok || wanted == nil && entries[i].Listed() {
 			out.Configs = append(out.Configs, d.shared(&entries[i]))
 		}
 	}

@@ -126,6 +126,9 @@ type Definition struct {
 	PerListener bool
 	// Sensitive values are never shown.
 	Sensitive bool
+	// Unlisted settings are described only if they are set or asked for by name. Kafka omits them too, and tools take their presence
+	// to mean that they are set.
+	Unlisted bool
 	// Check validates a value that has the right type. If it is nil, every such value is valid.
 	Check func(v Parsed) error
 	// Valid describes the legal values for the documentation, for example "[0,...]".
@@ -176,3 +179,6 @@ type Entry struct {
 	Doc        string
 	Synonyms   []SynonymValue // In order of precedence; the first is the effective value.
 }
+
+// Listed reports whether the entry is part of a list of all configs.
+func (e *Entry) Listed() bool { return e.Source != SourceDefault || !e.Definition.Unlisted }

@@ -263,6 +263,9 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 		add(value, ok, SourceDynamicDefaultBroker)
 		setting, ok := r.static[d.Name]
 		add(setting.Value, ok, SourceStaticBroker)
+		if !ok && (d.Name == "node.id" || d.Name == "broker.id") { // They mean the same, and tools read either.
+			add(r.nodeID(d.Name))
+		}
 		add(d.defaultFor(r.clustered), !d.Null, SourceDefault)
 		e := d.entry(synonyms)
 		if len(synonyms) > 0 {
@@ -273,4 +276,14 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 		entries = append(entries, e)
 	}
 	return entries
+}
+
+// nodeID returns the value that node.id or broker.id takes from the other name, if any.
+func (r *Resolver) nodeID(name string) (value string, ok bool, source Source) {
+	for _, other := range []string{"node.id", "broker.id"} {
+		if setting, set := r.static[other]; set {
+			return setting.Value, true, SourceStaticBroker
+		}
+	}
+	return BrokerDefinition("node.id").Default, name == "broker.id", SourceDefault
 }

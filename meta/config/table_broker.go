@@ -26,6 +26,7 @@ func brokerTable() []*Definition {
 	list = append(list, streams...)
 	list = append(list, brokerOwn()...)
 	list = append(list, brokerWithoutEffect()...)
+	list = append(list, brokerInternal()...)
 	for _, d := range list {
 		d.Scope = ScopeBroker
 		if d.Standing == 0 {
@@ -68,8 +69,8 @@ func brokerIdentity() []*Definition {
 		{Name: cordonedDirs, Type: List, Default: "", Dynamic: true,
 			Doc: "The directories in log.dirs that receive no new partitions. * means all of them, in which case no topic " +
 				"can be created. Existing partitions stay and are still served."},
-		dynamic(numbered("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", 1, "",
-			"The rate limit, in bytes per second, for moving partitions between data directories. It does not slow down producers.")),
+		unlisted(dynamic(numbered("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", 1, "",
+			"The rate limit, in bytes per second, for moving partitions between data directories. It does not slow down producers."))),
 		ranked(High, &Definition{Name: "log.dir", Type: String, Default: "millrace-data",
 			Doc: "The data directory, used if log.dirs is not set. A relative path is resolved against the working directory."}),
 		ranked(High, &Definition{Name: "listeners", Type: List, Default: "PLAINTEXT://127.0.0.1:9092",

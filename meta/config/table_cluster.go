@@ -84,10 +84,10 @@ func brokerCluster() []*Definition {
 		{Name: "replica.selector.class", Type: String, Null: true, Check: selector, Valid: selectorValid,
 			Doc: "If set, consumers are sent to an in-sync replica whose broker.rack matches their client.rack. " +
 				"This selector is built in; other classes cannot be loaded."},
-		{Name: "leader.replication.throttled.rate", Type: Long, Default: forever, Dynamic: true,
+		{Name: "leader.replication.throttled.rate", Type: Long, Default: forever, Dynamic: true, Unlisted: true,
 			Doc: "The rate limit, in bytes per second, at which this broker sends to out-of-sync followers of the replicas " +
 				"in leader.replication.throttled.replicas. Negative means unlimited."},
-		{Name: "follower.replication.throttled.rate", Type: Long, Default: forever, Dynamic: true,
+		{Name: "follower.replication.throttled.rate", Type: Long, Default: forever, Dynamic: true, Unlisted: true,
 			Doc: "The rate limit, in bytes per second, at which this broker fetches for its out-of-sync replicas in " +
 				"follower.replication.throttled.replicas. Negative means unlimited."},
 	}

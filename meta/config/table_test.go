@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -38,7 +39,7 @@ func TestTopicsHaveTheConfigsOfKafka(t *testing.T) {
 	rows := kafkaRows(t, "kafka-4.4-topic.txt")
 	r := NewResolver(mustBroker(t, nil), nil, nil)
 	for _, e := range r.DescribeTopic(nil) {
-		if e.Name == KeepCompressed || e.Name == MQTTTopics {
+		if e.Name == KeepCompressed || e.Name == MQTTTopics || !e.Listed() {
 			continue
 		}
 		row := rows[e.Name]
@@ -66,16 +67,13 @@ func TestTopicsHaveTheConfigsOfKafka(t *testing.T) {
 
 func TestBrokerSettingsAreThoseOfKafka(t *testing.T) {
 	rows := kafkaRows(t, "kafka-4.4-broker.txt")
+	maps.Copy(rows, kafkaRows(t, "kafka-4.4-unlisted.txt"))
 	own := map[string]string{
 		"node.id":                  `has a default here`,
 		"broker.id":                `means node.id, and is not set unless somebody sets it`,
 		"listeners":                `binds loopback here, and is fixed at the start`,
 		"log.dir":                  `one directory, of another name`,
 		"queued.max.request.bytes": `is bounded here`,
-		// Kafka accepts these only as dynamic configs, and lists them only if they are set.
-		"leader.replication.throttled.rate":              `not listed`,
-		"follower.replication.throttled.rate":            `not listed`,
-		"replica.alter.log.dirs.io.max.bytes.per.second": `not listed`,
 		// Kafka's authorizer reads them, not its broker.
 		"super.users":                    `not listed`,
 		"allow.everyone.if.no.acl.found": `not listed`,

@@ -26,7 +26,7 @@ func topicTable() []*Definition {
 	list = append(list, topicFlush()...)
 	list = append(list, topicCompaction()...)
 	list = append(list, topicReplication()...)
-	list = append(list, topicMQTT())
+	list = append(list, topicMQTT(), topicInternal())
 	list = append(list, &Definition{Name: TakesDeadLetters, Type: Bool, Default: "false",
 		Doc: "Whether share groups may write their dead letters to the topic."})
 	list = append(list, topicWithoutMeaning()...)
@@ -57,7 +57,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		TimestampAfterMaxMS:         number("message.timestamp.after.max.ms"),
 		RetentionBytes:              r.raisedRetentionBytes(overrides),
 		RetentionAge:                -1,
-		SegmentBytes:                number("segment.bytes"),
+		SegmentBytes:                r.segmentBytes(overrides),
 		SegmentAge:                  duration("segment.ms"),
 		SegmentJitter:               duration("segment.jitter.ms"),
 		FlushMessages:               number("flush.messages"),
