@@ -15,6 +15,7 @@ Generated from the broker's table of APIs; do not edit.
 An API is listed, here and in ApiVersions, only if the broker answers every version in its range as Apache Kafka 4.4
 does. Any other request closes the connection. A request that runs on a worker starts once its estimated memory fits into
 queued.max.request.bytes. "Flexible" is the first version with compact types and tagged fields.
+[Compatibility](compatibility.md) lists where answers differ from Kafka's.
 
 | key | API | versions | flexible | runs on | [permission](../access.md#acls) | notes |
 |--:|---|---|---|---|---|---|
@@ -101,29 +102,6 @@ const protocolTail = `
 On SIGTERM the broker stops reading and answers every request that it has read: a waiting Fetch at once with the available
 records, a waiting JoinGroup or SyncGroup with NOT_COORDINATOR, and a Produce when it is stored. A client that reads none of
 its pending responses for 250 ms is disconnected, and any other after 5 s.
-
-## Where answers differ from Apache Kafka 4.4
-
-- Metadata returns a topic that it has just created, whereas Kafka answers UNKNOWN_TOPIC_OR_PARTITION until a later
-  request. An invalid entry gets INVALID_REQUEST by itself; Kafka fails the whole request.
-- CreateTopics answers NONE only when the logs of the topic can be used.
-- Of Kafka's finalized features, ApiVersions announces metadata.version (4.0-IV3) and those for groups and transactions.
-  Every broker adds millrace.version, its feature level.
-- Any node answers any admin request, and sees the changes that other nodes have acknowledged. Without a quorum, reads
-  return the node's own state and changes fail with REQUEST_TIMED_OUT.
-- ListOffsets answers INVALID_REQUEST for an unknown isolation level, and IncrementalAlterConfigs for an unknown operation.
-  Kafka answers UNKNOWN_SERVER_ERROR.
-- DescribeConfigs, AlterConfigs and IncrementalAlterConfigs support topics, groups and brokers. DescribeConfigs and
-  IncrementalAlterConfigs also support this broker's loggers. Client metrics have no configs.
-- AlterClientQuotas accepts only IP addresses for ip, not host names. It allows at most 10,000 entities, with names of at
-  most 256 bytes.
-- AlterClientQuotas refuses the repeated entries of an entity; Kafka also applies the first change, but answers with an
-  error. It refuses an entity that has the same component twice, which Kafka accepts.
-- A fetch that takes its client over its quota still gets its records, and the client is then throttled. A fetch that
-  arrives while the client is throttled gets no records. Kafka sends no records in either case.
-- DescribeConfigs answers INVALID_REQUEST for a repeated resource. DescribeProducers answers a repeated partition once.
-- AlterConfigs refuses a resource that is named twice, to which Kafka never responds. It also refuses unknown broker
-  settings, which Kafka accepts.
 `
 
 // WriteProtocol writes docs/reference/protocol.md: the tables of APIs and private tagged fields, and the notes on them.
