@@ -136,17 +136,10 @@ func repeatedPartitions(req *kmsg.ListOffsetsRequest) map[call.PartitionName]boo
 func (s *Server) listOffset(
 	r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
 ) listedOffset {
-	find, debugging := r.Lookup.Partition, req.ReplicaID == debuggingReplica
-	if debugging {
-		find = r.Lookup.AnyReplica
-	}
-	var state engine.State
-	partition, err := find(r.Topic(topic), p.Partition)
-	if err == nil {
-		state, err = partition.State(p.CurrentLeaderEpoch)
-	}
-	if err != nil {
-		return nothingListed(errcode.Of(err))
+	debugging := req.ReplicaID == debuggingReplica
+	partition, state, code := locateListed(r, topic, p, debugging)
+	if code != errcode.None {
+		return nothingListed(code)
 	}
 	sh, log := partition.Shard, partition.Log()
 	if !offsetSpecAllowed(p.Timestamp, r.Version) {
@@ -196,6 +189,20 @@ func (s *Server) listOffset(
 		return listedOffset{search: search}
 	}
 	return search(r.Ctx)
+}
+
+// locateListed is call.Request.Locate, except that any replica answers a debugging tool.
+func locateListed(
+	r *call.Request, topic string, p *kmsg.ListOffsetsRequestTopicPartition, debugging bool,
+) (partition node.Partition, state engine.State, code int16) {
+	if !debugging {
+		return r.Locate(topic, p.Partition, p.CurrentLeaderEpoch)
+	}
+	partition, err := r.Lookup.AnyReplica(r.Topic(topic), p.Partition)
+	if err == nil {
+		state, err = partition.State(p.CurrentLeaderEpoch)
+	}
+	return partition, state, errcode.Of(err)
 }
 
 // listBound returns the start of the log, the start of its local part, or the end of its tiered part, according to spec.

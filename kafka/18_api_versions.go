@@ -55,6 +55,9 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	if s.node.Image().Level >= cluster.LevelStreamsGroups {
 		announce(adminapi.FeatureStreams, 1)
 	}
+	if s.node.Image().Level >= cluster.LevelCluster {
+		announce(adminapi.FeatureEligibleLeaders, 1)
+	}
 	level := int16(s.node.Image().Level)
 	resp.FinalizedFeaturesEpoch = int64(level) // The level only rises, and other features change only with it.
 	finalize(adminapi.FeatureMetadata, adminapi.MetadataVersion, adminapi.MetadataVersion, adminapi.MetadataVersion)

@@ -57,9 +57,10 @@ func TestI13DeleteTopics(t *testing.T) {
 	}
 }
 
-func TestDeleteTopicsSwitchedOff(t *testing.T) {
+func TestI18DeleteTopicsSwitchedOff(t *testing.T) {
 	h := newHandlerTest(t, "delete.topic.enable", "false")
 	h.create("a", 1)
 	equal(h, "v6", strings.HasSuffix(h.deleteTopics(byName("a")), "/73"), true)
+	equal(h, "a missing topic", h.deleteTopics(byName("b")), "b/00/73")
 	equal(h, "topics", h.s.node.Image().TopicCount(), 1)
 }

@@ -42,7 +42,7 @@ func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, v
 	}
 	results := n.Image().CheckCreateTopics(command)
 	for i := range results {
-		refuseCordoned(&results[i].Outcome, cordoned)
+		refuseCordoned(&results[i].Outcome, cordoned, command.Topics[i].Assignments)
 	}
 	return n.explainShortage(command, results), nil
 }
@@ -67,7 +67,7 @@ func (n *Node) CreatePartitions(ctx context.Context, command cluster.CreateParti
 	}
 	outcomes := n.Image().CheckCreatePartitions(command)
 	for i := range outcomes {
-		refuseCordoned(&outcomes[i], cordoned)
+		refuseCordoned(&outcomes[i], cordoned, command.Topics[i].Assignments)
 	}
 	return outcomes, nil
 }
@@ -80,11 +80,12 @@ func (n *Node) cordoned() bool {
 }
 
 // refuseCordoned fails an otherwise valid change when no directory accepts new partitions (KIP-1066).
-func refuseCordoned(o *cluster.Outcome, cordoned bool) {
-	if cordoned && !o.Failed() {
-		*o = cluster.Outcome{
-			Code:    cluster.ErrInvalidReplicationFactor,
-			Message: "all data directories are cordoned: take one out of cordoned.log.dirs",
-		}
+func refuseCordoned(o *cluster.Outcome, cordoned bool, assignments [][]int32) {
+	if !cordoned || o.Failed() {
+		return
+	}
+	o.Code, o.Message = cluster.ErrInvalidReplicationFactor, "all data directories are cordoned: take one out of cordoned.log.dirs"
+	if assignments != nil {
+		o.Code = cluster.ErrInvalidAssignment
 	}
 }

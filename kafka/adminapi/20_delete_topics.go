@@ -37,7 +37,7 @@ func (s *Service) DeleteTopics(r *call.Request) kmsg.Response {
 	var command cluster.DeleteTopics
 	var at []int
 	for _, topic := range judgeDeletions(r, image, asked) {
-		if topic.code == errcode.None && !s.node.Config.DeleteTopics {
+		if topic.code != errcode.TopicAuthorizationFailed && !s.node.Config.DeleteTopics {
 			topic.refuse(errcode.TopicDeletionDisabled, "topic deletion is disabled")
 			if r.Version < 3 {
 				topic.code = errcode.InvalidRequest
@@ -83,9 +83,12 @@ type deletion struct {
 
 func (d *deletion) refuse(code int16, message string) { d.code, d.message = code, message }
 
-// authorize makes a forbidden topic look the same whether it exists or not.
+// authorize makes a forbidden topic look the same whether it exists or not, unless the client may describe it.
 func (d *deletion) authorize(r *call.Request) {
 	name := d.asked.name
+	if d.code == errcode.UnknownTopicOrPartition && r.Session.Rights().Allows(acl.Describe, acl.Topic, *name) {
+		return
+	}
 	if d.found != nil {
 		name = &d.found.Name
 	}

@@ -14,11 +14,11 @@ import (
 // moves and leaves the partitions where they were. A partition that is not on this broker gets REPLICA_NOT_AVAILABLE; as in
 // Kafka, the directory is remembered for when a reassignment brings it here.
 
-// AlterReplicaLogDirs begins moves and answers each partition.
+// AlterReplicaLogDirs begins moves and answers each partition, listing each topic once.
 func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
-	stores := s.node.Dirs.Stores()
+	stores, places := s.node.Dirs.Stores(), map[string]int{}
 	for i := range req.Dirs {
 		var to *engine.Store
 		for _, store := range stores {
@@ -28,14 +28,16 @@ func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
 		}
 		for j := range req.Dirs[i].Topics {
 			in := &req.Dirs[i].Topics[j]
-			out := kmsg.NewAlterReplicaLogDirsResponseTopic()
-			out.Topic = in.Topic
+			if _, listed := places[in.Topic]; !listed {
+				places[in.Topic] = len(resp.Topics)
+				resp.Topics = append(resp.Topics, kmsg.AlterReplicaLogDirsResponseTopic{Topic: in.Topic})
+			}
+			out := &resp.Topics[places[in.Topic]]
 			for _, partition := range in.Partitions {
 				p := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 				p.Partition, p.ErrorCode = partition, s.moveTo(to, in.Topic, partition)
 				out.Partitions = append(out.Partitions, p)
 			}
-			resp.Topics = append(resp.Topics, out)
 		}
 	}
 	return resp

@@ -23,6 +23,8 @@ const (
 	FeatureShares = "share.version"
 	// FeatureStreams is at level 1 (KIP-1071) from cluster.LevelStreamsGroups on.
 	FeatureStreams = "streams.version"
+	// FeatureEligibleLeaders is at level 1 (KIP-966) from cluster.LevelCluster on.
+	FeatureEligibleLeaders = "eligible.leader.replicas.version"
 	// FeatureMetadata is always at MetadataVersion. Tools infer a release of Kafka from it, and hide features without it.
 	FeatureMetadata = "metadata.version"
 	// FeatureLevel is cluster.Level.
@@ -62,6 +64,7 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 		case u.Feature == FeatureTransactions && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelTransactions:
 		case u.Feature == FeatureShares && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelShareGroups:
 		case u.Feature == FeatureStreams && u.MaxVersionLevel == 1 && s.node.Image().Level >= cluster.LevelStreamsGroups:
+		case u.Feature == FeatureEligibleLeaders && u.MaxVersionLevel == 1 && s.node.Image().Level >= cluster.LevelCluster:
 		case u.Feature != FeatureLevel:
 			refusal = fmt.Sprintf("only %s can be updated, not %s", FeatureLevel, u.Feature)
 		case u.MaxVersionLevel < 1 || u.MaxVersionLevel > math.MaxUint8,

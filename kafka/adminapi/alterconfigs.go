@@ -67,6 +67,12 @@ func (s *Service) alterConfigsOf(r *call.Request, list []*alteration, validateOn
 		}
 	}
 	s.applyAlterations(r.Ctx, allowed, validateOnly)
+	if !validateOnly && slices.ContainsFunc(allowed, s.changedThisBroker) && s.node.Control != nil {
+		// A broker that is cordoned must get no partition after the response, rather than after its next heartbeat.
+		ctx, cancel := context.WithTimeout(r.Ctx, alterTimeout)
+		defer cancel()
+		s.node.Control.ReportTraits(ctx)
+	}
 	if validateOnly || r.Session == nil {
 		return
 	}
@@ -81,6 +87,10 @@ func (s *Service) alterConfigsOf(r *call.Request, list []*alteration, validateOn
 		resource, _ := configOwner(a.kind, a.name)
 		r.Audit(a.code, resource, a.name, fmt.Sprintf("%.1000s", strings.Join(names, ",")))
 	}
+}
+
+func (s *Service) changedThisBroker(a *alteration) bool {
+	return a.kind == kmsg.ConfigResourceTypeBroker && a.code == errcode.None && s.checkBrokerName(a.name) == ""
 }
 
 func (s *Service) applyAlterations(ctx context.Context, list []*alteration, validateOnly bool) {

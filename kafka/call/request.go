@@ -76,8 +76,22 @@ func (r *Request) Locate(topic string, index, knownEpoch int32) (p node.Partitio
 	p, err := r.Lookup.Partition(r.Topic(topic), index)
 	if err == nil {
 		state, err = p.State(knownEpoch)
+	} else if err == node.ErrNotLeader && knownEpoch >= 0 && knownEpoch != p.LeaderEpoch {
+		return p, state, r.refuseEpoch(topic, index, knownEpoch)
 	}
 	return p, state, errcode.Of(err)
+}
+
+// refuseEpoch returns the code for a client whose leader epoch differs from that of a broker which does not lead. A replica says
+// which of the two is behind, since it may be the new leader and not know it yet (KIP-320).
+func (r *Request) refuseEpoch(topic string, index, knownEpoch int32) int16 {
+	switch p, err := r.Lookup.AnyReplica(r.Topic(topic), index); {
+	case err != nil:
+		return errcode.Of(err)
+	case knownEpoch < p.LeaderEpoch:
+		return errcode.FencedLeaderEpoch
+	}
+	return errcode.UnknownLeaderEpoch
 }
 
 // Mutates charges partition changes to the client's mutation quota and reports whether they may proceed. Versions before

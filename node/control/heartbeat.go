@@ -78,9 +78,7 @@ func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn, barrier func(con
 	if err := barrier(ctx); err != nil {
 		return err
 	}
-	if b, traits := a.o.Client.Image().Broker(a.o.Session.NodeID), a.o.Traits(); b != nil && b.Traits != traits {
-		_, _ = a.o.Client.Operate(ctx, cluster.UpdateBroker{Broker: a.o.Session, Traits: traits}) // the next heartbeat retries
-	}
+	a.ReportTraits(ctx)
 	if conn == nil {
 		return a.takeHeartbeat(a.o.Session)
 	}
@@ -89,6 +87,13 @@ func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn, barrier func(con
 	}
 	_, err := conn.Receive(nil)
 	return err
+}
+
+// ReportTraits brings this broker's traits in the cluster state up to date. If that fails, the next heartbeat tries again.
+func (a *Agent) ReportTraits(ctx context.Context) {
+	if b, traits := a.o.Client.Image().Broker(a.o.Session.NodeID), a.o.Traits(); b != nil && b.Traits != traits {
+		_, _ = a.o.Client.Operate(ctx, cluster.UpdateBroker{Broker: a.o.Session, Traits: traits})
+	}
 }
 
 func (a *Agent) serveHeartbeats(conn *peer.Conn) {

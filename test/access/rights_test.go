@@ -104,6 +104,8 @@ func TestS41S42S43S44S45CreatingAndDeleting(t *testing.T) {
 	f.codes(c.Request(brokertest.DeleteTopicsRequest("app-2", "app-3", "hid.den", "other"), 6), 0, 3, 29, 29)
 	byID := c.Request(&kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: hidden.ID}}}, 6)
 	f.codes(byID, 29)
+	f.only("describe topic hid...")
+	f.codes(c.Request(brokertest.DeleteTopicsRequest("hid.den", "hid.not"), 6), 29, 3)
 
 	f.only("create topic a", "describe topic b", "create topic c", "describe topic c")
 	auto := brokertest.MetadataRequest("a", "b", "c", "__consumer_offsets")

@@ -21,7 +21,7 @@ func startInRacks(t *testing.T, c *bt.Cluster) {
 	c.Start(t)
 }
 
-func TestN11N12N14N16N23N24N25N27N28LeaderAndFollower(t *testing.T) {
+func TestF10N11N12N14N16N23N24N25N27N28N123N124LeaderAndFollower(t *testing.T) {
 	t.Parallel()
 	c := newPatientCluster(t, rackSelector, "queued.max.request.bytes=8388608", "socket.request.max.bytes=2097152",
 		"millrace.produce.decoded.bytes.max=2097152")
@@ -32,7 +32,35 @@ func TestN11N12N14N16N23N24N25N27N28LeaderAndFollower(t *testing.T) {
 	checkRefusalsOfFollower(t, leader, follower)
 	checkReadsFromFollower(t, leader, follower, lab.WireClient{T: t, Node: c.Node(3), Topic: topic})
 	checkNewTopicsAreUsableAtOnce(t, c)
+	checkCordonHoldsAtOnce(t, c, topic)
+	checkEligibleLeadersAreAnnounced(t, c.Node(1))
 	checkPausedFollower(t, c)
+}
+
+func checkCordonHoldsAtOnce(t *testing.T, c *bt.Cluster, topic bt.Topic) {
+	conn := bt.Dial(t, c.Node(3).Addr)
+	more := &kmsg.CreatePartitionsRequest{TimeoutMillis: 10_000, ValidateOnly: true, Topics: []kmsg.CreatePartitionsRequestTopic{
+		{Topic: topic.Name, Count: 2, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{3, 1}}}},
+	}}
+	f := func(cordoned *string, want string) {
+		t.Helper()
+		altered := conn.AlterBroker("3", "cordoned.log.dirs", cordoned)
+		lab.Sees(t, "N123", want, altered, conn.Request(more, 3).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode)
+	}
+	f(new("*"), "0 39")
+	f(nil, "0 0")
+}
+
+func checkEligibleLeadersAreAnnounced(t *testing.T, n *bt.Node) {
+	const feature = "eligible.leader.replicas.version"
+	conn := bt.Dial(t, n.Addr)
+	versions := conn.Request(bt.Minimal(18, 4, bt.Topic{}), 4).(*kmsg.ApiVersionsResponse)
+	lab.Sees(t, "N124 announced", "true", strings.Contains(fmt.Sprint(versions.FinalizedFeatures), "{"+feature+" 1 1 "))
+	update := func(level int16, kind int8) int16 {
+		updates := []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature, MaxVersionLevel: level, UpgradeType: kind}}
+		return conn.Request(&kmsg.UpdateFeaturesRequest{FeatureUpdates: updates}, 2).(*kmsg.UpdateFeaturesResponse).ErrorCode
+	}
+	lab.Sees(t, "N124 on and off", "0 95", update(1, 1), update(0, 2))
 }
 
 func checkRefusalsOfFollower(t *testing.T, leader, follower lab.WireClient) {
@@ -44,6 +72,13 @@ func checkRefusalsOfFollower(t *testing.T, leader, follower lab.WireClient) {
 	conn, topic := follower.Dial(), follower.Topic
 	deleted := conn.Request(bt.DeleteRecordsRequest(topic, 0, 1), 2).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]
 	lab.Sees(t, "N27", "6 6 6", conn.ListOffset(topic, 0, -1).ErrorCode, follower.EndOfEpoch(0)[0], deleted.ErrorCode)
+	ahead := bt.ListOffsetsRequest(topic, 0, -1)
+	ahead.Topics[0].Partitions[0].CurrentLeaderEpoch = 1
+	endOfEpoch := func(current int32) int16 {
+		return conn.Request(bt.EpochRequest(topic, 0, current, 0), 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].ErrorCode
+	}
+	lab.Sees(t, "F10", "75 75 6", conn.Request(ahead, 5).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode,
+		endOfEpoch(1), endOfEpoch(0))
 	lab.Sees(t, "replica id -2", "1", follower.LogEnd())
 	lab.Sees(t, "N23 v10", "6", conn.FetchParts(bt.FetchRequest(10, 0, topic, bt.FetchFrom{}))[0].ErrorCode)
 

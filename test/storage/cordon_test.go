@@ -11,9 +11,9 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// TestCordon checks that a cordoned directory gets no new or moved partitions, and still serves its own. The set of cordoned
+// TestI20Cordon checks that a cordoned directory gets no new or moved partitions, and still serves its own. The set of cordoned
 // directories can change while the broker runs, and is persisted.
-func TestCordon(t *testing.T) {
+func TestI20Cordon(t *testing.T) {
 	b, second := twoDirs(t, "")
 	c := bt.Dial(t, b.Addr)
 	cordon := func(value string, wantCode int16) {
@@ -68,6 +68,9 @@ func TestCordon(t *testing.T) {
 	more.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: topic.Name, Count: 7}}
 	bt.Want(t, "code of more partitions", c.Request(more, 3).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode,
 		kerr.InvalidReplicationFactor.Code)
+	more.Topics[0].Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{1}}}
+	bt.Want(t, "code of assigned partitions", c.Request(more, 3).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode,
+		kerr.InvalidReplicaAssignment.Code)
 	auto := bt.MetadataRequest(name)
 	auto.AllowAutoTopicCreation = true
 	bt.Want(t, "code of a topic made by Metadata",
