@@ -49,7 +49,7 @@ func TestQ66StandbySaysThatSessionsAreLost(t *testing.T) {
 	p.eventually(0, warning+".*mirroring 3 topics", "start", p.src.addrs[0])
 	p.caughtUp("mqtt", "mqtt.sessions", "mqtt.retained")
 	p.want(0, warning, "status", "--check")
-	p.want(0, warning+".*would promote", "promote", "--all", "--dry-run")
+	p.eventually(0, warning+".*would promote", "promote", "--all", "--dry-run") // the source writes a late checkpoint
 	p.src.killAll()
 	p.want(0, warning, "promote", "--all", "--force")
 	must(t, equal(strings.Contains(p.want(0, "ended", "status"), warning), false))
