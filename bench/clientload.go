@@ -65,7 +65,7 @@ type clientGroup struct {
 }
 
 // runClients creates the topics and measures real clients on them.
-func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]string, values [][]byte) (*Figures, error) {
+func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]string, values [][]byte) (f *Figures, err error) {
 	r.phase = "preparing"
 	m := r.measurement(s)
 	l := &clientLoad{runner: r, settings: s, gate: m.gate, values: values, seed: maphash.MakeSeed(), hashes: map[uint64]bool{}}
@@ -73,7 +73,11 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 		l.hashes[maphash.Bytes(l.seed, v)] = true
 	}
 	l.reading, l.stopReading = context.WithCancel(ctx)
-	defer l.close(ctx)
+	defer func() {
+		if l.close(ctx); err != nil && l.topics != nil && r.made == nil {
+			err = fmt.Errorf("%w\nthe topics %s* are left to the other processes: delete them if none is running", err, r.prefix)
+		}
+	}()
 	if err := l.connect(ctx, configs); err != nil {
 		return nil, err
 	}
@@ -86,7 +90,7 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 		m.prelude = l.backlog
 	}
 	stopSearch := l.searchIfAsked(ctx)
-	f, err := m.run(ctx)
+	f, err = m.run(ctx)
 	stopSearch()
 	if err != nil {
 		return nil, err

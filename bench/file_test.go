@@ -16,7 +16,8 @@ const sampleFile = "topics: 1\npartitionsPerTopic: 3\nmessageSize: 4\npayloadFil
 // readSample reads a file as Windows saves it, from a tree like that of the OpenMessaging Benchmark.
 func readSample(t *testing.T, text, payload string) (*Workload, error) {
 	dir := t.TempDir()
-	for name, content := range map[string]string{"workloads/w.yaml": "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"), "payload/p.data": payload} {
+	text = "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")
+	for name, content := range map[string]string{"workloads/w.yaml": text, "payload/p.data": payload} {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil || os.WriteFile(path, []byte(content), 0o644) != nil {
 			t.Fatal("cannot write", path, err)

@@ -96,7 +96,9 @@ func (m *measurement) cut(k mark, tail bool) {
 		return
 	}
 	t.intervals = append(t.intervals, i)
-	if whole := i.Seconds > 0.9*t.every.Seconds() || len(t.intervals) > 1 || m.runner.workload.file != nil; o.OnInterval != nil && whole && !tail {
+	// A built-in part that is shorter than an interval has only its summary.
+	brief := m.runner.workload.file == nil && len(t.intervals) == 1 && i.Seconds < 0.9*t.every.Seconds()
+	if o.OnInterval != nil && !brief && !tail {
 		o.OnInterval(m.runner.part, i, len(t.intervals) == 1)
 	}
 }

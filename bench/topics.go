@@ -270,6 +270,11 @@ func (a *admin) clean(ctx context.Context) error {
 
 // answers reports whether a broker answers, and lets the client learn the controller. Each try goes to another broker.
 func (a *admin) answers(ctx context.Context) bool {
+	if !a.clustered() { // Ping does not retry a refused connection.
+		ping, stop := context.WithTimeout(ctx, pingTimeout)
+		defer stop()
+		return a.client.Ping(ping) == nil
+	}
 	for range a.brokers {
 		ping, stop := context.WithTimeout(ctx, pingTimeout)
 		_, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ping, a.client)

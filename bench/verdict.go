@@ -141,6 +141,8 @@ func (f *Figures) limit(held bool) string {
 	switch {
 	case len(saturated) > 0 && !held:
 		return "limited by " + strings.Join(saturated, "; ")
+	case len(f.Nodes) == 0 && f.Broker != nil:
+		return "" // The figures of its process say more.
 	case len(f.Nodes) == 0:
 		return "the brokers' CPUs and disks are unknown; for millrace, --admin reads them"
 	case held:

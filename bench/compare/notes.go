@@ -38,7 +38,8 @@ func (r *Report) notes() []string {
 	for side, results := range r.lastRound() {
 		for _, result := range results {
 			if f := result.Parts[0]; f.Verdict != "" {
-				notes = append(notes, fmt.Sprintf("%s on %s, last round: %s; %s", result.Workload, r.Brokers[side].Name, f.Verdict, f.Limit))
+				answer := strings.TrimSuffix(f.Verdict+"; "+f.Limit, "; ")
+				notes = append(notes, fmt.Sprintf("%s on %s, last round: %s", result.Workload, r.Brokers[side].Name, answer))
 			}
 		}
 	}

@@ -92,7 +92,8 @@ func benchInTwoProcesses(t *testing.T, c *brokertest.Cluster) {
 	var running sync.WaitGroup
 	for process := 1; process <= 2; process++ {
 		running.Go(func() {
-			benchJSON[bench.Result](t, fmt.Sprintf("run %s --broker %s --admin %s --process %d/2 --start %d --interval 400ms --out %s/%[4]d.json",
+			benchJSON[bench.Result](t, fmt.Sprintf("run %s --broker %s --admin %s --process %d/2 --start %d --interval 400ms "+
+				"--client-set auto.commit.interval.ms=100 --out %s/%[4]d.json",
 				file, c.Nodes[0].Addr, c.Nodes[process].AdminAddr, process, start, dir))
 		})
 	}
@@ -103,7 +104,8 @@ func benchInTwoProcesses(t *testing.T, c *brokertest.Cluster) {
 			t.Errorf("merged: %+v, %+v", f, f.Count)
 		}
 	}
-	if page, err := os.ReadFile(dir + "/all.html"); err != nil || strings.Count(string(page), "<svg") != 4 || strings.Contains(string(page), "<Orders>") {
+	if page, err := os.ReadFile(dir + "/all.html"); err != nil || strings.Count(string(page), "<svg") != 4 ||
+		strings.Contains(string(page), "<Orders>") {
 		t.Errorf("%v, %s", err, page)
 	}
 }

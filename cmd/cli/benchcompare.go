@@ -103,7 +103,8 @@ with --resume.`,
 }
 
 func (a *App) benchCompare(cmd *cobra.Command, files []string, f *compareFlags) error {
-	if err := refuseEmpty(cmd, "broker", "client-config", "against-client-config", "against", "against-home", "placement", "bytes", "out", "dir"); err != nil {
+	if err := refuseEmpty(cmd, "broker", "client-config", "against-client-config",
+		"against", "against-home", "placement", "bytes", "out", "dir"); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("workloads") && len(f.workloads) == 0 {

@@ -36,7 +36,8 @@ func (f *reportFlags) keepsJSON() bool { return f.asJSON || slices.ContainsFunc(
 // check makes sure that a long run does not fail at its end.
 func (f *reportFlags) check() error {
 	for _, file := range f.files {
-		if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() || !isJSON(file) && !strings.EqualFold(filepath.Ext(file), ".html") {
+		known := isJSON(file) || strings.EqualFold(filepath.Ext(file), ".html")
+		if info, err := os.Stat(file); !known || err == nil && !info.Mode().IsRegular() {
 			return usagef("--out %q must be a file that ends in .html or .json", file)
 		}
 		if err := compare.MakeWritable(filepath.Dir(file)); err != nil {

@@ -88,7 +88,8 @@ func benchNotes(r *bench.Result) []string {
 // benchVerdicts returns the answers: whether the load was carried, and what limits it.
 func benchVerdicts(r *bench.Result) (lines []string) {
 	if s := r.Share; s != nil {
-		return []string{fmt.Sprintf("these are the figures of process %d of %d; `millrace bench report` merges their JSON", s.Process, s.Processes)}
+		return []string{fmt.Sprintf("these are the figures of process %d of %d; `millrace bench report` merges their JSON",
+			s.Process, s.Processes)}
 	}
 	for _, f := range r.Parts {
 		for _, line := range []string{f.Verdict, f.Limit} {
