@@ -83,6 +83,9 @@ func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 						Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1),
 					}}
 				}
+				if key == 20 && missing != "" { // A client that may describe a topic is told that it does not exist.
+					req = brokertest.DeleteTopicsRequest(topic.Name)
+				}
 				if key == 92 {
 					minimal(f.root, 91, 0, topic)
 				}
