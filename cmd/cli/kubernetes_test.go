@@ -113,7 +113,8 @@ func TestKubernetesStepsOnADataDirectory(t *testing.T) {
 	f := func(wantCode int, want string, wantHeld bool, args ...string) {
 		t.Helper()
 		code, out, errOut := run(t, "", append(append([]string{"kubernetes"}, args...), "--data-dir", dir)...)
-		if held, _ := exists(filepath.Join(dir, "retention.hold")); code != wantCode || !strings.Contains(out+errOut, want) || held != wantHeld {
+		held, _ := exists(filepath.Join(dir, "retention.hold"))
+		if code != wantCode || !strings.Contains(out+errOut, want) || held != wantHeld {
 			t.Errorf("%q: code %d, %q, held %t", args, code, out+errOut, held)
 		}
 	}

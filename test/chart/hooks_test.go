@@ -40,7 +40,7 @@ func TestJobsTakeResourcesLabelsAndAnnotations(t *testing.T) {
   annotations: {note: "a: {{ b }}", helm.sh/hook-delete-policy: never}}`
 	)
 	plain, r := render(t, base), render(t, base+own)
-	for _, name := range []string{"Job/millrace-secret", "Job/millrace-move", "Job/millrace-remove", "Job/millrace-apply", "Pod/millrace-test"} {
+	for name := range strings.FieldsSeq("Job/millrace-secret Job/millrace-move Job/millrace-remove Job/millrace-apply Pod/millrace-test") {
 		o := r.objects[name]
 		labels, annotations := o.Metadata.Labels, o.Metadata.Annotations
 		bt.Want(t, name+": policy", strings.HasPrefix(annotations["helm.sh/hook-delete-policy"], "before-hook-creation"), true)
