@@ -151,9 +151,13 @@ func usersOfAReleasedInstall(o operator) {
 		upgrade + "-f millrace.yaml --set apply.exact=true"
 	o.sh("sed -i 's/Read, Write, Describe/Read/' strimzi/orders.yaml; " + sync)
 	o.refused("echo late | millrace produce orders --client-config shop.properties", "AUTHORIZATION_FAILED")
-	o.refused(`echo '{apiVersion: kafka.strimzi.io/v1, kind: KafkaUser, metadata: {name: admin}, spec: {authentication:
-		{type: scram-sha-512, password: {valueFrom: {secretKeyRef: {name: shop, key: password}}}}}}' | tr -d '\t\n' > strimzi/admin.yaml
-		`+sync, "user admin is protected")
+	o.refused(`cat > strimzi/admin.yaml <<END
+apiVersion: kafka.strimzi.io/v1
+kind: KafkaUser
+metadata: {name: admin}
+spec: {authentication: {type: scram-sha-512, password: {valueFrom: {secretKeyRef: {name: shop, key: password}}}}}
+END
+`+sync, "may not set its password")
 	o.refused(`sed 's/"shop"/"admin"/' shop.properties > admin.properties; millrace topic list --client-config admin.properties`,
 		"SASL_AUTHENTICATION_FAILED")
 	o.sh("helm test millrace")

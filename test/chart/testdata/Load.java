@@ -27,6 +27,7 @@ public class Load {
         var config = new Properties();
         config.load(new FileReader(args[0]));
         config.putAll(java.util.Map.of("enable.idempotence", "true", "group.id", "billing", "auto.offset.reset", "earliest"));
+        config.put("max.block.ms", "300000"); // On a busy host, the first handshake and login can take over a minute.
         for (int i = 0; i < 2; i++) {
             new Thread(() -> consume(config)).start();
         }
