@@ -56,3 +56,11 @@ func TestBrokerDefaultsOfGroups(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestInternalConfigsOfStreamsGroupsAreUnlisted(t *testing.T) {
+	for _, name := range []string{"streams.task.offset.interval.ms", "streams.acceptable.recovery.lag", "streams.num.warmup.replicas"} {
+		if !GroupDefinition(name).Unlisted {
+			t.Errorf("%s is listed, although Kafka describes it only if it is set", name)
+		}
+	}
+}
