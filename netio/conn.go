@@ -134,6 +134,9 @@ func (c *Conn) FrameBytesMax() int { return int(c.frameBytesMax) }
 // Closed reports whether the connection is closed or closing. Further replies are then discarded.
 func (c *Conn) Closed() bool { return c.phase >= phaseFlushing }
 
+// Broken reports, from OnClose on, whether a reset or another socket error has ended the connection.
+func (c *Conn) Broken() bool { return c.closeCause == CauseIO }
+
 // ServerOutboundBytes returns the unsent reply bytes of all connections. A handler should make smaller replies while this is
 // large.
 func (c *Conn) ServerOutboundBytes() int64 { return c.loop.server.metrics.OutboundBytes.Load() }

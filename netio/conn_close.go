@@ -65,6 +65,7 @@ func (l *Loop) close(c *Conn, cause Cause) {
 		c.letGo()
 	}
 	l.server.left(c, cause)
+	c.closeCause = cause
 	c.socket.close()
 	if c.handshake != nil {
 		c.handshake.release()

@@ -211,7 +211,9 @@ func (c *Conn) End(reason packet.Reason) {
 			c.explain(reason, nil)
 		}
 	}
-	c.session.TimedOut = reason == packet.KeepAliveTimeout
+	if reason == packet.KeepAliveTimeout || c.net.Broken() { // A host that has rebooted resets the connection at our next packet.
+		c.session.Vanished(c.heard.Age(time.Now()))
+	}
 	if reason != packet.Success {
 		l.Metrics.Disconnects[reason].Add(1)
 		l.Logger.Debug("MQTT client disconnected",

@@ -11,9 +11,10 @@ import (
 	"millrace/mqtt/topics"
 )
 
-// A will can be due long after its client has gone: when the keep-alive has run out, when a node has died, or after a will
-// delay. By then the device may be back under another client ID, and have published that it is online. So a late will that would
-// replace a retained message is dropped if somebody else has published that message since the client may have gone.
+// A will can be due long after its client has gone: when the keep-alive has run out, at a reset from a rebooted host, when a
+// node has died, or after a will delay. By then the device may be back under another client ID, and have published that it is
+// online. So a late will that would replace a retained message is dropped if somebody else has published that message since the
+// client may have gone.
 
 const (
 	// lateMillis is the time after its client has gone from which a will is late.

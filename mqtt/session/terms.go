@@ -2,6 +2,7 @@ package session
 
 import (
 	"math"
+	"time"
 
 	"millrace/meta/config"
 	"millrace/mqtt/packet"
@@ -19,13 +20,13 @@ type Terms struct {
 	PacketBytesMax uint32 // The largest packet that the client accepts, or 0 until that is known.
 	Expiry         uint32 // In seconds. With 0, the session ends with the connection.
 	WillDelay      uint32 // In seconds, like KeepAlive.
+	Silence        uint32 // See Record.Silence.
 	KeepAlive      uint16
 	Window         uint16 // The limit on unacknowledged deliveries.
 	AliasMax       uint16 // The limit on topic aliases in packets to the client.
 	Version        packet.Version
 	HasWill        bool
 	Bridge         bool
-	TimedOut       bool // The connection was closed because its keep-alive had run out.
 
 	statedWindow bool
 }
@@ -121,9 +122,12 @@ func (t *Terms) Fits(b []byte) bool { return t.PacketBytesMax == 0 || len(b) <= 
 
 // Claim returns the fields that the Registry needs in every request from the connection with the given token.
 func (t *Terms) Claim(token uint64) Record {
-	s := Record{Token: token, Expiry: t.Expiry, WillDelay: t.WillDelay, KeepAlive: t.KeepAlive}
-	if t.TimedOut {
-		s.Silence = uint32(t.KeepAlive)*3/2 + 2 // The timeout is noticed a little late.
+	return Record{Token: token, Expiry: t.Expiry, WillDelay: t.WillDelay, KeepAlive: t.KeepAlive, Silence: t.Silence}
+}
+
+// Vanished records that the connection has ended without word from its client, which may be gone since its last packet.
+func (t *Terms) Vanished(silent time.Duration) {
+	if silent >= time.Second {
+		t.Silence = uint32(silent/time.Second) + 2 // The coordinator hears of it a little later.
 	}
-	return s
 }

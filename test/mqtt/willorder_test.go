@@ -1,7 +1,9 @@
 package mqtt
 
 import (
+	"net"
 	"testing"
+	"time"
 
 	"millrace/mqtt/packet"
 	bt "millrace/test/brokertest"
@@ -20,4 +22,22 @@ func TestQ60PromptWillReplacesAnyRetainedMessage(t *testing.T) {
 	s.Expect("q60 online q0 retain")
 	first.Close()
 	s.Expect("q60 offline q0")
+}
+func TestQ60WillAtTheResetOfASilentConnectionSparesANewerRetainedMessage(t *testing.T) {
+	bt.Long(t)
+	f := shared(t)
+	back, away := f.goOnline("q60-back", 600), f.goOnline("q60-away", 600)
+	time.Sleep(1100 * time.Millisecond) // The hosts reboot.
+	s := f.goOnline("q60-back", 600).Subscribe("q60-back", 0)
+	s.Expect("q60-back online q0 retain")
+	s.Subscribe("q60-away", 0).Expect("q60-away online q0 retain")
+	for _, c := range []*bt.MQTT{back, away} {
+		if err := c.Conn.(*net.TCPConn).SetLinger(0); err != nil {
+			t.Fatal(err)
+		}
+		c.Close()
+	}
+	s.Expect("q60-away offline q0")
+	time.Sleep(500 * time.Millisecond) // Nothing tells that the other will was dropped.
+	s.Ping()
 }
