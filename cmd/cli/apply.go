@@ -261,6 +261,7 @@ func (r *applier) rightsInForce(plan *strimzi.Plan) string {
 	switch {
 	case declared+undeclared == 0:
 		return ""
+	case plan.HeldRight:
 	case undeclared == 0 && !r.exact:
 		return text + "revoke with --exact"
 	case declared == 0 && !r.prune:

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -86,6 +85,12 @@ func (r *applier) readLeftOut() {
 		if c.Owner == r.owner && c.Encloses(r.absolute) {
 			paths = append(paths, c.Paths...)
 		}
+		if c.Owner == r.owner && !r.files.Declares(c.ID) {
+			paths = append(paths, slices.DeleteFunc(c.FilesAbove(r.absolute), func(name string) bool {
+				info, err := os.Stat(name)
+				return err != nil || !info.Mode().IsRegular()
+			})...)
+		}
 	}
 	slices.Sort(paths)
 	rest := strimzi.Files{StrimziCluster: r.files.Label()}
@@ -108,7 +113,7 @@ func (r *applier) readInput() error {
 	if len(text) > resourceFileBytesMax {
 		return fmt.Errorf("standard input is larger than %d bytes", resourceFileBytesMax)
 	}
-	addFile(&r.files, "stdin", text)
+	r.files.Add("stdin", text)
 	return err
 }
 
@@ -139,22 +144,18 @@ func (r *applier) readPath(files *strimzi.Files, path string, named bool) error 
 		}
 		return err
 	case !named && !isResourceFile(path):
+		if name, ok := strings.CutSuffix(strings.ToLower(path), ".txt"); ok && isResourceFile(name) {
+			files.Doubt(strimzi.Place{File: path}, "this is not read, because of the .txt that an editor may have added: rename or remove it")
+		}
 		return nil
 	case !named && !info.Mode().IsRegular():
 		return errors.New(path + " is not a regular file")
 	}
 	text, err := textfile.Read(path, resourceFileBytesMax)
 	if err == nil {
-		addFile(files, path, text)
+		files.Add(path, text)
 	}
 	return err
-}
-
-func addFile(files *strimzi.Files, name string, text []byte) {
-	if len(bytes.TrimSpace(text)) == 0 {
-		files.Doubt(strimzi.Place{File: name}, "this is empty, as if the command that writes it had failed: remove it, or put a comment in it")
-	}
-	files.Add(name, text)
 }
 
 func isResourceFile(path string) bool {

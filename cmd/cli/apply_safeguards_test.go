@@ -58,10 +58,31 @@ func TestI30PruneSparesWhatStillHasAFile(t *testing.T) {
 	s.put("kafka/two/c.yaml", "")
 	s.want(1, "c.yaml: --prune would delete topic c, but this is empty", "", prune)
 	s.remove("kafka/two/c.yaml")
+	s.put("kafka/two/c.yaml.txt", topic("c", "x", ""))
+	s.want(1, "c.yaml.txt: --prune would delete topic c, but this is not read", "", prune)
+	s.remove("kafka/two/c.yaml.txt")
 	s.want(1, "two: --prune would delete topic c, but this directory is empty", "", prune)
 	s.remove("kafka/two")
 	s.want(0, "^- topic c\n.* 1 deleted", "", prune)
 	s.want(0, `\nA .*\n_millrace_apply .*\na .*\nb .*\n$`, "", "topic list --internal @admin")
+}
+
+func TestPruneSparesTheRestOfAnotherCheckout(t *testing.T) {
+	brokertest.Long(t)
+	s := newSecured(t)
+	s.serve()
+	const prune = "apply --owner shop --prune @admin -f DIR/"
+	for _, checkout := range []string{"1", "2", "3"} {
+		s.put(checkout+"/one/a.yaml", resourceFile("KafkaTopic", "a", ""))
+		s.put(checkout+"/two/b.yaml", resourceFile("KafkaTopic", "b", ""))
+	}
+	s.want(0, "2 created", "", prune+"1")
+	for _, part := range []string{"2/one", "3/one/a.yaml", "2/two", "3/one"} {
+		s.want(0, "only a part of this owner's files.*\n.* 0 deleted", "", prune+part)
+	}
+	s.remove("2/two/b.yaml")
+	s.remove("2/two")
+	s.want(0, "^- topic b\n.* 1 deleted", "", prune+"2") // Stale checkouts do not count.
 }
 
 func TestI31FilesCannotReplaceTheDeploymentsLogin(t *testing.T) {
@@ -95,6 +116,8 @@ func TestI32ExactRevokesAndDeletesNoResource(t *testing.T) {
 		`! topic old .*\n.* 0 deleted, 0 unchanged, 1 kept despite a difference\n$`, files, apply+" --exact")
 	s.want(1, "(?i)authoriz|permission", "", "topic delete orders @anna")
 	s.want(0, "2 rights that the files do not grant are still in force: revoke with --prune\n$", orders, apply+" --exact")
+	s.want(0, "", userFile("anna", "Read"), strings.Replace(apply, "shop", "other", 1))
+	s.want(0, "still in force: see the lines with !\n$", orders, apply+" --exact")
 }
 
 func TestI33PatchIsNotTakenForTheResource(t *testing.T) {

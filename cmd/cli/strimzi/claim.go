@@ -2,6 +2,7 @@ package strimzi
 
 import (
 	"encoding/json"
+	"path"
 	"slices"
 	"strings"
 )
@@ -27,6 +28,7 @@ type claimValue struct {
 	// These tell a resource that was removed from one that was renamed or skipped. Old claims have none of them.
 	Object string   `json:"object,omitempty"` // metadata.name
 	Label  string   `json:"label,omitempty"`  // strimzi.io/cluster
+	File   string   `json:"file,omitempty"`   // its file, relative to the top of the owner's files, which varies with the checkout
 	Paths  []string `json:"paths,omitempty"`  // the absolute paths of the run, if the owner is a name
 	// Released takes the place of a tombstone. The last record of the topic then always remains, and shows readers the end.
 	Released bool `json:"released,omitempty"`
@@ -73,6 +75,11 @@ func (c Claim) covers(item Item) bool {
 	return found
 }
 
+// isFrom reports whether a document of the claim's kind has the metadata.name that the claim was made for.
+func (c Claim) isFrom(d *Declared) bool {
+	return d.object == c.Object || c.Object == "" && (c.Name == d.object || c.Name == subjectPrefix+d.object)
+}
+
 func (c Claim) released() Claim { return Claim{c.claimKey, claimValue{Released: true}} }
 
 // supersedes reports whether an owner that declares a resource ends another owner's claim on it. Without that, one run from a
@@ -90,12 +97,40 @@ func (c Claim) Encloses(paths []string) bool {
 	})
 }
 
+// relativeFile returns the name of a file below the lowest directory that holds all the paths of a run. A run on a part of the
+// files, or on a pipe, leaves the recorded name.
+func relativeFile(file string, paths []string, recorded string) string {
+	top := path.Dir(file)
+	for top != "/" && slices.ContainsFunc(paths, func(p string) bool { return !within(p, top) }) {
+		top = path.Dir(top)
+	}
+	name := strings.TrimPrefix(file[len(top):], "/")
+	if recorded != "" && len(paths) == 0 || len(recorded) > len(name) && strings.HasSuffix(file, "/"+recorded) {
+		return recorded
+	}
+	return name
+}
+
+// FilesAbove returns where the claim's file would be if these absolute paths are a part of another checkout of the owner's files.
+func (c Claim) FilesAbove(paths []string) (names []string) {
+	if c.File == "" || isPath(c.Owner) {
+		return nil
+	}
+	for _, dir := range paths {
+		for dir != path.Dir(dir) {
+			dir = path.Dir(dir)
+			names = append(names, path.Join(dir, c.File))
+		}
+	}
+	return names
+}
+
 // within reports whether a clean path is dir or lies below it.
 func within(path, dir string) bool {
 	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
 }
 
 func (v claimValue) equal(w claimValue) bool {
-	return v.TopicID == w.TopicID && v.Object == w.Object && v.Label == w.Label && slices.Equal(v.Items, w.Items) &&
-		slices.Equal(v.Paths, w.Paths)
+	return v.TopicID == w.TopicID && v.Object == w.Object && v.Label == w.Label && v.File == w.File &&
+		slices.Equal(v.Items, w.Items) && slices.Equal(v.Paths, w.Paths)
 }

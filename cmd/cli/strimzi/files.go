@@ -70,6 +70,7 @@ type Files struct {
 	byKey          map[ID]*Declared
 	skipped        []*Declared     // the topics and users that are there but are not applied; they may be incomplete
 	doubts         []Note          // signs that files are missing
+	foreign        []string        // the files with data but no Kubernetes object, such as the values of a chart
 	read           map[string]bool // by absolute name, whether a file has a topic or a user
 	kafkas         []kafkaResource
 	kustomizations []kustomization
@@ -77,6 +78,11 @@ type Files struct {
 
 // Label returns the strimzi.io/cluster that the resources are for, or "".
 func (files *Files) Label() string { return cmp.Or(files.StrimziCluster, files.label.Text) }
+
+// Declares reports whether a document that is not skipped is for the resource.
+func (files *Files) Declares(id ID) bool {
+	return slices.ContainsFunc(files.Resources, func(d *Declared) bool { return d.ID == id })
+}
 
 // Doubt notes a sign that files are missing, with the way out. It becomes a fault if a topic or a user would be deleted.
 func (files *Files) Doubt(place Place, text string) {
@@ -89,7 +95,7 @@ func (files *Files) Spare(other *Files) {
 		d.skipped = "-f names only a part of this owner's files"
 		files.skipped = append(files.skipped, d)
 	}
-	files.doubts = slices.Concat(files.doubts, other.doubts)
+	files.doubts, files.foreign = slices.Concat(files.doubts, other.doubts), slices.Concat(files.foreign, other.foreign)
 	for _, fault := range other.Faults {
 		files.Doubt(fault.Place, "this file of the same owner has a fault: "+fault.Text)
 	}
@@ -106,11 +112,34 @@ func (files *Files) Add(name string, text []byte) {
 	for _, node := range documents {
 		files.addDocument(field{files: files, place: Place{File: name}}.child("", node.Line, node), true)
 	}
+	files.checkContent(name, text, documents)
 	if files.read == nil {
 		files.read = map[string]bool{}
 	}
 	files.read[files.absolute(name)] = len(files.Resources)+len(files.skipped) > resources
 	slices.SortStableFunc(files.Faults[before:], func(a, b Note) int { return a.Place.Line - b.Place.Line })
+}
+
+// checkContent notes a file without a Kubernetes object, which may be what is left of one that declared resources. A file with only
+// comments was emptied on purpose.
+func (files *Files) checkContent(name string, text []byte, documents []*yaml.Node) {
+	switch {
+	case slices.ContainsFunc(documents, hasKind):
+	case slices.ContainsFunc(documents, func(n *yaml.Node) bool { return n.Kind != yaml.ScalarNode }):
+		files.foreign = append(files.foreign, name)
+	case slices.ContainsFunc(documents, func(n *yaml.Node) bool { return n.Value != "" }):
+		files.Doubt(Place{File: name}, "this is plain text, as a link or a Git LFS pointer that is not checked out is: restore or remove it")
+	case !bytes.Contains(text, []byte("#")):
+		files.Doubt(Place{File: name}, "this is empty, as if the command that writes it had failed: remove it, or put a comment in it")
+	}
+}
+
+// hasKind reports whether a document is a Kubernetes object, or a sequence with one.
+func hasKind(node *yaml.Node) bool {
+	if node.Kind == yaml.SequenceNode {
+		return slices.ContainsFunc(node.Content, hasKind)
+	}
+	return slices.ContainsFunc(node.Content, func(n *yaml.Node) bool { return n.Value == "kind" })
 }
 
 func decode(text []byte) (documents []*yaml.Node, _ error) {

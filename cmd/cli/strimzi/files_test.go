@@ -1,6 +1,7 @@
 package strimzi
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -23,7 +24,7 @@ const withPassword = "authentication: {type: scram-sha-512}"
 
 func read(text string) *Files {
 	files := new(Files)
-	files.Add("f", []byte(text))
+	files.Add("f", []byte(cmp.Or(text, "# nothing")))
 	return files
 }
 

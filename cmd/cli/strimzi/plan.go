@@ -80,6 +80,8 @@ type Plan struct {
 	Unchanged int
 	Faults    []Note // differences that apply cannot remove; the plan must not be run
 	Warnings  []Note
+	// HeldRight is set if a right is kept because another owner declares it, so that no flag revokes it.
+	HeldRight bool
 
 	options  Options
 	files    *Files
@@ -89,6 +91,8 @@ type Plan struct {
 	wanted   map[ID][]string // the items of the owner's claims, once the plan has run
 	held     map[ID]bool     // the owner's claims that stay as they are
 	deletes  bool            // A topic or a user is removed.
+
+	sharedRights int // the rights that --exact would revoke, and that no step shows
 }
 
 // NewPlan compares the cluster with the files.
@@ -186,7 +190,7 @@ func (p *Plan) planDeclared(d *Declared) {
 		}
 		change.Steps = append(change.Steps, p.checked(d, step))
 	}
-	change.Steps = append(change.Steps, p.surplus(d.ID, d.Items)...)
+	change.Steps = append(change.Steps, p.surplus(d.ID, d)...)
 	if actual != nil || d.Kind == User && len(change.Steps) == 0 {
 		change.Action = actionOf(change.Steps, Alter)
 	}
@@ -217,6 +221,10 @@ func (p *Plan) checked(d *Declared, s Step) Step {
 		s.Action, s.Reason = Keep, "protected"
 		return s
 	case s.Action != Alter:
+		return s
+	case s.Item.Type == Password && p.isSuper(d.ID) && !s.unchecked():
+		p.Warnings = append(p.Warnings, Note{d.PlaceOf(s.Item), fmt.Sprintf(
+			"this replaces the password of the super user %s, and shuts out all who use the old one: --protect-user %[1]s refuses that", d.Name)})
 		return s
 	case s.Item.Type == Partitions && d.Items.Count(Partitions) < p.cluster.Resources[d.ID].Count(Partitions):
 		problem = fmt.Sprintf("has %s partitions, which cannot be lowered to %s: correct the file, or move to a new topic", s.Old, s.New)
@@ -276,7 +284,7 @@ func (p *Plan) newClaim(id ID, old Claim) Claim {
 		c.TopicID = p.cluster.TopicIDs[id.Name]
 	}
 	if d := p.declared[id]; d != nil {
-		c.Object, c.Label = d.object, d.label
+		c.Object, c.Label, c.File = d.object, d.label, relativeFile(p.files.absolute(d.Place.File), p.options.Paths, old.File)
 		// A run on a part of the files, or on a pipe, leaves the record of the whole.
 		if !isPath(c.Owner) && len(p.options.Paths) > 0 && !old.Encloses(p.options.Paths) {
 			c.Paths = p.options.Paths

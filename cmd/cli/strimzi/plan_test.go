@@ -177,8 +177,9 @@ func TestClaimsKeepTheirStoredForm(t *testing.T) {
 		got += fmt.Sprintf("%s %s\n", key, value)
 	}
 	want := `{"owner":"o","kind":"user","name":"a"} ` +
-		`{"items":["acl allow Read on topic prefix \"t\" from ::1","password","quota request_percentage"],"object":"a","paths":["/d"]}` + "\n" +
-		`{"owner":"o","kind":"topic","name":"a"} {"topic_id":"1","items":["config x"],"object":"b","label":"c","paths":["/d"]}` + "\n"
+		`{"items":["acl allow Read on topic prefix \"t\" from ::1","password","quota request_percentage"],"object":"a",` +
+		`"file":"f","paths":["/d"]}` + "\n" +
+		`{"owner":"o","kind":"topic","name":"a"} {"topic_id":"1","items":["config x"],"object":"b","label":"c","file":"f","paths":["/d"]}` + "\n"
 	if got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
@@ -245,8 +246,11 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
+// declares reports whether a document is for the resource. That of a user stands for its principals with and without a certificate.
 func declares(files *Files, resource string) bool {
-	return slices.ContainsFunc(files.Resources, func(d *Declared) bool { return d.ID.String() == resource })
+	return slices.ContainsFunc(files.Resources, func(d *Declared) bool {
+		return string(d.Kind)+" "+d.object == strings.Replace(resource, subjectPrefix, "", 1)
+	})
 }
 
 // wantSettled checks that the cluster has what the files declare, and that a second run does and writes nothing.

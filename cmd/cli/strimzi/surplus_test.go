@@ -23,7 +23,7 @@ func (m *model) prune(t *testing.T, label, text, want string) {
 // age turns the claims into those that earlier releases write.
 func (m *model) age() {
 	for _, c := range m.log.Claims() {
-		c.Object, c.Label, c.Paths = "", "", nil
+		c.Object, c.Label, c.File, c.Paths = "", "", "", nil
 		m.log.Add(c.Record())
 	}
 }
@@ -95,6 +95,74 @@ func TestUserOfAnotherTypeLosesItsOldRights(t *testing.T) {
 	m.prune(t, "", user("a", withPassword), "+ user a; + password")
 	m.prune(t, "", user("a, annotations: {strimzi.io/pause-reconciliation: 'true'}", "authentication: {type: tls}"), "")
 	m.prune(t, "", user("a", "authentication: {type: tls}"), "- user a; - password")
+}
+
+func TestExactRevokesTheOldPrincipalOfAUser(t *testing.T) {
+	const tls = "authentication: {type: tls}\n"
+	all, exact := rules("{resource: {type: cluster}, operation: All}"), Options{Owner: "o", Exact: true}
+	for _, old := range []bool{false, true} {
+		m, f := history(t)
+		f(exact, user("a", withPassword+"\n"+all), "+ user a; + password; + acl allow All on cluster")
+		if old {
+			m.age()
+		}
+		if declared, undeclared := m.apply(read(user("a", tls)), Options{Owner: "o"}, -1).Rights(); declared != 2 || undeclared != 0 {
+			t.Errorf("%d and %d rights stay in force, want 2 that --exact revokes", declared, undeclared)
+		}
+		f(Options{Owner: "o", Exact: true, Login: "a"}, user("a", tls),
+			"! user a; ! password (this command's login); ! acl allow All on cluster (this command's login)")
+		f(exact, user("a", tls+all), "+ user CN=a; + acl allow All on cluster; - user a; - password; - acl allow All on cluster")
+		f(exact, user("a", ""), "- user CN=a; - acl allow All on cluster")
+		m.AddQuota("CN=a", "request_percentage", 1) // The old principal was given up.
+		f(exact, user("a", ""), "")
+	}
+}
+
+func TestDamagedFileIsNotRemoved(t *testing.T) {
+	f := func(name, text, want string) {
+		t.Helper()
+		m, before, after := newModel(), read(topic("z", "")), read(topic("z", ""))
+		before.Add("one/shop.yaml", []byte(topic("a", "")+topic("b", "")))
+		m.apply(before, pruning("o"), -1)
+		after.Add(name, []byte(text))
+		if got := diff(m.apply(after, pruning("o"), -1)); got != "- topic a; - topic b"+want {
+			t.Errorf("%s with %q: %s", name, text, got)
+		}
+	}
+	for _, text := range []string{"", " \r\n", "\ufeff", "---\n", "../shared/shop.yaml", `{"message":"Not Found"}`, "404: Not Found", "[]",
+		"version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"} {
+		f("two/shop.yaml", text, "; two/shop.yaml")
+	}
+	for _, text := range []string{"# none\n", "---\n# kind: KafkaTopic\n", "kind: ConfigMap", "[{kind: Secret}]"} {
+		f("one/shop.yaml", text, "")
+	}
+	f("one/values.yaml", "replicas: 3", "")
+}
+
+func TestOldClaimWarnsThatItKnowsNoFile(t *testing.T) {
+	m, plain := newModel(), Options{Owner: "o"}
+	both, part := read(topic("a", "")+topic("b", "")), read(topic("a", ""))
+	m.apply(both, plain, -1)
+	m.age()
+	if w := m.apply(part, plain, -1).Warnings; len(w) != 1 || !strings.HasPrefix(w[0].Text, "topic b counts as removed") {
+		t.Error(w)
+	}
+	m.apply(both, plain, -1)
+	if w := m.apply(part, plain, -1).Warnings; len(w) != 0 {
+		t.Error(w)
+	}
+}
+
+func TestRightFromAnotherOwnerIsNamed(t *testing.T) {
+	for owner, want := range map[string]int{"one": 0, "/checkout/1": 1} {
+		m := newModel()
+		m.apply(read(user("a", rules("{resource: {type: cluster}, operations: [All, Read]}"))), Options{Owner: owner}, -1)
+		p := m.apply(read(user("a", rules("{resource: {type: cluster}, operation: Read}"))), Options{Owner: "/checkout/2"}, -1)
+		if rights, _ := p.Rights(); rights != want || p.Drift() || len(p.Warnings) != 1 ||
+			!strings.Contains(p.Warnings[0].Text, "acl allow All on cluster, which owner "+owner) {
+			t.Errorf("%s: %d rights, diff %s, warnings %v", owner, rights, diff(p), p.Warnings)
+		}
+	}
 }
 
 func TestManagedCountsForTopicsOnly(t *testing.T) {
@@ -181,6 +249,15 @@ func TestExactDoesNotShortenWhatWasSetByHand(t *testing.T) {
 	g(Options{Owner: "o"}, topic("a", "config: {retention.ms: -1}"), "+ topic a; + config retention.ms: -1")
 	m.Inherit("a", "retention.ms", "5")
 	g(Options{Owner: "o", Exact: true}, topic("a", ""), "~ topic a; - config retention.ms: -1 (the default, 5, keeps less)")
+}
+
+func TestNewPasswordOfASuperUserWarns(t *testing.T) {
+	m := newModel()
+	m.SuperUsers = []string{"admin"}
+	m.Set(ID{User, "admin"}, Item{Type: Password}, PasswordDiffers)
+	if w := m.apply(read(user("admin", withPassword)), Options{}, -1).Warnings; !strings.Contains(fmt.Sprint(w), "--protect-user admin") {
+		t.Error(w)
+	}
 }
 
 func TestProtectedUser(t *testing.T) {
