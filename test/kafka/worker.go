@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -63,13 +64,15 @@ func (w *worker) start(version string) error {
 	if err := os.MkdirAll(tmp, 0o755); err != nil {
 		return err
 	}
+	// Mockito cannot attach its agent later, to the first process of a namespace.
+	mockito := regexp.MustCompile(`[^:]*/mockito-core-[^:]*\.jar`).Find(classpath)
 	// Little of the tests' code runs often enough to repay the optimizing compiler, and the verifier would load much of the broker.
 	process := exec.Command("unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child", "sh", "-c", isolate, tmp,
 		"java", "-XX:TieredStopAtLevel=1", "-XX:ReservedCodeCacheSize=200m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmn256m", "-Xmx2g",
 		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote", "-XX:-PrintWarnings",
 		"--add-opens=java.base/java.util=ALL-UNNAMED", "--add-opens=java.base/java.lang=ALL-UNNAMED",
 		"-Djava.io.tmpdir="+tmp, "-Dlog4j2.configurationFile=classpath:log4j2.properties", "-javaagent:"+jar+"="+program,
-		"-cp", jar+":"+strings.TrimSpace(string(classpath)), "harness.Worker")
+		"-javaagent:"+string(mockito), "-cp", jar+":"+strings.TrimSpace(string(classpath)), "harness.Worker")
 	read, write, err := os.Pipe()
 	if err != nil {
 		return err

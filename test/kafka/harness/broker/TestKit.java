@@ -1,10 +1,12 @@
 package harness;
 
 import java.security.KeyPair;
+import java.util.AbstractMap;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
@@ -19,8 +21,8 @@ import org.junit.jupiter.api.extension.TestTemplateInvocationContext;
 final class TestKit {
     private static final String KIT = "org.apache.kafka.common.test.";
     private static final String SCALA_UTILS = "kafka.utils.TestUtils$";
-    /** The most key pairs that a case needs to tell apart. */
-    private static final int KEY_PAIRS = 8;
+    /** An RSA key takes a second to make, so certificates take turns with a few. */
+    private static final int KEY_PAIRS = 3;
 
     private static final Map<String, KeyPair> keyPairs = new ConcurrentHashMap<>();
     private static final AtomicInteger keyPairsUsed = new AtomicInteger();
@@ -38,8 +40,8 @@ final class TestKit {
         // The kit of 4.0 claims all parameterized methods, which this version of JUnit refuses.
         Hooks.replace(KIT + "junit.ClusterTestExtensions", "supportsTestTemplate",
             call -> Worker.asksForCluster(call.arg(ExtensionContext.class).getRequiredTestMethod()));
-        // The kit makes RSA keys for every cluster, whether it uses TLS or not.
-        Hooks.replace(KIT + "SslManager", "createSslConfig", call -> new HashMap<String, Object>());
+        // The kit makes certificates for every cluster, whether it uses TLS or not.
+        Hooks.replace(KIT + "SslManager", "createSslConfig", TestKit::onFirstUse);
         Hooks.replace("org.apache.kafka.test.TestSslUtils", "generateKeyPair", TestKit::reuseKeyPair);
     }
 
@@ -89,6 +91,23 @@ final class TestKit {
         var all = ((Stream<?>) call.proceed()).map(TestTemplateInvocationContext.class::cast).toList();
         var separate = all.stream().filter(context -> context.getDisplayName(1).contains("Raft-Isolated")).toList();
         return (separate.isEmpty() ? all : separate).stream();
+    }
+
+    /** Returns a map that is filled by Kafka's own code once somebody reads it. */
+    private static Object onFirstUse(Call call) {
+        return new AbstractMap<Object, Object>() {
+            private Map<Object, Object> filled;
+
+            @Override
+            public Set<Entry<Object, Object>> entrySet() {
+                try {
+                    filled = filled == null ? new HashMap<>((Map<?, ?>) call.proceed()) : filled;
+                } catch (Throwable e) {
+                    throw new IllegalStateException(e);
+                }
+                return filled.entrySet();
+            }
+        };
     }
 
     private static Object reuseKeyPair(Call call) throws Throwable {
