@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.apache.kafka.common.message.MetadataRequestData;
 import org.apache.kafka.common.message.MetadataResponseData;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.AbstractResponse;
@@ -119,7 +120,9 @@ final class Node {
         }
     }
 
+    /** Lists all topics. With automatic creation, the question would bring back an internal topic that a test has deleted. */
     MetadataResponseData metadata() throws IOException {
-        return ((MetadataResponse) ask(MetadataRequest.Builder.allTopics().build((short) 12))).data();
+        var request = new MetadataRequestData().setTopics(null).setAllowAutoTopicCreation(false);
+        return ((MetadataResponse) ask(new MetadataRequest(request, (short) 12))).data();
     }
 }

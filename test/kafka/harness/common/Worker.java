@@ -62,6 +62,9 @@ public final class Worker {
         launcher.execute(request(methods.stream().map(m -> DiscoverySelectors.selectMethod(m.getJavaClass(), m.getJavaMethod())).toList()),
             new Reporter(names, this::send));
         Cluster.closeAll();
+        // Only a failed case leaves a cluster open, and what is wrong with that must not count against the next class.
+        Notes.takeFailures().forEach(failure -> failure.printStackTrace(Log.CURRENT));
+        Notes.takeNotes();
         Hooks.forgetStandIns();
         System.setProperties(properties);
         send(Map.of("event", "done", "spoiled", Thread.activeCount() > THREADS_MAX));
