@@ -2,9 +2,6 @@ package ageing
 
 import (
 	"fmt"
-	"io"
-	"net/http"
-	"strings"
 	"testing"
 
 	bt "millrace/test/brokertest"
@@ -26,7 +23,8 @@ func TestW65SharePartitionsAreChargedForTheirDeliveryState(t *testing.T) {
 			return b.Metric(t, "millrace_share_partitions_loaded") == float64(made*partitions) &&
 				b.Metric(t, fmt.Sprintf(`millrace_share_unavailable{group="%036d",partition="%d",topic=%q}`, made, partitions-1, topic.Name)) == 0
 		})
-		return liveHeap(t, b), b.Metric(t, `millrace_budget_bytes{budget="groups"}`)
+		b.MemStat(t, "HeapAlloc") // The first collection only empties the pools.
+		return b.MemStat(t, "HeapAlloc"), b.Metric(t, `millrace_budget_bytes{budget="groups"}`)
 	}
 	heap, counted := grow()
 	grow()
@@ -36,21 +34,4 @@ func TestW65SharePartitionsAreChargedForTheirDeliveryState(t *testing.T) {
 	if counted < 0.7*heap || counted > 2*heap {
 		t.Error("the budget is far from the heap")
 	}
-}
-
-// liveHeap returns the bytes that survive two collections, of which the first only empties the pools.
-func liveHeap(t *testing.T, b *bt.Broker) float64 {
-	get(t, "http://"+b.AdminAddr+"/debug/pprof/heap?gc=1")
-	response, err := http.Get("http://" + b.AdminAddr + "/debug/pprof/heap?gc=1&debug=1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	_, figure, _ := strings.Cut(string(text), "# HeapAlloc = ")
-	var bytes float64
-	if _, scanErr := fmt.Sscan(figure, &bytes); err != nil || scanErr != nil {
-		t.Fatal(err, scanErr)
-	}
-	return bytes
 }

@@ -58,11 +58,26 @@ func (b *Broker) AdminJSON(t *testing.T, path string, v any, parameters ...strin
 // Metrics returns the broker's metrics page, or "" for an external broker.
 func (b *Broker) Metrics(t testing.TB) string {
 	t.Helper()
+	return b.adminPage(t, "/metrics")
+}
+
+// MemStat collects garbage and returns a field of runtime.MemStats. Unlike a scrape, that allocates nothing for each partition.
+func (b *Broker) MemStat(t testing.TB, field string) (value float64) {
+	t.Helper()
+	_, figure, _ := strings.Cut(b.adminPage(t, "/debug/pprof/heap?gc=1&debug=1"), "\n# "+field+" = ")
+	if _, err := fmt.Sscan(figure, &value); err != nil {
+		t.Fatal(field, err)
+	}
+	return value
+}
+
+func (b *Broker) adminPage(t testing.TB, path string) string {
+	t.Helper()
 	if b.AdminAddr == "" {
 		return ""
 	}
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Get("http://" + b.AdminAddr + "/metrics")
+	resp, err := client.Get("http://" + b.AdminAddr + path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,11 +38,11 @@ func TestIdleClientsKeepNothingForEachPartition(t *testing.T) {
 	}
 	// The count includes the broker's background work, which varies. A cost for each partition would show in every round.
 	for round := 1; ; round++ {
-		before := metric(t, f.broker, "go_memstats_mallocs_total")
+		before := f.broker.MemStat(t, "Mallocs")
 		for i := range clients {
 			subscribe(round*1000 + i).Ping()
 		}
-		n := metric(t, f.broker, "go_memstats_mallocs_total") - before
+		n := f.broker.MemStat(t, "Mallocs") - before
 		if n <= clients*partitions/2 {
 			break
 		}

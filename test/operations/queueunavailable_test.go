@@ -15,9 +15,10 @@ func TestW58QueueThatCannotLoadHidesNoOtherLag(t *testing.T) {
 	m.MustProduce(topic, 0, bt.Numbered(0, 3))
 	bt.Want(t, "the loaded queue", m.ShareOffset(loaded, topic.Name, 0), "start -1 lag -1")
 
-	// No state can be loaded while an ordinary topic has the name.
+	// No state can be loaded while its topic cannot be created.
+	code, message := m.SetBrokerConfigs(false, map[string]string{"cordoned.log.dirs": "*"})
+	bt.Want(t, "the cordon: "+message, code, bt.ErrNone)
 	m.Request(bt.DeleteTopicsRequest(stateTopic), 5)
-	b.CreateTopic(t, stateTopic, 1, nil)
 	broken, _ := b.NewQueue(t, topic)
 	bt.Eventually(t, "the lag of one queue, and a sign of the other", func() bool {
 		metrics := b.Metrics(t)

@@ -41,7 +41,7 @@ func TestAutoKeepsWhatCompressesWell(t *testing.T) {
 
 	at := " --timeout 60s --broker " + b.Addr
 	commandPrints(t, "topic describe logs"+at, "!config set")
-	commandPrints(t, "topic describe compacted"+at, bt.KeepCompressed+"=true")
+	commandPrints(t, "topic describe compacted"+at, "!config set") // The advice is for auto, which leaves it alone.
 	commandPrints(t, "config set topic logs "+bt.KeepCompressed+"=sometimes"+at, "expected true, false or auto")
 }
 
