@@ -47,7 +47,8 @@ record MetadataStandIn(Cluster cluster, Node node) implements Call.Handler {
 
     private MetadataImage image(MetadataResponseData metadata) {
         MetadataDelta delta = new MetadataDelta.Builder().setImage(MetadataImage.EMPTY).build();
-        delta.replay(new FeatureLevelRecord().setName("metadata.version").setFeatureLevel(MetadataVersion.LATEST_PRODUCTION.featureLevel()));
+        short level = MetadataVersion.LATEST_PRODUCTION.featureLevel();
+        delta.replay(new FeatureLevelRecord().setName(MetadataVersion.FEATURE_NAME).setFeatureLevel(level));
         for (Node member : cluster.nodes()) {
             var listed = metadata.brokers().find(member.id);
             var broker = new RegisterBrokerRecord().setBrokerId(member.id).setFenced(listed == null);
