@@ -90,7 +90,9 @@ func (r *runner) runClass(ctx context.Context, w *worker, result *classResult) e
 	tries := map[string]int{}
 	record := func(e event) error {
 		for _, method := range e.Methods {
-			result.Methods[method] = result.Methods[method]
+			if _, known := result.Methods[method]; !known {
+				result.Methods[method] = nil
+			}
 		}
 		if e.Event == "result" {
 			tries[e.Method]++
