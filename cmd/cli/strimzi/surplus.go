@@ -93,7 +93,8 @@ func (p *Plan) planUndeclared(own Claim) {
 	switch other := p.otherOwner(own.ID, func(Claim) bool { return true }); {
 	case own.Kind == User:
 		change.Declared = p.retyped(own)
-		if change.Steps = p.surplus(own.ID, change.Declared); len(change.Steps) == 0 {
+		change.Steps = p.surplus(own.ID, change.Declared)
+		if len(change.Steps) == 0 {
 			return
 		}
 		change.Action = actionOf(change.Steps, Remove)

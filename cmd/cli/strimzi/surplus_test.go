@@ -129,7 +129,7 @@ func TestDamagedFileIsNotRemoved(t *testing.T) {
 			t.Errorf("%s with %q: %s", name, text, got)
 		}
 	}
-	for _, text := range []string{"", " \r\n", "\ufeff", "---\n", "../shared/shop.yaml", `{"message":"Not Found"}`, "404: Not Found", "[]",
+	for _, text := range []string{"", " \r\n", "\ufeff", "---\n", "../common/shop.yaml", `{"message":"Not Found"}`, "404: Not Found", "[]",
 		"version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"} {
 		f("two/shop.yaml", text, "; two/shop.yaml")
 	}
