@@ -256,7 +256,8 @@ func (a *admin) clean(ctx context.Context) error {
 		if failed == nil && ok {
 			failed = d.Err
 		}
-		if failed != nil && !errors.Is(failed, kerr.UnknownTopicOrPartition) {
+		// Two processes of a load can both be the last. Older releases tell the slower one that the topic's ID is unknown.
+		if failed != nil && !errors.Is(failed, kerr.UnknownTopicOrPartition) && !errors.Is(failed, kerr.UnknownTopicID) {
 			left = append(left, name)
 			errs = append(errs, failed)
 		}

@@ -36,7 +36,8 @@ func (s *Service) DeleteTopics(r *call.Request) kmsg.Response {
 	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, 0, len(asked))
 	var command cluster.DeleteTopics
 	var at []int
-	for _, topic := range judgeDeletions(r, image, asked) {
+	judged := judgeDeletions(r, image, asked)
+	for _, topic := range judged {
 		if topic.code != errcode.TopicAuthorizationFailed && !s.node.Config.DeleteTopics {
 			topic.refuse(errcode.TopicDeletionDisabled, "topic deletion is disabled")
 			if r.Version < 3 {
@@ -65,7 +66,8 @@ func (s *Service) DeleteTopics(r *call.Request) kmsg.Response {
 			out.ErrorCode, out.ErrorMessage = failure(err)
 		case outcomes[i].Failed():
 			out.ErrorCode, out.ErrorMessage = errcode.OfOutcome(outcomes[i].Code), call.TextOrNull(outcomes[i].Message)
-			if r.Version < 6 && out.ErrorCode == errcode.UnknownTopicID {
+			// Another deletion came first. A client that gave a name expects the error for names.
+			if judged[index].asked.name != nil && out.ErrorCode == errcode.UnknownTopicID {
 				out.ErrorCode = errcode.UnknownTopicOrPartition
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
@@ -539,6 +540,28 @@ func TestM21FirstUseAfterCreate(t *testing.T) {
 		for p := range int32(3) {
 			bt.Want(t, "fetch", c.Fetch(topic, p, 0).ErrorCode, bt.ErrNone)
 			bt.Want(t, "produce", c.Produce(topic, p, bt.BatchOf("v").Encode()).ErrorCode, bt.ErrNone)
+		}
+	}
+}
+
+// The broker deletes by ID, so the deletions that come second find an unknown ID. Their clients gave a name.
+func TestI13SimultaneousDeletionsByName(t *testing.T) {
+	b, _ := start(t)
+	conns := make([]*bt.Conn, 8)
+	for i := range conns {
+		conns[i] = bt.Dial(t, b.Addr)
+	}
+	for range 10 {
+		req, ids := bt.DeleteTopicsRequest(b.NewTopic(t, 1, nil).Name), make([]int32, len(conns))
+		for i, c := range conns {
+			ids[i] = c.Send(req, 6)
+		}
+		answers := map[int16]int{}
+		for i, c := range conns {
+			answers[c.Receive(req, ids[i]).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode]++
+		}
+		if answers[0] != 1 || answers[kerr.UnknownTopicOrPartition.Code] != len(conns)-1 {
+			t.Fatalf("answers by error code: %v", answers)
 		}
 	}
 }
