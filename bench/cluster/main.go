@@ -24,8 +24,9 @@ import (
 const (
 	single   = "single"
 	millrace = "millrace"
-	peerTLS  = "tls"   // three millrace nodes with a cluster secret, and so with TLS between them
-	other    = "other" // three nodes of the program that -other names
+	defaults = "defaults" // three millrace nodes whose topics do not get millrace.keep.compressed=auto from the production load
+	peerTLS  = "tls"      // three millrace nodes with a cluster secret, and so with TLS between them
+	other    = "other"    // three nodes of the program that -other names
 	kafka    = "kafka"
 
 	// onVolumes in place of a directory gives each node a modelled cloud volume.
@@ -70,7 +71,7 @@ func rows() []row {
 		{"kill", clusters, fault{"kill -9", syscall.SIGKILL, 1}.run},
 		{"freeze", clusters, fault{"freeze", syscall.SIGSTOP, 1}.run},
 		{"stop", clusters, fault{"clean stop", syscall.SIGTERM, batchRecords}.run},
-		{"production", secured, (*cluster).production},
+		{"production", append([]string{defaults}, secured...), (*cluster).production},
 		{"rate", secured, (*cluster).highestRate},
 		{"transactions", all, (*cluster).transactions},
 		{"cpu", append([]string{single}, secured...), (*cluster).produceCost},
@@ -92,7 +93,7 @@ type options struct {
 }
 
 func parse(args []string) (*options, error) {
-	o := &options{systems: []string{single, millrace, peerTLS, kafka}, dirs: []string{"/var/tmp", "/dev/shm"}}
+	o := &options{systems: []string{single, millrace, defaults, peerTLS, kafka}, dirs: []string{"/var/tmp", "/dev/shm"}}
 	for _, r := range rows() {
 		o.rows = append(o.rows, r.name)
 	}
@@ -113,7 +114,7 @@ func parse(args []string) (*options, error) {
 		})
 	}
 	list(&o.rows, "rows", "what to measure; the cold rows need root", known)
-	list(&o.systems, "systems", "one millrace node, three, three with peer TLS, three of Apache Kafka", o.systems)
+	list(&o.systems, "systems", "one millrace node; three, also with default storage and with peer TLS; three of Apache Kafka", o.systems)
 	list(&o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
 	flags.Func("set", "`KEY=VALUE` for the millrace nodes; may be repeated", func(text string) error {
 		o.settings = append(o.settings, text)

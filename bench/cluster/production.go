@@ -2,38 +2,42 @@ package main
 
 import (
 	"context"
+	"fmt"
 
 	"millrace/bench"
-)
-
-// A JVM is warm once a pass is less than warmGain cheaper than the one before.
-const (
-	warmGain      = 0.05
-	warmPassesMax = 8
+	"millrace/bench/compare"
 )
 
 // warmed runs a workload. For Kafka it repeats it until the JIT compiler has stopped lowering the cost of the first part.
-func (c *cluster) warmed(ctx context.Context, o bench.Options) ([]*bench.Figures, error) {
-	parts, err := c.runWorkload(ctx, o)
-	for pass := 1; err == nil && c.system == kafka && pass < warmPassesMax; pass++ {
-		before := parts[0].Broker.CPUNanosPerRec
-		parts, err = c.runWorkload(ctx, o)
-		if err == nil && parts[0].Broker.CPUNanosPerRec > (1-warmGain)*before {
-			break
-		}
+func (c *cluster) warmed(ctx context.Context, o bench.Options) (parts []*bench.Figures, err error) {
+	if c.system != kafka {
+		return c.runWorkload(ctx, o)
 	}
+	err = bench.UntilWarm(func() (float64, error) {
+		parts, err = c.runWorkload(ctx, o)
+		if err != nil {
+			return 0, err
+		}
+		cost := parts[0].Broker.CPUNanosPerRec
+		fmt.Fprintf(c.table.progress, "%s: warming up: %s ns of CPU per record\n", c.system, compare.Number(cost))
+		return cost, nil
+	})
 	return parts, err
 }
 
 func (c *cluster) production(ctx context.Context) error {
 	o := bench.Options{Workload: "R1", Parts: c.parts}
-	if c.system == kafka {
+	switch c.system {
+	case defaults:
+		o.TopicConfigs = map[string]string{"millrace.keep.compressed": "false"}
+	case kafka:
 		if _, err := c.warmed(ctx, bench.Options{Workload: "R1", Parts: []int{1}}); err != nil {
 			return err
 		}
 	}
 	parts, err := c.runWorkload(ctx, o)
 	for _, f := range parts {
+		c.report(f.Part+": acknowledged records/s", f.Produced.RecordsPerSecond)
 		for _, e := range f.Extras {
 			name := f.Part + ": " + e.Name
 			if e.Unit != "" && e.Unit != "calls" {

@@ -43,7 +43,7 @@ func (c *comparison) takes(s step) time.Duration {
 		return time.Duration(sum / float64(n) * 1e9)
 	}
 	takes := guessedStart
-	if s.side == 1 {
+	if c.warms(s) {
 		takes += c.Plan.Warm
 	}
 	for _, id := range c.Plan.Workloads {

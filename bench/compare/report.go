@@ -48,7 +48,7 @@ type Plan struct {
 	Rounds     int           `json:"rounds"`
 	Placements []string      `json:"placements"`
 	Scale      float64       `json:"scale"`   // Fraction of each workload's default bytes and duration.
-	Warm       time.Duration `json:"warm_ns"` // How long B is warmed up before it is measured.
+	Warm       time.Duration `json:"warm_ns"` // How long B, and an A of the same kind, is warmed up at least.
 	// Loads holds a fingerprint of each workload file with its flags, and the settings of the topics.
 	Loads []string `json:"loads,omitempty"`
 }

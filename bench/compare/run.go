@@ -297,7 +297,7 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 }
 
 func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, start *Start) error {
-	if s.side == 1 && c.Plan.Warm > 0 {
+	if c.warms(s) {
 		if err := c.warmUp(ctx, p); err != nil {
 			return fmt.Errorf("warming up: %w", err)
 		}
@@ -311,12 +311,6 @@ func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, sta
 		start.Results = append(start.Results, result)
 	}
 	return nil
-}
-
-// builtInOverKafka reports whether an ID is that of a built-in workload of the Kafka protocol.
-func builtInOverKafka(id string) bool {
-	w := bench.Find(id)
-	return w != nil && w.Protocol != wire.MQTT
 }
 
 // options returns the options for running one workload against p.
@@ -333,61 +327,6 @@ func (c *comparison) options(id string, p *peer.Process) bench.Options {
 		return p.Began, err
 	}
 	return o
-}
-
-// warmFillRate sizes the backlog of a reading warm-up in proportion to its duration, in bytes per second.
-const warmFillRate = 50e6
-
-// warmUp exercises a broker before it is measured, so that its JIT compiler has run and its buffers have grown.
-func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
-	for _, w := range c.Files {
-		if !c.B.Owned() {
-			break // It is warm from the file's own warm-up and from earlier rounds.
-		}
-		c.say("warming up %s with %s for %v", c.B.Name, w.ID, c.Plan.Warm)
-		o := c.options(w.ID, p)
-		o.Scale, o.BrokerPID, o.Given = 0, 0, append(slices.Clone(o.Given), "duration", "warmup", "backlog")
-		o.Settings.Duration, o.Settings.Warmup, o.Settings.Backlog = max(c.Plan.Warm, bench.DurationMin), 0, 0
-		if _, err := bench.Run(ctx, o); err != nil {
-			return err
-		}
-	}
-	if !slices.ContainsFunc(c.Plan.Workloads, builtInOverKafka) {
-		return nil
-	}
-	c.say("warming up %s for %v", c.spec(c.current).Name, c.Plan.Warm)
-	ids := []string{"P1", "P3", "F1"}
-	if p.Roots != nil {
-		ids = append(ids, "T1", "T2")
-	}
-	each := max(c.Plan.Warm/time.Duration(len(ids)), bench.DurationMin)
-	if slices.Contains(c.Plan.Workloads, "X1") { // its three parts take as long again
-		ids = append(ids, "X1")
-	}
-	if slices.ContainsFunc(c.Plan.Workloads, func(id string) bool { return id[0] == 'Q' && c.file(id) == nil }) {
-		ids = append(ids, "Q2", "Q4")
-	}
-	for _, id := range ids {
-		o := c.options(id, p)
-		o.Scale, o.Histograms = 0, false
-		o.BrokerPID = 0 // Nothing is measured, so no warm memory is needed.
-		o.Given = []string{"duration", "warmup"}
-		o.Settings = bench.Settings{Duration: each}
-		switch id {
-		case "P3": // one part of two
-			o.Given, o.Settings.Rate = append(o.Given, "rate"), 0
-		case "F1", "T2": // one part
-			o.Given = append(o.Given, "size", "batch", "readers")
-			o.Settings.Size, o.Settings.Batch, o.Settings.Readers = 1024, 100, 1
-			fallthrough
-		case "Q2", "Q4":
-			o.FillBytes = int64(each.Seconds() * warmFillRate)
-		}
-		if _, err := bench.Run(ctx, o); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (c *comparison) progress(s bench.Status) {

@@ -100,7 +100,7 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 	}
 	jvm := strings.Join(kafkaJVM(), " ")
 	s := &Spec{
-		Name: "kafka", lacks: []wire.Protocol{wire.MQTT}, Version: kafkaVersionOf(jars),
+		Name: "kafka", Program: ProgramKafka, lacks: []wire.Protocol{wire.MQTT}, Version: kafkaVersionOf(jars),
 		Configuration: "# JVM: " + java.version + "\n# " + jvm + "\n" + kafkaProperties("DIR", "PORT", "PORT", settings),
 		Command:       java.path + " " + jvm + " -cp '" + filepath.Join(jars, "*") + "' kafka.Kafka DIR/server.properties",
 	}

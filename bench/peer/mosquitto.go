@@ -24,8 +24,8 @@ func Mosquitto(ctx context.Context, settings []string) (*Spec, error) {
 	for _, s := range settings {
 		text += strings.Replace(s, "=", " ", 1) + "\n"
 	}
-	return &Spec{Name: "mosquitto", Version: version, Configuration: text, Command: binary + " -c DIR/mosquitto.conf",
-		lacks: []wire.Protocol{wire.Kafka, wire.KafkaTLS},
+	return &Spec{Name: "mosquitto", Program: ProgramMosquitto, Version: version, Configuration: text,
+		Command: binary + " -c DIR/mosquitto.conf", lacks: []wire.Protocol{wire.Kafka, wire.KafkaTLS},
 		prepare: func(_ context.Context, dir string, at seat) ([]string, error) {
 			file := filepath.Join(dir, "mosquitto.conf")
 			return []string{binary, "-c", file}, os.WriteFile(file, fmt.Appendf(nil, "listener %d 127.0.0.1\n%s", at.mqttPort, text), 0o644)

@@ -12,9 +12,21 @@ import (
 	"millrace/bench/wire"
 )
 
+// Program is the kind of a broker.
+type Program int
+
+// The program of a broker that is already running is unknown.
+const (
+	ProgramUnknown Program = iota
+	ProgramMillrace
+	ProgramKafka
+	ProgramMosquitto
+)
+
 // Spec is a broker that can be started as often as needed.
 type Spec struct {
 	Name    string // for tables: "millrace", "kafka"
+	Program Program
 	Version string
 	// Configuration lists the settings that the broker was given. All others have their defaults.
 	Configuration string
@@ -72,7 +84,7 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 	}
 	common := []string{"millrace.admin.listen=127.0.0.1:PORT", "millrace.log.format=text"}
 	return &Spec{
-		Name: name, Version: version,
+		Name: name, Program: ProgramMillrace, Version: version,
 		Configuration: strings.Join(slices.Concat(common, settings), "\n"),
 		Command:       strings.Join(arguments("DIR", "PORT", "PORT"), " "),
 		hasAdmin: !slices.ContainsFunc(settings, func(s string) bool {
