@@ -54,7 +54,12 @@ func (r *Report) Chart() []byte {
 			`<text class="soft" x="%.0f" y="%.0f" text-anchor="end">ratio (range)</text>`+"\n",
 			chartMargin, y+16, p.title, chartWidth-chartMargin, y+16)
 		y += chartHeading
-		for _, row := range rows {
+		for i, row := range rows {
+			if summary := r.summaryOf(row.Workload); summary != "" && (i == 0 || rows[i-1].Workload != row.Workload) {
+				fmt.Fprintf(&body, `<text class="soft" x="%.0f" y="%.0f">%s</text>`+"\n",
+					chartMargin, y+10, escaped(cut(row.Workload+": "+summary, chartTextLine)))
+				y += chartFoot
+			}
 			chartRowAt(&body, row, y)
 			y += chartRow
 		}
@@ -93,6 +98,18 @@ func (r *Report) charted(metric string) []Row {
 		}
 	}
 	return rows
+}
+
+// summaryOf describes a workload for a reader who does not know its ID.
+func (r *Report) summaryOf(workload string) string {
+	for _, start := range r.Starts {
+		for _, result := range start.Results {
+			if result != nil && result.Workload == workload {
+				return result.Summary
+			}
+		}
+	}
+	return ""
 }
 
 // chartRowAt draws the medians of a row as two bars. Each row has a scale of its own, since their units differ.

@@ -268,4 +268,14 @@ func TestBenchChart(t *testing.T) {
 	if raw, err := os.ReadFile(out); err != nil || !strings.HasPrefix(string(raw), "<svg") {
 		t.Errorf("%s %v", raw, err)
 	}
+	write(`{"format": 1, "plan": {"placements": ["pinned"], "workloads": ["P1", "F1"]}, "brokers": [{"name": "one"}, {"name": "two"}],
+		"starts": [{"results": [null, {"workload": "F1", "summary": "<fetch>"}]}],
+		"rows": [{"workload": "P1", "placement": "pinned", "metric": "broker CPU", "median_a": 1, "ratio": 1},
+		{"workload": "F1", "placement": "pinned", "metric": "throughput", "median_a": 1, "ratio": 1},
+		{"workload": "F1", "placement": "pinned", "metric": "broker CPU", "median_a": 1, "ratio": 1}]}`)
+	f(2, `no workload "P2", only P1, F1`, file, "--workloads", "P2")
+	if _, svg, _ := run(t, "", "bench", "chart", file, "--workloads", "f1", "--cpu"); !strings.Contains(svg, "F1: &lt;fetch&gt;") ||
+		strings.Contains(svg, "P1") || strings.Contains(svg, "Throughput") {
+		t.Error(svg)
+	}
 }
