@@ -45,7 +45,7 @@ type Thresholds struct {
 
 	// AnswerBytes bounds the records of an answer to a pull, and is the size at which a frame is sent. One append may exceed it.
 	AnswerBytes int
-	// BulkBytes bounds how far behind a follower may be on the live lane, where it would delay the followers that keep up.
+	// BulkBytes bounds how far behind an in-sync follower may be on the live lane, where it would delay the followers that keep up.
 	BulkBytes int64
 	// LinkBusy is the load, in bytes per second, that one live link to a leader carries before the follower opens another.
 	LinkBusy float64

@@ -98,6 +98,9 @@ func (l *Leader) Awaits(f *Progress) bool {
 	return slices.Contains(l.state.ISR, f.NodeID) || f.joining || proposed
 }
 
+// CatchesUp reports whether a follower is copying a backlog that no acknowledgement waits for.
+func (l *Leader) CatchesUp(f *Progress) bool { return !f.near && !l.Awaits(f) }
+
 // confirmed returns the lowest log end of the awaited followers.
 func (l *Leader) confirmed() int64 {
 	end := int64(unbounded)

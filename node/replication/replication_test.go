@@ -218,6 +218,25 @@ func TestFarBehindReplicaUsesTheBulkLaneAndReturns(t *testing.T) {
 	})
 }
 
+// Many short backlogs, or cold ones, would hold up the partitions that producers wait for.
+func TestShortBacklogUsesTheBulkLaneOutsideTheISR(t *testing.T) {
+	for _, inSync := range []bool{true, false} {
+		p := newPair(t)
+		if sessions := []cluster.Session{p.brokers[1].session}; !inSync {
+			must(p.client.Operate(t.Context(), cluster.FenceBrokers{Brokers: sessions}))
+			must(p.client.Operate(t.Context(), cluster.UnfenceBrokers{Brokers: sessions}))
+		}
+		must(0, p.start(t, 0).produce([]byte("short"), false))
+		follower := p.start(t, 1)
+		p.awaitEqual(t, 1)
+		follower.replicator.locked(func() {
+			if links := follower.replicator.fetchers; inSync != (links[route{0, bulkLane, 0, follower.shard.Store()}] == nil) {
+				t.Errorf("in sync: %t, links %v", inSync, links)
+			}
+		})
+	}
+}
+
 func TestDeposedLeaderDropsWhatOnlyItHad(t *testing.T) {
 	p := newPair(t)
 	old := p.start(t, 0)

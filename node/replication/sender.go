@@ -112,7 +112,7 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 		job.throttles = s.throttlesOf(p)
 		if job.throttles != [2]*throttle{} {
 			job.lane = throttledLane
-		} else if p.shard().Reader().Behind(job.from) > s.r.o.Thresholds.BulkBytes {
+		} else if s.isBulk(p, job.from) {
 			job.lane = bulkLane
 		}
 		if job.lane <= s.lane { // otherwise the answer only redirects the follower to a slower lane
@@ -131,6 +131,12 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 	}
 	at.unanswered = false
 	return job, true
+}
+
+// isBulk reports whether records would hold up the live lane. A backlog does so however short it is, since it may be cold, and
+// a replica that is new or returns has one in each partition.
+func (s *sender) isBulk(p *partition, from int64) bool {
+	return p.leader.CatchesUp(p.leader.Follower(s.from.NodeID)) || p.shard().Reader().Behind(from) > s.r.o.Thresholds.BulkBytes
 }
 
 // throttlesOf returns the leader's and the follower's throttle, where they apply. In-sync replicas have none (KIP-73).

@@ -18,7 +18,7 @@ type lane uint8
 
 const (
 	liveLane lane = iota
-	bulkLane      // for followers more than Thresholds.BulkBytes behind
+	bulkLane      // for followers that catch up outside the ISR, or are more than Thresholds.BulkBytes behind
 	throttledLane
 	lanes
 )
