@@ -57,6 +57,13 @@ func (q *ioScheduler) publishLocked() {
 	q.metrics.DiskSpeed.Store(int64(min(q.queue.Speed(), 1e12)))
 }
 
+// speed returns the bytes per second that the disk has lately moved.
+func (q *ioScheduler) speed() float64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.queue.Speed()
+}
+
 // noteLag is told how long a segment has waited for its writeback. A disk with a high latency needs a wider window to keep up.
 func (q *ioScheduler) noteLag(lag time.Duration) {
 	if lag > writebackLagMax {

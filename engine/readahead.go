@@ -15,6 +15,9 @@ const (
 	// gain little from it, and thousands of them would evict each other's pages from the page cache.
 	readAheadPause = 500 * time.Millisecond
 	readAheadsMax  = 8 // concurrent read-aheads per store
+	// prefetchSpeedMin is the disk speed, in bytes per second, from which the kernel's read-ahead is used too. It saves CPU, but
+	// adds megabytes (read_ahead_kb) that the I/O scheduler cannot count, behind which a slow disk starves all other readers.
+	prefetchSpeedMin = 500e6
 )
 
 // readAhead keeps the disk busy while sequential readers encode and send. The zero value is ready.
@@ -67,10 +70,13 @@ func (r *readAhead) follow(sp *Span) {
 func (r *readAhead) run(h *handle) {
 	defer h.release()
 	for from, to := r.next(&h.ahead); from < to; from, to = r.next(&h.ahead) {
-		m := h.mapped(to)
-		_ = h.segment.shard.store.io.loadInBackground(m, from, to, func(from, to int64) error {
+		m, s := h.mapped(to), h.segment.shard.store
+		_ = s.io.loadInBackground(m, from, to, func(from, to int64) error { // The reader reports errors.
+			if s.io.speed() < prefetchSpeedMin {
+				return m.Load(from, to)
+			}
 			m.(diskio.Prefetcher).Prefetch(from, to)
-			return nil // The reader reports errors.
+			return nil
 		})
 	}
 }

@@ -1,28 +1,53 @@
 package engine
 
 import (
+	"math"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/iosched"
 )
 
-// coldMapping claims that nothing is resident beyond what was prefetched.
+// coldMapping claims that nothing is resident beyond what was loaded. Each load takes so long that the disk has the given speed.
 type coldMapping struct {
 	diskio.Mapping
-	end atomic.Int64
+	speed      float64
+	end        atomic.Int64
+	prefetched atomic.Bool
 }
 
 func (m *coldMapping) Resident(_, end int64) bool { return end <= m.end.Load() }
 
 func (m *coldMapping) Prefetch(pos, end int64) {
-	m.Mapping.(diskio.Prefetcher).Prefetch(pos, end)
-	m.end.Store(end)
+	m.prefetched.Store(true)
+	_ = m.Load(pos, end)
+}
+
+func (m *coldMapping) Load(pos, end int64) error {
+	time.Sleep(time.Duration(float64(end-pos) / m.speed * 1e9)) // The scheduler measures this time.
+	m.end.Store(max(end, m.end.Load()))
+	return m.Mapping.Load(pos, end)
 }
 
 func TestOnlyAFastColdReaderStartsReadAhead(t *testing.T) {
+	if readAheadOn(t, 100e6) {
+		t.Error("the kernel reads ahead on a slow disk")
+	}
+	if !readAheadOn(t, math.Inf(1)) {
+		t.Error("the kernel does not read ahead on a fast disk")
+	}
+}
+
+// readAheadOn reads twice from a disk of a speed, and reports whether the kernel's read-ahead was used.
+func readAheadOn(t *testing.T, speed float64) bool {
 	s := openTest(t, testOptions(t, t.TempDir()))
+	s.io.change(func() { // The scheduler has seen this speed for a second, before the store has any I/O of its own.
+		s.io.queue.Add(iosched.Background, int64(min(speed, 1e15)), make(chan iosched.Ticket, 1))
+		_, ticket, _ := s.io.queue.Next(s.io.now()-time.Second, false)
+		s.io.queue.End(s.io.now(), ticket)
+	})
 	sh := s.shard(1, ShardConfig{SegmentBytes: 1 << 30})
 	s.append(sh, batchOf(80, 100_000, 1))
 	var sp Span
@@ -34,10 +59,10 @@ func TestOnlyAFastColdReaderStartsReadAhead(t *testing.T) {
 		s.readAhead.workers.Wait()
 	}
 	read(0, 1)
-	h, cold := sp.handle, &coldMapping{Mapping: sp.mapping}
+	h, cold := sp.handle, &coldMapping{Mapping: sp.mapping, speed: speed}
 	h.view.Store(&view{cold})
 	read(15, 1<<20)
-	if cold.end.Load() != 0 {
+	if cold.end.Load() > sp.end {
 		t.Error("a single read started read-ahead")
 	}
 	h.ahead.crossed = time.Now().Add(time.Hour) // however slow the host is
@@ -45,4 +70,5 @@ func TestOnlyAFastColdReaderStartsReadAhead(t *testing.T) {
 	if cold.end.Load() != sh.Reader().Size() {
 		t.Errorf("read ahead to position %d of %d", cold.end.Load(), sh.Reader().Size())
 	}
+	return cold.prefetched.Load()
 }
