@@ -234,8 +234,8 @@ func brokerOwn() []*Definition {
 			"The free space, in bytes, below which a data directory takes no more records. The rest is kept for the cluster "+
 				"state and the indexes, which deleting records needs. Raise it if other programs write to the same file system."),
 		limited("millrace.net.loops", Int, "0", 0, 1024,
-			"The number of event loops that serve connections, which are spread evenly over them. "+
-				"With 0, Kafka clients use as many as their load needs, up to the number of CPUs minus one."),
+			"The number of event loops that serve connections. With 0, Kafka clients use as many as their load needs, "+
+				"up to the number of CPUs minus one. With any other value, connections are spread evenly."),
 		checked(&Definition{Name: "millrace.admin.listen", Type: String, Default: "127.0.0.1:9644",
 			Doc: "The address of the admin page, /metrics, /healthz, /readyz and profiles, as HOST:PORT; " +
 				"empty turns them off. With https:// it uses the ssl.* settings under the listener name HTTPS. " +
