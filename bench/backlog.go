@@ -25,6 +25,9 @@ func (s *Settings) backlogAllowed(rate float64) int64 {
 	return int64((1-s.DrainRatio)*float64(s.backlogRecords()) + (keepingUp+s.Linger).Seconds()*rate*float64(s.Readers))
 }
 
+// polled returns the seconds of a time that was found by asking every backlogEvery, and so is no more exact than that.
+func polled(d time.Duration) float64 { return d.Round(backlogEvery).Seconds() }
+
 // backlog pauses the consumers until the backlog has its size, and returns when they have drained it. It goes by what the cluster
 // reports, so that all processes agree.
 func (l *clientLoad) backlog(ctx context.Context) error {
@@ -46,7 +49,7 @@ func (l *clientLoad) backlog(ctx context.Context) error {
 	}
 	l.gate.paused.Store(false)
 	built := time.Now()
-	l.extras = append(l.extras, Extra{"backlog built in", built.Sub(began).Seconds(), "s"})
+	l.extras = append(l.extras, Extra{"backlog built in", polled(built.Sub(began)), "s"})
 	// A rate that was not reached must not pass a real backlog off as the usual delay.
 	rate := float64(s.backlogRecords()) / float64(s.Readers) / built.Sub(began).Seconds()
 	for lowest, shrunk := int64(math.MaxInt64), built; time.Since(shrunk) < drainStallMax; {
@@ -56,7 +59,7 @@ func (l *clientLoad) backlog(ctx context.Context) error {
 			return err
 		}
 		if lag <= s.backlogAllowed(rate) {
-			l.extras = append(l.extras, Extra{"backlog drained in", time.Since(built).Seconds(), "s"})
+			l.extras = append(l.extras, Extra{"backlog drained in", polled(time.Since(built)), "s"})
 			return nil
 		}
 		if lag < lowest {

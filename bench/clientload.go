@@ -26,6 +26,8 @@ const (
 	bufferedMax, bufferedAllMax = 100_000, 2_000_000
 	// quietTime is how long the topics must not grow before the other processes' producers count as finished.
 	quietTime = 5 * time.Second
+	// sayEvery is how often a wait for the groups is reported.
+	sayEvery = 10 * time.Second
 )
 
 // clientLoad is a load of franz-go clients, which batch, keep fetch sessions and commit offsets as applications do.
@@ -99,9 +101,16 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 		r.note("the topics have LogAppendTime, so %q counts from the append", DueToReceived)
 	}
 	f.Part, f.Settings, f.Durability, f.Extras = r.part, s, s.durability(), l.extras
-	f.Count = &Count{Acknowledged: sum(m.producers).records, Stored: l.stored, Received: sum(m.readers).records}
 	if s.Role == RoleFile {
 		f.sumIntervals()
+	}
+	if f.Interrupted {
+		return f, nil // Records were under way, so they cannot add up.
+	}
+	f.Count = &Count{Acknowledged: sum(m.producers).records, Stored: l.stored, Received: sum(m.readers).records}
+	if len(l.consumers) > 0 && f.Count.Received == 0 && r.options.Processes > 1 {
+		r.note("the consumers of process %d received no record: either their groups have more consumers than partitions, "+
+			"or the other processes did not produce", r.options.Process)
 	}
 	if r.options.Processes > 1 {
 		return f, nil // Only the merged figures can be judged.
@@ -176,7 +185,8 @@ func (l *clientLoad) newClients() (err error) {
 }
 
 func (l *clientLoad) newClient(settings []kgo.Opt, options ...kgo.Opt) (*kgo.Client, error) {
-	client, err := kgo.NewClient(slices.Concat(l.runner.clientOptions(), []kgo.Opt{kgo.ClientID(clientID)}, settings, options)...)
+	common := append(l.runner.clientOptions(), kgo.ClientID(clientID))
+	client, err := kgo.NewClient(slices.Concat(common, l.settings.timeoutOptions(), settings, options)...)
 	if err == nil {
 		l.clients = append(l.clients, client)
 	}
@@ -196,7 +206,7 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 		return l.producers[i].client.EnsureProduceConnectionIsOpen(ctx)
 	})
 	r.phase = "waiting for the consumers"
-	for {
+	for said := time.Now(); ; {
 		err := l.formed(ctx)
 		late := time.Now().After(deadline)
 		if err == nil && !late {
@@ -207,6 +217,10 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 		}
 		if late || errors.Is(err, kerr.GroupAuthorizationFailed) {
 			return fmt.Errorf("%v%s", err, advice)
+		}
+		if r.options.Say != nil && time.Since(said) >= sayEvery {
+			r.options.Say(fmt.Sprintf("%s, for at most %v more: %v", r.phase, time.Until(deadline).Round(time.Second), err))
+			said = time.Now()
 		}
 		if !r.idle(ctx, retryBackoff) {
 			return context.Cause(ctx)
@@ -237,7 +251,7 @@ func (l *clientLoad) formed(ctx context.Context) error {
 		return nil
 	}
 	described, err := l.runner.adm.DescribeGroups(ctx, groupNames(l.groups)...)
-	if err != nil {
+	if err := l.runner.coordinated(ctx, err); err != nil {
 		return fmt.Errorf("describe the groups: %w", err)
 	}
 	for _, g := range l.groups {
@@ -279,7 +293,8 @@ func (l *clientLoad) lag(ctx context.Context, groups []*clientGroup) (records in
 	for i, end := range ends {
 		stored[l.topics[i/l.settings.Partitions]] += end
 	}
-	committed := l.runner.adm.FetchManyOffsets(ctx, groupNames(groups)...) // A group that fails to answer lags until it does.
+	committed := l.runner.adm.FetchManyOffsets(ctx, groupNames(groups)...)
+	_ = l.runner.coordinated(ctx, committed.Error()) // A group that fails to answer lags until it does.
 	for _, g := range groups {
 		records += stored[g.topic]
 		for _, o := range committed[g.name].Fetched[g.topic.name] {
@@ -351,13 +366,25 @@ func (l *clientLoad) close(ctx context.Context) {
 	}
 	last := l.cleansAlone()
 	if names := groupNames(l.groups); len(names) > 0 {
-		described, _ := l.runner.adm.DescribeGroups(ctx, names...)
-		last = l.runner.options.Processes <= 1 || !slices.ContainsFunc(names, func(g string) bool { return len(described[g].Members) > 0 })
+		last = l.runner.options.Processes <= 1 || l.deserted(ctx, names)
 		if last {
-			_, _ = l.runner.adm.DeleteGroups(ctx, names...)
+			_ = l.runner.persist(ctx, func(ctx context.Context) error {
+				_, err := l.runner.adm.DeleteGroups(ctx, names...)
+				return l.runner.coordinated(ctx, err)
+			})
 		}
 	}
 	if !last && l.topics != nil {
 		l.runner.made = nil
 	}
+}
+
+// deserted reports whether the groups have no members. While their coordinator does not answer, they may have some.
+func (l *clientLoad) deserted(ctx context.Context, names []string) (empty bool) {
+	err := l.runner.persist(ctx, func(ctx context.Context) error {
+		described, err := l.runner.adm.DescribeGroups(ctx, names...)
+		empty = !slices.ContainsFunc(names, func(g string) bool { return len(described[g].Members) > 0 })
+		return l.runner.coordinated(ctx, err)
+	})
+	return empty && !passing(err)
 }

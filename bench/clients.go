@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -91,6 +92,9 @@ func (p *clientProducer) run(parent context.Context) error {
 	defer fail(nil)
 	l := p.load
 	acknowledged := func(r *kgo.Record, err error) {
+		if errors.Is(err, kerr.InvalidRecord) && r.Key == nil {
+			err = fmt.Errorf("%w (a topic with cleanup.policy=compact needs keys: set keyDistributor in the file)", err)
+		}
 		if err != nil {
 			fail(fmt.Errorf("produce to %s partition %d: %w", r.Topic, r.Partition, err))
 			return

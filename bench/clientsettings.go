@@ -22,6 +22,7 @@ type ClientSettings struct {
 	PartitionFetchBytes int    `json:"partition_fetch_bytes,omitempty"`
 	FetchWaitMs         int    `json:"fetch_wait_ms,omitempty"`
 	CommitMs            int    `json:"commit_interval_ms,omitempty"`
+	RequestTimeoutMs    int    `json:"request_timeout_ms,omitempty"`
 	ReadCommitted       bool   `json:"read_committed,omitempty"`
 	Rack                string `json:"rack,omitempty"`
 }
@@ -75,13 +76,14 @@ func (s *Settings) clientSetters() map[string]func(value string) error {
 		"fetch.max.wait.ms":         number(10, 10_000, into(&c.FetchWaitMs)),
 		"auto.commit.interval.ms":   number(commitMsMin, 10_000, into(&c.CommitMs)),
 		"isolation.level":           choice(func(i int) { c.ReadCommitted = i == 1 }, "read_uncommitted", "read_committed"),
+		"request.timeout.ms":        number(1000, 600_000, into(&c.RequestTimeoutMs)),
 		"client.rack":               func(value string) error { c.Rack = value; return nil },
 	}
 }
 
-// setClients applies settings that have the names of the Java client's.
-func (s *Settings) setClients(settings map[string]string) error {
-	setters := s.clientSetters()
+// setClients applies settings that have the names of the Java client's. They must agree with the flags that were given.
+func (s *Settings) setClients(settings map[string]string, given []string) error {
+	setters, flagged := s.clientSetters(), *s
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		if set := setters[strings.ToLower(key)]; set == nil {
@@ -89,6 +91,12 @@ func (s *Settings) setClients(settings map[string]string) error {
 		} else if err := set(settings[key]); err != nil {
 			errs = append(errs, fmt.Errorf("--client-set %s=%s %w", key, settings[key], err))
 		}
+	}
+	if slices.Contains(given, "codec") && s.Codec != flagged.Codec {
+		errs = append(errs, errors.New("--codec and --client-set compression.type contradict each other: give only one"))
+	}
+	if slices.Contains(given, "acks") && s.Acks != flagged.Acks {
+		errs = append(errs, errors.New("--acks and --client-set acks contradict each other: give only one"))
 	}
 	if s.Acks != -1 && s.Idempotent && strings.EqualFold(settings["enable.idempotence"], "true") {
 		errs = append(errs, errors.New("enable.idempotence=true needs acks=all"))
@@ -103,6 +111,16 @@ func (s *Settings) setClients(settings map[string]string) error {
 // batchBytes is the size limit of a batch. As in the Java client, a larger record gets a batch of its own.
 func (s *Settings) batchBytes() int {
 	return max(cmp.Or(s.Client.BatchBytes, 1_000_012), s.Size+batchOverheadBytes)
+}
+
+// timeoutOptions make a client wait request.timeout.ms for the answer to a produce request. franz-go waits for the sum of the time
+// that it grants the broker and of an overhead, so each gets half.
+func (s *Settings) timeoutOptions() []kgo.Opt {
+	half := time.Duration(s.Client.RequestTimeoutMs) * time.Millisecond / 2
+	if half == 0 {
+		return nil
+	}
+	return []kgo.Opt{kgo.ProduceRequestTimeout(half), kgo.RequestTimeoutOverhead(half), kgo.DialTimeout(half)}
 }
 
 func (s *Settings) producerOptions() []kgo.Opt {

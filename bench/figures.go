@@ -17,9 +17,20 @@ type Result struct {
 	Ended    time.Time  `json:"ended"`
 	Host     Host       `json:"host"`
 	Parts    []*Figures `json:"parts"`
+	// Brokers were up at the start, and Replicas is what each partition had. Both are 0 if they are unknown, as with MQTT.
+	Brokers  int `json:"brokers,omitempty"`
+	Replicas int `json:"replicas,omitempty"`
 	// Share is set in the result of one of several processes, and Processes in the merged result.
 	Share     *Share `json:"share,omitempty"`
 	Processes int    `json:"processes,omitempty"`
+}
+
+// Layout names the brokers and replicas, or is empty if they are unknown.
+func (r *Result) Layout() string {
+	if r.Replicas == 0 {
+		return ""
+	}
+	return plural(r.Brokers, "broker") + ", " + plural(r.Replicas, "replica") + " of each partition"
 }
 
 // Host describes the machine on which the load generator ran, and the broker's CPUs if they are known.
@@ -57,7 +68,9 @@ type Figures struct {
 	Count      *Count      `json:"records,omitempty"`
 	Nodes      []Node      `json:"nodes,omitempty"`
 	Generators []Generator `json:"load_processes,omitempty"`
-	// Carried says whether a file's load was carried. It is nil after a search for the highest rate.
+	// Interrupted marks a file's run that was cancelled. Its rates are those of the complete intervals, and it has no Count.
+	Interrupted bool `json:"interrupted,omitempty"`
+	// Carried says whether a file's load was carried. It is nil after a search for the highest rate or an interruption.
 	Carried *bool  `json:"carried,omitempty"`
 	Verdict string `json:"verdict,omitempty"`
 	Limit   string `json:"limit,omitempty"`

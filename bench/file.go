@@ -145,6 +145,8 @@ func runFile(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.Verified = f.Count.Received
+	if !f.Interrupted {
+		f.Verified = f.Count.Received
+	}
 	return []*Figures{f}, nil
 }

@@ -68,6 +68,13 @@ func TestFileOptions(t *testing.T) {
 	f("p.data", "none", Options{}, "")
 	f("p.data", "none", set("compression.type", "LZ4"), "compression depends on it")
 	f("", "", set("acks", "1"), "")
+	f("", "", set("request.timeout.ms", "2000"), "")
+	flagged := func(key, value string) Options {
+		return Options{Given: []string{"acks", "codec"}, Settings: Settings{Acks: -1, Codec: "lz4"}, Clients: map[string]string{key: value}}
+	}
+	f("", "", flagged("acks", "all"), "")
+	f("", "", flagged("acks", "1"), "--acks and --client-set acks contradict")
+	f("", "", flagged("compression.type", "zstd"), "--codec and --client-set compression.type contradict")
 	f("", "", set("linger", "1"), "not one of acks")
 	f("", "", set("linger.ms", "-1"), "between 0 and")
 	f("", "", set("max.in.flight.requests.per.connection", "1"), "unless enable.idempotence=false")

@@ -313,17 +313,17 @@ func (f *Figures) describe(part string, s Settings) {
 		return
 	}
 	f.Durability = s.durability()
-	unit := "requests"
+	unit, held := "requests", "the window is too small"
 	if s.hasClients() {
-		unit = "records"
+		unit, held = "records", "the producers' buffers were full"
 	}
 	if s.Rate > 0 && !f.reachedRate() {
 		f.Notes = append(f.Notes, fmt.Sprintf("the rate of %.0f %s/s was not reached: the latencies reflect a growing queue", s.Rate, unit))
 	}
 	for _, l := range f.Latencies {
 		if l.Of == SendAfterDue && s.Rate > 0 && l.P99 > 1+float64(s.Linger.Milliseconds())/2 {
-			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the requests were sent %.1f ms or more after they were due: "+
-				"this host is too busy, or the window too small, to measure lower latencies", l.P99))
+			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the %s were sent %.1f ms or more after they were due: "+
+				"this host is too busy to measure lower latencies, or %s", unit, l.P99, held))
 		}
 	}
 }

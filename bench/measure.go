@@ -91,7 +91,10 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	}
 	producers.wait()
 	readers.wait()
-	if cause := context.Cause(ctx); cause != nil {
+	// A file's run is long, so its complete intervals are worth a report even if the caller cancels it.
+	cause := context.Cause(ctx)
+	interrupted := parent.Err() != nil && errors.Is(cause, context.Canceled) && m.runner.workload.file != nil && len(m.timeline.intervals) > 0
+	if cause != nil && !interrupted {
 		return nil, cause
 	}
 	end, err := m.mark()
@@ -101,7 +104,8 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	stopSide()
 	side.Wait()
 	f := m.figures(begin, end, peak)
-	f.Nodes = nodes
+	f.Nodes, f.Interrupted = nodes, interrupted
+	f.noteGaps(time.Duration(m.stop.at - begin.at))
 	return f, nil
 }
 
@@ -156,15 +160,17 @@ func (m *measurement) finish(ctx context.Context, begin mark, producers, readers
 	err := m.await(ctx, lead)
 	m.gate.stopped.Store(true)
 	close(over)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		m.cut(m.counters(), false)
 	}
-	m.cut(m.counters(), false)
 	m.stop = m.timeline.last
+	if err != nil {
+		return nodes(), err
+	}
 	producers.wait()
 	if m.produced != nil && ctx.Err() == nil {
 		if err := m.produced(ctx); err != nil {
-			return nil, err
+			return nodes(), err
 		}
 	}
 	readers.wait()
@@ -184,7 +190,9 @@ func (m *measurement) await(ctx context.Context, lead *crew) error {
 	}
 	prelude := make(chan error, 1)
 	if m.prelude != nil {
-		go func() { prelude <- m.prelude(ctx) }()
+		var running sync.WaitGroup
+		defer running.Wait()
+		running.Go(func() { prelude <- m.prelude(ctx) })
 	} else if m.duration > 0 {
 		end = t.begin + int64(m.duration)
 	}

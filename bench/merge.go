@@ -32,7 +32,7 @@ func ReadResult(path string) (*Result, error) {
 		return nil, fmt.Errorf("%s is not the JSON of `bench run`, or the run has failed: %w", path, err)
 	}
 	if len(r.Parts) == 0 || slices.Contains(r.Parts, nil) ||
-		r.Share != nil && (len(r.Parts) != 1 || r.Parts[0].Count == nil || r.Share.Processes > ProcessesMax) {
+		r.Share != nil && (len(r.Parts) != 1 || r.Parts[0].Count == nil && !r.Parts[0].Interrupted || r.Share.Processes > ProcessesMax) {
 		return nil, fmt.Errorf("%s is not the JSON of `bench run`", path)
 	}
 	return r, nil
@@ -84,6 +84,8 @@ func checkShares(results []*Result) error {
 		switch s := r.Share; {
 		case s == nil:
 			return fmt.Errorf("a result of %s is complete by itself: only those of `bench run --process` are merged", r.Workload)
+		case r.Parts[0].Interrupted:
+			return fmt.Errorf("process %d was interrupted, so the results do not add up", s.Process)
 		case !s.Start.Equal(first.Start):
 			return fmt.Errorf("the results are of different runs, which started at %s and %s",
 				first.Start.Format(time.RFC3339), s.Start.Format(time.RFC3339))

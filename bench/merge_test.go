@@ -62,6 +62,7 @@ func TestMergeRefuses(t *testing.T) {
 }
 
 func TestVerdict(t *testing.T) {
+	const advice = "; --rate 0 finds the highest sustained rate. "
 	f := func(rate float64, backlog int64, n Node, load Utilization, want string) {
 		t.Helper()
 		n.Admin, n.CPUs = "a", 4
@@ -74,8 +75,8 @@ func TestVerdict(t *testing.T) {
 	}
 	calm := Utilization{CPU: 1, CPUs: 4}
 	f(1000, 10, Node{DiskBusy: 0.3}, calm, "ms. the busiest resource is the disk of a (30 %)")
-	f(1000, 9000, Node{DiskBusy: 0.95}, calm, "9000 records behind producers of 1000 records/s (0.0 MB/s). limited by the disk of a (95 %)")
-	f(2000, 0, Node{Utilization: Utilization{CPU: 3.8, HostBusy: 1}}, calm, "of 2000 were reached. limited by the CPU of a (95 %)")
+	f(1000, 9000, Node{DiskBusy: 0.95}, calm, "9000 records behind producers of 1000 records/s (0.0 MB/s)"+advice+"limited by the disk of a (95 %)")
+	f(2000, 0, Node{Utilization: Utilization{CPU: 3.8, HostBusy: 1}}, calm, "of 2000 were reached"+advice+"limited by the CPU of a (95 %)")
 	f(2000, 0, Node{Utilization: Utilization{CPU: 1, HostBusy: 1}}, calm, "limited by the host of a, with other processes")
 	f(2000, 0, Node{ThrottledRate: 0.5}, calm, "limited by a quota at a")
 	f(0, 0, Node{}, Utilization{CPU: 2, CPUs: 2}, "higher. limited by the CPU of load process 2 (100 %)")

@@ -159,6 +159,16 @@ func (w *nodeWatch) node(admin string) Node {
 	return n
 }
 
+// noteGaps names the nodes whose metrics cover only a part of the measured time. Scrapes take a moment, so a small gap is normal.
+func (f *Figures) noteGaps(measured time.Duration) {
+	for _, n := range f.Nodes {
+		if whole := measured.Seconds(); n.Seconds > 0 && whole-n.Seconds > max(whole/20, 1) {
+			f.Notes = append(f.Notes, fmt.Sprintf("the figures of %s cover only %.0f of %.0f s: it restarted or did not answer",
+				n.Admin, n.Seconds, whole))
+		}
+	}
+}
+
 // watchNodes scrapes the nodes at once, after each interval and when over is closed. wait returns their figures.
 func (m *measurement) watchNodes(ctx context.Context, over <-chan struct{}) (wait func() []Node) {
 	endpoints := m.runner.options.Nodes

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -42,5 +43,20 @@ millrace_engine_journal_written_bytes_total{path="ring"} %de6
 	want := Node{Admin: "a", Seconds: 20, Utilization: Utilization{CPU: 3, CPUs: 4, HostBusy: 0.75}, DiskBusy: 0.5, WrittenMB: 8}
 	if got := w.node("a"); got != want {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestGapInMetricsIsNoted(t *testing.T) {
+	f := &Figures{Nodes: []Node{{Admin: "a", Seconds: 59.5}, {Admin: "b", Seconds: 20}}}
+	if f.noteGaps(time.Minute); len(f.Notes) != 1 || !strings.Contains(f.Notes[0], "b cover only 20 of 60 s") {
+		t.Errorf("%q", f.Notes)
+	}
+}
+
+func TestQuotaIsNamedFirst(t *testing.T) {
+	busy := Node{Admin: "a", Utilization: Utilization{CPU: 1, CPUs: 1}, DiskBusy: 1}
+	f := &Figures{Nodes: []Node{busy, busy, {Admin: "c", ThrottledRate: 1}}}
+	if got := f.limit(false); !strings.HasPrefix(got, "limited by a quota at c") {
+		t.Error(got)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // Limits on the intervals, which bound the size of a result.
 const (
-	intervalMin  = 100 * time.Millisecond
+	IntervalMin  = 100 * time.Millisecond
 	intervalsMax = 100_000
 )
 
@@ -44,10 +44,10 @@ func (o *Options) Settled() ([]Settings, error) {
 		s := &parts[i]
 		s.scale(o.Scale)
 		switch {
-		case o.interval() < max(intervalMin, s.Duration/intervalsMax):
-			err = fmt.Errorf("--interval %v must be at least %v", o.interval(), max(intervalMin, s.Duration/intervalsMax))
+		case o.interval() < max(IntervalMin, s.Duration/intervalsMax):
+			err = fmt.Errorf("--interval %v must be at least %v", o.interval(), max(IntervalMin, s.Duration/intervalsMax))
 		case s.hasClients():
-			err = s.setClients(o.Clients)
+			err = s.setClients(o.Clients, o.Given)
 		case len(o.Clients) > 0:
 			err = fmt.Errorf("--client-set does not apply to %s, which uses no client library; it does to files, R1 and R2", w.ID)
 		}

@@ -55,6 +55,8 @@ type Options struct {
 	Dialer       wire.Dialer       // for the Kafka protocol
 	// Progress, if not nil, is called about twice a second from one goroutine.
 	Progress func(Status)
+	// Say, if not nil, gets a line about a wait that lasts longer than usual.
+	Say func(line string)
 	// DropCaches empties the page cache of the broker's host. If nil, this host's cache is dropped, which needs root.
 	DropCaches func() error
 	// Scale is the fraction of each part's bytes and duration to run. 0 means 1.
@@ -112,7 +114,8 @@ type runner struct {
 }
 
 // Run runs a workload and returns its figures. It rejects invalid options with a *UsageError before it touches the broker. It
-// deletes its topics before it returns, even if the context is cancelled.
+// deletes its topics before it returns, even if the context is cancelled. A result comes with an error only if a file's run is
+// cancelled after its first interval; see Figures.Interrupted.
 func Run(parent context.Context, o Options) (*Result, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -166,13 +169,17 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		if err == nil {
 			figures, err = r.runPart(ctx, s)
 		}
-		if err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.clean(ctx))); err != nil {
+		interrupted := err == nil && len(figures) == 1 && figures[0].Interrupted
+		if interrupted {
+			err = errInterrupted
+		}
+		if err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.clean(ctx))); err != nil && !interrupted {
 			return nil, err
 		}
 		result.Parts = append(result.Parts, figures...)
 	}
-	result.Ended = time.Now().UTC()
-	return result, nil
+	result.Ended, result.Brokers, result.Replicas = time.Now().UTC(), len(r.brokers), int(r.placed.Load())
+	return result, err
 }
 
 // runPart begins again if a leader or coordinator changes under a workload that cannot follow it, such as that of a group.

@@ -273,10 +273,10 @@ func (s *Settings) durability() string {
 		return fmt.Sprintf("what the broker promises for QoS %d", s.QoS)
 	case s.Role == RoleTransactions:
 		return "committed, fsync as the broker is set; a request is a whole transaction"
-	case s.Flush:
-		return "fsync before each acknowledgement (flush.messages=1)"
 	case s.Acks == 0:
 		return "none: not acknowledged (acks=0)"
+	case s.Flush:
+		return "fsync before each acknowledgement (flush.messages=1)"
 	case s.Acks == 1:
 		return "written by the leader, fsync as the broker is set (acks=1)"
 	}

@@ -42,6 +42,7 @@ type admin struct {
 	configs  map[string]string // of each topic, over those of the workload
 	made     []string
 	count    int
+	placed   atomic.Int64 // The replicas that the cluster has given to the partition that was last looked up.
 }
 
 // topic is a topic that this run created.
@@ -189,6 +190,7 @@ func (a *admin) leadersOf(ctx context.Context, t *topic) ([]string, error) {
 		for _, p := range d.Partitions {
 			if p.Partition >= 0 && int(p.Partition) < len(leaders) {
 				leaders[p.Partition] = brokers[p.Leader]
+				a.placed.Store(int64(len(p.Replicas)))
 			}
 		}
 	}
@@ -199,11 +201,8 @@ func (a *admin) leadersOf(ctx context.Context, t *topic) ([]string, error) {
 func (a *admin) ends(ctx context.Context, topics ...*topic) (ends []int64, err error) {
 	err = a.persist(ctx, func(ctx context.Context) error {
 		listed, err := a.adm.ListEndOffsets(ctx, namesOf(topics)...)
-		if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok && len(shards.Errs) > 0 {
-			err = shards.Errs[0].Err
-		}
 		if err != nil {
-			return fmt.Errorf("end offsets of %s: %w", topics[0].name, err)
+			return fmt.Errorf("end offsets of %s: %w", topics[0].name, firstShardError(err))
 		}
 		ends = ends[:0]
 		for _, t := range topics {
@@ -221,6 +220,23 @@ func (a *admin) ends(ctx context.Context, topics ...*topic) (ends []int64, err e
 		return nil
 	})
 	return ends, err
+}
+
+// firstShardError returns the cause of an error that kadm has collected from several brokers, and any other error as it is.
+func firstShardError(err error) error {
+	if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok && len(shards.Errs) > 0 {
+		return shards.Errs[0].Err
+	}
+	return err
+}
+
+// coordinated takes the outcome of a request about groups and returns its cause. After a failure it has the client list the brokers
+// again, because franz-go sends such requests to a dead coordinator for as long as that is in its list.
+func (a *admin) coordinated(ctx context.Context, err error) error {
+	if err != nil && a.clustered() {
+		a.answers(ctx)
+	}
+	return firstShardError(err)
 }
 
 // producerID requests the ID and epoch of a new idempotent producer.

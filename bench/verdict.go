@@ -75,14 +75,23 @@ func (f *Figures) judgeFile() (carried bool) {
 		}
 	}
 	reached := fmt.Sprintf("%.0f records/s (%.1f MB/s)", rate, f.Produced.PayloadMBPerSec)
+	advice := ""
+	if s.Backlog > 0 {
+		advice = "; --rate 0 --backlog 0 finds the highest sustained rate"
+	} else if s.Rate > 0 {
+		advice = "; --rate 0 finds the highest sustained rate"
+	}
 	switch {
+	case f.Interrupted:
+		f.Verdict = fmt.Sprintf("interrupted: %s in the first %.0f s, and the records were not counted", reached, f.Seconds)
+		return s.Rate > 0 && f.reachedRate()
 	case backlog > s.backlogAllowed(rate):
-		f.Verdict = fmt.Sprintf("not carried: the consumers ended %d records behind producers of %s", backlog, reached)
+		f.Verdict = fmt.Sprintf("not carried: the consumers ended %d records behind producers of %s%s", backlog, reached, advice)
 	case s.Rate == 0:
 		f.Verdict = "the highest sustained rate is " + reached + "; the latencies include the moments when it was higher"
 		return false
 	case !f.reachedRate():
-		f.Verdict = fmt.Sprintf("not carried: %s of %.0f were reached", reached, s.Rate)
+		f.Verdict = fmt.Sprintf("not carried: %s of %.0f were reached%s", reached, s.Rate, advice)
 	default:
 		f.Verdict, carried = fmt.Sprintf("carried: %s, with a produce p99 of %.1f ms", reached, latencyOf(f.Latencies, Produce).P99), true
 	}
@@ -98,8 +107,10 @@ type resource struct {
 
 func (r resource) String() string { return fmt.Sprintf("%s (%.0f %%)", r.name, 100*r.used) }
 
-// resources lists what was measured. A host is listed only if its CPUs are busier than the process makes them.
-func (f *Figures) resources() (all []resource) {
+// resources lists what was measured, the busiest first. Quotas precede all, since no hardware lifts them. A host is listed only if
+// its CPUs are busier than the process makes them.
+func (f *Figures) resources() []resource {
+	var quotas, all []resource
 	cpu := func(of string, u Utilization) {
 		own := ratio(u.CPU, u.CPUs)
 		all = append(all, resource{"the CPU of " + of, own, cpuSaturated})
@@ -111,7 +122,7 @@ func (f *Figures) resources() (all []resource) {
 		cpu(n.Admin, n.Utilization)
 		all = append(all, resource{"the disk of " + n.Admin, n.DiskBusy, diskSaturated})
 		if n.ThrottledRate >= throttledMin {
-			all = append(all, resource{"a quota at " + n.Admin, 1, 1})
+			quotas = append(quotas, resource{"a quota at " + n.Admin, 1, 1})
 		}
 	}
 	for _, g := range f.Generators {
@@ -122,7 +133,7 @@ func (f *Figures) resources() (all []resource) {
 		cpu(name, g.Utilization)
 	}
 	slices.SortStableFunc(all, func(a, b resource) int { return cmp.Compare(b.used/b.saturated, a.used/a.saturated) })
-	return all
+	return append(quotas, all...)
 }
 
 // limit names the saturated resources, or the busiest one of a load that was held.

@@ -14,6 +14,12 @@ const whoMax = 3
 // notes returns the caveats that are printed with the table.
 func (r *Report) notes() []string {
 	var notes []string
+	if a, b := r.layouts(); r.unlike() {
+		notes = append(notes, fmt.Sprintf("WARNING, the sides are not alike: %s has %s, but %s has %s; "+
+			"compare equal numbers of brokers, and give --replication-factor", r.Brokers[0].Name, a, r.Brokers[1].Name, b))
+	} else if a != "" && b != "" {
+		notes = append(notes, "each side has "+a)
+	}
 	if r.Plan.Rounds < RoundsMin {
 		notes = append(notes, fmt.Sprintf("too few rounds for a verdict: %d of at least %d; 7 are usual", r.Plan.Rounds, RoundsMin))
 	}
@@ -44,6 +50,25 @@ func (r *Report) notes() []string {
 		}
 	}
 	return append(notes, r.told()...)
+}
+
+// layouts returns the brokers and replicas of each side, or "" where they are unknown. If they have changed, it names each state.
+func (r *Report) layouts() (a, b string) {
+	var sides [2][]string
+	for _, s := range r.Starts {
+		for _, result := range s.Results {
+			if layout := result.Layout(); layout != "" && !slices.Contains(sides[s.Side], layout) {
+				sides[s.Side] = append(sides[s.Side], layout)
+			}
+		}
+	}
+	return strings.Join(sides[0], " or "), strings.Join(sides[1], " or ")
+}
+
+// unlike reports whether the sides are known to differ in their brokers or replicas.
+func (r *Report) unlike() bool {
+	a, b := r.layouts()
+	return a != "" && b != "" && a != b
 }
 
 // lastRound returns the results of each side's latest start.
@@ -144,9 +169,12 @@ func (r *Report) Durability() []string {
 			}
 		}
 	}
-	lines := make([]string, len(order))
+	lines, sides := make([]string, len(order)), ", on both sides"
+	if r.unlike() {
+		sides = ", but the sides differ in their brokers or replicas"
+	}
 	for i, o := range order {
-		lines[i] = strings.Join(where[o], ", ") + ": " + o + ", on both sides"
+		lines[i] = strings.Join(where[o], ", ") + ": " + o + sides
 	}
 	return lines
 }

@@ -70,7 +70,7 @@ func (r *Report) view() page {
 		Title: fmt.Sprintf("%s against %s", a.Name, b.Name),
 		Subtitle: fmt.Sprintf("%s; %s, %d CPUs, Linux %s",
 			r.Ended.Format("2 January 2006 15:04 MST"), r.Host.CPU, r.Host.CPUs, r.Host.Kernel),
-		A: a.Name + " " + a.Version, B: b.Name + " " + b.Version, NameA: a.Name, NameB: b.Name,
+		A: a.Title(), B: b.Title(), NameA: a.Name, NameB: b.Name,
 		Sections: r.sections(), Facts: r.facts(),
 		Configurations: []fact{{a.Name, "# " + a.Command + "\n" + a.Configuration}, {b.Name, "# " + b.Command + "\n" + b.Configuration}},
 	}

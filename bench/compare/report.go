@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/bench"
+	"millrace/bench/peer"
 	"millrace/internal/textfile"
 )
 
@@ -74,6 +75,14 @@ type Broker struct {
 	Command       string `json:"command"`
 	Configuration string `json:"configuration"`
 	Owned         bool   `json:"started_here"`
+}
+
+// Title returns the name, with the version if that is known.
+func (b Broker) Title() string {
+	if b.Version == peer.VersionUnknown {
+		return b.Name
+	}
+	return strings.TrimSpace(b.Name + " " + b.Version)
 }
 
 // Start is one start of a broker, with the results of all workloads that ran on it.

@@ -317,7 +317,7 @@ func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, sta
 func (c *comparison) options(id string, p *peer.Process) bench.Options {
 	o, spec, protocol := c.load(id), c.spec(c.current), c.find(id).Protocol
 	o.Broker, o.Seeds, o.Dialer, o.BrokerPID, o.Admin = p.AddressOf(protocol), spec.Seeds, spec.Dialer, p.PID, p.Admin
-	o.Nodes = c.Nodes[c.current.side]
+	o.Nodes, o.Say = c.Nodes[c.current.side], c.Say
 	if protocol == wire.KafkaTLS && o.Dialer.TLS == nil {
 		o.Dialer.TLS = &tls.Config{RootCAs: p.Roots}
 	}

@@ -71,12 +71,12 @@ func (r *Report) Chart() []byte {
 	}
 	height := y + 6
 	a, b := r.Brokers[0], r.Brokers[1]
-	title := fmt.Sprintf("%s against %s", a.Name, strings.TrimSpace(b.Name+" "+b.Version))
+	title := fmt.Sprintf("%s against %s", a.Name, b.Title())
 	var all strings.Builder
 	fmt.Fprintf(&all, `<rect class="a" x="%.0f" y="20" width="12" height="12" rx="2"></rect><text x="%.0f" y="31">%s</text>`,
 		chartMargin, chartMargin+18, escaped(cut(a.Name, chartNameMax)))
 	fmt.Fprintf(&all, `<rect class="b" x="%.0f" y="20" width="12" height="12" rx="2"></rect><text x="%.0f" y="31">%s</text>`+"\n",
-		chartBars, chartBars+18, escaped(cut(strings.TrimSpace(b.Name+" "+b.Version), chartNameMax)))
+		chartBars, chartBars+18, escaped(cut(b.Title(), chartNameMax)))
 	return SVG(title, chartWidth, height, all.String()+body.String())
 }
 

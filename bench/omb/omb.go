@@ -128,6 +128,8 @@ func (p *parser) add(key, value *yaml.Node) {
 		p.fault(e, "is already in line %d", p.entries[i].line)
 	case value.Kind != yaml.ScalarNode:
 		p.fault(e, "must have a single value")
+	case value.Tag == "!!null" && folded(e.key) == folded("producerRate"): // Its default is a full load, which nobody should get by a slip.
+		p.fault(e, "is empty: write the records per second, or 0 to search for the highest rate")
 	case value.Tag != "!!null" && len(p.entries) < entriesMax:
 		p.entries = append(p.entries, e)
 	}

@@ -69,6 +69,7 @@ func TestFaultsAreNamed(t *testing.T) {
 	f("consumerPer", "consumersPer", `line 11: "consumersPerSubscription" is not a key of a workload, which has name, topics`)
 	f("10000", "10,000", "thousands separators")
 	f("10000", "10.000", "thousands separators")
+	f("10000", "", `line 13: "producerRate" is empty`)
 	f("500", "1KB", "without a unit")
 	f("KEY_ROUND_ROBIN", "ZIPF", "one of NO_KEY")
 }

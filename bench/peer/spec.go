@@ -64,7 +64,7 @@ func (s *Spec) admin(at seat) string {
 
 // Running returns the spec of a broker that is already running. With a pid of 0, its resource usage is not measured.
 func Running(address string, pid int) *Spec {
-	return &Spec{Name: address, Version: "unknown", Configuration: "of a broker that was running already",
+	return &Spec{Name: address, Version: VersionUnknown, Configuration: "of a broker that was running already",
 		Command: "(not started here)", fixed: &fixed{address, pid}}
 }
 
@@ -124,3 +124,6 @@ func freePorts(n int) ([]int, error) {
 	}
 	return ports, nil
 }
+
+// VersionUnknown is the version of a broker that is already running.
+const VersionUnknown = "unknown"

@@ -47,6 +47,8 @@ func TestBenchFileUsage(t *testing.T) {
 	f("needs --start", "run FILE --process 1/2 --json")
 	f("need a workload file", "run P1 --start 2999-01-01")
 	f("--interval", "run FILE --interval 1ms")
+	f("--interval 0s", "run FILE --interval 0s")
+	f("named twice", "run FILE --admin 127.0.0.1:1,127.0.0.1:1")
 	f("ends in .html or .json", "run FILE --out x.txt")
 	f("would replace", "report a.json --out ./a.json")
 	f("applies only to workload files", "compare --against millrace --rate 5")

@@ -355,8 +355,8 @@ func compareLine(p compare.Progress) string {
 // printCompare prints the table of results, its notes and the paths of the report files.
 func (a *App) printCompare(r *compare.Report, out string) error {
 	h := r.Host
-	escape.Fprintf(a.Out, "%s against %s %s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n",
-		r.Brokers[0].Name+" "+r.Brokers[0].Version, r.Brokers[1].Name, r.Brokers[1].Version,
+	escape.Fprintf(a.Out, "%s against %s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n",
+		r.Brokers[0].Title(), r.Brokers[1].Title(),
 		h.CPU, h.CPUs, h.Kernel, h.FileSystem, h.Mount)
 	err := a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintf(w, "WORKLOAD\tFIGURE\tUNIT\t%s\t%s\tRATIO (RANGE)\tVERDICT\n",

@@ -147,6 +147,7 @@ func (f *clusterFlags) access(cmd *cobra.Command, environ []string) (o bench.Opt
 		o.Seeds = append(o.Seeds, seed)
 	}
 	o.Broker, o.Seeds, o.Dialer = o.Seeds[0], o.Seeds[1:], wire.Dialer{TLS: config.TLS, SASL: config.SASL}
+	named := map[string]bool{}
 	for _, address := range f.admins {
 		admin := &adminClient{address: strings.TrimSpace(address), config: config}
 		for _, pair := range environ {
@@ -157,6 +158,10 @@ func (f *clusterFlags) access(cmd *cobra.Command, environ []string) (o bench.Opt
 		if _, _, err := net.SplitHostPort(admin.address); err != nil && !strings.Contains(address, "://") {
 			admin.address = net.JoinHostPort(strings.Trim(admin.address, "[]"), defaultAdminPort)
 		}
+		if named[admin.base()] {
+			return o, usagef("the admin endpoint %s is named twice", admin.address)
+		}
+		named[admin.base()] = true
 		admin.http = http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config.TLS},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 		o.Nodes = append(o.Nodes, bench.Endpoint{Address: admin.address, Metrics: admin.metrics})

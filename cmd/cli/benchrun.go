@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/wire"
+	"millrace/internal/escape"
 )
 
 // runFlags are the options of bench run.
@@ -75,6 +77,10 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *runFlags) error {
 		_ = a.endBenchRun(nil)
 		printInterval(lines, part, i, first, o.Processes <= 1)
 	}
+	o.Say = func(line string) {
+		_ = a.endBenchRun(nil)
+		fmt.Fprintln(a.Err, escape.Text(line))
+	}
 	if a.Terminal {
 		o.Progress = func(s bench.Status) { fmt.Fprintf(a.Err, "\r\033[K%s", statusLine(s)) }
 	}
@@ -84,7 +90,7 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *runFlags) error {
 	ctx, stop := interruptible(cmd.Context(), abandoned()...)
 	defer stop()
 	result, err := bench.Run(ctx, o)
-	if err = f.cluster.client.blameAddresses(ctx, a.endBenchRun(err)); err != nil {
+	if err = f.cluster.client.blameAddresses(ctx, a.endBenchRun(err)); result == nil {
 		if hint := securityHint(err); hint != "" {
 			return fmt.Errorf("%w; %s", err, hint)
 		}
@@ -104,7 +110,7 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *runFlags) error {
 		changed.WriteString(" --client-set " + pair)
 	}
 	result.Changed = strings.TrimSpace(changed.String())
-	return a.showResult(result, &f.output)
+	return errors.Join(a.showResult(result, &f.output), err) // An interrupted run has both.
 }
 
 // options converts the flags to bench.Options, and validates them.
@@ -131,7 +137,10 @@ func (f *runFlags) options(cmd *cobra.Command, environ []string, workload string
 	if err != nil {
 		return o, err
 	}
-	o.Workload, o.BrokerPID, o.Interval = w.ID, f.pid, max(f.interval, 1)
+	if f.interval < bench.IntervalMin {
+		return o, usagef("--interval %v must be at least %v", f.interval, bench.IntervalMin)
+	}
+	o.Workload, o.BrokerPID, o.Interval = w.ID, f.pid, f.interval
 	if !builtIn {
 		o.File = w
 	}

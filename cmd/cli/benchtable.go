@@ -69,8 +69,16 @@ func benchNotes(r *bench.Result) []string {
 			lines = append(lines, line)
 		}
 	}
+	parts := map[string][]string{}
 	for _, f := range r.Parts {
 		if f.Durability != "" {
+			parts[f.Durability] = append(parts[f.Durability], f.Part)
+		}
+	}
+	for _, f := range r.Parts {
+		if f.Durability != "" && len(parts) > 1 {
+			add("acknowledged means: " + f.Durability + ", for " + strings.Join(parts[f.Durability], "; "))
+		} else if f.Durability != "" {
 			add("acknowledged means: " + f.Durability)
 		}
 	}
@@ -87,7 +95,9 @@ func benchNotes(r *bench.Result) []string {
 
 // benchVerdicts returns the answers: whether the load was carried, and what limits it.
 func benchVerdicts(r *bench.Result) (lines []string) {
-	if s := r.Share; s != nil {
+	if s := r.Share; s != nil && r.Parts[0].Interrupted {
+		return []string{fmt.Sprintf("interrupted: these are the figures of process %d of %d, which cannot be merged", s.Process, s.Processes)}
+	} else if s != nil {
 		return []string{fmt.Sprintf("these are the figures of process %d of %d; `millrace bench report` merges their JSON",
 			s.Process, s.Processes)}
 	}
@@ -116,6 +126,9 @@ func hostLine(r *bench.Result) string {
 	line := fmt.Sprintf("broker %s", r.Broker)
 	if h.BrokerPID != 0 {
 		line += fmt.Sprintf(" (process %d on CPUs %s)", h.BrokerPID, h.BrokerCPUs)
+	}
+	if layout := r.Layout(); layout != "" {
+		line += "; " + layout
 	}
 	if r.Processes > 1 {
 		return line + fmt.Sprintf("; load from %d processes, the first on %d CPUs, %s, Linux %s", r.Processes, h.CPUs, h.CPU, h.Kernel)
@@ -260,6 +273,9 @@ func extraRows(r *bench.Result) []benchRow {
 	var rows []benchRow
 	for _, part := range r.Parts {
 		for _, e := range part.Extras {
+			if slices.ContainsFunc(rows, func(row benchRow) bool { return row.name == e.Name }) {
+				continue
+			}
 			rows = append(rows, benchRow{e.Name, func(f *bench.Figures) string {
 				for _, other := range f.Extras {
 					if other.Name == e.Name {
