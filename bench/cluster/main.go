@@ -88,7 +88,7 @@ type options struct {
 	binary, otherBinary, kafkaHome, secret string
 	parts                                  []int
 	rows, systems, dirs, settings          []string
-	rounds, megabytes, partitions          int
+	rounds, repeats, megabytes, partitions int
 	long                                   time.Duration
 }
 
@@ -131,6 +131,7 @@ func parse(args []string) (*options, error) {
 	})
 	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
+	flags.IntVar(&o.repeats, "repeats", 1, "repetitions of the row production on the same nodes, which saves warming Kafka again")
 	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu and catchup")
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
 	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints and fsync measure")
@@ -139,8 +140,8 @@ func parse(args []string) (*options, error) {
 		return nil, err
 	case flags.NArg() > 0:
 		return nil, fmt.Errorf("unexpected argument %q; -help lists the flags", flags.Arg(0))
-	case min(o.rounds, o.megabytes, o.partitions) < 1 || max(o.megabytes, o.partitions) > 1e6:
-		return nil, errors.New("-rounds, -mb and -partitions must be between 1 and 1000000")
+	case min(o.rounds, o.repeats, o.megabytes, o.partitions) < 1 || max(o.megabytes, o.partitions) > 1e6:
+		return nil, errors.New("-rounds, -repeats, -mb and -partitions must be between 1 and 1000000")
 	case o.long < retentionTime || o.long > rowTimeout/2:
 		return nil, fmt.Errorf("-long must be between %v and %v", retentionTime, rowTimeout/2)
 	case !slices.ContainsFunc(o.systems, func(system string) bool { return o.rowsOf(system, o.dirs[0]) != nil }):

@@ -18,8 +18,11 @@ func (c *cluster) warmed(ctx context.Context, o bench.Options) (parts []*bench.F
 		if err != nil {
 			return 0, err
 		}
-		cost := parts[0].Broker.CPUNanosPerRec
-		fmt.Fprintf(c.table.progress, "%s: warming up: %s ns of CPU per record\n", c.system, compare.Number(cost))
+		// Nodes that fill all CPUs at a fixed rate cost the same per record however cold they are, since clients then send fewer and
+		// larger requests.
+		cost := parts[0].Broker.CPUSeconds * 1e6 / float64(max(parts[0].Produced.Requests, 1))
+		fmt.Fprintf(c.table.progress, "%s: warming up: %s us of CPU per request, %s cores\n",
+			c.system, compare.Number(cost), compare.Number(coresOf(parts[0])))
 		return cost, nil
 	})
 	return parts, err
@@ -35,9 +38,22 @@ func (c *cluster) production(ctx context.Context) error {
 			return err
 		}
 	}
-	parts, err := c.runWorkload(ctx, o)
+	for range c.repeats {
+		parts, err := c.runWorkload(ctx, o)
+		if err != nil {
+			return err
+		}
+		c.reportProduction(parts)
+	}
+	return nil
+}
+
+func coresOf(f *bench.Figures) float64 { return f.Broker.CPUSeconds / f.Seconds }
+
+func (c *cluster) reportProduction(parts []*bench.Figures) {
 	for _, f := range parts {
 		c.report(f.Part+": acknowledged records/s", f.Produced.RecordsPerSecond)
+		c.report(f.Part+": CPU of all nodes, cores", coresOf(f))
 		for _, e := range f.Extras {
 			name := f.Part + ": " + e.Name
 			if e.Unit != "" && e.Unit != "calls" {
@@ -50,7 +66,6 @@ func (c *cluster) production(ctx context.Context) error {
 			c.report(f.Part+": acknowledgement p99, ms", l.P99)
 		}
 	}
-	return err
 }
 
 func (c *cluster) highestRate(ctx context.Context) error {
