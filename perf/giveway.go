@@ -10,7 +10,7 @@ import (
 
 // GiveWay yields to goroutines that wait for the caller's P and to threads that wait for its CPU. Long-running work should call
 // it about every 0.1 ms, since the kernel would otherwise make a woken thread wait for the rest of the time slice (see
-// docs/reference/performance.md).
+// docs/contributing/hot-path.md).
 func GiveWay() {
 	runtime.Gosched()
 	yieldThread()

@@ -16,8 +16,8 @@ import (
 const (
 	// warmFillRate sizes the backlog of a reading warm-up in proportion to its duration, in bytes per second.
 	warmFillRate = 50e6
-	// Each further pass for a JVM lasts this share of the first.
-	furtherPassShare = 4
+	// After the first pass, which lasts Plan.Warm, each pass for a JVM is this many times shorter.
+	furtherPassDivisor = 4
 )
 
 // warms reports whether the broker of a step is warmed up. millrace needs no warm-up, but one changes its heap and the page
@@ -49,7 +49,7 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 		return err
 	}
 	return bench.UntilWarm(func() (float64, error) {
-		cost, err := c.warmPass(ctx, p, c.Plan.Warm/furtherPassShare)
+		cost, err := c.warmPass(ctx, p, c.Plan.Warm/furtherPassDivisor)
 		if err == nil {
 			c.say("warming up %s until its cost stops falling: %s ns of CPU per record", spec.Name, Number(cost))
 		}
