@@ -71,9 +71,12 @@ type outcome struct {
 	failure string // empty if the run has passed
 }
 
+// phaseLine matches the line with which a seed begins its next phase, as it may also do after an error.
+var phaseLine = regexp.MustCompile(`(?m)^.*\.go:\d+: [\d:.]+: [a-z ]+$`)
+
 // symptom returns the start of a crash report, or else the last line of the failure.
 func (o outcome) symptom() string {
-	text := strings.TrimSpace(o.failure)
+	text := strings.TrimSpace(phaseLine.ReplaceAllString(o.failure, ""))
 	if at := crash.FindStringIndex(text); at != nil {
 		text, _, _ = strings.Cut(text[at[0]:], "\n")
 	}

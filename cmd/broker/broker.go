@@ -189,7 +189,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 	engineOptions.Cache, engineOptions.Thresholds = b.cache, b.thresholds
 	engineOptions.Pool, engineOptions.Logger, engineOptions.Watch = b.pool, logs.For(b.log, "engine"), b.start.watch
 	engineOptions.CompactCommand = b.program.Compact
-	if sys.Simulated {
+	if sys.Simulated && !hotpath.FixedStores(ctx) {
 		varyThresholds(&engineOptions, &metaOptions)
 	}
 	if b.simulate != nil {

@@ -156,3 +156,13 @@ func From(ctx context.Context) Thresholds {
 	t.EnsureDefaults()
 	return t
 }
+
+type fixedKey struct{}
+
+// WithFixedStores tells a simulated broker whether to keep the real sizes of its stores, such as the bytes between two checkpoints.
+func WithFixedStores(ctx context.Context, fixed bool) context.Context {
+	return context.WithValue(ctx, fixedKey{}, fixed)
+}
+
+// FixedStores returns what WithFixedStores has set.
+func FixedStores(ctx context.Context) bool { return ctx.Value(fixedKey{}) == true }

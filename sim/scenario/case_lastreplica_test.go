@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +35,19 @@ func TestV41WinnerOfAComparisonLosesItsDisk(t *testing.T) {
 		}
 		_, err := s.command("topic", "elect", "--all", "--unclean", "--execute", "--broker", winner.Addr)
 		s.Check(err)
+		p.AwaitEverywhere("first")
+	})
+}
+
+// Only a marker file knows of a partition that is younger than the last checkpoint.
+func TestLeaderThatLostANewPartitionWhileItWasDownIsNotTrusted(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		leader := s.Nodes[0]
+		p := s.NewPartition(leader)
+		s.crashAll(s.kill)(nil)
+		s.Check(leader.Disk().RemoveAll(filepath.Dir(segmentsOfTopic(leader, p.Topic.ID)[0])))
+		s.StartAll()
 		p.AwaitEverywhere("first")
 	})
 }

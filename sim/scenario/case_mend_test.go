@@ -390,3 +390,26 @@ func TestV70LookupsByTimeAndQueuesWaitForMending(t *testing.T) {
 		})
 	})
 }
+
+func TestTruncationBehindDamageKeepsLookupsByTime(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.Set("millrace.scrub.period.ms", "0")
+		p, old := s.newRottenPartition(), s.Nodes[0]
+		heal := isolate(old, s.Others(old)...)
+		s.Check(p.Produce(old, 1, "stray"))
+		p.Write(p.AwaitSuccessor(old), "fifth")
+		p.flip(old, 1, inHeader)
+		heal()
+		old.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
+		s.Await("the first leader leads again", func() bool {
+			_, err := s.command("topic", "elect", "--all", "--execute", "--broker", old.Addr)
+			return err == nil && p.CurrentLeader() == old
+		})
+		s.Await("the lookup is answered", func() bool {
+			found := bt.Dial(s.T, old.Addr).ListOffset(p.Topic, 0, 1)
+			bt.Want(s.T, "the offset of the earliest time is above 0", found.Offset > 0, false)
+			return found.ErrorCode == 0
+		})
+		p.awaitWhole(fourWords + " fifth")
+	})
+}

@@ -38,6 +38,7 @@ type auditor struct {
 	*simulation
 	topic    bt.Topic
 	replicas [][]int32
+	sizes    []int // of a partition's record in a request; 0 leaves the partition out
 	spare    *kernel.Host
 	audits   int
 	// confirmed holds the log end of each partition, as acknowledged since a node last lost data.
@@ -46,15 +47,19 @@ type auditor struct {
 }
 
 func (s *simulation) newAuditor(configs map[string]string) *auditor {
-	a := &auditor{simulation: s, spare: kernel.NewHost("127.3.0.1")}
 	ids := lab.SomeOf(rand.Perm, s.Nodes)[:min(len(s.Nodes), bt.Pick(1, 2, 3, 3, 3))]
 	if !s.Unreplicated && len(ids) == 1 { // The faults may take any one node's data away.
 		ids = lab.SomeOf(rand.Perm, s.Nodes)
 	}
-	a.replicas = slices.Repeat([][]int32{ids}, bt.Pick(1, 2, 4, 6)) // The journal needs three.
-	a.confirmed = make([]int64, len(a.replicas))
-	configs["min.insync.replicas"], configs["message.timestamp.after.max.ms"] = fmt.Sprint(len(ids)), "86400000"
+	partitions := bt.Pick(1, 2, 4, 6) // The journal needs three.
 	configs["segment.ms"] = bt.Pick("1000", "604800000")
+	return s.newAuditorOf(ids, partitions, configs)
+}
+
+func (s *simulation) newAuditorOf(ids []int32, partitions int, configs map[string]string) *auditor {
+	a := &auditor{simulation: s, spare: kernel.NewHost("127.3.0.1"), replicas: slices.Repeat([][]int32{ids}, partitions),
+		sizes: []int{0, 10, 10, 10, 500, 500, 500, 20_000, 70_000}, confirmed: make([]int64, partitions)}
+	configs["min.insync.replicas"], configs["message.timestamp.after.max.ms"] = fmt.Sprint(len(ids)), "86400000"
 	a.topic = s.NewTopic(s.T, configs, a.replicas...)
 	return a
 }
@@ -134,7 +139,7 @@ func (a *auditor) produce() (confirmed bool) {
 	}
 	var parts []bt.Part
 	for p := range int32(len(a.replicas)) {
-		if size := bt.Pick(0, 10, 10, 10, 500, 500, 500, 20_000, 70_000); size > 0 || p == 0 {
+		if size := bt.Pick(a.sizes...); size > 0 || p == 0 {
 			parts = append(parts, bt.Part{Partition: p, Records: bt.BatchOf(strings.Repeat("a", size)).Encode()})
 		}
 	}

@@ -35,6 +35,8 @@ type machine struct {
 
 	// Thresholds apply from the next start; the zero value stands for the defaults.
 	Thresholds hotpath.Thresholds
+	// FixedStores keeps the real sizes of checkpoints, journal files and the cache of descriptors, which each start otherwise draws.
+	FixedStores bool
 	// SlowDisk is added to each fsync, and an eighth of it to some writes.
 	SlowDisk time.Duration
 	// BeforeDiskOperation, if set, is called by the broker's process, and may kill it.
@@ -135,7 +137,8 @@ func (b *Broker) exec(argv []string) error {
 	p.Process = b.Host().Start(func() {
 		exitCode := 0
 		if err := serve(terminated, log, func() (*broker.Broker, error) {
-			return broker.Open(hotpath.With(terminated, b.Thresholds), loaded, broker.Program{Version: "simulated", Environ: simulatedEnviron}, log)
+			ctx := hotpath.WithFixedStores(hotpath.With(terminated, b.Thresholds), b.FixedStores)
+			return broker.Open(ctx, loaded, broker.Program{Version: "simulated", Environ: simulatedEnviron}, log)
 		}); err != nil {
 			log.Error("broker exited", "err", err)
 			exitCode = 1
