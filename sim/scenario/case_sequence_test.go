@@ -66,3 +66,29 @@ func TestN86CopyOfACompactedLogRecognizesRetries(t *testing.T) {
 		sendFive("retry")
 	})
 }
+
+// Real clients never break these rules, so no seed shows that a replica enforces them.
+func TestSequencesAndEpochsAreCheckedAlikeByEachLeader(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		leader := s.Nodes[0]
+		p := s.NewPartition(leader)
+		id, _ := bt.Dial(s.T, leader.Addr).ProducerID()
+		for epoch := int16(1); epoch < 4; epoch++ {
+			w := lab.WireClient{T: s.T, Node: leader, Topic: p.Topic}
+			send := func(epoch int16, sequence int32) int16 {
+				return w.Produce(-1, lab.OneRecord().Idempotent(id, epoch, sequence)).ErrorCode
+			}
+			s.Await("a new epoch begins at sequence 0", func() bool { return send(epoch, 0) == 0 })
+			end := w.LogEnd()
+			lab.Sees(s.T, "the next batch, a retry, a gap, an old epoch, and a new one that does not begin at 0", "0 0 45 47 45",
+				send(epoch, 1), send(epoch, 0), send(epoch, 3), send(epoch-1, 2), send(epoch+1, 2))
+			bt.Want(s.T, "records stored", w.LogEnd()-end, 1)
+			s.kill(leader)
+			heir := p.AwaitSuccessor(leader)
+			s.StartAll()
+			heir.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
+			leader = heir
+		}
+	})
+}

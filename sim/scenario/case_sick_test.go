@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/internal/hotpath"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 	"millrace/test/lab"
@@ -108,10 +109,21 @@ func TestN70HungDirectoryDelaysNoOther(t *testing.T) {
 }
 
 func TestN71FetchFromAHungDiskEndsAndItsLeaderHandsOver(t *testing.T) {
+	fetchFromHungDisk(t, hotpath.Defaults())
+}
+
+func TestN71WideFetchFromAHungDiskEndsToo(t *testing.T) {
+	allWide := hotpath.Defaults()
+	allWide.WideRequest = 0
+	fetchFromHungDisk(t, allWide)
+}
+
+func fetchFromHungDisk(t *testing.T, thresholds hotpath.Thresholds) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.Set("millrace.cache.bytes", "0")
-		s.StartAll()
 		leader := bt.Pick(s.Nodes...)
+		leader.Thresholds = thresholds
+		s.StartAll()
 		p := s.NewPartition(leader)
 		group, _ := s.Controller(s.T, leader).NewQueue(s.T, p.Topic)
 		for _, path := range segmentsOf(leader) {
