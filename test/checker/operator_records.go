@@ -169,7 +169,7 @@ func (v *visit) readOffsetsTopic() {
 	v.c = v.connect(topic.Partitions[0].Leader)
 	var copies []int64
 	next := int64(0)
-	v.until(func() bool {
+	read := func() (more bool) {
 		req := bt.FetchRequest(0, 0, bt.Topic{Name: *topic.Topic, ID: topic.TopicID}, bt.FetchFrom{Offset: next})
 		records, end, err := bt.Delivered(ask[*kmsg.FetchResponse](v, req, 4).Topics[0].Partitions[0], next)
 		v.want("the batches are readable", nil, err)
@@ -180,7 +180,12 @@ func (v *visit) readOffsetsTopic() {
 				copies = append(copies, value.Offset)
 			}
 		}
-		next = end
+		more, next = end > next, end
+		return more
+	}
+	v.until(func() bool {
+		for copies == nil && read() { // A fetch may bring a single batch, and a pause after each would outlast the visit.
+		}
 		return copies != nil
 	})
 	v.want("copies of the commit", "[12]", slices.Compact(copies)) // A new leader copies every group again.
