@@ -106,18 +106,11 @@ func (s *Store) hasStaged(group string) (has bool) {
 	return has
 }
 
-// allTransactions returns the state of every transactional ID, the longest idle first.
-func (s *Store) allTransactions() []txn.Change {
+// allTransactions returns the state of every transactional ID, which later changes do not reach.
+func (s *Store) allTransactions() txn.Table {
 	s.mu.Lock()
-	table := s.transactions.Clone()
-	s.mu.Unlock()
-	// txn.New wants this order, and pointers sort several times faster than changes.
-	states := slices.SortedFunc(table.All(), func(a, b *txn.State) int { return cmp.Compare(a.Updated, b.Updated) })
-	list := make([]txn.Change, 0, len(states))
-	for _, state := range states {
-		list = append(list, state.Whole())
-	}
-	return list
+	defer s.mu.Unlock()
+	return s.transactions.Clone()
 }
 
 func appendStaged(dst []byte, all map[Place][]staged) []byte {

@@ -56,7 +56,7 @@ func (c *Change) participantBytes() int64 {
 // exceeds reports whether further ids and bytes would pass the given percentage of the budget, or the limit of ids.
 func (c *Coordinator) exceeds(ids int, bytes, percent int64) bool {
 	most := c.o.Budget.Bytes
-	return len(c.ids)+ids > idsMax || most > 0 && c.bytes+bytes > most/100*percent
+	return c.count()+ids > idsMax || most > 0 && c.bytes+bytes > most/100*percent
 }
 
 func (c *Coordinator) crowded() bool {
@@ -76,6 +76,10 @@ func (c *Coordinator) admit(ids int, bytes, percent int64, keep *entry) bool {
 // Ids that never ran a transaction go first. Ids that are in use, unfinished transactions and keep are never evicted.
 func (c *Coordinator) makeRoom(ids int, bytes, percent int64, keep *entry) bool {
 	full := func() bool { return c.exceeds(ids, bytes, percent) }
+	if !full() {
+		return true
+	}
+	c.loadAll()
 	due := func(e *entry) bool {
 		idleMin := c.o.Budget.IdleMin.Milliseconds()
 		if e.ran() {

@@ -86,7 +86,7 @@ func TestIDsAreChargedWhatTheHeapHolds(t *testing.T) {
 	f := func(ids int64, partitions int32, groups ...string) {
 		t.Helper()
 		log := &tableLog{NewTable()}
-		c := New(Options{TimeoutMax: time.Minute}, log, nil, Now{})
+		c := New(Options{TimeoutMax: time.Minute}, log, NewTable(), Now{})
 		for i := range ids {
 			q := Enrolment{ID: fmt.Sprintf("%036d", i), Producer: Producer{i, 0}, Groups: groups}
 			for p := range partitions {

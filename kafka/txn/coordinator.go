@@ -107,9 +107,11 @@ type Coordinator struct {
 	owners map[int64]*entry    // By the producer IDs in Producer and Marker.
 	byUse  [2]list.List        // Hold *entry, least recently used first: the ids that never ran a transaction, and the others.
 	active map[*entry]struct{} // The entries that Tick checks.
-	bytes  int64
+	bytes  int64               // Of all ids, loaded or not.
 	ticked time.Duration
 	ends   Ends
+
+	backlog backlog
 }
 
 // entry is a transactional id in memory.
@@ -129,19 +131,11 @@ type waiter struct {
 	giveUp func(code int16)
 }
 
-// New returns a coordinator for the stored transactional IDs, and resumes writing their markers.
-func New(o Options, log Log, stored []Change, now Now) *Coordinator {
+// New returns a coordinator for the stored transactional IDs, and resumes writing their markers. stored must not change.
+func New(o Options, log Log, stored Table, now Now) *Coordinator {
 	o.Budget = cmp.Or(o.Budget, new(Budget))
 	c := &Coordinator{o: o, log: log, now: now, ids: map[string]*entry{}, owners: map[int64]*entry{}, active: map[*entry]struct{}{}}
-	slices.SortStableFunc(stored, func(a, b Change) int { return cmp.Compare(a.Updated, b.Updated) })
-	for i := range stored {
-		e := c.apply(&stored[i])
-		if timeout := int64(e.Timeout); e.Phase == Ongoing {
-			e.deadline = now.Monotonic + time.Duration(min(e.Started+timeout-now.Earliest(), timeout))*time.Millisecond
-		} else if e.Phase.Decided() {
-			c.writeMarkers(e)
-		}
-	}
+	c.beginLoading(stored)
 	return c
 }
 
@@ -208,6 +202,9 @@ func (c *Coordinator) awaitMarkers(e *entry, done func(Result), again func()) {
 
 // Deadline returns the monotonic time at which Tick may have something to do.
 func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
+	if c.loading() {
+		return c.backlog.due, true
+	}
 	if len(c.active) > 0 {
 		return c.ticked + tickInterval, true
 	}
@@ -217,12 +214,18 @@ func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
 // Tick aborts transactions that have timed out, ends waits, records completions and forgets ids that have expired or do not fit.
 func (c *Coordinator) Tick(now Now) {
 	c.now = now
+	if c.loading() && now.Monotonic >= c.backlog.due {
+		c.loadSlice()
+	}
 	if now.Monotonic < c.ticked+tickInterval {
 		return
 	}
 	c.ticked = now.Monotonic
 	for e := range c.active {
 		c.tend(e)
+	}
+	if c.loading() {
+		return
 	}
 	c.forget(nil, func(e *entry) bool { return now.Earliest()-e.Updated >= c.o.Expiration.Milliseconds() }, func(*entry) {})
 	c.makeRoom(0, 0, 100, nil) // The last coordinator may have had a larger budget.
@@ -251,7 +254,7 @@ func (c *Coordinator) tend(e *entry) {
 
 // Describe returns a transactional id with its participants.
 func (c *Coordinator) Describe(id string) (Change, bool) {
-	if e := c.ids[id]; e != nil {
+	if e := c.find(id); e != nil {
 		return e.Whole(), true
 	}
 	return Change{}, false
@@ -259,6 +262,7 @@ func (c *Coordinator) Describe(id string) (Change, bool) {
 
 // List returns all transactional ids, in the order in which they would be evicted.
 func (c *Coordinator) List() []Record {
+	c.loadAll()
 	records := make([]Record, 0, len(c.ids))
 	for i := range c.byUse {
 		for at := c.byUse[i].Front(); at != nil; at = at.Next() {

@@ -32,11 +32,16 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-func (w *world) load() {
-	var stored []Change
-	for _, s := range w.store {
-		stored = append(stored, s.Whole())
+func tableOf(store map[string]*State) Table {
+	table := NewTable()
+	for _, s := range store {
+		table.Apply(new(s.Whole()))
 	}
+	return table
+}
+
+func (w *world) load() {
+	stored := tableOf(w.store)
 	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Budget: &w.budget, Forced: func(string, string) {},
 		Evicted: func(id string, ran bool, idle time.Duration) {
 			w.evicted = append(w.evicted, fmt.Sprint(id, " ", ran, " ", idle))

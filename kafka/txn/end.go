@@ -16,7 +16,7 @@ type End struct {
 // End commits or aborts an open transaction, or recognises a retry of such a request.
 func (c *Coordinator) End(now Now, q End, done func(Result)) {
 	c.now = now
-	e := c.ids[q.ID]
+	e := c.find(q.ID)
 	if code := e.identify(q.Producer); code != 0 {
 		c.reply(done, Result{Code: code})
 		return

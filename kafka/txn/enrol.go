@@ -23,7 +23,7 @@ type Enrolment struct {
 // that it emits are applied before the answer, and before any commit or abort.
 func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Result)) {
 	c.now = now
-	e := c.ids[q.ID]
+	e := c.find(q.ID)
 	code := e.identify(q.Producer)
 	switch {
 	case code != 0:

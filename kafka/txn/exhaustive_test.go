@@ -3,7 +3,6 @@ package txn
 import (
 	"flag"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -154,12 +153,8 @@ func (r *run) require(ok bool, what string) {
 }
 
 func (r *run) load() {
-	var stored []Change
-	for _, id := range slices.Sorted(maps.Keys(r.store)) {
-		stored = append(stored, r.store[id].Whole())
-	}
 	r.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Forced: func(string, string) {},
-		WriteMarkers: r.writeMarkers}, r, stored, r.now)
+		WriteMarkers: r.writeMarkers}, r, tableOf(r.store), r.now)
 }
 
 func (r *run) Emit(c *Change) { r.log = append(r.log, logged{change: c}) }

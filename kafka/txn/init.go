@@ -21,7 +21,7 @@ type Init struct {
 // Init aborts an open transaction, waits for its markers, and bumps the epoch. A retry does not bump it again.
 func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 	c.now = now
-	e, named := c.ids[q.ID], q.Producer != nobody
+	e, named := c.find(q.ID), q.Producer != nobody
 	next := Record{ID: q.ID, Producer: Producer{q.SpareID, 0}, Previous: nobody, Marker: nobody, Timeout: q.Timeout, Started: -1}
 	crowds := e == nil && c.crowded()
 	switch {

@@ -13,6 +13,7 @@ type Suspect struct {
 // was about that transaction, it gets the same decision. Otherwise it gets an abort that fences its epoch, so that no later
 // part of it can commit alone. done is called once all changes that the verdicts depend on are applied.
 func (c *Coordinator) Judge(suspects []Suspect, done func([]*Markers, Result)) {
+	c.loadAll()
 	verdicts := make([]*Markers, len(suspects))
 	for i, s := range suspects {
 		verdicts[i] = c.owners[s.Producer.ID].judge(s)

@@ -28,7 +28,7 @@ type Metrics struct {
 
 // Metrics returns the current metrics. Its cost grows with the number of unfinished transactions.
 func (c *Coordinator) Metrics() Metrics {
-	m := Metrics{IDs: len(c.ids), IDsMax: idsMax, Ends: c.ends}
+	m := Metrics{IDs: c.count(), IDsMax: idsMax, Ends: c.ends}
 	for e := range c.active {
 		switch {
 		case e.Phase == Ongoing:

@@ -1,0 +1,87 @@
+package txn
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// A new coordinator shares its goroutine with the groups, so it must not load all ids before it serves. It begins with the unfinished
+// transactions, loads any other id when a request names it, and the rest in slices. No id is deleted until all are loaded, since it
+// would be loaded again.
+
+const (
+	sliceIDsMax = 4096
+	slicePause  = time.Millisecond
+)
+
+// backlog is what a coordinator has yet to load.
+type backlog struct {
+	stored Table
+	states []*State // The longest idle first. Some may have been loaded out of turn.
+	ids    int      // Those that are not loaded.
+	due    time.Duration
+}
+
+// beginLoading loads the unfinished transactions and resumes them, and then a first slice.
+func (c *Coordinator) beginLoading(stored Table) {
+	states := slices.AppendSeq(make([]*State, 0, stored.Len()), stored.All())
+	slices.SortFunc(states, func(a, b *State) int { return cmp.Compare(a.Updated, b.Updated) })
+	c.backlog, c.bytes = backlog{stored: stored, states: states, ids: len(states)}, stored.Bytes()
+	for _, s := range states {
+		if timeout := int64(s.Timeout); s.Phase == Ongoing {
+			c.load(s).deadline = c.now.Monotonic + time.Duration(min(s.Started+timeout-c.now.Earliest(), timeout))*time.Millisecond
+		} else if s.Phase.Decided() {
+			c.writeMarkers(c.load(s))
+		}
+	}
+	c.loadSlice()
+}
+
+func (c *Coordinator) loading() bool { return len(c.backlog.states) > 0 }
+
+// count returns the number of ids, loaded or not.
+func (c *Coordinator) count() int { return len(c.ids) + c.backlog.ids }
+
+// find returns the entry of an id, or nil if there is none.
+func (c *Coordinator) find(id string) *entry {
+	if e := c.ids[id]; e != nil || !c.loading() {
+		return e
+	}
+	if s := c.backlog.stored.Get(id); s != nil {
+		return c.load(s)
+	}
+	return nil
+}
+
+func (c *Coordinator) load(s *State) *entry {
+	c.backlog.ids--
+	c.bytes -= s.Bytes() // It has been counted from the start, and apply counts it again.
+	return c.apply(new(s.Whole()))
+}
+
+// loadSlice loads the most recently used of the remaining ids, and puts them in front of all that were used later.
+func (c *Coordinator) loadSlice() {
+	b := &c.backlog
+	rest := max(len(b.states)-sliceIDsMax, 0)
+	for _, s := range slices.Backward(b.states[rest:]) {
+		e := c.ids[s.ID]
+		if e == nil {
+			e = c.load(s)
+		}
+		if e.Updated == s.Updated {
+			c.listOf(e).MoveToFront(e.use)
+		}
+	}
+	b.states, b.due = b.states[:rest], c.now.Monotonic+slicePause
+	if rest == 0 {
+		*b = backlog{}
+	}
+}
+
+// loadAll precedes whatever has to see every id.
+func (c *Coordinator) loadAll() {
+	for c.loading() {
+		c.loadSlice()
+	}
+}
