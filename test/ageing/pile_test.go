@@ -30,14 +30,18 @@ func (p pile) divided(by int) pile {
 // leave makes the pile, and returns how much of it the cluster has refused. Producers retry until they are accepted.
 func (c *cluster) leave(p pile) (refused pile) {
 	var kinds sync.WaitGroup
-	began := time.Now()
-	leave := func(kind string, n int, refused *int, f func(n int) int) {
+	leave := func(kind string, n int, refused *int, f func(from, to int) int) {
 		if n == 0 {
 			return
 		}
 		kinds.Go(func() {
-			*refused = f(n)
-			c.t.Logf("%d %s in %.1f s, with %d refusals", n, kind, time.Since(began).Seconds(), *refused)
+			var seconds []float64 // Equal tenths show that the cost of a request does not grow with the state.
+			for i := range 10 {
+				began := time.Now()
+				*refused += f(i*n/10, (i+1)*n/10)
+				seconds = append(seconds, time.Since(began).Seconds())
+			}
+			c.t.Logf("%d %s with %d refusals; each tenth took %.1f s", n, kind, *refused, seconds)
 		})
 	}
 	leave("producer states", p.producerStates, &refused.producerStates, c.leaveProducers)
@@ -47,20 +51,22 @@ func (c *cluster) leave(p pile) (refused pile) {
 	return refused
 }
 
-// share divides n steps among clients, and adds up what they return.
-func share(n, clients int, client func(first, end int) int) int {
+// share divides a range of steps among clients, and adds up what they return.
+func share(from, to, clients int, client func(first, end int) int) int {
+	n := to - from
 	var sum atomic.Int64
 	var all sync.WaitGroup
 	for i := range min(n, clients) {
-		all.Go(func() { sum.Add(int64(client(i*n/min(n, clients), (i+1)*n/min(n, clients)))) })
+		all.Go(func() { sum.Add(int64(client(from+i*n/min(n, clients), from+(i+1)*n/min(n, clients)))) })
 	}
 	all.Wait()
 	return int(sum.Load())
 }
 
-func (c *cluster) leaveProducers(states int) (refused int) {
-	return share(states/partitions, 16, func(first, end int) (refused int) {
+func (c *cluster) leaveProducers(from, to int) (refused int) {
+	return share(from/partitions, to/partitions, 16, func(first, end int) (refused int) {
 		conn := bt.Dial(c.t, c.Nodes[0].Addr)
+		defer conn.NetConn.Close()
 		conn.ClientID = kmsg.StringPtr("short-lived")
 		for range end - first {
 			id, epoch := conn.ProducerID()
@@ -107,10 +113,11 @@ func (c *cluster) commit(conn *bt.Conn, group string, offset int64) (code int16)
 	return conn.Request(req, 8).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 }
 
-func (c *cluster) leaveGroups(n int) (refused int) {
+func (c *cluster) leaveGroups(from, to int) (refused int) {
 	coordinator := c.Controller(c.t, c.Nodes[0])
-	return share(n, 200, func(first, end int) (refused int) {
+	return share(from, to, 200, func(first, end int) (refused int) {
 		conn := bt.Dial(c.t, coordinator.Addr)
+		defer conn.NetConn.Close()
 		for i := first; i < end; i++ {
 			if c.commit(conn, groupName(i), 0) != bt.ErrNone {
 				refused++
@@ -129,10 +136,11 @@ func (c *cluster) dialMQTT(n *bt.Node) *bt.MQTT {
 
 func retainedName(i int) string { return fmt.Sprintf("plant/device-%07d/state", i) }
 
-func (c *cluster) leaveRetained(n int) (refused int) {
+func (c *cluster) leaveRetained(from, to int) (refused int) {
 	const window, reasonFailed = 200, 0x80
-	return share(n, 8, func(first, end int) (refused int) {
+	return share(from, to, 8, func(first, end int) (refused int) {
 		client := c.dialMQTT(c.Nodes[1])
+		defer client.Close()
 		for ; first < end; first += window {
 			var packets []byte
 			count := min(window, end-first)
