@@ -20,8 +20,9 @@ CLUSTERTEST := ./test/cluster
 # $(call packages,A,B) lists the packages whose source matches A, and whose name does not match B.
 packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' ./... | \
 	while read -r name dir; do grep -qE '$(1)' "$$dir"/*.go && echo "$$name"; done | grep -Ev '$(2)')
-# With its default GOGC the compiler takes a tenth longer. The programs that it builds do not get this setting.
-export GOFLAGS += '-toolexec=env GOGC=400'
+# With its default GOGC the compiler takes a tenth longer; the programs that it builds do not get this setting. Debug information
+# takes as much again, and the linker would strip it.
+export GOFLAGS += '-toolexec=env GOGC=400' -gcflags=all=-dwarf=false
 # What bench-check compares with (HEAD where the tree has changes, else the commit before), and in which packages;
 # recovering and opening 10,000 shards take long and are S3's affair.
 BASE       ?=
@@ -136,11 +137,13 @@ help:
 test:
 	CGO_ENABLED=0 $(GO) test -short -vet=off -p 4 -timeout 30m ./...
 
-# The packages that have long tests, at full length; the others would only repeat `make test`. Then the stores, with the costly checks of
-# the engine and of Pebble that the tag turns on. Whole brokers have those checks in `make sim`.
+# The tests that `make test` skips or shortens, at full length. Then the stores, with the costly checks of the engine and of Pebble that
+# the tag turns on. Whole brokers have those checks in `make sim`.
+test-long: export CGO_ENABLED = 0
 test-long:
-	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m $(call packages,testing\.Short|\.Long\b,/test/cluster$$)
-	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants ./engine ./meta
+	@selected=$$($(GO) run ./test/long $$($(GO) list -f '{{.Dir}}' ./... | grep -v '/test/cluster$$')) && \
+		$(GO) test -vet=off -timeout 30m $$selected
+	$(GO) test -vet=off -timeout 30m -tags invariants ./engine ./meta
 
 # Clusters of real processes. These tests mostly wait for timeouts, hence several at once.
 test-cluster:
