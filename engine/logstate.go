@@ -63,6 +63,7 @@ type notedAppend struct {
 	pending bool  // not written yet, so confirm or undo follows
 	// submitted means that this shard has accepted the append as the leader. Others were accepted elsewhere or earlier.
 	submitted bool
+	replayed  bool // by recovery, which has made room for its producer
 }
 
 // stateCheckpoint is one kind's part of a checkpoint.

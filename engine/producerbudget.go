@@ -38,6 +38,7 @@ type ProducerBudget struct {
 	idleMin int64        // in milliseconds; a state that has been idle for less is in use
 	tables  atomic.Int64 // those that hold a state
 	passAt  atomic.Int64 // the use at which the next pass of eviction is due
+	largest atomic.Int64 // the bytes of the largest table after the last pass
 	wake    chan struct{}
 	census  producerCensus
 

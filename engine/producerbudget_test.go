@@ -272,6 +272,26 @@ func TestD20ReplayOfAWholeLogStaysWithinTheBudget(t *testing.T) {
 	}
 }
 
+func TestD20ReplayKeepsTheRecentProducersOfEveryShard(t *testing.T) {
+	const shards, recent = 6, 120
+	b, lastID := newBudgeted(t, 20_000, "/a"), map[int]int64{}
+	for i := range shards {
+		b.flood(b.stores[0].shard(1+i, ShardConfig{}), 2000)
+		lastID[1+i] = b.nextID
+	}
+	b.close()
+	if err := b.disk.PebbleFS().RemoveAll("/a/" + indexstore.DirName); err != nil {
+		t.Fatal(err)
+	}
+	b.open(1000, "/a")
+	b.wantPercent(85, 99)
+	for i, last := range lastID {
+		if a := expect(t, nil)(b.send(b.stores[0].shard(i, ShardConfig{}), last-recent, 0)); !a.Duplicate {
+			t.Errorf("shard %d has stored the retry of a recent producer again", i)
+		}
+	}
+}
+
 func TestD22StartCountsAndLogsTheStatesInUseThatItEvicts(t *testing.T) {
 	b := newBudgeted(t, 10_000, "/a")
 	sh := b.stores[0].shard(1, ShardConfig{})

@@ -67,22 +67,42 @@ type evictable struct {
 
 // makeRoom runs a pass of eviction if one is needed. The caller must hold no shard's lock.
 func (b *ProducerBudget) makeRoom(now int64) {
-	b.pass(now, func(sh *Shard) bool { return !sh.Leads() })
+	b.pass(now, b.share(), follows)
+}
+
+func follows(sh *Shard) bool { return !sh.Leads() }
+
+// makeRoomForReplay precedes each append of a producer that recovery replays. No evictor may be running yet, and a pass does not reach
+// the shards that are being recovered. A replay makes old states look recent, so the largest table gives way, which may be the shard's own.
+// Each keeps an even share, so those that are replayed together may exceed the budget until a pass can reach them.
+func (sh *Shard) makeRoomForReplay(now int64) {
+	b, t := sh.store.opts.Producers, &sh.producers
+	even := func() int64 { return b.percent(producersTrimmed) / max(b.tables.Load(), 1) }
+	if b.passDue() {
+		b.pass(now, max(t.bytes, even()), follows)
+	}
+	for range 2 { // The append adds one state at most.
+		if t.budget != nil && b.reached(producersTrimmed) && t.bytes > max(b.largest.Load(), even()) {
+			if p := t.nextIdle(t.head, now, 0); p != nil {
+				t.evict(p, now)
+			}
+		}
+	}
 }
 
 // settle ends a store's recovery. A replay makes old states look recent, and shards that are loaded after it may exceed the budget.
 // No shard serves clients yet, so all are trimmed like followers.
 func (b *ProducerBudget) settle(now int64) {
 	if b.reached(producersExceeded) {
-		b.pass(now, func(*Shard) bool { return true })
+		b.pass(now, b.share(), func(*Shard) bool { return true })
 	}
 	if b.reached(producersEvicting) || b.Metrics.EvictedInUse.Load() > 0 { // The evictor also logs what the start has evicted.
 		signal(b.wake)
 	}
 }
 
-// pass evicts idle states and, if that is not enough, states in use from the shards that follow.
-func (b *ProducerBudget) pass(now int64, follows func(*Shard) bool) {
+// pass evicts idle states and, if that is not enough, states in use from the shards that follow and have more than floor bytes.
+func (b *ProducerBudget) pass(now, floor int64, follows func(*Shard) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.reached(producersEvicting) {
@@ -97,8 +117,9 @@ func (b *ProducerBudget) pass(now int64, follows func(*Shard) bool) {
 		}
 		b.evictIdle(list, now)
 		if b.reached(producersFull) {
-			b.trimFollowers(list, now, follows)
+			b.trimFollowers(list, now, floor, follows)
 		}
+		b.largest.Store(largestOf(list))
 	}
 	// A pass visits every shard, so one that has found too little is not repeated for each new state.
 	b.passAt.Store(max(b.percent(producersEvicting), b.Metrics.Bytes.Load()+b.percent(1)))
@@ -126,20 +147,22 @@ func (b *ProducerBudget) evictIdle(list []evictable, now int64) {
 
 // trimFollowers evicts states that are in use, from the followers that have the most. A follower that catches up sees the
 // producers of hours within seconds, and must not displace those of other partitions.
-func (b *ProducerBudget) trimFollowers(list []evictable, now int64, follows func(*Shard) bool) {
-	list = slices.DeleteFunc(list, func(x evictable) bool { return !follows(x.shard) })
-	level := int64(0)
-	for _, x := range list {
-		level = max(level, x.bytes)
-	}
-	for share := b.share(); level > share && b.reached(producersTrimmed); {
-		level = max(level*7/8, share)
+func (b *ProducerBudget) trimFollowers(list []evictable, now, floor int64, follows func(*Shard) bool) {
+	for level := largestOf(list); level > floor && b.reached(producersTrimmed); {
+		level = max(level*7/8, floor)
 		for i := range list {
-			if x := &list[i]; x.bytes > level {
+			if x := &list[i]; x.bytes > level && follows(x.shard) {
 				x.evict(now, 0, func(t *producerTable) bool { return t.bytes > level && b.reached(producersTrimmed) && follows(x.shard) })
 			}
 		}
 	}
+}
+
+func largestOf(list []evictable) (bytes int64) {
+	for _, x := range list {
+		bytes = max(bytes, x.bytes)
+	}
+	return bytes
 }
 
 // evict evicts states that have been idle for idleMin, in order, for as long as more returns true. It keeps x up to date.
@@ -188,11 +211,11 @@ func (t *producerTable) nextIdle(p *producerState, now, idleMin int64) *producer
 }
 
 // makeWay precedes the addition of a state. It evicts an idle one if the table is at its own limit, and any if the budget is
-// exceeded by an append that was not admitted.
-func (t *producerTable) makeWay(now int64, admitted bool) {
+// exceeded by an append for which nobody has made room.
+func (t *producerTable) makeWay(now int64, hasRoom bool) {
 	b, idleMin := t.budget, int64(0)
 	switch {
-	case b != nil && !admitted && b.reached(producersExceeded) && t.bytes > b.share():
+	case b != nil && !hasRoom && b.reached(producersExceeded) && t.bytes > b.share():
 	case t.max == 0 || len(t.byID) < t.max:
 		return
 	case b != nil:

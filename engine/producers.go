@@ -172,7 +172,7 @@ func (t *producerTable) apply(a notedAppend, undo *producerUndo) (added bool) {
 	}
 	added = p == nil
 	if added {
-		t.makeWay(now, a.submitted)
+		t.makeWay(now, a.submitted || a.replayed)
 		p = t.add(h.ProducerID)
 	} else {
 		t.unlink(p)

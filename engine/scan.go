@@ -99,12 +99,12 @@ func isNewer(err error) bool {
 // take applies a verified append to the shard's derived state.
 func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	s.header, s.entry = h, entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
-	noted := notedAppend{header: &s.header, stored: b, now: s.now}
+	noted := notedAppend{header: &s.header, stored: b, now: s.now, replayed: true}
 	if s.shard.store.witness.active.Load() { // replicas keep the last append of each epoch
 		noted.skipped = h.BaseOffset - s.next
 	}
-	if b := s.shard.store.opts.Producers; h.ProducerID >= 0 && b.passDue() {
-		b.makeRoom(s.now) // Idle states of recovered shards go before this shard's own, and no evictor may be running yet.
+	if h.ProducerID >= 0 {
+		s.shard.makeRoomForReplay(s.now)
 	}
 	s.shard.states.note(noted)
 	s.shard.states.place(s.segment, s.position, &s.entry, b)
