@@ -109,7 +109,7 @@ var rules = append([]rule{
 		"func (g *classic) transactionalCommitter(req *Commit) error {",
 		"%[1]s err := g.checked(req); if err != nil && !%[2]s { return nil }; return err };" +
 			"func (g *classic) checked(req *Commit) error {"},
-	{"a new coordinator resumes markers", ledgerCrashes, "kafka/txn/coordinator.go", "else if e.Phase.Decided()", "%[1]s && %[2]s"},
+	{"a new coordinator resumes markers", ledgerCrashes, "kafka/txn/loading.go", "else if s.Phase.Decided()", "%[1]s && %[2]s"},
 	{"markers follow the decision", ledgerDisks, "kafka/txn/end.go", "c.log.Settle(func() {\n\t\tapplied()",
 		"if !%[2]s { applied(); c.writeMarkers(e); return }; %[1]s"},
 	{"markers void tickets", ledgerDelays, "engine/enrolment.go", "ticket.markers >= sh.producers.lastMarker(p)", asTrue},

@@ -26,7 +26,7 @@ func (s *Service) Lags() Lags {
 	return Lags{s}
 }
 
-// Of returns the lags of one group, by topic and partition. It omits partitions for which no replica has reported a high watermark.
+// Of returns the lags of one group, by topic and partition. It omits partitions for which no in-sync replica has reported a high watermark.
 func (l Lags) Of(id string) (list []GroupLag) {
 	image := l.s.node.Image()
 	for _, o := range l.s.o.Groups.Offsets(id) {

@@ -20,8 +20,8 @@ const (
 	watermarksAge = time.Second
 )
 
-// watermarks caches the high watermarks that other brokers reported, for consumer lag. The last report of a broker that is
-// down stays in use.
+// watermarks caches the high watermarks that other brokers reported, for consumer lag. The report of a broker that is fenced or
+// does not answer is dropped, since an old one would make a lag look smaller than it is.
 type watermarks struct {
 	queries sync.WaitGroup
 
@@ -132,6 +132,7 @@ func (s *Service) askForWatermarks() (reports []watermarkReport) {
 	}
 	for _, b := range s.node.Image().Brokers() {
 		if b.NodeID == s.node.ID || b.Fenced {
+			delete(w.reports, b.NodeID)
 			continue
 		}
 		if w.reports[b.NodeID] == nil {
@@ -152,23 +153,23 @@ func (s *Service) askForWatermarks() (reports []watermarkReport) {
 }
 
 func (s *Service) updateReport(broker int32, r *watermarkReport) {
-	list, err := watermarksQuery.Ask(s.running, s.node.RPC, broker, struct{}{})
-	if err != nil {
-		return
+	var high map[model.ShardID]int64
+	if list, err := watermarksQuery.Ask(s.running, s.node.RPC, broker, struct{}{}); err == nil {
+		high = byShard(list)
 	}
-	high := byShard(list)
 	s.watermarks.mu.Lock()
 	defer s.watermarks.mu.Unlock()
 	r.high = high
 }
 
-// highWatermark returns the leader's high watermark or, if that is not known, the highest of the other replicas.
+// highWatermark returns the leader's high watermark or, if that is not known, the highest of the other in-sync replicas. That of
+// an offline partition is not known.
 func (s *Service) highWatermark(id model.ShardID) (high int64, known bool) {
 	_, p := s.node.Image().Partition(id)
-	if p == nil {
+	if p == nil || p.Leader == cluster.NoLeader {
 		return 0, false
 	}
-	for _, broker := range p.Replicas {
+	for _, broker := range p.ISR {
 		if offset, ok := s.watermarkAt(broker, id); ok && broker == p.Leader {
 			return offset, true
 		} else if ok {
