@@ -120,9 +120,12 @@ func checkReachable(s *config.Broker, remote string) error {
 // published, or while only the name of another member leads to it.
 func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 	var own []string
-	source, unsure := "", false
+	source, unsure, nameIsLate := "", false, false
 	for _, r := range answers {
 		listed := slices.Contains(a.list, r.asked)
+		if _, unresolved := errors.AsType[*net.DNSError](r.err); unresolved && listed && r.asked == a.record.Address {
+			nameIsLate = true
+		}
 		switch {
 		case r.self && listed:
 			own = append(own, r.asked)
@@ -133,15 +136,17 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 		}
 	}
 	host, advertised := hostOf(a.listen), a.advertised()
+	// A member whose own name is listed, and only does not resolve, has not moved to another entry, unless its port is bound to that.
+	borrowed := nameIsLate && len(own) == 1 && own[0] != a.listen && own[0] != a.self.Address
 	switch settled := a.settled(answers, own); {
 	case settled != "":
 		return settled, nil
 	case len(own) > 1 && a.record.Address == "": // For a member, one of them is the stale name of another.
 		return "", fmt.Errorf("%s in --cluster are the same node: list each node once", strings.Join(own, " and "))
-	case len(own) == 1 && patient && a.mayBeStale(own[0], answers):
+	case len(own) == 1 && patient && (borrowed || a.mayBeStale(own[0], answers)):
 		return "", delayf("%s leads to this node, but is the address of another member: correct that name; "+
 			"if this node has moved there, it goes on after %v", own[0], locateTimeout)
-	case len(own) == 1:
+	case len(own) == 1 && !borrowed:
 		return own[0], nil
 	case a.self.Address != "":
 		return a.self.Address, nil

@@ -176,7 +176,10 @@ func TestN113StopDoesNotWaitLongForASuccessor(t *testing.T) {
 	})
 }
 
-func TestN114LateNameBesideAStaleOne(t *testing.T) {
+func TestN114LateNameBesideAStaleOne(t *testing.T)            { startBesideStaleName(t, lab.BeyondSession) }
+func TestN114NameIsLateForLongerThanAStartWaits(t *testing.T) { startBesideStaleName(t, 70*time.Second) }
+
+func startBesideStaleName(t *testing.T, span time.Duration) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.useNames()
 		s.StartAll()
@@ -184,7 +187,7 @@ func TestN114LateNameBesideAStaleOne(t *testing.T) {
 		s.kill(n)
 		late, stale := kernel.Misresolve(lab.NameOf(n), nil), kernel.Misresolve(lab.NameOf(s.Node(1)), n.Host())
 		n.Spawn(s.T)
-		time.Sleep(lab.BeyondSession)
+		time.Sleep(span)
 		stale()
 		late()
 		s.StartAll()
