@@ -62,7 +62,7 @@ func (w *WaitFS) end() {
 	}
 }
 
-// GiveUp makes all current and future waits return their errors.
+// GiveUp makes all current and future waits end after one more attempt.
 func (w *WaitFS) GiveUp() { w.once.Do(func() { close(w.given) }) }
 
 // Try runs op, and retries it for as long as it fails for a resource shortage.
@@ -77,7 +77,7 @@ func (w *WaitFS) Try(op func() error) error {
 	for began := time.Now(); ; {
 		select {
 		case <-w.given:
-			return err
+			return op() // The resource may have come back since the last attempt, and a stop should then be clean.
 		case <-time.After(waitRetry):
 		}
 		err = op()
