@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -50,8 +51,11 @@ func (s *simulation) stopAndAudit() {
 			for _, a := range appendsOf(cut, id) {
 				durable[fmt.Sprint(a.path, a.From)] = true
 			}
-			for _, a := range appendsOf(n, id) {
-				if !durable[fmt.Sprint(a.path, a.From)] {
+			next := int64(math.MaxInt64)
+			for _, a := range slices.Backward(appendsOf(n, id)) {
+				// A write that failed can leave a whole append behind, whose offsets the next segment has used again.
+				superseded := a.Base >= next
+				if next = min(next, a.Base); !superseded && !durable[fmt.Sprint(a.path, a.From)] {
 					s.T.Fatalf("not durable: node %d has stopped cleanly, and a power cut loses offset %d in %s", n.ID, a.Base, a.path)
 				}
 			}
