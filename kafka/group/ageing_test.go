@@ -280,6 +280,7 @@ func TestAccountedBytesAreNearTheHeap(t *testing.T) {
 	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()
+		runtime.GC() // What an earlier test has left in a sync.Pool goes in the second cycle.
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc)
 	}
