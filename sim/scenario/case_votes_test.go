@@ -176,8 +176,10 @@ func TestN113StopDoesNotWaitLongForASuccessor(t *testing.T) {
 	})
 }
 
-func TestN114LateNameBesideAStaleOne(t *testing.T)            { startBesideStaleName(t, lab.BeyondSession) }
-func TestN114NameIsLateForLongerThanAStartWaits(t *testing.T) { startBesideStaleName(t, 70*time.Second) }
+func TestN114LateNameBesideAStaleOne(t *testing.T) { startBesideStaleName(t, lab.BeyondSession) }
+func TestN114NameIsLateForLongerThanAStartWaits(t *testing.T) {
+	startBesideStaleName(t, 70*time.Second)
+}
 
 func startBesideStaleName(t *testing.T, span time.Duration) {
 	simulate(t, nodes(3), func(s *simulation) {
