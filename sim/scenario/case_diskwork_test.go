@@ -54,6 +54,7 @@ func TestEachReplicaDoesNoMoreDiskWorkThanNeeded(t *testing.T) {
 				}
 			}
 		}
+		// Segments age and checkpoints fall due on virtual time.
 		wait := func(span time.Duration) func() { return func() { time.Sleep(span) } }
 		want("an append", w.Commit, map[string]int{"write": 1})
 		want("a fetch of resident records", func() { p.Values(leader) }, nil)

@@ -33,7 +33,7 @@ func (s *simulation) startJournaled(partitions int) (*auditor, *slowFsyncs) {
 		switch {
 		case k == disktest.KindSync && strings.HasSuffix(path, ".msg"):
 			disk.began = append(disk.began, time.Now())
-			time.Sleep(slowFsync)
+			time.Sleep(slowFsync) // This is the latency of the disk.
 		case k == disktest.KindRemove && strings.Contains(path, "/journal/"):
 			disk.journalRemovals++
 		}
@@ -50,6 +50,7 @@ func TestJournalFileIsRemovedOnlyAfterAllItsSegmentsAreFsynced(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
 		a, disk := s.startJournaled(60)
 		for range 3 {
+			// The pause lets the journal retire a file before it is so full that it hurries.
 			for before := disk.journalRemovals; disk.journalRemovals == before; time.Sleep(100 * time.Millisecond) {
 				a.produce()
 			}

@@ -189,7 +189,7 @@ func startBesideStaleName(t *testing.T, span time.Duration) {
 		s.kill(n)
 		late, stale := kernel.Misresolve(lab.NameOf(n), nil), kernel.Misresolve(lab.NameOf(s.Node(1)), n.Host())
 		n.Spawn(s.T)
-		time.Sleep(span)
+		time.Sleep(span) // The node looks for its address meanwhile.
 		stale()
 		late()
 		s.StartAll()
