@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -469,9 +470,14 @@ func TestH12AssignmentsWithUserDataPreventAnUpgrade(t *testing.T) {
 	f("custom", []byte{1}, bt.ErrGroupNotFound)
 	f("range", []byte{1}, bt.ErrGroupNotFound)
 	f("custom", []byte{}, bt.ErrNone)
+	hint := (&kmsg.StickyMemberMetadata{Generation: 1,
+		CurrentAssignment: []kmsg.StickyMemberMetadataCurrentAssignment{{Topic: topic.Name, Partitions: []int32{0, 1}}}}).AppendTo(nil)
+	f("custom", hint, bt.ErrGroupNotFound)
+	f("sticky", []byte{1}, bt.ErrGroupNotFound)
+	f("sticky", append(slices.Clone(hint), 1), bt.ErrGroupNotFound)
 	b.SkipOnKafka(t, "it refuses the sticky assignors too")
-	f("sticky", []byte{1}, bt.ErrNone)
-	f("cooperative-sticky", []byte{1}, bt.ErrNone)
+	f("sticky", hint, bt.ErrNone)
+	f("cooperative-sticky", hint, bt.ErrNone)
 }
 
 func TestH13KafkaStreamsNeverSharesAGroupWithTheConsumerProtocol(t *testing.T) {

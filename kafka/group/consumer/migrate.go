@@ -62,7 +62,7 @@ func FromClassic(id string, opts Options, c ClassicGroup, now time.Time) (*Group
 			return nil, refuse(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group: %v.", id, err)
 		}
 		// Kafka Streams is known by its protocol, since its members have no assignments until their first rebalance ends.
-		if len(userData) > 0 && needsUserData(c.Protocol) || m.offers(streamsProtocol) {
+		if needsUserData(c.Protocol, e, userData) || m.offers(streamsProtocol) {
 			return nil, refuse(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group: its members use Kafka Streams or a "+
 				"custom assignor, whose user data would be lost. Use another group id, or first move them to a built-in assignor.", id)
 		}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,18 +16,30 @@ const ProtocolType = "consumer"
 // streamsProtocol is the assignor of Kafka Streams in a classic group. Its members get their tasks as user data.
 const streamsProtocol = "stream"
 
-// needsUserData reports whether the members of a protocol may depend on the user data in their assignments. The sticky assignors
-// of librdkafka and sarama put only a hint for their own next run there.
-func needsUserData(protocol string) bool {
-	return protocol != "sticky" && protocol != "cooperative-sticky"
+// needsUserData reports whether a member may depend on the user data in its assignment. The sticky assignors of librdkafka and
+// sarama put only a hint for their own next run there: a list of partitions and a generation, or what the member itself has sent.
+func needsUserData(protocol string, member embedded, userData []byte) bool {
+	if len(userData) == 0 {
+		return false
+	}
+	if protocol != "sticky" && protocol != "cooperative-sticky" {
+		return true
+	}
+	return !bytes.Equal(userData, member.userData) && !isStickyHint(userData)
+}
+
+func isStickyHint(userData []byte) bool {
+	var hint kmsg.StickyMemberMetadata
+	return hint.ReadFrom(userData) == nil && bytes.Equal(hint.AppendTo(nil), userData)
 }
 
 // embedded is the parsed metadata of a classic consumer (the embedded consumer protocol), versions 0 to 3.
 type embedded struct {
-	version int16
-	topics  []string
-	owned   []kmsg.ConsumerMemberMetadataOwnedPartition
-	rack    string
+	version  int16
+	topics   []string
+	owned    []kmsg.ConsumerMemberMetadataOwnedPartition
+	rack     string
+	userData []byte
 }
 
 // parseMetadata parses a classic member's metadata for one protocol. Versions above 3 are read as version 3, since they may
@@ -39,7 +52,7 @@ func parseMetadata(src []byte) (embedded, error) {
 	if m.Version < 0 || len(m.Topics) > topicNamesMax {
 		return embedded{}, fmt.Errorf("parse consumer metadata: %w", errMalformed)
 	}
-	e := embedded{version: min(m.Version, 3), topics: SortedNames(m.Topics), owned: m.OwnedPartitions}
+	e := embedded{version: min(m.Version, 3), topics: SortedNames(m.Topics), owned: m.OwnedPartitions, userData: m.UserData}
 	if m.Rack != nil {
 		e.rack = *m.Rack
 	}
