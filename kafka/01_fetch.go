@@ -315,10 +315,17 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	return min(total, max(f.maxBytes, 1)), false
 }
 
+// fewBatchesBytes is the limit up to which one missing batch would leave much of a response empty. There it is better to lease too
+// much, although the encoder may then have to cut the last batch.
+const fewBatchesBytes = 256 << 10
+
 // planSpan leases the stored bytes for limit bytes of the response, and estimates how many they will be there.
 func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, err error) {
 	form := engine.Form(recordbatch.ServedSize)
 	s.span.Form = form
+	if limit <= fewBatchesBytes {
+		s.span.Form = recordbatch.LeastServedSize
+	}
 	err = s.found.Log().ReadUnlessStalled(&s.span, s.spanOffset, s.upTo, limit, block)
 	s.span.Form = nil // The later reads of a stream count stored bytes.
 	if err != nil || s.span.Len() == 0 {

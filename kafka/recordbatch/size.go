@@ -18,3 +18,12 @@ func ServedSize(h *model.AppendHeader) int64 {
 	}
 	return min(size+blocks*HeaderSize+records*int64(overhead), int64(h.Length))
 }
+
+// LeastServedSize is a low estimate of the same. ServedSize counts some bytes twice if records have keys, headers or timestamps.
+func LeastServedSize(h *model.AppendHeader) int64 {
+	const countedTwiceMax = 4
+	if h.Packed() {
+		return ServedSize(h)
+	}
+	return ServedSize(h) - countedTwiceMax*int64(h.RecordCount)
+}

@@ -19,6 +19,9 @@ func TestServedSizeIsClose(t *testing.T) {
 			if miss := int(ServedSize(&h)) - len(served); miss < -2*count || miss > 2*count {
 				t.Errorf("%d records of %d bytes take %d, and the estimate is off by %d", count, size, len(served), miss)
 			}
+			if least := int(LeastServedSize(&h)); least < 1 || least > len(served) {
+				t.Errorf("%d records of %d bytes take %d, and the low estimate is %d", count, size, len(served), least)
+			}
 		}
 	}
 }

@@ -46,6 +46,28 @@ func TestE32TinyRecordsFillAResponse(t *testing.T) {
 	f("large records after tiny ones", long, 50<<20, limit*9/10, bt.FetchFrom{Offset: 79 * 900, BytesMax: limit})
 }
 
+func TestE32BatchesThatJustFitAreServed(t *testing.T) {
+	b, c := start(t)
+	f := func(what string, record bt.Record) {
+		t.Helper()
+		topic, records := b.NewTopic(t, 1, nil), slices.Repeat([]bt.Record{record}, 700)
+		for i := range records {
+			records[i].Timestamp = record.Timestamp + int64(i/100)
+		}
+		batch := bt.NewBatch(records...)
+		for range 12 {
+			c.MustProduce(topic, 0, batch)
+		}
+		for _, batches := range []int{2, 3, 4} {
+			limit := batches * len(batch.Encode())
+			p := c.FetchParts(bt.FetchRequest(9, 0, topic, bt.FetchFrom{Offset: 700, BytesMax: int32(limit)}))[0]
+			bt.Want(t, what, len(p.RecordBatches), limit)
+		}
+	}
+	f("values", bt.Record{Value: []byte("0123456789"), Timestamp: bt.Now()})
+	f("keys and values", bt.Record{Key: []byte("key"), Value: []byte("value"), Timestamp: bt.Now()})
+}
+
 func TestE32SmallBatchesFillASmallResponse(t *testing.T) {
 	b, c := start(t)
 	topic := b.NewTopic(t, 1, nil)
