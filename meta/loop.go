@@ -21,7 +21,7 @@ const (
 )
 
 // stepBytes bounds the commands that one step of the loop applies, so that a node that catches up still hears its ticks and messages.
-const stepBytes = 128 << 10
+const stepBytes = 32 << 10
 
 // loop is the goroutine that owns the Raft node, the store and the machines.
 type loop struct {

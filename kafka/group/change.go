@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"millrace/engine/model"
 	"millrace/internal/fields"
@@ -162,15 +163,15 @@ func appendChange(dst []byte, c *Change) []byte {
 	return dst
 }
 
-// parseCommand decodes a command. The result does not alias src.
-func parseCommand(src []byte) ([]Change, error) {
+// parseCommand decodes a command into the memory of changes, which may be nil. The result does not alias src.
+func parseCommand(changes []Change, src []byte) ([]Change, error) {
 	r := reader{fields.New(src)}
 	if v := r.Byte(); r.Err() == nil && v != commandVersion {
 		return nil, fmt.Errorf("group command has version %d, but this build supports only %d: it was written by a newer one",
 			v, commandVersion)
 	}
 	n := r.Count(2)
-	changes := make([]Change, 0, min(n, takeMax))
+	changes = slices.Grow(changes[:0], min(n, takeMax))
 	for range n {
 		changes = append(changes, r.change())
 	}

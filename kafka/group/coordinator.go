@@ -267,7 +267,7 @@ func (c *Coordinator) emit(of *written, change Change) {
 	if change.steps != nil {
 		// Some values of steps can be encoded but not decoded. In the Raft log such a step would stop every node, whereas a
 		// panic here only sets its group aside.
-		if _, err := parseCommand(AppendCommand(nil, []Change{change})); err != nil {
+		if _, err := parseCommand(nil, AppendCommand(nil, []Change{change})); err != nil {
 			panic(err)
 		}
 	}

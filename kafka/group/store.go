@@ -21,6 +21,9 @@ type Store struct {
 	mu sync.RWMutex
 	contents
 	watch *Watch // May be nil.
+	// parsed is the memory in which Apply decodes. The garbage collector makes a goroutine work in proportion to what it allocates,
+	// and this would be most of what the Raft goroutine does allocate.
+	parsed []Change
 
 	keptBytes, liveBytes, copyBytes atomic.Int64 // As of the last command, for readers that must not wait.
 	copied                          atomic.Bool  // See CountCopy.
@@ -73,9 +76,13 @@ func NewStore() *Store {
 // together with that group's later changes in the command; other groups are unaffected. The result lists the refusals for
 // Coordinator.Applied and is empty if there are none. Only an unreadable command is an error, and it changes nothing.
 func (s *Store) Apply(command []byte) ([]byte, error) {
-	changes, err := parseCommand(command)
+	changes, err := parseCommand(s.parsed, command)
 	if err != nil {
 		return nil, err
+	}
+	defer clear(changes)
+	if len(changes) <= takeMax {
+		s.parsed = changes
 	}
 	s.mu.Lock()
 	defer s.unlockAndTell()
