@@ -323,6 +323,7 @@ func TestBenchStall(t *testing.T) {
 
 // TestBenchBrokerDies checks that a broker's death under load is reported.
 func TestBenchBrokerDies(t *testing.T) {
+	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
 	code, errOut := benchProcess(t, c, func(*exec.Cmd) { c.end(syscall.SIGKILL) },
 		"L1", "--warmup", "0s", "--duration", "3s", "--broker-pid", strconv.Itoa(c.cmd.Process.Pid))

@@ -76,6 +76,7 @@ func answerOrClose(t *testing.T, c *bt.Conn, what string) (reply []byte) {
 }
 
 func TestBombAnnouncedLengths(t *testing.T) {
+	bt.Long(t)
 	b := bt.Start(t, nil)
 	bystander := bt.Dial(t, b.Addr)
 	bystander.Alive()
@@ -90,6 +91,7 @@ func TestBombAnnouncedLengths(t *testing.T) {
 
 // TestBombCounts overwrites every position that may hold a count or a length, in every request, with a huge value.
 func TestBombCounts(t *testing.T) {
+	bt.Long(t)
 	b := bt.Start(t, nil)
 	bystander := bt.Dial(t, b.Addr)
 	topic := b.NewTopic(t, 1, nil)
@@ -329,6 +331,7 @@ func TestBombWideRequests(t *testing.T) {
 // TestBombUnreadAnswers requests a few large and many small responses on connections that never read them. The memory of the
 // queued responses must be limited.
 func TestBombUnreadAnswers(t *testing.T) {
+	bt.Long(t)
 	const most = 64 << 20
 	b := bt.Start(t, map[string]string{"socket.request.max.bytes": "1048576", "queued.max.request.bytes": fmt.Sprint(most)})
 	f := func(connections, topics, least int) {
@@ -353,6 +356,7 @@ func TestBombUnreadAnswers(t *testing.T) {
 
 // TestBombCommittedOffsets sends small requests on many connections at once for all offsets of a group with large metadata.
 func TestBombCommittedOffsets(t *testing.T) {
+	bt.Long(t)
 	b := bt.Start(t, nil)
 	topic := b.CreateTopic(t, "many", 5000, nil)
 	commit := kmsg.NewPtrOffsetCommitRequest()

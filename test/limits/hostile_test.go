@@ -189,6 +189,7 @@ func TestLargeLongPollsKeepNobodyFromBeingRead(t *testing.T) {
 
 // TestSessionOfManyPartitionsForgetsThemQuickly is a regression test: dropping many partitions at once took quadratic time.
 func TestSessionOfManyPartitionsForgetsThemQuickly(t *testing.T) {
+	bt.Long(t)
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)
 	const partitions = 100_000
@@ -217,6 +218,7 @@ func TestSessionOfManyPartitionsForgetsThemQuickly(t *testing.T) {
 
 // TestSessionsFollowABoundedNumberOfPartitions checks that clients beyond the limit are served without a fetch session.
 func TestSessionsFollowABoundedNumberOfPartitions(t *testing.T) {
+	bt.Long(t)
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)
 	c.Alive()

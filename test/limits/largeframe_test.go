@@ -64,6 +64,7 @@ func megabyteParts(n int) []bt.Part {
 }
 
 func TestLargeFrameCostsItsOwnSize(t *testing.T) {
+	bt.Long(t)
 	size := int(bt.Number(t, "MILLRACE_TEST_FRAME_BYTES", 34_000_000))
 	connections := int(bt.Number(t, "MILLRACE_TEST_CONNECTIONS", 1))
 	for what, build := range largeFrames(size) {

@@ -39,6 +39,7 @@ func TestCompactedTopicDoesNotCrowdOutRetainedMessages(t *testing.T) {
 }
 
 func TestLargeCompactedTopicIsIndexedOnDemand(t *testing.T) {
+	bt.Long(t)
 	f := own(t)
 	f.fillTable(30_000)
 	f.client(v3).Publish(retained("other", "x"))

@@ -50,6 +50,7 @@ func (f *fixture) expectEntities(c *bt.MQTT, count int) {
 }
 
 func TestSingleSubscribesWriteLinearBytes(t *testing.T) {
+	bt.Long(t)
 	const count = 600 // saving the whole session each time would take 18 MB
 	f := own(t)
 	changeEntities(f.connect(persistent(v3, "home"), newSession), count)

@@ -29,6 +29,7 @@ func metric(t testing.TB, b *bt.Broker, name string) float64 {
 }
 
 func TestIdleClientsKeepNothingForEachPartition(t *testing.T) {
+	bt.Long(t)
 	const clients, partitions = 100, 500
 	f := own(t)
 	f.broker.CreateTopic(t, "wide", partitions, map[string]string{"mqtt.topics": "wide/#"})

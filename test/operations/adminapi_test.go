@@ -14,6 +14,7 @@ import (
 
 // Invalid requests to the admin endpoint are refused with a reason, and do no harm.
 func TestAdminRefuses(t *testing.T) {
+	bt.Long(t)
 	b := bt.Start(t, nil)
 	topic := b.NewTopic(t, 1, nil)
 	f := func(code int, holds, method, target string, headers ...string) {

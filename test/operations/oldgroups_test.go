@@ -36,6 +36,7 @@ func leaveGroups(t *testing.T, b *bt.Broker, groups int, topic bt.Topic, partiti
 }
 
 func TestI16OldGroupsTakeNoLagSeriesFromThoseInUse(t *testing.T) {
+	bt.Long(t)
 	b := bt.StartForGroups(t)
 	wide, orders := b.NewTopic(t, 50, nil), b.NewTopic(t, 1, nil)
 	bt.Dial(t, b.Addr).MustProduce(orders, 0, bt.BatchOf("a", "b", "c"))

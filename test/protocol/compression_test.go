@@ -221,6 +221,7 @@ func TestC14DamagedFraming(t *testing.T) {
 }
 
 func TestC14DecompressionBomb(t *testing.T) {
+	bt.Long(t)
 	b, c := start(t)
 	b.SkipOnKafka(t, "a batch may decode to any size there")
 	topic := b.NewTopic(t, 1, nil)

@@ -171,6 +171,7 @@ func TestA06UnknownApiOrVersionCloses(t *testing.T) {
 }
 
 func TestA07TruncatedAndOverlongRequests(t *testing.T) {
+	bt.Long(t)
 	b, bystander := start(t)
 	topic := b.NewTopic(t, 1, nil)
 	everyVersion(bystander, func(key, version int16) {

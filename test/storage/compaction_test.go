@@ -100,6 +100,7 @@ func (c *compacted) settled(what string, keys int) {
 // TestCompaction writes keys over many segments, across a restart and a kill during compaction. It reads until each key has
 // only its last record and the deleted keys are gone.
 func TestCompaction(t *testing.T) {
+	bt.Long(t)
 	const keys, rounds = 60, 40
 	b := bt.Start(t, map[string]string{"log.cleaner.backoff.ms": "20", "log.segment.delete.delay.ms": "100"})
 	topic := b.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "segment.ms": "50",
