@@ -58,7 +58,8 @@ func (l *Leader) mayJoin(image *cluster.Image, f *Progress) bool {
 // this stays true.
 func (l *Leader) join(f *Progress, now time.Duration) bool {
 	_, high, _ := l.log.Offsets()
-	if !f.joining && (f.LogEnd >= high && now-f.CaughtUp < l.lagMax || f.near && now-f.joinBegan >= joinPause) {
+	behind := now - f.CaughtUp // A follower that has stalled since its last pull still counts as near.
+	if !f.joining && (f.LogEnd >= high && behind < l.lagMax || f.near && behind < joinLag && now-f.joinBegan >= joinPause) {
 		f.joining, f.joinBegan = true, now
 		l.bound()
 		_, high, _ = l.log.Offsets() // it may have advanced before bound took effect

@@ -80,3 +80,13 @@ func TestSteadyPullsDoNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+func TestHighWatermarkDoesNotWaitForAFollowerThatStalledOutsideTheISR(t *testing.T) {
+	w, n := withNewcomer()
+	n.produce()
+	n.leader.Review(n.image, w.now+joinLag)
+	n.produce()
+	if n.log.high != 2 {
+		t.Errorf("the high watermark is %d", n.log.high)
+	}
+}
