@@ -74,6 +74,19 @@ func (d *Disk) Used() int64 {
 	return d.used
 }
 
+// UsedByRemoved returns the bytes of files that have no name but are still open or mapped.
+func (d *Disk) UsedByRemoved() int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	used, seen := d.used, map[*node]bool{}
+	d.root.walk(func(n *node) {
+		if !seen[n] {
+			used, seen[n] = used-n.charged, true
+		}
+	})
+	return used
+}
+
 // Evict removes a file from the simulated page cache. Its mappings are not resident until they are loaded.
 func (d *Disk) Evict(path string) error {
 	d.mu.Lock()

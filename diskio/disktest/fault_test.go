@@ -84,8 +84,8 @@ func TestCapacity(t *testing.T) {
 		t.Errorf("%d bytes are free", free)
 	}
 	noError(t, d.Remove("g"))
-	if d.Used() != 10_000 {
-		t.Errorf("%d bytes in use while the file is open", d.Used())
+	if d.Used() != 10_000 || d.UsedByRemoved() != 4000 {
+		t.Errorf("%d bytes in use while the file is open, %d of them by it", d.Used(), d.UsedByRemoved())
 	}
 	noError(t, g.Close())
 	if d.Used() != 6000 {

@@ -4,8 +4,10 @@ package scenario
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -73,5 +75,123 @@ func TestFetchWithAKnownTagOfTheWrongSizeIsRefused(t *testing.T) {
 				bt.Want(s.T, fmt.Sprintf("an answer to %+v with %d bytes more", tag, more), conn.Try(req, version) != nil, more == 0)
 			}
 		}
+	})
+}
+
+func TestFetchReportsEachPartitionsErrorWithoutOffsets(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(3)
+		for p := range int32(3) {
+			e.fill(topic, p, 3, 10)
+			e.conn.Request(bt.DeleteRecordsRequest(topic, p, 1), 2)
+		}
+		describe := func(resp *kmsg.FetchResponse) (all []string) {
+			for _, p := range resp.Topics[0].Partitions {
+				batches, _ := bt.DecodeBatches(p.RecordBatches)
+				all = append(all, fmt.Sprint(p.ErrorCode, "/", p.LogStartOffset, "/", p.LastStableOffset, "/", p.HighWatermark, "/", len(batches)))
+			}
+			return all
+		}
+		for version, gone := range map[int16]string{12: "3", 16: "100"} {
+			ask := func(from ...bt.FetchFrom) []string {
+				return describe(fetch(e.conn, bt.FetchRequest(version, 0, topic, from...)))
+			}
+			e.sees("code/log start/last stable/high watermark/batches", "[1/-1/-1/-1/0 0/1/3/3/2 1/-1/-1/-1/0 3/-1/-1/-1/0]",
+				ask(bt.FetchFrom{}, bt.FetchFrom{Partition: 1, Offset: 1}, bt.FetchFrom{Partition: 2, Offset: 4}, bt.FetchFrom{Partition: 3}))
+			e.sees("a partition that is named twice", "[0/1/3/3/1 0/1/3/3/2]",
+				ask(bt.FetchFrom{Offset: 9}, bt.FetchFrom{Partition: 1, Offset: 1}, bt.FetchFrom{Offset: 2}))
+			doomed := e.newTopic(1)
+			poll := send[*kmsg.FetchResponse](e.dial(e.node), bt.FetchRequest(version, 60_000, doomed, bt.FetchFrom{}))
+			time.Sleep(atOnce) // It begins to wait.
+			e.conn.Request(bt.DeleteTopicsRequest(doomed.Name), 5)
+			e.takes("a poll of a deleted topic", 0, atOnce, func() { e.sees("its answer", "["+gone+"/-1/-1/-1/0]", describe(poll())) })
+		}
+	})
+}
+
+func TestFetchThatIsMalformedClosesItsConnection(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin(smallBudget...)
+		topic := e.newTopic(2)
+		req := bt.FetchRequest(11, 0, topic, fromAll(2, 0)...)
+		req.Rack, req.ForgottenTopics = "a rack", []kmsg.FetchRequestForgottenTopic{{Topic: "forgotten", Partitions: []int32{0, 1}}}
+		for _, text := range []string{topic.Name, "forgotten", req.Rack} {
+			e.wantClosed("null for "+text, withNullString(req, 11, text))
+		}
+		for _, version := range []int16{4, 7, 11, 16} {
+			frame := bt.FrameOf(req, version, 1, nil)
+			for cut := 1; cut < 40; cut += 3 {
+				e.wantClosed(fmt.Sprintf("v%d without its last %d bytes", version, cut), slices.Clone(frame[:len(frame)-cut]))
+			}
+		}
+		e.sees("the answers of the widest request", "1638", len(e.conn.FetchParts(bt.FetchRequest(12, 0, topic, fromAll(1638, 0)...))))
+		e.wantClosed("one partition more", bt.FrameOf(bt.FetchRequest(12, 0, topic, fromAll(1639, 0)...), 12, 1, nil))
+	})
+}
+
+func TestReadCommittedGetsEachPartitionsOwnAbortsAndStopsAtAnOpenTransaction(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(3)
+		coordinator := e.dial(e.Controller(e.T, e.node))
+		x := coordinator.NewTransactor(topic)
+		transact := func(partitions ...int32) {
+			x.Conn = e.conn
+			e.sees("a batch of a transaction", "0", x.Produce(12, "v", partitions...))
+			x.Conn = coordinator
+		}
+		for _, partitions := range [][]int32{{0, 1}, {1}} {
+			transact(partitions...)
+			e.sees("the abort", "0", x.End(5, false))
+			x.AwaitState("CompleteAbort")
+		}
+		transact(1, 2)
+		describe := func(isolation int8) (all []string) {
+			req := bt.FetchRequest(12, 0, topic, fromAll(3, 0)...)
+			req.IsolationLevel = isolation
+			for _, p := range e.conn.FetchParts(req) {
+				batches, _ := bt.DecodeBatches(p.RecordBatches)
+				var firsts []int64
+				for _, a := range p.AbortedTransactions {
+					firsts = append(firsts, a.FirstOffset)
+				}
+				all = append(all, fmt.Sprint(len(batches), "/", p.LastStableOffset, "/", p.HighWatermark, firsts))
+			}
+			return all
+		}
+		for range 2 {
+			e.sees("batches/last stable/high watermark, and aborts", "[2/2/2 [0] 4/4/5 [0 2] 0/0/1 []]", describe(1))
+			e.sees("the same for read_uncommitted", "[2/2/2 [] 5/4/5 [] 1/0/1 []]", describe(0))
+			e.troubled = true
+			e.node.Stop(e.T)
+			e.begin()
+			e.leadAgain(topic, 3)
+		}
+	})
+}
+
+func TestNodeWithoutAReplicaSendsAClientWithARackToTheLeader(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		for _, n := range e.Nodes {
+			n.Settings["broker.rack"] = fmt.Sprint("rack-", n.ID)
+		}
+		e.begin("replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
+		topic := e.NewTopic(e.T, nil, []int32{1, 2})
+		e.fill(topic, 0, 1, 10)
+		ask := func(n *bt.Node, version int16, rack string, offset int64, epoch int32) string {
+			req := bt.FetchRequest(version, 20, topic, bt.FetchFrom{Offset: offset})
+			req.Rack, req.Topics[0].Partitions[0].CurrentLeaderEpoch = rack, epoch
+			p := fetch(e.dial(n), req).Topics[0].Partitions[0]
+			return fmt.Sprint(p.ErrorCode, "/", p.PreferredReadReplica, "/", p.HighWatermark)
+		}
+		other, follower := e.Nodes[2], e.Nodes[1]
+		e.sees("code/replica/high watermark with a rack, without one, and with a newer epoch", "0/1/-1 6/-1/-1 6/-1/-1",
+			ask(other, 12, "rack-3", 0, 0), ask(other, 12, "", 0, 0), ask(other, 12, "rack-3", 0, 1))
+		e.sees("those of a follower for v11 and v10", "0/-1/1 6/-1/-1", ask(follower, 11, "", 0, 0), ask(follower, 10, "", 0, 0))
+		e.takes("an offset that a follower does not have yet", 20*time.Millisecond, atOnce, func() {
+			e.sees("the answer", "6/-1/-1", ask(follower, 12, "", 2, 0))
+		})
 	})
 }

@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -71,5 +72,120 @@ func TestE30SessionLooksOnlyAtNewsAndMissesNone(t *testing.T) {
 		if parts := receive(); len(parts) == 0 || parts[0].ErrorCode == bt.ErrNone || time.Since(began) > time.Second {
 			s.T.Errorf("%v after the deletion: %+v", time.Since(began), parts)
 		}
+	})
+}
+
+func inSession(req *kmsg.FetchRequest, id, epoch int32) *kmsg.FetchRequest {
+	req.SessionID, req.SessionEpoch = id, epoch
+	return req
+}
+
+// listed describes the partitions of a response as topic/partition/code/batches, where topics holds the names by their number.
+func listed(resp *kmsg.FetchResponse, topics ...bt.Topic) (all []string) {
+	for _, topic := range resp.Topics {
+		at := slices.IndexFunc(topics, func(t bt.Topic) bool { return t.Name == topic.Topic || t.ID == topic.TopicID })
+		for _, p := range topic.Partitions {
+			batches, _ := bt.DecodeBatches(p.RecordBatches)
+			all = append(all, fmt.Sprint(at, "/", p.Partition, "/", p.ErrorCode, "/", len(batches)))
+		}
+	}
+	return all
+}
+
+func TestSessionListsWhatHasChangedAndEndsWhenItIsTold(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.WideRequest = 5
+		e.begin()
+		for _, c := range []struct{ version, partitions int32 }{{7, 2}, {12, 2}, {16, 2}, {12, 3}} {
+			a, b, id, epoch := e.newTopic(3), e.newTopic(3), int32(0), int32(0)
+			request := func(topic bt.Topic, from ...bt.FetchFrom) *kmsg.FetchRequest {
+				epoch++
+				return inSession(bt.FetchRequest(int16(c.version), 0, topic, from...), id, epoch-1)
+			}
+			open := func() int {
+				epoch = 0
+				req := request(a, fromAll(c.partitions, 0)...)
+				req.Topics = append(req.Topics, bt.FetchTopic(b, fromAll(c.partitions, 0)...))
+				resp := fetch(e.conn, req)
+				id = resp.SessionID
+				return len(listed(resp, a, b))
+			}
+			next := func(topic bt.Topic, from ...bt.FetchFrom) []string {
+				return listed(fetch(e.conn, request(topic, from...)), a, b)
+			}
+			sessions := func() float64 { return e.sumOf(e.node, "kafka_fetch_sessions ", "") }
+			e.sees("the partitions of two full responses, and the sessions", fmt.Sprint(2*c.partitions, 2*c.partitions, 1), open(), open(), sessions())
+			e.sees("no news", "[]", next(a))
+			e.fill(a, 1, 1, 10)
+			e.fill(b, 0, 2, 10)
+			e.fill(b, 1, 1, 10)
+			e.sees("new records", "[0/1/0/1 1/0/0/2 1/1/0/1]", next(a))
+			e.sees("the same after two have moved on", "[0/1/0/1]", next(b, bt.FetchFrom{Offset: 2}, bt.FetchFrom{Partition: 1, Offset: 1}))
+			e.conn.Request(bt.DeleteRecordsRequest(b, 0, 1), 2)
+			e.sees("a new log start, and then nothing", "[1/0/0/0] []", next(a, bt.FetchFrom{Partition: 1, Offset: 1}), next(a))
+			e.sees("an error, twice", "[0/0/1/0] [0/0/1/0]", next(a, bt.FetchFrom{Offset: 9}), next(a))
+
+			epoch++
+			wrong := fetch(e.conn, request(a))
+			e.sees("the code, the id and the topics for a wrong epoch", "71 0 0", wrong.ErrorCode, wrong.SessionID, len(wrong.Topics))
+			epoch = -1
+			e.sees("the last request, and the sessions", "[0/0/0/0] 0", next(a, bt.FetchFrom{}), sessions())
+			open()
+			forget := request(a)
+			for _, topic := range []bt.Topic{a, b} {
+				forget.ForgottenTopics = append(forget.ForgottenTopics,
+					kmsg.FetchRequestForgottenTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: []int32{0, 1, 2}})
+			}
+			e.sees("the id and the sessions once all is forgotten", "0 0", fetch(e.conn, forget).SessionID, sessions())
+			id, epoch = 0, 0
+			e.sees("those for a request without partitions", "0 0", fetch(e.conn, request(a)).SessionID, sessions())
+		}
+	})
+}
+
+// There are so many partitions that their count takes two bytes in a full response, and one in an incremental one.
+func TestSessionServesItsPartitionsInTurn(t *testing.T) {
+	const partitions = 130
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(partitions)
+		id := fetch(e.conn, inSession(bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...), 0, 0)).SessionID
+		produce(e.conn, toAll(topic, 3, -1, numbered(0, 8000)))
+		var served []int32
+		for epoch := range int32(5) {
+			req := inSession(bt.FetchRequest(12, 0, topic), id, epoch+1)
+			req.MaxBytes = 1
+			for _, part := range fetch(e.conn, req).Topics[0].Partitions {
+				if e.numberedIn(part, 0) > 0 {
+					served = append(served, part.Partition)
+				}
+			}
+		}
+		e.sees("the partitions that fit", "[0 1 2 0 1]", served)
+	})
+}
+
+// A parked partition has no new records, but its answer may change for other reasons.
+func TestParkedPartitionIsAnsweredWhenItsTermsChange(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(4)
+		session := e.dial(e.node).NewFetchSession(topic, 4, 12)
+		park := func() (poll func() []kmsg.FetchResponseTopicPartition) {
+			session.Request(0)
+			e.fill(topic, 0, 1, 10)
+			session.Request(5000)
+			receive := session.Send(60_000)
+			time.Sleep(atOnce) // It begins to wait.
+			return receive
+		}
+		poll := park()
+		e.counted("a record beside parked partitions", e.node, counts{"kafka_fetch_partitions_total": 2}, func() { e.fill(topic, 1, 1, 10); poll() })
+		poll = park()
+		heal := isolate(e.node, e.Others(e.node)...)
+		e.takes("the end of the lease", time.Second, 4*time.Second, func() { e.sees("the partitions with an error", "4", len(poll())) })
+		heal()
+		e.awaitInSync()
 	})
 }

@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -84,4 +85,94 @@ func (s *simulation) wantPath(name string) {
 	if probe.Paths()[name] == 0 {
 		s.T.Errorf("the path %q was not taken", name)
 	}
+}
+
+// The polls of one connection end in any order, and are answered in that of their requests.
+func TestPollsOfOneConnectionEndInAnyOrder(t *testing.T) {
+	const polls = 4
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic, ends := e.newTopic(polls), make([]int64, polls)
+		for range 30 {
+			conn := e.dial(e.node)
+			var receives []func() *kmsg.FetchResponse
+			for p := range int32(polls) {
+				req := bt.FetchRequest(12, 60_000, topic, bt.FetchFrom{Partition: p, Offset: ends[p]})
+				receives = append(receives, send[*kmsg.FetchResponse](conn, req))
+			}
+			time.Sleep(bt.Pick(atOnce, atOnce, 2*time.Second)) // A poll that waits for long is no slow request.
+			e.wantCharged(e.node, "a waiting poll", 0, 0)
+			woken := rand.Perm(polls)[:1+rand.IntN(polls)]
+			for _, p := range woken {
+				e.fill(topic, int32(p), 1, 10)
+				ends[p]++
+			}
+			for p := 0; len(woken) == polls && p < polls; p++ {
+				e.takes("a response", 0, 4*atOnce, func() { e.sees("its records", "1", e.numberedIn(receives[p]().Topics[0].Partitions[0], ends[p]-1)) })
+			}
+			conn.NetConn.Close()
+			time.Sleep(atOnce) // The broker sees the end.
+			e.counted("records for a closed connection", e.node, counts{"kafka_fetched_records_total": 0}, func() {
+				produce(e.conn, toAll(topic, polls, -1, bt.BatchOf("v")))
+			})
+			for p := range ends {
+				ends[p]++
+			}
+		}
+		e.sees("the open connections", "1", e.sumOf(e.node, "net_connections ", ""))
+	})
+}
+
+// A loop limits the partitions that its polls hold together, and polls that have ended hold none.
+func TestWidePollsWaitWhileThereIsRoomForThem(t *testing.T) {
+	const partitions, fitting = 512, 512
+	exactly(t, 1, func(e *exact) {
+		e.node.Host().CPUs = 1
+		e.begin()
+		topic := e.newTopic(partitions)
+		req := bt.FetchRequest(12, 500, topic, fromAll(partitions, 0)...)
+		var conns []*bt.Conn
+		for range fitting {
+			conns = append(conns, e.dial(e.node))
+			conns[len(conns)-1].Send(req, 12)
+		}
+		time.Sleep(10 * time.Millisecond) // They begin to wait.
+		e.sees("the polls that wait", fmt.Sprint(fitting), e.sumOf(e.node, "kafka_fetches_waited_total", ""))
+		e.takes("one wide poll more", 0, atOnce, func() { fetch(e.conn, req) })
+		e.takes("a narrow one", 10*time.Millisecond, atOnce, func() { fetch(e.conn, bt.FetchRequest(12, 10, topic, fromAll(1, 0)...)) })
+		for _, conn := range conns {
+			conn.NetConn.Close()
+		}
+		time.Sleep(atOnce) // The broker sees the ends.
+		e.takes("a wide poll after them", 500*time.Millisecond, atOnce, func() { fetch(e.conn, req) })
+	})
+}
+
+// A client may know of a topic before the node that it asks.
+func TestFetchOfANewTopicWaitsForTheClusterState(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin()
+		controller := e.Controller(e.T, e.node)
+		late := e.Others(controller)[0]
+		late.Host().Delay, late.Host().Spared = 50*time.Millisecond, e.run.Clients
+		for _, stays := range []bool{true, false} {
+			spec := bt.NewTopicSpec(bt.FreshName("new"), -1, nil)
+			spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{late.ID}}}
+			req := bt.CreateTopicsRequest(false, spec)
+			req.Version = 7
+			created := send[*kmsg.CreateTopicsResponse](e.dial(controller), req)
+			time.Sleep(atOnce) // The other two nodes commit it.
+			conn := e.dial(late)
+			receive := send[*kmsg.FetchResponse](conn, bt.FetchRequest(12, 0, bt.Topic{Name: spec.Topic}, bt.FetchFrom{}))
+			if stays {
+				behind := send[*kmsg.ApiVersionsResponse](conn, kmsg.NewPtrApiVersionsRequest())
+				e.takes("the Fetch and a request behind it", 0, 200*time.Millisecond, func() {
+					e.sees("their codes", "0 0", receive().Topics[0].Partitions[0].ErrorCode, behind().ErrorCode)
+				})
+			}
+			conn.NetConn.Close()
+			created()
+		}
+		late.Host().Delay = 0
+	})
 }

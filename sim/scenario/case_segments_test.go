@@ -3,10 +3,14 @@
 package scenario
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"millrace/diskio/disktest"
+	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -50,5 +54,75 @@ func TestReaderFindsABadSectorWithoutTheScrubber(t *testing.T) {
 		s.Await("the record on the bad sector is served", func() bool { _, records := fetch(1); return records > 0 })
 		p.AwaitEverywhere("first " + large + " last")
 		s.wantLogged(leader, "damaged records are mended")
+	})
+}
+
+func TestSegmentIsFilledToItsSizeAndNoFurther(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		sample := e.newTopic(1)
+		e.fill(sample, 0, 3, 500)
+		full := e.sizeOf(segmentsOf(e.node)[0])
+		topic := e.newTopic(1, fmt.Sprint("internal.segment.bytes=", full))
+		segmentsAfter := func(records int) int {
+			e.fill(topic, 0, records, 500)
+			return len(segmentsOfTopic(e.node, topic.ID))
+		}
+		e.sees("the segments after 3, 4, 6 and 7 appends", "1 2 2 3", segmentsAfter(3), segmentsAfter(1), segmentsAfter(2), segmentsAfter(1))
+		e.sees("the files created for a segment", "1", e.operations(disktest.KindCreate, folderOf(topic, 0), func() { segmentsAfter(3) }))
+	})
+}
+
+func TestJitterAndCompactionLagShortenASegment(t *testing.T) {
+	const partitions = 12
+	exactly(t, 1, func(e *exact) {
+		e.begin("log.cleaner.enable=false")
+		jittered := e.newTopic(partitions, "segment.ms=20000", "segment.jitter.ms=10000")
+		compacted := e.newTopic(1, "max.compaction.lag.ms=5000", "cleanup.policy=compact")
+		plain := e.newTopic(1, "max.compaction.lag.ms=5000")
+		var rolled []int
+		for second := range 21 {
+			produce(e.conn, toAll(jittered, partitions, -1, bt.BatchOf("v")))
+			for _, topic := range []bt.Topic{compacted, plain} {
+				e.conn.MustProduce(topic, 0, bt.NewBatch(keyed("k", nil)))
+			}
+			rolled = append(rolled, len(segmentsOfTopic(e.node, jittered.ID))-partitions)
+			e.sees(fmt.Sprint("the segments in second ", second), fmt.Sprint(1+second/5, 1),
+				len(segmentsOfTopic(e.node, compacted.ID)), len(segmentsOfTopic(e.node, plain.ID)))
+			time.Sleep(time.Second) // The segments age.
+		}
+		e.sees("the rolls by seconds 9 and 20", "0 12", rolled[9], rolled[20])
+		e.between("the seconds in which segments have rolled", float64(len(slices.Compact(rolled))-1), 4, 11)
+	})
+}
+
+// A segment that retention has made waits for its first record, and records without a timestamp count from their write.
+func TestSegmentAgesFromItsFirstWriteAndExpiresFromItsLast(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("log.retention.check.interval.ms=500")
+		topic := e.newTopic(1, "retention.ms=10000", "segment.ms=20000")
+		after := func(seconds time.Duration, writes bool) string {
+			time.Sleep(seconds * time.Second) // The segment ages.
+			if writes {
+				e.conn.MustProduce(topic, 0, bt.NewBatch(bt.Values(-1, "v")...))
+			}
+			return fmt.Sprint(e.conn.LogStart(topic, 0), "/", len(segmentsOf(e.node)))
+		}
+		e.sees("the log start and the segments", "0/1 0/1 0/1 2/1", after(0, true), after(8, true), after(8, false), after(4, false))
+		e.sees("those with new records", "2/1 2/1 2/1 2/2", after(30, true), after(8, true), after(8, true), after(5, true))
+	})
+}
+
+func TestGrowingSegmentIsPreallocatedPaddedAndWrittenBack(t *testing.T) {
+	const appends, bytes = 100, 100_000
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic, fsynced := e.newTopic(1), e.newTopic(1, "flush.messages=1")
+		e.between("the steps of preallocation", float64(e.operations(disktest.KindPreallocate, ".msg", func() { e.fill(topic, 0, appends, bytes) })), 5, 20)
+		time.Sleep(time.Second) // Writeback catches up.
+		writtenBack := e.sumOf(e.node, "engine_writeback_bytes_total", "")
+		e.between("the bytes written back", writtenBack, appends*bytes/2, appends*bytes*1.01)
+		e.sees("the bytes of the last folio that are not padded", "0", e.sizeOf(segmentsOf(e.node)[0])%ondisk.PaddingBytes)
+		e.counted("appends that are fsynced", e.node, counts{"engine_writeback_bytes_total": 0}, func() { e.fill(fsynced, 0, appends, bytes) })
 	})
 }

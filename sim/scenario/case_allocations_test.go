@@ -1,0 +1,114 @@
+//go:build sim
+
+package scenario
+
+import (
+	"maps"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	bt "millrace/test/brokertest"
+)
+
+// allocated is what one function of the brokers has allocated.
+type allocated struct{ objects, bytes, bytesInUse int64 }
+
+// allocations returns the memory profile of the data path, by the innermost function of this module.
+func allocations() map[string]allocated {
+	runtime.GC()
+	runtime.GC() // The profile is one cycle behind.
+	n, _ := runtime.MemProfile(nil, true)
+	records, all := make([]runtime.MemProfileRecord, n+100), map[string]allocated{}
+	n, _ = runtime.MemProfile(records, true)
+	for _, r := range records[:n] {
+		for frames, more := runtime.CallersFrames(r.Stack()), true; more; {
+			var f runtime.Frame
+			f, more = frames.Next()
+			name, ours := strings.CutPrefix(f.Function, "millrace/")
+			if ours && slices.ContainsFunc(dataPath, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
+				a := all[name]
+				all[name] = allocated{a.objects + r.AllocObjects, a.bytes + r.AllocBytes, a.bytesInUse + r.InUseBytes()}
+			}
+			more = more && !ours
+		}
+	}
+	return all
+}
+
+// dataPath holds the beginnings of the names of its functions.
+var dataPath = []string{"engine", "kafka", "netio.", "netio/peer.(*Conn)", "node.", "node/replica", "perf."}
+
+// wantNoAllocations repeats a round of traffic until the pools are warm. From then on no function may allocate for the rounds, or keep
+// ever more memory.
+func (e *exact) wantNoAllocations(round func()) {
+	const rounds = 300
+	for range rounds {
+		round()
+	}
+	runtime.MemProfileRate = 1
+	before := allocations()
+	for range rounds {
+		round()
+	}
+	after := allocations()
+	runtime.MemProfileRate = 0
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		objects, kept := after[name].objects-before[name].objects, after[name].bytesInUse-before[name].bytesInUse
+		if objects > rounds/5 || kept > 8*rounds && !strings.HasPrefix(name, "perf.") { // The pool's buffers have a gauge.
+			e.T.Errorf("in %d rounds, %s has allocated %d objects and kept %d bytes", rounds, name, objects, kept)
+		}
+	}
+}
+
+func TestReplicatedTrafficAllocatesNothing(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin("millrace.cache.bytes=65536")
+		topic, offset := e.newTopic(3), int64(0)
+		consumers := []*bt.Conn{e.dial(e.node), e.dial(e.Nodes[1])}
+		e.wantNoAllocations(func() {
+			var polls []func() *kmsg.FetchResponse
+			for _, c := range consumers {
+				polls = append(polls, send[*kmsg.FetchResponse](c, bt.FetchRequest(16, 5000, topic, fromAll(3, offset)...)))
+			}
+			produce(e.conn, toAll(topic, 3, -1, bt.BatchOf("v").Idempotent(7, 0, int32(offset))))
+			for _, poll := range polls {
+				poll()
+			}
+			offset++
+		})
+	})
+}
+
+func TestFsyncedTrafficAllocatesNothing(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		alone, timed := e.newTopic(1, "flush.messages=1"), e.newTopic(1, "flush.ms=0")
+		e.wantNoAllocations(func() {
+			e.conn.MustProduce(alone, 0, bt.BatchOf("v"))
+			e.conn.MustProduce(timed, 0, bt.BatchOf("v"))
+		})
+		journaled := e.newTopic(4, "flush.messages=1")
+		e.wantNoAllocations(func() { produce(e.conn, toAll(journaled, 4, -1, bt.BatchOf("v"))) })
+	})
+}
+
+func TestFetchSessionAllocatesNothing(t *testing.T) {
+	const partitions = 20
+	exactly(t, 1, func(e *exact) {
+		e.begin("millrace.cache.bytes=0")
+		topic, next := e.newTopic(partitions), int32(0)
+		conns := []*bt.Conn{e.dial(e.node), e.dial(e.node)}
+		session := conns[0].NewFetchSession(topic, partitions, 12)
+		e.wantNoAllocations(func() {
+			next++
+			session.Conn = conns[next/2%2] // The parked partitions wake, and are parked anew.
+			receive := session.Send(5000)
+			e.conn.MustProduce(topic, next%partitions, bt.BatchOf("v"))
+			receive()
+		})
+	})
+}

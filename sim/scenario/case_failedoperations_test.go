@@ -1,0 +1,185 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/diskio/disktest"
+	bt "millrace/test/brokertest"
+)
+
+// A random fault seldom meets the first operation of its kind, or the one in the middle of a pipeline. These tests fail each in turn.
+
+// The segments hold three of the batches, except where the journal is to take them.
+const (
+	smallSegments = "internal.segment.bytes=1700"
+	fsyncEach     = "flush.messages=1"
+)
+
+func TestEachFailedWriteIsUndone(t *testing.T) {
+	failEach(t, disktest.KindWrite, ".msg", smallSegments)
+}
+func TestEachFailedCreationIsUndone(t *testing.T) {
+	failEach(t, disktest.KindCreate, "", smallSegments, fsyncEach)
+}
+func TestEachFailedMkdirIsUndone(t *testing.T) { failEach(t, disktest.KindMkdir, "", fsyncEach) }
+
+func TestEachFailedFsyncEndsAllWrites(t *testing.T) {
+	failEach(t, disktest.KindSync, ".msg", smallSegments, fsyncEach)
+}
+func TestEachFailedFolderFsyncEndsAllWrites(t *testing.T) {
+	failEach(t, disktest.KindSyncDir, "", fsyncEach)
+}
+
+func TestEachFailedJournalCreationIsMadeUpFor(t *testing.T) {
+	failEach(t, disktest.KindCreate, "journal", fsyncEach)
+}
+func TestEachFailedJournalWriteIsMadeUpFor(t *testing.T) {
+	failEach(t, disktest.KindWrite, "/journal/", fsyncEach)
+}
+func TestEachFailedJournalFsyncEndsAllWrites(t *testing.T) {
+	failEach(t, disktest.KindSync, "/journal/", fsyncEach)
+}
+
+// retrier is an idempotent producer with a consumer at its heels. Each attempt has another value, so a record of a failed one shows.
+type retrier struct {
+	*exact
+	topic    bt.Topic
+	stored   [retriedPartitions][]string // by offset, which is also the sequence
+	attempts int
+	refused  bool
+	fsyncs   bool // What was acknowledged must survive a power cut.
+	// doubtful is set if the fault fails the directory. A refused batch may then be in the log after the restart.
+	doubtful bool
+}
+
+const retriedPartitions = 4
+
+// failEach repeats a producer's work on new topics, with a failure of the first operation of a kind, then of the second, and so on.
+func failEach(t *testing.T, kind disktest.Kind, path string, configs ...string) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled, e.node.Host().CPUs, e.node.SlowDisk = true, 1, 200*time.Microsecond // Appends gather behind a slow fsync.
+		e.begin()
+		fatal, after := kind == disktest.KindSync || kind == disktest.KindSyncDir, int64(0)
+		for met := true; met && !e.T.Failed(); after++ {
+			fault := disktest.Fault{Kind: kind, Path: path, After: after, WrittenBytes: bt.Pick[int64](0, 100, 450),
+				Err: bt.Pick(syscall.EIO, syscall.ENOSPC, syscall.ENOSPC)}
+			r := &retrier{exact: e, topic: e.newTopic(retriedPartitions, configs...), fsyncs: slices.Contains(configs, fsyncEach)}
+			r.doubtful = fatal || kind == disktest.KindWrite && fault.Err == syscall.EIO
+			logged := len(e.node.Log())
+			e.node.Disk().Inject(fault)
+			met = int64(e.operations(kind, path, r.write)) > after
+			e.node.Disk().ClearFaults()
+			if log := e.node.Log()[logged:]; r.refused && !complaintLine.MatchString(log) || met && fatal && !r.refused {
+				e.T.Errorf("operation %d has failed, refused is %v, and the log has %q", after, r.refused, log)
+			}
+			if rand.IntN(2) == 0 && e.sumOf(e.node, "engine_failed", "") == 0 { // A restart would hide a leak.
+				e.weigh()
+			}
+			r.restart()
+		}
+		e.between("the operations that were tried", float64(after), 2, 100)
+	})
+}
+
+// write sends two batches by themselves, and then several at once that span segments.
+func (r *retrier) write() {
+	for _, end := range []int{1, 2, 7} {
+		for slices.ContainsFunc(r.stored[:], func(values []string) bool { return len(values) < end }) && !r.T.Failed() {
+			if !r.attempt(end) {
+				r.awaitDisk()
+			}
+			r.verify()
+		}
+	}
+}
+
+// attempt sends the missing batches up to a sequence without waiting, and reports whether all were stored.
+func (r *retrier) attempt(end int) (all bool) {
+	r.attempts++
+	var receives []func()
+	all = true
+	for sequence := range end {
+		value := fmt.Sprintf("%-300s", fmt.Sprint(sequence, "/", r.attempts))
+		req := toAll(r.topic, retriedPartitions, -1, bt.BatchOf(value).Idempotent(7, 0, int32(sequence)))
+		parts := &req.Topics[0].Partitions
+		*parts = slices.DeleteFunc(*parts, func(p kmsg.ProduceRequestTopicPartition) bool { return len(r.stored[p.Partition]) > sequence })
+		receive := send[*kmsg.ProduceResponse](r.conn, req)
+		receives = append(receives, func() {
+			for _, topic := range receive().Topics {
+				for _, p := range topic.Partitions {
+					all = r.note(p, sequence, value) && all
+				}
+			}
+		})
+	}
+	r.takes("the answers", 0, 100*time.Millisecond, func() {
+		for _, receive := range receives {
+			receive()
+		}
+	})
+	return all
+}
+
+func (r *retrier) note(p kmsg.ProduceResponseTopicPartition, sequence int, value string) (stored bool) {
+	values := &r.stored[p.Partition]
+	switch behindRefused := len(*values) < sequence; {
+	case p.ErrorCode == 0 && p.BaseOffset == int64(sequence) && (!behindRefused || r.doubtful):
+		*values = append(*values, value)
+		return true
+	case p.BaseOffset == -1 && (p.ErrorCode == bt.ErrKafkaStorage || p.ErrorCode == bt.ErrOutOfOrderSequence && behindRefused):
+		r.refused = true
+	default:
+		r.T.Fatalf("partition %d has %d records, and answers sequence %d with code %d and offset %d",
+			p.Partition, len(*values), sequence, p.ErrorCode, p.BaseOffset)
+	}
+	return false
+}
+
+// awaitDisk waits until a disk that has refused a write is tried again. For a failed directory only a restart helps.
+func (r *retrier) awaitDisk() {
+	time.Sleep(time.Second) // This is the backoff of the producer.
+	if r.doubtful {
+		r.sees("whether the directory has failed", "1", r.sumOf(r.node, "engine_failed", ""))
+		r.sees("the answer to a Produce", "56", produce(r.conn, toAll(r.topic, 1, -1, bt.BatchOf("v")))[0].ErrorCode)
+		r.restart()
+	}
+}
+
+// restart ends the node abruptly, and expects the same records afterwards unless the topic is deleted.
+func (r *retrier) restart() {
+	exists := r.conn.TopicExists(r.topic.Name)
+	if r.fsyncs {
+		r.node.CutPower(disktest.CrashDrop)
+	} else {
+		r.kill(r.node)
+	}
+	if r.begin(); exists {
+		r.verify()
+	}
+}
+
+func (r *retrier) verify() {
+	for p, part := range fetch(r.conn, bt.FetchRequest(12, 0, r.topic, fromAll(retriedPartitions, 0)...)).Topics[0].Partitions {
+		if r.doubtful && part.ErrorCode == bt.ErrKafkaStorage {
+			continue
+		}
+		var got []string
+		for _, record := range r.conn.Records(r.topic, int32(p), 0) {
+			got = append(got, string(record.Value))
+		}
+		same := func(a, b string) bool { return a == b || r.doubtful && a[0] == b[0] }
+		if want := r.stored[p]; len(got) < len(want) || !slices.EqualFunc(got[:len(want)], want, same) || len(got) > len(want) && !r.doubtful {
+			r.T.Fatalf("partition %d has %v, and %v was acknowledged", p, strings.Fields(strings.Join(got, "")), strings.Fields(strings.Join(want, "")))
+		}
+	}
+}

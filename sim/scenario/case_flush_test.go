@@ -1,0 +1,155 @@
+//go:build sim
+
+package scenario
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/diskio/disktest"
+)
+
+// The auditor sees an fsync that is missing. These see one that is not needed, or comes at the wrong time.
+
+// operations returns how many of a kind the first node does during an action, on the paths that have a text.
+func (e *exact) operations(kind disktest.Kind, text string, do func()) (count int) {
+	e.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
+		if k == kind && strings.Contains(path+"/", text) {
+			count++
+		}
+	}
+	do()
+	e.node.BeforeDiskOperation = nil
+	return count
+}
+
+func TestFlushMessagesFsyncsEverySoManyRecords(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("log.retention.check.interval.ms=500")
+		topic := e.newTopic(1, "flush.messages=3", "retention.ms=5000", "segment.ms=3000")
+		write := func() { e.fill(topic, 0, 1, 10) }
+		var fsyncs []int
+		for range 9 {
+			fsyncs = append(fsyncs, e.operations(disktest.KindSync, ".msg", write))
+		}
+		e.sees("the fsyncs of each append", "[0 0 1 0 0 1 0 0 1]", fsyncs)
+		time.Sleep(3100 * time.Millisecond) // The segment grows old enough to be rolled.
+		e.sees("the fsyncs of folders for a further segment", "1",
+			e.operations(disktest.KindSyncDir, e.node.DataDir, func() { e.fill(topic, 0, 3, 10) }))
+
+		// The third append waits for its fsync, and the fourth must not overtake it.
+		released := make(chan struct{})
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", Until: released})
+		e.fill(topic, 0, 2, 10)
+		var receives []func() *kmsg.ProduceResponse
+		for offset := range int64(2) {
+			receives = append(receives, send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, numbered(14+offset, 10))))
+			time.Sleep(atOnce) // It is written.
+		}
+		e.sees("the log end during the fsync", "14", e.conn.LogEnd(topic, 0))
+		close(released)
+		e.sees("the offsets", "14 15", receives[0]().Topics[0].Partitions[0].BaseOffset, receives[1]().Topics[0].Partitions[0].BaseOffset)
+		time.Sleep(7 * time.Second) // Retention takes the last segment too, once no fsync is pending.
+		e.sees("the log start", "16", e.conn.LogStart(topic, 0))
+	})
+}
+
+func TestFlushIntervalFsyncsOnceAndOnTime(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		soon, late := e.newTopic(1, "flush.ms=1000"), e.newTopic(1, "flush.ms=2500")
+		began, seen := time.Now(), map[bool][]time.Duration{}
+		e.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
+			if isSoon := strings.Contains(path, folderOf(soon, 0)); k == disktest.KindSync && strings.HasSuffix(path, ".msg") {
+				seen[isSoon] = append(seen[isSoon], time.Since(began).Round(100*time.Millisecond))
+			}
+		}
+		for range 10 {
+			e.fill(late, 0, 1, 10)
+			e.fill(soon, 0, 1, 10)
+			time.Sleep(300 * time.Millisecond) // This is the pace of the producer.
+		}
+		time.Sleep(5 * time.Second) // The last intervals end.
+		e.sees("the times of the fsyncs", "[1s 2.2s 3.4s] [2.5s 5.2s]", seen[true], seen[false])
+	})
+}
+
+func TestJournalServesARoundWithOneFsyncAndIsRemovedLater(t *testing.T) {
+	const rounds = 200
+	exactly(t, 1, func(e *exact) {
+		e.node.Host().CPUs = 1
+		e.begin()
+		topic, other := e.newTopic(3, "flush.messages=1"), e.newTopic(1, "flush.messages=1")
+		write := func(partitions int32) { produce(e.conn, toAll(topic, partitions, -1, numbered(0, 1000))) }
+		files := func() []int { return []int{len(filesIn(e.node, "journal", "")), len(filesIn(e.node, "", ".journal"))} }
+		// together lets the appends of some partitions gather behind the fsync of another.
+		together := func(partitions int32) {
+			released := make(chan struct{})
+			e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: folderOf(other, 0), Until: released})
+			defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(other, 1, -1, numbered(0, 100_000)))()
+			time.Sleep(atOnce) // That fsync begins.
+			time.AfterFunc(atOnce, func() { close(released) })
+			write(partitions)
+		}
+		write(3)
+		e.counted("a round of two partitions", e.node, counts{"engine_journal_syncs_total": 0, "engine_syncs_total": 3}, func() { together(2) })
+		e.counted("a round of three", e.node, counts{"engine_journal_syncs_total": 1, "engine_syncs_total": 2}, func() { together(3) })
+		sizes, began := map[float64]bool{}, time.Now()
+		e.counted("further rounds", e.node, counts{"engine_journal_entries_total": 3 * rounds}, func() {
+			e.sees("the fsyncs of segments", "0", e.operations(disktest.KindSync, ".msg", func() {
+				for range rounds {
+					write(3)
+					sizes[float64(e.sizeOf(filesIn(e.node, "journal", "")[0]))] = true
+				}
+			}))
+		})
+		e.between("the sizes that the journal file has had", float64(len(sizes)), 2, 6)
+		e.between("the bytes written to it", e.sumOf(e.node, "engine_journal_written_bytes_total", ""), rounds*3000, rounds*20_000)
+		e.counted("a round of one partition beside a journal", e.node, counts{"engine_journal_syncs_total": 1, "engine_syncs_total": 1},
+			func() { write(1) })
+		e.sees("the journal files and their markers", "[1 1]", files())
+		time.Sleep(time.Until(began.Add(70 * time.Second))) // The file is sealed after a minute.
+		write(3)
+		e.sees("those after a minute", "[2 2]", files())
+		time.Sleep(time.Until(began.Add(170 * time.Second))) // It is removed after three.
+		e.sees("those before the third minute ends", "[2 2]", files())
+		time.Sleep(15 * time.Second) // It has ended.
+		e.sees("those after it", "[1 1]", files())
+		time.Sleep(70 * time.Second) // So has that of the second file.
+		e.sees("those at rest, and their bytes", "[0 0] 0", files(), e.sumOf(e.node, "engine_journal_bytes", ""))
+	})
+}
+
+func TestCheckpointBoundsWhatRecoveryScans(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1)
+		scannedAfterKill := func() float64 {
+			e.kill(e.node)
+			e.begin()
+			return e.sumOf(e.node, "engine_recovered_bytes", "")
+		}
+		e.counted("half a minute of appends", e.node, counts{"engine_checkpoints_total": 0}, func() {
+			for range 30 {
+				e.fill(topic, 0, 1, 10_000)
+				time.Sleep(time.Second) // This is the pace of the producer.
+			}
+		})
+		e.counted("the next two minutes", e.node, counts{"engine_checkpoints_total": 1}, func() { time.Sleep(2 * time.Minute) })
+		e.fill(topic, 0, 1, 1000)
+		e.between("the bytes scanned after an interval", scannedAfterKill(), 1000, 2000)
+
+		e.node.FixedStores = false // A checkpoint is then due after 1 MiB at most.
+		scannedAfterKill()
+		e.between("the checkpoints for 60 large and 60 small appends", e.increases(e.node, func() {
+			e.fill(topic, 0, 60, 50_000)
+			e.fill(topic, 0, 60, 1)
+		}, "millrace_engine_checkpoints_total")[0], 2, 62)
+		time.Sleep(100 * time.Millisecond) // The last checkpoint is committed.
+		e.between("the bytes scanned after a burst", scannedAfterKill(), 0, 1<<20)
+		e.troubled = true
+	})
+}

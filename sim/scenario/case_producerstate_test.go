@@ -1,0 +1,113 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	bt "millrace/test/brokertest"
+)
+
+// Real clients never break the rules of sequences, and no seed lasts until a producer expires.
+
+// modelProducer is what Kafka's rules let a partition remember of a producer.
+type modelProducer struct {
+	epoch   int16
+	offsets []int64 // by sequence
+	seen    time.Time
+}
+
+// answer applies a batch of one record to the model, and returns the code and the offset that are due.
+func (p *modelProducer) answer(epoch int16, sequence int32, end int64) (int16, int64) {
+	next := int32(len(p.offsets))
+	switch {
+	case epoch < p.epoch:
+		return bt.ErrInvalidProducerEpoch, -1
+	case epoch > p.epoch && sequence == 0:
+		p.epoch, p.offsets = epoch, nil
+	case epoch == p.epoch && sequence < next && sequence >= next-5:
+		return 0, p.offsets[sequence]
+	case epoch > p.epoch || sequence != next:
+		return bt.ErrOutOfOrderSequence, -1
+	}
+	p.offsets, p.seen = append(p.offsets, end), time.Now()
+	return 0, end
+}
+
+// producersOf describes the producers of partition 0 as id/epoch/last sequence/start of the open transaction.
+func (e *exact) producersOf(topic bt.Topic) (all []string) {
+	req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: topic.Name, Partitions: []int32{0}}}}
+	for _, p := range e.conn.Request(req, 0).(*kmsg.DescribeProducersResponse).Topics[0].Partitions[0].ActiveProducers {
+		all = append(all, fmt.Sprintf("%d/%d/%d/%d", p.ProducerID, p.ProducerEpoch, p.LastSequence, p.CurrentTxnStartOffset))
+	}
+	return slices.Sorted(slices.Values(all))
+}
+
+func TestProducersFollowKafkasRulesThroughRestartsAndExpiry(t *testing.T) {
+	const expiration = 100 * time.Second
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin("producer.id.expiration.ms=100000", "log.retention.check.interval.ms=1000")
+		topic, model, end := e.newTopic(1), map[int64]*modelProducer{}, int64(0)
+		step := func(id int64) {
+			p, epoch, sequence := model[id], int16(1), int32(0)
+			if p == nil {
+				p = &modelProducer{epoch: epoch}
+				model[id] = p
+			} else {
+				next := int32(len(p.offsets))
+				epoch, sequence = p.epoch+bt.Pick[int16](0, 0, 0, 0, 0, 0, 0, 0, 1, -1), bt.Pick(next, next, next, 0, next+1, max(next-1-rand.Int32N(7), 0))
+			}
+			got := produce(e.conn, toAll(topic, 1, -1, bt.BatchOf("v").Idempotent(id, epoch, sequence)))[0]
+			code, offset := p.answer(epoch, sequence, end)
+			e.sees(fmt.Sprintf("producer %d, epoch %d, sequence %d", id, epoch, sequence), fmt.Sprint(code, offset), got.ErrorCode, got.BaseOffset)
+			e.sees("whether the answer has the time of an original", fmt.Sprint(code == 0 && offset < end), got.LogAppendTime != -1)
+			end = max(end, offset+1)
+		}
+		for round, producers := range []int64{100, 40, 10, 10, 3, 60, 5, 5} {
+			for range 200 {
+				step(100 + rand.Int64N(producers)*(100/producers))
+			}
+			time.Sleep(65 * time.Second) // A checkpoint is made, and those that were idle in this round expire.
+			maps.DeleteFunc(model, func(_ int64, p *modelProducer) bool { return time.Since(p.seen) > expiration })
+			if round%3 == 1 {
+				e.kill(e.node)
+				e.begin()
+			}
+			var want []string
+			for _, id := range slices.Sorted(maps.Keys(model)) {
+				want = append(want, fmt.Sprintf("%d/%d/%d/-1", id, model[id].epoch, len(model[id].offsets)-1))
+			}
+			e.sees(fmt.Sprint("the producers after round ", round), fmt.Sprint(want, len(want)), e.producersOf(topic), e.sumOf(e.node, "producer_states ", ""))
+		}
+	})
+}
+
+func TestMarkerFencesAnEpochAndAnOpenTransactionKeepsItsProducer(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("producer.id.expiration.ms=5000", "log.retention.check.interval.ms=1000")
+		topic := e.newTopic(1)
+		x := e.conn.NewTransactor(topic)
+		e.sees("two batches of a transaction", "0 0", x.Produce(12, "a"), x.Produce(12, "b"))
+		e.conn.MustProduce(topic, 0, bt.BatchOf("v").Idempotent(1<<20, 0, 0))
+		time.Sleep(10 * time.Second) // Both producers are idle for longer than their expiration.
+		e.sees("the producers", fmt.Sprintf("[%d/0/1/0]", x.ProducerID), e.producersOf(topic))
+		e.sees("the commit", "0", x.End(5, true))
+		x.AwaitState("CompleteCommit")
+		for range 2 {
+			zombie := produce(e.conn, toAll(topic, 1, -1, bt.BatchOf("v").Idempotent(x.ProducerID, 0, 2)))[0]
+			e.sees("a batch in the epoch before the marker", "47", zombie.ErrorCode)
+			e.node.Stop(e.T)
+			e.begin()
+		}
+		time.Sleep(10 * time.Second) // Now it expires too.
+		e.sees("the producers in the end", "[]", e.producersOf(topic))
+	})
+}

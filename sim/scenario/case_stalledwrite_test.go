@@ -1,0 +1,78 @@
+//go:build sim
+
+package scenario
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/diskio/disktest"
+	bt "millrace/test/brokertest"
+)
+
+// holdWrites blocks the next write to a partition until release is called.
+func (e *exact) holdWrites(topic bt.Topic, partition int32) (release func()) {
+	released := make(chan struct{})
+	e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: folderOf(topic, partition), Until: released})
+	return func() { close(released) }
+}
+
+// With one CPU all partitions share a writer. There are more rounds than threads that may be stuck at once.
+func TestWriteThatHangsDelaysOtherPartitionsBriefly(t *testing.T) {
+	const rounds, relieved = 150, 12 * time.Millisecond
+	exactly(t, 1, func(e *exact) {
+		e.node.Host().CPUs = 1
+		e.begin()
+		topic := e.newTopic(3)
+		produce(e.conn, toAll(topic, 3, -1, bt.BatchOf("v")))
+		conns := []*bt.Conn{e.conn, e.dial(e.node), e.dial(e.node)}
+		write := func(p int32) func() {
+			receive := send[*kmsg.ProduceResponse](conns[p], bt.ProduceRequest(12, -1, topic, bt.Part{Partition: p, Records: bt.BatchOf("v").Encode()}))
+			time.Sleep(100 * time.Microsecond) // The requests arrive in this order.
+			return func() { e.sees("the error code", "0", receive().Topics[0].Partitions[0].ErrorCode) }
+		}
+		e.counted("writes that hang", e.node, counts{"engine_stalled_writes_total": 2 * rounds}, func() {
+			for range rounds {
+				release, hung := e.holdWrites(topic, 0), write(0)
+				e.takes("a write behind one that hangs", 0, relieved, write(1))
+				release()
+				e.takes("the write that hung", 0, atOnce, hung)
+
+				// A write that is slow, but not stalled, lets two others queue. The first of them is acknowledged with the second.
+				releaseSlow, release := e.holdWrites(topic, 2), e.holdWrites(topic, 0)
+				slow, early, hung := write(2), write(1), write(0)
+				releaseSlow()
+				e.takes("the writes before one that hangs", 0, relieved, func() { slow(); early() })
+				release()
+				e.takes("the write that hung", 0, atOnce, hung)
+			}
+		})
+		e.counted("a write that hangs and holds nobody up", e.node, counts{"engine_stalled_writes_total": 0}, func() {
+			release, hung := e.holdWrites(topic, 0), write(0)
+			time.Sleep(3 * relieved) // It would have been relieved by now.
+			release()
+			hung()
+		})
+	})
+}
+
+// What arrives during a write goes into the next one together.
+func TestAppendsBehindAWriteShareTheNext(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		e.counted("a pipeline", e.node, counts{"engine_appends_total": 20, "engine_writes_total": 2}, func() {
+			release := e.holdWrites(topic, 0)
+			for offset := range int64(20) {
+				defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, numbered(offset+1, 300)))()
+				time.Sleep(100 * time.Microsecond) // The requests arrive in this order.
+			}
+			e.between("the leased bytes", e.sumOf(e.node, "pool_leased_bytes", ""), 19*300, 200_000)
+			release()
+		})
+		e.sees("the records", "21", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
+	})
+}

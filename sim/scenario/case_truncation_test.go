@@ -1,0 +1,138 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/diskio/disktest"
+	bt "millrace/test/brokertest"
+)
+
+// The seeds compare records after a truncation. This also asks for all that a log derives from them, at each place of a cut.
+
+const (
+	cutPartitions = 8 // A segment holds three records. Partition p has p%4+1 in common, and from 4 on the successor adds two.
+	strayRecords  = 5
+	strayLead     = 1000 // The timestamps of stray records are so much later than all others.
+)
+
+type divergence struct {
+	*exact
+	topic     bt.Topic
+	began     int64
+	lostPower bool
+}
+
+func (d divergence) batch(offset, lead int64) *bt.Batch {
+	value := fmt.Sprintf("%-300d", offset+lead)
+	return bt.NewBatch(bt.Values(d.began+offset+lead, value)...).Idempotent(7, 0, int32(offset))
+}
+
+func (d divergence) write(c *bt.Conn, acks int16, p int32, from, to, lead int64) {
+	for offset := from; offset < to; offset++ {
+		got := c.ProduceParts(12, acks, d.topic, bt.Part{Partition: p, Records: d.batch(offset, lead).Encode()})[0]
+		d.sees("the code and the offset", fmt.Sprint(0, offset), got.ErrorCode, got.BaseOffset)
+	}
+}
+
+func common(p int32) int64    { return int64(p%4 + 1) }
+func cutLogEnd(p int32) int64 { return common(p) + int64(p/4*2) }
+
+// diverge lets the first node store stray records, and returns once it has truncated them.
+func (e *exact) diverge(beforeHealing func()) divergence {
+	e.troubled = true
+	e.begin()
+	d := divergence{exact: e, topic: e.newTopic(cutPartitions, smallSegments), began: bt.Now()}
+	for p := range int32(cutPartitions) {
+		d.write(e.conn, -1, p, 0, common(p), 0)
+	}
+	heal := isolate(e.node, e.Others(e.node)...)
+	for p := range int32(cutPartitions) {
+		d.write(e.conn, 1, p, common(p), common(p)+strayRecords, strayLead)
+	}
+	for p := range int32(cutPartitions) {
+		state := e.Nodes[1].AwaitPartition(e.T, d.topic, p, func(s bt.Partition) bool { return s.Leader > 1 })
+		d.write(e.dial(e.Node(state.Leader)), -1, p, common(p), cutLogEnd(p), 0)
+	}
+	beforeHealing()
+	e.counted("the return", e.node, counts{"replication_truncations_total": cutPartitions, "replication_resets_total": 0}, func() {
+		heal()
+		e.Await("the first node is in sync", func() bool { return e.inSyncAt(e.node, d.topic.Name) == cutPartitions && e.UpToDate(e.node) })
+		e.awaitInSync()
+	})
+	e.wantLogged(e.node, `INFO msg="replica truncates to match the leader"`)
+	return d
+}
+
+func (e *exact) leadAgain(topic bt.Topic, partitions int32) {
+	for p := range partitions {
+		e.Await("the first node leads again", func() bool {
+			e.node.Request(e.T, kmsg.NewPtrElectLeadersRequest(), 2)
+			return e.conn.ListOffset(topic, p, -1).ErrorCode == 0
+		})
+	}
+}
+
+func (d divergence) verify() {
+	const maxTimestamp = -3
+	d.leadAgain(d.topic, cutPartitions)
+	for p := range int32(cutPartitions) {
+		end, what := cutLogEnd(p), fmt.Sprint("partition ", p)
+		for offset := range end {
+			d.between(what+": the records of a Fetch", float64(d.numberedIn(d.conn.Fetch(d.topic, p, offset), offset)), 1, float64(end-offset))
+			d.sees(what+": a lookup by time", fmt.Sprint(offset), d.conn.ListOffset(d.topic, p, d.began+offset).Offset)
+		}
+		latest := d.conn.ListOffset(d.topic, p, maxTimestamp)
+		d.sees(what+": the end, the latest record and the first stray one", fmt.Sprint(end, end-1, end-1, -1),
+			d.conn.LogEnd(d.topic, p), latest.Offset, latest.Timestamp-d.began, d.conn.ListOffset(d.topic, p, d.began+strayLead).Offset)
+		epoch := d.conn.Request(bt.EpochRequest(d.topic, p, -1, 0), 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
+		d.sees(what+": the end of the first epoch", fmt.Sprint(common(p)), epoch.EndOffset)
+		d.write(d.conn, -1, p, end-1, end+1, 0) // The first is a retry, and the second has the sequence of a stray record.
+		d.sees(what+": the new record", "1", d.numberedIn(d.conn.Fetch(d.topic, p, end), end))
+	}
+	for _, line := range complaintLine.FindAllString(d.node.Log(), -1) {
+		about := strings.Contains(line, d.topic.Name) || strings.Contains(line, fmt.Sprintf("%x", d.topic.ID))
+		if about && !(d.lostPower && strings.Contains(line, "ignoring a segment file")) { // A removal is not fsynced.
+			d.T.Errorf("the first node complains: %s", line)
+		}
+	}
+}
+
+func TestTruncationRewindsAllThatALogDerives(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		d := e.diverge(func() {})
+		for _, path := range segmentsOfTopic(e.node, d.topic.ID) {
+			if content := string(e.contentOf(e.node, path)); strings.Count(content, " 100") > 2 {
+				e.T.Errorf("%s has only stray records, and is still there", path)
+			}
+		}
+		d.verify()
+	})
+}
+
+func TestTruncationOfCheckpointedRecordsSurvivesAKill(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		d := e.diverge(func() { time.Sleep(time.Minute) }) // A checkpoint covers the stray records.
+		e.kill(e.node)
+		e.begin()
+		d.verify()
+		e.sees("the truncations since the start", "0", e.sumOf(e.node, "replication_truncations_total", ""))
+	})
+}
+
+func TestTruncationSurvivesAPowerCut(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		d := e.diverge(func() { time.Sleep(time.Minute) }) // A checkpoint makes the stray records durable.
+		e.node.CutPower(disktest.CrashDrop)
+		d.lostPower = true
+		e.begin()
+		d.verify()
+		e.sees("the truncations since the start", "0", e.sumOf(e.node, "replication_truncations_total", ""))
+	})
+}
