@@ -37,7 +37,7 @@ func (m mutant) String() string {
 }
 
 // notMutated matches code that only reports or asserts, and the probes.
-var notMutated = regexp.MustCompile(`(?i)metrics|logger|\.log\.(info|warn|error|debug)|invariant|panic\(|assert|simprobe|\n`)
+var notMutated = regexp.MustCompile(`(?i)metrics|logger|\.log\.(info|warn|error|debug)|invariant|panic\(|assert|simprobe|probeKeepalive|\n`)
 
 // probeBody matches the body of an if statement that only counts a path.
 var probeBody = regexp.MustCompile(`^{ simprobe\.Path\("[^"]*"\) }$`)

@@ -3,6 +3,8 @@
 package scenario
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"millrace/engine/ondisk"
@@ -78,5 +80,8 @@ func TestFetchIsCountedExactly(t *testing.T) {
 		}, read(4))
 		e.counted("an unknown session", e.node, counts{`kafka_request_errors_total{api="Fetch",error="FETCH_SESSION_ID_NOT_FOUND"`: 1},
 			func() { fetch(e.conn, inSession(bt.FetchRequest(12, 0, topic), 99, 1)) })
+		_, clients := e.node.AskAdmin(e.T, "GET", "/api/clients")
+		usage := fmt.Sprintf(`"produced_bytes":%d,"fetched_bytes":%d`, bytes, 2*bytes)
+		e.sees("whether "+clients+" has "+usage, "true", strings.Contains(clients, usage))
 	})
 }

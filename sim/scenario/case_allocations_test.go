@@ -112,3 +112,14 @@ func TestFetchSessionAllocatesNothing(t *testing.T) {
 		})
 	})
 }
+
+// The pools of a loop have a budget of bytes, which requests of this size would soon exhaust if they were not given back.
+func TestWideFetchesAllocateNothing(t *testing.T) {
+	const partitions = 100
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(partitions)
+		e.fill(topic, 0, 1, 10)
+		e.wantNoAllocations(func() { fetch(e.conn, bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...)) })
+	})
+}

@@ -3,8 +3,10 @@
 package scenario
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 )
 
@@ -182,4 +185,107 @@ func (r *retrier) verify() {
 			r.T.Fatalf("partition %d has %v, and %v was acknowledged", p, strings.Fields(strings.Join(got, "")), strings.Fields(strings.Join(want, "")))
 		}
 	}
+}
+
+// failGathered lets batches gather behind a write that succeeds, and fails their write after so many bytes. One more batch arrives
+// during that write. It returns the codes of all but the first.
+func (e *exact) failGathered(topic bt.Topic, written int64, first *bt.Batch, gathered ...*bt.Batch) (codes []int16) {
+	var receives []func() *kmsg.ProduceResponse
+	write := func(b *bt.Batch) {
+		receives = append(receives, send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, b)))
+		time.Sleep(time.Millisecond) // The requests arrive in this order.
+	}
+	e.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
+		if k == disktest.KindWrite && strings.HasSuffix(path, ".msg") {
+			time.Sleep(time.Duration(len(gathered)+1) * time.Millisecond) // This is the latency of the disk.
+		}
+	}
+	write(first)
+	for _, b := range gathered {
+		write(b)
+	}
+	e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: segmentsOfTopic(e.node, topic.ID)[0],
+		WrittenBytes: written, Err: syscall.ENOSPC})
+	time.Sleep(time.Millisecond) // The second write begins.
+	write(bt.BatchOf("behind"))
+	for _, receive := range receives[1:] {
+		codes = append(codes, receive().Topics[0].Partitions[0].ErrorCode)
+	}
+	e.node.BeforeDiskOperation = nil
+	e.node.Disk().ClearFaults()
+	e.complains("append failed")
+	time.Sleep(time.Second) // The disk is tried again.
+	return codes
+}
+
+func TestRecoveryIgnoresWholeAppendsOfAFailedWrite(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 300)
+		e.counted("a failed write", e.node, counts{"topic_refused_batches_total": 4, "engine_write_errors_total": 1}, func() {
+			e.sees("its codes", "[56 56 56 56]", e.failGathered(topic, 1000, numbered(1, 300), numbered(2, 300), numbered(3, 300), numbered(4, 300)))
+		})
+		e.fill(topic, 0, 1, 300)
+		e.kill(e.node)
+		e.begin()
+		e.sees("the records after a kill", "3", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
+	})
+}
+
+func TestFailedWriteTakesBackItsSegmentsAndItsProducers(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1, smallSegments)
+		of := func(id int64, epoch int16, sequence int32, offset int64) *bt.Batch {
+			return numbered(offset, 300).Idempotent(id, epoch, sequence)
+		}
+		e.conn.MustProduce(topic, 0, of(7, 0, 0, 0))
+		codes := e.failGathered(topic, 0, of(7, 0, 1, 1), of(7, 0, 2, 2), of(7, 1, 0, 3), of(8, 0, 0, 4), of(8, 0, 1, 5), of(7, 1, 1, 6))
+		e.sees("the codes, the segments and the producers", "[56 56 56 56 56 56] 1 [7/0/1/-1]", codes, len(segmentsOf(e.node)), e.producersOf(topic))
+		e.sees("the offsets of a retry and of the next batches", "1 2 3",
+			e.conn.MustProduce(topic, 0, of(7, 0, 1, 1)), e.conn.MustProduce(topic, 0, of(7, 0, 2, 2)), e.conn.MustProduce(topic, 0, of(8, 0, 5, 3)))
+		time.Sleep(time.Minute) // A checkpoint is made.
+		e.sees("the checkpoints, the open segments and the records", "1 2 4",
+			e.sumOf(e.node, "engine_checkpoints_total", ""), e.sumOf(e.node, "engine_segments_open ", ""), len(e.conn.Records(topic, 0, 0)))
+	})
+}
+
+func TestRollPassesOverAFileThatHasItsName(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1, smallSegments)
+		e.fill(topic, 0, 3, 300)
+		path := filepath.Join(filepath.Dir(segmentsOf(e.node)[0]), ondisk.SegmentName(2))
+		file, err := e.node.Disk().Create(path)
+		e.Check(errors.Join(err, file.Close()))
+		e.fill(topic, 0, 1, 300)
+		e.sees("the size of that file, and the records", "0 4", e.sizeOf(path), len(e.conn.Records(topic, 0, 0)))
+	})
+}
+
+func TestCheckpointSkipsAPartitionThatIsDeletedDuringItsFsync(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		kept, doomed := e.newTopic(1), e.newTopic(1)
+		for _, topic := range []bt.Topic{doomed, kept} {
+			e.conn.MustProduce(topic, 0, numbered(0, 10).Idempotent(7, 0, 0))
+		}
+		released := make(chan struct{})
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSyncDir, Path: strings.TrimSuffix(folderOf(doomed, 0), "/"), Until: released})
+		for before := e.node.Disk().Count(disktest.KindSyncDir); e.node.Disk().Count(disktest.KindSyncDir) == before; {
+			time.Sleep(100 * time.Millisecond) // The checkpoint falls due.
+		}
+		deleted := send[*kmsg.DeleteTopicsResponse](e.conn, inVersion(5, bt.DeleteTopicsRequest(doomed.Name)))
+		time.Sleep(100 * time.Millisecond) // The partition is dropped.
+		close(released)
+		deleted()
+		time.Sleep(time.Second) // The checkpoint is committed.
+		e.sees("the checkpoints", "1", e.sumOf(e.node, "engine_checkpoints_total", ""))
+		e.node.Stop(e.T)
+		e.begin()
+		e.sees("the producers of the other partition", "[7/0/0/-1]", e.producersOf(kept))
+	})
 }

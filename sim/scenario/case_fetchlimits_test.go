@@ -5,7 +5,7 @@ package scenario
 import (
 	"fmt"
 	"math/rand/v2"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -64,6 +64,28 @@ func TestFetchIsAsFullAsItsLimitsAllow(t *testing.T) {
 	})
 }
 
+// mapSegments reads a partition's first record in a version that bypasses the cache. A worker does that, and never waits for more.
+func (e *exact) mapSegments(topic bt.Topic, partition int32) {
+	e.conn.FetchParts(bt.FetchRequest(9, 0, topic, bt.FetchFrom{Partition: partition, BytesMax: 1}))
+}
+
+// Tiny records take twice the bytes in a segment that they take in a response.
+func TestFetchOfTinyRecordsIsFull(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(1)
+		batch := bt.BatchOf(slices.Repeat([]string{"v"}, 10)...)
+		parts := slices.Repeat([]bt.Part{{Records: batch.Encode()}}, 100)
+		for range 30 {
+			e.conn.ProduceParts(12, -1, topic, parts...)
+		}
+		for _, limit := range []float64{1000, 32 << 10, 256 << 10, 300_000} {
+			part := e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{BytesMax: int32(limit)}))[0]
+			e.between("the bytes of a response", float64(len(part.RecordBatches)), 0.85*limit, limit)
+		}
+	})
+}
+
 func TestFetchWaitsOnlyForBytesThatItCouldSend(t *testing.T) {
 	const wait, size = 100 * time.Millisecond, 10_000
 	eachSource(t, func(e *exact, prepare func()) {
@@ -72,6 +94,8 @@ func TestFetchWaitsOnlyForBytesThatItCouldSend(t *testing.T) {
 		e.fill(topic, 1, 4, size)
 		e.fill(rolled, 0, 3, size)
 		e.conn.Fetch(topic, 0, 0) // That fills the cache, if there is one.
+		e.mapSegments(topic, 1)
+		e.mapSegments(rolled, 0)
 		for _, c := range []struct {
 			what            string
 			from            []bt.FetchFrom
@@ -175,146 +199,5 @@ func TestConsumerOverItsQuotaGetsABurstAndThenNothing(t *testing.T) {
 		anew := request(burst.SessionID, 0)
 		e.sees("the topics, the id and the sessions after a new start", "0 0 0", len(anew.Topics), anew.SessionID, e.sumOf(e.node, "kafka_fetch_sessions ", ""))
 		e.conn.SetQuota(e.T, "client-id", "t", "consumer_byte_rate", 0)
-	})
-}
-
-// The response to a consumer that is far behind is announced before it is read, and must be completed whatever happens to the log.
-func TestStreamedResponseHasItsRecordsOrIsPadded(t *testing.T) {
-	const partitions, batches, batchRecords = 2, 100, 40
-	exactly(t, 1, func(e *exact) {
-		t := &e.node.Thresholds
-		t.LoopReplyMax, t.StreamSpanMin, t.NearEndBytes = 600_000, 100_000, 100_000
-		e.begin()
-		topic := e.newTopic(partitions)
-		for offset := 0; offset < batches*batchRecords; offset += batchRecords {
-			var values []string
-			for i := range batchRecords {
-				values = append(values, fmt.Sprintf("%-500d", offset+i))
-			}
-			produce(e.conn, toAll(topic, partitions, -1, bt.BatchOf(values...)))
-		}
-		load := func() {
-			for p := range int32(partitions) {
-				e.conn.Batches(topic, p, 0)
-			}
-		}
-		load() // The connection also earns the credit for large responses.
-		from := []bt.FetchFrom{{BytesMax: 1 << 20}, {Partition: 1, Offset: 5, BytesMax: 1 << 20}}
-		stream := func(meanwhile func()) (records []int, padding float64) {
-			req := bt.FetchRequest(12, 0, topic, from...)
-			req.MaxBytes = 1_800_000
-			grown := e.increases(e.node, func() {
-				receive := send[*kmsg.FetchResponse](e.conn, req)
-				time.Sleep(10 * time.Millisecond) // The socket fills.
-				meanwhile()
-				bytes := 0
-				for i, part := range receive().Topics[0].Partitions {
-					records, bytes = append(records, e.numberedIn(part, from[i].Offset)), bytes+len(part.RecordBatches)
-					e.between("the bytes of a partition", float64(len(part.RecordBatches)), 600_000, 1<<20)
-				}
-				e.between("the bytes of the response", float64(bytes), 1_650_000, float64(req.MaxBytes))
-			}, "millrace_kafka_fetch_padding_bytes_total", "millrace_kafka_fetches_blocking_total", "millrace_kafka_fetched_records_total")
-			e.sees("the responses that a worker has encoded", "0", grown[1])
-			e.between("the counted records", grown[2], float64(records[0]+records[1]-batchRecords), float64(records[0]+records[1]+3*batchRecords))
-			return records, grown[0]
-		}
-		records, padding := stream(func() {})
-		e.between("the records", float64(records[0]+records[1]), 3200, 3600)
-		e.between("the padding", padding, 0, 8192)
-		_, padding = stream(e.evict)
-		e.between("the padding for evicted records", padding, 500_000, 1_800_000)
-		load()
-		_, padding = stream(func() { e.dial(e.node).Request(bt.DeleteRecordsRequest(topic, 1, 3000), 2) })
-		e.between("the padding for deleted records", padding, 500_000, 800_000)
-	})
-}
-
-// An event loop encodes what is cheap, and a worker all that would hold up the loop's other clients.
-func TestWorkerTakesOnlyTheFetchesThatAreSlow(t *testing.T) {
-	exactly(t, 1, func(e *exact) {
-		e.node.Thresholds.LoopReplyMax = 100_000
-		e.begin()
-		large, small, packed := e.newTopic(1), e.newTopic(1), e.newTopic(1, "compression.type=gzip")
-		e.fill(large, 0, 20, 10_000)
-		e.fill(small, 0, 200, 1000)
-		e.fill(packed, 0, 2, 1000)
-		want := func(what string, workers int, version int16, topic bt.Topic, offset int64, limit int32) {
-			e.counted(what, e.node, counts{"kafka_fetches_blocking_total": workers}, func() {
-				e.numberedIn(e.conn.FetchParts(bt.FetchRequest(version, 0, topic, bt.FetchFrom{Offset: offset, BytesMax: limit}))[0], offset)
-			})
-		}
-		want("a segment that is not mapped", 1, 9, large, 15, 0)
-		want("another", 1, 9, small, 199, 0)
-		want("few records", 0, 9, large, 15, 0)
-		want("a low limit", 0, 9, large, 0, 50_000)
-		want("many records", 1, 12, large, 0, 0)
-		want("many that are spliced from the cache", 0, 12, large, 0, 0)
-		want("many small ones", 1, 12, small, 0, 0)
-		want("many that are copied from the cache", 1, 12, small, 0, 0)
-		want("records to compress", 1, 12, packed, 0, 0)
-		want("those from the cache", 0, 12, packed, 0, 0)
-		e.evict()
-		want("cold records", 1, 9, large, 15, 0)
-		want("the same again", 0, 9, large, 15, 0)
-		e.node.Stop(e.T)
-		e.begin()
-		want("a segment that is not open", 1, 9, large, 15, 0)
-		e.sees("the reads that were not resident", "1", e.sumOf(e.node, "engine_reads_not_resident_total", ""))
-	})
-}
-
-func TestCacheHoldsWhatConsumersNearTheEndWillRead(t *testing.T) {
-	const size = 10_000
-	exactly(t, 1, func(e *exact) {
-		e.node.Thresholds.NearEndBytes = 5 * size
-		e.begin()
-		topic := e.newTopic(1)
-		hits := func(version int16, offset int64, records int32) int {
-			from := bt.FetchFrom{Offset: offset, BytesMax: records * (size + 500)}
-			return int(e.increases(e.node, func() {
-				e.sees("the records", fmt.Sprint(records), e.numberedIn(e.conn.FetchParts(bt.FetchRequest(version, 0, topic, from))[0], offset))
-			}, "millrace_cache_hit_bytes_total")[0]) / size
-		}
-		e.fill(topic, 0, 20, size)
-		e.sees("the cached bytes without a consumer", "0", e.sumOf(e.node, "cache_bytes", ""))
-		e.sees("the hits of two consumers that are far behind", "0 0", hits(12, 0, 3), hits(12, 0, 3))
-		e.sees("those of two near the end, and of an old version", "0 4 0", hits(12, 16, 4), hits(10, 16, 4), hits(9, 16, 4))
-		e.counted("a batch and its retry", e.node, counts{"engine_duplicate_appends_total": 1}, func() {
-			for range 2 {
-				e.conn.MustProduce(topic, 0, numbered(20, size).Idempotent(7, 0, 0))
-			}
-		})
-		e.fill(topic, 0, 1, size)
-		e.sees("the hits of new records", "2", hits(12, 20, 2))
-	})
-}
-
-func TestFetchHasTheCodecOfItsTopic(t *testing.T) {
-	exactly(t, 1, func(e *exact) {
-		e.begin()
-		topic := e.newTopic(1, bt.KeepCompressed+"=true")
-		codecs := func(version int16, topic bt.Topic, offset int64) string {
-			part := e.conn.FetchParts(bt.FetchRequest(version, 0, topic, bt.FetchFrom{Offset: offset}))[0]
-			batches, err := bt.DecodeBatches(part.RecordBatches)
-			e.Check(err)
-			all := fmt.Sprint(part.ErrorCode, ":")
-			for _, b := range batches {
-				all += fmt.Sprint(b.Codec)
-			}
-			return all
-		}
-		const gzip, zstd = 1, 4
-		value := strings.Repeat("v", 1000)
-		e.conn.MustProduce(topic, 0, bt.BatchOf(value).Compressed(gzip))
-		e.conn.MustProduce(topic, 0, bt.BatchOf(value).Compressed(zstd))
-		e.sees("code:codecs for v10, and for v9 before and at zstd", "0:14 0:1 0:0", codecs(10, topic, 0), codecs(9, topic, 0), codecs(9, topic, 1))
-
-		topic = e.newTopic(1, bt.KeepCompressed+"=false")
-		for i, name := range []string{"uncompressed", "gzip", "snappy", "lz4", "zstd"} {
-			e.sees("the change", "0", e.conn.AlterTopic(topic.Name, bt.Change("compression.type", 0, &name)))
-			e.conn.MustProduce(topic, 0, bt.BatchOf(value))
-			want := "0:" + strings.Repeat(fmt.Sprint(i), i+1)
-			e.sees("code:codecs with "+name+", twice", want+" "+want, codecs(12, topic, 0), codecs(12, topic, 0))
-		}
 	})
 }

@@ -153,3 +153,35 @@ func TestCheckpointBoundsWhatRecoveryScans(t *testing.T) {
 		e.troubled = true
 	})
 }
+
+func TestTransactionOnOneReplicaIsFsynced(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		x := e.conn.NewTransactor(e.newTopic(1))
+		fsyncs := func(do func()) int { return e.operations(disktest.KindSync, ".msg", do) }
+		e.sees("the fsyncs for a batch, for one outside the transaction and for the marker", "1 0 1", fsyncs(func() { x.Produce(12, "v") }),
+			fsyncs(func() { e.fill(x.Topic, 0, 1, 10) }), fsyncs(func() { x.End(5, true); x.AwaitState("CompleteCommit") }))
+	})
+}
+
+// The sizes that a start draws make the journal's sixteen files small enough to fill.
+func TestJournalStaysWithinItsFiles(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.node.FixedStores, e.node.Host().CPUs, e.node.SlowDisk = false, 1, 200*time.Microsecond
+		e.begin()
+		topic := e.newTopic(4, fsyncEach)
+		filesAfterBurst := func() float64 {
+			for range 90 {
+				produce(e.conn, toAll(topic, 4, -1, numbered(0, 60_000)))
+			}
+			time.Sleep(100 * time.Millisecond) // The journal removes what it must.
+			return float64(len(filesIn(e.node, "journal", "")))
+		}
+		e.between("the files after a burst", filesAfterBurst(), 1, 8)
+		released := make(chan struct{})
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRemove, Path: "/journal/", Until: released})
+		e.between("the files while none can be removed", filesAfterBurst(), 2, 17)
+		e.between("their bytes", e.sumOf(e.node, "engine_journal_bytes", ""), 0, 17<<20)
+		close(released)
+	})
+}

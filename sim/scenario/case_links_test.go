@@ -5,9 +5,13 @@ package scenario
 import (
 	"fmt"
 	"net/netip"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
 	bt "millrace/test/brokertest"
@@ -88,6 +92,7 @@ func TestReplicationSendsNoMoreFramesThanNeeded(t *testing.T) {
 		time.Sleep(32 * time.Second) // The first records may have opened a link of the bulk lane.
 		want("a busy partition, whose high watermarks travel with the records", write(1, 0), rounds, rounds)
 		want("eight of them", write(8, 0), rounds, rounds)
+		e.sees("the records whose commit the follower does not know of yet", "1", e.conn.LogEnd(topic, 0)-e.dial(p.follower).Fetch(topic, 0, 0).HighWatermark)
 		want("a quiet one", write(1, 2*watermarkDelay), 2*rounds, rounds)
 		want("a rest", sleeping(40*time.Second), restingAnswers+keepalives, restingPulls+2*keepalives)
 
@@ -128,14 +133,18 @@ func TestFollowerReplacesALinkThatIsSilentOrReset(t *testing.T) {
 		p := e.beginPair()
 		topic := p.newTopic(1)
 		write := func() { e.fill(topic, 0, 1, 10) }
+		var goroutines []float64
 		e.counted("broken links", p.leader, counts{"replication_isr_shrinks_total": 0}, func() {
-			for range 3 {
+			for range 10 {
 				write()
 				p.follower.Host().ResetConnections(1)
 				e.takes("a record after a reset", 0, 30*time.Millisecond, write)
 				time.Sleep(time.Second) // The other connections are made again.
+				goroutines = append(goroutines, float64(runtime.NumGoroutine()))
 			}
 		})
+		e.between("the goroutines that the resets have left", slices.Min(goroutines[7:])-slices.Min(goroutines[1:4]), -10, 2)
+		time.Sleep(32 * time.Second) // A link of the bulk lane is closed.
 		_, _, links := p.frames(sleeping(time.Second))
 		_, _, later := p.frames(func() {
 			time.Sleep(time.Second) // A keepalive shows the link.
@@ -272,5 +281,73 @@ func TestTombstoneStaysUntilEveryReplicaHasCompactedPastIt(t *testing.T) {
 			e.sees("the keys after its return", "[3:kept=3 6:last=2 7:end=1 9:more=2 10:end=2]", keysAt(n))
 		}
 		e.sees("how often it has started over", "0", e.sumOf(e.Nodes[2], "replication_resets_total", ""))
+	})
+}
+
+// A follower that is some milliseconds away never reaches the high watermark of a busy partition, unless that waits for it.
+func TestDistantFollowerJoinsTheISROfABusyPartition(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		p.leaveBehind(1, 10, topic)
+		p.follower.Host().Delay = 10 * time.Millisecond
+		p.follower.Spawn(e.T)
+		e.takes("its return", 0, 3*time.Second, func() {
+			for ; e.inSyncAt(p.follower, topic.Name) == 0; time.Sleep(2 * time.Millisecond) { // This is the pace of the producer.
+				produce(e.conn, toAll(topic, 1, 1, bt.BatchOf("v")))
+			}
+		})
+		p.follower.Host().Delay = 0
+		time.Sleep(time.Second) // All nodes learn of the change.
+		e.counted("a rest", p.leader, counts{"meta_proposals_total": 0, "meta_commit_index": 0}, sleeping(5*time.Second))
+	})
+}
+
+// Below min.insync.replicas the high watermark stands still, so only the checkpoint knows it.
+func TestLeaderResumesItsHighWatermarkAfterARestart(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		e.sees("the change", "0", e.conn.AlterTopic(topic.Name, bt.Change("min.insync.replicas", 0, new("2"))))
+		x := e.dial(e.Controller(e.T, e.node)).NewTransactor(topic)
+		coordinator := x.Conn
+		x.Conn = e.conn
+		e.sees("a batch of a transaction", "0", x.Produce(12, "v"))
+		x.Conn = coordinator
+		x.End(5, false)
+		x.AwaitState("CompleteAbort")
+		p.follower.Stop(e.T)
+		produce(e.conn, toAll(topic, 1, 1, bt.BatchOf("v")))
+		time.Sleep(time.Minute) // A checkpoint is made.
+		e.kill(p.leader)
+		p.leader.Restart(e.T)
+		var part kmsg.FetchResponseTopicPartition
+		e.Await("the leader answers", func() bool {
+			part = e.dial(p.leader).FetchParts(bt.CommittedFetch(topic, bt.FetchFrom{}))[0]
+			return part.ErrorCode == 0
+		})
+		e.sees("the high watermark, the last stable offset and the aborts", "2 2 1", part.HighWatermark, part.LastStableOffset, len(part.AbortedTransactions))
+		e.begin()
+	})
+}
+
+func TestUncleanElectionLowersTheHighWatermarkOfTheFormerLeader(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair()
+		topic := p.newTopic(1, "unclean.leader.election.enable=true")
+		e.fill(topic, 0, 2, 10)
+		p.leaveBehind(3, 10, topic)
+		heal := isolate(p.leader, e.Others(p.leader)...)
+		p.follower.Restart(e.T)
+		p.follower.AwaitPartition(e.T, topic, 0, func(s bt.Partition) bool { return s.Leader == p.follower.ID })
+		heal()
+		e.awaitInSync()
+		e.complains("replica truncates")
+		part := e.conn.Fetch(topic, 0, 0)
+		e.sees("its high watermark and its records", "2 2", part.HighWatermark, e.numberedIn(part, 0))
+		time.Sleep(time.Second) // Its pull waits for records.
+		e.dial(p.follower).MustProduce(topic, 0, numbered(2, 10))
+		e.sees("its next records", "1", e.numberedIn(e.conn.FetchParts(bt.FetchRequest(12, 1000, topic, bt.FetchFrom{Offset: 2}))[0], 2))
 	})
 }

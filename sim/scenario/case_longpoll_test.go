@@ -158,9 +158,7 @@ func TestFetchOfANewTopicWaitsForTheClusterState(t *testing.T) {
 		for _, stays := range []bool{true, false} {
 			spec := bt.NewTopicSpec(bt.FreshName("new"), -1, nil)
 			spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{late.ID}}}
-			req := bt.CreateTopicsRequest(false, spec)
-			req.Version = 7
-			created := send[*kmsg.CreateTopicsResponse](e.dial(controller), req)
+			created := send[*kmsg.CreateTopicsResponse](e.dial(controller), inVersion(7, bt.CreateTopicsRequest(false, spec)))
 			time.Sleep(atOnce) // The other two nodes commit it.
 			conn := e.dial(late)
 			receive := send[*kmsg.FetchResponse](conn, bt.FetchRequest(12, 0, bt.Topic{Name: spec.Topic}, bt.FetchFrom{}))

@@ -87,6 +87,9 @@ func TestProducersFollowKafkasRulesThroughRestartsAndExpiry(t *testing.T) {
 			}
 			e.sees(fmt.Sprint("the producers after round ", round), fmt.Sprint(want, len(want)), e.producersOf(topic), e.sumOf(e.node, "producer_states ", ""))
 		}
+		e.node.Stop(e.T)
+		e.begin("producer.id.expiration.ms=86400000")
+		e.sees("the producers under a longer expiration", fmt.Sprint(len(model)), len(e.producersOf(topic)))
 	})
 }
 

@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -67,12 +68,50 @@ func TestAppendsBehindAWriteShareTheNext(t *testing.T) {
 		e.counted("a pipeline", e.node, counts{"engine_appends_total": 20, "engine_writes_total": 2}, func() {
 			release := e.holdWrites(topic, 0)
 			for offset := range int64(20) {
-				defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, numbered(offset+1, 300)))()
+				defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, numbered(offset+1, 10_000)))()
 				time.Sleep(100 * time.Microsecond) // The requests arrive in this order.
 			}
-			e.between("the leased bytes", e.sumOf(e.node, "pool_leased_bytes", ""), 19*300, 200_000)
+			e.between("the leased bytes", e.sumOf(e.node, "pool_leased_bytes", ""), 19*10_000, 800_000)
 			release()
 		})
-		e.sees("the records", "21", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
+		for offset := range int64(21) {
+			e.sees("the records", "1", e.numberedIn(e.conn.FetchParts(bt.FetchRequest(9, 0, topic, bt.FetchFrom{Offset: offset, BytesMax: 1}))[0], offset))
+		}
+	})
+}
+
+func TestWritersShareABacklog(t *testing.T) {
+	const partitions, write = 100, time.Millisecond
+	exactly(t, 1, func(e *exact) {
+		e.node.Host().CPUs = 4
+		e.begin()
+		topic := e.newTopic(partitions)
+		burst := func() { produce(e.conn, toAll(topic, partitions, -1, numbered(0, 10))) }
+		burst()
+		e.node.BeforeDiskOperation = func(k disktest.Kind, _ string) {
+			if k == disktest.KindWrite {
+				time.Sleep(write) // This is the time that the copy takes.
+			}
+		}
+		e.counted("writes that are slow", e.node, counts{"engine_stalled_writes_total": 0}, func() {
+			e.takes("a request for many partitions", partitions/4*write, partitions/3*write, burst)
+		})
+	})
+}
+
+// A client with acks=1 does not expect a short timeout to apply.
+func TestSlowWriteTimesOutOnlyForAcksAll(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		for acks, want := range map[int16]string{1: "0", -1: "7"} {
+			time.AfterFunc(2*time.Second, e.holdWrites(topic, 0))
+			req := toAll(topic, 1, acks, bt.BatchOf("v"))
+			req.TimeoutMillis = 100
+			e.sees(fmt.Sprint("the code with acks=", acks), want, produce(e.conn, req)[0].ErrorCode)
+			time.Sleep(2 * time.Second) // The write ends.
+		}
 	})
 }

@@ -196,6 +196,11 @@ func send[Response kmsg.Response](c *bt.Conn, req kmsg.Request) func() Response 
 	return func() Response { return c.Receive(req, correlation).(Response) }
 }
 
+func inVersion(version int16, req kmsg.Request) kmsg.Request {
+	req.SetVersion(version)
+	return req
+}
+
 func produce(c *bt.Conn, req *kmsg.ProduceRequest) []kmsg.ProduceResponseTopicPartition {
 	return send[*kmsg.ProduceResponse](c, req)().Topics[0].Partitions
 }
