@@ -289,3 +289,20 @@ func TestCheckpointSkipsAPartitionThatIsDeletedDuringItsFsync(t *testing.T) {
 		e.sees("the producers of the other partition", "[7/0/0/-1]", e.producersOf(kept))
 	})
 }
+
+// After a crash the dirty files are not open, and unlike an fsync an open can be tried again.
+func TestFsyncWaitsForADescriptor(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(600)
+		produce(e.conn, toAll(topic, 600, -1, numbered(0, 10)))
+		e.kill(e.node)
+		e.node.FixedStores = false // It then keeps 512 files open at most.
+		e.begin()
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindOpen, Path: ".msg", Times: 10, Err: syscall.EMFILE})
+		e.counted("a minute", e.node, counts{"engine_failed": 0}, sleeping(time.Minute+time.Second))
+		e.troubled = true
+		e.complains("fsync is delayed")
+		e.between("the checkpoints", e.sumOf(e.node, "engine_checkpoints_total", ""), 600, 600)
+	})
+}

@@ -144,11 +144,16 @@ func TestCheckpointBoundsWhatRecoveryScans(t *testing.T) {
 
 		e.node.FixedStores = false // A checkpoint is then due after 1 MiB at most.
 		scannedAfterKill()
-		e.between("the checkpoints for 60 large and 60 small appends", e.increases(e.node, func() {
-			e.fill(topic, 0, 60, 50_000)
-			e.fill(topic, 0, 60, 1)
-		}, "millrace_engine_checkpoints_total")[0], 2, 62)
-		time.Sleep(100 * time.Millisecond) // The last checkpoint is committed.
+		checkpointsFor := func(appends, bytes int) float64 {
+			return e.increases(e.node, func() {
+				for range appends {
+					e.fill(topic, 0, 1, bytes)
+					time.Sleep(10 * time.Millisecond) // A checkpoint that is due is committed.
+				}
+			}, "millrace_engine_checkpoints_total")[0]
+		}
+		e.between("the checkpoints for large appends", checkpointsFor(60, 50_000), 2, 60)
+		e.between("those for small ones after them", checkpointsFor(20, 1), 0, 1)
 		e.between("the bytes scanned after a burst", scannedAfterKill(), 0, 1<<20)
 		e.troubled = true
 	})

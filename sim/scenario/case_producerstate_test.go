@@ -114,3 +114,27 @@ func TestMarkerFencesAnEpochAndAnOpenTransactionKeepsItsProducer(t *testing.T) {
 		e.sees("the producers in the end", "[]", e.producersOf(topic))
 	})
 }
+
+func TestRetryKeepsAProducerFromEviction(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin("millrace.producers.bytes.max=65536", "millrace.producers.idle.min.ms=10000")
+		topic := e.newTopic(1)
+		first := func(id int64) kmsg.ProduceResponseTopicPartition {
+			return produce(e.conn, toAll(topic, 1, -1, bt.BatchOf("v").Idempotent(id, 0, 0)))[0]
+		}
+		flood := func(from int64) (accepted int) {
+			for id := from; id < from+600 && first(id).ErrorCode == 0; id++ {
+				accepted++
+			}
+			return accepted
+		}
+		first(7)
+		fitting := flood(1000)
+		time.Sleep(8 * time.Second) // The producer still waits for its answer.
+		first(7)
+		time.Sleep(4 * time.Second) // The others become idle.
+		e.between("the new producers that replace them", float64(flood(2000)), 0.8*float64(fitting), float64(fitting))
+		e.sees("the offset of another retry", "0", first(7).BaseOffset)
+	})
+}

@@ -193,3 +193,26 @@ func (e *exact) wantEpochsChecked(leader *bt.Node, topic bt.Topic) {
 	e.sees("one that knows an old leader"+fields, "74 -1 false -1 -1 1 1", ask(2, 0, -1))
 	e.sees("one that knows a newer leader"+fields, "75 -1 false -1 -1 -1 0", ask(2, 2, -1))
 }
+
+// A record is checked while it is encoded, when the partition has begun a write for it.
+func TestRecordThatIsRefusedLeavesItsPartitionIdle(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1, "cleanup.policy=compact")
+		valid, keyless := bt.NewBatch(keyed("k", nil)), bt.NewBatch(keyed("k", nil), bt.Record{Value: []byte("v")})
+		code := func(b *bt.Batch) int16 { return produce(e.conn, toAll(topic, 1, -1, b))[0].ErrorCode }
+		e.sees("the codes and the log end", "87 0 87 1", code(keyless), code(valid), code(keyless), e.conn.LogEnd(topic, 0))
+		release := e.holdWrites(topic, 0)
+		first := send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, valid))
+		time.Sleep(time.Millisecond) // Its write begins.
+		second := send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, valid))
+		time.Sleep(time.Millisecond) // It is gathered.
+		e.sees("the code behind a gathered batch", "87", code(keyless))
+		release()
+		e.sees("the offsets", "1 2", first().Topics[0].Partitions[0].BaseOffset, second().Topics[0].Partitions[0].BaseOffset)
+		e.sees("the last code, and the leased bytes", "87 0", code(keyless), e.sumOf(e.node, "pool_leased_bytes", ""))
+		e.takes("a stop", 0, time.Second, func() { e.node.Stop(e.T) })
+		e.begin()
+	})
+}
