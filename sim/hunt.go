@@ -16,10 +16,13 @@ func (r runner) huntMutants(ctx context.Context, template job, first, seeds uint
 	if err != nil {
 		return err
 	}
-	jobs := seeded(template, first, seeds)
-	for _, template.test = range names {
-		jobs = append(jobs, seeded(template, 1, 1)...)
+	var jobs []job
+	for _, name := range names { // They come first, since a repetition of one is cheaper.
+		scripted := template
+		scripted.test = name
+		jobs = append(jobs, seeded(scripted, 1, 1)...)
 	}
+	jobs = append(jobs, seeded(template, first, seeds)...)
 	left, reached := slices.Clone(r.mutants), map[string]int{}
 	for len(jobs) > 0 && len(left) > 0 && ctx.Err() == nil {
 		passed := 0
