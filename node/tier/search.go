@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,9 @@ func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, e
 	}
 	ctx, cancel := l.tiers.limit(ctx)
 	defer cancel()
-	if found, err := q.first(ctx, timestamp); found != nil || err != nil {
+	if found, err := q.first(ctx, timestamp); q.overtaken(err) {
+		return l.OffsetForTimestamp(ctx, timestamp)
+	} else if found != nil || err != nil {
 		return found, storeFailed(err)
 	}
 	if errors.Is(err, engine.ErrOffsetOutOfRange) { // it raced with an eviction
@@ -58,15 +61,15 @@ func (l Log) MaxTimestamp(ctx context.Context) (*Found, error) {
 	}
 	ctx, cancel := l.tiers.limit(ctx)
 	defer cancel()
+	var found *Found
 	largest, err := q.largest(ctx)
-	if err != nil || largest < least {
-		return local, storeFailed(err)
+	if err == nil && largest >= least {
+		found, err = q.first(ctx, largest)
 	}
-	found, err := q.first(ctx, largest)
-	if found == nil && err == nil { // that record is in an object's part that is still local
-		found = local
+	if q.overtaken(err) {
+		return l.MaxTimestamp(ctx)
 	}
-	return found, storeFailed(err)
+	return cmp.Or(found, local), storeFailed(err) // The record may be in an object's part that is still local.
 }
 
 // foundLocally converts the result of a search in the shard. That begins at the tier's start, since the shard deletes records later.
@@ -106,6 +109,9 @@ func (l Log) evicted(timestamp int64) (search, bool) {
 	}
 	return search{l, t, local}, t.Holds() && t.Start < local && timestamp <= largest
 }
+
+// overtaken reports whether a search has failed after records were deleted under it, and so must begin again at the new log start.
+func (q search) overtaken(err error) bool { return err != nil && q.Tier().Start > q.tier.Start }
 
 // first returns the first record at or after timestamp.
 func (q search) first(ctx context.Context, timestamp int64) (found *Found, err error) {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -64,6 +66,28 @@ func TestO69OldCopiesFollowADownloadWithoutDeletedKeys(t *testing.T) {
 		for _, n := range s.Nodes {
 			s.Await("the replica serves records", func() bool { return p.firstKey(n) != "" })
 			bt.Want(s.T, "the first key", p.firstKey(n), "kept")
+		}
+	})
+}
+
+func TestLookupByTimeInTheObjectStoreOutlastsDeleteRecords(t *testing.T) {
+	const maxTimestamp = -3
+	exactly(t, 1, func(e *exact) {
+		e.addBucket()
+		e.begin()
+		for _, timestamp := range []int64{1, maxTimestamp} {
+			topic, now := e.newTopic(1, "remote.storage.enable=true", "local.retention.ms=1000", "segment.ms=1000"), bt.Now()
+			for _, age := range []int64{0, 30, 10, 20} {
+				e.conn.MustProduce(topic, 0, bt.NewBatch(bt.Values(now-age, "v")...))
+			}
+			e.Await("the records are evicted", func() bool { return e.conn.ListOffsetV(11, topic, 0, checker.EarliestLocal).Offset == 4 })
+			e.bucket.SetFault(objstoretest.Delay(100 * time.Millisecond))
+			found := send[*kmsg.ListOffsetsResponse](e.dial(e.node), inVersion(9, bt.ListOffsetsRequest(topic, 0, timestamp)))
+			time.Sleep(10 * time.Millisecond) // The lookup waits for the store.
+			e.conn.Request(bt.DeleteRecordsRequest(topic, 0, 2), 2)
+			part := found().Topics[0].Partitions[0]
+			e.sees("the code and the offset", "0 2", part.ErrorCode, part.Offset)
+			e.bucket.SetFault()
 		}
 	})
 }
