@@ -6,19 +6,20 @@ import "regexp"
 type cause uint32
 
 const (
-	settings      cause = 1 << iota // It always holds: the broker remarks on how it is set up.
-	clients                         // Workloads run.
-	outage                          // A process, a link or a disk stops or is slow, or leaders move.
-	storeDown                       // The object store fails.
-	sourceDown                      // The mirror's source fails.
-	noDeadLetters                   // Their topic refuses them.
-	refusal                         // A disk is full, or fails operations.
-	powerCut                        // What was not fsynced may be lost.
-	lostFiles                       // Files are removed, or replaced by older ones.
-	impostor                        // A name leads to another node, or a node runs twice.
-	move                            // A replica moves between directories.
-	unclean                         // A replica that is behind may be elected.
-	disaster                        // The cluster state or the logs go back in time, on every node.
+	settings       cause = 1 << iota // It always holds: the broker remarks on how it is set up.
+	clients                          // Workloads run.
+	smallTierCache                   // Reads from the object store wait for room in their cache.
+	outage                           // A process, a link or a disk stops or is slow, or leaders move.
+	storeDown                        // The object store fails.
+	sourceDown                       // The mirror's source fails.
+	noDeadLetters                    // Their topic refuses them.
+	refusal                          // A disk is full, or fails operations.
+	powerCut                         // What was not fsynced may be lost.
+	lostFiles                        // Files are removed, or replaced by older ones.
+	impostor                         // A name leads to another node, or a node runs twice.
+	move                             // A replica moves between directories.
+	unclean                          // A replica that is behind may be elected.
+	disaster                         // The cluster state or the logs go back in time, on every node.
 
 	clockJump     // The wall clock was wrong, which the broker distrusts for ten minutes.
 	tornFiles     // A write was cut short, which only some later start may notice.

@@ -21,6 +21,8 @@ const AllNodes = -1
 type History struct {
 	// Clients is set once workloads have started. Some misbehave on purpose, and leave transactions and sessions behind.
 	Clients bool
+	// SmallTierCache is set if the workloads read more from the object store than its cache holds.
+	SmallTierCache bool
 
 	events []event
 }
@@ -130,6 +132,9 @@ func shrinks(details string) bool {
 func (h *History) causes(node int32, shard string, now time.Duration) (here, anywhere cause) {
 	if h.Clients {
 		anywhere = clients
+	}
+	if h.SmallTierCache {
+		anywhere |= smallTierCache
 	}
 	for _, e := range h.events {
 		if e.shard != "" && shard != "" && e.shard != shard {

@@ -24,6 +24,7 @@ var (
 	saysUnread = regexp.MustCompile(`\b(read|load|sendfile) .*(input/output|cannot be read)`)
 	saysStore  = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
 	saysCopied = regexp.MustCompile(`that this one was copied from`)
+	saysLookup = regexp.MustCompile(`api=ListOffsets `)
 	saysClock  = regexp.MustCompile(`clock|timestamp`)
 )
 
@@ -122,6 +123,7 @@ var kinds = []kind{
 	{message: "stopping although the cluster needs this node", anywhere: outage},
 	{message: "partitions without another in-sync replica are offline", here: outage},
 	{message: "clients were cut off", here: outage},
+	{message: "slow request", details: saysLookup, anywhere: outage | storeDown | smallTierCache},
 	{message: "slow request", anywhere: outage | storeDown},
 	{message: "__consumer_offsets", anywhere: outage},
 	{message: "the cluster does not know yet what this node enforces", anywhere: outage},

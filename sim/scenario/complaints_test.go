@@ -22,6 +22,7 @@ type complaints struct {
 // hearComplaints makes every complaint of a node fail the seed, unless a fault explains it.
 func (s *simulation) hearComplaints() {
 	s.complaints.boots = map[*bt.Node]string{}
+	s.complaints.SmallTierCache = s.bucket != nil && s.Nodes[0].Settings["millrace.tier.cache.bytes"] != ""
 	for _, n := range s.Nodes {
 		s.complaints.boots[n] = n.Host().BootID()
 		n.OnLog = func(line string) {

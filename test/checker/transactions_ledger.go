@@ -234,11 +234,14 @@ func (d *Ledger) Verify() {
 	}
 	for p, replicas := range d.Replicas {
 		end := d.Seal(int32(p))
-		d.Await(fmt.Sprintf("no transaction hangs in partition %d", p), func() bool {
+		reach := func() int64 {
 			d.guard.Lock()
 			defer d.guard.Unlock()
-			return d.live.reach[p] >= end
-		})
+			return d.live.reach[p]
+		}
+		for from := reach(); from < end; from = reach() { // A reader with tiny limits may need long, so only a standstill fails.
+			d.Await(fmt.Sprintf("no transaction hangs in partition %d", p), func() bool { return reach() > from })
+		}
 		for i, id := range replicas {
 			d.readReplica(views[1+i], d.Lab.Node(id), int32(p), end)
 		}
