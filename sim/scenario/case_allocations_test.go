@@ -56,6 +56,7 @@ func (e *exact) wantNoAllocations(round func()) {
 	}
 	after := allocations()
 	runtime.MemProfileRate = 0
+	e.between("the bytes of the buffer pool", e.sumOf(e.node, "pool_", "_bytes "), 0, 2<<20)
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		objects, kept := after[name].objects-before[name].objects, after[name].bytesInUse-before[name].bytesInUse
 		if objects > rounds/5 || kept > 8*rounds && !strings.HasPrefix(name, "perf.") { // The pool's buffers have a gauge.
@@ -121,5 +122,25 @@ func TestWideFetchesAllocateNothing(t *testing.T) {
 		topic := e.newTopic(partitions)
 		e.fill(topic, 0, 1, 10)
 		e.wantNoAllocations(func() { fetch(e.conn, bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...)) })
+	})
+}
+
+// The small pieces of the first response exceed its own buffer, and the second is encoded while it is sent.
+func TestCopiedAndStreamedResponsesAllocateNothing(t *testing.T) {
+	const partitions = 10
+	exactly(t, 1, func(e *exact) {
+		t := &e.node.Thresholds
+		t.CopyBytesMax, t.LoopReplyMax, t.NearEndBytes = 8000, 50_000, 0
+		t.StreamSpanMin, t.StreamHeadBytes, t.StreamPieceBytes = 20_000, 4000, 16_000
+		e.begin()
+		small, long := e.newTopic(partitions), e.newTopic(1)
+		produce(e.conn, toAll(small, partitions, -1, numbered(0, 3000)))
+		e.fill(long, 0, 200, 1000)
+		e.wantNoAllocations(func() {
+			fetch(e.conn, bt.FetchRequest(9, 0, small, fromAll(partitions, 0)...))
+			fetch(e.conn, bt.FetchRequest(12, 0, small, fromAll(partitions, 0)...))
+			fetch(e.conn, bt.FetchRequest(12, 0, long, bt.FetchFrom{BytesMax: 60_000}))
+		})
+		e.wantPath("encode: while it is sent")
 	})
 }

@@ -197,7 +197,7 @@ func (e *exact) failGathered(topic bt.Topic, written int64, first *bt.Batch, gat
 	}
 	e.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
 		if k == disktest.KindWrite && strings.HasSuffix(path, ".msg") {
-			time.Sleep(time.Duration(len(gathered)+1) * time.Millisecond) // This is the latency of the disk.
+			time.Sleep(time.Duration(len(gathered))*time.Millisecond + 700*time.Microsecond) // This is the latency of the disk.
 		}
 	}
 	write(first)

@@ -275,7 +275,9 @@ func TestFetchNamesDamageAndServesTheRecordsAroundIt(t *testing.T) {
 				bt.WantOneOf(e.T, "its code", e.conn.Fetch(topic, 0, 2).ErrorCode, bt.ErrCorruptMessage, bt.ErrKafkaStorage)
 			})
 			e.Await("the damage is listed", func() bool { return e.sumOf(e.node, "damage_ranges", "") == 1 })
-			e.wantLogged(e.node, a.path)
+			if e.wantLogged(e.node, a.path); where == inRecords {
+				e.wantLogged(e.node, fmt.Sprintf("segment=%s position=", a.path))
+			}
 			e.weigh()
 		}
 	})

@@ -52,6 +52,11 @@ func TestSessionThatCannotHoldAPartitionEnds(t *testing.T) {
 		id, gone := fetch(0, 0, topic).SessionID, kerr.FetchSessionIDNotFound.Code
 		lab.Sees(s.T, "the codes before, with and after a name that is too long", fmt.Sprint(0, gone, gone), fetch(id, 1, topic).ErrorCode,
 			fetch(id, 2, bt.Topic{Name: strings.Repeat("n", 5000)}).ErrorCode, fetch(id, 3, topic).ErrorCode)
+		req := inSession(bt.FetchRequest(12, 0, topic, bt.FetchFrom{}), 0, 0)
+		req.Topics = append(req.Topics, bt.FetchTopic(bt.Topic{Name: strings.Repeat("n", 5000)}, bt.FetchFrom{}))
+		resp := conn.Request(req, 12).(*kmsg.FetchResponse)
+		lab.Sees(s.T, "the id, the topics and the sessions if the first request has that name", "0 2 0",
+			resp.SessionID, len(resp.Topics), s.sumOf(s.Nodes[0], "kafka_fetch_sessions ", ""))
 	})
 }
 
@@ -193,5 +198,31 @@ func TestNodeWithoutAReplicaSendsAClientWithARackToTheLeader(t *testing.T) {
 		e.takes("an offset that a follower does not have yet", 20*time.Millisecond, atOnce, func() {
 			e.sees("the answer", "6/-1/-1", ask(follower, 12, "", 2, 0))
 		})
+	})
+}
+
+// With the sizes that a start draws, a checkpoint moves all but a few transactions to the index store.
+func TestReadCommittedGetsTheAbortsThatAreArchived(t *testing.T) {
+	const transactions = 60
+	exactly(t, 1, func(e *exact) {
+		e.node.FixedStores = false
+		e.begin()
+		topic := e.newTopic(2)
+		x := e.conn.NewTransactor(topic)
+		e.fill(topic, 1, 1, 10)
+		for i := range transactions {
+			e.sees("a transaction", "0 0", x.Produce(12, "v"), x.End(5, i%3 == 0))
+		}
+		for range 2 {
+			time.Sleep(time.Minute) // A checkpoint is made.
+			e.mapSegments(topic, 0)
+			e.mapSegments(topic, 1)
+			parts := e.conn.FetchParts(bt.CommittedFetch(topic, bt.FetchFrom{Partition: 1}, bt.FetchFrom{}))
+			records, next, err := bt.Delivered(parts[1], 0)
+			e.Check(err)
+			e.sees("the other records, the committed ones and the next offset", "1 20 120", e.numberedIn(parts[0], 0), len(records), next)
+			e.node.Stop(e.T)
+			e.begin()
+		}
 	})
 }

@@ -3,13 +3,16 @@
 package scenario
 
 import (
+	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/ondisk"
 )
 
 // The auditor sees an fsync that is missing. These see one that is not needed, or comes at the wrong time.
@@ -77,23 +80,25 @@ func TestFlushIntervalFsyncsOnceAndOnTime(t *testing.T) {
 	})
 }
 
+// inOneRound lets the appends of an action gather behind the fsync of a new topic. The node must have one CPU.
+func (e *exact) inOneRound(do func()) {
+	other, released := e.newTopic(1, fsyncEach), make(chan struct{})
+	e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: folderOf(other, 0) + ondisk.SegmentName(1), Until: released})
+	defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(other, 1, -1, numbered(0, 100_000)))()
+	time.Sleep(atOnce) // That fsync begins.
+	time.AfterFunc(atOnce, func() { close(released) })
+	do()
+}
+
 func TestJournalServesARoundWithOneFsyncAndIsRemovedLater(t *testing.T) {
 	const rounds = 200
 	exactly(t, 1, func(e *exact) {
 		e.node.Host().CPUs = 1
 		e.begin()
-		topic, other := e.newTopic(3, "flush.messages=1"), e.newTopic(1, "flush.messages=1")
+		topic := e.newTopic(3, fsyncEach)
 		write := func(partitions int32) { produce(e.conn, toAll(topic, partitions, -1, numbered(0, 1000))) }
 		files := func() []int { return []int{len(filesIn(e.node, "journal", "")), len(filesIn(e.node, "", ".journal"))} }
-		// together lets the appends of some partitions gather behind the fsync of another.
-		together := func(partitions int32) {
-			released := make(chan struct{})
-			e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: folderOf(other, 0), Until: released})
-			defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(other, 1, -1, numbered(0, 100_000)))()
-			time.Sleep(atOnce) // That fsync begins.
-			time.AfterFunc(atOnce, func() { close(released) })
-			write(partitions)
-		}
+		together := func(partitions int32) { e.inOneRound(func() { write(partitions) }) }
 		write(3)
 		e.counted("a round of two partitions", e.node, counts{"engine_journal_syncs_total": 0, "engine_syncs_total": 3}, func() { together(2) })
 		e.counted("a round of three", e.node, counts{"engine_journal_syncs_total": 1, "engine_syncs_total": 2}, func() { together(3) })
@@ -188,5 +193,86 @@ func TestJournalStaysWithinItsFiles(t *testing.T) {
 		e.between("the files while none can be removed", filesAfterBurst(), 2, 17)
 		e.between("their bytes", e.sumOf(e.node, "engine_journal_bytes", ""), 0, 17<<20)
 		close(released)
+	})
+}
+
+func TestSegmentsAreFsyncedWhenTheJournalCannotBeWritten(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled, e.node.Host().CPUs = true, 1
+		e.begin()
+		for _, kind := range []disktest.Kind{disktest.KindCreate, disktest.KindWrite} {
+			topic := e.newTopic(3, fsyncEach)
+			produce(e.conn, toAll(topic, 3, -1, numbered(0, 10)))
+			e.node.Disk().Inject(disktest.Fault{Kind: kind, Path: "/journal/", Times: -1, Err: syscall.ENOSPC})
+			e.inOneRound(func() {
+				e.sees("the fsyncs of its segments", "3", e.operations(disktest.KindSync, fmt.Sprintf("%x", topic.ID), func() {
+					e.sees("the code", "0", produce(e.conn, toAll(topic, 3, -1, numbered(1, 10)))[2].ErrorCode)
+				}))
+			})
+			e.node.CutPower(disktest.CrashDrop)
+			e.begin()
+			e.sees("the records after a power cut", "2", e.numberedIn(e.conn.Fetch(topic, 2, 0), 0))
+		}
+	})
+}
+
+// A volume that is unmounted leaves a path that can still be written, on another disk.
+func TestNoFileIsCreatedOnceTheDirectoryIsGone(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled, e.node.Host().CPUs = true, 1
+		e.begin()
+		for _, needs := range []string{"a segment", "a journal file"} {
+			topic, dir := e.newTopic(3, fsyncEach), e.node.DataDir
+			if needs == "a journal file" {
+				produce(e.conn, toAll(topic, 3, -1, numbered(0, 10)))
+			}
+			e.inOneRound(func() {
+				e.Check(e.node.Disk().Rename(dir, dir+"-gone"))
+				e.sees("the code of an append that needs "+needs, "56", produce(e.conn, toAll(topic, 3, -1, numbered(1, 10)))[2].ErrorCode)
+			})
+			_, err := e.node.Disk().List(dir)
+			e.sees("whether the directory is still gone", "true", err != nil)
+			e.kill(e.node)
+			e.Check(e.node.Disk().Rename(dir+"-gone", dir))
+			e.begin()
+		}
+	})
+}
+
+func TestAppendDuringAnFsyncGetsOneOfItsOwn(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic, released := e.newTopic(1, "flush.ms=100"), make(chan struct{})
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", Until: released})
+		e.fill(topic, 0, 1, 10)
+		time.Sleep(110 * time.Millisecond) // The first fsync begins.
+		e.fill(topic, 0, 1, 10)
+		close(released)
+		time.Sleep(atOnce) // It ends.
+		e.sees("the further fsyncs", "1", e.operations(disktest.KindSync, ".msg", sleeping(time.Second)))
+	})
+}
+
+// The kernel reports a failed writeback to one fsync only, so the success of another at the same time proves nothing.
+func TestFsyncBesideOneThatFailsAcknowledgesNothing(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic, fsyncs := e.newTopic(1, "flush.ms=100", "flush.messages=2"), 0
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", After: 1}) // The fsync that ends last fails.
+		e.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
+			if k == disktest.KindSync && strings.HasSuffix(path, ".msg") {
+				if fsyncs++; fsyncs == 1 {
+					time.Sleep(50 * time.Millisecond) // The failure takes its time.
+				}
+			}
+		}
+		e.fill(topic, 0, 1, 10)
+		time.Sleep(110 * time.Millisecond) // The fsync of flush.ms begins.
+		e.sees("the code of the second append", "56", produce(e.conn, toAll(topic, 1, -1, numbered(1, 10)))[0].ErrorCode)
+		time.Sleep(atOnce) // Both fsyncs have ended.
+		e.complains("timed flush failed", "takes no more writes")
+		e.kill(e.node)
+		e.begin()
 	})
 }

@@ -161,16 +161,57 @@ func TestFetchOfANewTopicWaitsForTheClusterState(t *testing.T) {
 			created := send[*kmsg.CreateTopicsResponse](e.dial(controller), inVersion(7, bt.CreateTopicsRequest(false, spec)))
 			time.Sleep(atOnce) // The other two nodes commit it.
 			conn := e.dial(late)
-			receive := send[*kmsg.FetchResponse](conn, bt.FetchRequest(12, 0, bt.Topic{Name: spec.Topic}, bt.FetchFrom{}))
+			topic := bt.Topic{Name: spec.Topic}
+			receive := send[*kmsg.FetchResponse](conn, bt.FetchRequest(12, 5000, topic, bt.FetchFrom{}))
 			if stays {
-				behind := send[*kmsg.ApiVersionsResponse](conn, kmsg.NewPtrApiVersionsRequest())
-				e.takes("the Fetch and a request behind it", 0, 200*time.Millisecond, func() {
-					e.sees("their codes", "0 0", receive().Topics[0].Partitions[0].ErrorCode, behind().ErrorCode)
+				behind := send[*kmsg.ProduceResponse](conn, toAll(topic, 1, -1, numbered(0, 10)))
+				e.takes("the Fetch and a Produce behind it", 0, 200*time.Millisecond, func() {
+					e.sees("the records and the code", "1 0", e.numberedIn(receive().Topics[0].Partitions[0], 0), behind().Topics[0].Partitions[0].ErrorCode)
 				})
 			}
 			conn.NetConn.Close()
 			created()
 		}
 		late.Host().Delay = 0
+	})
+}
+
+// The Produce that ends a poll may come behind it on the same connection.
+func TestWidePollLetsLaterRequestsStart(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.WideRequest = 2
+		e.begin("millrace.cache.bytes=0")
+		for _, partitions := range []int32{1, 3} {
+			topic := e.newTopic(3, smallSegments)
+			e.fill(topic, 0, 1, 300)
+			e.mapSegments(topic, 0)
+			req := bt.FetchRequest(12, 60_000, topic, fromAll(partitions, 0)...)
+			req.MinBytes = 700
+			poll := send[*kmsg.FetchResponse](e.conn, req)
+			e.takes("a Produce behind a poll", 0, atOnce, func() {
+				defer send[*kmsg.ProduceResponse](e.conn, toAll(topic, 1, -1, numbered(1, 300)))()
+				e.sees("the records of the poll", "2", e.numberedIn(poll().Topics[0].Partitions[0], 0))
+			})
+			e.weigh()
+		}
+	})
+}
+
+func TestRecordWakesThePollsOfManyEventLoops(t *testing.T) {
+	const loops = 140
+	exactly(t, 1, func(e *exact) {
+		e.begin(fmt.Sprint("millrace.net.loops=", loops))
+		topic := e.newTopic(1)
+		var polls []func() *kmsg.FetchResponse
+		for range loops {
+			polls = append(polls, send[*kmsg.FetchResponse](e.dial(e.node), bt.FetchRequest(12, 60_000, topic, bt.FetchFrom{})))
+		}
+		time.Sleep(atOnce) // They begin to wait.
+		e.takes("the polls", 0, atOnce, func() {
+			e.fill(topic, 0, 1, 10)
+			for _, poll := range polls {
+				e.sees("the records", "1", e.numberedIn(poll().Topics[0].Partitions[0], 0))
+			}
+		})
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -213,6 +214,27 @@ func TestRecordThatIsRefusedLeavesItsPartitionIdle(t *testing.T) {
 		e.sees("the offsets", "1 2", first().Topics[0].Partitions[0].BaseOffset, second().Topics[0].Partitions[0].BaseOffset)
 		e.sees("the last code, and the leased bytes", "87 0", code(keyless), e.sumOf(e.node, "pool_leased_bytes", ""))
 		e.takes("a stop", 0, time.Second, func() { e.node.Stop(e.T) })
+		e.begin()
+	})
+}
+
+// A leader that stops holds new appends until it knows its successor. A client with acks=1 does not expect its timeout to apply.
+func TestAppendDuringAHandoverIsAnsweredByTheOutcome(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		time.AfterFunc(500*time.Millisecond, hang(p.follower, ".msg"))
+		req := toAll(topic, 1, 1, numbered(1, 10))
+		req.TimeoutMillis = 1
+		produce(e.conn, req)
+		var stopping sync.WaitGroup
+		stopping.Go(func() { p.leader.Stop(e.T) })
+		time.Sleep(100 * time.Millisecond) // The leader waits for the follower.
+		e.takes("a Produce", 390*time.Millisecond, 200*time.Millisecond, func() { e.sees("its code", "6", produce(e.conn, req)[0].ErrorCode) })
+		stopping.Wait()
+		e.sees("the records of the successor", "2", e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 0), 0))
 		e.begin()
 	})
 }

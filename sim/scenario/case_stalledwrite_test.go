@@ -115,3 +115,22 @@ func TestSlowWriteTimesOutOnlyForAcksAll(t *testing.T) {
 		}
 	})
 }
+
+func TestStopWaitsForAWriteInProgress(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		time.AfterFunc(time.Second, e.holdWrites(topic, 0))
+		for offset := range int64(2) { // With acks=0 no request keeps the broker waiting.
+			e.conn.Send(toAll(topic, 1, 0, numbered(offset+1, 10)), 12)
+			time.Sleep(time.Millisecond) // The first write begins, and the second append is gathered.
+		}
+		e.conn.NetConn.Close()
+		e.takes("a stop", 900*time.Millisecond, time.Second, func() { e.node.Stop(e.T) })
+		e.node.CutPower(disktest.CrashDrop)
+		e.begin()
+		e.sees("the records and the scanned bytes", "3 0", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0), e.sumOf(e.node, "engine_recovered_bytes", ""))
+	})
+}

@@ -5,6 +5,7 @@ package scenario
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -134,5 +135,27 @@ func TestTruncationSurvivesAPowerCut(t *testing.T) {
 		e.begin()
 		d.verify()
 		e.sees("the truncations since the start", "0", e.sumOf(e.node, "replication_truncations_total", ""))
+	})
+}
+
+func TestTruncationThatFailsIsTriedAgain(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		e.fill(topic, 0, 2, 10)
+		heal := isolate(p.leader, e.Others(p.leader)...)
+		produce(e.conn, toAll(topic, 1, 1, bt.BatchOf("stray")))
+		p.follower.AwaitPartition(e.T, topic, 0, func(s bt.Partition) bool { return s.Leader == p.follower.ID })
+		e.dial(p.follower).MustProduce(topic, 0, numbered(2, 10))
+		p.leader.Disk().Inject(disktest.Fault{Kind: disktest.KindCreate, Path: ".msg", Times: 2, Err: syscall.EMFILE})
+		heal()
+		e.awaitInSync()
+		e.complains("replica cannot follow its leader")
+		e.kill(p.leader)
+		e.begin()
+		e.leadAgain(topic, 1)
+		e.sees("the records, and how often it has started over", "3 0", len(e.conn.Records(topic, 0, 0)), strings.Count(p.leader.Log(), "starts over"))
+		e.numberedIn(e.conn.Fetch(topic, 0, 2), 2)
 	})
 }
