@@ -59,7 +59,9 @@ func (e *exact) wantNoAllocations(round func()) {
 	e.between("the bytes of the buffer pool", e.sumOf(e.node, "pool_", "_bytes "), 0, 2<<20)
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		objects, kept := after[name].objects-before[name].objects, after[name].bytesInUse-before[name].bytesInUse
-		if objects > rounds/5 || kept > 8*rounds && !strings.HasPrefix(name, "perf.") { // The pool's buffers have a gauge.
+		// The pool's buffers have a gauge. The map of the waits grows here alone, where all its keys have one hash.
+		mayKeep := strings.HasPrefix(name, "perf.") || strings.HasPrefix(name, "kafka/purgatory.")
+		if objects > rounds/5 || kept > 8*rounds && !mayKeep {
 			e.T.Errorf("in %d rounds, %s has allocated %d objects and kept %d bytes", rounds, name, objects, kept)
 		}
 	}
@@ -142,5 +144,24 @@ func TestCopiedAndStreamedResponsesAllocateNothing(t *testing.T) {
 			fetch(e.conn, bt.FetchRequest(12, 0, long, bt.FetchFrom{BytesMax: 60_000}))
 		})
 		e.wantPath("encode: while it is sent")
+	})
+}
+
+// A request that does not wait ends the parking.
+func TestParkingAgainAndAgainAllocatesNothing(t *testing.T) {
+	const partitions = 20
+	exactly(t, 1, func(e *exact) {
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(partitions)
+		session := e.dial(e.node).NewFetchSession(topic, partitions, 12)
+		news := func() {
+			e.conn.MustProduce(topic, 0, bt.BatchOf("v"))
+			session.Request(5000)
+		}
+		e.wantNoAllocations(func() {
+			session.Request(0)
+			news()
+		})
+		e.counted("a request beside parked partitions", e.node, counts{"kafka_fetch_partitions_total": 1}, news)
 	})
 }

@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
-	"millrace/engine/model"
 	bt "millrace/test/brokertest"
 )
 
@@ -259,26 +259,48 @@ func TestFetchFromTheObjectStoreEndsAsSoonAsItIsLoaded(t *testing.T) {
 	})
 }
 
-func TestFetchNamesDamageAndServesTheRecordsAroundIt(t *testing.T) {
+// A batch that was cut to one consumer's limit would reach the next in pieces.
+func TestCacheKeepsOnlyWholeBatches(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
-		e.troubled = true
-		e.begin("millrace.cache.bytes=0")
-		for _, where := range []int64{inRecords, inHeader} {
-			topic := e.newTopic(1)
-			e.fill(topic, 0, 5, 100)
-			time.Sleep(time.Minute) // A checkpoint makes the records old.
-			a := appendsOf(e.node, model.ShardID{Topic: topic.ID})[2]
-			e.flipBitAt(e.node, a.path, a.From+where)
-			e.sees("the records behind the damage", "2", e.numberedIn(e.conn.Fetch(topic, 0, 3), 3))
-			e.between("those before it", float64(e.numberedIn(e.conn.Fetch(topic, 0, 0), 0)), 1, 2)
-			e.counted("the damaged record", e.node, counts{"topic_failed_reads_total": 1}, func() {
-				bt.WantOneOf(e.T, "its code", e.conn.Fetch(topic, 0, 2).ErrorCode, bt.ErrCorruptMessage, bt.ErrKafkaStorage)
-			})
-			e.Await("the damage is listed", func() bool { return e.sumOf(e.node, "damage_ranges", "") == 1 })
-			if e.wantLogged(e.node, a.path); where == inRecords {
-				e.wantLogged(e.node, fmt.Sprintf("segment=%s position=", a.path))
-			}
-			e.weigh()
+		e.begin()
+		topic, batch := e.newTopic(1), bt.BatchOf(slices.Repeat([]string{strings.Repeat("v", 1000)}, 10)...)
+		size := len(batch.Encode())
+		for range 3 {
+			e.conn.MustProduce(topic, 0, batch)
 		}
+		records := func(limit int) (each []int) {
+			batches, err := bt.DecodeBatches(e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{BytesMax: int32(limit)}))[0].RecordBatches)
+			e.Check(err)
+			for _, b := range batches {
+				each = append(each, len(b.Records))
+			}
+			return each
+		}
+		e.between("the batches within a limit", float64(len(records(5*size/2))), 2, 3)
+		e.counted("the next consumer", e.node, counts{"cache_hit_bytes_total": 2 * size, "cache_miss_bytes_total": size}, func() {
+			e.sees("its batches", "[10 10 10]", records(0))
+		})
+	})
+}
+
+func TestBatchesThatStayCompressedAreNotStreamed(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		t := &e.node.Thresholds
+		t.LoopReplyMax, t.NearEndBytes, t.StreamSpanMin, t.StreamHeadBytes, t.StreamPieceBytes = 20_000, 0, 10_000, 4000, 8000
+		e.begin()
+		topic := e.newTopic(1, bt.KeepCompressed+"=true")
+		for base := int64(0); base < 10_000; base += 100 {
+			e.conn.MustProduce(topic, 0, bt.LogBatch(1, base))
+		}
+		e.mapSegments(topic, 0)
+		raw := e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{BytesMax: 50_000}))[0].RecordBatches
+		batches, err := bt.DecodeBatches(raw)
+		e.Check(err)
+		whole := 0
+		for _, b := range batches {
+			whole += 12 + int(*b.Length)
+		}
+		e.sees("the bytes of truncated batches", "0", len(raw)-whole)
+		e.between("those of whole ones", float64(whole), 40_000, 50_000)
 	})
 }

@@ -189,3 +189,39 @@ func TestParkedPartitionIsAnsweredWhenItsTermsChange(t *testing.T) {
 		e.awaitInSync()
 	})
 }
+
+// A client that gives up on a connection goes on with its session on another.
+func TestPollBesideParkedPartitionsEndsWhenItsSessionMovesOn(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(4)
+		session := e.dial(e.node).NewFetchSession(topic, 4, 12)
+		e.fill(topic, 0, 1, 10)
+		session.Request(5000)
+		abandoned := session.Send(60_000)
+		time.Sleep(atOnce) // It begins to wait.
+		session.Conn = e.dial(e.node)
+		session.Request(0)
+		e.takes("the first poll", 0, time.Second, func() { e.sees("its partitions", "0", len(abandoned())) })
+	})
+}
+
+func TestParkedPartitionsOfAFormerLeaderAreNotServedByItAsAFollower(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(3)
+		session := e.dial(e.node).NewFetchSession(topic, 3, 12)
+		e.fill(topic, 0, 1, 10)
+		session.Request(5000)
+		poll := session.Send(5000)
+		reassign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		reassign.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic.Name,
+			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 2, Replicas: []int32{2, 1, 3}}}}}
+		e.conn.Request(reassign, 1)
+		e.conn.Request(kmsg.NewPtrElectLeadersRequest(), 2)
+		e.takes("the poll", 0, 20*time.Millisecond, func() {
+			parts := poll()
+			e.sees("its partition and code", "2 6", parts[0].Partition, parts[0].ErrorCode)
+		})
+	})
+}

@@ -92,7 +92,8 @@ func TestReplicationSendsNoMoreFramesThanNeeded(t *testing.T) {
 		want("a rest", sleeping(40*time.Second), restingAnswers+keepalives, restingPulls+2*keepalives)
 
 		e.conn.Request(bt.DeleteTopicsRequest(topic.Name), 5)
-		time.Sleep(32 * time.Second) // A link that carries nothing is closed after half a minute.
+		_, pulls, _ := p.frames(sleeping(40 * time.Second))
+		e.between("the pulls on a link that carries nothing, until it is closed after half a minute", pulls-restingPulls, keepalives/2, 2*keepalives)
 		answers, pulls, _ := p.frames(sleeping(40 * time.Second))
 		e.between("the frames without a topic", answers+pulls, 0, restingAnswers+restingPulls+2)
 		e.takes("a record of a new topic", 0, 30*time.Millisecond, func() { e.fill(p.newTopic(1), 0, 1, 10) })
@@ -179,5 +180,33 @@ func TestDeleteRecordsReachesTheFollowersAtOnce(t *testing.T) {
 				e.sees("a replica's log start", fmt.Sprint(start), e.dial(n).Fetch(topic, 0, start).LogStartOffset)
 			}
 		}
+	})
+}
+
+// No other node can have been elected while every eligible replica still pulls from the leader.
+func TestLeaderWithoutAControllerLeadsWhileItsFollowerPulls(t *testing.T) {
+	exactly(t, 5, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		voters := e.voters()
+		learners := e.Others(voters...)
+		e.node, e.conn = learners[0], e.dial(learners[0])
+		p := pair{e, learners[0], learners[1]}
+		topic := p.newTopic(1)
+		heals := []func(){isolate(p.leader, voters...), isolate(p.follower, voters...)}
+		code := func(after time.Duration) int16 {
+			time.Sleep(after) // The lease runs out.
+			return produce(e.conn, toAll(topic, 1, 1, bt.BatchOf("v")))[0].ErrorCode
+		}
+		kept := code(time.Second)
+		for range 4 {
+			kept = max(kept, code(time.Second))
+		}
+		heals = append(heals, isolate(p.leader, p.follower))
+		e.sees("the codes with the follower and without it", "0 6", kept, code(3*time.Second))
+		for _, heal := range heals {
+			heal()
+		}
+		e.awaitInSync()
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"millrace/internal/hotpath"
 	"millrace/sim/probe"
 	bt "millrace/test/brokertest"
+	"millrace/test/lab"
 )
 
 func TestPollTooWideToWatchIsRetried(t *testing.T) {
@@ -187,10 +188,13 @@ func TestWidePollLetsLaterRequestsStart(t *testing.T) {
 			e.mapSegments(topic, 0)
 			req := bt.FetchRequest(12, 60_000, topic, fromAll(partitions, 0)...)
 			req.MinBytes = 700
-			poll := send[*kmsg.FetchResponse](e.conn, req)
+			behind := toAll(topic, 1, -1, numbered(1, 300))
+			first, poll := e.conn.Frame(req, 12)
+			second, produced := e.conn.Frame(behind, 12)
 			e.takes("a Produce behind a poll", 0, atOnce, func() {
-				defer send[*kmsg.ProduceResponse](e.conn, toAll(topic, 1, -1, numbered(1, 300)))()
-				e.sees("the records of the poll", "2", e.numberedIn(poll().Topics[0].Partitions[0], 0))
+				e.conn.SendFrame(append(first, second...))
+				e.sees("the records of the poll", "2", e.numberedIn(lab.FetchedPart(e.conn.Receive(req, poll)), 0))
+				e.conn.Receive(behind, produced)
 			})
 			e.weigh()
 		}

@@ -13,6 +13,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -292,5 +293,23 @@ func TestFollowerTakesNoDamagedRecordFromItsLeader(t *testing.T) {
 			e.sees("its records, and its own damage", "5 0", e.numberedIn(e.dial(late).Fetch(topic, 0, 0), 0), e.sumOf(late, "damage_ranges", ""))
 		}
 		e.sees("the damage that the leader has mended", "2", strings.Count(e.node.Log(), "damaged records are mended"))
+	})
+}
+
+func TestLeaderThatCannotReadForAMomentAnswersThePullLater(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair("millrace.cache.bytes=0")
+		for _, kind := range []disktest.Kind{disktest.KindOpen, disktest.KindMap} {
+			topic := p.newTopic(1, smallSegments)
+			p.leaveBehind(9, 300, topic)
+			time.Sleep(time.Minute) // A checkpoint spares the next start from opening the older segments.
+			e.kill(p.leader)
+			p.leader.Restart(e.T)
+			p.leader.Disk().Inject(disktest.Fault{Kind: kind, Path: folderOf(topic, 0) + ondisk.SegmentName(1), Times: 2, Err: syscall.ENOMEM})
+			p.follower.Spawn(e.T)
+			e.takes("the return of the follower", 500*time.Millisecond, 3*time.Second, e.awaitInSync)
+			e.begin()
+			e.sees("its records", "3", e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 0), 0))
+		}
 	})
 }
