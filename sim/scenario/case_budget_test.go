@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
 	bt "millrace/test/brokertest"
@@ -102,5 +104,27 @@ func TestReadersThatKeepUpAreServedFromTheCache(t *testing.T) {
 		}
 		lab.Sees(s.T, "whether there were misses at first, and how many bytes since", "true 0",
 			missed > 0, s.sumOf(leader, "cache_miss_bytes_total", "")-missed)
+	})
+}
+
+func TestWideFetchesWaitForMemory(t *testing.T) {
+	const partitions = 1000
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.WideRequest = 100
+		e.begin(smallBudget...)
+		topic, released := e.newTopic(1), make(chan struct{})
+		e.fill(topic, 0, 1, 10)
+		e.evict()
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRead, Path: ".msg", Until: released})
+		var receives []func() *kmsg.FetchResponse
+		for range 5 {
+			receives = append(receives, send[*kmsg.FetchResponse](e.dial(e.node), bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...)))
+		}
+		time.Sleep(atOnce) // The first waits for the disk.
+		e.between("the fetches that have begun", e.sumOf(e.node, "kafka_fetches_blocking_total", ""), 1, 3)
+		close(released)
+		for _, receive := range receives {
+			e.sees("the answers", "1000", len(receive().Topics[0].Partitions))
+		}
 	})
 }

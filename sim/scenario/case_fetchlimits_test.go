@@ -89,13 +89,15 @@ func TestFetchOfTinyRecordsIsFull(t *testing.T) {
 func TestFetchWaitsOnlyForBytesThatItCouldSend(t *testing.T) {
 	const wait, size = 100 * time.Millisecond, 10_000
 	eachSource(t, func(e *exact, prepare func()) {
-		topic, rolled := e.newTopic(2), e.newTopic(1, "internal.segment.bytes=25000")
+		topic, rolled := e.newTopic(2), e.newTopic(2, "internal.segment.bytes=25000")
 		e.fill(topic, 0, 4, size)
 		e.fill(topic, 1, 4, size)
 		e.fill(rolled, 0, 3, size)
 		e.conn.Fetch(topic, 0, 0) // That fills the cache, if there is one.
 		e.mapSegments(topic, 1)
+		e.fill(rolled, 1, 1, size)
 		e.mapSegments(rolled, 0)
+		e.mapSegments(rolled, 1)
 		for _, c := range []struct {
 			what            string
 			from            []bt.FetchFrom
@@ -115,14 +117,18 @@ func TestFetchWaitsOnlyForBytesThatItCouldSend(t *testing.T) {
 			{what: "a first batch above its limit", from: []bt.FetchFrom{{Partition: 1, BytesMax: 1}}, least: size},
 			{what: "later batches above theirs", from: []bt.FetchFrom{{Offset: 3}, {Partition: 1, BytesMax: 1}}, least: 15_000, waits: true},
 			{what: "a response that is full", from: fromAll(2, 0), least: 9 * size, inAll: 25_000},
-			{what: "the end of a segment", from: fromAll(1, 0), least: 9 * size, inRolled: true},
+			{what: "the end of a segment, and more behind it", from: fromAll(2, 0), least: 9 * size, inRolled: true},
 		} {
 			req := bt.FetchRequest(12, int32(wait.Milliseconds()), map[bool]bt.Topic{false: topic, true: rolled}[c.inRolled], c.from...)
 			if req.MinBytes = c.least; c.inAll > 0 {
 				req.MaxBytes = c.inAll
 			}
-			took := map[bool]time.Duration{true: wait}[c.waits]
-			e.takes("a Fetch with "+c.what, took, atOnce, func() { fetch(e.conn, req) })
+			if c.inRolled {
+				req.Version = 9 // The cache would hide the end of the segment.
+			}
+			for req.IsolationLevel = range int8(2) {
+				e.takes("a Fetch with "+c.what, map[bool]time.Duration{true: wait}[c.waits], atOnce, func() { fetch(e.conn, req) })
+			}
 		}
 		prepare()
 		e.sees("the records afterwards", "4", e.numberedIn(e.conn.Fetch(topic, 1, 0), 0))

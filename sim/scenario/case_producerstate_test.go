@@ -7,11 +7,13 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/diskio/disktest"
 	bt "millrace/test/brokertest"
 )
 
@@ -136,5 +138,59 @@ func TestRetryKeepsAProducerFromEviction(t *testing.T) {
 		time.Sleep(4 * time.Second) // The others become idle.
 		e.between("the new producers that replace them", float64(flood(2000)), 0.8*float64(fitting), float64(fitting))
 		e.sees("the offset of another retry", "0", first(7).BaseOffset)
+	})
+}
+
+func TestTransactionAgesFromItsFirstBatch(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		x := e.conn.NewTransactor(e.newTopic(1))
+		ageAfter := func(seconds time.Duration) int {
+			e.sees("a batch", "0", x.Produce(12, "v"))
+			time.Sleep(seconds * time.Second) // The transaction ages.
+			return int(e.sumOf(e.node, "transactions_held_oldest_seconds", ""))
+		}
+		e.sees("the ages after two batches, the commit, and the age of the next", "5 8 0 2", ageAfter(5), ageAfter(3), x.End(5, true), ageAfter(2))
+		e.node.Stop(e.T)
+		e.begin()
+		x.Conn = e.conn
+		e.sees("its age after a restart", "6", ageAfter(4))
+	})
+}
+
+func TestMarkerWhoseWriteFailsIsWrittenOnceMore(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		x := e.conn.NewTransactor(topic)
+		for transactions := range 2 {
+			e.sees("a batch", "0", x.Produce(12, "v"))
+			e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: folderOf(topic, 0), Err: syscall.ENOSPC})
+			e.sees("the commit", "0", x.End(5, true))
+			x.AwaitState("CompleteCommit")
+			part := e.conn.FetchParts(bt.CommittedFetch(topic, bt.FetchFrom{}))[0]
+			e.sees("the last stable offset and the end", fmt.Sprint(2*transactions+2, 2*transactions+2), part.LastStableOffset, part.HighWatermark)
+		}
+	})
+}
+
+// The checkpoint is taken again, and must still have the producers that had changed for the first attempt.
+func TestCheckpointThatDeleteRecordsOvertakesLosesNoProducer(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic, released := e.newTopic(1), make(chan struct{})
+		for sequence := range int32(2) {
+			e.conn.MustProduce(topic, 0, bt.BatchOf("v").Idempotent(7, 0, sequence))
+		}
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", Until: released})
+		for e.operations(disktest.KindSync, ".msg", sleeping(100*time.Millisecond)) == 0 { // The checkpoint falls due.
+		}
+		time.AfterFunc(100*time.Millisecond, func() { close(released) })
+		e.conn.Request(bt.DeleteRecordsRequest(topic, 0, 1), 2)
+		time.Sleep(2 * time.Minute) // The next checkpoint is made.
+		e.kill(e.node)
+		e.begin()
+		e.sees("the producers, and the scanned bytes", "[7/0/1/-1] 0", e.producersOf(topic), e.sumOf(e.node, "engine_recovered_bytes", ""))
 	})
 }

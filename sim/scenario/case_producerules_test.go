@@ -218,23 +218,35 @@ func TestRecordThatIsRefusedLeavesItsPartitionIdle(t *testing.T) {
 	})
 }
 
-// A leader that stops holds new appends until it knows its successor. A client with acks=1 does not expect its timeout to apply.
+// A leader that stops holds new appends until it knows its successor, which gets none of them. A client with acks=1 does not expect its
+// timeout to apply meanwhile.
 func TestAppendDuringAHandoverIsAnsweredByTheOutcome(t *testing.T) {
 	exactly(t, 3, func(e *exact) {
 		e.troubled = true
-		p := e.beginPair()
-		topic := p.newTopic(1)
-		e.fill(topic, 0, 1, 10)
-		time.AfterFunc(500*time.Millisecond, hang(p.follower, ".msg"))
-		req := toAll(topic, 1, 1, numbered(1, 10))
-		req.TimeoutMillis = 1
-		produce(e.conn, req)
-		var stopping sync.WaitGroup
-		stopping.Go(func() { p.leader.Stop(e.T) })
-		time.Sleep(100 * time.Millisecond) // The leader waits for the follower.
-		e.takes("a Produce", 390*time.Millisecond, 200*time.Millisecond, func() { e.sees("its code", "6", produce(e.conn, req)[0].ErrorCode) })
-		stopping.Wait()
-		e.sees("the records of the successor", "2", e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 0), 0))
-		e.begin()
+		p := e.beginPair("millrace.cache.bytes=0")
+		for _, bytes := range []int{10, 40_000, 70_000} { // The last two put the first held append near and at an entry of the index.
+			topic := p.newTopic(1)
+			e.fill(topic, 0, 1, bytes)
+			time.AfterFunc(500*time.Millisecond, hang(p.follower, ".msg"))
+			write := func(offset int64) func() *kmsg.ProduceResponse {
+				req := toAll(topic, 1, 1, numbered(offset, bytes))
+				req.TimeoutMillis = 1
+				return send[*kmsg.ProduceResponse](e.conn, req)
+			}
+			for offset := range int64(4) {
+				write(1 + offset)()
+			}
+			var stopping sync.WaitGroup
+			stopping.Go(func() { p.leader.Stop(e.T) })
+			time.Sleep(100 * time.Millisecond) // The leader waits for the follower.
+			e.takes("the held appends", 390*time.Millisecond, 200*time.Millisecond, func() {
+				for _, receive := range []func() *kmsg.ProduceResponse{write(5), write(6), write(7)} {
+					e.sees("the code", "6", receive().Topics[0].Partitions[0].ErrorCode)
+				}
+			})
+			stopping.Wait()
+			e.sees("the log end of the successor", "5", e.dial(p.follower).LogEnd(topic, 0))
+			e.begin()
+		}
 	})
 }
