@@ -202,7 +202,7 @@ func TestN75ControllerWithSlowLinksGivesWay(t *testing.T) {
 		checker.StartLog(s.Lab).AwaitInSync()
 		time.Sleep(lab.Probation)
 		c := s.startDefaultClient()
-		c.bound += 5 * time.Second // The election uses up franz-go's quick retries, and it may then ask the fenced node once more.
+		c.bound += slowControllerGrace
 		s.throttleLinks(s.Controller(s.T, s.Nodes[0]))
 		s.phase("throttled")
 		c.watch(2 * lab.PauseMax)
