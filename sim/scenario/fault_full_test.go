@@ -63,15 +63,31 @@ func (s *simulation) fillOneDisk(n *bt.Node) (end func()) {
 func (s *simulation) fillAllDisks(*bt.Node) (end func()) {
 	p := s.NewPartition(s.Nodes[0])
 	full := append(s.Others(s.Nodes[0])[:2], s.Nodes[0])
-	leaveRoom(6<<20, full...)
+	const room = 6 << 20
+	leaveRoom(room, full...)
 	p.FillWithRecords(fillerBytes, full...)
 	return func() {
 		p.DeleteCommitted()
-		s.resumes(p)
+		// A leader whose other topics have shrunk meanwhile can hold more uncommitted records than fit on its followers. V16 covers that.
+		if left := s.bytesAtFullest(p.Topic, full); left < room/2 {
+			s.resumes(p)
+		} else {
+			bt.Note("%d bytes are not committed", left)
+		}
 		for _, n := range full {
 			n.Disk().SetCapacity(0)
 		}
 	}
+}
+
+// bytesAtFullest estimates what the longest replica of a filled topic holds above the highest log start.
+func (s *simulation) bytesAtFullest(topic bt.Topic, nodes []*bt.Node) int64 {
+	var start, end float64
+	for _, n := range nodes {
+		start = max(start, s.sumOf(n, "partition_log_start_offset", topic.Name))
+		end = max(end, float64(lab.WireClient{T: s.T, Node: n, Topic: topic}.LogEnd()))
+	}
+	return int64(end-start) * fillerBytes
 }
 
 // resumes checks that a write with acks=all succeeds soon.
