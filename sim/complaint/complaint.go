@@ -21,7 +21,7 @@ const AllNodes = -1
 type History struct {
 	// Clients is set once workloads have started. Some misbehave on purpose, and leave transactions and sessions behind.
 	Clients bool
-	// SmallTierCache is set if the workloads read more from the object store than its cache holds.
+	// SmallTierCache is set if the cache of the object store is so small that a read may wait for room in it.
 	SmallTierCache bool
 
 	events []event

@@ -112,17 +112,17 @@ func TestWideFetchesWaitForMemory(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.node.Thresholds.WideRequest = 100
 		e.begin(smallBudget...)
-		topic, released := e.newTopic(1), make(chan struct{})
+		topic := e.newTopic(1)
 		e.fill(topic, 0, 1, 10)
 		e.evict()
-		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRead, Path: ".msg", Until: released})
+		release := e.hold(disktest.KindRead, ".msg")
 		var receives []func() *kmsg.FetchResponse
 		for range 5 {
 			receives = append(receives, send[*kmsg.FetchResponse](e.dial(e.node), bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...)))
 		}
 		time.Sleep(atOnce) // The first waits for the disk.
 		e.between("the fetches that have begun", e.sumOf(e.node, "kafka_fetches_blocking_total", ""), 1, 3)
-		close(released)
+		release()
 		for _, receive := range receives {
 			e.sees("the answers", "1000", len(receive().Topics[0].Partitions))
 		}

@@ -22,12 +22,6 @@ import (
 
 // A random fault seldom meets the first operation of its kind, or the one in the middle of a pipeline. These tests fail each in turn.
 
-// The segments hold three of the batches, except where the journal is to take them.
-const (
-	smallSegments = "internal.segment.bytes=1700"
-	fsyncEach     = "flush.messages=1"
-)
-
 func TestEachFailedWriteIsUndone(t *testing.T) {
 	failEach(t, disktest.KindWrite, ".msg", smallSegments)
 }
@@ -273,14 +267,13 @@ func TestCheckpointSkipsAPartitionThatIsDeletedDuringItsFsync(t *testing.T) {
 		for _, topic := range []bt.Topic{doomed, kept} {
 			e.conn.MustProduce(topic, 0, numbered(0, 10).Idempotent(7, 0, 0))
 		}
-		released := make(chan struct{})
-		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSyncDir, Path: strings.TrimSuffix(folderOf(doomed, 0), "/"), Until: released})
+		release := e.hold(disktest.KindSyncDir, strings.TrimSuffix(folderOf(doomed, 0), "/"))
 		for before := e.node.Disk().Count(disktest.KindSyncDir); e.node.Disk().Count(disktest.KindSyncDir) == before; {
 			time.Sleep(100 * time.Millisecond) // The checkpoint falls due.
 		}
 		deleted := send[*kmsg.DeleteTopicsResponse](e.conn, inVersion(5, bt.DeleteTopicsRequest(doomed.Name)))
 		time.Sleep(100 * time.Millisecond) // The partition is dropped.
-		close(released)
+		release()
 		deleted()
 		time.Sleep(time.Second) // The checkpoint is committed.
 		e.sees("the checkpoints", "1", e.sumOf(e.node, "engine_checkpoints_total", ""))

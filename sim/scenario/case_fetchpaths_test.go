@@ -171,8 +171,7 @@ func TestConnectionHasOneFetchAtAWorker(t *testing.T) {
 			produce(e.conn, toAll(topic, fetches, -1, numbered(offset, size)))
 		}
 		e.evict()
-		released := make(chan struct{})
-		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRead, Path: ".msg", Until: released})
+		release := e.hold(disktest.KindRead, ".msg")
 		var receives []func() *kmsg.FetchResponse
 		for p := range int32(fetches) {
 			receives = append(receives, send[*kmsg.FetchResponse](e.conn, bt.FetchRequest(12, 0, topic, bt.FetchFrom{Partition: p, BytesMax: 10 * size})))
@@ -180,7 +179,7 @@ func TestConnectionHasOneFetchAtAWorker(t *testing.T) {
 		time.Sleep(atOnce) // The first waits for the disk.
 		e.sees("the fetches that went to a worker", "1", e.sumOf(e.node, "kafka_fetches_blocking_total", ""))
 		e.wantCharged(e.node, "a response that is being read", 10*size, 11*size)
-		close(released)
+		release()
 		e.takes("the responses", 0, 30*time.Millisecond, func() {
 			for _, receive := range receives {
 				e.sees("the records", "9", e.numberedIn(receive().Topics[0].Partitions[0], 0))

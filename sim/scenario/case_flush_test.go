@@ -17,18 +17,6 @@ import (
 
 // The auditor sees an fsync that is missing. These see one that is not needed, or comes at the wrong time.
 
-// operations returns how many of a kind the first node does during an action, on the paths that have a text.
-func (e *exact) operations(kind disktest.Kind, text string, do func()) (count int) {
-	e.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
-		if k == kind && strings.Contains(path+"/", text) {
-			count++
-		}
-	}
-	do()
-	e.node.BeforeDiskOperation = nil
-	return count
-}
-
 func TestFlushMessagesFsyncsEverySoManyRecords(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.begin("log.retention.check.interval.ms=500")
@@ -44,8 +32,7 @@ func TestFlushMessagesFsyncsEverySoManyRecords(t *testing.T) {
 			e.operations(disktest.KindSyncDir, e.node.DataDir, func() { e.fill(topic, 0, 3, 10) }))
 
 		// The third append waits for its fsync, and the fourth must not overtake it.
-		released := make(chan struct{})
-		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", Until: released})
+		release := e.hold(disktest.KindSync, ".msg")
 		e.fill(topic, 0, 2, 10)
 		var receives []func() *kmsg.ProduceResponse
 		for offset := range int64(2) {
@@ -53,7 +40,7 @@ func TestFlushMessagesFsyncsEverySoManyRecords(t *testing.T) {
 			time.Sleep(atOnce) // It is written.
 		}
 		e.sees("the log end during the fsync", "14", e.conn.LogEnd(topic, 0))
-		close(released)
+		release()
 		e.sees("the offsets", "14 15", receives[0]().Topics[0].Partitions[0].BaseOffset, receives[1]().Topics[0].Partitions[0].BaseOffset)
 		time.Sleep(7 * time.Second) // Retention takes the last segment too, once no fsync is pending.
 		e.sees("the log start", "16", e.conn.LogStart(topic, 0))
@@ -82,11 +69,11 @@ func TestFlushIntervalFsyncsOnceAndOnTime(t *testing.T) {
 
 // inOneRound lets the appends of an action gather behind the fsync of a new topic. The node must have one CPU.
 func (e *exact) inOneRound(do func()) {
-	other, released := e.newTopic(1, fsyncEach), make(chan struct{})
-	e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: folderOf(other, 0) + ondisk.SegmentName(1), Until: released})
+	other := e.newTopic(1, fsyncEach)
+	release := e.hold(disktest.KindSync, folderOf(other, 0)+ondisk.SegmentName(1))
 	defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(other, 1, -1, numbered(0, 100_000)))()
 	time.Sleep(atOnce) // That fsync begins.
-	time.AfterFunc(atOnce, func() { close(released) })
+	time.AfterFunc(atOnce, release)
 	do()
 }
 
@@ -188,11 +175,10 @@ func TestJournalStaysWithinItsFiles(t *testing.T) {
 			return float64(len(filesIn(e.node, "journal", "")))
 		}
 		e.between("the files after a burst", filesAfterBurst(), 1, 8)
-		released := make(chan struct{})
-		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRemove, Path: "/journal/", Until: released})
+		release := e.hold(disktest.KindRemove, "/journal/")
 		e.between("the files while none can be removed", filesAfterBurst(), 2, 17)
 		e.between("their bytes", e.sumOf(e.node, "engine_journal_bytes", ""), 0, 17<<20)
-		close(released)
+		release()
 	})
 }
 
@@ -242,12 +228,12 @@ func TestNoFileIsCreatedOnceTheDirectoryIsGone(t *testing.T) {
 func TestAppendDuringAnFsyncGetsOneOfItsOwn(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.begin()
-		topic, released := e.newTopic(1, "flush.ms=100"), make(chan struct{})
-		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", Until: released})
+		topic := e.newTopic(1, "flush.ms=100")
+		release := e.hold(disktest.KindSync, ".msg")
 		e.fill(topic, 0, 1, 10)
 		time.Sleep(110 * time.Millisecond) // The first fsync begins.
 		e.fill(topic, 0, 1, 10)
-		close(released)
+		release()
 		time.Sleep(atOnce) // It ends.
 		e.sees("the further fsyncs", "1", e.operations(disktest.KindSync, ".msg", sleeping(time.Second)))
 	})

@@ -58,8 +58,6 @@ func (p pair) frames(do func()) (answers, pulls, links float64) {
 	return answers, pulls, float64(len(ports))
 }
 
-func sleeping(span time.Duration) func() { return func() { time.Sleep(span) } }
-
 func TestReplicationSendsNoMoreFramesThanNeeded(t *testing.T) {
 	const rounds, keepalives = 100, 80
 	exactly(t, 3, func(e *exact) {

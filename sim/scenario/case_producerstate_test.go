@@ -179,14 +179,14 @@ func TestMarkerWhoseWriteFailsIsWrittenOnceMore(t *testing.T) {
 func TestCheckpointThatDeleteRecordsOvertakesLosesNoProducer(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.begin()
-		topic, released := e.newTopic(1), make(chan struct{})
+		topic := e.newTopic(1)
 		for sequence := range int32(2) {
 			e.conn.MustProduce(topic, 0, bt.BatchOf("v").Idempotent(7, 0, sequence))
 		}
-		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg", Until: released})
+		release := e.hold(disktest.KindSync, ".msg")
 		for e.operations(disktest.KindSync, ".msg", sleeping(100*time.Millisecond)) == 0 { // The checkpoint falls due.
 		}
-		time.AfterFunc(100*time.Millisecond, func() { close(released) })
+		time.AfterFunc(100*time.Millisecond, release)
 		e.conn.Request(bt.DeleteRecordsRequest(topic, 0, 1), 2)
 		time.Sleep(2 * time.Minute) // The next checkpoint is made.
 		e.kill(e.node)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/diskio/disktest"
 	bt "millrace/test/brokertest"
 )
 
@@ -204,7 +205,7 @@ func TestRecordThatIsRefusedLeavesItsPartitionIdle(t *testing.T) {
 		valid, keyless := bt.NewBatch(keyed("k", nil)), bt.NewBatch(keyed("k", nil), bt.Record{Value: []byte("v")})
 		code := func(b *bt.Batch) int16 { return produce(e.conn, toAll(topic, 1, -1, b))[0].ErrorCode }
 		e.sees("the codes and the log end", "87 0 87 1", code(keyless), code(valid), code(keyless), e.conn.LogEnd(topic, 0))
-		release := e.holdWrites(topic, 0)
+		release := e.hold(disktest.KindWrite, folderOf(topic, 0))
 		first := send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, valid))
 		time.Sleep(time.Millisecond) // Its write begins.
 		second := send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, valid))

@@ -13,13 +13,6 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// holdWrites blocks the next write to a partition until release is called.
-func (e *exact) holdWrites(topic bt.Topic, partition int32) (release func()) {
-	released := make(chan struct{})
-	e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: folderOf(topic, partition), Until: released})
-	return func() { close(released) }
-}
-
 // With one CPU all partitions share a writer. There are more rounds than threads that may be stuck at once.
 func TestWriteThatHangsDelaysOtherPartitionsBriefly(t *testing.T) {
 	const rounds, relieved = 150, 12 * time.Millisecond
@@ -36,13 +29,13 @@ func TestWriteThatHangsDelaysOtherPartitionsBriefly(t *testing.T) {
 		}
 		e.counted("writes that hang", e.node, counts{"engine_stalled_writes_total": 2 * rounds}, func() {
 			for range rounds {
-				release, hung := e.holdWrites(topic, 0), write(0)
+				release, hung := e.hold(disktest.KindWrite, folderOf(topic, 0)), write(0)
 				e.takes("a write behind one that hangs", 0, relieved, write(1))
 				release()
 				e.takes("the write that hung", 0, atOnce, hung)
 
 				// A write that is slow, but not stalled, lets two others queue. The first of them is acknowledged with the second.
-				releaseSlow, release := e.holdWrites(topic, 2), e.holdWrites(topic, 0)
+				releaseSlow, release := e.hold(disktest.KindWrite, folderOf(topic, 2)), e.hold(disktest.KindWrite, folderOf(topic, 0))
 				slow, early, hung := write(2), write(1), write(0)
 				releaseSlow()
 				e.takes("the writes before one that hangs", 0, relieved, func() { slow(); early() })
@@ -51,7 +44,7 @@ func TestWriteThatHangsDelaysOtherPartitionsBriefly(t *testing.T) {
 			}
 		})
 		e.counted("a write that hangs and holds nobody up", e.node, counts{"engine_stalled_writes_total": 0}, func() {
-			release, hung := e.holdWrites(topic, 0), write(0)
+			release, hung := e.hold(disktest.KindWrite, folderOf(topic, 0)), write(0)
 			time.Sleep(3 * relieved) // It would have been relieved by now.
 			release()
 			hung()
@@ -66,7 +59,7 @@ func TestAppendsBehindAWriteShareTheNext(t *testing.T) {
 		topic := e.newTopic(1)
 		e.fill(topic, 0, 1, 10)
 		e.counted("a pipeline", e.node, counts{"engine_appends_total": 20, "engine_writes_total": 2}, func() {
-			release := e.holdWrites(topic, 0)
+			release := e.hold(disktest.KindWrite, folderOf(topic, 0))
 			for offset := range int64(20) {
 				defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, numbered(offset+1, 10_000)))()
 				time.Sleep(100 * time.Microsecond) // The requests arrive in this order.
@@ -107,7 +100,7 @@ func TestSlowWriteTimesOutOnlyForAcksAll(t *testing.T) {
 		topic := e.newTopic(1)
 		e.fill(topic, 0, 1, 10)
 		for acks, want := range map[int16]string{1: "0", -1: "7"} {
-			time.AfterFunc(2*time.Second, e.holdWrites(topic, 0))
+			time.AfterFunc(2*time.Second, e.hold(disktest.KindWrite, folderOf(topic, 0)))
 			req := toAll(topic, 1, acks, bt.BatchOf("v"))
 			req.TimeoutMillis = 100
 			e.sees(fmt.Sprint("the code with acks=", acks), want, produce(e.conn, req)[0].ErrorCode)
@@ -122,7 +115,7 @@ func TestStopWaitsForAWriteInProgress(t *testing.T) {
 		e.begin()
 		topic := e.newTopic(1)
 		e.fill(topic, 0, 1, 10)
-		time.AfterFunc(time.Second, e.holdWrites(topic, 0))
+		time.AfterFunc(time.Second, e.hold(disktest.KindWrite, folderOf(topic, 0)))
 		for offset := range int64(2) { // With acks=0 no request keeps the broker waiting.
 			e.conn.Send(toAll(topic, 1, 0, numbered(offset+1, 10)), 12)
 			time.Sleep(time.Millisecond) // The first write begins, and the second append is gathered.

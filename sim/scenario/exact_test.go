@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
@@ -21,6 +22,12 @@ import (
 
 // atOnce is more than an answer takes in a calm if it waits for nothing.
 const atOnce = 3 * time.Millisecond
+
+// Configs of topics that many scripts use. A small segment holds three batches of one record of 300 bytes.
+const (
+	smallSegments = "internal.segment.bytes=1700"
+	fsyncEach     = "flush.messages=1"
+)
 
 // exact is a script that counts and times. It runs in a calm, with true clocks and the real thresholds and store sizes, so that
 // every answer and every metric has one correct value.
@@ -239,3 +246,24 @@ func (e *exact) sizeOf(path string) int {
 func folderOf(topic bt.Topic, partition int32) string {
 	return fmt.Sprintf("%x-%d/", topic.ID, partition)
 }
+
+// hold blocks the first node's next operation of a kind on a path that has a text, until release is called.
+func (e *exact) hold(kind disktest.Kind, text string) (release func()) {
+	released := make(chan struct{})
+	e.node.Disk().Inject(disktest.Fault{Kind: kind, Path: text, Until: released})
+	return func() { close(released) }
+}
+
+// operations returns how many of a kind the first node does during an action, on the paths that have a text.
+func (e *exact) operations(kind disktest.Kind, text string, do func()) (count int) {
+	e.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
+		if k == kind && strings.Contains(path+"/", text) {
+			count++
+		}
+	}
+	do()
+	e.node.BeforeDiskOperation = nil
+	return count
+}
+
+func sleeping(span time.Duration) func() { return func() { time.Sleep(span) } }
