@@ -58,7 +58,7 @@ func (l *Leader) mayJoin(image *cluster.Image, f *Progress) bool {
 // this stays true.
 func (l *Leader) join(f *Progress, now time.Duration) bool {
 	_, high, _ := l.log.Offsets()
-	behind := now - f.CaughtUp // Only a pull updates f.near, so this is what shows that a follower has stalled since.
+	behind := now - f.CaughtUp // Nearness is as of the last pull, so this is what shows that a follower has stalled since.
 	if !f.joining && (f.LogEnd >= high && behind < l.lagMax || f.near && behind < joinLag && now-f.joinBegan >= joinPause) {
 		f.joining, f.joinBegan = true, now
 		l.bound()
