@@ -153,7 +153,7 @@ func (p *chunkPool) get(sh *Shard) *chunk {
 func (p *chunkPool) put(c *chunk) {
 	c.releaseBuffers()
 	clear(c.entries)
-	clear(c.parts)
+	clear(c.parts[:cap(c.parts)]) // A failed write has shortened it.
 	clear(c.ops)
 	clear(c.bufs)
 	clear(c.borrowed)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"math/bits"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"millrace/engine/ondisk"
@@ -201,11 +202,10 @@ func (sh *Shard) noteUnsynced(s *segment) {
 func (sh *Shard) dropUnsynced(s *segment) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	for i, u := range sh.unsynced {
-		if u == s {
-			sh.unsynced = append(sh.unsynced[:i], sh.unsynced[i+1:]...)
-			break
-		}
-	}
+	sh.dropUnsyncedLocked(s)
+}
+
+func (sh *Shard) dropUnsyncedLocked(s *segment) {
+	sh.unsynced = slices.DeleteFunc(sh.unsynced, func(u *segment) bool { return u == s })
 	s.unsynced = false
 }

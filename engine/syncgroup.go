@@ -250,13 +250,5 @@ func (sh *Shard) noteSynced(s *segment, upTo int64) {
 		s.unsyncedOrder.Store(sh.store.handles.order.Add(1))
 		return
 	}
-	for i, u := range sh.unsynced {
-		if u == s {
-			copy(sh.unsynced[i:], sh.unsynced[i+1:])
-			sh.unsynced[len(sh.unsynced)-1] = nil
-			sh.unsynced = sh.unsynced[:len(sh.unsynced)-1]
-			break
-		}
-	}
-	s.unsynced = false
+	sh.dropUnsyncedLocked(s)
 }

@@ -36,6 +36,7 @@ var paths = []path{
 
 	{"loops: a connection moves", "netio/move.go", "to.Post((*arrival)(c))", always},
 	{"loops: a connection is drained to move", "netio/move.go", "c.draining, l.leaving = true,", always},
+	{"loops: a long loop yields", "perf/giveway.go", "GiveWay()\n\t}", always},
 
 	{"decode: on the loop", producer, "err = shard.Submit(a, c.decoder)", always},
 	{"decode: on a worker", producer, "err = shard.SubmitLong(a, c.decoder)", always},
@@ -122,6 +123,7 @@ var testedElsewhere = map[string][2]string{
 	// The format allows padding only beyond a segment's first megabyte.
 	"write: padding": {"engine", "TestPowerCutOverPaddingKeepsSyncedRecords"},
 	// Too few seeds get here for every batch to do so.
+	"loops: a long loop yields":        {"sim/scenario", "TestWideFetchYieldsTheCPUAtEachStage"},
 	"wake: a change before the watch":  {"sim/scenario", "TestPollSeesAnAppendBeforeItsWatch"},
 	"encode: a packed append unpacked": {"kafka/recordbatch", "TestPackedAppendStopsAtTheBound"},
 	// These need polls that may be late, which the clients of the seeds do not send.

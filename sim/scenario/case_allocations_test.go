@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"fmt"
 	"maps"
 	"runtime"
 	"slices"
@@ -39,6 +40,20 @@ func allocations() map[string]allocated {
 	return all
 }
 
+// allocatedBy returns what an action adds to allocations.
+func allocatedBy(do func()) map[string]allocated {
+	runtime.MemProfileRate = 1
+	before := allocations()
+	do()
+	all := allocations()
+	runtime.MemProfileRate = 0
+	for name, b := range before {
+		a := all[name]
+		all[name] = allocated{a.objects - b.objects, a.bytes - b.bytes, a.bytesInUse - b.bytesInUse}
+	}
+	return all
+}
+
 // dataPath holds the beginnings of the names of its functions.
 var dataPath = []string{"engine", "kafka", "netio.", "netio/peer.(*Conn)", "node.", "node/replica", "perf."}
 
@@ -49,16 +64,14 @@ func (e *exact) wantNoAllocations(round func()) {
 	for range rounds {
 		round()
 	}
-	runtime.MemProfileRate = 1
-	before := allocations()
-	for range rounds {
-		round()
-	}
-	after := allocations()
-	runtime.MemProfileRate = 0
+	all := allocatedBy(func() {
+		for range rounds {
+			round()
+		}
+	})
 	e.between("the bytes of the buffer pool", e.sumOf(e.node, "pool_", "_bytes "), 0, 2<<20)
-	for _, name := range slices.Sorted(maps.Keys(after)) {
-		objects, kept := after[name].objects-before[name].objects, after[name].bytesInUse-before[name].bytesInUse
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		objects, kept := all[name].objects, all[name].bytesInUse
 		// The pool's buffers have a gauge. The map of the waits grows here alone, where all its keys have one hash.
 		mayKeep := strings.HasPrefix(name, "perf.") || strings.HasPrefix(name, "kafka/purgatory.")
 		if objects > rounds/5 || kept > 8*rounds && !mayKeep {
@@ -163,5 +176,50 @@ func TestParkingAgainAndAgainAllocatesNothing(t *testing.T) {
 			news()
 		})
 		e.counted("a request beside parked partitions", e.node, counts{"kafka_fetch_partitions_total": 1}, news)
+	})
+}
+
+// A slice that grows by append leaves several times its size as garbage, and no budget is charged for that.
+func TestFirstWideRequestsReserveTheirMemoryAtOnce(t *testing.T) {
+	const topics, nameBytes = 1500, 200
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		known := e.newTopic(topics)
+		corrupt := bt.BatchOf("v").Encode()
+		corrupt[len(corrupt)-1]++
+		produced, fetched := toAll(known, topics, -1, bt.BatchOf("v")), bt.FetchRequest(12, 0, known)
+		for i := range topics {
+			topic := bt.Topic{Name: fmt.Sprintf("%0*d", nameBytes, i)}
+			produced.Topics[0].Partitions[i].Records = corrupt
+			produced.Topics = append(produced.Topics, toAll(topic, 1, -1, bt.BatchOf("v")).Topics...)
+			fetched.Topics = append(fetched.Topics, bt.FetchTopic(topic, fromAll(2, 0)...))
+		}
+		reserved := map[string]int64{
+			"kafka.(*loop).produce": 2 * topics * nameBytes, "kafka.(*loop).parseFetch": 2 * topics * 1000, "kafka.(*fetchReader).fillSlots": topics * nameBytes,
+		}
+		for name, a := range allocatedBy(func() { produce(e.conn, produced); fetch(e.conn, fetched) }) {
+			if most := reserved[name]*11/10 + 20_000; (strings.HasPrefix(name, "kafka.") || strings.HasPrefix(name, "kafka/wire.")) && a.bytes > most {
+				e.T.Errorf("%s has allocated %d bytes, want %d at most", name, a.bytes, most)
+			}
+		}
+	})
+}
+
+func TestFetchOnAWorkerAllocatesOnlyItsTask(t *testing.T) {
+	const fetches = 100
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.LoopReplyMax = 1000
+		e.begin("millrace.cache.bytes=0")
+		topic, objects := e.newTopic(1), int64(0)
+		e.fill(topic, 0, 1, 10_000)
+		for _, a := range allocatedBy(func() {
+			for range fetches {
+				e.conn.Fetch(topic, 0, 0)
+			}
+		}) {
+			objects += a.objects
+		}
+		e.between("the objects for each", float64(objects)/fetches, 1, 1.9)
 	})
 }

@@ -128,3 +128,37 @@ func TestWideFetchesWaitForMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestProduceIsChargedForItsRecordsUntilTheyAreWritten(t *testing.T) {
+	const bytes = 900_000
+	exactly(t, 3, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1)
+		release := e.hold(disktest.KindWrite, folderOf(topic, 0))
+		defer send[*kmsg.ProduceResponse](e.conn, toAll(topic, 1, -1, numbered(0, bytes)))()
+		time.Sleep(300 * time.Millisecond) // The request is reviewed.
+		e.wantCharged(e.node, "a Produce that waits for the disk", bytes, 2*bytes)
+		release()
+	})
+}
+
+func TestResponseShrinksToWhatIsLeftOfTheBudget(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.NearEndBytes = 0
+		e.begin(append(smallBudget, "socket.request.max.bytes=65536", "message.max.bytes=60000")...)
+		topic, cold := e.newTopic(1), e.newTopic(1)
+		e.fill(topic, 0, 200, 10_000)
+		e.fill(cold, 0, 1, 10)
+		e.evict()
+		e.conn.Batches(topic, 0, 0) // The connection earns the credit for large responses.
+		e.conn.Fetch(topic, 0, 0)
+		defer hang(e.node, folderOf(cold, 0))()
+		var sizes []int
+		for range 7 {
+			e.dial(e.node).Send(bt.FetchRequest(12, 0, cold, bt.FetchFrom{}), 12)
+			time.Sleep(atOnce) // It is charged for its response, and waits for the disk.
+			sizes = append(sizes, len(e.conn.Fetch(topic, 0, 0).RecordBatches)/10_000)
+		}
+		e.sees("the records of a response beside ever more of those", "[104 104 104 26 26 26 6]", sizes)
+	})
+}

@@ -150,6 +150,7 @@ func (r *retrier) awaitDisk() {
 		r.sees("the answer to a Produce", "56", produce(r.conn, toAll(r.topic, 1, -1, bt.BatchOf("v")))[0].ErrorCode)
 		r.restart()
 	}
+	r.wantAtRest()
 }
 
 // restart ends the node abruptly, and expects the same records afterwards unless the topic is deleted.
@@ -209,6 +210,7 @@ func (e *exact) failGathered(topic bt.Topic, written int64, first *bt.Batch, gat
 	e.node.Disk().ClearFaults()
 	e.complains("append failed")
 	time.Sleep(time.Second) // The disk is tried again.
+	e.wantAtRest()
 	return codes
 }
 
@@ -297,5 +299,57 @@ func TestFsyncWaitsForADescriptor(t *testing.T) {
 		e.troubled = true
 		e.complains("fsync is delayed")
 		e.between("the checkpoints", e.sumOf(e.node, "engine_checkpoints_total", ""), 600, 600)
+	})
+}
+
+// No time passes, so only the count of written bytes can prompt a look at the free space.
+func TestBurstOfSmallAppendsStopsAtTheFloorOfFreeSpace(t *testing.T) {
+	const room, bytes = 4 << 20, 10_000
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, bytes)
+		leaveRoom(room, e.node)
+		stored := 0
+		for stored < 2*room && produce(e.conn, toAll(topic, 1, -1, numbered(0, bytes)))[0].ErrorCode == 0 {
+			stored += bytes
+		}
+		e.between("the bytes that were taken", float64(stored), room/2, room+1<<20)
+		e.node.Disk().SetCapacity(0)
+	})
+}
+
+func TestNodeIsReadyAgainWithTheFirstWriteAfterARefusal(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Err: syscall.EDQUOT})
+		write := func() string {
+			code := produce(e.conn, toAll(topic, 1, -1, numbered(1, 10)))[0].ErrorCode
+			_, readyz := e.node.AskAdmin(e.T, "GET", "/readyz")
+			return fmt.Sprint(code, "/", strings.Contains(readyz, "refused"))
+		}
+		e.sees("the code, and whether /readyz names a refusal", "56/true 0/false", write(), write())
+	})
+}
+
+func TestSegmentThatCannotBeOpenedMakesItsDirectoryUnwritable(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		e.node.Stop(e.T)
+		e.begin()
+		end := noDescriptors.sparingState(e.node)
+		for range 10 {
+			e.sees("the code", "56", produce(e.conn, toAll(topic, 1, -1, numbered(1, 10)))[0].ErrorCode)
+			time.Sleep(500 * time.Millisecond) // This is the backoff of the producer.
+		}
+		e.sees("the directories that are unwritable", "1", e.sumOf(e.node, "disk_unwritable", ""))
+		end()
 	})
 }

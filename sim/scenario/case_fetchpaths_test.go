@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/model"
 	bt "millrace/test/brokertest"
 )
 
@@ -301,5 +303,27 @@ func TestBatchesThatStayCompressedAreNotStreamed(t *testing.T) {
 		}
 		e.sees("the bytes of truncated batches", "0", len(raw)-whole)
 		e.between("those of whole ones", float64(whole), 40_000, 50_000)
+	})
+}
+
+func TestStreamedResponseEndsInPaddingAtDamage(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		t := &e.node.Thresholds
+		t.LoopReplyMax, t.NearEndBytes, t.StreamSpanMin, t.StreamHeadBytes, t.StreamPieceBytes = 50_000, 0, 20_000, 4000, 16_000
+		e.troubled = true
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 400, 1000)
+		e.mapSegments(topic, 0)
+		a := appendsOf(e.node, model.ShardID{Topic: topic.ID})[50]
+		e.flipBitAt(e.node, a.path, a.From+inRecords)
+		var raw []byte
+		padding := e.increases(e.node, func() {
+			part := e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{BytesMax: 200_000}))[0]
+			e.sees("the records", "50", e.numberedIn(part, 0))
+			raw = part.RecordBatches
+		}, "millrace_kafka_fetch_padding_bytes_total")[0]
+		e.between("the padding", padding, 100_000, 150_000)
+		e.between("its bytes that are not zero", padding-float64(bytes.Count(raw[len(raw)-int(padding):], []byte{0})), 1, 61) // That is one header.
 	})
 }

@@ -226,3 +226,51 @@ func TestReadCommittedGetsTheAbortsThatAreArchived(t *testing.T) {
 		}
 	})
 }
+
+// A response lists 256 aborted transactions at most, which a reader of all records has no use for.
+func TestManyAbortsLimitOnlyAFetchWithReadCommitted(t *testing.T) {
+	const transactions = 300
+	exactly(t, 1, func(e *exact) {
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(1)
+		x := e.conn.NewTransactor(topic)
+		for range transactions {
+			e.sees("a transaction", "0 0", x.Produce(12, "v"), x.End(5, false))
+		}
+		x.AwaitState("CompleteAbort")
+		e.sees("the batches with read_uncommitted", fmt.Sprint(2*transactions), len(e.batchesOf(e.conn.Fetch(topic, 0, 0))))
+		req := bt.CommittedFetch(topic, bt.FetchFrom{})
+		req.MinBytes, req.MaxWaitMillis = 1<<20, 5000
+		e.takes("a Fetch that waiting would add nothing to", 0, atOnce, func() {
+			e.between("its aborts", float64(len(e.conn.FetchParts(req)[0].AbortedTransactions)), 256, 257)
+		})
+	})
+}
+
+func (e *exact) batchesOf(part kmsg.FetchResponseTopicPartition) []*bt.Batch {
+	batches, err := bt.DecodeBatches(part.RecordBatches)
+	e.Check(err)
+	return batches
+}
+
+func TestRackOfAClientCountsOnlyWithTheSelector(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		for _, n := range e.Nodes {
+			n.Settings["broker.rack"] = fmt.Sprint("rack-", n.ID)
+		}
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		part := e.conn.FetchParts(inVersion(12, lab.WireClient{Topic: topic}.LongPoll(0, "rack-2")).(*kmsg.FetchRequest))[0]
+		e.sees("the preferred replica and the records", "-1 1", part.PreferredReadReplica, e.numberedIn(part, 0))
+	})
+}
+
+func TestFetchOfTheEmptyOffsetsTopicIsExplained(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		e.node.Metadata(e.T, "__consumer_offsets") // That creates it.
+		e.sees("the code", "0", e.conn.Fetch(bt.Topic{Name: "__consumer_offsets"}, 0, 0).ErrorCode)
+		e.complains("which gets no records unless")
+	})
+}

@@ -225,3 +225,33 @@ func TestParkedPartitionsOfAFormerLeaderAreNotServedByItAsAFollower(t *testing.T
 		})
 	})
 }
+
+func TestSessionParksNoPartitionWhoseRecordsDidNotFit(t *testing.T) {
+	const partitions = 4
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(partitions)
+		id := fetch(e.conn, inSession(bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...), 0, 0)).SessionID
+		produce(e.conn, toAll(topic, partitions, -1, numbered(0, 100)))
+		var moved []bt.FetchFrom
+		for epoch := range int32(partitions) {
+			req := inSession(bt.FetchRequest(12, 5000, topic, moved...), id, epoch+1)
+			req.MaxBytes = 1
+			e.takes("the next partition", 0, atOnce, func() { fetch(e.conn, req) })
+			moved = []bt.FetchFrom{{Partition: epoch, Offset: 1}}
+		}
+	})
+}
+
+// The log has not changed for a client that has read beyond the end of an epoch, and it must be told all the same.
+func TestSessionListsAPartitionThatHasDiverged(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		id := fetch(e.conn, inSession(bt.FetchRequest(12, 0, topic, bt.FetchFrom{Offset: 1}), 0, 0)).SessionID
+		req := inSession(bt.FetchRequest(12, 0, topic, bt.FetchFrom{Offset: 2}), id, 1)
+		req.Topics[0].Partitions[0].LastFetchedEpoch = 0
+		e.sees("the partitions", "[0/0/0/0]", listed(fetch(e.conn, req), topic))
+	})
+}

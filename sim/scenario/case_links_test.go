@@ -7,9 +7,11 @@ import (
 	"net/netip"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"millrace/diskio/disktest"
 	bt "millrace/test/brokertest"
 )
 
@@ -82,10 +84,11 @@ func TestReplicationSendsNoMoreFramesThanNeeded(t *testing.T) {
 			e.between("the links for "+what, links, 1, restingLinks+1)
 		}
 		write(8, 0)()
-		time.Sleep(32 * time.Second) // The first records may have opened a link of the bulk lane.
+		e.conn.Request(bt.DeleteRecordsRequest(topic, 0, 1), 2) // That moves the bound for tombstones, which is sent once.
+		time.Sleep(32 * time.Second)                            // The first records may have opened a link of the bulk lane.
 		want("a busy partition, whose high watermarks travel with the records", write(1, 0), rounds, rounds)
 		want("eight of them", write(8, 0), rounds, rounds)
-		e.sees("the records whose commit the follower does not know of yet", "1", e.conn.LogEnd(topic, 0)-e.dial(p.follower).Fetch(topic, 0, 0).HighWatermark)
+		e.sees("the records whose commit the follower does not know of yet", "1", e.conn.LogEnd(topic, 0)-e.dial(p.follower).Fetch(topic, 0, 1).HighWatermark)
 		want("a quiet one", write(1, 2*watermarkDelay), 2*rounds, rounds)
 		want("a rest", sleeping(40*time.Second), restingAnswers+keepalives, restingPulls+2*keepalives)
 
@@ -206,5 +209,54 @@ func TestLeaderWithoutAControllerLeadsWhileItsFollowerPulls(t *testing.T) {
 			heal()
 		}
 		e.awaitInSync()
+	})
+}
+
+// The keepalives of a link wait behind its reads.
+func TestLinkThatWaitsForTheDiskIsReplacedOnlyIfItIsLive(t *testing.T) {
+	const read = 8 * time.Second
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair("millrace.cache.bytes=0", "millrace.stall.failover.enable=false")
+		topic := p.newTopic(1)
+		p.leaveBehind(1, 10_000, topic)
+		e.evict()
+		p.leader.BeforeDiskOperation = func(k disktest.Kind, path string) {
+			if k == disktest.KindRead && strings.Contains(path, folderOf(topic, 0)) {
+				p.leader.BeforeDiskOperation = nil
+				time.Sleep(read) // This is the latency of the disk.
+			}
+		}
+		p.follower.Spawn(e.T)
+		e.takes("a backlog", read, 2*time.Second, e.awaitInSync)
+		time.Sleep(time.Second) // The follower returns to the live lane.
+		release := e.hold(disktest.KindRead, folderOf(topic, 0))
+		e.takes("a new record", time.Second, 3*time.Second, func() { e.fill(topic, 0, 1, 10) })
+		release()
+	})
+}
+
+func TestLeaderListsABadSectorThatItsFollowerWouldGet(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		e.begin("millrace.cache.bytes=0")
+		topic, late := e.newTopic(1), e.Nodes[2]
+		e.fill(topic, 0, 1, 10)
+		late.Stop(e.T)
+		e.fill(topic, 0, 3, 40_000)
+		time.Sleep(time.Minute) // A checkpoint makes the records old.
+		e.evict()
+		e.Check(e.node.Disk().BreakSector(segmentsOf(e.node)[0], 60_000))
+		e.begin()
+		e.takes("the return of the follower", 0, 5*time.Second, e.awaitInSync)
+		e.sees("its records, and the damage that the leader has mended", "4 1",
+			len(e.recordsAt(late, topic)), e.sumOf(e.node, "damage_mended_total", ""))
+	})
+}
+
+func TestReplicationOfFsyncedRecordsLeavesNothingBehind(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(4, fsyncEach)
+		e.wantNoAllocations(func() { produce(e.conn, toAll(topic, 4, -1, bt.BatchOf("v"))) })
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
 	"millrace/sim/probe"
 	bt "millrace/test/brokertest"
@@ -57,6 +58,7 @@ func TestPollForManyBatchesGivesUpTheCache(t *testing.T) {
 			s.T.Errorf("%d of %d batches after %v (%v)", len(batches), records, time.Since(began), err)
 		}
 		s.wantPath("wake: a poll gives up the cache")
+		lab.Sees(s.T, "the bytes from the cache", "0", s.sumOf(n, "cache_hit_bytes_total", ""))
 	})
 }
 
@@ -217,5 +219,53 @@ func TestRecordWakesThePollsOfManyEventLoops(t *testing.T) {
 				e.sees("the records", "1", e.numberedIn(poll().Topics[0].Partitions[0], 0))
 			}
 		})
+	})
+}
+
+// A lease would keep a deleted segment on the disk, and a cached batch in memory, for as long as a client cares to wait.
+func TestPollThatWaitsForMoreRecordsHoldsNoneOfThem(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.WideRequest = 2
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(3)
+		e.fill(topic, 0, 1, 10)
+		e.mapSegments(topic, 0)
+		for _, partitions := range []int32{1, 3} {
+			req := bt.FetchRequest(12, 60_000, topic, fromAll(partitions, 0)...)
+			req.MinBytes = 100_000
+			e.dial(e.node).Send(req, 12)
+		}
+		time.Sleep(atOnce) // They begin to wait.
+		e.sees("the polls that wait", "2", e.sumOf(e.node, "kafka_fetches_waited_total", ""))
+		e.wantAtRest()
+	})
+}
+
+func TestEventLoopOpensNoFileForAFetch(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("millrace.net.loops=1")
+		topic := e.newTopic(1, smallSegments)
+		e.fill(topic, 0, 6, 300)
+		e.node.Stop(e.T)
+		e.begin()
+		time.AfterFunc(time.Second, e.hold(disktest.KindOpen, ".msg"))
+		defer send[*kmsg.FetchResponse](e.dial(e.node), bt.FetchRequest(12, 0, topic, bt.FetchFrom{}))()
+		time.Sleep(atOnce) // It waits for the file.
+		e.takes("another client", 0, atOnce, e.conn.Alive)
+	})
+}
+
+func TestWideFetchYieldsTheCPUAtEachStage(t *testing.T) {
+	const partitions, stages = 1024, 5 // It is parsed, resolved, planned twice and encoded.
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.WideRequest = partitions - 1
+		e.begin()
+		topic := e.newTopic(1)
+		yields := func(partitions int32) int {
+			before := probe.Paths()["loops: a long loop yields"]
+			fetch(e.conn, bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...))
+			return probe.Paths()["loops: a long loop yields"] - before
+		}
+		e.sees("the yields on a worker and on a loop", fmt.Sprint(stages*partitions/512, 0), yields(partitions), yields(partitions-1))
 	})
 }

@@ -79,7 +79,7 @@ func TestProducersFollowKafkasRulesThroughRestartsAndExpiry(t *testing.T) {
 			}
 			time.Sleep(65 * time.Second) // A checkpoint is made, and those that were idle in this round expire.
 			maps.DeleteFunc(model, func(_ int64, p *modelProducer) bool { return time.Since(p.seen) > expiration })
-			if round%3 == 1 {
+			if e.wantAtRest(); round%3 == 1 {
 				e.kill(e.node)
 				e.begin()
 			}

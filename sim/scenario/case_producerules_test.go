@@ -251,3 +251,20 @@ func TestAppendDuringAHandoverIsAnsweredByTheOutcome(t *testing.T) {
 		}
 	})
 }
+
+// The first append ends while the request waits for the cluster state.
+func TestProduceForAKnownAndANewTopicIsAnsweredOnce(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin()
+		late := e.Others(e.Controller(e.T, e.node))[0]
+		known := e.NewTopic(e.T, nil, []int32{late.ID})
+		late.Host().Delay, late.Host().Spared = 50*time.Millisecond, e.run.Clients
+		req := toAll(known, 1, -1, numbered(0, 10))
+		req.Topics = append(req.Topics, toAll(bt.Topic{Name: "unknown"}, 1, -1, numbered(0, 10)).Topics...)
+		e.takes("the request", 100*time.Millisecond, 150*time.Millisecond, func() {
+			topics := send[*kmsg.ProduceResponse](e.dial(late), req)().Topics
+			e.sees("its codes", "0 3", topics[0].Partitions[0].ErrorCode, topics[1].Partitions[0].ErrorCode)
+		})
+		late.Host().Delay = 0
+	})
+}

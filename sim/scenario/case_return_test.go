@@ -27,6 +27,7 @@ func (p pair) leaveBehind(records, bytes int, topics ...bt.Topic) {
 	for _, topic := range topics {
 		p.fill(topic, 0, records, bytes)
 	}
+	p.wantAtRest()
 }
 
 func TestThrottleHoldsOnlyTheListedReplicasThatAreOutOfSync(t *testing.T) {
@@ -90,16 +91,10 @@ func TestTombstoneStaysUntilEveryReplicaHasCompactedPastIt(t *testing.T) {
 			time.Sleep(5 * time.Second) // Compaction runs, and the tombstone grows old.
 		}
 		keysAt := func(n *bt.Node) (all []string) {
-			for offset, conn := int64(0), e.dial(n); ; {
-				records, next, err := bt.Delivered(conn.Fetch(topic, 0, offset), offset)
-				if e.Check(err); next == offset {
-					return all
-				}
-				for _, r := range records {
-					all = append(all, fmt.Sprintf("%d:%s=%s", r.Offset, r.Key, r.Value))
-				}
-				offset = next
+			for _, r := range e.recordsAt(n, topic) {
+				all = append(all, fmt.Sprintf("%d:%s=%s", r.Offset, r.Key, r.Value))
 			}
+			return all
 		}
 		put("secret=1", "kept=1")
 		e.Nodes[2].Stop(e.T)
@@ -311,5 +306,55 @@ func TestLeaderThatCannotReadForAMomentAnswersThePullLater(t *testing.T) {
 			e.begin()
 			e.sees("its records", "3", e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 0), 0))
 		}
+	})
+}
+
+func TestFollowerListsThePlaceholdersThatItCopies(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair("millrace.cache.bytes=0")
+		topic := p.newTopic(1)
+		p.leaveBehind(4, 100, topic)
+		time.Sleep(time.Minute) // A checkpoint makes the records old.
+		a := appendsOf(p.leader, model.ShardID{Topic: topic.ID})[1]
+		e.flipBitAt(p.leader, a.path, a.From+inRecords)
+		e.begin()
+		e.awaitInSync()
+		time.Sleep(time.Second) // It verifies what it has copied.
+		e.sees("its damage, and its records behind that", "1 2",
+			e.sumOf(p.follower, "damage_ranges", ""), e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 2), 2))
+	})
+}
+
+// Compaction leaves gaps between appends, which the copy fills.
+func TestCopyOfACompactedLogIsWholeWithoutACheckpoint(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair("log.cleaner.backoff.ms=500")
+		topic := p.newTopic(1, "cleanup.policy=compact", "segment.ms=2000", "min.cleanable.dirty.ratio=0")
+		put := func(keys ...string) {
+			for _, key := range keys {
+				e.conn.MustProduce(topic, 0, bt.NewBatch(keyed(key, []byte("v"))))
+			}
+		}
+		put("a", "b")
+		p.leaveBehind(0, 0)
+		put("b", "b", "c", "d", "d", "d", "e", "b")
+		time.Sleep(3 * time.Second) // The segment grows old enough to be rolled.
+		put("f")
+		time.Sleep(3 * time.Second) // It is compacted.
+		p.follower.Settings["log.cleaner.enable"] = "false"
+		for range 2 {
+			e.begin()
+			e.awaitInSync()
+			time.Sleep(2 * watermarkDelay) // It learns the high watermark.
+			var offsets []int64
+			for _, r := range e.recordsAt(p.follower, topic) {
+				offsets = append(offsets, r.Offset)
+			}
+			e.sees("its offsets", "[0 1 4 7 8 9 10]", offsets)
+			e.kill(p.follower)
+		}
+		e.begin()
+		log := p.follower.Log()
+		e.sees("its errors, and the logs that it has cut", "0 0", strings.Count(log, "level=ERROR"), strings.Count(log, "cut=true"))
 	})
 }

@@ -127,3 +127,54 @@ func TestStopWaitsForAWriteInProgress(t *testing.T) {
 		e.sees("the records and the scanned bytes", "3 0", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0), e.sumOf(e.node, "engine_recovered_bytes", ""))
 	})
 }
+
+func TestFirstRecordOfAPartitionOvertakesARequestForManyNewOnes(t *testing.T) {
+	const partitions, create = 200, time.Millisecond
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		many, one := e.newTopic(partitions), e.newTopic(1)
+		e.node.BeforeDiskOperation = func(k disktest.Kind, _ string) {
+			if k == disktest.KindCreate {
+				time.Sleep(create) // This is the latency of the disk.
+			}
+		}
+		defer send[*kmsg.ProduceResponse](e.dial(e.node), toAll(many, partitions, -1, numbered(0, 10)))()
+		time.Sleep(atOnce) // Its partitions queue.
+		e.takes("the single partition", 0, 10*create, func() { e.fill(one, 0, 1, 10) })
+	})
+}
+
+// Each write takes a fifth of the time after which a writer is replaced.
+func TestWritesThatAreSlowOneByOneAreNoStall(t *testing.T) {
+	const partitions = 50
+	exactly(t, 1, func(e *exact) {
+		e.node.Host().CPUs = 1
+		e.begin()
+		topic := e.newTopic(partitions)
+		burst := func() { produce(e.conn, toAll(topic, partitions, -1, numbered(0, 10))) }
+		burst()
+		e.node.BeforeDiskOperation = func(k disktest.Kind, _ string) {
+			if k == disktest.KindWrite {
+				time.Sleep(time.Millisecond) // This is the time that the copy takes.
+			}
+		}
+		e.counted("a burst", e.node, counts{"engine_stalled_writes_total": 0}, burst)
+	})
+}
+
+func TestDiskThatHangsRefusesFurtherAppendsAtOnce(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.NewTopic(e.T, nil, []int32{e.node.ID})
+		e.fill(topic, 0, 1, 10)
+		defer hang(e.node, ".msg")()
+		e.conn.Send(toAll(topic, 1, 0, numbered(1, 10)), 12)
+		time.Sleep(time.Minute) // The disk counts as stalled.
+		e.counted("a further append", e.node, counts{"engine_gathered_bytes": 0}, func() {
+			e.takes("its answer", 0, atOnce, func() {
+				e.sees("its code", "6", produce(e.dial(e.node), toAll(topic, 1, -1, numbered(2, 10)))[0].ErrorCode)
+			})
+		})
+	})
+}

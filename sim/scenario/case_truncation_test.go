@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/model"
 	bt "millrace/test/brokertest"
 )
 
@@ -68,6 +69,7 @@ func (e *exact) diverge(beforeHealing func()) divergence {
 		e.awaitInSync()
 	})
 	e.wantLogged(e.node, `INFO msg="replica truncates to match the leader"`)
+	e.wantAtRest()
 	return d
 }
 
@@ -157,5 +159,38 @@ func TestTruncationThatFailsIsTriedAgain(t *testing.T) {
 		e.leadAgain(topic, 1)
 		e.sees("the records, and how often it has started over", "3 0", len(e.conn.Records(topic, 0, 0)), strings.Count(p.leader.Log(), "starts over"))
 		e.numberedIn(e.conn.Fetch(topic, 0, 2), 2)
+	})
+}
+
+func TestTruncationFindsItsPlaceBesideADamagedHeader(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair("millrace.cache.bytes=0")
+		topic, began := p.newTopic(3), bt.Now()
+		write := func(acks int16, offset, lead int64) {
+			produce(e.conn, toAll(topic, 3, acks, bt.NewBatch(bt.Values(began+offset+lead, fmt.Sprint(offset+lead))...)))
+		}
+		for offset := range int64(3) {
+			write(-1, offset, 0)
+		}
+		heal := isolate(p.leader, e.Others(p.leader)...)
+		write(1, 3, strayLead)
+		write(1, 4, strayLead)
+		time.Sleep(time.Minute) // The follower takes over, and a checkpoint makes the records old.
+		for partition, offset := range []int{1, 2, 3} {
+			a := appendsOf(p.leader, model.ShardID{Topic: topic.ID, Partition: int32(partition)})[offset]
+			e.flipBitAt(p.leader, a.path, a.From+inHeader)
+		}
+		heal()
+		e.awaitInSync()
+		e.sees("its truncations, and how often it has started over", "3 0",
+			e.sumOf(p.leader, "replication_truncations_total", ""), e.sumOf(p.leader, "replication_resets_total", ""))
+		e.Await("the damage is mended", func() bool { return e.sumOf(p.leader, "damage_ranges", "") == 0 })
+		e.wantAtRest()
+		e.leadAgain(topic, 3)
+		for partition := range int32(3) {
+			e.sees("the records, and the first stray one", "3 -1",
+				e.numberedIn(e.conn.Fetch(topic, partition, 0), 0), e.conn.ListOffset(topic, partition, began+strayLead).Offset)
+		}
 	})
 }

@@ -72,7 +72,9 @@ func (e *exact) begin(settings ...string) {
 
 // weigh deletes all topics, and expects no leak. A process that was killed leaves its open files charged to the simulated disk.
 func (e *exact) weigh() {
+	e.wantAtRest()
 	e.emptyAndWeigh()
+	e.wantAtRest()
 	for _, n := range e.Nodes {
 		if strings.Count(n.Log(), "broker ready") == 1 {
 			e.Await("the removed files are closed", func() bool { return n.Disk().UsedByRemoved() == 0 && len(segmentsOf(n)) == 0 })
@@ -228,6 +230,17 @@ func (e *exact) numberedIn(part kmsg.FetchResponseTopicPartition, from int64) in
 		}
 	}
 	return len(records)
+}
+
+// recordsAt returns what a node serves of partition 0. Unlike Conn.Records it works at a follower.
+func (e *exact) recordsAt(n *bt.Node, topic bt.Topic) (all []bt.Record) {
+	for offset, conn := int64(0), e.dial(n); ; {
+		records, next, err := bt.Delivered(conn.Fetch(topic, 0, offset), offset)
+		if e.Check(err); next == offset {
+			return all
+		}
+		all, offset = append(all, records...), next
+	}
 }
 
 func (e *exact) evict() {

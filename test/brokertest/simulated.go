@@ -43,6 +43,8 @@ type machine struct {
 	BeforeDiskOperation func(k disktest.Kind, path string)
 	// OnLog, if set, is called by the broker's process with each line of its log, from the level on. It must not block.
 	OnLog func(line string)
+	// Opened is the broker of the last start, for a walk of its heap. It is nil until that is ready.
+	Opened *broker.Broker
 
 	diskOperations int
 }
@@ -138,14 +140,16 @@ func (b *Broker) exec(argv []string) error {
 		exitCode := 0
 		if err := serve(terminated, log, func() (*broker.Broker, error) {
 			ctx := hotpath.WithFixedStores(hotpath.With(terminated, b.Thresholds), b.FixedStores)
-			return broker.Open(ctx, loaded, broker.Program{Version: "simulated", Environ: simulatedEnviron}, log)
+			opened, err := broker.Open(ctx, loaded, broker.Program{Version: "simulated", Environ: simulatedEnviron}, log)
+			b.Opened = opened
+			return opened, err
 		}); err != nil {
 			log.Error("broker exited", "err", err)
 			exitCode = 1
 		}
 		p.exitCode = exitCode
 	})
-	p.OnExit, b.process = b.disk.EndProcess, p
+	p.OnExit, b.process, b.Opened = b.disk.EndProcess, p, nil
 	return nil
 }
 
@@ -254,6 +258,8 @@ func (p *simulatedProcess) ExitCode() int { return p.exitCode }
 
 func (p *simulatedProcess) Signal(signal syscall.Signal) error {
 	switch signal {
+	case syscall.SIGTERM:
+		p.terminate()
 	case syscall.SIGSTOP:
 		p.Pause()
 	case syscall.SIGCONT:

@@ -1,0 +1,89 @@
+//go:build sim
+
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+	bt "millrace/test/brokertest"
+)
+
+// A read that has no index entry, or a wrong one, still finds its records by scanning.
+
+func TestAppendsOfOneWriteAreIndexedLikeSingleOnes(t *testing.T) {
+	const appends, bytes = 40, 20_000
+	exactly(t, 1, func(e *exact) {
+		e.begin("millrace.cache.bytes=0")
+		single, together := e.newTopic(1), e.newTopic(1)
+		entries := func(write func()) float64 {
+			return e.increases(e.node, func() {
+				write()
+				time.Sleep(2 * time.Minute) // A checkpoint stores the entries.
+			}, "millrace_engine_index_entries_total")[0]
+		}
+		want := entries(func() { e.fill(single, 0, appends, bytes) })
+		e.between("the entries of single appends", want, appends*bytes/ondisk.IndexStride/2, appends)
+		e.sees("those of appends that share a write", fmt.Sprint(want), entries(func() {
+			var parts []bt.Part
+			for offset := range int64(appends) {
+				parts = append(parts, bt.Part{Records: numbered(offset, bytes).Encode()})
+			}
+			time.AfterFunc(atOnce, e.hold(disktest.KindWrite, ".msg"))
+			e.conn.ProduceParts(12, -1, together, parts...)
+		}))
+	})
+}
+
+// An operator may put back a segment from a copy that has the same offsets at other positions.
+func TestIndexThatContradictsItsSegmentIsRebuilt(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		e.node.Stop(e.T)
+		before, path := e.node.Disk().Crash(disktest.CrashKeep), segmentsOf(e.node)[0]
+		write := func(first, second int) {
+			e.begin()
+			e.fill(topic, 0, 10, first)
+			e.fill(topic, 0, 10, second)
+			e.node.Stop(e.T)
+		}
+		write(30_000, 20_000)
+		other := e.contentOf(e.node, path)
+		e.node.SetDisk(before)
+		write(20_000, 30_000)
+		file, err := e.node.Disk().Open(path)
+		e.Check(err)
+		_, err = file.WriteAt(other, 0)
+		e.Check(errors.Join(err, file.Close()))
+		e.begin()
+		e.counted("reading", e.node, counts{"engine_index_rebuilds_total": 1, "damage_found_total": 0}, func() {
+			for offset := int64(15); offset >= 0; offset -= 5 {
+				e.between("the records", float64(e.numberedIn(e.conn.Fetch(topic, 0, offset), offset)), 1, 21)
+			}
+		})
+		e.complains("segment index is wrong")
+	})
+}
+
+func TestDamagedHeaderAtAnIndexEntryIsCalledCorrupt(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 4, ondisk.IndexStride)
+		time.Sleep(time.Minute) // A checkpoint makes the records old.
+		e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{Offset: 1, BytesMax: 1}))
+		a := appendsOf(e.node, model.ShardID{Topic: topic.ID})[2]
+		e.flipBitAt(e.node, a.path, a.From+inHeader)
+		e.sees("the code at the damage, and the ranges that are listed", "2 1", e.conn.Fetch(topic, 0, 2).ErrorCode, e.sumOf(e.node, "damage_ranges", ""))
+		e.sees("the records behind it", "1", e.numberedIn(e.conn.Fetch(topic, 0, 3), 3))
+	})
+}
