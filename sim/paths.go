@@ -70,6 +70,7 @@ var paths = []path{
 
 	{"replicate: the receiver answers", feed, "if answers && f.sendFrame() {", "answers && len(f.due) > 0"},
 	{"replicate: the link's sender sends", feed, "for f.sendFrame() {", "len(f.due) > 0"},
+	{"replicate: the timer sends", feed, "f.due, f.delayed, f.updatesDue =", always},
 	{"replicate: a full frame", feed, "if s.flush() != nil {", "s.answered < len(s.batch)"},
 	{"replicate: cached and copied", sender, "s.buf = append(s.buf, b.Bytes()...)", always},
 	{"replicate: cached, by writev", sender, "s.addPart(peer.Part{Bytes: b.Bytes()})", always},
@@ -78,6 +79,9 @@ var paths = []path{
 	{"replicate: bulk lane", sender, "s.addLease(l)", "s.lane == bulkLane"},
 	{"replicate: a range copied", sender, "s.buf = grown", always},
 	{"replicate: sendfile", sender, "s.leased++", "isFile"},
+
+	{"read: from the index", "engine/read.go", "w.from, ok = w.segment.index.floor(", always},
+	{"read: from a cursor", "engine/read.go", "if !hinted {", "hinted"},
 
 	{"encode: general", encoder, "e.record(out[:at+size]", always},
 	{"encode: value runs", encoder, "d[size-1] = 0", always},
@@ -101,6 +105,7 @@ var paths = []path{
 	{"reply: copied", fetchWriter, "w.spare -= size", always},
 	{"reply: copied and spliced", fetchWriter, "w.copied += len(records)", always},
 
+	{"wake: a loop is told", "engine/deliver.go", "loops[i].sink.Complete(", always},
 	{"wake: by a shard", "kafka/loop.go", "l.markWoken(owner)", always},
 	{"wake: by a parked partition", "kafka/loop.go", "l.markWoken(f)\n", always},
 	{"wake: parking ends", "kafka/fetchpark.go", "l.polls.Expire(&f.wait)", always},

@@ -76,7 +76,7 @@ func failEach(t *testing.T, kind disktest.Kind, path string, configs ...string) 
 			e.node.Disk().Inject(fault)
 			met = int64(e.operations(kind, path, r.write)) > after
 			e.node.Disk().ClearFaults()
-			if log := e.node.Log()[logged:]; r.refused && !complaintLine.MatchString(log) || met && fatal && !r.refused {
+			if log := e.node.Log()[logged:]; r.refused && !complaintLine.MatchString(log) || met && r.doubtful && !r.refused {
 				e.T.Errorf("operation %d has failed, refused is %v, and the log has %q", after, r.refused, log)
 			}
 			if rand.IntN(2) == 0 && e.sumOf(e.node, "engine_failed", "") == 0 { // A restart would hide a leak.
@@ -294,28 +294,31 @@ func TestFsyncWaitsForADescriptor(t *testing.T) {
 		e.kill(e.node)
 		e.node.FixedStores = false // It then keeps 512 files open at most.
 		e.begin()
-		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindOpen, Path: ".msg", Times: 10, Err: syscall.EMFILE})
-		e.counted("a minute", e.node, counts{"engine_failed": 0}, sleeping(time.Minute+time.Second))
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindOpen, Path: ".msg", Times: -1, Err: syscall.EMFILE})
+		e.counted("a minute", e.node, counts{"engine_failed": 0, "engine_checkpoints_total": 0}, sleeping(time.Minute))
+		e.sees("the directories that are unwritable", "1", e.sumOf(e.node, "disk_unwritable", ""))
+		e.node.Disk().ClearFaults()
+		time.Sleep(time.Second) // The open is tried again.
 		e.troubled = true
 		e.complains("fsync is delayed")
 		e.between("the checkpoints", e.sumOf(e.node, "engine_checkpoints_total", ""), 600, 600)
 	})
 }
 
-// No time passes, so only the count of written bytes can prompt a look at the free space.
+// The writes are too small for io_uring, and so little time passes that only their count can prompt a look at the free space.
 func TestBurstOfSmallAppendsStopsAtTheFloorOfFreeSpace(t *testing.T) {
-	const room, bytes = 4 << 20, 10_000
+	const room, partitions, bytes = 1500 << 10, 20, 300
 	exactly(t, 1, func(e *exact) {
 		e.troubled = true
 		e.begin()
-		topic := e.newTopic(1)
-		e.fill(topic, 0, 1, bytes)
+		topic := e.newTopic(partitions)
+		produce(e.conn, toAll(topic, partitions, -1, numbered(0, bytes)))
 		leaveRoom(room, e.node)
 		stored := 0
-		for stored < 2*room && produce(e.conn, toAll(topic, 1, -1, numbered(0, bytes)))[0].ErrorCode == 0 {
-			stored += bytes
+		for stored < 2*room && produce(e.conn, toAll(topic, partitions, -1, numbered(0, bytes)))[0].ErrorCode == 0 {
+			stored += partitions * bytes
 		}
-		e.between("the bytes that were taken", float64(stored), room/2, room+1<<20)
+		e.between("the bytes that were taken", float64(stored), room/2, room*3/2)
 		e.node.Disk().SetCapacity(0)
 	})
 }
@@ -351,5 +354,48 @@ func TestSegmentThatCannotBeOpenedMakesItsDirectoryUnwritable(t *testing.T) {
 		}
 		e.sees("the directories that are unwritable", "1", e.sumOf(e.node, "disk_unwritable", ""))
 		end()
+	})
+}
+
+func TestFirstWriteOfASegmentFailsAndTheSegmentIsUsedAgain(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic, second := e.newTopic(1, smallSegments), ondisk.SegmentName(2)
+		e.fill(topic, 0, 3, 300)
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: second, After: 1, Err: syscall.ENOSPC})
+		e.sees("the code and the segments", "56 2", produce(e.conn, toAll(topic, 1, -1, numbered(3, 300)))[0].ErrorCode, len(segmentsOf(e.node)))
+		e.wantAtRest()
+		e.fill(topic, 0, 1, 300)
+		e.sees("the segments after the retry", "2", len(segmentsOf(e.node)))
+	})
+}
+
+// Recovery would cut the log at the base offset of that file, unless a later segment supersedes it.
+func TestSegmentThatCannotBeTakenBackLosesNoLaterRecord(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1, smallSegments)
+		e.fill(topic, 0, 1, 300)
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRemove, Path: ondisk.SegmentName(2)})
+		e.failGathered(topic, 0, numbered(1, 10), numbered(2, 300), numbered(3, 1000))
+		e.complains("segment remove failed")
+		e.fill(topic, 0, 3, 10)
+		e.kill(e.node)
+		e.begin()
+		e.sees("the records after a kill", "5", len(e.conn.Records(topic, 0, 0)))
+	})
+}
+
+func TestRetentionThatCannotCreateASegmentTriesAgain(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("log.retention.check.interval.ms=500")
+		topic := e.newTopic(1, "retention.ms=1000")
+		e.fill(topic, 0, 1, 10)
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindCreate, Path: ".msg", Err: syscall.EMFILE})
+		time.Sleep(3 * time.Second) // The record expires.
+		e.sees("the log start", "1", e.conn.LogStart(topic, 0))
+		e.complains("segment roll failed")
 	})
 }

@@ -114,6 +114,8 @@ func TestCacheHoldsWhatConsumersNearTheEndWillRead(t *testing.T) {
 		e.node.Thresholds.NearEndBytes = 5 * size
 		e.begin()
 		topic := e.newTopic(1)
+		e.kill(e.node) // That raises the leader epoch, which cached batches carry.
+		e.begin()
 		hits := func(version int16, offset int64, records int32) int {
 			from := bt.FetchFrom{Offset: offset, BytesMax: records * (size + 500)}
 			return int(e.increases(e.node, func() {
@@ -131,6 +133,8 @@ func TestCacheHoldsWhatConsumersNearTheEndWillRead(t *testing.T) {
 		})
 		e.fill(topic, 0, 1, size)
 		e.sees("the hits of new records", "2", hits(12, 20, 2))
+		e.conn.MustProduce(topic, 0, numbered(20, size).Idempotent(7, 0, 0))
+		e.sees("those after a late retry", "6", hits(12, 16, 6))
 	})
 }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
-	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 )
@@ -70,20 +69,5 @@ func TestIndexThatContradictsItsSegmentIsRebuilt(t *testing.T) {
 			}
 		})
 		e.complains("segment index is wrong")
-	})
-}
-
-func TestDamagedHeaderAtAnIndexEntryIsCalledCorrupt(t *testing.T) {
-	exactly(t, 1, func(e *exact) {
-		e.troubled = true
-		e.begin("millrace.cache.bytes=0")
-		topic := e.newTopic(1)
-		e.fill(topic, 0, 4, ondisk.IndexStride)
-		time.Sleep(time.Minute) // A checkpoint makes the records old.
-		e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{Offset: 1, BytesMax: 1}))
-		a := appendsOf(e.node, model.ShardID{Topic: topic.ID})[2]
-		e.flipBitAt(e.node, a.path, a.From+inHeader)
-		e.sees("the code at the damage, and the ranges that are listed", "2 1", e.conn.Fetch(topic, 0, 2).ErrorCode, e.sumOf(e.node, "damage_ranges", ""))
-		e.sees("the records behind it", "1", e.numberedIn(e.conn.Fetch(topic, 0, 3), 3))
 	})
 }

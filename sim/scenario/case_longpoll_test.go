@@ -261,11 +261,26 @@ func TestWideFetchYieldsTheCPUAtEachStage(t *testing.T) {
 		e.node.Thresholds.WideRequest = partitions - 1
 		e.begin()
 		topic := e.newTopic(1)
-		yields := func(partitions int32) int {
-			before := probe.Paths()["loops: a long loop yields"]
-			fetch(e.conn, bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...))
-			return probe.Paths()["loops: a long loop yields"] - before
+		for partitions, yields := range map[int32]int{partitions: stages * partitions / 512, partitions - 1: 0} {
+			e.passes(fmt.Sprint(partitions, " partitions"), counts{"loops: a long loop yields": yields}, func() {
+				fetch(e.conn, bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...))
+			})
 		}
-		e.sees("the yields on a worker and on a loop", fmt.Sprint(stages*partitions/512, 0), yields(partitions), yields(partitions-1))
+	})
+}
+
+// No other deadline has set the loop's timer.
+func TestOnlyFetchOfALoopEndsWhenItsDiskHangs(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		e.evict()
+		defer e.hold(disktest.KindRead, ".msg")()
+		conn := e.dial(e.node)
+		conn.Send(bt.FetchRequest(12, 0, topic, bt.FetchFrom{}), 12)
+		_, err := conn.ReadFrame(time.Minute)
+		e.sees("the end of its connection", bt.ErrClosed.Error(), err)
 	})
 }

@@ -194,3 +194,40 @@ func TestCheckpointThatDeleteRecordsOvertakesLosesNoProducer(t *testing.T) {
 		e.sees("the producers, and the scanned bytes", "[7/0/1/-1] 0", e.producersOf(topic), e.sumOf(e.node, "engine_recovered_bytes", ""))
 	})
 }
+
+// Its new batches have the sequences of its old ones, and are no retries of those.
+func TestFollowerForgetsTheBatchesOfAProducerThatItsLeaderHasExpired(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		e.node.Settings["producer.id.expiration.ms"] = "5000"
+		e.begin("log.retention.check.interval.ms=1000")
+		topic := e.newTopic(1)
+		write := func(sequence int32) int64 {
+			return e.conn.MustProduce(topic, 0, bt.BatchOf("v").Idempotent(7, 0, sequence))
+		}
+		e.sees("the first offsets", "0 1 2", write(0), write(1), write(2))
+		time.Sleep(10 * time.Second) // It expires at the leader.
+		e.sees("the offset of a new start", "3", write(0))
+		e.node.Stop(e.T)
+		e.conn = e.dial(e.Nodes[1])
+		e.sees("that of the next batch at the successor", "4", write(1))
+		e.begin()
+	})
+}
+
+func TestFollowerWithLessMemoryEvictsTheProducersThatItsLeaderKeeps(t *testing.T) {
+	const producers = 2000
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		small := e.Nodes[1]
+		small.Settings["millrace.producers.bytes.max"] = "65536"
+		e.begin()
+		topic := e.newTopic(1)
+		var parts []bt.Part
+		for id := range int64(producers) {
+			parts = append(parts, bt.Part{Records: bt.BatchOf("v").Idempotent(id, 0, 0).Encode()})
+		}
+		e.conn.ProduceParts(12, -1, topic, parts...)
+		e.between("its producers", e.sumOf(small, "producer_states ", ""), 100, producers/2)
+	})
+}

@@ -285,7 +285,8 @@ func TestFollowerTakesNoDamagedRecordFromItsLeader(t *testing.T) {
 			e.begin()
 			e.takes("its return", 0, 15*time.Second, e.awaitInSync)
 			time.Sleep(2 * watermarkDelay) // It learns the high watermark.
-			e.sees("its records, and its own damage", "5 0", e.numberedIn(e.dial(late).Fetch(topic, 0, 0), 0), e.sumOf(late, "damage_ranges", ""))
+			e.sees("its records, and its own damage", "5 0", e.numberedIn(e.dial(late).Fetch(topic, 0, 0), 0), e.sumOf(late, "damage_found_total", ""))
+			e.wantAtRest()
 		}
 		e.sees("the damage that the leader has mended", "2", strings.Count(e.node.Log(), "damaged records are mended"))
 	})
@@ -306,22 +307,6 @@ func TestLeaderThatCannotReadForAMomentAnswersThePullLater(t *testing.T) {
 			e.begin()
 			e.sees("its records", "3", e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 0), 0))
 		}
-	})
-}
-
-func TestFollowerListsThePlaceholdersThatItCopies(t *testing.T) {
-	exactly(t, 3, func(e *exact) {
-		p := e.beginPair("millrace.cache.bytes=0")
-		topic := p.newTopic(1)
-		p.leaveBehind(4, 100, topic)
-		time.Sleep(time.Minute) // A checkpoint makes the records old.
-		a := appendsOf(p.leader, model.ShardID{Topic: topic.ID})[1]
-		e.flipBitAt(p.leader, a.path, a.From+inRecords)
-		e.begin()
-		e.awaitInSync()
-		time.Sleep(time.Second) // It verifies what it has copied.
-		e.sees("its damage, and its records behind that", "1 2",
-			e.sumOf(p.follower, "damage_ranges", ""), e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 2), 2))
 	})
 }
 

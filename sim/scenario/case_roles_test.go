@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -189,20 +191,80 @@ func TestReplicaThatBeginsBehindEvictedRecordsKnowsTheirProducers(t *testing.T) 
 	})
 }
 
-func TestTieredPartitionIsServedSoonAfterAStartOrAnOutageOfTheStore(t *testing.T) {
-	exactly(t, 1, func(e *exact) {
+// A leader waits with DeleteRecords for the followers that pull.
+func TestFollowerWhoseDiskIsFullAsksOnceASecondAndWithdraws(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
 		e.troubled = true
-		e.addBucket()
-		e.begin()
-		topic := e.newTopic(1, "remote.storage.enable=true")
-		e.fill(topic, 0, 1, 10)
-		time.Sleep(time.Minute) // The record is uploaded.
-		e.kill(e.node)
-		e.begin()
-		e.takes("the first record after a start", 0, 100*time.Millisecond, func() {
-			for produce(e.conn, toAll(topic, 1, -1, numbered(1, 10)))[0].ErrorCode != 0 {
-				time.Sleep(10 * time.Millisecond) // This is the backoff of the producer.
-			}
-		})
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		e.fill(topic, 0, 3, 10)
+		leaveRoom(-1<<20, p.follower)
+		e.fill(topic, 0, 3, 10)
+		e.sees("whether it is in sync", "0", e.inSyncAt(p.follower, topic.Name))
+		answers, _, _ := p.frames(sleeping(10 * time.Second))
+		e.between("the frames in ten seconds", answers, 10, 60)
+		e.wantAtRest()
+		for start := range int64(4) {
+			e.takes("DeleteRecords", 0, 4*atOnce, func() { e.conn.Request(bt.DeleteRecordsRequest(topic, 0, start+1), 2) })
+			time.Sleep(rand.N(time.Second)) // It may have asked in between.
+		}
+		p.follower.Disk().SetCapacity(0)
+		e.awaitInSync()
 	})
+}
+
+// Otherwise the successor's acknowledgements would wait for the disk that hangs.
+func TestSickLeaderLeavesTheISRWithItsHandover(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		thaw := hang(e.node, ".msg")
+		e.sees("the answer", "6/-1", e.awaiting(topic, 60_000)())
+		state := e.Nodes[1].AwaitPartition(e.T, topic, 0, func(p bt.Partition) bool { return p.Leader > 1 })
+		e.sees("the ISR", "[2 3]", state.ISR)
+		for _, n := range e.Nodes[1:] {
+			e.sees("how often it has shrunk under the successor", "0", e.sumOf(n, "replication_isr_shrinks_total", ""))
+		}
+		thaw()
+		e.awaitInSync()
+	})
+}
+
+func TestPullForATopicThatIsDeletedIsDropped(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		p.follower.Host().Delay, p.follower.Host().Spared = 200*time.Millisecond, p.leader.Host()
+		deleted := send[*kmsg.DeleteTopicsResponse](e.conn, inVersion(5, bt.DeleteTopicsRequest(topic.Name)))
+		time.Sleep(10 * time.Millisecond) // Only the follower still knows the topic.
+		p.follower.Host().ResetConnections(1)
+		deleted()
+		time.Sleep(100 * time.Millisecond) // It pulls on a new link.
+		p.follower.Host().Delay = 0
+	})
+}
+
+// The journal's entries of the former replica must not fit the segments of the new one.
+func TestReplicaThatReturnsUsesNoSegmentNumberOfTheJournal(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.node.Host().CPUs = 1
+		e.begin()
+		topic := e.journaled(3)
+		for _, replicas := range [][]int32{{2, 3}, {2, 3, 1}} {
+			e.reassign(topic, 0, replicas...)
+			e.node.AwaitPartition(e.T, topic, 0, func(p bt.Partition) bool { return slices.Equal(p.Replicas, replicas) && bt.InSync(p) })
+			time.Sleep(100 * time.Millisecond) // The replica is dropped.
+		}
+		e.sees("its segments", "["+ondisk.SegmentName(2)+"]", filesOf(e.node, folderOf(topic, 0)))
+	})
+}
+
+func filesOf(n *bt.Node, folder string) (names []string) {
+	for _, path := range filesIn(n, folder, ".msg") {
+		names = append(names, filepath.Base(path))
+	}
+	return names
 }

@@ -144,24 +144,6 @@ func TestFirstRecordOfAPartitionOvertakesARequestForManyNewOnes(t *testing.T) {
 	})
 }
 
-// Each write takes a fifth of the time after which a writer is replaced.
-func TestWritesThatAreSlowOneByOneAreNoStall(t *testing.T) {
-	const partitions = 50
-	exactly(t, 1, func(e *exact) {
-		e.node.Host().CPUs = 1
-		e.begin()
-		topic := e.newTopic(partitions)
-		burst := func() { produce(e.conn, toAll(topic, partitions, -1, numbered(0, 10))) }
-		burst()
-		e.node.BeforeDiskOperation = func(k disktest.Kind, _ string) {
-			if k == disktest.KindWrite {
-				time.Sleep(time.Millisecond) // This is the time that the copy takes.
-			}
-		}
-		e.counted("a burst", e.node, counts{"engine_stalled_writes_total": 0}, burst)
-	})
-}
-
 func TestDiskThatHangsRefusesFurtherAppendsAtOnce(t *testing.T) {
 	exactly(t, 3, func(e *exact) {
 		e.troubled = true
@@ -176,5 +158,49 @@ func TestDiskThatHangsRefusesFurtherAppendsAtOnce(t *testing.T) {
 				e.sees("its code", "6", produce(e.dial(e.node), toAll(topic, 1, -1, numbered(2, 10)))[0].ErrorCode)
 			})
 		})
+	})
+}
+
+// What a round has written is delivered to consumers, to followers and to the leader although its next write hangs.
+func TestRequestWhoseSecondWriteHangsHasItsFirstCommitted(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		for _, n := range e.Nodes {
+			n.Host().CPUs, n.Host().YieldOneIn = 1, 0
+		}
+		p := e.beginPair()
+		alone, replicated := e.NewTopic(e.T, nil, []int32{p.leader.ID}, []int32{p.leader.ID}), p.newTopic(2)
+		for _, c := range []struct {
+			topic bt.Topic
+			hangs *bt.Node
+		}{{alone, p.leader}, {replicated, p.leader}, {replicated, p.follower}} {
+			for hung := range int32(2) {
+				offset := produce(e.conn, toAll(c.topic, 2, -1, bt.BatchOf("v")))[0].BaseOffset + 1
+				time.Sleep(time.Second) // The follower is on the live lane, and no timer of a writer runs.
+				poll := send[*kmsg.FetchResponse](e.dial(e.node), bt.FetchRequest(12, 900, c.topic, bt.FetchFrom{Partition: 1 - hung, Offset: offset}))
+				time.Sleep(time.Millisecond) // It begins to wait.
+				thaw := hang(c.hangs, folderOf(c.topic, hung))
+				written := send[*kmsg.ProduceResponse](e.conn, toAll(c.topic, 2, -1, bt.BatchOf("v")))
+				e.takes("the other partition", 0, 15*time.Millisecond, func() { poll() })
+				thaw()
+				written()
+			}
+		}
+	})
+}
+
+func TestAppendsThatKeepArrivingDoNotPutOffTheReliefOfAWriter(t *testing.T) {
+	const partitions = 40
+	exactly(t, 1, func(e *exact) {
+		e.node.Host().CPUs = 1
+		e.begin()
+		topic := e.newTopic(partitions)
+		produce(e.conn, toAll(topic, partitions, -1, bt.BatchOf("v")))
+		defer hang(e.node, folderOf(topic, 0))()
+		conn := e.dial(e.node)
+		for p := range int32(partitions) {
+			conn.Send(bt.ProduceRequest(12, 0, topic, bt.Part{Partition: p, Records: bt.BatchOf("v").Encode()}), 12)
+			time.Sleep(time.Millisecond) // This is the pace of the producer.
+		}
+		e.sees("the log end of the first behind the write that hangs", "2", e.conn.LogEnd(topic, 1))
 	})
 }

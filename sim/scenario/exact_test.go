@@ -17,6 +17,7 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
 	"millrace/sim/kernel"
+	"millrace/sim/probe"
 	bt "millrace/test/brokertest"
 )
 
@@ -166,6 +167,17 @@ func (e *exact) counted(what string, n *bt.Node, want counts, do func()) {
 		family, _, _ := strings.Cut(name, "{")
 		bt.Want(e.T, "whether "+family+" is exported", strings.Contains(after, "millrace_"+family), true)
 		bt.Want(e.T, what+": "+name, int(e.sumIn(after, name, "")-e.sumIn(before, name, "")), want[name])
+	}
+}
+
+// passes expects the nodes to take paths of sim/paths.go exactly so often during an action.
+func (e *exact) passes(what string, want counts, do func()) {
+	e.T.Helper()
+	before := probe.Paths()
+	do()
+	after := probe.Paths()
+	for _, name := range slices.Sorted(maps.Keys(want)) {
+		bt.Want(e.T, what+": "+name, after[name]-before[name], want[name])
 	}
 }
 
