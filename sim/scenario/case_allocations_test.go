@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/diskio/disktest"
 	bt "millrace/test/brokertest"
 )
 
@@ -221,5 +223,20 @@ func TestFetchOnAWorkerAllocatesOnlyItsTask(t *testing.T) {
 			objects += a.objects
 		}
 		e.between("the objects for each", float64(objects)/fetches, 1, 1.9)
+	})
+}
+
+func TestAppendsOfGrowingSizesInOneWriteAllocateNothing(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1)
+		var parts []bt.Part
+		for _, bytes := range []int{10, 10, 10, 10, 5000} {
+			parts = append(parts, bt.Part{Records: numbered(0, bytes).Encode()})
+		}
+		e.wantNoAllocations(func() {
+			time.AfterFunc(time.Millisecond, e.hold(disktest.KindWrite, ".msg"))
+			e.conn.ProduceParts(12, -1, topic, parts...)
+		})
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/sim/probe"
 	bt "millrace/test/brokertest"
 )
 
@@ -91,6 +92,7 @@ func TestWorkerTakesOnlyTheFetchesThatAreSlow(t *testing.T) {
 		e.mapSegments(small, 0)
 		e.mapSegments(packed, 0)
 		want("few records", 0, 9, large, 15, 0)
+		want("few records far from those that were read", 0, 9, small, 150, 0)
 		want("a low limit", 0, 9, large, 0, 50_000)
 		want("many records", 1, 12, large, 0, 0)
 		want("many that are spliced from the cache", 0, 12, large, 0, 0)
@@ -328,6 +330,7 @@ func TestStreamedResponseEndsInPaddingAtDamage(t *testing.T) {
 			raw = part.RecordBatches
 		}, "millrace_kafka_fetch_padding_bytes_total")[0]
 		e.between("the padding", padding, 100_000, 150_000)
+		e.between("its pieces", float64(probe.Paths()["encode: a hole is padded"]), 4, 12)
 		e.between("its bytes that are not zero", padding-float64(bytes.Count(raw[len(raw)-int(padding):], []byte{0})), 1, 61) // That is one header.
 	})
 }

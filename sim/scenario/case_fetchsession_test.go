@@ -233,7 +233,11 @@ func TestSessionParksNoPartitionWhoseRecordsDidNotFit(t *testing.T) {
 		topic := e.newTopic(partitions)
 		id := fetch(e.conn, inSession(bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...), 0, 0)).SessionID
 		produce(e.conn, toAll(topic, partitions, -1, numbered(0, 100)))
-		defer e.wantAtRest() // Nothing but its own timer ends the parking.
+		for p := range int32(partitions) {
+			e.mapSegments(topic, p)
+		}
+		time.Sleep(time.Minute) // The loop's timer runs out, so that only the parking sets it again.
+		defer e.wantAtRest()
 		var moved []bt.FetchFrom
 		for epoch := range int32(partitions) {
 			req := inSession(bt.FetchRequest(12, 5000, topic, moved...), id, epoch+1)

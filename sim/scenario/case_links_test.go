@@ -181,6 +181,8 @@ func TestDeleteRecordsReachesTheFollowersAtOnce(t *testing.T) {
 				e.sees("a replica's log start", fmt.Sprint(start), e.dial(n).Fetch(topic, 0, start).LogStartOffset)
 			}
 		}
+		time.Sleep(time.Second) // The emptied logs get new segments.
+		e.counted("the next record at a follower", e.Nodes[1], counts{"engine_segments_rolled_total": 0}, func() { e.fill(topic, 0, 1, 10) })
 	})
 }
 

@@ -34,6 +34,7 @@ func TestPollTooWideToWatchIsRetried(t *testing.T) {
 			s.T.Errorf("after %v the session is at %v", time.Since(began), session.Offsets)
 		}
 		s.wantPath("wake: too wide to watch")
+		lab.Sees(s.T, "how often a shard has woken it", "0", probe.Paths()["wake: by a shard"])
 	})
 }
 
@@ -165,15 +166,17 @@ func TestFetchOfANewTopicWaitsForTheClusterState(t *testing.T) {
 			time.Sleep(atOnce) // The other two nodes commit it.
 			conn := e.dial(late)
 			topic := bt.Topic{Name: spec.Topic}
-			receive := send[*kmsg.FetchResponse](conn, bt.FetchRequest(12, 5000, topic, bt.FetchFrom{}))
+			receive := send[*kmsg.FetchResponse](conn, bt.FetchRequest(12, 600_000, topic, bt.FetchFrom{}))
 			if stays {
 				behind := send[*kmsg.ProduceResponse](conn, toAll(topic, 1, -1, numbered(0, 10)))
 				e.takes("the Fetch and a Produce behind it", 0, 200*time.Millisecond, func() {
 					e.sees("the records and the code", "1 0", e.numberedIn(receive().Topics[0].Partitions[0], 0), behind().Topics[0].Partitions[0].ErrorCode)
 				})
 			}
-			conn.NetConn.Close()
+			time.Sleep(atOnce) // It waits for the cluster state.
+			e.reset(conn)
 			created()
+			time.Sleep(time.Second) // The node learns of the topic.
 		}
 		late.Host().Delay = 0
 	})

@@ -11,9 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
@@ -22,40 +24,43 @@ import (
 
 // The guards of the data path have windows of microseconds, which these scripts hold open or pass through many times.
 
-// Goroutines stall before their locks, so appends, pulls and reads meet each step of a change of the leader.
-func TestLeaderChangesAgainAndAgainUnderLoad(t *testing.T) {
-	const partitions, changes = 4, 100
+const churnedPartitions = 4
+
+// churn repeats a change of one partition while producers write to every node. Goroutines stall before their locks, so that appends
+// and pulls meet each step of the change. No acknowledged record may be lost, and no node may complain.
+func churn(t *testing.T, changes int32, change func(e *exact, topic bt.Topic, partition int32)) {
 	exactly(t, 3, func(e *exact) {
 		for _, n := range e.Nodes {
-			n.Host().StallOneIn, n.Thresholds.LoopWorkMax = 300, 2500 // A worker appends the later partitions of a request.
+			n.Host().StallOneIn, n.Thresholds.LoopWorkMax = 60, 2500 // A worker appends the later partitions of a request.
+			n.Settings["log.dirs"] = n.DataDir + "," + n.DataDir + "-second"
 		}
 		e.begin("millrace.cache.bytes=0", "millrace.stall.failover.enable=false")
-		topic, acknowledged := e.newTopic(partitions), map[string]string{}
+		topic, acknowledged := e.newTopic(churnedPartitions, "min.insync.replicas=1"), map[string]string{}
 		kernel.SetCalm(false)
 		var producers sync.WaitGroup
 		done, sent := false, 0
 		for _, n := range slices.Concat(e.Nodes, e.Nodes) {
 			producers.Go(func() {
-				for conn := e.dial(n); !done; time.Sleep(rand.N(40 * time.Millisecond)) { // This is the pace of the producer.
+				for conn := e.dial(n); !done; time.Sleep(rand.N(10 * time.Millisecond)) { // This is the pace of the producer.
 					sent++
 					value := fmt.Sprint(sent)
-					for _, p := range produce(conn, toAll(topic, partitions, bt.Pick[int16](1, -1), bt.BatchOf(value))) {
-						if bt.WantOneOf(e.T, "a code", p.ErrorCode, bt.ErrNone, bt.ErrNotLeader); p.ErrorCode == 0 {
+					for _, p := range produce(conn, toAll(topic, churnedPartitions, bt.Pick[int16](1, -1), bt.BatchOf(value))) {
+						if bt.WantOneOf(e.T, "a code", p.ErrorCode, bt.ErrNone, bt.ErrNotLeader, kerr.RequestTimedOut.Code); p.ErrorCode == 0 {
 							acknowledged[fmt.Sprint(p.Partition, "/", p.BaseOffset)] = value
 						}
 					}
 				}
 			})
 		}
-		for change := range int32(changes) {
-			e.reassign(topic, change%partitions, lab.SomeOf(rand.Perm, e.Nodes)...)
-			e.conn.Request(kmsg.NewPtrElectLeadersRequest(), 2)
+		for i := range changes {
+			change(e, topic, i%churnedPartitions)
 		}
 		done = true
 		producers.Wait()
 		kernel.SetCalm(true)
 		e.awaitInSync()
-		for p := range int32(partitions) {
+		e.wantAtRest()
+		for p := range int32(churnedPartitions) {
 			for _, r := range e.dial(e.Node(e.node.AwaitPartition(e.T, topic, p, bt.InSync).Leader)).Records(topic, p, 0) {
 				if at := fmt.Sprint(p, "/", r.Offset); acknowledged[at] == string(r.Value) {
 					delete(acknowledged, at)
@@ -63,6 +68,28 @@ func TestLeaderChangesAgainAndAgainUnderLoad(t *testing.T) {
 			}
 		}
 		e.sees("the acknowledged records that are lost", "map[]", acknowledged)
+	})
+}
+
+func TestLeaderChangesAgainAndAgainUnderLoad(t *testing.T) {
+	churn(t, 200, func(e *exact, topic bt.Topic, partition int32) {
+		e.reassign(topic, partition, lab.SomeOf(rand.Perm, e.Nodes)...)
+		e.conn.Request(kmsg.NewPtrElectLeadersRequest(), 2)
+	})
+}
+
+func TestReplicasComeAndGoUnderLoad(t *testing.T) {
+	churn(t, 200, func(e *exact, topic bt.Topic, partition int32) {
+		e.reassign(topic, partition, lab.SomeOf(rand.Perm, e.Nodes)[:2]...)
+		time.Sleep(50 * time.Millisecond) // This is the pace of the operator.
+	})
+}
+
+func TestReplicasMoveBetweenDirectoriesUnderLoad(t *testing.T) {
+	churn(t, 150, func(e *exact, topic bt.Topic, partition int32) {
+		n := bt.Pick(e.Nodes...)
+		e.move(n, topic, partition, bt.Pick(dirsOf(n)...))
+		time.Sleep(50 * time.Millisecond) // This is the pace of the operator.
 	})
 }
 
@@ -98,7 +125,7 @@ func TestFetchOutlastsTheCompactionOfItsSegment(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.begin("log.cleaner.enable=false")
 		topic := e.newTopic(1, smallSegments, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0")
-		for _, key := range strings.Fields("a a a a b c d e f g") {
+		for _, key := range strings.Fields("a a a a a b c d e f") {
 			e.conn.MustProduce(topic, 0, bt.NewBatch(keyed(key, make([]byte, 300))))
 		}
 		release, receive := e.openLate(topic, "log.cleaner.enable=true", "log.cleaner.backoff.ms=500")
@@ -106,7 +133,7 @@ func TestFetchOutlastsTheCompactionOfItsSegment(t *testing.T) {
 		time.Sleep(100 * time.Millisecond) // The old files are removed.
 		release()
 		part := receive().Topics[0].Partitions[0]
-		e.sees("the code and the batches", "0 3", part.ErrorCode, len(e.batchesOf(part)))
+		e.sees("the code and the batches", "0 2", part.ErrorCode, len(e.batchesOf(part)))
 	})
 }
 
@@ -139,11 +166,57 @@ func TestWidePollEndsWithItsConnection(t *testing.T) {
 				e.Check(conn.NetConn.(interface{ CloseWrite() error }).CloseWrite())
 				e.takes("the answer after a half-close", 0, time.Second, func() { receive() })
 			} else {
-				e.node.Host().ResetConnections(1)
+				e.reset(conn)
 			}
 		}
 		kernel.SetCalm(true)
-		e.takes("a stop", 0, time.Second, func() { e.wantAtRest(); e.node.Stop(e.T) })
+	})
+}
+
+// The coordinator has vouched for the batch, and ends the transaction while the request waits for the cluster state. No marker would
+// follow that batch, so it would hold up read_committed for good.
+func TestBatchThatItsMarkerOvertakesOpensNoTransaction(t *testing.T) {
+	const delay = 45 * time.Millisecond // A request waits for the cluster state for 100 ms at most.
+	exactly(t, 3, func(e *exact) {
+		e.begin()
+		coordinator := e.Controller(e.T, e.node)
+		leader := e.Others(coordinator)[0]
+		topic := e.NewTopic(e.T, nil, []int32{leader.ID}, []int32{leader.ID})
+		x, first := e.dial(coordinator).NewTransactor(topic), model.ShardID{Topic: topic.ID}
+		e.sees("an empty transaction, which opens the links", "0 0", x.Add(0, 1), x.End(3, false))
+		x.AwaitState("CompleteAbort")
+		e.sees("adding the partitions", "0", x.Add(0, 1))
+		req := x.ProduceRequest("v", 0)
+		req.Topics = slices.Concat(req.Topics, toAll(bt.Topic{Name: "unknown"}, 1, -1, bt.BatchOf("v")).Topics, x.ProduceRequest("v", 1).Topics)
+		leader.Host().Delay, leader.Host().Spared = delay, e.run.Clients
+		receive := send[*kmsg.ProduceResponse](e.dial(leader), inVersion(10, req))
+		for before := len(appendsOf(leader, first)); len(appendsOf(leader, first)) == before; {
+			time.Sleep(time.Millisecond) // The coordinator is asked.
+		}
+		e.sees("the abort", "0", x.End(3, false))
+		topics := receive().Topics
+		e.sees("the codes of the first batch and of the late one", "0 48", topics[0].Partitions[0].ErrorCode, topics[2].Partitions[0].ErrorCode)
+		leader.Host().Delay = 0
+	})
+}
+
+// A new epoch would end the hold on the appends that no successor gets.
+func TestLeaderThatStopsAcknowledgesNothingInANewEpoch(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		third := e.Others(p.leader, p.follower)[0]
+		topic := e.NewTopic(e.T, lab.WithMinISR(1), []int32{p.leader.ID, p.follower.ID, third.ID})
+		e.fill(topic, 0, 1, 10)
+		time.AfterFunc(500*time.Millisecond, hang(p.follower, ".msg"))
+		produce(e.conn, toAll(topic, 1, 1, numbered(1, 10)))
+		p.leader.Terminate(e.T)
+		time.Sleep(100 * time.Millisecond) // The leader waits for the follower.
+		held := send[*kmsg.ProduceResponse](e.conn, toAll(topic, 1, 1, numbered(2, 10)))
+		e.conn = e.dial(third)
+		e.reassign(topic, 0, p.leader.ID, p.follower.ID)
+		e.sees("the code of the held append", "6", held().Topics[0].Partitions[0].ErrorCode)
+		p.leader.AwaitExit(e.T)
 		e.begin()
 	})
 }

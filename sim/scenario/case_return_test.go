@@ -243,6 +243,7 @@ func TestFollowerBehindTheLogStartBeginsInsideABatch(t *testing.T) {
 			part := e.dial(p.follower).Fetch(topic, 0, 4)
 			e.sees("its log start, its records and the code below them", "4 5 1",
 				part.LogStartOffset, e.numberedIn(part, 4), e.dial(p.follower).Fetch(topic, 0, 3).ErrorCode)
+			e.wantAtRest()
 			e.kill(p.follower)
 		}
 		e.sees("how often it has started over", "1", strings.Count(p.follower.Log(), "replica starts over"))
@@ -305,7 +306,8 @@ func TestLeaderThatCannotReadForAMomentAnswersThePullLater(t *testing.T) {
 			p.follower.Spawn(e.T)
 			e.takes("the return of the follower", 500*time.Millisecond, 3*time.Second, e.awaitInSync)
 			e.begin()
-			e.sees("its records", "3", e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 0), 0))
+			e.sees("its records, and the indexes that the leader has rebuilt", "3 0",
+				e.numberedIn(e.dial(p.follower).Fetch(topic, 0, 0), 0), e.sumOf(p.leader, "engine_index_rebuilds_total", ""))
 		}
 	})
 }

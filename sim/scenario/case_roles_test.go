@@ -27,6 +27,11 @@ func (e *exact) reassign(topic bt.Topic, partition int32, replicas ...int32) {
 	e.sees("whether the reassignment is accepted", "true", lab.Reassigned(e.conn.Request(req, 1).(*kmsg.AlterPartitionAssignmentsResponse)))
 }
 
+func (e *exact) move(n *bt.Node, topic bt.Topic, partition int32, dir string) {
+	n.Request(e.T, &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{{Dir: dir,
+		Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic.Name, Partitions: []int32{partition}}}}}}, 2)
+}
+
 func TestFollowerThatIsElectedDuringAWriteLeadsWhenThatEnds(t *testing.T) {
 	exactly(t, 3, func(e *exact) {
 		e.troubled = true
@@ -97,8 +102,7 @@ func TestLeaderThatMovesToAnotherDirectoryStillWaitsForItsFollower(t *testing.T)
 		produce(e.conn, toAll(topic, 1, 1, numbered(1, 10)))
 		from := segmentsOfTopic(e.node, topic.ID)[0]
 		to := slices.DeleteFunc(dirsOf(e.node), func(dir string) bool { return strings.HasPrefix(from, dir+"/") })[0]
-		e.conn.Request(&kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{{Dir: to,
-			Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic.Name, Partitions: []int32{0}}}}}}, 2)
+		e.move(e.node, topic, 0, to)
 		for range 50 {
 			produce(e.conn, toAll(topic, 1, 1, bt.BatchOf("v")))
 			e.sees("the committed records", "1", e.conn.LogEnd(topic, 0))
@@ -202,7 +206,7 @@ func TestFollowerWhoseDiskIsFullAsksOnceASecondAndWithdraws(t *testing.T) {
 		e.fill(topic, 0, 3, 10)
 		e.sees("whether it is in sync", "0", e.inSyncAt(p.follower, topic.Name))
 		answers, _, _ := p.frames(sleeping(10 * time.Second))
-		e.between("the frames in ten seconds", answers, 10, 60)
+		e.between("the answers in ten seconds, beside 20 keepalives", answers-20, 5, 14)
 		e.wantAtRest()
 		for start := range int64(4) {
 			e.takes("DeleteRecords", 0, 4*atOnce, func() { e.conn.Request(bt.DeleteRecordsRequest(topic, 0, start+1), 2) })

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/model"
 	bt "millrace/test/brokertest"
 )
 
@@ -202,5 +203,21 @@ func TestAppendsThatKeepArrivingDoNotPutOffTheReliefOfAWriter(t *testing.T) {
 			time.Sleep(time.Millisecond) // This is the pace of the producer.
 		}
 		e.sees("the log end of the first behind the write that hangs", "2", e.conn.LogEnd(topic, 1))
+	})
+}
+
+func TestStopOfAFollowerWaitsForAWriteInProgress(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		time.AfterFunc(time.Second, hang(p.follower, folderOf(topic, 0)))
+		produce(e.conn, toAll(topic, 1, 1, numbered(1, 10)))
+		time.Sleep(atOnce) // The write begins.
+		e.takes("its stop", 900*time.Millisecond, time.Second, func() { p.follower.Stop(e.T) })
+		p.follower.CutPower(disktest.CrashDrop)
+		e.sees("its appends", "2", len(appendsOf(p.follower, model.ShardID{Topic: topic.ID})))
+		e.begin()
 	})
 }

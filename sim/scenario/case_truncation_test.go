@@ -183,8 +183,8 @@ func TestTruncationFindsItsPlaceBesideADamagedHeader(t *testing.T) {
 		}
 		heal()
 		e.awaitInSync()
-		e.sees("its truncations, and how often it has started over", "3 0",
-			e.sumOf(p.leader, "replication_truncations_total", ""), e.sumOf(p.leader, "replication_resets_total", ""))
+		e.sees("its truncations, and the bytes that it has copied again", "3 0",
+			e.sumOf(p.leader, "replication_truncations_total", ""), e.sumOf(p.leader, "replication_received_bytes_total", ""))
 		e.Await("the damage is mended", func() bool { return e.sumOf(p.leader, "damage_ranges", "") == 0 })
 		e.wantAtRest()
 		e.leadAgain(topic, 3)
@@ -192,5 +192,29 @@ func TestTruncationFindsItsPlaceBesideADamagedHeader(t *testing.T) {
 			e.sees("the records, and the first stray one", "3 -1",
 				e.numberedIn(e.conn.Fetch(topic, partition, 0), 0), e.conn.ListOffset(topic, partition, began+strayLead).Offset)
 		}
+	})
+}
+
+// Compaction has removed the records that a truncation would have to bring back.
+func TestFormerLeaderThatHasCompactedPastTheCutStartsOver(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair("log.cleaner.backoff.ms=500")
+		topic := p.newTopic(1, "cleanup.policy=compact", "segment.ms=500", "min.cleanable.dirty.ratio=0", "unclean.leader.election.enable=true")
+		put := func(key, value string) {
+			e.conn.MustProduce(topic, 0, bt.NewBatch(keyed(key, []byte(value))))
+			time.Sleep(2 * time.Second) // The segment is rolled and compacted.
+		}
+		put("k", "common")
+		p.leaveBehind(0, 0)
+		put("k", "stray")
+		put("other", "stray")
+		heal := isolate(p.leader, e.Others(p.leader)...)
+		p.follower.Restart(e.T)
+		p.follower.AwaitPartition(e.T, topic, 0, func(s bt.Partition) bool { return s.Leader == p.follower.ID })
+		heal()
+		e.awaitInSync()
+		e.wantAtRest()
+		records := e.recordsAt(p.leader, topic)
+		e.sees("its records, and whether it has started over", "1 1", len(records), e.sumOf(p.leader, "replication_resets_total", ""))
 	})
 }

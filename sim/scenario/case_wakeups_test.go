@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/diskio/disktest"
 	bt "millrace/test/brokertest"
 )
 
@@ -30,44 +33,69 @@ func TestLoopIsWokenOnceForEachResult(t *testing.T) {
 		e.passes("a poll without news", counts{told: 0}, func() {
 			fetch(e.conn, bt.FetchRequest(12, 2000, topic, fromAll(partitions, 2*rounds)...))
 		})
+		e.passes("records that a poll waits for", counts{told: rounds}, func() {
+			for offset := range int64(rounds) {
+				poll := send[*kmsg.FetchResponse](e.dial(e.node), bt.FetchRequest(12, 2000, topic, bt.FetchFrom{Offset: 2*rounds + offset}))
+				time.Sleep(time.Millisecond) // It begins to wait.
+				produce(e.conn, toAll(topic, partitions, -1, bt.BatchOf("v")))
+				poll()
+			}
+		})
 		e.passes("a write that nobody polls for any more", counts{told: 1}, func() {
-			e.dial(p.follower).FetchParts(bt.FetchRequest(12, 10, topic, fromAll(partitions, 2*rounds)...))
 			e.conn.Send(toAll(topic, partitions, 0, bt.BatchOf("v")), 12)
 			time.Sleep(time.Second) // They are committed.
 		})
 	})
 }
 
-func TestReadersContinueWithoutTheIndex(t *testing.T) {
-	const rounds, bytes = 50, 10_000
+func TestReaderAtTheEndContinuesWithoutTheIndex(t *testing.T) {
+	const rounds = 50
 	exactly(t, 1, func(e *exact) {
 		e.begin("millrace.cache.bytes=0")
 		topic, offset := e.newTopic(1), int64(0)
-		read := func(limit int32) {
-			offset += int64(e.numberedIn(e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{Offset: offset, BytesMax: limit}))[0], offset))
+		read := func() {
+			offset += int64(e.numberedIn(e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{Offset: offset}))[0], offset))
 		}
 		e.fill(topic, 0, 1, 10)
-		read(0)
+		read()
 		e.passes("a reader at the end", counts{"read: from the index": 0}, func() {
 			for range rounds {
 				e.fill(topic, 0, 1, 10)
-				read(0)
+				read()
 			}
 		})
 	})
 }
 
-func TestSmallRecordsAreCopiedIntoTheResponseItself(t *testing.T) {
-	const partitions, bytes = 20, 3000
-	exactly(t, 1, func(e *exact) {
-		e.node.Thresholds.CopyBytesMax = partitions * bytes * 11 / 10
-		e.begin()
-		topic := e.newTopic(partitions)
-		produce(e.conn, toAll(topic, partitions, -1, numbered(0, bytes)))
-		for _, source := range []string{"the segments", "the cache"} {
-			e.passes("records from "+source, counts{"reply: copied": partitions, "reply: copied and spliced": 0}, func() {
-				fetch(e.conn, bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...))
-			})
+func TestFollowerThatIsBehindIsServedWithoutTheIndexAndInItsTurn(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		for _, n := range e.Nodes {
+			n.Thresholds.AnswerBytes = 50_000
 		}
+		p := e.beginPair("millrace.cache.bytes=0")
+		topic := p.newTopic(1)
+		p.leaveBehind(20, 40_000, topic)
+		e.evict()
+		e.passes("its return", counts{"read: from the index": 1}, func() { e.begin(); e.awaitInSync() })
+		e.counted("a consumer of what was loaded for it", p.leader, counts{"kafka_fetches_blocking_total": 0}, func() { e.conn.Fetch(topic, 0, 15) })
+	})
+}
+
+func TestSecondColdFetchOfAConnectionBeginsWithTheEndOfTheFirst(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(2)
+		produce(e.conn, toAll(topic, 2, -1, numbered(0, 10)))
+		for range 10 { // The connection shows that it reads.
+			e.mapSegments(topic, 0)
+		}
+		e.evict()
+		time.AfterFunc(time.Millisecond, e.hold(disktest.KindRead, ".msg"))
+		e.takes("both", time.Millisecond, time.Millisecond, func() {
+			first := send[*kmsg.FetchResponse](e.conn, bt.FetchRequest(12, 0, topic, bt.FetchFrom{}))
+			second := send[*kmsg.FetchResponse](e.conn, bt.FetchRequest(12, 0, topic, bt.FetchFrom{Partition: 1}))
+			first()
+			second()
+		})
 	})
 }

@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -93,6 +94,11 @@ func pairs(settings []string) map[string]string {
 }
 
 func (e *exact) dial(n *bt.Node) *bt.Conn { return bt.Dial(e.T, n.Addr) }
+
+// reset breaks a connection. A broker still answers one that is only closed.
+func (e *exact) reset(c *bt.Conn) {
+	e.Check(errors.Join(c.NetConn.(interface{ SetLinger(int) error }).SetLinger(0), c.NetConn.Close()))
+}
 
 // newTopic returns a topic that the first node leads and all others follow.
 func (e *exact) newTopic(partitions int, configs ...string) bt.Topic {
