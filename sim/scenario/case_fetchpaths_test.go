@@ -312,6 +312,27 @@ func TestBatchesThatStayCompressedAreNotStreamed(t *testing.T) {
 	})
 }
 
+// A worker has the whole of a wide request, and a short span is not worth a hole.
+func TestOnlyLongSpansOfANarrowFetchAreStreamed(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		t := &e.node.Thresholds
+		t.WideRequest, t.LoopReplyMax, t.NearEndBytes = 2, 20_000, 0
+		t.StreamSpanMin, t.StreamHeadBytes, t.StreamPieceBytes = 50_000, 4000, 16_000
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(3)
+		e.fill(topic, 0, 300, 1000)
+		e.mapSegments(topic, 0)
+		streamed := func(partitions, limit int32) bool {
+			from, before := fromAll(partitions, 0), probe.Paths()["encode: while it is sent"]
+			from[0].BytesMax = limit
+			e.numberedIn(e.conn.FetchParts(bt.FetchRequest(12, 0, topic, from...))[0], 0)
+			return probe.Paths()["encode: while it is sent"] > before
+		}
+		e.sees("a long span, a short one, and a long one of a wide Fetch", "true false false",
+			streamed(1, 100_000), streamed(1, 30_000), streamed(3, 100_000))
+	})
+}
+
 func TestStreamedResponseEndsInPaddingAtDamage(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		t := &e.node.Thresholds

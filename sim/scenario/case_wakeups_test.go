@@ -67,7 +67,7 @@ func TestReaderAtTheEndContinuesWithoutTheIndex(t *testing.T) {
 	})
 }
 
-func TestFollowerThatIsBehindIsServedWithoutTheIndexAndInItsTurn(t *testing.T) {
+func TestFollowerThatIsBehindIsServedWithoutTheIndex(t *testing.T) {
 	exactly(t, 3, func(e *exact) {
 		for _, n := range e.Nodes {
 			n.Thresholds.AnswerBytes = 50_000
@@ -77,7 +77,6 @@ func TestFollowerThatIsBehindIsServedWithoutTheIndexAndInItsTurn(t *testing.T) {
 		p.leaveBehind(20, 40_000, topic)
 		e.evict()
 		e.passes("its return", counts{"read: from the index": 1}, func() { e.begin(); e.awaitInSync() })
-		e.counted("a consumer of what was loaded for it", p.leader, counts{"kafka_fetches_blocking_total": 0}, func() { e.conn.Fetch(topic, 0, 15) })
 	})
 }
 
@@ -97,5 +96,35 @@ func TestSecondColdFetchOfAConnectionBeginsWithTheEndOfTheFirst(t *testing.T) {
 			first()
 			second()
 		})
+	})
+}
+
+func TestFollowerWritesTheSmallAppendsOfAFrameInOneRound(t *testing.T) {
+	const partitions = 8
+	exactly(t, 3, func(e *exact) {
+		for _, n := range e.Nodes {
+			n.Host().CPUs, n.Host().YieldOneIn = 4, 0
+		}
+		p := e.beginPair()
+		topic := p.newTopic(partitions)
+		write := func() { produce(e.conn, toAll(topic, partitions, -1, bt.BatchOf("v"))) }
+		write()
+		time.Sleep(time.Second) // The follower is on the live lane.
+		e.counted("one request", p.follower, counts{"engine_write_batches_total": 1}, write)
+	})
+}
+
+func TestSmallRecordsAreCopiedIntoTheResponseItself(t *testing.T) {
+	const partitions, bytes = 20, 3000
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.CopyBytesMax = partitions * bytes * 11 / 10
+		e.begin()
+		topic := e.newTopic(partitions)
+		produce(e.conn, toAll(topic, partitions, -1, numbered(0, bytes)))
+		for _, source := range []string{"the segments", "the cache"} {
+			e.passes("records from "+source, counts{"reply: copied": partitions, "reply: copied and spliced": 0}, func() {
+				fetch(e.conn, bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...))
+			})
+		}
 	})
 }

@@ -107,6 +107,7 @@ func TestV50LeaderWhoseDiskRefusesWritesHandsOver(t *testing.T) {
 			end()
 			s.wantWithin(2*lab.PauseMax, "the return", s.awaitHealthy)
 			s.Await("the node is ready", sick.Ready)
+			time.Sleep(time.Minute) // The next refusal counts as no relapse, which would delay the return.
 		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"millrace/sim/heap"
-	bt "millrace/test/brokertest"
 )
 
 var brokerHeap = heap.Rules{
@@ -30,28 +29,18 @@ var brokerHeap = heap.Rules{
 	},
 }
 
-// wantAtRest expects each running node to settle into the invariants of an idle broker. No request may be in progress, except long polls.
-func (s *simulation) wantAtRest() {
-	s.T.Helper()
-	for _, n := range s.Nodes {
-		found := unrestOf(n)
+// wantAtRest expects each running node to settle into the invariants of an idle broker. No request may be in progress, except long
+// polls. Some invariants read the clock, so the hosts must have no drift.
+func (e *exact) wantAtRest() {
+	e.T.Helper()
+	for _, n := range e.running() {
+		found := heap.Check(n.Opened, brokerHeap)
 		for pause := 10 * time.Millisecond; found != nil && pause < settleMax; pause *= 2 {
 			time.Sleep(pause) // Background work ends.
-			found = unrestOf(n)
+			found = heap.Check(n.Opened, brokerHeap)
 		}
 		if found != nil {
-			s.T.Errorf("node %d is idle, and is not at rest:\n%s", n.ID, strings.Join(found[:min(len(found), 10)], "\n"))
+			e.T.Errorf("node %d is idle, and is not at rest:\n%s", n.ID, strings.Join(found[:min(len(found), 10)], "\n"))
 		}
 	}
-}
-
-// unrestOf walks a broker's heap in a process on its host, since some invariants read that clock.
-func unrestOf(n *bt.Node) (found []string) {
-	if n.Opened == nil || !n.Alive() {
-		return nil
-	}
-	walked := make(chan struct{})
-	n.Host().Start(func() { found = heap.Check(n.Opened, brokerHeap) }).OnExit = func() { close(walked) }
-	<-walked
-	return found
 }
