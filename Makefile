@@ -187,7 +187,7 @@ race:
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
 
 # The packages that have files for the tags invariants and sim.
-TAGGED := ./engine ./internal/sys ./test/brokertest ./sim/scenario
+TAGGED := ./engine ./kafka ./node/replication ./internal/sys ./test/brokertest ./sim/scenario
 lint: export CGO_ENABLED = 0
 lint:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
