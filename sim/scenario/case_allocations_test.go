@@ -240,3 +240,21 @@ func TestAppendsOfGrowingSizesInOneWriteAllocateNothing(t *testing.T) {
 		})
 	})
 }
+
+func TestFirstWriteOfEachPartitionAllocatesOneChunk(t *testing.T) {
+	const partitions = 200
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic, objects := e.newTopic(partitions), int64(0)
+		defer hang(e.node, ".msg")()
+		for name, a := range allocatedBy(func() {
+			e.conn.Send(toAll(topic, partitions, 0, bt.BatchOf("v")), 12)
+			time.Sleep(atOnce) // The appends are gathered.
+		}) {
+			if strings.Contains(strings.ToLower(name), "chunk") {
+				objects += a.objects
+			}
+		}
+		e.between("the objects of the chunks", float64(objects), partitions, 1.2*partitions)
+	})
+}

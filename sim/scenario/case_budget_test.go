@@ -162,3 +162,17 @@ func TestResponseShrinksToWhatIsLeftOfTheBudget(t *testing.T) {
 		e.sees("the records of a response beside ever more of those", "[104 104 104 26 26 26 6]", sizes)
 	})
 }
+
+func TestWideProduceIsChargedForItsPartitions(t *testing.T) {
+	const partitions = 1000
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.WideRequest = partitions / 2
+		e.begin()
+		topic := e.newTopic(1)
+		release := e.hold(disktest.KindWrite, folderOf(topic, 0))
+		defer send[*kmsg.ProduceResponse](e.conn, toAll(topic, partitions, -1, numbered(0, 10)))()
+		time.Sleep(atOnce) // Its first partition waits for the disk, and the others do not exist.
+		e.wantCharged(e.node, "a wide Produce", 250*partitions, 400*partitions)
+		release()
+	})
+}

@@ -70,3 +70,19 @@ func TestCheckpointWritesOnlyTheSegmentsThatHaveChanged(t *testing.T) {
 		e.between("those for one", indexBytesFor(1), 1, 2000)
 	})
 }
+
+// Recovery scans nothing below a checkpoint, so entries that are missing there would stay missing.
+func TestCheckpointStoresTheIndexEntriesBelowIt(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.node.FixedStores = false // A checkpoint is then due after 1 MiB at most.
+		e.begin()
+		topic := e.newTopic(1)
+		for range 3 {
+			grown := e.increases(e.node, func() {
+				e.fill(topic, 0, 5, 300_000)
+				time.Sleep(20 * time.Millisecond) // The checkpoint is committed.
+			}, "millrace_engine_checkpoints_total", "millrace_engine_index_entries_total")
+			e.sees("whether there are checkpoints, and entries", "true true", grown[0] > 0, grown[1] > 0)
+		}
+	})
+}

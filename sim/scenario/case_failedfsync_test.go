@@ -123,3 +123,21 @@ func TestEachLostOrDamagedJournalFileIsNamed(t *testing.T) {
 		e.sees("the files that are reported", "2", strings.Count(e.node.Log(), `msg="journal file is missing`))
 	})
 }
+
+// The journal is written in two ways, by turns.
+func TestIOErrorOfEachJournalWriteEndsAllWrites(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled, e.node.Host().CPUs = true, 1
+		for after := range int64(4) {
+			e.begin()
+			topic := e.journaled(3)
+			e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: "/journal/", After: after})
+			for range after {
+				e.fill(topic, 0, 1, 4000)
+			}
+			e.sees("the code", "56", produce(e.conn, toAll(topic, 1, -1, numbered(0, 10)))[0].ErrorCode)
+			e.kill(e.node)
+		}
+		e.begin()
+	})
+}

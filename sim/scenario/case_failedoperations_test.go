@@ -399,3 +399,18 @@ func TestRetentionThatCannotCreateASegmentTriesAgain(t *testing.T) {
 		e.complains("segment roll failed")
 	})
 }
+
+// A leader withholds its high watermark until that has reached the start of its epoch.
+func TestFailedWriteLeavesTheStartOfTheEpochAlone(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		defer hang(p.follower, ".msg")()
+		write := func() int16 { return produce(e.conn, toAll(topic, 1, 1, numbered(1, 10)))[0].ErrorCode }
+		write()
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Err: syscall.ENOSPC})
+		e.sees("the code, and the latest offset", "56 1", write(), e.conn.ListOffset(topic, 0, -1).Offset)
+	})
+}

@@ -13,6 +13,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/ondisk"
+	bt "millrace/test/brokertest"
 )
 
 // The auditor sees an fsync that is missing. These see one that is not needed, or comes at the wrong time.
@@ -27,6 +28,8 @@ func TestFlushMessagesFsyncsEverySoManyRecords(t *testing.T) {
 			fsyncs = append(fsyncs, e.operations(disktest.KindSync, ".msg", write))
 		}
 		e.sees("the fsyncs of each append", "[0 0 1 0 0 1 0 0 1]", fsyncs)
+		batched := e.newTopic(1, "flush.messages=3")
+		e.sees("those of one batch of three", "1", e.operations(disktest.KindSync, ".msg", func() { e.conn.MustProduce(batched, 0, bt.BatchOf("a", "b", "c")) }))
 		time.Sleep(3100 * time.Millisecond) // The segment grows old enough to be rolled.
 		e.sees("the fsyncs of folders for a further segment", "1",
 			e.operations(disktest.KindSyncDir, e.node.DataDir, func() { e.fill(topic, 0, 3, 10) }))

@@ -5,10 +5,12 @@ package scenario
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 )
@@ -69,5 +71,24 @@ func TestIndexThatContradictsItsSegmentIsRebuilt(t *testing.T) {
 			}
 		})
 		e.complains("segment index is wrong")
+	})
+}
+
+// Where a reader has ended is only a hint, and says nothing against the index.
+func TestDamagedHeaderWhereAReaderHasEndedSparesTheIndex(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 2, 100)
+		e.conn.Fetch(topic, 0, 0)
+		e.fill(topic, 0, 2, 100)
+		time.Sleep(time.Minute) // A checkpoint makes the records old.
+		a := appendsOf(e.node, model.ShardID{Topic: topic.ID})[2]
+		e.flipBitAt(e.node, a.path, a.From+inHeader)
+		e.counted("the next Fetch", e.node, counts{"engine_index_rebuilds_total": 0, "damage_found_total": 1}, func() {
+			bt.WantOneOf(e.T, "its code", e.conn.Fetch(topic, 0, 2).ErrorCode, bt.ErrCorruptMessage, bt.ErrKafkaStorage)
+		})
+		e.sees("whether the index is blamed", "false", strings.Contains(e.node.Log(), "segment index is wrong"))
 	})
 }

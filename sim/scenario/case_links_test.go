@@ -262,3 +262,19 @@ func TestReplicationOfFsyncedRecordsLeavesNothingBehind(t *testing.T) {
 		e.wantNoAllocations(func() { produce(e.conn, toAll(topic, 4, -1, bt.BatchOf("v"))) })
 	})
 }
+
+// The faster follower has pulled before the slower one's pull raised the high watermark.
+func TestRecordsCarryTheHighWatermarkOfTheirDeparture(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1)
+		e.fill(topic, 0, 1, 10)
+		time.Sleep(time.Second) // The followers are on the live lane.
+		for end := int64(2); end < 20; end++ {
+			e.fill(topic, 0, 1, 10)
+			for _, n := range e.Nodes[1:] {
+				e.sees("the high watermark of a follower", fmt.Sprint(end-1), e.dial(n).Fetch(topic, 0, 0).HighWatermark)
+			}
+		}
+	})
+}

@@ -5,6 +5,7 @@ package scenario
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -285,5 +286,30 @@ func TestOnlyFetchOfALoopEndsWhenItsDiskHangs(t *testing.T) {
 		conn.Send(bt.FetchRequest(12, 0, topic, bt.FetchFrom{}), 12)
 		_, err := conn.ReadFrame(time.Minute)
 		e.sees("the end of its connection", bt.ErrClosed.Error(), err)
+	})
+}
+
+// The disk is only slow when the loop first looks at the request.
+func TestLongFetchEndsWhenItsDiskHangsLater(t *testing.T) {
+	const partitions = 40
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(partitions)
+		produce(e.conn, toAll(topic, partitions, -1, numbered(0, 10)))
+		e.evict()
+		defer e.hold(disktest.KindRead, folderOf(topic, partitions-1))()
+		e.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
+			if k == disktest.KindRead && strings.HasSuffix(path, ".msg") {
+				time.Sleep(500 * time.Millisecond) // This is the latency of the disk.
+			}
+		}
+		conn := e.dial(e.node)
+		conn.Send(bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...), 12)
+		e.takes("the Fetch", partitions*500*time.Millisecond, time.Minute, func() {
+			_, err := conn.ReadFrame(2 * time.Minute)
+			e.sees("the end of its connection", bt.ErrClosed.Error(), err)
+		})
+		e.node.BeforeDiskOperation = nil
 	})
 }

@@ -75,7 +75,7 @@ func TestProducersFollowKafkasRulesThroughRestartsAndExpiry(t *testing.T) {
 		}
 		for round, producers := range []int64{100, 40, 10, 10, 3, 60, 5, 5} {
 			for range 200 {
-				step(100 + rand.Int64N(producers)*(100/producers))
+				step(rand.Int64N(producers) * (100 / producers))
 			}
 			time.Sleep(65 * time.Second) // A checkpoint is made, and those that were idle in this round expire.
 			maps.DeleteFunc(model, func(_ int64, p *modelProducer) bool { return time.Since(p.seen) > expiration })
@@ -87,6 +87,7 @@ func TestProducersFollowKafkasRulesThroughRestartsAndExpiry(t *testing.T) {
 			for _, id := range slices.Sorted(maps.Keys(model)) {
 				want = append(want, fmt.Sprintf("%d/%d/%d/-1", id, model[id].epoch, len(model[id].offsets)-1))
 			}
+			slices.Sort(want)
 			e.sees(fmt.Sprint("the producers after round ", round), fmt.Sprint(want, len(want)), e.producersOf(topic), e.sumOf(e.node, "producer_states ", ""))
 		}
 		e.node.Stop(e.T)

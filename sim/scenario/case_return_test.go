@@ -345,3 +345,55 @@ func TestCopyOfACompactedLogIsWholeWithoutACheckpoint(t *testing.T) {
 		e.sees("its errors, and the logs that it has cut", "0 0", strings.Count(log, "level=ERROR"), strings.Count(log, "cut=true"))
 	})
 }
+
+// The controller is slow, so the follower may be in the ISR, and be elected, before its leader hears of that.
+func TestHighWatermarkWaitsForAProposedMemberOfTheISR(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair("replica.lag.time.max.ms=2000")
+		topic, controller := p.newTopic(1), e.Others(p.leader, p.follower)[0]
+		thaw := hang(p.follower, folderOf(topic, 0))
+		e.fill(topic, 0, 1, 10)
+		controller.Host().Delay = 100 * time.Millisecond
+		thaw()
+		time.Sleep(atOnce) // It has the record, and is proposed.
+		time.AfterFunc(50*time.Millisecond, hang(p.follower, folderOf(topic, 0)))
+		e.takes("the next record", 50*time.Millisecond, atOnce, func() { e.conn.MustProduce(topic, 0, numbered(1, 10)) })
+		controller.Host().Delay = 0
+	})
+}
+
+func TestHighWatermarkGoesOnWhenAFollowerLosesItsLinkWhileItJoins(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		p.leaveBehind(1, 10, topic)
+		p.follower.Host().Delay = 10 * time.Millisecond
+		p.follower.Spawn(e.T)
+		for produce(e.conn, toAll(topic, 1, 1, bt.BatchOf("v")))[0].BaseOffset < e.conn.LogEnd(topic, 0) {
+			time.Sleep(time.Millisecond) // This is the pace of the producer, until the high watermark waits for the follower.
+		}
+		heal := isolate(p.leader, p.follower)
+		p.leader.Host().ResetConnections(1)
+		e.takes("the next record", 0, 50*time.Millisecond, func() { e.dial(p.leader).MustProduce(topic, 0, bt.BatchOf("v")) })
+		heal()
+		p.follower.Host().Delay = 0
+		e.awaitInSync()
+	})
+}
+
+func TestFollowerListsThePlaceholdersThatItCopies(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair("millrace.cache.bytes=0")
+		topic := p.newTopic(1)
+		p.leaveBehind(4, 100, topic)
+		time.Sleep(time.Minute) // A checkpoint makes the records old.
+		a := appendsOf(p.leader, model.ShardID{Topic: topic.ID})[1]
+		e.flipBitAt(p.leader, a.path, a.From+inRecords)
+		e.begin()
+		for len(appendsOf(p.follower, model.ShardID{Topic: topic.ID})) < 3 {
+			time.Sleep(10 * time.Millisecond) // The leader gives the record up.
+		}
+		e.sees("its damage", "1", e.sumOf(p.follower, "damage_ranges", ""))
+	})
+}
