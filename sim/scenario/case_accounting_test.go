@@ -75,6 +75,7 @@ func TestFetchIsCountedExactly(t *testing.T) {
 		want["cache_hit_bytes_total"], want["cache_miss_bytes_total"] = bytes, 0
 		e.counted("the second Fetch", e.node, want, read(0))
 		e.counted("a Fetch at the end", e.node, counts{"kafka_fetches_waited_total": 1, "topic_reads_total": 0}, read(3))
+		e.counted("one that may not wait", e.node, counts{"kafka_fetches_waited_total": 0}, func() { e.conn.Fetch(topic, 0, 3) })
 		e.counted("a Fetch beyond the end", e.node, counts{
 			`kafka_request_errors_total{api="Fetch",error="OFFSET_OUT_OF_RANGE"`: 2, "topic_failed_reads_total": 0,
 		}, read(4))

@@ -198,7 +198,8 @@ func TestFirstWideRequestsReserveTheirMemoryAtOnce(t *testing.T) {
 			fetched.Topics = append(fetched.Topics, bt.FetchTopic(topic, fromAll(2, 0)...))
 		}
 		reserved := map[string]int64{
-			"kafka.(*loop).produce": 2 * topics * nameBytes, "kafka.(*loop).parseFetch": 2 * topics * 1000, "kafka.(*fetchReader).fillSlots": topics * nameBytes,
+			"kafka.(*loop).produce": 2 * topics * nameBytes, "kafka.(*loop).parseFetch": 2 * topics * 1000,
+			"kafka.(*fetchReader).fillSlots": topics * nameBytes,
 		}
 		for name, a := range allocatedBy(func() { produce(e.conn, produced); fetch(e.conn, fetched) }) {
 			if most := reserved[name]*11/10 + 20_000; (strings.HasPrefix(name, "kafka.") || strings.HasPrefix(name, "kafka/wire.")) && a.bytes > most {

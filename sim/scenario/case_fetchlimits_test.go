@@ -207,3 +207,17 @@ func TestConsumerOverItsQuotaGetsABurstAndThenNothing(t *testing.T) {
 		e.conn.SetQuota(e.T, "client-id", "t", "consumer_byte_rate", 0)
 	})
 }
+
+func TestBrokersLimitCapsAResponseAndItsMinimum(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("fetch.max.bytes=55000")
+		topic := e.newTopic(2)
+		e.fill(topic, 0, 10, 10_000)
+		e.mapSegments(topic, 0)
+		req := bt.FetchRequest(12, 5000, topic, fromAll(2, 0)...)
+		req.MinBytes = 1 << 20
+		for range 2 { // The second has its records from the cache.
+			e.takes("a Fetch", 0, atOnce, func() { e.sees("its records", "5", e.numberedIn(e.conn.FetchParts(req)[0], 0)) })
+		}
+	})
+}

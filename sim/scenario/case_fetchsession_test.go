@@ -115,7 +115,7 @@ func TestSessionListsWhatHasChangedAndEndsWhenItIsTold(t *testing.T) {
 			}
 			sessions := func() float64 { return e.sumOf(e.node, "kafka_fetch_sessions ", "") }
 			e.sees("the partitions of two full responses, and the sessions", fmt.Sprint(2*c.partitions, 2*c.partitions, 1), open(), open(), sessions())
-			e.sees("no news", "[]", next(a))
+			e.sees("the topics without news", "0", len(fetch(e.conn, request(a)).Topics))
 			e.fill(a, 1, 1, 10)
 			e.fill(b, 0, 2, 10)
 			e.fill(b, 1, 1, 10)

@@ -29,7 +29,8 @@ func TestFlushMessagesFsyncsEverySoManyRecords(t *testing.T) {
 		}
 		e.sees("the fsyncs of each append", "[0 0 1 0 0 1 0 0 1]", fsyncs)
 		batched := e.newTopic(1, "flush.messages=3")
-		e.sees("those of one batch of three", "1", e.operations(disktest.KindSync, ".msg", func() { e.conn.MustProduce(batched, 0, bt.BatchOf("a", "b", "c")) }))
+		e.sees("those of one batch of three", "1",
+			e.operations(disktest.KindSync, ".msg", func() { e.conn.MustProduce(batched, 0, bt.BatchOf("a", "b", "c")) }))
 		time.Sleep(3100 * time.Millisecond) // The segment grows old enough to be rolled.
 		e.sees("the fsyncs of folders for a further segment", "1",
 			e.operations(disktest.KindSyncDir, e.node.DataDir, func() { e.fill(topic, 0, 3, 10) }))

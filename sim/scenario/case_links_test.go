@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 )
 
@@ -88,7 +89,8 @@ func TestReplicationSendsNoMoreFramesThanNeeded(t *testing.T) {
 		time.Sleep(32 * time.Second)                            // The first records may have opened a link of the bulk lane.
 		want("a busy partition, whose high watermarks travel with the records", write(1, 0), rounds, rounds)
 		want("eight of them", write(8, 0), rounds, rounds)
-		e.sees("the records whose commit the follower does not know of yet", "1", e.conn.LogEnd(topic, 0)-e.dial(p.follower).Fetch(topic, 0, 1).HighWatermark)
+		e.sees("the records whose commit the follower does not know of yet", "1",
+			e.conn.LogEnd(topic, 0)-e.dial(p.follower).Fetch(topic, 0, 1).HighWatermark)
 		want("a quiet one", write(1, 2*watermarkDelay), 2*rounds, rounds)
 		want("a rest", sleeping(40*time.Second), restingAnswers+keepalives, restingPulls+2*keepalives)
 
@@ -167,6 +169,21 @@ func TestPullThatIsEarlyIsAnsweredAsSoonAsTheLeaderKnows(t *testing.T) {
 			e.takes("the first record", 2*delay, 10*time.Millisecond, func() { e.conn.MustProduce(topic, 0, bt.BatchOf("v")) })
 		}
 		p.leader.Host().Delay = 0
+	})
+}
+
+func TestFollowerThatCannotReachItsLeaderSaysSoAndKeepsTrying(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		out, _ := routes(p.follower, p.leader)
+		heal := block(kernel.Reject, out...)
+		p.follower.Host().ResetConnections(1)
+		time.Sleep(3 * time.Second) // The pause between its attempts grows to its limit.
+		heal()
+		e.takes("a record", 0, 120*time.Millisecond, func() { e.fill(topic, 0, 1, 10) })
+		e.complains("leader cannot be reached for replication")
 	})
 }
 

@@ -232,3 +232,22 @@ func TestFollowerWithLessMemoryEvictsTheProducersThatItsLeaderKeeps(t *testing.T
 		e.between("its producers", e.sumOf(small, "producer_states ", ""), 100, producers/2)
 	})
 }
+
+func TestOnlyABatchWithBothItsSequencesIsARetry(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1)
+		part := func(epoch int16, sequence int32, values ...string) bt.Part {
+			return bt.Part{Records: bt.BatchOf(values...).Idempotent(7, epoch, sequence).Encode()}
+		}
+		time.AfterFunc(atOnce, e.hold(disktest.KindWrite, ".msg")) // The retry lies between two appends of one write.
+		var answers []string
+		req := bt.ProduceRequest(12, -1, topic, part(0, 0, "0", "1"), part(0, 2, "2"), part(0, 0, "0", "1"), part(0, 3, "3"),
+			part(0, 0, "0"), part(0, 1, "1"), part(1, 4, "4"))
+		for _, p := range produce(e.conn, req) {
+			answers = append(answers, fmt.Sprint(p.ErrorCode, "/", p.BaseOffset, "/", p.ErrorMessage != nil))
+		}
+		e.sees("code/offset/whether there is a message", "[0/0/false 0/2/false 0/0/false 0/3/false 45/-1/true 45/-1/true 45/-1/true]", answers)
+		e.sees("the records", "4", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
+	})
+}

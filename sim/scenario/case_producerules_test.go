@@ -122,7 +122,9 @@ func TestProduceWaitsForFollowersUntilItsOwnTimeout(t *testing.T) {
 		thaw := hang(e.Nodes[2], ".msg")
 		patient, hasty := e.awaiting(topic, 5000), e.awaiting(topic, 350)
 		e.takes("a Produce with acks=1", 0, atOnce, func() { produce(e.conn, toAll(topic, 1, 1, bt.BatchOf("v"))) })
-		e.counted("a timeout", e.node, counts{"topic_refused_batches_total": 0}, func() {
+		e.counted("a timeout", e.node, counts{
+			"topic_refused_batches_total": 0, `kafka_request_errors_total{api="Produce",error="REQUEST_TIMED_OUT"`: 1,
+		}, func() {
 			e.takes("a timeout of 350 ms", 345*time.Millisecond, 20*time.Millisecond, func() { e.sees("its answer", "7/2", hasty()) })
 		})
 		e.sees("the committed records", "1", e.conn.LogEnd(topic, 0))

@@ -71,7 +71,8 @@ func TestLeaderThatIsReplacedDuringAWritePullsWhenThatEnds(t *testing.T) {
 		time.Sleep(20 * time.Millisecond) // The former leader could have pulled it.
 		release()
 		e.takes("a record of the successor", 0, 3*atOnce, func() { e.sees("its answer", "0/1", next()) })
-		e.counted("a large record at the former leader", p.leader, counts{`engine_written_bytes_total{path="ring"`: 0}, func() { e.fill(topic, 0, 1, 100_000) })
+		e.counted("a large record at the former leader", p.leader, counts{`engine_written_bytes_total{path="ring"`: 0},
+			func() { e.fill(topic, 0, 1, 100_000) })
 		e.sees("how often it has started over, or could not follow", "0 0",
 			e.sumOf(p.leader, "replication_resets_total", ""), strings.Count(p.leader.Log(), "cannot follow"))
 	})
@@ -163,7 +164,7 @@ func TestFollowerKeepsATombstoneThatItsLeaderHasNotCompactedPast(t *testing.T) {
 		e.node.Settings["log.cleaner.enable"] = "false"
 		e.begin("log.cleaner.backoff.ms=500", "log.retention.check.interval.ms=500")
 		topic := e.newTopic(1, "cleanup.policy=compact", "segment.ms=500", "min.cleanable.dirty.ratio=0", "delete.retention.ms=1000")
-		for _, r := range []bt.Record{keyed("a", []byte("v")), keyed("a", nil), keyed("b", nil), keyed("b", []byte("v")), keyed("c", nil), keyed("c", nil)} {
+		for _, r := range []bt.Record{keyed("a", []byte("v")), keyed("a", nil), keyed("b", nil), keyed("c", nil), keyed("d", nil)} {
 			e.conn.MustProduce(topic, 0, bt.NewBatch(r))
 			time.Sleep(3 * time.Second) // The segment is rolled and compacted, and a tombstone grows old.
 		}

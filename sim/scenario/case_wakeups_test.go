@@ -126,5 +126,9 @@ func TestSmallRecordsAreCopiedIntoTheResponseItself(t *testing.T) {
 				fetch(e.conn, bt.FetchRequest(12, 0, topic, fromAll(partitions, 0)...))
 			})
 		}
+		many := e.newTopic(1)
+		e.fill(many, 0, 100, 100)
+		e.conn.Fetch(many, 0, 0)
+		e.passes("small batches that are neighbours in the cache", counts{"reply: copied": 0, "reply: spliced": 1}, func() { e.conn.Fetch(many, 0, 0) })
 	})
 }
