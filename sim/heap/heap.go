@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unsafe"
 )
 
 // Checker is a struct that knows what holds for it while no request is in progress.
@@ -131,7 +130,7 @@ func (w *walk) visitStruct(v reflect.Value, at int, f field) {
 		}
 		return
 	}
-	switch s := reflect.NewAt(t, unsafe.Pointer(v.UnsafeAddr())).Interface().(type) {
+	switch s := reflect.NewAt(t, v.Addr().UnsafePointer()).Interface().(type) {
 	case *sync.Map:
 		for key, value := range s.Range {
 			w.visit(reflect.ValueOf(key), at, f)
