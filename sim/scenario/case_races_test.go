@@ -220,3 +220,44 @@ func TestLeaderThatStopsAcknowledgesNothingInANewEpoch(t *testing.T) {
 		e.begin()
 	})
 }
+
+// Clients keep using a topic that is deleted, or whose log start moves, and may be told no more than that.
+func TestRecordsAndTopicsAreDeletedUnderLoad(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		for _, n := range e.Nodes {
+			n.Host().StallOneIn = 60
+		}
+		e.begin("millrace.cache.bytes=0", "millrace.stall.failover.enable=false")
+		topic, done := e.newTopic(1, smallSegments), false
+		kernel.SetCalm(false)
+		var clients sync.WaitGroup
+		client := func(n *bt.Node, step func(c *bt.Conn) int16) {
+			clients.Go(func() {
+				for c := e.dial(n); !done; time.Sleep(rand.N(10 * time.Millisecond)) { // This is the pace of the client.
+					bt.WantOneOf(e.T, "a code", step(c), bt.ErrNone, kerr.OffsetOutOfRange.Code, bt.ErrUnknownTopicOrPartition, bt.ErrNotLeader,
+						bt.ErrUnknownTopicID, kerr.RequestTimedOut.Code)
+				}
+			})
+		}
+		for _, n := range e.Nodes {
+			client(e.node, func(c *bt.Conn) int16 {
+				return produce(c, toAll(topic, 1, bt.Pick[int16](1, -1), numbered(0, 300)))[0].ErrorCode
+			})
+			client(n, func(c *bt.Conn) int16 {
+				return c.FetchParts(bt.FetchRequest(16, 5, topic, bt.FetchFrom{Offset: rand.Int64N(10)}))[0].ErrorCode
+			})
+		}
+		for range 60 {
+			time.Sleep(100 * time.Millisecond) // Some segments fill.
+			start := bt.DeleteRecordsRequest(topic, 0, rand.Int64N(8))
+			trimmed := send[*kmsg.DeleteRecordsResponse](e.dial(e.node), inVersion(2, start))
+			time.Sleep(rand.N(50 * time.Millisecond)) // The log start may or may not have moved by now.
+			e.conn.Request(bt.DeleteTopicsRequest(topic.Name), 5)
+			trimmed()
+			topic = e.newTopic(1, smallSegments)
+		}
+		done = true
+		clients.Wait()
+		kernel.SetCalm(true)
+	})
+}
