@@ -7,14 +7,15 @@ import (
 
 // recordLost reports whether the index store has lost its entry for a segment, as when corruption rolled it back to an older
 // state. A segment that was deliberately deleted or truncated away is recognized by a recorded successor that begins at or
-// below the log start or the segment's own base offset.
+// below the log start or the segment's own base offset. If recovery has set that successor aside, the segment that superseded it
+// takes its place, although no checkpoint may have recorded that one yet.
 func (r *shardRecovery) recordLost(number uint64, base int64) bool {
 	for i := range r.known.Segments {
 		if m := &r.known.Segments[i]; m.Number > number && m.Base <= max(base, r.known.LogStart) {
 			return false
 		}
 	}
-	return true
+	return !slices.ContainsFunc(r.segments, func(s *segment) bool { return s.number > number && s.base <= base && s.generation == 1 })
 }
 
 // recordBehind returns errRecordLost if a recorded segment's file is missing because of a compaction that the index store does

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -189,8 +190,8 @@ func (r *shardRecovery) collect() error {
 	if err := r.recordBehind(files); err != nil {
 		return err
 	}
-	for _, generations := range files {
-		if err := r.choose(generations); err != nil {
+	for _, number := range slices.Backward(slices.Sorted(maps.Keys(files))) { // A later segment may show that an earlier one is dead.
+		if err := r.choose(files[number]); err != nil {
 			return err
 		}
 	}
@@ -198,12 +199,7 @@ func (r *shardRecovery) collect() error {
 		path := filepath.Join(sh.dir, ondisk.SegmentFileName(number, r.metas[number].Generation))
 		return fmt.Errorf("segment %s is missing; `millrace inspect --repair` brings the shard back without it", path)
 	}
-	slices.SortFunc(r.segments, func(a, b *segment) int {
-		if a.number < b.number {
-			return -1
-		}
-		return 1
-	})
+	slices.Reverse(r.segments)
 	return nil
 }
 

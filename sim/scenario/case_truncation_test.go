@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"syscall"
@@ -13,6 +14,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 )
 
@@ -216,5 +218,41 @@ func TestFormerLeaderThatHasCompactedPastTheCutStartsOver(t *testing.T) {
 		e.wantAtRest()
 		records := e.recordsAt(p.leader, topic)
 		e.sees("its records, and whether it has started over", "1 1", len(records), e.sumOf(p.leader, "replication_resets_total", ""))
+	})
+}
+
+// A power cut brings back the files that a truncation has removed. Only the segment that it has begun shows the index store that they are
+// dead, and recovery forgets that segment once another supersedes it.
+func TestTruncatedSegmentsThatReappearAreNoLossOfTheIndexStore(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1, smallSegments)
+		e.fill(topic, 0, 3, 300)
+		heal := isolate(p.leader, e.Others(p.leader)...)
+		for range 4 {
+			produce(e.conn, toAll(topic, 1, 1, numbered(strayLead, 300)))
+		}
+		time.Sleep(time.Minute) // The follower takes over, and a checkpoint makes the stray records durable.
+		heal()
+		e.awaitInSync()
+		p.leader.CutPower(disktest.CrashDrop)
+		files := segmentsOfTopic(p.leader, topic.ID)
+		e.sees("the segments after the power cut", "4", len(files))
+		file, err := p.leader.Disk().Open(files[3])
+		e.Check(err)
+		_, err = file.WriteAt([]byte(strings.Repeat("a torn write ", 20)), ondisk.SegmentHeaderSize)
+		e.Check(errors.Join(err, file.Close()))
+		e.begin()
+		e.awaitInSync()
+		e.dial(p.follower).MustProduce(topic, 0, numbered(3, 300))
+		for range 2 {
+			e.kill(p.leader)
+			e.begin()
+		}
+		e.awaitInSync()
+		e.wantAtRest()
+		e.sees("its records, and whether it blames the index store", "4 false",
+			len(e.recordsAt(p.leader, topic)), strings.Contains(p.leader.Log(), "index store lost"))
 	})
 }
