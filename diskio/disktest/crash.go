@@ -57,8 +57,11 @@ func (d *Disk) Crash(mode CrashMode) *Disk {
 	defer d.mu.Unlock()
 	after := New(d.random.Uint64())
 	after.capacity = d.capacity
-	c := crash{mode: mode, random: d.random, after: after, made: make(map[*node]*node)}
+	c := crash{mode: mode, random: d.random, after: after}
 	after.root = c.copy(d.root)
+	for _, n := range c.copied {
+		n.copy = nil
+	}
 	return after
 }
 
@@ -67,7 +70,7 @@ type crash struct {
 	mode   CrashMode
 	random *rand.Rand
 	after  *Disk
-	made   map[*node]*node // maps each original to its copy, since a file may have several names
+	copied []*node
 }
 
 func (c *crash) draw() CrashMode {
@@ -78,16 +81,16 @@ func (c *crash) draw() CrashMode {
 }
 
 func (c *crash) copy(n *node) *node {
-	if made := c.made[n]; made != nil {
-		return made
+	if n.copy != nil {
+		return n.copy
 	}
+	c.copied = append(c.copied, n)
 	if !n.isDir() {
-		made := c.copyFile(n)
-		c.made[n] = made
-		return made
+		n.copy = c.copyFile(n)
+		return n.copy
 	}
 	made := newDirectory()
-	c.made[n] = made
+	n.copy = made
 	entries := c.entries(n)
 	// Iterate in sorted order, so that the seed alone determines the outcome.
 	for _, name := range slices.Sorted(maps.Keys(entries)) {

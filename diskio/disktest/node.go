@@ -24,6 +24,7 @@ type node struct {
 	opens    int   // open handles and mappings
 	reserved int64 // end of the preallocated space
 	charged  int64 // bytes counted in Disk.used
+	copy     *node // what a Crash in progress has made of it, since a file may have several names
 
 	views   map[*mapping]struct{}
 	cold    map[int64]struct{} // pages that are not in the page cache
