@@ -112,6 +112,10 @@ func (r *runner) drain(ctx context.Context, l *loadOf, records int64, suffix str
 		{"responses, per record", each(f.Fetched.ReceivedBytes), "bytes"},
 		{"requests, per record", each(f.Fetched.SentBytes), "bytes"},
 	}
+	if f.Fetched.Records == 0 {
+		// A short warm-up can end before the first ShareFetch, and a group has no lag in a partition that it has never fetched.
+		return f, nil
+	}
 	return f, g.awaitLag(ctx, l.topic, records-f.Fetched.Records)
 }
 

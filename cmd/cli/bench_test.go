@@ -171,6 +171,9 @@ func TestBenchRun(t *testing.T) {
 			t.Errorf("%s: %+v, %+v", id, p.Fetched, p.Extras)
 		}
 	}
+	for range 3 { // Such a warm-up nearly always ends before its first request.
+		f("Q4", 1, "--bytes", "20KB", "--warmup", "1ns")
+	}
 	if left := topicsOf(t, c.address); len(left) != 0 {
 		t.Errorf("topics %v are left", left)
 	}
