@@ -37,12 +37,12 @@ func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error 
 	if indexWrong(err) && !r.changedSince(list) {
 		err = r.repairAndRead(sp, offset, upTo, maxBytes, err)
 	}
-	if err != nil && !errors.Is(err, ErrShardDeleted) && r.changedSince(list) {
-		return r.ReadBlocking(sp, offset, upTo, maxBytes)
-	}
-	if errors.Is(err, ErrCorrupt) {
+	if errors.Is(err, ErrCorrupt) && !r.changedSince(list) {
 		r.verify(offset, 1)
 		err = r.readBehindDamage(sp, offset, upTo, maxBytes, err)
+	}
+	if err != nil && !errors.Is(err, ErrShardDeleted) && r.changedSince(list) {
+		return r.ReadBlocking(sp, offset, upTo, maxBytes)
 	}
 	return err
 }
@@ -72,16 +72,16 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	if err := r.shard.unusable(); err != nil {
 		return err
 	}
-	start := r.shard.logStart.Load()
+	// The list must be newer than the log end and older than the log start. Otherwise deleted records would look like a gap.
 	sp.LogEnd = r.shard.logEnd.Load()
-	if offset < start || offset > sp.LogEnd {
+	list := r.list.Load()
+	if offset < r.shard.logStart.Load() || offset > sp.LogEnd {
 		return ErrOffsetOutOfRange
 	}
 	sp.Offset = offset
 	if offset >= min(upTo, sp.LogEnd) {
 		return nil
 	}
-	list := r.list.Load()
 	i := list.find(offset)
 	if i == len(list.segments) {
 		return nil
@@ -91,14 +91,6 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 		sp.Offset = list.segments[i+1].base
 	}
 	err := r.readSegment(sp, list.segments[i], max(maxBytes, 1), blocking)
-	for blocking && err != nil && r.list.replaced(&list, err) {
-		// This repeats at most once for each compaction that finishes during the read.
-		i = list.find(offset)
-		if i == len(list.segments) {
-			return nil
-		}
-		err = r.readSegment(sp, list.segments[i], max(maxBytes, 1), true)
-	}
 	if err == nil {
 		r.shard.store.readAhead.follow(sp)
 	}

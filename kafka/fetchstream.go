@@ -130,8 +130,8 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	if s.span.Len() > l.server.thresholds.LoopReplyMax {
 		return nil // A huge record must be encoded on a worker.
 	}
-	if now := shard.State(); now.LeaderEpoch != s.state.LeaderEpoch || now.HighWatermark < s.upTo || now.LogStart > h.offset {
-		return nil // the log may have been truncated, or the read has skipped an evicted segment
+	if now := shard.State(); now.LeaderEpoch != s.state.LeaderEpoch || now.HighWatermark < s.upTo {
+		return nil // The log may have been truncated.
 	}
 	c := &l.encoder
 	c.in = recordbatch.Input{Span: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: shard.Identity(),

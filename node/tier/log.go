@@ -59,7 +59,7 @@ func (l Log) Remote(offset int64) bool {
 func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) error {
 	if l.tiers == nil || !l.substituted(offset) {
 		err := l.readLocal(sp, offset, upTo, maxBytes, block)
-		// Check Remote after the read, because a read that races with an eviction skips to the next segment.
+		// Check Remote after the read, because an eviction may overtake it.
 		if !l.Remote(offset) && !l.FallBack(sp, offset, err) {
 			return err
 		}

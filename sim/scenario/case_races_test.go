@@ -151,6 +151,19 @@ func TestFetchWhoseTopicIsDeletedMeanwhileReportsNoDamage(t *testing.T) {
 	})
 }
 
+func TestFetchThatDeleteRecordsOvertakesSkipsNothing(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(1, smallSegments)
+		e.fill(topic, 0, 9, 300)
+		release, receive := e.openLate(topic)
+		e.conn.Request(bt.DeleteRecordsRequest(topic, 0, 7), 2)
+		release()
+		part := receive().Topics[0].Partitions[0]
+		e.sees("the code and the bytes", fmt.Sprint(bt.ErrOffsetOutOfRange, 0), part.ErrorCode, len(part.RecordBatches))
+	})
+}
+
 // The end of the connection arrives before, while or after a worker plans the poll.
 func TestWidePollEndsWithItsConnection(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
