@@ -87,6 +87,14 @@ func (d *Disk) UsedByRemoved() int64 {
 	return used
 }
 
+// Opens returns how many descriptors and mappings refer to the files that have a name.
+func (d *Disk) Opens() (count int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.root.walk(func(n *node) { count += n.opens })
+	return count
+}
+
 // Evict removes a file from the simulated page cache. Its mappings are not resident until they are loaded.
 func (d *Disk) Evict(path string) error {
 	d.mu.Lock()

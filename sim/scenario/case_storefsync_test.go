@@ -1,0 +1,123 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+	"time"
+
+	"millrace/diskio/disktest"
+	"millrace/engine"
+)
+
+func journalsEachRound(o *engine.Options) { o.JournalRoundMin = 1 }
+
+func TestStoreKeepsEachDurableAppendWhateverCameBefore(t *testing.T) {
+	onStore(t, func(b *bare) {
+		// In each history a digit is a write of so many durable appends, and a dot one append without an fsync.
+		for _, history := range []string{"11", "1.1", "13", "111.1", "11.1", "1211", "1..11"} {
+			b.store.EnableJournal()
+			sh := b.newShard()
+			for _, step := range history {
+				if step == '.' {
+					sh.fill(1)
+					continue
+				}
+				for range step - '1' {
+					sh.submit(batchOf(1).durable())
+				}
+				sh.append(batchOf(1).durable())
+			}
+			want := sh.bases()
+			b.crash(disktest.CrashDrop)
+			sh.reopen()
+			b.sees("the appends after "+history, fmt.Sprint(want), sh.bases())
+		}
+	}, journalsEachRound)
+}
+
+func TestStoreBeginsAJournalOnlyWhenAllowedAndSealsItsFiles(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newShard(oneSegment)
+		write := func(appends int) {
+			for range appends {
+				sh.append(batchOf(1).durable())
+			}
+		}
+		write(3)
+		b.sees("the journal files before it is enabled", "0", b.journalFiles())
+		b.store.EnableJournal()
+		write(300)
+		b.sees("the files for 300 entries", "3", b.journalFiles())
+		b.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: "journal", Times: 2, Err: syscall.ENOSPC})
+		write(1)
+		b.node.Disk().ClearFaults()
+		write(5)
+		b.crash(disktest.CrashDrop)
+		sh.reopen()
+		b.sees("the records after a failed write to the journal and a power cut", "309", sh.State().LogEnd)
+		b.store.EnableJournal()
+		write(3)
+	}, journalsEachRound, func(o *engine.Options) { o.JournalFileBytes = 64 << 10 })
+}
+
+func TestStoreCheckpointsAsSoonAsEnoughIsWritten(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newShard(oneSegment)
+		sh.fill(1)
+		b.options.CheckpointBytes = 3 * sh.Reader().Segments()[0].Bytes
+		b.coolDown()
+		sh.reopen()
+		for appends := 1; appends <= 7; appends++ {
+			sh.fill(1)
+			time.Sleep(atOnce) // A checkpoint may run.
+			b.sees(fmt.Sprint("the checkpoints after ", appends, " appends"), fmt.Sprint(appends/3), b.store.Metrics().Checkpoints.Load())
+		}
+	})
+}
+
+func TestStoreOutlivesALogThatLeavesDuringItsCheckpoint(t *testing.T) {
+	onStore(t, func(b *bare) {
+		for _, kind := range []disktest.Kind{disktest.KindSyncDir, disktest.KindSync} {
+			for _, dropped := range []bool{true, false} {
+				sh := b.newShard()
+				sh.fill(1, 1, 1, 1)
+				release := b.hold(kind, sh.ID().String())
+				b.awaitCheckpoint()
+				left := later(func() error {
+					if dropped {
+						return b.store.DropShards(sh.ID())
+					}
+					return sh.Reset(2)
+				})
+				release()
+				b.Check(left())
+				time.Sleep(atOnce) // The checkpoint ends.
+				b.Check(b.store.Failed())
+				b.crash(disktest.CrashKeep)
+				b.sees("whether the store knows it after a kill", fmt.Sprint(!dropped), b.store.Holds(sh.ID()))
+				if !dropped {
+					sh.reopen()
+					b.sees("its end, and its fault", "2 <nil>", sh.State().LogEnd, sh.Fault())
+				}
+			}
+		}
+	})
+}
+
+func TestStoreResumesItsStableOffset(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newShard()
+		sh.append(inTransaction(7, new(sh.Ticket())))
+		sh.commit(7)
+		for _, replicated := range []bool{false, true} {
+			b.crash(disktest.CrashKeep)
+			sh.spec.Replicated = replicated
+			sh.reopen()
+			b.sees("the high watermark and the stable offset", "2 2", sh.State().HighWatermark, sh.State().LastStable)
+			b.awaitCheckpoint()
+		}
+	})
+}
