@@ -270,3 +270,15 @@ func TestProduceForAKnownAndANewTopicIsAnsweredOnce(t *testing.T) {
 		late.Host().Delay = 0
 	})
 }
+
+func TestBatchThatIsStoredAndTimesOutIsNotCountedAsRefused(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		p := e.beginPair()
+		topic := p.newTopic(1)
+		resume := hang(p.follower, ".msg")
+		e.counted("the first batch", p.leader, counts{"topic_refused_batches_total": 0}, func() {
+			e.sees("its answer", "7/0", e.awaiting(topic, 50)())
+		})
+		resume()
+	})
+}

@@ -111,19 +111,6 @@ func TestStoreCopiesAnAppendThatStraddlesTheStartOfAnEmptyLog(t *testing.T) {
 	})
 }
 
-func TestStoreWritesALargeCopyAtOnceAndASmallOneWithItsRound(t *testing.T) {
-	onStore(t, func(b *bare) {
-		small, large, done := b.newFollower(), b.newFollower(), make(completion, 2)
-		var round engine.Round
-		b.Check(round.AppendStored(small.Shard, small.encode(copied{4, 4, 2, false}), done))
-		b.Check(round.AppendStored(large.Shard, large.encode(copied{4, 5003, 2, false}), done))
-		time.Sleep(atOnce) // The large one is written.
-		b.sees("the log ends during the round", "4 5004", small.State().LogEnd, large.State().LogEnd)
-		round.End()
-		b.Check(errors.Join(<-done, <-done))
-	})
-}
-
 func TestStoreThatHasFailedRefusesCopies(t *testing.T) {
 	onStore(t, func(b *bare) {
 		follower, leader := b.newFollower(), b.newShard()
@@ -248,14 +235,37 @@ func TestStoreExpiresHalfOfItsProducers(t *testing.T) {
 	}, func(o *engine.Options) { o.ProducerExpiration = 20 * time.Minute })
 }
 
-func TestStoreWakesTheWatchersOfEachShardOfARound(t *testing.T) {
+func TestStoreStoresAnAppendWhollyOrNotAtAll(t *testing.T) {
 	onStore(t, func(b *bare) {
-		first, second := b.newShard(), b.newShard()
-		first.fill(1)
-		second.fill(1)
-		clear(b.woken)
-		written := first.submit(batchOf(1))
-		b.Check(errors.Join(second.submit(batchOf(1))(), written()))
-		b.sees("their wake-ups", "1 1", b.woken[first.Shard], b.woken[second.Shard])
+		kinds := []disktest.Kind{disktest.KindMkdir, disktest.KindCreate, disktest.KindWrite}
+		b.failEachOperation(kinds, syscall.ENOSPC, func(what string, arm func(string), disarm func()) {
+			sh, waits, stored := b.newShard(), []func() error{}, 0
+			arm(sh.ID().String())
+			for range 7 { // They need three segments.
+				waits = append(waits, sh.submit(batchOf(1)))
+			}
+			for _, wait := range waits {
+				if err := wait(); err == nil {
+					stored++
+				} else {
+					b.wantError(what, err, syscall.ENOSPC)
+				}
+			}
+			disarm()
+			sh.append(batchOf(1).durable())
+			b.crash(disktest.CrashDrop)
+			sh.reopen()
+			b.sees(what+": the appends after one more and a power cut", fmt.Sprint(stored+1), len(sh.bases()))
+		})
+	})
+}
+
+func TestStoreGivesAGapOfAnOlderEpochTheEpochBeforeIt(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newFollower()
+		b.Check(sh.copy(copied{4, 5, 1, true}, copied{6, 6, 2, false}))
+		b.crash(disktest.CrashKeep) // Recovery ends a log where its epoch falls.
+		sh.reopen()
+		b.sees("the appends after a kill", "[0 2 6]", sh.bases())
 	})
 }

@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -120,4 +121,57 @@ func TestStoreResumesItsStableOffset(t *testing.T) {
 			b.awaitCheckpoint()
 		}
 	})
+}
+
+func TestStoreRemovesEachJournalFileWithItsMarker(t *testing.T) {
+	onStore(t, func(b *bare) {
+		b.store.EnableJournal()
+		sh := b.newShard(oneSegment)
+		sh.append(batchOf(1).durable(), batchOf(1).durable())
+		b.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRemove})
+		time.Sleep(5 * time.Minute) // The file is removed at the second attempt.
+		b.sees("the journal files", "0", b.journalFiles())
+		b.coolDown()
+		b.sees("what the next start finds", "[]", b.store.RecoveryFindings())
+	}, journalsEachRound)
+}
+
+func TestStoreSaysWhenItCannotRecordATruncationOrACheckpoint(t *testing.T) {
+	onStore(t, func(b *bare) {
+		f := func(prepare func(), do func(*shard)) {
+			sh := b.newShard(oneSegment)
+			sh.fill(1, 1)
+			prepare()
+			sh.reopen()
+			b.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: "index", Times: -1})
+			do(sh)
+			b.crash(disktest.CrashKeep)
+		}
+		f(func() {}, func(sh *shard) { b.wantError("a truncation", sh.Truncate(1), engine.ErrStorage) })
+		f(b.coolDown, func(sh *shard) {
+			files := len(segmentsOf(b.node))
+			b.wantError("the first change after a clean stop", sh.Truncate(1), engine.ErrStorage)
+			b.sees("the segments that it has made", "0", len(segmentsOf(b.node))-files)
+		})
+		f(func() {}, func(*shard) {
+			b.awaitCheckpoint()
+			b.sees("the checkpoints", "0", b.store.Metrics().Checkpoints.Load())
+		})
+	})
+}
+
+func TestStoreNamesAJournalFileThatIsDamaged(t *testing.T) {
+	onStore(t, func(b *bare) {
+		b.store.EnableJournal()
+		sh := b.newShard(oneSegment)
+		sh.append(batchOf(1).durable())
+		opens := b.node.Disk().Opens()
+		sh.append(batchOf(1).durable(), batchOf(1).durable())
+		b.sees("the files that the journal keeps open", "1", b.node.Disk().Opens()-opens)
+		damaged := filesIn(b.node, "journal", "")[0]
+		b.flipBitAt(b.node, damaged, 100)
+		b.crash(disktest.CrashKeep)
+		b.sees("what recovery has found", "[the journal file "+damaged+" was damaged or torn]", b.store.RecoveryFindings())
+		b.sees("whether it has announced the replay", "true", strings.Contains(b.log.String(), "replaying the journal"))
+	}, journalsEachRound)
 }

@@ -224,3 +224,29 @@ func TestStoreAnswersAReadThatAChangeOvertakesAsALaterOne(t *testing.T) {
 		}
 	})
 }
+
+func TestStoreNamesTheOffsetAtWhichAReadContinues(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newShard(compacted, func(c *engine.ShardConfig) { c.SegmentBytes = 3000 })
+		sh.put("a b c c c d e")
+		time.Sleep(2 * time.Second) // The first segment is compacted.
+		sh.fill(2)
+		var span engine.Span
+		defer span.Release()
+		for offset, want := range []int64{0, 1, 4, 4, 4, 5, 6, 7, 8} {
+			b.Check(sh.Reader().ReadBlocking(&span, int64(offset), math.MaxInt64, 1))
+			b.sees(fmt.Sprint("a read of offset ", offset), fmt.Sprint(want), span.Offset)
+		}
+	}, compactsEachSecond)
+}
+
+func TestStoreLeasesNoDamagedHeaderWhereALeaseHasEnded(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newShard(oneSegment)
+		sh.fill(1, 1, 1)
+		var lease engine.Stored
+		b.Check(sh.Reader().ReadStored(&lease, 0, 1, 1<<20))
+		sh.damageHeader(1)
+		b.wantError("the next lease", sh.Reader().ReadStored(&lease, 1, 3, 1<<20), engine.ErrCorrupt)
+	})
+}

@@ -239,3 +239,15 @@ func TestStoreStoresAMarkerAgainThatWasTruncated(t *testing.T) {
 		}
 	})
 }
+
+func TestStoreKeepsTheIndexBelowATruncation(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newShard(oneSegment)
+		sh.fillStrides()
+		b.Check(sh.Truncate(2900))
+		b.crash(disktest.CrashKeep)
+		sh.reopen()
+		base, err := sh.readers()[0](2801)
+		b.sees("a read after a kill, and the indexes that it rebuilds", "2800 <nil> 0", base, err, b.store.Metrics().IndexRebuilds.Load())
+	})
+}

@@ -27,7 +27,7 @@ type bare struct {
 	options engine.Options // of the next start
 	log     bytes.Buffer
 	woken   map[*engine.Shard]int
-	shards  int32
+	shards  byte
 }
 
 // onStore runs a script on a host that has an open store. Afterwards the store must come to rest, and close all of its files.
@@ -131,7 +131,7 @@ func (b *bare) newShard(tune ...func(*engine.ShardConfig)) *shard {
 	}
 	b.shards++
 	sh := &shard{b: b, spec: engine.ShardSpec{TopicName: "t", Config: config}}
-	sh.ensure(model.ShardID{Topic: model.TopicID{1}, Partition: b.shards})
+	sh.ensure(model.ShardID{Topic: model.TopicID{b.shards}})
 	return sh
 }
 
@@ -163,6 +163,7 @@ type batch struct {
 	key       []byte
 	bytes     int // of all values
 	timestamp int64
+	encoding  func() // if set, it runs while the append is encoded
 	done      chan struct{}
 }
 
@@ -193,6 +194,9 @@ func (a *batch) SizeBound() int {
 
 // EncodeAppend implements engine.Encoder.
 func (a *batch) EncodeAppend(to *model.Builder, base int64) error {
+	if a.encoding != nil {
+		a.encoding()
+	}
 	to.Header.BaseTimestamp, to.Header.MaxTimestamp = a.timestamp, a.timestamp
 	for i := range a.records() {
 		to.Add(&model.Record{Offset: base + i, Key: a.key, Value: make([]byte, a.bytes/int(a.records()))})
@@ -215,7 +219,11 @@ func (a *batch) completed() bool {
 // submit returns a function that waits for the append's result, or returns the refusal.
 func (sh *shard) submit(a *batch) (wait func() error) {
 	a.Owner, a.done = a, make(chan struct{})
-	if err := sh.Submit(&a.Append, a); err != nil {
+	submit := sh.Submit
+	if a.encoding != nil {
+		submit = sh.SubmitLong
+	}
+	if err := submit(&a.Append, a); err != nil {
 		return func() error { return err }
 	}
 	return func() error {
