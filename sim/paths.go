@@ -68,7 +68,6 @@ var paths = []path{
 	{"fsync: a batch on threads", "diskio/posix.go", "wait.Wait()", always},
 	{"fsync: O_DIRECT in io_uring", "diskio/writethrough.go", "result := l.runOne()", always},
 
-	{"replicate: the receiver answers", feed, "if answers && f.sendFrame() {", "answers && len(f.due) > 0"},
 	{"replicate: the link's sender sends", feed, "for f.sendFrame() {", "len(f.due) > 0"},
 	{"replicate: the timer sends", feed, "f.due, f.delayed, f.updatesDue =", always},
 	{"replicate: a full frame", feed, "if s.flush() != nil {", "s.answered < len(s.batch)"},

@@ -109,7 +109,6 @@ func replicationForks() []fork {
 	p2 = p2.with(func(s *bench.Settings) { s.Connections = 3 }, "connections")
 	noCache := set("millrace.cache.bytes=0")
 	return []fork{
-		{"replicate: the receiver answers", p1, cpuPerGB, func(v *variant) { v.ReceiverAnswers = false }, nil},
 		{"replicate: from the cache", p9, cpuPerGB, noCache, nil},
 		{"replicate: large appends by writev", p1, cpuPerGB, func(v *variant) { v.CopiedAppendMax = never }, nil},
 		{"replicate: small ranges copied", p9, cpuPerGB, func(v *variant) { v.CopiedRangeMax = 0 }, noCache},

@@ -49,8 +49,6 @@ type Thresholds struct {
 	BulkBytes int64
 	// LinkBusy is the load, in bytes per second, that one live link to a leader carries before the follower opens another.
 	LinkBusy float64
-	// ReceiverAnswers lets the goroutine that receives pulls send the answers, which saves waking the link's sender.
-	ReceiverAnswers bool
 	// CopiedAppendMax and CopiedRangeMax are the sizes below which a cached append and a range of a file are copied into the frame,
 	// which is cheaper than an element of writev and than a sendfile.
 	CopiedAppendMax, CopiedRangeMax int
@@ -110,7 +108,6 @@ func Defaults() Thresholds {
 		AnswerBytes:     1 << 20,
 		BulkBytes:       8 << 20,
 		LinkBusy:        100e6,
-		ReceiverAnswers: true,
 		CopiedAppendMax: 4 << 10,
 		CopiedRangeMax:  32 << 10,
 

@@ -18,13 +18,12 @@ import (
 // of messages.
 const watermarkDelay = 5 * time.Millisecond
 
-// feed is the leader's end of a link. One goroutine receives pulls and, if it can acquire the sender, sends a frame of answers
-// itself. Another goroutine sends the rest.
+// feed is the leader's end of a link. One goroutine receives pulls, and another sends the answers.
 type feed struct {
 	r      *Replicator
 	conn   *peer.Conn
-	sender sender      // used only by the goroutine that has set sending
-	wake   signal      // hands the sender to runSender
+	sender sender      // used only by runSender
+	wake   signal      // of runSender
 	timer  *time.Timer // fires for the pulls in updates and delayed
 
 	// Set by the first frame.
@@ -39,7 +38,7 @@ type feed struct {
 	early  map[model.ShardID]versionedPull // pulls made under a cluster state that this broker has not reached
 
 	mu         sync.Mutex
-	sending    bool // A goroutine holds the sender, and checks for more work before releasing it.
+	sending    bool // The sender is awake, and checks for more work before it sleeps.
 	due        []*pendingPull
 	updates    []*pendingPull
 	delayed    []*pendingPull // held back by a throttle
@@ -92,8 +91,6 @@ func (f *feed) takeFrame(frame []byte, first bool) error {
 	}
 	f.heard.Store(int64(h.echo))
 	f.limit.rate.Store(h.rate)
-	// On the other lanes, pulls would wait for the disk.
-	answers := f.lane == liveLane && f.r.o.Thresholds.ReceiverAnswers && f.acquireSender()
 	f.intake.Lock()
 	for in.Err() == nil && len(in.Rest()) > 0 {
 		if p := readPull(&in); in.Err() == nil {
@@ -102,9 +99,6 @@ func (f *feed) takeFrame(frame []byte, first bool) error {
 	}
 	f.round.End()
 	f.intake.Unlock()
-	if answers && f.sendFrame() {
-		f.wake.raise()
-	}
 	if in.Err() != nil {
 		f.r.o.Logger.Warn("malformed pull, link closed", "follower", f.from.NodeID, "err", in.Err())
 	}
@@ -249,15 +243,7 @@ func (f *feed) wakeLocked() {
 	}
 }
 
-func (f *feed) acquireSender() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	free := !f.sending
-	f.sending = true
-	return free
-}
-
-// sendFrame builds and sends one frame. The caller must hold the sender, and keeps it only if there is more to send.
+// sendFrame builds and sends one frame.
 func (f *feed) sendFrame() (more bool) {
 	s := &f.sender
 	f.mu.Lock()
@@ -280,7 +266,7 @@ func (f *feed) sendFrame() (more bool) {
 	s.addAnswers()
 	if s.flush() != nil {
 		f.conn.Close()
-		return false // The link is dead, so nobody gets the sender again.
+		return false // The link is dead, so the sender is not woken again.
 	}
 
 	f.mu.Lock()

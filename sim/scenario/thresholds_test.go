@@ -59,7 +59,7 @@ func lowerProduceThresholds(t *hotpath.Thresholds) {
 	vary(&t.AnswerBytes, 4000, 32_000) // With less, a follower on a slow link would never catch up.
 	vary(&t.BulkBytes, 8000, 64_000)
 	vary(&t.LinkBusy, 30_000, 300_000)
-	rarely(&t.ReceiverAnswers, false)
+	vary(&t.CopiedRangeMax, 0, 500, 2000)
 	vary(&t.CopiedAppendMax, 0, 500, 2000)
 }
 
