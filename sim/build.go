@@ -23,6 +23,9 @@ func build(ctx context.Context, opts options) (*runner, error) {
 	}
 	env := strings.Split(string(out), "\n")
 	goroot, version, root := env[0], env[1], filepath.Dir(env[2])
+	if _, err := scriptedTests(root, opts.test); err != nil { // A typo should not cost a build.
+		return nil, err
+	}
 	o, err := overlay.Runtime(goroot)
 	if err != nil {
 		return nil, fmt.Errorf("the simulation edits the runtime of %s, and does not fit %s: %w; "+

@@ -74,6 +74,7 @@ func (o options) check() error {
 		{"test", "rules"}, {"test", "workload"}, {"test", "faults"}, {"test", "seconds"},
 		{"seed", "cover"}, {"test", "cover"}, {"rules", "cover"}, {"mutants", "cover"},
 		{"seed", "mutants"}, {"test", "mutants"}, {"rules", "mutants"}, {"mutants", "off"},
+		{"seed", "replays"}, {"test", "replays"}, {"rules", "replays"}, {"mutants", "replays"},
 	} {
 		if gave(pair[0]) && gave(pair[1]) {
 			return fmt.Errorf("-%s has no effect with -%s", pair[1], pair[0])
@@ -97,7 +98,8 @@ func (o options) check() error {
 	if o.off != "" && ruleNamed(o.off) == nil {
 		return fmt.Errorf("there is no rule %q in sim/rules.go", o.off)
 	}
-	return nil
+	_, err := rulesMatching(o.rules)
+	return err
 }
 
 func (o options) run(ctx context.Context) error {

@@ -1,33 +1,48 @@
 package main
 
 import (
-	"context"
 	"flag"
-	"fmt"
-	"os"
+	"io/fs"
+	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// TestMain also runs the scripted tests that -run names, since only the simulation's build has them. Otherwise
+const alsoScripts = "|^TestScriptsThatAreNamed$"
+
+// TestMain adds TestScriptsThatAreNamed to a -run that names scripted tests, since only the simulation's build has them. Otherwise
 // `go test -run N68 ./...` would match nothing, and pass.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	pattern := flag.Lookup("test.run").Value.String()
 	if names, _ := scriptedTests("..", pattern); pattern != "" && names != nil {
-		if err := (options{test: pattern, first: 1, jobs: runtime.GOMAXPROCS(0)}).run(context.Background()); err != nil {
-			fmt.Println("sim:", err)
-			os.Exit(1)
-		}
-		for _, name := range names {
-			fmt.Println("--- PASS:", name, "in the simulation")
-		}
-		if err := flag.Set("test.run", pattern+"|^TestEveryRuleIsInTheSource$"); err != nil { // go test would say that nothing has run.
+		if err := flag.Set("test.run", pattern+alsoScripts); err != nil {
 			panic(err)
 		}
 	}
 	m.Run()
+}
+
+func TestScriptsThatAreNamed(t *testing.T) {
+	pattern, named := strings.CutSuffix(flag.Lookup("test.run").Value.String(), alsoScripts)
+	if !named {
+		t.Skip("-run names no scripted test; make sim runs them all")
+	}
+	// go test reuses a result until a folder that the test has listed changes, and does not see what the build reads.
+	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
+		if slices.Contains([]string{"../.git", "../bin", "../tmp"}, path) {
+			return fs.SkipDir
+		}
+		return err
+	})
+	if err == nil {
+		err = options{test: pattern, first: 1, jobs: runtime.GOMAXPROCS(0)}.run(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestWrongFlagsAreRefusedBeforeTheBuild(t *testing.T) {
@@ -47,4 +62,7 @@ func TestWrongFlagsAreRefusedBeforeTheBuild(t *testing.T) {
 	f("-faults: ", func(o *options) { o.faults = "(" }, "faults")
 	f("choose one of log, chain", func(o *options) { o.workload = "nope" }, "workload")
 	f("no rule", func(o *options) { o.off = "nope" }, "off")
+	f("no rule", func(o *options) { o.rules = "nope" }, "rules")
+	f("-rules: ", func(o *options) { o.rules = "(" }, "rules")
+	f("-replays has no effect with -seed", func(o *options) { o.seed = 7 }, "seed", "replays")
 }

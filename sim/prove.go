@@ -10,22 +10,18 @@ import (
 
 // proveRules switches rules off in turn, and searches for a seed that then fails but passes with the rule on.
 func (r runner) proveRules(ctx context.Context, template job, pattern string, first, seeds uint64) error {
-	chosen, err := regexp.Compile(pattern)
+	chosen, err := rulesMatching(pattern)
 	if err != nil {
-		return fmt.Errorf("-rules: %w", err)
+		return err
 	}
-	tried, missed := 0, 0
-	for _, rule := range rules {
-		if !chosen.MatchString(rule.name) || rule.aim == sameRule {
-			continue
-		}
+	tried, missed := len(chosen), 0
+	for _, rule := range chosen {
 		j := template
 		j.off, j.workload, j.faults = rule.name, cmp.Or(j.workload, rule.aim.workload), cmp.Or(j.faults, rule.aim.faults)
 		found, reached := r.search(ctx, seeded(j, first, seeds))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		tried++
 		if found == nil {
 			missed++
 			fmt.Printf("MISSED %s: in %d seeds, where it made a difference %d times\n", rule.name, seeds, reached)
@@ -33,9 +29,6 @@ func (r runner) proveRules(ctx context.Context, template job, pattern string, fi
 		}
 		fmt.Printf("found  %s: after %d seeds: %s\n", rule.name, found.seed-first+1, found.symptom())
 		fmt.Println("       replay:", found.command())
-	}
-	if tried == 0 {
-		return fmt.Errorf("no rule in sim/rules.go matches %q", pattern)
 	}
 	fmt.Printf("%d of %d rules were found missing\n", tried-missed, tried)
 	if missed > 0 {
@@ -60,4 +53,20 @@ func (r runner) search(ctx context.Context, jobs []job) (found *outcome, reached
 		return false
 	})
 	return found, reached
+}
+
+func rulesMatching(pattern string) (chosen []rule, err error) {
+	names, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, fmt.Errorf("-rules: %w", err)
+	}
+	for _, r := range rules {
+		if names.MatchString(r.name) && r.aim != sameRule {
+			chosen = append(chosen, r)
+		}
+	}
+	if chosen == nil {
+		return nil, fmt.Errorf("no rule in sim/rules.go matches %q", pattern)
+	}
+	return chosen, nil
 }

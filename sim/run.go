@@ -177,8 +177,11 @@ func (r runner) runAll(ctx context.Context, jobs []job, each func(outcome) bool)
 // show runs one job with its merged log.
 func (r runner) show(ctx context.Context, j job) error {
 	j.replay = true
-	if r.run(ctx, j, os.Stdout).failure != "" {
+	switch o := r.run(ctx, j, os.Stdout); {
+	case o.failure != "":
 		return fmt.Errorf("seed %d has failed", j.seed)
+	case j.faults != "" && len(o.Faults) == 0:
+		return fmt.Errorf("seed %d had no fault that matches %q; a batch without -faults prints their names", j.seed, j.faults)
 	}
 	return nil
 }

@@ -244,6 +244,13 @@ func TestManyAbortsLimitOnlyAFetchWithReadCommitted(t *testing.T) {
 		e.takes("a Fetch that waiting would add nothing to", 0, atOnce, func() {
 			e.between("its aborts", float64(len(e.conn.FetchParts(req)[0].AbortedTransactions)), 256, 257)
 		})
+		for range 5 { // Several consumers read the same offsets.
+			for offset := int64(0); offset < 2*transactions; {
+				records, next, err := bt.Delivered(e.conn.FetchParts(bt.CommittedFetch(topic, bt.FetchFrom{Offset: offset}))[0], offset)
+				e.sees("the aborted records that a consumer gets", "0 <nil>", len(records), err)
+				offset = max(next, offset+1)
+			}
+		}
 	})
 }
 
