@@ -106,7 +106,7 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 	case i < 0:
 		return fmt.Errorf("node %d complains, and sim/complaint/table.go has no row for it: %s", node, line)
 	}
-	here, anywhere := h.causes(node, shardName.FindString(details), now)
+	here, anywhere := h.causes(node, shardName.FindString(details), now-kinds[i].remembered)
 	if k := kinds[i]; k.here&here == 0 && k.anywhere&(anywhere|settings) == 0 {
 		return fmt.Errorf("node %d complains, and no fault explains it: %s", node, line)
 	}

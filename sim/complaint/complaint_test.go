@@ -89,4 +89,11 @@ func TestFaultsExplainOnlyTheirOwnComplaints(t *testing.T) {
 	judge(1, shrunk, time.Minute+Linger, false)
 	judge(2, damaged, time.Hour, true)
 	judge(1, damaged, time.Hour, false)
+
+	const unavailable = `" err="the store is unavailable"`
+	h.Fault("store is down", 1)
+	h.Healed(time.Hour)
+	judge(1, `WARN msg="upload failed`+unavailable, time.Hour+time.Minute, false)
+	judge(1, `WARN msg="object store is failing`+unavailable, time.Hour+time.Minute, true)
+	judge(1, `WARN msg="object store is failing`+unavailable, time.Hour+3*time.Minute, false)
 }

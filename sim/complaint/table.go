@@ -1,6 +1,9 @@
 package complaint
 
-import "regexp"
+import (
+	"regexp"
+	"time"
+)
 
 // kind is a kind of complaint, and the causes that explain it.
 type kind struct {
@@ -9,6 +12,8 @@ type kind struct {
 	info     bool           // it is logged as information
 	here     cause          // on the node that complains
 	anywhere cause
+	// remembered is for how much longer than Linger the broker may report a failure that is over.
+	remembered time.Duration
 }
 
 const (
@@ -71,6 +76,7 @@ var kinds = []kind{
 	{message: "copy of the cluster state belongs to another cluster", anywhere: disaster},
 
 	// A failing disk or object store names its error, which travels to other nodes too.
+	{message: "object store is failing", details: saysStore, here: outage, anywhere: storeDown, remembered: 2 * time.Minute},
 	{details: saysStore, here: outage, anywhere: storeDown},
 	{details: saysUnread, here: badSector, anywhere: refusal},
 	{message: "disk is full: appends are refused", here: refusal},
