@@ -33,7 +33,7 @@ func insertCounters(o overlay.Overlay, root string) (coverage, error) {
 		patterns = append(patterns, layer+"/*.go", layer+"/*/*.go", layer+"/*/*/*.go")
 	}
 	sources, err := parseSources(o, root, patterns)
-	sources = slices.DeleteFunc(sources, func(s source) bool { return s.name == "engine/invariants.go" }) // No release has it.
+	sources = slices.DeleteFunc(sources, func(s source) bool { return strings.Contains(s.name, "/invariants") }) // No release has them.
 	c := coverage{}
 	for i, s := range sources {
 		hits := fmt.Sprint("simhits", i)

@@ -13,6 +13,7 @@ const (
 	storeDown                        // The object store fails.
 	sourceDown                       // The mirror's source fails.
 	noDeadLetters                    // Their topic refuses them.
+	flood                            // Producers need more memory than their budget.
 	refusal                          // A disk is full, or fails operations.
 	powerCut                         // What was not fsynced may be lost.
 	lostFiles                        // Files are removed, or replaced by older ones.
@@ -48,6 +49,7 @@ var effects = []struct {
 	{regexp.MustCompile(`^clock jump`), clockJump, 0},
 	{regexp.MustCompile(`^store |for the store`), 0, storeDown},
 	{regexp.MustCompile(`^dead letters`), 0, noDeadLetters},
+	{regexp.MustCompile(`^flood of producers`), 0, flood | outage},
 	{regexp.MustCompile(`source`), 0, sourceDown},
 	{regexp.MustCompile(`^(full|failed|refusing) disk|^failed writeback|read-only|disk quota|^records fill one|^lost first segment`), refusal | tornFiles, 0},
 	{regexp.MustCompile(`^records fill all`), 0, refusal | tornFiles},

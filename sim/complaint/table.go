@@ -173,5 +173,7 @@ var kinds = []kind{
 	{message: "the source has become empty", anywhere: clients},
 	{message: "topic is stored and fetched decompressed", anywhere: clients},
 	{message: "slow client", anywhere: clients},
+	{message: "very many idempotent producers", anywhere: flood},
+	{message: "producer states in use were evicted", anywhere: flood},
 	{message: "a transactional producer was refused", anywhere: clients},
 }

@@ -15,8 +15,6 @@ import (
 	"millrace/test/lab"
 )
 
-// The seeds have too few producers to fill a budget.
-
 func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 	const refused, firstID = 19, 1 << 20
 	simulate(t, nodes(3), func(s *simulation) {

@@ -128,6 +128,9 @@ func TestRandomFaults(t *testing.T) {
 			l.verify()
 		}
 		s.calmAfter()
+		if w.name == "log" {
+			s.floodWithProducers()
+		}
 		s.comeToRest()
 	})
 }
