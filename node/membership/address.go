@@ -137,12 +137,15 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 	}
 	host, advertised := hostOf(a.listen), a.advertised()
 	// A member whose own name is listed, and only does not resolve, has not moved to another entry, unless its port is bound to that.
-	borrowed := nameIsLate && len(own) == 1 && own[0] != a.listen && own[0] != a.self.Address
+	bound := len(own) == 1 && (own[0] == a.listen || own[0] == a.self.Address)
+	borrowed := nameIsLate && len(own) == 1 && !bound
 	switch settled := a.settled(answers, own); {
 	case settled != "":
 		return settled, nil
 	case len(own) > 1 && a.record.Address == "": // For a member, one of them is the stale name of another.
 		return "", fmt.Errorf("%s in --cluster are the same node: list each node once", strings.Join(own, " and "))
+	case len(own) == 1 && !bound && a.recordLeadsHere(answers) && a.namesAreWrong(answers):
+		return a.record.Address, nil // The entry may be the stale name of another member, which has had to take its IP address.
 	case len(own) == 1 && patient && (borrowed || a.mayBeStale(own[0], answers)):
 		return "", delayf("%s leads to this node, but is the address of another member: correct that name; "+
 			"if this node has moved there, it goes on after %v", own[0], locateTimeout)
@@ -152,7 +155,7 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 		return a.self.Address, nil
 	case advertised != "":
 		return advertised, nil
-	case slices.ContainsFunc(answers, func(r answer) bool { return r.self && r.asked == a.record.Address }):
+	case a.recordLeadsHere(answers):
 		return a.record.Address, nil
 	case host != "" && !net.ParseIP(host).IsUnspecified():
 		return a.listen, nil
@@ -160,6 +163,25 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 		return "", nil
 	}
 	return net.JoinHostPort(source, portOf(a.listen)), nil
+}
+
+func (a *Agent) recordLeadsHere(answers []answer) bool {
+	return slices.ContainsFunc(answers, func(r answer) bool { return r.self && r.asked == a.record.Address })
+}
+
+// namesAreWrong reports whether an entry of --cluster does not resolve, or two lead to the same member.
+func (a *Agent) namesAreWrong(answers []answer) bool {
+	reached := map[uint64]bool{}
+	for _, r := range answers {
+		if !slices.Contains(a.list, r.asked) {
+			continue
+		}
+		if _, unresolved := errors.AsType[*net.DNSError](r.err); unresolved || reached[r.id.Member] {
+			return true
+		}
+		reached[r.id.Member] = r.id.Member != 0
+	}
+	return false
 }
 
 // mayBeStale reports whether an entry that leads to this member is known as the address of another one. A node keeps its

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"net"
 	"fmt"
 	"strings"
 	"testing"
@@ -97,4 +98,20 @@ func TestMemberWhoseNameIsLateDoesNotTakeAStaleOne(t *testing.T) {
 	f("", true, 1, record{})       // wiped
 	f("b:1", true, 2, record{})
 	f("b:1", true, 4, record{}) // a new node on the host of a lost one
+}
+
+func TestMemberLeavesAnAddressThatWorksOnlyIfAllNamesAreRight(t *testing.T) {
+	f := func(want string, third answer) {
+		t.Helper()
+		a := &Agent{options: Options{Settings: &config.Broker{}}, list: []string{"a:1", "b:1", "c:1"}, listen: ":1", record: record{Address: "ip:1"}}
+		third.asked = "c:1"
+		answers := []answer{{asked: "a:1", self: true}, {asked: "b:1", id: peer.Identity{Member: 2}}, third, {asked: "ip:1", self: true}}
+		if got, err := a.locate(answers, true); got != want {
+			t.Errorf("address %q, %v; want %q", got, err, want)
+		}
+	}
+	f("a:1", answer{id: peer.Identity{Member: 3}})
+	f("a:1", answer{err: peer.ErrRefused})
+	f("ip:1", answer{id: peer.Identity{Member: 2}})
+	f("ip:1", answer{err: &net.DNSError{}})
 }

@@ -200,3 +200,29 @@ func startBesideStaleName(t *testing.T, span time.Duration) {
 		s.wantController()
 	})
 }
+
+// A node whose name leads elsewhere takes its IP address. Two of them then have names that are known as no member's.
+func TestN114MemberKeepsAnAddressThatWorksWhileANameIsLate(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.useNames()
+		s.StartAll()
+		restartAs := func(n *bt.Node, answer *kernel.Host) (undo func()) {
+			s.kill(n)
+			defer s.StartAll()
+			return kernel.Misresolve(lab.NameOf(n), answer)
+		}
+		n := s.Node(2)
+		restartAs(n, s.Node(3).Host())()
+		stale := restartAs(s.Node(1), n.Host())
+		restartAs(n, nil)()
+		stale()
+		// Only new links look the names up.
+		for _, other := range s.Others(n) {
+			s.kill(other)
+		}
+		s.StartAll()
+		time.Sleep(lab.BeyondSession) // A node that the others cannot reach is fenced.
+		s.wantController()
+		s.Await("the node is ready", n.Ready)
+	})
+}
