@@ -3,8 +3,8 @@ package membership
 import (
 	"context"
 	"errors"
-	"net"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 
