@@ -62,7 +62,7 @@ var kinds = []kind{
 	{message: segmentCut, here: outage | tornFiles | lostLog}, // A crash may interrupt a truncation.
 	{message: "segment does not reach its checkpoint", here: outage | tornFiles | rottenRecords | rottenIndex},
 	{message: "checkpoint does not fit the files", here: outage | tornFiles | lostFiles | rottenRecords | rottenIndex},
-	{message: "segment file is not used: its header is damaged", here: powerCut | rottenRecords},
+	{message: "segment file is not used: its header is damaged", here: tornFiles | rottenRecords},      // Each start repeats it.
 	{message: "ignoring a segment file that is not in the index store", here: tornFiles | rottenIndex}, // Every start says so.
 	{message: "removing a deleted segment that has reappeared", here: powerCut | outage},
 	{message: "journal is damaged or torn", here: tornFiles | rottenJournal},
