@@ -72,7 +72,7 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	if err := r.shard.unusable(); err != nil {
 		return err
 	}
-	// The list must be newer than the log end and older than the log start. Otherwise deleted records would look like a gap.
+	// Load the list after the log end and before the log start. Otherwise deleted records would look like a gap of compaction.
 	sp.LogEnd = r.shard.logEnd.Load()
 	list := r.list.Load()
 	if offset < r.shard.logStart.Load() || offset > sp.LogEnd {

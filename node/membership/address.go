@@ -136,8 +136,8 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 		}
 	}
 	host, advertised := hostOf(a.listen), a.advertised()
-	// A member whose own name is listed, and only does not resolve, has not moved to another entry, unless its port is bound to that.
 	bound := len(own) == 1 && (own[0] == a.listen || own[0] == a.self.Address)
+	// A member whose own name is listed, and only does not resolve, has not moved to another entry, unless its port is bound to that.
 	borrowed := nameIsLate && len(own) == 1 && !bound
 	switch settled := a.settled(answers, own); {
 	case settled != "":
