@@ -121,7 +121,7 @@ func (c *cluster) prepare(ctx context.Context, r rig) (err error) {
 			c.nodes[i].Confine(procs, slowMemory)
 			err = errors.Join(err, failed)
 		} else {
-			err = errors.Join(err, v.Limit(volume.Speed{BytesPerSecond: 125e6, IOPS: 3000}))
+			err = errors.Join(err, v.Limit(volume.Typical()))
 		}
 	}
 	return err

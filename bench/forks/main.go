@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 
 	"millrace/bench/compare"
 	"millrace/bench/internal/command"
+	"millrace/bench/volume"
 	"millrace/cmd/cli"
 	"millrace/internal/hotpath"
 )
@@ -24,7 +26,11 @@ import (
 // thresholdsSetting carries the thresholds as JSON among a broker's settings. serve takes it out.
 const thresholdsSetting = "thresholds="
 
+// onVolume in place of a directory puts all data on one modelled cloud volume.
+const onVolume = "volume"
+
 func main() {
+	volume.ServeIfAsked()
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
 		os.Exit(serve(os.Args[1:]))
 	}
@@ -42,11 +48,11 @@ func serve(args []string) (exitCode int) {
 	return app.Run()
 }
 
-// run prints a line for each fork. One that fails does not keep the others from running.
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("bench-forks", flag.ContinueOnError)
 	pattern := flags.String("forks", ".", "measure the forks whose names match this `regexp`")
-	dir := flags.String("dir", "/var/tmp", "the directory below which data is written and removed")
+	dir := flags.String("dir", "/var/tmp", "the directory below which data is written and removed, or '"+onVolume+
+		"' for a modelled cloud volume, which needs root")
 	limit := flags.Duration("time", 2*time.Minute, "how long to go on with a fork that has no verdict yet")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -58,13 +64,33 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	host := compare.HostOf(*dir)
+	if *dir != onVolume {
+		return report(ctx, chosen, *dir, *limit, out)
+	}
+	parent, err := os.MkdirTemp("", "millrace-bench-forks-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(parent)
+	v, err := volume.Mount(filepath.Join(parent, onVolume))
+	if err != nil {
+		return err
+	}
+	if err = v.Limit(volume.Typical()); err == nil {
+		err = report(ctx, chosen, v.Dir, *limit, out)
+	}
+	return errors.Join(err, v.Close())
+}
+
+// report prints a line for each fork. One that fails does not keep the others from running.
+func report(ctx context.Context, chosen []fork, dir string, limit time.Duration, out io.Writer) (err error) {
+	host := compare.HostOf(dir)
 	fmt.Fprintf(out, "%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n",
-		*dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
+		dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
 	fmt.Fprintln(out, "| Fork | Load | Figure | With | Without | Saves, % (95 % interval) | Pairs | Verdict |")
 	fmt.Fprintln(out, "|---|---|---|--:|--:|--:|--:|---|")
 	for _, f := range chosen {
-		p, failed := f.measure(ctx, *dir, *limit)
+		p, failed := f.measure(ctx, dir, limit)
 		if ctx.Err() != nil {
 			return errors.New("interrupted")
 		}

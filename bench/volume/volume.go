@@ -26,6 +26,9 @@ const sizeBytes = 8 << 30
 // Speed is the limit of a volume. The zero value is none.
 type Speed struct{ BytesPerSecond, IOPS float64 }
 
+// Typical returns the speed of a general-purpose cloud volume.
+func Typical() Speed { return Speed{BytesPerSecond: 125e6, IOPS: 3000} }
+
 // Volume is a mounted file system.
 type Volume struct {
 	Dir    string
