@@ -9,9 +9,6 @@ type Round struct {
 
 // AppendStored is Shard.AppendStored.
 func (r *Round) AppendStored(sh *Shard, stored []byte, done Completion) error {
-	if len(stored) >= sh.store.opts.Thresholds.RoundAppendMax {
-		return sh.AppendStored(stored, done)
-	}
 	r.use(sh.store)
 	return sh.appendStored(stored, done, r)
 }

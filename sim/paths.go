@@ -52,7 +52,6 @@ var paths = []path{
 	{"write: a round is cut short", "engine/writer.go", "runtime.Gosched()", always},
 	{"write: shared backlog", "engine/writer.go", "other.rouseLocked()", always},
 	{"write: a stalled writer is relieved", "engine/writer.go", "w.store.stalled.Add(1)", always},
-	{"write: a follower's, at once", "engine/round.go", "return sh.AppendStored(stored, done)", always},
 	{"write: a follower's, with its frame", "engine/round.go", "return sh.appendStored(stored, done, r)", always},
 	{"write: padding", "engine/padding.go", "return aligned - p.end", always},
 	{"write: writeback", "engine/writeback.go", "s.writtenBack.Store(to)", always},

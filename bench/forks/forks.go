@@ -103,17 +103,14 @@ func fsyncForks() []fork {
 }
 
 func replicationForks() []fork {
-	p1, p2 := short("P1, 3 nodes", 3, "P1", 1), short("P2, 3 nodes", 3, "P2", 1)
+	p1 := short("P1, 3 nodes", 3, "P1", 1)
 	p9 := short("P9, 48 partitions, 3 nodes", 3, "P9", 1).
 		with(func(s *bench.Settings) { s.Partitions, s.Connections = 48, 3 }, "partitions", "connections")
-	p2 = p2.with(func(s *bench.Settings) { s.Connections = 3 }, "connections")
 	noCache := set("millrace.cache.bytes=0")
 	return []fork{
 		{"replicate: from the cache", p9, cpuPerGB, noCache, nil},
 		{"replicate: large appends by writev", p1, cpuPerGB, func(v *variant) { v.CopiedAppendMax = never }, nil},
 		{"replicate: small ranges copied", p9, cpuPerGB, func(v *variant) { v.CopiedRangeMax = 0 }, noCache},
-		{"replicate: a frame written together", p9, cpuPerGB, func(v *variant) { v.RoundAppendMax = 0 }, nil},
-		{"replicate: large appends written at once", p2, timePerGB, func(v *variant) { v.RoundAppendMax = never }, nil},
 	}
 }
 

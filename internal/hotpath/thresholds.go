@@ -31,9 +31,6 @@ type Thresholds struct {
 	// RoundCostMax bounds a writer's round, by default to about 0.3 ms, so that producers get their acknowledgements while it
 	// continues. SharedCostMin is the smallest backlog that is worth waking another writer for.
 	RoundCostMax, SharedCostMin int64
-	// RoundAppendMax is the size from which a follower's write starts at once, and not with the rest of its frame, so that large
-	// writes run in parallel.
-	RoundAppendMax int
 	// PaddedWriteMin is the smallest write that is padded to a large folio. Smaller ones would waste page cache and writeback.
 	PaddedWriteMin int64
 	// JournaledChunkMax is the size from which a chunk is not worth writing to the device twice, and its segment is fsynced.
@@ -98,7 +95,6 @@ func Defaults() Thresholds {
 
 		RoundCostMax:      1 << 20,
 		SharedCostMin:     512 << 10,
-		RoundAppendMax:    16 << 10,
 		PaddedWriteMin:    4 << 10,
 		JournaledChunkMax: 64 << 10,
 		JournaledRoundMax: 8 << 20,

@@ -77,16 +77,17 @@ func TestStoresWriteTheirOwnPartsOfARound(t *testing.T) {
 	})
 }
 
-func TestStoreWritesALargeCopyAtOnceAndASmallOneWithItsRound(t *testing.T) {
+func TestStoreWritesCopiesWhenTheirRoundEnds(t *testing.T) {
 	onStore(t, func(b *bare) {
 		small, large, done := b.newFollower(), b.newFollower(), make(completion, 2)
 		var round engine.Round
 		b.Check(round.AppendStored(small.Shard, small.encode(copied{4, 4, 2, false}), done))
 		b.Check(round.AppendStored(large.Shard, large.encode(copied{4, 5003, 2, false}), done))
-		time.Sleep(atOnce) // The large one is written.
-		b.sees("the log ends during the round", "4 5004", small.State().LogEnd, large.State().LogEnd)
+		time.Sleep(atOnce) // A write that had started would end.
+		b.sees("the log ends during the round", "4 4", small.State().LogEnd, large.State().LogEnd)
 		round.End()
 		b.Check(errors.Join(<-done, <-done))
+		b.sees("those after it", "5 5004", small.State().LogEnd, large.State().LogEnd)
 	})
 }
 

@@ -48,7 +48,6 @@ func lowerProduceThresholds(t *hotpath.Thresholds) {
 
 	vary(&t.RoundCostMax, 1, 40_000)
 	vary(&t.SharedCostMin, 1, 40_000)
-	vary(&t.RoundAppendMax, 0, 500, 2000)
 	vary(&t.PaddedWriteMin, 1, 500)
 	vary(&t.JournaledChunkMax, 500, 2000)
 	rarely(&t.JournaledRoundMax, 1000, 4000)
