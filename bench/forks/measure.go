@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"sync"
@@ -152,6 +153,9 @@ func (l load) run(ctx context.Context, nodes []*peer.Process) (figures *bench.Fi
 	result, err := bench.Run(ctx, o)
 	if err != nil || l.neighbour != nil {
 		return figures, err
+	}
+	if len(result.Parts) == 0 {
+		return nil, fmt.Errorf("%s has no part %d, since the given settings make some of its parts alike", o.Workload, o.Parts[0])
 	}
 	return result.Parts[0], nil
 }
