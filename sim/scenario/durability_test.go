@@ -44,6 +44,8 @@ type auditor struct {
 	// confirmed holds the log end of each partition, as acknowledged since a node last lost data.
 	confirmed  []int64
 	lossesSeen int
+	// unsyncedMax is how many acknowledged records of a partition the topic lets a power cut take.
+	unsyncedMax int64
 }
 
 func (s *simulation) newAuditor(configs map[string]string) *auditor {
@@ -72,6 +74,18 @@ func (s *simulation) auditFlushInterval() {
 		time.Sleep(rand.N(auditedFlush))
 	}
 	time.Sleep(auditedFlush + flushAllowance)
+	a.audit(s.Node(bt.Pick(a.replicas[0]...)))
+	a.remove()
+}
+
+// auditFlushMessages checks flush.messages above 1. The segments are small, so that an fsync often has to cover earlier ones.
+func (s *simulation) auditFlushMessages() {
+	every := bt.Pick(2, 3, 7)
+	a := s.newAuditor(pairs([]string{fmt.Sprint("flush.messages=", every), smallSegments}))
+	a.sizes, a.unsyncedMax = []int{0, 10, 500, 1000}, int64(every-1)
+	for range every + rand.IntN(2*every) {
+		s.Await("the audited topic takes records", a.produce)
+	}
 	a.audit(s.Node(bt.Pick(a.replicas[0]...)))
 	a.remove()
 }
@@ -177,9 +191,9 @@ func (a *auditor) audit(n *bt.Node) {
 	}
 	a.spare.Disk = nil
 	for p, end := range ends {
-		if end < confirmed[p] {
+		if durable := confirmed[p] - a.unsyncedMax; end < durable {
 			a.T.Errorf("not durable: node %d has confirmed partition %d of %s up to offset %d, and a power cut leaves %d",
-				n.ID, p, a.topic.Name, confirmed[p], end)
+				n.ID, p, a.topic.Name, durable, end)
 		}
 	}
 }

@@ -107,7 +107,7 @@ func TestRandomFaults(t *testing.T) {
 		go s.followController()
 
 		s.phase("durability")
-		s.auditFlushInterval()
+		bt.Pick(s.auditFlushInterval, s.auditFlushMessages)()
 		stopAudits := s.startAudits()
 		s.phase("faults")
 		s.injectFaults(s.faultTime())
