@@ -55,6 +55,8 @@ func (p *Poller) report(f *file, events uint32) {
 // Polling passes events to serve until that returns an error. As with epoll, an event may be for a descriptor that the handler
 // of an earlier event has closed.
 func (p *Poller) Polling(serve netpoll.PollEventHandler) error {
+	setPolls(true)
+	defer setPolls(false)
 	var batch []unix.EpollEvent
 	for {
 		<-p.wake

@@ -43,6 +43,14 @@ func enter(process int)
 //go:linkname setQuiet runtime.simQuiet
 func setQuiet(quiet bool)
 
+//go:linkname setPolls runtime.simSetPolls
+func setPolls(polls bool)
+
+// OnEventLoop reports whether the caller runs inside Poller.Polling, where all clients of that loop would wait for it.
+//
+//go:linkname OnEventLoop runtime.simPolls
+func OnEventLoop() bool
+
 // trueTime is the virtual time in Unix nanoseconds, without the error of any host's clock.
 //
 //go:linkname trueTime runtime.simTime

@@ -27,7 +27,7 @@ func Runtime(goroot string) (Overlay, error) {
 		filepath.Join(src, "internal/runtime/maps/sim.go"): mapsSource,
 		filepath.Join(src, "net/sim.go"):                   netSource,
 	}
-	if err := o.Apply(src, slices.Concat(scheduler(), clocks(), randomness(), locks(), collector(), sockets())...); err != nil {
+	if err := o.Apply(src, slices.Concat(scheduler(), clocks(), randomness(), locks(), collector(), sockets(), savings())...); err != nil {
 		return nil, err
 	}
 	// These files hash the keys that may hold addresses.
@@ -130,5 +130,23 @@ func sockets() []Edit {
 			" if simDial != nil { return d.dialSimulated(ctx, address) }"),
 		after("net/dial.go", "func (lc *ListenConfig) Listen(ctx context.Context, network, address string) (Listener, error) {",
 			" if simListen != nil { return simListen(address) }"),
+	}
+}
+
+// savings make a run cheaper, and do not change its course.
+func savings() []Edit {
+	const stack, mutex = "runtime/stack.go", "runtime/lock_spinbit.go"
+	return []Edit{
+		// Most goroutines are short-lived, and would each copy their stack several times as it grows.
+		{stack, "var startingStackSize uint32 = fixedStack", "var startingStackSize uint32 = 16 << 10"},
+		{stack, "debug.adaptivestackstart == 0", "true"},
+		{stack, "debug.gcshrinkstackoff > 0", "true"},
+		{"runtime/proc.go", "malg(stackMin)", "malg(int32(startingStackSize))"},
+		// Only the thread that has the one P locks a bubble, its channels and its timers, so it need only avoid preemption.
+		after(mutex, "func lock2(l *mutex) {", " if l.key == simUnshared { acquirem(); return }"),
+		after(mutex, "func unlock2(l *mutex) {", " if l.key == simUnshared { releasem(getg().m); return }"),
+		after("runtime/synctest.go", "lockInit(&bubble.mu, lockRankSynctest)", "; simUnshare(&bubble.mu); simUnshare(&bubble.timers.mu)"),
+		after("runtime/chan.go", "c.bubble = b", "; simUnshare(&c.lock)"),
+		after("runtime/time.go", "lockInit(&t.mu, lockRankTimer)", "; if getg().bubble != nil { simUnshare(&t.mu) }"),
 	}
 }

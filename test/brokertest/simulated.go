@@ -10,8 +10,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
-	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -45,8 +43,6 @@ type machine struct {
 	OnLog func(line string)
 	// Opened is the broker of the last start, for a walk of its heap. It is nil until that is ready.
 	Opened *broker.Broker
-
-	diskOperations int
 }
 
 func tempDir(testing.TB) string { return "/simulated" }
@@ -99,8 +95,7 @@ func (b *Broker) SetDisk(d *disktest.Disk) {
 		if kernel.Self().Host != host { // The test itself is at work.
 			return
 		}
-		b.diskOperations++
-		if b.diskOperations%4 == 0 && onEventLoop() { // Each look at the stack takes microseconds.
+		if kernel.OnEventLoop() {
 			panic("an event loop waits for the disk: " + path)
 		}
 		if b.BeforeDiskOperation != nil {
@@ -111,15 +106,6 @@ func (b *Broker) SetDisk(d *disktest.Disk) {
 		} else if k == disktest.KindWrite && rand.IntN(4) == 0 {
 			time.Sleep(kernel.DiskTime(rand.N(200*time.Microsecond)) + b.SlowDisk/8)
 		}
-	})
-}
-
-// onEventLoop reports whether the caller runs on an event loop, which all its clients would wait for.
-func onEventLoop() bool {
-	var stack [64]uintptr
-	depth := runtime.Callers(0, stack[:])
-	return slices.ContainsFunc(stack[max(0, depth-6):depth], func(pc uintptr) bool {
-		return strings.HasSuffix(runtime.FuncForPC(pc).Name(), "kernel.(*Poller).Polling")
 	})
 }
 
