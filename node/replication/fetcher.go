@@ -123,6 +123,9 @@ func (f *fetcher) run() {
 		if err == nil {
 			failures, err = 0, f.serve(conn)
 		}
+		if !f.used() { // A partition that came during the backoff would have to wait for its end.
+			continue
+		}
 		if !sleep.For(r.ctx, min(time.Duration(failures+1)*10*time.Millisecond, retryPause)) {
 			return
 		}

@@ -113,6 +113,21 @@ func TestFollowerPullsAtOnceOnTheLaneThatComesWithItsRecords(t *testing.T) {
 	})
 }
 
+func TestFollowerRedialsAtOnceAfterItHasClosedAnUnusedLink(t *testing.T) {
+	withPeers(t, func(p *peers) {
+		_, live, q := p.followed(0)
+		live.answer(p.answerTo(q, replica.Answer{}, bulkLane))
+		bulk := <-p.dialed
+		bulk.answer(p.answerTo(bulk.nextPull(), replica.Answer{}, liveLane))
+		q = live.nextPull()
+		for !bulk.closed {
+			time.Sleep(time.Millisecond) // Await would poll more slowly than a backoff lasts.
+		}
+		live.answer(p.answerTo(q, replica.Answer{}, bulkLane))
+		p.takes("a new link of the bulk lane", 0, atOnce, func() { <-p.dialed })
+	})
+}
+
 // The timer that batches pulls runs from the first of them.
 func TestFollowerSendsAStreamOfPullsEachMillisecond(t *testing.T) {
 	withPeers(t, func(p *peers) {
