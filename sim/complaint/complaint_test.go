@@ -118,3 +118,15 @@ func TestOnlyAnInterruptedStartWithoutLogsExplainsABlankDirectory(t *testing.T) 
 	f(false, some, none)
 	f(false, none, `INFO msg="broker ready"`)
 }
+
+func TestTornHeaderExplainsAKeptSegmentOfItsShardOnly(t *testing.T) {
+	const topic, kept = "0123456789abcdef0123456789abcdef", `WARN msg="segments that were set aside are kept" shard=`
+	var h History
+	h.PowerCut(1)
+	before := h.Judge(1, kept+topic+"-0", 0)
+	torn := h.Judge(1, `ERROR msg="`+headerTorn+`" segment=/data/`+topic+"-0/3.msg", 0)
+	after, other := h.Judge(1, kept+topic+"-0", 0), h.Judge(1, kept+topic+"-1", 0)
+	if before == nil || torn != nil || after != nil || other == nil {
+		t.Errorf("before: %v; the header: %v; after: %v; another shard: %v", before, torn, after, other)
+	}
+}

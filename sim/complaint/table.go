@@ -19,6 +19,7 @@ type kind struct {
 const (
 	isrChanged = "ISR changed"
 	segmentCut = "segment is set aside: the log was cut before it"
+	headerTorn = "segment file is not used: its header is damaged"
 )
 
 var (
@@ -62,7 +63,7 @@ var kinds = []kind{
 	{message: segmentCut, here: outage | tornFiles | lostLog}, // A crash may interrupt a truncation.
 	{message: "segment does not reach its checkpoint", here: outage | tornFiles | rottenRecords | rottenIndex},
 	{message: "checkpoint does not fit the files", here: outage | tornFiles | lostFiles | rottenRecords | rottenIndex},
-	{message: "segment file is not used: its header is damaged", here: tornFiles | rottenRecords},      // Each start repeats it.
+	{message: headerTorn, here: tornFiles | rottenRecords},                                             // Each start repeats it.
 	{message: "ignoring a segment file that is not in the index store", here: tornFiles | rottenIndex}, // Every start says so.
 	{message: "removing a deleted segment that has reappeared", here: powerCut | outage},
 	{message: "journal is damaged or torn", here: tornFiles | rottenJournal},
