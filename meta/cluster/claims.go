@@ -15,7 +15,7 @@ func (t *transaction) checkClaims(topic string, configs map[string]string) Outco
 	for filter := range config.MQTTClaims(configs) {
 		claimed[filter] = true
 	}
-	topics := t.ordered.Root().Iterator()
+	topics := txnOf(t.ordered).Root().Iterator()
 	for _, other, ok := topics.Next(); ok; _, other, ok = topics.Next() {
 		for filter := range config.MQTTClaims(other.Configs) {
 			if claimed[filter] && other.Name != topic {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
 	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/meta/config"
@@ -102,14 +100,14 @@ type Image struct {
 	seed           maphash.Seed // hash seed of the three tries
 	byName         trie[*Topic]
 	byID           trie[*Topic]
-	byCollision    trie[[]string]       // names with dots as underscores -> names
-	ordered        *iradix.Tree[*Topic] // by name, for iteration
+	byCollision    trie[[]string]    // names with dots as underscores -> names
+	ordered        radixTree[*Topic] // by name, for iteration
 	partitionCount int
 	nextProducerID int64
 	deleted        []model.TopicID // see Deleted; successive images share the array
 
 	producerIDFloor int64
-	tiers           *iradix.Tree[Tier] // by tierKey; separate from the topics, so that an upload copies no partitions
+	tiers           radixTree[Tier] // by tierKey; separate from the topics, so that an upload copies no partitions
 	deletedTiers    []model.TopicID
 }
 
@@ -147,7 +145,7 @@ func (i *Image) Topics(f func(*Topic) bool) {
 
 // TopicsFrom calls f, in name order, for every topic whose name is greater than or equal to first, until f returns false.
 func (i *Image) TopicsFrom(first string, f func(*Topic) bool) {
-	it := i.ordered.Root().Iterator()
+	it := treeOf(i.ordered).Root().Iterator()
 	if first != "" {
 		it.SeekLowerBound([]byte(first))
 	}

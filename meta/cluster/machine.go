@@ -47,7 +47,7 @@ func NewMachine() *Machine {
 }
 
 func emptyImage() *Image {
-	return &Image{Level: LevelAlone, seed: maphash.MakeSeed(), ordered: iradix.New[*Topic](), tiers: iradix.New[Tier]()}
+	return &Image{Level: LevelAlone, seed: maphash.MakeSeed(), ordered: wrapTree(iradix.New[*Topic]()), tiers: wrapTree(iradix.New[Tier]())}
 }
 
 // Image returns the newest image. It is never nil and costs one atomic load.

@@ -67,7 +67,7 @@ func tierKey(id model.ShardID) (key [len(model.TopicID{}) + 4]byte) {
 // Tier returns the state of a partition in the object store. It does not allocate.
 func (i *Image) Tier(id model.ShardID) Tier {
 	key := tierKey(id)
-	t, _ := i.tiers.Get(key[:])
+	t, _ := treeOf(i.tiers).Get(key[:])
 	return t
 }
 
@@ -87,7 +87,8 @@ func (i *Image) MayHaveDeleted(id model.TopicID) bool {
 
 func (t *transaction) putTier(id model.ShardID, tier Tier) {
 	key := tierKey(id)
-	t.next.tiers, _, _ = t.next.tiers.Insert(key[:], tier)
+	tiers, _, _ := treeOf(t.next.tiers).Insert(key[:], tier)
+	t.next.tiers = wrapTree(tiers)
 }
 
 // editTiers changes the tier of each partition of a topic.
@@ -137,7 +138,8 @@ func (t *transaction) alterTiering(topic *Topic, configs map[string]string) Outc
 // removeTiers leaves a tombstone in place of a deleted topic's tiers.
 func (t *transaction) removeTiers(topic *Topic) {
 	if t.next.Level >= LevelTiering && t.next.WasTiered(topic) {
-		t.next.tiers, _ = t.next.tiers.DeletePrefix(topic.ID[:])
+		tiers, _ := treeOf(t.next.tiers).DeletePrefix(topic.ID[:])
+		t.next.tiers = wrapTree(tiers)
 		t.next.deletedTiers = append(slices.Clip(t.next.deletedTiers), topic.ID)
 	}
 }
@@ -256,8 +258,8 @@ func (r *reader) tier() Tier {
 }
 
 func appendTiers(dst []byte, i *Image) []byte {
-	dst = binary.AppendUvarint(dst, uint64(i.tiers.Len()))
-	i.tiers.Root().Walk(func(key []byte, t Tier) (stop bool) {
+	dst = binary.AppendUvarint(dst, uint64(treeOf(i.tiers).Len()))
+	treeOf(i.tiers).Root().Walk(func(key []byte, t Tier) (stop bool) {
 		id := model.ShardID{Topic: model.TopicID(key), Partition: int32(binary.BigEndian.Uint32(key[len(model.TopicID{}):]))}
 		dst = appendTier(appendShard(dst, id), t)
 		return false

@@ -4,8 +4,6 @@ import (
 	"hash/maphash"
 	"slices"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
 	"millrace/engine/model"
 )
 
@@ -14,13 +12,13 @@ type transaction struct {
 	before  *Image
 	next    Image
 	delta   Delta
-	ordered *iradix.Txn[*Topic]
+	ordered radixTxn[*Topic]
 	owned   map[*Topic]bool // see own
 	dry     bool            // Only count new topics, because indexing them is most of the work.
 }
 
 func newTransaction(before *Image) *transaction {
-	t := &transaction{before: before, next: *before, ordered: before.ordered.Txn()}
+	t := &transaction{before: before, next: *before, ordered: beginTxn(before.ordered)}
 	t.next.Version++
 	return t
 }
@@ -29,7 +27,7 @@ func newTransaction(before *Image) *transaction {
 // the previous image alive, and through it all earlier ones.
 func (t *transaction) commit() Delta {
 	next := t.next
-	next.ordered = t.ordered.Commit()
+	next.ordered = wrapTree(txnOf(t.ordered).Commit())
 	t.delta.Image = &next
 	return t.delta
 }
@@ -40,7 +38,7 @@ func (t *transaction) put(topic *Topic) {
 	n := &t.next
 	n.byName = n.byName.with(maphash.String(n.seed, topic.Name), topic.Name, topic)
 	n.byID = n.byID.with(maphash.Bytes(n.seed, topic.ID[:]), string(topic.ID[:]), topic)
-	t.ordered.Insert([]byte(topic.Name), topic)
+	txnOf(t.ordered).Insert([]byte(topic.Name), topic)
 	n.partitionCount += len(topic.Partitions)
 	if old != nil {
 		n.partitionCount -= len(old.Partitions)
@@ -54,7 +52,7 @@ func (t *transaction) remove(topic *Topic) {
 	n := &t.next
 	n.byName = n.byName.without(maphash.String(n.seed, topic.Name), topic.Name)
 	n.byID = n.byID.without(maphash.Bytes(n.seed, topic.ID[:]), string(topic.ID[:]))
-	t.ordered.Delete([]byte(topic.Name))
+	txnOf(t.ordered).Delete([]byte(topic.Name))
 	n.partitionCount -= len(topic.Partitions)
 	if key, ok := collisionKey(topic.Name); ok {
 		own := func(name string) bool { return name == topic.Name }
