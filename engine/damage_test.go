@@ -465,9 +465,9 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 	s := openTest(t, o)
 	write := func(tables int) {
 		for range tables {
-			err := errors.Join(s.index.DB.Set([]byte{0xfe, 1}, make([]byte, 100), nil),
-				s.index.DB.Set([]byte{0xfe, 2}, make([]byte, 100), nil),
-				s.index.DB.Flush())
+			b := s.index.DB.NewBatch()
+			err := errors.Join(b.Set([]byte{0xfe, 1}, make([]byte, 100), nil), b.Set([]byte{0xfe, 2}, make([]byte, 100), nil),
+				s.index.DB.Commit(b, true), s.index.DB.Flush())
 			if err != nil {
 				t.Fatal(err)
 			}

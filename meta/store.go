@@ -43,7 +43,7 @@ const lockFile = "LOCK"
 // store keeps the log, the hard state and the snapshot in Pebble. It belongs to the node's goroutine, but a save may write a
 // snapshot meanwhile.
 type store struct {
-	db      *lsm.DB
+	db      lsm.DB
 	lock    *pebble.Lock
 	scratch []byte
 	metrics *Metrics
@@ -218,7 +218,7 @@ func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry, last uin
 }
 
 // cut removes the entries after end, up to last.
-func (s *store) cut(b *pebble.Batch, end, last uint64) error {
+func (s *store) cut(b lsm.Batch, end, last uint64) error {
 	if last <= end {
 		return nil
 	}
@@ -253,7 +253,7 @@ func (s *store) snapshot(id identity, hard *raftpb.HardState, metadata *raftpb.S
 	return replaced, nil
 }
 
-func (s *store) putSnapshot(b *pebble.Batch, metadata *raftpb.SnapshotMetadata, state []byte) error {
+func (s *store) putSnapshot(b lsm.Batch, metadata *raftpb.SnapshotMetadata, state []byte) error {
 	m, err := proto.Marshal(metadata)
 	if err != nil {
 		return fmt.Errorf("encode snapshot metadata: %w", err)
@@ -266,7 +266,7 @@ func (s *store) putSnapshot(b *pebble.Batch, metadata *raftpb.SnapshotMetadata, 
 	return op.Finish()
 }
 
-func (s *store) putHardState(b *pebble.Batch, hard *raftpb.HardState) error {
+func (s *store) putHardState(b lsm.Batch, hard *raftpb.HardState) error {
 	value, err := proto.Marshal(hard)
 	if err != nil {
 		return fmt.Errorf("encode hard state: %w", err)
@@ -275,7 +275,7 @@ func (s *store) putHardState(b *pebble.Batch, hard *raftpb.HardState) error {
 }
 
 // commit writes the batch.
-func (s *store) commit(b *pebble.Batch) error {
+func (s *store) commit(b lsm.Batch) error {
 	s.metrics.Writes.Add(1)
 	return s.db.Commit(b, true)
 }
@@ -321,7 +321,7 @@ func (s *store) load() (*loaded, error) {
 }
 
 func (s *store) loadEntries(l *loaded) (err error) {
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyEntry}, UpperBound: []byte{keyEntry + 1}})
+	it, err := s.db.Range([]byte{keyEntry}, []byte{keyEntry + 1})
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}

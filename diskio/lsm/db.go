@@ -3,6 +3,7 @@ package lsm
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"log/slog"
 	"math"
 
@@ -33,14 +34,52 @@ type Options struct {
 	OnCompactionError func(error)
 }
 
-// DB is a Pebble behind a fence. Write with Commit only: Pebble's own methods report success for discarded writes.
-type DB struct {
+// DB is a Pebble behind a fence. It leaves out Pebble's own writes, which report success when the fence discards them.
+//
+// It is an interface, like Batch and Iterator, because the compiler instantiates Pebble's generic types again in every package
+// that can reach a pebble.DB through a field or a method. That takes seconds for each.
+type DB interface {
+	Get(key []byte) ([]byte, io.Closer, error)
+	// Range returns an iterator over the keys in [lower, upper).
+	Range(lower, upper []byte) (Iterator, error)
+	NewBatch() Batch
+	// Commit applies and closes a batch from NewBatch. With sync the batch is durable when Commit returns nil. After an error
+	// the next start may or may not find it.
+	Commit(b Batch, sync bool) error
+	Flush() error
+	// Close releases the store's goroutines and files, frozen or not, and returns the fence's failure if there is one. It does
+	// not wait for disk space: what cannot be written is lost as in a crash.
+	Close() error
+}
+
+// Batch is the part of pebble.Batch that the stores use.
+type Batch interface {
+	Set(key, value []byte, _ *pebble.WriteOptions) error
+	SetDeferred(keyLen, valueLen int) *pebble.DeferredBatchOp
+	Delete(key []byte, _ *pebble.WriteOptions) error
+	DeleteRange(start, end []byte, _ *pebble.WriteOptions) error
+	LogData(data []byte, _ *pebble.WriteOptions) error
+	Len() int
+	Close() error
+}
+
+// Iterator is the part of pebble.Iterator that the stores use.
+type Iterator interface {
+	First() bool
+	Next() bool
+	Key() []byte
+	ValueAndErr() ([]byte, error)
+	Error() error
+	Close() error
+}
+
+type fencedDB struct {
 	*pebble.DB
 	fence *Fence
 }
 
 // Open opens or creates the store in dir.
-func Open(dir string, o Options) (*DB, error) {
+func Open(dir string, o Options) (DB, error) {
 	cache := pebble.NewCache(o.CacheBytes)
 	defer cache.Unref()
 	gate := newGate()
@@ -78,7 +117,7 @@ func Open(dir string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, cmp.Or(o.Fence.Failed(), err)
 	}
-	db := &DB{DB: opened, fence: o.Fence}
+	db := &fencedDB{DB: opened, fence: o.Fence}
 	if o.Fence.Failed() != nil {
 		return nil, db.Close()
 	}
@@ -102,9 +141,13 @@ func openPebble(dir string, options *pebble.Options) (db *pebble.DB, err error) 
 	return pebble.Open(dir, options)
 }
 
-// Commit applies and closes a batch. With sync the batch is durable when Commit returns nil. After an error the next
-// start may or may not find it.
-func (db *DB) Commit(b *pebble.Batch, sync bool) error {
+func (db *fencedDB) Range(lower, upper []byte) (Iterator, error) {
+	return db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+}
+
+func (db *fencedDB) NewBatch() Batch { return db.DB.NewBatch() }
+
+func (db *fencedDB) Commit(b Batch, sync bool) error {
 	defer b.Close()
 	if err := db.fence.Failed(); err != nil {
 		return err
@@ -113,13 +156,11 @@ func (db *DB) Commit(b *pebble.Batch, sync bool) error {
 	if sync {
 		options = pebble.Sync
 	}
-	err := db.Apply(b, options)
+	err := db.Apply(b.(*pebble.Batch), options)
 	return cmp.Or(db.fence.Failed(), err)
 }
 
-// Close releases the store's goroutines and files, frozen or not, and returns the fence's failure if there is one. It does
-// not wait for disk space: what cannot be written is lost as in a crash.
-func (db *DB) Close() error {
+func (db *fencedDB) Close() error {
 	db.fence.GiveUp()
 	err := db.DB.Close()
 	return cmp.Or(db.fence.Failed(), err)

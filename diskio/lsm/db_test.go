@@ -14,7 +14,7 @@ func TestStoresKeepTheFormatThatReleasesOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if got := db.FormatMajorVersion(); got != 24 {
+	if got := db.(*fencedDB).FormatMajorVersion(); got != 24 {
 		t.Errorf("format %d: released programs open up to 24, so a higher one needs a feature level", got)
 	}
 }

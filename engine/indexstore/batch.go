@@ -5,8 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
+	"millrace/diskio/lsm"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -20,7 +19,7 @@ type SegmentID struct {
 
 // Batch collects changes that Commit applies atomically, in order. It belongs to one goroutine.
 type Batch struct {
-	raw        *pebble.Batch
+	raw        lsm.Batch
 	key, value []byte // scratch space
 }
 

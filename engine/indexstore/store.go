@@ -50,7 +50,7 @@ type Options struct {
 // Store is the Pebble database of a data directory. It holds the sparse indexes, checkpoints, segment lists, log starts and
 // producers of all shards.
 type Store struct {
-	DB        *lsm.DB
+	DB        lsm.DB
 	Fence     *lsm.Fence
 	Dir       string
 	kinds     []byte // all kinds of keys that belong to shards
@@ -137,7 +137,7 @@ func (x *Store) corrupt(o *Options) func(pebble.DataCorruptionInfo) {
 
 // scan calls visit for every key in [lower, upper).
 func (x *Store) scan(lower, upper []byte, visit func(key, value []byte) error) error {
-	it, err := x.DB.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := x.DB.Range(lower, upper)
 	if err != nil {
 		return fmt.Errorf("index store %s: %w", x.Dir, err)
 	}
