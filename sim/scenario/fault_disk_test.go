@@ -131,11 +131,13 @@ func (s *simulation) flipBit(n *bt.Node) {
 	if len(paths) == 0 {
 		return
 	}
-	s.unscrubbed = true
 	path := bt.Pick(paths...)
 	size, err := n.Disk().Size(path)
 	s.Check(err)
-	s.flipBitAt(n, path, rand.Int64N(size))
+	if at := rand.Int64N(size); !s.isOnlyCopy(n, path, at, at+1) {
+		s.unscrubbed = true
+		s.flipBitAt(n, path, at)
+	}
 }
 
 // breakSector makes a page of a running node's segment unreadable. It is one that no append will touch.
@@ -147,6 +149,9 @@ func (s *simulation) breakSector(n *bt.Node) (end func()) {
 		size, err := n.Disk().Size(path)
 		s.Check(err)
 		at := rand.Int64N(size/page) * page
+		if s.isOnlyCopy(n, path, at, at+page) {
+			return func() {}
+		}
 		bt.Note("page at %d in %s", at, path)
 		s.unscrubbed = true
 		s.complaints.Unreadable(n.ID, path)
@@ -170,20 +175,22 @@ func (s *simulation) flipBitAt(n *bt.Node, path string, at int64) {
 }
 
 // segmentsOf lists the segments of a node that are not empty.
-func segmentsOf(n *bt.Node) (paths []string) {
-	for _, dir := range dirsOf(n) {
-		paths = append(paths, segmentsIn(n, dir)...)
+func segmentsOf(n *bt.Node) []string { return segmentsOn(n.Disk(), dirsOf(n)...) }
+
+func segmentsOn(disk *disktest.Disk, dirs ...string) (paths []string) {
+	for _, dir := range dirs {
+		paths = append(paths, segmentsIn(disk, dir)...)
 	}
 	return paths
 }
 
-func segmentsIn(n *bt.Node, dir string) (paths []string) {
-	shards, _ := n.Disk().List(dir)
+func segmentsIn(disk *disktest.Disk, dir string) (paths []string) {
+	shards, _ := disk.List(dir)
 	for _, shard := range shards {
-		names, _ := n.Disk().List(filepath.Join(dir, shard))
+		names, _ := disk.List(filepath.Join(dir, shard))
 		for _, name := range names {
 			path := filepath.Join(dir, shard, name)
-			if size, _ := n.Disk().Size(path); size > 0 && strings.HasSuffix(name, ".msg") && filepath.Ext(shard) == "" {
+			if size, _ := disk.Size(path); size > 0 && strings.HasSuffix(name, ".msg") && filepath.Ext(shard) == "" {
 				paths = append(paths, path)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
@@ -30,12 +31,16 @@ type storedAppend struct {
 }
 
 // appendsOf lists the appends in the segments of one replica.
-func appendsOf(n *bt.Node, id model.ShardID) (all []storedAppend) {
-	for _, path := range segmentsOf(n) {
+func appendsOf(n *bt.Node, id model.ShardID) []storedAppend {
+	return appendsOn(n.Disk(), dirsOf(n), id)
+}
+
+func appendsOn(disk *disktest.Disk, dirs []string, id model.ShardID) (all []storedAppend) {
+	for _, path := range segmentsOn(disk, dirs...) {
 		if filepath.Base(filepath.Dir(path)) != id.String() {
 			continue
 		}
-		f, err := n.Disk().OpenReadOnly(path)
+		f, err := disk.OpenReadOnly(path)
 		if err != nil {
 			continue
 		}
@@ -52,6 +57,20 @@ func appendsOf(n *bt.Node, id model.ShardID) (all []storedAppend) {
 		f.Close()
 	}
 	return all
+}
+
+// isOnlyCopy reports whether the bytes [from, to) of a segment have records that no other replica has reached. Nobody could mend
+// those, and only a new leader would truncate them. It reads copies of the disks, which other faults do not affect.
+func (s *simulation) isOnlyCopy(n *bt.Node, path string, from, to int64) bool {
+	id, _ := ondisk.ParseShardName(filepath.Base(filepath.Dir(path)))
+	logOf := func(n *bt.Node) []storedAppend { return appendsOn(n.Disk().Crash(disktest.CrashKeep), dirsOf(n), id) }
+	for _, a := range slices.Backward(logOf(n)) {
+		if a.path == path && a.From < to && from < a.To {
+			reaches := func(b storedAppend) bool { return b.End >= a.End && b.Header.LeaderEpoch >= a.Header.LeaderEpoch }
+			return !slices.ContainsFunc(s.Others(n), func(other *bt.Node) bool { return slices.ContainsFunc(logOf(other), reaches) })
+		}
+	}
+	return false
 }
 
 // awaitScrubbed returns once a node has verified all that it stored before, and has no damage left.

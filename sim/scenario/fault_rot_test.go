@@ -154,7 +154,7 @@ func (s *simulation) rotTails(n *bt.Node) {
 	s.Check(bt.RunOn(n.Host(), func() error {
 		dir := bt.Pick(dirsOf(n)...)
 		records, err := indexstore.ReadRecords(filepath.Join(dir, indexstore.DirName))
-		for _, path := range segmentsIn(n, dir) {
+		for _, path := range segmentsIn(n.Disk(), dir) {
 			id, _ := ondisk.ParseShardName(filepath.Base(filepath.Dir(path)))
 			number, generation, _ := ondisk.ParseSegmentName(filepath.Base(path))
 			var checkpoint ondisk.CheckpointValue
