@@ -26,6 +26,9 @@ type loopBatch struct {
 
 // complete fills in an append's result and queues it for its loop.
 func (d *deliverer) complete(sh *Shard, a *Append, err error) {
+	if err == nil && sh.damage.any.Load() {
+		err = sh.checkIntact(a)
+	}
 	a.Err = err
 	a.LogStartOffset, a.LeaderEpoch = sh.logStart.Load(), sh.leaderEpoch.Load()
 	d.done = append(d.done, a)

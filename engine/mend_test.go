@@ -197,6 +197,28 @@ func TestV75UncommittedDamageLeavesNoPlaceholder(t *testing.T) {
 	leader.wantDamage("1-1")
 }
 
+func TestV75OnlyIntactAppendsAreAcknowledged(t *testing.T) {
+	r, moved := newReplica(t, 1, ShardConfig{}), make(signalObserver, 1)
+	r.Lead(0, 0)
+	r.SetObserver(moved)
+	r.HoldAcks(true)
+	for range 3 {
+		r.submit()
+	}
+	for r.State().LogEnd < 3 {
+		<-moved
+	}
+	r.flip(1, inRecords)
+	r.wantDamage("1-1")
+	r.SetReplicatedEnd(3)
+	want := []error{nil, ErrDamagedAppend, nil}
+	for _, a := range r.s.sink.wait(t, 3) {
+		if a.Err != want[a.BaseOffset] {
+			t.Errorf("offset %d: got %v, want %v", a.BaseOffset, a.Err, want[a.BaseOffset])
+		}
+	}
+}
+
 func TestV84BadSectorBeforeTheLogStartIsRemoved(t *testing.T) {
 	leader, r := newPair(t, ShardConfig{})
 	leader.put("a=" + strings.Repeat("x", 4000))

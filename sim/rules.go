@@ -127,7 +127,7 @@ var rules = append([]rule{
 	{"damage is mended", logRot, "engine/mend.go", "verdict == patch.Usable", asFalse},
 	{"a patch is as compacted as its log", compactionRot, "engine/patch/patch.go", "from < l.Level() && o.Cleaned < l.Level()", asFalse},
 	{"no placeholder is stored above the high watermark", logFreshRot, "engine/mend.go", "c.found && c.uncommitted", asFalse},
-	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.mayAcknowledge(job.id, job.shard, d)", asFalse},
+	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.awaitsSuccessor(job.id, job.shard, d)", asFalse},
 	{"the only copy stays set aside", logUnclean, "engine/discard.go", "c.shard.epochInLog(st.End-1) != st.Header.LeaderEpoch", asFalse},
 
 	// Queues.

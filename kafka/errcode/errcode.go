@@ -158,7 +158,7 @@ func ofWrapped(err error) int16 {
 		return NotLeaderOrFollower
 	case is(node.ErrUnderMinISR, engine.ErrTooManyProducers): // Every client retries it, and knows that nothing was stored.
 		return NotEnoughReplicas
-	case is(replication.ErrISRShrank):
+	case is(replication.ErrISRShrank, engine.ErrDamagedAppend):
 		return NotEnoughReplicasAfterAppend
 	case is(engine.ErrCorrupt, model.ErrChecksum, model.ErrNotAppend, model.ErrForeign, model.ErrMalformed, model.ErrShort):
 		return CorruptMessage

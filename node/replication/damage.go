@@ -8,7 +8,7 @@ import (
 // addPlaceholders answers a pull that has reached damage. Once that cannot be mended, the follower gets placeholders and goes on,
 // so that a few lost records cannot keep a partition below min.insync.replicas.
 func (s *sender) addPlaceholders(at *pendingPull, job *read, d engine.Damage) {
-	if d.State == engine.DamageMending || s.mayAcknowledge(job.id, job.shard, d) {
+	if d.State == engine.DamageMending || s.awaitsSuccessor(job.id, job.shard, d) {
 		at.postpone()
 		return
 	}
@@ -23,9 +23,9 @@ func (s *sender) addPlaceholders(at *pendingPull, job *read, d engine.Damage) {
 	}
 }
 
-// mayAcknowledge reports whether placeholders would commit the damaged records. Their producer would be told that they are safe.
-// The leader yields instead, and the producer sends them to its successor.
-func (s *sender) mayAcknowledge(id model.ShardID, shard *engine.Shard, d engine.Damage) bool {
+// awaitsSuccessor reports whether placeholders would commit damaged records that a new leader could truncate. The leader yields
+// instead, and the producer sends them to its successor.
+func (s *sender) awaitsSuccessor(id model.ShardID, shard *engine.Shard, d engine.Damage) bool {
 	image := s.r.image.Load()
 	_, p := image.Partition(id)
 	return d.End > shard.State().HighWatermark && (p == nil || image.CanResign(p, s.r.o.Session.NodeID))

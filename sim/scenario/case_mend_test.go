@@ -232,6 +232,42 @@ func TestV75DamageThatIsMendedInPartIsNotAcknowledged(t *testing.T) {
 	})
 }
 
+// The followers lose their logs, so that only placeholders let writes go on.
+func TestV75DamagedRecordIsNotAcknowledgedWhenNoOtherReplicaCanLead(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		p := s.newRottenPartition()
+		leader := s.Nodes[0]
+		send := func(n *bt.Node, epoch int16) int16 {
+			req := p.ProduceRequest(-1, "")
+			req.Topics[0].Partitions[0].Records = bt.NewBatch(bt.Values(bt.Now(), "fifth")...).Idempotent(7, epoch, 0).Encode()
+			return n.Request(s.T, req, 9).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
+		}
+		heal := isolate(leader, s.Others(leader)...)
+		answer := make(chan int16)
+		go func() { answer <- send(leader, 0) }()
+		time.Sleep(50 * time.Millisecond)
+		p.flip(leader, 4, inRecords)
+		for _, n := range s.Others(leader) {
+			n.End()
+			s.Check(n.Disk().RemoveAll(n.DataDir + "/" + model.ShardID{Topic: p.Topic.ID}.String()))
+		}
+		heal()
+		s.StartAll()
+		bt.Want(s.T, "the first attempt was acknowledged", <-answer == 0, false)
+		for _, n := range s.Nodes {
+			n.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
+			p.awaitCode(n, 4, bt.ErrCorruptMessage)
+		}
+		bt.Want(s.T, "the retry", send(leader, 0), bt.ErrOutOfOrderSequence)
+
+		leader.Stop(s.T)
+		successor := p.AwaitSuccessor(leader)
+		p.Write(successor, "other")
+		bt.Want(s.T, "the retry at a leader that has a placeholder", send(successor, 0), bt.ErrOutOfOrderSequence)
+		bt.Want(s.T, "the retry in a new epoch", send(successor, 1), 0)
+	})
+}
+
 // damageFreshRecord has offset 5 damaged while only the leader has it, and the followers are writing offset 4.
 func damageFreshRecord(t *testing.T, damage func(p rottenPartition, leader *bt.Node)) {
 	simulate(t, nodes(3), func(s *simulation) {
