@@ -33,6 +33,14 @@ var (
 // MILLRACE_TEST_CUTS overrides it, and MILLRACE_TEST_TIME limits the run's duration.
 const historyCutsDefault = 600
 
+// histories returns n, or a third of it under the race detector, which makes each of them several times slower.
+func histories(n uint64) uint64 {
+	if raceEnabled {
+		return n / 3
+	}
+	return n
+}
+
 // modelShard is a simple reference model of a shard.
 type modelShard struct {
 	id       model.ShardID

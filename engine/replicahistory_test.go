@@ -17,7 +17,7 @@ import (
 	"millrace/packed/packedtest"
 )
 
-var replicaSeeds = flag.Uint64("replica.seeds", 12, "number of histories of TestReplicaHistory")
+var replicaSeeds = flag.Uint64("replica.seeds", histories(12), "number of histories of TestReplicaHistory")
 
 // storedWaiter is a Completion to wait for.
 type storedWaiter chan error

@@ -12,7 +12,7 @@ import (
 	"millrace/engine/model"
 )
 
-var transactionSeeds = flag.Uint64("transaction.seeds", 12, "random histories of transactions")
+var transactionSeeds = flag.Uint64("transaction.seeds", histories(12), "random histories of transactions")
 
 // headers returns the headers of the non-empty appends from an offset on.
 func (r *testReplica) headers(from int64) (list []model.AppendHeader) {
