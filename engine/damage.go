@@ -2,13 +2,11 @@ package engine
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
@@ -35,6 +33,7 @@ type Damage struct {
 	Found time.Time
 
 	segment *segment
+	refused []sequencer // see checkIntact
 }
 
 // Path returns the segment's file.
@@ -101,22 +100,6 @@ func (sh *Shard) DamageFrom(offset int64) (Damage, bool) {
 func (sh *Shard) DamageAt(offset int64) (Damage, bool) {
 	d, found := sh.DamageFrom(offset)
 	return d, found && d.After <= offset
-}
-
-// checkIntact returns an error if an append lies in known damage. The high watermark does not prove that a replica has it, since a
-// leader that nobody can replace sends its followers placeholders. Markers need no check, because those are rebuilt.
-func (sh *Shard) checkIntact(a *Append) error {
-	l := &sh.damage
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	i := slices.IndexFunc(l.list, func(d Damage) bool { return a.BaseOffset < d.End && d.Base <= a.LastOffset && d.current() })
-	switch {
-	case i < 0 || a.Header.Kind == model.KindControl:
-		return nil
-	case a.Duplicate && l.list[i].State == DamageLost: // Under the same sequence it would be a duplicate forever.
-		return fmt.Errorf("%w: %v, and no replica has them", ErrOutOfOrderSequence, ErrDamagedAppend)
-	}
-	return ErrDamagedAppend
 }
 
 // addDamage records a stretch that failed verification, unless the log has changed since it was read.

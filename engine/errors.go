@@ -49,8 +49,8 @@ var (
 	ErrNeedsLoad = errors.New("not in memory")
 	// ErrCorrupt means that stored bytes failed verification. The wrapping error names the segment and the position.
 	ErrCorrupt = ondisk.ErrCorrupt
-	// ErrDamagedAppend means that an append was stored, but found damaged before it was acknowledged.
-	ErrDamagedAppend = errors.New("the records were damaged on the leader's disk")
+	// ErrDamagedAppend means that an append was stored, but it or an earlier one was found damaged before it was acknowledged.
+	ErrDamagedAppend = errors.New("unacknowledged records were damaged on the leader's disk")
 	// ErrNoCopy means that no donor has offered any of the damaged records.
 	ErrNoCopy = errors.New("no intact copy was found")
 	// ErrStaleCopy means that a donor has the damaged records, and has been asked to compact them first.

@@ -360,6 +360,7 @@ func (h *history) resend(i int) {
 	}
 	if d, found := sh.DamageFrom(want.base); err == ErrDamagedAppend && found && d.Base <= want.last {
 		err = nil // No mender runs here that would notice that flip has restored the bit.
+		h.forget(i)
 	}
 	if err != nil || !a.Duplicate || a.BaseOffset != want.base || a.LastOffset != want.last {
 		h.t.Errorf("shard %d: resent %+v is answered %v, %+v", i, want, err, a)

@@ -219,6 +219,45 @@ func TestV75OnlyIntactAppendsAreAcknowledged(t *testing.T) {
 	}
 }
 
+func TestV75BatchBehindADamagedOneThatTimedOutIsNotAcknowledged(t *testing.T) {
+	r, moved := newReplica(t, 1, ShardConfig{}), make(signalObserver, 1)
+	r.Lead(0, 0)
+	r.SetObserver(moved)
+	r.HoldAcks(true)
+	send := func(producer int64, sequence int32) *Append {
+		b := batchOf(1, 16, 1)
+		a := appendOf(b)
+		a.Header.ProducerID, a.Header.ProducerEpoch, a.Header.BaseSequence, a.Header.LastSequence = producer, 0, sequence, sequence
+		r.must(r.Submit(a, b))
+		return a
+	}
+	want := func(err error, appends ...*Append) {
+		t.Helper()
+		got := r.s.sink.wait(t, len(appends))
+		if !slices.Equal(got, appends) || slices.ContainsFunc(got, func(a *Append) bool { return a.Err != err }) {
+			t.Fatalf("got %+v, want %v", got[0], err)
+		}
+	}
+	first, second, other := send(1, 0), send(1, 1), send(2, 0)
+	for r.State().LogEnd < 3 {
+		<-moved
+	}
+	r.FailWaiting(ErrStalled, func(a *Append) bool { return a == first })
+	want(ErrStalled, first)
+	r.flip(0, inRecords)
+	r.wantDamage("0-0")
+	r.SetReplicatedEnd(3)
+	want(ErrDamagedAppend, second, other)
+	want(ErrDamagedAppend, send(1, 0))
+	want(ErrDamagedAppend, send(1, 1))
+	want(nil, send(2, 0))
+
+	r.flipAt(r.Damage()[0].Path(), r.Damage()[0].From+inRecords)
+	r.must(r.mendAll())
+	want(nil, send(1, 0))
+	want(nil, send(1, 1))
+}
+
 func TestV84BadSectorBeforeTheLogStartIsRemoved(t *testing.T) {
 	leader, r := newPair(t, ShardConfig{})
 	leader.put("a=" + strings.Repeat("x", 4000))

@@ -48,6 +48,9 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 	if high <= sh.highWatermark.Load() {
 		return false
 	}
+	if sh.damage.any.Load() {
+		sh.retryBehindDamageLocked(d, high)
+	}
 	sh.highWatermark.Store(high)
 	sh.transactions.highWatermark(high)
 	n := 0

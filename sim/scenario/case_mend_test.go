@@ -237,15 +237,17 @@ func TestV75DamagedRecordIsNotAcknowledgedWhenNoOtherReplicaCanLead(t *testing.T
 	simulate(t, nodes(3), func(s *simulation) {
 		p := s.newRottenPartition()
 		leader := s.Nodes[0]
-		send := func(n *bt.Node, epoch int16) int16 {
+		send := func(n *bt.Node, epoch int16, sequence int32) int16 {
 			req := p.ProduceRequest(-1, "")
-			req.Topics[0].Partitions[0].Records = bt.NewBatch(bt.Values(bt.Now(), "fifth")...).Idempotent(7, epoch, 0).Encode()
+			req.Topics[0].Partitions[0].Records = bt.NewBatch(bt.Values(bt.Now(), "fifth")...).Idempotent(7, epoch, sequence).Encode()
 			return n.Request(s.T, req, 9).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
 		}
 		heal := isolate(leader, s.Others(leader)...)
 		answer := make(chan int16)
-		go func() { answer <- send(leader, 0) }()
-		time.Sleep(50 * time.Millisecond)
+		for sequence := range int32(2) {
+			go func() { answer <- send(leader, 0, sequence) }()
+			time.Sleep(50 * time.Millisecond)
+		}
 		p.flip(leader, 4, inRecords)
 		for _, n := range s.Others(leader) {
 			n.End()
@@ -253,18 +255,19 @@ func TestV75DamagedRecordIsNotAcknowledgedWhenNoOtherReplicaCanLead(t *testing.T
 		}
 		heal()
 		s.StartAll()
-		bt.Want(s.T, "the first attempt was acknowledged", <-answer == 0, false)
+		bt.Want(s.T, "a first attempt was acknowledged", slices.Contains([]int16{<-answer, <-answer}, 0), false)
 		for _, n := range s.Nodes {
 			n.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
 			p.awaitCode(n, 4, bt.ErrCorruptMessage)
 		}
-		bt.Want(s.T, "the retry", send(leader, 0), bt.ErrOutOfOrderSequence)
+		bt.Want(s.T, "the retry", send(leader, 0, 0), bt.ErrOutOfOrderSequence)
+		bt.Want(s.T, "the retry of the next batch", send(leader, 0, 1), bt.ErrOutOfOrderSequence)
 
 		leader.Stop(s.T)
 		successor := p.AwaitSuccessor(leader)
 		p.Write(successor, "other")
-		bt.Want(s.T, "the retry at a leader that has a placeholder", send(successor, 0), bt.ErrOutOfOrderSequence)
-		bt.Want(s.T, "the retry in a new epoch", send(successor, 1), 0)
+		bt.Want(s.T, "the retry at a leader that has a placeholder", send(successor, 0, 0), bt.ErrOutOfOrderSequence)
+		bt.Want(s.T, "the retry in a new epoch", send(successor, 1, 0), 0)
 	})
 }
 

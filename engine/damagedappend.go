@@ -1,0 +1,55 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+)
+
+// sequencer identifies one run of sequence numbers.
+type sequencer struct {
+	producerID int64
+	epoch      int16
+}
+
+func (a *Append) sequenced() bool { return a.Header.ProducerID >= 0 && a.Header.BaseSequence >= 0 }
+
+// checkIntact returns an error if an append lies in known damage. The high watermark does not prove that a replica has it, since a
+// leader that nobody can replace sends its followers placeholders. The later batches of a producer that was refused are refused too,
+// because librdkafka takes an acknowledgement for one of all earlier batches.
+func (sh *Shard) checkIntact(a *Append) error {
+	if a.Header.Kind == model.KindControl { // Markers are rebuilt.
+		return nil
+	}
+	l, by := &sh.damage, sequencer{a.Header.ProducerID, a.Header.ProducerEpoch}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range l.list {
+		d := &l.list[i]
+		refused := slices.Contains(d.refused, by)
+		if a.LastOffset < d.Base || a.BaseOffset >= d.End && !refused || !d.current() {
+			continue
+		}
+		if a.sequenced() && !refused {
+			d.refused = append(d.refused, by)
+		}
+		if a.Duplicate && d.State == DamageLost { // Under the same sequence it would be a duplicate forever.
+			return fmt.Errorf("%w: %v, and no replica has them", ErrOutOfOrderSequence, ErrDamagedAppend)
+		}
+		return ErrDamagedAppend
+	}
+	return nil
+}
+
+// retryBehindDamageLocked has the waiting idempotent producers retry if the high watermark is about to pass damage. The damaged
+// batch may have timed out already, and only its retry tells checkIntact whose it is.
+func (sh *Shard) retryBehindDamageLocked(d *deliverer, high int64) {
+	l, from := &sh.damage, sh.highWatermark.Load()
+	l.mu.Lock()
+	passes := slices.ContainsFunc(l.list, func(known Damage) bool { return from < known.End && known.Base < high && known.current() })
+	l.mu.Unlock()
+	if passes {
+		sh.failWaitingLocked(d, ErrDamagedAppend, (*Append).sequenced)
+	}
+}
