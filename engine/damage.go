@@ -33,7 +33,7 @@ type Damage struct {
 	Found time.Time
 
 	segment *segment
-	refused []sequencer // see checkIntact
+	refused []sequencer // the producers that were refused an acknowledgement for it
 }
 
 // Path returns the segment's file.

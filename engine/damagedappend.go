@@ -7,7 +7,7 @@ import (
 	"millrace/engine/model"
 )
 
-// sequencer identifies one run of sequence numbers.
+// sequencer is an idempotent producer in one of its epochs, each of which has its own sequence numbers.
 type sequencer struct {
 	producerID int64
 	epoch      int16
@@ -17,7 +17,7 @@ func (a *Append) sequenced() bool { return a.Header.ProducerID >= 0 && a.Header.
 
 // checkIntact returns an error if an append lies in known damage. The high watermark does not prove that a replica has it, since a
 // leader that nobody can replace sends its followers placeholders. The later batches of a producer that was refused are refused too,
-// because librdkafka takes an acknowledgement for one of all earlier batches.
+// because librdkafka counts all earlier batches as delivered once a later one is acknowledged.
 func (sh *Shard) checkIntact(a *Append) error {
 	if a.Header.Kind == model.KindControl { // Markers are rebuilt.
 		return nil

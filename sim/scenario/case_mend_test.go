@@ -246,7 +246,7 @@ func TestV75DamagedRecordIsNotAcknowledgedWhenNoOtherReplicaCanLead(t *testing.T
 		answer := make(chan int16)
 		for sequence := range int32(2) {
 			go func() { answer <- send(leader, 0, sequence) }()
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond) // The leader writes the batch, and cannot answer yet.
 		}
 		p.flip(leader, 4, inRecords)
 		for _, n := range s.Others(leader) {
