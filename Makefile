@@ -23,6 +23,8 @@ packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' ./... | \
 # With its default GOGC the compiler takes a tenth longer; the programs that it builds do not get this setting. Debug information
 # takes as much again, and the linker would strip it.
 export GOFLAGS += '-toolexec=env GOGC=400' -gcflags=all=-dwarf=false
+# For code that is compiled only to be checked: the optimizer is nearly half of the compiler's work.
+UNOPTIMIZED := GOFLAGS="$$GOFLAGS '-gcflags=millrace/...=-N -l -dwarf=false'"
 # What bench-check compares with (HEAD where the tree has changes, else the commit before), and in which packages;
 # recovering and opening 10,000 shards take long and are S3's affair.
 BASE       ?=
@@ -192,9 +194,9 @@ lint: export CGO_ENABLED = 0
 lint:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
-	$(GO) vet -tags invariants,sim $(TAGGED)
+	$(UNOPTIMIZED) $(GO) vet -tags invariants,sim $(TAGGED)
 	GOGC=200 $(GO) run $(STATICCHECK) ./...
-	GOGC=200 $(GO) run $(STATICCHECK) -tags invariants,sim $(TAGGED)
+	$(UNOPTIMIZED) GOGC=200 $(GO) run $(STATICCHECK) -tags invariants,sim $(TAGGED)
 	$(GO) test -run '^TestTidy' .
 	.ci/lint-scripts
 
@@ -295,8 +297,7 @@ test-upgrade-older: bin/at-dde39af/bin/millrace bin/at-c50f4b9/bin/millrace bin/
 
 # The program of an earlier commit.
 bin/at-%/bin/millrace:
-	rm -rf bin/at-$* && mkdir -p bin/at-$* && git archive $* | tar -x -C bin/at-$*
-	$(MAKE) -C bin/at-$* build VERSION=$*
+	GO='$(GO)' .ci/build-commit $* $@
 
 # The same requests to millrace and to Apache Kafka, which needs Java 17 and Maven unless KAFKA is the HOST:PORT of a running one.
 KAFKA ?= start
@@ -319,10 +320,10 @@ test-templates:
 test-chart: build
 	GO='$(GO)' RELEASED=$(RELEASED) test/chart/run.sh $(ARGS)
 
-# The program must compile without the assembly for amd64.
+# The program must compile without the assembly for amd64. ARGS=short does not optimize it.
 .PHONY: build-arm64
 build-arm64:
-	GOARCH=arm64 CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace-arm64 ./cmd/millrace
+	$(if $(filter short,$(ARGS)),$(UNOPTIMIZED)) GOARCH=arm64 CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace-arm64 ./cmd/millrace
 
 # Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.
