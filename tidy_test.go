@@ -85,7 +85,7 @@ var rooms = []room{
 	{dir: "node/backup", may: []string{"engine/model", "meta/.", "meta/cluster", "node/datadir", "node/membership", "objstore/.", "perf"}},
 	{dir: "node/control", may: []string{"engine/.", "engine/model", "meta", "netio/peer", "node/replica", "node/rpc", "perf"},
 		tests: []string{"node/membership"}},
-	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
+	{dir: "node/datadir", may: []string{"diskio/.", "diskio/lsm", "engine", "meta/config"}},
 	{dir: "node/health", may: []string{"diskio/.", "engine/.", "meta", "node/replica", "node/replication", "node/rpc", "node/work"}},
 	{dir: "node/health/verdict", may: []string{"meta/cluster", "node/replica"}, pure: true},
 	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},

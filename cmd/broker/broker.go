@@ -127,7 +127,7 @@ func (b *Broker) open(ctx context.Context) error {
 	}
 	b.memory = newMemoryTrimmer(b.pool, b.cache)
 	go b.memory.run() // until Close
-	if err := b.dirs.Find(b.config, b.log); err != nil {
+	if err := b.dirs.Find(ctx, b.config, b.log); err != nil {
 		return err
 	}
 	if err := b.checkProtection(); err != nil {
@@ -262,7 +262,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		return err
 	}
 	if b.peers == nil {
-		if err := b.watchConfigs(); err != nil {
+		if err := b.watchConfigs(ctx); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,8 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 	own := b.config.Protection()
 	b.membership, err = membership.Start(ctx, membership.Options{
 		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, CheckAddress: b.checkPeerAddress, Logger: o.Logger,
-		Protection: sharedProtection(b.config), BeforeJoin: b.inheritProtection, Audit: b.access.audit,
+		Protection: sharedProtection(b.config), Audit: b.access.audit,
+		BeforeJoin:  func(members protection) error { return b.inheritProtection(ctx, members) },
 		CheckJoiner: func(enforces *config.Protection) error { return checkJoiner(b.machine.Image(), own, enforces) },
 		RequireTLS:  func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
 		Stopped: func(nodeID int32) bool {

@@ -4,12 +4,14 @@ package broker
 // file run at every start, because nothing tells the broker that it went back.
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 
 	"millrace/engine/model"
 	"millrace/meta/cluster"
+	"millrace/node/datadir"
 )
 
 const (
@@ -25,8 +27,9 @@ const (
 // watchConfigs holds retention on a single broker whose cluster state has lost config changes, since an outdated retention
 // could delete records. A cluster member needs no such check, because it gets a lost state from the other nodes. It must run
 // before the shards get their configs.
-func (b *Broker) watchConfigs() error {
-	if err := b.dirs.HoldIfConfigsWereLost(b.machine.Image().Version); err != nil {
+func (b *Broker) watchConfigs(ctx context.Context) error {
+	hold := func() error { return b.dirs.HoldIfConfigsWereLost(b.machine.Image().Version) }
+	if err := datadir.AwaitSpace(ctx, b.log, hold); err != nil {
 		return fmt.Errorf("hold retention, since the cluster state may lack changes of configs: %w", err)
 	}
 	if b.dirs.RetentionHeld() {

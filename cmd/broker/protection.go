@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -104,7 +105,7 @@ func checkJoiner(image *cluster.Image, own config.Protection, enforces *config.P
 // inheritProtection makes a joining node, such as one with a new disk, enforce what the members enforce, since one open node
 // would open the whole cluster. The result is saved at once, because a node that is killed while it catches up restarts as a
 // member.
-func (b *Broker) inheritProtection(members protection) error {
+func (b *Broker) inheritProtection(ctx context.Context, members protection) error {
 	if lost := lostProtection(members, protectionOf(b.config)); lost != "" {
 		return fmt.Errorf("the cluster's other nodes run with %s, which these settings turn off: %s", lost, joinAdvice)
 	}
@@ -113,7 +114,7 @@ func (b *Broker) inheritProtection(members protection) error {
 		return nil
 	}
 	b.access.lastRun = inherited
-	return datadir.WriteJSON(b.protectionPath(), inherited)
+	return datadir.AwaitSpace(ctx, b.log, func() error { return datadir.WriteJSON(b.protectionPath(), inherited) })
 }
 
 // recordProtection runs once the listeners are open, so that settings that fail to start can be rolled back. Errors are only

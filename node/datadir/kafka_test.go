@@ -20,7 +20,7 @@ func TestKafkaDirectoryIsRefusedUntouched(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(kafka, file), nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		err := new(Set).Find(&config.Broker{DataDirs: []string{fresh, kafka}}, slog.New(slog.DiscardHandler))
+		err := new(Set).Find(t.Context(), &config.Broker{DataDirs: []string{fresh, kafka}}, slog.New(slog.DiscardHandler))
 		for _, want := range []string{kafka, file, "docs/migration.md"} {
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%v does not name %s", err, want)

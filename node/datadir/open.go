@@ -19,7 +19,7 @@ import (
 
 // Find creates any missing data directories, locks them, probes their file systems and checks their identity. It fails if the
 // directory that holds the cluster state cannot be used; any other unusable directory is left offline.
-func (d *Set) Find(settings *config.Broker, log *slog.Logger) error {
+func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logger) error {
 	for _, dir := range settings.DataDirs {
 		if err := CheckNotKafka(dir); err != nil {
 			return err
@@ -39,7 +39,12 @@ func (d *Set) Find(settings *config.Broker, log *slog.Logger) error {
 		}
 		at.cause, opened[i] = err, err == nil
 	}
-	known, missing, err := identify(settings.NodeID, paths, opened)
+	var known []bool
+	var missing []error
+	err = AwaitSpace(ctx, log, func() (err error) {
+		known, missing, err = identify(settings.NodeID, paths, opened)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"millrace/meta"
 	"millrace/meta/config"
 	"millrace/netio/peer"
+	"millrace/node/datadir"
 )
 
 // Options configure an Agent.
@@ -49,8 +50,9 @@ type Agent struct {
 
 	options     Options
 	audit       *audit.Log
-	list        []string    // --cluster
-	record      record      // as on disk
+	list        []string // --cluster
+	record      record   // as on disk, unless unsaved
+	unsaved     bool
 	listen      string      // what the peer port is bound to
 	self        meta.Member // final once serving
 	firstSurvey []answer
@@ -134,7 +136,7 @@ func (a *Agent) start(ctx context.Context) (err error) {
 	if err := a.checkSoleVoter(); err != nil {
 		return err
 	}
-	if err := a.remember(); err != nil {
+	if err := datadir.AwaitSpace(ctx, a.options.Logger, a.remember); err != nil {
 		return err
 	}
 	a.Network.SetIdentity(peer.Identity(a.Meta.Identity()))

@@ -54,7 +54,7 @@ func readRecord(path string) (r record, err error) {
 	return r, nil
 }
 
-// remember writes the record if it has changed.
+// remember writes the record if it has changed, or if the last write failed.
 func (a *Agent) remember() error {
 	peers := addresses(a.Meta.Members())
 	if len(peers) == 0 {
@@ -65,11 +65,12 @@ func (a *Agent) remember() error {
 	}
 	peers = slices.DeleteFunc(distinct(peers), func(address string) bool { return address == a.self.Address })
 	now := record{recordVersion, a.Meta.ClusterID(), a.self.NodeID, a.self.Address, a.listen, peers}
-	if reflect.DeepEqual(now, a.record) {
+	if reflect.DeepEqual(now, a.record) && !a.unsaved {
 		return nil
 	}
-	a.record = now
-	return datadir.WriteJSON(a.recordPath(), now)
+	err := datadir.WriteJSON(a.recordPath(), now)
+	a.record, a.unsaved = now, err != nil
+	return err
 }
 
 func addresses(members []meta.Member) (list []string) {
