@@ -64,7 +64,7 @@ func (s *simulation) fillAtEveryFile(n *bt.Node, stop func()) (tried map[string]
 		}
 		n.Spawn(s.T)
 		s.Await("the disk is full or the start is over", func() bool { return filled || !n.Alive() || n.Ready() })
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // A start that does not wait for space exits meanwhile.
 		n.BeforeDiskOperation = nil
 		n.Disk().SetCapacity(0)
 		n.AwaitReady(s.T)
