@@ -50,13 +50,17 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 	fmt.Printf("\nrules that made a difference: %s\n\n", formatCounts(reached))
 	taken := seedsByPath(all)
 	fmt.Printf("seeds that took each path: %s\n\n", formatCounts(taken))
+	kernels := slices.ContainsFunc(all, func(o outcome) bool { return o.Kernels }) // A seed that crashes reports nothing.
+	if !kernels && failed < len(all) {
+		fmt.Printf("NOT RUN: the paths %q, which need a CPU with AVX2 and VPCLMULQDQ\n\n", kernelPaths)
+	}
 	errs := []error{r.replay(ctx, all[:min(replays, seeds)])}
 	if r.coverage != nil {
 		_, err := r.coverage.report(all, filepath.Join(r.root, buildDir, "cover.out"))
 		errs = append(errs, err)
 	}
 	if seeds >= coveringSeeds && template == (job{test: randomTest}) {
-		errs = append(errs, checkReached(reached), checkTaken(taken, all[0].Kernels))
+		errs = append(errs, checkReached(reached), checkTaken(taken, kernels))
 	}
 	fmt.Printf("%d of %d seeds have passed\n", len(all)-failed, len(all))
 	if failed > 0 {
