@@ -23,7 +23,7 @@ func build(ctx context.Context, opts options) (*runner, error) {
 	}
 	env := strings.Split(string(out), "\n")
 	goroot, version, root := env[0], env[1], filepath.Dir(env[2])
-	if _, err := scriptedTests(root, opts.test); err != nil { // A typo should not cost a build.
+	if err := opts.checkTests(root); err != nil { // A typo should not cost a build.
 		return nil, err
 	}
 	o, err := overlay.Runtime(goroot)
@@ -41,8 +41,9 @@ func build(ctx context.Context, opts options) (*runner, error) {
 	if opts.cover {
 		r.coverage, err = insertCounters(o, root)
 	} else if opts.mutants > 0 {
-		r.mutants, err = insertMutants(o, root, opts.mutants, opts.draw)
-		r.mutants = selectMutants(r.mutants, regexp.MustCompile(opts.only))
+		if r.mutants, err = insertMutants(o, root, opts.mutants, opts.draw); err == nil {
+			r.mutants, err = selectMutants(r.mutants, regexp.MustCompile(opts.only))
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -66,8 +66,8 @@ func main() {
 // check refuses what can be known to be wrong before the build.
 func (o options) check() error {
 	gave := func(name string) bool { return slices.Contains(o.given, name) }
-	if o.jobs < 1 || o.seconds < 0 || o.first == 0 || gave("seed") && o.seed == 0 || gave("seeds") && o.seeds == 0 {
-		return errors.New("-jobs, -first, -seed and -seeds must be positive, and -seconds not negative")
+	if err := o.checkValues(); err != nil {
+		return err
 	}
 	for _, pair := range [][2]string{
 		{"seed", "first"}, {"seed", "seeds"}, {"seed", "rules"}, {"rules", "off"},
@@ -100,6 +100,23 @@ func (o options) check() error {
 	}
 	_, err := rulesMatching(o.rules)
 	return err
+}
+
+// checkValues refuses a value that would act as if its flag were absent, such as that of an unset shell variable.
+func (o options) checkValues() error {
+	notPositive := map[string]bool{
+		"jobs": o.jobs < 1, "first": o.first < 1, "seed": o.seed < 1, "seeds": o.seeds < 1, "seconds": o.seconds < 1, "mutants": o.mutants < 1,
+	}
+	texts := map[string]string{"test": o.test, "workload": o.workload, "faults": o.faults, "rules": o.rules, "off": o.off, "only": o.only}
+	for _, name := range o.given {
+		if notPositive[name] {
+			return fmt.Errorf("-%s must be positive", name)
+		}
+		if text, isText := texts[name]; isText && text == "" {
+			return fmt.Errorf("-%s must not be empty", name)
+		}
+	}
+	return nil
 }
 
 func (o options) run(ctx context.Context) error {

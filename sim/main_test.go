@@ -4,6 +4,7 @@ import (
 	"flag"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -57,6 +58,11 @@ func TestWrongFlagsAreRefusedBeforeTheBuild(t *testing.T) {
 	f("", func(o *options) { o.workload, o.faults, o.seed = "mqtt", "^kill", 7 }, "workload", "faults", "seed")
 	f("must be positive", func(o *options) { o.first = 0 }, "first")
 	f("must be positive", func(*options) {}, "seeds")
+	f("-seconds must be positive", func(*options) {}, "seconds")
+	f("-mutants must be positive", func(o *options) { o.mutants = -1 }, "mutants")
+	for _, name := range []string{"test", "workload", "faults", "rules", "off", "only"} {
+		f("-"+name+" must not be empty", func(*options) {}, name)
+	}
 	f("-workload has no effect with -test", func(o *options) { o.test, o.workload = "N68", "log" }, "test", "workload")
 	f("a multiple of 3", func(o *options) { o.test, o.nodes = "N115", 10 }, "test", "nodes")
 	f("-faults: ", func(o *options) { o.faults = "(" }, "faults")
@@ -65,4 +71,28 @@ func TestWrongFlagsAreRefusedBeforeTheBuild(t *testing.T) {
 	f("no rule", func(o *options) { o.rules = "nope" }, "rules")
 	f("-rules: ", func(o *options) { o.rules = "(" }, "rules")
 	f("-replays has no effect with -seed", func(o *options) { o.seed = 7 }, "seed", "replays")
+}
+
+func TestChosenTestsMustFitTheOtherFlags(t *testing.T) {
+	f := func(want string, o options) {
+		t.Helper()
+		if err := o.checkTests(".."); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got %v, want %q", o, err, want)
+		}
+	}
+	f("", options{seed: 7})
+	f("", options{test: growingCase, nodes: 9})
+	f("no scripted test matches", options{test: "nope"})
+	f("matches TestN114", options{test: "^TestN114", seed: 7})
+	f("only with -test N115", options{test: "N68", nodes: 9})
+}
+
+func TestOnlyMustMatchADrawnMutant(t *testing.T) {
+	drawn := []mutant{{name: "engine/round.go:7"}, {name: "kafka/fetch.go:9"}}
+	if got, err := selectMutants(drawn, regexp.MustCompile("fetch")); err != nil || len(got) != 1 || got[0].name != drawn[1].name {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, err := selectMutants(drawn, regexp.MustCompile("nope")); err == nil {
+		t.Error("a search for no mutant would pass")
+	}
 }

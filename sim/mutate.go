@@ -69,14 +69,17 @@ func insertMutants(o overlay.Overlay, root string, count int, draw uint64) (draw
 }
 
 // selectMutants lists the drawn mutants, and returns those that match. The search for one that changes nothing takes longest.
-func selectMutants(drawn []mutant, only *regexp.Regexp) (selected []mutant) {
+func selectMutants(drawn []mutant, only *regexp.Regexp) (selected []mutant, err error) {
 	for i, m := range drawn {
 		fmt.Printf("%2d. %v\n", i+1, m)
 		if only.MatchString(m.name) {
 			selected = append(selected, m)
 		}
 	}
-	return selected
+	if selected == nil {
+		return nil, fmt.Errorf("-only %q matches none of the drawn mutants", only)
+	}
+	return selected, nil
 }
 
 // mutants returns the possible mutations of each line that has any.

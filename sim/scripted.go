@@ -9,11 +9,15 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
 // scriptedSeeds is how many seeds -test gives each test, unless -seeds is given.
 const scriptedSeeds = 3
+
+// growingCase is the case whose test heeds -nodes.
+const growingCase = "N115"
 
 var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 
@@ -41,6 +45,23 @@ func scriptedTests(root, pattern string) (names []string, err error) {
 	return names, nil
 }
 
+// checkTests refuses a -test that matches no test, or tests that do not fit the other flags.
+func (o options) checkTests(root string) error {
+	if o.test == "" {
+		return nil
+	}
+	names, err := scriptedTests(root, o.test)
+	switch {
+	case err != nil:
+		return err
+	case o.seed != 0 && len(names) > 1:
+		return fmt.Errorf("-seed needs one test, and %q matches %s", o.test, strings.Join(names, ", "))
+	case o.nodes > 0 && !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, growingCase) }):
+		return fmt.Errorf("-nodes has an effect only with -test %s", growingCase)
+	}
+	return nil
+}
+
 // scripted runs the scripted tests that match a pattern with a few seeds, or with one seed and the merged log.
 func (r runner) scripted(ctx context.Context, template job, pattern string, seed, first, seeds uint64) error {
 	names, err := scriptedTests(r.root, pattern)
@@ -48,9 +69,6 @@ func (r runner) scripted(ctx context.Context, template job, pattern string, seed
 		return err
 	}
 	if seed != 0 {
-		if len(names) > 1 {
-			return fmt.Errorf("-seed needs one test, and %d match %q", len(names), pattern)
-		}
 		template.test, template.seed = names[0], seed
 		return r.show(ctx, template)
 	}
