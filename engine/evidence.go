@@ -43,6 +43,8 @@ type evidenceFile struct {
 	Lost        map[string]bool `json:"lost_shards,omitempty"`
 	// Crashed means that the registered run did not stop cleanly, although a later one, which never registered, has.
 	Crashed bool `json:"crashed,omitempty"`
+	// Attempts holds the incarnations, in hex, of the runs that have set out to replace the registration of BrokerEpoch.
+	Attempts []string `json:"attempts,omitempty"`
 }
 
 // witness maintains a store's evidence file. It writes nothing to a directory that was never registered with a cluster.
@@ -79,34 +81,6 @@ func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
 		return Lost
 	}
 	return w.file.Level
-}
-
-// Registered records that the cluster has acted on the evidence, and resets the evidence to Intact under brokerEpoch. A failed
-// directory is skipped and stays Lost. It blocks.
-func (s *Store) Registered(brokerEpoch int64) error {
-	if s.Failed() != nil {
-		return nil
-	}
-	w := &s.witness
-	var recovered syncGroup
-	lost := make(map[string]bool)
-	for _, sh := range s.all() {
-		if sh.damaged() != nil {
-			lost[sh.id.String()] = true
-		} else if sh.config.Load().FlushMessages == 1 {
-			recovered.add(sh) // this shard confirms only fsynced data, but a killed process may have left an unsynced tail
-		}
-	}
-	// Remove the clean-stop mark, or a backup taken from now on would look like a complete directory.
-	if err := errors.Join(s.markUnclean(), recovered.sync(s)); err != nil {
-		return err
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.file = evidenceFile{evidenceVersion, brokerEpoch, s.opts.BootID, s.place.Device, s.place.Inode, Intact, lost, false}
-	w.changed, w.registered = true, true
-	w.active.Store(true)
-	return w.saveLocked()
 }
 
 // HasFiles reports whether the shard has a directory.

@@ -64,6 +64,9 @@ func (n *Node) register(ctx context.Context, client *cluster.Client, broker clus
 	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
 	pasts = map[model.ShardID]controller.Past{}
 	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image) })
+	if err := n.Dirs.Registering(registration.PreviousEpoch, broker.Incarnation); err != nil {
+		n.Logger.Warn("registration not recorded: if this start is interrupted, these replicas have to catch up before they lead", "err", err)
+	}
 	registered, err = client.RegisterMember(ctx, registration)
 	for errors.Is(err, meta.ErrUnknownOutcome) { // the command is idempotent
 		registered, err = client.RegisterMember(ctx, registration)
@@ -101,6 +104,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]co
 	if previous == nil {
 		return
 	}
+	n.Dirs.AdoptRegistration(previous.Epoch, previous.Incarnation)
 	r.Blank = !n.newcomer
 	var intact, lost []model.ShardID
 	for topic := range image.Topics {

@@ -30,6 +30,24 @@ func (d *Set) Evidence(id model.ShardID, previousBrokerEpoch int64) Evidence {
 	return worst
 }
 
+// Registering lets the next run adopt the registration that this one is about to propose. After an error the broker may continue.
+// It blocks.
+func (d *Set) Registering(previousBrokerEpoch int64, incarnation [16]byte) error {
+	var errs []error
+	for _, at := range d.list {
+		errs = append(errs, at.store.Registering(previousBrokerEpoch, incarnation))
+	}
+	return errors.Join(errs...)
+}
+
+// AdoptRegistration makes the evidence count for the broker's last registration, if its run died between Registering and
+// Registered. It may block.
+func (d *Set) AdoptRegistration(brokerEpoch int64, incarnation [16]byte) {
+	for _, at := range d.list {
+		at.store.AdoptRegistration(brokerEpoch, incarnation)
+	}
+}
+
 // Registered records that the cluster has acted on the evidence. Call it before replicas acknowledge anything under
 // brokerEpoch. After an error the broker may continue; the directory that failed counts as Lost at the next start. It blocks.
 func (d *Set) Registered(brokerEpoch int64) error {

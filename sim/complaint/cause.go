@@ -17,7 +17,6 @@ const (
 	refusal                          // A disk is full, or fails operations.
 	powerCut                         // What was not fsynced may be lost.
 	lostFiles                        // Files are removed, or replaced by older ones.
-	blankStart                       // A node without any log has died while it started, and may not have recorded its registration.
 	impostor                         // A name leads to another node, or a node runs twice.
 	move                             // A replica moves between directories.
 	unclean                          // A replica that is behind may be elected.

@@ -25,7 +25,6 @@ type History struct {
 	SmallTierCache bool
 
 	events []event
-	blank  []int32 // the nodes whose process has neither found a log nor got ready
 }
 
 type event struct {
@@ -44,15 +43,6 @@ func (h *History) Fault(name string, node int32) {
 // PowerCut records that a node's host has lost its power.
 func (h *History) PowerCut(node int32) {
 	h.events = append(h.events, event{causes: powerCut | tornFiles, node: node})
-}
-
-// Start records that a node has a new process.
-func (h *History) Start(node int32) {
-	if slices.Contains(h.blank, node) {
-		h.events = append(h.events, event{causes: blankStart, node: node})
-	} else {
-		h.blank = append(h.blank, node)
-	}
 }
 
 // Damage records a wrong bit in a file of a node.
@@ -109,9 +99,6 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 		return fmt.Errorf("node %d has logged a line of unknown form: %s", node, line)
 	}
 	level, message, details := parts[1], strings.Trim(parts[2], `"`), parts[3]
-	if message == "broker ready" || message == "shards recovered" && !strings.Contains(details, " shards=0 ") {
-		h.blank = slices.DeleteFunc(h.blank, func(id int32) bool { return id == node })
-	}
 	i := slices.IndexFunc(kinds, func(k kind) bool { return k.matches(level, message, details) })
 	switch {
 	case i < 0 && level == "INFO" || message == isrChanged && !shrinks(details):

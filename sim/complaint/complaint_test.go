@@ -98,27 +98,6 @@ func TestFaultsExplainOnlyTheirOwnComplaints(t *testing.T) {
 	judge(1, `WARN msg="object store is failing`+unavailable, time.Hour+3*time.Minute, false)
 }
 
-func TestOnlyAnInterruptedStartWithoutLogsExplainsABlankDirectory(t *testing.T) {
-	f := func(explained bool, previousRun ...string) {
-		t.Helper()
-		var h History
-		h.Start(1)
-		for _, line := range previousRun {
-			if err := h.Judge(1, line, 0); err != nil {
-				t.Fatal(err)
-			}
-		}
-		h.Start(1)
-		if err := h.Judge(1, `WARN msg="the data directory has none of this broker's partitions"`, 0); (err == nil) != explained {
-			t.Errorf("after %q: got %v", previousRun, err)
-		}
-	}
-	const none, some = `INFO msg="shards recovered" shards=0 clean=false`, `INFO msg="shards recovered" shards=3 clean=false`
-	f(true, none)
-	f(false, some, none)
-	f(false, none, `INFO msg="broker ready"`)
-}
-
 func TestTornHeaderExplainsAKeptSegmentOfItsShardOnly(t *testing.T) {
 	const topic, kept = "0123456789abcdef0123456789abcdef", `WARN msg="segments that were set aside are kept" shard=`
 	var h History

@@ -49,9 +49,8 @@ var kinds = []kind{
 	{message: "segments that were set aside ", here: cutSegments, anywhere: disaster | unclean | rottenRecords | rottenJournal | rottenIndex},
 	{message: "diverged shard is set aside", anywhere: disaster},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
-	// A process that dies right after its registration has not recorded its epoch, and the next one then trusts nothing.
-	{message: "replicas may have lost records", here: lostLog | tornFiles | outage},
-	{message: "the data directory has none of this broker's partitions", here: lostFiles | blankStart},
+	{message: "replicas may have lost records", here: lostLog | tornFiles},
+	{message: "the data directory has none of this broker's partitions", here: lostFiles},
 	{message: "the local log lacks records of the object store", anywhere: lostLog},
 	{message: "shard of a topic that does not exist is set aside", here: lostFiles | rottenState},
 	{message: "the longest log is completed from beyond the damage", anywhere: lostLog},

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
-	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -50,37 +49,5 @@ func TestLeaderThatLostANewPartitionWhileItWasDownIsNotTrusted(t *testing.T) {
 		s.Check(leader.Disk().RemoveAll(filepath.Dir(segmentsOfTopic(leader, p.Topic.ID)[0])))
 		s.StartAll()
 		p.AwaitEverywhere("first")
-	})
-}
-
-// With neither a log nor a record of its last registration, a node cannot tell its own directory from a wrong one.
-func TestNodeThatDiesWhileItRegistersLeadsAgainOnlyIfItHasALog(t *testing.T) {
-	simulate(t, nodes(3), func(s *simulation) {
-		s.StartAll()
-		n := s.Nodes[0]
-		topic := s.NewTopic(s.T, nil, []int32{n.ID})
-		leaderAfterInterruptedStart := func() int32 {
-			s.kill(n)
-			n.Spawn(s.T)
-			logged, registered := len(n.Log()), false
-			n.BeforeDiskOperation = func(k disktest.Kind, path string) {
-				if k == disktest.KindCreate && strings.Contains(path, ondisk.EvidenceName) && strings.Contains(n.Log()[logged:], "shards recovered") {
-					registered = true
-					time.Sleep(time.Hour) // The kill comes first.
-				}
-			}
-			s.Await("the node records its registration", func() bool { return registered })
-			s.kill(n)
-			n.BeforeDiskOperation = nil
-			s.StartAll()
-			time.Sleep(2 * lab.BeyondSession) // An automatic election would have happened by now.
-			return n.Metadata(s.T, topic.Name).Topics[0].Partitions[0].Leader
-		}
-		lab.Sees(s.T, "the leader without a log", "-1", leaderAfterInterruptedStart())
-		_, err := s.command("topic", "elect", "--all", "--unclean", "--execute", "--broker", n.Addr)
-		s.Check(err)
-		time.Sleep(time.Second) // The node learns that it leads.
-		bt.Dial(s.T, n.Addr).MustProduce(topic, 0, bt.BatchOf("first"))
-		lab.Sees(s.T, "the leader with a log", "1", leaderAfterInterruptedStart())
 	})
 }

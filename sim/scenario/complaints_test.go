@@ -25,12 +25,7 @@ func (s *simulation) hearComplaints() {
 	s.complaints.SmallTierCache = s.bucket != nil && s.Nodes[0].Settings["millrace.tier.cache.bytes"] != ""
 	for _, n := range s.Nodes {
 		s.complaints.boots[n] = n.Host().BootID()
-		var process *kernel.Process
 		n.OnLog = func(line string) {
-			if process != kernel.Self() {
-				process = kernel.Self()
-				s.complaints.Start(n.ID)
-			}
 			s.noteUnannounced()
 			if err := s.complaints.Judge(n.ID, line, kernel.Now()); err != nil && !s.T.Failed() {
 				s.T.Error(err)
