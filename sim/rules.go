@@ -59,7 +59,7 @@ var rules = append([]rule{
 	{"a restart begins a new leader epoch", logOnlyReplica, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
-	{"only an own registration is adopted", logOldCopy, "engine/registration.go",
+	{"only an own registration is adopted", aim{"log", "cold backup"}, "engine/registration.go",
 		"slices.Contains(w.file.Attempts, hex.EncodeToString(incarnation[:]))", asTrue},
 	{"a refused start is no clean stop", aim{"log", "old snapshot|hasty"}, "engine/store.go", "s.witness.closing()", skipped},
 	{"a node that returns unfenced leaves its ISRs", unnoticedRestore, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},

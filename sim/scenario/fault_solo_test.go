@@ -21,6 +21,7 @@ func (s *simulation) soloFaults() []fault {
 	}
 	faults := []fault{
 		{"unnoticed restore", needsNode, s.restoreUnnoticed},
+		{"old cold backup after a reboot of all", needsAllNodes, s.restoreColdBackup},
 		{"lost first segment", needsNode, s.loseFirstSegment},
 		{"rot on several replicas", needsNode, s.rotEverywhere},
 		{"rot beside an uncompacted replica", needsAllNodes, s.rotBesideUncompacted},
@@ -59,6 +60,28 @@ func (s *simulation) restoreUnnoticed(n *bt.Node) (end func()) {
 	})
 	heal()
 	return func() { s.followAdvice(n) }
+}
+
+// restoreColdBackup puts back a copy from a clean stop, which only its broker epoch tells from a complete directory. The others
+// have rebooted, so it would be the only eligible replica.
+func (s *simulation) restoreColdBackup(n *bt.Node) (end func()) {
+	p := s.NewPartition(n)
+	n.Stop(s.T)
+	backup := n.Disk().Crash(disktest.CrashKeep)
+	s.StartAll()
+	s.Await("a record follows the backup", func() bool {
+		leader := p.CurrentLeader()
+		return leader != nil && p.Produce(leader, -1, "second") == nil
+	})
+	s.awaitInSync()
+	restart := s.crashAll(func(n *bt.Node) { n.CutPower(disktest.CrashKeep) })(nil)
+	n.SetDisk(backup)
+	s.removeState(n)
+	return func() {
+		restart()
+		s.awaitInSync()
+		s.Await("the restored node serves the later record", func() bool { return strings.Contains(p.Values(n), "second") })
+	}
 }
 
 // loseFirstSegment lets a failing disk lose the oldest file of a new partition. The replica must copy those records again.
