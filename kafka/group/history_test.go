@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"strconv"
 	"testing"
 	"time"
@@ -432,6 +433,7 @@ func (w *world) run() {
 }
 
 func TestHistories(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // The live heap is tiny.
 	first, n := rand.Uint64()>>1, histories
 	if text := os.Getenv("MILLRACE_TEST_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)

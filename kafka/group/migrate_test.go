@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"testing"
@@ -485,6 +486,7 @@ func (w *mixed) compare() {
 }
 
 func TestMixedHistories(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // The live heap is tiny.
 	first, n := rand.Uint64()>>1, mixedHistories
 	if text := os.Getenv("MILLRACE_TEST_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
