@@ -76,6 +76,7 @@ var rules = append([]rule{
 	{"the longest log is completed from remnants", logTornRotOnAll, "node/control/salvage.go", "len(run.Stored) > 0 && cmp.Or",
 		"(len(run.Stored) == 0 || %[2]s) && %[1]s"},
 	{"a damaged Raft log elects no shorter one", logRaftRot, "meta/message.go", "l.withholds(from, m)", asFalse},
+	{"a corrupt manifest leaves no gap", aim{"ledger", "rot in the index store"}, "diskio/lsm/manifest.go", "first > next", asFalse},
 
 	// The journal.
 	{"a withdrawn segment is superseded", aim{"log", "failed disk|full disk"}, "engine/roll.go", "previous.mustRoll = true", skipped},
@@ -169,5 +170,5 @@ var rare = []string{
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",
-	"no placeholder is stored above the high watermark", "a failed writeback counts as a failed fsync",
+	"no placeholder is stored above the high watermark", "a failed writeback counts as a failed fsync", "a corrupt manifest leaves no gap",
 }

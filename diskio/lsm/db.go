@@ -113,6 +113,9 @@ func Open(dir string, o Options) (DB, error) {
 		options.FS = o.FS
 	}
 	options.Experimental.CompactionScheduler = gate
+	if err := checkManifest(dir, options); err != nil {
+		return nil, cmp.Or(o.Fence.Failed(), err)
+	}
 	opened, err := openPebble(dir, options)
 	if err != nil {
 		return nil, cmp.Or(o.Fence.Failed(), err)

@@ -92,3 +92,36 @@ func TestDamagedHeaderWhereAReaderHasEndedSparesTheIndex(t *testing.T) {
 		e.sees("whether the index is blamed", "false", strings.Contains(e.node.Log(), "segment index is wrong"))
 	})
 }
+
+// Each start moves the index store's WAL into a table, which only the last record of the manifest names.
+func TestK05CorruptManifestForgetsNoAbortAndNoProducer(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		transact := func(commit bool) {
+			x := e.conn.NewTransactor(topic)
+			e.sees("a transaction", "0 0", x.Produce(12, "v"), x.End(5, commit))
+			time.Sleep(time.Second) // The marker is written.
+		}
+		batch := bt.Part{Records: bt.NewBatch(bt.Values(bt.Now(), "once")...).Idempotent(1<<40, 0, 0).Encode()}
+		e.conn.ProduceParts(12, -1, topic, batch)
+		transact(false)
+		e.node.Stop(e.T)
+		e.begin()
+		transact(true)
+		e.node.Stop(e.T)
+
+		path := indexManifestOf(e.node)
+		file, err := e.node.Disk().Open(path)
+		e.Check(err)
+		_, err = file.WriteAt([]byte("rot"), int64(len(e.contentOf(e.node, path))-3))
+		e.Check(errors.Join(err, file.Close()))
+		e.begin()
+		e.conn.ProduceParts(12, -1, topic, batch)
+		records, next, err := bt.Delivered(e.conn.FetchParts(bt.CommittedFetch(topic, bt.FetchFrom{}))[0], 0)
+		e.Check(err)
+		e.sees("the committed records and the next offset", "2 5", len(records), next)
+		e.complains("index store cannot be opened")
+	})
+}

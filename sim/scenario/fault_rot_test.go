@@ -174,9 +174,24 @@ func (s *simulation) rotTails(n *bt.Node) {
 }
 
 func (s *simulation) rotIndexStore(n *bt.Node) {
-	if paths := filesIn(n, indexstore.DirName, bt.Pick(".log", ".log", ".sst", "MANIFEST")); len(paths) > 0 {
+	if path := indexManifestOf(n); path != "" && rand.IntN(3) == 0 {
+		from := max(0, int64(len(s.contentOf(n, path)))-bt.Pick[int64](50, 50, 5000))
+		for range 1 + rand.IntN(4) { // Pebble recognizes most single wrong bits, and takes several for a torn write.
+			s.rotFile(n, path, from)
+		}
+	} else if paths := filesIn(n, indexstore.DirName, bt.Pick(".log", ".log", ".sst")); len(paths) > 0 {
 		s.rotFile(n, bt.Pick(paths...), 0)
 	}
+}
+
+// indexManifestOf returns the newest manifest of an index store. Pebble also keeps an older one, and a marker with the same suffix.
+func indexManifestOf(n *bt.Node) (newest string) {
+	for _, path := range filesIn(n, indexstore.DirName, "MANIFEST") {
+		if strings.HasPrefix(filepath.Base(path), "MANIFEST") {
+			newest = max(newest, path)
+		}
+	}
+	return newest
 }
 
 func (s *simulation) rotRaftLog(n *bt.Node) {
