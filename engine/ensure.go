@@ -69,6 +69,18 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	return sh, nil
 }
 
+// SyncRecovered fsyncs the ensured shards that have flush.messages=1. They publish only fsynced data, but a killed process may have
+// left an unsynced tail. An error fails the store. It blocks.
+func (s *Store) SyncRecovered() error {
+	var recovered syncGroup
+	for _, sh := range s.all() {
+		if sh.damaged() == nil && sh.config.Load().FlushMessages == 1 {
+			recovered.add(sh)
+		}
+	}
+	return recovered.sync(s)
+}
+
 // Orphans lists the shards found on disk that were not ensured.
 func (s *Store) Orphans() []model.ShardID {
 	s.mu.RLock()

@@ -67,12 +67,6 @@ func (s *Store) Registered(brokerEpoch int64) error {
 
 // prepareEpoch must succeed before the evidence file can count for a new broker epoch. An error fails the store.
 func (s *Store) prepareEpoch() error {
-	var recovered syncGroup
-	for _, sh := range s.all() {
-		if sh.damaged() == nil && sh.config.Load().FlushMessages == 1 {
-			recovered.add(sh) // This shard confirms only fsynced data, but a killed process may have left an unsynced tail.
-		}
-	}
 	// Remove the clean-stop mark, or a backup taken from now on would look like a complete directory.
-	return errors.Join(s.markUnclean(), recovered.sync(s))
+	return errors.Join(s.markUnclean(), s.SyncRecovered())
 }

@@ -65,6 +65,7 @@ var rules = append([]rule{
 	{"a node that returns unfenced leaves its ISRs", unnoticedRestore, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
 	{"a lost first segment is damage", logLostSegment, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
 		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},
+	{"a recovered tail is fsynced", aim{"mqtt", "^kill$|^power cut of all|slow disk"}, "engine/ensure.go", "recovered.add(sh)", skipped},
 	{"a snapshot file is fsynced", logPower, "meta/copy.go", "err = f.Sync()", skipped},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"a full follower follows the log start", logFilled, "node/replication/probe.go", "start < end && !damaged", asFalse},

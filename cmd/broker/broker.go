@@ -280,6 +280,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	if b.node.Clustered() {
 		return b.node.Join(ctx, client, registration)
 	}
+	b.dirs.SyncRecovered()
 	b.warnOfOffsetsBeyondLogs()
 	registered, err := client.RegisterBroker(ctx, registration)
 	if err = errors.Join(err, registered.Err()); err != nil {

@@ -57,3 +57,10 @@ func (d *Set) Registered(brokerEpoch int64) error {
 	}
 	return errors.Join(errs...)
 }
+
+// SyncRecovered is the part of Registered that a broker without a cluster needs before it serves. It blocks.
+func (d *Set) SyncRecovered() {
+	for _, at := range d.list {
+		at.store.SyncRecovered() // A store that fails logs why, and the others go on.
+	}
+}

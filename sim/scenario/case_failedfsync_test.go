@@ -40,6 +40,25 @@ func TestStartAfterAFailedFsyncWritesTheRecordsAgain(t *testing.T) {
 	})
 }
 
+func TestRecordWhoseFsyncAKillPreventedIsDurableOnceItIsServed(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1, fsyncEach)
+		e.fill(topic, 0, 1, 10)
+		e.hold(disktest.KindSync, ".msg")
+		e.conn.Send(toAll(topic, 1, -1, numbered(1, 10)), 12)
+		time.Sleep(atOnce)
+		e.kill(e.node)
+		e.node.Disk().ClearFaults()
+		e.begin()
+		e.sees("the records after the kill", "2", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
+		e.node.CutPower(disktest.CrashDrop)
+		e.begin()
+		e.sees("those after a power cut", "2", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
+	})
+}
+
 func TestFolderThatIsGoneAtItsFsyncAcknowledgesNothing(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.troubled = true
