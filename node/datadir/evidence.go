@@ -58,7 +58,7 @@ func (d *Set) Registered(brokerEpoch int64) error {
 	return errors.Join(errs...)
 }
 
-// SyncRecovered is the part of Registered that a broker without a cluster needs before it serves. It blocks.
+// SyncRecovered fsyncs what a kill has left unsynced in shards with flush.messages=1. In a cluster Registered does that. It blocks.
 func (d *Set) SyncRecovered() {
 	for _, at := range d.list {
 		at.store.SyncRecovered() // A store that fails logs why, and the others go on.

@@ -48,7 +48,7 @@ func TestRecordWhoseFsyncAKillPreventedIsDurableOnceItIsServed(t *testing.T) {
 		e.fill(topic, 0, 1, 10)
 		e.hold(disktest.KindSync, ".msg")
 		e.conn.Send(toAll(topic, 1, -1, numbered(1, 10)), 12)
-		time.Sleep(atOnce)
+		time.Sleep(atOnce) // The record is written, and waits for its fsync.
 		e.kill(e.node)
 		e.node.Disk().ClearFaults()
 		e.begin()
