@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"sync/atomic"
 
 	"millrace/engine/indexstore"
@@ -170,7 +171,7 @@ func (k *checkpointer) commit(taken []captured) error {
 		c.write(b)
 	}
 	if err := s.index.Commit(b, true); err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	for i := range taken {
 		c := &taken[i]

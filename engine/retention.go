@@ -157,12 +157,10 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 		return ErrShardDeleted // dropped while the caller waited for maintain
 	}
 	list := sh.list.Load()
-	if n > 0 {
-		// Before deleting anything, make the first remaining segment's header durable, along with the producer state that could
-		// only be rebuilt from the deleted records.
-		if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
-			return err
-		}
+	// First make the log durable up to its new start, with the state of producers and transactions that only the deleted records
+	// could rebuild. That holds even if no segment goes, or a power cut would leave a log that skips markers and sequences.
+	if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
+		return err
 	}
 	if err := sh.commitStart(list.segments[:n], start); err != nil {
 		return err

@@ -247,6 +247,24 @@ func TestDurableAppendSurvivesAPowerCut(t *testing.T) {
 	}
 }
 
+func TestT59PowerCutAfterDeleteRecordsKeepsMarkersAndSequences(t *testing.T) {
+	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
+	ok(r.send(sent{producer: 1, ticket: new(r.Ticket())}))
+	ok(r.send(sent{producer: 2, plain: true}))
+	r.must(r.s.checkpointer.checkpointDirty())
+	ok(r.send(sent{producer: 2, sequence: 1, plain: true}))
+	ok(r.end(markerOf(1, 0, true, false)))
+	_, err := r.DeleteRecords(4)
+	r.must(err)
+	r.restart(disktest.CrashDrop)
+	r.Lead(1, Unreplicated)
+	if open := r.OpenTransactions(); open != nil {
+		t.Errorf("open transactions: %+v", open)
+	}
+	ok(r.send(sent{producer: 2, sequence: 2, plain: true}))
+	r.wantStable(5, "[]")
+}
+
 func TestTransactionsDoNotAllocate(t *testing.T) {
 	var table transactionTable
 	var b model.Builder

@@ -66,6 +66,8 @@ var rules = append([]rule{
 	{"a lost first segment is damage", logLostSegment, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
 		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},
 	{"a recovered tail is fsynced", aim{"mqtt", "^kill$|^power cut of all|slow disk"}, "engine/ensure.go", "recovered.add(sh)", skipped},
+	{"the log is durable up to its start", aim{"tiering", "power cut"}, "engine/retention.go",
+		"if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {\n\t\treturn err\n\t}", "if n > 0 || %[2]s { %[1]s }"},
 	{"a snapshot file is fsynced", logPower, "meta/copy.go", "err = f.Sync()", skipped},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"a full follower follows the log start", logFilled, "node/replication/probe.go", "start < end && !damaged", asFalse},

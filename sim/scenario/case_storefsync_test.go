@@ -39,6 +39,20 @@ func TestStoreKeepsEachDurableAppendWhateverCameBefore(t *testing.T) {
 	}, journalsEachRound)
 }
 
+func TestT59StoreKnowsTheSequencesOfDeletedRecordsAfterAPowerCut(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newShard(oneSegment)
+		sh.append(batchBy(1, 0, 0).durable(), batchBy(1, 0, 1), batchBy(1, 0, 2))
+		_, err := sh.DeleteRecords(3)
+		b.Check(err)
+		b.crash(disktest.CrashDrop)
+		sh.reopen()
+		b.wantError("a retry", sh.submit(batchBy(1, 0, 2))(), nil)
+		b.wantError("the next batch", sh.submit(batchBy(1, 0, 3))(), nil)
+		b.sees("the appends", "[3]", sh.bases())
+	})
+}
+
 func TestStoreBeginsAJournalOnlyWhenAllowedAndSealsItsFiles(t *testing.T) {
 	onStore(t, func(b *bare) {
 		sh := b.newShard(oneSegment)
