@@ -40,22 +40,47 @@ func TestStartAfterAFailedFsyncWritesTheRecordsAgain(t *testing.T) {
 	})
 }
 
+// killedBeforeFsync returns a topic with two records, of which the second is only in the page cache of the killed node.
+func (e *exact) killedBeforeFsync() bt.Topic {
+	e.troubled = true
+	e.begin()
+	topic := e.newTopic(1, fsyncEach)
+	e.fill(topic, 0, 1, 10)
+	e.hold(disktest.KindSync, ".msg")
+	e.conn.Send(toAll(topic, 1, -1, numbered(1, 10)), 12)
+	time.Sleep(atOnce) // The record is written, and waits for its fsync.
+	e.kill(e.node)
+	e.node.Disk().ClearFaults()
+	return topic
+}
+
 func TestRecordWhoseFsyncAKillPreventedIsDurableOnceItIsServed(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
-		e.troubled = true
-		e.begin()
-		topic := e.newTopic(1, fsyncEach)
-		e.fill(topic, 0, 1, 10)
-		e.hold(disktest.KindSync, ".msg")
-		e.conn.Send(toAll(topic, 1, -1, numbered(1, 10)), 12)
-		time.Sleep(atOnce) // The record is written, and waits for its fsync.
-		e.kill(e.node)
-		e.node.Disk().ClearFaults()
+		topic := e.killedBeforeFsync()
 		e.begin()
 		e.sees("the records after the kill", "2", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
 		e.node.CutPower(disktest.CrashDrop)
 		e.begin()
 		e.sees("those after a power cut", "2", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
+	})
+}
+
+// Reads go on, since a start cannot tell which records of the tail were acknowledged.
+func TestRecoveredTailThatCannotBeFsyncedStopsWritesButNotReads(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		topic := e.killedBeforeFsync()
+		e.complains("data directory takes no more writes")
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg"})
+		e.node.Spawn(e.T)
+		e.Await("the broker serves", func() bool { return strings.Count(e.node.Log(), "broker ready") == 2 })
+		e.conn = e.dial(e.node)
+		e.sees("the records", "2", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
+		e.sees("the code of a Produce", "56", produce(e.conn, toAll(topic, 1, -1, numbered(2, 10)))[0].ErrorCode)
+		e.kill(e.node)
+		e.begin()
+		e.node.CutPower(disktest.CrashDrop)
+		e.begin()
+		e.sees("the records after a restart and a power cut", "2", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
 	})
 }
 
