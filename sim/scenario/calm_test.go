@@ -186,11 +186,27 @@ func (c *calm) end() {
 // rest lets the requests that were sent begin to wait, and the brokers go idle. In a burst it does nothing.
 func (c *calm) rest() { time.Sleep(c.pause) }
 
+// awaited is the answer that a calm is timing.
+type awaited struct {
+	what         string
+	began, bound time.Duration
+}
+
+// checkAwaited fails the seed if that answer does not come at all. It first outwaits a long poll, since the delay of a late answer
+// tells which timer has brought it.
+func (s *simulation) checkAwaited() {
+	if a := s.awaited; a != nil && kernel.Now()-a.began > a.bound+2*calmWaitMillis*time.Millisecond {
+		s.T.Errorf("in a calm, %s has not ended after %v, and the network and the disks explain %v", a.what, kernel.Now()-a.began, a.bound)
+	}
+}
+
 // within fails the seed if do takes longer than the paths allow.
 func (c *calm) within(what string, do func(), paths ...path) {
-	began := kernel.Now()
+	began, bound, outer := kernel.Now(), boundOf(paths...), c.awaited
+	c.awaited = &awaited{what, began, bound}
 	do()
-	took, bound := kernel.Now()-began, boundOf(paths...)
+	c.awaited = outer
+	took := kernel.Now() - began
 	bt.Note("calm: %s took %v of %v", what, took, bound)
 	c.run.Counts["answers timed in a calm"]++
 	if took > bound {

@@ -56,6 +56,7 @@ type simulation struct {
 	lasting    bool          // a fault stays until the workloads have gone on
 	allowance  time.Duration // see runFor
 	framesDue  time.Duration // when the last of the late frames arrives
+	awaited    *awaited      // nil unless a calm is timing an answer
 	bucket     *objstoretest.Bucket
 	complaints complaints
 	backups    map[*bt.Node]*disktest.Disk // snapshots of the running nodes from before the faults
@@ -188,6 +189,7 @@ func (s *simulation) watch() {
 		if kernel.Now() > s.faultTime()+s.allowance+10*bt.Patience {
 			s.T.Error("the test waits for something that does not come")
 		}
+		s.checkAwaited()
 		for _, w := range s.topics() {
 			for kind, cases := range w.Found() {
 				s.T.Errorf("%s: %s", kind, cases[0])
