@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -43,6 +44,7 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 		return fmt.Errorf("no seed had a fault that matches %q; a batch without -faults prints their names", template.faults)
 	}
 	fmt.Println("\nfaults:", formatCounts(faults))
+	printUnmatched(template.faults, faults)
 	fmt.Println("\nclients:", formatCounts(sum(all, func(o outcome) map[string]int { return o.Counts })))
 	timers := sum(all, func(o outcome) map[string]int { return o.Timers })
 	fmt.Println("\nwork that only a timer moved on:", cmp.Or(formatCounts(timers), "none"))
@@ -54,7 +56,10 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 	if !kernels && failed < len(all) {
 		fmt.Printf("NOT RUN: the paths %q, which need a CPU with AVX2 and VPCLMULQDQ\n\n", kernelPaths)
 	}
-	errs := []error{r.replay(ctx, all[:min(replays, seeds)])}
+	var errs []error
+	if replays > 0 {
+		errs = append(errs, r.replay(ctx, all[:min(replays, seeds)]))
+	}
 	if r.coverage != nil {
 		_, err := r.coverage.report(all, filepath.Join(r.root, buildDir, "cover.out"))
 		errs = append(errs, err)
@@ -90,6 +95,29 @@ func (r runner) replay(ctx context.Context, first []outcome) error {
 		return fmt.Errorf("seeds %v do not replay: something other than the seed decides their course", differ)
 	}
 	return ctx.Err()
+}
+
+// printUnmatched names the alternatives of -faults that no injected fault matches. That is no error, since a few seeds may miss one.
+func printUnmatched(pattern string, injected map[string]int) {
+	for _, alternative := range unmatched(pattern, slices.Collect(maps.Keys(injected))) {
+		fmt.Printf("NOT RUN: no fault matched %q; a batch without -faults prints their names\n", alternative)
+	}
+}
+
+// unmatched returns the outermost alternatives of a regular expression that match none of the names.
+func unmatched(pattern string, names []string) (alternatives []string) {
+	var pieces []string
+	for piece := range strings.SplitSeq(pattern, "|") {
+		pieces = append(pieces, piece)
+		alternative, err := regexp.Compile(strings.Join(pieces, "|"))
+		if err != nil {
+			continue // This bar is escaped, or within a group or a class.
+		}
+		if pieces = nil; alternative.String() != "" && !slices.ContainsFunc(names, alternative.MatchString) {
+			alternatives = append(alternatives, alternative.String())
+		}
+	}
+	return alternatives
 }
 
 func checkReached(counts map[string]int) error {

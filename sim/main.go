@@ -96,7 +96,7 @@ func (o options) check() error {
 		return fmt.Errorf("there is no workload %q: choose one of %s", o.workload, strings.Join(result.Workloads(), ", "))
 	}
 	if o.off != "" && ruleNamed(o.off) == nil {
-		return fmt.Errorf("there is no rule %q in sim/rules.go", o.off)
+		return fmt.Errorf("there is no rule %q in sim/rules.go or sim/wakeups.go", o.off)
 	}
 	_, err := rulesMatching(o.rules)
 	return err

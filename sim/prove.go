@@ -66,7 +66,7 @@ func rulesMatching(pattern string) (chosen []rule, err error) {
 		}
 	}
 	if chosen == nil {
-		return nil, fmt.Errorf("no rule in sim/rules.go matches %q", pattern)
+		return nil, fmt.Errorf("no rule in sim/rules.go or sim/wakeups.go matches %q", pattern)
 	}
 	return chosen, nil
 }

@@ -182,6 +182,8 @@ func (r runner) show(ctx context.Context, j job) error {
 		return fmt.Errorf("seed %d has failed", j.seed)
 	case j.faults != "" && len(o.Faults) == 0:
 		return fmt.Errorf("seed %d had no fault that matches %q; a batch without -faults prints their names", j.seed, j.faults)
+	default:
+		printUnmatched(j.faults, o.Faults)
 	}
 	return nil
 }
