@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -249,13 +250,25 @@ type source struct {
 	file *ast.File
 }
 
-// sources parses every Go file below the root. It opens the files itself so that go test invalidates its cached result when a
-// file or a directory changes, which it would not do for the output of `go list`.
+// sources returns every Go file below the root. The tests share them, and must not change them.
 func sources(t *testing.T) (*token.FileSet, []source) {
 	t.Helper()
-	set := token.NewFileSet()
-	var all []source
-	err := filepath.WalkDir(".", func(name string, entry fs.DirEntry, err error) error {
+	all, err := parsedOnce()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return positions, all
+}
+
+var (
+	positions  = token.NewFileSet()
+	parsedOnce = sync.OnceValues(parseSources)
+)
+
+// parseSources opens the files itself so that go test invalidates its cached result when a file or a directory changes, which it
+// would not do for the output of `go list`.
+func parseSources() (all []source, err error) {
+	err = filepath.WalkDir(".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -273,7 +286,7 @@ func sources(t *testing.T) (*token.FileSet, []source) {
 		if !strings.HasSuffix(base, ".go") {
 			return nil
 		}
-		parsed, err := parser.ParseFile(set, name, nil, parser.ParseComments|parser.SkipObjectResolution)
+		parsed, err := parser.ParseFile(positions, name, nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
@@ -285,10 +298,7 @@ func sources(t *testing.T) (*token.FileSet, []source) {
 		all = append(all, source{name: slash, dir: dir, test: strings.HasSuffix(base, "_test.go"), file: parsed})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return set, all
+	return all, err
 }
 
 func exists(name string) bool {
