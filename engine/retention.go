@@ -158,7 +158,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	}
 	list := sh.list.Load()
 	// First make the log durable up to its new start, with the state of producers and transactions that only the deleted records
-	// could rebuild. That holds even if no segment goes, or a power cut would leave a log that skips markers and sequences.
+	// could rebuild. This is needed even if no segment is deleted: a power cut could otherwise lose markers and sequences.
 	if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
 		return err
 	}

@@ -192,8 +192,8 @@ type awaited struct {
 	began, bound time.Duration
 }
 
-// checkAwaited fails the seed if that answer does not come at all. It first outwaits a long poll, since the delay of a late answer
-// tells which timer has brought it.
+// checkAwaited fails the seed if the awaited answer never comes. It allows twice the timeout of a long poll, so that an answer that
+// is only late is reported with its delay, which shows the timer that brought it.
 func (s *simulation) checkAwaited() {
 	if a := s.awaited; a != nil && kernel.Now()-a.began > a.bound+2*calmWaitMillis*time.Millisecond {
 		s.T.Errorf("in a calm, %s has not ended after %v, and the network and the disks explain %v", a.what, kernel.Now()-a.began, a.bound)
