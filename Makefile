@@ -21,7 +21,7 @@ CLUSTERTEST := ./test/cluster
 packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' ./... | \
 	while read -r name dir; do grep -qE '$(1)' "$$dir"/*.go && echo "$$name"; done | grep -Ev '$(2)')
 # With its default GOGC the compiler takes a tenth longer; the programs that it builds do not get this setting. Debug information
-# takes as much again, and the linker would strip it.
+# takes as much again, and the linker would strip it. sim/build.go has the same flags, so that both share Go's build cache.
 export GOFLAGS += '-toolexec=env GOGC=400' -gcflags=all=-dwarf=false
 # For code that is compiled only to be checked: the optimizer is nearly half of the compiler's work.
 UNOPTIMIZED := GOFLAGS="$$GOFLAGS '-gcflags=millrace/...=-N -l -dwarf=false'"
@@ -65,7 +65,7 @@ Build
   clean                  removes bin and dist
 
 Every change
-  test                   all packages, without the long tests
+  test                   all packages, without the long tests; or PKG=./engine RUN=Pattern ARGS=-v
   lint                   gofmt, vet, staticcheck, import rules and scripts
 
 Also in CI
@@ -135,9 +135,10 @@ help:
 	@: $(info $(HELP))
 
 # For each change: everything but the tests marked brokertest.Long, and a tenth of the random histories. Most tests wait
-# rather than compute, hence more packages at once than a small machine has cores. vet is part of lint.
+# rather than compute, hence more packages at once than a small machine has cores. vet is part of lint. PKG names packages, RUN tests,
+# which then run at full length, and ARGS further flags of go test.
 test:
-	CGO_ENABLED=0 $(GO) test -short -vet=off -p 4 -timeout 30m ./...
+	CGO_ENABLED=0 $(GO) test $(if $(value RUN),-run='$(value RUN)',-short) -vet=off -p 4 -timeout 30m $(or $(PKG),./...) $(ARGS)
 
 # The tests that `make test` skips or shortens, at full length. Then the stores, with the costly checks of the engine and of Pebble that
 # the tag turns on. Whole brokers have those checks in `make sim`.

@@ -78,7 +78,7 @@ func TestCleanHistory(t *testing.T) {
 				SegmentBytes: int64(600 + h.random.IntN(3000))}
 			defer func() {
 				if t.Failed() {
-					t.Logf("repeat: go test ./engine -run TestCleanHistory -clean.seed %d\n%s", seed, strings.Join(h.log, "\n"))
+					t.Logf("repeat: make test PKG=./engine RUN=TestCleanHistory ARGS=-clean.seed=%d\n%s", seed, strings.Join(h.log, "\n"))
 				}
 			}()
 			h.run()

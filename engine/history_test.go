@@ -122,7 +122,7 @@ func runHistory(t *testing.T, seed uint64) int64 {
 		clock: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	defer func() {
 		if t.Failed() {
-			t.Logf("repeat: go test -run TestHistory ./engine -history.seed=%d -history.steps=%d", seed, *historySteps)
+			t.Logf("repeat: make test PKG=./engine RUN=TestHistory ARGS='-history.seed=%d -history.steps=%d'", seed, *historySteps)
 			for _, line := range h.log[max(0, len(h.log)-80):] {
 				t.Log(line)
 			}

@@ -55,8 +55,9 @@ func build(ctx context.Context, opts options) (*runner, error) {
 	}
 	fmt.Println("building; the first time takes a few minutes")
 	r.binary = filepath.Join(dir, "scenario.test")
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-tags=sim,invariants", "-overlay", index,
-		"-o", r.binary, "./sim/scenario")
+	// The compiler's flags are the Makefile's, so the build cache serves `make sim` and `go run ./sim` alike.
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-toolexec=env GOGC=400", "-gcflags=all=-dwarf=false", "-ldflags=-w",
+		"-tags=sim,invariants", "-overlay", index, "-o", r.binary, "./sim/scenario")
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = root, append(os.Environ(), "CGO_ENABLED=0"), os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return nil, fmt.Errorf("build with %s (the overlay is written for %s): %w", version, overlay.GoRelease, err)

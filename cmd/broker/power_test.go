@@ -60,7 +60,7 @@ func TestPowerCuts(t *testing.T) {
 				}
 				done.Add(runPowerHistory(t, seed))
 				if t.Failed() {
-					t.Logf("repeat: MILLRACE_TEST_SEED=%d go test -run TestPowerCuts ./cmd/broker", seed)
+					t.Logf("repeat: MILLRACE_TEST_SEED=%d make test PKG=./cmd/broker RUN=TestPowerCuts", seed)
 					return
 				}
 			}

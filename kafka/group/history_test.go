@@ -450,7 +450,7 @@ func TestHistories(t *testing.T) {
 		w := newWorld(seed)
 		w.run()
 		if w.fault != "" {
-			t.Fatalf("%s\nrepeat with: MILLRACE_TEST_SEED=%d go test -run TestHistories ./kafka/group", w.fault, seed)
+			t.Fatalf("%s\nrepeat with: MILLRACE_TEST_SEED=%d make test PKG=./kafka/group RUN=TestHistories", w.fault, seed)
 		}
 		rebalances += w.c.metrics.Rebalances
 	}

@@ -503,7 +503,7 @@ func TestMixedHistories(t *testing.T) {
 		w := newMixed(seed)
 		w.run()
 		if w.fault != "" {
-			t.Fatalf("%s\nrepeat with: MILLRACE_TEST_SEED=%d go test -run TestMixedHistories ./kafka/group", w.fault, seed)
+			t.Fatalf("%s\nrepeat with: MILLRACE_TEST_SEED=%d make test PKG=./kafka/group RUN=TestMixedHistories", w.fault, seed)
 		}
 		moved += w.moved
 	}

@@ -213,7 +213,7 @@ func lossyHistory(seed uint64, late bool) map[string]bool {
 func TestLostHeartbeatsRepeatNoRecord(t *testing.T) {
 	for seed := range uint64(300) {
 		if faults := lossyHistory(seed, false); len(faults) > 0 {
-			t.Fatalf("seed %d: %v: go test -run %s ./kafka/group", seed, faults, t.Name())
+			t.Fatalf("seed %d: %v: make test PKG=./kafka/group RUN=%s", seed, faults, t.Name())
 		}
 	}
 }

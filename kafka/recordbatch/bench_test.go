@@ -41,7 +41,7 @@ func (m *times) report(b *testing.B, records int) {
 // BenchmarkDecode is the produce side of the codec: check the batch's checksum, walk its records and write
 // the stored append with its checksums.
 //
-//	go test -run '^$' -bench 'Decode|Encode' -benchtime 1s -count 5 ./kafka/recordbatch
+//	make test PKG=./kafka/recordbatch RUN=none ARGS="-bench 'Decode|Encode' -benchtime 1s -count 5"
 func BenchmarkDecode(b *testing.B) {
 	for _, shape := range benchShapes {
 		count := shape.count

@@ -19,7 +19,7 @@ func TestRandomHistories(t *testing.T) {
 	if s := os.Getenv("MILLRACE_TEST_SEED"); s != "" {
 		seed, _ = strconv.ParseUint(s, 10, 64)
 	}
-	t.Logf("repeat with: MILLRACE_TEST_SEED=%d go test -run TestRandomHistories ./meta/cluster", seed)
+	t.Logf("repeat with: MILLRACE_TEST_SEED=%d make test PKG=./meta/cluster RUN=TestRandomHistories", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range 20 {
 		runHistory(t, rng)

@@ -31,7 +31,7 @@ func TestSimulation(t *testing.T) {
 			s := newSimulation(seed, true)
 			failure := s.run()
 			t.Fatalf("\n%sseed %d violates: %s\n"+
-				"repeat with: MILLRACE_TEST_SEED=%[2]d MILLRACE_TEST_HISTORIES=1 go test -run 'TestSimulation$' ./mqtt/session",
+				"repeat with: MILLRACE_TEST_SEED=%[2]d MILLRACE_TEST_HISTORIES=1 make test PKG=./mqtt/session RUN='TestSimulation$'",
 				&s.trace, seed, failure)
 		}
 	}

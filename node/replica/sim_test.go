@@ -38,7 +38,7 @@ func simulate(t *testing.T, seed uint64) {
 	w.tracing = true
 	failure := w.run()
 	t.Fatalf("\n%sseed %d violates %s\nrepeat with: "+
-		"MILLRACE_TEST_SEED=%[2]d MILLRACE_TEST_HISTORIES=1 go test -run 'TestSimulation$' ./node/replica",
+		"MILLRACE_TEST_SEED=%[2]d MILLRACE_TEST_HISTORIES=1 make test PKG=./node/replica RUN='TestSimulation$'",
 		&w.trace, seed, failure)
 }
 

@@ -422,7 +422,7 @@ func TestSimulation(t *testing.T) {
 func runHistory(t *testing.T, seed uint64) {
 	defer func() {
 		if t.Failed() {
-			t.Logf("seed %d: go test -run TestSimulation ./kafka/group/consumer", seed)
+			t.Logf("seed %d: make test PKG=./kafka/group/consumer RUN=TestSimulation", seed)
 		}
 	}()
 	r := rand.New(rand.NewPCG(seed, 848))
