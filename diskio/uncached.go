@@ -21,6 +21,11 @@ type Uncached struct {
 	buffer []byte // aligned to BlockBytes; kept from file to file
 }
 
+// deviceReader is a file of a simulated disk, whose page cache can differ from its device.
+type deviceReader interface {
+	ReadDeviceAt(b []byte, pos int64) (int, error)
+}
+
 // Open closes the last file and opens another.
 func (u *Uncached) Open(fsys FS, path string) (err error) {
 	u.Close()
@@ -46,6 +51,9 @@ func (u *Uncached) Close() {
 func (u *Uncached) ReadAt(b []byte, pos int64) (int, error) {
 	host, ok := u.file.(*file)
 	if !ok {
+		if simulated, ok := u.file.(deviceReader); ok {
+			return simulated.ReadDeviceAt(b, pos)
+		}
 		return u.file.ReadAt(b, pos)
 	}
 	if host.direct {

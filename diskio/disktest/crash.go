@@ -127,6 +127,7 @@ func (c *crash) copyFile(n *node) *node {
 		made.data = slices.Clone(n.synced)
 	case CrashKeep:
 		made.data = slices.Clone(n.data)
+		n.applyMasked(made.data, 0)
 	default:
 		made.data = c.tear(n, mode == CrashStale)
 	}

@@ -41,6 +41,9 @@ type Disk struct {
 	before  func(Kind, string)
 	cutLeft int64 // mutating operations left until the power is cut; negative for never
 	cut     bool
+
+	watched   string // see AfterDisplacing
+	displaced func(string, []byte)
 }
 
 var _ diskio.FS = (*Disk)(nil)
@@ -103,7 +106,10 @@ func (d *Disk) Evict(path string) error {
 	if err != nil {
 		return fail("evict", path, err)
 	}
-	n.cold = make(map[int64]struct{})
+	for _, f := range n.masked {
+		n.reveal(f)
+	}
+	n.masked, n.cold = nil, make(map[int64]struct{})
 	for page := range (int64(len(n.data)) + pageBytes - 1) / pageBytes {
 		n.cold[page] = struct{}{}
 	}

@@ -56,8 +56,8 @@ type Fault struct {
 	Until <-chan struct{}
 }
 
-// Inject adds a fault.
-func (d *Disk) Inject(f Fault) {
+// Inject adds a fault, and returns a function that removes it.
+func (d *Disk) Inject(f Fault) (remove func()) {
 	if f.Err == nil {
 		f.Err = syscall.EIO
 	}
@@ -67,6 +67,11 @@ func (d *Disk) Inject(f Fault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.faults = append(d.faults, &f)
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.faults = slices.DeleteFunc(d.faults, func(other *Fault) bool { return other == &f })
+	}
 }
 
 // Before makes the disk call f before each read and wait for writeback, and each operation that can affect what a crash leaves

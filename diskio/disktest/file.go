@@ -81,6 +81,7 @@ func (f *file) writeLocked(op *diskio.WriteOp) error {
 		left = fault.WrittenBytes
 	}
 	pos := op.Pos
+	defer f.disk.reportLocked(f.overwrittenBy(op.Bufs, pos))
 	for _, buf := range op.Bufs {
 		n, err := f.node.put(f.disk, buf[:min(int64(len(buf)), left)], pos)
 		if err != nil {
@@ -106,13 +107,18 @@ func (f *file) WriteAt(b []byte, pos int64) (int, error) {
 }
 
 // ReadAt implements diskio.File.
-func (f *file) ReadAt(b []byte, pos int64) (int, error) {
+func (f *file) ReadAt(b []byte, pos int64) (int, error) { return f.readAt(b, pos, false) }
+
+func (f *file) readAt(b []byte, pos int64, uncached bool) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	if err := f.usableLocked(false); err != nil {
 		return 0, fail("read", f.name, err)
 	}
 	n, err := f.disk.readLocked(f.node, f.name, b, pos)
+	if uncached {
+		f.node.applyMasked(b[:n], pos)
+	}
 	if err != nil && err != io.EOF {
 		return n, fail("read", f.name, err)
 	}

@@ -29,6 +29,7 @@ type node struct {
 	views   map[*mapping]struct{}
 	cold    map[int64]struct{} // pages that are not in the page cache
 	bad     []int64            // the positions of pages that cannot be read, in order
+	masked  []flip             // corruption of the device that the page cache masks; synced has it, and data does not
 	flips   []flip
 	flipped atomic.Bool // there are flips
 }
@@ -100,6 +101,7 @@ func (n *node) put(d *Disk, b []byte, pos int64) (int64, error) {
 		view.put(b, pos)
 	}
 	n.dirty.add(pos, end)
+	n.dirtyMasked(pos, end)
 	n.charge(d)
 	n.warm(pos, end)
 	n.heal(pos, end)
@@ -159,6 +161,7 @@ func (n *node) grow(size int64) {
 // truncate cuts the file to size, which must not be beyond its end.
 func (n *node) truncate(d *Disk, size int64) {
 	n.remap(size, fileBytesMax)
+	n.dirtyMasked(size, fileBytesMax)
 	clear(n.data[size:])
 	for view := range n.views {
 		view.clear(size)

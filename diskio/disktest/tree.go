@@ -205,6 +205,7 @@ func (d *Disk) removeLocked(path string) error {
 	case len(n.entries) > 0:
 		return syscall.ENOTEMPTY
 	}
+	defer d.reportLocked(d.watchedBelow(path))
 	d.unlink(dir, name)
 	return nil
 }
@@ -223,6 +224,7 @@ func (d *Disk) RemoveAll(path string) error {
 	if err != nil {
 		return fail("remove", path, err)
 	}
+	defer d.reportLocked(d.watchedBelow(path))
 	d.removeTree(dir, name)
 	return nil
 }
@@ -278,6 +280,7 @@ func (d *Disk) renameLocked(from, to string) error {
 	case len(old.entries) > 0:
 		return syscall.ENOTEMPTY
 	}
+	defer d.reportLocked(append(d.watchedBelow(from), d.watchedBelow(to)...))
 	if fromDir == toDir {
 		fromDir.change(entryChange{remove: fromName, add: toName, node: n})
 	} else {
