@@ -40,6 +40,8 @@ type Bucket struct {
 	URL   string
 	// Both are empty for a directory.
 	Endpoint, Credentials string
+	// BeforeRequest, if set, is called with each request that reaches the store. Set it before the brokers start.
+	BeforeRequest func(objstore.Request)
 
 	prefix   string
 	upstream http.Handler
@@ -185,6 +187,9 @@ func (b *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		b.mu.Lock()
 		b.requests = append(b.requests, request)
 		b.mu.Unlock()
+		if b.BeforeRequest != nil {
+			b.BeforeRequest(request)
+		}
 		forward := r.Clone(context.Background())
 		forward.Body = io.NopCloser(bytes.NewReader(body))
 		b.upstream.ServeHTTP(reply, forward)

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/sim/scenario/intact"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -26,60 +26,39 @@ const (
 
 // storedAppend is an intact append in a node's files.
 type storedAppend struct {
-	ondisk.Stretch
+	intact.Append
 	path string
 }
 
-// appendsOf lists the appends in the segments of one replica.
-func appendsOf(n *bt.Node, id model.ShardID) []storedAppend {
-	return appendsOn(n.Disk(), dirsOf(n), id)
-}
-
-func appendsOn(disk *disktest.Disk, dirs []string, id model.ShardID) (all []storedAppend) {
-	for _, path := range segmentsOn(disk, dirs...) {
-		if filepath.Base(filepath.Dir(path)) != id.String() {
-			continue
-		}
-		f, err := disk.OpenReadOnly(path)
-		if err != nil {
-			continue
-		}
-		size, _ := f.Size()
-		scan := ondisk.Survey{File: f, Identity: id.Identity(), Position: ondisk.SegmentHeaderSize, Size: size, End: 1 << 62}
-		for scan.More() {
-			st, stored, err := scan.Step()
-			if err != nil {
-				break
-			} else if stored != nil {
-				all = append(all, storedAppend{st, path})
+// appendsOf lists the appends in the segments of one replica. The disk's faults do not affect it.
+func appendsOf(n *bt.Node, id model.ShardID) (all []storedAppend) {
+	disk := n.Disk()
+	for _, dir := range dirsOf(n) {
+		for _, name := range disk.Names(filepath.Join(dir, id.String())) {
+			if path := filepath.Join(dir, id.String(), name); strings.HasSuffix(name, ondisk.SegmentSuffix) {
+				for _, a := range intact.InSegment(disk.OnDevice(path), id) {
+					all = append(all, storedAppend{a, path})
+				}
 			}
 		}
-		f.Close()
 	}
 	return all
 }
 
 // isOnlyCopy reports whether the bytes [from, to) of a segment have records that no other replica has reached. Nobody could mend
-// those, and only a new leader would truncate them. It reads copies of the disks, which other faults do not affect.
+// those, and only a new leader would truncate them.
 func (s *simulation) isOnlyCopy(n *bt.Node, path string, from, to int64) bool {
 	id, _ := ondisk.ParseShardName(filepath.Base(filepath.Dir(path)))
-	logOf := func(n *bt.Node) []storedAppend { return appendsOn(n.Disk().Crash(disktest.CrashKeep), dirsOf(n), id) }
-	for _, a := range slices.Backward(logOf(n)) {
+	for _, a := range slices.Backward(appendsOf(n, id)) {
 		if a.path == path && a.From < to && from < a.To {
 			reaches := func(b storedAppend) bool { return b.End >= a.End && b.Header.LeaderEpoch >= a.Header.LeaderEpoch }
-			return !slices.ContainsFunc(s.Others(n), func(other *bt.Node) bool { return slices.ContainsFunc(logOf(other), reaches) })
+			return !slices.ContainsFunc(s.Others(n), func(other *bt.Node) bool { return slices.ContainsFunc(appendsOf(other, id), reaches) })
 		}
 	}
 	return false
 }
 
-// awaitScrubbed returns once a node has verified all that it stored before, and has no damage left.
-func (s *simulation) awaitScrubbed(n *bt.Node) {
-	for _, dir := range dirsOf(n) {
-		awaitScrubbedDir(n, dir)
-	}
-}
-
+// awaitScrubbedDir returns once the scrubber says that it has verified all that was stored before, and has no damage left.
 func awaitScrubbedDir(n *bt.Node, dir string) {
 	var state struct {
 		Passes int
@@ -268,8 +247,15 @@ func (s *simulation) electPastDamagedLog(broken *bt.Node) (end func()) {
 	}
 }
 
+// awaitMended waits until a node reports no damage, and its disk agrees.
 func (s *simulation) awaitMended(n *bt.Node) {
 	done := false
-	go func() { s.awaitScrubbed(n); done = true }()
+	go func() {
+		for _, dir := range dirsOf(n) {
+			awaitScrubbedDir(n, dir)
+		}
+		done = true
+	}()
 	s.Await(fmt.Sprintf("node %d is mended", n.ID), func() bool { return done })
+	s.awaitIntact(n)
 }

@@ -133,7 +133,9 @@ func (s *simulation) release(what needs, n *bt.Node) {
 // awaitRepair allows the next loss of data once a node has caught up.
 func (s *simulation) awaitRepair(n *bt.Node) {
 	if s.unscrubbed {
-		s.awaitScrubbed(n)
+		for s.corruptionOn(n) != "" {
+			time.Sleep(time.Second)
+		}
 		s.unscrubbed = false
 	}
 	for s.latent || s.lacks(n) != "" || s.restsOnOneReplica(n) {

@@ -21,6 +21,7 @@ import (
 	"millrace/objstore/objstoretest"
 	"millrace/sim/kernel"
 	"millrace/sim/result"
+	"millrace/sim/scenario/intact"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 	"millrace/test/lab"
@@ -46,7 +47,7 @@ type simulation struct {
 	// weakened is set from a fault that loses a node's data until that node has caught up. No other may lose data meanwhile.
 	weakened bool
 	losses   int // how often weakened was set
-	// unscrubbed is set while that loss is a flipped bit that may not have been found yet.
+	// unscrubbed is set while that loss is a flipped bit that has not been repaired yet.
 	unscrubbed bool
 	rotten     []model.ShardID // see rotEverywhere
 	// latent is set by a loss that the cluster cannot be seen to have repaired. It keeps weakened set.
@@ -59,6 +60,7 @@ type simulation struct {
 	awaited    *awaited      // nil unless a calm is timing an answer
 	bucket     *objstoretest.Bucket
 	complaints complaints
+	census     intact.Census
 	backups    map[*bt.Node]*disktest.Disk // snapshots of the running nodes from before the faults
 }
 
@@ -69,6 +71,7 @@ func simulate(t *testing.T, size func() int, body func(*simulation)) {
 	bt.Simulate(t, func(t *testing.T, run *bt.Simulation) {
 		run.Nodes = size()
 		s := &simulation{Lab: &lab.Lab{Cluster: bt.NewCluster(t, run.Nodes), T: t}, run: run, busy: map[*bt.Node]bool{}}
+		s.census.Dirs = func() []intact.Dir { return dataDirsOf(s.Nodes...) }
 		s.Set("millrace.admin.write", "true")
 		defer s.end()
 		go s.watch()
@@ -98,6 +101,7 @@ func TestRandomFaults(t *testing.T) {
 		s.special = s.moveFaults()
 		w.prepare(s)
 		s.hearComplaints()
+		s.watchCopies()
 		s.start()
 		s.openAdmin()
 		s.calmBefore()
@@ -132,6 +136,8 @@ func TestRandomFaults(t *testing.T) {
 		if w.name == "log" {
 			s.floodWithProducers()
 		}
+		s.judgeLosses()
+		s.awaitIntact(s.Nodes...)
 		s.comeToRest()
 	})
 }
@@ -287,6 +293,10 @@ func (s *simulation) heal() {
 	s.repairs = nil
 	s.Unaware.Clear()
 	s.awaitInSync()
+	s.judgeLosses()
+	if s.unscrubbed {
+		s.awaitIntact(s.Nodes...)
+	}
 	s.Await("the damage is mended", func() bool { return !s.unscrubbed })
 	s.noteHealed()
 }

@@ -12,6 +12,7 @@ import (
 	"millrace/engine/inspect"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/sim/scenario/intact"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 	"millrace/test/lab"
@@ -42,8 +43,8 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 		},
 		Append: func(segment *inspect.SegmentInfo, position int64, h *model.AppendHeader) error {
 			if h.RecordCount > 0 && segment.Limit > h.LastOffset {
-				stretch := ondisk.Stretch{From: position, To: position + int64(h.Length), End: h.LastOffset + 1}
-				appends = append(appends, storedAppend{stretch, segment.Path})
+				a := intact.Append{Range: intact.Range{Base: h.BaseOffset, End: h.LastOffset + 1}, From: position, To: position + int64(h.Length)}
+				appends = append(appends, storedAppend{a, segment.Path})
 			}
 			return nil
 		},

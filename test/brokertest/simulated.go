@@ -39,6 +39,9 @@ type machine struct {
 	SlowDisk time.Duration
 	// BeforeDiskOperation, if set, is called by the broker's process, and may kill it.
 	BeforeDiskOperation func(k disktest.Kind, path string)
+	// AfterDisplacing, if set, is called by a process on the broker's host that has removed, renamed or overwritten a segment file. It
+	// gets the former path and content, and must not block.
+	AfterDisplacing func(path string, before []byte)
 	// OnLog, if set, is called by the broker's process with each line of its log, from the level on. It must not block.
 	OnLog func(line string)
 	// Opened is the broker of the last start, for a walk of its heap. It is nil until that is ready.
@@ -91,6 +94,11 @@ const FsyncMax = 2200 * time.Microsecond
 func (b *Broker) SetDisk(d *disktest.Disk) {
 	b.Host().Disk, b.disk = d, d
 	host := b.host
+	d.AfterDisplacing(".msg", func(path string, before []byte) {
+		if b.AfterDisplacing != nil && kernel.Self().Host == host {
+			kernel.Intervene(func() { b.AfterDisplacing(path, before) })
+		}
+	})
 	d.Before(func(k disktest.Kind, path string) {
 		if kernel.Self().Host != host { // The test itself is at work.
 			return

@@ -1,0 +1,102 @@
+package intact
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// Replica is the log in a shard's directory, from its log start offset on. What a truncation or a compaction has superseded is no
+// part of it.
+type Replica struct {
+	// Verified are the offsets whose appends verify, or that lie in a gap between two adjacent appends, as compaction leaves it.
+	Verified []Range
+	Corrupt  []Corruption
+}
+
+// Corruption is a part of a log that does not verify, or is missing.
+type Corruption struct {
+	Range    // empty for a segment's header
+	Path     string
+	Position int64
+}
+
+// String names the place.
+func (c Corruption) String() string {
+	if c.Position == 0 {
+		return "the header of " + c.Path
+	}
+	return fmt.Sprintf("offset %d at position %d of %s", c.Base, c.Position, c.Path)
+}
+
+type segment struct {
+	path       string
+	number     uint64
+	generation uint32
+}
+
+// ReadReplica reads the directory of a shard.
+func ReadReplica(disk *disktest.Disk, dir string, id model.ShardID) (r Replica) {
+	var file ondisk.ShardFile
+	_ = json.Unmarshal(disk.OnDevice(filepath.Join(dir, ondisk.ShardFileName)), &file) // Without it, the first segment begins the log.
+	var segments []segment
+	for _, name := range disk.Names(dir) {
+		if number, generation, ok := ondisk.ParseSegmentName(name); ok {
+			segments = append(segments, segment{filepath.Join(dir, name), number, generation})
+		}
+	}
+	slices.SortFunc(segments, func(a, b segment) int {
+		return cmp.Or(cmp.Compare(b.number, a.number), cmp.Compare(b.generation, a.generation))
+	})
+	wanted := Range{file.LogStart, math.MaxInt64}
+	for _, s := range slices.CompactFunc(segments, func(a, b segment) bool { return a.number == b.number }) {
+		wanted.End = min(wanted.End, r.add(s.path, disk.OnDevice(s.path), id, wanted)) // A segment supersedes the offsets from its base on.
+	}
+	return r
+}
+
+// add adds the wanted offsets of a segment, and returns its base offset.
+func (r *Replica) add(path string, file []byte, id model.ShardID, wanted Range) (base int64) {
+	appends := InSegment(file, id)
+	var header ondisk.SegmentHeader
+	if header.Parse(file) != nil {
+		if len(appends) == 0 { // The segment before then ends too early, unless this one was never written.
+			return wanted.End
+		}
+		if header.BaseOffset = appends[0].Base; wanted.Overlaps(Range{header.BaseOffset, appends[len(appends)-1].End}) {
+			r.Corrupt = append(r.Corrupt, Corruption{Path: path})
+		}
+	}
+	position, next := int64(ondisk.SegmentHeaderSize), header.BaseOffset
+	upTo := func(end int64, verified bool) {
+		switch part, last := (Range{max(next, wanted.Base), min(end, wanted.End)}), len(r.Verified)-1; {
+		case part.Base >= part.End:
+		case !verified:
+			r.Corrupt = append(r.Corrupt, Corruption{part, path, position})
+		case last >= 0 && r.Verified[last].End == part.Base:
+			r.Verified[last].End = part.End
+		default:
+			r.Verified = append(r.Verified, part)
+		}
+		next = end
+	}
+	for _, a := range appends {
+		upTo(a.Base, a.From == position)
+		upTo(a.End, true)
+		position = a.To
+	}
+	if rest := file[position:]; wanted.End < math.MaxInt64 {
+		upTo(wanted.End, false)
+	} else if bytes.Count(rest, []byte{0}) < len(rest) { // Zeros are padding.
+		upTo(next+1, false)
+	}
+	return header.BaseOffset
+}
