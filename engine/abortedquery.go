@@ -63,8 +63,14 @@ func (q *abortedQuery) take(list []transaction) {
 // AppendAborted appends to dst the aborted transactions that overlap the offsets [from, upTo), in marker order. upTo must not
 // exceed the last stable offset. If more than abortedPerRead transactions end in the range, it is shortened to [from, end),
 // which is never empty, and the caller must not read past end. If block is false, AppendAborted may fail with ErrNeedsLoad, and
-// allocates only to grow dst and to summarize a block for the first time.
+// allocates only to grow dst and to summarize a block for the first time. It returns ErrCorrupt where the outcome of a transaction
+// may lie in records that the shard has not replayed.
 func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
+	if known := sh.outcomesKnownUntil(from, upTo); known < upTo {
+		if upTo = known; known == from {
+			return dst, upTo, errUnknownOutcome
+		}
+	}
 	return sh.transactions.aborted(dst, from, upTo, abortedPerRead, block)
 }
 

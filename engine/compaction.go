@@ -167,6 +167,8 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 		}
 		if end := job.Segments[len(job.Segments)-1].Meta.End; errors.Is(err, ErrCorrupt) {
 			p.shard.suspendCompaction(end)
+		} else if errors.Is(err, ondisk.ErrUnreadable) {
+			p.shard.suspectRange(0, end)
 		}
 		return err
 	}

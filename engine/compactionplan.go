@@ -3,7 +3,6 @@ package engine
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"millrace/engine/compact"
 	"millrace/engine/ondisk"
@@ -26,11 +25,12 @@ type compactionPlan struct {
 // max.compaction.lag.ms, because a tombstone has expired, or for wantCompacted.
 func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	config := sh.config.Load()
-	if !config.CleanupCompact || sh.cleaned.damaged.Load() || sh.unusable() != nil {
+	if !config.CleanupCompact || sh.cleaned.damaged.Load() || sh.unusable() != nil || slices.ContainsFunc(sh.Damage(), Damage.mayBeIntact) {
 		return p, false
 	}
 	cuts := sh.cleaned.cuts.Load() // first, so that a truncation from here on voids the plan
-	start, below := sh.logStart.Load(), sh.State().LastStable
+	start := sh.logStart.Load()
+	below := sh.outcomesKnownUntil(start, sh.State().LastStable)
 	p = compactionPlan{shard: sh, cuts: cuts, bound: sh.tombstonesDroppable(), from: max(sh.cleaned.upTo.Load(), start), now: now}
 	list := sh.list.Load().segments
 	clean, dirty := int64(0), int64(0)
@@ -72,7 +72,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		Shard: sh.id, Dir: sh.dir, From: p.from, Now: p.now, DeleteRetention: config.DeleteRetention.Milliseconds(),
 		SegmentBytes: config.SegmentBytes, MemoryBytes: store.upkeep.Load().CleanMemoryBytes, ReserveBytes: store.opts.ReserveBytes,
 		WindowBytes: 2 * store.io.piece.Load(),
-		Unfinished:  fmt.Sprintf(".%x%s", time.Now().UnixNano(), ondisk.UnfinishedSuffix),
+		Unfinished:  unfinishedSuffix(),
 	}
 	for _, s := range p.segments {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
@@ -105,7 +105,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 // tombstone that is mended later would not be applied.
 func (p *compactionPlan) addLost(job *compact.Job) error {
 	for _, d := range p.shard.Damage() {
-		if i := slices.Index(p.segments, d.segment); i >= 0 && d.State == DamageLost {
+		if i := slices.Index(p.segments, d.segment); i >= 0 && d.State == DamageLost && !d.mayBeIntact() {
 			placeholders, err := p.shard.Placeholders(d, d.Base, d.End)
 			if err != nil {
 				return err

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/diskio"
+	"millrace/engine/copies"
 	"millrace/engine/ondisk"
 )
 
@@ -19,8 +21,8 @@ type DamageState uint8
 // The states of damage.
 const (
 	DamageMending  DamageState = iota // An intact copy is being looked for.
-	DamageStranded                    // Whoever may have one cannot supply it now.
-	DamageLost                        // Nobody has one.
+	DamageStranded                    // Whoever may have one cannot supply it now, or cannot read it.
+	DamageLost                        // All copies were read, and none is intact.
 )
 
 // String returns the name of the state in metrics and reports.
@@ -28,7 +30,7 @@ func (s DamageState) String() string { return [...]string{"mending", "stranded",
 
 // Damage is a stretch of a segment that fails verification. The log around it is served as usual.
 type Damage struct {
-	ondisk.Stretch
+	ondisk.Extent
 	State DamageState
 	Found time.Time
 
@@ -38,6 +40,12 @@ type Damage struct {
 
 // Path returns the segment's file.
 func (d *Damage) Path() string { return d.segment.path }
+
+// mayBeIntact reports whether the bytes must stay until another copy of them is verified.
+func (d Damage) mayBeIntact() bool {
+	ok, _ := copies.MayGo(partOf(&d.Extent), copies.Verified{LogStart: d.segment.shard.logStart.Load()})
+	return !ok
+}
 
 // Same reports whether both describe the same bytes.
 func (d *Damage) Same(other *Damage) bool {
@@ -52,7 +60,7 @@ func (d *Damage) current() bool {
 	}
 	start := sh.logStart.Load()
 	// Readers walk from an index entry, which may lie before the log start, and compaction reads whole segments.
-	return d.End > start || d.Unreadable && s.next.Load() > start || sh.config.Load().CleanupCompact
+	return d.End > start || d.Unreadable && s.next.Load() > start || sh.config.Load().CleanupCompact && d.From < d.To
 }
 
 // damageList is the known damage of a shard.
@@ -103,8 +111,8 @@ func (sh *Shard) DamageAt(offset int64) (Damage, bool) {
 }
 
 // addDamage records a stretch that failed verification, unless the log has changed since it was read.
-func (sh *Shard) addDamage(s *segment, st ondisk.Stretch) {
-	d, l := Damage{Stretch: st, Found: time.Now(), segment: s}, &sh.damage
+func (sh *Shard) addDamage(s *segment, st ondisk.Extent) {
+	d, l := Damage{Extent: st, Found: time.Now(), segment: s}, &sh.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := slices.IndexFunc(l.list, func(known Damage) bool { return known.Same(&d) }); i >= 0 {
@@ -119,7 +127,7 @@ func (sh *Shard) addDamage(s *segment, st ondisk.Stretch) {
 	l.any.Store(true)
 	sh.store.metrics.DamageFound.Add(1)
 	sh.store.warnDamage("stored records are damaged", s, "partition", sh.id.Partition, "offset", d.Base, "next_good_offset", d.End,
-		"position", d.From, "err", d.Err)
+		"position", d.From, "err", diskio.ExplainPermission(d.Err))
 	sh.store.verifier.noteFound(sh, !l.listed)
 	l.listed = true
 }
@@ -139,6 +147,9 @@ func (sh *Shard) SetDamageState(d Damage, state DamageState) {
 
 // noteMended forgets damage that is gone.
 func (sh *Shard) noteMended(d Damage) {
+	if sh.replayMark.spans() != nil {
+		sh.requestReplay()
+	}
 	l := &sh.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -203,5 +214,5 @@ func (sh *Shard) unlistDamage() {
 	signal(v.changed)
 }
 
-// DamageFound is signalled when there is new damage, or a damaged log was set aside. It serves one receiver.
+// DamageFound is signalled when there is new damage, or a log was set aside. It serves one receiver.
 func (s *Store) DamageFound() <-chan struct{} { return s.verifier.found }

@@ -1,155 +1,180 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
-	"sort"
+	"math"
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
-	"millrace/internal/sleep"
-	"millrace/perf"
 )
 
-var errNotWhole = errors.New("the log is not whole yet")
+// unknownBase stands for the base offset of a file whose header is damaged or was not read.
+const unknownBase = -1
 
-// discardFile removes a segment file that was set aside, if the log has every intact append of it below the offset end, verified and
-// durable. What the log start has passed does not count. It returns ErrOnlyCopy for a file that has to stay, and other errors
-// where it cannot tell yet. The replica must be in sync with others. It blocks, and gives way to clients.
-func (sh *Shard) discardFile(ctx context.Context, path string, end int64) error {
-	cuts := sh.cleaned.cuts.Load()
-	c := comparison{ctx: ctx, shard: sh, path: path, end: end, rested: time.Now()}
-	err := c.run()
-	if err == nil {
-		err = errors.Join(sh.Fault(), sh.store.checkpointer.checkpointAll([]*Shard{sh}))
+var errNotVerified = errors.New("the log is not complete yet")
+
+// discard removes segment files that were set aside, once replicas have verified their records.
+type discard struct {
+	ctx      context.Context
+	id       model.ShardID
+	replicas []Verifier // each is asked only for what those before it lack
+	io       backgroundIO
+	// moved is set for a log that was an ordinary replica. Its offsets identify its records, and the operator waits for its space.
+	moved *movedLog
+}
+
+func (s *Store) newDiscard(ctx context.Context, id model.ShardID, replicas []Verifier) *discard {
+	return &discard{ctx: ctx, id: id, replicas: replicas, io: backgroundIO{store: s}}
+}
+
+func (d *discard) close() { d.io.close() }
+
+// file removes a segment, of which only the offsets below end were part of a log. It returns ErrOnlyCopy for a file that has to stay,
+// and other errors where it cannot tell yet. It blocks, and gives way to clients.
+func (d *discard) file(path string, base, end int64) error {
+	store := d.io.store
+	whole := copies.Part{Range: copies.Range{From: max(base, 0), End: end, Epoch: copies.UnknownEpoch}}
+	if d.moved != nil && base != unknownBase && end != math.MaxInt64 {
+		whole.Epoch = copies.AnyEpoch
 	}
-	if sh.cleaned.cuts.Load() != cuts || sh.unusable() != nil {
-		return errLogChanged
-	} else if err != nil {
+	err := d.check(path, whole) // That usually saves reading the file.
+	if errors.Is(err, ErrOnlyCopy) || errors.Is(err, errNotVerified) {
+		var parts []copies.Part
+		if parts, err = d.read(path, end); err == nil {
+			err = d.check(path, parts...)
+		}
+	}
+	if err != nil {
 		return err
 	}
-	if err := sh.store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	sh.store.log.Info("segment that was set aside is removed: the log has its records", "segment", path)
+	if d.moved == nil {
+		store.log.Info("segment that was set aside is removed: the log has its records", "segment", path)
+	}
 	return nil
 }
 
-// comparison compares a file that was set aside with the log. Two logs that have the same leader epoch at an offset were given
-// the same record there. That also holds for a record that compaction has removed since, because it preserves the epochs.
-type comparison struct {
-	ctx   context.Context
-	shard *Shard
-	path  string
-	end   int64
-
-	needed offsets   // spans the file's records that the log start has not passed
-	holes  []offsets // where the log has no records although no compaction removed them, in order
-
-	rested time.Time
-}
-
-type offsets struct{ from, end int64 }
-
-func (c *comparison) run() error {
-	if c.end <= c.shard.logStart.Load() {
-		return nil
-	}
-	if err := c.checkFile(); err != nil || c.needed.end == 0 {
-		return err
-	}
-	if err := c.findHoles(); err != nil || c.holes == nil {
-		return err
-	}
-	return c.checkFile()
-}
-
-func (c *comparison) checkFile() error {
-	sh := c.shard
-	size, err := sh.store.fs.Size(c.path)
-	var file diskio.Uncached
+// read returns the parts of a file that hold records, or may.
+func (d *discard) read(path string, end int64) (parts []copies.Part, err error) {
+	size, err := d.io.store.fs.Size(path)
+	scan := ondisk.Scanner{Identity: d.id.Identity(), Position: ondisk.SegmentHeaderSize, Size: size, End: end}
 	if err == nil {
-		err = file.Open(sh.store.fs, c.path)
+		scan.File, err = d.io.open(path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return nil, nil
 	} else if diskio.Short(err) {
-		return err
+		return nil, err
 	} else if err != nil {
-		return fmt.Errorf("%w: %w", ErrOnlyCopy, err)
+		return nil, fmt.Errorf("%w: %w", ErrOnlyCopy, diskio.ExplainPermission(err))
 	}
-	defer file.Close()
-	scan := ondisk.Survey{File: &file, Identity: sh.identity, Position: ondisk.SegmentHeaderSize, Size: size, End: c.end}
 	for scan.More() {
-		st, _, err := scan.Step()
-		if err == nil {
-			err = c.check(&st)
+		e, _, err := scan.Step()
+		if err = cmp.Or(err, d.rest()); err != nil {
+			return nil, err
 		}
-		if err == nil {
-			err = c.rest()
+		p := partOf(&e)
+		if d.moved != nil {
+			p.Epoch = copies.AnyEpoch
+		} else if e.Unreadable {
+			p.Epoch = copies.UnknownEpoch
 		}
+		if last := len(parts) - 1; last >= 0 && parts[last].End == p.From && parts[last].Epoch == p.Epoch && !p.Useless {
+			parts[last].End = p.End
+		} else if !p.Useless {
+			parts = append(parts, p)
+		}
+	}
+	return parts, nil
+}
+
+// partOf describes an extent for package copies.
+func partOf(e *ondisk.Extent) copies.Part {
+	p := copies.Part{Range: copies.Range{From: e.Base, End: e.End, Epoch: e.Header.LeaderEpoch}}
+	p.Useless = !e.Unreadable && (e.Err != nil || e.Header.Kind == model.KindEmpty)
+	if e.Err != nil {
+		p.Epoch = copies.AnyEpoch
+	}
+	return p
+}
+
+// check returns nil if the parts may go.
+func (d *discard) check(path string, parts ...copies.Part) error {
+	var remaining []copies.Verified
+	var failure error
+	var missing, logEnd int64
+	pending := false
+	for _, replica := range d.replicas {
+		if len(parts) == 0 {
+			break
+		}
+		v, err := d.verify(replica, parts)
 		if err != nil {
-			return err
+			failure = errors.Join(failure, err)
+			continue
 		}
+		remaining, logEnd = append(remaining, v.Verified), max(logEnd, v.LogEnd)
+		for ok := true; ok && len(parts) > 0; {
+			p := parts[0]
+			if d.moved != nil { // What was never committed and is in no log has been truncated.
+				p.End = min(p.End, max(logEnd, d.moved.HighWatermark))
+			}
+			if ok, missing = copies.MayGo(p, remaining...); ok {
+				parts = parts[1:]
+			}
+		}
+		pending = pending || v.Repairing || v.HighWatermark <= missing && missing < v.LogEnd
 	}
-	return nil
-}
-
-func (c *comparison) check(st *ondisk.Stretch) error {
-	state := c.shard.State()
-	from := max(st.Base, state.LogStart)
-	i := sort.Search(len(c.holes), func(i int) bool { return c.holes[i].end > from })
 	switch {
-	case st.End <= state.LogStart:
-	case st.Unreadable: // The disk may read it another time.
-		return fmt.Errorf("%w: %s at %d: %w", ErrOnlyCopy, c.path, st.From, st.Err)
-	case st.Err != nil || st.Header.Kind == model.KindEmpty:
-	case c.shard.epochInLog(st.End-1) != st.Header.LeaderEpoch || i < len(c.holes) && c.holes[i].from < st.End:
-		return fmt.Errorf("%w: %s has offset %d of leader epoch %d", ErrOnlyCopy, c.path, from, st.Header.LeaderEpoch)
-	case st.End > state.HighWatermark: // The log may yet be truncated.
-		return errNotWhole
-	case c.needed.end == 0:
-		c.needed = offsets{from, st.End}
-	default:
-		c.needed.end = st.End
+	case len(parts) == 0:
+		return nil
+	case failure != nil:
+		return failure
+	case pending || remaining == nil:
+		return errNotVerified
 	}
-	return nil
+	return fmt.Errorf("%w: %s has offset %d", ErrOnlyCopy, path, missing)
 }
 
-// findHoles verifies the part of the log that takes the place of the file.
-func (c *comparison) findHoles() (err error) {
-	compacted := c.shard.progress().Compacted
-	failure := c.shard.survey(c.needed.from, func(s *segment, st *ondisk.Stretch, _ []byte) bool {
-		if st.Err != nil || s.gap || st.Header.Kind == model.KindEmpty && !compacted {
-			c.holes = append(c.holes, offsets{st.Base, st.End})
+// verify has a replica read the offsets of the parts.
+func (d *discard) verify(replica Verifier, parts []copies.Part) (all Verification, err error) {
+	from, end := parts[0].From, int64(0)
+	for _, p := range parts {
+		if p.Epoch != copies.UnknownEpoch {
+			end = p.End
 		}
-		err = c.rest()
-		return err == nil && st.End < c.needed.end
-	})
-	if err == nil && failure == nil && c.shard.awaitsMending() {
-		return errNotWhole
 	}
-	return errors.Join(failure, err)
-}
-
-// awaitsMending reports whether the log has damage for which a copy may still be found.
-func (sh *Shard) awaitsMending() bool {
-	return slices.ContainsFunc(sh.Damage(), func(d Damage) bool { return d.State != DamageLost })
-}
-
-// rest paces the comparison like a scrubber that is behind.
-func (c *comparison) rest() error {
-	if owed := scrubRestFactor * time.Since(c.rested); owed >= scrubRestMin {
-		for sleep.For(c.ctx, owed) && c.shard.store.Slow() {
-			owed = scrubRetry
+	for {
+		began := time.Now()
+		v, err := replica(from, end)
+		d.io.took += time.Since(began)
+		if err = cmp.Or(err, d.rest()); err != nil {
+			return all, err
 		}
-		perf.GiveWay()
-		c.rested = time.Now()
+		for _, r := range v.Intact {
+			all.Add(r)
+		}
+		v.Intact = all.Intact
+		all = v
+		if end = min(end, v.HighWatermark); v.Next >= end || v.Next <= from {
+			return all, nil
+		}
+		from = v.Next
 	}
-	return c.ctx.Err()
+}
+
+func (d *discard) rest() error {
+	if d.moved == nil {
+		d.io.rest(d.ctx.Done())
+	}
+	return d.ctx.Err()
 }

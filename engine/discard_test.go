@@ -4,6 +4,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/patch"
 )
 
 // copiedAgain returns a replica that had six records of epoch 0, one in each segment. It has lost the first segment, and set the
@@ -25,14 +28,21 @@ func copiedAgain(t *testing.T, settings ShardConfig) (leader, behind, r *testRep
 }
 
 // wantSetAside tries to remove the damaged log, and checks the outcome and the number of segments that are left.
-func (r *testReplica) wantSetAside(want error, segments int) {
+func (r *testReplica) wantSetAside(want error, segments int, by ...*testReplica) {
 	r.t.Helper()
-	logs, err := r.s.DamagedLogs()
-	if r.must(err); len(logs) != 1 {
+	logs := r.s.SetAsideLogs()
+	if len(logs) != 1 {
 		r.t.Fatalf("set aside: %v", logs)
 	}
-	err = r.s.RemoveDamagedLog(r.t.Context(), logs[0], r.Shard)
-	left, _ := r.s.segmentFiles(r.id, logs[0].Dir)
+	var verifiers []Verifier
+	for _, replica := range by {
+		verifiers = append(verifiers, replica.VerifyCopy)
+	}
+	if by == nil {
+		verifiers = append(verifiers, r.VerifyCopy)
+	}
+	err := r.s.DiscardSetAside(r.t.Context(), logs[0], verifiers)
+	left, _, _ := r.s.segmentFiles(r.id, logs[0].Dir)
 	if _, listErr := r.disk.List(logs[0].Dir); !errors.Is(err, want) || len(left) != segments || (listErr == nil) != (want != nil) {
 		r.t.Fatalf("%v with %d segments left (%v), want %v with %d", err, len(left), listErr, want, segments)
 	}
@@ -70,9 +80,67 @@ func TestV76SetAsideLogOutlivesDamageInItsReplacement(t *testing.T) {
 	leader, _, r := copiedAgain(t, ShardConfig{})
 	r.catchUp(leader)
 	r.flip(3, inRecords)
-	r.wantSetAside(errNotWhole, 3)
+	r.wantSetAside(errNotVerified, 3)
 	r.SetDamageState(r.Damage()[0], DamageLost)
 	r.wantSetAside(ErrOnlyCopy, 1)
 	r.must(r.mendAll(leader))
 	r.wantSetAside(nil, 0)
+}
+
+// donorAside offers what a replica has set aside.
+func (r *testReplica) donorAside(q patch.Request) (patch.Offer, error) {
+	return r.s.OfferFiles(r.id, r.s.SetAsideLogs()[0].Dir, q)
+}
+
+func TestV101MovedLogStaysUntilItsRecordsAreVerified(t *testing.T) {
+	for _, settings := range []ShardConfig{{SegmentBytes: 1}, {SegmentBytes: 1, CleanupCompact: true}} {
+		leader, moved, log := filledPair(t, settings)
+		leader.flip(4, inHeader)
+		leader.wantDamage("4-5")
+		added := newReplica(t, 3, settings)
+		added.copyDamaged(leader)
+		moved.must(moved.s.RetireShards(moved.id))
+		moved.restart(disktest.CrashKeep)
+		for _, r := range []*testReplica{leader, added} {
+			r.wantDamage("4-5")
+			r.SetDamageState(r.Damage()[0], DamageStranded)
+		}
+		moved.wantSetAside(ErrOnlyCopy, 1, added, leader)
+		added.must(added.Mend(added.Damage()[0], []Donor{moved.donorAside}))
+		moved.wantSetAside(nil, 0, leader, added)
+		added.restart(disktest.CrashDrop)
+		wantLog(t, added.Shard, log)
+	}
+}
+
+func TestV101VerifiedRecordsSurviveAPowerCut(t *testing.T) {
+	leader, moved, log := filledPair(t, ShardConfig{})
+	moved.must(moved.s.RetireShards(moved.id))
+	moved.wantSetAside(nil, 0, leader)
+	leader.restart(disktest.CrashDrop)
+	wantLog(t, leader.Shard, log)
+}
+
+func TestV101MovedLogOutlivesAReplicaThatWasElectedEmpty(t *testing.T) {
+	_, moved, _ := filledPair(t, ShardConfig{})
+	moved.must(moved.s.RetireShards(moved.id))
+	moved.wantSetAside(ErrOnlyCopy, 1, newLeader(t, ShardConfig{}))
+}
+
+func TestV101UncommittedRecordsDoNotPinAMovedLog(t *testing.T) {
+	leader, moved, _ := filledPair(t, ShardConfig{})
+	moved.Lead(1, 12)
+	moved.submit()
+	moved.s.sink.wait(t, 1)
+	moved.must(moved.s.RetireShards(moved.id))
+	moved.wantSetAside(nil, 0, leader)
+}
+
+func TestV101FollowerThatStartsOverKeepsWhatTheLeaderLacks(t *testing.T) {
+	leader, r, _ := filledPair(t, ShardConfig{SegmentBytes: 1})
+	leader.flip(4, inRecords)
+	r.must(r.Restart(0, nil))
+	r.wantSetAside(errNotVerified, 4, leader)
+	leader.must(leader.Mend(leader.Damage()[0], []Donor{r.donorAside}))
+	r.wantSetAside(nil, 0, leader)
 }

@@ -25,10 +25,31 @@ func (s *Store) DropShards(ids ...model.ShardID) error {
 			return errors.Join(append(errs, s.deferDrops(ids))...)
 		}
 		n := min(len(ids), leaveTogether)
-		errs = append(errs, s.dropDetached(s.detach(ids[:n]), func(*Shard) bool { return false }))
+		errs = append(errs, s.dropDetached(s.detach(ids[:n]), func(*Shard) string { return deletedSuffix }))
 		ids = ids[n:]
 	}
 	return errors.Join(errs...)
+}
+
+// RetireShards is DropShards for replicas that were reassigned. Their records are set aside until DiscardSetAside has them verified
+// elsewhere. After GiveUp, the remaining shards are left to be orphans at the next start.
+func (s *Store) RetireShards(ids ...model.ShardID) error {
+	var errs []error
+	for some := range slices.Chunk(ids, leaveTogether) {
+		errs = append(errs, s.dropDetached(s.detach(some), func(sh *Shard) string { return sh.suffixIfNotEmpty(movedSuffix) }))
+		if s.stopping.Load() {
+			break
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// suffixIfNotEmpty returns deletedSuffix in place of suffix if the shard is known to have no records.
+func (sh *Shard) suffixIfNotEmpty(suffix string) string {
+	if sh.quarantine.Load() == nil && sh.NextOffset() <= sh.logStart.Load() {
+		return deletedSuffix
+	}
+	return suffix
 }
 
 // deferDrops takes shards out of service and marks them for finishDrops in one commit, without touching their files.
@@ -90,12 +111,20 @@ func (s *Store) asideName(dir, suffix string) string {
 	}
 }
 
-// SetOrphansAside removes the shards that were not ensured from the store. The directory of a shard that has records is kept
-// under another name, so that an operator can recover it, unless gone reports that its topic was deleted. The others are
-// deleted. It blocks.
-func (s *Store) SetOrphansAside(gone func(model.TopicID) bool) error {
-	keep := func(sh *Shard) bool {
-		return !gone(sh.id.Topic) && (sh.quarantine.Load() != nil || sh.logEnd.Load() > sh.logStart.Load())
+// Fate says what has become of a partition that has a shard on disk, but no replica on this broker.
+type Fate uint8
+
+// The fates of an orphan.
+const (
+	FateUnknown Fate = iota // The cluster state may be older than the shard, so its records are kept for the operator.
+	FateDeleted
+	FateMoved // See RetireShards.
+)
+
+// SetOrphansAside removes the shards that were not ensured from the store, each according to its fate. It blocks.
+func (s *Store) SetOrphansAside(fate func(model.ShardID) Fate) error {
+	suffix := func(sh *Shard) string {
+		return sh.suffixIfNotEmpty([...]string{FateUnknown: orphanSuffix, FateDeleted: deletedSuffix, FateMoved: movedSuffix}[fate(sh.id)])
 	}
 	var errs []error
 	for ids := range slices.Chunk(slices.SortedFunc(slices.Values(s.Orphans()), ondisk.CompareShardIDs), leaveTogether) {
@@ -105,7 +134,7 @@ func (s *Store) SetOrphansAside(gone func(model.TopicID) bool) error {
 			config.FileDeleteDelay = 0 // an orphan has no readers to wait for
 			sh.SetConfig(&config)
 		}
-		errs = append(errs, s.dropDetached(orphans, keep))
+		errs = append(errs, s.dropDetached(orphans, suffix))
 	}
 	return errors.Join(errs...)
 }
@@ -113,8 +142,8 @@ func (s *Store) SetOrphansAside(gone func(model.TopicID) bool) error {
 // leaving is a shard that is being removed from the store.
 type leaving struct {
 	*Shard
-	keep  bool   // its directory is renamed but not deleted
-	aside string // the directory's new name
+	suffix string // says what becomes of its directory
+	aside  string // the directory's new name
 }
 
 // detach removes shards from the store's maps and returns those that it found.
@@ -132,15 +161,15 @@ func (s *Store) detach(ids []model.ShardID) (shards []*Shard) {
 	return shards
 }
 
-// dropDetached deletes detached shards from the index store and renames their directories. A directory is then removed,
-// unless keep returns true for its shard.
-func (s *Store) dropDetached(all []*Shard, keep func(*Shard) bool) error {
+// dropDetached deletes detached shards from the index store and renames their directories. Those that get deletedSuffix
+// are then removed.
+func (s *Store) dropDetached(all []*Shard, suffix func(*Shard) string) error {
 	var group []leaving
 	var shards []*Shard
 	for _, sh := range all {
 		sh.maintain.Lock()
 		defer sh.maintain.Unlock()
-		if l := (leaving{Shard: sh, keep: keep(sh)}); sh.markDeleted() {
+		if l := (leaving{Shard: sh, suffix: suffix(sh)}); sh.markDeleted() {
 			group, shards = append(group, l), append(shards, sh)
 		}
 	}
@@ -205,11 +234,7 @@ func (l *leaving) rename() error {
 	if !l.dirMade.Load() {
 		return nil
 	}
-	suffix := deletedSuffix
-	if l.keep {
-		suffix = orphanSuffix
-	}
-	aside := l.store.asideName(l.dir, suffix)
+	aside := l.store.asideName(l.dir, l.suffix)
 	if err := l.store.fs.Rename(l.dir, aside); err != nil {
 		return fmt.Errorf("drop shard %s: %w: %w", l.id, ErrStorage, err)
 	}
@@ -233,13 +258,17 @@ func (l *leaving) remove() {
 	if l.aside == "" {
 		return
 	}
-	if l.keep {
+	if l.suffix == orphanSuffix {
 		l.store.log.Warn("shard of a topic that does not exist is set aside, and its records are kept",
 			"shard", l.id.String(), "topic", l.topicName, "dir", l.aside)
 		return
 	}
 	l.store.log.Log(context.Background(), perShardLevel(l.id), "shard dropped", "shard", l.id.String(), "topic", l.topicName)
-	l.store.fileReaper.remove(l.aside, true, l.config.Load().FileDeleteDelay)
+	if l.suffix == movedSuffix {
+		l.noteMoved(l.aside, l.asMoved())
+	} else {
+		l.store.fileReaper.remove(l.aside, true, l.config.Load().FileDeleteDelay)
+	}
 }
 
 // forgetRecords durably removes deleted shards from the index store and closes their files.

@@ -23,10 +23,11 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 		return nil, ErrClosed
 	}
 	s.mu.Lock()
-	sh, made := s.shards[id], false
+	sh, made, found := s.shards[id], false, false
 	if sh == nil {
 		sh = s.orphans[id]
 		if sh != nil {
+			found = true
 			delete(s.orphans, id)
 		} else {
 			made = true
@@ -49,6 +50,9 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	named, unsynced := sh.topicName != "", len(sh.unsynced) > 0
 	sh.topicName = spec.TopicName
 	sh.mu.Unlock()
+	if found && sh.mayNeedReplay() {
+		sh.requestReplay()
+	}
 	if unsynced { // recovery left data that has not been fsynced
 		s.flushTimer.note(sh, sh.config.Load().FlushInterval)
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 
 	"millrace/engine/ondisk"
 )
@@ -53,14 +54,16 @@ var (
 	ErrDamagedAppend = errors.New("unacknowledged records were damaged on the leader's disk")
 	// ErrNoCopy means that no donor has offered any of the damaged records.
 	ErrNoCopy = errors.New("no intact copy was found")
+	// ErrUnreadableCopy means that no donor has offered the damaged records, and that some copy of them cannot be read.
+	ErrUnreadableCopy = errors.New("a copy cannot be read, and no other is intact")
 	// ErrStaleCopy means that a donor has the damaged records, and has been asked to compact them first.
 	ErrStaleCopy = errors.New("a replica that has the records must first compact its log as far as this one")
 	// ErrUnfitCopy means that a donor has the damaged records, but they do not fit into this log.
 	ErrUnfitCopy = errors.New("a replica has the records, but this log can get them only by being copied again")
 	// ErrUncommittedDamage means that a part of the damage has no copy and is not committed, so the rest is not mended yet.
 	ErrUncommittedDamage = errors.New("some of the damaged records are not committed, and no replica has them")
-	// ErrOnlyCopy means that a file that was set aside has records, or unreadable bytes, that the log cannot replace.
-	ErrOnlyCopy = errors.New("the log may lack these records")
+	// ErrOnlyCopy means that a file that was set aside has records, or unreadable bytes, that no replica has verified.
+	ErrOnlyCopy = errors.New("the replicas may lack these records")
 	// ErrClock means that the clock differs too much from the time of the newest append; see Options.CheckClock.
 	ErrClock = errors.New("the clock is far off the newest records")
 	// ErrNotEmpty means that the data directory holds files of something else.
@@ -73,6 +76,9 @@ var (
 	errThinIndex  = errors.New("index entries are missing")
 	errRecordLost = errors.New("a segment is missing from the index store")
 )
+
+var errUnknownOutcome = fmt.Errorf("%w: transactions at this offset may have ended in records that are damaged, or not replayed yet",
+	ErrCorrupt)
 
 // errLogChanged ends work on a segment that was truncated, replaced or removed meanwhile.
 var errLogChanged = errors.New("the log has changed")

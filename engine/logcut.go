@@ -18,6 +18,7 @@ type logCut struct {
 	recovering bool
 	batch      *indexstore.Batch // committed with the truncation; nil when recovering
 	err        error
+	unread     []unreadSpan // the segments that replay could not read to their end
 }
 
 // last returns the segment in which the cut lies.
@@ -37,6 +38,7 @@ func (c *logCut) replay(s *segment, visit func(h model.AppendHeader, stored []by
 	if errors.Is(err, ErrCorrupt) || err != nil && c.recovering && !diskio.Short(err) {
 		// Old damage must not keep the shard from being truncated or opened.
 		sh.store.warnDamage("segment is damaged: state derived from it is not restored", s, "err", err)
+		c.unread = append(c.unread, unreadSpan{c.segments[0].base, s.base, min(s.next.Load(), c.end)})
 	} else if err != nil {
 		c.err = err
 	}

@@ -18,6 +18,7 @@ func stateKinds() []stateKind {
 		{name: "epochs", open: openEpochs},
 		{name: "purged", key: keyPurged, open: openPurgeMark},
 		{name: "index", open: openSparseIndex},
+		{name: "unread", key: keyReplay, open: openReplayMark},
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -69,8 +70,9 @@ type shardMove struct {
 	progress *MoveProgress
 	rate     func() int64 // nil for no limit
 	throttle ioThrottle
-	named    bool // the copy's directory has been renamed to its final name
-	done     bool // the shard is in the other store
+	unread   []suspicion // where the copy has zeros in place of unreadable bytes
+	named    bool        // the copy's directory has been renamed to its final name
+	done     bool        // the shard is in the other store
 }
 
 // segmentCopy says how much of a segment has been copied, and as of which of its edits.
@@ -139,11 +141,17 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 }
 
 func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun bool) error {
+	var from io.ReaderAt
 	h, err := m.from.store.handles.openSegment(s)
-	if err != nil {
-		return err
+	switch {
+	case err == nil:
+		defer h.release()
+		from = h.file
+	case errors.Is(err, fs.ErrNotExist):
+		from = unopened{err}
+	default:
+		return diskio.ExplainPermission(err)
 	}
-	defer h.release()
 	var out diskio.File
 	if begun {
 		out, err = m.to.fs.Open(path)
@@ -168,7 +176,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 		if err != nil {
 			return err
 		}
-		if err := m.copyChunk(h, out, at, m.buffer[:chunk]); err != nil {
+		if err := m.copyChunk(s, from, out, at, m.buffer[:chunk]); err != nil {
 			return err
 		}
 		at += chunk
@@ -178,13 +186,22 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 }
 
 // copyChunk copies the bytes at a position through b. Until appends are blocked, it gives way to the producers of both disks.
-func (m *shardMove) copyChunk(from *handle, out diskio.File, at int64, b []byte) error {
+// Unreadable bytes become damage of the copy, and are repaired there: the disk that is being drained may have no room for that.
+func (m *shardMove) copyChunk(s *segment, from io.ReaderAt, out diskio.File, at int64, b []byte) error {
 	yields := !m.progress.Swapping.Load()
 	if yields {
 		m.from.store.GiveWay(int64(len(b)))
 	}
-	if _, err := from.file.ReadAt(b, at); err != nil {
-		return fmt.Errorf("read segment %s: %w: %w", from.segment.path, ErrStorage, err)
+	err := ondisk.ReadAround(from, b, at, func(int64, int64, error) {
+		if whole := (suspicion{from: s.base, end: s.next.Load()}); !slices.Contains(m.unread, whole) {
+			m.unread = append(m.unread, whole)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("read segment %s: %w: %w", s.path, ErrStorage, err)
+	}
+	if at == 0 && m.unread != nil {
+		copy(b, segmentHeaderOf(m.from.id, new(s.meta())))
 	}
 	if _, err := out.WriteAt(b, at); err != nil || !yields {
 		return err
@@ -270,7 +287,13 @@ func (m *shardMove) swap() error {
 	store.mu.Lock()
 	delete(store.shards, sh.id)
 	store.mu.Unlock()
-	return sh.leaveMoved()
+	for _, at := range m.unread {
+		moved.suspect(at)
+	}
+	if moved.mayNeedReplay() {
+		moved.requestReplay()
+	}
+	return sh.leaveMoved(m.unread != nil)
 }
 
 // dropGone deletes the copies of segments that have since been removed from the log.
@@ -323,16 +346,23 @@ func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) 
 }
 
 // leaveMoved removes a moved shard from its old store. The directory is renamed before the index store's entries are deleted,
-// so that the old copy is complete for as long as its directory exists.
-func (sh *Shard) leaveMoved() error {
+// so that the old copy is complete for as long as its directory exists. With keep, it is set aside until the new one is verified.
+func (sh *Shard) leaveMoved(keep bool) error {
 	sh.notify()
-	store := sh.store
-	aside := store.asideName(sh.dir, deletedSuffix)
+	store, suffix := sh.store, deletedSuffix
+	if keep {
+		suffix = movedSuffix
+	}
+	aside := store.asideName(sh.dir, suffix)
 	if sh.dirMade.Load() {
 		if err := errors.Join(store.fs.Rename(sh.dir, aside), store.syncDir(store.opts.Dir)); err != nil {
 			return fmt.Errorf("shard %s was moved, and its old directory %s stays until the next start: %w", sh.id, sh.dir, err)
 		}
-		store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
+		if keep {
+			sh.noteMoved(aside, sh.asMoved())
+		} else {
+			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
+		}
 	}
 	return store.forgetRecords(sh)
 }
@@ -368,7 +398,7 @@ func SettleMoves(stores []*Store) error {
 			}
 			s.log.Info("shard is in two directories after an interrupted move: one copy is dropped", "shard", id.String(),
 				"kept", keep.dir, "dropped", lose.dir)
-			if err := lose.store.DropShards(id); err != nil {
+			if err := lose.store.RetireShards(id); err != nil {
 				return err
 			}
 		}

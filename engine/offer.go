@@ -2,6 +2,7 @@ package engine
 
 import (
 	"math"
+	"slices"
 
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
@@ -20,7 +21,7 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 	if r.From < state.LogStart || r.From >= state.LogEnd {
 		return patch.Offer{Resume: state.LogStart}, nil
 	}
-	err := sh.survey(r.From, func(s *segment, st *ondisk.Stretch, stored []byte) bool {
+	err := sh.scan(r.From, func(s *segment, st *ondisk.Extent, stored []byte) bool {
 		switch {
 		case st.End <= r.From:
 			return true
@@ -28,7 +29,7 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 			o.Next = r.End
 			return false
 		case st.Err != nil || s.gap:
-			o.Next, o.Resume = max(o.Next, st.Base), st.End
+			o.Next, o.Resume, o.Unreadable = max(o.Next, st.Base), st.End, st.Unreadable
 			return false
 		}
 		return addToOffer(&o, r, &st.Header, stored)
@@ -84,7 +85,7 @@ func (sh *Shard) epochInLog(offset int64) int32 {
 func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err error) {
 	var aborted []model.Aborted
 	for next := from; next < end; {
-		if aborted, next, err = sh.AppendAborted(aborted, next, end, true); err != nil {
+		if aborted, next, err = sh.transactions.aborted(aborted, next, end, abortedPerRead, true); err != nil {
 			return nil, err
 		}
 	}
@@ -92,9 +93,10 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 	for _, a := range aborted {
 		aborts[a.Last] = a.ProducerID
 	}
+	replayed := !slices.ContainsFunc(sh.replayMark.spans(), func(u unreadSpan) bool { return u.base < end && from < u.end })
 	if h := d.Header; d.HasHeader() && h.Kind == model.KindData && from <= h.BaseOffset && h.LastOffset < end {
 		return ondisk.AppendPlaceholder(nil, h), nil
-	} else if _, aborts := aborts[from]; h.Kind == model.KindControl && (aborts || end <= sh.State().LastStable) {
+	} else if _, aborts := aborts[from]; h.Kind == model.KindControl && (aborts || end <= sh.State().LastStable && replayed) {
 		return appendMarker(nil, h, !aborts), nil
 	}
 	for from < end {

@@ -44,7 +44,7 @@ func (sh *Shard) Restart(start int64, producers []byte) error {
 		states = append(states, p.clone())
 	}
 	slices.Reverse(states)
-	return sh.reset(start, false, states)
+	return sh.reset(start, movedSuffix, states)
 }
 
 // inheritProducersLocked gives an empty log the states of the log that it continues, and returns them packed.

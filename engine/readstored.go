@@ -56,7 +56,7 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 		if err := r.shard.unusable(); err != nil {
 			return err
 		}
-		list, in, err := r.extentAt(offset)
+		list, in, err := r.viewAt(offset)
 		if err != nil || in.segment == nil || offset >= upTo {
 			return err
 		}
@@ -74,14 +74,14 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 	}
 }
 
-// extent is a segment with its published end at one moment.
-type extent struct {
+// segmentView is a segment with its published end at one moment.
+type segmentView struct {
 	segment     *segment
 	limit, next int64 // the end as a byte position and as an offset
 }
 
-// extentAt finds the segment that holds offset. There is none at the log end.
-func (r *Reader) extentAt(offset int64) (list *segmentList, in extent, err error) {
+// viewAt finds the segment that holds offset. There is none at the log end.
+func (r *Reader) viewAt(offset int64) (list *segmentList, in segmentView, err error) {
 	r.shard.mu.Lock()
 	defer r.shard.mu.Unlock()
 	if offset < r.shard.logStart.Load() || offset > r.shard.logEnd.Load() {
@@ -90,7 +90,7 @@ func (r *Reader) extentAt(offset int64) (list *segmentList, in extent, err error
 	list = r.list.Load()
 	if i := list.find(offset); i < len(list.segments) {
 		s := list.segments[i]
-		in = extent{s, s.published.Load(), s.next.Load()}
+		in = segmentView{s, s.published.Load(), s.next.Load()}
 	}
 	return list, in, nil
 }
@@ -103,7 +103,7 @@ func (r *Reader) changedSince(list *segmentList) bool {
 	return r.list.Load() != list || r.shard.deleted.Load()
 }
 
-func (s *Stored) lease(in extent, offset, upTo, maxBytes int64) error {
+func (s *Stored) lease(in segmentView, offset, upTo, maxBytes int64) error {
 	sh, sp := in.segment.shard, &s.span
 	h, err := sh.store.handles.openSegment(in.segment)
 	if err != nil {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -110,5 +111,26 @@ func TestV13RetentionDeletesTheCommittedPartOfASegment(t *testing.T) {
 	}
 	if state := sh.State(); state.LogStart != 10 || len(readAll(t, sh, 10, 1<<20)) != 10 {
 		t.Fatalf("%+v", state)
+	}
+}
+
+func TestV11LargeSegmentIsRewrittenWithLittleMoreRoomThanItKeeps(t *testing.T) {
+	const megabytes, kept = 80, 34
+	disk := disktest.New(1)
+	s := openOnDisk(t, disk, 8<<20)
+	sh := s.shard(0, ShardConfig{})
+	for tag := range int64(megabytes) {
+		s.append(sh, batchOf(1, 1<<20, tag))
+	}
+	if _, err := sh.DeleteRecords(megabytes - kept); err != nil {
+		t.Fatal(err)
+	}
+	disk.SetCapacity(disk.Used() + kept<<20)
+	if err := sh.reclaim(); err == nil || !strings.Contains(err.Error(), "delete its records below offset 80") {
+		t.Fatalf("without room: %v", err)
+	}
+	disk.SetCapacity(disk.Used() + (kept+3)<<20)
+	if err := sh.reclaim(); err != nil || sh.Reader().Size() > (kept+1)<<20 || len(readAll(t, sh, megabytes-kept, 1<<20)) != kept {
+		t.Fatalf("the log takes %d bytes: %v", sh.Reader().Size(), err)
 	}
 }

@@ -1,8 +1,13 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
+	"io"
+	"path/filepath"
 	"slices"
+
+	"millrace/engine/ondisk"
 )
 
 // recordLost reports whether the index store has lost its entry for a segment, as when corruption rolled it back to an older
@@ -50,15 +55,45 @@ func (r *shardRecovery) longDurable(i int) bool {
 	return r.known.Checkpoint == nil && age > checkpointsUntilDurable*max(r.shard.store.opts.CheckpointInterval.Milliseconds(), 1)
 }
 
-// bridge keeps the log after a hole in a segment that was durable, because one flipped bit must not cost all later records.
-// Reads from the hole to the end of the segment return ErrCorrupt.
-func (r *shardRecovery) bridge(s *segment, scan *appendScan, limit int64) {
-	size := r.sizes[s.number]
-	r.shard.store.log.Error("segment is damaged: its offsets from there on cannot be read", "segment", s.path,
-		"position", scan.position, "offset", scan.next, "end_offset", limit, "err", scan.bad)
-	r.shard.suspectRange(scan.next, limit)
-	s.published.Store(size)
-	s.written.Store(size)
-	s.tail, s.writtenNext = size, limit
-	s.next.Store(limit)
+// scanBehindDamage keeps the log after damage in a segment that was durable, because one flipped bit must not cost all later records.
+// It replays all that can be read, and notes the rest for a replay after its repair.
+func (r *shardRecovery) scanBehindDamage(s *segment, scan *appendScan) error {
+	sh := r.shard
+	sh.store.log.Error("segment is damaged: some of its offsets cannot be read", "segment", s.path,
+		"position", scan.position, "offset", scan.next, "end_offset", scan.limit, "err", scan.bad)
+	sh.suspectRange(scan.next, scan.limit)
+	err := s.withFile(func(file io.ReaderAt) error {
+		behind := ondisk.Scanner{File: file, Identity: sh.identity, Position: scan.position, Size: scan.size, Next: scan.next, End: scan.limit}
+		for behind.Next < behind.End {
+			e, stored, err := behind.Step()
+			if err = cmp.Or(err, r.ctx.Err()); err != nil {
+				return err
+			}
+			if stored = replayable(&e, stored); stored != nil {
+				scan.take(e.Header, stored)
+			} else {
+				sh.transactions.change(func() { sh.replayMark.set(sh.transactions.skip(sh.replayMark.spans(), e.Base, e.End)) })
+			}
+			sh.store.progress.scanned(e.To - e.From)
+			scan.position, scan.next = e.To, e.End
+		}
+		return nil
+	})
+	s.published.Store(scan.position)
+	s.written.Store(scan.position)
+	s.tail, s.writtenNext = scan.position, scan.limit
+	s.next.Store(scan.limit)
+	return err
+}
+
+// listMissing adds the files that a replica lacks below its checkpoint. The state covers them, so they are damage, as for a broker
+// that is running. A broker without replicas takes the shard out of service instead, until the operator restores or gives them up.
+func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) {
+	w, c := &r.shard.store.witness, r.known.Checkpoint
+	for number, m := range r.metas {
+		if (w.active.Load() || w.revoked) && files[number] == nil && m.Sealed && c != nil && number < c.Segment {
+			path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(number, m.Generation))
+			files[number] = []segmentFile{{number: number, generation: m.Generation, path: path, missing: true}}
+		}
+	}
 }

@@ -132,7 +132,7 @@ func (sh *Shard) salvage(end, limit int64, lastEpoch int32) (run Salvaged) {
 	search := salvageSearch{end: end, limit: limit, lastEpoch: lastEpoch}
 	search.follows = lastEpoch < 0 || ownEnd == end && ownEpoch == lastEpoch
 	for i := range m.files {
-		_ = sh.scanRemnant(&m.files[i], func(scan *ondisk.Resync) error { return search.in(&m.files[i], scan) })
+		_ = sh.scanRemnant(&m.files[i], func(scan *ondisk.Scanner) error { return search.in(&m.files[i], scan) })
 		if len(search.run.Stored) > 0 {
 			break
 		}
@@ -140,7 +140,7 @@ func (sh *Shard) salvage(end, limit int64, lastEpoch int32) (run Salvaged) {
 	return search.run
 }
 
-func (sh *Shard) scanRemnant(f *remnant, visit func(*ondisk.Resync) error) error {
+func (sh *Shard) scanRemnant(f *remnant, visit func(*ondisk.Scanner) error) error {
 	file, err := sh.store.fs.OpenReadOnly(f.path)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (sh *Shard) scanRemnant(f *remnant, visit func(*ondisk.Resync) error) error
 	if err != nil {
 		return err
 	}
-	return visit(&ondisk.Resync{File: file, Identity: sh.identity, Size: size, End: math.MaxInt64, Position: f.from})
+	return visit(&ondisk.Scanner{File: file, Identity: sh.identity, Size: size, End: math.MaxInt64, Position: f.from})
 }
 
 // salvageSearch is one call of Salvage.
@@ -162,30 +162,27 @@ type salvageSearch struct {
 	run       Salvaged
 }
 
-func (s *salvageSearch) in(f *remnant, scan *ondisk.Resync) error {
+func (s *salvageSearch) in(f *remnant, scan *ondisk.Scanner) error {
 	if f.offset < s.end {
 		scan.Position = f.position
 	}
-	found, err := scan.Find(s.end - 1)
-	if err == nil {
-		f.position, f.offset = scan.Position, s.end-1
+	e, stored, err := scan.Find(s.end - 1)
+	if stored != nil {
+		f.position, f.offset = e.From, s.end-1
 	}
-	h := &scan.Header
-	if found && h.LastOffset == s.end-1 {
-		s.follows = s.follows || h.LeaderEpoch == s.lastEpoch
-		scan.Position += int64(h.Length)
-		found, err = scan.Find(s.end)
+	if stored != nil && e.End == s.end {
+		s.follows = s.follows || e.Header.LeaderEpoch == s.lastEpoch
+		e, stored, err = scan.Find(s.end)
 	}
-	if !found || h.LeaderEpoch != s.lastEpoch && !s.follows {
+	if stored == nil || e.Header.LeaderEpoch != s.lastEpoch && !s.follows {
 		return err
 	}
 	run := &s.run
 	run.End, run.LastEpoch = s.end, s.lastEpoch
-	for found && h.BaseOffset == run.End && h.LastOffset < s.limit && h.LeaderEpoch >= run.LastEpoch && len(run.Stored) < salvageBytes {
-		run.Stored = append(run.Stored, scan.Buffer[:h.Length]...) // Find has just verified these bytes.
-		run.End, run.LastEpoch = h.LastOffset+1, h.LeaderEpoch
-		scan.Position += int64(h.Length)
-		found, err = scan.Find(run.End)
+	for stored != nil && e.Base == run.End && e.End <= s.limit && e.Header.LeaderEpoch >= run.LastEpoch && len(run.Stored) < salvageBytes {
+		run.Stored = append(run.Stored, stored...)
+		run.End, run.LastEpoch = e.End, e.Header.LeaderEpoch
+		e, stored, err = scan.Find(run.End)
 	}
 	return err
 }
@@ -207,16 +204,16 @@ func (sh *Shard) DiscardRemnants(ctx context.Context) (kept error) {
 	m := sh.remnants()
 	if m == nil {
 		return nil
-	} else if sh.awaitsMending() {
-		return errNotWhole
 	}
 	m.mu.Lock()
 	files := slices.Clone(m.files) // An election must not wait for the comparison.
 	m.mu.Unlock()
+	d := sh.store.newDiscard(ctx, sh.id, []Verifier{sh.VerifyCopy})
+	defer d.close()
 	for _, f := range files {
 		var err error
 		if strings.HasSuffix(f.path, cutSuffix) { // Any other is a segment, and goes when retention takes it.
-			err = sh.discardFile(ctx, f.path, math.MaxInt64)
+			err = d.file(f.path, unknownBase, math.MaxInt64)
 		}
 		if errors.Is(err, ErrOnlyCopy) {
 			kept = cmp.Or(kept, err)

@@ -162,7 +162,7 @@ func (r *shardRecovery) distrust() error {
 	return index.Commit(b, true)
 }
 
-// collect lists the shard's segment files, and returns an error if a recorded segment is missing.
+// collect lists the shard's segment files, and returns an error if a segment is missing that recovery has to scan.
 func (r *shardRecovery) collect() error {
 	sh := r.shard
 	store := sh.store
@@ -185,11 +185,12 @@ func (r *shardRecovery) collect() error {
 			continue
 		}
 		sh.nextNumber = max(sh.nextNumber, number+1)
-		files[number] = append(files[number], segmentFile{number, generation, path})
+		files[number] = append(files[number], segmentFile{number: number, generation: generation, path: path})
 	}
 	if err := r.recordBehind(files); err != nil {
 		return err
 	}
+	r.listMissing(files)
 	for _, number := range slices.Backward(slices.Sorted(maps.Keys(files))) { // A later segment may show that an earlier one is dead.
 		if err := r.choose(files[number]); err != nil {
 			return err
@@ -208,6 +209,7 @@ type segmentFile struct {
 	number     uint64
 	generation uint32
 	path       string
+	missing    bool
 }
 
 // choose adopts the current one of a segment's files: the generation in the index store or, if none is recorded, the highest.
@@ -287,7 +289,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	store := sh.store
 	number, path := f.number, f.path
 	size, err := store.fs.Size(path)
-	if err != nil {
+	if err != nil && !f.missing {
 		return nil, fmt.Errorf("size of segment %s: %w", path, err)
 	}
 	r.sizes[number] = size
@@ -476,7 +478,7 @@ func (r *shardRecovery) scan() error {
 		if !last {
 			limit = r.segments[i+1].base
 		}
-		scan, err := r.scanOne(s, position, next, limit)
+		scan, err := r.scanOne(s, position, next, limit, !last && r.longDurable(i))
 		if err != nil {
 			return err
 		}
@@ -487,7 +489,9 @@ func (r *shardRecovery) scan() error {
 			if !r.longDurable(i) {
 				return r.cutBehind(i, scan)
 			}
-			r.bridge(s, scan, limit)
+			if err := r.scanBehindDamage(s, scan); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -555,7 +559,8 @@ func (r *shardRecovery) activate(s *segment, position, next int64) {
 	s.next.Store(next)
 }
 
-func (r *shardRecovery) scanOne(s *segment, position, next, limit int64) (*appendScan, error) {
+// scanOne fails at unreadable bytes, unless the segment is known to be durable, so that the log goes on behind it.
+func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable bool) (*appendScan, error) {
 	sh := r.shard
 	if position == ondisk.SegmentHeaderSize {
 		s.index.reset(true)
@@ -572,6 +577,10 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64) (*appen
 	}
 	s.inherited.Store(true)
 	scan, err := sh.scanSegment(r.ctx, s, position, next, limit, math.MinInt32)
+	if err == nil && scan.unreadable && (!durable || isNewer(scan.bad)) {
+		// Do not end the log here: a later start, another disk or a newer version may be able to read the rest.
+		err = fmt.Errorf("read segment %s at %d: %w: %w", s.path, scan.position, ErrStorage, scan.bad)
+	}
 	if err != nil {
 		return nil, err
 	}

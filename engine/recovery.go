@@ -136,11 +136,14 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 			dirs[id] = path
 			continue
 		}
-		if first, _, _ := strings.Cut(name, "."); strings.HasSuffix(name, deletedSuffix) || strings.HasSuffix(name, futureSuffix) {
-			if _, ok := ondisk.ParseShardName(first); !ok {
-				continue
-			}
-			if strings.HasSuffix(name, futureSuffix) { // rename it first, or its removal could race with the shard's next move
+		first, _, _ := strings.Cut(name, ".")
+		id, ok := ondisk.ParseShardName(first)
+		switch suffix := filepath.Ext(name); {
+		case !ok:
+		case suffix == damagedSuffix || suffix == movedSuffix:
+			s.noteSetAside(SetAsideLog{id, path})
+		case suffix == deletedSuffix || suffix == futureSuffix:
+			if suffix == futureSuffix { // rename it first, or its removal could race with the shard's next move
 				left := s.asideName(path, deletedSuffix)
 				if err := s.fs.Rename(path, left); err != nil {
 					return nil, fmt.Errorf("set aside %s, left by an interrupted move: %w", path, err)

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,6 +35,7 @@ func appendStored(sh *Shard, b []byte) error {
 
 // testReplica is one replicated shard in a store on a simulated disk.
 type testReplica struct {
+	late atomic.Int64 // how far its clock has advanced
 	*Shard
 	t        *testing.T
 	disk     *disktest.Disk
@@ -58,6 +60,7 @@ func (r *testReplica) must(err error) {
 func (r *testReplica) open() {
 	o := (&history{disk: r.disk, clock: time.UnixMilli(1e6)}).options()
 	o.BootID, o.ArchiveBlock = fmt.Sprint(r.boots), 2
+	o.Now = func() time.Time { return time.UnixMilli(1e6).Add(time.Duration(r.late.Load())) }
 	r.s = openTest(r.t, o)
 	r.ensure()
 }
@@ -259,6 +262,7 @@ func (h *replicaHistory) check(r *testReplica) map[string]string {
 	if st.HighWatermark > h.committed || r.Fault() != nil {
 		h.t.Fatalf("%+v with %d committed, fault %v", st, h.committed, r.Fault())
 	}
+	r.wantReplayToAgree()
 	r.must(eachRecord(r.Shard, func(record *model.Record) {
 		text, offset := string(record.Key), record.Offset
 		if offset >= st.HighWatermark {

@@ -6,9 +6,6 @@ import (
 	"io/fs"
 )
 
-// damagedSuffix marks the directory of a damaged shard that Reset replaced; see DamagedLog.
-const damagedSuffix = ".damaged"
-
 // divergedSuffix marks the directory of a shard that SetAside replaced. Nothing removes it.
 const divergedSuffix = ".diverged"
 
@@ -16,12 +13,13 @@ const divergedSuffix = ".diverged"
 // quarantined or damaged shard, whose files are kept under another name. Leases keep their bytes. A crash leaves the old
 // log, an empty one or, if it was damaged, a quarantined shard. Evidence does not report a reset, so the replica must have
 // left the ISR before. It blocks.
-func (sh *Shard) Reset(start int64) error { return sh.reset(start, false, nil) }
+func (sh *Shard) Reset(start int64) error { return sh.reset(start, deletedSuffix, nil) }
 
 // SetAside is Reset for a log whose records may exist nowhere else. Its files are kept under another name.
-func (sh *Shard) SetAside(start int64) error { return sh.reset(start, true, nil) }
+func (sh *Shard) SetAside(start int64) error { return sh.reset(start, divergedSuffix, nil) }
 
-func (sh *Shard) reset(start int64, keep bool, producers []*producerState) error {
+// reset renames the old directory with the given suffix, unless the log is damaged.
+func (sh *Shard) reset(start int64, suffix string, producers []*producerState) error {
 	if start < 0 {
 		return fmt.Errorf("reset shard %s to %d: %w", sh.id, start, ErrOffsetOutOfRange)
 	}
@@ -42,17 +40,20 @@ func (sh *Shard) reset(start int64, keep bool, producers []*producerState) error
 	if err := store.markUnclean(); err != nil {
 		return err
 	}
-	if keep && sh.journaled.Load() { // A replay would not find the renamed files.
+	if suffix == divergedSuffix && sh.journaled.Load() { // A replay would not find the renamed files.
 		kept := syncGroup{shards: []*Shard{sh}}
 		if err := kept.sync(store); err != nil {
 			return err
 		}
 	}
-	cause := sh.damaged()
+	cause, moved := sh.damaged(), movedLog{Progress: sh.progress()}
+	if suffix == movedSuffix && sh.logEnd.Load() <= max(start, sh.logStart.Load()) {
+		suffix = deletedSuffix
+	}
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
 	inherited := sh.clearLog(start, producers)
 	sh.FailWaiting(ErrNotLeader, nil)
-	if err := sh.resetFiles(start, cause, keep, inherited); err != nil {
+	if err := sh.resetFiles(start, cause, suffix, moved, inherited); err != nil {
 		sh.setQuarantine(fmt.Errorf("reset to offset %d: %w", start, err))
 		return sh.unusable()
 	}
@@ -92,15 +93,12 @@ func (sh *Shard) clearLog(start int64, producers []*producerState) []byte {
 }
 
 // resetFiles renames the shard's directory, and then replaces the shard's entries in the index store.
-func (sh *Shard) resetFiles(start int64, damage error, keep bool, producers []byte) error {
+func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved movedLog, producers []byte) error {
 	store := sh.store
 	if sh.dirMade.Load() {
-		suffix := damagedSuffix
-		if damage == nil {
-			suffix = deletedSuffix
-			if keep {
-				suffix = divergedSuffix
-			}
+		if damage != nil {
+			suffix = damagedSuffix
+		} else {
 			b := store.index.NewBatch()
 			b.SetDropped(sh.id) // otherwise a restart would treat the missing directory as damage
 			if err := store.index.Commit(b, true); err != nil {
@@ -120,9 +118,10 @@ func (sh *Shard) resetFiles(start int64, damage error, keep bool, producers []by
 		case damage != nil:
 			store.log.Warn("damaged shard is set aside until its replacement is whole", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside, "err", damage)
-			store.verifier.setAside.Add(1)
-			signal(store.verifier.found)
-		case keep:
+			store.noteSetAside(SetAsideLog{sh.id, aside})
+		case suffix == movedSuffix:
+			sh.noteMoved(aside, moved)
+		case suffix == divergedSuffix:
 			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside)
 		default:

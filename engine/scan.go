@@ -125,7 +125,8 @@ func (s *appendScan) load(end int64) error {
 	return nil
 }
 
-// scanSegment verifies a segment from the given position on, and publishes its valid appends.
+// scanSegment verifies a segment from the given position on, and publishes its valid appends. The caller must check
+// whether the scan has stopped at unreadable bytes.
 func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit int64, epoch int32) (*appendScan, error) {
 	h, err := sh.store.handles.openSegment(s)
 	if err != nil {
@@ -156,10 +157,6 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 			scan.bad, scan.done, scan.unreadable = err, true, true
 		}
 		sh.store.progress.scanned(scan.position - start)
-	}
-	if scan.unreadable {
-		// Do not end the log here: a later start, another disk or a newer version may be able to read the rest.
-		return nil, fmt.Errorf("read segment %s at %d: %w: %w", s.path, scan.position, ErrStorage, scan.bad)
 	}
 	s.recorded.Store(false) // the recorded metadata may predate a truncation
 	s.published.Store(scan.position)

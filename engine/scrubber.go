@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/internal/logs"
@@ -18,13 +17,9 @@ const (
 	// scrubFirstDelay keeps the first pass over a directory away from the load of a start.
 	scrubFirstDelay = 10 * time.Minute
 	// scrubRateMin, in bytes per second, lets a small directory finish early at no noticeable cost.
-	scrubRateMin = 1 << 20
-	// scrubRestFactor is how many times as long as its reads took the scrubber rests at least. The reads of a busy disk queue
-	// behind those of clients, so the scrubber slows down by itself.
-	scrubRestFactor = 4
-	scrubRestMin    = 5 * time.Millisecond // Shorter rests add up first.
-	scrubSaveEvery  = 30 * time.Second
-	scrubRetry      = time.Second
+	scrubRateMin   = 1 << 20
+	scrubSaveEvery = 30 * time.Second
+	scrubRetry     = time.Second
 )
 
 var errScrubStopped = errors.New("the scrubber was stopped")
@@ -49,7 +44,7 @@ type scrubber struct {
 	reconfigured chan struct{}
 	opened       int64 // the time at which the store was opened, in milliseconds
 
-	file    diskio.Uncached
+	io      backgroundIO
 	owed    time.Duration // the rest that is due
 	saved   time.Time
 	unsaved bool
@@ -62,7 +57,8 @@ type scrubber struct {
 
 func newScrubber(s *Store) *scrubber {
 	now := s.nowMillis()
-	return &scrubber{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), opened: now, state: scrubState{Since: now}}
+	return &scrubber{store: s, io: backgroundIO{store: s},
+		stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), opened: now, state: scrubState{Since: now}}
 }
 
 // ScrubStatus returns the progress of the scrubber. It does not block.
@@ -98,7 +94,7 @@ func (c *scrubber) run() {
 		case c.pass() != nil:
 			c.sleep(scrubRetry)
 		default:
-			c.sleep(scrubRestMin) // However short the period is, the passes over an empty directory must not spin.
+			c.sleep(restMin) // However short the period is, the passes over an empty directory must not spin.
 		}
 	}
 }
@@ -135,7 +131,7 @@ func (c *scrubber) sleep(d time.Duration) {
 
 // pass verifies the shards in the order of their ids, from where the last call ended.
 func (c *scrubber) pass() error {
-	defer c.file.Close()
+	defer c.io.close()
 	if !c.state.Running {
 		c.change(func(s *scrubState) { s.Running, s.Began, s.Bytes, s.At = true, c.store.nowMillis(), 0, scrubPlace{} })
 	}
@@ -180,8 +176,9 @@ func (c *scrubber) scrubShard(sh *Shard, end int64) error {
 		if i == len(list.segments) {
 			break
 		}
-		if err := c.scrubSegment(list.segments[i]); errors.Is(err, errLogChanged) {
-			c.sleep(scrubRestMin) // The list changes just after the segment.
+		s := list.segments[i]
+		if err := c.io.fromDevice(s, func(file io.ReaderAt) error { return c.scrubSegment(s, file) }); errors.Is(err, errLogChanged) {
+			c.sleep(restMin) // The list changes just after the segment.
 		} else if err != nil {
 			return err
 		}
@@ -189,18 +186,12 @@ func (c *scrubber) scrubShard(sh *Shard, end int64) error {
 	return nil
 }
 
-func (c *scrubber) scrubSegment(s *segment) error {
-	var file io.ReaderAt = scrubReader{c, s}
-	if err := c.file.Open(c.store.fs, s.path); diskio.Short(err) {
-		return err
-	} else if err != nil {
-		file = unopened{err}
-	}
+func (c *scrubber) scrubSegment(s *segment, file io.ReaderAt) error {
 	offset := c.state.At.Offset
 	if offset <= s.base {
 		c.scrubHeader(s, file)
 	}
-	scan := s.surveyFrom(file, offset)
+	scan := s.scanFrom(file, offset)
 	for scan.More() {
 		st, _, err := s.step(scan)
 		if err != nil {
@@ -234,41 +225,19 @@ func (c *scrubber) scrubHeader(s *segment, file io.ReaderAt) {
 	c.store.warnDamage("segment header is damaged, and is written again", s, "err", err)
 }
 
-// scrubReader reads a segment for the scrubber, and charges the rest that each read costs.
-type scrubReader struct {
-	*scrubber
-	segment *segment
-}
-
-// ReadAt implements io.ReaderAt.
-func (r scrubReader) ReadAt(b []byte, position int64) (n int, err error) {
-	r.store.GiveWay(int64(len(b)))
-	began := time.Now()
-	// A direct read of dirty pages would force their writeback, and the writer would wait for that.
-	durable := int(min(max(r.segment.synced.Load()-position, 0), int64(len(b))))
-	if n, err = r.file.ReadAt(b[:durable], position); err == nil && n < len(b) {
-		var more int
-		err = r.segment.withFile(func(cached io.ReaderAt) (err error) {
-			more, err = cached.ReadAt(b[n:], position+int64(n))
-			return err
-		})
-		n += more
-	}
-	took := time.Since(began)
-	r.store.metrics.ScrubbedBytes.Add(int64(n))
-	r.owed += max(r.timeFor(n)-took, scrubRestFactor*took)
-	return n, err
-}
-
 // timeFor returns how long the pass may spend on so many bytes. A tenth of its time is kept in reserve.
-func (c *scrubber) timeFor(bytes int) time.Duration {
+func (c *scrubber) timeFor(bytes int64) time.Duration {
 	remaining := c.period()/20*9 - time.Duration(c.store.nowMillis()-c.state.Began)*time.Millisecond
 	return time.Duration(float64(bytes) * min(float64(remaining)/float64(max(c.left, 1)), float64(time.Second)/scrubRateMin))
 }
 
 // rest paces the pass, and holds it while clients wait for the disk.
 func (c *scrubber) rest() error {
-	if c.owed < scrubRestMin {
+	if bytes, took := c.io.spent(); bytes > 0 {
+		c.store.metrics.ScrubbedBytes.Add(bytes)
+		c.owed += max(c.timeFor(bytes)-took, restFactor*took)
+	}
+	if c.owed < restMin {
 		return nil
 	}
 	c.sleep(c.owed)

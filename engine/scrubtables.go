@@ -50,7 +50,7 @@ func verifierOf(name string) func(file io.ReaderAt, size int64) error {
 // recheckTables forgets the damaged tables that are gone or whole.
 func (c *scrubber) recheckTables() {
 	if len(c.state.Tables) > 0 {
-		defer c.file.Close()
+		defer c.io.close()
 		left := slices.DeleteFunc(slices.Clone(c.state.Tables), func(name string) bool { _, err := c.verifyTable(name); return err == nil })
 		c.change(func(s *scrubState) { s.Tables = left })
 	}
@@ -80,26 +80,32 @@ func (c *scrubber) tableDamaged(name string) bool {
 func (c *scrubber) verifyTable(name string) (size int64, err error) {
 	path := filepath.Join(c.store.opts.Dir, name)
 	size, err = c.store.fs.Size(path)
-	if err != nil || verifierOf(name) == nil || c.file.Open(c.store.fs, path) != nil {
+	if err != nil || verifierOf(name) == nil {
 		return 0, nil
 	}
-	if err := verifierOf(name)(tableReader{c}, size); !diskio.Short(err) && !stopped(c.stop) {
+	file, err := c.io.open(path)
+	if err != nil {
+		return 0, nil
+	}
+	if err := verifierOf(name)(tableReader{c, file}, size); !diskio.Short(err) && !stopped(c.stop) {
 		return size, err
 	}
 	return size, nil
 }
 
 // tableReader reads a table for the scrubber, at its pace.
-type tableReader struct{ *scrubber }
+type tableReader struct {
+	*scrubber
+	file io.ReaderAt
+}
 
 // ReadAt implements io.ReaderAt.
 func (r tableReader) ReadAt(b []byte, position int64) (int, error) {
-	r.store.GiveWay(int64(len(b)))
-	began := time.Now()
 	n, err := r.file.ReadAt(b, position)
-	r.store.metrics.ScrubbedBytes.Add(int64(n))
-	r.owed += scrubRestFactor * time.Since(began)
-	if r.owed >= scrubRestMin {
+	bytes, took := r.io.spent()
+	r.store.metrics.ScrubbedBytes.Add(bytes)
+	r.owed += restFactor * took
+	if r.owed >= restMin {
 		r.sleep(r.owed)
 		r.owed = 0
 	}

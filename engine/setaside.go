@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,65 +11,87 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
-	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
 )
 
-// DamagedLog is a directory that Reset has set aside. Until the new log is whole, it may hold the only intact copy of a record.
-type DamagedLog struct {
+// Suffixes of the directories of logs that are set aside until their records are verified elsewhere.
+const (
+	damagedSuffix = ".damaged" // Reset has replaced it.
+	movedSuffix   = ".moved"   // It was an ordinary replica, and is no longer needed here.
+)
+
+// SetAsideLog is the directory of a log that is out of service, but may hold the only intact copy of a record.
+type SetAsideLog struct {
 	ID  model.ShardID
 	Dir string
 }
 
-// DamagedLogs lists the damaged logs that are set aside. It blocks.
-func (s *Store) DamagedLogs() (all []DamagedLog, err error) {
-	resets := s.verifier.setAside.Load() + 1
-	if s.offline || s.verifier.noneAt.Load() == resets {
-		return nil, nil
-	}
-	names, err := s.fs.List(s.opts.Dir)
-	for _, name := range names {
-		first, _, _ := strings.Cut(name, ".")
-		if id, ok := ondisk.ParseShardName(first); ok && strings.HasSuffix(name, damagedSuffix) {
-			all = append(all, DamagedLog{id, filepath.Join(s.opts.Dir, name)})
-		}
-	}
-	if err == nil && all == nil {
-		s.verifier.noneAt.Store(resets)
-	}
-	return all, err
+// Moved reports whether the log was reassigned or replaced, rather than damaged.
+func (l SetAsideLog) Moved() bool { return strings.HasSuffix(l.Dir, movedSuffix) }
+
+// setAsideLogs lists those of a store.
+type setAsideLogs struct {
+	mu   sync.Mutex // a leaf
+	list []SetAsideLog
 }
 
-// RemoveDamagedLog deletes a log that is set aside. With a replacement, it deletes only the segments whose records that has, and
-// returns ErrOnlyCopy if others have to stay. The caller must know that the replacement is in sync with others, or that the
-// partition is no longer wanted here. It blocks, and gives way to clients.
-func (s *Store) RemoveDamagedLog(ctx context.Context, l DamagedLog, replacement *Shard) error {
-	if replacement != nil {
-		if err := s.discardSegments(ctx, l, replacement); err != nil {
-			return err
-		}
-	}
-	if err := s.fs.RemoveAll(l.Dir); err != nil {
-		return fmt.Errorf("remove %s: %w", l.Dir, err)
-	}
-	s.log.Info("damaged log that was set aside is removed", "dir", l.Dir)
-	return nil
+// SetAsideLogs returns the logs that are set aside, oldest first. It does not block.
+func (s *Store) SetAsideLogs() []SetAsideLog {
+	s.setAside.mu.Lock()
+	defer s.setAside.mu.Unlock()
+	return slices.Clone(s.setAside.list)
 }
 
-func (s *Store) discardSegments(ctx context.Context, l DamagedLog, replacement *Shard) (kept error) {
-	if replacement.awaitsMending() {
-		return errNotWhole
+func (s *Store) noteSetAside(l SetAsideLog) {
+	s.setAside.mu.Lock()
+	defer s.setAside.mu.Unlock()
+	s.setAside.list = append(s.setAside.list, l)
+	signal(s.verifier.found)
+}
+
+// movedLog is the content of ondisk.MovedName: what the index store knew of a moved log. It is only a hint, and is not fsynced.
+type movedLog struct {
+	HighWatermark int64 `json:"high_watermark"`
+	patch.Progress
+}
+
+// noteMoved is called once the directory of a shard that is out of service has been renamed to dir.
+func (sh *Shard) noteMoved(dir string, m movedLog) {
+	b, _ := json.Marshal(&m) // Numbers always marshal.
+	_ = ondisk.ReplaceFile(sh.store.fs, filepath.Join(dir, ondisk.MovedName), append(b, '\n'), false)
+	sh.store.noteSetAside(SetAsideLog{sh.id, dir})
+}
+
+// asMoved describes the shard for noteMoved.
+func (sh *Shard) asMoved() movedLog { return movedLog{sh.highWatermark.Load(), sh.progress()} }
+
+func (s *Store) readMoved(dir string) *movedLog {
+	m := new(movedLog)
+	if b, err := ondisk.ReadFile(s.fs, filepath.Join(dir, ondisk.MovedName), 1<<10); err != nil || json.Unmarshal(b, m) != nil {
+		*m = movedLog{}
 	}
-	headers, err := s.segmentFiles(l.ID, l.Dir)
-	if err != nil {
-		return err
-	}
+	return m
+}
+
+// DiscardSetAside deletes the segments of a log that the replicas verify, and its directory once none is left. It returns ErrOnlyCopy
+// if some have to stay. It blocks, and gives way to clients.
+func (s *Store) DiscardSetAside(ctx context.Context, l SetAsideLog, replicas []Verifier) (kept error) {
 	names, err := s.fs.List(l.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	headers, _, err := s.segmentFiles(l.ID, l.Dir)
 	if err != nil {
 		return err
+	}
+	d := s.newDiscard(ctx, l.ID, replicas)
+	defer d.close()
+	if l.Moved() {
+		d.moved = s.readMoved(l.Dir)
 	}
 	for _, name := range names {
 		segment, cut := strings.CutSuffix(name, cutSuffix)
@@ -76,77 +99,44 @@ func (s *Store) discardSegments(ctx context.Context, l DamagedLog, replacement *
 		if !ok {
 			continue
 		}
-		end := int64(math.MaxInt64)
-		for _, h := range headers { // What a truncation has left in a segment was no part of the log.
-			if h.Number > number && !cut {
+		base, end := int64(unknownBase), int64(math.MaxInt64)
+		for _, h := range headers {
+			if h.Number > number && !cut { // What a truncation has left in a segment was no part of the log.
 				end = min(end, h.BaseOffset)
+			} else if name == ondisk.SegmentFileName(h.Number, h.Generation) {
+				base = h.BaseOffset
 			}
 		}
-		if err := replacement.discardFile(ctx, filepath.Join(l.Dir, name), end); errors.Is(err, ErrOnlyCopy) {
+		if err := d.file(filepath.Join(l.Dir, name), base, end); errors.Is(err, ErrOnlyCopy) {
 			kept = cmp.Or(kept, err)
 		} else if err != nil {
 			return err
 		}
 	}
-	return kept
+	if kept != nil {
+		return kept
+	}
+	return s.DeleteSetAside(l)
 }
 
-// OfferFiles is Shard.Offer for the segments in a directory that is out of service. It blocks.
-func (s *Store) OfferFiles(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
-	files, err := s.segmentFiles(id, dir)
-	end := int64(math.MaxInt64)
-	for _, h := range files { // A later segment supersedes the offsets from its base on.
-		if h.BaseOffset <= r.From {
-			o, err := s.offerFile(filepath.Join(dir, ondisk.SegmentFileName(h.Number, h.Generation)), &h, end, r)
-			if o.Resume == 0 {
-				o.Resume = best.Resume
-			}
-			return o, err
-		}
-		end = min(end, h.BaseOffset)
-		best.Resume = end
+// DeleteSetAside deletes a log whatever it holds, as when its topic was deleted. It blocks.
+func (s *Store) DeleteSetAside(l SetAsideLog) error {
+	if err := s.fs.RemoveAll(l.Dir); err != nil {
+		return fmt.Errorf("remove %s: %w", l.Dir, err)
 	}
-	return best, err
+	if l.Moved() {
+		s.log.Log(context.Background(), perShardLevel(l.ID), "moved log is removed", "dir", l.Dir)
+	} else {
+		s.log.Info("damaged log that was set aside is removed", "dir", l.Dir)
+	}
+	s.setAside.mu.Lock()
+	defer s.setAside.mu.Unlock()
+	s.setAside.list = slices.DeleteFunc(s.setAside.list, func(other SetAsideLog) bool { return other == l })
+	return nil
 }
 
-func (s *Store) offerFile(path string, h *ondisk.SegmentHeader, end int64, r patch.Request) (o patch.Offer, err error) {
-	file, err := s.fs.OpenReadOnly(path)
-	if err != nil {
-		return o, err
-	}
-	defer file.Close()
-	scan := ondisk.Survey{File: file, Identity: h.Shard.Identity(), Position: ondisk.SegmentHeaderSize, Next: h.BaseOffset, End: end}
-	scan.Size, err = file.Size()
-	o = patch.Offer{Archived: true, EpochAtEnd: -1}
-	for more := true; more && err == nil && scan.More(); {
-		var st ondisk.Stretch
-		var stored []byte
-		if st, stored, err = scan.Step(); err != nil || st.End <= r.From {
-			continue
-		}
-		if more = st.Err == nil && st.Base < r.End && addToOffer(&o, r, &st.Header, stored); st.Err != nil {
-			o.Resume = st.End
-		}
-	}
-	return o, err
-}
-
-// segmentFiles returns the intact headers of the segments in a directory, newest first.
-func (s *Store) segmentFiles(id model.ShardID, dir string) (headers []ondisk.SegmentHeader, err error) {
-	names, err := s.fs.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	for _, name := range slices.Backward(names) {
-		if _, _, ok := ondisk.ParseSegmentName(name); !ok {
-			continue
-		}
-		h, err := ondisk.ReadSegmentHeader(s.fs, filepath.Join(dir, name))
-		if diskio.Short(err) {
-			return nil, err
-		} else if err == nil && h.Shard == id {
-			headers = append(headers, h)
-		}
-	}
-	return headers, err
+// Deleted reports whether the operator has removed the log's directory. It blocks.
+func (s *Store) Deleted(l SetAsideLog) bool {
+	_, err := s.fs.Place(l.Dir)
+	return errors.Is(err, fs.ErrNotExist)
 }

@@ -2,12 +2,15 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 
+	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/tailcache"
 )
@@ -55,6 +58,7 @@ type Shard struct {
 	occupied      atomic.Int32 // SubmitLong calls in progress
 	cleaned       cleanState
 	purged        purgeMark
+	replayMark    replayMark
 	movedTo       string // the data directory to which the index store says the shard was moved, or ""
 	role
 
@@ -209,6 +213,9 @@ func (sh *Shard) unusable() error {
 
 // setQuarantine takes the shard out of service. From then on it returns ErrStorage, whatever the cause was.
 func (sh *Shard) setQuarantine(err error) {
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w; then restart the broker", diskio.ExplainPermission(err))
+	}
 	if sh.quarantine.Swap(&quarantine{fmt.Errorf("shard %s is quarantined: %w: %v", sh.id, ErrStorage, err)}) == nil {
 		sh.store.metrics.QuarantinedShards.Add(1)
 	}

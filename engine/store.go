@@ -62,6 +62,8 @@ type Store struct {
 	space        *spaceMonitor
 	verifier     *verifier
 	scrubber     *scrubber
+	replayer     *replayer
+	setAside     setAsideLogs
 	progress     progress
 	loads        loads
 	stall        stall
@@ -180,7 +182,7 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
 	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}
-	s.producerFloor = lowestRank()
+	s.replayer, s.producerFloor = newReplayer(s), lowestRank()
 	return s
 }
 
@@ -218,6 +220,7 @@ func (s *Store) backgroundTasks() []backgroundTask {
 		{s.space.run, s.space.stop},
 		{s.verifier.run, s.verifier.stop},
 		{s.scrubber.run, s.scrubber.stop},
+		{s.replayer.run, s.replayer.stop},
 	}
 	for _, c := range s.committers {
 		tasks = append(tasks, backgroundTask{c.run, c.stop})

@@ -154,6 +154,7 @@ func (h *transactionHistory) ending(offset int64) int64 {
 }
 
 func (h *transactionHistory) check() {
+	h.wantReplayToAgree()
 	state := h.State()
 	least, most := state.HighWatermark, state.HighWatermark // a transaction whose records are deleted may be forgotten
 	committed, latest := map[int64]bool{}, map[string]int64{}

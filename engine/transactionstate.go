@@ -90,6 +90,15 @@ func (l *transactionLog) delete(list []transaction) {
 	}
 }
 
+// replace takes the result of a replay of the whole log. The next checkpoint replaces what the index store has.
+func (l *transactionLog) replace(t transactionTable) {
+	l.change(func() {
+		l.delete(l.ended)
+		l.transactionTable, l.archive = t, archive{cuts: l.archive.cuts + 1}
+		l.saved, l.staleBlocks = 0, true
+	})
+}
+
 // cut replays the log only if the truncation removes markers below the high watermark, as after an unclean election.
 func (l *transactionLog) cut(c *logCut) func() {
 	l.cutting = true

@@ -71,15 +71,15 @@ func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err err
 	if !suggestsDamage(err) {
 		return cut, position, err
 	}
-	var at ondisk.Stretch
-	if err := sh.survey(offset, func(_ *segment, st *ondisk.Stretch, _ []byte) bool { at = *st; return st.End <= offset }); err != nil {
+	var at ondisk.Extent
+	if err := sh.scan(offset, func(_ *segment, st *ondisk.Extent, _ []byte) bool { at = *st; return st.End <= offset }); err != nil {
 		return 0, 0, err
 	}
 	if at.End > offset && (at.HasHeader() || at.Base >= offset) {
 		return at.Base, at.From, nil
 	}
 	// A cut at the start of the damage would remove records that this replica has confirmed, so they must be mended first.
-	if d, known := sh.DamageAt(offset); !known || d.State == DamageLost {
+	if d, known := sh.DamageAt(offset); !known || d.State == DamageLost || d.Unreadable && d.State == DamageStranded {
 		sh.Condemn(sh.logEnd.Load(), err)
 	}
 	return 0, 0, err
@@ -92,7 +92,7 @@ func (s *segment) scanBelow(position int64) (*headerScan, error) {
 		return below, err
 	}
 	below = &headerScan{latest: ondisk.NoTimestamp, latestBase: -1, next: s.base}
-	return below, s.shard.survey(s.base, func(_ *segment, st *ondisk.Stretch, _ []byte) bool {
+	return below, s.shard.scan(s.base, func(_ *segment, st *ondisk.Extent, _ []byte) bool {
 		below.next = st.End
 		if st.HasHeader() && st.Header.MaxTimestamp > below.latest {
 			below.latest, below.latestBase = st.Header.MaxTimestamp, st.Base

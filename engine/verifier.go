@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"millrace/diskio"
 	"millrace/engine/ondisk"
@@ -23,10 +22,6 @@ type verifier struct {
 	wake, stop chan struct{}
 	found      chan struct{} // see Store.DamageFound
 	changed    chan struct{} // the known damage should be saved
-
-	// setAside counts the damaged logs that this run has set aside. noneAt is one more than it was when the directory last held
-	// none, which saves listing it.
-	setAside, noneAt atomic.Int64
 
 	mu       sync.Mutex // a leaf, also below damageList.mu
 	suspects []*Shard
@@ -122,7 +117,7 @@ func (r *Reader) VerifyAll() error { return r.shard.locate(suspicion{end: math.M
 
 // locate records the damage in a part of the log.
 func (sh *Shard) locate(at suspicion) error {
-	return sh.survey(at.from, func(_ *segment, st *ondisk.Stretch, _ []byte) bool {
+	return sh.scan(at.from, func(_ *segment, st *ondisk.Extent, _ []byte) bool {
 		if st.End > at.from {
 			at.bytes -= st.To - st.From
 		}

@@ -102,7 +102,8 @@ func New(o Options) *Node {
 	n.Health = health.New(health.Options{NodeID: n.ID, Config: o.Config.Cluster, Stores: o.Dirs.Stores(), Raft: o.Raft, Image: n.Image,
 		RPC: n.RPC, Work: n.Work, Logger: o.Logger})
 	n.Mender = mend.New(mend.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,
-		CatchUp: n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, Logger: o.Logger})
+		Retiring: n.reconciler.retiring,
+		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, Logger: o.Logger})
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	o.Cluster.OnChange(n.onChange)
 	n.Mender.Start()

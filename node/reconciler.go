@@ -14,7 +14,8 @@ import (
 )
 
 // reconciler keeps the engine's shards in line with the cluster state. It creates a shard for each partition that this node is
-// a replica of, updates its leader epoch and configs, and deletes all other shards.
+// a replica of, updates its leader epoch and configs, and deletes all other shards. Those
+// that were reassigned are only set aside, until the new replicas have verified their records.
 type reconciler struct {
 	node    *Node
 	started bool // Set once the first delta, which holds the whole state at startup, has been applied.
@@ -23,6 +24,7 @@ type reconciler struct {
 	// entries must not do. Both are queued for run.
 	mu       sync.Mutex
 	dropping map[model.ShardID]bool // Shards to delete. True if reassigned here meanwhile, to be recreated afterwards.
+	moved    map[model.ShardID]bool // Those of them whose topic remains.
 	made     bool                   // Set if shards were created whose placement is not yet fsynced.
 	wake     chan struct{}
 	stop     chan struct{} // closed by close
@@ -32,7 +34,8 @@ type reconciler struct {
 }
 
 func newReconciler(n *Node) *reconciler {
-	r := &reconciler{node: n, dropping: map[model.ShardID]bool{}, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+	r := &reconciler{node: n, dropping: map[model.ShardID]bool{}, moved: map[model.ShardID]bool{},
+		wake: make(chan struct{}, 1), stop: make(chan struct{})}
 	r.ended.Go(r.run)
 	return r
 }
@@ -59,7 +62,7 @@ func (r *reconciler) follow(change cluster.TopicChange, resolver *config.Resolve
 	if change.Old != nil {
 		for p := range change.Old.Partitions {
 			if r.hosts(change.Old, int32(p)) && (change.New == nil || !r.hosts(change.New, int32(p))) {
-				r.drop(model.ShardID{Topic: change.Old.ID, Partition: int32(p)})
+				r.drop(model.ShardID{Topic: change.Old.ID, Partition: int32(p)}, change.New != nil)
 				dropped = true
 			}
 		}
@@ -113,8 +116,19 @@ func (r *reconciler) leadAlone(sh *engine.Shard, epoch int32) {
 	}
 }
 
-func (r *reconciler) drop(id model.ShardID) {
-	r.later(func() { r.dropping[id] = false })
+func (r *reconciler) drop(id model.ShardID, moved bool) {
+	r.later(func() {
+		if r.dropping[id] = false; moved {
+			r.moved[id] = true
+		}
+	})
+}
+
+// retiring counts the reassigned shards that are not set aside yet.
+func (r *reconciler) retiring() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.moved)
 }
 
 // afterDrop reports whether a shard's previous copy is still being deleted. If so, it schedules the shard to be recreated
@@ -145,6 +159,7 @@ func (r *reconciler) dropped(ids []model.ShardID) {
 	for _, id := range ids {
 		again = again || r.dropping[id]
 		delete(r.dropping, id)
+		delete(r.moved, id)
 	}
 	r.mu.Unlock()
 	if again {
@@ -172,13 +187,13 @@ func (r *reconciler) run() {
 			stopped = true
 		}
 		r.mu.Lock()
-		ids, made := slices.Collect(maps.Keys(r.dropping)), r.made
+		ids, moved, made := slices.Collect(maps.Keys(r.dropping)), maps.Clone(r.moved), r.made
 		r.made = false
 		r.mu.Unlock()
 		if made {
 			r.node.Dirs.SyncRecords(r.node.Logger)
 		}
-		if err := r.node.Dirs.Drop(ids); err != nil {
+		if err := r.node.Dirs.Drop(ids, moved); err != nil {
 			r.node.Logger.Error("shards not deleted; the next start does it", "err", err)
 		}
 		r.dropped(ids)
@@ -191,23 +206,26 @@ func (r *reconciler) close() {
 	r.ended.Wait()
 }
 
-// RemoveOrphans deletes the shards on disk whose topics were deleted, or that were reassigned to other brokers. A shard with
-// records whose topic the cluster state has never heard of is only set aside, since the state may be older than the shard.
+// RemoveOrphans deletes the shards on disk whose topics were deleted, and sets aside those that were reassigned to other brokers.
+// A shard with records that the cluster state has never heard of is kept for good, since the state may be older than the shard.
 func (n *Node) RemoveOrphans() error {
-	deleted := n.Image().Deleted()
-	gone := make(map[model.TopicID]bool, len(deleted))
-	for _, id := range deleted {
-		gone[id] = true
+	image, deleted := n.Image(), map[model.TopicID]bool{}
+	for _, id := range image.Deleted() {
+		deleted[id] = true
 	}
-	if n.Clustered() && n.Image().KnowsReplicasOf(n.ID) {
-		for topic := range n.Image().Topics {
-			gone[topic.ID] = true
+	current := n.Clustered() && image.KnowsReplicasOf(n.ID)
+	fate := func(id model.ShardID) engine.Fate {
+		if deleted[id.Topic] {
+			return engine.FateDeleted
+		} else if _, p := image.Partition(id); p != nil && current {
+			return engine.FateMoved
 		}
+		return engine.FateUnknown
 	}
 	orphans := 0
 	for _, store := range n.Dirs.Stores() {
 		orphans += len(store.Orphans())
-		if err := store.SetOrphansAside(func(id model.TopicID) bool { return gone[id] }); err != nil {
+		if err := store.SetOrphansAside(fate); err != nil {
 			return fmt.Errorf("set shards of deleted topics aside: %w", err)
 		}
 	}

@@ -130,11 +130,17 @@ var rules = append([]rule{
 	{"a follower below the log start begins again", compactionOldCopy, leader, "p.Next < start", asFalse},
 
 	// Mending.
-	{"damage is mended", logRot, "engine/mend.go", "verdict == patch.Usable", asFalse},
+	{"damage is mended", logRot, "engine/collector.go", "verdict == patch.Usable", asFalse},
 	{"a patch is as compacted as its log", compactionRot, "engine/patch/patch.go", "from < l.Level() && o.Cleaned < l.Level()", asFalse},
-	{"no placeholder is stored above the high watermark", logFreshRot, "engine/mend.go", "c.found && c.uncommitted", asFalse},
+	{"no placeholder is stored above the high watermark", logFreshRot, "engine/collector.go", "c.found && c.uncommitted", asFalse},
 	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.awaitsSuccessor(job.id, job.shard, d)", asFalse},
-	{"the only copy stays set aside", logUnclean, "engine/discard.go", "c.shard.epochInLog(st.End-1) != st.Header.LeaderEpoch", asFalse},
+	{"the only copy stays set aside", logUnclean, "engine/discard.go", "len(parts) == 0:", "len(parts) == 0 || failure == nil && !pending && d.moved == nil && parts[0].Epoch >= 0 && !%[2]s:"},
+	{"a moved log waits to be verified", logMoves, "node/reconciler.go", "r.moved[id] = true", skipped},
+	{"a moved log waits to be verified", sameRule, "node/reconciler.go", "p != nil && current {", "p != nil && current && !%[2]s { return engine.FateDeleted } else if %[1]s"},
+	{"unreadable is not lost", aim{"compaction", "owner"}, "engine/collector.go", "c.unreadable || c.damage.Unreadable", asFalse},
+	{"unreadable is not lost", sameRule, "engine/damage.go", "return !ok", "%[1]s && %[2]s"},
+	{"the log is replayed behind damage", aim{"ledger", "rebuil"}, "engine/recoverdamage.go", "stored = replayable(&e, stored); stored != nil",
+		"stored = replayable(&e, stored); !%[2]s { scan.position, scan.next = e.To, e.End; continue } else if stored != nil"},
 
 	// Queues.
 	{"an acknowledgement waits until it is stored", queueCrashes, "kafka/delivery/partition.go", "p.durable >= int64(t)", asTrue},
@@ -174,4 +180,5 @@ var rare = []string{
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",
 	"no placeholder is stored above the high watermark", "a failed writeback counts as a failed fsync", "a corrupt manifest leaves no gap",
+	"unreadable is not lost", "the log is replayed behind damage",
 }

@@ -89,8 +89,10 @@ func (a *App) drain(ctx context.Context, s *session, d *drain) error {
 			return err
 		}
 		moves, dirMoves, err := d.plan(pl, view, dir)
-		if err != nil || !first && len(moves)+len(dirMoves) == 0 {
+		if err != nil {
 			return err
+		} else if !first && len(moves)+len(dirMoves) == 0 {
+			return a.awaitVerified(ctx, s, d.Node, dir.path)
 		}
 		d.Directory, d.Moves, d.DirMoves = dir.path, append(d.Moves, moves...), append(d.DirMoves, dirMoves...)
 		if !d.asJSON {

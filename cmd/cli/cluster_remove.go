@@ -19,8 +19,8 @@ type removal struct {
 	Executed bool   `json:"executed"`
 	Moves    []move `json:"moves"`
 
-	throttle              rateFlag
-	lower, dryRun, asJSON bool
+	throttle                           rateFlag
+	lower, loseDamaged, dryRun, asJSON bool
 
 	closed   []int32 // These nodes leave too, and take no replicas.
 	moveOnly bool    // The node stays registered and may keep running.
@@ -32,8 +32,8 @@ func (a *App) clusterRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove ID",
 		Short: "Remove a node from the cluster permanently",
-		Long: `Move a node's replicas to the other brokers, wait for you to stop it, then unregister it and take it out of Raft. The node
-may already be down. If the command is interrupted, repeat it.`,
+		Long: `Move a node's replicas to the other brokers, have them verified there, wait for you to stop it, then unregister it and take it
+out of Raft. The node may already be down. If the command is interrupted, repeat it.`,
 		Example: "  millrace cluster remove 4 --throttle 50MB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseUint(strings.Join(args, " "), 10, 31)
@@ -59,6 +59,7 @@ may already be down. If the command is interrupted, repeat it.`,
 	client.add(cmd)
 	r.throttle.add(cmd)
 	cmd.Flags().BoolVar(&r.lower, "lower-replication-factor", false, "drop the replicas for which no other broker is left")
+	cmd.Flags().BoolVar(&r.loseDamaged, "lose-damaged-records", false, "remove a node that is down even if it may have the only intact copy of a record")
 	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "only show the moves")
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print JSON")
 	return cmd
@@ -67,6 +68,7 @@ may already be down. If the command is interrupted, repeat it.`,
 // remove moves the node's replicas away and unregisters it. It plans again after each step, because new topics may get replicas
 // on the node as long as it runs.
 func (a *App) remove(ctx context.Context, s *session, r *removal) error {
+	verified := false // The node has stopped after all its logs were verified elsewhere.
 	for first := true; ; first = false {
 		pl, err := s.planner(ctx, r.closed...)
 		if err != nil {
@@ -90,8 +92,12 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 		case first || len(moves) > 0: // even without moves an earlier run may have left its throttle
 			err = a.reassign(ctx, s, pl.clusterView, moves, r.throttle)
 		case r.moveOnly:
-			return nil
+			return a.awaitVerified(ctx, s, r.Node, "")
 		case pl.up(r.Node):
+			if err := a.awaitVerified(ctx, s, r.Node, ""); err != nil {
+				return err
+			}
+			verified = true
 			err = a.await(ctx, func() (string, error) {
 				if v, err := s.view(ctx); err != nil || !v.up(r.Node) || slices.ContainsFunc(v.partitions, r.holds) {
 					return "", err
@@ -99,6 +105,11 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 				return fmt.Sprintf("node %d has no replicas left: stop it now; waiting", r.Node), nil
 			})
 		default:
+			if !verified && !r.loseDamaged {
+				if err := s.checkNotNeeded(ctx, pl.clusterView, r.Node); err != nil {
+					return err
+				}
+			}
 			r.Executed = true
 			return a.unregister(ctx, s, r.Node, q)
 		}

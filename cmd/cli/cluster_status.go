@@ -57,6 +57,8 @@ type nodeStatus struct {
 	Findings []string `json:"findings,omitempty"` // The stalls and the clock skew that the node reports.
 
 	Directories []mend.Report `json:"directories,omitempty"` // The scrubber and the damage of each data directory.
+
+	earlierRelease bool // The node is up, and reports no directories.
 }
 
 type partitionStatus struct {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,6 +22,7 @@ const damageShownMax = 5
 // addDirectories asks the nodes that are up about their scrubbers and their damage. Earlier releases report nothing.
 func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32][]mend.Report{}
+	answered := map[int32]bool{}
 	for _, n := range nodes {
 		if n.State == "up" {
 			requests[n.ID] = &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
@@ -29,6 +31,7 @@ func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 	}
 	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if dirs, _ := resp.(*kmsg.DescribeLogDirsResponse); err == nil {
+			answered[id] = dirs.ErrorCode == 0
 			dirs.UnknownTags.Each(func(tag uint32, text []byte) {
 				var list []mend.Report
 				if tag == adminapi.DamageTag && json.Unmarshal(text, &list) == nil { // Another implementation may use this tag.
@@ -38,27 +41,36 @@ func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 		}
 	})
 	for i := range nodes {
-		nodes[i].Directories = reports[nodes[i].ID]
+		n := &nodes[i]
+		n.Directories, n.earlierRelease = reports[n.ID], answered[n.ID] && reports[n.ID] == nil
 	}
 }
 
 // adviseOnDamage names the damage. The cluster is not healthy while some may yet be mended, since a node that is stopped now may
-// have the only copy. Lost records do not count, or they would block every rolling restart.
+// have the only copy. Lost records do not count, or they would block every rolling restart. Nor does damage beside nodes
+// of an earlier release: they supply copies only once they are upgraded.
 func (c *clusterStatus) adviseOnDamage() {
 	say := func(format string, args ...any) { c.Advice = append(c.Advice, fmt.Sprintf(format, args...)) }
+	upgrading := slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return n.earlierRelease })
 	for _, n := range c.Nodes {
 		for _, r := range n.Directories {
 			if r.Full {
 				say("Node %d: %s is full. Add space, lower retention.ms or run `millrace topic delete-records`.", n.ID, escape.Text(r.Dir))
 			}
 			for i, d := range r.Damage {
-				c.Healthy = c.Healthy && d.Lost()
+				c.Healthy = c.Healthy && (d.Lost() || upgrading)
+				if upgrading && !d.Lost() {
+					d.Remedy = "go on with the upgrade, since nodes of an earlier release supply no copies"
+				}
 				if i < damageShownMax {
 					say("Node %d: %s.", n.ID, escape.Text(d.Advice()))
 				}
 			}
 			if len(r.Damage) > damageShownMax {
 				say("Node %d has more damage in %s, which --json lists.", n.ID, escape.Text(r.Dir))
+			}
+			for _, k := range r.Kept[:min(len(r.Kept), damageShownMax)] {
+				say("Node %d: %s.", n.ID, escape.Text(k.Advice()))
 			}
 			for _, table := range r.Scrub.DamagedTables {
 				say("Node %d: %s.", n.ID, escape.Text(tableAdvice(r.Dir, table)))

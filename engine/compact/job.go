@@ -88,10 +88,8 @@ type Report struct {
 // Output is a durable file, still under its temporary name, that replaces Count of the job's segments from First on.
 type Output struct {
 	First, Count int
-	Path         string // the final path, without the Unfinished suffix
-	Meta         ondisk.SegmentMeta
-	Index        []ondisk.IndexEntry
-	Removed      int64 // number of records removed
+	ondisk.WrittenSegment
+	Removed int64 // number of records removed
 }
 
 // Result is the outcome of a successful job.
@@ -105,8 +103,9 @@ type Result struct {
 
 // Failure is an error in a form that can be sent through a pipe.
 type Failure struct {
-	Text    string
-	Corrupt bool // ErrCorrupt, or else ErrStorage
+	Text       string
+	Corrupt    bool // ErrCorrupt, or else ErrStorage
+	Unreadable bool
 }
 
 // Error implements error.
@@ -114,14 +113,15 @@ func (f *Failure) Error() string { return f.Text }
 
 // Is implements the interface that errors.Is looks for.
 func (f *Failure) Is(target error) bool {
-	return f.Corrupt && target == ondisk.ErrCorrupt || !f.Corrupt && target == ondisk.ErrStorage
+	return f.Corrupt && target == ondisk.ErrCorrupt || !f.Corrupt && target == ondisk.ErrStorage ||
+		f.Unreadable && target == ondisk.ErrUnreadable
 }
 
 // cleanStrideMax limits the number of bytes that are read or written between reports.
 const cleanStrideMax = 4 << 20
 
 // stride returns the number of bytes between reports, and of those whose writeback may be unfinished.
-func (j *Job) stride() int64 { return min(max(j.WindowBytes, 2*cleanWriteBytes), cleanStrideMax) }
+func (j *Job) stride() int64 { return min(max(j.WindowBytes, 2*ondisk.WriteBytes), cleanStrideMax) }
 
 // compactor runs one job at a time. The stages, in order: fill maps each key in the dirty range to its last offset;
 // settle turns the map into a bitmap if memory allows; cleanGroup rewrites each group of segments and reports the new
@@ -159,7 +159,8 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer) error {
 		}
 		result, err := c.compact(job)
 		if err != nil {
-			c.report.Failure = &Failure{Text: err.Error(), Corrupt: errors.Is(err, ondisk.ErrCorrupt)}
+			c.report.Failure = &Failure{Text: err.Error(), Corrupt: errors.Is(err, ondisk.ErrCorrupt),
+				Unreadable: errors.Is(err, ondisk.ErrUnreadable) && !diskio.Short(err)}
 		} else {
 			c.report.Result = result
 		}

@@ -22,7 +22,7 @@ type cleanPass struct {
 // without changes is not rewritten.
 func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
 	pass := &cleanPass{compactor: c, group: c.job.Segments[first : first+count]}
-	defer c.output.abandon()
+	defer c.output.Abandon()
 	if err := pass.run(); err != nil || !pass.writing {
 		return pass.earliest, err
 	}
@@ -35,7 +35,7 @@ func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
 	if err := c.ask(); err != nil {
 		return 0, err
 	}
-	c.output.handedOver()
+	c.output.HandedOver()
 	return pass.earliest, nil
 }
 
@@ -150,7 +150,7 @@ func (p *cleanPass) copy(h *model.AppendHeader, b []byte) error {
 	if !p.writing {
 		return nil
 	}
-	return p.output.add(h, b)
+	return p.output.Add(h, b)
 }
 
 // judge decides which records of an append to keep, and stores the result in p.kept. A record is kept if it is the last of its

@@ -35,27 +35,30 @@ type appendReader struct {
 // open starts reading a segment. The file is closed by the next open or by close.
 func (r *appendReader) open(s *Segment) error {
 	r.close()
-	file, err := r.compactor.fs.OpenReadOnly(s.Path)
-	if err != nil {
-		return fmt.Errorf("open segment: %w: %w", ondisk.ErrStorage, err)
+	if len(s.Lost) == 0 || s.Lost[0].To-s.Lost[0].From < s.Meta.Bytes-ondisk.SegmentHeaderSize { // Otherwise the file may be missing.
+		file, err := r.compactor.fs.OpenReadOnly(s.Path)
+		if err != nil {
+			return fmt.Errorf("open segment: %w: %w", ondisk.ErrUnreadable, err)
+		}
+		r.file = file
 	}
 	if r.buffer == nil {
 		r.buffer = make([]byte, cleanReadBytes)
 	}
-	r.segment, r.file, r.lost, r.lostRead = s, file, s.Lost, 0
+	r.segment, r.lost, r.lostRead = s, s.Lost, 0
 	r.window, r.position, r.limit, r.next = r.buffer[:0], ondisk.SegmentHeaderSize, s.Meta.Bytes, s.Meta.Base
 	return nil
 }
 
 func (r *appendReader) close() {
-	if r.segment != nil {
+	if r.file != nil {
 		r.file.Close()
 	}
 	r.segment, r.file, r.window = nil, nil, nil
 }
 
-// more reports whether another append follows.
-func (r *appendReader) more() bool { return r.position < r.limit }
+// more reports whether another append follows. Offsets that the segment lacks at its end must not pass for compacted ones.
+func (r *appendReader) more() bool { return r.position < r.limit || r.next < r.segment.Meta.End }
 
 // read returns the next append with its checksums verified; its bytes are valid until the next call.
 func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
@@ -122,7 +125,7 @@ func (r *appendReader) fill(n int) error {
 	}
 	got, err := r.file.ReadAt(r.buffer[have:end], r.position+int64(have))
 	if err != nil && !(errors.Is(err, io.EOF) && got == end-have) {
-		return fmt.Errorf("read segment %s at %d: %w: %w", r.segment.Path, r.position, ondisk.ErrStorage, err)
+		return fmt.Errorf("read segment %s at %d: %w: %w", r.segment.Path, r.position, ondisk.ErrUnreadable, err)
 	}
 	r.window = r.buffer[:end]
 	return nil

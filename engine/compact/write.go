@@ -2,29 +2,19 @@ package compact
 
 import (
 	"fmt"
-	"path/filepath"
 
-	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
-
-const cleanWriteBytes = 256 << 10
 
 // errCleanSpace means that there is no room for the output of compaction next to the old segments.
 var errCleanSpace = fmt.Errorf("%w: too little free space to compact", ondisk.ErrStorage)
 
 // segmentOutput writes the segment that replaces a group of segments.
 type segmentOutput struct {
+	ondisk.SegmentWriter
 	compactor *compactor
-	segment   *Output // nil if no output is open
-	indexed   int64   // position of the last index entry
-	file      diskio.File
-	buffer    []byte
-	position  int64 // file position of the start of buffer
-	waited    int64 // writeback has completed below this position, though without an fsync
-	next      int64 // offset after the last append
-	end       int64 // the offset that next must have reached at the end
+	end       int64 // the offset at which the appends must end
 	builder   model.Builder
 }
 
@@ -39,43 +29,18 @@ func (o *segmentOutput) open(group []Segment) error {
 		return fmt.Errorf("%w: %d bytes free, %d to be written", errCleanSpace, free, bytes)
 	}
 	first, last := &group[0].Meta, &group[len(group)-1].Meta
-	header := ondisk.SegmentHeader{
-		Shard: job.Shard, Number: last.Number, Generation: last.Generation + 1, BaseOffset: first.Base,
-		LeaderEpoch: first.Epoch, Created: first.Created,
-	}
-	path := filepath.Join(job.Dir, ondisk.SegmentFileName(header.Number, header.Generation))
-	file, err := fs.Create(path + job.Unfinished)
-	if err != nil {
-		return fmt.Errorf("compact into %s: %w: %w", path, ondisk.ErrStorage, err)
-	}
-	o.file, o.indexed = file, ondisk.SegmentHeaderSize
-	o.segment = &Output{Path: path, Meta: ondisk.SegmentMeta{
-		Number: header.Number, Generation: header.Generation, Sealed: true, Base: first.Base, Epoch: first.Epoch,
-		Created: first.Created, MaxTimestamp: ondisk.NoTimestamp, MaxTimestampBase: -1, LastWritten: last.LastWritten,
-	}}
-	_ = file.Preallocate(0, bytes) // only an optimization, so errors are ignored
-	o.position, o.waited, o.next, o.end = 0, 0, header.BaseOffset, last.End
-	if cap(o.buffer) < cleanWriteBytes {
-		o.buffer = make([]byte, 0, 2*cleanWriteBytes)
-	}
-	o.buffer = o.buffer[:ondisk.SegmentHeaderSize]
-	header.Put(o.buffer)
-	return nil
-}
-
-// add writes an append unchanged.
-func (o *segmentOutput) add(h *model.AppendHeader, b []byte) error {
-	start := len(o.buffer)
-	o.buffer = append(o.buffer, b...)
-	return o.added(h, start)
+	o.Pace, o.WindowBytes, o.end = func(n int) error { return o.compactor.pace(0, n) }, job.stride(), last.End
+	next := ondisk.SegmentMeta{Number: last.Number, Generation: last.Generation + 1, Base: first.Base, Epoch: first.Epoch,
+		Created: first.Created, LastWritten: last.LastWritten}
+	return o.Create(fs, job.Dir, job.Unfinished, job.Shard, next, bytes)
 }
 
 // addHeader writes an append with its header replaced by h.
 func (o *segmentOutput) addHeader(h *model.AppendHeader, b []byte) error {
-	start := len(o.buffer)
-	o.buffer = append(o.buffer, b...)
-	h.Put(o.buffer[start:])
-	return o.added(h, start)
+	start := len(o.Buffer)
+	o.Buffer = append(o.Buffer, b...)
+	h.Put(o.Buffer[start:])
+	return o.Added(h, start)
 }
 
 // addEmpty writes an append without records that keeps the offsets and producer fields of h.
@@ -84,28 +49,28 @@ func (o *segmentOutput) addEmpty(h *model.AppendHeader) error {
 		h.Flags, h.ProducerID, h.ProducerEpoch = 0, -1, -1
 	}
 	h.Kind, h.BaseTimestamp, h.MaxTimestamp = model.KindEmpty, -1, -1
-	start := len(o.buffer)
-	o.builder.Begin(o.buffer, h.Identity, h, h.BaseOffset)
-	o.buffer = o.builder.Finish(h)
-	return o.added(h, start)
+	start := len(o.Buffer)
+	o.builder.Begin(o.Buffer, h.Identity, h, h.BaseOffset)
+	o.Buffer = o.builder.Finish(h)
+	return o.Added(h, start)
 }
 
 // addKept writes an append with only the kept records. latest is their largest timestamp delta.
 func (o *segmentOutput) addKept(h *model.AppendHeader, b []byte, kept []bool, latest int64) error {
-	start := len(o.buffer)
+	start := len(o.Buffer)
 	if h.Flags&model.FlagLogAppendTime == 0 {
 		h.MaxTimestamp = max(h.BaseTimestamp+latest, -1)
 	}
 	last := h.LastOffset
-	o.builder.Begin(o.buffer, h.Identity, h, h.BaseOffset)
+	o.builder.Begin(o.Buffer, h.Identity, h, h.BaseOffset)
 	if err := o.addRecords(h, b, kept); err != nil {
 		return err
 	}
-	o.buffer = o.builder.Finish(h)
+	o.Buffer = o.builder.Finish(h)
 	if h.LastOffset != last {
 		return fmt.Errorf("%w: append at offset %d has a record at %d, past its last offset", ondisk.ErrCorrupt, h.BaseOffset, h.LastOffset)
 	}
-	return o.added(h, start)
+	return o.Added(h, start)
 }
 
 // addRecords gives the retained records of an append to the builder.
@@ -131,25 +96,6 @@ func (o *segmentOutput) addRecords(h *model.AppendHeader, b []byte, kept []bool)
 	return nil
 }
 
-// added indexes the append at buffer[start:] and flushes a full buffer.
-func (o *segmentOutput) added(h *model.AppendHeader, start int) error {
-	s := o.segment
-	first := ondisk.IndexEntry{Offset: h.BaseOffset, Position: o.position + int64(start), MaxBefore: s.Meta.MaxTimestamp}
-	ondisk.IndexCandidates(first, o.buffer[start:], h.MaxTimestamp, func(e ondisk.IndexEntry) {
-		if e.Position-o.indexed >= ondisk.IndexStride {
-			s.Index, o.indexed = append(s.Index, e), e.Position
-		}
-	})
-	if h.MaxTimestamp > s.Meta.MaxTimestamp {
-		s.Meta.MaxTimestamp, s.Meta.MaxTimestampBase = h.MaxTimestamp, h.BaseOffset
-	}
-	o.next = h.LastOffset + 1
-	if len(o.buffer) < cleanWriteBytes {
-		return nil
-	}
-	return o.flush()
-}
-
 // copyPrefix copies a segment's appends below a position unchanged.
 func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 	reader := appendReader{compactor: o.compactor}
@@ -161,7 +107,7 @@ func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 		var h model.AppendHeader
 		b, err := reader.read(&h)
 		if err == nil {
-			err = o.add(&h, b)
+			err = o.Add(&h, b)
 		}
 		if err != nil {
 			return err
@@ -170,71 +116,8 @@ func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 	return nil
 }
 
-// flush writes what is in the buffer.
-func (o *segmentOutput) flush() error {
-	n := len(o.buffer)
-	if err := o.compactor.pace(0, n); err != nil {
-		return err
-	}
-	if _, err := o.file.WriteAt(o.buffer, o.position); err != nil {
-		return fmt.Errorf("write segment %s at %d: %w: %w", o.segment.Path, o.position, ondisk.ErrStorage, err)
-	}
-	o.position += int64(n)
-	o.buffer = o.buffer[:0]
-	return o.writeBack(int64(n))
-}
-
-// writeBack starts writeback of the last n bytes, and waits if too many are queued at the disk.
-func (o *segmentOutput) writeBack(n int64) error {
-	err := o.file.WriteBack(o.position-n, n, false)
-	if stride := o.compactor.job.stride(); err == nil && o.position-o.waited >= stride {
-		err = o.file.WriteBack(o.waited, o.position-stride/2-o.waited, true)
-		o.waited = o.position - stride/2
-	}
-	if err != nil {
-		return fmt.Errorf("write segment %s: %w: %w", o.segment.Path, ondisk.ErrStorage, err)
-	}
-	return nil
-}
-
 // finish completes and fsyncs the file, still under its temporary name.
 func (o *segmentOutput) finish() (*Output, error) {
-	s := o.segment
-	if o.next != o.end {
-		return nil, fmt.Errorf("%w: appends of %s end at offset %d instead of %d", ondisk.ErrCorrupt, s.Path, o.next, o.end)
-	}
-	if err := o.flush(); err != nil {
-		return nil, err
-	}
-	err := o.file.ReleasePreallocated()
-	if err == nil {
-		// If the fsync fails, the file is simply discarded: nothing depends on it yet.
-		err = o.file.Sync()
-	}
-	if err == nil {
-		err = o.file.Close()
-		o.file = nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("finish segment %s: %w: %w", s.Path, ondisk.ErrStorage, err)
-	}
-	s.Meta.Bytes, s.Meta.End = o.position, o.next
-	return s, nil
-}
-
-// handedOver is called once the store has swapped the file into the log.
-func (o *segmentOutput) handedOver() { o.segment = nil }
-
-// abandon deletes the output file, if there is one that was not handed over.
-func (o *segmentOutput) abandon() {
-	s := o.segment
-	o.buffer = o.buffer[:0]
-	if s == nil {
-		return
-	}
-	if o.file != nil {
-		o.file.Close()
-	}
-	o.segment, o.file = nil, nil
-	_ = o.compactor.fs.Remove(s.Path + o.compactor.job.Unfinished) // on failure, the next start removes the file
+	written, err := o.Finish(o.end)
+	return &Output{WrittenSegment: written}, err
 }

@@ -445,9 +445,9 @@ func (w *segmentWalk) broken(err error) error {
 // nextGood returns the base offset of the first intact append after the damage, or else the offset after the segment.
 func (w *segmentWalk) nextGood() int64 {
 	s := w.info
-	r := ondisk.Resync{File: w.file, Identity: s.Shard.Identity(), Size: s.FileBytes, End: s.Limit, Position: s.Bytes, Buffer: w.buffer}
-	if found, _ := r.Find(s.EndOffset); found && r.Header.BaseOffset > s.EndOffset { // unreadable bytes are part of the damage
-		return r.Header.BaseOffset
+	scan := ondisk.Scanner{File: w.file, Identity: s.Shard.Identity(), Position: s.Bytes, Size: s.FileBytes, End: s.Limit}
+	if next, stored, _ := scan.Find(s.EndOffset); stored != nil && next.Base > s.EndOffset {
+		return next.Base
 	}
 	if w.behind > s.EndOffset {
 		return w.behind

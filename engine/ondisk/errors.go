@@ -1,9 +1,15 @@
 package ondisk
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Errors for stored data. Package engine exports the same values.
 var (
 	ErrStorage = errors.New("storage error")
 	ErrCorrupt = errors.New("stored bytes are damaged")
 )
+
+// ErrUnreadable is the ErrStorage of a segment that cannot be opened or read.
+var ErrUnreadable = fmt.Errorf("%w", ErrStorage)

@@ -14,6 +14,7 @@ const (
 	ShardFileName = "shard.json"
 	EvidenceName  = "evidence.json"
 	ScrubName     = "scrub.json"
+	MovedName     = "moved.json"
 	SegmentSuffix = ".msg"
 	// UnfinishedSuffix marks the output of a running compaction. The next start deletes such files.
 	UnfinishedSuffix = ".new"

@@ -24,6 +24,8 @@ type Offer struct {
 	Next    int64  `json:"next"`
 	// Resume is the next offset that is worth asking for if there is no offer, or 0.
 	Resume int64 `json:"resume,omitempty"`
+	// Unreadable means that the log may have the offsets from Next on, but cannot read them now.
+	Unreadable bool `json:"unreadable,omitempty"`
 	// Epoch is the leader epoch at the last offered offset, and EpochAtEnd that at the request's End, or -1.
 	Epoch      int32 `json:"epoch"`
 	EpochAtEnd int32 `json:"epoch_at_end"`

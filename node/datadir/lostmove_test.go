@@ -87,7 +87,7 @@ func TestMoveOfAStaleShardIsNotLost(t *testing.T) {
 func TestShardEnsuredDuringItsDropSurvives(t *testing.T) {
 	d, disks, old := twoDisks(t)
 	dropped := make(chan error, 1)
-	resume := stallSync(t, disks[0], func() { go func() { dropped <- d.Drop([]model.ShardID{old.ID()}) }() })
+	resume := stallSync(t, disks[0], func() { go func() { dropped <- d.Drop([]model.ShardID{old.ID()}, nil) }() })
 	time.AfterFunc(10*time.Millisecond, resume)
 	sh, err := d.Ensure(old.ID(), engine.ShardSpec{Config: &engine.ShardConfig{}}, false)
 	if err := errors.Join(err, <-dropped); err != nil || sh.Gone() || d.Shard(old.ID()) != sh {

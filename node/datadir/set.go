@@ -104,8 +104,8 @@ func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*eng
 	return at.store.EnsureShard(id, spec)
 }
 
-// Drop deletes shards from whichever directories hold them.
-func (d *Set) Drop(ids []model.ShardID) error {
+// Drop deletes shards from whichever directories hold them. Those that have moved to other brokers are set aside.
+func (d *Set) Drop(ids []model.ShardID, moved map[model.ShardID]bool) error {
 	done := make(chan struct{})
 	for _, id := range ids {
 		d.dropping.Store(id, done)
@@ -117,9 +117,11 @@ func (d *Set) Drop(ids []model.ShardID) error {
 		close(done)
 	}()
 	var errs []error
+	retired := slices.DeleteFunc(slices.Clone(ids), func(id model.ShardID) bool { return !moved[id] })
+	deleted := slices.DeleteFunc(slices.Clone(ids), func(id model.ShardID) bool { return moved[id] })
 	for range len(d.list) { // Repeat, since a shard may move to a directory that was already visited.
 		for _, at := range d.list {
-			errs = append(errs, at.store.DropShards(ids...))
+			errs = append(errs, at.store.DropShards(deleted...), at.store.RetireShards(retired...))
 		}
 	}
 	return errors.Join(errs...)

@@ -31,6 +31,8 @@ type Options struct {
 	Stores []*engine.Store
 	Shard  func(model.ShardID) *engine.Shard // returns nil if the shard does not exist
 	Image  func() *cluster.Image
+	// Retiring counts the replicas that were reassigned, and are not set aside yet.
+	Retiring func() int
 	// CatchUp makes the image current.
 	CatchUp func(context.Context) error
 	RPC     *rpc.Endpoint
@@ -41,26 +43,30 @@ type Options struct {
 
 // Mender mends the logs of one broker, and supplies the menders of the others.
 type Mender struct {
-	o       Options
-	ctx     context.Context
-	stop    context.CancelFunc
-	workers sync.WaitGroup
+	o        Options
+	ctx      context.Context
+	stop     context.CancelFunc
+	workers  sync.WaitGroup
+	sweepers []*sweeper // one for each store
 }
 
 // New returns a Mender that answers other brokers. It mends nothing until Start.
 func New(o Options) *Mender {
 	m := &Mender{o: o}
 	m.ctx, m.stop = context.WithCancel(context.Background())
+	for _, store := range o.Stores {
+		m.sweepers = append(m.sweepers, &sweeper{Mender: m, store: store, found: make(chan struct{}, 1)})
+	}
 	offerQuery.Answer(o.RPC, m.answer)
+	verifyQuery.Answer(o.RPC, m.verify)
 	return m
 }
 
 // Start begins to mend.
 func (m *Mender) Start() {
-	for _, store := range m.o.Stores {
-		found := make(chan struct{}, 1)
-		m.workers.Go((&worker{Mender: m, store: store, found: found}).run)
-		m.workers.Go((&sweeper{Mender: m, store: store, found: found}).run)
+	for _, s := range m.sweepers {
+		m.workers.Go((&worker{Mender: m, store: s.store, found: s.found}).run)
+		m.workers.Go(s.run)
 	}
 }
 
@@ -162,13 +168,14 @@ func (w *worker) try(shard *engine.Shard, d engine.Damage, last attempt, silent 
 		state = engine.DamageLost
 	case d.State == engine.DamageLost && none: // A replica that is down now has said before that it has no copy.
 		state = engine.DamageLost
+	case errors.Is(err, engine.ErrUnreadableCopy) && a.hopefuls == nil: // Waiting would only hold up the followers.
 	case age < strandAfter && (!none || a.hopefuls != nil || s.complete()):
 		state = engine.DamageMending
 	}
 	shard.SetDamageState(d, state)
 	if state != d.State && state != engine.DamageMending {
 		log.Error("damaged records cannot be mended", "state", state.String(), "segment", d.Path(), "err", errors.Join(err, s.err),
-			"remedy", remedy(state))
+			"remedy", remedy(&d, state))
 	}
 	return a
 }

@@ -1,8 +1,12 @@
 package mend
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"time"
 
+	"millrace/diskio"
 	"millrace/engine"
 )
 
@@ -20,6 +24,24 @@ type Report struct {
 	Damage []Damage           `json:"damage,omitempty"`
 	// AtStart is what the broker's start has found among the newest records and in the index store.
 	AtStart []string `json:"found_at_start,omitempty"`
+	// Moved counts the logs that were moved away, and stay until other replicas have verified their records.
+	Moved int    `json:"moved_logs,omitempty"`
+	Kept  []Kept `json:"kept,omitempty"`
+}
+
+// Kept is a log that was set aside, and that no replica has been able to verify.
+type Kept struct {
+	Dir      string `json:"dir"`
+	Cause    string `json:"cause"`
+	OnlyCopy bool   `json:"only_copy"` // The replicas have answered, and lack some of its records.
+}
+
+// Advice names the files and the way out.
+func (k *Kept) Advice() string {
+	if k.OnlyCopy {
+		return fmt.Sprintf("%s is kept: %s; it goes once they are repaired or deleted, or save what you need and delete it", k.Dir, k.Cause)
+	}
+	return fmt.Sprintf("%s is kept until an in-sync replica of this release can verify it: %s", k.Dir, k.Cause)
 }
 
 // Damage is a run of records that this broker cannot read.
@@ -30,12 +52,16 @@ type Damage struct {
 	NextGood  int64  `json:"next_good_offset"`
 	Segment   string `json:"segment"`
 	State     string `json:"state"`
+	Cause     string `json:"cause,omitempty"`
+	Remedy    string `json:"remedy,omitempty"`
 }
 
 // Reports returns a report for each data directory. It does not block.
 func (m *Mender) Reports() (all []Report) {
 	image := m.o.Image()
-	for _, store := range m.o.Stores {
+	retiring := m.o.Retiring() // First, so that no log is missed on its way to being set aside.
+	for _, s := range m.sweepers {
+		store := s.store
 		r := Report{Dir: store.Dir(), Full: store.Full(), Scrub: store.ScrubStatus(), Found: store.Metrics().DamageFound.Load(),
 			Mended: store.Metrics().DamageMended.Load(), Counts: map[string]int{}, AtStart: store.RecoveryFindings()}
 		for state := range engine.DamageLost + 1 {
@@ -46,13 +72,27 @@ func (m *Mender) Reports() (all []Report) {
 			for _, d := range shard.Damage() {
 				r.Counts[d.State.String()]++
 				if topic != nil && len(r.Damage) < reportedMax {
-					r.Damage = append(r.Damage, Damage{topic.Name, shard.ID().Partition, d.Base, d.End, d.Path(), d.State.String()})
+					r.Damage = append(r.Damage, Damage{topic.Name, shard.ID().Partition, d.Base, d.End, d.Path(), d.State.String(),
+						d.Err.Error(), remedy(&d, d.State)})
 				}
 			}
 		}
+		r.Moved = retiring
+		s.addSetAside(&r)
 		all = append(all, r)
 	}
 	return all
+}
+
+func (s *sweeper) addSetAside(r *Report) {
+	for _, l := range s.store.SetAsideLogs() {
+		if l.Moved() {
+			r.Moved++
+		}
+		if k := s.why(l); k.err != nil && time.Since(k.since) >= keptAfter && (l.Moved() || k.named) && len(r.Kept) < reportedMax {
+			r.Kept = append(r.Kept, Kept{l.Dir, k.err.Error(), errors.Is(k.err, engine.ErrOnlyCopy)})
+		}
+	}
 }
 
 // Lost reports whether nobody has the records.
@@ -60,23 +100,29 @@ func (d *Damage) Lost() bool { return d.State == engine.DamageLost.String() }
 
 // Advice names the damage and the way out.
 func (d *Damage) Advice() string {
-	text := fmt.Sprintf("offsets %d to %d of %s:%d are damaged", d.Offset, d.NextGood-1, d.Topic, d.Partition)
+	text := d.Remedy
 	for state := range engine.DamageLost + 1 {
-		if d.State == state.String() {
-			text += "; " + remedy(state)
+		if text == "" && d.State == state.String() { // An earlier release reports none.
+			text = remedy(new(engine.Damage), state)
 		}
 	}
-	return text
+	return fmt.Sprintf("offsets %d to %d of %s:%d are damaged; %s", d.Offset, d.NextGood-1, d.Topic, d.Partition, text)
 }
 
-func remedy(state engine.DamageState) string {
-	switch state {
-	case engine.DamageMending:
+func remedy(d *engine.Damage, state engine.DamageState) string {
+	const giveUp = "give them up with `millrace topic delete-records`, which in a compacted topic needs cleanup.policy=compact,delete"
+	switch {
+	case errors.Is(d.Err, fs.ErrPermission):
+		return diskio.ExplainPermission(d.Err).Error()
+	case state == engine.DamageMending:
 		return "they are being mended"
-	case engine.DamageStranded:
-		return "they are mended once a copy can be fetched: start the replicas that are down, finish an upgrade, and check " +
-			"the object store and the free space; the node's log has the cause"
+	case state == engine.DamageLost:
+		return "no replica has them: move consumers past them with `millrace group reset-offsets --to-offset`, then put the segment " +
+			"back from a backup while the broker is stopped, or " + giveUp
+	case d.Unreadable:
+		return fmt.Sprintf("the disk cannot read them (%v), and no other copy has been found: start the nodes that are down, "+
+			"check the disk, put the segment back from a backup while the broker is stopped, or %s", d.Err, giveUp)
 	}
-	return "no replica has them: move consumers past them with `millrace group reset-offsets --to-offset`, then put the segment " +
-		"back from a backup, or give them up with `millrace topic delete-records`"
+	return "they are mended once a copy can be fetched: start the nodes that are down, finish an upgrade, and check " +
+		"the other nodes' damage, the object store and the free space; the node's log has the cause"
 }

@@ -1,35 +1,61 @@
 package mend
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node/rpc"
 )
 
 const (
-	sweepEvery = 5 * time.Second
-	// sweepRetryMax spaces out the comparisons of files that stay. The log start may pass them, or an operator may remove them.
+	sweepEvery = time.Second
+	// sweepRetryMax spaces out the comparisons of files that stay. The log start may pass them, or a repair may succeed.
 	sweepRetryMax = time.Hour
+	// keptAfter is how long a repair may take before the files that it needs are reported as the only copy.
+	keptAfter = 5 * time.Second
 )
 
-// sweeper removes what one data directory has set aside: damaged logs, and the segments that recovery has cut off. The comparison
-// with a large log takes long, so it does not share the worker's goroutine.
+// verifyQuery asks an in-sync replica to read records from its disk, so that another copy of them may go.
+const verifyQuery rpc.Query[verifyRequest, engine.Verification] = "verify"
+
+type verifyRequest struct {
+	Topic     model.TopicID `json:"topic"`
+	Partition int32         `json:"partition"`
+	From      int64         `json:"from"`
+	End       int64         `json:"end"`
+}
+
+func (m *Mender) verify(_ context.Context, r verifyRequest) (engine.Verification, error) {
+	id := model.ShardID{Topic: r.Topic, Partition: r.Partition}
+	shard := m.o.Shard(id)
+	if _, p := m.o.Image().Partition(id); p == nil || shard == nil || !slices.Contains(p.ISR, m.o.NodeID) {
+		return engine.Verification{}, fmt.Errorf("broker %d has no in-sync replica of %s", m.o.NodeID, id)
+	}
+	return shard.VerifyCopy(r.From, r.End)
+}
+
+// sweeper removes what one data directory has set aside: moved and damaged logs, and the segments that recovery has cut off.
+// Verifying a large log takes long, so it does not share the worker's goroutine.
 type sweeper struct {
 	*Mender
 	store *engine.Store
-	found <-chan struct{}
-	kept  map[leftover]kept
+	found chan struct{}
+
+	mu   sync.Mutex // only the goroutine changes kept
+	kept map[engine.SetAsideLog]kept
 }
 
-// leftover is a damaged log or, if Dir is empty, the remnants of a shard.
-type leftover engine.DamagedLog
-
-// kept is the history of a leftover that could not be removed.
+// kept is the history of files that could not be removed. Those that recovery has cut off have no Dir.
 type kept struct {
 	since, retry time.Time
+	err          error
 	named        bool // in a warning
 }
 
@@ -49,56 +75,100 @@ func (s *sweeper) run() {
 
 // sweep removes what it can, and reports whether anything may be left.
 func (s *sweeper) sweep() bool {
-	all, err := s.store.DamagedLogs()
+	all := s.store.SetAsideLogs()
 	for _, id := range s.store.WithRemnants() {
-		all = append(all, engine.DamagedLog{ID: id})
+		all = append(all, engine.SetAsideLog{ID: id})
 	}
-	before := s.kept
-	s.kept = map[leftover]kept{}
+	left, silent := map[engine.SetAsideLog]kept{}, map[int32]error{}
 	for _, l := range all {
-		s.kept[leftover(l)] = s.try(leftover(l), before[leftover(l)])
+		left[l] = s.try(l, s.kept[l], silent)
 	}
-	return err != nil || len(all) > 0
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.kept = left
+	return len(all) > 0
 }
 
-func (s *sweeper) try(l leftover, k kept) kept {
-	if _, replaced := s.replacementOf(l.ID); !replaced || time.Now().Before(k.retry) || s.o.CatchUp(s.ctx) != nil {
+func (s *sweeper) try(l engine.SetAsideLog, k kept, silent map[int32]error) kept {
+	image := s.o.Image()
+	_, p := image.Partition(l.ID)
+	switch {
+	case s.ctx.Err() != nil:
 		return k
-	}
-	var err error
-	switch shard, replaced := s.replacementOf(l.ID); {
-	case !replaced:
+	case l.Dir != "" && (p == nil && slices.Contains(image.Deleted(), l.ID.Topic) || !k.since.IsZero() && s.store.Deleted(l)):
+		k.err = s.store.DeleteSetAside(l)
+	case p == nil || time.Now().Before(k.retry):
 		return k
-	case l.Dir != "":
-		err = s.store.RemoveDamagedLog(s.ctx, engine.DamagedLog(l), shard)
-	case shard != nil:
-		err = shard.DiscardRemnants(s.ctx)
+	case l.Moved() || l.Dir != "" && !slices.Contains(p.Replicas, s.o.NodeID):
+		k.err = s.store.DiscardSetAside(s.ctx, l, s.verifiers(image, l.ID, p, silent))
+	case s.replacementOf(l.ID) == nil || s.o.CatchUp(s.ctx) != nil:
+		return k
+	default:
+		k.err = s.discardReplaced(l)
 	}
 	if k.since.IsZero() {
 		k.since = time.Now()
 	}
-	k.retry = time.Now().Add(min(time.Since(k.since)/4, sweepRetryMax))
-	if errors.Is(err, engine.ErrOnlyCopy) && !k.named {
+	age, retryMax := time.Since(k.since), retryMax
+	if errors.Is(k.err, engine.ErrOnlyCopy) {
+		retryMax = sweepRetryMax
+	}
+	k.retry = time.Now().Add(min(age/4, retryMax))
+	if errors.Is(k.err, engine.ErrOnlyCopy) && !k.named && age >= keptAfter {
 		k.named = true
 		s.o.Logger.Warn("segments that were set aside are kept: save the records that you need, then delete the files",
-			"shard", l.ID.String(), "err", err)
-	} else if err != nil {
-		s.o.Logger.Debug("segments stay set aside", "shard", l.ID.String(), "err", err)
+			"shard", l.ID.String(), "err", k.err)
+	} else if k.err != nil {
+		s.o.Logger.Debug("segments stay set aside", "shard", l.ID.String(), "err", k.err)
 	}
 	return k
 }
 
-// replacementOf reports whether a partition's log may take the place of what is set aside here. The shard is nil if the partition
-// was deleted, or has moved to other brokers.
-func (s *sweeper) replacementOf(id model.ShardID) (shard *engine.Shard, replaced bool) {
-	image := s.o.Image()
-	switch topic, p := image.Partition(id); {
-	case p == nil:
-		return nil, slices.Contains(image.Deleted(), id.Topic)
-	case !slices.Contains(p.Replicas, s.o.NodeID):
-		return nil, len(p.ISR) == len(p.Replicas)
-	default: // A replica that is alone in the ISR may have been elected with an empty log.
-		shard = s.o.Shard(id)
-		return shard, shard != nil && len(p.ISR) > 1 && slices.Contains(p.ISR, s.o.NodeID) && !p.UnderMinISR(image.MinISR(topic))
+// verifiers lists the in-sync replicas of a partition. silent holds the brokers that are not waited for again in this sweep.
+func (s *sweeper) verifiers(image *cluster.Image, id model.ShardID, p *cluster.Partition, silent map[int32]error) (all []engine.Verifier) {
+	for _, peer := range slices.Backward(p.ISR) { // The newest has no old rot, and is least likely to lead.
+		if !image.Live(peer) {
+			continue
+		}
+		all = append(all, func(from, end int64) (v engine.Verification, err error) {
+			if err = silent[peer]; err == nil {
+				v, err = verifyQuery.Ask(s.ctx, s.o.RPC, peer, verifyRequest{id.Topic, id.Partition, from, end})
+			}
+			if errors.Is(err, context.DeadlineExceeded) {
+				silent[peer] = err
+			}
+			return v, err
+		})
 	}
+	return all
+}
+
+// discardReplaced compares files with the log that has taken their place on this broker.
+func (s *sweeper) discardReplaced(l engine.SetAsideLog) error {
+	switch shard := s.replacementOf(l.ID); {
+	case shard == nil:
+		return nil
+	case l.Dir == "":
+		return shard.DiscardRemnants(s.ctx)
+	default:
+		return s.store.DiscardSetAside(s.ctx, l, []engine.Verifier{shard.VerifyCopy})
+	}
+}
+
+// replacementOf returns the local replica if it is in sync with others. One that is alone in the ISR may have been elected with an
+// empty log.
+func (s *sweeper) replacementOf(id model.ShardID) *engine.Shard {
+	image := s.o.Image()
+	topic, p := image.Partition(id)
+	if p == nil || len(p.ISR) < 2 || !slices.Contains(p.ISR, s.o.NodeID) || p.UnderMinISR(image.MinISR(topic)) {
+		return nil
+	}
+	return s.o.Shard(id)
+}
+
+// why returns the reason why a log is still there, if an attempt has failed.
+func (s *sweeper) why(l engine.SetAsideLog) kept {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.kept[l]
 }

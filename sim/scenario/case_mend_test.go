@@ -211,7 +211,7 @@ func TestV74RecordsAreMendedWhenTheirLastCopyReturns(t *testing.T) {
 		p.Write(leader, "third")
 		p.awaitCode(replaced, 0, bt.ErrKafkaStorage)
 		s.awaitDamageAlert(leader, true)
-		s.awaitStatus(false, "start the replicas that are down")
+		s.awaitStatus(false, "start the nodes that are down")
 
 		away.Restart(s.T)
 		for _, n := range []*bt.Node{leader, replaced} {
@@ -309,7 +309,7 @@ func TestV76LogIsGivenUpOnlyOnceItsReplacementIsWhole(t *testing.T) {
 			p.Write(leader, word)
 		}
 		broken.Stop(s.T)
-		s.Check(broken.Disk().Remove(slices.Min(segmentsOfTopic(broken, p.Topic.ID))))
+		s.Check(broken.Disk().Remove(slices.Max(segmentsOfTopic(broken, p.Topic.ID))))
 		p.flip(leader, 2, inRecords)
 		p.flip(s.Nodes[2], 2, inHeader)
 		broken.Restart(s.T)

@@ -219,7 +219,7 @@ func (p rottenPartition) firstKey(n *bt.Node) string {
 	return string(records[0].Key)
 }
 
-// electPastDamagedLog has a replica that is behind elected, while the only one with the last record is down and loses its first
+// electPastDamagedLog has a replica that is behind elected, while the only one with a later record is down and loses its last
 // segment. That one is copied again, and must keep the record until it is deleted.
 func (s *simulation) electPastDamagedLog(broken *bt.Node) (end func()) {
 	behind, observer := s.Others(broken)[0], s.Others(broken)[1]
@@ -230,8 +230,9 @@ func (s *simulation) electPastDamagedLog(broken *bt.Node) (end func()) {
 	write(broken, "second")
 	behind.Stop(s.T)
 	write(broken, "only here")
+	write(broken, "nowhere")
 	broken.Stop(s.T)
-	s.Check(broken.Disk().Remove(slices.Min(segmentsOfTopic(broken, p.Topic.ID))))
+	s.Check(broken.Disk().Remove(slices.Max(segmentsOfTopic(broken, p.Topic.ID))))
 	behind.Spawn(s.T)
 	observer.AwaitPartition(s.T, p.Topic, 0, func(p bt.Partition) bool { return p.Leader == behind.ID })
 	write(behind, "third")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"slices"
 
@@ -14,33 +15,39 @@ import (
 )
 
 const (
-	surveyWindow = 256 << 10 // one request on a cloud volume
+	scanWindow = 256 << 10 // one request on a cloud volume
 	// badBlocksMax is how many unreadable blocks of a window are tried before the rest is given up, since each attempt can take
 	// seconds.
 	badBlocksMax = 8
 )
 
-// Stretch is one append of a segment or, where a header is damaged, all bytes up to the next intact header.
-type Stretch struct {
+var errNoBytes = errors.New("the segment that follows is missing or empty")
+
+// Extent is one append of a segment or, where a header is damaged, all bytes up to the next intact header. The offsets that a
+// segment lacks at its end are an extent without bytes.
+type Extent struct {
 	From, To    int64              // positions
 	Base, End   int64              // offsets
-	After       int64              // the end of the append before, if the survey has seen it; compaction leaves a gap up to Base
+	After       int64              // the end of the append before, if the scanner has seen it; compaction leaves a gap up to Base
 	Header      model.AppendHeader // zero if it is damaged
 	Err         error              // nil if the append is intact
-	Unreadable  bool               // the disk returned an error
+	Unreadable  bool               // the file cannot be opened, or the disk returned an error: the records may be intact
 	Placeholder bool               // see AppendPlaceholder
 }
 
-// HasHeader reports whether the stretch is one append whose header is intact.
-func (s *Stretch) HasHeader() bool { return s.Header.Length != 0 }
+// HasHeader reports whether the extent is one append whose header is intact.
+func (s *Extent) HasHeader() bool { return s.Header.Length != 0 }
 
-// Survey divides a segment file into intact appends and damage. Unlike a reader it goes on behind damage, also behind unreadable
+// Missing reports whether the extent's file does not exist.
+func (s *Extent) Missing() bool { return errors.Is(s.Err, fs.ErrNotExist) }
+
+// Scanner divides a segment file into intact appends and damage. Unlike a reader it goes on behind damage, also behind unreadable
 // blocks and the end of a file that is too short. It blocks.
-type Survey struct {
+type Scanner struct {
 	File           io.ReaderAt
 	Identity       uint32
-	Position, Size int64 // of the next stretch, which must begin an append; of the segment's end
-	Next, End      int64 // the same as offsets
+	Position, Size int64 // of the next extent, which must begin an append; of the segment's end
+	Next, End      int64 // the same as offsets; End is math.MaxInt64 if it is not known
 
 	window []byte
 	start  int64     // the position of window
@@ -52,13 +59,17 @@ type failure struct {
 	err      error
 }
 
-// More reports whether another stretch follows.
-func (s *Survey) More() bool { return s.Position < s.Size }
+// More reports whether another extent follows.
+func (s *Scanner) More() bool { return s.Position < s.Size || s.Next < s.End && s.End != math.MaxInt64 }
 
-// Step returns the next stretch, and its bytes if it is intact. They are valid until the next call. It fails only for a
+// Step returns the next extent, and its bytes if it is intact. They are valid until the next call. It fails only for a
 // shortage, see diskio.Short.
-func (s *Survey) Step() (st Stretch, stored []byte, err error) {
-	st = Stretch{From: s.Position, Base: s.Next, After: s.Next}
+func (s *Scanner) Step() (st Extent, stored []byte, err error) {
+	st = Extent{From: s.Position, Base: s.Next, After: s.Next}
+	if s.Position >= s.Size {
+		st.To, st.End, st.Err, s.Next = st.From, s.End, errNoBytes, s.End
+		return st, nil, nil
+	}
 	if stored, err = s.read(st.From, model.HeaderSize); err != nil {
 		return st, nil, err
 	}
@@ -79,7 +90,8 @@ func (s *Survey) Step() (st Stretch, stored []byte, err error) {
 		st.Placeholder, st.Err = true, errPlaceholder
 	}
 	if len(s.failed) > 0 && s.failed[0].from < st.To {
-		st.Unreadable, st.Err = true, s.failed[0].err
+		st.Err = s.failed[0].err
+		st.Unreadable = !st.Missing()
 		s.failed = slices.DeleteFunc(s.failed, func(f failure) bool { return f.to <= st.To })
 	}
 	s.Position, s.Next = st.To, st.End
@@ -89,8 +101,30 @@ func (s *Survey) Step() (st Stretch, stored []byte, err error) {
 	return st, stored, nil
 }
 
+// Skip passes the appends that end below an offset, as far as their headers are intact. It does not verify their records.
+func (s *Scanner) Skip(offset int64) error {
+	for h := (model.AppendHeader{}); s.Position < s.Size; s.Position, s.Next = s.Position+int64(h.Length), h.LastOffset+1 {
+		b, err := s.read(s.Position, model.HeaderSize)
+		if err != nil || s.parse(&h, b, s.Position) != nil || h.LastOffset >= offset {
+			s.failed = slices.DeleteFunc(s.failed, func(f failure) bool { return f.to <= s.Position })
+			return err
+		}
+	}
+	return nil
+}
+
+// Find returns the first intact append that ends at or above an offset. Its bytes are nil if there is none.
+func (s *Scanner) Find(offset int64) (st Extent, stored []byte, err error) {
+	for err = s.Skip(offset); err == nil && s.More(); err = s.Skip(offset) {
+		if st, stored, err = s.Step(); err != nil || stored != nil {
+			return st, stored, err
+		}
+	}
+	return Extent{}, nil, err
+}
+
 // parse accepts only a header that fits into what is left of the segment.
-func (s *Survey) parse(h *model.AppendHeader, b []byte, position int64) error {
+func (s *Scanner) parse(h *model.AppendHeader, b []byte, position int64) error {
 	if err := h.Parse(b, s.Identity); err != nil {
 		return err
 	}
@@ -101,7 +135,7 @@ func (s *Survey) parse(h *model.AppendHeader, b []byte, position int64) error {
 }
 
 // findHeader returns the position and the base offset of the next intact header, or else those of the segment's end.
-func (s *Survey) findHeader(position int64) (_, base int64, err error) {
+func (s *Scanner) findHeader(position int64) (_, base int64, err error) {
 	const magicAt = 4
 	magic := []byte{model.Magic >> 8, model.Magic & math.MaxUint8}
 	for h := (model.AppendHeader{}); position+model.HeaderSize <= s.Size; position++ {
@@ -121,14 +155,14 @@ func (s *Survey) findHeader(position int64) (_, base int64, err error) {
 }
 
 // read returns n bytes, or as many as the segment has left. Positions must not decrease.
-func (s *Survey) read(position, n int64) ([]byte, error) {
+func (s *Scanner) read(position, n int64) ([]byte, error) {
 	n = min(n, s.Size-position)
 	if have := s.start + int64(len(s.window)) - position; have < n {
 		have = max(have, 0)
 		copy(s.window, s.window[int64(len(s.window))-have:])
-		size := min(max(n, have+surveyWindow), s.Size-position)
+		size := min(max(n, have+scanWindow), s.Size-position)
 		s.window, s.start = slices.Grow(s.window[:have], int(size-have))[:size], position
-		if err := s.fill(s.window[have:], position+have); err != nil {
+		if err := ReadAround(s.File, s.window[have:], position+have, s.noteFailure); err != nil {
 			s.window = s.window[:have]
 			return nil, err
 		}
@@ -136,14 +170,15 @@ func (s *Survey) read(position, n int64) ([]byte, error) {
 	return s.window[position-s.start:][:n], nil
 }
 
-// fill reads b, with zeros in place of what is unreadable or beyond the end of the file.
-func (s *Survey) fill(b []byte, position int64) error {
+// ReadAround reads b, with zeros in place of what is beyond the end of the file or unreadable. It reports the latter to failed, and
+// fails only for a shortage.
+func ReadAround(file io.ReaderAt, b []byte, position int64, failed func(from, to int64, err error)) error {
 	var cause error
 	for step, bad := int64(len(b)), 0; len(b) > 0; {
 		part := b[:min(step, int64(len(b)))]
 		n, err := 0, cause
 		if bad < badBlocksMax {
-			n, err = s.File.ReadAt(part, position)
+			n, err = file.ReadAt(part, position)
 		}
 		switch {
 		case diskio.Short(err):
@@ -154,7 +189,7 @@ func (s *Survey) fill(b []byte, position int64) error {
 			cause, part = err, nil
 		default:
 			clear(part)
-			s.noteFailure(failure{position, position + int64(len(part)), cmp.Or(err, cause)})
+			failed(position, position+int64(len(part)), cmp.Or(err, cause))
 			bad++
 		}
 		b, position = b[len(part):], position+int64(len(part))
@@ -163,10 +198,10 @@ func (s *Survey) fill(b []byte, position int64) error {
 	return nil
 }
 
-func (s *Survey) noteFailure(f failure) {
-	if last := len(s.failed) - 1; last >= 0 && s.failed[last].to == f.from {
-		s.failed[last].to = f.to
+func (s *Scanner) noteFailure(from, to int64, err error) {
+	if last := len(s.failed) - 1; last >= 0 && s.failed[last].to == from {
+		s.failed[last].to = to
 	} else {
-		s.failed = append(s.failed, f)
+		s.failed = append(s.failed, failure{from, to, err})
 	}
 }

@@ -8,18 +8,29 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// survey visits the stretches of the log until visit returns false, and records those that are damaged. It begins at or a little
-// before offset. It blocks.
-func (sh *Shard) survey(offset int64, visit func(s *segment, st *ondisk.Stretch, stored []byte) bool) error {
+// scan visits the extents of the log until visit returns false, and records those that are damaged. It begins at or a little
+// before offset, and reads through the page cache, for a caller that a client waits for. It blocks.
+func (sh *Shard) scan(offset int64, visit visitor) error {
+	return sh.scanBy((*segment).withFile, offset, visit)
+}
+
+// visitor gets an extent, and its bytes if it is intact.
+type visitor func(s *segment, e *ondisk.Extent, stored []byte) (more bool)
+
+// segmentOpener calls read with a segment's bytes. It is segment.withFile, or a method of backgroundIO.
+type segmentOpener func(s *segment, read func(io.ReaderAt) error) error
+
+// scanBy is scan with another way to read a segment.
+func (sh *Shard) scanBy(open segmentOpener, offset int64, visit visitor) error {
 	list, more := sh.list.Load(), true
 	for _, s := range list.segments[list.find(offset):] {
-		err := s.withFile(func(file io.ReaderAt) error {
-			for scan := s.surveyFrom(file, offset); more && scan.More(); {
-				st, stored, err := s.step(scan)
+		err := open(s, func(file io.ReaderAt) error {
+			for scan := s.scanFrom(file, offset); more && scan.More(); {
+				e, stored, err := s.step(scan)
 				if err != nil {
 					return err
 				}
-				more = visit(s, &st, stored)
+				more = visit(s, &e, stored)
 			}
 			return nil
 		})
@@ -31,7 +42,7 @@ func (sh *Shard) survey(offset int64, visit func(s *segment, st *ondisk.Stretch,
 }
 
 // step is scan.Step, and records damage. It fails once the segment has left the log, or the store is stopping.
-func (s *segment) step(scan *ondisk.Survey) (st ondisk.Stretch, stored []byte, err error) {
+func (s *segment) step(scan *ondisk.Scanner) (st ondisk.Extent, stored []byte, err error) {
 	st, stored, err = scan.Step()
 	switch sh := s.shard; {
 	case err != nil:
@@ -45,7 +56,7 @@ func (s *segment) step(scan *ondisk.Survey) (st ondisk.Stretch, stored []byte, e
 	return st, stored, err
 }
 
-// withFile calls read with the segment's open file. A file that cannot be opened counts as unreadable.
+// withFile calls read with the segment's open file. Every read of a file that cannot be opened fails.
 func (s *segment) withFile(read func(io.ReaderAt) error) error {
 	h, err := s.shard.store.handles.openSegment(s)
 	switch {
@@ -66,11 +77,11 @@ type unopened struct{ err error }
 // ReadAt implements io.ReaderAt.
 func (u unopened) ReadAt([]byte, int64) (int, error) { return 0, u.err }
 
-// surveyFrom returns a survey of the segment that begins at the last indexed append before offset whose header is intact.
-func (s *segment) surveyFrom(file io.ReaderAt, offset int64) *ondisk.Survey {
+// scanFrom returns a scanner of the segment that begins at the last indexed append before offset whose header is intact.
+func (s *segment) scanFrom(file io.ReaderAt, offset int64) *ondisk.Scanner {
 	sh := s.shard
 	sh.mu.Lock() // The end as a position and as an offset must agree.
-	scan := &ondisk.Survey{File: file, Identity: sh.identity, Position: ondisk.SegmentHeaderSize, Size: s.published.Load(),
+	scan := &ondisk.Scanner{File: file, Identity: sh.identity, Position: ondisk.SegmentHeaderSize, Size: s.published.Load(),
 		Next: s.base, End: s.next.Load()}
 	sh.mu.Unlock()
 	s.index.pin()

@@ -1,6 +1,11 @@
 package engine
 
-import "millrace/engine/ondisk"
+import (
+	"fmt"
+	"io"
+
+	"millrace/engine/ondisk"
+)
 
 // resumePoint is where reading can continue after damage. If nothing intact follows, segment is nil and offset is the log end.
 type resumePoint struct {
@@ -32,21 +37,29 @@ func (r *Reader) resumeFrom(offset int64) (resumePoint, error) {
 	return resumePoint{offset: end}, nil
 }
 
+// resumeIn fails at unreadable bytes, since nobody may skip records that could be intact.
 func (r *Reader) resumeIn(s *segment, offset int64) (at resumePoint, err error) {
-	h, err := r.shard.store.handles.openSegment(s)
-	if err != nil {
-		return at, err
-	}
-	defer h.release()
-	from, _ := s.index.floor(s.base, offset)
-	scan := ondisk.Resync{File: h.file, Identity: r.shard.identity, End: s.next.Load(), Size: s.published.Load(), Position: from.Position}
-	if found, err := scan.Find(offset); !found {
-		return at, err
-	}
-	if scan.Damaged || s.generation == 1 { // otherwise compaction removed the offsets before the append
-		offset = max(offset, scan.Header.BaseOffset)
-	}
-	return resumePoint{offset, s, ondisk.IndexEntry{Offset: scan.Header.BaseOffset, Position: scan.Position}}, nil
+	err = s.withFile(func(file io.ReaderAt) error {
+		scan := s.scanFrom(file, offset)
+		for err := scan.Skip(offset); scan.More(); err = scan.Skip(offset) {
+			var e ondisk.Extent
+			if err == nil {
+				e, _, err = scan.Step()
+			}
+			switch {
+			case err != nil:
+				return err
+			case e.Err == nil:
+				at = resumePoint{offset, s, ondisk.IndexEntry{Offset: e.Base, Position: e.From}}
+				return nil
+			case e.Unreadable && e.End > offset:
+				return fmt.Errorf("read segment %s at %d: %w: %w", s.path, e.From, ErrStorage, e.Err)
+			}
+			offset = max(offset, e.End)
+		}
+		return nil
+	})
+	return at, err
 }
 
 // readBehindDamage serves an intact append that a damaged header cuts off from its index entry. If the offset itself is

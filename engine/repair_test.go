@@ -8,12 +8,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
-	"millrace/engine/patch"
 )
 
 const (
@@ -22,8 +22,8 @@ const (
 )
 
 // place returns the segment and the stretch that hold an offset.
-func (r *testReplica) place(offset int64) (in *segment, at ondisk.Stretch) {
-	r.must(r.survey(offset, func(s *segment, st *ondisk.Stretch, _ []byte) bool { in, at = s, *st; return st.End <= offset }))
+func (r *testReplica) place(offset int64) (in *segment, at ondisk.Extent) {
+	r.must(r.scan(offset, func(s *segment, st *ondisk.Extent, _ []byte) bool { in, at = s, *st; return st.End <= offset }))
 	return in, at
 }
 
@@ -450,15 +450,59 @@ func TestV76SetAsideLogSuppliesItsReplacementAndThenGoes(t *testing.T) {
 	leader.flip(8, inRecords)
 	leader.wantDamage("8-9")
 	r.copyDamaged(leader)
-	logs, err := r.s.DamagedLogs()
-	if err != nil || len(logs) != 1 || r.s.RemoveDamagedLog(t.Context(), logs[0], r.Shard) == nil {
-		t.Fatalf("%v, %v: want one log that is kept while its replacement has damage", logs, err)
+	logs, replacement := r.s.SetAsideLogs(), []Verifier{r.VerifyCopy}
+	if len(logs) != 1 || r.s.DiscardSetAside(t.Context(), logs[0], replacement) == nil {
+		t.Fatalf("%v: want one log that is kept while its replacement has damage", logs)
 	}
-	r.must(r.Mend(r.Damage()[0], []Donor{func(q patch.Request) (patch.Offer, error) { return r.s.OfferFiles(r.id, logs[0].Dir, q) }}))
-	r.must(r.s.RemoveDamagedLog(t.Context(), logs[0], r.Shard))
-	if logs, err := r.s.DamagedLogs(); err != nil || logs != nil {
-		t.Fatal(logs, err)
+	r.must(r.Mend(r.Damage()[0], []Donor{r.donorAside}))
+	r.must(r.s.DiscardSetAside(t.Context(), logs[0], replacement))
+	if logs := r.s.SetAsideLogs(); len(logs) > 0 {
+		t.Fatal(logs)
 	}
 	r.restart(disktest.CrashDrop)
+	wantLog(t, r.Shard, log)
+}
+
+// deny makes a segment's file one that the broker may not open.
+func (r *testReplica) deny(s *segment) {
+	r.s.handles.forget(s)
+	r.disk.Inject(disktest.Fault{Kind: disktest.KindOpen, Path: s.path, Times: -1, Err: syscall.EACCES})
+}
+
+func TestV102FilesThatCannotBeOpenedAreNeverReplaced(t *testing.T) {
+	leader, r, log := filledPair(t, ShardConfig{SegmentBytes: 1, CleanupCompact: true})
+	third := newReplica(t, 3, ShardConfig{CleanupCompact: true})
+	for _, replica := range []*testReplica{leader, r} {
+		replica.must(replica.s.checkpointer.checkpointAll(replica.s.all()))
+		replica.deny(replica.list.Load().segments[1])
+		replica.wantDamage("2-3")
+	}
+	third.copyDamaged(leader)
+	for _, replica := range []*testReplica{r, third} {
+		if err := replica.mendAll(leader); !errors.Is(err, ErrUnreadableCopy) {
+			t.Fatal(err)
+		}
+	}
+	r.SetDamageState(r.Damage()[0], DamageLost)
+	if plan, _ := r.planCompaction(math.MaxInt64); plan.segments != nil {
+		t.Fatal("compaction may pass the file")
+	}
+	before := r.list.Load()
+	r.disk.ClearFaults()
+	r.must(r.mendAll())
+	if wantLog(t, r.Shard, log); r.list.Load() != before {
+		t.Fatal("an intact file was rewritten")
+	}
+}
+
+func TestV102RewriteKeepsUnreadableRecordsThatHaveNoOtherCopy(t *testing.T) {
+	leader, r, log := filledPair(t, ShardConfig{})
+	leader.flip(4, inRecords)
+	r.deny(r.list.Load().active())
+	if err := r.mendAll(leader); !errors.Is(err, ErrUnfitCopy) {
+		t.Fatal(err)
+	}
+	r.disk.ClearFaults()
+	r.must(r.mendAll())
 	wantLog(t, r.Shard, log)
 }

@@ -1,0 +1,101 @@
+package engine
+
+import (
+	"io"
+	"time"
+
+	"millrace/diskio"
+	"millrace/perf"
+)
+
+const (
+	// restFactor is how many times as long as its reads took unhurried work rests. The reads of a busy disk queue behind those of
+	// clients, so the work slows down by itself.
+	restFactor = 4
+	restMin    = 5 * time.Millisecond // Shorter rests add up first.
+	slowRetry  = time.Second
+)
+
+// backgroundIO is how the scrubber, rewrites, replays and the verification of copies read files. Each read waits for its turn at
+// the I/O scheduler. It belongs to one goroutine, which closes it.
+type backgroundIO struct {
+	store  *Store
+	device diskio.Uncached
+	bytes  int64 // read since the last call of spent
+	took   time.Duration
+}
+
+func (b *backgroundIO) close() { b.device.Close() }
+
+// fromCache calls read with a segment as clients see it. The page cache may hold what the disk has lost.
+func (b *backgroundIO) fromCache(s *segment, read func(io.ReaderAt) error) error {
+	return s.withFile(func(file io.ReaderAt) error { return read(scheduledReader{b, file}) })
+}
+
+// fromDevice calls read with a segment as it would be after a reboot. It leaves the page cache alone.
+func (b *backgroundIO) fromDevice(s *segment, read func(io.ReaderAt) error) error {
+	if err := b.device.Open(b.store.fs, s.path); diskio.Short(err) {
+		return err
+	} else if err != nil {
+		return read(unopened{err})
+	}
+	return read(scheduledReader{b, durableReader{&b.device, s}})
+}
+
+// open returns a reader, past the page cache, of a file that nobody writes. It is valid until the next call.
+func (b *backgroundIO) open(path string) (io.ReaderAt, error) {
+	return scheduledReader{b, &b.device}, b.device.Open(b.store.fs, path)
+}
+
+// spent returns how much was read since its last call, and how long that took.
+func (b *backgroundIO) spent() (bytes int64, took time.Duration) {
+	bytes, took, b.bytes, b.took = b.bytes, b.took, 0, 0
+	return bytes, took
+}
+
+// rest paces unhurried work, and holds it while clients wait for the disk. It returns false once stop is closed.
+func (b *backgroundIO) rest(stop <-chan struct{}) bool {
+	if restFactor*b.took >= restMin {
+		_, took := b.spent()
+		for rest(stop, restFactor*took); b.store.Slow() && !stopped(stop); {
+			rest(stop, slowRetry)
+		}
+		perf.GiveWay()
+	}
+	return !stopped(stop)
+}
+
+type scheduledReader struct {
+	*backgroundIO
+	file io.ReaderAt
+}
+
+// ReadAt implements io.ReaderAt.
+func (r scheduledReader) ReadAt(b []byte, position int64) (int, error) {
+	r.store.GiveWay(int64(len(b)))
+	began := time.Now()
+	n, err := r.file.ReadAt(b, position)
+	r.bytes, r.took = r.bytes+int64(n), r.took+time.Since(began)
+	return n, err
+}
+
+// durableReader reads the fsynced part of a segment from the device, and the rest from the page cache. A direct read of dirty
+// pages would force their writeback, and the writer would wait for that.
+type durableReader struct {
+	device  *diskio.Uncached
+	segment *segment
+}
+
+// ReadAt implements io.ReaderAt.
+func (r durableReader) ReadAt(b []byte, position int64) (n int, err error) {
+	durable := int(min(max(r.segment.synced.Load()-position, 0), int64(len(b))))
+	if n, err = r.device.ReadAt(b[:durable], position); err == nil && n < len(b) {
+		var more int
+		err = r.segment.withFile(func(cached io.ReaderAt) (err error) {
+			more, err = cached.ReadAt(b[n:], position+int64(n))
+			return err
+		})
+		n += more
+	}
+	return n, err
+}

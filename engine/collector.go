@@ -1,0 +1,122 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+
+	"millrace/engine/copies"
+	"millrace/engine/patch"
+)
+
+// collector gets the appends for one stretch of damage from the donors, piece by piece.
+type collector struct {
+	shard  *Shard
+	damage Damage
+	donors []Donor
+	next   int64 // the first offset that is still missing
+
+	found      bool          // a donor has supplied a piece
+	best       patch.Verdict // of the offers that were refused
+	doubted    bool          // a donor failed that may have had a missing piece
+	unreadable bool          // a donor cannot read a missing piece
+	supplied   copies.Verified
+	cleaned    int64 // the furthest that a supplier has compacted
+
+	// uncommitted is set if a placeholder reaches beyond the high watermark. It must not be stored: a follower would copy it
+	// like any append, and so commit records that nobody has.
+	uncommitted bool
+}
+
+func (sh *Shard) newCollector(d Damage, donors []Donor) *collector {
+	c := &collector{shard: sh, damage: d, donors: donors, next: min(max(d.Base, sh.logStart.Load()), d.End)}
+	c.supplied.LogStart = c.next
+	c.found = c.next == d.End // Deleted records need no donor.
+	return c
+}
+
+func (c *collector) more() bool { return c.next < c.damage.End }
+
+// collect returns as much as fits into memory, or an error if no donor has any of it.
+func (c *collector) collect() (appends []byte, err error) {
+	for c.more() && (!c.found || len(appends) < overwriteBytesMax) {
+		piece, err := c.piece()
+		if err != nil {
+			return nil, err
+		}
+		appends = append(appends, piece...)
+	}
+	return appends, c.failure()
+}
+
+func (c *collector) failure() error {
+	switch {
+	case c.found && c.uncommitted:
+		return ErrUncommittedDamage
+	case c.found:
+		return nil
+	case c.best == patch.Stale:
+		return ErrStaleCopy
+	case c.best == patch.Unfit:
+		return ErrUnfitCopy
+	case c.unreadable || c.damage.Unreadable:
+		return ErrUnreadableCopy
+	}
+	return ErrNoCopy
+}
+
+// objection returns the reason why the pieces must not take the place of the damage, or nil. Placeholders may stand for corrupt
+// bytes, unless nothing is gained where a gain was wanted.
+func (c *collector) objection(wanted bool) error {
+	d := &c.damage
+	ok, missing := copies.MayGo(partOf(&d.Extent), c.supplied)
+	switch {
+	case wanted && c.failure() != nil:
+		return c.failure()
+	case c.uncommitted:
+		return ErrUncommittedDamage
+	case ok:
+		return nil
+	case c.doubted:
+		return fmt.Errorf("offset %d is unreadable, and a replica that may have it has not answered", missing)
+	}
+	return fmt.Errorf("offset %d is unreadable, and has no other copy: %w", missing, ErrUnfitCopy) // A new copy sets this one aside.
+}
+
+// piece returns the next appends that a donor has, or else placeholders up to the next offset that one may have.
+func (c *collector) piece() ([]byte, error) {
+	sh, d, from := c.shard, &c.damage, c.next
+	log := patch.Log{Identity: sh.identity, EpochAt: sh.epochInLog, Progress: sh.progress()}
+	hole := patch.Hole{Base: d.Base, End: d.End, Bytes: d.To - d.From, Header: d.Header, Blind: d.Placeholder && d.Header.ProducerID < 0}
+	if from > max(d.Base, sh.logStart.Load()) {
+		hole.Base, hole.Bytes = from, max(hole.Bytes, patch.OfferBytes+1)
+	}
+	request, resume, failed := patch.Request{From: from, End: d.End}, d.End, false
+	var stale []Donor
+	for _, donor := range c.donors {
+		o, err := donor(request)
+		if errors.Is(err, ErrClosed) {
+			return nil, err
+		} else if err != nil {
+			failed = true
+			continue
+		}
+		verdict := patch.Judge(log, hole, from, o)
+		if verdict == patch.Usable {
+			c.supplied.Add(copies.Range{From: from, End: o.Next, Epoch: copies.AnyEpoch})
+			c.next, c.found, c.cleaned = o.Next, true, max(c.cleaned, o.Cleaned)
+			return o.Appends, nil
+		} else if verdict == patch.Stale {
+			stale = append(stale, donor)
+		}
+		c.best, c.unreadable = max(c.best, verdict), c.unreadable || o.Unreadable && o.Next <= from
+		if o.Resume > from && o.Next <= from {
+			resume = min(resume, o.Resume)
+		}
+	}
+	for _, donor := range stale {
+		_, _ = donor(patch.Request{Compact: log.Level()}) // The next attempt asks again.
+	}
+	c.next, c.doubted = resume, c.doubted || failed
+	c.uncommitted = c.uncommitted || resume > sh.State().HighWatermark
+	return sh.Placeholders(*d, from, resume)
+}

@@ -1,0 +1,25 @@
+package ondisk
+
+import (
+	"errors"
+	"fmt"
+
+	"millrace/engine/model"
+)
+
+// ScanAppend is model.ScanAppend for an append in a segment of the given generation. It allows a gap before the append only in
+// a compacted segment. It accepts a placeholder, since that belongs to the log.
+func ScanAppend(b []byte, generation, identity uint32, next int64, epoch int32) (h model.AppendHeader, n int, err error) {
+	expect := next
+	if generation > 1 {
+		expect = -1
+	}
+	h, n, err = model.ScanAppend(b, identity, expect, epoch)
+	if errors.Is(err, model.ErrChecksum) && IsPlaceholder(b, identity) {
+		n, err = int(h.Length), nil
+	}
+	if err == nil && h.BaseOffset < next {
+		return h, 0, fmt.Errorf("%w: base offset %d after %d", model.ErrOrder, h.BaseOffset, next-1)
+	}
+	return h, n, err
+}

@@ -1,0 +1,146 @@
+package ondisk
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"millrace/diskio"
+	"millrace/engine/model"
+)
+
+// WriteBytes is how much a SegmentWriter writes at once.
+const WriteBytes = 256 << 10
+
+// WrittenSegment is a complete and durable segment that is not part of the log yet.
+type WrittenSegment struct {
+	Path  string // the final path; the file's name still has its suffix
+	Meta  SegmentMeta
+	Index []IndexEntry
+}
+
+// SegmentWriter writes and indexes the next generation of a segment, for compaction, repair and the removal of deleted records.
+// It can write one file after another, and blocks.
+type SegmentWriter struct {
+	// Pace is called before each write, with its size.
+	Pace func(bytes int) error
+	// WindowBytes bounds the dirty pages, since the kernel throttles all writers when there are many.
+	WindowBytes int64
+	// Buffer holds what is not written yet. A caller may encode an append at its end, and then calls Added.
+	Buffer []byte
+
+	fs       diskio.FS
+	path     string // of the file; empty if there is none to abandon
+	file     diskio.File
+	out      WrittenSegment
+	indexed  int64 // the position of the last index entry
+	position int64 // that of Buffer
+	waited   int64 // writeback has completed below this position, though without an fsync
+}
+
+// Create begins the file of a segment, with a suffix to its name. m gives its header and the time of its last append.
+func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.ShardID, m SegmentMeta, bytesMax int64) (err error) {
+	m.Sealed, m.End, m.MaxTimestamp, m.MaxTimestampBase = true, m.Base, NoTimestamp, -1
+	w.out = WrittenSegment{Path: filepath.Join(dir, SegmentFileName(m.Number, m.Generation)), Meta: m}
+	file, err := fsys.Create(w.out.Path + suffix)
+	if err != nil {
+		return fmt.Errorf("create segment %s: %w: %w", w.out.Path, ErrStorage, err)
+	}
+	_ = file.Preallocate(0, bytesMax) // It is only an optimization.
+	w.fs, w.path, w.file, w.indexed, w.position, w.waited = fsys, w.out.Path+suffix, file, SegmentHeaderSize, 0, 0
+	if cap(w.Buffer) < WriteBytes {
+		w.Buffer = make([]byte, 0, 2*WriteBytes)
+	}
+	w.Buffer = w.Buffer[:SegmentHeaderSize]
+	header := m.Header(id)
+	header.Put(w.Buffer)
+	return nil
+}
+
+// Next returns the offset after the last append.
+func (w *SegmentWriter) Next() int64 { return w.out.Meta.End }
+
+// Add writes an append unchanged.
+func (w *SegmentWriter) Add(h *model.AppendHeader, stored []byte) error {
+	start := len(w.Buffer)
+	w.Buffer = append(w.Buffer, stored...)
+	return w.Added(h, start)
+}
+
+// Added takes the append at Buffer[start:].
+func (w *SegmentWriter) Added(h *model.AppendHeader, start int) error {
+	m := &w.out.Meta
+	if h.BaseOffset < m.End {
+		return fmt.Errorf("%w: segment %s: %w: offset %d after %d", ErrCorrupt, w.out.Path, model.ErrOrder, h.BaseOffset, m.End-1)
+	}
+	first := IndexEntry{Offset: h.BaseOffset, Position: w.position + int64(start), MaxBefore: m.MaxTimestamp}
+	IndexCandidates(first, w.Buffer[start:], h.MaxTimestamp, func(e IndexEntry) {
+		if e.Position-w.indexed >= IndexStride {
+			w.out.Index, w.indexed = append(w.out.Index, e), e.Position
+		}
+	})
+	if h.MaxTimestamp > m.MaxTimestamp {
+		m.MaxTimestamp, m.MaxTimestampBase = h.MaxTimestamp, h.BaseOffset
+	}
+	m.End = h.LastOffset + 1
+	if len(w.Buffer) < WriteBytes {
+		return nil
+	}
+	return w.flush()
+}
+
+// flush writes the buffer, starts its writeback, and waits if too much is queued at the disk.
+func (w *SegmentWriter) flush() error {
+	n := int64(len(w.Buffer))
+	if err := w.Pace(len(w.Buffer)); err != nil {
+		return err
+	}
+	_, err := w.file.WriteAt(w.Buffer, w.position)
+	if err == nil {
+		err = w.file.WriteBack(w.position, n, false)
+	}
+	w.position, w.Buffer = w.position+n, w.Buffer[:0]
+	if err == nil && w.position-w.waited >= w.WindowBytes {
+		err = w.file.WriteBack(w.waited, w.position-w.WindowBytes/2-w.waited, true)
+		w.waited = w.position - w.WindowBytes/2
+	}
+	if err != nil {
+		return fmt.Errorf("write segment %s at %d: %w: %w", w.out.Path, w.position-n, ErrStorage, err)
+	}
+	return nil
+}
+
+// Finish completes and fsyncs the file, whose appends must end at the given offset.
+func (w *SegmentWriter) Finish(end int64) (WrittenSegment, error) {
+	if w.Next() != end {
+		return WrittenSegment{}, fmt.Errorf("%w: appends of %s end at offset %d instead of %d", ErrCorrupt, w.out.Path, w.Next(), end)
+	}
+	if err := w.flush(); err != nil {
+		return WrittenSegment{}, err
+	}
+	err := w.file.ReleasePreallocated()
+	if err == nil {
+		err = w.file.Sync() // If it fails, the file is discarded: nothing depends on it yet.
+	}
+	if err == nil {
+		err, w.file = w.file.Close(), nil
+	}
+	if err != nil {
+		return WrittenSegment{}, fmt.Errorf("finish segment %s: %w: %w", w.out.Path, ErrStorage, err)
+	}
+	w.out.Meta.Bytes = w.position
+	return w.out, nil
+}
+
+// HandedOver is called once the file is part of the log.
+func (w *SegmentWriter) HandedOver() { w.path = "" }
+
+// Abandon deletes the file, unless it was handed over.
+func (w *SegmentWriter) Abandon() {
+	if w.file != nil {
+		w.file.Close()
+	}
+	if w.path != "" {
+		_ = w.fs.Remove(w.path) // On failure, the next start removes the file.
+	}
+	w.path, w.file, w.Buffer = "", nil, w.Buffer[:0]
+}

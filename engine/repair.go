@@ -1,0 +1,166 @@
+package engine
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+	"millrace/engine/patch"
+)
+
+// overwriteBytesMax is how much Mend collects in memory. Larger damage is streamed into a new segment.
+const overwriteBytesMax = 64 << 20
+
+// Donor asks another copy of the log for appends. It blocks. An error means that it may have them.
+type Donor func(patch.Request) (patch.Offer, error)
+
+// Mend replaces damage with the appends of the first donors that have them, while the log is read and written. Appends of the
+// same size are written over the damage. Otherwise, as in a compacted log whose replicas differ, the segment is rewritten.
+// If only some appends are found, the rest remains as new damage. Calls for one shard must not overlap. Mend blocks.
+//
+// Errors: ErrNoCopy, ErrUnreadableCopy, ErrStaleCopy, ErrUnfitCopy, ErrUncommittedDamage, and those of the disk.
+func (sh *Shard) Mend(d Damage, donors []Donor) error {
+	sh = d.segment.shard
+	if err := sh.store.Failed(); err != nil {
+		return err
+	}
+	background := backgroundIO{store: sh.store}
+	defer background.close()
+	appends, err := sh.readAgain(d, background.fromCache)
+	var stored []byte
+	if err == nil {
+		stored, err = sh.readAgain(d, background.fromDevice)
+	}
+	healed := appends != nil && stored != nil
+	if appends == nil && !d.Unreadable {
+		appends = stored
+	}
+	if err == nil && appends == nil {
+		appends, err = sh.newCollector(d, donors).collect()
+	}
+	switch {
+	case err != nil:
+	case healed: // The reads failed only for a while, or the file has its owner back.
+		err = d.reindex()
+	case !d.Unreadable && !d.Missing() && d.fits(appends): // To write part of a block, the kernel would have to read it.
+		if err = sh.overwriteAt(d.segment, appends, d.From); err == nil {
+			err = d.reindex()
+		}
+	default:
+		err = sh.rewriteDamaged(d, donors)
+	}
+	if err == nil {
+		sh.noteMended(d)
+	}
+	return err
+}
+
+// readAgain returns the bytes of the damage if they verify now.
+func (sh *Shard) readAgain(d Damage, open segmentOpener) (appends []byte, err error) {
+	err = open(d.segment, func(file io.ReaderAt) error {
+		scan := ondisk.Scanner{File: file, Identity: sh.identity, Position: d.From, Size: d.To, Next: d.Base, End: d.End}
+		for scan.Position < scan.Size { // Compaction may have removed the offsets at its end.
+			_, stored, err := scan.Step()
+			if stored == nil {
+				appends = nil
+				return err
+			}
+			if len(appends) < overwriteBytesMax {
+				appends = append(appends, stored...)
+			}
+		}
+		return nil
+	})
+	return appends, err
+}
+
+// fits reports whether verified appends can take the place of the damage without moving other bytes.
+func (d *Damage) fits(appends []byte) bool {
+	if int64(len(appends)) != d.To-d.From {
+		return false
+	}
+	s, next := d.segment, d.Base
+	for h := (model.AppendHeader{}); len(appends) > 0; appends, next = appends[h.Length:], h.LastOffset+1 {
+		if h.Verify(appends, s.shard.identity) != nil || s.generation == 1 && h.BaseOffset != next {
+			return false
+		}
+	}
+	return next == d.End || s.generation > 1 && d.To < s.published.Load()
+}
+
+// reindex follows a repair in place. An index that was built meanwhile lacks the appends whose headers were damaged.
+func (d *Damage) reindex() error {
+	if !d.HasHeader() || d.Placeholder {
+		return d.segment.rebuildIndex()
+	}
+	return nil
+}
+
+// overwriteAt is safe against a crash, since its callers change only bytes that are useless as they are.
+func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
+	sh.maintain.Lock()
+	defer sh.maintain.Unlock()
+	if s.removed.Load() || sh.unusable() != nil || s.published.Load() < position+int64(len(b)) {
+		return errLogChanged
+	}
+	h, err := sh.store.handles.openSegment(s)
+	if err != nil {
+		return err
+	}
+	defer h.release()
+	if _, err := h.file.WriteAt(b, position); err != nil {
+		return fmt.Errorf("mend segment %s at %d: %w: %w", s.path, position, ErrStorage, err)
+	}
+	// A second descriptor keeps this fsync from consuming the writeback error that a group commit must see.
+	own, err := sh.store.fs.Open(s.path)
+	if err != nil {
+		return fmt.Errorf("mend segment %s: %w: %w", s.path, ErrStorage, err)
+	}
+	defer own.Close()
+	if err := own.Sync(); err != nil {
+		sh.store.metrics.SyncErrors.Add(1)
+		return sh.store.fail(err)
+	}
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	s.edits.Add(1)
+	sh.cleaned.rewrites.Add(1)
+	sh.invalidateCaches()
+	return nil
+}
+
+// rewriteDamaged replaces the damaged segment by one with all that the donors have of its damage.
+func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
+	s, known, cleaned := target.segment, sh.Damage(), int64(0)
+	w := rewrite{old: s, from: s.base, bytesMax: s.published.Load()}
+	if free, err := sh.store.fs.Free(sh.dir); err == nil && free-w.bytesMax < sh.store.opts.ReserveBytes {
+		return fmt.Errorf("rewrite segment %s of %d bytes: %w", s.path, w.bytesMax, errSpaceLow)
+	}
+	w.replace = func(d Damage) error {
+		if !slices.ContainsFunc(known, func(other Damage) bool { return other.Same(&d) }) {
+			return errLogChanged
+		}
+		c := sh.newCollector(d, donors)
+		for c.more() {
+			piece, err := c.piece()
+			if err == nil {
+				err = w.add(piece)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		cleaned = max(cleaned, c.cleaned)
+		return c.objection(d.Same(&target))
+	}
+	if err := w.run(); err != nil {
+		return err
+	}
+	sh.mu.Lock()
+	sh.transactions.trim(sh.Cleaned()) // The donor may have removed the abort markers that readers would wait for.
+	sh.mu.Unlock()
+	sh.wantCompacted(cleaned) // It may also have removed the markers of records that this log still has.
+	return nil
+}

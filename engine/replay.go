@@ -1,0 +1,187 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// replay derives a shard's transactions, producers, epochs and timestamps from its log again, while that is read and written, and
+// compares them with those in use.
+type replay struct {
+	shard *Shard
+	cuts  int64
+	next  int64 // the offset after the last extent
+
+	transactions transactionTable
+	producers    producerTable // only those that the shard tracks
+	epochs       epochList
+	timestamps   map[*segment]timestampAt // of the segments that know of none as large
+	unread       []unreadSpan
+
+	// The state in use when the log ended at end. It says nothing of the offsets below cleaned.
+	end, cleaned int64
+	aborted      map[int64][]model.Aborted // by producer, in order
+	open         map[int64]int64           // first offsets by producer
+	tracked      map[int64]bool            // the producers
+	compacted    bool
+
+	wrong string // the first difference
+}
+
+type timestampAt struct{ timestamp, base int64 }
+
+// newReplay blocks.
+func (sh *Shard) newReplay() (*replay, error) {
+	r := &replay{shard: sh, cuts: sh.cleaned.cuts.Load(), timestamps: map[*segment]timestampAt{}, aborted: map[int64][]model.Aborted{},
+		tracked: map[int64]bool{}, compacted: sh.progress().Compacted}
+	sh.visitProducers(func(p *producerState) { r.tracked[p.id] = true })
+	sh.mu.Lock()
+	r.end, r.open = sh.next, maps.Clone(sh.transactions.firstOf)
+	sh.mu.Unlock()
+	aborted, err := sh.transactions.allAborted(math.MaxInt64)
+	for _, a := range aborted {
+		r.aborted[a.ProducerID] = append(r.aborted[a.ProducerID], a)
+	}
+	r.cleaned = sh.Cleaned()
+	return r, err
+}
+
+// advance replays the log up to an offset, or as far as it is published. After each extent it asks pause whether to go on.
+func (r *replay) advance(open segmentOpener, upTo int64, pause func() bool) error {
+	sh, resumed, going := r.shard, r.next, true
+	err := sh.scanBy(open, resumed, func(s *segment, e *ondisk.Extent, stored []byte) bool {
+		if e.End > r.next {
+			r.take(s, e, stored)
+		}
+		going = pause()
+		return going && r.next < upTo
+	})
+	if err == nil && (!going || sh.cleaned.cuts.Load() != r.cuts || resumed > 0 && sh.Cleaned() > max(resumed, r.cleaned)) {
+		err = errLogChanged
+	}
+	return err
+}
+
+func (r *replay) take(s *segment, e *ondisk.Extent, stored []byte) {
+	h := &e.Header
+	switch stored = replayable(e, stored); {
+	case stored == nil:
+		r.unread = r.transactions.skip(r.unread, e.Base, e.End)
+	case h.Kind == model.KindEmpty && (s.gap || !r.compacted): // These records were given up, so no later replay can read them.
+		if len(r.transactions.open) > 0 {
+			r.unread = r.transactions.skip(r.unread, e.End, e.End)
+		}
+	default:
+		r.apply(s, h, stored)
+	}
+	if r.next = e.End; r.next != r.end || r.compacted { // A repair can leave a compacted log with records whose marker is gone.
+		return
+	}
+	for _, x := range r.transactions.open {
+		if _, known := r.open[x.producer]; !known {
+			r.differ("the transaction from offset %d is open", x.first)
+		}
+	}
+}
+
+func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
+	if h.Kind == model.KindControl && r.cleaned <= h.BaseOffset && h.BaseOffset < r.end {
+		r.compareOutcome(h, stored)
+	}
+	r.transactions.apply(h, stored)
+	if h.Kind != model.KindControl && r.tracked[h.ProducerID] {
+		r.producers.apply(notedAppend{header: h}, nil)
+	}
+	if h.Kind != model.KindEmpty {
+		r.epochs = r.epochs.assign(h.LeaderEpoch, h.BaseOffset)
+	}
+	if known, ok := r.timestamps[s]; h.MaxTimestamp > s.maxTimestamp.Load() && (!ok || h.MaxTimestamp > known.timestamp) {
+		r.timestamps[s] = timestampAt{h.MaxTimestamp, h.BaseOffset}
+	}
+}
+
+// compareOutcome checks what the state in use says of the transaction that a marker ends.
+func (r *replay) compareOutcome(h *model.AppendHeader, stored []byte) {
+	at, list := h.BaseOffset, r.aborted[h.ProducerID]
+	m, err := model.ParseMarker(stored)
+	if err != nil {
+		return
+	}
+	i, _ := slices.BinarySearchFunc(list, at, func(a model.Aborted, at int64) int { return cmp.Compare(a.Last, at) })
+	aborted := i < len(list) && list[i].First < at
+	began, open := r.open[h.ProducerID]
+	first, hasRecords := r.transactions.firstOf[h.ProducerID]
+	switch {
+	case open && began < at, aborted && list[i].Last != at:
+		r.differ("a transaction has ended at offset %d", at)
+	case hasRecords && m.Commit && aborted:
+		r.differ("the transaction at offsets %d to %d was committed", first, at)
+	case hasRecords && !m.Commit && (!aborted || list[i].First > first && first >= r.cleaned):
+		r.differ("the transaction at offsets %d to %d was aborted", first, at)
+	}
+}
+
+func (r *replay) differ(format string, args ...any) {
+	if r.wrong == "" {
+		r.wrong = fmt.Sprintf(format, args...)
+	}
+}
+
+// correctLocked adds what the shard lacks of the epochs, producers and timestamps. These only grow with the log, so the replay need
+// not have reached its end.
+func (r *replay) correctLocked() {
+	sh := r.shard
+	epochs := sh.epochsLocked()
+	for _, e := range r.epochs.truncateStart(sh.logStart.Load()) {
+		if e.Start < r.next && epochs.at(e.Start) < e.Epoch {
+			r.differ("leader epoch %d begins at offset %d", e.Epoch, e.Start)
+			later := slices.DeleteFunc(slices.Clone(epochs.epochList), func(known ondisk.EpochEntry) bool { return known.Epoch <= e.Epoch })
+			epochs.epochList = slices.Concat(epochs.below(e.Start), epochList{e}, later)
+		}
+	}
+	for found := r.producers.head; found != nil; found = found.next {
+		p := sh.producers.byID[found.id]
+		if p == nil || len(p.batches) == 0 || len(found.batches) == 0 {
+			continue
+		}
+		if last := found.batches[len(found.batches)-1].lastOffset; p.batches[len(p.batches)-1].lastOffset < last {
+			r.differ("producer %d has written up to offset %d", p.id, last)
+			p.epoch, p.batches = found.epoch, slices.Clone(found.batches)
+			sh.producers.mark(p)
+		}
+	}
+	for s, at := range r.timestamps {
+		s.noteTimestamp(at.timestamp, at.base)
+		s.recorded.Store(false)
+	}
+}
+
+// install replays the rest of the log, and replaces the shard's transactions. Appends get ErrBackpressure meanwhile.
+func (r *replay) install() error {
+	sh := r.shard
+	sh.maintain.Lock()
+	defer sh.maintain.Unlock()
+	if err := sh.enter(); err != nil {
+		return err
+	}
+	defer sh.leave()
+	if err := r.advance((*segment).withFile, math.MaxInt64, func() bool { return true }); err != nil {
+		return err
+	}
+	sh.mu.Lock()
+	r.correctLocked()
+	sh.transactions.replace(r.transactions)
+	sh.transactions.highWatermark(sh.highWatermark.Load())
+	sh.transactions.trim(sh.Cleaned())
+	sh.replayMark.set(r.unread)
+	sh.replayMark.trim(sh.logStart.Load())
+	sh.mu.Unlock()
+	sh.notify()
+	return nil
+}

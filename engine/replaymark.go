@@ -1,0 +1,163 @@
+package engine
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"millrace/engine/indexstore"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// keyReplay is the key prefix under which the index store holds a shard's replayMark.
+const keyReplay = 'r'
+
+// unreadSpan is a part of the log that the derived state does not reflect, because it was damaged when the state was rebuilt.
+type unreadSpan struct {
+	// from is the first offset of the oldest transaction that was open there. Their outcomes are unknown.
+	from      int64
+	base, end int64 // the offsets that could not be read
+}
+
+// replayMark is the logState that says how far the others can be trusted. It is saved with them, in one checkpoint.
+type replayMark struct {
+	unread atomic.Pointer[[]unreadSpan] // in order; nil if there are none
+	due    atomic.Bool                  // the replayer should look at the shard
+
+	// checked is false for state that an earlier release has derived. That may have skipped the records behind damage.
+	checked bool
+	changed bool // since the last checkpoint
+}
+
+func openReplayMark(sh *Shard) logState {
+	sh.replayMark.set(nil)
+	return &sh.replayMark
+}
+
+// set notes that the state reflects all of the log but the given spans.
+func (m *replayMark) set(unread []unreadSpan) {
+	m.checked, m.changed = true, true
+	if len(unread) == 0 {
+		m.unread.Store(nil)
+	} else {
+		m.unread.Store(&unread)
+	}
+}
+
+func (m *replayMark) spans() []unreadSpan {
+	if unread := m.unread.Load(); unread != nil {
+		return *unread
+	}
+	return nil
+}
+
+// keep forgets the spans for which needed is false.
+func (m *replayMark) keep(needed func(unreadSpan) bool) {
+	all := m.spans()
+	if left := slices.DeleteFunc(slices.Clone(all), func(u unreadSpan) bool { return !needed(u) }); len(left) < len(all) {
+		checked := m.checked
+		m.set(left)
+		m.checked = checked
+	}
+}
+
+func (*replayMark) note(notedAppend)                      {}
+func (*replayMark) place(*segment, int64, *entry, []byte) {}
+func (*replayMark) confirm(int64)                         {}
+func (*replayMark) undo(int64)                            {}
+
+func (m *replayMark) trim(start int64) { m.keep(func(u unreadSpan) bool { return u.end > start }) }
+
+// cut takes over the spans that the other states could not read, so it comes last.
+func (m *replayMark) cut(c *logCut) func() {
+	return func() {
+		m.keep(func(u unreadSpan) bool { return u.base < c.end })
+		if c.unread != nil {
+			m.set(slices.Concat(m.spans(), c.unread))
+			m.checked = false
+			c.last().shard.requestReplay()
+		}
+	}
+}
+
+func (m *replayMark) checkpoint(c *stateCheckpoint) func() {
+	if !m.changed {
+		return nil
+	}
+	value := []byte{ondisk.ValueVersion, byteOf(m.checked)}
+	for _, u := range m.spans() {
+		for _, offset := range [...]int64{u.from, u.base, u.end} {
+			value = binary.BigEndian.AppendUint64(value, uint64(offset))
+		}
+	}
+	c.entries, m.changed = append(c.entries, indexstore.StateEntry{Value: value}), false
+	return func() { m.changed = true }
+}
+
+func (m *replayMark) load(c *stateCheckpoint) error {
+	const headSize, spanSize = 2, 3 * 8
+	var unread []unreadSpan
+	checked := false
+	for _, e := range c.entries {
+		if len(e.Value) < headSize || e.Value[0] != ondisk.ValueVersion || (len(e.Value)-headSize)%spanSize != 0 {
+			return fmt.Errorf("replay mark: %w", ErrCorrupt)
+		}
+		checked = e.Value[1] != 0
+		for b := range slices.Chunk(e.Value[headSize:], spanSize) {
+			offset := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[8*i:])) }
+			unread = append(unread, unreadSpan{offset(0), offset(1), offset(2)})
+		}
+	}
+	m.set(unread)
+	m.checked, m.changed = checked, false
+	return nil
+}
+
+func (m *replayMark) inspect() (lines []string) {
+	for _, u := range m.spans() {
+		lines = append(lines, fmt.Sprintf("offsets %d-%d: not replayed", u.base, u.end-1))
+	}
+	return lines
+}
+
+// outcomesKnownUntil returns the end of the offsets, from the given one on, whose transactions' outcomes the shard knows, or upTo
+// if that is lower. It does not block.
+func (sh *Shard) outcomesKnownUntil(from, upTo int64) int64 {
+	for _, u := range sh.replayMark.spans() {
+		if u.end <= from || u.from >= upTo {
+			continue
+		}
+		// Lost records that interrupt no transaction are just damage, which compaction and uploads can pass.
+		if d, known := sh.DamageAt(max(u.base, from)); u.from < u.base || !known || d.State != DamageLost || d.End < u.end {
+			upTo = max(u.from, from)
+		}
+	}
+	return upTo
+}
+
+// replayable returns what stands for an extent in the derived state, or nil if the extent may have held anything. A data append
+// changes the state only by its header.
+func replayable(e *ondisk.Extent, stored []byte) []byte {
+	switch {
+	case e.Err == nil:
+		return stored
+	case e.HasHeader() && e.Header.Kind == model.KindData && (!e.Placeholder || e.Header.ProducerID >= 0):
+		return ondisk.AppendPlaceholder(nil, e.Header)
+	}
+	return nil
+}
+
+// skip passes offsets that cannot be read, and adds them to spans. The open transactions are forgotten, since each may have ended
+// there. Left open, one would hold back the last stable offset, or take the outcome of its producer's next transaction.
+func (t *transactionTable) skip(spans []unreadSpan, base, end int64) []unreadSpan {
+	from := base
+	if len(t.open) > 0 {
+		from, t.open, t.firstOf, t.forgottenEnd = t.open[0].first, nil, nil, max(t.forgottenEnd, end)
+	}
+	if last := len(spans) - 1; last >= 0 && spans[last].end == base {
+		from, base, spans = min(from, spans[last].from), spans[last].base, spans[:last:last]
+	}
+	return append(slices.Clip(spans), unreadSpan{from, base, end})
+}

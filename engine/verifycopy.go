@@ -1,0 +1,76 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"millrace/engine/copies"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// verifyCopyTime is how long one call of VerifyCopy reads, so that another node can wait for the answer.
+const verifyCopyTime = 250 * time.Millisecond
+
+// Verification is a replica's answer to the question whether it has some offsets intact. It travels between nodes as JSON.
+type Verification struct {
+	copies.Verified
+	Next          int64 `json:"next"` // where to continue
+	HighWatermark int64 `json:"high_watermark"`
+	LogEnd        int64 `json:"log_end_offset"`
+	Repairing     bool  `json:"repairing,omitempty"` // A copy of some damaged records is being fetched.
+}
+
+// Verifier is the VerifyCopy of a replica that is in sync.
+type Verifier func(from, end int64) (Verification, error)
+
+// VerifyCopy reads the committed records at the offsets [from, end) from the device, or the first of them, so that another copy
+// may go. What it lists is fsynced. It records the damage that it finds, blocks, and gives way to clients.
+func (sh *Shard) VerifyCopy(from, end int64) (v Verification, err error) {
+	if err := errors.Join(sh.store.Failed(), sh.damaged(), sh.unusable()); err != nil {
+		return v, err
+	}
+	cuts, state := sh.cleaned.cuts.Load(), sh.State()
+	v = Verification{Next: max(from, state.LogStart), HighWatermark: state.HighWatermark, LogEnd: state.LogEnd}
+	if end = min(end, state.HighWatermark); v.Next < end {
+		err = sh.verifyInto(&v, end)
+	}
+	if err == nil && sh.cleaned.cuts.Load() != cuts {
+		err = errLogChanged
+	}
+	v.LogStart = sh.logStart.Load()
+	v.Repairing = slices.ContainsFunc(sh.Damage(), func(d Damage) bool { return d.State == DamageMending })
+	return v, err
+}
+
+func (sh *Shard) verifyInto(v *Verification, end int64) error {
+	background := backgroundIO{store: sh.store}
+	defer background.close()
+	compacted, began, durable, more := sh.progress().Compacted, time.Now(), true, true
+	err := sh.scanBy(background.fromDevice, v.Next, func(s *segment, e *ondisk.Extent, _ []byte) bool {
+		if e.End <= v.Next {
+			return true
+		}
+		intact := e.Base // Compaction has removed the offsets before the extent.
+		if givenUp := s.gap || e.Header.Kind == model.KindEmpty && !compacted; e.Err == nil && !givenUp {
+			intact = e.End
+		}
+		for from := max(e.After, v.Next); from < min(intact, end); {
+			epoch := sh.EpochAt(from)
+			until := sh.sameEpochUntil(epoch, from, min(intact, end))
+			v.Add(copies.Range{From: from, End: until, Epoch: max(epoch, 0)})
+			from = until
+		}
+		v.Next, durable = e.End, durable && s.anchored.Load() && e.To <= s.synced.Load()
+		more = v.Next < end && time.Since(began) < verifyCopyTime
+		return more
+	})
+	if more {
+		v.Next = end
+	}
+	if err == nil && !durable {
+		err = sh.store.checkpointer.checkpointAll([]*Shard{sh})
+	}
+	return err
+}
