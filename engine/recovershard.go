@@ -198,7 +198,7 @@ func (r *shardRecovery) collect() error {
 	}
 	for number := range r.metas {
 		path := filepath.Join(sh.dir, ondisk.SegmentFileName(number, r.metas[number].Generation))
-		return fmt.Errorf("segment %s is missing; `millrace inspect --repair` brings the shard back without it", path)
+		return fmt.Errorf("segment %s is missing; %s without it", path, store.wayBack())
 	}
 	slices.Reverse(r.segments)
 	return nil

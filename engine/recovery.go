@@ -174,9 +174,17 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 	s.orphans[id] = sh
 	s.mu.Unlock()
 	if len(k.Segments) > 0 {
-		sh.setQuarantine(fmt.Errorf(
-			"directory %s is missing; `millrace inspect --repair` brings the shard back without its records", sh.dir))
+		sh.setQuarantine(fmt.Errorf("directory %s is missing; %s without its records", sh.dir, s.wayBack()))
 	}
+}
+
+// wayBack begins the remedy for a shard that has lost files.
+func (s *Store) wayBack() string {
+	const repair = "`millrace inspect --repair` brings the shard back"
+	if s.witness.active.Load() || s.witness.revoked {
+		return "the replica is copied again once another leads; only if none can, with all nodes up, " + repair
+	}
+	return repair
 }
 
 // newEmptyShard makes a shard without records whose log begins at an offset.

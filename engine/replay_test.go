@@ -128,6 +128,22 @@ func TestV105RebuildReplaysTheSegmentBehindItsDamage(t *testing.T) {
 	})
 }
 
+func TestV106RetentionDoesNotAgeUnreadRecordsByOlderOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, r := oldTransactions(t)
+		r.settings.CleanupDelete, r.settings.RetentionAge = true, 7*24*time.Hour+time.Hour
+		r.rebuild(func(segments []*segment) { r.must(r.disk.Remove(segments[1].path)) })
+		r.Lead(2, Unreplicated)
+		if r.must(r.retain(r.s.nowMillis(), true)); r.State().LogStart != 0 {
+			t.Fatalf("the log starts at %d", r.State().LogStart)
+		}
+		r.late.Add(int64(2 * time.Hour))
+		if r.must(r.retain(r.s.nowMillis(), true)); r.State().LogStart < 2 {
+			t.Fatalf("the log still starts at %d", r.State().LogStart)
+		}
+	})
+}
+
 func TestV107StateOfAnEarlierReleaseIsChecked(t *testing.T) {
 	wrong := map[string]func(*Shard){
 		"nothing":          func(*Shard) {},

@@ -137,6 +137,17 @@ func (sh *Shard) outcomesKnownUntil(from, upTo int64) int64 {
 	return upTo
 }
 
+// unreadUntil returns the time by which the records that a segment could not replay were written, or 0 if there are none. Their
+// timestamps are unknown, and retention must not delete them from the other replicas by those of older records.
+func (sh *Shard) unreadUntil(s *segment) int64 {
+	list, end := sh.list.Load(), s.next.Load()
+	unread := slices.ContainsFunc(sh.replayMark.spans(), func(u unreadSpan) bool { return u.base < end && s.base < u.end })
+	if next := list.find(end); unread && next < len(list.segments) {
+		return list.segments[next].created
+	}
+	return 0
+}
+
 // replayable returns what stands for an extent in the derived state, or nil if the extent may have held anything. A data append
 // changes the state only by its header.
 func replayable(e *ondisk.Extent, stored []byte) []byte {
