@@ -72,7 +72,7 @@ func (r *testReplica) wantNoWrongOutcome() {
 	}
 }
 
-func TestV105RebuildAcrossDamageServesNoAbortedRecord(t *testing.T) {
+func TestV105V106RebuildAcrossDamageServesNoAbortedRecord(t *testing.T) {
 	kinds := map[string]func(r *testReplica, s *segment){
 		"header":  func(r *testReplica, s *segment) { r.flipAt(s.path, ondisk.SegmentHeaderSize+inHeader) },
 		"records": func(r *testReplica, s *segment) { r.flipAt(s.path, ondisk.SegmentHeaderSize+inRecords) },
