@@ -20,7 +20,7 @@ const TierTag = 0x4D54
 // StoreReport is a broker's report on its object store, and on damage to the local records of tiered partitions.
 type StoreReport struct {
 	node.StoreReport
-	LocalDamage []tier.Damage `json:"local_damage,omitempty"`
+	LocalDamage []tier.LocalCorruption `json:"local_damage,omitempty"`
 }
 
 func (s *Service) addTierReports(image *cluster.Image, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
@@ -28,7 +28,7 @@ func (s *Service) addTierReports(image *cluster.Image, req *kmsg.DescribeLogDirs
 		return
 	}
 	if report := s.node.StoreReport(); report != nil {
-		setTierTag(&resp.UnknownTags, &StoreReport{*report, s.node.Tier.Damage()})
+		setTierTag(&resp.UnknownTags, &StoreReport{*report, s.node.Tier.LocalCorruption()})
 	}
 	for _, dir := range resp.Dirs {
 		for _, t := range dir.Topics {

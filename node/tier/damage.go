@@ -114,17 +114,17 @@ func (s *Service) noteUpload(p *partition, err error) {
 	s.note(p, "records on the local disk cannot be read for their upload", err)
 }
 
-// Damage describes local records of a tiered partition that cannot be read.
-type Damage struct {
+// LocalCorruption describes local records of a tiered partition that cannot be read.
+type LocalCorruption struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Text      string `json:"text"`   // the offsets, the cause and the remedy
 	Blocks    bool   `json:"blocks"` // the damage blocks the partition's uploads
 }
 
-// Damage lists the damage that uploads and readers have found in the partitions that this node leads, in their current leader
+// LocalCorruption lists what uploads and readers have found in the partitions that this node leads, in their current leader
 // epochs. It does not block.
-func (s *Service) Damage() (all []Damage) {
+func (s *Service) LocalCorruption() (all []LocalCorruption) {
 	for _, p := range s.all() {
 		l, leads := s.leading(p.id)
 		if !leads || !l.config.RemoteStorage {
@@ -134,11 +134,13 @@ func (s *Service) Damage() (all []Damage) {
 			k, blocking := s.ledgerLocked(l), asLocalDamage(p.err)
 			for _, d := range slices.Compact([]*localDamage{blocking, k.preserved, k.skipped, s.cache.substitutes.first(l)}) {
 				if d.within(l) {
-					all = append(all, Damage{p.topic, p.id.Partition, d.Error(), d == blocking && d != k.preserved})
+					all = append(all, LocalCorruption{p.topic, p.id.Partition, d.Error(), d == blocking && d != k.preserved})
 				}
 			}
 		})
 	}
-	slices.SortStableFunc(all, func(a, b Damage) int { return cmp.Or(strings.Compare(a.Topic, b.Topic), int(a.Partition-b.Partition)) })
+	slices.SortStableFunc(all, func(a, b LocalCorruption) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), int(a.Partition-b.Partition))
+	})
 	return all
 }

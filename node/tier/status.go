@@ -24,7 +24,7 @@ type Status struct {
 	PendingSince time.Time // zero if nothing is pending, or uploads are off
 	Held         bool      // all pending records come after the start of an open transaction
 	Disabled     bool      // by remote.log.copy.disable
-	Err          error     // why the last attempt failed, except for local damage; see Service.Damage
+	Err          error     // why the last attempt failed, except for local damage; see LocalCorruption
 }
 
 // Status returns the status of a partition that this node leads, and otherwise the zero value. It does not block.
