@@ -27,7 +27,8 @@ func Tier(service *tier.Service) prometheus.Collector {
 		}
 		return int64(time.Since(s.PendingSince).Seconds())
 	})
-	gauge("tier_failing_partitions", "Partitions whose last upload failed.", func(s *tier.Summary) int64 { return int64(s.Failing) })
+	gauge("tier_failing_partitions", "Partitions whose last upload failed, or whose objects cannot be verified for an eviction.",
+		func(s *tier.Summary) int64 { return int64(s.Failing) })
 	gauge("tier_waiting_partitions", "Partitions that are not served until they have caught up with the object store.",
 		func(s *tier.Summary) int64 { return int64(s.Waiting) })
 	gauge("tier_remote_bytes", "Bytes of records in the object store, before compression.",

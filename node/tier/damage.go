@@ -53,7 +53,7 @@ func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error
 	}
 	d.end = min(next, l.state.LastStable, from+math.MaxInt32)
 	switch {
-	case from < l.tier.End && !l.foreign():
+	case from < l.tier.End && !l.foreign() && !s.mayReplace(l, from, d.end):
 		d.remedy = "the store keeps its copy of the partition, with the records that compaction has removed since, " +
 			"until the segment is put back from a backup or the records up to there are deleted"
 		s.locked(func() { s.ledgerLocked(l).preserved = d })

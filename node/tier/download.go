@@ -23,7 +23,13 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	if err != nil {
 		return err
 	}
-	if err := shard.Reset(t.Start); err != nil {
+	// A store that is down is waited for, since nothing can be downloaded without it.
+	if err = s.mayEmpty(ctx, shard, t); asBadObject(err) != nil {
+		err = s.setAside(p, shard, t.Start, err)
+	} else if err == nil {
+		err = shard.Reset(t.Start)
+	}
+	if err != nil {
 		return err
 	}
 	d := &replay{shard: shard, next: t.Start, open: map[int64]int16{}, done: make(chan error, 1)}
@@ -53,12 +59,41 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	return d.store(ctx, d.appendMarkers(last, head, epoch))
 }
 
+// extend downloads the end of a log that is merely short, and reports whether it has. It does not begin if that would take longer
+// than to verify the store's copy of the log, which can then be emptied instead.
+func (s *Service) extend(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) bool {
+	state := shard.State()
+	if state.LogEnd <= max(state.LogStart, t.Start) || state.LogEnd >= t.End {
+		return false
+	}
+	entries, err := s.objects.entriesFrom(ctx, p.id, t, state.LogEnd)
+	if err != nil || entries.Sum().Bytes > shard.Reader().Size() {
+		return false
+	}
+	if same, err := s.sameAt(ctx, shard, t, state.LogEnd-1); err != nil || !same {
+		return false
+	}
+	d := &replay{shard: shard, next: state.LogEnd, open: map[int64]int16{}, done: make(chan error, 1)}
+	for _, producer := range shard.Producers() {
+		if producer.TransactionStart >= 0 {
+			d.open[producer.ID] = producer.Epoch
+		}
+	}
+	t.Start = state.LogEnd
+	for _, e := range entries {
+		if s.downloadObject(ctx, p, d, epoch, t, e) != nil {
+			return false
+		}
+	}
+	return true
+}
+
 func (s *Service) downloadObject(ctx context.Context, p *partition, d *replay, epoch int32, t cluster.Tier, e tierformat.Entry) error {
 	f, err := s.objects.footer(ctx, d.shard.ID(), e.Ref)
 	if err != nil {
 		return err
 	}
-	for _, of := range f.ChunksFrom(t.Start) {
+	for _, of := range listedPart(f, e).ChunksFrom(t.Start) {
 		c, err := s.awaitChunk(ctx, p, logKey{d.shard, epoch}, max(of.Base, t.Start), t.End)
 		if err != nil {
 			return err
@@ -93,7 +128,7 @@ func (s *Service) awaitChunk(ctx context.Context, p *partition, key logKey, offs
 	}
 }
 
-// replay appends the chunks of a backup to an empty log.
+// replay appends downloaded chunks to a log.
 type replay struct {
 	shard *engine.Shard
 	next  int64           // the next offset to append

@@ -53,6 +53,35 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 	return slices.Concat(f.Manifest.Next(e.From), own), nil
 }
 
+// manifestBelow returns the manifest for an object that replaces a tier's offsets from base on. An object that straddles base
+// stays listed for the offsets below it, which may exist nowhere else.
+func (o *objects) manifestBelow(ctx context.Context, id model.ShardID, t cluster.Tier, base int64) (kept tierformat.Manifest, err error) {
+	err = o.walk(ctx, id, t, t.Start, func(e tierformat.Entry) bool {
+		switch {
+		case e.From >= base:
+			return false
+		case e.End <= base:
+			kept = append(kept, e)
+			return !e.Run
+		case !e.Run:
+			e.End, e.Bytes = base, 0 // Too few bytes never make retention delete early.
+			kept = append(kept, e)
+		}
+		return e.Run
+	})
+	return kept, err
+}
+
+// listedPart returns a footer without the chunks beyond the end of its manifest entry; see manifestBelow.
+func listedPart(f *tierformat.Footer, e tierformat.Entry) *tierformat.Footer {
+	if f.End <= e.End {
+		return f
+	}
+	part := *f
+	part.End, part.Chunks = e.End, f.Chunks[:len(f.Chunks)-len(f.ChunksFrom(e.End-1))+1]
+	return &part
+}
+
 // walk calls visit, in order, for the objects of a tier that end above offset, until it returns false. For a run, it first
 // calls visit with the run's entry, and descends into the run only if that returns true.
 func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64, visit func(tierformat.Entry) bool) error {
@@ -130,5 +159,5 @@ func (o *objects) locate(ctx context.Context, id model.ShardID, t cluster.Tier, 
 	if offset < f.Base || offset >= f.End {
 		return nil, fmt.Errorf("%s: %w: it lacks offset %d", f.Name(id), tierformat.ErrDamaged, offset)
 	}
-	return f, err
+	return listedPart(f, *found), nil
 }

@@ -16,6 +16,8 @@ const (
 	// producersTimeout limits how long a partition stays leaderless while it waits for its producer state and reads from the
 	// store make no progress. After a restore, the requests of all partitions queue up at once.
 	producersTimeout = 15 * time.Second
+	// catchUpTimeout limits how long a partition stays leaderless while its log is completed from the store, or compared with it.
+	catchUpTimeout = time.Minute
 	// checkTimeout limits how long a partition stays leaderless after a start, to check whether its log is an old copy.
 	checkTimeout = 2 * time.Second
 	// followedAfter is the time after a start by which a leader that did not restart with the others will have been replaced.
@@ -52,8 +54,8 @@ func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 }
 
 // Prepare makes a follower shard ready to lead in an epoch. The store wins any conflict: a log that lacks records of the store
-// is emptied and continues after them, or downloads them if it is compacted. Prepare blocks, and nothing else may change the
-// log meanwhile.
+// downloads them, or is emptied and continues after them. Its files are kept unless the store's copy of them is intact. Prepare
+// blocks, and nothing else may change the log meanwhile.
 func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32) (err error) {
 	var p *partition
 	mustCheck, idsAreSafe := false, true
@@ -90,7 +92,7 @@ func (s *Service) setCatchingUp(ctx context.Context, id model.ShardID, epoch int
 	})
 }
 
-// catchUp replaces a log that lacks records of the store. Tiering cannot be switched off meanwhile. Unless idsAreSafe is set,
+// catchUp completes or replaces a log that lacks records of the store. Tiering cannot be switched off meanwhile. Unless idsAreSafe is set,
 // the producer state in the store is not restored: a new producer with the id of an old one would have its batches dropped as
 // duplicates.
 func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier, idsAreSafe bool) error {
@@ -111,10 +113,41 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 		defer shard.RaisePurged(t.End)
 		return s.download(ctx, p, shard, epoch, t)
 	}
-	if !idsAreSafe {
-		return shard.Reset(t.End)
+	limited, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	limited, stop := whileGrowing(limited, producersTimeout, s.Metrics.ReadBytes.Load)
+	defer stop()
+	if idsAreSafe && s.extend(limited, p, shard, epoch, t) {
+		return nil
 	}
-	return shard.Restart(t.End, s.producers(ctx, p, t))
+	unverified := s.mayEmpty(limited, shard, t)
+	var producers []byte
+	if idsAreSafe {
+		producers = s.producers(ctx, p, t)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if unverified != nil {
+		if err := s.setAside(p, shard, t.End, unverified); err != nil {
+			return err
+		}
+	}
+	return shard.Restart(t.End, producers)
+}
+
+// mayEmpty returns nil if the store has an intact copy of a log. What the log has beyond the store's records is of another history.
+func (s *Service) mayEmpty(ctx context.Context, shard *engine.Shard, t cluster.Tier) error {
+	l := lead{shard.ID(), shard, shard.State(), shard.Config(), t}
+	return s.mayDrop(ctx, l, l.state.LogStart, min(l.state.LogEnd, t.End))
+}
+
+// setAside empties a log and keeps its files, which may be the only intact copy of their records.
+func (s *Service) setAside(p *partition, shard *engine.Shard, start int64, cause error) error {
+	state := shard.State()
+	s.report(p, slog.LevelError, "the local log is set aside as *.diverged, since its copy in the object store cannot be verified: "+
+		"delete it once consumers can read these offsets", "from", state.LogStart, "log_end", state.LogEnd, "err", cause)
+	return shard.SetAside(start)
 }
 
 // tierIn returns a partition's tier unless the epoch has ended.

@@ -1,15 +1,18 @@
 package tier
 
 import (
+	"fmt"
 	"maps"
 	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/tierformat"
 )
 
 // Objects are immutable, so records that compaction has removed from the log leave the store only when the partition's whole
-// chain is uploaded again. This is called a renewal.
+// chain is uploaded again. This is called a renewal. It also replaces an object that is missing or corrupt, and then begins at that
+// object: all later ones name it in their manifests.
 
 // renewBytesMin is the size below which a renewal is not worth the space that it frees.
 const renewBytesMin = 1 << 20
@@ -25,6 +28,7 @@ type ledger struct {
 
 	skipped   *localDamage // the last records that were left out of the chain
 	preserved *localDamage // damaged records that may be intact only in the chain, which rules out a renewal
+	bad       *badObject   // an object that has failed its verification, until the next attempt to replace it has ended
 }
 
 func (l lead) key() logKey { return logKey{l.shard, l.state.LeaderEpoch} }
@@ -87,6 +91,42 @@ func (k *ledger) renewalDue(l lead, now time.Time) bool {
 	}
 	late := now.UnixMilli()-k.dirtySince >= l.config.MaxCompactionLag.Milliseconds()
 	return k.differs && late || t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin)
+}
+
+// repairDueLocked reports whether a bad object is to be replaced now. Local corruption would only make the upload fail.
+func (s *Service) repairDueLocked(l lead) bool {
+	bad := s.ledgerLocked(l).bad
+	if bad == nil || l.state.LogStart >= l.tier.End || !l.tier.Holds() || l.state.LastStable < l.tier.End {
+		return false
+	}
+	d, corrupt := l.shard.DamageFrom(bad.base)
+	return !corrupt || d.Base >= l.tier.End || !s.awaitsReplica(l, d.Base)
+}
+
+// planRenewal returns the offset at which a renewal begins, and the manifest of the objects that it keeps.
+func (s *Service) planRenewal(p *partition, l lead) (base int64, kept tierformat.Manifest, err error) {
+	start := l.tier.LogStart(l.state.LogStart)
+	base = max(start, l.state.LogStart)
+	s.locked(func() {
+		// Keep tombstones meanwhile: if one were purged, its key's old value would remain in the new chain.
+		p.renewing = true
+		l.shard.SetBackedUp(0)
+		if bad := s.ledgerLocked(l).bad; bad != nil && !(l.whollyLocal() && l.compacted()) {
+			base = max(base, bad.base)
+		}
+	})
+	if base == start {
+		return start, nil, nil
+	}
+	kept, err = s.objects.manifestBelow(s.ctx, l.id, l.tier, base)
+	switch {
+	case lost(err) && l.whollyLocal():
+		return start, nil, nil
+	case lost(err):
+		err = fmt.Errorf("no manifest leads to the evicted records: put the object back, or give them up with "+
+			"`millrace topic delete-records` below offset %d: %w", l.state.LogStart, err)
+	}
+	return base, kept, err
 }
 
 // noteComparison records the result of comparing the chain with the log at the given compaction progress.

@@ -193,7 +193,8 @@ func raise(t *cluster.Tier, start int64) {
 	}
 }
 
-// evict deletes the local segments that are below the log start, or uploaded and beyond the local retention.
+// evict deletes the local segments that are below the log start, and has those evicted that are uploaded and beyond the local
+// retention.
 func (s *Service) evict(p *partition, l lead, m limits) error {
 	t, local := l.tier, l.state.LogStart
 	if t.Start > local {
@@ -213,37 +214,12 @@ func (s *Service) evict(p *partition, l lead, m limits) error {
 			target = max(target, segment.End)
 		}
 	}
-	return s.evictBelow(l, segments, target)
-}
-
-// evictBelow raises the local log start to target, below which the store must have all records.
-func (s *Service) evictBelow(l lead, segments []engine.SegmentInfo, target int64) error {
-	t, local := l.tier, l.state.LogStart
-	largest := t.EvictedTimestamp
-	if local > max(t.Evicted, t.Start) { // a restore or an election has emptied the local log
-		largest = max(largest, t.MaxTimestamp)
+	if target > local {
+		s.startEviction(p, l, target, func(err error) {
+			if err != nil {
+				s.report(p, slog.LevelWarn, "retention failed", "err", err)
+			}
+		})
 	}
-	for _, segment := range segments {
-		if segment.Base < target {
-			largest = max(largest, segment.MaxTimestamp)
-		}
-	}
-	if !t.Holds() || target <= t.Start || target == local && local <= t.Evicted {
-		return nil
-	}
-	// After this commit the topic cannot become compacted. The commit also proves that the leader epoch is current and that the
-	// objects are part of the tier.
-	if err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(now *cluster.Tier) bool {
-		now.Evicted, now.EvictedTimestamp = max(now.Evicted, target), max(now.EvictedTimestamp, largest)
-		return now.Holds() && now.End >= t.End
-	}); err != nil {
-		return err
-	}
-	if c := l.shard.Config(); !c.RemoteStorage || c.CleanupCompact {
-		return nil
-	}
-	for _, evicted := range appendPieces(nil, 0, segments, local, target) {
-		s.Metrics.EvictedBytes.Add(evicted.bytes)
-	}
-	return l.shard.FollowLogStart(target)
+	return s.evictBelow(l, segments, local)
 }

@@ -2,13 +2,13 @@ package tier
 
 import (
 	"cmp"
-	"errors"
 	"log/slog"
 	"math"
 	"slices"
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/model"
 	"millrace/meta/cluster"
 )
 
@@ -34,11 +34,19 @@ func (s *Service) makeRoom() {
 		if shard == nil || shard.Store().Shortfall() == 0 {
 			continue
 		}
-		if l, ok := s.evictable(p, shard); ok {
+		l, ok := s.evictable(p)
+		if !ok {
+			continue
+		}
+		r := shard.Reader()
+		hurries := shard.Leads() && r.Behind(l.uploadFrom())-r.Behind(l.state.LastStable) >= hurriedBytesMin
+		// A replica that has failed its verification is left out, so that the others make room in its place.
+		s.locked(func() { p.wanted, ok = p.wanted || hurries, p.unverified == nil })
+		if ok && l.tier.Holds() {
 			if spares == nil {
 				spares = map[*engine.Store][]spare{}
 			}
-			spares[shard.Store()] = append(spares[shard.Store()], spare{p, l, shard.Reader().Segments()})
+			spares[shard.Store()] = append(spares[shard.Store()], spare{p, l, r.Segments()})
 		}
 	}
 	for store, list := range spares {
@@ -46,30 +54,15 @@ func (s *Service) makeRoom() {
 	}
 }
 
-// evictable returns a snapshot of a replica if its uploaded records may be evicted. It also brings a leader's upload forward.
-func (s *Service) evictable(p *partition, shard *engine.Shard) (l lead, ok bool) {
-	l, leads := s.leading(p.id)
-	if !leads {
-		l, ok = s.followed(shard)
-		// Only the leader knows whether the store still has records that compaction has removed; see holdsRemoved.
-		if !ok || !l.tier.HasEvicted() && l.compacted() {
-			return l, false
-		}
-	}
-	if !l.config.RemoteStorage || l.config.CleanupCompact || s.writable() != nil || leads && s.holdsRemoved(l) {
+// followed is like leading, for a partition that another node leads.
+func (s *Service) followed(id model.ShardID) (l lead, ok bool) {
+	shard := s.o.Shard(id)
+	if shard == nil {
 		return l, false
 	}
-	if r := shard.Reader(); leads && r.Behind(l.uploadFrom())-r.Behind(l.state.LastStable) >= hurriedBytesMin {
-		s.locked(func() { p.wanted = true })
-	}
-	return l, l.tier.Holds()
-}
-
-// followed is like leading, for a partition that another node leads.
-func (s *Service) followed(shard *engine.Shard) (l lead, ok bool) {
 	state, image := shard.State(), s.image()
-	_, p := image.Partition(shard.ID())
-	l = lead{shard.ID(), shard, state, shard.Config(), image.Tier(shard.ID())}
+	_, p := image.Partition(id)
+	l = lead{id, shard, state, shard.Config(), image.Tier(id)}
 	follows := p != nil && p.Leader != s.o.Config.NodeID && p.Leader != cluster.NoLeader && p.LeaderEpoch == state.LeaderEpoch
 	return l, follows && !state.Deleted && !state.Quarantined && !l.tier.Behind && !l.tier.CatchingUp
 }
@@ -86,16 +79,17 @@ func (s *Service) evictOldest(spares []spare, bytes int64) {
 		if target == 0 {
 			continue
 		}
-		var err error
-		if target <= at.tier.Start { // these records are deleted altogether
-			err = at.shard.FollowLogStart(target)
-		} else {
-			err = s.evictBelow(at.lead, at.segments, target)
+		done := func(err error) {
+			if err == nil {
+				s.report(at.p, slog.LevelInfo, "uploaded records are evicted early, because the disk is filling up", "offset", target)
+			} else {
+				s.report(at.p, slog.LevelDebug, "uploaded records cannot be evicted yet", "err", err)
+			}
 		}
-		if err == nil {
-			s.report(at.p, slog.LevelInfo, "uploaded records are evicted early, because the disk is filling up", "offset", target)
-		} else if !errors.Is(err, errOvertaken) {
-			s.report(at.p, slog.LevelDebug, "uploaded records cannot be evicted yet", "err", err)
+		if target <= at.tier.Start { // these records are deleted altogether
+			done(at.shard.FollowLogStart(target))
+		} else {
+			s.startEviction(at.p, at.lead, target, done)
 		}
 	}
 }

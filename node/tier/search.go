@@ -127,7 +127,7 @@ func (q search) first(ctx context.Context, timestamp int64) (found *Found, err e
 		if err != nil {
 			return false
 		}
-		for _, c := range f.ChunksFrom(q.tier.Start) {
+		for _, c := range listedPart(f, e).ChunksFrom(q.tier.Start) {
 			if c.MaxTimestamp >= timestamp && found == nil && err == nil {
 				err = q.scan(ctx, c, func(r Found) bool {
 					if r.Timestamp >= timestamp {
@@ -162,7 +162,7 @@ func (q search) largest(ctx context.Context) (largest int64, err error) {
 	if err != nil {
 		return largest, err
 	}
-	chunks := f.ChunksFrom(start)
+	chunks := listedPart(f, *cut).ChunksFrom(start)
 	for _, c := range chunks[1:] {
 		largest = max(largest, c.MaxTimestamp)
 	}

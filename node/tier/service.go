@@ -67,6 +67,8 @@ type Service struct {
 	uploads uploader
 	sweeper sweeper
 
+	evictions chan struct{} // a semaphore
+
 	mu         sync.Mutex
 	applied    bool // Apply was called
 	started    bool
@@ -89,8 +91,9 @@ type partition struct {
 	uploading    bool
 	wanted       bool      // an upload is due, whatever its size and age
 	pendingSince time.Time // zero if no records await upload
-	renewing     bool      // a new chain is being uploaded
+	renewing     bool      // objects are being replaced
 	sweepState
+	evictionState
 
 	// unchecked is set while the log may be an old copy: it predates the start, and has been compared with neither the store
 	// nor another leader.
@@ -104,7 +107,7 @@ func New(o Options) *Service {
 	s := &Service{o: o, began: time.Now(), partitions: map[model.ShardID]*partition{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.objects, s.cache = newObjects(s), newCache(s)
-	s.uploads.slots = make(chan struct{}, uploadsMax)
+	s.uploads.slots, s.evictions = make(chan struct{}, uploadsMax), make(chan struct{}, evictionsMax)
 	s.sweeper = sweeper{garbage: map[string]garbage{}, leftovers: map[leftover]bool{}, purges: map[model.TopicID]purge{}}
 	return s
 }
@@ -205,12 +208,13 @@ func (s *Service) look() {
 			p.uploading = true
 			s.goLocked(func() { s.uploadAll(p) })
 		}
+		s.recheckLocked(p)
 		s.mu.Unlock()
 	}
 	s.cache.expire()
 }
 
-// lead is a snapshot of a partition that this node leads. Only makeRoom also takes one of a follower.
+// lead is a snapshot of a partition that this node leads. Eviction and Prepare also take one of a follower.
 type lead struct {
 	id     model.ShardID
 	shard  *engine.Shard

@@ -24,7 +24,7 @@ type Status struct {
 	PendingSince time.Time // zero if nothing is pending, or uploads are off
 	Held         bool      // all pending records come after the start of an open transaction
 	Disabled     bool      // by remote.log.copy.disable
-	Err          error     // why the last attempt failed, except for local damage; see LocalCorruption
+	Err          error     // why the last upload or verification failed, except for local damage; see LocalCorruption
 }
 
 // Status returns the status of a partition that this node leads, and otherwise the zero value. It does not block.
@@ -48,6 +48,7 @@ func (s *Service) statusOf(l lead) Status {
 	if asLocalDamage(p.err) != nil {
 		status.Err = nil
 	}
+	status.Err = cmp.Or(status.Err, p.unverified)
 	return status
 }
 
@@ -58,7 +59,7 @@ type Summary struct {
 	PendingSince             time.Time // the oldest
 	RemoteBytes, ObjectBytes int64     // before and after compression
 	Held, Disabled           int       // partitions with that Status
-	Failing                  int       // partitions whose last upload failed
+	Failing                  int       // partitions whose last upload or verification failed; also followed ones
 	Waiting                  int       // partitions that are not served until they have caught up with the store
 	Err                      error     // one of the current failures
 	CacheBytes               int64
@@ -76,6 +77,11 @@ func (s *Service) Summary() (sum Summary) {
 			}
 		}
 		if !leads || !l.config.RemoteStorage {
+			s.locked(func() {
+				if p.unverified != nil {
+					sum.Failing, sum.Err = sum.Failing+1, p.unverified
+				}
+			})
 			continue
 		}
 		status := s.statusOf(l)

@@ -77,7 +77,7 @@ func (l lead) uploadFrom() int64 { return max(l.tier.End, l.state.LogStart) }
 // renewsLocked reports whether the next upload is a renewal. A shutdown has time only for a renewal that the pending records
 // depend on.
 func (s *Service) renewsLocked(l lead) bool {
-	return s.ledgerLocked(l).renewalDue(l, time.Now()) && (!s.uploads.stopping || l.foreign())
+	return (s.ledgerLocked(l).renewalDue(l, time.Now()) || s.repairDueLocked(l)) && (!s.uploads.stopping || l.foreign())
 }
 
 // uploadDueLocked reports whether the partition should be uploaded now. It also tracks the leader epoch, and how long records
@@ -152,7 +152,7 @@ func (s *Service) nextUpload(p *partition, goOn bool) chan struct{} {
 	return s.slotsLocked(l)
 }
 
-// upload writes the next object to the store and commits it. In a renewal it writes and commits a whole new chain.
+// upload writes the next object to the store and commits it. In a renewal it writes and commits a new chain.
 func (s *Service) upload(p *partition) error {
 	began := time.Now()
 	l, leads := s.leading(p.id)
@@ -167,6 +167,9 @@ func (s *Service) upload(p *partition) error {
 	}
 	var renews bool
 	s.locked(func() { renews = s.renewsLocked(l) })
+	if renews { // After a failure new records get their turn, until the next verification asks for the repair again.
+		defer s.locked(func() { s.ledgerLocked(l).bad = nil })
+	}
 	progress := l.shard.CompactionProgress()
 	next, err := s.plan(p, l, renews)
 	if err != nil || next.Base >= l.state.LastStable {
@@ -195,7 +198,7 @@ func (s *Service) upload(p *partition) error {
 		}
 		if renews {
 			s.ledgerLocked(l).noteComparison(progress, false)
-			p.sweepSoonLocked(1)
+			p.fullSweepAt, p.recheckAt = time.Time{}, time.Time{}
 		}
 	})
 	return nil
@@ -207,13 +210,10 @@ func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Foote
 	next = tierformat.Footer{Shard: l.id, Start: t.LogStart(l.state.LogStart)}
 	next.ID = tierformat.ID{Sequence: t.Sequence + 1, LeaderEpoch: l.state.LeaderEpoch, Base: next.Start}
 	if renews {
-		// Keep tombstones meanwhile: if one were purged, its key's old value would remain in the new chain.
-		s.locked(func() {
-			p.renewing = true
-			l.shard.SetBackedUp(0)
-		})
+		next.Base, next.Manifest, err = s.planRenewal(p, l)
+		return next, err
 	}
-	if renews || !t.Holds() {
+	if !t.Holds() {
 		return next, nil
 	}
 	if l.state.LogStart > t.End {

@@ -50,6 +50,7 @@ type Bucket struct {
 	noise    objstore.Interceptor
 	faults   []objstore.Interceptor
 	requests []objstore.Request
+	onPut    []func(name string)
 }
 
 // NewBucket returns a directory store or, if a real S3 server is configured, the result of NewS3. Tests that need SetFault or
@@ -146,6 +147,13 @@ func (b *Bucket) SetFault(faults ...objstore.Interceptor) {
 	b.faults = faults
 }
 
+// OnPut adds a function that is called with the name of each object that the store has taken, before the broker gets the reply.
+func (b *Bucket) OnPut(f func(name string)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.onPut = append(b.onPut, f)
+}
+
 // Calm turns off the random faults, leaving only those of SetFault.
 func (b *Bucket) Calm() {
 	b.mu.Lock()
@@ -186,6 +194,7 @@ func (b *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	err = fault(r.Context(), request, func() error {
 		b.mu.Lock()
 		b.requests = append(b.requests, request)
+		onPut := b.onPut
 		b.mu.Unlock()
 		if b.BeforeRequest != nil {
 			b.BeforeRequest(request)
@@ -193,6 +202,11 @@ func (b *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		forward := r.Clone(context.Background())
 		forward.Body = io.NopCloser(bytes.NewReader(body))
 		b.upstream.ServeHTTP(reply, forward)
+		if request.Op == objstore.OpPut && reply.Code == http.StatusOK {
+			for _, f := range onPut {
+				f(request.Name)
+			}
+		}
 		return nil
 	})
 	switch gateway, _ := errors.AsType[*answer](err); {

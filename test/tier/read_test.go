@@ -111,6 +111,7 @@ func TestO16ReadersProgressOnASlowThrottlingStore(t *testing.T) {
 	f := start(t, objstoretest.NewS3).with(1, evictAll)
 	end := f.fillObjects(2, 2500)
 	f.awaitEvicted()
+	verified := len(f.gets())
 	f.bucket.Calm()
 	f.bucket.SetFault(objstoretest.Sometimes(0.5, objstoretest.Fail(objstore.ErrThrottled)), objstoretest.Delay(200*time.Millisecond))
 	var readers sync.WaitGroup
@@ -120,7 +121,7 @@ func TestO16ReadersProgressOnASlowThrottlingStore(t *testing.T) {
 		readers.Go(func() { reader.wantLog(0, end) })
 	}
 	readers.Wait()
-	gets := f.gets()
+	gets := f.gets()[verified:]
 	for i, a := range gets {
 		for _, b := range gets[:i] {
 			if a.Name == b.Name && a.Position < b.Position+b.Bytes && b.Position < a.Position+a.Bytes {
@@ -402,8 +403,9 @@ func TestO32SequentialReaderGetsSeveralChunksWithOneRequest(t *testing.T) {
 	f.mustAlter("remote.log.copy.disable=false")
 	f.awaitEvicted()
 	f.bucket.Calm()
+	verified := len(f.gets())
 	f.wantLog(0, end)
-	if gets, chunks := len(f.gets()), len(f.objects()[0].Chunks); gets >= chunks {
+	if gets, chunks := len(f.gets())-verified, len(f.objects()[0].Chunks); gets >= chunks {
 		t.Errorf("%d requests for %d chunks", gets, chunks)
 	}
 }

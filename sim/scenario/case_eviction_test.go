@@ -1,0 +1,127 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/engine/tierformat"
+	"millrace/objstore"
+	"millrace/objstore/objstoretest"
+	bt "millrace/test/brokertest"
+	"millrace/test/lab"
+)
+
+// uploaded is a tiered partition with one record in each object.
+type uploaded struct {
+	lab.Partition
+	s      *simulation
+	values []string
+}
+
+// newUploaded returns a partition on all nodes, led by the first, of which nothing is evicted.
+func (s *simulation) newUploaded(objects int) *uploaded {
+	replicas := []int32{1, 2, 3}[:len(s.Nodes)]
+	topic := s.NewTopic(s.T, map[string]string{"remote.storage.enable": "true"}, replicas)
+	u := &uploaded{Partition: lab.Partition{Lab: s.Lab, Topic: topic}, s: s}
+	for i := range objects {
+		u.values = append(u.values, fmt.Sprint("record ", i))
+		u.Write(s.Nodes[0], u.values[i])
+		s.Await("the record is uploaded", func() bool { return len(u.objects()) > i })
+	}
+	time.Sleep(time.Second) // The last upload is committed meanwhile.
+	return u
+}
+
+func (u *uploaded) objects() []objstore.Object {
+	return u.s.bucket.Objects(u.T, tierformat.TopicPrefix(u.Topic.ID))
+}
+
+// corruptInEveryWay returns partitions that each have a corrupt object: the head, or one before it.
+func (s *simulation) corruptInEveryWay() (all []*uploaded) {
+	s.runFor(5 * time.Minute)
+	s.addBucket()
+	s.StartAll()
+	s.openAdmin()
+	for _, how := range slices.Sorted(maps.Keys(corruptions())) {
+		for _, object := range []int{1, 2} {
+			u := s.newUploaded(3)
+			s.corrupt(u.objects()[object].Name, corruptions()[how])
+			all = append(all, u)
+		}
+	}
+	return all
+}
+
+func TestO70LocalRetentionLosesNothingToACorruptObject(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		for _, u := range s.corruptInEveryWay() {
+			s.evictAndRead(u.Topic, u.values)
+			s.Await("the replaced objects are deleted", func() bool { return len(u.objects()) <= 3 })
+		}
+	})
+}
+
+func TestO70FillingDisksLoseNothingToACorruptObject(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		all := s.corruptInEveryWay()
+		leaveRoom(1<<20, s.Nodes...)
+		for _, u := range all {
+			s.Await("the records are evicted early", func() bool { return localStart(u.Partition) == 3 })
+			s.readsAll(u.Partition)
+		}
+	})
+}
+
+// The leader remembers the run's manifest from its upload, which says nothing about the store's copy of it.
+func TestO70EvictionVerifiesTheManifestOfARun(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(30 * time.Minute)
+		s.addBucket()
+		s.Set("millrace.tier.upload.interval.ms", "100")
+		s.StartAll()
+		s.openAdmin()
+		u := s.newUploaded(tierformat.RunObjects + 2)
+		s.corrupt(u.objects()[tierformat.RunObjects-1].Name, corruptions()["footer"])
+		s.Await("the topic is configured", func() bool { return s.configure(u.Topic, evictSoon...) })
+		s.Await("the records are evicted", func() bool { return localStart(u.Partition) == int64(len(u.values)) })
+		s.Nodes[0].Stop(s.T)
+		s.StartAll()
+		s.awaitInSync()
+		s.evictAndRead(u.Topic, u.values)
+	})
+}
+
+func TestO71NothingIsEvictedWhileTheStoreCannotBeRead(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(5 * time.Minute)
+		s.addBucket()
+		s.StartAll()
+		s.openAdmin()
+		u, leader := s.newUploaded(2), s.Nodes[0]
+		s.bucket.SetFault(objstoretest.When(func(r objstore.Request) bool {
+			return r.Op == objstore.OpGet && strings.Contains(r.Name, "/topics/")
+		}, objstoretest.Fail(objstore.ErrDenied)))
+		s.Await("the topic is configured", func() bool { return s.configure(u.Topic, evictSoon...) })
+		leaveRoom(1<<20, s.Nodes...)
+		time.Sleep(2 * time.Minute)
+		lab.Sees(s.T, "the local start", "0", localStart(u.Partition))
+		for _, n := range s.Nodes {
+			lab.Sees(s.T, "the failing partitions and the evicted bytes", "1 0",
+				n.Metric(s.T, "millrace_tier_failing_partitions"), n.Metric(s.T, "millrace_tier_evicted_bytes_total"))
+		}
+		lab.Sees(s.T, "warnings", "1", strings.Count(leader.Log(), "records are not evicted"))
+		s.awaitStatus(true, "object store fails on node 1", objstore.ErrDenied.Error())
+		described, _ := s.command("topic", "describe", u.Topic.Name, "--broker", leader.Addr)
+		bt.Want(s.T, described, strings.Contains(described, u.Topic.Name+"-0 is not evicted"), true)
+
+		s.bucket.SetFault()
+		s.evictAndRead(u.Topic, u.values)
+		lab.Sees(s.T, "the failing partitions", "0", leader.Metric(s.T, "millrace_tier_failing_partitions"))
+	})
+}
