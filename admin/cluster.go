@@ -84,10 +84,11 @@ func raftLeader(n *node.Node) int32 {
 }
 
 func (v *view) cluster(p *parameters) (any, error) {
+	corruption := v.corruption()
 	state := v.clusterBoard.look(func([]clusterState, float64) []clusterState {
 		reports := survey(v, queryNode, v.ownReport, struct{}{})
 		image := v.Image()
-		c := takeCensus(image)
+		c := takeCensus(image, corruption)
 		out := clusterState{RaftLeader: raftLeader(v.Node), RaftTerm: v.Raft.Metrics().Term.Load(), Partitions: c.all, Topics: c.troubled,
 			Nodes: v.nodeRows(image, c, reports)}
 		// A node is fenced when the disk of its cluster state hangs, and only that node can say so.

@@ -1,7 +1,8 @@
 // The admin page's views of nodes and replicas. Values become text nodes only.
 
 /**
- * @typedef {{offline: number, under_min_isr: number, at_min_isr: number, under_replicated: number, reassigning: number}} Counts
+ * @typedef {{offline: number, under_min_isr: number, at_min_isr: number, under_replicated: number, reassigning: number,
+ *   corrupt: number, lost_records: number}} Counts
  * @typedef {{node_id: number, lag: number, lag_seconds: number}} Lag
  * @typedef {{version: string, health: string, connections: number, free_bytes: number, damaged_shards: number,
  *   damaged_ranges: number,
@@ -42,7 +43,7 @@ const unknown = "–";
 /** @type {[keyof Counts, string][]} */
 const conditions = [
   ["offline", "Offline"], ["under_min_isr", "Under min ISR"], ["at_min_isr", "At min ISR"],
-  ["under_replicated", "Under-replicated"], ["reassigning", "Reassigning"],
+  ["under_replicated", "Under-replicated"], ["reassigning", "Reassigning"], ["corrupt", "Corrupt"], ["lost_records", "Lost records"],
 ];
 
 /** @type {(kit: Kit, lag: Lag) => string} */
@@ -80,6 +81,8 @@ export function clusterFaults({ nodes, partitions }) {
     ...nodes.filter((n) => n.state !== "up").map((n) => `Node ${n.node_id} is ${nodeState(n)}${stateMeanings[nodeState(n)] ?? ""}.`),
     ...nodes.flatMap((n) => complaints(n).map((text) => `Node ${n.node_id}: ${text}`)),
     ...partitions.offline ? [`Offline partitions: ${partitions.offline}`] : [],
+    ...partitions.lost_records ? [`Partitions with lost records: ${partitions.lost_records}`] : [],
+    ...partitions.corrupt ? [`Partitions with corruption that is not repaired yet: ${partitions.corrupt}`] : [],
     ...partitions.under_min_isr ? [`Partitions that refuse acks=all: ${partitions.under_min_isr}`] : [],
     ...partitions.under_replicated ? [`Under-replicated partitions: ${partitions.under_replicated}`] : [],
   ];

@@ -52,7 +52,7 @@ func (c *collector) partitions(n *node.Node) {
 	gauge("replication_replicas", "Replicas on this node.", func(s *census) int { return s.replicas[n.ID] })
 	gauge("replication_replicas_in_sync", "Replicas on this node that are in their ISR.", func(s *census) int { return s.inSync[n.ID] })
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
-		s := takeCensus(n.Image())
+		s := takeCensus(n.Image(), nil)
 		for d, read := range gauges {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(s)))
 		}

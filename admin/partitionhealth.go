@@ -11,14 +11,16 @@ import (
 // Conditions of a partition, worst first.
 const (
 	offline         = "offline"
+	lostRecords     = "with lost records"
 	underMinISR     = "under min ISR"
+	corrupt         = "corrupt" // A replica has records that are not repaired yet.
 	atMinISR        = "at min ISR"
 	underReplicated = "under-replicated"
 	reassigning     = "reassigning"
 )
 
-// conditionOf returns the worst condition that applies, or "". Unlike in Kafka, a full ISR never counts as at its minimum,
-// or topics with one replica would raise a permanent alert.
+// conditionOf returns the worst condition that the cluster state shows, or "". Unlike in Kafka, a full ISR never counts as at its
+// minimum, or topics with one replica would raise a permanent alert.
 func conditionOf(p *cluster.Partition, minISR int) string {
 	switch short := len(p.ISR) < p.ReplicationFactor(); {
 	case p.Leader == cluster.NoLeader:
@@ -37,13 +39,20 @@ func conditionOf(p *cluster.Partition, minISR int) string {
 
 // severity ranks a condition. It is 0 for a healthy partition.
 func severity(condition string) int {
-	return slices.Index([]string{"", reassigning, underReplicated, atMinISR, underMinISR, offline}, condition)
+	return slices.Index([]string{"", reassigning, underReplicated, atMinISR, corrupt, underMinISR, lostRecords, offline}, condition)
+}
+
+func worse(a, b string) string {
+	if severity(b) > severity(a) {
+		return b
+	}
+	return a
 }
 
 // worstCondition returns the worst condition among a topic's partitions and how many of them have it, or "" and 0.
-func worstCondition(t *cluster.Topic, minISR int) (worst string, partitions int) {
+func worstCondition(t *cluster.Topic, minISR int, c corruption) (worst string, partitions int) {
 	for i := range t.Partitions {
-		condition := conditionOf(&t.Partitions[i], minISR)
+		condition := worse(conditionOf(&t.Partitions[i], minISR), c.of(t.ID, i))
 		if condition == "" {
 			continue
 		}
@@ -56,20 +65,25 @@ func worstCondition(t *cluster.Topic, minISR int) (worst string, partitions int)
 }
 
 // conditionCounts counts partitions by condition. Those at or under min ISR also count as under-replicated.
+// Corruption is counted apart from the ISR.
 type conditionCounts struct {
 	Offline         int `json:"offline"`
 	UnderMinISR     int `json:"under_min_isr"`
 	AtMinISR        int `json:"at_min_isr"`
 	UnderReplicated int `json:"under_replicated"`
 	Reassigning     int `json:"reassigning"`
+	Corrupt         int `json:"corrupt"`
+	LostRecords     int `json:"lost_records"`
 }
 
-func (c *conditionCounts) add(p *cluster.Partition, condition string) {
+func (c *conditionCounts) add(p *cluster.Partition, condition, corruption string) {
 	c.Offline += oneIf(condition == offline)
 	c.UnderMinISR += oneIf(condition == underMinISR)
 	c.AtMinISR += oneIf(condition == atMinISR)
 	c.UnderReplicated += oneIf(condition == underMinISR || condition == atMinISR || condition == underReplicated)
 	c.Reassigning += oneIf(p.Reassigning())
+	c.Corrupt += oneIf(corruption == corrupt)
+	c.LostRecords += oneIf(corruption == lostRecords)
 }
 
 func oneIf(condition bool) int {
@@ -79,7 +93,7 @@ func oneIf(condition bool) int {
 	return 0
 }
 
-// census holds partition counts for the whole cluster, computed from the image alone.
+// census holds partition counts for the whole cluster.
 type census struct {
 	all                       conditionCounts
 	troubled                  []troubledTopic // the first listMax by name
@@ -91,16 +105,16 @@ type troubledTopic struct {
 	conditionCounts
 }
 
-func takeCensus(image *cluster.Image) *census {
+func takeCensus(image *cluster.Image, corruption corruption) *census {
 	c := &census{troubled: []troubledTopic{}, leaders: map[int32]int{}, replicas: map[int32]int{}, inSync: map[int32]int{}}
 	for t := range image.Topics {
 		var counts conditionCounts
 		minISR := image.MinISR(t)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if condition := conditionOf(p, minISR); condition != "" {
-				counts.add(p, condition)
-				c.all.add(p, condition)
+			if condition, records := conditionOf(p, minISR), corruption.of(t.ID, i); condition != "" || records != "" {
+				counts.add(p, condition, records)
+				c.all.add(p, condition, records)
 			}
 			c.leaders[p.Leader]++
 			for _, id := range p.Replicas {

@@ -23,6 +23,8 @@ const (
 	queryExtents  = "admin.extents"
 	queryReplicas = "admin.replicas"
 
+	queryCorruption = "admin.corruption"
+
 	queryRecords rpc.Query[url.Values, relayed]   = "admin.records"
 	queryBrowse  rpc.Query[browseQuery, relayed]  = "admin.browse"
 	queryChange  rpc.Query[routedChange, relayed] = "admin.change"
@@ -36,6 +38,7 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryTopics, v.ledTopics)
 	answerSurvey(v, queryPacking, v.ledFootprints)
 	answerSurvey(v, queryReplicas, v.ownReplicas)
+	answerSurvey(v, queryCorruption, v.ownCorruption)
 	answerSurvey(v, queryExtents, v.ledExtents)
 	answerSurvey(v, queryHeld, v.ownHeldShards)
 	answerSurvey(v, queryMQTTTotals, v.ownMQTTTotals)

@@ -95,13 +95,14 @@ type partitionRow struct {
 // replica with the highest high watermark.
 func (v *view) partitionRows(t *cluster.Topic, from, to int64) []partitionRow {
 	r := partitionRange{t.ID, int32(from), int32(min(to, int64(len(t.Partitions))))}
-	answers, minISR := survey(v, queryReplicas, v.ownReplicas, r), v.Image().MinISR(t)
+	answers, minISR, corruption := survey(v, queryReplicas, v.ownReplicas, r), v.Image().MinISR(t), v.corruption()
 	rows := []partitionRow{}
 	for i := r.From; i < r.To; i++ {
 		p := &t.Partitions[i]
 		row := partitionRow{
 			Partition: i, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...),
-			ELR: p.ELR(), Adding: p.Adding(), Removing: p.Removing(), Condition: conditionOf(p, minISR), Source: noSource,
+			ELR: p.ELR(), Adding: p.Adding(), Removing: p.Removing(), Source: noSource,
+			Condition: worse(conditionOf(p, minISR), corruption.of(t.ID, int(i))),
 		}
 		_, row.Here = answers[v.ID][i]
 		for _, id := range slices.Concat(p.Replicas, []int32{p.Leader}) {

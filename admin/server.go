@@ -123,7 +123,7 @@ func (s *Server) Show(source Source) {
 	v := &view{Source: source}
 	remote := v.Clustered()
 	v.clusterBoard.remote, v.topicBoard.remote, v.groupBoard.remote, v.mqttBoard.remote = remote, remote, remote, remote
-	v.transactionBoard.remote = remote
+	v.transactionBoard.remote, v.corruptionBoard.remote = remote, remote
 	s.certificate.Store(source.TLS)
 	s.view.Store(v)
 	s.served.Go(func() { v.record(s.stop) })

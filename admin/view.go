@@ -55,6 +55,7 @@ type view struct {
 	mqttBoard    board[MQTTState]
 
 	transactionBoard board[transactionState]
+	corruptionBoard  board[corruption]
 }
 
 // engine sums a metric over the stores of all data directories.
@@ -209,6 +210,7 @@ type TopicRow struct {
 }
 
 func (v *view) topicRows() []TopicRow {
+	corruption := v.corruption()
 	return v.topicBoard.look(func(before []TopicRow, since float64) []TopicRow {
 		old := make(map[string]*TopicRow, len(before))
 		for i := range before {
@@ -225,7 +227,7 @@ func (v *view) topicRows() []TopicRow {
 			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions),
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
 			row.ReplicationFactor, row.CleanupPolicy = replicationFactor(t), cleanupPolicy(v.Settings().Topic(t.Configs))
-			row.Condition, row.InCondition = worstCondition(t, image.MinISR(t))
+			row.Condition, row.InCondition = worstCondition(t, image.MinISR(t), corruption)
 			// Give no rate if the number of missing partitions changed, since one that comes back would look like a burst.
 			if o := old[row.ID]; o != nil && o.Partitions-o.sum.Partitions == row.Partitions-sum.Partitions {
 				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
