@@ -44,7 +44,7 @@ var (
 	mqttDamage        = aim{"mqtt", "damaged fresh"}
 	mqttCrashes       = aim{"mqtt", "^kill|slow disk"}
 	storeFaults       = aim{"tiering", "store"}
-	storeFullDisks    = aim{"tiering", "full disk|records fill one"}
+	storeRot          = aim{"tiering", "corrupts an object"}
 	logFilled         = aim{"log", "records fill all"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
 )
@@ -157,10 +157,7 @@ var rules = append([]rule{
 	{"subscribers wait for a whole replica", mqttDamage, "node/partition/leader.go", "l.client.node.AwaitsMending(log.Shard, p.Next)", asFalse},
 
 	// Tiering and the object store.
-	{"only uploaded records are evicted", storeFaults, "node/tier/retention.go", "segment.End <= min(wish, t.End)",
-		"(%[1]s || segment.End <= wish && !%[2]s)"},
-	{"only uploaded records make room", storeFullDisks, "node/tier/room.go", "min(at.tier.End, at.state.HighWatermark)",
-		"func() int64 { if at.state.HighWatermark > at.tier.End && !%[2]s { return at.state.HighWatermark }; return %[1]s }()"},
+	{"only verified records are evicted", storeRot, "node/tier/eviction.go", "s.storeHas(p, l, l.state.LogStart, end)", asTrue},
 	{"a downloaded log may lack tombstones", aim{"disaster", ""}, "node/tier/prepare.go", "defer shard.RaisePurged(t.End)", skipped},
 	{"an upload needs the store's receipt", storeFaults, "objstore/s3.go", "etagIs(receipt.ETag, sum)", asTrue},
 
@@ -174,7 +171,7 @@ var rules = append([]rule{
 
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
-	"only uploaded records make room", "the only copy stays set aside",
+	"the only copy stays set aside",
 	"the longest log is completed from remnants", "a damaged Raft log elects no shorter one",
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",

@@ -128,6 +128,9 @@ func (p *partition) adopt(m replica.Marks) {
 func (p *partition) trim() {
 	start, high, _ := p.log.Offsets()
 	shard, target := p.shard(), min(p.logStart, high)
+	if !p.trimming && target > start && p.r.o.Tier != nil {
+		target = p.r.o.Tier.Follow(shard, target, func() { p.trimAgain(start) })
+	}
 	if p.trimming || target <= start {
 		return
 	}
@@ -140,6 +143,19 @@ func (p *partition) trim() {
 			p.cleaned = -1 // makes the next sweep pull, which fetches the log start again
 		}
 	})
+}
+
+// trimAgain goes on after package tier has held the log start back at an offset, which it may have raised since.
+func (p *partition) trimAgain(held int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.gone || p.busy || p.leader != nil {
+		return
+	}
+	p.trim()
+	if start, _, _ := p.log.Offsets(); start > held {
+		p.pull() // DeleteRecords waits for it
+	}
 }
 
 // cut truncates or empties the log. producers is the encoded producer state below the leader's log start.
@@ -156,7 +172,19 @@ func (p *partition) cut(a replica.Answer, producers []byte) {
 	}
 	count.Add(1)
 	p.report(level, message, "offset", offset, "high_watermark", high, "log_end", end, "leader", p.state.Leader)
-	p.diskJob(func() error { return job(offset) }, p.finish)
+	run := func() { p.diskJob(func() error { return job(offset) }, p.finish) }
+	shard := p.shard()
+	if !reset || p.r.o.Tier == nil || !shard.Config().RemoteStorage {
+		run()
+		return
+	}
+	p.r.spawn(func() { // This waits for the object store, so it takes no slot of the disk jobs.
+		if err := p.r.o.Tier.KeepOnlyCopy(p.r.ctx, shard, offset); err != nil {
+			p.locked(func() { p.finish(err) })
+		} else {
+			p.locked(run)
+		}
+	})
 }
 
 // finish completes the handling of an answer.

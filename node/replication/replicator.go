@@ -44,10 +44,13 @@ type Options struct {
 	Thresholds hotpath.Thresholds
 }
 
-// Tier keeps a replica from leading while its log lacks records that are in the object store. *tier.Service implements it.
+// Tier keeps a replica from leading while its log lacks records that are in the object store, and a follower from dropping records
+// whose copy there is not verified. *tier.Service implements it.
 type Tier interface {
 	Ready(*engine.Shard) bool
 	Prepare(ctx context.Context, shard *engine.Shard, epoch int32) error
+	Follow(shard *engine.Shard, leaderStart int64, retry func()) int64
+	KeepOnlyCopy(ctx context.Context, shard *engine.Shard, leaderStart int64) error
 }
 
 // Metrics holds the counters of replication.

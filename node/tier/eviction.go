@@ -22,6 +22,8 @@ type evictionState struct {
 	suspect        int64
 	verifyFailures int
 	recheckAt      time.Time
+
+	retryFollow func() // see Follow
 }
 
 // startEviction evicts the records below target in the background, unless the replica is being verified or has failed that. A slow
@@ -115,6 +117,9 @@ func (s *Service) storeHas(p *partition, l lead, from, end int64) bool {
 	if !errors.Is(err, errOvertaken) && s.ctx.Err() == nil {
 		s.noteVerified(p, l, from, err)
 	}
+	if asBadObject(err) != nil && !l.shard.Leads() {
+		s.reportToLeader(l.id, from)
+	}
 	return err == nil
 }
 
@@ -146,7 +151,7 @@ func evictionRemedy(l lead, leads bool, cause error) string {
 	case asBadObject(cause) == nil:
 		return "eviction resumes when it can"
 	case !leads:
-		return "put the object back, or make this node the leader, which uploads the records again"
+		return "the leader uploads the records again if it has them; if this lasts, make this node the leader or put the object back"
 	case !l.uploads():
 		return "put the object back, or set remote.log.copy.disable=false to have the records uploaded again"
 	}

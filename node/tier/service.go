@@ -15,6 +15,7 @@ import (
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node/rpc"
 	"millrace/objstore"
 )
 
@@ -50,6 +51,7 @@ type Options struct {
 	Held       func() bool // reports whether retention is on hold
 	Settings   func() *config.Resolver
 	Shard      func(model.ShardID) *engine.Shard // returns nil if the shard does not exist
+	RPC        *rpc.Endpoint
 	Logger     *slog.Logger
 }
 
@@ -109,6 +111,7 @@ func New(o Options) *Service {
 	s.objects, s.cache = newObjects(s), newCache(s)
 	s.uploads.slots, s.evictions = make(chan struct{}, uploadsMax), make(chan struct{}, evictionsMax)
 	s.sweeper = sweeper{garbage: map[string]garbage{}, leftovers: map[leftover]bool{}, purges: map[model.TopicID]purge{}}
+	recheckQuery.Answer(o.RPC, s.answerRecheck)
 	return s
 }
 
@@ -194,6 +197,7 @@ func (s *Service) look() {
 		if s.o.Alone && !shard.Leads() {
 			s.prepareAlone(p, shard)
 		}
+		s.retryFollow(p)
 		l, leads := s.leading(p.id)
 		s.mu.Lock()
 		if p.unchecked && s.hasFollowed(p.id) {

@@ -11,6 +11,7 @@ const (
 	smallTierCache                   // Reads from the object store wait for room in their cache.
 	outage                           // A process, a link or a disk stops or is slow, or leaders move.
 	storeDown                        // The object store fails.
+	rottenObject                     // An object is corrupt or missing.
 	sourceDown                       // The mirror's source fails.
 	noDeadLetters                    // Their topic refuses them.
 	flood                            // Producers need more memory than their budget.
@@ -48,6 +49,8 @@ var effects = []struct {
 	{regexp.MustCompile(`^move between`), move, 0},
 	{regexp.MustCompile(`^clock jump`), clockJump, 0},
 	{regexp.MustCompile(`^store |for the store`), 0, storeDown},
+	{regexp.MustCompile(`^store corrupts`), 0, rottenObject},
+	{regexp.MustCompile(`^store .* while a disk fills`), refusal | tornFiles | outage, 0},
 	{regexp.MustCompile(`^dead letters`), 0, noDeadLetters},
 	{regexp.MustCompile(`^flood of producers`), 0, flood | outage},
 	{regexp.MustCompile(`source`), 0, sourceDown},

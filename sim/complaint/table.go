@@ -47,7 +47,7 @@ var kinds = []kind{
 	{message: "replica starts over at the leader's log start", anywhere: outage}, // It may have missed tombstones.
 	{details: saysDiverged, anywhere: disaster},
 	{message: "segments that were set aside ", here: cutSegments, anywhere: disaster | unclean | rottenRecords | rottenJournal | rottenIndex},
-	{message: "diverged shard is set aside", anywhere: disaster},
+	{message: "diverged shard is set aside", anywhere: disaster | storeDown | rottenObject},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
 	{message: "replicas may have lost records", here: lostLog | tornFiles},
 	{message: "the data directory has none of this broker's partitions", here: lostFiles},
@@ -86,6 +86,8 @@ var kinds = []kind{
 	{message: "fsync is delayed: no file can be opened", here: refusal},
 
 	// Wrong bits.
+	{message: "records are not evicted: an object is missing or corrupt", anywhere: rottenObject},
+	{details: regexp.MustCompile(`object is damaged`), anywhere: rottenObject},
 	{message: "stored records are damaged", details: saysCopied, anywhere: rottenRecords},
 	{message: "stored records are damaged", here: rottenRecords},
 	{message: "stored records cannot be read", here: rottenRecords},
@@ -147,6 +149,8 @@ var kinds = []kind{
 	// The object store and the mirror's source. Their work also needs the controller.
 	{message: "object store is failing", anywhere: storeDown | outage},
 	{message: "upload failed", anywhere: storeDown | outage},
+	{message: "records are not evicted until the object store can be read", anywhere: storeDown | outage},
+	{message: "the local log is set aside as", anywhere: storeDown | rottenObject},
 	{message: "retention failed", anywhere: storeDown | outage},
 	{message: "objects that are no longer needed stay in the store", anywhere: storeDown | outage},
 	{message: "nothing is uploaded or evicted", anywhere: storeDown | outage},

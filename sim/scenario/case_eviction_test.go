@@ -125,3 +125,62 @@ func TestO71NothingIsEvictedWhileTheStoreCannotBeRead(t *testing.T) {
 		lab.Sees(s.T, "the failing partitions", "0", leader.Metric(s.T, "millrace_tier_failing_partitions"))
 	})
 }
+
+func TestO74SmallFollowerHasItsLeaderReplaceACorruptObject(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.addBucket()
+		s.StartAll()
+		s.openAdmin()
+		u, small := s.newUploaded(3), s.Nodes[1]
+		s.corrupt(u.objects()[1].Name, corruptions()["records"])
+		leaveRoom(1<<20, small)
+		s.Await("the follower evicts", func() bool { return small.Metric(s.T, "millrace_tier_evicted_bytes_total") > 0 })
+		lab.Sees(s.T, "the leader's local start", "0", localStart(u.Partition))
+		s.evictAndRead(u.Topic, u.values)
+	})
+}
+
+// missEviction returns a partition whose leader has evicted three records while node 2 was down, and has then lost an object.
+// overlaps says whether that node has the fourth record too.
+func (s *simulation) missEviction(overlaps bool) (u *uploaded, follower *bt.Node) {
+	s.runFor(5 * time.Minute)
+	s.addBucket()
+	s.StartAll()
+	s.openAdmin()
+	u, follower = s.newUploaded(3), s.Nodes[1]
+	u.SetConfig("remote.log.copy.disable", "true")
+	if overlaps {
+		u.Write(s.Nodes[0], "fourth")
+	}
+	follower.Stop(s.T)
+	leaveRoom(1<<20, s.Nodes[0])
+	s.Await("the leader evicts", func() bool { return localStart(u.Partition) == 3 })
+	s.Nodes[0].Disk().SetCapacity(0)
+	s.corrupt(u.objects()[1].Name, corruptions()["missing"])
+	s.StartAll()
+	s.awaitInSync()
+	return u, follower
+}
+
+func TestO74FollowerKeepsWhatItsLeaderHasEvictedToACorruptObject(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		u, follower := s.missEviction(true)
+		s.awaitStatus(true, "is not evicted", "make this node the leader")
+		u.SetConfig("remote.log.copy.disable", "false")
+		s.Nodes[0].Stop(s.T)
+		lab.Sees(s.T, "the successor", "2", u.AwaitSuccessor(s.Nodes[0]).ID)
+		s.evictAndRead(u.Topic, u.values)
+		lab.Sees(s.T, "the failing partitions", "0", follower.Metric(s.T, "millrace_tier_failing_partitions"))
+	})
+}
+
+func TestO74FollowerThatStartsOverSetsTheOnlyCopyAside(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		u, follower := s.missEviction(false)
+		names, err := follower.Disk().List(follower.DataDir)
+		s.Check(err)
+		lab.Sees(s.T, "the log is set aside", "true", slices.ContainsFunc(names, func(name string) bool {
+			return strings.HasPrefix(name, fmt.Sprintf("%x", u.Topic.ID)) && strings.HasSuffix(name, ".diverged")
+		}))
+	})
+}

@@ -27,6 +27,7 @@ func (s *simulation) addBucket() {
 			return func() { s.bucket.SetFault() }
 		}})
 	}
+	s.special = append(s.special, s.objectFaults()...)
 	fault("store is down", objstoretest.Down)
 	fault("store loses replies", objstoretest.LoseReply)
 	fault("store is slow", func() objstore.Interceptor { return objstoretest.Delay(rand.N(3 * time.Second)) })

@@ -1,0 +1,92 @@
+package tier
+
+import (
+	"context"
+	"errors"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/node/rpc"
+)
+
+// A leader may have evicted its records long before a follower learns of it: the follower was down, or the leader had a smaller
+// disk while it followed. So a follower verifies the store's copy itself before it drops its own.
+
+// recheckQuery tells a leader of an offset whose object a follower has found bad.
+const recheckQuery rpc.Query[recheckRequest, struct{}] = "tier.recheck"
+
+type recheckRequest struct {
+	ID     model.ShardID
+	Offset int64
+}
+
+// reportToLeader asks the leader to verify an offset, and so to upload it again if it still can. The follower's next recheck
+// repeats a request that was lost.
+func (s *Service) reportToLeader(id model.ShardID, offset int64) {
+	if _, p := s.image().Partition(id); p != nil && p.Leader >= 0 {
+		_, _ = recheckQuery.Ask(s.ctx, s.o.RPC, p.Leader, recheckRequest{id, offset})
+	}
+}
+
+func (s *Service) answerRecheck(_ context.Context, r recheckRequest) (struct{}, error) {
+	_, leads := s.leading(r.ID)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.partitions[r.ID]; p != nil && leads && p.unverified == nil && !p.renewing {
+		s.startVerifyingLocked(p, func() { s.recheck(p, r.Offset) })
+	}
+	return struct{}{}, nil
+}
+
+// Follow returns how far a follower may at once raise its log start toward its leader's. If that is lower, the evicted records in
+// between are verified and evicted in the background, and retry is called within about a second. Follow does not block.
+func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) int64 {
+	if !shard.Config().RemoteStorage {
+		return leaderStart
+	}
+	state := shard.State()
+	l := lead{shard.ID(), shard, state, shard.Config(), s.image().Tier(shard.ID())}
+	// What lies above Evicted was deleted by users, or evicted so lately that the cluster state here does not show it yet.
+	end := min(leaderStart, l.tier.Evicted)
+	if end <= max(state.LogStart, l.tier.Start) {
+		return leaderStart
+	}
+	var p *partition
+	s.locked(func() {
+		if p = s.partitions[l.id]; p != nil {
+			p.retryFollow = retry
+		}
+	})
+	if p != nil {
+		s.startEviction(p, l, end, func(error) {})
+	}
+	return l.tier.Start
+}
+
+// retryFollow calls the function that Follow was last given, once.
+func (s *Service) retryFollow(p *partition) {
+	var retry func()
+	s.locked(func() { retry, p.retryFollow = p.retryFollow, nil })
+	if retry != nil {
+		retry()
+	}
+}
+
+// KeepOnlyCopy precedes a follower's restart at its leader's log start. It sets the log aside unless the store has an intact copy
+// of the records that the leader has evicted. It blocks for as long as the verification makes progress.
+func (s *Service) KeepOnlyCopy(ctx context.Context, shard *engine.Shard, leaderStart int64) error {
+	state := shard.State()
+	l := lead{shard.ID(), shard, state, shard.Config(), s.image().Tier(shard.ID())}
+	var p *partition
+	s.locked(func() { p = s.partitions[l.id] })
+	if p == nil || !l.tier.HasEvicted() || state.Quarantined { // The files of a quarantined log are kept anyway.
+		return nil
+	}
+	limited, stop := whileGrowing(ctx, producersTimeout, s.Metrics.ReadBytes.Load)
+	defer stop()
+	err := s.mayDrop(limited, l, state.LogStart, min(state.LogEnd, leaderStart, l.tier.End))
+	if err == nil || ctx.Err() != nil || errors.Is(err, errOvertaken) {
+		return err
+	}
+	return s.setAside(p, shard, leaderStart, err)
+}
