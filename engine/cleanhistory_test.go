@@ -64,7 +64,7 @@ func TestCleanHistory(t *testing.T) {
 	seeds := []uint64{*cleanSeed}
 	if *cleanSeed == 0 {
 		seeds = seeds[:0]
-		for range *cleanRuns {
+		for range shortened(*cleanRuns) {
 			seeds = append(seeds, rand.Uint64())
 		}
 	}
@@ -484,7 +484,11 @@ func TestCleanOverPowerCuts(t *testing.T) {
 	s.Close()
 	t.Logf("%d operations", operations)
 	for n := range operations {
-		for _, mode := range []disktest.CrashMode{disktest.CrashDrop, disktest.CrashKeep, disktest.CrashMix} {
+		modes := []disktest.CrashMode{disktest.CrashDrop, disktest.CrashKeep, disktest.CrashMix}
+		if testing.Short() { // Every third cut loses the index store too, so the mode changes at another pace.
+			modes = modes[n/3%3:][:1]
+		}
+		for _, mode := range modes {
 			disk, s, sh := build()
 			disk.CutAfter(n)
 			cleanNow(t, s, sh)

@@ -41,6 +41,14 @@ func histories(n uint64) uint64 {
 	return n
 }
 
+// shortened returns n, or a quarter of it under -short, rounded up. It cannot be called before the flags are parsed.
+func shortened[N int | int64 | uint64](n N) N {
+	if testing.Short() {
+		return (n + 3) / 4
+	}
+	return n
+}
+
 // modelShard is a simple reference model of a shard.
 type modelShard struct {
 	id       model.ShardID
@@ -89,7 +97,7 @@ type history struct {
 }
 
 func TestHistory(t *testing.T) {
-	cuts, err := strconv.ParseInt(cmp.Or(os.Getenv("MILLRACE_TEST_CUTS"), strconv.Itoa(historyCutsDefault)), 10, 64)
+	cuts, err := strconv.ParseInt(cmp.Or(os.Getenv("MILLRACE_TEST_CUTS"), strconv.Itoa(shortened(historyCutsDefault))), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}

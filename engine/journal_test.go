@@ -280,7 +280,7 @@ func TestInspectReadsTheJournal(t *testing.T) {
 
 // Crashes hit appends, the removal of journal files, and the replay.
 func TestJournalHistory(t *testing.T) {
-	for seed := range histories(20) {
+	for seed := range shortened(histories(20)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			r := newJournalRig(t, seed, 8<<10<<random.IntN(6))

@@ -326,7 +326,7 @@ func TestV72MendingBringsNoDeletedKeyBack(t *testing.T) {
 // The replicas of the history compact at different times, truncate, crash and start over.
 func TestV72HistoryWithRot(t *testing.T) {
 	outcomes := map[error]int{}
-	for seed := range *replicaSeeds {
+	for seed := range shortened(*replicaSeeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			h := &replicaHistory{t: t, random: rand.New(rand.NewPCG(seed, 1))}
 			for i := range uint64(3) {

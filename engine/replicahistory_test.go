@@ -148,7 +148,7 @@ type replicaHistory struct {
 }
 
 func TestReplicaHistory(t *testing.T) {
-	for seed := range *replicaSeeds {
+	for seed := range shortened(*replicaSeeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			h := &replicaHistory{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 			defer func() {

@@ -90,7 +90,7 @@ func TestStartOnFailingDisk(t *testing.T) {
 	kinds := []disktest.Kind{disktest.KindOpen, disktest.KindCreate, disktest.KindRemove, disktest.KindRename, disktest.KindList,
 		disktest.KindRead, disktest.KindWrite, disktest.KindSync, disktest.KindSyncDir}
 	refused, step := 0, int64(1)
-	if raceEnabled {
+	if raceEnabled || testing.Short() {
 		step = 5
 	}
 	for _, kind := range kinds {

@@ -50,7 +50,7 @@ type transactionHistory struct {
 }
 
 func TestTransactionHistory(t *testing.T) {
-	for seed := range *transactionSeeds {
+	for seed := range shortened(*transactionSeeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			settings := ShardConfig{CleanupCompact: seed%2 == 0, SegmentBytes: 1500}
 			h := &transactionHistory{testReplica: newReplica(t, seed, settings), random: rand.New(rand.NewPCG(seed, 0))}
