@@ -17,6 +17,9 @@ const (
 	flood                            // Producers need more memory than their budget.
 	refusal                          // A disk is full, or fails operations.
 	powerCut                         // What was not fsynced may be lost.
+	tornFiles                        // A write was cut short.
+	tornEarlier                      // A write was cut short before the cluster healed, and the node has not started since.
+	truncation                       // A start finds segments that supersede others, so a crash may have interrupted a truncation.
 	lostFiles                        // Files are removed, or replaced by older ones.
 	impostor                         // A name leads to another node, or a node runs twice.
 	move                             // A replica moves between directories.
@@ -24,7 +27,7 @@ const (
 	disaster                         // The cluster state or the logs go back in time, on every node.
 
 	clockJump     // The wall clock was wrong, which the broker distrusts for ten minutes.
-	tornFiles     // A write was cut short, which only some later start may notice.
+	unusedSegment // A start has found a segment file that it neither uses nor removes.
 	cutSegments   // A start has set segments aside, whose records may never have been committed.
 	olderState    // The cluster state was restored or repaired, and the operator has not confirmed it.
 	rottenRecords // A segment has a wrong bit.
@@ -34,8 +37,10 @@ const (
 	rottenState
 
 	rot = rottenRecords | rottenJournal | rottenIndex | rottenState
+	// tornAtStart are the causes by which a start finds a torn write.
+	tornAtStart = tornFiles | tornEarlier
 	// permanent are the causes that a healed cluster may still come upon.
-	permanent = clockJump | tornFiles | cutSegments | olderState | rot | badSector
+	permanent = clockJump | unusedSegment | cutSegments | olderState | rot | badSector
 )
 
 // effects says what the faults do, by their names. Power cuts and wrong bits are recorded where they happen. A fault does all that

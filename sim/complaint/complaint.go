@@ -25,6 +25,7 @@ type History struct {
 	SmallTierCache bool
 
 	events []event
+	ready  map[int32]time.Duration // when each node last completed a start
 }
 
 type event struct {
@@ -66,6 +67,14 @@ func (h *History) Unreadable(node int32, path string) {
 	h.events = append(h.events, event{causes: rottenRecords | badSector, node: node, shard: shardName.FindString(path)})
 }
 
+// Truncation records that a node starts with a log that has been truncated.
+func (h *History) Truncation(node int32, shard string) {
+	h.events = append(h.events, event{causes: truncation, node: node, shard: shard})
+}
+
+// ShardIn returns the name of the shard that a line is about, or "".
+func ShardIn(line string) string { return shardName.FindString(line) }
+
 // Healed records that no fault is left, and all replicas are in sync.
 func (h *History) Healed(now time.Duration) {
 	for i := range h.events {
@@ -99,6 +108,12 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 		return fmt.Errorf("node %d has logged a line of unknown form: %s", node, line)
 	}
 	level, message, details := parts[1], strings.Trim(parts[2], `"`), parts[3]
+	if message == brokerReady {
+		if h.ready == nil {
+			h.ready = map[int32]time.Duration{}
+		}
+		h.ready[node] = now
+	}
 	i := slices.IndexFunc(kinds, func(k kind) bool { return k.matches(level, message, details) })
 	switch {
 	case i < 0 && level == "INFO" || message == isrChanged && !shrinks(details):
@@ -115,6 +130,9 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 	}
 	if strings.HasPrefix(message, segmentCut) || strings.HasPrefix(message, headerTorn) { // Either file is set aside.
 		h.events = append(h.events, event{causes: cutSegments, node: node, shard: shardName.FindString(details)})
+	}
+	if strings.HasPrefix(message, headerTorn) || strings.HasPrefix(message, segmentUnknown) {
+		h.events = append(h.events, event{causes: unusedSegment, node: node, shard: shardName.FindString(details)})
 	}
 	return nil
 }
@@ -141,7 +159,11 @@ func (h *History) causes(node int32, shard string, now time.Duration) (here, any
 			continue
 		}
 		if e.until != 0 && now >= e.until {
-			e.causes &= permanent
+			// A cluster does not heal without a start after each power cut, but a node outlives a write that has failed.
+			unseen := e.causes&(tornFiles|powerCut) == tornFiles && h.ready[node] <= e.until-Linger
+			if e.causes &= permanent; unseen {
+				e.causes |= tornEarlier
+			}
 		}
 		anywhere |= e.causes
 		if e.node == node || e.node == AllNodes {

@@ -109,3 +109,34 @@ func TestTornHeaderExplainsAKeptSegmentOfItsShardOnly(t *testing.T) {
 		t.Errorf("before: %v; the header: %v; after: %v; another shard: %v", before, torn, after, other)
 	}
 }
+
+func TestOnlyATruncationExplainsASegmentShortOfItsCheckpoint(t *testing.T) {
+	const topic, short = "0123456789abcdef0123456789abcdef", `WARN msg="segment does not reach its checkpoint" segment=/data/`
+	var h History
+	h.Fault("power cut", 1)
+	h.PowerCut(1)
+	h.Truncation(1, topic+"-0")
+	if truncated, other := h.Judge(1, short+topic+"-0/3.msg", 0), h.Judge(1, short+topic+"-1/3.msg", 0); truncated != nil || other == nil {
+		t.Errorf("the truncated shard: %v; another: %v", truncated, other)
+	}
+}
+
+func TestTornWriteExplainsOnlyTheNextStart(t *testing.T) {
+	const torn, offline = `WARN msg="journal is damaged or torn"`, `WARN msg="no eligible replica: the longest log leads"`
+	var h History
+	judge := func(node int32, line string, explained bool) {
+		t.Helper()
+		if err := h.Judge(node, line, time.Hour); (err == nil) != explained {
+			t.Errorf("node %d: %s: got %v", node, line, err)
+		}
+	}
+	h.PowerCut(1)
+	h.Fault("full disk", 2)
+	judge(1, torn, true)
+	h.Healed(time.Minute)
+	judge(1, torn, false)
+	judge(2, offline, false)
+	judge(2, torn, true)
+	judge(2, `INFO msg="broker ready"`, true)
+	judge(2, torn, false)
+}

@@ -17,9 +17,11 @@ type kind struct {
 }
 
 const (
-	isrChanged = "ISR changed"
-	segmentCut = "segment is set aside: the log was cut before it"
-	headerTorn = "segment file is not used: its header is damaged"
+	brokerReady    = "broker ready"
+	segmentUnknown = "ignoring a segment file that is not in the index store"
+	isrChanged     = "ISR changed"
+	segmentCut     = "segment is set aside: the log was cut before it"
+	headerTorn     = "segment file is not used: its header is damaged"
 )
 
 var (
@@ -49,7 +51,7 @@ var kinds = []kind{
 	{message: "segments that were set aside ", here: cutSegments, anywhere: disaster | unclean | rottenRecords | rottenJournal | rottenIndex},
 	{message: "diverged shard is set aside", anywhere: disaster | storeDown | rottenObject},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
-	{message: "replicas may have lost records", here: lostLog | tornFiles},
+	{message: "replicas may have lost records", here: lostLog | tornAtStart},
 	{message: "the data directory has none of this broker's partitions", here: lostFiles},
 	{message: "the local log lacks records of the object store", anywhere: lostLog},
 	{message: "shard of a topic that does not exist is set aside", here: lostFiles | rottenState},
@@ -57,18 +59,19 @@ var kinds = []kind{
 	{message: "the longest log cannot be completed yet", anywhere: lostLog | tornFiles},
 
 	// What a start finds.
-	{message: "shard recovered", here: tornFiles | rottenRecords | rottenJournal},
-	{message: "shard file cannot be read", details: saysDamage, here: tornFiles},
-	{message: segmentCut, here: outage | tornFiles | lostLog}, // A crash may interrupt a truncation.
-	{message: "segment does not reach its checkpoint", here: outage | tornFiles | rottenRecords | rottenIndex},
-	{message: "checkpoint does not fit the files", here: outage | tornFiles | lostFiles | rottenRecords | rottenIndex},
-	{message: headerTorn, here: tornFiles | rottenRecords},                                             // Each start repeats it.
-	{message: "ignoring a segment file that is not in the index store", here: tornFiles | rottenIndex}, // Every start says so.
+	{message: "shard recovered", here: tornAtStart | rottenRecords | rottenJournal},
+	{message: "shard file cannot be read", details: saysDamage, here: tornAtStart},
+	{message: segmentCut, here: truncation | tornAtStart | lostLog},
+	// A checkpoint covers only what is fsynced, so no power cut explains these two.
+	{message: "segment does not reach its checkpoint", here: truncation | rottenRecords | rottenIndex},
+	{message: "checkpoint does not fit the files", here: truncation | lostFiles | rottenRecords | rottenIndex},
+	{message: headerTorn, here: tornAtStart | rottenRecords | unusedSegment}, // Each start repeats it.
+	{message: segmentUnknown, here: tornFiles | rottenIndex | unusedSegment}, // Every start says so.
 	{message: "removing a deleted segment that has reappeared", here: powerCut | outage},
-	{message: "journal is damaged or torn", here: tornFiles | rottenJournal},
+	{message: "journal is damaged or torn", here: tornAtStart | rottenJournal},
 	{message: "journal file is missing", here: lostFiles | rottenJournal},
-	{message: "meta log is damaged or torn", here: tornFiles | rottenState},
-	{message: "not all voters have answered", here: tornFiles | rottenState},
+	{message: "meta log is damaged or torn", here: tornAtStart | rottenState},
+	{message: "not all voters have answered", here: tornAtStart | rottenState},
 	{message: "copy of the cluster state cannot be read", details: saysDamage, here: powerCut},
 	{message: "retention and compaction wait until retention.hold", here: olderState},
 	{message: "retention and compaction are held", here: olderState},

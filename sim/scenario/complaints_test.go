@@ -4,11 +4,15 @@ package scenario
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
+	"millrace/engine/ondisk"
 	"millrace/sim/complaint"
 	"millrace/sim/kernel"
+	"millrace/sim/scenario/intact"
 	bt "millrace/test/brokertest"
 )
 
@@ -27,10 +31,21 @@ func (s *simulation) hearComplaints() {
 		s.complaints.boots[n] = n.Host().BootID()
 		n.OnLog = func(line string) {
 			s.noteUnannounced()
+			if n.Opened == nil && !strings.HasPrefix(line, "INFO") {
+				kernel.Intervene(func() { s.noteTruncation(n, complaint.ShardIn(line)) })
+			}
 			if err := s.complaints.Judge(n.ID, line, kernel.Now()); err != nil && !s.T.Failed() {
 				s.T.Error(err)
 			}
 		}
+	}
+}
+
+// noteTruncation looks at the files of a shard about which a starting node complains.
+func (s *simulation) noteTruncation(n *bt.Node, shard string) {
+	id, ok := ondisk.ParseShardName(shard)
+	if ok && slices.ContainsFunc(dirsOf(n), func(dir string) bool { return intact.Truncated(n.Disk(), filepath.Join(dir, shard), id) }) {
+		s.complaints.Truncation(n.ID, shard)
 	}
 }
 

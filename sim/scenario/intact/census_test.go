@@ -132,3 +132,18 @@ func TestCorruptionBehindThePageCacheIsSeen(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestTruncationShowsInTheFiles(t *testing.T) {
+	f := func(first string, secondBase int64, want bool) {
+		t.Helper()
+		c := newCluster(t)
+		c.put("/a", 1, 0, first)
+		if got := Truncated(c.disk, filepath.Dir(c.put("/a", 2, secondBase, "")), shard); got != want {
+			t.Errorf("%q and a segment at %d: got %v", first, secondBase, got)
+		}
+	}
+	f("111", 3, false)
+	f("11", 3, false)
+	f("111", 2, true)
+	f("", 0, true)
+}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
@@ -99,4 +100,24 @@ func (r *Replica) add(path string, file []byte, id model.ShardID, wanted Range) 
 		upTo(next+1, false)
 	}
 	return header.BaseOffset
+}
+
+// Truncated reports whether a shard's directory shows a truncation: a new segment begins below the end of an older one, or at its base.
+func Truncated(disk *disktest.Disk, dir string, id model.ShardID) bool {
+	reached, number := int64(0), uint64(0)
+	for _, name := range disk.Names(dir) {
+		var header ondisk.SegmentHeader
+		file := disk.OnDevice(filepath.Join(dir, name))
+		if _, _, ok := ondisk.ParseSegmentName(strings.TrimSuffix(name, ".cut")); !ok || header.Parse(file) != nil {
+			continue
+		}
+		if header.Generation == 1 && header.Number > number && header.BaseOffset < reached {
+			return true
+		}
+		reached, number = max(reached, header.BaseOffset+1), header.Number
+		if appends := InSegment(file, id); appends != nil {
+			reached = max(reached, appends[len(appends)-1].End)
+		}
+	}
+	return false
 }
