@@ -20,6 +20,7 @@ const (
 	tornFiles                        // A write was cut short.
 	tornEarlier                      // A write was cut short before the cluster healed, and the node has not started since.
 	truncation                       // A start finds segments that supersede others, so a crash may have interrupted a truncation.
+	denied                           // A segment cannot be opened.
 	lostFiles                        // Files are removed, or replaced by older ones.
 	impostor                         // A name leads to another node, or a node runs twice.
 	move                             // A replica moves between directories.
@@ -49,7 +50,7 @@ var effects = []struct {
 	faults           *regexp.Regexp
 	here, everywhere cause
 }{
-	{regexp.MustCompile(`\ball\b|^hasty|last in-sync|majority|^fresh rot|^rot beside|^unclean`), 0, outage},
+	{regexp.MustCompile(`\ball\b|^hasty|last in-sync|majority|^fresh rot|^rot beside|^unclean|^corruption|^segments`), 0, outage},
 	{regexp.MustCompile(`^unclean election`), lostFiles, unclean},
 	{regexp.MustCompile(`^move between`), move, 0},
 	{regexp.MustCompile(`^clock jump`), clockJump, 0},
@@ -64,6 +65,7 @@ var effects = []struct {
 	{regexp.MustCompile(`^(wipe|lost (meta|first|journal)|repaired state|old |unnoticed restore|removal)`), lostFiles, 0},
 	{regexp.MustCompile(`^(rot on several|rot in the Raft log)`), lostFiles, 0}, // A new disk or a repair may follow.
 	{regexp.MustCompile(`^rot on two nodes`), 0, lostFiles},
+	{regexp.MustCompile(`^segments that cannot be opened`), 0, denied},
 	{regexp.MustCompile(`^(wrong name|clone)`), 0, impostor},
 	{regexp.MustCompile(`^(restore from|recover from|old copies of all)`), 0, disaster | lostFiles | olderState},
 }

@@ -30,6 +30,7 @@ var (
 	saysRefused  = regexp.MustCompile(`no space left|disk is full|bytes (are )?free|read-only file|disk quota|many open files|input/output|` +
 		`there is room for`)
 	saysUnread = regexp.MustCompile(`\b(read|load|sendfile) .*(input/output|cannot be read)`)
+	saysDenied = regexp.MustCompile(`\.msg: permission denied`)
 	saysStore  = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
 	saysCopied = regexp.MustCompile(`that this one was copied from`)
 	saysLookup = regexp.MustCompile(`api=ListOffsets `)
@@ -82,6 +83,7 @@ var kinds = []kind{
 	{message: "object store is failing", details: saysStore, here: outage, anywhere: storeDown, remembered: 2 * time.Minute},
 	{details: saysStore, here: outage, anywhere: storeDown},
 	{details: saysUnread, here: badSector, anywhere: refusal},
+	{details: saysDenied, here: denied},
 	{message: "disk is full: appends are refused", here: refusal},
 	{message: "replica is faulty", details: saysRefused, here: refusal},
 	{message: "append failed", details: saysRefused, here: refusal},
@@ -95,6 +97,7 @@ var kinds = []kind{
 	{message: "stored records are damaged", here: rottenRecords},
 	{message: "stored records cannot be read", here: rottenRecords},
 	{message: "segment is damaged", here: rottenRecords},
+	{message: "segment is shorter than recorded", here: rottenRecords},
 	{message: "segment header is damaged", here: rottenRecords},
 	{message: "segment index is wrong", here: rottenRecords},
 	{message: "damaged records cannot be mended", here: rottenRecords},
@@ -107,7 +110,7 @@ var kinds = []kind{
 	{message: "damaged shard is set aside", here: rottenRecords | lostFiles | rottenIndex},
 	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles | rottenIndex | tornFiles},
 	{message: "replica is faulty", details: saysDamage, here: rottenRecords | lostFiles | rottenIndex},
-	{message: "compaction failed", details: saysDamage, here: rottenRecords},
+	{message: "compaction failed", details: regexp.MustCompile(`damaged|checksum|corrupt|read segment .*EOF`), here: rottenRecords},
 	{message: "local records cannot be read", here: rottenRecords},
 	{message: "records on the local disk cannot be read for their upload", here: rottenRecords},
 	{message: "replica cannot follow its leader", details: saysDamage, anywhere: rottenRecords},

@@ -97,7 +97,7 @@ func TestRandomFaults(t *testing.T) {
 		s.drawSettings()
 		s.drawThresholds()
 		s.faults = s.survivable(slices.Concat(s.processFaults(), s.diskFaults(), s.networkFaults(), s.nameFaults(), s.operatorFaults(),
-			s.scratchFaults(), refusalFaults(), s.volumeFaults()))
+			s.scratchFaults(), refusalFaults(), s.volumeFaults(), s.corruptionFaults()))
 		s.special = s.moveFaults()
 		w.prepare(s)
 		s.hearComplaints()
@@ -133,6 +133,7 @@ func TestRandomFaults(t *testing.T) {
 			l.verify()
 		}
 		s.calmAfter()
+		s.injectCorruption()
 		if w.name == "log" {
 			s.floodWithProducers()
 		}
