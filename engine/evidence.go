@@ -83,6 +83,15 @@ func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
 	return w.file.Level
 }
 
+// MayBeSnapshot reports whether a member's directory has been through a power failure or was copied while in use, and has not been
+// registered since. A restored snapshot looks like either. It may block.
+func (s *Store) MayBeSnapshot() bool {
+	w := &s.witness
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.active.Load() && w.file.Level < Intact
+}
+
 // HasFiles reports whether the shard has a directory.
 func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
 

@@ -10,9 +10,11 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/diskio/lsm"
 	"millrace/perf"
 )
 
@@ -49,6 +51,11 @@ func (c *stateCopy) checksum(state digest) uint32 {
 
 // foreignTo reports whether a copy, which may be nil, belongs to another cluster.
 func (c *stateCopy) foreignTo(id identity) bool { return c != nil && c.id.clusterID != id.clusterID }
+
+// newerThan compares two copies, either of which may be nil. One of another cluster is never replaced.
+func (c *stateCopy) newerThan(other *stateCopy) bool {
+	return c != nil && (other == nil || !other.foreignTo(c.id) && (logEnd{other.term, other.index}).before(logEnd{c.term, c.index}))
+}
 
 func parseCopy(b []byte) (*stateCopy, error) {
 	return parseCopyHead(b, perf.CRC32C(b[min(4, len(b)):]))
@@ -132,11 +139,12 @@ func loadCopy(o *Options) (c *stateCopy, err error) {
 func (c *stateCopy) check(o *Options) (promised uint64, err error) {
 	path := o.FS.PathJoin(o.Dir, durableName)
 	b, err := readFile(o.FS, path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	unreadable := errors.Is(err, syscall.EIO)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !unreadable {
 		return 0, err
 	}
 	promised, ok := parseDurable(b, c.id.clusterID)
-	if !ok {
+	if !ok || unreadable {
 		return 0, fmt.Errorf("%s is of another cluster, %s, or %s is damaged too: if the copy is the right one, rename the "+
 			"latter file and repair again",
 			o.Dir+copySuffix, c.id.clusterID, path)
@@ -147,10 +155,14 @@ func (c *stateCopy) check(o *Options) (promised uint64, err error) {
 	return promised, nil
 }
 
+// sectorBytes is the unit in which a file becomes unreadable.
+const sectorBytes = 4096
+
+// readFile returns a file's content. With the error of an unreadable sector, it returns what precedes that.
 func readFile(fsys vfs.FS, path string) ([]byte, error) {
 	f, err := fsys.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, lsm.MarkUnreadable(err)
 	}
 	defer f.Close()
 	var b bytes.Buffer
@@ -158,7 +170,27 @@ func readFile(fsys vfs.FS, path string) ([]byte, error) {
 		b.Grow(int(info.Size()) + bytes.MinRead) // Growing by steps would take a large state twice over.
 	}
 	_, err = b.ReadFrom(f)
-	return b.Bytes(), err
+	if errors.Is(err, syscall.EIO) { // A large read may fail as a whole.
+		sector := make([]byte, sectorBytes)
+		for err = nil; err == nil; {
+			var n int
+			n, err = f.ReadAt(sector[:sectorBytes-b.Len()%sectorBytes], int64(b.Len()))
+			b.Write(sector[:n])
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return b.Bytes(), lsm.MarkUnreadable(err)
+}
+
+// keepUnreadableCopy renames a copy that cannot be read, for a caller that has no verified state to put in its place.
+func keepUnreadableCopy(o *Options) error {
+	path := o.Dir + copySuffix
+	if _, err := scanCopy(o.FS, path); err == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return o.FS.Rename(path, asideName(path))
 }
 
 // write atomically and durably replaces the copy by one with this header and the given state.

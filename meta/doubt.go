@@ -2,33 +2,34 @@ package meta
 
 import (
 	"cmp"
-	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"io/fs"
-	"math/bits"
-	"strconv"
-	"strings"
+	"io"
+	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-
-	"millrace/perf"
 )
 
-// doubtMax is how long a doubting member waits for the other voters. The usual cause is a torn write that nobody was told of, and
-// that must not keep a majority from electing a leader for good.
-const doubtMax = 30 * time.Second
+const (
+	// doubtMax is how long a member waits for the other voters if there is a sign that its log went back. The usual cause is a power
+	// failure, and that must not keep a majority from electing a leader for good.
+	doubtMax = 30 * time.Second
+	// doubtTimeouts is the same wait without such a sign, in election timeouts. It covers nodes that are started together.
+	doubtTimeouts = 3
+	// termsSkipped is more than the elections that can lie between the snapshots of one backup.
+	termsSkipped = 1000
+)
 
-// doubt is the state of a member whose write-ahead log ended in an invalid record. If that is bit rot, the member has lost entries
-// that it acknowledged, and its vote could elect a leader that lacks committed ones. So it supports only a log that is as long as
-// that of every voter, which it learns from their pre-votes.
+// doubt is the state of a member from its start until it follows a leader. It may have lost entries that it acknowledged, to bit rot
+// or because it was restored from a snapshot, and its vote could then elect a leader that lacks committed ones. So it supports only a
+// log that is as long as that of every voter.
 type doubt struct {
-	until time.Time
-	ends  map[uint64]logEnd // by voter
+	until   time.Time
+	ends    map[uint64]logEnd // by voter
+	torn    bool              // The write-ahead log ended in an invalid record.
+	expired bool              // The time is over, and the member votes as usual.
+	skipped bool              // see skipsTerms
 }
 
 type logEnd struct{ term, index uint64 }
@@ -37,27 +38,37 @@ func (e logEnd) before(other logEnd) bool {
 	return cmp.Or(cmp.Compare(e.term, other.term), cmp.Compare(e.index, other.index)) < 0
 }
 
-// beginDoubt is called with the result of invalidRecord. It reports whether the member doubts its log.
-func (l *loop) beginDoubt(cause error) bool {
-	if cause == nil {
+// AwaitsVoters reports whether this node helps to elect a leader only once it has heard from all voters.
+func (n *Node) AwaitsVoters() bool { return n.awaitsVoters.Load() }
+
+// beginDoubt is called with the result of invalidRecord. It reports whether the write-ahead logs must be kept, so that another restart
+// finds that record too.
+func (l *loop) beginDoubt(invalid error) (keepLogs bool) {
+	o := &l.node.options
+	if invalid != nil {
+		o.Logger.Warn("meta log is damaged or torn: its newest changes may be missing", "err", invalid)
+	}
+	if !l.clustered() || l.soleVoter() {
 		return false
 	}
-	l.node.options.Logger.Warn("meta log is damaged or torn: its newest changes may be missing", "err", cause)
-	if l.clustered() && !l.soleVoter() {
-		l.doubt = &doubt{until: time.Now().Add(doubtMax), ends: map[uint64]logEnd{}}
+	wait := doubtTimeouts * l.electionTimeout()
+	if invalid != nil || o.Cluster.MayBeRestored {
+		wait = doubtMax
 	}
-	return l.doubt != nil
+	l.doubt = &doubt{until: time.Now().Add(wait), ends: map[uint64]logEnd{}, torn: invalid != nil}
+	l.node.awaitsVoters.Store(true)
+	return l.doubt.torn
 }
 
 // withholds reports whether a message must be dropped because it could elect a log that is too short.
 func (l *loop) withholds(from uint64, m *raftpb.Message) bool {
-	if l.doubt == nil {
+	if l.reviewDoubt(); l.doubt == nil {
 		return false
 	}
 	candidate := logEnd{m.GetLogTerm(), m.GetIndex()}
 	switch m.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
-		l.doubt.ends[from] = candidate
+		l.doubt.ends[from] = candidate // An earlier release tells its log's end in no other way.
 	case raftpb.MsgPreVoteResp:
 		if m.GetReject() {
 			return false
@@ -66,12 +77,30 @@ func (l *loop) withholds(from uint64, m *raftpb.Message) bool {
 	default:
 		return false
 	}
-	for _, id := range l.conf.Voters {
-		if end, heard := l.doubt.ends[id]; id != l.self() && (!heard || candidate.before(end)) {
-			return true
-		}
+	return !l.doubt.expired && (len(l.unheard()) > 0 ||
+		slices.ContainsFunc(l.conf.Voters, func(id uint64) bool { return candidate.before(l.doubt.ends[id]) }))
+}
+
+// unheard returns the other voters whose log ends are unknown.
+func (l *loop) unheard() []uint64 {
+	return slices.DeleteFunc(slices.Clone(l.conf.Voters), func(id uint64) bool {
+		_, heard := l.doubt.ends[id]
+		return heard || id == l.self()
+	})
+}
+
+// skipsTerms restarts a promising campaign in a far later term if a member that takes no part may have a newer snapshot. The new
+// leader's entries then differ from all of that member's by their terms, so that it notices; see lacksApplied.
+func (l *loop) skipsTerms(m *raftpb.Message) bool {
+	status := l.raft.BasicStatus()
+	if l.doubt == nil || l.doubt.skipped || m.GetReject() || status.RaftState != raft.StatePreCandidate ||
+		len(l.unheard())+len(l.conf.Learners) == 0 {
+		return false
 	}
-	return false
+	l.doubt.skipped = true
+	l.enterTerm(status.GetTerm() + termsSkipped)
+	_ = l.raft.Campaign()
+	return true
 }
 
 func (l *loop) logEnd() logEnd {
@@ -79,83 +108,87 @@ func (l *loop) logEnd() logEnd {
 	return logEnd{term, l.lastIndex()}
 }
 
-// reviewDoubt ends the doubt once the log has an entry of a present leader, or the time is over.
+// askForLogEnds runs at every tick.
+func (l *loop) askForLogEnds() {
+	if l.reviewDoubt(); l.doubt != nil && l.raft.BasicStatus().Lead == raft.None {
+		for _, id := range l.unheard() {
+			l.send(id, []byte{kindAskLogEnd})
+		}
+	}
+}
+
+func (l *loop) tellLogEnd(to uint64) {
+	end := l.logEnd()
+	l.send(to, appendWords([]byte{kindLogEnd}, end.term, end.index, uint64(count(l.doubt == nil))))
+}
+
+func parseLogEnd(from uint64, body []byte) (func(*loop), error) {
+	var end logEnd
+	var settled uint64
+	if _, ok := cutWords(body, &end.term, &end.index, &settled); !ok {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return func(l *loop) {
+		switch {
+		case l.doubt == nil:
+		case settled != 0 && !l.doubt.torn: // That voter has followed a leader since its start, so the cluster was not restored.
+			l.endDoubt()
+		default:
+			l.doubt.ends[from] = end
+		}
+	}, nil
+}
+
+// reviewDoubt ends the doubt once the log has an entry of a present leader, and the wait once the time is over.
 func (l *loop) reviewDoubt() {
-	if l.doubt == nil {
+	d := l.doubt
+	if d == nil {
 		return
 	}
-	if status := l.raft.BasicStatus(); status.Lead == raft.None || l.logEnd().term != status.GetTerm() {
-		if time.Now().Before(l.doubt.until) {
-			return
+	if status := l.raft.BasicStatus(); status.Lead != raft.None && l.logEnd().term == status.GetTerm() {
+		l.endDoubt()
+	} else if !d.expired && !time.Now().Before(d.until) {
+		if d.torn {
+			l.node.options.Logger.Warn("not all voters have answered: this node votes with a meta log that may lack its newest changes")
 		}
-		l.node.options.Logger.Warn("not all voters have answered: this node votes with a meta log that may lack its newest changes")
+		l.endWait()
 	}
+}
+
+func (l *loop) endDoubt() {
+	l.endWait()
 	l.doubt = nil
-	l.releaseLogs()
 }
 
-// Pebble's log is a sequence of blocks, which hold chunks: checksum u32, length u16, type u8, log number u32, synced position u64,
-// content. All are little-endian.
-const (
-	logBlockBytes    = 32 << 10
-	chunkHeaderBytes = 19
-)
-
-// invalidRecord returns an error if a write-ahead log in dir ends in a record that does not verify. Pebble takes that for a torn
-// write, and drops it together with what follows.
-func invalidRecord(fsys vfs.FS, dir string) error {
-	names, _ := fsys.List(dir) // Opening the store reports a directory that cannot be read.
-	for _, name := range names {
-		digits, isLog := strings.CutSuffix(name, ".log")
-		number, err := strconv.ParseUint(digits, 10, 64)
-		if !isLog || err != nil {
-			continue
-		}
-		path := fsys.PathJoin(dir, name)
-		b, _ := readFile(fsys, path)
-		if position, found := invalidChunk(b, uint32(number)); found {
-			return fmt.Errorf("%s has an invalid record at position %d", path, position)
-		}
+func (l *loop) endWait() {
+	if l.doubt.torn {
+		l.releaseLogs()
 	}
-	return nil
+	l.doubt.torn, l.doubt.expired = false, true
+	l.node.awaitsVoters.Store(false)
 }
 
-// invalidChunk finds the first chunk of a log that does not verify. Files are reused, so the log also ends where its number does.
-func invalidChunk(file []byte, number uint32) (position int, found bool) {
-	le := binary.LittleEndian
-	for position+chunkHeaderBytes <= len(file) {
-		if left := logBlockBytes - position%logBlockBytes; left < chunkHeaderBytes {
-			position += left
-			continue
+// lacksApplied reports whether an append or a snapshot shows that the leader's log lacks an entry that this member has applied. Raft
+// rules that out unless a majority went back in time. It would confirm the leader's entries without storing them, and wait for ever.
+func (l *loop) lacksApplied(m *raftpb.Message) bool {
+	conflicts := func(index, term uint64) bool {
+		if index > l.applied {
+			return term < l.appliedTerm
 		}
-		b := file[position:]
-		size, ours := chunkHeaderBytes+int(le.Uint16(b[4:])), le.Uint32(b[7:]) == number
-		if size > len(b) {
-			return position, ours
-		}
-		sum := perf.UpdateCRC32C(perf.CRC32C(le.AppendUint32([]byte{b[6]}, number)), b[11:size])
-		if valid := bits.RotateLeft32(sum, -15)+0xa282ead8 == le.Uint32(b); !valid || !ours {
-			return position, valid || ours // A valid chunk that is not ours has the damage in its number.
-		}
-		position += size
+		own, err := l.memory.Term(index)
+		return term > l.appliedTerm || err == nil && own != term
 	}
-	return 0, false
+	snapshot := m.GetSnapshot().GetMetadata()
+	return m.GetTerm() >= l.raft.BasicStatus().GetTerm() &&
+		(conflicts(m.GetIndex(), m.GetLogTerm()) || conflicts(snapshot.GetIndex(), snapshot.GetTerm()) ||
+			slices.ContainsFunc(m.Entries, func(e *raftpb.Entry) bool { return conflicts(e.GetIndex(), e.GetTerm()) }))
 }
 
-// Check returns the damage that the directory has, or nil. It neither locks nor changes the directory, and leaves o.Machines
-// unfit for further use. While a broker writes there, it may report damage that a second call does not.
-func Check(ctx context.Context, o Options) error {
-	o.EnsureDefaults()
-	o.Sync, o.anyNode, o.ClusterID = true, true, ""
-	if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	saved, _ := loadCopy(&o)
-	if _, err := openClone(ctx, o, saved, func(name string) bool { return name == lockFile }); errors.Is(err, ErrDamaged) {
-		return err
-	}
-	if err := invalidRecord(o.FS, o.Dir); err != nil {
-		return fmt.Errorf("%w, by damage or a power failure: the next start drops it, and in a cluster gets it from the others", err)
-	}
-	return nil
+func (l *loop) errOthersWentBack() error {
+	o := &l.node.options
+	return fmt.Errorf("%s has changes of the cluster state up to entry %d that the controller lacks: the other nodes have started "+
+		"from an older state, as after a restore from snapshots. To keep the newest topics and records, stop all nodes, run "+
+		"`millrace cluster recover --data-dir %s --dry-run=false` here (if several nodes say this, where the entry is highest), "+
+		"move meta/ out of the data directory of every other node, and start all. To keep the controller's state instead, and give up "+
+		"the topics that it lacks, %s", o.Dir, l.applied, o.FS.PathDir(o.Dir), RejoinAdvice(o.Dir))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/diskio/lsm"
 	"millrace/perf"
 )
 
@@ -44,7 +45,7 @@ func openDurable(o *Options, clusterID string) (*durable, uint64, error) {
 	var b [durableBytes]byte
 	n, err := f.ReadAt(b[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, 0, errors.Join(fmt.Errorf("read %s: %w", path, err), f.Close())
+		return nil, 0, errors.Join(fmt.Errorf("read %s: %w", path, lsm.MarkUnreadable(err)), f.Close())
 	}
 	promised, _ := parseDurable(b[:n], clusterID)
 	return d, promised, nil

@@ -1,6 +1,13 @@
 package meta
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/diskio/lsm"
+)
 
 // ErrClosed means that the node was closed. The command may or may not have been applied.
 var ErrClosed = errors.New("the meta node is closed")
@@ -23,7 +30,7 @@ var ErrTooLarge = errors.New("command is too large")
 // ErrInUse means that another process has the directory open.
 var ErrInUse = errors.New("directory is in use by another process")
 
-// ErrDamaged means that files in the directory are damaged.
+// ErrDamaged means that files in the directory are corrupt or have unreadable sectors.
 var ErrDamaged = errors.New("files of the cluster state are damaged")
 
 // ErrIdentity means that the directory belongs to another node or cluster.
@@ -41,4 +48,43 @@ var ErrRefused = errors.New("refused")
 // RejoinAdvice returns instructions for the operator of a member whose cluster state in dir is unusable.
 func RejoinAdvice(dir string) string {
 	return "move " + dir + " out of the data directory and start again: the node then joins as a new member and keeps its partitions"
+}
+
+// advisedError is an error that names its remedy.
+type advisedError struct {
+	error
+	cause error
+}
+
+// Unwrap returns the error without its advice.
+func (e advisedError) Unwrap() error { return e.cause }
+
+// withoutAdvice is for a caller that is the remedy.
+func withoutAdvice(err error) error {
+	if advised, ok := errors.AsType[advisedError](err); ok {
+		return advised.cause
+	}
+	return err
+}
+
+// advise adds the remedy to an error that comes from damage or a wrong owner, and makes damage match ErrDamaged.
+func (o *Options) advise(err error) error {
+	if _, advised := errors.AsType[advisedError](err); advised || err == nil {
+		return err
+	}
+	if pebble.IsCorruptionError(err) && !errors.Is(err, ErrDamaged) {
+		err = fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	cause := err
+	switch dataDir := o.FS.PathDir(o.Dir); {
+	case !errors.Is(err, ErrDamaged):
+		err = lsm.AdviseOnOwner(err, o.Dir)
+	case o.Member || o.Cluster != nil:
+		err = fmt.Errorf("%w; while the node is stopped, `millrace inspect --repair --data-dir %s --dry-run=false` sets them aside: "+
+			"the node then gets the state from its cluster and keeps its partitions", err, dataDir)
+	default:
+		err = fmt.Errorf("%w; while the broker is stopped, `millrace inspect --repair --data-dir %s` shows what can be saved, or "+
+			"restore %s from a backup: topics and configs live there, the records in the shards are not affected", err, dataDir, o.Dir)
+	}
+	return advisedError{err, cause}
 }

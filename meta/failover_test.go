@@ -104,6 +104,13 @@ func TestDeadLeaderIsReplacedWithoutATick(t *testing.T) {
 		for _, h := range g.hosts {
 			h.start()
 		}
+		for _, h := range g.hosts { // Only the first election after a start needs what a tick does here.
+			g.await("the log ends are known", func() bool {
+				unheard := make(chan int, 1)
+				g.must(h.n().post(g.ctx, func(l *loop) { l.askForLogEnds(); unheard <- len(l.unheard()) }))
+				return <-unheard == 0
+			})
+		}
 		longest := slices.MaxFunc(g.hosts, func(a, b *host) int {
 			return cmp.Or(cmp.Compare(a.n().foundTerm, b.n().foundTerm), cmp.Compare(a.n().found, b.n().found))
 		})

@@ -110,7 +110,7 @@ func (l *loop) govern() {
 	self := l.roster.find(l.self())
 	switch {
 	case l.node.resigned.Load() == o.term:
-		l.stepDown()
+		l.enterTerm(o.term + 1)
 	case !l.leading():
 	case self != nil && self.Leaving && l.handOver():
 	case l.ticks%(2*electionTicks) == 0 && l.node.Waiting() != nil && l.handOver():
@@ -124,9 +124,9 @@ func (l *loop) govern() {
 	o.mark = l.applied
 }
 
-// stepDown ends this node's term. The library has no call for it, but any message of a later term has that effect.
-func (l *loop) stepDown() {
-	_ = l.raft.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(l.self()), Term: new(l.office.term + 1)})
+// enterTerm makes this node a follower in a later term. The library has no call for it, but any message of that term has the effect.
+func (l *loop) enterTerm(term uint64) {
+	_ = l.raft.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(l.self()), Term: &term})
 }
 
 // watchDisk makes a leader resign if a write hangs long enough for the others to have elected a new leader. The caller must

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -46,7 +47,7 @@ type loop struct {
 	office   office
 	election election
 	audit    audit
-	doubt    *doubt // nil unless the log may have lost its end
+	doubt    *doubt // nil once this run has followed a leader
 
 	saving   *save               // nil unless one is running
 	outgoing map[uint64]outgoing // The snapshots in the messages that Raft has not handed over yet, by index.
@@ -76,7 +77,9 @@ func (n *Node) run(opened chan<- error) {
 		l.serving = true
 		if err := l.serve(); err != nil {
 			n.fence.Freeze(err)
-		} else if n.Failed() == nil {
+		}
+		// After damage to the store, the state in memory is the only complete one, and a repair starts from the copy.
+		if failure := n.Failed(); failure == nil || errors.Is(failure, ErrDamaged) {
 			l.saveCopy()
 		}
 	}
@@ -126,7 +129,7 @@ func (l *loop) serve() error {
 			first = func(l *loop) { l.take(p) }
 		case first = <-n.events:
 		case <-ticks:
-			first = func(l *loop) { l.tick(); l.reviewDoubt() }
+			first = func(l *loop) { l.tick(); l.askForLogEnds() }
 		case <-l.election.due:
 			first = (*loop).campaignEarly
 		case <-l.saved():

@@ -30,6 +30,9 @@ const (
 	kindRequest = 3
 	kindReply   = 4
 	kindHash    = 5
+
+	kindAskLogEnd = 6
+	kindLogEnd    = 7
 )
 
 // Deliver takes ownership of a message from another member. It blocks while the node is busy. An error means that the message
@@ -82,6 +85,10 @@ func parseMessage(from uint64, message []byte) (func(*loop), error) {
 			return nil, io.ErrUnexpectedEOF
 		}
 		return func(l *loop) { l.noteHash(from, h) }, nil
+	case kindAskLogEnd:
+		return func(l *loop) { l.tellLogEnd(from) }, nil
+	case kindLogEnd:
+		return parseLogEnd(from, body)
 	}
 	return func(*loop) {}, nil // Ignore kinds added by a newer version.
 }
@@ -103,6 +110,12 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 		drop = l.outranks(from, m)
 		if l.leaderSlow() {
 			_ = l.raft.ForgetLeader() // Raft ignores a pre-vote while it hears from a leader.
+		}
+	case raftpb.MsgPreVoteResp:
+		drop = l.skipsTerms(m)
+	case raftpb.MsgApp, raftpb.MsgSnap:
+		if drop = l.lacksApplied(m); drop {
+			l.node.fence.Freeze(l.errOthersWentBack())
 		}
 	case raftpb.MsgHeartbeat:
 		// A heartbeat commits only what this member has acknowledged.

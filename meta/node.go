@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"millrace/diskio/lsm"
 )
 
@@ -54,6 +52,7 @@ type Node struct {
 	challenged atomic.Uint64 // the last term whose leader this node has tried to replace for being slow
 
 	majorityDown atomic.Bool
+	awaitsVoters atomic.Bool
 }
 
 // proposal is a command in flight. Its answer channel is buffered for the single answer.
@@ -112,16 +111,7 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 		err = context.Cause(ctx)
 	}
 	_ = n.Close()
-	if pebble.IsCorruptionError(err) && !errors.Is(err, ErrDamaged) {
-		err = fmt.Errorf("%w: %w", ErrDamaged, err)
-	}
-	if errors.Is(err, ErrDamaged) && o.Member {
-		err = fmt.Errorf("%w; `millrace inspect --repair --data-dir %s` sets them aside: the node then gets the state from its cluster "+
-			"and keeps its partitions", err, o.FS.PathDir(o.Dir))
-	} else if errors.Is(err, ErrDamaged) {
-		err = fmt.Errorf("%w; `millrace inspect --repair --data-dir %s` shows what can be saved, or restore %s from a backup: "+
-			"topics and configs live there, the records in the shards are not affected", err, o.FS.PathDir(o.Dir), o.Dir)
-	}
+	err = o.advise(err)
 	var entry *entryError
 	if errors.As(err, &entry) {
 		err = fmt.Errorf("%w; %s", err, entry.advice(o.FS.PathDir(o.Dir)))

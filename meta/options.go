@@ -65,6 +65,8 @@ type Options struct {
 	anyNode    bool // use the node ID stored in the directory
 	wholeLog   bool // also apply the entries beyond the stored commit index, which lags on a member
 	used       bool // the directory is known not to be new
+
+	cutUnreadable bool // a clone ends each file at its first unreadable sector
 }
 
 // ClusterOptions configure a Node as a member of a cluster.
@@ -77,6 +79,9 @@ type ClusterOptions struct {
 	SilenceMax    time.Duration // How long a voter may be silent before a learner replaces it; default 5 minutes.
 	AuditInterval time.Duration // Time between comparisons of the nodes' states; default 1 minute.
 
+	// MayBeRestored says that the directory may be a snapshot of a running node, which looks like a power failure. The node then waits
+	// longer for all voters before it helps to elect a leader.
+	MayBeRestored bool
 	// ReplaceSlowLeader starts an election if the leader's answers are late, although its heartbeats arrive.
 	ReplaceSlowLeader bool
 	// Stopped, if set, reports whether a node has begun a clean stop and has not returned since. Such a node votes only if no

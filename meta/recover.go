@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,7 +13,10 @@ type Survivor struct {
 	Identity
 	Term, Index uint64 // Of its last entry. The survivor with the highest pair has lost the least.
 	Members     []Member
-	FromCopy    bool // The log is gone and only the older state copy is left.
+	FromCopy    bool  // The log is gone or damaged, and what is left may be older.
+	Damage      error // What is wrong with the directory, which Recover sets aside; usually nil.
+
+	left *stateCopy // Set with FromCopy.
 }
 
 // ReadSurvivor reads a directory that is not in use, and changes nothing. Options are used as by RepairDir.
@@ -22,6 +26,14 @@ func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
 	saved := readCopy(&o)
 	n, err := openClone(ctx, o, saved, func(name string) bool { return name == lockFile })
 	switch {
+	case errors.Is(err, ErrDamaged):
+		if read, _ := salvage(ctx, o); read.newerThan(saved) {
+			saved = read
+		}
+		if saved == nil || saved.id.member == 0 {
+			return nil, err
+		}
+		return survivorOf(&o, saved, withoutAdvice(err))
 	case err != nil:
 		return nil, err
 	case slices.Contains(n.Membership().Former, n.id.member):
@@ -29,19 +41,28 @@ func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
 	case n.id.member != 0 && n.found > 0:
 		return &Survivor{Identity: n.Identity(), Term: n.foundTerm, Index: n.found, Members: n.Members()}, nil
 	case saved != nil && saved.id.member != 0:
-		var r roster
-		s := &Survivor{Identity: saved.id.public(), Term: saved.term, Index: saved.index, FromCopy: true}
-		err := restoreState(saved.state, withRoster(o.Machines, &r))
-		for _, m := range r.Members {
-			if !m.Replaced {
-				s.Members = append(s.Members, m.Member)
-			}
-		}
-		return s, err
+		return survivorOf(&o, saved, nil)
 	case !o.Member && n.found > 1:
 		return &Survivor{Identity: n.Identity(), Term: n.foundTerm, Index: n.found}, nil
 	}
 	return nil, fmt.Errorf("%s holds no cluster state: name the data directory of a node that has run", o.Dir)
+}
+
+func survivorOf(o *Options, left *stateCopy, damage error) (*Survivor, error) {
+	var r roster
+	if err := restoreState(left.state, withRoster(o.Machines, &r)); err != nil {
+		return nil, err
+	}
+	if _, removed := r.Former[left.id.member]; removed && damage != nil {
+		return nil, fmt.Errorf("%w: recover from another node", ErrRemoved)
+	}
+	s := &Survivor{Identity: left.id.public(), Term: left.term, Index: left.index, FromCopy: true, Damage: damage, left: left}
+	for _, m := range r.Members {
+		if !m.Replaced {
+			s.Members = append(s.Members, m.Member)
+		}
+	}
+	return s, nil
 }
 
 // Recover makes the survivor the only voter of its cluster and commits everything in its log. A standalone broker stays
@@ -53,12 +74,14 @@ func Recover(ctx context.Context, o Options, s *Survivor, amend func()) error {
 	o.Sync, o.anyNode, o.ClusterID = true, true, ""
 	o.recovery = max(s.Recovery+1, uint64(time.Now().UnixMilli()))
 	if s.FromCopy {
-		saved, err := loadCopy(&o)
-		if err != nil {
-			return err
+		left := *s.left
+		left.id.recovery = o.recovery // a crash must not leave a single voter of the old epoch
+		if s.Damage != nil {
+			if err := (&Repair{Aside: asideName(o.Dir)}).setAside(ctx, &o, readCopyHeader(&o), s.left); err != nil {
+				return err
+			}
 		}
-		saved.id.recovery = o.recovery // a crash must not leave a single voter of the old epoch
-		if err := restoreCopy(&o, saved); err != nil {
+		if err := restoreCopy(&o, &left); err != nil {
 			return err
 		}
 	}

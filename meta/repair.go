@@ -8,10 +8,11 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -37,9 +38,9 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	o.EnsureDefaults()
 	o.Sync, o.anyNode, o.ClusterID = true, true, ""
 	if _, err := o.FS.Stat(o.Dir); err == nil {
-		lock, err := pebble.LockDirectory(o.Dir, o.FS)
+		lock, err := lockDir(&o)
 		if err != nil {
-			return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
+			return nil, err
 		}
 		defer lock.Close()
 	}
@@ -51,17 +52,14 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	if damage == nil || !errors.Is(damage, ErrDamaged) {
 		return &Repair{}, damage
 	}
+	damage = withoutAdvice(damage)
 	r := &Repair{Damage: damage, Aside: asideName(o.Dir)}
-	o.used = true
-	read, err := openClone(ctx, o, nil, needless)
-	r.Rejoin = o.Member || saved != nil && saved.id.member != 0 || err == nil && read.id.member != 0
-	if r.Rejoin {
-		// A member that has lost entries or a vote must not rejoin under the same member ID. The state copy is kept for
-		// Recover.
-		if !apply {
-			return r, nil
-		}
-		return r, cmp.Or(o.FS.Rename(o.Dir, r.Aside), syncDir(o.FS, o.FS.PathDir(o.Dir)))
+	read, readTo := salvage(ctx, o)
+	r.Rejoin = o.Member || saved != nil && saved.id.member != 0 || read != nil && read.id.member != 0
+	if r.Rejoin && apply {
+		return r, r.setAside(ctx, &o, saved, read)
+	} else if r.Rejoin {
+		return r, nil
 	}
 	var promised uint64
 	if saved != nil {
@@ -70,21 +68,48 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 			saved = nil
 		}
 	}
+	from := saved
 	switch {
-	case err == nil && (saved == nil || read.found >= saved.index):
-		r.From, saved = fmt.Sprintf("what can be read of it, up to change %d", read.found), nil
+	case read != nil && (saved == nil || readTo >= saved.index):
+		r.From, from = fmt.Sprintf("what can be read of it, up to change %d", readTo), read
 	case saved != nil:
-		r.From = fmt.Sprintf("%s, which has the state up to change %d", o.Dir+copySuffix, saved.index)
-		if promised > saved.index {
-			r.From += fmt.Sprintf("; changes %d to %d were acknowledged and are lost", saved.index+1, promised)
-		}
+		r.From, readTo = fmt.Sprintf("%s, which has the state up to change %d", o.Dir+copySuffix, saved.index), saved.index
 	default:
 		return nil, fmt.Errorf("%w; it cannot be rebuilt from its copy (%w): restore it from a backup", damage, unfit)
+	}
+	if promised > readTo {
+		r.From += fmt.Sprintf("; changes %d to %d were acknowledged and are lost", readTo+1, promised)
 	}
 	if !apply {
 		return r, nil
 	}
-	return r, r.apply(&o, saved)
+	return r, r.apply(&o, func(_ string, made *Options) error { return restoreCopy(made, from) }, from == saved)
+}
+
+// setAside is the repair of a member. One that has lost entries or a vote must not return under the same member ID. The state copy
+// stays, with the newest state that is left, in case the other nodes are lost too; see Recover.
+func (r *Repair) setAside(ctx context.Context, o *Options, saved, read *stateCopy) error {
+	if read.newerThan(saved) {
+		err := keepUnreadableCopy(o)
+		if err == nil {
+			err = read.write(ctx, o, copyOf(bytes.NewReader(read.state)))
+		}
+		if err != nil {
+			return fmt.Errorf("write %s: %w", o.Dir+copySuffix, err)
+		}
+	}
+	return cmp.Or(o.FS.Rename(o.Dir, r.Aside), syncDir(o.FS, o.FS.PathDir(o.Dir)))
+}
+
+// salvage returns the state that can still be read from a damaged directory, or nil, and the last entry that it includes.
+func salvage(ctx context.Context, o Options) (read *stateCopy, last uint64) {
+	o.used, o.wholeLog, o.cutUnreadable = true, true, true
+	n, err := openClone(ctx, o, nil, needless)
+	if err != nil {
+		return nil, 0
+	}
+	read, _ = loadCopy(&n.options) // The clone has written it when it was closed, unless it has no state.
+	return read, n.found
 }
 
 // Peek loads the state in a directory into o.Machines without locking or changing the directory. It may fail while a broker is
@@ -108,13 +133,11 @@ func needless(name string) bool {
 // files that without matches, and has saved, which may be nil, as its state copy.
 func openClone(ctx context.Context, o Options, saved *stateCopy, without func(name string) bool) (*Node, error) {
 	memory := vfs.NewMem()
-	real := o.FS
 	if err := memory.MkdirAll(o.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	skip := vfs.CloneSkip(func(path string) bool { return without(real.PathBase(path)) })
-	if _, err := vfs.Clone(real, memory, o.Dir, o.Dir, skip); err != nil {
-		return nil, fmt.Errorf("read %s: %w", o.Dir, err)
+	if err := cloneFiles(&o, memory, without); err != nil {
+		return nil, o.advise(fmt.Errorf("read %s: %w", o.Dir, err))
 	}
 	o.FS, o.Logger = memory, slog.New(slog.DiscardHandler)
 	if saved != nil {
@@ -129,30 +152,43 @@ func openClone(ctx context.Context, o Options, saved *stateCopy, without func(na
 	return n, n.Close()
 }
 
-// apply builds the new directory next to the old one and then swaps it in.
-func (r *Repair) apply(o *Options, saved *stateCopy) error {
+// cloneFiles copies the files of the directory to another file system.
+func cloneFiles(o *Options, to vfs.FS, without func(name string) bool) error {
+	names, err := o.FS.List(o.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return lsm.MarkUnreadable(err)
+	}
+	slices.Sort(names)
+	for _, name := range slices.DeleteFunc(names, without) {
+		path := o.FS.PathJoin(o.Dir, name)
+		b, err := readFile(o.FS, path)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EISDIR) {
+			continue // A running broker has removed the file, or it is none of the store's.
+		} else if err != nil && !(o.cutUnreadable && errors.Is(err, syscall.EIO)) {
+			return err
+		}
+		f, err := to.Create(path, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return err
+		}
+		_, err = f.Write(b)
+		if err = errors.Join(err, f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// apply lets build fill a new directory next to the old one, and then swaps it in. Unless it is built from the state copy, that is set
+// aside too, since it may not fit.
+func (r *Repair) apply(o *Options, build func(old string, made *Options) error, fromCopy bool) error {
 	made := *o
 	made.Dir = o.Dir + ".new"
 	if err := o.FS.RemoveAll(made.Dir); err != nil {
 		return err
 	}
-	if saved != nil {
-		if err := restoreCopy(&made, saved); err != nil {
-			return fmt.Errorf("make %s: %w", made.Dir, err)
-		}
-	} else {
-		if err := (dirs{o.FS}).MkdirAll(made.Dir); err != nil { // Clone would make it readable by all
-			return err
-		}
-		skip := vfs.CloneSkip(func(path string) bool { return needless(o.FS.PathBase(path)) })
-		if _, err := vfs.Clone(o.FS, o.FS, o.Dir, made.Dir, skip, vfs.CloneSync); err != nil {
-			return fmt.Errorf("copy %s: %w", o.Dir, err)
-		}
-	}
-	if r.skip != 0 {
-		if err := editStore(&made, func(s *store) error { return s.blank(r.skip) }); err != nil {
-			return fmt.Errorf("skip entry %d in %s: %w", r.skip, made.Dir, err)
-		}
+	if err := build(o.Dir, &made); err != nil {
+		return fmt.Errorf("make %s: %w", made.Dir, err)
 	}
 	if err := o.FS.Rename(o.Dir, r.Aside); errors.Is(err, fs.ErrNotExist) {
 		r.Aside = ""
@@ -162,9 +198,10 @@ func (r *Repair) apply(o *Options, saved *stateCopy) error {
 	if err := o.FS.Rename(made.Dir, o.Dir); err != nil {
 		return fmt.Errorf("put %s into place: %w", made.Dir, err)
 	}
-	if saved == nil {
-		// Remove the copy last, so that a crash between the two renames does not look like a directory that was never used.
-		if err := o.FS.Remove(o.Dir + copySuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if !fromCopy {
+		// The copy goes last, so that a crash between the two renames does not look like a directory that was never used.
+		err := o.FS.Rename(o.Dir+copySuffix, o.FS.PathJoin(r.Aside, o.FS.PathBase(o.Dir)+copySuffix))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

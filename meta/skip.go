@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3/raftpb"
 )
 
@@ -41,9 +41,9 @@ func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repai
 	if _, err := o.FS.Stat(o.Dir); err != nil {
 		return nil, fmt.Errorf("entry %d is not skipped: %w; name the data directory that holds the cluster state", index, err)
 	}
-	lock, err := pebble.LockDirectory(o.Dir, o.FS)
+	lock, err := lockDir(&o)
 	if err != nil {
-		return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
+		return nil, err
 	}
 	defer lock.Close()
 	_, err = openClone(ctx, o, readCopy(&o), func(name string) bool { return name == lockFile })
@@ -59,7 +59,22 @@ func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repai
 	if !apply {
 		return r, nil
 	}
-	return r, r.apply(&o, nil)
+	return r, r.apply(&o, r.cloneWithoutEntry, false)
+}
+
+// cloneWithoutEntry fills the directory of made with the files in from, and drops the entry there.
+func (r *Repair) cloneWithoutEntry(from string, made *Options) error {
+	if err := (dirs{made.FS}).MkdirAll(made.Dir); err != nil { // Clone would make it readable by all.
+		return err
+	}
+	skip := vfs.CloneSkip(func(path string) bool { return needless(made.FS.PathBase(path)) })
+	if _, err := vfs.Clone(made.FS, made.FS, from, made.Dir, skip, vfs.CloneSync); err != nil {
+		return fmt.Errorf("copy %s: %w", from, err)
+	}
+	if err := editStore(made, func(s *store) error { return s.blank(r.skip) }); err != nil {
+		return fmt.Errorf("skip entry %d: %w", r.skip, err)
+	}
+	return nil
 }
 
 // blank replaces an entry with an empty one, like a new leader's first entry, so that indexes and terms are unchanged.

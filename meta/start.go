@@ -38,7 +38,7 @@ func (l *loop) open() error {
 	if err := l.drive(); err != nil {
 		return err
 	}
-	if !l.beginDoubt(invalid) { // Otherwise the log stays, so that another restart doubts too.
+	if keepLogs := l.beginDoubt(invalid); !keepLogs {
 		l.releaseLogs()
 	}
 	if l.soleVoter() {
@@ -137,6 +137,9 @@ func (l *loop) bootstrap(id identity) error {
 	o := &l.node.options
 	state, err := encodeState(o.Machines)
 	if err != nil {
+		return err
+	}
+	if err := keepUnreadableCopy(o); err != nil {
 		return err
 	}
 	first := firstSnapshot(o.NodeID)

@@ -61,9 +61,9 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 	if err := diskio.MakeDir(dirs{o.FS}, o.Dir); err != nil {
 		return nil, fmt.Errorf("make %s: %w", o.Dir, err)
 	}
-	lock, err := pebble.LockDirectory(o.Dir, o.FS)
+	lock, err := lockDir(o)
 	if err != nil {
-		return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
+		return nil, err
 	}
 	s := &store{lock: lock, metrics: metrics, held: &heldLogs{fs: fence}, fs: o.FS, fence: fence, dir: o.Dir}
 	err = markFormat(fence, o.Dir)
@@ -78,9 +78,9 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 			MemTablesMax:  2,
 			OpenFilesMax:  64,
 			OnDamage: func(info pebble.DataCorruptionInfo) {
-				fence.Freeze(fmt.Errorf("%w: %s: %w", ErrDamaged, info.Path, info.Details))
+				fence.Freeze(o.advise(fmt.Errorf("%w: %s: %w", ErrDamaged, info.Path, info.Details)))
 			},
-			OnCompactionError: fence.Freeze,
+			OnCompactionError: func(err error) { fence.Freeze(o.advise(err)) },
 		})
 	}
 	if err != nil {
@@ -93,6 +93,16 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", o.Dir, err), lock.Close())
 	}
 	return s, nil
+}
+
+func lockDir(o *Options) (*pebble.Lock, error) {
+	lock, err := pebble.LockDirectory(o.Dir, o.FS)
+	if _, cannotOpen := errors.AsType[*fs.PathError](err); cannotOpen && errors.Is(err, fs.ErrPermission) {
+		return nil, o.advise(err)
+	} else if err != nil {
+		return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
+	}
+	return lock, nil
 }
 
 // removed returns an error if the directory or its contents were deleted while the store was open. Writes would keep succeeding
@@ -131,7 +141,7 @@ var errNewer = errors.New("the cluster state is of a later version")
 func markFormat(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	if err != nil {
-		return err
+		return lsm.MarkUnreadable(err)
 	}
 	marker, value, err := atomicfs.LocateMarker(fs, dir, "format-version")
 	if err != nil {

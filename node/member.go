@@ -27,10 +27,11 @@ func (n *Node) Clustered() bool { return n.Peers != nil }
 // Join registers the broker with the controller and starts replication. The image must be up to date. Until Join is called, the
 // broker leads no partition.
 func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker) error {
-	registered, pasts, err := n.register(ctx, client, broker)
+	check := n.newRollbackCheck()
+	registered, pasts, err := n.register(ctx, client, broker, check)
 	// A run that died while it registered may have its command committed only now. No other process can have these endpoints.
 	for registered.Code == cluster.ErrStaleBroker && n.registeredAt(broker.Endpoints) {
-		registered, pasts, err = n.register(ctx, client, broker)
+		registered, pasts, err = n.register(ctx, client, broker, check)
 	}
 	if err = errors.Join(err, registered.Err()); err != nil {
 		return fmt.Errorf("register broker: %w", err)
@@ -56,14 +57,16 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 }
 
 // register replaces the registration that the image has now, and returns what is known of the logs that may be incomplete.
-func (n *Node) register(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker) (
+func (n *Node) register(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker, check *control.RollbackCheck) (
 	registered cluster.RegisterBrokerResult, pasts map[model.ShardID]controller.Past, err error) {
 	if err := n.fencePreviousRun(ctx, client); err != nil {
 		return registered, nil, fmt.Errorf("fence its previous run: %w", err)
 	}
+	killed := !n.Dirs.Clean() && !n.Dirs.MayBeSnapshot()
+	rolledBack := killed && check.RolledBack(ctx, n.Image(), n.ID)
 	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
 	pasts = map[model.ShardID]controller.Past{}
-	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image) })
+	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image, rolledBack) })
 	if err := n.Dirs.Registering(registration.PreviousEpoch, broker.Incarnation); err != nil {
 		n.Logger.Warn("registration not recorded: if this start is interrupted, these replicas have to catch up before they lead", "err", err)
 	}
@@ -72,6 +75,13 @@ func (n *Node) register(ctx context.Context, client *cluster.Client, broker clus
 		registered, err = client.RegisterMember(ctx, registration)
 	}
 	return registered, pasts, err
+}
+
+func (n *Node) newRollbackCheck() *control.RollbackCheck {
+	previous := n.Image().Broker(n.ID)
+	return control.NewRollbackCheck(n.RPC, n.reconciler.shard, func(id model.ShardID) bool {
+		return previous != nil && n.Dirs.Evidence(id, previous.Epoch) == datadir.Intact
+	})
 }
 
 func (n *Node) registeredAt(endpoints []cluster.Endpoint) bool {
@@ -98,7 +108,8 @@ func (n *Node) fencePreviousRun(ctx context.Context, client *cluster.Client) err
 // addEvidence records in r which logs still hold every record that this broker acknowledged in its previous run. No log
 // counts after a power cut, even if all of it was fsynced: a wrong bit near its end looks like a torn write, and a leader that was
 // short by it would make the others truncate. The logs are compared instead, for which pasts gets what else is known of them.
-func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]controller.Past, image *cluster.Image) {
+// The same goes for all logs if the cluster was rolled back.
+func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]controller.Past, image *cluster.Image, rolledBack bool) {
 	previous := image.Broker(n.ID)
 	n.newcomer = previous == nil || previous.LevelMax < cluster.LevelCluster
 	if previous == nil {
@@ -115,6 +126,9 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]co
 			}
 			shard, evidence := n.Dirs.Shard(id), n.Dirs.Evidence(id, previous.Epoch)
 			r.Blank = r.Blank && evidence == datadir.Lost && (shard == nil || !shard.HasLog())
+			if rolledBack {
+				evidence = datadir.Lost
+			}
 			if shard != nil && evidence == datadir.Intact {
 				intact = append(intact, id)
 				continue
@@ -137,7 +151,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]co
 			"another eligible replica stay offline; start on the right --data-dir, or give them up with `millrace topic elect --unclean`",
 			"partitions", len(lost))
 	} else if len(lost) > 0 && !n.newcomer {
-		n.Logger.Warn("replicas may have lost records by a reboot, a remount, damage or a new disk: they catch up before they lead",
+		n.Logger.Warn("replicas may have lost records by a reboot, a remount, a restore, damage or a new disk: they catch up before they lead",
 			"partitions", len(lost))
 	}
 }

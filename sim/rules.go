@@ -18,6 +18,7 @@ var (
 	logRaftRot        = aim{"log", "rot in the Raft log of a bare majority"}
 	logOldCopy        = aim{"log", "old copy|pause"}
 	unnoticedRestore  = aim{"compaction", "unnoticed restore"}
+	logSnapshots      = aim{"log", "old snapshots of all"}
 	logLostSegment    = aim{"log", "lost first segment"}
 	logRot            = aim{"log", "rot on several"}
 	logFreshRot       = aim{"log", "fresh rot"}
@@ -80,6 +81,14 @@ var rules = append([]rule{
 		"(len(run.Stored) == 0 || %[2]s) && %[1]s"},
 	{"a damaged Raft log elects no shorter one", logRaftRot, "meta/message.go", "l.withholds(from, m)", asFalse},
 	{"a corrupt manifest leaves no gap", aim{"ledger", "rot in the index store"}, "diskio/lsm/manifest.go", "first > next", asFalse},
+
+	// Snapshots of all nodes.
+	{"the first election waits for a newer snapshot", logSnapshots, "meta/doubt.go", "o.Cluster.MayBeRestored", asFalse},
+	{"an election without a member skips terms", logSnapshots, "meta/message.go", "l.skipsTerms(m)", asFalse},
+	{"a node notices that the others went back", logSnapshots, "meta/message.go", "l.lacksApplied(m)", asFalse},
+	{"a rollback without a reboot is found", logSnapshots, "node/member.go", "check.RolledBack(ctx, n.Image(), n.ID)", asFalse},
+	{"logs are compared once starting brokers are back", logSnapshots, "node/control/elections.go",
+		"slices.ContainsFunc(p.Replicas, starting)", asFalse},
 
 	// The journal.
 	{"a withdrawn segment is superseded", aim{"log", "failed disk|full disk"}, "engine/roll.go", "previous.mustRoll = true", skipped},
@@ -178,4 +187,6 @@ var rare = []string{
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",
 	"no placeholder is stored above the high watermark", "a failed writeback counts as a failed fsync", "a corrupt manifest leaves no gap",
 	"unreadable is not lost", "the log is replayed behind damage",
+	"the first election waits for a newer snapshot", "a node notices that the others went back", "a rollback without a reboot is found",
+	"logs are compared once starting brokers are back",
 }

@@ -147,6 +147,9 @@ func (b *Broker) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if b.peers != nil {
+		defer b.explainWait(b.whyUnconfirmed)()
+	}
 	b.start.stage("registering")
 	if err := b.join(ctx, endpoints); err != nil {
 		return err

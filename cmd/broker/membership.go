@@ -37,7 +37,7 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 	own := b.config.Protection()
 	b.membership, err = membership.Start(ctx, membership.Options{
 		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, CheckAddress: b.checkPeerAddress, Logger: o.Logger,
-		Protection: sharedProtection(b.config), Audit: b.access.audit,
+		Protection: sharedProtection(b.config), Audit: b.access.audit, MayBeRestored: b.dirs.MayBeSnapshot(),
 		BeforeJoin:  func(members protection) error { return b.inheritProtection(ctx, members) },
 		CheckJoiner: func(enforces *config.Protection) error { return checkJoiner(b.machine.Image(), own, enforces) },
 		RequireTLS:  func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
@@ -45,11 +45,7 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 			registered := b.machine.Image().Broker(nodeID)
 			return registered != nil && registered.Stopped
 		},
-		OnWait: func(reason error) {
-			if b.start.waitFor(reason) && b.program.OnWait != nil {
-				b.program.OnWait(reason)
-			}
-		},
+		OnWait: b.waitFor,
 	})
 	if err != nil {
 		return err

@@ -1,10 +1,18 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
+
+	"millrace/internal/sleep"
+)
+
+const (
+	firstWaitReport = 5 * time.Second
+	waitReportEvery = 10 * time.Second
 )
 
 // starting holds the progress that /readyz reports while the broker is not ready.
@@ -34,6 +42,43 @@ func (s *starting) waitFor(reason error) (changed bool) {
 	defer s.mu.Unlock()
 	changed, s.peers = fmt.Sprint(reason) != fmt.Sprint(s.peers), reason
 	return changed
+}
+
+// waitFor publishes why the start waits for other nodes, or nil.
+func (b *Broker) waitFor(reason error) {
+	if b.start.waitFor(reason) && b.program.OnWait != nil {
+		b.program.OnWait(reason)
+	}
+}
+
+// explainWait says why a step of the start takes long, in /readyz, to the service manager and in the log, until end is called.
+func (b *Broker) explainWait(why func() error) (end func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var explaining sync.WaitGroup
+	explaining.Go(func() {
+		for pause := firstWaitReport; sleep.For(ctx, pause); pause = waitReportEvery {
+			if reason := why(); reason != nil {
+				b.waitFor(reason)
+				b.log.Warn("start waits for other nodes", "reason", reason)
+			}
+		}
+		b.waitFor(nil)
+	})
+	return func() {
+		cancel()
+		explaining.Wait()
+	}
+}
+
+// whyUnconfirmed explains a start that waits for a change of the cluster state.
+func (b *Broker) whyUnconfirmed() error {
+	if b.meta.Waiting() != nil {
+		return nil // The cause is this node's disk, which is reported by itself.
+	}
+	if leader, ok := b.meta.Leader(); ok {
+		return fmt.Errorf("the controller, node %d, has not confirmed this broker yet: see its log and `millrace cluster status`", leader)
+	}
+	return errors.New("no contact with a controller: a majority of the voters must be running and reachable")
 }
 
 // why returns the current stage and, on further lines, what it is waiting for.

@@ -100,6 +100,7 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 	report(fmt.Sprintf("cluster state: %v", repaired.Damage))
 	if repaired.Rejoin {
 		report(fmt.Sprintf("  it %s set aside: the next start gets the state from the cluster and keeps the partitions", verb))
+		report("  if the other voters are no majority, as in a cluster of one or two nodes, see `millrace cluster recover --help`")
 	} else {
 		report(fmt.Sprintf("  it %s rebuilt from %s", verb, repaired.From))
 		report("  if topics were created after that, the next start renames their partitions to *.orphan: prefer a newer backup")
@@ -112,10 +113,12 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 	}
 }
 
-// CheckState returns the damage of the cluster state in a data directory, or nil. A broker may be running there.
+// CheckState returns the damage of the cluster state in a data directory, an fs.ErrPermission if it may not be read, or nil. A broker
+// may be running there.
 func CheckState(ctx context.Context, dir string) error {
 	check := func() error {
-		return meta.Check(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: NewMachines()})
+		o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: NewMachines(), Member: membership.IsMember(dir)}
+		return meta.Check(ctx, o)
 	}
 	first := check()
 	if first == nil {

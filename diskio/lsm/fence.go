@@ -86,7 +86,11 @@ func (f *Fence) OpenDir(name string) (vfs.File, error) {
 
 // Open implements vfs.FS. It does not wait for a file descriptor: the reader decides whether to, with Try.
 func (f *Fence) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	return f.FS.Open(name, opts...)
+	file, err := f.FS.Open(name, opts...)
+	if err != nil {
+		return nil, MarkUnreadable(err)
+	}
+	return markingFile{file}, nil
 }
 
 // Remove implements vfs.FS. A file that is left behind is harmless, so an error does not freeze.

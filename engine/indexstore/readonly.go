@@ -19,7 +19,7 @@ import (
 const recordReads = 3
 
 // ReadRecords reads log starts, checkpoints and segments without locking or changing the store. It retries, since a
-// running broker may delete files meanwhile. The error wraps ondisk.ErrCorrupt if a checksum is wrong.
+// running broker may delete files meanwhile. The error wraps ondisk.ErrCorrupt if a checksum is wrong or a sector unreadable.
 func ReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error) {
 	for range recordReads {
 		records, err = tryReadRecords(dir)

@@ -65,12 +65,18 @@ type Store struct {
 func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
 	dir := filepath.Join(o.Dir, DirName)
 	marker := filepath.Join(o.Dir, DamagedName)
+	if err := checkAccess(o.FS, dir); err != nil {
+		return nil, false, lsm.AdviseOnOwner(fmt.Errorf("open index store: %w", err), dir)
+	}
 	if _, statErr := o.FS.Stat(marker); statErr == nil {
 		err = fmt.Errorf("%w: found damaged while it was in use", ondisk.ErrCorrupt)
 	} else {
 		x, err = tryOpen(ctx, o, dir)
 		if err == nil {
 			return x, false, nil
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			return nil, false, lsm.AdviseOnOwner(err, dir)
 		}
 		if ctx.Err() != nil || diskio.Short(err) || errors.Is(err, syscall.EAGAIN) {
 			return nil, false, err // not damage: the start was cancelled, resources are short, or another process holds the lock
@@ -90,6 +96,25 @@ func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
 		o.Logger.Warn("cannot remove the marker file of a damaged index store", "path", marker, "err", err)
 	}
 	return x, true, nil
+}
+
+// checkAccess finds a file of the store that may not be read. Pebble opens a table only at its first use, where that would pass for
+// corruption and cost a rebuild.
+func checkAccess(fsys vfs.FS, dir string) error {
+	names, err := fsys.List(dir)
+	for i := 0; i < len(names) && !errors.Is(err, fs.ErrPermission); i++ {
+		if filepath.Ext(names[i]) != lsm.TableSuffix {
+			continue
+		}
+		var f vfs.File
+		if f, err = fsys.Open(filepath.Join(dir, names[i])); err == nil {
+			f.Close()
+		}
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return nil
 }
 
 func tryOpen(ctx context.Context, o *Options, dir string) (x *Store, err error) {

@@ -43,19 +43,24 @@ func (t *term) runElections() {
 func (t *term) electOffline(image *cluster.Image) bool {
 	var ids []model.ShardID
 	unclean := map[model.TopicID]bool{}
+	starting, waits := t.startingBrokers(image), false
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
 			if _, known := unclean[topic.ID]; p.Leader == cluster.NoLeader && !known {
 				unclean[topic.ID] = t.a.o.Settings().Topic(topic.Configs).UncleanLeaderElection
 			}
-			if p.Leader == cluster.NoLeader && controller.Comparable(image, p, unclean[topic.ID]) {
+			switch {
+			case p.Leader != cluster.NoLeader || !controller.Comparable(image, p, unclean[topic.ID]):
+			case slices.ContainsFunc(p.Replicas, starting):
+				waits = true
+			default:
 				ids = append(ids, model.ShardID{Topic: topic.ID, Partition: int32(i)})
 			}
 		}
 	}
 	if ids == nil {
-		return false
+		return waits
 	}
 	elections := t.a.compareLogs(t.ctx, image, ids, func(id model.TopicID) bool { return unclean[id] })
 	elections = slices.DeleteFunc(elections, func(e cluster.Election) bool { return e.Leader.NodeID == cluster.NoLeader })
@@ -63,6 +68,21 @@ func (t *term) electOffline(image *cluster.Image) bool {
 		_, _ = t.a.elect(t.ctx, t.client, image, elections) // the next round retries
 	}
 	return true
+}
+
+// startingBrokers returns a test for brokers that may be about to register, after a start of the whole cluster. If that was restored
+// from snapshots, a replica that was outside the ISR can have the longest log.
+func (t *term) startingBrokers(image *cluster.Image) func(nodeID int32) bool {
+	known := map[int32]bool{}
+	return func(nodeID int32) bool {
+		if t.a.now() > 2*t.a.o.Config.SessionTimeout || image.Live(nodeID) {
+			return false
+		}
+		if _, ok := known[nodeID]; !ok {
+			known[nodeID] = !t.a.refuses(t.ctx, nodeID)
+		}
+		return known[nodeID]
+	}
 }
 
 // ElectUnclean gives each offline partition the live replica with the longest log as its leader.

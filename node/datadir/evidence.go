@@ -30,6 +30,9 @@ func (d *Set) Evidence(id model.ShardID, previousBrokerEpoch int64) Evidence {
 	return worst
 }
 
+// MayBeSnapshot reports whether the directory with the cluster state may have been restored from a snapshot. It may block.
+func (d *Set) MayBeSnapshot() bool { return d.list[0].store.MayBeSnapshot() }
+
 // Registering lets the next run adopt the registration that this one is about to propose. After an error the broker may continue.
 // It blocks.
 func (d *Set) Registering(previousBrokerEpoch int64, incarnation [16]byte) error {

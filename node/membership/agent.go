@@ -31,6 +31,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Stopped is passed on to meta.ClusterOptions.
 	Stopped func(nodeID int32) bool
+	// MayBeRestored is passed on to meta.ClusterOptions.
+	MayBeRestored bool
 	// RequireTLS is passed on to peer.Options.
 	RequireTLS func() bool
 	// Protection is reported to joining nodes. When this node joins, BeforeJoin is called with the combined Protection of the
@@ -128,6 +130,7 @@ func (a *Agent) start(ctx context.Context) (err error) {
 		return e, refusal
 	}}
 	o.Cluster.ReplaceSlowLeader, o.Cluster.Stopped = a.options.Settings.Cluster.StallFailover, a.options.Stopped
+	o.Cluster.MayBeRestored = a.options.MayBeRestored
 	a.Meta, err = meta.Open(ctx, o)
 	if err != nil {
 		return cmp.Or(refusal, err)
@@ -190,6 +193,9 @@ func (a *Agent) whyNoQuorum(ctx context.Context, peers []string, founding bool) 
 	missing := absentees(answers, a.Meta.ClusterID())
 	if founding {
 		return fmt.Errorf("the new cluster waits for its third voter: %s", missing)
+	}
+	if a.options.MayBeRestored && a.Meta.AwaitsVoters() {
+		missing += "; after a power failure or a restore the first election waits up to 30 s for all voters, since any may have the newest state"
 	}
 	return fmt.Errorf("waiting for a majority of the voters: %s%s; %s", a.lastVoters(answers), missing, recoverAdvice)
 }

@@ -55,7 +55,7 @@ func (e *Endpoint) Join(epoch int64) {
 	e.newest.From, e.links = Sender{Node: e.o.NodeID, Epoch: epoch}, map[int32]*link{}
 	e.o.Peers.Handle(peer.RPC, func(c *peer.Conn) { e.serveLink(c, native{}) })
 	e.o.Peers.Handle(peer.Relay, e.serveRelay)
-	e.o.Peers.Handle(peer.Query, e.serveQueryLink)
+	e.o.Peers.Handle(peer.Query, func(c *peer.Conn) { e.serveQueryLink(c, "") })
 }
 
 // SpeakLegacy sets the codec that links use below cluster.LevelRPC. Incoming links may use it at any level, since a peer may

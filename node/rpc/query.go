@@ -41,6 +41,12 @@ func (name Query[Q, R]) Answer(e *Endpoint, handle func(context.Context, Q) (R, 
 	}))
 }
 
+// AnswerBeforeJoin is Answer for the one query that a node serves before Join, when it refuses all others.
+func (name Query[Q, R]) AnswerBeforeJoin(e *Endpoint, handle func(context.Context, Q) (R, error)) {
+	name.Answer(e, handle)
+	e.o.Peers.Handle(peer.Query, func(c *peer.Conn) { e.serveQueryLink(c, string(name)) })
+}
+
 // Ask sends a query to a node, which may be this one. It gives up after Options.Timeout without progress.
 func (name Query[Q, R]) Ask(ctx context.Context, e *Endpoint, nodeID int32, request Q) (R, error) {
 	withTimeout := e.WithTimeout
@@ -115,14 +121,16 @@ func askOnce(ctx context.Context, q envelope, dial func() (*peer.Conn, error)) (
 	return answer, err
 }
 
-// serveQueryLink is the server side of askOnce.
-func (e *Endpoint) serveQueryLink(c *peer.Conn) {
+// serveQueryLink is the server side of askOnce. If only is set, it serves no other query.
+func (e *Endpoint) serveQueryLink(c *peer.Conn, only string) {
 	ctx, cancel := context.WithTimeout(e.ctx, e.o.Timeout)
 	defer cancel()
 	context.AfterFunc(ctx, func() { c.Close() })
 	var answer envelope
 	q, err := receiveEnvelope(c)
-	if err == nil {
+	if err == nil && only != "" && q.Name != only {
+		err = errors.New("the node is starting")
+	} else if err == nil {
 		answer, err = e.answer(ctx, q)
 	}
 	if err != nil {

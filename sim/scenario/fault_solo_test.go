@@ -28,6 +28,7 @@ func (s *simulation) soloFaults() []fault {
 		{"fresh rot", needsNode, s.rotFreshAppends},
 		{"unclean election past a damaged log", needsAllNodes, s.electPastDamagedLog},
 	}
+	faults = append(faults, s.snapshotFaults()...)
 	if s.durable {
 		faults = append(faults, s.soloRotFaults()...)
 	}

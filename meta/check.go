@@ -1,0 +1,83 @@
+package meta
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/bits"
+	"strconv"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"millrace/perf"
+)
+
+// Pebble's log is a sequence of blocks, which hold chunks: checksum u32, length u16, type u8, log number u32, synced position u64,
+// content. All are little-endian.
+const (
+	logBlockBytes    = 32 << 10
+	chunkHeaderBytes = 19
+)
+
+// invalidRecord returns an error if a write-ahead log in dir ends in a record that does not verify. Pebble takes that for a torn
+// write, and drops it together with what follows.
+func invalidRecord(fsys vfs.FS, dir string) error {
+	names, _ := fsys.List(dir) // Opening the store reports a directory that cannot be read.
+	for _, name := range names {
+		digits, isLog := strings.CutSuffix(name, ".log")
+		number, err := strconv.ParseUint(digits, 10, 64)
+		if !isLog || err != nil {
+			continue
+		}
+		path := fsys.PathJoin(dir, name)
+		b, _ := readFile(fsys, path)
+		if position, found := invalidChunk(b, uint32(number)); found {
+			return fmt.Errorf("%s has an invalid record at position %d", path, position)
+		}
+	}
+	return nil
+}
+
+// invalidChunk finds the first chunk of a log that does not verify. Files are reused, so the log also ends where its number does.
+func invalidChunk(file []byte, number uint32) (position int, found bool) {
+	le := binary.LittleEndian
+	for position+chunkHeaderBytes <= len(file) {
+		if left := logBlockBytes - position%logBlockBytes; left < chunkHeaderBytes {
+			position += left
+			continue
+		}
+		b := file[position:]
+		size, ours := chunkHeaderBytes+int(le.Uint16(b[4:])), le.Uint32(b[7:]) == number
+		if size > len(b) {
+			return position, ours
+		}
+		sum := perf.UpdateCRC32C(perf.CRC32C(le.AppendUint32([]byte{b[6]}, number)), b[11:size])
+		if valid := bits.RotateLeft32(sum, -15)+0xa282ead8 == le.Uint32(b); !valid || !ours {
+			return position, valid || ours // A valid chunk that is not ours has the damage in its number.
+		}
+		position += size
+	}
+	return 0, false
+}
+
+// Check returns the damage that the directory has, an fs.ErrPermission if it may not be read, or nil. It neither locks nor changes the
+// directory, and leaves o.Machines unfit for further use. While a broker writes there, it may report damage that a second call does not.
+func Check(ctx context.Context, o Options) error {
+	o.EnsureDefaults()
+	o.Sync, o.anyNode, o.ClusterID = true, true, ""
+	if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	saved, _ := loadCopy(&o)
+	if _, err := openClone(ctx, o, saved, func(name string) bool { return name == lockFile }); errors.Is(err, ErrDamaged) ||
+		errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	if err := invalidRecord(o.FS, o.Dir); err != nil {
+		return fmt.Errorf("%w, by damage or a power failure: the next start drops it, and in a cluster gets it from the others", err)
+	}
+	return nil
+}
