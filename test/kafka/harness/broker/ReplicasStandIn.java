@@ -24,6 +24,13 @@ record ReplicasStandIn(Cluster cluster, Node node) implements Call.Handler {
             case "onlinePartition", "getPartitionOrException" -> partition(call.arg(TopicPartition.class));
             case "getLog", "localLog", "localLogOrException" -> log(call.arg(TopicPartition.class));
             case "logManager" -> Stubs.of(call.returns(), this);
+            case "liveLogDirs" -> {
+                if (node.wanted) {
+                    throw call.reachesIntoJvm();
+                }
+                yield node.markedDirs();
+            }
+            case "metadataCache" -> Stubs.of(call.returns(), new MetadataStandIn(cluster, node));
             case "getLog$default$2" -> false;
             default -> throw call.reachesIntoJvm();
         };

@@ -21,6 +21,7 @@ import org.junit.jupiter.api.extension.TestTemplateInvocationContext;
 final class TestKit {
     private static final String KIT = "org.apache.kafka.common.test.";
     private static final String SCALA_UTILS = "kafka.utils.TestUtils$";
+    private static final String UNCLEAN = "org.apache.kafka.server.UncleanLeaderElectionTest";
     /** An RSA key takes a second to make, so certificates take turns with a few. */
     private static final int KEY_PAIRS = 3;
 
@@ -77,9 +78,11 @@ final class TestKit {
         // The tests would expect API versions that Kafka has not released.
         Hooks.replace("kafka.server.KafkaConfig", "unstableApiVersionsEnabled", call -> false);
         Hooks.replace("org.apache.kafka.server.config.AbstractKafkaConfig", "unstableApiVersionsEnabled", call -> false);
-        // These steps are incidental to their cases: one reads the broker's own metrics, and the other lowers a feature.
+        Hooks.replace(UNCLEAN, "getLeaderElectionCount", call -> Cluster.uncleanElections());
+        // These steps are incidental to their cases: one reads the broker's own metrics, and the others lower a feature.
         Hooks.disable("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics");
         Hooks.disable("kafka.api.PlaintextAdminIntegrationTest", "disableEligibleLeaderReplicas");
+        Hooks.disable(UNCLEAN, "disableEligibleLeaderReplicas");
     }
 
     static boolean isTearingDown() {

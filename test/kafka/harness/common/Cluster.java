@@ -12,6 +12,7 @@ import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.common.TopicPartition;
@@ -35,6 +36,7 @@ final class Cluster {
     private final Map<Integer, Node> nodes = new ConcurrentSkipListMap<>();
     private final Map<String, Integer> ports = new HashMap<>();
     private final List<String> peers = new ArrayList<>();
+    private List<Node> quorum = List.of();
     private volatile boolean closed;
     private boolean formed;
     private boolean standalone;
@@ -84,7 +86,7 @@ final class Cluster {
     }
 
     private boolean hasMajority() {
-        return 2 * nodes().stream().filter(node -> node.wanted).count() > nodes.size();
+        return !quorum.isEmpty() || 2 * nodes().stream().filter(node -> node.wanted).count() > nodes.size();
     }
 
     /** Launches the nodes that the test has started, and waits until they serve. */
@@ -92,6 +94,9 @@ final class Cluster {
         List<Node> starting = nodes().stream().filter(node -> node.wanted && !node.launched()).toList();
         if (closed || starting.isEmpty()) {
             return;
+        }
+        if (!formed) {
+            launchQuorum();
         }
         boolean founding = !formed;
         if (founding) {
@@ -106,8 +111,24 @@ final class Cluster {
         }
         // Without a majority no node gets ready, and the test is about to start the others.
         if (founding || hasMajority()) {
-            awaitReady(founding ? Math.min(starting.size(), 3) : 0);
+            awaitReady(nodes().stream().filter(node -> node.wanted).toList(), founding ? Math.min(starting.size(), 3) : 0);
         }
+    }
+
+    /** Founds the cluster with the nodes of a {@link Quorum}, if the case needs one, so that they have the votes. */
+    private void launchQuorum() throws IOException, InterruptedException {
+        quorum = Quorum.create(controllerSettings, this::port);
+        formed = !quorum.isEmpty();
+        quorum.stream().map(this::peer).forEach(peers::add);
+        for (Node node : quorum) {
+            node.launch(command(node));
+        }
+        awaitReady(quorum, quorum.size());
+    }
+
+    /** Returns how many unclean elections the open clusters have seen. */
+    static long uncleanElections() throws IOException {
+        return Quorum.uncleanElections(open.values().stream().flatMap(cluster -> cluster.quorum.stream()).toList());
     }
 
     private String peer(Node node) {
@@ -119,8 +140,7 @@ final class Cluster {
             : List.of(program, "serve", "--cluster", String.join(",", peers), "--peer-listen", peer(node));
     }
 
-    private void awaitReady(int voters) throws IOException, InterruptedException {
-        List<Node> wanted = nodes().stream().filter(node -> node.wanted).toList();
+    private void awaitReady(List<Node> wanted, int voters) throws IOException, InterruptedException {
         for (long deadline = System.nanoTime() + START_TIMEOUT.toNanos(); System.nanoTime() < deadline; Thread.sleep(50)) {
             for (Node node : wanted) {
                 if (!node.running()) {
@@ -154,7 +174,8 @@ final class Cluster {
 
     Node anyNode() throws IOException, InterruptedException {
         launch();
-        return nodes().stream().filter(Node::running).findFirst().orElseThrow(() -> Notes.abort("uses a controller without brokers"));
+        return Stream.concat(nodes().stream(), quorum.stream()).filter(Node::running).findFirst()
+            .orElseThrow(() -> Notes.abort("uses a controller without brokers"));
     }
 
     /** Returns a client that may do everything. */
@@ -200,7 +221,7 @@ final class Cluster {
             admin.close(Duration.ZERO);
             admin = null;
         }
-        for (Node node : nodes()) {
+        for (Node node : Stream.concat(nodes().stream(), quorum.stream()).toList()) {
             try {
                 node.stop(false);
             } catch (IOException | InterruptedException e) {

@@ -1,5 +1,6 @@
 package harness;
 
+import java.io.File;
 import java.io.IOException;
 import java.net.Socket;
 import java.nio.file.Files;
@@ -20,6 +21,7 @@ import org.apache.kafka.common.requests.MetadataResponse;
 /** One millrace process, which may be stopped and started again. */
 final class Node {
     private static final String ESSENTIAL = "(advertised\\.)?listeners|log\\.dirs?|node\\.id|listener\\.security\\.protocol\\.map";
+    private static final String CLEAN_MARK = ".kafka_cleanshutdown";
 
     final int id;
     final Settings settings;
@@ -28,6 +30,7 @@ final class Node {
     private final List<LoginProxy> proxies = new ArrayList<>();
     private volatile Process process;
     private Path log;
+    private boolean marked;
 
     Node(int id, Settings settings) {
         this.id = id;
@@ -43,12 +46,30 @@ final class Node {
         return current != null && current.isAlive();
     }
 
+    private List<String> dirs() {
+        return List.of(settings.values.getOrDefault("log.dirs", settings.values.get("log.dir")).split(","));
+    }
+
+    /** Returns the directories of a stopped node, with Kafka's mark of a clean stop, which a case may remove to feign a crash. */
+    List<File> markedDirs() throws IOException {
+        for (String dir : dirs()) {
+            Files.writeString(Path.of(dir, CLEAN_MARK), "");
+        }
+        marked = true;
+        return dirs().stream().map(File::new).toList();
+    }
+
     void launch(List<String> command) throws IOException {
-        for (String dir : settings.values.getOrDefault("log.dirs", settings.values.get("log.dir")).split(",")) {
+        for (String dir : dirs()) {
+            // Without this file, millrace cannot tell either that its logs are complete.
+            if (marked && !Files.deleteIfExists(Path.of(dir, CLEAN_MARK))) {
+                Files.delete(Path.of(dir, "evidence.json"));
+            }
             // The tests format the directories for Kafka, and millrace refuses to start in such a one.
             Files.deleteIfExists(Path.of(dir, "meta.properties"));
             Files.deleteIfExists(Path.of(dir, "bootstrap.checkpoint"));
         }
+        marked = false;
         for (Settings.Proxied listener : settings.proxied) {
             proxies.add(new LoginProxy(listener.port(), listener.brokerPort(), listener.user()));
         }

@@ -60,7 +60,7 @@ public final class Worker {
         LoggerFactory.getLogger(Worker.class); // The first logger fixes where all write.
         send(Map.of("event", "plan", "methods", names));
         launcher.execute(request(methods.stream().map(m -> DiscoverySelectors.selectMethod(m.getJavaClass(), m.getJavaMethod())).toList()),
-            new Reporter(names, this::send));
+            Quorum.LISTENER, new Reporter(names, this::send));
         Cluster.closeAll();
         // Only a failed case leaves a cluster open, and what is wrong with that must not count against the next class.
         Notes.takeFailures().forEach(failure -> failure.printStackTrace(Log.CURRENT));
