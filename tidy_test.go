@@ -91,7 +91,7 @@ var rooms = []room{
 	{dir: "node/health", may: []string{"diskio/.", "engine/.", "meta", "node/replica", "node/replication", "node/rpc", "node/work"}},
 	{dir: "node/health/verdict", may: []string{"meta/cluster", "node/replica"}, pure: true},
 	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},
-	{dir: "node/mend", may: []string{"diskio/.", "engine/.", "engine/model", "engine/patch", "meta/cluster", "node/rpc"}},
+	{dir: "node/repair", may: []string{"diskio/.", "engine/.", "engine/model", "engine/patch", "meta/cluster", "node/rpc"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
 	{dir: "node/queue", pure: true},
 	{dir: "node/tier", may: []string{

@@ -47,9 +47,9 @@ type nodeReport struct {
 	FreeBytes   int64     `json:"free_bytes"` // On its fullest data directory; -1 if unknown.
 	Followers   lagTotals `json:"followers"`
 
-	Damaged  int64    `json:"damaged_shards"`
-	Unmended int      `json:"damaged_ranges"`
-	Filling  []string `json:"filling,omitempty"` // The data directories with less than a tenth of their disk free.
+	Damaged    int64    `json:"damaged_shards"`
+	Unrepaired int      `json:"damaged_ranges"`
+	Filling    []string `json:"filling,omitempty"` // The data directories with less than a tenth of their disk free.
 }
 
 func (v *view) ownReport(struct{}) *nodeReport {
@@ -60,9 +60,9 @@ func (v *view) ownReport(struct{}) *nodeReport {
 		r.Health = err.Error()
 	}
 	r.Damaged = v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() })
-	for _, dir := range v.Mender.Reports() {
+	for _, dir := range v.Repair.Reports() {
 		for _, n := range dir.Counts {
-			r.Unmended += n
+			r.Unrepaired += n
 		}
 	}
 	for _, d := range v.Dirs.Disks() {

@@ -14,7 +14,7 @@ type corruptReplica struct {
 	Lost bool // no replica has some of the records
 }
 
-// ownCorruption lists all of this node's corrupt replicas. The reports of package mend would name only the first ones.
+// ownCorruption lists all of this node's corrupt replicas. The reports of package repair would name only the first ones.
 func (v *view) ownCorruption(struct{}) (all []corruptReplica) {
 	for _, store := range v.Dirs.Stores() {
 		for _, shard := range store.Damaged() {

@@ -74,7 +74,7 @@ type storedRun struct {
 	placeholdersEnd int64 // the offset after the last placeholder, or 0
 }
 
-// placeholderCompletion has stored placeholders listed as damage, so that they are mended if the records turn up.
+// placeholderCompletion has stored placeholders listed as damage, so that they are repaired if the records turn up.
 type placeholderCompletion struct {
 	Completion
 	shard *Shard

@@ -113,7 +113,7 @@ func (c *chunk) addOp(p *part) {
 }
 
 // settle checks the results of a chunk's writes and then publishes the chunk, hands it to the groupCommitter, or fails it.
-// Parts after a failed one are undone too, because no data may follow a hole.
+// Parts after a failed one are undone too, because no data may follow a gap.
 func (c *chunk) settle(d *deliverer, now int64) {
 	sh := c.shard
 	written := len(c.parts)

@@ -443,7 +443,7 @@ func (h *cleanHistory) restart(clean bool) {
 
 // inspect looks for damage in the files of a store that is stopped.
 func (h *cleanHistory) inspect() {
-	err := inspect.Walk("/data", h.disk, &inspect.Visitor{Damage: func(d *inspect.Damage) error {
+	err := inspect.Walk("/data", h.disk, &inspect.Visitor{Damage: func(d *inspect.Corruption) error {
 		if !bytes.Contains([]byte(d.Error()), []byte("shard.json")) {
 			h.note("inspect: %v", d)
 		}

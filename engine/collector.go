@@ -8,7 +8,7 @@ import (
 	"millrace/engine/patch"
 )
 
-// collector gets the appends for one stretch of damage from the donors, piece by piece.
+// collector gets the appends for one range of damage from the donors, piece by piece.
 type collector struct {
 	shard  *Shard
 	damage Damage
@@ -86,9 +86,9 @@ func (c *collector) objection(wanted bool) error {
 func (c *collector) piece() ([]byte, error) {
 	sh, d, from := c.shard, &c.damage, c.next
 	log := patch.Log{Identity: sh.identity, EpochAt: sh.epochInLog, Progress: sh.progress()}
-	hole := patch.Hole{Base: d.Base, End: d.End, Bytes: d.To - d.From, Header: d.Header, Blind: d.Placeholder && d.Header.ProducerID < 0}
+	target := patch.Target{Base: d.Base, End: d.End, Bytes: d.To - d.From, Header: d.Header, Blind: d.Placeholder && d.Header.ProducerID < 0}
 	if from > max(d.Base, sh.logStart.Load()) {
-		hole.Base, hole.Bytes = from, max(hole.Bytes, patch.OfferBytes+1)
+		target.Base, target.Bytes = from, max(target.Bytes, patch.OfferBytes+1)
 	}
 	request, resume, failed := patch.Request{From: from, End: d.End}, d.End, false
 	var stale []Donor
@@ -100,7 +100,7 @@ func (c *collector) piece() ([]byte, error) {
 			failed = true
 			continue
 		}
-		verdict := patch.Judge(log, hole, from, o)
+		verdict := patch.Judge(log, target, from, o)
 		if verdict == patch.Usable {
 			c.supplied.Add(copies.Range{From: from, End: o.Next, Epoch: copies.AnyEpoch})
 			c.next, c.found, c.cleaned = o.Next, true, max(c.cleaned, o.Cleaned)

@@ -24,10 +24,10 @@ type cleanState struct {
 	horizon atomic.Int64 // earliest time (ms) at which a tombstone below upTo may be removed, or 0 if there is none
 	held    atomic.Int64 // see compact.Result
 	cuts    atomic.Int64 // counts truncations, which may move the log end below the compacted range
-	damaged atomic.Bool  // compaction found corrupt data, and skips the shard until that is mended or lost
+	damaged atomic.Bool  // compaction found corrupt data, and skips the shard until that is repaired or lost
 	wanted  atomic.Int64 // see wantCompacted
 
-	rewrites atomic.Int64 // segments swapped in or mended since the start
+	rewrites atomic.Int64 // segments swapped in or repaired since the start
 }
 
 // compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:

@@ -101,8 +101,8 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	return job, err
 }
 
-// addLost lets the job pass the damage that no replica can mend, or the log would grow for good. Other damage must stop it: a
-// tombstone that is mended later would not be applied.
+// addLost lets the job pass the damage that no replica can repair, or the log would grow for good. Other damage must stop it: a
+// tombstone that is repaired later would not be applied.
 func (p *compactionPlan) addLost(job *compact.Job) error {
 	for _, d := range p.shard.Damage() {
 		if i := slices.Index(p.segments, d.segment); i >= 0 && d.State == DamageLost && !d.mayBeIntact() {

@@ -15,20 +15,20 @@ import (
 // damageMax limits the damage that a shard remembers. What it forgets is found again by the next reader, or by the scrubber.
 const damageMax = 1024
 
-// DamageState says what has come of the attempts to mend damage.
+// DamageState says what has come of the attempts to repair damage.
 type DamageState uint8
 
 // The states of damage.
 const (
-	DamageMending  DamageState = iota // An intact copy is being looked for.
-	DamageStranded                    // Whoever may have one cannot supply it now, or cannot read it.
-	DamageLost                        // All copies were read, and none is intact.
+	DamageRepairing DamageState = iota // An intact copy is being looked for.
+	DamageStranded                     // Whoever may have one cannot supply it now, or cannot read it.
+	DamageLost                         // All copies were read, and none is intact.
 )
 
 // String returns the name of the state in metrics and reports.
 func (s DamageState) String() string { return [...]string{"mending", "stranded", "lost"}[s] }
 
-// Damage is a stretch of a segment that fails verification. The log around it is served as usual.
+// Damage is a range of a segment that fails verification. The log around it is served as usual.
 type Damage struct {
 	ondisk.Extent
 	State DamageState
@@ -70,7 +70,7 @@ type damageList struct {
 
 	mu     sync.Mutex
 	list   []Damage // by offset
-	eased  bool     // some damage was mended or given up since the last compaction began
+	eased  bool     // some damage was repaired or given up since the last compaction began
 	listed bool     // the verifier has the shard in its damaged
 }
 
@@ -110,7 +110,7 @@ func (sh *Shard) DamageAt(offset int64) (Damage, bool) {
 	return d, found && d.After <= offset
 }
 
-// addDamage records a stretch that failed verification, unless the log has changed since it was read.
+// addDamage records a range that failed verification, unless the log has changed since it was read.
 func (sh *Shard) addDamage(s *segment, st ondisk.Extent) {
 	d, l := Damage{Extent: st, Found: time.Now(), segment: s}, &sh.damage
 	l.mu.Lock()
@@ -132,7 +132,7 @@ func (sh *Shard) addDamage(s *segment, st ondisk.Extent) {
 	l.listed = true
 }
 
-// SetDamageState records the outcome of an attempt to mend d.
+// SetDamageState records the outcome of an attempt to repair d.
 func (sh *Shard) SetDamageState(d Damage, state DamageState) {
 	l := &d.segment.shard.damage
 	l.mu.Lock()
@@ -145,8 +145,8 @@ func (sh *Shard) SetDamageState(d Damage, state DamageState) {
 	}
 }
 
-// noteMended forgets damage that is gone.
-func (sh *Shard) noteMended(d Damage) {
+// noteRepaired forgets damage that is gone.
+func (sh *Shard) noteRepaired(d Damage) {
 	if sh.replayMark.spans() != nil {
 		sh.requestReplay()
 	}
@@ -155,7 +155,7 @@ func (sh *Shard) noteMended(d Damage) {
 	defer l.mu.Unlock()
 	l.list = slices.DeleteFunc(l.list, func(known Damage) bool { return known.Same(&d) })
 	l.any.Store(len(l.list) > 0)
-	sh.store.metrics.DamageMended.Add(1)
+	sh.store.metrics.DamageRepaired.Add(1)
 	sh.resumeCompactionLocked()
 	signal(sh.store.verifier.changed)
 }

@@ -366,10 +366,10 @@ func TestK18RestartsDoNotGrow(t *testing.T) {
 // Bits flip in a sealed segment. Reads of that range fail, other reads succeed, and inspection finds the position.
 func TestInspectFindsDamage(t *testing.T) {
 	o, end := filled(t, 40, true, ShardConfig{SegmentBytes: 10_000})
-	seen := func() (records int64, damages []*inspect.Damage) {
+	seen := func() (records int64, damages []*inspect.Corruption) {
 		v := &inspect.Visitor{
 			Record: func(*inspect.SegmentInfo, *model.AppendHeader, *model.Record) error { records++; return nil },
-			Damage: func(d *inspect.Damage) error { damages = append(damages, d); return nil },
+			Damage: func(d *inspect.Corruption) error { damages = append(damages, d); return nil },
 		}
 		if err := inspect.Walk(o.Dir, o.FS, v); err != nil {
 			t.Fatal(err)
@@ -605,11 +605,11 @@ func TestInspectWithoutRecords(t *testing.T) {
 	}
 }
 
-func inspected(t *testing.T, o Options) (shards int, damages []*inspect.Damage, notes []string) {
+func inspected(t *testing.T, o Options) (shards int, damages []*inspect.Corruption, notes []string) {
 	t.Helper()
 	err := inspect.Walk(o.Dir, o.FS, &inspect.Visitor{
 		Shard:  func(*inspect.ShardInfo) error { shards++; return nil },
-		Damage: func(d *inspect.Damage) error { damages = append(damages, d); return nil },
+		Damage: func(d *inspect.Corruption) error { damages = append(damages, d); return nil },
 		Note:   func(text string) error { notes = append(notes, text); return nil },
 	})
 	if err != nil {

@@ -83,7 +83,7 @@ func TestV76SetAsideLogOutlivesDamageInItsReplacement(t *testing.T) {
 	r.wantSetAside(errNotVerified, 3)
 	r.SetDamageState(r.Damage()[0], DamageLost)
 	r.wantSetAside(ErrOnlyCopy, 1)
-	r.must(r.mendAll(leader))
+	r.must(r.repairAll(leader))
 	r.wantSetAside(nil, 0)
 }
 
@@ -106,7 +106,7 @@ func TestV101MovedLogStaysUntilItsRecordsAreVerified(t *testing.T) {
 			r.SetDamageState(r.Damage()[0], DamageStranded)
 		}
 		moved.wantSetAside(ErrOnlyCopy, 1, added, leader)
-		added.must(added.Mend(added.Damage()[0], []Donor{moved.donorAside}))
+		added.must(added.Repair(added.Damage()[0], []Donor{moved.donorAside}))
 		moved.wantSetAside(nil, 0, leader, added)
 		added.restart(disktest.CrashDrop)
 		wantLog(t, added.Shard, log)
@@ -141,6 +141,6 @@ func TestV101FollowerThatStartsOverKeepsWhatTheLeaderLacks(t *testing.T) {
 	leader.flip(4, inRecords)
 	r.must(r.Restart(0, nil))
 	r.wantSetAside(errNotVerified, 4, leader)
-	leader.must(leader.Mend(leader.Damage()[0], []Donor{r.donorAside}))
+	leader.must(leader.Repair(leader.Damage()[0], []Donor{r.donorAside}))
 	r.wantSetAside(nil, 0, leader)
 }

@@ -220,7 +220,7 @@ func (sh *Shard) markDeleted() bool {
 
 // clearFaults clears the shard's damage and quarantine state once the affected files are gone.
 func (sh *Shard) clearFaults() {
-	sh.ruin.Store(nil)
+	sh.unrepairable.Store(nil)
 	sh.gapsEnd.Store(0)
 	if sh.quarantine.Swap(nil) != nil {
 		sh.store.metrics.QuarantinedShards.Add(-1)
@@ -291,8 +291,8 @@ func (s *Store) forgetRecords(shards ...*Shard) error {
 		sh.mu.Lock()
 		sh.closeSegmentsLocked()
 		sh.mu.Unlock()
-		s.witness.unmark(sh.id)
-		s.witness.healed(sh.id)
+		s.evidence.unmark(sh.id)
+		s.evidence.healed(sh.id)
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ var (
 	ErrStaleCopy = errors.New("a replica that has the records must first compact its log as far as this one")
 	// ErrUnfitCopy means that a donor has the damaged records, but they do not fit into this log.
 	ErrUnfitCopy = errors.New("a replica has the records, but this log can get them only by being copied again")
-	// ErrUncommittedDamage means that a part of the damage has no copy and is not committed, so the rest is not mended yet.
+	// ErrUncommittedDamage means that a part of the damage has no copy and is not committed, so the rest is not repaired yet.
 	ErrUncommittedDamage = errors.New("some of the damaged records are not committed, and no replica has them")
 	// ErrOnlyCopy means that a file that was set aside has records, or unreadable bytes, that no replica has verified.
 	ErrOnlyCopy = errors.New("the replicas may lack these records")

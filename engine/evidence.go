@@ -47,8 +47,8 @@ type evidenceFile struct {
 	Attempts []string `json:"attempts,omitempty"`
 }
 
-// witness maintains a store's evidence file. It writes nothing to a directory that was never registered with a cluster.
-type witness struct {
+// evidenceKeeper maintains a store's evidence file. It writes nothing to a directory that was never registered with a cluster.
+type evidenceKeeper struct {
 	store  *Store
 	active atomic.Bool // the directory has been registered, in this run or before
 	open   atomic.Bool // recovery is over
@@ -60,7 +60,7 @@ type witness struct {
 	journalFaults []string
 	indexRebuilt  bool
 	garbled       atomic.Int64 // shards whose logs it cut at invalid bytes
-	remnants      sync.Map     // model.ShardID to *remnants
+	cutTails      sync.Map     // model.ShardID to *cut tails
 
 	mu         sync.Mutex // held over I/O
 	file       evidenceFile
@@ -74,7 +74,7 @@ func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
 	if sh := s.Shard(id); s.Failed() != nil || sh != nil && sh.damaged() != nil {
 		return Lost
 	}
-	w := &s.witness
+	w := &s.evidence
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.file.BrokerEpoch != brokerEpoch || w.file.Lost[id.String()] {
@@ -86,7 +86,7 @@ func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
 // MayBeSnapshot reports whether a member's directory has been through a power failure or was copied while in use, and has not been
 // registered since. A restored snapshot looks like either. It may block.
 func (s *Store) MayBeSnapshot() bool {
-	w := &s.witness
+	w := &s.evidence
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.active.Load() && w.file.Level < Intact
@@ -101,13 +101,13 @@ func (sh *Shard) HasLog() bool {
 	return sh.HasFiles() || sh.logStart.Load() > 0 && sh.quarantine.Load() == nil
 }
 
-func (w *witness) path(names ...string) string {
+func (w *evidenceKeeper) path(names ...string) string {
 	return filepath.Join(w.store.opts.Dir, filepath.Join(names...))
 }
 
 // load reads the evidence file and lowers its level according to how the last run ended. It runs before the shards are
 // recovered. blind means that recovery cannot detect missing data.
-func (w *witness) load(blind bool, dirs map[model.ShardID]string) error {
+func (w *evidenceKeeper) load(blind bool, dirs map[model.ShardID]string) error {
 	s, f := w.store, &w.file
 	b, err := ondisk.ReadFile(s.fs, w.path(ondisk.EvidenceName), evidenceBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -138,7 +138,7 @@ func (w *witness) load(blind bool, dirs map[model.ShardID]string) error {
 }
 
 // findRemoved finds shards that have a marker file in writtenName but no directory. After a power cut, that proves nothing.
-func (w *witness) findRemoved(dirs map[model.ShardID]string) error {
+func (w *evidenceKeeper) findRemoved(dirs map[model.ShardID]string) error {
 	names, err := w.store.fs.List(w.path(writtenName))
 	if diskio.Short(err) {
 		return err
@@ -160,7 +160,7 @@ func (w *witness) findRemoved(dirs map[model.ShardID]string) error {
 }
 
 // recovered ends recovery and saves the evidence of all shards at once.
-func (w *witness) recovered() {
+func (w *evidenceKeeper) recovered() {
 	w.save()
 	w.open.Store(true)
 	for _, r := range w.traces {
@@ -170,7 +170,7 @@ func (w *witness) recovered() {
 }
 
 // closing runs before the clean-stop mark is set. A start that has refused an old copy must not make it look like a complete one.
-func (w *witness) closing() {
+func (w *evidenceKeeper) closing() {
 	w.mu.Lock()
 	if w.active.Load() && !w.registered && !w.store.clean && !w.file.Crashed {
 		w.file.Crashed, w.changed = true, true
@@ -180,7 +180,7 @@ func (w *witness) closing() {
 }
 
 // mark records that a shard has files. Errors are ignored, because they must not fail the append.
-func (w *witness) mark(id model.ShardID) {
+func (w *evidenceKeeper) mark(id model.ShardID) {
 	if w.active.Load() && w.store.fs.MkdirAll(w.path(writtenName)) == nil {
 		if f, err := w.store.fs.Create(w.path(writtenName, id.String())); err == nil {
 			f.Close()
@@ -188,14 +188,14 @@ func (w *witness) mark(id model.ShardID) {
 	}
 }
 
-func (w *witness) unmark(id model.ShardID) {
+func (w *evidenceKeeper) unmark(id model.ShardID) {
 	if w.active.Load() || w.revoked {
 		_ = w.store.fs.Remove(w.path(writtenName, id.String())) // a leftover marker can only lower the evidence, which is safe
 	}
 }
 
 // lose notes that a shard may lack records. save makes that durable.
-func (w *witness) lose(id model.ShardID) {
+func (w *evidenceKeeper) lose(id model.ShardID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.file.Lost == nil {
@@ -207,7 +207,7 @@ func (w *witness) lose(id model.ShardID) {
 }
 
 // healed clears the loss of a shard that was reset or dropped, unless the loss has not been reported to the cluster yet.
-func (w *witness) healed(id model.ShardID) {
+func (w *evidenceKeeper) healed(id model.ShardID) {
 	if !w.active.Load() {
 		return
 	}
@@ -221,13 +221,13 @@ func (w *witness) healed(id model.ShardID) {
 }
 
 // saveIfOpen is save, except during recovery, which saves once for all shards.
-func (w *witness) saveIfOpen() {
+func (w *evidenceKeeper) saveIfOpen() {
 	if w.open.Load() {
 		w.save()
 	}
 }
 
-func (w *witness) save() {
+func (w *evidenceKeeper) save() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := w.saveLocked(); err != nil {
@@ -235,7 +235,7 @@ func (w *witness) save() {
 	}
 }
 
-func (w *witness) saveLocked() error {
+func (w *evidenceKeeper) saveLocked() error {
 	if !w.changed {
 		return nil
 	}
@@ -256,7 +256,7 @@ func (w *witness) saveLocked() error {
 }
 
 // revoke removes the file, which needs no free space and makes the whole directory Lost at the next start.
-func (w *witness) revoke() {
+func (w *evidenceKeeper) revoke() {
 	if s := w.store; w.active.Load() && s.fs.Remove(w.path(ondisk.EvidenceName)) == nil {
 		if err := s.fs.SyncDir(s.opts.Dir); err != nil && !diskio.Short(err) {
 			s.fail(err)

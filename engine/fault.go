@@ -7,8 +7,8 @@ import (
 
 var errGaps = fmt.Errorf("%w: a repair replaced lost segments by empty ones", ErrCorrupt)
 
-// ruin is damage that cannot be mended in place. It no longer matters once the log start reaches end.
-type ruin struct {
+// unrepairable is damage that cannot be repaired in place. It no longer matters once the log start reaches end.
+type unrepairable struct {
 	end int64
 	err error
 }
@@ -20,8 +20,8 @@ type yielding struct {
 }
 
 // Fault returns the reason why this replica should leave the ISR, or nil. The error wraps ErrCorrupt if Reset would help: the
-// shard is quarantined or condemned, or is a follower that lacks records after a repair. Otherwise the directory has failed
-// or is full, or the shard should not lead. Damage that Mend can replace is no fault. Fault does not block.
+// shard is quarantined or unrepairable, or is a follower that lacks records after a repair. Otherwise the directory has failed
+// or is full, or the shard should not lead. Damage that Repair can replace is no fault. Fault does not block.
 func (sh *Shard) Fault() error {
 	sh = sh.Current()
 	if err := sh.store.Failed(); err != nil {
@@ -45,7 +45,7 @@ func (sh *Shard) damaged() error {
 		return fmt.Errorf("%w: %w", ErrCorrupt, q.err)
 	}
 	start := sh.logStart.Load()
-	if r := sh.ruin.Load(); r != nil && r.end > start {
+	if r := sh.unrepairable.Load(); r != nil && r.end > start {
 		return r.err
 	}
 	if sh.following.Load() && sh.gapsEnd.Load() > start {
@@ -54,15 +54,15 @@ func (sh *Shard) damaged() error {
 	return nil
 }
 
-// Condemn makes Fault ask for a new copy of the log, because the offsets below end cannot be mended in place. It blocks.
-func (sh *Shard) Condemn(end int64, cause error) {
+// MarkUnrepairable makes Fault ask for a new copy of the log, because the offsets below end cannot be repaired in place. It blocks.
+func (sh *Shard) MarkUnrepairable(end int64, cause error) {
 	if !errors.Is(cause, ErrCorrupt) {
 		cause = fmt.Errorf("%w: %w", ErrCorrupt, cause)
 	}
-	if r := sh.ruin.Load(); r == nil || r.end < end {
-		sh.ruin.Store(&ruin{end, cause})
-		sh.store.witness.lose(sh.id)
-		sh.store.witness.saveIfOpen()
+	if r := sh.unrepairable.Load(); r == nil || r.end < end {
+		sh.unrepairable.Store(&unrepairable{end, cause})
+		sh.store.evidence.lose(sh.id)
+		sh.store.evidence.saveIfOpen()
 	}
 }
 

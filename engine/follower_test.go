@@ -202,7 +202,7 @@ func TestResetHealsDamageWhereverItIsInterrupted(t *testing.T) {
 		r.Reader().Verify(0)
 		r.must(r.Fault())
 		r.overwrite(260)
-		r.Condemn(2, ErrUnfitCopy)
+		r.MarkUnrepairable(2, ErrUnfitCopy)
 		if !errors.Is(r.Fault(), ErrCorrupt) {
 			t.Fatalf("fault %v", r.Fault())
 		}
@@ -211,7 +211,7 @@ func TestResetHealsDamageWhereverItIsInterrupted(t *testing.T) {
 		r.restart(disktest.CrashDrop)
 		r.Reader().Verify(0)
 		if r.Fault() != nil || r.Damage() != nil {
-			r.Condemn(2, ErrUnfitCopy)
+			r.MarkUnrepairable(2, ErrUnfitCopy)
 			r.must(r.Reset(0))
 		}
 		r.catchUp(leader)
@@ -308,7 +308,7 @@ func TestLostFirstSegmentIsDamageAfterADiskFailure(t *testing.T) {
 	leader.put("a=1")
 	leader.put("b=2")
 	r.catchUp(leader)
-	r.s.witness.revoke()
+	r.s.evidence.revoke()
 	r.crash(disktest.CrashKeep)
 	r.must(r.disk.Remove(r.list.Load().segments[0].path))
 	r.open()

@@ -110,7 +110,7 @@ func (c *chunk) journalable() bool {
 }
 
 // followsDurable reports whether all of the log before the chunk is durable, including the segment's directory entry. Otherwise a
-// replay would put the chunk behind a hole.
+// replay would put the chunk behind a gap.
 func (c *chunk) followsDurable() bool {
 	p, sh := &c.parts[0], c.shard
 	s := p.segment

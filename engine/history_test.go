@@ -367,7 +367,7 @@ func (h *history) resend(i int) {
 		return
 	}
 	if d, found := sh.DamageFrom(want.base); err == ErrDamagedAppend && found && d.Base <= want.last {
-		err = nil // No mender runs here that would notice that flip has restored the bit.
+		err = nil // No repair worker runs here that would notice that flip has restored the bit.
 		h.forget(i)
 	}
 	if err != nil || !a.Duplicate || a.BaseOffset != want.base || a.LastOffset != want.last {

@@ -225,7 +225,7 @@ func (h *history) noteAppends(disk *disktest.Disk, id model.ShardID) {
 			h.note("segment %d at %d: offsets %d to %d, epoch %d", s.Number, position, a.BaseOffset, a.LastOffset, a.LeaderEpoch)
 			return nil
 		},
-		Damage: func(d *inspect.Damage) error { h.note("%v", d); return nil },
+		Damage: func(d *inspect.Corruption) error { h.note("%v", d); return nil },
 	})
 	h.note("inspection: %v", err)
 }

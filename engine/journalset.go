@@ -179,7 +179,7 @@ func (s *Store) replayJournal() error {
 
 // reportJournal logs the first fault of each file. An entry's shard cannot be trusted, so every shard may be affected.
 func (s *Store) reportJournal(faults []journal.Fault) {
-	w := &s.witness
+	w := &s.evidence
 	w.journalFaults = nil
 	for _, f := range slices.CompactFunc(faults, func(a, b journal.Fault) bool { return a.Path == b.Path }) {
 		if f.Missing {

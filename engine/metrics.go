@@ -55,9 +55,9 @@ type Metrics struct {
 	RecoveryNanos     atomic.Int64 // duration of recovery in Open
 	RecoveredBytes    atomic.Int64 // bytes scanned by recovery
 	QuarantinedShards atomic.Int64 // gauge
-	DamageFound       atomic.Int64 // stretches of segments that failed verification
+	DamageFound       atomic.Int64 // ranges of segments that failed verification
 	ScrubbedBytes     atomic.Int64
-	DamageMended      atomic.Int64
+	DamageRepaired    atomic.Int64
 	Cleanings         atomic.Int64 // compactions completed
 	CleanErrors       atomic.Int64 // compactions that failed
 	CleanNanos        atomic.Int64 // time spent in compactions

@@ -116,7 +116,7 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 		name := filepath.Base(s.path)
 		before, begun := m.copied[name]
 		at := before.bytes
-		if begun && (at > upTo || edits != before.edits) { // truncated or mended meanwhile
+		if begun && (at > upTo || edits != before.edits) { // truncated or repaired meanwhile
 			if err := m.to.fs.Remove(filepath.Join(m.dir, name)); err != nil {
 				return 0, err
 			}

@@ -400,7 +400,7 @@ func TestMoveStopsBeforeItFillsItsTarget(t *testing.T) {
 	wantMoved(t, s, sh, want)
 }
 
-func TestMoveCopiesAgainWhatIsMendedMeanwhile(t *testing.T) {
+func TestMoveCopiesAgainWhatIsRepairedMeanwhile(t *testing.T) {
 	disk := disktest.New(1)
 	p, err := openPair(t, disk)
 	if err != nil {
@@ -419,15 +419,15 @@ func TestMoveCopiesAgainWhatIsMendedMeanwhile(t *testing.T) {
 		err = sh.overwriteAt(first, []byte{^intact[0]}, position)
 	}
 	var progress MoveProgress
-	mended := false
+	repaired := false
 	rate := func() int64 {
-		if !mended && progress.Bytes.Load() > position {
-			mended, err = true, errors.Join(err, sh.overwriteAt(first, intact, position))
+		if !repaired && progress.Bytes.Load() > position {
+			repaired, err = true, errors.Join(err, sh.overwriteAt(first, intact, position))
 		}
 		return 0
 	}
-	if moveErr := sh.Move(t.Context(), p.b.Store, rate, &progress); moveErr != nil || err != nil || !mended {
-		t.Fatal(moveErr, err, mended)
+	if moveErr := sh.Move(t.Context(), p.b.Store, rate, &progress); moveErr != nil || err != nil || !repaired {
+		t.Fatal(moveErr, err, repaired)
 	}
 	s, moved := p.found(t)
 	wantMoved(t, s, moved, want)

@@ -9,7 +9,7 @@ import (
 	"millrace/engine/patch"
 )
 
-// Offer returns the intact appends that the log has at the requested offsets, for another replica to mend its own. A quarantined
+// Offer returns the intact appends that the log has at the requested offsets, for another replica to repair its own. A quarantined
 // shard offers what its files still hold. It blocks.
 func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 	if sh.quarantine.Load() != nil {

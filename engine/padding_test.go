@@ -30,7 +30,7 @@ func paddedReplica(t *testing.T, seed uint64) *testReplica {
 }
 
 func inspectDamage(fsys diskio.FS) error {
-	return inspect.Walk("/data", fsys, &inspect.Visitor{Damage: func(d *inspect.Damage) error { return d }})
+	return inspect.Walk("/data", fsys, &inspect.Visitor{Damage: func(d *inspect.Corruption) error { return d }})
 }
 
 func TestPaddingIsNotTakenForDamage(t *testing.T) {

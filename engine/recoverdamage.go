@@ -46,7 +46,7 @@ func (r *shardRecovery) recordBehind(files map[uint64][]segmentFile) error {
 // checkpointsUntilDurable is the number of checkpoint intervals after which a sealed segment is assumed to be durable.
 const checkpointsUntilDurable = 10
 
-// longDurable reports, for a shard without a checkpoint, whether a hole in the sealed segment i is corruption rather than a
+// longDurable reports, for a shard without a checkpoint, whether a gap in the sealed segment i is corruption rather than a
 // write torn by a power cut. It assumes so if the next segment is so much older than the newest one that checkpoints must have
 // covered it. Those checkpoints were lost with the index store, possibly before an earlier run that was too short to take new
 // ones.
@@ -89,7 +89,7 @@ func (r *shardRecovery) scanBehindDamage(s *segment, scan *appendScan) error {
 // listMissing adds the files that a replica lacks below its checkpoint. The state covers them, so they are damage, as for a broker
 // that is running. A broker without replicas takes the shard out of service instead, until the operator restores or gives them up.
 func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) {
-	w, c := &r.shard.store.witness, r.known.Checkpoint
+	w, c := &r.shard.store.evidence, r.known.Checkpoint
 	for number, m := range r.metas {
 		if (w.active.Load() || w.revoked) && files[number] == nil && m.Sealed && c != nil && number < c.Segment {
 			path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(number, m.Generation))

@@ -10,7 +10,7 @@ import (
 // judge lowers the shard's evidence to Lost if recovery found less data than had been published.
 func (r *shardRecovery) judge() {
 	sh, c := r.shard, r.known.Checkpoint
-	w := &sh.store.witness
+	w := &sh.store.evidence
 	if !w.active.Load() && !w.revoked {
 		return
 	}
@@ -36,14 +36,14 @@ func (r *shardRecovery) judge() {
 
 func (r *shardRecovery) marked() bool {
 	store := r.shard.store
-	_, err := store.fs.Size(store.witness.path(writtenName, r.shard.id.String()))
+	_, err := store.fs.Size(store.evidence.path(writtenName, r.shard.id.String()))
 	return err == nil
 }
 
 // loseNow durably marks the shard as Lost, before recovery removes the signs of the loss.
 func (r *shardRecovery) loseNow() {
-	r.shard.store.witness.lose(r.shard.id)
-	r.shard.store.witness.save()
+	r.shard.store.evidence.lose(r.shard.id)
+	r.shard.store.evidence.save()
 }
 
 // unpublishedAfter reports whether the segments after the i-th are empty, as after a kill between a roll and its write.
@@ -59,18 +59,18 @@ func (r *shardRecovery) clearTraces() {
 		_ = store.fs.Rename(path, path+cutSuffix)
 	}
 	if sh.active == nil {
-		store.witness.unmark(sh.id)
+		store.evidence.unmark(sh.id)
 	} else if sh.active.mustRoll && sh.roll(sh.next, store.nowMillis()) == nil {
 		sh.list.enlist(sh.active, sh.store.fileReaper)
 		sh.noteChanged(0)
 	}
 }
 
-// cutAtLeadingHole empties a replica that lost its first segment before any checkpoint. A standalone broker raises the log
+// cutAtLeadingGap empties a replica that lost its first segment before any checkpoint. A standalone broker raises the log
 // start instead, but a follower that did so would never fetch those records again.
-func (r *shardRecovery) cutAtLeadingHole() error {
+func (r *shardRecovery) cutAtLeadingGap() error {
 	sh, start := r.shard, max(r.known.LogStart, r.fileStart, 0)
-	w := &sh.store.witness
+	w := &sh.store.evidence
 	if !w.active.Load() && !w.revoked || r.known.Checkpoint != nil || len(r.segments) == 0 ||
 		slices.ContainsFunc(r.segments, func(s *segment) bool { return s.base <= start }) {
 		return nil
@@ -80,7 +80,7 @@ func (r *shardRecovery) cutAtLeadingHole() error {
 	blind := w.file.Level == Lost || w.file.Lost[sh.id.String()]
 	w.mu.Unlock()
 	if blind { // the stored log start may itself be lost, so keep the log until another replica can replace it
-		sh.Condemn(r.segments[0].base+1, cause)
+		sh.MarkUnrepairable(r.segments[0].base+1, cause)
 		return nil
 	}
 	r.cutAt, r.cause = start, cause

@@ -19,7 +19,7 @@ import (
 )
 
 // cutSuffix marks segment files that are no longer part of the log, because recovery cut the log before them. They are kept until
-// Shard.DiscardRemnants finds them needless.
+// Shard.DiscardCutTails finds them needless.
 const cutSuffix = ".cut"
 
 // recoverShard recovers one shard. A problem with the shard's own files quarantines the shard but does not fail the start, and
@@ -110,7 +110,7 @@ func (r *shardRecovery) run() error {
 	if r.fileMissing { // It was removed, or a power cut has left only the new directory.
 		sh.fileStale.Store(true)
 	}
-	if err := r.cutAtLeadingHole(); err != nil {
+	if err := r.cutAtLeadingGap(); err != nil {
 		return err
 	}
 	r.findLogStart()
@@ -123,7 +123,7 @@ func (r *shardRecovery) run() error {
 	if err := r.scan(); err != nil {
 		return err
 	}
-	r.noteRemnants()
+	r.noteCutTails()
 	r.settle()
 	r.judge()
 	if err := errors.Join(r.settleCleaned(), r.settleHighWatermark()); err != nil {
@@ -341,7 +341,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 // neverWritten reports whether a power cut has left a new segment's size, but none of its bytes.
 func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 	store := r.shard.store
-	if c := r.known.Checkpoint; store.clean || store.witness.killed || f.generation > 1 || c != nil && f.number <= c.Segment {
+	if c := r.known.Checkpoint; store.clean || store.evidence.killed || f.generation > 1 || c != nil && f.number <= c.Segment {
 		return false
 	}
 	file, err := store.fs.OpenReadOnly(f.path)
@@ -619,7 +619,7 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 	return nil
 }
 
-// cutBehind ends the log in segment i, which is not the last. Its tail was lost, and a log cannot continue after a hole, so the
+// cutBehind ends the log in segment i, which is not the last. Its tail was lost, and a log cannot continue after a gap, so the
 // later segments are set aside.
 func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 	r.cutAt, r.cause = scan.next, scan.bad
@@ -627,7 +627,7 @@ func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 	if r.cause == nil {
 		r.cause = fmt.Errorf("offsets %d to %d are missing", scan.next, r.segments[i+1].base-1)
 	}
-	if r.shard.store.witness.killed && !r.unpublishedAfter(i) {
+	if r.shard.store.evidence.killed && !r.unpublishedAfter(i) {
 		r.loseNow()
 	}
 	for _, s := range r.segments[i+1:] {

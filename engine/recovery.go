@@ -58,8 +58,8 @@ func (s *Store) recover(ctx context.Context, endCensus func() producerRank) erro
 	if err := s.finishDrops(dirs, catalogue); err != nil {
 		return err
 	}
-	s.unsaved, s.witness.indexRebuilt = s.syncFailed(), fresh
-	if err := s.witness.load(first || fresh || s.unsaved, dirs); err != nil {
+	s.unsaved, s.evidence.indexRebuilt = s.syncFailed(), fresh
+	if err := s.evidence.load(first || fresh || s.unsaved, dirs); err != nil {
 		return err
 	}
 	if err := s.index.Fence.Try(s.replayJournal); err != nil {
@@ -73,7 +73,7 @@ func (s *Store) recover(ctx context.Context, endCensus func() producerRank) erro
 	if err := s.recoverShards(ctx, dirs, catalogue); err != nil {
 		return err
 	}
-	s.witness.recovered()
+	s.evidence.recovered()
 	s.forgetSyncFailed()
 	return nil
 }
@@ -181,7 +181,7 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 // wayBack begins the remedy for a shard that has lost files.
 func (s *Store) wayBack() string {
 	const repair = "`millrace inspect --repair` brings the shard back"
-	if s.witness.active.Load() || s.witness.revoked {
+	if s.evidence.active.Load() || s.evidence.revoked {
 		return "the replica is copied again once another leads; only if none can, with all nodes up, " + repair
 	}
 	return repair

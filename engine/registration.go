@@ -12,7 +12,7 @@ const attemptsMax = 16
 // Registering records that a run is about to replace the registration of previousEpoch, so that the evidence survives if the run
 // dies before Registered. It blocks.
 func (s *Store) Registering(previousEpoch int64, incarnation [16]byte) error {
-	w := &s.witness
+	w := &s.evidence
 	w.mu.Lock()
 	current := w.file.BrokerEpoch == previousEpoch && w.file.Level > Lost
 	w.mu.Unlock()
@@ -32,7 +32,7 @@ func (s *Store) Registering(previousEpoch int64, incarnation [16]byte) error {
 // AdoptRegistration carries the evidence over to a registration that a run on this directory has made but not recorded. It ignores
 // any other registration, and never raises the level. It may block.
 func (s *Store) AdoptRegistration(brokerEpoch int64, incarnation [16]byte) {
-	w := &s.witness
+	w := &s.evidence
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.file.BrokerEpoch != brokerEpoch && slices.Contains(w.file.Attempts, hex.EncodeToString(incarnation[:])) {
@@ -55,7 +55,7 @@ func (s *Store) Registered(brokerEpoch int64) error {
 	if err := s.prepareEpoch(); err != nil {
 		return err
 	}
-	w := &s.witness
+	w := &s.evidence
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.file = evidenceFile{Version: evidenceVersion, BrokerEpoch: brokerEpoch, BootID: s.opts.BootID,

@@ -10,18 +10,18 @@ import (
 	"millrace/engine/patch"
 )
 
-// overwriteBytesMax is how much Mend collects in memory. Larger damage is streamed into a new segment.
+// overwriteBytesMax is how much Repair collects in memory. Larger damage is streamed into a new segment.
 const overwriteBytesMax = 64 << 20
 
 // Donor asks another copy of the log for appends. It blocks. An error means that it may have them.
 type Donor func(patch.Request) (patch.Offer, error)
 
-// Mend replaces damage with the appends of the first donors that have them, while the log is read and written. Appends of the
+// Repair replaces damage with the appends of the first donors that have them, while the log is read and written. Appends of the
 // same size are written over the damage. Otherwise, as in a compacted log whose replicas differ, the segment is rewritten.
-// If only some appends are found, the rest remains as new damage. Calls for one shard must not overlap. Mend blocks.
+// If only some appends are found, the rest remains as new damage. Calls for one shard must not overlap. Repair blocks.
 //
 // Errors: ErrNoCopy, ErrUnreadableCopy, ErrStaleCopy, ErrUnfitCopy, ErrUncommittedDamage, and those of the disk.
-func (sh *Shard) Mend(d Damage, donors []Donor) error {
+func (sh *Shard) Repair(d Damage, donors []Donor) error {
 	sh = d.segment.shard
 	if err := sh.store.Failed(); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (sh *Shard) Mend(d Damage, donors []Donor) error {
 		err = sh.rewriteDamaged(d, donors)
 	}
 	if err == nil {
-		sh.noteMended(d)
+		sh.noteRepaired(d)
 	}
 	return err
 }
@@ -111,12 +111,12 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 	}
 	defer h.release()
 	if _, err := h.file.WriteAt(b, position); err != nil {
-		return fmt.Errorf("mend segment %s at %d: %w: %w", s.path, position, ErrStorage, err)
+		return fmt.Errorf("repair segment %s at %d: %w: %w", s.path, position, ErrStorage, err)
 	}
 	// A second descriptor keeps this fsync from consuming the writeback error that a group commit must see.
 	own, err := sh.store.fs.Open(s.path)
 	if err != nil {
-		return fmt.Errorf("mend segment %s: %w: %w", s.path, ErrStorage, err)
+		return fmt.Errorf("repair segment %s: %w: %w", s.path, ErrStorage, err)
 	}
 	defer own.Close()
 	if err := own.Sync(); err != nil {

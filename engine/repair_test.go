@@ -21,7 +21,7 @@ const (
 	inRecords = model.HeaderSize + model.BlockHeaderSize + 9
 )
 
-// place returns the segment and the stretch that hold an offset.
+// place returns the segment and the range that hold an offset.
 func (r *testReplica) place(offset int64) (in *segment, at ondisk.Extent) {
 	r.must(r.scan(offset, func(s *segment, st *ondisk.Extent, _ []byte) bool { in, at = s, *st; return st.End <= offset }))
 	return in, at
@@ -51,19 +51,19 @@ func donors(replicas ...*testReplica) (list []Donor) {
 	return list
 }
 
-// mendAll mends until no damage is left, or an attempt fails.
-func (r *testReplica) mendAll(from ...*testReplica) error {
+// repairAll repairs until no damage is left, or an attempt fails.
+func (r *testReplica) repairAll(from ...*testReplica) error {
 	donors(r)
 	for range 20 {
 		r.must(r.Reader().VerifyAll())
 		if len(r.Damage()) == 0 {
 			return nil
 		}
-		if err := r.Mend(r.Damage()[0], donors(from...)); err != nil {
+		if err := r.Repair(r.Damage()[0], donors(from...)); err != nil {
 			return err
 		}
 	}
-	return errors.New("mending makes no progress")
+	return errors.New("repairing makes no progress")
 }
 
 func (r *testReplica) wantDamage(want string) {
@@ -107,7 +107,7 @@ func filledPair(t *testing.T, settings ShardConfig) (leader, follower *testRepli
 	return leader, follower, keyedLog(t, leader.Shard)
 }
 
-func TestV70EveryByteIsMendedInPlace(t *testing.T) {
+func TestV70EveryByteIsRepairedInPlace(t *testing.T) {
 	leader, r, _ := filledPair(t, ShardConfig{})
 	s := r.list.Load().active()
 	whole, err := ondisk.ReadFile(r.disk, s.path, 1<<20)
@@ -118,14 +118,14 @@ func TestV70EveryByteIsMendedInPlace(t *testing.T) {
 		if d := r.Damage(); len(d) != 1 || d[0].End-d[0].Base != 2 || position < d[0].From || position >= d[0].To {
 			t.Fatalf("byte %d: %+v", position, d)
 		}
-		r.must(r.mendAll(leader))
+		r.must(r.repairAll(leader))
 		if now, _ := ondisk.ReadFile(r.disk, s.path, 1<<20); !bytes.Equal(now, whole) || r.list.Load().active() != s {
-			t.Fatalf("byte %d is not mended in place", position)
+			t.Fatalf("byte %d is not repaired in place", position)
 		}
 	}
 }
 
-func TestV79LostPartsOfAFileAreMended(t *testing.T) {
+func TestV79LostPartsOfAFileAreRepaired(t *testing.T) {
 	f := func(name string, damage func(r *testReplica, s *segment)) {
 		t.Run(name, func(t *testing.T) {
 			leader, r, log := filledPair(t, ShardConfig{})
@@ -136,7 +136,7 @@ func TestV79LostPartsOfAFileAreMended(t *testing.T) {
 			if len(r.Damage()) == 0 {
 				t.Fatal("the damage is not found")
 			}
-			r.must(r.mendAll(leader))
+			r.must(r.repairAll(leader))
 			wantLog(t, r.Shard, log)
 			leader.put("c=z")
 			r.catchUp(leader)
@@ -168,11 +168,11 @@ func TestV71EachAppendComesFromWhoeverHasIt(t *testing.T) {
 	r.flip(4, inHeader)
 	r.flip(2, inHeader)
 	r.wantDamage("2-5")
-	if err := r.mendAll(leader); !errors.Is(err, ErrNoCopy) {
+	if err := r.repairAll(leader); !errors.Is(err, ErrNoCopy) {
 		t.Fatal(err)
 	}
 	r.wantDamage("2-3")
-	r.must(r.mendAll(leader, third))
+	r.must(r.repairAll(leader, third))
 	r.restart(disktest.CrashDrop)
 	wantLog(t, r.Shard, log)
 }
@@ -186,12 +186,12 @@ func TestV75UncommittedDamageLeavesNoPlaceholder(t *testing.T) {
 	leader.flip(1, inHeader)
 	leader.flip(0, inHeader)
 	leader.wantDamage("0-1")
-	if err := leader.mendAll(follower); !errors.Is(err, ErrUncommittedDamage) {
+	if err := leader.repairAll(follower); !errors.Is(err, ErrUncommittedDamage) {
 		t.Fatal(err)
 	}
 	leader.wantDamage("0-1")
 	leader.SetReplicatedEnd(2)
-	if err := leader.mendAll(follower); !errors.Is(err, ErrNoCopy) {
+	if err := leader.repairAll(follower); !errors.Is(err, ErrNoCopy) {
 		t.Fatal(err)
 	}
 	leader.wantDamage("1-1")
@@ -253,7 +253,7 @@ func TestV75BatchBehindADamagedOneThatTimedOutIsNotAcknowledged(t *testing.T) {
 	want(nil, send(2, 0))
 
 	r.flipAt(r.Damage()[0].Path(), r.Damage()[0].From+inRecords)
-	r.must(r.mendAll())
+	r.must(r.repairAll())
 	want(nil, send(1, 0))
 	want(nil, send(1, 1))
 }
@@ -269,7 +269,7 @@ func TestV84BadSectorBeforeTheLogStartIsRemoved(t *testing.T) {
 	r.must(errors.Join(err, r.disk.BreakSector(s.path, 0)))
 	r.s.handles.forget(s)
 	r.wantDamage("0-0")
-	r.must(r.mendAll())
+	r.must(r.repairAll())
 	wantLog(t, r.Shard, "1:b=2")
 }
 
@@ -281,10 +281,10 @@ func TestRewriteSurvivesAPowerCutAnywhere(t *testing.T) {
 		r.flip(2, inHeader)
 		r.wantDamage("2-5")
 		r.disk.CutAfter(n)
-		finished = r.Mend(r.Damage()[0], donors(leader)) == nil
+		finished = r.Repair(r.Damage()[0], donors(leader)) == nil
 		r.restart(disktest.CrashMix)
 		leader.flip(2, inRecords)
-		r.must(r.mendAll(leader))
+		r.must(r.repairAll(leader))
 		wantLog(t, r.Shard, log)
 	}
 }
@@ -296,12 +296,12 @@ func TestRecordsOfAnotherHistoryAreNoCopy(t *testing.T) {
 	r.put("a=1")
 	other.put("a=2")
 	r.flip(0, inHeader)
-	if err := r.mendAll(other); !errors.Is(err, ErrNoCopy) {
+	if err := r.repairAll(other); !errors.Is(err, ErrNoCopy) {
 		t.Fatal(err)
 	}
 }
 
-func TestV72MendingBringsNoDeletedKeyBack(t *testing.T) {
+func TestV72RepairingBringsNoDeletedKeyBack(t *testing.T) {
 	leader, r := newPair(t, ShardConfig{CleanupCompact: true})
 	leader.put("secret=1", "kept=1")
 	leader.put("secret")
@@ -309,7 +309,7 @@ func TestV72MendingBringsNoDeletedKeyBack(t *testing.T) {
 	r.catchUp(leader)
 	leader.compact()
 	leader.flip(1, inRecords)
-	if err := leader.mendAll(r); !errors.Is(err, ErrStaleCopy) {
+	if err := leader.repairAll(r); !errors.Is(err, ErrStaleCopy) {
 		t.Fatal(err)
 	}
 	roll(r.Shard)
@@ -319,7 +319,7 @@ func TestV72MendingBringsNoDeletedKeyBack(t *testing.T) {
 		t.Fatal("the donor does not compact")
 	}
 	r.compact()
-	leader.must(leader.mendAll(r))
+	leader.must(leader.repairAll(r))
 	wantLog(t, leader.Shard, "1:kept=1 2:secret 3:last=1")
 }
 
@@ -347,7 +347,7 @@ func TestV72HistoryWithRot(t *testing.T) {
 	t.Log(outcomes)
 }
 
-// rot flips a bit and has it mended, or else flips it back.
+// rot flips a bit and has it repaired, or else flips it back.
 func (h *replicaHistory) rot(r *testReplica) error {
 	segments := slices.DeleteFunc(slices.Clone(r.list.Load().segments), (*segment).empty)
 	if len(segments) == 0 {
@@ -357,12 +357,12 @@ func (h *replicaHistory) rot(r *testReplica) error {
 	position := ondisk.SegmentHeaderSize + h.random.Int64N(s.published.Load()-ondisk.SegmentHeaderSize)
 	others := slices.DeleteFunc(slices.Clone(h.replicas), func(other *testReplica) bool { return other == r })
 	r.flipAt(s.path, position)
-	err := r.mendAll(others...)
+	err := r.repairAll(others...)
 	if errors.Is(err, ErrStaleCopy) {
 		for _, other := range others {
 			other.compact()
 		}
-		err = r.mendAll(others...)
+		err = r.repairAll(others...)
 	}
 	if err != nil {
 		d := r.Damage()[0]
@@ -375,8 +375,8 @@ func (h *replicaHistory) rot(r *testReplica) error {
 		}
 		if !s.removed.Load() {
 			r.flipAt(s.path, position)
-			r.must(r.mendAll())
-		} else { // Some of it was mended, and the rest is a placeholder.
+			r.must(r.repairAll())
+		} else { // Some of it was repaired, and the rest is a placeholder.
 			h.t.Skip("the model has no lost records")
 		}
 	}
@@ -438,7 +438,7 @@ func TestTruncationIsNotStoppedByDamage(t *testing.T) {
 	r.must(r.Truncate(6))
 	r.catchUp(leader)
 	r.wantDamage("2-3")
-	r.must(r.mendAll(leader))
+	r.must(r.repairAll(leader))
 	wantLog(t, r.Shard, log)
 }
 
@@ -454,7 +454,7 @@ func TestV76SetAsideLogSuppliesItsReplacementAndThenGoes(t *testing.T) {
 	if len(logs) != 1 || r.s.DiscardSetAside(t.Context(), logs[0], replacement) == nil {
 		t.Fatalf("%v: want one log that is kept while its replacement has damage", logs)
 	}
-	r.must(r.Mend(r.Damage()[0], []Donor{r.donorAside}))
+	r.must(r.Repair(r.Damage()[0], []Donor{r.donorAside}))
 	r.must(r.s.DiscardSetAside(t.Context(), logs[0], replacement))
 	if logs := r.s.SetAsideLogs(); len(logs) > 0 {
 		t.Fatal(logs)
@@ -479,7 +479,7 @@ func TestV102FilesThatCannotBeOpenedAreNeverReplaced(t *testing.T) {
 	}
 	third.copyDamaged(leader)
 	for _, replica := range []*testReplica{r, third} {
-		if err := replica.mendAll(leader); !errors.Is(err, ErrUnreadableCopy) {
+		if err := replica.repairAll(leader); !errors.Is(err, ErrUnreadableCopy) {
 			t.Fatal(err)
 		}
 	}
@@ -489,7 +489,7 @@ func TestV102FilesThatCannotBeOpenedAreNeverReplaced(t *testing.T) {
 	}
 	before := r.list.Load()
 	r.disk.ClearFaults()
-	r.must(r.mendAll())
+	r.must(r.repairAll())
 	if wantLog(t, r.Shard, log); r.list.Load() != before {
 		t.Fatal("an intact file was rewritten")
 	}
@@ -499,10 +499,10 @@ func TestV102RewriteKeepsUnreadableRecordsThatHaveNoOtherCopy(t *testing.T) {
 	leader, r, log := filledPair(t, ShardConfig{})
 	leader.flip(4, inRecords)
 	r.deny(r.list.Load().active())
-	if err := r.mendAll(leader); !errors.Is(err, ErrUnfitCopy) {
+	if err := r.repairAll(leader); !errors.Is(err, ErrUnfitCopy) {
 		t.Fatal(err)
 	}
 	r.disk.ClearFaults()
-	r.must(r.mendAll())
+	r.must(r.repairAll())
 	wantLog(t, r.Shard, log)
 }

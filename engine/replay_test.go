@@ -91,7 +91,7 @@ func TestV105V106RebuildAcrossDamageServesNoAbortedRecord(t *testing.T) {
 					r.restart(disktest.CrashDrop)
 					r.SetReplicatedEnd(9)
 					r.wantNoWrongOutcome()
-					r.must(r.mendAll(leader))
+					r.must(r.repairAll(leader))
 					r.wantNoWrongOutcome()
 					settle()
 					for range 2 {

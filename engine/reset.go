@@ -58,7 +58,7 @@ func (sh *Shard) reset(start int64, suffix string, producers []*producerState) e
 		return sh.unusable()
 	}
 	sh.clearFaults()
-	store.witness.healed(sh.id)
+	store.evidence.healed(sh.id)
 	return nil
 }
 
@@ -113,7 +113,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved move
 			return store.fail(err)
 		}
 		sh.dirMade.Store(false)
-		store.witness.unmark(sh.id)
+		store.evidence.unmark(sh.id)
 		switch {
 		case damage != nil:
 			store.log.Warn("damaged shard is set aside until its replacement is whole", "shard", sh.id.String(),

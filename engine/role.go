@@ -185,7 +185,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())
 	to.purged.raise(sh.purged.offset.Load())
 	to.observer.Store(sh.observer.Load())
-	to.ruin.Store(sh.ruin.Load())
+	to.unrepairable.Store(sh.unrepairable.Load())
 	to.gapsEnd.Store(sh.gapsEnd.Load())
 	to.holdAcks, to.waiting, sh.waiting = sh.holdAcks, sh.waiting, nil
 	sh.successor.Store(to)

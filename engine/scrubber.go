@@ -220,7 +220,7 @@ func (c *scrubber) scrubHeader(s *segment, file io.ReaderAt) {
 	c.store.metrics.DamageFound.Add(1)
 	err := s.shard.overwriteAt(s, want, 0)
 	if err == nil {
-		c.store.metrics.DamageMended.Add(1)
+		c.store.metrics.DamageRepaired.Add(1)
 	}
 	c.store.warnDamage("segment header is damaged, and is written again", s, "err", err)
 }

@@ -15,7 +15,7 @@ import (
 const tableSettleTime = 5 * time.Second
 
 // scrubTables verifies the tables of the index store and of the other Pebble stores in the directory. Nothing else reads most of
-// them before the next start, when the other nodes may be down too. They cannot be mended while they are open.
+// them before the next start, when the other nodes may be down too. They cannot be repaired while they are open.
 func (c *scrubber) scrubTables() error {
 	var damaged []string
 	for _, dir := range append([]string{indexstore.DirName}, c.store.opts.ScrubbedStores...) {

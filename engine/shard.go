@@ -42,7 +42,7 @@ type Shard struct {
 	leaderEpoch   atomic.Int32 // the newest known epoch, used for fencing; it may have no records
 	deleted       atomic.Bool
 	quarantine    atomic.Pointer[quarantine]
-	ruin          atomic.Pointer[ruin]
+	unrepairable  atomic.Pointer[unrepairable]
 	damage        damageList
 	suspicions    []suspicion  // guarded by the verifier's mu
 	gapsEnd       atomic.Int64 // end offset of the last gap segment
@@ -220,8 +220,8 @@ func (sh *Shard) setQuarantine(err error) {
 		sh.store.metrics.QuarantinedShards.Add(1)
 	}
 	sh.invalidateCaches()
-	sh.store.witness.lose(sh.id)
-	sh.store.witness.saveIfOpen()
+	sh.store.evidence.lose(sh.id)
+	sh.store.evidence.saveIfOpen()
 	if sh.topicName == "" {
 		// EnsureShard logs the topic's name later.
 		sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "partition", sh.id.Partition, "err", err)

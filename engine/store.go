@@ -37,7 +37,7 @@ type Store struct {
 	readAhead readAhead
 	chunks    chunkPool
 	loops     atomic.Pointer[[]loopEntry]
-	witness   witness
+	evidence  evidenceKeeper
 	clean     bool
 	offline   bool // see OpenOffline
 
@@ -163,7 +163,7 @@ func newStore(o Options, lock io.Closer) *Store {
 		opts: o, fs: o.FS, pool: o.Pool, log: o.Logger, metrics: new(Metrics), lock: lock,
 		shards: make(map[model.ShardID]*Shard), orphans: make(map[model.ShardID]*Shard), syncEnded: sync.NewCond(new(sync.Mutex)),
 	}
-	s.witness.store, s.remains = s, make(map[model.ShardID]bool)
+	s.evidence.store, s.remains = s, make(map[model.ShardID]bool)
 	s.deliverers.New = func() any { return &deliverer{store: s} }
 	s.upkeep.Store(&o.Upkeep)
 	s.SetSinks(o.Sinks)
@@ -292,7 +292,7 @@ func (s *Store) fail(err error) error {
 		s.log.Error("data directory takes no more writes: repair or mount its disk, and restart the broker",
 			"dir", s.opts.Dir, "err", err)
 		if !diskio.Short(err) {
-			s.witness.revoke()
+			s.evidence.revoke()
 		}
 	}
 	return s.Failed()
@@ -455,6 +455,6 @@ func (s *Store) closeClean() error {
 	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		return err
 	}
-	s.witness.closing()
+	s.evidence.closing()
 	return s.index.SetClean(true)
 }

@@ -93,7 +93,7 @@ func TestReadingResumesAtNextGoodOffset(t *testing.T) {
 				}
 				flip()
 				want, inspected := (i+1)*records, int64(0)
-				onDamage := func(d *inspect.Damage) error { inspected = d.NextGood; return nil }
+				onDamage := func(d *inspect.Corruption) error { inspected = d.NextGood; return nil }
 				err := inspect.Walk(o.Dir, o.FS, &inspect.Visitor{Damage: onDamage})
 				next, nextErr := sh.Reader().NextGoodOffset(i * records)
 				sh.reader.cursors.forget(first)

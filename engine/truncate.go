@@ -78,9 +78,9 @@ func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err err
 	if at.End > offset && (at.HasHeader() || at.Base >= offset) {
 		return at.Base, at.From, nil
 	}
-	// A cut at the start of the damage would remove records that this replica has confirmed, so they must be mended first.
+	// A cut at the start of the damage would remove records that this replica has confirmed, so they must be repaired first.
 	if d, known := sh.DamageAt(offset); !known || d.State == DamageLost || d.Unreadable && d.State == DamageStranded {
-		sh.Condemn(sh.logEnd.Load(), err)
+		sh.MarkUnrepairable(sh.logEnd.Load(), err)
 	}
 	return 0, 0, err
 }

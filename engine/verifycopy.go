@@ -40,7 +40,7 @@ func (sh *Shard) VerifyCopy(from, end int64) (v Verification, err error) {
 		err = errLogChanged
 	}
 	v.LogStart = sh.logStart.Load()
-	v.Repairing = slices.ContainsFunc(sh.Damage(), func(d Damage) bool { return d.State == DamageMending })
+	v.Repairing = slices.ContainsFunc(sh.Damage(), func(d Damage) bool { return d.State == DamageRepairing })
 	return v, err
 }
 

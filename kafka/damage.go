@@ -38,7 +38,7 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 		return code
 	}
 	s.metrics.CorruptReads.Add(1)
-	if code == errcode.CorruptMessage && p.shard != nil && s.node.AwaitsMending(p.shard, p.offset) {
+	if code == errcode.CorruptMessage && p.shard != nil && s.node.AwaitsRepair(p.shard, p.offset) {
 		if p.offset >= 0 {
 			p.shard.Suspect(p.offset)
 		}

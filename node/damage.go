@@ -8,9 +8,9 @@ import (
 	"millrace/engine"
 )
 
-// AwaitsMending reports whether a read that has failed at offset should be repeated, because another replica may have the records.
+// AwaitsRepair reports whether a read that has failed at offset should be repeated, because another replica may have the records.
 // offset is -1 if it is not known. It does not block.
-func (n *Node) AwaitsMending(shard *engine.Shard, offset int64) bool {
+func (n *Node) AwaitsRepair(shard *engine.Shard, offset int64) bool {
 	_, p := n.Image().Partition(shard.ID())
 	return p != nil && len(p.Replicas) > 1 && !slices.ContainsFunc(shard.Damage(), func(d engine.Damage) bool {
 		return d.State == engine.DamageLost && (offset < 0 || d.After <= offset && offset < d.End)

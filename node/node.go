@@ -20,8 +20,8 @@ import (
 	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/health"
-	"millrace/node/mend"
 	"millrace/node/quota"
+	"millrace/node/repair"
 	"millrace/node/replication"
 	"millrace/node/rpc"
 	"millrace/node/tier"
@@ -55,7 +55,7 @@ type Node struct {
 	RPC         *rpc.Endpoint
 	Tier        *tier.Service
 	Health      *health.Monitor
-	Mender      *mend.Mender
+	Repair      *repair.Service
 
 	// Set by Join; nil for a standalone broker.
 	Control     *control.Agent
@@ -101,12 +101,12 @@ func New(o Options) *Node {
 		Settings: n.Settings, Shard: n.reconciler.shard, RPC: n.RPC, Logger: o.Logger})
 	n.Health = health.New(health.Options{NodeID: n.ID, Config: o.Config.Cluster, Stores: o.Dirs.Stores(), Raft: o.Raft, Image: n.Image,
 		RPC: n.RPC, Work: n.Work, Logger: o.Logger})
-	n.Mender = mend.New(mend.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,
+	n.Repair = repair.New(repair.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,
 		Retiring: n.reconciler.retiring,
 		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, Logger: o.Logger})
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	o.Cluster.OnChange(n.onChange)
-	n.Mender.Start()
+	n.Repair.Start()
 	return n
 }
 
@@ -138,7 +138,7 @@ func everyTopic(image *cluster.Image) cluster.Delta {
 
 // Close waits for queued deletions of shards. Call it before the directories are closed.
 func (n *Node) Close() {
-	n.Mender.Close()
+	n.Repair.Close()
 	n.Health.Close()
 	n.Tier.Close()
 	n.reconciler.close()

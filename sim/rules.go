@@ -62,7 +62,7 @@ var rules = append([]rule{
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
 	{"only an own registration is adopted", aim{"log", "cold backup"}, "engine/registration.go",
 		"slices.Contains(w.file.Attempts, hex.EncodeToString(incarnation[:]))", asTrue},
-	{"a refused start is no clean stop", aim{"log", "old snapshot|hasty"}, "engine/store.go", "s.witness.closing()", skipped},
+	{"a refused start is no clean stop", aim{"log", "old snapshot|hasty"}, "engine/store.go", "s.evidence.closing()", skipped},
 	{"a node that returns unfenced leaves its ISRs", unnoticedRestore, "node/member.go", "n.Health.PeersServe(ctx)", asFalse},
 	{"a lost first segment is damage", logLostSegment, "engine/recoverevidence.go", "len(r.segments) == 0 ||\n",
 		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},
@@ -77,7 +77,7 @@ var rules = append([]rule{
 	// Damage that passes for a torn write.
 	{"logs are compared after a power cut", logTornRot, "node/member.go", "evidence == datadir.Intact",
 		"(%[1]s || evidence == datadir.Synced && image.AlwaysFsynced(topic, previous) && !%[2]s)"},
-	{"the longest log is completed from remnants", logTornRotOnAll, "node/control/salvage.go", "len(run.Stored) > 0 && cmp.Or",
+	{"the longest log is completed from cut tails", logTornRotOnAll, "node/control/salvage.go", "len(run.Stored) > 0 && cmp.Or",
 		"(len(run.Stored) == 0 || %[2]s) && %[1]s"},
 	{"a damaged Raft log elects no shorter one", logRaftRot, "meta/message.go", "l.withholds(from, m)", asFalse},
 	{"a corrupt manifest leaves no gap", aim{"ledger", "rot in the index store"}, "diskio/lsm/manifest.go", "first > next", asFalse},
@@ -138,8 +138,8 @@ var rules = append([]rule{
 	{"an old copy that missed tombstones is copied again", compactionOldCopy, leader, "p.Next < l.log.Purged()", asFalse},
 	{"a follower below the log start begins again", compactionOldCopy, leader, "p.Next < start", asFalse},
 
-	// Mending.
-	{"damage is mended", logRot, "engine/collector.go", "verdict == patch.Usable", asFalse},
+	// Repairing.
+	{"damage is repaired", logRot, "engine/collector.go", "verdict == patch.Usable", asFalse},
 	{"a patch is as compacted as its log", compactionRot, "engine/patch/patch.go", "from < l.Level() && o.Cleaned < l.Level()", asFalse},
 	{"no placeholder is stored above the high watermark", logFreshRot, "engine/collector.go", "c.found && c.uncommitted", asFalse},
 	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.awaitsSuccessor(job.id, job.shard, d)", asFalse},
@@ -163,7 +163,7 @@ var rules = append([]rule{
 	// MQTT.
 	{"a QoS 2 message in doubt is looked up", mqttCrashes, "mqtt/client/exactlyonce.go", "recognition != session.InDoubt", asTrue},
 	{"PUBCOMP waits until the session is stored", mqttCrashes, "mqtt/session/inbound.go", "c.Gate()", skipped},
-	{"subscribers wait for a whole replica", mqttDamage, "node/partition/leader.go", "l.client.node.AwaitsMending(log.Shard, p.Next)", asFalse},
+	{"subscribers wait for a whole replica", mqttDamage, "node/partition/leader.go", "l.client.node.AwaitsRepair(log.Shard, p.Next)", asFalse},
 
 	// Tiering and the object store.
 	{"only verified records are evicted", storeRot, "node/tier/eviction.go", "s.storeHas(p, l, l.state.LogStart, end)", asTrue},
@@ -181,7 +181,7 @@ var rules = append([]rule{
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
 	"the only copy stays set aside",
-	"the longest log is completed from remnants", "a damaged Raft log elects no shorter one",
+	"the longest log is completed from cut tails", "a damaged Raft log elects no shorter one",
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",

@@ -23,13 +23,13 @@ import (
 
 // Outcomes of a start on a damaged directory, as docs/reference/recovery.md lists them.
 const (
-	outcomeWhole   = "everything is there"
-	outcomeRange   = "some offsets cannot be read, all else is served"
-	outcomeCut     = "the log ends earlier, and the broker's log names the segment"
-	outcomeShard   = "a partition is out of service"
-	outcomePast    = "repaired, and the cluster state lost changes that its log alone had since the last stop"
-	outcomeMended  = "the start is refused, and after inspect --repair everything is there"
-	outcomeUnknown = "the log ends earlier, where no record was of what is gone"
+	outcomeWhole    = "everything is there"
+	outcomeRange    = "some offsets cannot be read, all else is served"
+	outcomeCut      = "the log ends earlier, and the broker's log names the segment"
+	outcomeShard    = "a partition is out of service"
+	outcomePast     = "repaired, and the cluster state lost changes that its log alone had since the last stop"
+	outcomeRepaired = "the start is refused, and after inspect --repair everything is there"
+	outcomeUnknown  = "the log ends earlier, where no record was of what is gone"
 )
 
 // harm is one way to damage one file.
@@ -255,7 +255,7 @@ func sweepStart(t *testing.T, h *powerHistory, disk *disktest.Disk, clean bool, 
 	if got := sweepLook(t, h, b, log, clean, path, what, true); got != outcomeWhole {
 		return got
 	}
-	return outcomeMended
+	return outcomeRepaired
 }
 
 func sweepOpen(h *powerHistory, disk *disktest.Disk) (*Broker, *logBuffer, error) {

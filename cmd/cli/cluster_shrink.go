@@ -73,7 +73,7 @@ stay, and no replication factor is lowered.`,
 }
 
 // shrinkIsDue reports whether a node is about to be stopped: the caller's file says so, or the cluster has a surplus node that
-// runs. Any other change must not depend on the cluster, since it may be meant to mend it.
+// runs. Any other change must not depend on the cluster, since it may be meant to fix it.
 func (a *App) shrinkIsDue(parent context.Context, client *clientFlags, f shrinkFlags) (due bool, _ error) {
 	if expected, err := exists(f.optional); expected || err != nil {
 		return expected, err

@@ -19,7 +19,7 @@ import (
 
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
-	"millrace/node/mend"
+	"millrace/node/repair"
 )
 
 type clusterStatus struct {
@@ -56,7 +56,7 @@ type nodeStatus struct {
 	Lacks    string   `json:"lacks,omitempty"`    // The logins or ACLs that other nodes enforce and this one does not.
 	Findings []string `json:"findings,omitempty"` // The stalls and the clock skew that the node reports.
 
-	Directories []mend.Report `json:"directories,omitempty"` // The scrubber and the damage of each data directory.
+	Directories []repair.Report `json:"directories,omitempty"` // The scrubber and the damage of each data directory.
 
 	earlierRelease bool // The node is up, and reports no directories.
 }

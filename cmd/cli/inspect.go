@@ -98,7 +98,7 @@ func (a *App) inspect(f *inspectFlags) error {
 	}
 	if err == nil && unknown == nil && len(f.topics)+len(f.partitions) == 0 {
 		if damage := offline.CheckState(a.Context, f.dir); damage != nil {
-			err = i.damage(&inspect.Damage{Path: filepath.Join(f.dir, "meta"), Offset: -1, Err: damage})
+			err = i.damage(&inspect.Corruption{Path: filepath.Join(f.dir, "meta"), Offset: -1, Err: damage})
 		}
 	}
 	if err == nil {
@@ -362,7 +362,7 @@ func (i *inspection) note(text string) error {
 	}{"note", text}, "note: %s", text)
 }
 
-func (i *inspection) damage(d *inspect.Damage) error {
+func (i *inspection) damage(d *inspect.Corruption) error {
 	i.total.Damages++
 	return i.print(struct {
 		Type     string `json:"type"`

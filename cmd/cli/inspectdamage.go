@@ -21,7 +21,7 @@ func (a *App) reportDamage(dir string, fs diskio.FS) (found bool, err error) {
 			_, err := fmt.Fprintln(a.Out, "note:", escape.Text(text))
 			return err
 		},
-		Damage: func(d *inspect.Damage) error {
+		Damage: func(d *inspect.Corruption) error {
 			// No consumer will stop here. An example is a torn tail, which the next start truncates.
 			if d.NextGood == 0 {
 				_, err := fmt.Fprintln(a.Out, "note:", escape.Text(d.Error()))

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"millrace/internal/escape"
-	"millrace/node/mend"
+	"millrace/node/repair"
 )
 
 // awaitVerified waits until a node has removed the logs that were moved away from one of its directories, or from all with "".
@@ -27,7 +27,7 @@ func (a *App) awaitVerified(ctx context.Context, s *session, node int32, dir str
 }
 
 // verifying describes what awaitVerified waits for, or returns "".
-func verifying(node int32, dir string, reports []mend.Report) string {
+func verifying(node int32, dir string, reports []repair.Report) string {
 	logs, why := 0, ""
 	for _, r := range reports {
 		if dir != "" && r.Dir != dir {
@@ -55,7 +55,7 @@ func (s *session) checkNotNeeded(ctx context.Context, v *clusterView, node int32
 	s.addDirectories(ctx, nodes)
 	for _, n := range nodes {
 		for _, r := range n.Directories {
-			if i := slices.IndexFunc(r.Damage, func(d mend.Damage) bool { return !d.Lost() }); i >= 0 {
+			if i := slices.IndexFunc(r.Damage, func(d repair.Finding) bool { return !d.Lost() }); i >= 0 {
 				d := &r.Damage[i]
 				return fmt.Errorf("node %d may have the only intact copy of offsets %d to %d of %s:%d, which are damaged on node %d: "+
 					"start it until `millrace cluster status` shows no damage, or give them up with --lose-damaged-records",

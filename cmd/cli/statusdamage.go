@@ -13,7 +13,7 @@ import (
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 	"millrace/node/datadir"
-	"millrace/node/mend"
+	"millrace/node/repair"
 )
 
 // damageShownMax limits the lines of advice about the damage of one directory.
@@ -21,7 +21,7 @@ const damageShownMax = 5
 
 // addDirectories asks the nodes that are up about their scrubbers and their damage. Earlier releases report nothing.
 func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
-	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32][]mend.Report{}
+	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32][]repair.Report{}
 	answered := map[int32]bool{}
 	for _, n := range nodes {
 		if n.State == "up" {
@@ -33,7 +33,7 @@ func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 		if dirs, _ := resp.(*kmsg.DescribeLogDirsResponse); err == nil {
 			answered[id] = dirs.ErrorCode == 0
 			dirs.UnknownTags.Each(func(tag uint32, text []byte) {
-				var list []mend.Report
+				var list []repair.Report
 				if tag == adminapi.DamageTag && json.Unmarshal(text, &list) == nil { // Another implementation may use this tag.
 					reports[id] = list
 				}
@@ -46,7 +46,7 @@ func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 	}
 }
 
-// adviseOnDamage names the damage. The cluster is not healthy while some may yet be mended, since a node that is stopped now may
+// adviseOnDamage names the damage. The cluster is not healthy while some may yet be repaired, since a node that is stopped now may
 // have the only copy. Lost records do not count, or they would block every rolling restart. Nor does damage beside nodes
 // of an earlier release: they supply copies only once they are upgraded.
 func (c *clusterStatus) adviseOnDamage() {
@@ -102,10 +102,10 @@ func tableAdvice(dir, table string) string {
 func (c *clusterStatus) scrubSummary() string {
 	var dirs, off, unverified, running int
 	var age, progress float64
-	var found, mended int64
+	var found, repaired int64
 	for _, n := range c.Nodes {
 		for _, r := range n.Directories {
-			dirs, found, mended = dirs+1, found+r.Found, mended+r.Mended
+			dirs, found, repaired = dirs+1, found+r.Found, repaired+r.Repaired
 			if r.Scrub.PeriodSeconds == 0 {
 				off++
 			} else if r.Scrub.Passes == 0 {
@@ -128,5 +128,5 @@ func (c *clusterStatus) scrubSummary() string {
 	if running > 0 {
 		text += fmt.Sprintf(", %d at work and %.0f%% done", running, 100*progress/float64(running))
 	}
-	return fmt.Sprintf("%s; damage since the nodes started: %d found, %d mended", text, found, mended)
+	return fmt.Sprintf("%s; damage since the nodes started: %d found, %d repaired", text, found, repaired)
 }

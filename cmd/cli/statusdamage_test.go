@@ -4,15 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/node/mend"
+	"millrace/node/repair"
 )
 
 func TestV108DamageDoesNotHoldUpTheUpgradeThatRepairsIt(t *testing.T) {
 	f := func(earlierRelease, healthy bool, advice string) {
 		t.Helper()
-		damage := []mend.Damage{{Topic: "orders", Offset: 3, NextGood: 5, State: "stranded"}}
+		damage := []repair.Finding{{Topic: "orders", Offset: 3, NextGood: 5, State: "stranded"}}
 		c := clusterStatus{Healthy: true, Nodes: []nodeStatus{
-			{ID: 1, Directories: []mend.Report{{Damage: damage}}}, {ID: 2, earlierRelease: earlierRelease}}}
+			{ID: 1, Directories: []repair.Report{{Damage: damage}}}, {ID: 2, earlierRelease: earlierRelease}}}
 		if c.adviseOnDamage(); c.Healthy != healthy || len(c.Advice) != 1 || !strings.Contains(c.Advice[0], advice) {
 			t.Errorf("healthy %v with the advice %q, want %v with %q", c.Healthy, c.Advice, healthy, advice)
 		}

@@ -51,7 +51,7 @@ type Segment struct {
 	Lost []Lost // by position
 }
 
-// Lost is damage that nobody can mend, at the positions [From, To). Compaction reads its placeholders instead.
+// Lost is damage that nobody can repair, at the positions [From, To). Compaction reads its placeholders instead.
 type Lost struct {
 	From, To     int64
 	Placeholders []byte

@@ -15,7 +15,7 @@ import (
 func (in *inspection) readJournal() (err error) {
 	in.journal, err = journal.Read(in.fs, in.dir)
 	if err != nil {
-		return in.visitor.damage(&Damage{Path: filepath.Join(in.dir, journal.DirName), Offset: -1, Err: err})
+		return in.visitor.damage(&Corruption{Path: filepath.Join(in.dir, journal.DirName), Offset: -1, Err: err})
 	}
 	for _, f := range in.lastingFaults() {
 		cause := "an entry is damaged, or was torn by a power failure"
@@ -23,7 +23,7 @@ func (in *inspection) readJournal() (err error) {
 			cause = "the file is missing; put it back before the next start if you can"
 		}
 		err := fmt.Errorf("%w: %s: logs may lack acknowledged records, which only other replicas can supply", ondisk.ErrCorrupt, cause)
-		if err := in.visitor.damage(&Damage{Path: f.Path, Position: f.Position, Offset: -1, Err: err}); err != nil {
+		if err := in.visitor.damage(&Corruption{Path: f.Path, Position: f.Position, Offset: -1, Err: err}); err != nil {
 			in.journal.Close()
 			return err
 		}

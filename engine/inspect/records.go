@@ -37,7 +37,7 @@ func (in *inspection) readRecords(names []string) (err error) {
 	}
 	in.records, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName))
 	if errors.Is(err, ondisk.ErrCorrupt) {
-		return in.visitor.damage(&Damage{Path: filepath.Join(in.dir, indexstore.DirName), Offset: -1,
+		return in.visitor.damage(&Corruption{Path: filepath.Join(in.dir, indexstore.DirName), Offset: -1,
 			Err: fmt.Errorf("%w; the broker rebuilds it from the segments, which are not compared with what is on record", err)})
 	}
 	if err != nil {
@@ -86,7 +86,7 @@ func (in *inspection) missingShards(seen map[model.ShardID]bool) error {
 			}
 		}
 		cause := fmt.Errorf("%w: the directory is missing, %d segments are on record", ondisk.ErrCorrupt, len(in.records[id].Segments))
-		if err := in.visitor.damage(&Damage{Path: info.Dir, Offset: info.LogStart, Err: cause}); err != nil {
+		if err := in.visitor.damage(&Corruption{Path: info.Dir, Offset: info.LogStart, Err: cause}); err != nil {
 			return err
 		}
 	}

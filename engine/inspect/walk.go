@@ -46,8 +46,8 @@ type SegmentInfo struct {
 	Limit int64
 }
 
-// Damage describes the first position in a segment that fails verification.
-type Damage struct {
+// Corruption describes the first position in a segment that fails verification.
+type Corruption struct {
 	Path     string
 	Position int64
 	Offset   int64 // the offset expected at Position, or -1 if it is not known
@@ -56,7 +56,7 @@ type Damage struct {
 }
 
 // Error names file, position and cause.
-func (d *Damage) Error() string {
+func (d *Corruption) Error() string {
 	text := fmt.Sprintf("%s at %d (offset %d): %v", d.Path, d.Position, d.Offset, d.Err)
 	if d.NextGood > 0 {
 		text += fmt.Sprintf("; the next good offset is %d", d.NextGood)
@@ -65,7 +65,7 @@ func (d *Damage) Error() string {
 }
 
 // Unwrap returns the cause.
-func (d *Damage) Unwrap() error { return d.Err }
+func (d *Corruption) Unwrap() error { return d.Err }
 
 // Visitor receives the findings of Walk, in order of directories, segments and positions. Any callback may be nil. An error
 // returned by a callback ends the inspection, except for ErrSkipShard and ErrSkipSegment. Slices in headers and records are
@@ -84,7 +84,7 @@ type Visitor struct {
 	// Damage is called at the first damage in each segment, the rest of which is not read. An incomplete append at the end of
 	// the last segment counts as a write in progress, unless the index store shows that it was once complete. Damage is also
 	// called for recorded shards and segments that are missing, and for unreadable shard files.
-	Damage func(*Damage) error
+	Damage func(*Corruption) error
 	// Note receives remarks, such as on checks that could not be made.
 	Note func(text string) error
 }
@@ -138,7 +138,7 @@ func Walk(dir string, fsys diskio.FS, v *Visitor) error {
 func (in *inspection) shard(dir string, id model.ShardID) error {
 	names, err := in.fs.List(dir)
 	if err != nil {
-		return in.visitor.damage(&Damage{Path: dir, Offset: -1, Err: err})
+		return in.visitor.damage(&Corruption{Path: dir, Offset: -1, Err: err})
 	}
 	d := shardInspection{inspection: in, info: ShardInfo{ID: id, Dir: dir}, record: in.records[id]}
 	d.readSegments(names)
@@ -183,12 +183,12 @@ type shardInspection struct {
 	record   *indexstore.ShardRecord // nil if the index store has no entry for the shard
 	files    map[uint64]bool
 	segments []*SegmentInfo
-	damages  []Damage // found before any segment is walked
-	notes    []string // likewise
+	damages  []Corruption // found before any segment is walked
+	notes    []string     // likewise
 }
 
 func (d *shardInspection) found(path string, offset int64, err error) {
-	d.damages = append(d.damages, Damage{Path: path, Offset: offset, Err: err})
+	d.damages = append(d.damages, Corruption{Path: path, Offset: offset, Err: err})
 }
 
 // readSegments reads the headers of the segments' files.
@@ -279,7 +279,7 @@ func visible(segments []*SegmentInfo) []*SegmentInfo {
 	return out
 }
 
-func (v *Visitor) damage(d *Damage) error {
+func (v *Visitor) damage(d *Corruption) error {
 	if v.Damage == nil {
 		return nil
 	}
@@ -291,7 +291,7 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	v := d.visitor
 	f, err := d.fs.OpenReadOnly(s.Path)
 	if err != nil {
-		return v.damage(&Damage{Path: s.Path, Offset: -1, Err: err})
+		return v.damage(&Corruption{Path: s.Path, Offset: -1, Err: err})
 	}
 	defer f.Close()
 	if s.Generation == 1 {
@@ -299,7 +299,7 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	}
 	s.FileBytes, err = f.Size()
 	if err != nil {
-		return v.damage(&Damage{Path: s.Path, Offset: -1, Err: err})
+		return v.damage(&Corruption{Path: s.Path, Offset: -1, Err: err})
 	}
 	if v.Segment != nil {
 		if err := v.Segment(s); errors.Is(err, ErrSkipSegment) {
@@ -342,7 +342,7 @@ type segmentWalk struct {
 	info    *SegmentInfo
 	file    diskio.File
 	last    bool
-	start   int64 // the log start; holes below it are harmless
+	start   int64 // the log start; gaps below it are harmless
 	visitor *Visitor
 	epoch   int32
 	buffer  []byte
@@ -439,7 +439,7 @@ func (w *segmentWalk) broken(err error) error {
 		err = fmt.Errorf("%w: no checkpoint covers this place, so a start may take it for a torn write, end the log here and keep "+
 			"later segments as *.cut; restore the damaged or missing file, or index/, from a backup first", err)
 	}
-	return w.visitor.damage(&Damage{Path: w.info.Path, Position: w.info.Bytes, Offset: w.info.EndOffset, NextGood: w.nextGood(), Err: err})
+	return w.visitor.damage(&Corruption{Path: w.info.Path, Position: w.info.Bytes, Offset: w.info.EndOffset, NextGood: w.nextGood(), Err: err})
 }
 
 // nextGood returns the base offset of the first intact append after the damage, or else the offset after the segment.

@@ -16,7 +16,7 @@ var errPlaceholder = errors.New("the records were damaged in the log that this o
 
 // AppendPlaceholder encodes the append that a copy of a log holds in place of damaged records. It keeps the offsets, epoch,
 // timestamps and producer of h, so that the state derived from the log stays the same. Its only block has an inverted checksum.
-// So readers of every release refuse it as they refuse the damage, and it is mended in the same way.
+// So readers of every release refuse it as they refuse the damage, and it is repaired in the same way.
 func AppendPlaceholder(dst []byte, h model.AppendHeader) []byte {
 	h.Kind, h.Flags, h.Codec, h.DeleteHorizon = model.KindData, h.Flags&model.FlagTransactional, model.CodecNone, 0
 	var b model.Builder

@@ -41,12 +41,12 @@ type Progress struct {
 	Purged    int64 `json:"purged,omitempty"`    // tombstones and markers below this offset may be gone
 }
 
-// Hole is the damage to be mended.
-type Hole struct {
+// Target is the damage to be repaired.
+type Target struct {
 	Base, End int64 // offsets
 	Bytes     int64
-	Header    model.AppendHeader // zero unless the hole is one append whose header is intact
-	// Blind means that the state derived from the log does not reflect the hole's appends.
+	Header    model.AppendHeader // zero unless the target is one append whose header is intact
+	// Blind means that the state derived from the log does not reflect the target's appends.
 	Blind bool
 }
 
@@ -71,8 +71,8 @@ const (
 // Level returns the offset below which the log may have forgotten why a record is obsolete.
 func (l Log) Level() int64 { return max(l.Cleaned, l.Purged) }
 
-// Judge decides whether an offer may fill a hole from an offset on.
-func Judge(l Log, h Hole, from int64, o Offer) Verdict {
+// Judge decides whether an offer may fill a target from an offset on.
+func Judge(l Log, h Target, from int64, o Offer) Verdict {
 	c, valid := examine(l.Identity, h, from, o)
 	if !valid || !sameHistory(l, h, o) {
 		return Useless
@@ -99,8 +99,8 @@ func Judge(l Log, h Hole, from int64, o Offer) Verdict {
 	return Usable
 }
 
-// sameHistory also looks behind the hole, since a log that was recovered across it does not know which epochs began in it.
-func sameHistory(l Log, h Hole, o Offer) bool {
+// sameHistory also looks behind the target, since a log that was recovered across it does not know which epochs began in it.
+func sameHistory(l Log, h Target, o Offer) bool {
 	return o.Epoch == l.EpochAt(o.Next-1) || o.EpochAtEnd >= 0 && o.EpochAtEnd == l.EpochAt(h.End)
 }
 
@@ -110,10 +110,10 @@ type content struct {
 	covered       int64 // offsets that belong to an append
 	empties       bool
 	transactional bool
-	same          bool // They are those that the hole had.
+	same          bool // They are those that the target had.
 }
 
-func examine(identity uint32, h Hole, from int64, o Offer) (c content, valid bool) {
+func examine(identity uint32, h Target, from int64, o Offer) (c content, valid bool) {
 	if o.Next <= from || o.Next > h.End {
 		return c, false
 	}

@@ -23,34 +23,34 @@ func TestJudge(t *testing.T) {
 	header, two := appendOf(0, 10, 12)
 	_, all := appendOf(0, 10, 11, 12)
 	_, one := appendOf(0, 12)
-	f := func(name string, want Verdict, change func(*Log, *Hole, *Offer)) {
+	f := func(name string, want Verdict, change func(*Log, *Target, *Offer)) {
 		t.Helper()
 		l := Log{Identity: 7, EpochAt: func(int64) int32 { return 1 }, Progress: Progress{true, 100, 50}}
-		h := Hole{Base: 10, End: 13, Bytes: int64(len(two)), Header: header}
+		h := Target{Base: 10, End: 13, Bytes: int64(len(two)), Header: header}
 		o := Offer{Appends: two, Next: 13, Epoch: 1, EpochAtEnd: -1, Progress: l.Progress}
 		change(&l, &h, &o)
 		if got := Judge(l, h, 10, o); got != want {
 			t.Errorf("%s: verdict %d, want %d", name, got, want)
 		}
 	}
-	f("the same bytes from any log", Usable, func(_ *Log, _ *Hole, o *Offer) { o.Archived, o.Progress = true, Progress{} })
-	f("nothing", Useless, func(_ *Log, _ *Hole, o *Offer) { *o = Offer{} })
-	f("damaged too", Useless, func(_ *Log, _ *Hole, o *Offer) { o.Appends = append(two[:len(two)-1:len(two)-1], 0) })
-	f("beyond the hole", Useless, func(_ *Log, h *Hole, _ *Offer) { h.End = 12 })
-	f("another epoch", Useless, func(_ *Log, _ *Hole, o *Offer) { o.Epoch = 2 })
-	f("an epoch that began in the hole", Usable, func(_ *Log, _ *Hole, o *Offer) { o.Epoch, o.EpochAtEnd = 2, 1 })
-	f("compacted further", Usable, func(_ *Log, _ *Hole, o *Offer) { o.Appends, o.Cleaned = one, 200 })
-	f("compacted away", Usable, func(_ *Log, _ *Hole, o *Offer) { o.Appends, o.Cleaned = nil, 200 })
-	f("compacted less", Stale, func(_ *Log, _ *Hole, o *Offer) { o.Appends, o.Cleaned = all, 99 })
-	f("compacted less than the source of a new replica", Stale, func(l *Log, _ *Hole, o *Offer) { o.Appends, o.Cleaned, l.Cleaned = all, 49, 0 })
-	f("compacted less, in the dirty part", Usable, func(l *Log, _ *Hole, o *Offer) { o.Appends, o.Cleaned, l.Cleaned, l.Purged = all, 0, 10, 0 })
-	f("an archive with removed records", Useless, func(_ *Log, _ *Hole, o *Offer) { o.Appends, o.Archived = all, true })
-	f("without a tombstone that is not applied here", Unfit, func(l *Log, _ *Hole, o *Offer) { o.Appends, l.Cleaned = one, 0 })
-	f("given up in a log that is not compacted", Useless, func(l *Log, _ *Hole, o *Offer) {
+	f("the same bytes from any log", Usable, func(_ *Log, _ *Target, o *Offer) { o.Archived, o.Progress = true, Progress{} })
+	f("nothing", Useless, func(_ *Log, _ *Target, o *Offer) { *o = Offer{} })
+	f("damaged too", Useless, func(_ *Log, _ *Target, o *Offer) { o.Appends = append(two[:len(two)-1:len(two)-1], 0) })
+	f("beyond the target", Useless, func(_ *Log, h *Target, _ *Offer) { h.End = 12 })
+	f("another epoch", Useless, func(_ *Log, _ *Target, o *Offer) { o.Epoch = 2 })
+	f("an epoch that began in the target", Usable, func(_ *Log, _ *Target, o *Offer) { o.Epoch, o.EpochAtEnd = 2, 1 })
+	f("compacted further", Usable, func(_ *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned = one, 200 })
+	f("compacted away", Usable, func(_ *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned = nil, 200 })
+	f("compacted less", Stale, func(_ *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned = all, 99 })
+	f("compacted less than the source of a new replica", Stale, func(l *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned, l.Cleaned = all, 49, 0 })
+	f("compacted less, in the dirty part", Usable, func(l *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned, l.Cleaned, l.Purged = all, 0, 10, 0 })
+	f("an archive with removed records", Useless, func(_ *Log, _ *Target, o *Offer) { o.Appends, o.Archived = all, true })
+	f("without a tombstone that is not applied here", Unfit, func(l *Log, _ *Target, o *Offer) { o.Appends, l.Cleaned = one, 0 })
+	f("given up in a log that is not compacted", Useless, func(l *Log, _ *Target, o *Offer) {
 		o.Appends, o.Compacted, l.Compacted = ondisk.AppendGap(nil, 7, 1, 10, 13), false, false
 	})
-	f("missing in a log that is not compacted", Useless, func(l *Log, _ *Hole, o *Offer) { o.Appends, o.Compacted, l.Compacted = nil, false, false })
-	f("a transaction that the log has not seen begin", Unfit, func(_ *Log, h *Hole, o *Offer) {
+	f("missing in a log that is not compacted", Useless, func(l *Log, _ *Target, o *Offer) { o.Appends, o.Compacted, l.Compacted = nil, false, false })
+	f("a transaction that the log has not seen begin", Unfit, func(_ *Log, h *Target, o *Offer) {
 		_, o.Appends = appendOf(model.FlagTransactional, 10, 11, 12)
 		h.Blind = true
 	})

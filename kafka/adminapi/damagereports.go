@@ -9,12 +9,12 @@ import (
 )
 
 // DamageTag is a private tagged field of DescribeLogDirs. In the request it is empty. The response then holds the broker's list of
-// mend.Report as JSON.
+// repair.Report as JSON.
 const DamageTag = 0x4D44
 
 func (s *Service) addDamageReports(req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
 	if _, asked := call.Tagged(&req.UnknownTags, DamageTag); asked {
-		text, _ := json.Marshal(s.node.Mender.Reports()) // Numbers and strings always marshal.
+		text, _ := json.Marshal(s.node.Repair.Reports()) // Numbers and strings always marshal.
 		resp.UnknownTags.Set(DamageTag, text)
 	}
 }

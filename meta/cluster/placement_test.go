@@ -125,7 +125,7 @@ func TestN122ATopicIsEvenOverBrokersAndRacks(t *testing.T) {
 			if n%len(names) != 0 { // A small rack's brokers get more.
 				worst = span(replicas[:2])
 			}
-			if worst == 2 && len(partitions) < n { // It can take a chain of moves to mend that, and evenOut tries none.
+			if worst == 2 && len(partitions) < n { // It can take a chain of moves to fix that, and evenOut tries none.
 				rough++
 			} else if span(leaders) > 1 || worst > 1 {
 				t.Errorf("%s, seed %d, factor %d, partitions %v: leaders %v, replicas %v", layout, seed, factor, counts, leaders, replicas)

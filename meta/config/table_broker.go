@@ -119,7 +119,7 @@ func brokerTopics() []*Definition {
 		ranked(Low, dynamic(numbered("producer.id.expiration.ms", Int, "86400000", 1, "",
 			"How long a partition keeps the state of an idempotent producer that has stopped sending."))),
 		dynamic(numbered("millrace.scrub.period.ms", Long, "1209600000", 0, "",
-			"The time within which the scrubber verifies every stored record, and has damage mended. It reads each data "+
+			"The time within which the scrubber verifies every stored record, and has damage repaired. It reads each data "+
 				"directory twice in that time. 0 turns it off.")),
 	}
 }

@@ -16,8 +16,8 @@ type Tail struct {
 	Past
 	// Epochs tells where the log's last few leader epochs begin. A node of an earlier release leaves it empty.
 	Epochs []EpochStart `json:",omitempty"`
-	// Remnants means that intact appends may lie beyond damage at which recovery has cut the log.
-	Remnants bool `json:",omitempty"`
+	// CutTails means that intact appends may lie beyond damage at which recovery has cut the log.
+	CutTails bool `json:"Remnants,omitempty"`
 }
 
 // Past is what a broker knew of a replica when it registered. It is known only for partitions with flush.messages=1.
@@ -56,9 +56,9 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 	if absent && allSuspect(p, tails) { // The replica that is down may have what the others have lost.
 		return leader, false
 	}
-	best, witness := Tail{LastEpoch: -1, LogEnd: -1}, lastEligible(p, tails)
+	best, reference := Tail{LastEpoch: -1, LogEnd: -1}, lastEligible(p, tails)
 	for _, t := range tails {
-		if compareTails(t, best) > 0 && !contradicts(t, witness) {
+		if compareTails(t, best) > 0 && !contradicts(t, reference) {
 			best = t
 		}
 	}
@@ -68,7 +68,7 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 		}
 	}
 	// Do not elect a wiped replica, which would make one that is merely down truncate its log.
-	if best.LogEnd < 0 || best.LogEnd == 0 && absent && (!witness.Confirmed || witness.Suspect) {
+	if best.LogEnd < 0 || best.LogEnd == 0 && absent && (!reference.Confirmed || reference.Suspect) {
 		return leader, false
 	}
 	return best.Session, true
@@ -104,9 +104,9 @@ func lastEligible(p *cluster.Partition, tails []Tail) (last Tail) {
 	return last
 }
 
-// contradicts reports whether t has records of a later epoch at offsets that the witness has confirmed. They were never committed,
-// while the witness's may have been: a leader commits the records of earlier epochs without writing any of its own.
-func contradicts(t, witness Tail) bool {
-	return witness.Confirmed && witness.LastEpoch >= 0 &&
-		slices.ContainsFunc(t.Epochs, func(e EpochStart) bool { return e.Epoch > witness.LastEpoch && e.Offset < witness.LogEnd })
+// contradicts reports whether t has records of a later epoch at offsets that the reference has confirmed. They were never committed,
+// while the reference's may have been: a leader commits the records of earlier epochs without writing any of its own.
+func contradicts(t, reference Tail) bool {
+	return reference.Confirmed && reference.LastEpoch >= 0 &&
+		slices.ContainsFunc(t.Epochs, func(e EpochStart) bool { return e.Epoch > reference.LastEpoch && e.Offset < reference.LogEnd })
 }

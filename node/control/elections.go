@@ -171,7 +171,7 @@ func (a *Agent) localTails(ctx context.Context, ids []model.ShardID) ([]controll
 		tails[i] = controller.Tail{Session: a.o.Session, LastEpoch: -1, LogEnd: -1, Past: a.o.Pasts[id]}
 		if shard := a.o.Shard(id); shard != nil && !shard.State().Quarantined {
 			tails[i].LogEnd, tails[i].LastEpoch, _ = shard.Tail()
-			tails[i].LogStart, tails[i].Remnants = shard.State().LogStart, shard.HasRemnants()
+			tails[i].LogStart, tails[i].CutTails = shard.State().LogStart, shard.HasCutTails()
 			tails[i].Epochs = lastEpochs(shard, tails[i].LastEpoch)
 		}
 	}

@@ -62,10 +62,10 @@ func (a *Agent) salvage(
 	return err == nil
 }
 
-// nextRun returns the best of the appends with which the replicas' remnants continue a log.
+// nextRun returns the best of the appends with which the replicas' cut tails continue a log.
 func (a *Agent) nextRun(ctx context.Context, at logEnd, tails []controller.Tail) (best engine.Salvaged, err error) {
 	for _, t := range tails {
-		if !t.Remnants {
+		if !t.CutTails {
 			continue
 		}
 		run, err := salvageQuery.Ask(ctx, a.o.RPC, t.NodeID, at)

@@ -131,7 +131,7 @@ func (l *leader) skipUnreadable(log tier.Log, q ReadRequest, p Page, cause error
 		if !log.Remote(p.Next) {
 			log.Shard.Reader().Verify(p.Next)
 		}
-		if _, damaged := log.Shard.DamageAt(p.Next); damaged && l.client.node.AwaitsMending(log.Shard, p.Next) ||
+		if _, damaged := log.Shard.DamageAt(p.Next); damaged && l.client.node.AwaitsRepair(log.Shard, p.Next) ||
 			l.client.replaceable(log.Shard) {
 			return p.Next, rpc.ErrRetry
 		}

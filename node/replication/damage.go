@@ -5,10 +5,10 @@ import (
 	"millrace/engine/model"
 )
 
-// addPlaceholders answers a pull that has reached damage. Once that cannot be mended, the follower gets placeholders and goes on,
+// addPlaceholders answers a pull that has reached damage. Once that cannot be repaired, the follower gets placeholders and goes on,
 // so that a few lost records cannot keep a partition below min.insync.replicas.
 func (s *sender) addPlaceholders(at *pendingPull, job *read, d engine.Damage) {
-	if d.State == engine.DamageMending || s.awaitsSuccessor(job.id, job.shard, d) {
+	if d.State == engine.DamageRepairing || s.awaitsSuccessor(job.id, job.shard, d) {
 		at.postpone()
 		return
 	}

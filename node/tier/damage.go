@@ -40,7 +40,7 @@ func asLocalDamage(err error) *localDamage {
 // while a good copy of them may exist, since the empty chunk would be final: replicas evict the records that the store is known
 // to hold.
 func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error {
-	// This reads the bytes once more, and has them mended if they are damaged.
+	// This reads the bytes once more, and has them repaired if they are damaged.
 	next, err := l.shard.Reader().NextGoodOffset(from)
 	if l.shard.State().LogStart > from || l.shard.Gone() {
 		return errOvertaken

@@ -7,7 +7,7 @@ import (
 	"millrace/engine/patch"
 )
 
-// Offer returns what the store has at the requested offsets, to mend a local log with. It blocks.
+// Offer returns what the store has at the requested offsets, to repair a local log with. It blocks.
 func (s *Service) Offer(ctx context.Context, shard *engine.Shard, r patch.Request) (patch.Offer, error) {
 	t := s.image().Tier(shard.ID())
 	if !t.Holds() || r.From >= t.End {

@@ -74,7 +74,7 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 	if cause == nil || sp.Borrowed() || !unreadable(cause) {
 		return false
 	}
-	l.Shard.Suspect(offset) // This has the records mended.
+	l.Shard.Suspect(offset) // This has the records repaired.
 	s := l.tiers
 	if s == nil {
 		return false

@@ -267,7 +267,7 @@ func TestLeaderListsABadSectorThatItsFollowerWouldGet(t *testing.T) {
 		e.Check(e.node.Disk().BreakSector(segmentsOf(e.node)[0], 60_000))
 		e.begin()
 		e.takes("the return of the follower", 0, 5*time.Second, e.awaitInSync)
-		e.sees("its records, and the damage that the leader has mended", "4 1",
+		e.sees("its records, and the damage that the leader has repaired", "4 1",
 			len(e.recordsAt(late, topic)), e.sumOf(e.node, "damage_mended_total", ""))
 	})
 }

@@ -72,7 +72,7 @@ func TestQ55SubscriberGetsWhatOnlyTheLeaderHasDamaged(t *testing.T) {
 			}
 		}
 		s.StartAll()
-		s.Await("the damaged replica leads, or is mended", func() bool {
+		s.Await("the damaged replica leads, or is repaired", func() bool {
 			damaged.Request(s.T, kmsg.NewPtrElectLeadersRequest(), 2)
 			return s.describe("mqtt.retained").Partitions[0].Leader == damaged.ID || strings.Contains(damaged.Log(), "damaged records are mended")
 		})

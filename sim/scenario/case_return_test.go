@@ -289,7 +289,7 @@ func TestFollowerTakesNoDamagedRecordFromItsLeader(t *testing.T) {
 			e.sees("its records, and its own damage", "5 0", e.numberedIn(e.dial(late).Fetch(topic, 0, 0), 0), e.sumOf(late, "damage_found_total", ""))
 			e.wantAtRest()
 		}
-		e.sees("the damage that the leader has mended", "2", strings.Count(e.node.Log(), "damaged records are mended"))
+		e.sees("the damage that the leader has repaired", "2", strings.Count(e.node.Log(), "damaged records are mended"))
 	})
 }
 

@@ -175,11 +175,11 @@ func TestV65AlertFollowerStalled(t *testing.T) {
 		s.startDefaultClient()
 		others := s.Others(s.Controller(s.T, s.Nodes[0]))
 		leader, follower := others[0], others[1]
-		var mend func()
+		var repair func()
 		s.wantRemedyClears(func() bool { return s.seriesSum(leader, "millrace_replication_stalled_follower_partitions") > 0 }, func() {
-			mend = bt.Pick(func() func() { return isolate(leader, follower) }, func() func() { return delayData(follower, time.Hour) })()
+			repair = bt.Pick(func() func() { return isolate(leader, follower) }, func() func() { return delayData(follower, time.Hour) })()
 			time.Sleep(time.Minute)
-		}, func() { mend() })
+		}, func() { repair() })
 		s.awaitHealthy()
 	})
 }

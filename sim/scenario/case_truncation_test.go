@@ -187,7 +187,7 @@ func TestTruncationFindsItsPlaceBesideADamagedHeader(t *testing.T) {
 		e.awaitInSync()
 		e.sees("its truncations, and the bytes that it has copied again", "3 0",
 			e.sumOf(p.leader, "replication_truncations_total", ""), e.sumOf(p.leader, "replication_received_bytes_total", ""))
-		e.Await("the damage is mended", func() bool { return e.sumOf(p.leader, "damage_ranges", "") == 0 })
+		e.Await("the damage is repaired", func() bool { return e.sumOf(p.leader, "damage_ranges", "") == 0 })
 		e.wantAtRest()
 		e.leadAgain(topic, 3)
 		for partition := range int32(3) {

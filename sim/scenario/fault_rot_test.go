@@ -352,7 +352,7 @@ func TestV37SegmentsThatWereSetAsideAreRemoved(t *testing.T) {
 }
 
 // The leader's damage lies below its checkpoint, and the only intact copies lie beyond the places where the others were cut.
-func TestV40DamagedLeaderIsMendedFromRemnants(t *testing.T) {
+func TestV40DamagedLeaderIsRepairedFromCutTails(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
 		f := s.NewFsyncedTopic(1)

@@ -298,6 +298,6 @@ func (s *simulation) heal() {
 	if s.unscrubbed {
 		s.awaitIntact(s.Nodes...)
 	}
-	s.Await("the damage is mended", func() bool { return !s.unscrubbed })
+	s.Await("the damage is repaired", func() bool { return !s.unscrubbed })
 	s.noteHealed()
 }

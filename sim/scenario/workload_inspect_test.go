@@ -54,7 +54,7 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 			}
 			return nil
 		},
-		Damage: func(d *inspect.Damage) error {
+		Damage: func(d *inspect.Corruption) error {
 			bt.Note("inspection: %v", d)
 			damaged = append(damaged, d.Path)
 			return nil

@@ -128,10 +128,10 @@ func (s *simulation) awaitCopy(w *checker.Workload) {
 }
 
 func (s *simulation) promote(source *lab.Lab, topics []*checker.Workload, aged bt.Topic) {
-	lagging, mended := bt.Pick(s.Nodes...), time.Now().Add(rand.N(20*time.Second))
+	lagging, repaired := bt.Pick(s.Nodes...), time.Now().Add(rand.N(20*time.Second))
 	cut, _ := routes(lagging, source.Nodes...)
 	s.noteFault("cut from the source", lagging.ID)
-	time.AfterFunc(time.Until(mended), block(kernel.Drop, cut...))
+	time.AfterFunc(time.Until(repaired), block(kernel.Drop, cut...))
 	time.Sleep(time.Second)
 	for _, w := range topics {
 		w.FinishProducing()
@@ -156,7 +156,7 @@ func (s *simulation) promote(source *lab.Lab, topics []*checker.Workload, aged b
 	}()
 	s.injectFaults(5 * time.Second)
 	<-promoted
-	time.Sleep(time.Until(mended)) // The cluster has not healed while the cut lasts.
+	time.Sleep(time.Until(repaired)) // The cluster has not healed while the cut lasts.
 	s.heal()
 	s.verifyAged(aged)
 	for _, w := range topics {

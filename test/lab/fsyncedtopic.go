@@ -63,7 +63,7 @@ func (f *FsyncedTopic) WantAll(inSync int) {
 			return conn.ListOffset(f.Topic, p, -1).ErrorCode == bt.ErrNone
 		})
 		var records []bt.Record
-		f.Await("the log is read to its end", func() bool { // Damage below a checkpoint is mended when a read meets it.
+		f.Await("the log is read to its end", func() bool { // Damage below a checkpoint is repaired when a read meets it.
 			part := conn.Fetch(f.Topic, p, int64(len(records)))
 			batches, err := bt.DecodeBatches(part.RecordBatches)
 			f.Check(err)

@@ -118,7 +118,7 @@ func TestO61DamagedLocalRecordsAreServedFromTheStore(t *testing.T) {
 	f.wantFilled(f.read(350, 1), 350)
 	bt.Want(t, "by time", f.offset(epoch+350), 350)
 	bt.Want(t, "nothing is evicted", f.offset(earliestLocal), 0)
-	f.awaitOutput([]string{"cluster", "status"}, "3 found, 3 mended")
+	f.awaitOutput([]string{"cluster", "status"}, "3 found, 3 repaired")
 }
 
 func TestO61StoreDoesNotStandInWithValuesThatCompactionRemoved(t *testing.T) {

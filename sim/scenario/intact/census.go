@@ -168,8 +168,8 @@ type Partition struct {
 	Compacted bool
 }
 
-// Judge returns an error if a loss has left a hole among the committed offsets of a partition, and forgets the losses. An offset that
-// has been used again is no hole: the checkers of the clients know whether the truncated record had been committed. describe may block.
+// Judge returns an error if a loss has left a gap among the committed offsets of a partition, and forgets the losses. An offset that
+// has been used again is no gap: the checkers of the clients know whether the truncated record had been committed. describe may block.
 func (c *Census) Judge(describe func(model.ShardID) Partition) error {
 	for losses := c.losses; len(losses) > 0; losses = c.losses {
 		id := losses[0].shard

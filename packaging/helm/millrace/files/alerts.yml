@@ -37,7 +37,7 @@ groups:
       - alert: MillraceDamageMended
         expr: increase(millrace_damage_mended_total[1h]) > 0
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.directory }} on {{ $labels.instance }} had damaged records, which are mended"}
+        annotations: {summary: "{{ $labels.directory }} on {{ $labels.instance }} had damaged records, which are repaired"}
       - alert: MillraceScrubberBehind
         expr: millrace_scrub_age_seconds > millrace_scrub_period_seconds and millrace_scrub_period_seconds > 0
         for: 1h

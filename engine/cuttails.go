@@ -18,36 +18,36 @@ import (
 // salvageBytes is the size from which Salvage adds no further append to its result.
 const salvageBytes = 1 << 20
 
-// remnants are the bytes beyond the place where recovery has cut a replica's log. Recovery cannot tell a torn write from a wrong
-// bit, and a log cannot go on after a hole. But if the replicas are damaged in different appends, the records that follow the
-// longest log are intact in the remnants of another.
-type remnants struct {
+// cutTails are the bytes beyond the place where recovery has cut a replica's log. Recovery cannot tell a torn write from a wrong
+// bit, and a log cannot go on after a gap. But if the replicas are damaged in different appends, the records that follow the
+// longest log are intact in the cut tails of another.
+type cutTails struct {
 	cut bool // this run's recovery has cut the log
 
 	mu    sync.Mutex // held over I/O
-	files []remnant  // ordered by segment number
+	files []cutTail  // ordered by segment number
 }
 
-// remnant is the end of a segment of the log, or a whole file that was set aside.
-type remnant struct {
+// cutTail is the end of a segment of the log, or a whole file that was set aside.
+type cutTail struct {
 	path string
 	from int64
 	// No intact append before position reaches offset, so that the next search need not begin again.
 	position, offset int64
 }
 
-// noteRemnants remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
-func (r *shardRecovery) noteRemnants() {
-	w := &r.shard.store.witness
+// noteCutTails remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
+func (r *shardRecovery) noteCutTails() {
+	w := &r.shard.store.evidence
 	if r.garbled || len(r.headless) > 0 {
 		w.garbled.Add(1)
 	}
 	if !w.active.Load() && !w.revoked || w.open.Load() {
 		return
 	}
-	found := &remnants{cut: r.cutAt >= 0 || len(r.headless) > 0}
+	found := &cutTails{cut: r.cutAt >= 0 || len(r.headless) > 0}
 	note := func(path string, from int64) {
-		found.files = append(found.files, remnant{path: path, from: from, position: from})
+		found.files = append(found.files, cutTail{path: path, from: from, position: from})
 	}
 	for i, s := range slices.Backward(r.segments) {
 		end := s.published.Load()
@@ -64,39 +64,39 @@ func (r *shardRecovery) noteRemnants() {
 	for _, path := range r.headless { // clearTraces renames them
 		note(path+cutSuffix, ondisk.SegmentHeaderSize)
 	}
-	slices.SortFunc(found.files, func(a, b remnant) int { return strings.Compare(a.path, b.path) })
+	slices.SortFunc(found.files, func(a, b cutTail) int { return strings.Compare(a.path, b.path) })
 	if found.cut || len(found.files) > 0 {
-		w.remnants.Store(r.shard.id, found)
+		w.cutTails.Store(r.shard.id, found)
 	}
 }
 
-func (sh *Shard) remnants() *remnants {
-	found, _ := sh.store.witness.remnants.Load(sh.id)
-	m, _ := found.(*remnants)
+func (sh *Shard) cutTails() *cutTails {
+	found, _ := sh.store.evidence.cutTails.Load(sh.id)
+	m, _ := found.(*cutTails)
 	return m
 }
 
 // RecoveredShort reports whether this run's start found a sign that the replica may have lost fsynced records. A torn write gives
 // the same signs, and some losses give none. It does not block.
 func (sh *Shard) RecoveredShort() bool {
-	m := sh.remnants()
-	return len(sh.store.witness.journalFaults) > 0 || m != nil && m.cut
+	m := sh.cutTails()
+	return len(sh.store.evidence.journalFaults) > 0 || m != nil && m.cut
 }
 
 // RecoveryFindings describes the damage that this run's start has found where a power cut can leave the like. It does not block.
 func (s *Store) RecoveryFindings() []string {
-	findings := slices.Clone(s.witness.journalFaults)
-	if n := s.witness.garbled.Load(); n > 0 {
+	findings := slices.Clone(s.evidence.journalFaults)
+	if n := s.evidence.garbled.Load(); n > 0 {
 		findings = append(findings, fmt.Sprintf("%d of its logs ended in damaged or torn bytes", n))
 	}
-	if s.witness.indexRebuilt {
+	if s.evidence.indexRebuilt {
 		findings = append(findings, "its index store was damaged")
 	}
 	return findings
 }
 
-// HasRemnants reports whether Salvage or DiscardRemnants may find anything. It does not block.
-func (sh *Shard) HasRemnants() bool { return sh.remnants() != nil }
+// HasCutTails reports whether Salvage or DiscardCutTails may find anything. It does not block.
+func (sh *Shard) HasCutTails() bool { return sh.cutTails() != nil }
 
 // Salvaged is a run of intact appends for AppendStored.
 type Salvaged struct {
@@ -105,15 +105,15 @@ type Salvaged struct {
 	LastEpoch int32
 }
 
-// Salvage searches the remnants for appends that continue another log of this partition, which ends at the offset end with a
+// Salvage searches the cut tails for appends that continue another log of this partition, which ends at the offset end with a
 // record of lastEpoch, or is empty if that is -1. Two logs that have the same epoch at an offset are equal up to there, so the
 // appends must begin in that epoch or follow a record of it. What cannot be read counts as missing. Salvage blocks.
 func (sh *Shard) Salvage(end int64, lastEpoch int32) Salvaged {
 	return sh.salvage(end, math.MaxInt64, lastEpoch)
 }
 
-// OfferRemnants is Offer for the remnants. A replica that copies a damaged leader stops just before the records that both need.
-func (sh *Shard) OfferRemnants(r patch.Request) patch.Offer {
+// OfferCutTails is Offer for the cut tails. A replica that copies a damaged leader stops just before the records that both need.
+func (sh *Shard) OfferCutTails(r patch.Request) patch.Offer {
 	run := sh.salvage(r.From, r.End, -1) // The receiver compares the epochs.
 	if len(run.Stored) == 0 {
 		return patch.Offer{}
@@ -122,7 +122,7 @@ func (sh *Shard) OfferRemnants(r patch.Request) patch.Offer {
 }
 
 func (sh *Shard) salvage(end, limit int64, lastEpoch int32) (run Salvaged) {
-	m := sh.remnants()
+	m := sh.cutTails()
 	if m == nil {
 		return run
 	}
@@ -132,7 +132,7 @@ func (sh *Shard) salvage(end, limit int64, lastEpoch int32) (run Salvaged) {
 	search := salvageSearch{end: end, limit: limit, lastEpoch: lastEpoch}
 	search.follows = lastEpoch < 0 || ownEnd == end && ownEpoch == lastEpoch
 	for i := range m.files {
-		_ = sh.scanRemnant(&m.files[i], func(scan *ondisk.Scanner) error { return search.in(&m.files[i], scan) })
+		_ = sh.scanCutTail(&m.files[i], func(scan *ondisk.Scanner) error { return search.in(&m.files[i], scan) })
 		if len(search.run.Stored) > 0 {
 			break
 		}
@@ -140,7 +140,7 @@ func (sh *Shard) salvage(end, limit int64, lastEpoch int32) (run Salvaged) {
 	return search.run
 }
 
-func (sh *Shard) scanRemnant(f *remnant, visit func(*ondisk.Scanner) error) error {
+func (sh *Shard) scanCutTail(f *cutTail, visit func(*ondisk.Scanner) error) error {
 	file, err := sh.store.fs.OpenReadOnly(f.path)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ type salvageSearch struct {
 	run       Salvaged
 }
 
-func (s *salvageSearch) in(f *remnant, scan *ondisk.Scanner) error {
+func (s *salvageSearch) in(f *cutTail, scan *ondisk.Scanner) error {
 	if f.offset < s.end {
 		scan.Position = f.position
 	}
@@ -187,9 +187,9 @@ func (s *salvageSearch) in(f *remnant, scan *ondisk.Scanner) error {
 	return err
 }
 
-// WithRemnants lists the shards for which HasRemnants holds. It does not block.
-func (s *Store) WithRemnants() (ids []model.ShardID) {
-	for id := range s.witness.remnants.Range {
+// WithCutTails lists the shards for which HasCutTails holds. It does not block.
+func (s *Store) WithCutTails() (ids []model.ShardID) {
+	for id := range s.evidence.cutTails.Range {
 		if id := id.(model.ShardID); s.Shard(id) != nil {
 			ids = append(ids, id)
 		}
@@ -198,10 +198,10 @@ func (s *Store) WithRemnants() (ids []model.ShardID) {
 	return ids
 }
 
-// DiscardRemnants removes the files that recovery set aside and whose records the log has again. It returns ErrOnlyCopy if others
+// DiscardCutTails removes the files that recovery set aside and whose records the log has again. It returns ErrOnlyCopy if others
 // have to stay. The replica must be in sync with others. It blocks, and gives way to clients.
-func (sh *Shard) DiscardRemnants(ctx context.Context) (kept error) {
-	m := sh.remnants()
+func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
+	m := sh.cutTails()
 	if m == nil {
 		return nil
 	}
@@ -222,11 +222,11 @@ func (sh *Shard) DiscardRemnants(ctx context.Context) (kept error) {
 			return err
 		}
 		m.mu.Lock()
-		m.files = slices.DeleteFunc(m.files, func(other remnant) bool { return other.path == f.path })
+		m.files = slices.DeleteFunc(m.files, func(other cutTail) bool { return other.path == f.path })
 		m.mu.Unlock()
 	}
 	if kept == nil {
-		sh.store.witness.remnants.Delete(sh.id)
+		sh.store.evidence.cutTails.Delete(sh.id)
 	}
 	return kept
 }

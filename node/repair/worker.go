@@ -1,4 +1,4 @@
-package mend
+package repair
 
 import (
 	"context"
@@ -19,13 +19,13 @@ import (
 const (
 	roundEvery = time.Second
 	retryMax   = time.Minute
-	// yieldAfter is how long readers wait at a leader that cannot mend, before a replica that may have the records takes over.
+	// yieldAfter is how long readers wait at a leader that cannot repair, before a replica that may have the records takes over.
 	yieldAfter = 5 * time.Second
 	// strandAfter is how long followers wait for damage that a running replica may yet supply.
 	strandAfter = 20 * time.Second
 )
 
-// Options holds the dependencies of a Mender. All are required.
+// Options holds the dependencies of a Service. All are required.
 type Options struct {
 	NodeID int32
 	Stores []*engine.Store
@@ -41,8 +41,8 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// Mender mends the logs of one broker, and supplies the menders of the others.
-type Mender struct {
+// Service repairs the logs of one broker, and supplies the others with intact copies.
+type Service struct {
 	o        Options
 	ctx      context.Context
 	stop     context.CancelFunc
@@ -50,47 +50,47 @@ type Mender struct {
 	sweepers []*sweeper // one for each store
 }
 
-// New returns a Mender that answers other brokers. It mends nothing until Start.
-func New(o Options) *Mender {
-	m := &Mender{o: o}
+// New returns a Service that answers other brokers. It repairs nothing until Start.
+func New(o Options) *Service {
+	m := &Service{o: o}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	for _, store := range o.Stores {
-		m.sweepers = append(m.sweepers, &sweeper{Mender: m, store: store, found: make(chan struct{}, 1)})
+		m.sweepers = append(m.sweepers, &sweeper{Service: m, store: store, found: make(chan struct{}, 1)})
 	}
 	offerQuery.Answer(o.RPC, m.answer)
 	verifyQuery.Answer(o.RPC, m.verify)
 	return m
 }
 
-// Start begins to mend.
-func (m *Mender) Start() {
+// Start begins to repair.
+func (m *Service) Start() {
 	for _, s := range m.sweepers {
-		m.workers.Go((&worker{Mender: m, store: s.store, found: s.found}).run)
+		m.workers.Go((&worker{Service: m, store: s.store, found: s.found}).run)
 		m.workers.Go(s.run)
 	}
 }
 
 // Close waits for the work in progress.
-func (m *Mender) Close() {
+func (m *Service) Close() {
 	m.stop()
 	m.workers.Wait()
 }
 
-// worker mends the logs of one data directory.
+// worker repairs the logs of one data directory.
 type worker struct {
-	*Mender
+	*Service
 	store    *engine.Store
 	attempts map[model.ShardID][]attempt
 	found    chan<- struct{} // passes Store.DamageFound on to the sweeper
 }
 
-// attempt is the last failed try to mend one damage.
+// attempt is the last failed try to repair one damage.
 type attempt struct {
 	damage engine.Damage
 	err    error
 	retry  time.Time
-	// hopefuls are the replicas that run and may have the records.
-	hopefuls []int32
+	// candidates are the replicas that run and may have the records.
+	candidates []int32
 	// absent counts the replicas that were down, since one that returns is worth asking at once.
 	absent int
 }
@@ -113,7 +113,7 @@ func (w *worker) run() {
 	}
 }
 
-// round tries to mend whatever is due, and reports whether there was any damage.
+// round tries to repair whatever is due, and reports whether there was any damage.
 func (w *worker) round() bool {
 	shards, before, silent := w.store.Damaged(), w.attempts, map[int32]error{}
 	w.attempts = map[model.ShardID][]attempt{}
@@ -138,7 +138,7 @@ func (w *worker) round() bool {
 	return len(shards) > 0
 }
 
-// try mends one damage if that is due, and returns the last attempt.
+// try repairs one damage if that is due, and returns the last attempt.
 func (w *worker) try(shard *engine.Shard, d engine.Damage, last attempt, silent map[int32]error) attempt {
 	image := w.o.Image()
 	topic, p := image.Partition(shard.ID())
@@ -150,7 +150,7 @@ func (w *worker) try(shard *engine.Shard, d engine.Damage, last attempt, silent 
 		return last
 	}
 	log := w.o.Logger.With("topic", topic.Name, "partition", shard.ID().Partition, "offset", d.Base, "next_good_offset", d.End)
-	err := shard.Mend(d, s.donors)
+	err := shard.Repair(d, s.donors)
 	if err == nil {
 		log.Info("damaged records are mended", "segment", d.Path())
 		return attempt{}
@@ -158,9 +158,9 @@ func (w *worker) try(shard *engine.Shard, d engine.Damage, last attempt, silent 
 		return attempt{} // The log has changed, and what is left of the damage is found again.
 	}
 	age := time.Since(d.Found)
-	a := attempt{damage: d, err: err, retry: time.Now().Add(min(age/4, retryMax)), hopefuls: s.failed, absent: s.absent}
+	a := attempt{damage: d, err: err, retry: time.Now().Add(min(age/4, retryMax)), candidates: s.failed, absent: s.absent}
 	if !errors.Is(err, engine.ErrNoCopy) {
-		a.hopefuls = append(a.hopefuls, s.offered...)
+		a.candidates = append(a.candidates, s.offered...)
 	}
 	state := engine.DamageStranded
 	switch none := errors.Is(err, engine.ErrNoCopy); {
@@ -168,12 +168,12 @@ func (w *worker) try(shard *engine.Shard, d engine.Damage, last attempt, silent 
 		state = engine.DamageLost
 	case d.State == engine.DamageLost && none: // A replica that is down now has said before that it has no copy.
 		state = engine.DamageLost
-	case errors.Is(err, engine.ErrUnreadableCopy) && a.hopefuls == nil: // Waiting would only hold up the followers.
-	case age < strandAfter && (!none || a.hopefuls != nil || s.complete()):
-		state = engine.DamageMending
+	case errors.Is(err, engine.ErrUnreadableCopy) && a.candidates == nil: // Waiting would only hold up the followers.
+	case age < strandAfter && (!none || a.candidates != nil || s.complete()):
+		state = engine.DamageRepairing
 	}
 	shard.SetDamageState(d, state)
-	if state != d.State && state != engine.DamageMending {
+	if state != d.State && state != engine.DamageRepairing {
 		log.Error("damaged records cannot be mended", "state", state.String(), "segment", d.Path(), "err", errors.Join(err, s.err),
 			"remedy", remedy(&d, state))
 	}
@@ -189,7 +189,7 @@ func (w *worker) stillHas(id model.ShardID, replicas []int32) bool {
 	return p != nil && slices.Equal(p.Replicas, replicas)
 }
 
-// fallBack takes a replica that cannot be mended in place out of the way, if that helps and writes can go on without it.
+// fallBack takes a replica that cannot be repaired in place out of the way, if that helps and writes can go on without it.
 func (w *worker) fallBack(shard *engine.Shard, attempts []attempt) {
 	image := w.o.Image()
 	topic, p := image.Partition(shard.ID())
@@ -202,7 +202,7 @@ func (w *worker) fallBack(shard *engine.Shard, attempts []attempt) {
 		d := &a.damage
 		cause := fmt.Errorf("offsets %d to %d are damaged: %w", d.Base, d.End-1, a.err)
 		spared := time.Since(d.Found) >= yieldAfter && len(others) >= image.MinISR(topic) &&
-			slices.ContainsFunc(a.hopefuls, func(id int32) bool { return slices.Contains(others, id) })
+			slices.ContainsFunc(a.candidates, func(id int32) bool { return slices.Contains(others, id) })
 		switch {
 		case p.Leader == w.o.NodeID:
 			// Damaged records that are not committed hold up the high watermark until a new leader has truncated them.
@@ -210,7 +210,7 @@ func (w *worker) fallBack(shard *engine.Shard, attempts []attempt) {
 				yield = cause
 			}
 		case spared && errors.Is(a.err, engine.ErrUnfitCopy):
-			shard.Condemn(d.End, cause)
+			shard.MarkUnrepairable(d.End, cause)
 		}
 	}
 	shard.Yield(yield)

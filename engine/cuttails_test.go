@@ -59,10 +59,10 @@ func TestV37OnlyCopiesAreKeptUntilTheLogStartPassesThem(t *testing.T) {
 	r.put("a=2")
 	f := func(want int) {
 		t.Helper()
-		kept := r.DiscardRemnants(t.Context())
+		kept := r.DiscardCutTails(t.Context())
 		names, _ := r.disk.List(r.dir)
 		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, cutSuffix) })
-		if errors.Is(kept, ErrOnlyCopy) != (want > 0) || len(names) != want || r.HasRemnants() != (want > 0) {
+		if errors.Is(kept, ErrOnlyCopy) != (want > 0) || len(names) != want || r.HasCutTails() != (want > 0) {
 			t.Errorf("kept %v, found %v, want %d", kept, names, want)
 		}
 	}
@@ -73,7 +73,7 @@ func TestV37OnlyCopiesAreKeptUntilTheLogStartPassesThem(t *testing.T) {
 }
 
 func damageIn(t *testing.T, disk *disktest.Disk) (found []string) {
-	note := func(d *inspect.Damage) error { found = append(found, d.Error()); return nil }
+	note := func(d *inspect.Corruption) error { found = append(found, d.Error()); return nil }
 	if err := inspect.Walk("/data", disk, &inspect.Visitor{Damage: note}); err != nil {
 		t.Fatal(err)
 	}

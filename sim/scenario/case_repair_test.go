@@ -119,7 +119,7 @@ func (s *simulation) awaitStatus(healthy bool, texts ...string) {
 	})
 }
 
-func TestV70ReplicasStayInSyncWhileTheyAreMended(t *testing.T) {
+func TestV70ReplicasStayInSyncWhileTheyAreRepaired(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		p := s.newRottenPartition()
 		for i, n := range s.Nodes {
@@ -127,7 +127,7 @@ func TestV70ReplicasStayInSyncWhileTheyAreMended(t *testing.T) {
 		}
 		p.awaitWhole(fourWords)
 		for _, n := range s.Nodes {
-			bt.Want(s.T, "mended", s.sumOf(n, "damage_mended_total", ""), 1)
+			bt.Want(s.T, "repaired", s.sumOf(n, "damage_mended_total", ""), 1)
 			bt.Want(s.T, "ISR shrinks and resets", s.sumOf(n, "replication_isr_shrinks_total", "")+s.sumOf(n, "replication_resets_total", ""), 0)
 		}
 		bt.Want(s.T, "leader", s.Nodes[0].AwaitPartition(s.T, p.Topic, 0, bt.InSync).Leader, s.Nodes[0].ID)
@@ -149,7 +149,7 @@ func TestV71TwoWrongBitsAndANewDiskLoseNothing(t *testing.T) {
 	})
 }
 
-func TestV72LeaderIsMendedFromReplicasThatHaveNotCompacted(t *testing.T) {
+func TestV72LeaderIsRepairedFromReplicasThatHaveNotCompacted(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.Set("millrace.cache.bytes", "0")
 		leader := s.Nodes[0]
@@ -196,7 +196,7 @@ func TestV73LostRecordsStopNeitherWritesNorNewReplicas(t *testing.T) {
 	})
 }
 
-func TestV74RecordsAreMendedWhenTheirLastCopyReturns(t *testing.T) {
+func TestV74RecordsAreRepairedWhenTheirLastCopyReturns(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.Set("millrace.cache.bytes", "0")
 		s.StartAll()
@@ -225,7 +225,7 @@ func TestV75DamagedRecordIsNotAcknowledged(t *testing.T) {
 	damageFreshRecord(t, func(p rottenPartition, leader *bt.Node) { p.flip(leader, 5, bt.Pick[int64](inHeader, inRecords)) })
 }
 
-func TestV75DamageThatIsMendedInPartIsNotAcknowledged(t *testing.T) {
+func TestV75DamageThatIsRepairedInPartIsNotAcknowledged(t *testing.T) {
 	damageFreshRecord(t, func(p rottenPartition, leader *bt.Node) {
 		p.flip(leader, 5, inHeader)
 		p.flip(leader, 4, inHeader)
@@ -327,7 +327,7 @@ func TestV76UncleanElectionLeavesTheSetAsideRecords(t *testing.T) {
 	})
 }
 
-func TestV77ScrubberMendsWhatNobodyReads(t *testing.T) {
+func TestV77ScrubberRepairsWhatNobodyReads(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.Set(scrubPeriod, "20000")
 		p := s.newRottenPartition()
@@ -335,7 +335,7 @@ func TestV77ScrubberMendsWhatNobodyReads(t *testing.T) {
 		p.flip(n, 2, bt.Pick[int64](inHeader, inRecords))
 		s.flipBitAt(n, segmentsOfTopic(n, p.Topic.ID)[0], 50) // The segment's header.
 		time.Sleep(20 * time.Second)
-		s.awaitStatus(true, "all records verified within", "2 found, 2 mended")
+		s.awaitStatus(true, "all records verified within", "2 found, 2 repaired")
 		n.Stop(s.T)
 		s.Check(n.Disk().RemoveAll(n.DataDir + "/index"))
 		bt.Want(s.T, "intact appends", len(appendsOf(n, model.ShardID{Topic: p.Topic.ID})), 4)
@@ -411,7 +411,7 @@ func TestV78ScrubberNamesDamagedTablesAndTheirRemedyWorks(t *testing.T) {
 	})
 }
 
-func TestV70LookupsByTimeAndQueuesWaitForMending(t *testing.T) {
+func TestV70LookupsByTimeAndQueuesWaitForRepairing(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		p, leader := s.newRottenPartition(), s.Nodes[0]
 		p.flip(leader, 0, bt.Pick[int64](inHeader, inRecords))

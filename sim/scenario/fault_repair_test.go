@@ -45,7 +45,7 @@ func appendsOf(n *bt.Node, id model.ShardID) (all []storedAppend) {
 	return all
 }
 
-// isOnlyCopy reports whether the bytes [from, to) of a segment have records that no other replica has reached. Nobody could mend
+// isOnlyCopy reports whether the bytes [from, to) of a segment have records that no other replica has reached. Nobody could repair
 // those, and only a new leader would truncate them.
 func (s *simulation) isOnlyCopy(n *bt.Node, path string, from, to int64) bool {
 	id, _ := ondisk.ParseShardName(filepath.Base(filepath.Dir(path)))
@@ -103,7 +103,7 @@ func (s *simulation) rotEverywhere(n *bt.Node) (end func()) {
 		}
 		s.awaitInSync()
 		for _, n := range s.Nodes {
-			s.awaitMended(n)
+			s.awaitRepaired(n)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func (s *simulation) rotFreshAppends(n *bt.Node) (end func()) {
 	for _, release := range releases {
 		release()
 	}
-	return func() { s.awaitMended(n) }
+	return func() { s.awaitRepaired(n) }
 }
 
 // rotBesideUncompacted damages a batch from which compaction has removed a deleted key. The only other replica still has that key,
@@ -183,8 +183,8 @@ func (s *simulation) rotBesideUncompacted(n *bt.Node) (end func()) {
 	p := s.newCompactedPartition(n, donor.ID)
 	p.flip(n, 1, bt.Pick[int64](inHeader, inRecords))
 	return func() {
-		s.awaitMended(n)
-		bt.Want(s.T, "the first key after mending", p.firstKey(n), "kept")
+		s.awaitRepaired(n)
+		bt.Want(s.T, "the first key after repairing", p.firstKey(n), "kept")
 		restart(usual)
 	}
 }
@@ -248,8 +248,8 @@ func (s *simulation) electPastDamagedLog(broken *bt.Node) (end func()) {
 	}
 }
 
-// awaitMended waits until a node reports no damage, and its disk agrees.
-func (s *simulation) awaitMended(n *bt.Node) {
+// awaitRepaired waits until a node reports no damage, and its disk agrees.
+func (s *simulation) awaitRepaired(n *bt.Node) {
 	done := false
 	go func() {
 		for _, dir := range dirsOf(n) {
@@ -257,6 +257,6 @@ func (s *simulation) awaitMended(n *bt.Node) {
 		}
 		done = true
 	}()
-	s.Await(fmt.Sprintf("node %d is mended", n.ID), func() bool { return done })
+	s.Await(fmt.Sprintf("node %d is repaired", n.ID), func() bool { return done })
 	s.awaitIntact(n)
 }

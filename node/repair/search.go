@@ -1,4 +1,4 @@
-package mend
+package repair
 
 import (
 	"context"
@@ -22,7 +22,7 @@ type offerRequest struct {
 	patch.Request
 }
 
-func (m *Mender) answer(_ context.Context, r offerRequest) (patch.Offer, error) {
+func (m *Service) answer(_ context.Context, r offerRequest) (patch.Offer, error) {
 	id := model.ShardID{Topic: r.Topic, Partition: r.Partition}
 	shard := m.o.Shard(id)
 	if _, p := m.o.Image().Partition(id); shard == nil && p != nil && !slices.Contains(p.Replicas, m.o.NodeID) {
@@ -37,7 +37,7 @@ func (m *Mender) answer(_ context.Context, r offerRequest) (patch.Offer, error) 
 	if err != nil || o.Next > r.From || r.From >= r.End {
 		return o, err
 	}
-	if cut := shard.OfferRemnants(r.Request); cut.Next > r.From {
+	if cut := shard.OfferCutTails(r.Request); cut.Next > r.From {
 		return cut, nil
 	}
 	old, err := m.offerSetAside(id, r.Request)
@@ -45,7 +45,7 @@ func (m *Mender) answer(_ context.Context, r offerRequest) (patch.Offer, error) 
 }
 
 // offerSetAside offers what the logs that are set aside on this broker have of a partition.
-func (m *Mender) offerSetAside(id model.ShardID, r patch.Request) (best patch.Offer, failure error) {
+func (m *Service) offerSetAside(id model.ShardID, r patch.Request) (best patch.Offer, failure error) {
 	for _, store := range m.o.Stores {
 		for _, l := range slices.Backward(store.SetAsideLogs()) {
 			if l.ID != id {
@@ -82,7 +82,7 @@ type search struct {
 
 // newSearch lists the donors of a shard, the most trustworthy first. silent holds the brokers that have failed in this round. They
 // are not waited for again.
-func (m *Mender) newSearch(shard *engine.Shard, image *cluster.Image, p *cluster.Partition, silent map[int32]error) *search {
+func (m *Service) newSearch(shard *engine.Shard, image *cluster.Image, p *cluster.Partition, silent map[int32]error) *search {
 	s, id := new(search), shard.ID()
 	asked := []int32{m.o.NodeID, cluster.NoLeader}
 	ask := func(peer int32) {
@@ -103,7 +103,7 @@ func (m *Mender) newSearch(shard *engine.Shard, image *cluster.Image, p *cluster
 }
 
 // peerDonor asks another broker, and notes in s what comes of it.
-func (m *Mender) peerDonor(s *search, image *cluster.Image, peer int32, id model.ShardID, silent map[int32]error) engine.Donor {
+func (m *Service) peerDonor(s *search, image *cluster.Image, peer int32, id model.ShardID, silent map[int32]error) engine.Donor {
 	if !image.Live(peer) {
 		s.absent++
 		return func(patch.Request) (patch.Offer, error) { return patch.Offer{}, fmt.Errorf("broker %d is down", peer) }

@@ -62,7 +62,7 @@ func TestV71WrongBitsOnRealDisksStopNoWrites(t *testing.T) {
 	})
 }
 
-func TestV77ScrubberMendsTheDeviceBehindThePageCache(t *testing.T) {
+func TestV77ScrubberRepairsTheDeviceBehindThePageCache(t *testing.T) {
 	lab.Run(t, 3, func(l *lab.Lab) {
 		disk, n := l.NewDisk(), l.Nodes[0]
 		l.Need(disk != nil)
@@ -72,6 +72,6 @@ func TestV77ScrubberMendsTheDeviceBehindThePageCache(t *testing.T) {
 		p.Write(n, "rots-on-the-device")
 		rot(disk, "rots-on-the-device")
 		l.Await("the device has the record again", func() bool { return holds(disk, "rots-on-the-device") })
-		operated{t, l.Cluster}.awaitOutput("cluster status", "1 found, 1 mended")
+		operated{t, l.Cluster}.awaitOutput("cluster status", "1 found, 1 repaired")
 	})
 }

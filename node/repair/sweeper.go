@@ -1,4 +1,4 @@
-package mend
+package repair
 
 import (
 	"context"
@@ -32,7 +32,7 @@ type verifyRequest struct {
 	End       int64         `json:"end"`
 }
 
-func (m *Mender) verify(_ context.Context, r verifyRequest) (engine.Verification, error) {
+func (m *Service) verify(_ context.Context, r verifyRequest) (engine.Verification, error) {
 	id := model.ShardID{Topic: r.Topic, Partition: r.Partition}
 	shard := m.o.Shard(id)
 	if _, p := m.o.Image().Partition(id); p == nil || shard == nil || !slices.Contains(p.ISR, m.o.NodeID) {
@@ -44,7 +44,7 @@ func (m *Mender) verify(_ context.Context, r verifyRequest) (engine.Verification
 // sweeper removes what one data directory has set aside: moved and damaged logs, and the segments that recovery has cut off.
 // Verifying a large log takes long, so it does not share the worker's goroutine.
 type sweeper struct {
-	*Mender
+	*Service
 	store *engine.Store
 	found chan struct{}
 
@@ -76,7 +76,7 @@ func (s *sweeper) run() {
 // sweep removes what it can, and reports whether anything may be left.
 func (s *sweeper) sweep() bool {
 	all := s.store.SetAsideLogs()
-	for _, id := range s.store.WithRemnants() {
+	for _, id := range s.store.WithCutTails() {
 		all = append(all, engine.SetAsideLog{ID: id})
 	}
 	left, silent := map[engine.SetAsideLog]kept{}, map[int32]error{}
@@ -149,7 +149,7 @@ func (s *sweeper) discardReplaced(l engine.SetAsideLog) error {
 	case shard == nil:
 		return nil
 	case l.Dir == "":
-		return shard.DiscardRemnants(s.ctx)
+		return shard.DiscardCutTails(s.ctx)
 	default:
 		return s.store.DiscardSetAside(s.ctx, l, []engine.Verifier{shard.VerifyCopy})
 	}

@@ -1,4 +1,4 @@
-package mend
+package repair
 
 import (
 	"errors"
@@ -15,13 +15,13 @@ const reportedMax = 100
 
 // Report describes the condition of one data directory: whether it is full, its scrubber and its damage.
 type Report struct {
-	Dir    string             `json:"dir"`
-	Full   bool               `json:"full"`
-	Scrub  engine.ScrubStatus `json:"scrub"`
-	Found  int64              `json:"found"` // since the start of the broker, like Mended
-	Mended int64              `json:"mended"`
-	Counts map[string]int     `json:"counts"` // of the damage that remains, by state
-	Damage []Damage           `json:"damage,omitempty"`
+	Dir      string             `json:"dir"`
+	Full     bool               `json:"full"`
+	Scrub    engine.ScrubStatus `json:"scrub"`
+	Found    int64              `json:"found"` // since the start of the broker, like Repaired
+	Repaired int64              `json:"mended"`
+	Counts   map[string]int     `json:"counts"` // of the damage that remains, by state
+	Damage   []Finding          `json:"damage,omitempty"`
 	// AtStart is what the broker's start has found among the newest records and in the index store.
 	AtStart []string `json:"found_at_start,omitempty"`
 	// Moved counts the logs that were moved away, and stay until other replicas have verified their records.
@@ -44,8 +44,8 @@ func (k *Kept) Advice() string {
 	return fmt.Sprintf("%s is kept until an in-sync replica of this release can verify it: %s", k.Dir, k.Cause)
 }
 
-// Damage is a run of records that this broker cannot read.
-type Damage struct {
+// Finding is a run of records that this broker cannot read.
+type Finding struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
@@ -57,13 +57,13 @@ type Damage struct {
 }
 
 // Reports returns a report for each data directory. It does not block.
-func (m *Mender) Reports() (all []Report) {
+func (m *Service) Reports() (all []Report) {
 	image := m.o.Image()
 	retiring := m.o.Retiring() // First, so that no log is missed on its way to being set aside.
 	for _, s := range m.sweepers {
 		store := s.store
 		r := Report{Dir: store.Dir(), Full: store.Full(), Scrub: store.ScrubStatus(), Found: store.Metrics().DamageFound.Load(),
-			Mended: store.Metrics().DamageMended.Load(), Counts: map[string]int{}, AtStart: store.RecoveryFindings()}
+			Repaired: store.Metrics().DamageRepaired.Load(), Counts: map[string]int{}, AtStart: store.RecoveryFindings()}
 		for state := range engine.DamageLost + 1 {
 			r.Counts[state.String()] = 0
 		}
@@ -72,7 +72,7 @@ func (m *Mender) Reports() (all []Report) {
 			for _, d := range shard.Damage() {
 				r.Counts[d.State.String()]++
 				if topic != nil && len(r.Damage) < reportedMax {
-					r.Damage = append(r.Damage, Damage{topic.Name, shard.ID().Partition, d.Base, d.End, d.Path(), d.State.String(),
+					r.Damage = append(r.Damage, Finding{topic.Name, shard.ID().Partition, d.Base, d.End, d.Path(), d.State.String(),
 						d.Err.Error(), remedy(&d, d.State)})
 				}
 			}
@@ -96,10 +96,10 @@ func (s *sweeper) addSetAside(r *Report) {
 }
 
 // Lost reports whether nobody has the records.
-func (d *Damage) Lost() bool { return d.State == engine.DamageLost.String() }
+func (d *Finding) Lost() bool { return d.State == engine.DamageLost.String() }
 
 // Advice names the damage and the way out.
-func (d *Damage) Advice() string {
+func (d *Finding) Advice() string {
 	text := d.Remedy
 	for state := range engine.DamageLost + 1 {
 		if text == "" && d.State == state.String() { // An earlier release reports none.
@@ -114,8 +114,8 @@ func remedy(d *engine.Damage, state engine.DamageState) string {
 	switch {
 	case errors.Is(d.Err, fs.ErrPermission):
 		return diskio.ExplainPermission(d.Err).Error()
-	case state == engine.DamageMending:
-		return "they are being mended"
+	case state == engine.DamageRepairing:
+		return "they are being repaired"
 	case state == engine.DamageLost:
 		return "no replica has them: move consumers past them with `millrace group reset-offsets --to-offset`, then put the segment " +
 			"back from a backup while the broker is stopped, or " + giveUp
@@ -123,6 +123,6 @@ func remedy(d *engine.Damage, state engine.DamageState) string {
 		return fmt.Sprintf("the disk cannot read them (%v), and no other copy has been found: start the nodes that are down, "+
 			"check the disk, put the segment back from a backup while the broker is stopped, or %s", d.Err, giveUp)
 	}
-	return "they are mended once a copy can be fetched: start the nodes that are down, finish an upgrade, and check " +
+	return "they are repaired once a copy can be fetched: start the nodes that are down, finish an upgrade, and check " +
 		"the other nodes' damage, the object store and the free space; the node's log has the cause"
 }
