@@ -80,6 +80,8 @@ var formatPhrases = map[string]map[string]string{
 		"| forwarded proposal | %d |":        "kindForward",
 		"reply | %d, %d |":                   "kindRequest kindReply",
 		"| state hash | %d |":                "kindHash",
+		"for the log's end | %d |":           "kindAskLogEnd",
+		"| the log's end | %d |":             "kindLogEnd",
 		"| `%c` | Raft's hard state":         "keyHardState",
 		"| `%c` | snapshot":                  "keySnapshot",
 		"| `%c` and index":                   "keyEntry",

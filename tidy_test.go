@@ -95,7 +95,8 @@ var rooms = []room{
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
 	{dir: "node/queue", pure: true},
 	{dir: "node/tier", may: []string{
-		"engine/.", "engine/copies", "engine/model", "engine/patch", "engine/tierformat", "meta/cluster", "meta/config", "objstore/.", "packed", "perf",
+		"engine/.", "engine/copies", "engine/model", "engine/patch", "engine/tierformat", "meta/cluster", "meta/config", "node/rpc", "objstore/.",
+		"packed", "perf",
 	}, tests: []string{"objstore"}},
 	{dir: "node/work"},
 	{dir: "node/rpc", may: []string{"engine/model", "meta/cluster", "netio/peer", "node/work"}},

@@ -53,7 +53,7 @@ func (s *simulation) repairRefusedState(n *bt.Node) {
 	lab.Sees(s.T, "the directories that this repair has kept", "1", len(filesIn(n, "", "meta.damaged-"))-kept)
 }
 
-func TestUnreadableStateOfAMemberIsRepaired(t *testing.T) {
+func TestV111UnreadableStateOfAMemberIsRepaired(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
 		n := bt.Pick(s.Nodes...)
@@ -70,7 +70,7 @@ func TestUnreadableStateOfAMemberIsRepaired(t *testing.T) {
 }
 
 // After a clean stop the state copy is complete. After a kill the log is, unless it is what cannot be read.
-func TestUnreadableStateOfASingleBrokerIsRepaired(t *testing.T) {
+func TestV111UnreadableStateOfASingleBrokerIsRepaired(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
 		s.StartAlone()
 		n := s.Nodes[0]
@@ -91,7 +91,7 @@ func TestUnreadableStateOfASingleBrokerIsRepaired(t *testing.T) {
 	})
 }
 
-func TestRecoverTakesWhatCanBeReadOfADamagedState(t *testing.T) {
+func TestV111RecoverTakesWhatCanBeReadOfADamagedState(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
 		n, kind := bt.Pick(s.Nodes...), bt.Pick(stateFiles...)
@@ -119,7 +119,7 @@ func TestRecoverTakesWhatCanBeReadOfADamagedState(t *testing.T) {
 	})
 }
 
-func TestScrubberNamesUnreadableTablesAndTheirRemedyWorks(t *testing.T) {
+func TestV111ScrubberNamesUnreadableTablesAndTheirRemedyWorks(t *testing.T) {
 	simulate(t, func() int { return bt.Pick(1, 3) }, func(s *simulation) {
 		s.Set(scrubPeriod, "20000")
 		s.start()

@@ -183,7 +183,7 @@ func (s *simulation) restoreUnderLoad(reboot bool) (*snapshots, []*bt.Node) {
 	return b, order
 }
 
-func TestSnapshotsOfDifferentAgesEndWithTheNewestRecords(t *testing.T) {
+func TestV110SnapshotsOfDifferentAgesEndWithTheNewestRecords(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		b, _ := s.restoreUnderLoad(true)
 		b.start(true)
@@ -191,7 +191,7 @@ func TestSnapshotsOfDifferentAgesEndWithTheNewestRecords(t *testing.T) {
 	})
 }
 
-func TestSnapshotsRestoredWithoutARebootEndWithTheNewestRecords(t *testing.T) {
+func TestV110SnapshotsRestoredWithoutARebootEndWithTheNewestRecords(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		b, _ := s.restoreUnderLoad(false)
 		b.start(false)
@@ -199,7 +199,7 @@ func TestSnapshotsRestoredWithoutARebootEndWithTheNewestRecords(t *testing.T) {
 	})
 }
 
-func TestSnapshotThatStartsTooLateNamesTheRecipeThatKeepsItsRecords(t *testing.T) {
+func TestV110SnapshotThatStartsTooLateNamesTheRecipeThatKeepsItsRecords(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		b, order := s.restoreUnderLoad(rand.IntN(2) == 0)
 		older, newest := order[:2], order[2]
@@ -226,7 +226,7 @@ func TestSnapshotThatStartsTooLateNamesTheRecipeThatKeepsItsRecords(t *testing.T
 	})
 }
 
-func TestSnapshotsOfAllLoseNothingThatTheNewestHas(t *testing.T) {
+func TestV110SnapshotsOfAllLoseNothingThatTheNewestHas(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
 		s.openAdmin()

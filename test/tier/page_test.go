@@ -25,7 +25,7 @@ func (r replicated) awaitCondition(condition, counts string, nodes ...*bt.Node) 
 }
 
 // The upload is what reads the corrupt records.
-func TestEveryAdminPageShowsCorruptAndLostRecords(t *testing.T) {
+func TestV112EveryAdminPageShowsCorruptAndLostRecords(t *testing.T) {
 	r := startReplicated(t, objstoretest.NewBucket, []int32{1, 2}, copyOff)
 	r.bucket.Calm()
 	r.fill(300)
