@@ -84,6 +84,9 @@ type placeholderCompletion struct {
 // Stored implements Completion.
 func (c placeholderCompletion) Stored(err error) {
 	c.shard.suspect(c.at)
+	if c.shard.replayMark.spans() != nil {
+		c.shard.requestReplay()
+	}
 	c.Completion.Stored(err)
 }
 
@@ -140,6 +143,7 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 	c, epochs, now := sh.chunkLocked(), sh.epochsLocked(), sh.store.nowMillis()
 	buffer := c.borrow(stored, done)
 	sh.loop = noLoop
+	_, hasPlaceholders := done.(placeholderCompletion)
 	var h model.AppendHeader
 	for position := 0; position < len(stored); position += int(h.Length) {
 		_ = h.Parse(stored[position:], sh.identity) // verified before
@@ -152,6 +156,9 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 		// Compaction keeps the last append of each epoch, so a gap belongs to the epoch of what follows it.
 		sh.coverLocked(c, h.BaseOffset, epoch)
 		straddles := h.BaseOffset < sh.next
+		if hasPlaceholders && h.ProducerID < 0 && ondisk.IsPlaceholder(stored[position:], sh.identity) {
+			sh.noteUnreadLocked(h.BaseOffset, h.LastOffset+1)
+		}
 		c.header = h
 		sh.addLocked(c, nil, &c.header, buffer, position, now)
 		if straddles {

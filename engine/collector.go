@@ -86,7 +86,7 @@ func (c *collector) objection(wanted bool) error {
 func (c *collector) piece() ([]byte, error) {
 	sh, d, from := c.shard, &c.damage, c.next
 	log := patch.Log{Identity: sh.identity, EpochAt: sh.epochInLog, Progress: sh.progress()}
-	target := patch.Target{Base: d.Base, End: d.End, Bytes: d.To - d.From, Header: d.Header, Blind: d.Placeholder && d.Header.ProducerID < 0}
+	target := patch.Target{Base: d.Base, End: d.End, Bytes: d.To - d.From, Header: d.Header}
 	if from > max(d.Base, sh.logStart.Load()) {
 		target.Base, target.Bytes = from, max(target.Bytes, patch.OfferBytes+1)
 	}

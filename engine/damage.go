@@ -41,6 +41,11 @@ type Damage struct {
 // Path returns the segment's file.
 func (d *Damage) Path() string { return d.segment.path }
 
+// Restorable reports whether a backup of the segment's file can take its place. Compaction replaces segments.
+func (d *Damage) Restorable() bool {
+	return d.segment == nil || d.segment.generation == 1 && !d.segment.shard.config.Load().CleanupCompact
+}
+
 // mayBeIntact reports whether the bytes must stay until another copy of them is verified.
 func (d Damage) mayBeIntact() bool {
 	ok, _ := copies.MayGo(partOf(&d.Extent), copies.Verified{LogStart: d.segment.shard.logStart.Load()})

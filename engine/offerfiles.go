@@ -54,8 +54,13 @@ func (s *Store) offerFile(path string, h *ondisk.SegmentHeader, end int64, r pat
 		if st, stored, err = scan.Step(); err != nil || st.End <= r.From {
 			continue
 		}
-		if more = st.Err == nil && st.Base < r.End && addToOffer(&o, r, &st.Header, stored); st.Err != nil {
-			o.Resume, o.Unreadable = st.End, st.Unreadable
+		switch {
+		case st.Err != nil:
+			o.Resume, o.Unreadable, more = st.End, st.Unreadable, false
+		case st.Base >= r.End: // Compaction has removed the rest. It keeps the last append of each epoch.
+			o.Next, o.Epoch, more = r.End, st.Header.LeaderEpoch, false
+		default:
+			more = addToOffer(&o, r, &st.Header, stored)
 		}
 	}
 	return o, err

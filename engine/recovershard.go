@@ -245,8 +245,13 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	return nil
 }
 
-// removeLeft removes an obsolete file that compaction left behind.
+// removeLeft removes an obsolete file that compaction left behind. Beside damage, it may be an operator's only backup instead.
 func (r *shardRecovery) removeLeft(path string) error {
+	if r.shard.store.clean && r.shard.store.hadDamage(r.shard.id) {
+		r.shard.store.log.Warn("segment file is not used, since compaction or a repair has replaced it: read its records with a "+
+			"single broker and produce them again, then delete it", "segment", path)
+		return nil
+	}
 	r.shard.store.log.Info("segment left by compaction removed", "segment", path)
 	if err := r.shard.store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove segment %s: %w", path, err)

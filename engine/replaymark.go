@@ -14,7 +14,8 @@ import (
 // keyReplay is the key prefix under which the index store holds a shard's replayMark.
 const keyReplay = 'r'
 
-// unreadSpan is a part of the log that the derived state does not reflect, because it was damaged when the state was rebuilt.
+// unreadSpan is a part of the log that the derived state does not reflect, because it was damaged when the state was rebuilt,
+// or was copied as a placeholder.
 type unreadSpan struct {
 	// from is the first offset of the oldest transaction that was open there. Their outcomes are unknown.
 	from      int64
@@ -120,6 +121,17 @@ func (m *replayMark) inspect() (lines []string) {
 		lines = append(lines, fmt.Sprintf("offsets %d-%d: not replayed", u.base, u.end-1))
 	}
 	return lines
+}
+
+// noteUnreadLocked is called for a placeholder without a producer, which may stand for any appends and markers. The replay that
+// has to follow forgets the transactions that are open there.
+func (sh *Shard) noteUnreadLocked(base, end int64) {
+	m, from := &sh.replayMark, base
+	if open := sh.transactions.open; len(open) > 0 {
+		from = open[0].first
+	}
+	m.set(append(slices.Clip(m.spans()), unreadSpan{from, base, end}))
+	m.checked = false
 }
 
 // outcomesKnownUntil returns the end of the offsets, from the given one on, whose transactions' outcomes the shard knows, or upTo

@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"millrace/perf"
@@ -225,7 +227,9 @@ func (sh *Shard) retireSegment(s *segment) {
 	sh.reader.cursors.forget(s)
 	store.handles.forget(s)
 	aside := s.path + deletedSuffix
-	if err := store.fs.Rename(s.path, aside); err != nil {
+	if err := store.fs.Rename(s.path, aside); errors.Is(err, fs.ErrNotExist) {
+		return // It was missing, which has been reported as damage.
+	} else if err != nil {
 		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
 		aside = s.path
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"time"
 
 	"millrace/engine/compact"
@@ -49,6 +50,9 @@ func (w *rewrite) run() error {
 		done.WrittenSegment, err = w.writer.Finish(old.Meta.End)
 	}
 	if err == nil {
+		err = s.recreateIfMissing()
+	}
+	if err == nil {
 		err = sh.swapIn([]*segment{s}, []compact.Segment{old}, cuts, &done, suffix)
 	}
 	if err != nil {
@@ -56,6 +60,20 @@ func (w *rewrite) run() error {
 	}
 	w.writer.HandedOver()
 	return nil
+}
+
+// recreateIfMissing gives a missing segment an empty file. A start that found only the next generation, before that is recorded,
+// would take the index store for an old one.
+func (s *segment) recreateIfMissing() error {
+	store := s.shard.store
+	if _, err := store.fs.Size(s.path); !errors.Is(err, fs.ErrNotExist) || s.removed.Load() {
+		return nil
+	}
+	file, err := store.fs.Create(s.path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Close(), store.syncDir(s.shard.dir))
 }
 
 // unfinishedSuffix returns a suffix for files that are being written. The next start removes those that are left.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
@@ -41,12 +42,22 @@ type savedDamage struct {
 
 func (c *scrubber) path() string { return filepath.Join(c.store.opts.Dir, ondisk.ScrubName) }
 
+func (s *Store) readScrubState() (state scrubState, ok bool) {
+	b, err := ondisk.ReadFile(s.fs, filepath.Join(s.opts.Dir, ondisk.ScrubName), scrubStateBytesMax)
+	return state, err == nil && json.Unmarshal(b, &state) == nil && state.Version == scrubStateVersion
+}
+
+// hadDamage reports whether the last run knew of damage in a shard. It blocks.
+func (s *Store) hadDamage(id model.ShardID) bool {
+	state, _ := s.readScrubState()
+	return slices.ContainsFunc(state.Damage, func(d savedDamage) bool { return d.Shard == id.String() })
+}
+
 // load resumes the last run's pass, and has the damage that it knew located again.
 func (c *scrubber) load() {
-	var state scrubState
 	c.saved = time.Now()
-	b, err := ondisk.ReadFile(c.store.fs, c.path(), scrubStateBytesMax)
-	if err != nil || json.Unmarshal(b, &state) != nil || state.Version != scrubStateVersion {
+	state, ok := c.store.readScrubState()
+	if !ok {
 		return
 	}
 	c.change(func(s *scrubState) { *s = state })

@@ -38,6 +38,11 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 		return code
 	}
 	s.metrics.CorruptReads.Add(1)
+	if p.shard != nil && p.offset >= 0 {
+		if d, known := p.shard.DamageAt(p.offset); known && d.State == engine.DamageLost {
+			code = errcode.CorruptMessage // Clients would retry for ever where the file is missing.
+		}
+	}
 	if code == errcode.CorruptMessage && p.shard != nil && s.node.AwaitsRepair(p.shard, p.offset) {
 		if p.offset >= 0 {
 			p.shard.Suspect(p.offset)

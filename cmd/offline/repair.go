@@ -26,7 +26,7 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	state := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Member: membership.IsMember(dir)}
 	damaged, err := RepairMeta(ctx, state, apply, report)
 	if err == nil {
-		err = inspect.Repair(dir, fsys, apply, report)
+		err = repairShards(dir, fsys, apply, report)
 	}
 	if err == nil && !membership.IsMember(dir) && (apply || !damaged) {
 		if image := storedImage(ctx, dir); image == nil || IsNew(image) {
@@ -34,6 +34,18 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 		}
 	}
 	return errors.Join(err, lock.Close())
+}
+
+func repairShards(dir string, fsys diskio.FS, apply bool, report func(string)) error {
+	found := false
+	err := inspect.Repair(dir, fsys, apply, func(line string) {
+		found = true
+		report(line)
+	})
+	if found && membership.IsMember(dir) {
+		report("this is a node of a cluster: after its start it copies what other replicas have, so only the rest is lost")
+	}
+	return err
 }
 
 // SkipEntry drops the Raft log entry at index, which the error of a failed start names. Its other arguments are those of

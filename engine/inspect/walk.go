@@ -431,6 +431,10 @@ func (w *segmentWalk) end(cause error) error {
 
 func (w *segmentWalk) broken(err error) error {
 	w.done, w.damaged = true, true
+	nextGood := w.nextGood()
+	if nextGood > 0 && nextGood <= w.start && w.visitor.Note != nil {
+		return w.visitor.Note(fmt.Sprintf("%s has damage in deleted records, below offset %d, and is not read further", w.info.Path, nextGood))
+	}
 	if w.info.FileBytes < w.recorded {
 		err = fmt.Errorf("%w: the file has %d bytes, %d are on record", err, w.info.FileBytes, w.recorded)
 	} else if w.info.Bytes < w.recorded {
@@ -439,7 +443,7 @@ func (w *segmentWalk) broken(err error) error {
 		err = fmt.Errorf("%w: no checkpoint covers this place, so a start may take it for a torn write, end the log here and keep "+
 			"later segments as *.cut; restore the damaged or missing file, or index/, from a backup first", err)
 	}
-	return w.visitor.damage(&Corruption{Path: w.info.Path, Position: w.info.Bytes, Offset: w.info.EndOffset, NextGood: w.nextGood(), Err: err})
+	return w.visitor.damage(&Corruption{Path: w.info.Path, Position: w.info.Bytes, Offset: w.info.EndOffset, NextGood: nextGood, Err: err})
 }
 
 // nextGood returns the base offset of the first intact append after the damage, or else the offset after the segment.
@@ -464,7 +468,9 @@ func (w *segmentWalk) visit(h *model.AppendHeader, b []byte) error {
 	if w.visitor.Stored != nil {
 		w.visitor.Stored(h, b)
 	}
-	if w.visitor.Record == nil {
+	if placeholder := ondisk.IsPlaceholder(b, h.Identity); placeholder && h.LastOffset >= w.start {
+		return w.visitor.damage(&Corruption{w.info.Path, w.info.Bytes, h.BaseOffset, h.LastOffset + 1, ondisk.ErrPlaceholder})
+	} else if placeholder || w.visitor.Record == nil {
 		return nil
 	}
 	for w.reader.Reset(packed.Whole(h, b)); w.reader.Next(); {

@@ -12,7 +12,8 @@ const (
 	placeholderBytes = model.HeaderSize + model.BlockHeaderSize + model.RecordOverhead + len(placeholderValue)
 )
 
-var errPlaceholder = errors.New("the records were damaged in the log that this one was copied from")
+// ErrPlaceholder is the cause of the damage that a placeholder stands for.
+var ErrPlaceholder = errors.New("the records were damaged in the log that this one was copied from")
 
 // AppendPlaceholder encodes the append that a copy of a log holds in place of damaged records. It keeps the offsets, epoch,
 // timestamps and producer of h, so that the state derived from the log stays the same. Its only block has an inverted checksum.

@@ -87,7 +87,7 @@ func (s *Scanner) Step() (st Extent, stored []byte, err error) {
 		return st, nil, err
 	}
 	if st.Err != nil && IsPlaceholder(stored, s.Identity) {
-		st.Placeholder, st.Err = true, errPlaceholder
+		st.Placeholder, st.Err = true, ErrPlaceholder
 	}
 	if len(s.failed) > 0 && s.failed[0].from < st.To {
 		st.Err = s.failed[0].err

@@ -46,8 +46,6 @@ type Target struct {
 	Base, End int64 // offsets
 	Bytes     int64
 	Header    model.AppendHeader // zero unless the target is one append whose header is intact
-	// Blind means that the state derived from the log does not reflect the target's appends.
-	Blind bool
 }
 
 // Log is the damaged log.
@@ -79,8 +77,6 @@ func Judge(l Log, h Target, from int64, o Offer) Verdict {
 	}
 	compacted, thinned := l.Compacted || o.Compacted, c.records < o.Next-c.base
 	switch {
-	case h.Blind && c.transactional:
-		return Unfit
 	case c.same:
 		return Usable
 	case !compacted && c.covered < o.Next-c.base:
@@ -109,7 +105,6 @@ type content struct {
 	base, records int64
 	covered       int64 // offsets that belong to an append
 	empties       bool
-	transactional bool
 	same          bool // They are those that the target had.
 }
 
@@ -129,7 +124,6 @@ func examine(identity uint32, h Target, from int64, o Offer) (c content, valid b
 		next, c.covered = last.LastOffset+1, c.covered+last.LastOffset+1-last.BaseOffset
 		c.base, c.records = min(c.base, last.BaseOffset), c.records+int64(last.RecordCount)
 		c.empties = c.empties || last.Kind == model.KindEmpty
-		c.transactional = c.transactional || last.Flags&model.FlagTransactional != 0
 	}
 	// Compaction removes records in the same order everywhere, so an equal size means equal records.
 	c.same = c.base == h.Base && o.Next == h.End && int64(len(o.Appends)) == h.Bytes && (h.Header.Length == 0 || alike(h.Header, last))

@@ -50,8 +50,4 @@ func TestJudge(t *testing.T) {
 		o.Appends, o.Compacted, l.Compacted = ondisk.AppendGap(nil, 7, 1, 10, 13), false, false
 	})
 	f("missing in a log that is not compacted", Useless, func(l *Log, _ *Target, o *Offer) { o.Appends, o.Compacted, l.Compacted = nil, false, false })
-	f("a transaction that the log has not seen begin", Unfit, func(_ *Log, h *Target, o *Offer) {
-		_, o.Appends = appendOf(model.FlagTransactional, 10, 11, 12)
-		h.Blind = true
-	})
 }

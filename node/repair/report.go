@@ -111,17 +111,21 @@ func (d *Finding) Advice() string {
 
 func remedy(d *engine.Damage, state engine.DamageState) string {
 	const giveUp = "give them up with `millrace topic delete-records`, which in a compacted topic needs cleanup.policy=compact,delete"
+	restore := "produce them again from a backup"
+	if d.Restorable() {
+		restore = "put the segment back from a backup while the broker is stopped"
+	}
 	switch {
 	case errors.Is(d.Err, fs.ErrPermission):
 		return diskio.ExplainPermission(d.Err).Error()
 	case state == engine.DamageRepairing:
 		return "they are being repaired"
 	case state == engine.DamageLost:
-		return "no replica has them: move consumers past them with `millrace group reset-offsets --to-offset`, then put the segment " +
-			"back from a backup while the broker is stopped, or " + giveUp
+		return "no replica has them: move consumers past them with `millrace group reset-offsets --to-offset`, then " + restore +
+			", or " + giveUp
 	case d.Unreadable:
 		return fmt.Sprintf("the disk cannot read them (%v), and no other copy has been found: start the nodes that are down, "+
-			"check the disk, put the segment back from a backup while the broker is stopped, or %s", d.Err, giveUp)
+			"check the disk, %s, or %s", d.Err, restore, giveUp)
 	}
 	return "they are repaired once a copy can be fetched: start the nodes that are down, finish an upgrade, and check " +
 		"the other nodes' damage, the object store and the free space; the node's log has the cause"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/diskio"
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	bt "millrace/test/brokertest"
@@ -170,5 +171,40 @@ func TestV109DrainPassesABadSector(t *testing.T) {
 		s.Check(err)
 		bt.Want(s.T, "moved logs", p.movedLogs(n), 0)
 		p.awaitWhole(fourWords)
+	})
+}
+
+func TestV113LostSegmentGetsCorruptMessage(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		n := s.Nodes[0]
+		p := s.fourSegments(n)
+		n.Stop(s.T)
+		s.Check(n.Disk().Remove(p.segment(n, 1)))
+		n.Restart(s.T)
+		p.awaitCode(n, 1, bt.ErrCorruptMessage)
+	})
+}
+
+func TestV114StartKeepsTheBackupOfASegmentThatCompactionHasReplaced(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.Set(cleanerBackoff, "500")
+		p, n := s.fourSegments(s.Nodes[:2]...), s.Nodes[0]
+		path := p.segment(n, 1)
+		backup := slices.Clone(n.Disk().OnDevice(path))
+		for _, replica := range s.Nodes[:2] {
+			p.flip(replica, 1, inRecords)
+		}
+		p.SetConfig("cleanup.policy", "compact")
+		s.Await("the segment is replaced", func() bool { time.Sleep(time.Second); return n.Disk().OnDevice(path) == nil })
+		s.awaitStatus(true, "produce them again from a backup")
+		n.Stop(s.T)
+		file, err := n.Disk().Create(path)
+		s.Check(err)
+		n.Disk().Write([]diskio.WriteOp{{File: file, Bufs: [][]byte{backup}}})
+		s.Check(file.Close())
+		n.Restart(s.T)
+		s.wantLogged(n, "segment file is not used, since compaction or a repair has replaced it")
+		size, _ := n.Disk().Size(path)
+		bt.Want(s.T, "the size of the backup", size, int64(len(backup)))
 	})
 }

@@ -191,8 +191,8 @@ func (p *specimen) startReading() (stop func()) {
 // verify expects every replica to be repaired, to serve all committed records, and to take new ones.
 func (p *specimen) verify() {
 	p.s.awaitInSync()
-	p.s.judgeLosses()
 	p.s.awaitIntact(p.Nodes...)
+	p.s.judgeLosses()
 	p.committed = append(p.committed, p.write(nil)...)
 	for _, n := range p.replicas {
 		for next := int64(0); next < p.end && !p.T.Failed(); {
