@@ -42,6 +42,7 @@ type api struct {
 	handle   call.Handler               // onWorker only
 	inPlace  func() kmsg.Request        // Makes a body that parses the frame in place; nil if kmsg decodes it.
 	waits    bool                       // Whether it waits for a coordinator, and so is never logged as slow.
+	overlaps bool                       // See pipeline.go.
 	request  *layout.Layout             // onWorker only: for estimating a request's memory.
 	note     string                     // The note in the table of docs/reference/protocol.md.
 }

@@ -22,6 +22,8 @@ type conn struct {
 	opened          time.Time
 	open            int         // exchanges that were started and are not finished
 	alone           int         // Running exchanges that block all later ones.
+	overlapping     int         // Running exchanges that block all later ones but their like; see pipeline.go.
+	lastOverlapping *job        // The newest of them.
 	queue           []*exchange // Exchanges that wait to start; netio limits their number.
 	pumping         bool
 	hurried         bool               // No more requests will be read, so long polls end at once.
@@ -55,6 +57,7 @@ type exchange struct {
 	clientID    []byte // in the frame
 	body        []byte // in the frame
 	retained    bool
+	overlapping bool          // It counts in conn.overlapping.
 	overdrawn   bool          // see overdraw
 	started     time.Time     // When it left the connection's queue.
 	waitsSince  time.Time     // When it began to wait for records, or for the peer to read.
@@ -89,7 +92,7 @@ func (e *exchange) keepLast(n int) { e.Discard(len(e.Frame) - n) }
 func (e *exchange) flexible() bool { return e.api.flexibleIn(e.version) }
 
 // OnFrame is called by netio with each request. A request of an API that runs on workers waits until all earlier ones on its
-// connection are finished, and blocks all later ones.
+// connection are finished, and blocks all later ones; pipeline.go has the exception.
 func (s *Server) OnFrame(x *netio.Exchange) {
 	c := x.Conn.State.(*conn)
 	e := c.loop.newExchange(x, c)
@@ -136,6 +139,9 @@ func (c *conn) enqueue(e *exchange) {
 }
 
 func (c *conn) free(e *exchange) bool {
+	if c.overlapping > 0 {
+		return c.alone == 0 && e.api.overlaps
+	}
 	return c.alone == 0 && (e.api.class == onLoop || c.open == 0)
 }
 
@@ -159,7 +165,9 @@ func (c *conn) start(e *exchange) {
 func (c *conn) finished(e *exchange) {
 	c.open--
 	e.endOverdraft()
-	if e.api != nil && e.api.class == onWorker {
+	if e.overlapping {
+		c.overlapEnded()
+	} else if e.api != nil && e.api.class == onWorker {
 		c.alone--
 		c.waits = false
 	}

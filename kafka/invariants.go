@@ -40,7 +40,7 @@ func (c *conn) CheckAtRest() error {
 	if c.net.Closed() {
 		return errors.New("a connection is closed, and stays in memory")
 	}
-	if c.parking != nil || c.fetching || c.alone < 0 || c.open == 0 && c.alone > 0 {
+	if c.parking != nil || c.fetching || c.alone < 0 || c.open == 0 && (c.alone > 0 || c.lastOverlapping != nil) {
 		return errors.New("a connection has parked partitions, or waits for a worker")
 	}
 	return nil

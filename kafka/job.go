@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bytes"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,6 +30,7 @@ type job struct {
 	reason   string       // Why the connection is closed.
 
 	wait purgatory.Wait[*engine.Shard] // see workerWait
+	next atomic.Pointer[job]           // The job that waits for this one's handler, or this job once that has returned.
 }
 
 func (l *loop) work(e *exchange) {
@@ -45,6 +47,9 @@ func (l *loop) work(e *exchange) {
 		j.run() // Clients send it first, it takes microseconds, and slow requests must not delay it.
 	case c != nil && c.needed(e):
 		c.then(func() { l.server.node.Work.Run(j.class, j.run) })
+	case e.api.overlaps:
+		e.conn.runInOrder(j)
+		l.net.Yield()
 	default:
 		l.server.node.Work.Run(j.class, j.run)
 		l.net.Yield() // The coordinator yields too, and would otherwise be left behind a loop that waits with the only P.
