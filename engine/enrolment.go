@@ -25,6 +25,17 @@ func (sh *Shard) Ticket() Ticket {
 	return Ticket{shard: sh, leaderEpoch: sh.leaderEpoch.Load(), markers: sh.producers.markers}
 }
 
+// CoordinatorEpoch returns the coordinator epoch of a producer's last marker, or -1. Call it after Ticket, so that no marker
+// escapes both.
+func (sh *Shard) CoordinatorEpoch(producerID int64) int32 {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if p := sh.producers.byID[producerID]; p != nil && p.marker != nil {
+		return p.marker.CoordinatorEpoch
+	}
+	return -1
+}
+
 // checkTransactionLocked checks a batch against the state of its producer's transaction.
 func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) error {
 	i, open := sh.transactions.find(h.ProducerID)

@@ -125,6 +125,7 @@ func (p *produceRequest) drawTickets(q *txn.Enrolment) (same bool) {
 			same = same && (len(q.Partitions) == 0 || producer == q.Producer)
 			e := &enrolment{ticket: to.Shard.Ticket()}
 			e.ticket.FromZero = !q.VerifyOnly
+			q.MemoryFrom = max(q.MemoryFrom, uint64(max(to.Shard.CoordinatorEpoch(id), 1)))
 			q.Producer, q.Partitions, p.enrolments[to.Shard.ID()] = producer, append(q.Partitions, to.Shard.ID()), e
 		}
 		if topics == 0 {

@@ -127,6 +127,7 @@ var rules = append([]rule{
 	{"a new coordinator resumes markers", ledgerCrashes, "kafka/txn/loading.go", "else if s.Phase.Decided()", "%[1]s && %[2]s"},
 	{"markers follow the decision", ledgerDisks, "kafka/txn/end.go", "c.log.Settle(func() {\n\t\tapplied()",
 		"if !%[2]s { applied(); c.writeMarkers(e); return }; %[1]s"},
+	{"a later marker makes a verification ask the quorum", ledgerDelays, "kafka/txn/enrol.go", "c.o.Term() >= q.MemoryFrom", asTrue},
 	{"markers void tickets", ledgerDelays, "engine/enrolment.go", "ticket.markers >= sh.producers.lastMarker(p)", asTrue},
 	{"truncation reopens transactions", ledgerCrashes, "engine/transactions.go", "x.first < end", asFalse},
 	{"read_committed ends at the stable offset", ledgerCrashes, "kafka/01_fetch.go", "s.upTo = s.state.LastStable",
@@ -182,6 +183,7 @@ var rules = append([]rule{
 var rare = []string{
 	"the only copy stays set aside",
 	"the longest log is completed from cut tails", "a damaged Raft log elects no shorter one",
+	"a later marker makes a verification ask the quorum",
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",

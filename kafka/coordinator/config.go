@@ -80,7 +80,7 @@ func (s *Service) transactionOptions(tenure context.Context, term func() uint64)
 		}
 	}
 	return txn.Options{TimeoutMax: s.node.Config.TransactionTimeoutMax, Expiration: s.node.Config.TransactionalIDExpiration,
-		Budget: &s.TransactionBudget, Forced: forced, Evicted: evicted, WriteMarkers: write}
+		Budget: &s.TransactionBudget, Term: term, Forced: forced, Evicted: evicted, WriteMarkers: write}
 }
 
 func (s *Service) logSetAside(id, reason string, pause time.Duration) {

@@ -27,7 +27,7 @@ func (g *stored) committedHere(p Place) bool {
 	if o, ok := g.offsets.get(p.Topic, p.Partition); ok && !o.Mirrored() {
 		return true
 	}
-	return len(g.staged[p]) > 0
+	return g.stagedIn(p) != nil
 }
 
 // MirrorOffsets stores a group's offsets from a mirror's source, for the partitions in which it has committed none here. done

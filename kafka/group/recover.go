@@ -30,7 +30,7 @@ func (s *Store) Recover(now int64, end func(model.ShardID) int64) (r Recovered, 
 	s.transactions = txn.NewTable()
 	for _, id := range ids {
 		s.editLocked(id, func(g *stored) {
-			s.dropStagedLocked(g, func(Place) bool { return true })
+			s.dropStagedLocked(id, g, func(model.TopicID) bool { return true })
 			r.Lowered += s.lowerLocked(g, now, end)
 			err = g.dropMembers(now)
 		})

@@ -78,7 +78,7 @@ func appendStored(dst []byte, g *stored, version byte) []byte {
 	}
 	dst = appendOffsets(dst, g.offsets)
 	if version >= snapshotTransactions {
-		dst = appendStaged(dst, g.staged)
+		dst = appendStaged(dst, g)
 	}
 	if version >= snapshotKinds {
 		dst = appendShares(dst, g)
@@ -126,7 +126,7 @@ func (s *Store) Load(snapshot []byte) (install func(), err error) {
 			break
 		}
 		last = id
-		loaded.editLocked(id, func(g *stored) { err = r.stored(loaded, g, version) })
+		loaded.editLocked(id, func(g *stored) { err = r.stored(loaded, id, g, version) })
 		if err != nil {
 			return nil, fmt.Errorf("restore group %q: %w", id, err)
 		}
@@ -149,7 +149,7 @@ func (s *Store) Load(snapshot []byte) (install func(), err error) {
 }
 
 // stored reads what appendStored wrote into a group of s.
-func (r *reader) stored(s *Store, g *stored, version byte) error {
+func (r *reader) stored(s *Store, id string, g *stored, version byte) error {
 	g.generation = r.Int32()
 	if r.Byte() == 1 {
 		g.setClassic(r.classic())
@@ -170,7 +170,7 @@ func (r *reader) stored(s *Store, g *stored, version byte) error {
 	}
 	r.offsets(s, g)
 	if version >= snapshotTransactions {
-		r.staged(s, g)
+		r.staged(s, id, g)
 	}
 	if version >= snapshotKinds {
 		r.shares(s, g)

@@ -45,6 +45,9 @@ type contents struct {
 	lastUnused uint32
 	lastExtra  *offsetExtra
 
+	staging     map[stagingKey]map[model.ShardID]struct{} // Where each transaction has staged offsets.
+	stagedNodes *btreemap.FreeList[model.ShardID, *stagedList]
+
 	topics       map[model.TopicID]*storedTopic
 	stagedTopics topicCounts
 	shareTopics  topicCounts
@@ -69,6 +72,8 @@ func NewStore() *Store {
 		groups: btreemap.New[string, *stored](treeDegree, strings.Compare), transactions: txn.NewTable(),
 		live: map[string]struct{}{}, unused: btreemap.New[uint32, string](treeDegree, cmp.Compare[uint32]),
 		topics: map[model.TopicID]*storedTopic{}, stagedTopics: topicCounts{}, shareTopics: topicCounts{},
+		staging:     map[stagingKey]map[model.ShardID]struct{}{},
+		stagedNodes: btreemap.NewFreeList[model.ShardID, *stagedList](btreemap.DefaultFreeListSize),
 	}}
 }
 
@@ -121,7 +126,7 @@ func (s *Store) applyLocked(g *stored, c *Change) error {
 	case kindDeleteGroup:
 		all := func(model.TopicID) bool { return true }
 		s.dropOffsetsLocked(g)
-		s.dropStagedLocked(g, func(Place) bool { return true })
+		s.dropStagedLocked(c.Group, g, all)
 		s.dropSharesLocked(g, all)
 		g.classic, g.generation, g.managed, g.kind = nil, 0, nil, 0
 	case kindPutOffset:
@@ -130,11 +135,14 @@ func (s *Store) applyLocked(g *stored, c *Change) error {
 			break
 		}
 		s.putOffsetLocked(g, place, c.Offset)
-		overtake(g.staged[place])
+		s.overtakeLocked(c.Group, g, place)
 	case kindStageOffset:
 		s.stageLocked(g, c)
 	case kindDeleteOffset:
-		s.dropStagedLocked(g, func(p Place) bool { return p.Topic == c.Topic && (c.Partition < 0 || p.Partition == c.Partition) })
+		if c.Partition < 0 {
+			s.dropStagedLocked(c.Group, g, func(topic model.TopicID) bool { return topic == c.Topic })
+		}
+		s.setStagedLocked(c.Group, g, Place{Topic: c.Topic, Partition: c.Partition}, nil)
 		s.dropOffsetLocked(g, c.Topic, c.Partition)
 	case kindPutShare:
 		s.putShareLocked(g, c)
@@ -232,7 +240,7 @@ func (s *Store) deleteTopicsLocked(topics map[model.TopicID]bool) {
 			for _, p := range slices.Backward(g.placesIn(deleted)) {
 				s.dropOffsetLocked(g, p.Topic, p.Partition)
 			}
-			s.dropStagedLocked(g, func(p Place) bool { return topics[p.Topic] })
+			s.dropStagedLocked(id, g, deleted)
 			s.dropSharesLocked(g, deleted)
 		})
 	}

@@ -15,7 +15,7 @@ type stored struct {
 	classic *storedClassic // Nil until a generation has completed its assignment.
 	managed *storedManaged // Nil unless it is a managed group.
 	offsets offsetList
-	staged  map[Place][]staged
+	staged  *stagedTree // Nil if it would be empty.
 	shares  map[model.ShardID]SharePartition
 
 	generation int32  // The newest generation that has started.
@@ -139,7 +139,7 @@ func (g *stored) hasMembers() bool {
 }
 
 // hasData reports whether the group has anything that its users would miss.
-func (g *stored) hasData() bool { return len(g.offsets) > 0 || len(g.staged) > 0 || len(g.shares) > 0 }
+func (g *stored) hasData() bool { return len(g.offsets) > 0 || g.staged != nil || len(g.shares) > 0 }
 
 // usage returns the group's memory without the entries of offsets, staged and shares, which are counted as they change.
 func (g *stored) usage(id string) (u usage) {
@@ -157,7 +157,7 @@ func (g *stored) usage(id string) (u usage) {
 			u.live += 2 * m.state.Bytes() // The coordinator has a copy, and any node may become the coordinator.
 		}
 	}
-	if len(g.staged) > 0 {
+	if g.staged != nil {
 		u.live += mapBytes
 	}
 	if len(g.shares) > 0 {
@@ -198,15 +198,15 @@ func (s *Store) editLocked(id string, edit func(g *stored)) {
 	s.watch.note(id)
 }
 
-// clone returns a copy of g, which may be nil. Members and pages of offsets stay shared until they change.
+// clone returns a copy of g, which may be nil. Members, staged offsets and pages of offsets stay shared until they change.
 func (g *stored) clone(version uint32) *stored {
 	if g == nil {
 		return &stored{version: version}
 	}
 	own := *g
-	own.version, own.offsets, own.staged, own.shares = version, slices.Clone(g.offsets), maps.Clone(g.staged), maps.Clone(g.shares)
-	for place, list := range own.staged {
-		own.staged[place] = slices.Clone(list)
+	own.version, own.offsets, own.shares = version, slices.Clone(g.offsets), maps.Clone(g.shares)
+	if g.staged != nil {
+		own.staged = g.staged.Clone()
 	}
 	return &own
 }

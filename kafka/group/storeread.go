@@ -228,7 +228,7 @@ func (g *stored) refersTo(topics func(model.TopicID) bool) bool {
 		}
 		last = o.topic
 	}
-	for p := range g.staged {
+	for p := range g.allStaged() {
 		if topics(p.Topic) {
 			return true
 		}
@@ -248,7 +248,7 @@ func (g *stored) placesIn(topics func(model.TopicID) bool) (list []Place) {
 			list = append(list, Place{o.topic.id, o.topic.name, o.partition})
 		}
 	}
-	for p := range g.staged {
+	for p := range g.allStaged() {
 		if _, committed := g.offsets.get(p.Topic, p.Partition); topics(p.Topic) && !committed {
 			list = append(list, p)
 		}

@@ -93,3 +93,70 @@ func TestT49StagedOffsetsCountAgainstTheBoundOnGroups(t *testing.T) {
 		t.Errorf("codes %v", got)
 	}
 }
+
+// storeWithOpenTransactions returns a store in which so many transactions have staged 16 offsets each in one group, and the
+// command of one further transaction.
+func storeWithOpenTransactions(t testing.TB, n int) (s *Store, transaction []byte) {
+	changes := func(i int) []Change {
+		id := strconv.Itoa(i)
+		list := []Change{stagingStep("+" + id)}
+		for p := range int32(16) {
+			list = append(list, Change{kind: kindStageOffset, Group: "g", TransactionalID: id, Partition: int32(i)*16 + p})
+		}
+		return list
+	}
+	s = NewStore()
+	for i := range n {
+		if _, err := s.Apply(AppendCommand(nil, changes(i))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	end := stagingStep("a!")
+	end.Transaction.ID = strconv.Itoa(n)
+	return s, AppendCommand(nil, append(changes(n), end))
+}
+
+// The View makes the store copy whatever the transaction touches, so the allocations show how much that is.
+func TestTransactionTouchesOnlyItsOwnOffsets(t *testing.T) {
+	cost := func(others int) float64 {
+		s, transaction := storeWithOpenTransactions(t, others)
+		return testing.AllocsPerRun(5, func() {
+			s.View()
+			if _, err := s.Apply(transaction); err != nil || len(s.staging) != others {
+				t.Fatal(err, len(s.staging))
+			}
+		})
+	}
+	if small, large := cost(5), cost(500); large > small+30 {
+		t.Errorf("%v allocations beside 500 open transactions, and %v beside 5", large, small)
+	}
+}
+
+func TestViewKeepsItsStagedOffsets(t *testing.T) {
+	s, _ := storeWithOpenTransactions(t, 5)
+	want, _ := s.Snapshot(nil)
+	view := s.View()
+	for _, step := range []string{"=3", "0=4", "1!", "x"} {
+		if _, err := s.Apply(AppendCommand(nil, []Change{stagingStep(step)})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var got bytes.Buffer
+	if _, err := view.WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
+		t.Errorf("the view has changed: %v", err)
+	}
+}
+
+// BenchmarkTransactionInLargeGroup is the Raft goroutine's work for one transaction of a Streams application with so many threads.
+func BenchmarkTransactionInLargeGroup(b *testing.B) {
+	for _, threads := range []int{5, 500, 5000} {
+		b.Run(strconv.Itoa(threads), func(b *testing.B) {
+			s, transaction := storeWithOpenTransactions(b, threads)
+			for b.Loop() {
+				if _, err := s.Apply(transaction); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

@@ -18,10 +18,14 @@ type transactionLog struct {
 }
 
 // Emit implements txn.Log.
-func (l *transactionLog) Emit(change *txn.Change) {
+func (l *transactionLog) Emit(change *txn.Change) uint64 {
 	l.c.emitted++
 	l.changed, l.c.changes = l.c.emitted, append(l.c.changes, Change{kind: kindTransaction, Transaction: change})
+	return l.changed
 }
+
+// Applied implements txn.Log.
+func (l *transactionLog) Applied(upTo uint64) bool { return upTo <= l.c.applied }
 
 // Settle implements txn.Log.
 func (l *transactionLog) Settle(applied, lost func()) {

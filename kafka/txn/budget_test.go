@@ -72,7 +72,12 @@ func TestT57IDThatHasRunATransactionIsEvictedLastAndLate(t *testing.T) {
 // tableLog applies changes to a table at once, through their encoding.
 type tableLog struct{ Table }
 
-func (l *tableLog) Emit(c *Change) { l.Apply(ParseChange(new(fields.New(c.Append(nil))))) }
+func (l *tableLog) Emit(c *Change) uint64 {
+	l.Apply(ParseChange(new(fields.New(c.Append(nil)))))
+	return 1
+}
+
+func (*tableLog) Applied(uint64) bool { return true }
 
 func (*tableLog) Settle(applied, _ func()) { applied() }
 

@@ -46,8 +46,10 @@ func (n Now) Earliest() int64 { return n.Unix - n.Doubt }
 
 // Log replicates changes in the order of their emission.
 type Log interface {
-	// Emit queues a change and takes ownership of it.
-	Emit(*Change)
+	// Emit queues a change and takes ownership of it. It returns the change's sequence number, which is above zero.
+	Emit(*Change) uint64
+	// Applied reports whether the changes up to a sequence number are applied.
+	Applied(upTo uint64) bool
 	// Settle calls applied once all changes emitted so far are applied, or calls lost if they are lost.
 	Settle(applied, lost func())
 }
@@ -64,6 +66,8 @@ type Options struct {
 	TimeoutMax time.Duration // transaction.max.timeout.ms
 	Expiration time.Duration // transactional.id.expiration.ms
 	Budget     *Budget       // If nil, only the number of ids is limited.
+	// Term returns the coordinator's Raft term, which its markers carry.
+	Term func() uint64
 	// Forced is called with the reason for each transaction that the coordinator aborts.
 	Forced func(id, reason string)
 	// Evicted is called for each id that is deleted to make room, with whether it has ever run a transaction.
@@ -82,6 +86,8 @@ type Result struct {
 	// Logged is set if the result is backed by a change replicated for this request. Other results may come from a deposed
 	// coordinator.
 	Logged bool
+	// Verified is set if the result needs no quorum either; see Enrolment.MemoryFrom.
+	Verified bool
 	// Crowds is set if an Init has asked for a new id while there are very many.
 	Crowds bool
 }
@@ -118,6 +124,7 @@ type Coordinator struct {
 type entry struct {
 	State
 	use      *list.Element
+	changed  uint64        // The sequence number of its last change, or zero.
 	deadline time.Duration // When an ongoing transaction times out, or a completion must be recorded.
 	unsaved  bool          // Whether it is complete while the store still has it as decided.
 	waiting  []waiter      // Requests that wait for the markers.
@@ -186,8 +193,10 @@ func (c *Coordinator) apply(change *Change) *entry {
 // emit applies a change in memory and queues it for replication.
 func (c *Coordinator) emit(change *Change) *entry {
 	change.Updated = c.now.Unix
-	c.log.Emit(change)
-	return c.apply(change)
+	changed := c.log.Emit(change)
+	e := c.apply(change)
+	e.changed = changed
+	return e
 }
 
 // reply delivers a result once all changes that it may depend on are applied.

@@ -24,6 +24,8 @@ type world struct {
 	spare   int64
 	budget  Budget
 	evicted []string
+
+	emitted, applied uint64
 }
 
 func newWorld(t *testing.T) *world {
@@ -43,6 +45,7 @@ func tableOf(store map[string]*State) Table {
 func (w *world) load() {
 	stored := tableOf(w.store)
 	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Budget: &w.budget, Forced: func(string, string) {},
+		Term: func() uint64 { return 5 },
 		Evicted: func(id string, ran bool, idle time.Duration) {
 			w.evicted = append(w.evicted, fmt.Sprint(id, " ", ran, " ", idle))
 		},
@@ -53,13 +56,18 @@ func (w *world) load() {
 		}}, w, stored, w.now)
 }
 
-func (w *world) Emit(c *Change) {
+func (w *world) Applied(upTo uint64) bool { return upTo <= w.applied }
+
+func (w *world) Emit(c *Change) uint64 {
+	w.emitted++
+	sequence := w.emitted
 	r := fields.New(c.Append(nil))
 	if parsed := ParseChange(&r); r.End() != nil || parsed.Record != c.Record && !c.Delete ||
 		!slices.Equal(parsed.Partitions, c.Partitions) {
 		w.Fatalf("%+v reads back as %+v", c, parsed)
 	}
 	w.pending = append(w.pending, func(applied bool) {
+		w.applied = sequence
 		if applied && c.Delete {
 			delete(w.store, c.ID)
 		} else if applied {
@@ -69,6 +77,7 @@ func (w *world) Emit(c *Change) {
 			w.store[c.ID].Apply(c)
 		}
 	})
+	return sequence
 }
 
 func (w *world) Settle(applied, lost func()) {
@@ -226,5 +235,29 @@ func TestIdleIDsMakeRoomAndOpenOnesStay(t *testing.T) {
 	w.sees("code 15")
 	if !reflect.DeepEqual(w.store, map[string]*State{"a": w.store["a"]}) || w.store["a"].Phase != Ongoing {
 		t.Errorf("%v", w.store)
+	}
+}
+
+func TestVerificationWaitsOnlyForItsOwnChanges(t *testing.T) {
+	w, p := open(t, 0)
+	verify := func(partition int32, memoryFrom uint64) (answer *Result) {
+		q := Enrolment{ID: "a", Producer: p, Partitions: []model.ShardID{{Partition: partition}}, VerifyOnly: true, MemoryFrom: memoryFrom}
+		answer = &Result{Code: -1}
+		w.c.Enrol(w.now, q, nil, func(r Result) { *answer = r })
+		return answer
+	}
+	w.c.Init(w.now, Init{ID: "other", Producer: nobody, Timeout: 10_000, SpareID: 7}, func(Result) {})
+	if r := verify(0, 5); !r.Verified {
+		t.Errorf("beside another producer's change: %+v", r)
+	}
+	deposed, earlierRelease, refused := verify(0, 6), verify(0, 0), verify(2, 5)
+	w.replicate(true)
+	if deposed.Code != 0 || deposed.Verified || earlierRelease.Code != 0 || earlierRelease.Verified || refused.Code <= 0 || refused.Verified {
+		t.Errorf("these need a quorum: %+v, %+v, %+v", deposed, earlierRelease, refused)
+	}
+	w.enrol(p, 2)
+	lost := verify(2, 5)
+	if w.failOver(); lost.Code <= 0 {
+		t.Errorf("after an enrolment that was lost: %+v", lost)
 	}
 }

@@ -17,6 +17,10 @@ type Enrolment struct {
 	Groups     []string
 	// VerifyOnly adds nothing. Unless all are part of the transaction already, the code is TRANSACTION_ABORTABLE.
 	VerifyOnly bool
+	// MemoryFrom lets a verification succeed from memory, without a quorum, if the coordinator's term is at least this. A deposed
+	// coordinator is wrong only about a transaction that its successor has ended. That does no harm before the marker arrives, and
+	// afterwards the partition knows the successor's term. Zero always asks the quorum.
+	MemoryFrom uint64
 }
 
 // Enrol answers once the enrolment is applied. accepted, if not nil, is called as soon as the enrolment is accepted. Changes
@@ -54,6 +58,11 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 	}
 	if r.Code == 0 && accepted != nil {
 		accepted()
+	}
+	r.Verified = r.Code == 0 && q.VerifyOnly && q.MemoryFrom > 0 && c.o.Term() >= q.MemoryFrom
+	if r.Verified && accepted == nil && c.log.Applied(e.changed) {
+		done(r)
+		return
 	}
 	c.reply(done, r)
 }

@@ -157,7 +157,12 @@ func (r *run) load() {
 		WriteMarkers: r.writeMarkers}, r, tableOf(r.store), r.now)
 }
 
-func (r *run) Emit(c *Change) { r.log = append(r.log, logged{change: c}) }
+func (r *run) Emit(c *Change) uint64 {
+	r.log = append(r.log, logged{change: c})
+	return 1
+}
+
+func (r *run) Applied(uint64) bool { return len(r.log) == 0 }
 
 func (r *run) Settle(applied, lost func()) {
 	if len(r.log) == 0 {

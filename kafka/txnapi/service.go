@@ -62,15 +62,15 @@ func (s *Service) admit(id string) int16 {
 	return errcode.None
 }
 
-// ask runs f on the coordinator and waits for its result. A result that is not backed by a replicated change counts only if a
-// quorum confirms that this node is still the coordinator, because a deposed one would wrongly fence a producer with a newer
-// epoch.
+// ask runs f on the coordinator and waits for its result. Unless that is backed by a replicated change, or is a successful
+// verification, it counts only if a quorum confirms that this node is still the coordinator. A deposed one would wrongly fence a
+// producer with a newer epoch.
 func (s *Service) ask(ctx context.Context, f func(c *group.Coordinator, now group.Now, done func(txn.Result))) txn.Result {
 	answer := make(chan txn.Result, 1)
 	if s.coordinator.Run(func(c *group.Coordinator, now group.Now) { f(c, now, func(r txn.Result) { answer <- r }) }) {
 		select {
 		case r := <-answer:
-			if r.Logged || s.coordinator.Confirmed() {
+			if r.Logged || r.Verified || s.coordinator.Confirmed() {
 				return r
 			}
 		case <-ctx.Done():
