@@ -23,6 +23,8 @@ type fetchEncoder struct {
 	dst    []byte
 	pieces []perf.Piece // The current partition's records; each piece holds a reference to its buffer.
 
+	measured int // see measure
+
 	compressor recordbatch.Compressor // used on workers only
 	compresses bool                   // Whether the current partition needs the compressor.
 }
@@ -97,7 +99,7 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 	in.Identity, in.From = s.found.Shard.Identity(), s.spanOffset
 	window, streams, before := t.PieceBytes, !c.compresses && f.streams(s), s.recordBytes
 	if streams {
-		window = t.StreamHeadBytes
+		window = s.headBytes(t)
 	}
 	for {
 		end := min(at+window, len(span))
@@ -110,7 +112,7 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 			window *= 2
 		case err != nil || c.result.Consumed == 0:
 			return at, err
-		case streams && s.recordBytes-before >= t.StreamHeadBytes/8: // Enough to estimate the ratio of encoded to stored size.
+		case streams && s.recordBytes-before >= t.StreamHeadBytes/16: // Enough to estimate the ratio of encoded to stored size.
 			f.leaveHole(c, s, at, s.recordBytes-before)
 			return at, nil
 		}

@@ -19,6 +19,8 @@ const (
 	streamPadMax = 4 << 10
 	// streamRecordMax limits the mean record size for streaming, and so the bytes that a truncated batch wastes.
 	streamRecordMax = 16 << 10
+	// measuredAppendMin is the size of packed appends from which reading their headers is cheaper than sending a truncated one.
+	measuredAppendMin = 32 << 10
 )
 
 // hole is the part of a partition's records that is still to be sent.
@@ -27,6 +29,8 @@ type hole struct {
 	bytes  int
 	loaded int  // The stored bytes from offset on that the fetch has made resident.
 	padded bool // Whether the records have ended and only padding follows.
+
+	noZstd, packedOnly bool // See recordbatch.Input.
 }
 
 // fetchStream is a fetchRequest whose reply is being sent.
@@ -34,26 +38,36 @@ type fetchStream struct {
 	request *fetchRequest
 	conn    *conn
 	slot    int // The first slot that may still have a hole.
-	noZstd  bool
 }
 
 // streams reports whether the span of s is sent while it is encoded. A loaded span does not count as resident on a file system that
 // cannot tell, and all of its hole would be padding.
 func (f *fetchRequest) streams(s *fetchSlot) bool {
 	h, t := &s.span.Header, f.thresholds()
-	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || h.Packed() || s.span.Borrowed() {
+	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || s.span.Borrowed() {
 		return false
 	}
 	perOffset := float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)
-	return perOffset <= streamRecordMax && perOffset*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+t.NearEndBytes) &&
-		s.span.Resident()
+	small := perOffset <= streamRecordMax
+	if h.Packed() { // It is encoded whole or not at all.
+		small = int(h.Length) <= min(t.StreamPieceBytes, s.spanBytes/2)
+	}
+	return small && perOffset*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+t.NearEndBytes) && s.span.Resident()
+}
+
+// headBytes returns how much of a streamed span is encoded up front. It holds a whole batch, so that the consumer gets on.
+func (s *fetchSlot) headBytes(t *hotpath.Thresholds) int {
+	if h := &s.span.Header; h.Packed() {
+		return max(int(h.Length), t.StreamHeadBytes/8)
+	}
+	return t.StreamHeadBytes
 }
 
 // streamedBytes estimates how much of the planned response will be encoded while it is sent.
 func (f *fetchRequest) streamedBytes() (bytes int) {
 	for i := range f.slots {
 		if s := &f.slots[i]; f.streams(s) {
-			bytes += s.spanBytes - f.thresholds().StreamHeadBytes
+			bytes += s.spanBytes - s.headBytes(f.thresholds())
 		}
 	}
 	return bytes
@@ -62,15 +76,37 @@ func (f *fetchRequest) streamedBytes() (bytes int) {
 // leaveHole reserves room in the response for the rest of the span of s. It estimates the size from the first consumed bytes of
 // the span, which took encoded bytes in the response.
 func (f *fetchRequest) leaveHole(c *fetchEncoder, s *fetchSlot, consumed, encoded int) {
-	size := min(int(int64(s.spanBytes-consumed)*int64(encoded)/int64(consumed)), s.maxBytes-s.recordBytes, f.maxBytes-f.bytes)
+	room := min(s.maxBytes-s.recordBytes, f.maxBytes-f.bytes)
+	size := min(int(int64(s.spanBytes-consumed)*int64(encoded)/int64(consumed)), room)
+	// The hole must also end before an append that needs the compressor, or all the rest would be padding.
+	if h := &s.span.Header; h.Packed() && !c.result.AtBlock && (h.Length >= measuredAppendMin || c.in.NoZstd || c.in.PackedOnly) {
+		size = c.measure(s.span.Bytes()[consumed:], room)
+	}
 	if size <= 0 {
 		return
 	}
-	s.hole = hole{offset: c.result.NextOffset, bytes: size, loaded: s.spanBytes - consumed}
-	f.stream = fetchStream{request: f, conn: f.e.conn, noZstd: c.in.NoZstd}
+	s.hole = hole{offset: c.result.NextOffset, bytes: size, loaded: s.spanBytes - consumed, noZstd: c.in.NoZstd, packedOnly: c.in.PackedOnly}
+	f.stream = fetchStream{request: f, conn: f.e.conn}
 	c.pieces = append(c.pieces, perf.Piece{To: size})
 	s.recordBytes += size
 	f.bytes += size
+}
+
+// measuring is a fetchEncoder that finds the size of a hole.
+type measuring fetchEncoder
+
+// RunGuarded implements engine.Guarded.
+func (m *measuring) RunGuarded() error {
+	m.measured = m.in.ServedBytes()
+	return nil
+}
+
+// measure returns the size in a response of the leading appends of stored that fit in room, or 0 if they cannot be read.
+func (c *fetchEncoder) measure(stored []byte, room int) int {
+	c.in.Span, c.in.MaxBytes, c.measured = stored, room, 0
+	_ = engine.Guard((*measuring)(c)) // The next fetch meets that fault again, and reports it.
+	c.in.Span = nil
+	return c.measured
 }
 
 // Next implements netio.Stream.
@@ -135,7 +171,8 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	}
 	c := &l.encoder
 	c.in = recordbatch.Input{Span: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: shard.Identity(),
-		From: h.offset, UpTo: s.upTo, MaxBytes: h.bytes, AtLeastOne: true, NoZstd: t.noZstd, Thresholds: l.server.thresholds}
+		From: h.offset, UpTo: s.upTo, MaxBytes: h.bytes, AtLeastOne: true, NoZstd: h.noZstd, PackedOnly: h.packedOnly,
+		Thresholds: l.server.thresholds}
 	b := c.pool.Get(s.span.Len())
 	c.dst, c.compresses = b.B, false
 	err := engine.Guard(c)

@@ -28,7 +28,7 @@ type keepAdvice struct {
 func (k *keepAdvice) note(log *slog.Logger, to node.Partition, batch *recordbatch.Batch, contentBytes int) {
 	config, name := to.Config, to.Topic.Name
 	if config.Keep != topicconfig.KeepUnset || !packed.Halved(len(batch.Records), contentBytes) ||
-		!packed.KeptByAuto(config, name, batch.Codec()).IfHalved || node.IsOwnTopic(name) {
+		!packed.KeptByAuto(config, name, batch.Codec()).IfWorthwhile || node.IsOwnTopic(name) {
 		return
 	}
 	entry, ok := k.decoded.Load(to.Topic.ID)

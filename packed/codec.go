@@ -39,11 +39,14 @@ func known(c model.Codec) bool { return c != model.CodecNone && c <= model.Codec
 type Method struct {
 	Codec model.Codec
 	Level int
-	// IfHalved applies the method only to a batch that Halved accepts and that needs no new compression.
-	IfHalved bool
+	// IfWorthwhile applies the method only to a batch that Worthwhile accepts and that needs no new compression.
+	IfWorthwhile bool
 }
 
-// Halved reports whether compression saves enough to be worth keeping.
+// Worthwhile reports whether compression saves enough to be kept, which is a tenth.
+func Worthwhile(compressedBytes, contentBytes int) bool { return 10*compressedBytes <= 9*contentBytes }
+
+// Halved reports whether compression saves enough to tell an operator who does not keep it.
 func Halved(compressedBytes, contentBytes int) bool { return 2*compressedBytes <= contentBytes }
 
 // Default returns a codec at its default level.
@@ -79,7 +82,7 @@ func KeptByAuto(t *topicconfig.Topic, name string, sent model.Codec) Method {
 	if sent == model.CodecNone || m.Codec != sent || !t.SuitsAuto(name) {
 		return Method{}
 	}
-	m.IfHalved = true
+	m.IfWorthwhile = true
 	return m
 }
 

@@ -1,13 +1,5 @@
 package perf
 
-import "golang.org/x/sys/cpu"
-
-var vectorKernels = cpu.X86.HasAVX2 && cpu.X86.HasBMI2 && cpu.X86.HasSSE42 && cpu.X86.HasPCLMULQDQ && hasOtherFeatures()
-
-// hasOtherFeatures checks for MOVBE, which package cpu does not report, and VPCLMULQDQ, which it reports only together with
-// AVX-512.
-func hasOtherFeatures() bool { return cpuidECX(1)&(1<<22) != 0 && cpuidECX(7)&(1<<10) != 0 }
-
 // crcFactors holds the powers of x by which the kernels multiply a CRC remainder to advance it over the bytes that follow.
 type crcFactors struct {
 	// These advance the two halves of a 128-bit lane by the number of bytes in the name.
@@ -41,6 +33,11 @@ func newCRCFactors() (f crcFactors) {
 //go:noescape
 func crcVector(crc uint32, b []byte) uint32
 
+// crcNarrow is crcVector with 128-bit vectors, for a positive multiple of narrowBytes.
+//
+//go:noescape
+func crcNarrow(crc uint32, b []byte) uint32
+
 // copyVector adds dstGap and srcGap to the checksums of c, and copies the n bytes that follow srcGap to the position after
 // dstGap. It adds the whole vectors among those n bytes to both checksums. n must be in [CopyBytesMin, copyBytesMax].
 //
@@ -49,5 +46,3 @@ func copyVector(c *Copier, dstGap, srcGap []byte, n int)
 
 // multiplyVector is the assembly version of crcMultiply.
 func multiplyVector(a, b uint32) uint32
-
-func cpuidECX(leaf uint32) uint32

@@ -186,6 +186,52 @@ rest:
 	MOVL AX, ret+32(FP)
 	RET
 
+#define FOLD_NARROW(sum, at) \
+	VPCLMULQDQ $0x00, X10, sum, X8; \
+	VPCLMULQDQ $0x11, X10, sum, sum; \
+	VPXOR      at(SI), X8, X8; \
+	VPXOR      X8, sum, sum
+
+// ADD_LANE adds the 16 bytes of a lane to the checksum in AX. It clobbers DX.
+#define ADD_LANE(lane) \
+	VMOVQ   lane, DX; \
+	CRC32Q  DX, AX; \
+	VPEXTRQ $1, lane, DX; \
+	CRC32Q  DX, AX
+
+// func crcNarrow(crc uint32, b []byte) uint32
+TEXT ·crcNarrow(SB), NOSPLIT, $0-36
+	MOVL    crc+0(FP), AX
+	MOVQ    b_base+8(FP), SI
+	MOVQ    b_len+16(FP), CX
+	VMOVDQU FACTOR(crcFactors_fold64), X10
+	VMOVD   AX, X0
+	VPXOR   0(SI), X0, X0
+	VMOVDQU 16(SI), X1
+	VMOVDQU 32(SI), X2
+	VMOVDQU 48(SI), X3
+	JMP     next
+
+fold:
+	FOLD_NARROW(X0, 0)
+	FOLD_NARROW(X1, 16)
+	FOLD_NARROW(X2, 32)
+	FOLD_NARROW(X3, 48)
+
+next:
+	PREFETCHT0 AHEAD(SI)
+	ADDQ       $const_narrowBytes, SI
+	SUBQ       $const_narrowBytes, CX
+	JNZ        fold
+
+	XORL AX, AX
+	ADD_LANE(X0)
+	ADD_LANE(X1)
+	ADD_LANE(X2)
+	ADD_LANE(X3)
+	MOVL AX, ret+32(FP)
+	RET
+
 #define STORE_128(a, b, c, d) \
 	VMOVDQU    a, 0(DI); \
 	VMOVDQU    b, 32(DI); \

@@ -122,17 +122,22 @@ func TestKernelsPanicOnFileThatWasCut(t *testing.T) {
 	f("copy", func() { CopyCRC32C(0, make([]byte, size), mapped) })
 }
 
-func TestPortablePath(t *testing.T) {
-	if !HasVectorKernels() {
-		return // the other tests cover this path
+func TestPathsOfOtherCPUs(t *testing.T) {
+	if path, isChild := os.LookupEnv("WANTED_PATH"); isChild {
+		if ChecksumPath() != path || HasRecordKernels() {
+			t.Fatalf("GODEBUG leaves the path %s, want %s", ChecksumPath(), path)
+		}
+		return
 	}
-	if os.Getenv("GODEBUG") == "cpu.avx2=off" {
-		t.Fatal("GODEBUG does not turn the kernels off")
-	}
-	cmd := exec.Command(os.Args[0], "-test.run=CRC32C|Copier|Kernels|PortablePath")
-	cmd.Env = append(os.Environ(), "GODEBUG=cpu.avx2=off")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	for path, debug := range map[string]string{"vector128": "cpu.avx2=off", "portable": "cpu.avx2=off,cpu.pclmulqdq=off"} {
+		if !narrowCRC || path == ChecksumPath() {
+			continue // The other tests cover this CPU's own path.
+		}
+		cmd := exec.Command(os.Args[0], "-test.run=CRC32C|Copier|Kernels|OtherCPUs")
+		cmd.Env = append(os.Environ(), "GODEBUG="+debug, "WANTED_PATH="+path)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", path, err, out)
+		}
 	}
 }
 

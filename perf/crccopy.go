@@ -11,7 +11,7 @@ const (
 
 // Copier checksums a source and a destination that have long runs of bytes in common, such as two encodings of the same
 // records. A run is read once, while it is copied: CRC-32C is linear, so the run's remainder serves both checksums.
-// The bytes between runs are checksummed separately. Without vector kernels it copies, and Sums reads both sides.
+// The bytes between runs are checksummed separately. Without the 256-bit kernel it copies, and Sums reads both sides.
 type Copier struct {
 	dst, src     uint32 // the checksums so far, inverted
 	dstAt, srcAt int    // the positions up to which they have been computed
@@ -28,7 +28,7 @@ func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
 	for ; n > copyBytesMax; to, from, n = to+copyBytesMax, from+copyBytesMax, n-copyBytesMax {
 		c.Copy(dst, to, src, from, copyBytesMax) // a Go call, so a preemption point
 	}
-	if !vectorKernels || n < CopyBytesMin {
+	if !wideCRC || n < CopyBytesMin {
 		copy(dst[to:to+n], src[from:from+n])
 		return
 	}
@@ -49,11 +49,21 @@ func (c *Copier) Sums(dst, src []byte) (dstSum, srcSum uint32) {
 
 // CopyCRC32C copies src to the start of dst and adds it to a running checksum.
 func CopyCRC32C(crc uint32, dst, src []byte) uint32 {
-	if !vectorKernels {
-		return UpdateCRC32C(crc, dst[:copy(dst[:len(src)], src)])
+	if !wideCRC {
+		return copyInPieces(crc, dst[:len(src)], src)
 	}
 	var c Copier
 	c.Reset(crc, 0, crc, 0)
 	c.Copy(dst, 0, src, 0, len(src))
 	return UpdateCRC32C(^c.dst, dst[c.dstAt:len(src)])
+}
+
+// copyInPieces checksums each piece, which brings it into the CPU's cache, and then copies it from there.
+func copyInPieces(crc uint32, dst, src []byte) uint32 {
+	for len(src) > 0 {
+		piece := src[:min(len(src), copyBytesMax)]
+		crc = UpdateFarCRC32C(crc, piece)
+		dst, src = dst[copy(dst, piece):], src[len(piece):]
+	}
+	return crc
 }

@@ -5,14 +5,30 @@ import "runtime"
 const (
 	cacheLine = 64
 	farPiece  = 4 << 10
+	// narrowBytes is what the 128-bit kernel takes in one step.
+	narrowBytes = 64
 )
 
 // UpdateFarCRC32C is UpdateCRC32C for bytes that are probably not in any CPU cache.
 func UpdateFarCRC32C(crc uint32, b []byte) uint32 {
-	if vectorKernels {
-		return UpdateCRC32C(crc, b) // the vector kernel prefetches
+	switch { // Both kernels prefetch.
+	case wideCRC:
+		return UpdateCRC32C(crc, b)
+	case narrowCRC:
+		return updateNarrow(crc, b)
 	}
 	return updateTouching(crc, b)
+}
+
+// updateNarrow uses the 128-bit kernel. For bytes in the cache, the standard library is as fast.
+func updateNarrow(crc uint32, b []byte) uint32 {
+	for ; len(b) > KernelBytesMax; b = b[KernelBytesMax:] {
+		crc = updateNarrow(crc, b[:KernelBytesMax]) // a Go call, so a preemption point
+	}
+	if n := len(b) &^ (narrowBytes - 1); n > 0 {
+		crc, b = ^crcNarrow(^crc, b[:n]), b[n:]
+	}
+	return UpdateCRC32C(crc, b)
 }
 
 // updateTouching emulates prefetching. A plain checksum would stall on each cache line in turn. Loading one byte of every line

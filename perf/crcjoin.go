@@ -25,7 +25,7 @@ var crcShifts = sync.OnceValue(func() *[4][256]uint32 {
 func JoinCRC32C(first, second, secondLength uint32) uint32 {
 	table := crcShifts()
 	for i := 0; secondLength != 0; i, secondLength = i+1, secondLength>>8 {
-		if factor := table[i][byte(secondLength)]; vectorKernels {
+		if factor := table[i][byte(secondLength)]; narrowCRC {
 			first = multiplyVector(first, factor)
 		} else {
 			first = crcMultiply(first, factor)

@@ -123,10 +123,14 @@ func ioUring(h Host) Finding {
 
 func checksums(h Host) Finding {
 	f := Finding{Check: "checksums", Level: OK, Found: "vector (AVX2, VPCLMULQDQ)"}
-	if !h.VectorKernels {
+	switch {
+	case h.WideCRC:
+	case h.RecordKernels:
+		f.Found = "vector (AVX2, PCLMULQDQ)"
+	default:
 		f.Level, f.Found = Note, "portable"
-		f.Says = "the vector kernels need amd64 with AVX2 and VPCLMULQDQ; without them produce and catch-up fetches take more CPU"
-		f.Repair = "on Ice Lake, Zen 3 or later, pass the host's CPU model to the virtual machine and remove cpu.* from GODEBUG"
+		f.Says = "the vector kernels need amd64 with AVX2; without them produce and catch-up fetches take more CPU"
+		f.Repair = "on amd64, pass the host's CPU model to the virtual machine and remove cpu.* from GODEBUG"
 	}
 	return f
 }

@@ -31,7 +31,7 @@ func healthy() (Host, map[string]string) {
 			}
 			return "", fs.ErrNotExist
 		},
-		Kernel: "6.18.4-arch1", VectorKernels: true, OpenFiles: Limit{1 << 20, 1 << 20}, LockedMemory: Limit{8 << 20, Infinity},
+		Kernel: "6.18.4-arch1", RecordKernels: true, OpenFiles: Limit{1 << 20, 1 << 20}, LockedMemory: Limit{8 << 20, Infinity},
 		Directories: []Directory{{ProbedDir: "/d", FreeBytes: 100 << 30, TotalBytes: 200 << 30, FreeFiles: 1e6, TotalFiles: 2e6, Device: 1,
 			Probe: diskio.Report{Dir: "/d", Mount: diskio.Mount{FileSystem: "xfs", Point: "/d", Options: "rw,noatime"},
 				Uring: true, Cachestat: true,
@@ -66,7 +66,7 @@ func TestCheck(t *testing.T) {
 	})
 	f("kernel", Warning, "5.10", func(h *Host, _ map[string]string) { h.Kernel = "5.4.0-42-generic" })
 	f("kernel", Note, "6.5", func(h *Host, _ map[string]string) { h.Directories[0].Probe.Cachestat = false })
-	f("checksums", Note, "CPU model", func(h *Host, _ map[string]string) { h.VectorKernels = false })
+	f("checksums", Note, "CPU model", func(h *Host, _ map[string]string) { h.RecordKernels = false })
 	f("page cache queries", Warning, "mincore", func(h *Host, _ map[string]string) { h.Directories[0].Probe.MincoreRefused = true })
 	f("page cache queries", Note, "cachestat", func(h *Host, _ map[string]string) {
 		h.Directories[0].Probe.Cachestat, h.Directories[0].Probe.CachestatRefused = false, true

@@ -18,8 +18,8 @@ type Host struct {
 	ReadFile func(path string) (string, error)
 	// Kernel is the release, as uname prints it.
 	Kernel string
-	// VectorKernels reports whether the CPU can run the assembly that checksums and copies records.
-	VectorKernels bool
+	// RecordKernels and WideCRC report whether the CPU can run the assembly that converts records, and the 256-bit checksum.
+	RecordKernels, WideCRC bool
 	// Disk holds the broker's disk I/O settings.
 	Disk diskio.Options
 	// OpenFiles and LockedMemory are the resource limits of this process.
@@ -64,7 +64,8 @@ func System(dirs []string) Host {
 		},
 		UID:           os.Geteuid(),
 		Now:           time.Now(),
-		VectorKernels: perf.HasVectorKernels(),
+		RecordKernels: perf.HasRecordKernels(),
+		WideCRC:       perf.HasWideCRC(),
 	}
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {

@@ -91,7 +91,7 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 	if codec := packed.KeptByAuto(s.config, s.topic, h.Codec).Codec; codec != model.CodecNone && !s.config.Keeps(s.topic) {
 		var err error
 		s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content)
-		if err == nil && packed.Halved(len(s.body), len(s.content)) {
+		if err == nil && packed.Worthwhile(len(s.body), len(s.content)) {
 			size.Packed = model.HeaderSize + int64(len(s.body))*all/seen
 		}
 	}

@@ -104,10 +104,10 @@ func BenchmarkEncode(b *testing.B) {
 
 // BenchmarkCatchUp is BenchmarkEncode over a log that is larger than the CPU's caches.
 func BenchmarkCatchUp(b *testing.B) {
-	for _, size := range []int{100, 400, 1024, 4096} {
-		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
+	f := func(name string, size int, batch func(count, size int) []byte) {
+		b.Run(name, func(b *testing.B) {
 			count := 100_000 / size
-			stored := storeBatch(b, plainBatch(count, size), 0)
+			stored := storeBatch(b, batch(count, size), 0)
 			log := slices.Repeat(stored, 256<<20/len(stored))
 			dst := make([]byte, 0, 1<<20)
 			var res Result
@@ -124,6 +124,10 @@ func BenchmarkCatchUp(b *testing.B) {
 			m.report(b, count)
 		})
 	}
+	for _, size := range []int{100, 400, 1024, 4096} {
+		f(fmt.Sprintf("%dB", size), size, plainBatch)
+	}
+	f("keyed", 100, keyedBatch)
 }
 
 // BenchmarkDecodeOthers shows what records with a key cost, and what decompression adds.
@@ -132,8 +136,9 @@ func BenchmarkDecodeOthers(b *testing.B) {
 	for codec := model.CodecNone; codec <= model.CodecZstd; codec++ {
 		benchmarkStore(b, codec.String(), compressed(codec, records, compressBody(b, codec, raw)), len(records))
 	}
-	keyed := newTestBatch(someRecords(1000))
-	benchmarkStore(b, "keyed", keyed.encode(), 1000)
+	mixed := newTestBatch(someRecords(1000))
+	benchmarkStore(b, "mixed", mixed.encode(), 1000)
+	benchmarkStore(b, "keyed", keyedBatch(1000, 100), 1000)
 }
 
 func benchmarkStore(b *testing.B, name string, wire []byte, records int) {

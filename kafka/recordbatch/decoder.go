@@ -116,7 +116,7 @@ func (d *Decoder) decompress() (err error) {
 	codec, most := d.batch.Codec(), cmp.Or(d.limits.UnpackBytesMax, d.limits.DecodedBytesMax)
 	d.unpacker.Yields, d.unpacker.ContentOnly = d.limits.Yields, !d.packs()
 	d.records, d.form, err = d.unpacker.Unpack(codec, d.batch.Records, most)
-	if d.limits.Pack.IfHalved && (d.Compresses() || !packed.Halved(len(d.batch.Records), len(d.records))) {
+	if d.limits.Pack.IfWorthwhile && (d.Compresses() || !packed.Worthwhile(len(d.batch.Records), len(d.records))) {
 		d.limits.Pack = packed.Method{}
 	}
 	switch {

@@ -201,7 +201,7 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 // fuses parses the header of the block at the start of rest, and reports whether the block is complete and should be verified
 // while it is copied.
 func (e *encoding) fuses(b *model.BlockHeader, rest []byte) bool {
-	return e.vector && !e.compresses && b.Parse(rest) == nil && b.Size() <= len(rest) &&
+	return e.fusing && !e.compresses && b.Parse(rest) == nil && b.Size() <= len(rest) &&
 		uint64(b.Length) >= uint64(b.Count)*e.fusedRecordMin
 }
 

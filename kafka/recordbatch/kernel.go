@@ -57,7 +57,8 @@ type decodeRun struct {
 	// All offset deltas of a run are varints of deltaBytes bytes, which deltaMask covers, with the continuation bits deltaMarks.
 	deltaBytes            int
 	deltaMask, deltaMarks uint32
-	least, most           int64 // timestamp deltas allowed
+	delta                 uint32 // The varint of index, without its continuation bits.
+	least, most           int64  // timestamp deltas allowed
 	maxDelta              int64
 	keepTime              int64
 	sizeMax               int64
@@ -79,6 +80,8 @@ func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
 	if r.index >= r.count {
 		return false
 	}
+	u := uint32(w.index) << 1
+	r.delta = u&0x7f | u<<1&0x7f00 | u<<2&0x7f0000 | u<<3&0x7f000000
 	written, read := decodeVector(&r, room, w.src)
 	if read == 0 {
 		return false

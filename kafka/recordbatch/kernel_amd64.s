@@ -171,8 +171,11 @@ put:
 	MOVW  R13, 1(DI)
 	CMPL  R13, $128
 	SBBQ  $-3, DI
-	MOVL  $0x7f7f, DX
-	PEXTL DX, R13, R13
+	MOVL  R13, DX // AMD before Zen 3 emulates PEXT and PDEP slowly, so the kernels use neither.
+	SHRL  $1, DX
+	ANDL  $0x3f80, DX
+	ANDL  $0x7f, R13
+	ORL   DX, R13
 	UNZIGZAG(R13)
 	RAISE(encodeRun_maxDelta, R13)
 	PUT_VARINT(AX, 0)
@@ -257,8 +260,12 @@ record:
 	JGT  done
 	RAISE(decodeRun_maxDelta, AX) // if the run ends here, Go takes this record or refuses the batch
 
-	MOVL  $0x7f7f7f7e, DX
-	PDEPL DX, R13, AX
+	MOVL  decodeRun_delta(R8), AX
+	MOVL  AX, DX
+	ORL   $0x80808080, DX // The carry then passes from one group of seven bits to the next.
+	ADDL  $2, DX
+	ANDL  $0x7f7f7f7f, DX
+	MOVL  DX, decodeRun_delta(R8)
 	ORL   decodeRun_deltaMarks(R8), AX
 	XORL  (R14), AX
 	TESTL AX, decodeRun_deltaMask(R8)

@@ -71,7 +71,7 @@ func (f fences) decodeBoth(t *testing.T, batch testBatch, limits Limits) (stored
 		return bytes.Clone(builder.Finish(nil)), ""
 	}
 	want, wantErr := decode(false)
-	if got, err := decode(perf.HasVectorKernels()); err != wantErr || !bytes.Equal(got, want) {
+	if got, err := decode(perf.HasRecordKernels()); err != wantErr || !bytes.Equal(got, want) {
 		t.Fatalf("decoded %d bytes (%s), want %d (%s)", len(got), err, len(want), wantErr)
 	}
 	return want
@@ -83,12 +83,12 @@ func (f fences) encodeBoth(t *testing.T, in Input) error {
 	encode := func(vector bool) (out []byte, res Result, err error) {
 		in := in
 		e := encoding{in: &in, paths: pathsOf(nil)}
-		e.vector = vector
+		e.vector, e.fusing = vector, vector && e.fusing
 		out, err = e.run(f.output(min(in.MaxBytes, len(in.Span))), &res)
 		return bytes.Clone(out), res, err
 	}
 	want, wantRes, wantErr := encode(false)
-	got, res, err := encode(perf.HasVectorKernels())
+	got, res, err := encode(perf.HasRecordKernels())
 	if fmt.Sprint(err) != fmt.Sprint(wantErr) || res != wantRes || !bytes.Equal(got, want) {
 		t.Fatalf("encoded %d bytes, %+v (%v), want %d, %+v (%v)", len(got), res, err, len(want), wantRes, wantErr)
 	}
@@ -172,7 +172,7 @@ func TestKernelsOnEveryChangedByte(t *testing.T) {
 
 // A kernel that gave up on ordinary records would pass all other tests.
 func TestKernelsTakeOrdinaryRecords(t *testing.T) {
-	if !perf.HasVectorKernels() {
+	if !perf.HasRecordKernels() {
 		t.Skip("this CPU has no vector kernels")
 	}
 	records, value := make([]testRecord, 900), make([]byte, 64)

@@ -8,6 +8,7 @@ import (
 // paths says which fast paths convert records. The general path gives the same bytes.
 type paths struct {
 	vector         bool // Whether the assembly kernels are used.
+	fusing         bool // Whether a block may be verified while it is copied.
 	valueRuns      bool
 	fusedRecordMin uint64
 }
@@ -17,7 +18,8 @@ func pathsOf(t *hotpath.Thresholds) paths {
 	if t == nil {
 		t = new(hotpath.Defaults())
 	}
-	return paths{t.VectorKernels && perf.HasVectorKernels(), t.ValueRuns, uint64(t.FusedRecordMin)}
+	return paths{t.VectorKernels && perf.HasRecordKernels(), t.VectorKernels && perf.HasWideCRC(), t.ValueRuns,
+		uint64(t.FusedRecordMin)}
 }
 
 // SetThresholds replaces the default thresholds.

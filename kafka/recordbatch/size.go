@@ -27,3 +27,16 @@ func LeastServedSize(h *model.AppendHeader) int64 {
 	}
 	return ServedSize(h) - countedTwiceMax*int64(h.RecordCount)
 }
+
+// ServedBytes sums ServedSize over the leading appends of Span that AppendBatches serves whole. It reads only their headers.
+func (in *Input) ServedBytes() (bytes int) {
+	var h model.AppendHeader
+	for rest := in.Span; h.Parse(rest, in.Identity) == nil && int(h.Length) <= len(rest); rest = rest[h.Length:] {
+		size := int(ServedSize(&h))
+		if h.LastOffset >= in.UpTo || in.NeedsCompressor(&h) || bytes+size > in.MaxBytes {
+			break
+		}
+		bytes += size
+	}
+	return bytes
+}

@@ -104,7 +104,12 @@ func (b *testBatch) encode() []byte {
 }
 
 // plainBatch is a batch of keyless records of one size, as a load generator makes it.
-func plainBatch(count, size int) []byte {
+func plainBatch(count, size int) []byte { return batchOf(count, size, false) }
+
+// keyedBatch is plainBatch with keys of 16 bytes.
+func keyedBatch(count, size int) []byte { return batchOf(count, size, true) }
+
+func batchOf(count, size int, keyed bool) []byte {
 	records := make([]testRecord, count)
 	for i := range records {
 		value := make([]byte, size)
@@ -112,6 +117,9 @@ func plainBatch(count, size int) []byte {
 			value[j] = byte('a' + (i+j)%26)
 		}
 		records[i] = testRecord{timestamp: testNow + int64(i/10), value: value}
+		if keyed {
+			records[i].key = value[:16]
+		}
 	}
 	b := newTestBatch(records)
 	return b.encode()

@@ -124,8 +124,8 @@ func topicCompression() []*Definition {
 		{Name: KeepCompressed, Type: String, Default: "false", Synonyms: same(KeepCompressed),
 			Check: checkKeep, Valid: "[false, auto, true]",
 			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little disk and " +
-				"network as Kafka does. Otherwise records are stored decoded. 'auto' keeps the batches that were compressed to half " +
-				"or less, unless the topic is compacted or holds MQTT messages. It applies to new records and needs feature level 3, " +
+				"network as Kafka does. Otherwise records are stored decoded. 'auto' keeps the batches whose compression saves a " +
+				"tenth or more, unless the topic is compacted or holds MQTT messages. It applies to new records and needs feature level 3, " +
 				"or 11 for 'auto' as a topic config or a dynamic setting."},
 		checked(&Definition{Name: "compression.type", Type: String, Default: "producer", Synonyms: same("compression.type"),
 			Doc: "The codec of the batches that consumers fetch. Records are stored decoded, so 'producer' and " +

@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"bytes"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -290,25 +291,34 @@ func TestCacheKeepsOnlyWholeBatches(t *testing.T) {
 	})
 }
 
-func TestBatchesThatStayCompressedAreNotStreamed(t *testing.T) {
+// A hole of large batches is measured. That of small ones is estimated, unless some may need the compressor.
+func TestBatchesThatStayCompressedAreStreamed(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		t := &e.node.Thresholds
-		t.LoopReplyMax, t.NearEndBytes, t.StreamSpanMin, t.StreamHeadBytes, t.StreamPieceBytes = 20_000, 0, 10_000, 4000, 8000
-		e.begin()
-		topic := e.newTopic(1, bt.KeepCompressed+"=true")
-		for base := int64(0); base < 10_000; base += 100 {
-			e.conn.MustProduce(topic, 0, bt.LogBatch(1, base))
+		t.LoopReplyMax, t.NearEndBytes, t.StreamSpanMin, t.StreamHeadBytes, t.StreamPieceBytes = 100_000, 0, 10_000, 4000, 50_000
+		e.begin("millrace.cache.bytes=0")
+		f := func(version int16, valueBytes int) {
+			topic := e.newTopic(1, bt.KeepCompressed+"=true")
+			for range 1_000_000 / valueBytes {
+				value := make([]byte, valueBytes)
+				rand.Read(value)
+				e.conn.MustProduce(topic, 0, bt.NewBatch(bt.Record{Value: value, Timestamp: bt.Now()}).Compressed(1))
+			}
+			e.mapSegments(topic, 0)
+			before := probe.Paths()["encode: while it is sent"]
+			raw := e.conn.FetchParts(bt.FetchRequest(version, 0, topic, bt.FetchFrom{BytesMax: 300_000}))[0].RecordBatches
+			batches, err := bt.DecodeBatches(raw)
+			e.Check(err)
+			whole := 0
+			for _, b := range batches {
+				whole += 12 + int(*b.Length)
+			}
+			e.sees("streamed, and a truncated batch", "true false", probe.Paths()["encode: while it is sent"] > before, whole < len(raw))
+			e.between("the bytes of whole batches", float64(whole), 250_000, 300_000)
 		}
-		e.mapSegments(topic, 0)
-		raw := e.conn.FetchParts(bt.FetchRequest(12, 0, topic, bt.FetchFrom{BytesMax: 50_000}))[0].RecordBatches
-		batches, err := bt.DecodeBatches(raw)
-		e.Check(err)
-		whole := 0
-		for _, b := range batches {
-			whole += 12 + int(*b.Length)
-		}
-		e.sees("the bytes of truncated batches", "0", len(raw)-whole)
-		e.between("those of whole ones", float64(whole), 40_000, 50_000)
+		f(12, 40_000)
+		f(12, 7000)
+		f(9, 7000)
 	})
 }
 

@@ -74,7 +74,7 @@ func (s *Simulation) End() {
 	s.Trace, s.Virtual, s.Rules = kernel.Trace(), kernel.Now(), probe.Counts()
 	s.Covered = cover.Bitmaps()
 	s.Timers = probe.Timers()
-	s.Paths, s.Kernels = probe.Paths(), perf.HasVectorKernels()
+	s.Paths, s.Kernels = probe.Paths(), perf.HasWideCRC() && perf.HasRecordKernels()
 	line, err := json.Marshal(s.Run)
 	if err != nil {
 		panic(err)
