@@ -332,7 +332,7 @@ function withPacking(makeView) {
     let asked = 0;
     const show = (l) => notes.replaceChildren(...l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
       h("p", { class: "soft" }, `${visible(t.name)} takes about ${percent(t.bytes, t.content_bytes)} of its content on disk. `,
-        ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of that: `, h("code", {}, visible(t.advice))] : []))));
+        ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of that, and save ${bytes(t.bytes - t.packed_bytes)} on each replica: `, h("code", {}, visible(t.advice))] : []))));
     return {
       ...inner,
       elements: [...inner.elements.slice(0, 3), notes, ...inner.elements.slice(3)],

@@ -39,6 +39,8 @@ type clusterStatus struct {
 	Affected        []partitionStatus `json:"affected_partitions"`
 	Store           *storeStatus      `json:"store,omitempty"`
 	Advice          []string          `json:"advice"`
+
+	partitions []partitionView
 }
 
 type nodeStatus struct {
@@ -88,6 +90,9 @@ unlisted (it has no listener of the name that this command reached) or unregiste
 			}
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
 				status, err := s.status(ctx)
+				if err == nil && status.Healthy && !check && wait == 0 {
+					s.adviseOnCompression(ctx, status)
+				}
 				switch {
 				case err != nil:
 				case asJSON:
@@ -158,7 +163,8 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	}
 	level, supported := s.levels(ctx, v)
 	c := &clusterStatus{ClusterID: v.id, Controller: q.LeaderID, Term: q.LeaderEpoch, Voters: memberIDs(q.CurrentVoters), Level: level,
-		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: advice}
+		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: advice,
+		partitions: v.partitions}
 	for _, p := range v.partitions {
 		if _, answers := supported[p.Leader]; !answers && c.Controller < 0 { // no other leader can be elected
 			p.Leader = -1

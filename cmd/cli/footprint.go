@@ -51,7 +51,10 @@ func (s *session) eachLogDirPartition(ctx context.Context, requests map[int32]*k
 
 // footprints asks the leaders for size estimates of their partitions. Brokers other than millrace return none.
 func (s *session) footprints(ctx context.Context, topics []topicDescription) map[topicPartition]footprint.Size {
-	requests := askLeaders(topics, adminapi.FootprintTag, func(p partitionDescription) bool { return p.EndOffset > p.StartOffset })
+	return s.askFootprints(ctx, askLeaders(topics, adminapi.FootprintTag, func(p partitionDescription) bool { return p.EndOffset > p.StartOffset }))
+}
+
+func (s *session) askFootprints(ctx context.Context, requests map[int32]*kmsg.DescribeLogDirsRequest) map[topicPartition]footprint.Size {
 	sizes := map[topicPartition]footprint.Size{}
 	s.eachLogDirPartition(ctx, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
 		if size := adminapi.Footprint(p); size.Bytes > 0 {

@@ -28,3 +28,13 @@ func TestSizesIgnorePaddingAndAdviceHeedsCompressionType(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusSaysWhatKeepingCompressionSaves(t *testing.T) {
+	t.Parallel()
+	s := &secured{T: t, dir: t.TempDir()}
+	at := " --timeout 1m --broker " + serve(t, s.dir).address
+	s.want(0, "", strings.Repeat("x", 20_000), "produce small --compression gzip"+at)
+	s.want(0, "", strings.Repeat(strings.Repeat("x", 20_000)+"\n", 1000), "produce logs --compression gzip"+at)
+	s.want(0, `\n\nTopic logs is stored decompressed.* instead of (19|20)[.0-9]* M.*: millrace config set topic logs millrace.keep.compressed=auto\n$`,
+		"", "cluster status"+at)
+}

@@ -21,6 +21,7 @@ import (
 	"millrace/access/certs"
 	"millrace/cmd/owner"
 	"millrace/cmd/settings"
+	"millrace/meta/config"
 )
 
 // The names of the properties files that users pass to the broker and to the admin commands.
@@ -63,12 +64,12 @@ func (d *Directory) has(name ...string) bool {
 // Create writes a new directory, or adds the missing nodes to an existing cluster's directory. It returns the nodes that it
 // wrote.
 func (d *Directory) Create(nodes []Node) (added []Node, err error) {
-	var users string
+	var common shared
 	var secret []byte
 	if nodes[0].Dir != "" && d.has(nodes[0].Dir, BrokerProperties) {
-		users, secret, err = d.extend(nodes)
+		common, secret, err = d.extend(nodes)
 	} else {
-		users, secret, err = d.found(nodes)
+		common, secret, err = d.found(nodes)
 	}
 	if err != nil {
 		return nil, err
@@ -84,7 +85,7 @@ func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 		if n.Peer != "" {
 			d.files = append(d.files, file{filepath.Join(n.Dir, clusterSecret), "the secret that the nodes share", secret})
 		}
-		properties := brokerProperties(n, nodes, users, certs.ChainPEM(d.authority))
+		properties := brokerProperties(n, nodes, common, certs.ChainPEM(d.authority))
 		d.files = append(d.files, file{filepath.Join(n.Dir, BrokerProperties), "settings of " + n.address(), properties})
 	}
 	if len(added) == 0 {
@@ -94,10 +95,10 @@ func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 }
 
 // found creates the CA, the super user and the cluster secret of a new directory.
-func (d *Directory) found(nodes []Node) (users string, secret []byte, err error) {
+func (d *Directory) found(nodes []Node) (_ shared, secret []byte, err error) {
 	d.authority, err = certs.NewAuthority("millrace authority "+rand.Text()[:8], time.Now().AddDate(authorityYears, 0, 0))
 	if err != nil {
-		return "", nil, err
+		return shared{}, nil, err
 	}
 	key, err := certs.KeystorePEM(d.authority)
 	public, password := certs.ChainPEM(d.authority), rand.Text()
@@ -107,24 +108,24 @@ func (d *Directory) found(nodes []Node) (users string, secret []byte, err error)
 		{clientTemplate, "client settings without a login", clientProperties(nodes, public)},
 		{AdminProperties, "client settings with the password of the super user " + adminUser, adminProperties(nodes, public, password)},
 	}
-	return bootstrapUsers(password), []byte(rand.Text() + rand.Text() + "\n"), err
+	return shared{bootstrapUsers(password), "auto"}, []byte(rand.Text() + rand.Text() + "\n"), err
 }
 
-// extend loads the bootstrap users, the cluster secret and the CA, which new nodes share with the first node.
-func (d *Directory) extend(nodes []Node) (users string, secret []byte, err error) {
+// extend loads the shared settings, the cluster secret and the CA, which new nodes share with the first node.
+func (d *Directory) extend(nodes []Node) (_ shared, secret []byte, err error) {
 	first, err := settings.ReadProperties(d.path(nodes[0].Dir, BrokerProperties), nil)
 	if err != nil {
-		return "", nil, err
+		return shared{}, nil, err
 	}
 	founders := first["controller.quorum.bootstrap.servers"].Value
 	for i, peer := range strings.Split(founders, ",") {
 		if i >= len(nodes) || nodes[i].Peer != peer {
-			return "", nil, fmt.Errorf("%s is for the cluster %s: add new nodes at the end of that list, or name another --dir",
+			return shared{}, nil, fmt.Errorf("%s is for the cluster %s: add new nodes at the end of that list, or name another --dir",
 				d.Path, founders)
 		}
 	}
 	secret, err = os.ReadFile(d.path(nodes[0].Dir, clusterSecret))
-	return first["millrace.bootstrap.users"].Value, secret, cmp.Or(err, d.loadAuthority())
+	return shared{first["millrace.bootstrap.users"].Value, first[config.KeepCompressed].Value}, secret, cmp.Or(err, d.loadAuthority())
 }
 
 // AddClient issues a certificate for the principal User:CN=name.

@@ -25,7 +25,13 @@ func bound(address string) string {
 	return address
 }
 
-func brokerProperties(n Node, all []Node, users string, authority []byte) []byte {
+// shared holds the settings that a node which is added takes over from the first.
+type shared struct {
+	users          string
+	keepCompressed string // Empty if the cluster has the built-in default.
+}
+
+func brokerProperties(n Node, all []Node, s shared, authority []byte) []byte {
 	text := fmt.Appendf(nil, `listeners=SASL_SSL://%s
 advertised.listeners=SASL_SSL://%s
 millrace.admin.listen=https://%s
@@ -36,7 +42,13 @@ authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:%s
 # SCRAM verifiers of the initial password. They apply only while no user exists.
 millrace.bootstrap.users=%s
-`, bound(n.address()), n.address(), bound(n.AdminAddress()), brokerKeystore, adminUser, users)
+`, bound(n.address()), n.address(), bound(n.AdminAddress()), brokerKeystore, adminUser, s.users)
+	if s.keepCompressed != "" {
+		text = fmt.Appendf(text, `
+# Store batches as producers compress them, as Kafka does. Decompressed, they take several times the disk and network.
+%s=%s
+`, config.KeepCompressed, s.keepCompressed)
+	}
 	if n.Peer != "" {
 		var peers []string
 		for _, other := range all {
