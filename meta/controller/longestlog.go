@@ -56,6 +56,10 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 	if absent && allSuspect(p, tails) { // The replica that is down may have what the others have lost.
 		return leader, false
 	}
+	readable := func(t Tail) bool { return t.LogEnd >= 0 && slices.Contains(p.LastKnownELR(), t.NodeID) }
+	if !unclean && len(p.LastKnownELR()) > 0 && !slices.ContainsFunc(tails, readable) {
+		return leader, false // Files that cannot be opened still hold records, which the stale logs lack.
+	}
 	best, reference := Tail{LastEpoch: -1, LogEnd: -1}, lastEligible(p, tails)
 	for _, t := range tails {
 		if compareTails(t, best) > 0 && !contradicts(t, reference) {

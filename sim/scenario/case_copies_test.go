@@ -208,3 +208,22 @@ func TestV114StartKeepsTheBackupOfASegmentThatCompactionHasReplaced(t *testing.T
 		bt.Want(s.T, "the size of the backup", size, int64(len(backup)))
 	})
 }
+
+func TestV115StaleReplicaIsNotElectedPastALogThatCannotBeOpened(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		leader, stale := s.Nodes[0], s.Nodes[1]
+		p := s.fourSegments(leader, stale)
+		stale.Stop(s.T)
+		p.Write(leader, "fifth")
+		leader.Stop(s.T)
+		path := p.segment(leader, 4)
+		s.Check(leader.Disk().Rename(path, "/elsewhere"))
+		s.StartAll()
+		time.Sleep(time.Minute)
+		bt.Want(s.T, "the leader", stale.AwaitPartition(s.T, p.Topic, 0, func(bt.Partition) bool { return true }).Leader, -1)
+		leader.Stop(s.T)
+		s.Check(leader.Disk().Rename("/elsewhere", path))
+		leader.Restart(s.T)
+		p.awaitValues(fourWords+" fifth", leader, stale)
+	})
+}
