@@ -98,7 +98,7 @@ func New(o Options) *Node {
 	}
 	n.Tier = tier.New(tier.Options{Config: o.Config, Bucket: bucket, Alone: !n.Clustered(), Controller: o.Controller,
 		Controls: func() bool { return n.ControllerID() == n.ID }, Held: o.Dirs.RetentionHeld,
-		Settings: n.Settings, Shard: n.reconciler.shard, RPC: n.RPC, Logger: o.Logger})
+		Settings: n.Settings, Shard: n.reconciler.shard, CatchUp: n.catchUp, RPC: n.RPC, Logger: o.Logger})
 	n.Health = health.New(health.Options{NodeID: n.ID, Config: o.Config.Cluster, Stores: o.Dirs.Stores(), Raft: o.Raft, Image: n.Image,
 		RPC: n.RPC, Work: n.Work, Logger: o.Logger})
 	n.Repair = repair.New(repair.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,

@@ -109,6 +109,9 @@ func (s *Service) storeHas(p *partition, l lead, from, end int64) bool {
 	err := s.mayDrop(s.ctx, l, from, end)
 	if bad := asBadObject(err); bad != nil {
 		// The bytes may have been corrupted in transit, or the object deleted because the tier has moved on.
+		if s.o.CatchUp(s.ctx) != nil {
+			return false
+		}
 		from, l.tier = min(max(bad.from, from), end-1), s.image().Tier(l.id)
 		if err = s.mayDrop(s.ctx, l, from, max(min(bad.end, end), from+1)); err == nil {
 			return false

@@ -51,6 +51,7 @@ type Options struct {
 	Held       func() bool // reports whether retention is on hold
 	Settings   func() *config.Resolver
 	Shard      func(model.ShardID) *engine.Shard // returns nil if the shard does not exist
+	CatchUp    func(context.Context) error       // makes the image current
 	RPC        *rpc.Endpoint
 	Logger     *slog.Logger
 }
