@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 
+	"millrace/cmd/offline"
 	"millrace/diskio"
 	"millrace/engine/inspect"
 	"millrace/internal/escape"
@@ -11,9 +12,16 @@ import (
 const skipDamageAdvice = "consumers stop at damaged records: restore the file from a backup, or move them to the next good offset with " +
 	"`millrace group reset-offsets GROUP --topic TOPIC:PARTITION --to-offset OFFSET --execute`"
 
+const replicaDamageAdvice = "start the node: it repairs these records from the other replicas, and `millrace cluster status` names any " +
+	"that none of them has"
+
 // reportDamage lists the damaged records of a directory, which a repair cannot bring back, and reports whether there are any.
 func (a *App) reportDamage(dir string, fs diskio.FS) (found bool, err error) {
 	var shard *inspect.ShardInfo
+	cannot, advice := "cannot be repaired", skipDamageAdvice
+	if offline.IsMember(dir) {
+		cannot, advice = "only another copy can repair", replicaDamageAdvice
+	}
 	err = inspect.Walk(dir, fs, &inspect.Visitor{
 		Shard:   func(s *inspect.ShardInfo) error { shard = s; return nil },
 		Segment: func(*inspect.SegmentInfo) error { return a.Context.Err() },
@@ -28,13 +36,13 @@ func (a *App) reportDamage(dir string, fs diskio.FS) (found bool, err error) {
 				return err
 			}
 			found = true
-			_, err := fmt.Fprintf(a.Out, "topic %q partition %d has damage that cannot be repaired: %v\n",
-				shard.Topic, shard.ID.Partition, escape.Text(d.Error()))
+			_, err := fmt.Fprintf(a.Out, "topic %q partition %d has damage that %s: %v\n",
+				shard.Topic, shard.ID.Partition, cannot, escape.Text(d.Error()))
 			return err
 		},
 	})
 	if found {
-		fmt.Fprintln(a.Out, skipDamageAdvice)
+		fmt.Fprintln(a.Out, advice)
 	}
 	return found, err
 }

@@ -94,7 +94,8 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 			row.Error = fmt.Sprintf("topic %s partition %d: the broker did not answer for it", topic, p)
 		case errors.Is(answer.Err, kerr.PolicyViolation):
 			row.Error = fmt.Sprintf("topic %s partition %d: its cleanup.policy keeps the last record of each key; "+
-				"write records with a null value to delete keys, or add delete to the policy", topic, p)
+				"write records with a null value to delete keys, or add delete to the policy together with retention.ms=-1 and "+
+				"retention.bytes=-1, without which retention deletes old keys too", topic, p)
 		case answer.Err != nil:
 			row.Error = explain(topic, fmt.Errorf("partition %d: %w", p, answer.Err)).Error()
 		default:

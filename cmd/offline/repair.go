@@ -36,6 +36,9 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	return errors.Join(err, lock.Close())
 }
 
+// IsMember reports whether a data directory holds the cluster state of a node of a cluster.
+func IsMember(dir string) bool { return membership.IsMember(dir) }
+
 func repairShards(dir string, fsys diskio.FS, apply bool, report func(string)) error {
 	found := false
 	err := inspect.Repair(dir, fsys, apply, func(line string) {

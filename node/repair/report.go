@@ -110,7 +110,8 @@ func (d *Finding) Advice() string {
 }
 
 func remedy(d *engine.Damage, state engine.DamageState) string {
-	const giveUp = "give them up with `millrace topic delete-records`, which in a compacted topic needs cleanup.policy=compact,delete"
+	const giveUp = "give them and all earlier ones up with `millrace topic delete-records`; for a compacted topic, first set " +
+		"cleanup.policy=compact,delete together with retention.ms=-1 and retention.bytes=-1, or retention deletes old keys too"
 	restore := "produce them again from a backup"
 	if d.Restorable() {
 		restore = "put the segment back from a backup while the broker is stopped"
