@@ -47,7 +47,7 @@ func (s *Server) metadata(r *call.Request) kmsg.Response {
 		node: s.node, asked: asked, image: image, brokers: s.node.Endpoints(image, r.Listener),
 		topics: topics, creates: creates, created: created, errors: &s.metrics.Requests[keyMetadata].Errors,
 	}
-	resp.ControllerID = s.node.ControllerID()
+	resp.ControllerID = s.node.ControllerAt(image, r.Listener)
 	return resp
 }
 

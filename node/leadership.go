@@ -45,6 +45,18 @@ func (n *Node) ControllerID() int32 {
 	return cluster.NoLeader
 }
 
+// ControllerAt returns the node to which the admin clients of a listener are to send their changes. That is this node if the
+// controller has no such listener, since they would wait for its address for ever. Any node serves them.
+func (n *Node) ControllerAt(image *cluster.Image, listener string) int32 {
+	id := n.ControllerID()
+	if b := image.Broker(id); b != nil {
+		if _, listens := b.Endpoint(listener); !listens {
+			return n.ID
+		}
+	}
+	return id
+}
+
 // ElectPreferred moves the leadership of each partition to its preferred (first) replica, and waits until it has moved.
 func (n *Node) ElectPreferred(ctx context.Context, ids []model.ShardID) ([]cluster.Outcome, error) {
 	outcomes, err := n.Controller.Operate(ctx, cluster.PreferLeaders{IDs: ids})
