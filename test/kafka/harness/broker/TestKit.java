@@ -83,6 +83,8 @@ final class TestKit {
         Hooks.disable("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics");
         Hooks.disable("kafka.api.PlaintextAdminIntegrationTest", "disableEligibleLeaderReplicas");
         Hooks.disable(UNCLEAN, "disableEligibleLeaderReplicas");
+        // With eligible leaders the last leader moves from the ISR to the ELR. The steps after this one show that nobody leads.
+        Hooks.disable(UNCLEAN, "waitForNoLeaderAndIsrHasOldLeaderId");
     }
 
     static boolean isTearingDown() {

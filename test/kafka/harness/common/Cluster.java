@@ -36,6 +36,7 @@ final class Cluster {
     private final Map<Integer, Node> nodes = new ConcurrentSkipListMap<>();
     private final Map<String, Integer> ports = new HashMap<>();
     private final List<String> peers = new ArrayList<>();
+    private Map<String, ?> lastBrokerSettings;
     private List<Node> quorum = List.of();
     private volatile boolean closed;
     private boolean formed;
@@ -57,6 +58,7 @@ final class Cluster {
 
     /** Adds a node, or replaces the one with that id, whose ports it keeps. */
     synchronized Node add(int id, Map<String, ?> settings) {
+        lastBrokerSettings = settings;
         nodes.put(id, new Node(id, new Settings(id, settings, controllerSettings, listener -> port(id, listener))));
         return nodes.get(id);
     }
@@ -117,7 +119,7 @@ final class Cluster {
 
     /** Founds the cluster with the nodes of a {@link Quorum}, if the case needs one, so that they have the votes. */
     private void launchQuorum() throws IOException, InterruptedException {
-        quorum = Quorum.create(controllerSettings, this::port);
+        quorum = Quorum.create(lastBrokerSettings, controllerSettings, this::port);
         formed = !quorum.isEmpty();
         quorum.stream().map(this::peer).forEach(peers::add);
         for (Node node : quorum) {

@@ -5,6 +5,7 @@ import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.ToIntBiFunction;
@@ -34,13 +35,20 @@ final class Quorum {
 
     private Quorum() {}
 
-    /** Returns the nodes for a new cluster, or none. {@code port} gives the port of a node's listener. */
-    static List<Node> create(Map<String, Object> controllerSettings, ToIntBiFunction<Integer, String> port) throws IOException {
+    /**
+     * Returns the nodes for a new cluster, or none. They get the listeners of {@code broker}, since one of them coordinates the groups.
+     * {@code port} gives the port of a node's listener.
+     */
+    static List<Node> create(Map<String, ?> broker, Map<String, Object> controllerSettings, ToIntBiFunction<Integer, String> port)
+        throws IOException {
         List<Node> nodes = new ArrayList<>();
         for (int i = 0; needed && i < 3; i++) {
             int id = FIRST_ID + i;
-            var own = Map.of("listeners", "PLAINTEXT://localhost:0", "log.dirs", Files.createTempDirectory("quorum").toString(),
-                "cordoned.log.dirs", "*");
+            Map<String, Object> own = new HashMap<>(broker);
+            own.put("listeners", Settings.text(broker.get("listeners")).replaceAll(":[0-9]+", ":0"));
+            own.remove("log.dir");
+            own.put("log.dirs", Files.createTempDirectory("quorum").toString());
+            own.put("cordoned.log.dirs", "*");
             Node node = new Node(id, new Settings(id, own, controllerSettings, listener -> port.applyAsInt(id, listener)));
             node.settings.values.put("millrace.admin.listen", "127.0.0.1:" + port.applyAsInt(id, "admin"));
             node.wanted = true;

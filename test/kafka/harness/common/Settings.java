@@ -55,7 +55,7 @@ final class Settings {
         }
     }
 
-    private static String text(Object value) {
+    static String text(Object value) {
         if (value instanceof Password password) {
             return password.value();
         } else if (value instanceof Class<?> type) {
