@@ -78,6 +78,7 @@ Also in CI
   test-paho              the tests of an MQTT client
   test-s3                tiering and restore on an S3 server
   test-backends          both disk backends on two file systems
+  test-arm64             checksums and record codecs under emulation
   test-differential      the same requests to Apache Kafka
   test-kafka             Apache Kafka's own integration tests; CI runs ARGS=short
   test-upgrade           rolling upgrades from a release
@@ -326,6 +327,13 @@ test-chart: build
 build-arm64:
 	$(if $(filter short,$(ARGS)),$(UNOPTIMIZED)) GOARCH=arm64 CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace-arm64 ./cmd/millrace
 
+# The packages that have assembly for amd64, or use its results, compiled for arm64 and run by qemu-user. It gives SIGBUS no
+# address and cannot start a child, so two tests are skipped.
+.PHONY: test-arm64
+test-arm64:
+	GOARCH=arm64 CGO_ENABLED=0 $(GO) test -short -vet=off -exec qemu-aarch64-static -skip 'FileThatWasCut|RelaxTimers' \
+		./perf ./packed ./engine/model ./kafka/recordbatch
+
 # Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.
 hostile:
@@ -342,7 +350,7 @@ test-large:
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
 # for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
-WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,X1,Q1,Q2,Q3,Q4,P9
+WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,F7,F8,T1,T3,X1,Q1,Q2,Q3,Q4,P9
 bench: build bench-scrub
 	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
 

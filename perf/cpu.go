@@ -1,7 +1,7 @@
 package perf
 
-// Each assembly kernel runs where the CPU has its own instructions. GODEBUG=cpu.avx2=off leaves only the 128-bit checksum, and
-// cpu.avx2=off,cpu.pclmulqdq=off only Go code.
+// Each assembly kernel runs where the CPU has its own instructions. GODEBUG=cpu.bmi2=off chooses them as on a Skylake or
+// Zen 2, and cpu.avx2=off,cpu.pclmulqdq=off leaves only Go code, as on arm64.
 
 // HasRecordKernels reports whether this CPU runs the kernels that convert records: amd64 with AVX2 and MOVBE.
 func HasRecordKernels() bool { return recordKernels }

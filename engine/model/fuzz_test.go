@@ -63,6 +63,10 @@ func FuzzParseRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var r Record
 		n, err := ParseRecord(b, &r)
+		if offset, delta, key, value, short := ParseKeyed(b); short > 0 && (err != nil || short != n || offset != r.Offset ||
+			delta != r.TimestampDelta || r.Key == nil || !bytes.Equal(key, r.Key) || !bytes.Equal(value, r.Value) || r.Headers != nil) {
+			t.Fatalf("ParseKeyed %d %d %x %x %d, ParseRecord %+v %d %v", offset, delta, key, value, short, r, n, err)
+		}
 		offset, delta, value, short := ParseValue(b)
 		if short != 0 && (err != nil || short != n || offset != r.Offset || delta != r.TimestampDelta ||
 			!bytes.Equal(value, r.Value) || (value == nil) != (r.Value == nil) || r.Key != nil || r.Headers != nil) {

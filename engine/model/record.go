@@ -168,6 +168,34 @@ func ParseValue(b []byte) (offset, timestampDelta int64, value []byte, n int) {
 	return int64(be.Uint64(b)), timestampDelta, b[at:n:n], n
 }
 
+// ParseKeyed is like ParseValue for a record that also has a key of under 64 bytes, and no headers.
+func ParseKeyed(b []byte) (offset, timestampDelta int64, key, value []byte, n int) {
+	be := binary.BigEndian
+	if len(b) < RecordOverhead+4 {
+		return 0, 0, nil, nil, 0
+	}
+	lengths := be.Uint64(b[8:])
+	at := 17
+	switch flags := b[16]; {
+	case flags == MetaKey:
+	case flags == MetaKey|MetaTimestamp && b[17] < 0x80:
+		timestampDelta, at = unzigzag(uint64(b[17])), 18
+	case flags == MetaKey|MetaTimestamp && b[18] < 0x80:
+		timestampDelta, at = unzigzag(uint64(b[17]&0x7f)|uint64(b[18])<<7), 19
+	default:
+		return 0, 0, nil, nil, 0
+	}
+	end := at + 1 + int(b[at])
+	if b[at] >= 64 || uint32(end-16) != uint32(lengths) || end+8 > len(b) {
+		return 0, 0, nil, nil, 0
+	}
+	size := be.Uint64(b[end:]) // the upper half is the length of the protocol data, which must be 0
+	if n = int(12 + lengths>>32); size > uint64(len(b)-end-8) || end+8+int(size) != n {
+		return 0, 0, nil, nil, 0
+	}
+	return int64(be.Uint64(b)), timestampDelta, b[at+1 : end : end], b[end+8 : n : n], n
+}
+
 // parseMetadata reads m, which is not empty. r.Value is already set.
 func (r *Record) parseMetadata(m []byte) error {
 	r.TimestampDelta, r.Expiry, r.Key, r.Headers = 0, 0, nil, nil

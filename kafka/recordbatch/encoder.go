@@ -257,6 +257,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 			at, records = e.kernel(out[:end], at, records)
 		case e.valueRuns:
 			at, records = e.values(out[:end], at, records)
+			at, records = e.keyed(out[:end], at, records)
 		}
 		if len(records) == 0 {
 			break
@@ -339,57 +340,6 @@ func (e *encoding) record(d []byte, at, body int, r *model.Record, behind int) {
 	e.maxDelta = max(e.maxDelta, timestampDelta)
 	e.lastDelta = delta
 	e.records++
-}
-
-// values is the fast path that handles most records on a busy broker. It encodes leading records as long as they have only a
-// value, fit, and are in the range to serve; record handles all others. The fields before a value are assembled in a register
-// and written in two stores, of at most seven and three bytes.
-func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []byte) {
-	le := binary.LittleEndian
-	base, span := e.base, e.shortSpan()
-	maxDelta, lastDelta, count, keepTime := e.maxDelta, e.lastDelta, e.records, e.keepTime
-	for len(records) > 0 {
-		offset, timestampDelta, value, n := model.ParseValue(records)
-		delta := uint64(offset - base)
-		if n == 0 || delta >= span || uint(len(value)-1) >= shortMax/2-32 {
-			break
-		}
-		timestampDelta &= keepTime
-		t, timeBits := short(zigzag(timestampDelta))
-		o, offsetBits := short(delta << 1)
-		v, valueBits := short(uint64(len(value)) << 1)
-		body := 3 + int(timeBits+offsetBits+valueBits)/8 + len(value)
-		w, bits := short(uint64(body) << 1)
-		size := int(bits/8) + body
-		if at+size > len(out) {
-			break
-		}
-		d := out[at : at+size]
-		bits += 8 // attributes
-		w |= t << (bits & 63)
-		bits += timeBits
-		w |= o << (bits & 63)
-		le.PutUint64(d, w)
-		le.PutUint32(d[(bits+offsetBits)/8:], uint32(v<<8|1)) // null key, length of the value
-		if e.fused == nil {
-			copy(d[size-1-len(value):], value)
-		} else {
-			e.copier.Copy(out, at+size-1-len(value), e.fused, len(e.fused)-len(records)+n-len(value), len(value))
-		}
-		d[size-1] = 0 // headers
-		maxDelta = max(maxDelta, timestampDelta)
-		lastDelta = int64(delta)
-		at += size
-		count++
-		records = records[n:]
-	}
-	e.maxDelta, e.lastDelta, e.records = maxDelta, lastDelta, count
-	return at, records
-}
-
-// shortSpan returns the exclusive limit of the offset deltas that are to be served and fit in two bytes.
-func (e *encoding) shortSpan() uint64 {
-	return uint64(min(min(e.in.UpTo, e.in.Header.LastOffset+1)-e.base, shortMax/2))
 }
 
 // reserveMore is the extra capacity added when dst must grow, so that a Fetch response with one large record is not copied

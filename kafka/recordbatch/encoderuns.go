@@ -1,0 +1,102 @@
+package recordbatch
+
+import (
+	"encoding/binary"
+
+	"millrace/engine/model"
+)
+
+// The encoder's fast paths in Go, for CPUs without the kernels and for blocks that are verified while they are copied.
+
+// values is the fast path that handles most records on a busy broker. It encodes leading records as long as they have only a
+// value, fit, and are in the range to serve; record handles all others. The fields before a value are assembled in a register
+// and written in two stores, of at most seven and three bytes.
+func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []byte) {
+	le := binary.LittleEndian
+	base, span := e.base, e.shortSpan()
+	maxDelta, lastDelta, count, keepTime := e.maxDelta, e.lastDelta, e.records, e.keepTime
+	for len(records) > 0 {
+		offset, timestampDelta, value, n := model.ParseValue(records)
+		delta := uint64(offset - base)
+		if n == 0 || delta >= span || uint(len(value)-1) >= shortMax/2-32 {
+			break
+		}
+		timestampDelta &= keepTime
+		t, timeBits := short(zigzag(timestampDelta))
+		o, offsetBits := short(delta << 1)
+		v, valueBits := short(uint64(len(value)) << 1)
+		body := 3 + int(timeBits+offsetBits+valueBits)/8 + len(value)
+		w, bits := short(uint64(body) << 1)
+		size := int(bits/8) + body
+		if at+size > len(out) {
+			break
+		}
+		d := out[at : at+size]
+		bits += 8 // attributes
+		w |= t << (bits & 63)
+		bits += timeBits
+		w |= o << (bits & 63)
+		le.PutUint64(d, w)
+		le.PutUint32(d[(bits+offsetBits)/8:], uint32(v<<8|1)) // null key, length of the value
+		if e.fused == nil {
+			copy(d[size-1-len(value):], value)
+		} else {
+			e.copier.Copy(out, at+size-1-len(value), e.fused, len(e.fused)-len(records)+n-len(value), len(value))
+		}
+		d[size-1] = 0 // headers
+		maxDelta = max(maxDelta, timestampDelta)
+		lastDelta = int64(delta)
+		at += size
+		count++
+		records = records[n:]
+	}
+	e.maxDelta, e.lastDelta, e.records = maxDelta, lastDelta, count
+	return at, records
+}
+
+// keyed is like values for records with a short key.
+func (e *encoding) keyed(out []byte, at int, records []byte) (end int, rest []byte) {
+	base, span := e.base, e.shortSpan()
+	maxDelta, lastDelta, count, keepTime := e.maxDelta, e.lastDelta, e.records, e.keepTime
+	for len(records) > 0 {
+		offset, timestampDelta, key, value, n := model.ParseKeyed(records)
+		delta := uint64(offset - base)
+		if n == 0 || delta >= span || uint(len(value)-1) >= shortMax/2-96 {
+			break
+		}
+		timestampDelta &= keepTime
+		t, timeBits := short(zigzag(timestampDelta))
+		o, offsetBits := short(delta << 1)
+		v, valueBits := short(uint64(len(value)) << 1)
+		body := 3 + int(timeBits+offsetBits+valueBits)/8 + len(key) + len(value)
+		w, bits := short(uint64(body) << 1)
+		size := int(bits/8) + body
+		if at+size > len(out) {
+			break
+		}
+		d := out[at : at+size]
+		bits += 8 // attributes
+		w |= t << (bits & 63)
+		bits += timeBits
+		w |= o << (bits & 63)
+		bits += offsetBits
+		binary.LittleEndian.PutUint64(d, w|uint64(len(key))<<1<<(bits&63))
+		i := int(bits/8) + 1
+		i += copy(d[i:], key)
+		binary.LittleEndian.PutUint16(d[i:], uint16(v))
+		e.copyValue(out, at+size-1-len(value), value, len(records)-n)
+		d[size-1] = 0 // headers
+		maxDelta = max(maxDelta, timestampDelta)
+		lastDelta = int64(delta)
+		at += size
+		count++
+		records = records[n:]
+	}
+	e.maxDelta, e.lastDelta, e.records = maxDelta, lastDelta, count
+	return at, records
+}
+
+// shortSpan returns the exclusive limit of the offset deltas that are to be served and fit in two bytes.
+func (e *encoding) shortSpan() uint64 {
+	return uint64(min(min(e.in.UpTo, e.in.Header.LastOffset+1)-e.base, shortMax/2))
+}
