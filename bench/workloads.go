@@ -231,6 +231,13 @@ const (
 	widePartitions = 16
 )
 
+// packedCatchUp is the load of F7, whose batches have about 12 KB.
+func packedCatchUp() Settings {
+	return with(logs("lz4", true), func(s *Settings) {
+		s.Role, s.Partitions, s.PerRequest, s.Batch, s.Readers, s.Bytes = roleWide, 4, 4, 200, 1, 32*gb
+	})
+}
+
 func fetchWorkloads() []Workload {
 	reads := func(size, batch, readers int) Settings {
 		return with(saturated(), func(s *Settings) { s.Size, s.Batch, s.Readers = size, batch, readers })
@@ -273,6 +280,13 @@ func fetchWorkloads() []Workload {
 			accepts: fetching(), run: runFetch, reads: true,
 			parts: []Settings{with(reads(100, 1000, 4),
 				func(s *Settings) { s.Role, s.Partitions, s.PerRequest = roleWide, widePartitions, widePartitions })}},
+		{ID: "F7", Summary: "catch-up fetch of lz4 log lines that were kept compressed, 1 MiB from each of 4 partitions",
+			accepts: without(fetching(), "size"), run: runFetch, reads: true, parts: []Settings{packedCatchUp()}},
+		{ID: "F8", Summary: "10 readers at the end of 2,000 batches/s of lz4 log lines that are kept compressed",
+			accepts: append(without(producing(), "size"), "readers"), run: runTail, parts: []Settings{
+				with(endToEnd(10), func(s *Settings) {
+					s.LogLines, s.Size, s.Batch, s.Codec, s.Packed, s.Rate = true, logLineBytes, 200, "lz4", true, 2000
+				})}},
 		{ID: "M1", Summary: "half produce, half fetch, together at 70 % of the bytes/s that P1 reaches first",
 			accepts: append(producing(), "readers"), run: runMixed, parts: []Settings{
 				with(saturated(), func(s *Settings) { s.Window, s.Readers, s.Bytes, s.Duration = 4, 1, 4*gb, 30*time.Second })}},
@@ -315,6 +329,8 @@ func tlsWorkloads() []Workload {
 		{ID: "T1", Summary: "P1 over TLS", Protocol: wire.KafkaTLS, parts: []Settings{saturated()}, accepts: producing(), run: runProduce},
 		{ID: "T2", Summary: "F1 over TLS, 1 KB, 1 reader", Protocol: wire.KafkaTLS, accepts: fetching(), run: runFetch, reads: true,
 			parts: []Settings{with(saturated(), func(s *Settings) { s.Readers = 1 })}},
+		{ID: "T3", Summary: "F7 over TLS", Protocol: wire.KafkaTLS, accepts: without(fetching(), "size"), run: runFetch, reads: true,
+			parts: []Settings{with(packedCatchUp(), func(s *Settings) { s.Bytes = 16 * gb })}},
 	}
 }
 

@@ -32,7 +32,7 @@ const (
 	// onVolumes in place of a directory gives each node a modelled cloud volume.
 	onVolumes = "volume"
 
-	rowTimeout = 15 * time.Minute
+	rowTimeout = 20 * time.Minute
 )
 
 // row is one experiment, which yields several figures.
@@ -55,6 +55,8 @@ func (r row) rig() rig {
 		return rig{oneNode: true, confined: true}
 	case "cold-replica":
 		return rig{confined: true}
+	case "saturated":
+		return rig{oneNode: true, confined: true, settings: []string{"log.retention.check.interval.ms=1000", "log.initial.task.delay.ms=1000"}}
 	case "checkpoints":
 		return rig{settings: []string{"log.retention.check.interval.ms=5000"}}
 	}
@@ -74,6 +76,7 @@ func rows() []row {
 		{"production", append([]string{defaults}, secured...), (*cluster).production},
 		{"rate", secured, (*cluster).highestRate},
 		{"transactions", all, (*cluster).transactions},
+		{"commits", clusters, (*cluster).commits},
 		{"cpu", append([]string{single}, secured...), (*cluster).produceCost},
 		{"catchup", secured, (*cluster).catchUp},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
@@ -81,6 +84,7 @@ func rows() []row {
 		{"fsync", []string{millrace, other}, (*cluster).fsyncs},
 		{"cold-consumer", clusters, (*cluster).coldConsumer},
 		{"cold-replica", []string{millrace, other}, (*cluster).coldReplica},
+		{"saturated", clusters, (*cluster).saturated},
 	}
 }
 
@@ -113,7 +117,7 @@ func parse(args []string) (*options, error) {
 			return nil
 		})
 	}
-	list(&o.rows, "rows", "what to measure; the cold rows need root", known)
+	list(&o.rows, "rows", "what to measure; the cold rows and saturated need root", known)
 	list(&o.systems, "systems", "one millrace node; three, also with default storage and with peer TLS; three of Apache Kafka", o.systems)
 	list(&o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
 	flags.Func("set", "`KEY=VALUE` for the millrace nodes; may be repeated", func(text string) error {
@@ -134,7 +138,7 @@ func parse(args []string) (*options, error) {
 	flags.IntVar(&o.repeats, "repeats", 1, "repetitions of the row production on the same nodes, which saves warming Kafka again")
 	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu and catchup")
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
-	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints and fsync measure")
+	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints, fsync and saturated measure")
 	switch err := flags.Parse(args); {
 	case err != nil:
 		return nil, err

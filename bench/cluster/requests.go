@@ -195,12 +195,15 @@ func committer(group, topic string) func(*wire.Conn) error {
 	var offset int64
 	return func(conn *wire.Conn) error {
 		offset++
-		r, err := wire.Call[*kmsg.OffsetCommitResponse](conn, &kmsg.OffsetCommitRequest{Version: 5, Group: group, Generation: -1,
-			Topics: []kmsg.OffsetCommitRequestTopic{{Topic: topic,
-				Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}}}})
+		r, err := wire.Call[*kmsg.OffsetCommitResponse](conn, commitRequest(group, topic, offset))
 		if err != nil || len(r.Topics) == 0 || len(r.Topics[0].Partitions) == 0 {
 			return errors.Join(err, errIncomplete)
 		}
 		return kerr.ErrorForCode(r.Topics[0].Partitions[0].ErrorCode)
 	}
+}
+
+func commitRequest(group, topic string, offset int64) *kmsg.OffsetCommitRequest {
+	return &kmsg.OffsetCommitRequest{Version: 5, Group: group, Generation: -1,
+		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}}}}
 }

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"millrace/bench"
+	"millrace/bench/volume"
+	"millrace/internal/sleep"
+)
+
+// The row in this file writes as fast as one volume takes it, while retention keeps two segments of each partition at most.
+const (
+	saturatedPartitions = 24
+	saturatedSegment    = 32 << 20
+)
+
+// saturated measures the producers, a light one on another topic, and how much more space is in use than retention allows.
+func (c *cluster) saturated(ctx context.Context) error {
+	v := c.volumes[0]
+	heavy := func(d time.Duration) bench.Options {
+		return bench.Options{Workload: "P4", Given: []string{"partitions", "connections", "per-request", "batch", "duration"},
+			Settings: bench.Settings{Partitions: saturatedPartitions, Connections: 4, PerRequest: 1, Batch: 100, Duration: d},
+			TopicConfigs: map[string]string{"segment.bytes": fmt.Sprint(saturatedSegment), "retention.bytes": fmt.Sprint(saturatedSegment),
+				"file.delete.delay.ms": "0"}}
+	}
+	if err := v.Limit(volume.Typical()); err != nil {
+		return err
+	}
+	if c.system == kafka {
+		if _, err := c.warmed(ctx, heavy(steadyTime)); err != nil {
+			return err
+		}
+	}
+	var beside sync.WaitGroup
+	var light *bench.Result
+	var lightErr error
+	var usedMax int64
+	running, stop := context.WithCancel(ctx)
+	beside.Go(func() {
+		light, lightErr = bench.Run(ctx, bench.Options{Broker: c.node(1).Address, Workload: "L1",
+			Given:    []string{"partitions", "connections", "batch", "rate", "duration"},
+			Settings: bench.Settings{Partitions: 1, Connections: 1, Batch: 1, Rate: 500, Duration: c.long}})
+	})
+	beside.Go(func() {
+		for at := new(unix.Statfs_t); sleep.For(running, time.Second) && unix.Statfs(v.Dir, at) == nil; {
+			usedMax = max(usedMax, int64(at.Blocks-at.Bfree)*at.Bsize)
+		}
+	})
+	parts, err := c.runWorkload(ctx, heavy(c.long))
+	stop()
+	beside.Wait()
+	if err = errors.Join(err, lightErr); err != nil {
+		return err
+	}
+	c.report("saturated volume: MB/s", parts[0].Produced.PayloadMBPerSec)
+	c.report("saturated volume: p99, ms", parts[0].Latencies[0].P99)
+	c.report("saturated volume: p99.9, ms", parts[0].Latencies[0].P999)
+	c.report("saturated volume: a light producer's p99, ms", light.Parts[0].Latencies[0].P99)
+	c.report("saturated volume: most space in use, MB", float64(usedMax)/1e6)
+	c.report("saturated volume: the most that retention keeps, MB", 2*saturatedPartitions*saturatedSegment/1e6)
+	return nil
+}
