@@ -45,10 +45,10 @@ func (n *Node) CheckLevel(configs map[string]string) error {
 }
 
 // CheckStaticPacking is CheckLevel for a broker's own settings. A cluster that is being founded gets the highest level.
-// No older node reads these settings, so auto needs no higher level than true.
+// auto is never refused, since generated files carry it. It takes effect once the level allows packed appends.
 func CheckStaticPacking(image *cluster.Image, static *config.Broker) error {
 	err := image.Require(cluster.LevelPacked, config.KeepCompressed)
-	if err == nil || image.ClusterID == "" || config.NewResolver(static, nil, nil).Topic(nil).Keep <= config.KeepNever {
+	if err == nil || image.ClusterID == "" || config.NewResolver(static, nil, nil).Topic(nil).Keep != config.KeepAlways {
 		return nil
 	}
 	return fmt.Errorf("%w; until then, start without the setting", err)

@@ -46,6 +46,7 @@ millrace.bootstrap.users=%s
 	if s.keepCompressed != "" {
 		text = fmt.Appendf(text, `
 # Store batches as producers compress them, as Kafka does. Decompressed, they take several times the disk and network.
+# Consumers then need the producers' codecs.
 %s=%s
 `, config.KeepCompressed, s.keepCompressed)
 	}

@@ -32,8 +32,8 @@ func TestAutoKeepsWhatCompressesWell(t *testing.T) {
 
 	noise := make([]byte, 2000)
 	rand.Read(noise)
-	bt.WantRoundTrip(t, c, topic, "a third is saved", bt.BatchOf(string(noise)+strings.Repeat("x", 1000)).Compressed(bt.LZ4))
-	bt.WantRoundTrip(t, c, topic, "two thirds are saved", bt.BatchOf(string(noise)+strings.Repeat("x", 4000)).Compressed(bt.LZ4))
+	bt.WantRoundTrip(t, c, topic, "a twentieth is saved", bt.BatchOf(string(noise)+strings.Repeat("x", 130)).Compressed(bt.LZ4))
+	bt.WantRoundTrip(t, c, topic, "a fifth is saved", bt.BatchOf(string(noise)+strings.Repeat("x", 500)).Compressed(bt.LZ4))
 	unusual, plain := bt.LogBatch(bt.Gzip, 0), bt.LogBatch(0, 0).EncodeRecords()
 	unusual.Payload = slices.Concat(bt.Compress(bt.Gzip, plain[:99]), bt.Compress(bt.Gzip, plain[99:]))
 	bt.WantRoundTrip(t, c, topic, "two streams", unusual)
