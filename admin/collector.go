@@ -190,6 +190,7 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 	byPath("engine_journal_written_bytes_total", "Bytes written to the journal", &m.JournalRingBytes, &m.JournalPlainBytes)
 	c.counter("engine_stalled_writes_total",
 		"Plain writes that took over 5 ms, so that another goroutine took over the partitions waiting behind them.", &m.StalledWrites)
+	c.counter("engine_throttled_writes_total", "Writes that waited for writeback, because the disk is saturated.", &m.ThrottledWrites)
 	c.counter("engine_writeback_bytes_total", "Bytes whose writeback the broker started before the kernel would have.", &m.WritebackBytes)
 	c.gauge("engine_disk_bytes_per_second", "The speed that writeback and reads from disk have lately reached.", &m.DiskSpeed)
 	c.value("engine_disk_wait_seconds_total", "Time for which reads from disk and background work have waited for their turn.",

@@ -15,6 +15,21 @@ type checkpointState struct {
 	queued  atomic.Bool  // the shard is in the checkpointer's list of dirty shards
 	full    atomic.Bool  // and in that of full ones
 	version atomic.Int64 // version of the segment list; changed under the store's catalogue lock
+
+	last atomic.Pointer[checkpointReach] // nil before the first checkpoint of this run
+}
+
+// checkpointReach says how far a checkpoint has made the log and its derived state durable.
+type checkpointReach struct {
+	segment   uint64
+	committed int64 // The offset below which the records are durable and committed.
+	cuts      int64 // A later truncation or reset voids it.
+}
+
+// checkpointedUpTo reports whether the last checkpoint lies in a segment or after it, and covers the offsets below end.
+func (sh *Shard) checkpointedUpTo(s *segment, end int64) bool {
+	last := sh.checkpoint.last.Load()
+	return last != nil && last.cuts == sh.cleaned.cuts.Load() && last.segment >= s.number && last.committed >= end
 }
 
 // noteChanged schedules a checkpoint of the shard and counts bytes toward CheckpointBytes.
@@ -32,6 +47,7 @@ func (sh *Shard) noteChanged(bytes int64) {
 type captured struct {
 	shard    *Shard
 	version  int64
+	cuts     int64
 	bytes    int64
 	value    ondisk.CheckpointValue
 	segments []ondisk.SegmentMeta
@@ -51,6 +67,7 @@ func (sh *Shard) capture() (c captured, ok bool) {
 	}
 	sh.checkInvariantsLocked()
 	c.shard, c.version, c.bytes = sh, sh.checkpoint.version.Load(), sh.checkpoint.bytes.Load()
+	c.cuts = sh.cleaned.cuts.Load()
 	c.value = ondisk.CheckpointValue{
 		// Next is the segment's end, not the log end: if a power cut lost data below the log start, the segment ends below
 		// both.
@@ -123,11 +140,9 @@ func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 	k.checkpoints.Lock()
 	defer k.checkpoints.Unlock()
 	var taken []captured
-	var group syncGroup
 	for packed := 0; n < len(shards) && packed < packedBytesMax; n++ {
 		if c, ok := shards[n].capture(); ok {
 			taken = append(taken, c)
-			group.add(shards[n])
 			for _, state := range c.states {
 				packed += len(state.packed)
 			}
@@ -138,8 +153,7 @@ func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 	}
 	// Recovery scans nothing below a checkpoint, so the index entries there must be stored first.
 	k.store.indexer.flush()
-	err = group.sync(k.store)
-	if err == nil {
+	if err = k.sync(taken); err == nil {
 		err = k.commit(taken)
 	}
 	if err != nil {
@@ -148,6 +162,19 @@ func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 		}
 	}
 	return n, err
+}
+
+// sync fsyncs the captured shards together, except that a busy one goes alone as soon as it is written back.
+func (k *checkpointer) sync(taken []captured) error {
+	var group syncGroup
+	for i := range taken {
+		if sh := taken[i].shard; !k.store.writeback.drain(sh) {
+			group.add(sh)
+		} else if err := (&syncGroup{shards: []*Shard{sh}}).sync(k.store); err != nil {
+			return err
+		}
+	}
+	return group.sync(k.store)
 }
 
 // commit writes the captured checkpoints, skipping shards that were deleted or whose segment list has changed since the
@@ -179,6 +206,7 @@ func (k *checkpointer) commit(taken []captured) error {
 			continue
 		}
 		c.shard.checkpoint.bytes.Add(-c.bytes)
+		c.shard.checkpoint.last.Store(&checkpointReach{c.value.Segment, min(c.value.Next, c.value.HighWatermark), c.cuts})
 		c.committed()
 		c.shard.refreshFileLocked()
 		for j, seg := range c.of {

@@ -2,11 +2,12 @@ package engine
 
 import "millrace/engine/ondisk"
 
-// A shard with work is queued at exactly one of three parties, which owns its write side until it calls release:
+// A shard with work is queued at exactly one of four parties, which owns its write side until it calls release:
 //
 //   - the ringWriter of the event loop that appended last, for a large write;
 //   - a writer, for a small one or where there is no ring;
-//   - the opener, to which both pass a shard that needs more than a write to an open file.
+//   - the opener, to which both pass a shard that needs more than a write to an open file;
+//   - the dirtyThrottle, to which both pass a busy shard while the disk is saturated.
 //
 // So a shard has one write in flight, and what arrives meanwhile is batched into the next.
 
@@ -64,7 +65,7 @@ func (sh *Shard) releaseWaiting() {
 }
 
 // takeReady plans and returns the gathered chunk if it needs only a write to an open file. Otherwise it passes the shard to the
-// opener and returns nil. It does not block.
+// opener or the throttle, and returns nil. It does not block.
 func (sh *Shard) takeReady(now int64) *chunk {
 	s := sh.store
 	if sh.Occupied() {
@@ -72,6 +73,10 @@ func (sh *Shard) takeReady(now int64) *chunk {
 		return nil
 	}
 	sh.mu.Lock()
+	if s.throttle.holdLocked(sh) {
+		sh.mu.Unlock()
+		return nil
+	}
 	c := sh.gather
 	var h *handle
 	if c != nil && len(sh.rollAsked) == 0 && !sh.rollDue(c.bytes, now) && sh.active.tail != ondisk.SegmentHeaderSize &&

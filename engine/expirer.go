@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"millrace/engine/iosched"
@@ -42,7 +44,7 @@ func (e *expirer) run() {
 	}
 }
 
-// retain applies retention to all shards. It rests after each deletion, as far as free space and the time of the next check allow.
+// retain applies retention to all shards.
 func (e *expirer) retain() {
 	if e.store.held() {
 		e.store.metrics.RetentionHeld.Add(1)
@@ -55,28 +57,81 @@ func (e *expirer) retain() {
 		e.store.metrics.RetentionHeld.Add(1)
 		e.store.log.Warn("clock jumped: time-based retention is paused", "looks", e.clock.hold)
 	}
-	deadline := time.Now().Add(max(e.store.opts.RetentionCheckInterval, e.store.opts.CheckpointInterval))
-	shards, led := e.store.all(), 0 // A follower's segments are deleted when its leader's are.
+	retain := func(sh *Shard) {
+		if e.store.Failed() != nil || e.store.closing.Load() {
+			return
+		}
+		if err := sh.retain(e.store.clock.Earliest(now), byAge); err != nil {
+			e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
+		}
+	}
+	remaining := e.retainPaced(e.store.all(), retain)
+	var next atomic.Int64
+	var together sync.WaitGroup
+	for range min(len(remaining), deletionsMax) {
+		together.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(remaining)); i = next.Add(1) - 1 {
+				retain(remaining[i])
+			}
+		})
+	}
+	together.Wait()
+}
+
+// deletionsMax limits the shards whose segments are deleted at once.
+const deletionsMax = 32
+
+// retainPaced takes one shard at a time, and rests after each deletion as far as free space and the deadline allow. If the next
+// check is due and the appends are ahead, it returns the remaining shards, which are to share their fsyncs.
+func (e *expirer) retainPaced(shards []*Shard, retain func(*Shard)) (remaining []*Shard) {
+	nextCheck := time.Now().Add(e.store.opts.RetentionCheckInterval)
+	latest := time.Now().Add(max(e.store.opts.RetentionCheckInterval, e.store.opts.CheckpointInterval))
+	led := 0 // A follower's segments are deleted when its leader's are.
 	for _, sh := range shards {
 		if !sh.following.Load() {
 			led++
 		}
 	}
-	for _, sh := range shards {
-		if e.store.Failed() != nil || e.store.closing.Load() {
-			return
+	race := e.store.newDeletionRace()
+	for i, sh := range shards {
+		before, start := sh.list.Load().segments, sh.logStart.Load()
+		pause := e.store.io.step(0, func() { retain(sh) })
+		if sh.following.Load() {
+			continue
 		}
-		pause := e.store.io.step(0, func() {
-			if err := sh.retain(e.store.clock.Earliest(now), byAge); err != nil {
-				e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
-			}
-		})
-		if !sh.following.Load() && !e.store.space.scarce() {
-			led--
+		led--
+		if sh.logStart.Load() <= start {
+			continue
+		}
+		for ; len(before) > 0 && before[0].removed.Load(); before = before[1:] {
+			race.freed += before[0].published.Load()
+		}
+		deadline := latest
+		if race.losing() {
+			deadline = nextCheck
+		}
+		if race.losing() && time.Now().After(nextCheck) {
+			return shards[i+1:]
+		} else if !e.store.space.scarce() {
 			rest(e.stop, iosched.Hurry(pause, time.Until(deadline), led))
 		}
 	}
+	return nil
 }
+
+// deletionRace compares what a paced job has freed with what the store has taken in meanwhile. On a saturated disk every step is
+// slow, and with its rests the job would fall behind for good.
+type deletionRace struct {
+	metrics         *Metrics
+	appended, freed int64
+}
+
+func (s *Store) newDeletionRace() deletionRace {
+	return deletionRace{metrics: s.metrics, appended: s.metrics.AppendBytes.Load()}
+}
+
+// losing has a margin, since the job must also work off what has piled up.
+func (r *deletionRace) losing() bool { return r.freed < 2*(r.metrics.AppendBytes.Load()-r.appended) }
 
 // reclaim frees the space of deleted records in all shards. On a full disk it first checkpoints them.
 func (e *expirer) reclaim() {

@@ -33,6 +33,9 @@ const removalsPerRound = 256
 // removalRetry is the pause after a removal that failed for lack of descriptors, memory or space.
 const removalRetry = time.Second
 
+// removalLate is the delay from which removals may go without rests.
+const removalLate = time.Second
+
 // removal is a path that is scheduled for deletion.
 type removal struct {
 	path string
@@ -116,8 +119,12 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 	for _, s := range seals {
 		f.giveBack(s)
 	}
+	race := f.store.newDeletionRace()
 	for i := 0; i < len(due) && !stopped(f.stop); i++ {
-		if pause := f.store.io.step(0, func() { f.carryOut(&due[i]) }); pause > 0 && !f.store.space.scarce() {
+		size, _ := f.store.fs.Size(due[i].path) // The removal reports a failure.
+		race.freed += size
+		pause := f.store.io.step(0, func() { f.carryOut(&due[i]) })
+		if behind := time.Since(due[i].at) > removalLate && race.losing(); pause > 0 && !behind && !f.store.space.scarce() {
 			rest(f.stop, pause)
 			f.store.handles.closeRetired()
 		}

@@ -48,8 +48,14 @@ func (q *ioScheduler) servesLocked(now time.Duration) bool {
 	return now < q.servesUntil
 }
 
+func (q *ioScheduler) serves() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.servesLocked(q.now())
+}
+
 func (q *ioScheduler) relaxedLocked(now time.Duration) bool {
-	return now < q.lagsUntil || !q.servesLocked(now)
+	return now < q.lagsUntil && q.queue.Distant(now) || !q.servesLocked(now)
 }
 
 func (q *ioScheduler) publishLocked() {

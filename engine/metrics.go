@@ -22,6 +22,7 @@ type Metrics struct {
 	Writes            perf.Counter // segment writes in those batches
 	RingBytes         perf.Counter // bytes written through io_uring
 	PlainBytes        perf.Counter // bytes written by ordinary system calls
+	ThrottledWrites   atomic.Int64 // writes that waited for writeback
 	StalledWrites     atomic.Int64 // ordinary writes so slow that a new goroutine took over the writer's queue
 	DirtyBytes        perf.Gauge   // gauge: estimated bytes written whose writeback or fsync has not begun
 	WritebackBytes    atomic.Int64 // bytes whose writeback was started early

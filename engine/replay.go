@@ -181,6 +181,7 @@ func (r *replay) install() error {
 	sh.transactions.trim(sh.Cleaned())
 	sh.replayMark.set(r.unread)
 	sh.replayMark.trim(sh.logStart.Load())
+	sh.checkpoint.last.Store(nil)
 	sh.mu.Unlock()
 	sh.notify()
 	return nil

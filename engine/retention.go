@@ -161,10 +161,13 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	list := sh.list.Load()
 	// First make the log durable up to its new start, with the state of producers and transactions that only the deleted records
 	// could rebuild. This is needed even if no segment is deleted: a power cut could otherwise lose markers and sequences.
-	if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
-		return err
+	// Mostly an earlier checkpoint has done so, and a new one would wait for the newest records to reach a busy disk.
+	if n >= len(list.segments) || !sh.checkpointedUpTo(list.segments[n], start) {
+		if err := store.deletionCheckpoints.do(sh, store.checkpointer.checkpointAll); err != nil {
+			return err
+		}
 	}
-	if err := sh.commitStart(list.segments[:n], start); err != nil {
+	if err := store.deletionCommits.do(newStart{sh, list.segments[:n], start}, store.commitStarts); err != nil {
 		return err
 	}
 	sh.mu.Lock()
@@ -193,18 +196,26 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	return nil
 }
 
-// commitStart durably records the new log start and the removal of the segments in gone.
-func (sh *Shard) commitStart(gone []*segment, start int64) error {
-	store := sh.store
-	store.catalogue.Lock()
-	defer store.catalogue.Unlock()
-	b := store.index.NewBatch()
-	b.SetLogStart(sh.id, start)
-	for _, s := range gone {
-		b.DeleteSegment(s.id())
+// newStart is a shard's new log start, and the segments that go with it.
+type newStart struct {
+	shard  *Shard
+	gone   []*segment
+	offset int64
+}
+
+// commitStarts durably records new log starts and the removal of their segments.
+func (s *Store) commitStarts(starts []newStart) error {
+	s.catalogue.Lock()
+	defer s.catalogue.Unlock()
+	b := s.index.NewBatch()
+	for _, start := range starts {
+		b.SetLogStart(start.shard.id, start.offset)
+		for _, seg := range start.gone {
+			b.DeleteSegment(seg.id())
+		}
+		start.shard.checkpoint.version.Add(1)
 	}
-	sh.checkpoint.version.Add(1)
-	if err := store.index.Commit(b, true); err != nil {
+	if err := s.index.Commit(b, true); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,7 @@ type Store struct {
 	io           *ioScheduler
 	preallocator *preallocator
 	writeback    *writeback
+	throttle     dirtyThrottle
 	jobsStop     chan struct{}
 	checkpointer *checkpointer
 	expirer      *expirer
@@ -98,6 +100,10 @@ type Store struct {
 	// catalogue is held while committing a change to a shard's segment list, so that no checkpoint restores what a truncation
 	// or deletion removed.
 	catalogue sync.Mutex
+
+	// Concurrent deletions share their checkpoint and their commit, since each fsync takes long on a saturated disk.
+	deletionCheckpoints combiner[*Shard]
+	deletionCommits     combiner[newStart]
 
 	mu      sync.RWMutex
 	shards  map[model.ShardID]*Shard
@@ -179,6 +185,8 @@ func newStore(o Options, lock io.Closer) *Store {
 	}
 	s.flushTimer, s.fileReaper, s.indexer = newFlushTimer(s), newFileReaper(s), newIndexer(s)
 	s.io, s.preallocator, s.writeback = newIOScheduler(s), newPreallocator(s.jobsStop), newWriteback(s)
+	s.throttle.store = s
+	s.throttle.ceiling.Store(math.MaxInt64)
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
 	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}

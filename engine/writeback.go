@@ -39,9 +39,14 @@ func (w *writeback) due(dirty int64) bool {
 	if dirty < s.opts.Thresholds.DiskPieceMin/4 {
 		return false
 	}
-	// The kernel writes all dirty pages at once when they expire, which is to take a second at most. Less would make the pieces small.
-	most := min(s.opts.DirtyBytesMax, s.metrics.DiskSpeed.Load())
+	most := w.dirtyMax()
 	return dirty >= 2*s.io.piece.Load() || s.metrics.DirtyBytes.Estimate() > most && dirty*s.metrics.SegmentsOpen.Load() >= most
+}
+
+// dirtyMax is what writeback keeps the store's dirty pages below. The kernel writes them all at once when they expire, which is to take
+// a second at most. Less would make the pieces small.
+func (w *writeback) dirtyMax() int64 {
+	return min(w.store.opts.DirtyBytesMax, w.store.metrics.DiskSpeed.Load())
 }
 
 // noteDirty counts written bytes, and queues the segment if its writeback is due.
@@ -79,36 +84,75 @@ func (w *writeback) run() {
 	}
 }
 
-// writePiece writes a segment's next piece back, and waits for it. The rest is queued again first, so that a single busy segment
-// also keeps the disk busy. The last folio stays, since the next append dirties it again.
+// writePiece writes a queued segment's next piece back. The rest is queued again before the wait, so that a single busy segment also
+// keeps the disk busy.
 func (w *writeback) writePiece(s dueSegment) {
-	io, folio := w.store.io, min(ondisk.PaddingBytes, w.store.opts.Thresholds.DiskPieceMin/4)
-	from, to := max(s.writtenBack.Load(), s.synced.Load()), s.written.Load()/folio*folio
-	h := s.acquire()
-	if h != nil {
-		defer h.release()
-	}
-	if h == nil || from >= to {
-		s.writingBack.Store(false)
-		return
-	}
-	io.noteLag(time.Since(s.since))
-	to = min(to, (from+io.nextPiece(to-from)+folio-1)/folio*folio)
-	ticket := io.begin(iosched.Writeback, to-from)
-	if !w.beginWait(s.segment) {
-		io.withdraw(ticket)
-		s.writingBack.Store(false)
-		return
-	}
-	s.writtenBack.Store(to)
-	if w.due(s.cleanUpTo(max(to, s.synced.Load()))) {
+	w.store.io.noteLag(time.Since(s.since))
+	p, ok := w.begin(s.segment, s.written.Load())
+	if ok && w.due(s.dirtyBytes.Load()) {
 		w.enqueue(s)
 	} else {
 		s.writingBack.Store(false)
 	}
-	w.endWait(s.segment, h.file.WriteBack(from, to-from, true))
-	io.end(ticket)
-	w.store.metrics.WritebackBytes.Add(to - from)
+	if ok {
+		w.finish(p)
+	}
+}
+
+// drain writes back what a shard has written so far, if that is several pieces, and reports whether it was. An fsync would put it all
+// into the device's queue, where the file system's journal, and with it every append, waits behind it.
+func (w *writeback) drain(sh *Shard) (drained bool) {
+	var g syncGroup
+	g.collect(sh)
+	for i, s := range g.segments {
+		if s.dirtyBytes.Load() < 2*w.store.io.piece.Load() || !w.store.io.serves() {
+			continue
+		}
+		drained = true
+		for p, ok := w.begin(s, g.upTo[i]); ok; p, ok = w.begin(s, g.upTo[i]) {
+			w.finish(p)
+		}
+	}
+	return drained
+}
+
+// writebackPiece is a range of a segment whose turn has come.
+type writebackPiece struct {
+	*handle
+	from, to int64
+	ticket   iosched.Ticket
+}
+
+// begin waits for the turn of a segment's next piece below end, if there is one. finish must then follow. The last folio stays,
+// since the next append dirties it again.
+func (w *writeback) begin(s *segment, end int64) (p writebackPiece, ok bool) {
+	io, folio := w.store.io, min(ondisk.PaddingBytes, w.store.opts.Thresholds.DiskPieceMin/4)
+	p.from, end = max(s.writtenBack.Load(), s.synced.Load()), end/folio*folio
+	if p.from >= end {
+		return p, false
+	}
+	if p.handle = s.acquire(); p.handle == nil {
+		return p, false
+	}
+	p.to = min(end, (p.from+io.nextPiece(end-p.from)+folio-1)/folio*folio)
+	s.writtenBack.Store(p.to)
+	p.ticket = io.begin(iosched.Writeback, p.to-p.from)
+	s.cleanUpTo(max(s.writtenBack.Load(), s.synced.Load()))
+	if !w.beginWait(s) {
+		io.withdraw(p.ticket)
+		p.release()
+		return p, false
+	}
+	return p, true
+}
+
+// finish writes a piece back, and waits for it.
+func (w *writeback) finish(p writebackPiece) {
+	defer p.release()
+	w.endWait(p.segment, p.file.WriteBack(p.from, p.to-p.from, true))
+	w.store.io.end(p.ticket)
+	w.store.metrics.WritebackBytes.Add(p.to - p.from)
+	w.store.throttle.sample()
 }
 
 // beginWait reports whether a segment may be written back. The wait for that consumes the file's writeback error, as an fsync does,

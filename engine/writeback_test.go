@@ -116,3 +116,26 @@ func smallPieces() hotpath.Thresholds {
 	t.DiskPieceMax = t.DiskPieceMin
 	return t
 }
+
+func TestSaturatedDiskHoldsBackOnlyBusyShards(t *testing.T) {
+	onVirtualTime(t, func(o *Options) { o.Thresholds = smallPieces() }, func(t *testing.T, s *testStore, disk *disktest.Disk) {
+		thaw := make(chan struct{})
+		disk.Inject(disktest.Fault{Kind: disktest.KindWriteBack, Times: -1, Until: thaw})
+		busy, light := s.shard(1, ShardConfig{}), s.shard(2, ShardConfig{})
+		took := func(sh *Shard, records int) time.Duration {
+			synctest.Wait()
+			began := time.Now()
+			s.append(sh, batchOf(records, 100_000, 1))
+			return time.Since(began)
+		}
+		took(busy, 200)
+		s.throttle.ceiling.Store(1 << 20)
+		if d := took(light, 1) + took(busy, 1); d != iosched.Patience {
+			t.Errorf("with writeback that hangs, a light and a busy shard have waited for %v", d)
+		}
+		time.AfterFunc(20*time.Millisecond, func() { close(thaw) })
+		if d := took(busy, 1); d < 20*time.Millisecond || d > 30*time.Millisecond {
+			t.Errorf("with writeback that resumes after 20 ms, a busy shard has waited for %v", d)
+		}
+	})
+}

@@ -68,7 +68,7 @@ var rules = append([]rule{
 		"len(r.segments) == 0 || r.segments[0].base > start && !%[2]s ||\n"},
 	{"a recovered tail is fsynced", aim{"mqtt", "^kill$|^power cut of all|slow disk"}, "engine/ensure.go", "recovered.add(sh)", skipped},
 	{"the log is durable up to its start", aim{"tiering", "power cut"}, "engine/retention.go",
-		"if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {\n\t\treturn err\n\t}", "if n > 0 || %[2]s { %[1]s }"},
+		"!sh.checkpointedUpTo(list.segments[n], start)", "(%[1]s && (n > 0 || %[2]s))"},
 	{"a snapshot file is fsynced", logPower, "meta/copy.go", "err = f.Sync()", skipped},
 	{"the Raft log is fsynced", logPower, "meta/store.go", "syncLogs: o.Sync", "%[1]s && %[2]s"},
 	{"a full follower follows the log start", logFilled, "node/replication/probe.go", "start < end && !damaged", asFalse},
@@ -145,11 +145,11 @@ var rules = append([]rule{
 	{"no placeholder is stored above the high watermark", logFreshRot, "engine/collector.go", "c.found && c.uncommitted", asFalse},
 	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.awaitsSuccessor(job.id, job.shard, d)", asFalse},
 	{"the only copy stays set aside", logUnclean, "engine/discard.go", "len(parts) == 0:", "len(parts) == 0 || failure == nil && !pending && d.moved == nil && parts[0].Epoch >= 0 && !%[2]s:"},
-	{"a moved log waits to be verified", logMoves, "node/reconciler.go", "r.moved[id] = true", skipped},
+	{"a moved log waits to be verified", aim{"log", "change of replicas"}, "node/reconciler.go", "r.moved[id] = true", skipped},
 	{"a moved log waits to be verified", sameRule, "node/reconciler.go", "p != nil && current {", "p != nil && current && !%[2]s { return engine.FateDeleted } else if %[1]s"},
-	{"unreadable is not lost", aim{"compaction", "owner"}, "engine/collector.go", "c.unreadable || c.damage.Unreadable", asFalse},
+	{"unreadable is not lost", aim{"compaction", "cannot be opened"}, "engine/collector.go", "c.unreadable || c.damage.Unreadable", asFalse},
 	{"unreadable is not lost", sameRule, "engine/damage.go", "return !ok", "%[1]s && %[2]s"},
-	{"the log is replayed behind damage", aim{"ledger", "rebuil"}, "engine/recoverdamage.go", "stored = replayable(&e, stored); stored != nil",
+	{"the log is replayed behind damage", aim{"ledger", "index rebuild"}, "engine/recoverdamage.go", "stored = replayable(&e, stored); stored != nil",
 		"stored = replayable(&e, stored); !%[2]s { scan.position, scan.next = e.To, e.End; continue } else if stored != nil"},
 
 	// Queues.

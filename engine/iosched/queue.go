@@ -19,6 +19,8 @@ const (
 	// windowPiecesMax limits the window of a disk that seems infinitely fast.
 	windowPiecesMax = 8
 
+	probeInterval = 4 * time.Second
+
 	// backgroundShare is the divisor of the bytes that Background gets while Writeback always has more to do.
 	backgroundShare = 10
 
@@ -54,6 +56,7 @@ type Queue[T any] struct {
 
 	movedBytes float64
 	busy       time.Duration
+	quickAt    time.Duration // when a request last took less than the window's time
 }
 
 type request[T any] struct {
@@ -65,6 +68,7 @@ type request[T any] struct {
 type Ticket struct {
 	bytes      int64
 	generation int
+	began      time.Duration
 }
 
 // New returns a queue whose pieces have sizes within the given bounds, in bytes.
@@ -81,6 +85,12 @@ func (q *Queue[T]) window(relaxed bool) int64 {
 		bytes *= relaxedFactor
 	}
 	return max(int64(min(bytes, float64(windowPiecesMax*q.pieceMax))), 2*q.pieceMin)
+}
+
+// Distant reports whether the disk's latency is so high that only the relaxed window fills it. Since that window makes all requests
+// slow, it says no for a moment in each probeInterval.
+func (q *Queue[T]) Distant(now time.Duration) bool {
+	return now-q.quickAt > probeInterval/2 && now%probeInterval > 2*relaxedFactor*windowTime
 }
 
 // Piece returns the size into which long transfers are to be cut. Several fit the window, so that the disk does not idle.
@@ -115,7 +125,7 @@ func (q *Queue[T]) Next(now time.Duration, relaxed bool) (id T, t Ticket, ok boo
 		q.progressAt = now
 	}
 	q.inFlight += r.bytes
-	return r.id, Ticket{r.bytes, q.generation}, true
+	return r.id, Ticket{r.bytes, q.generation, now}, true
 }
 
 func (q *Queue[T]) turn() (class Class, ok bool) {
@@ -131,6 +141,9 @@ func (q *Queue[T]) End(now time.Duration, t Ticket) {
 	if t.generation == q.generation {
 		q.inFlight -= t.bytes
 		q.count(now, t.bytes)
+	}
+	if now-t.began < windowTime*4/5 {
+		q.quickAt = now
 	}
 }
 

@@ -96,3 +96,12 @@ func TestRequestsThatHangHoldUpNobody(t *testing.T) {
 		t.Errorf("%d bytes stay in flight", q.inFlight)
 	}
 }
+
+func TestOnlyADiskWithHighLatencyIsDistant(t *testing.T) {
+	for latency, want := range map[time.Duration]bool{0: false, time.Millisecond: false, 20 * time.Millisecond: true} {
+		d := &disk{speed: 125e6, latency: latency}
+		if d.run([classes]int{2, 0}); d.Distant(d.now) != want || d.Distant(3*probeInterval) {
+			t.Errorf("with a latency of %v, distant is %t, and %t during a probe", latency, d.Distant(d.now), d.Distant(3*probeInterval))
+		}
+	}
+}
