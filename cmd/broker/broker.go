@@ -113,6 +113,7 @@ func Open(ctx context.Context, settings *config.Broker, program Program, log *sl
 }
 
 func (b *Broker) open(ctx context.Context) error {
+	b.config = datadir.WithMetadataDir(b.config)
 	if err := b.applyMembership(); err != nil {
 		return err
 	}

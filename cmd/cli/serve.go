@@ -20,6 +20,7 @@ import (
 	"millrace/cmd/owner"
 	"millrace/cmd/settings"
 	"millrace/meta/config"
+	"millrace/node/datadir"
 	"millrace/perf"
 )
 
@@ -121,8 +122,11 @@ func (a *App) loadSettings(flags settings.Flags) (*config.Broker, error) {
 		merged[config.MemoryLimit] = a.heapLimit
 	}
 	loaded, err := config.ParseBroker(merged)
-	if err != nil {
-		if member, fault := config.ParseMember(merged); fault == nil && broker.IsMember(member.DataDirs) {
+	if err == nil {
+		return datadir.WithMetadataDir(loaded), nil
+	}
+	if member, fault := config.ParseMember(merged); fault == nil {
+		if member = datadir.WithMetadataDir(member); broker.IsMember(member.DataDirs) {
 			return member, nil
 		}
 	}

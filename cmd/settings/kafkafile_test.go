@@ -49,7 +49,7 @@ func TestValuesThatKafkaStartsWith(t *testing.T) {
 	f("quota.window.num=500", "quota.window.num=100", "nearest")
 	f("group.consumer.migration.policy=UPGRADE", "group.consumer.migration.policy=upgrade", "")
 	f("group.consumer.assignors=org.apache.kafka.coordinator.group.assignor.RangeAssignor", "group.consumer.assignors=range", "")
-	f("metadata.log.dir=/m metric.reporters=a.B group.coordinator.rebalance.protocols=classic,consumer", "", "")
+	f("metric.reporters=a.B group.coordinator.rebalance.protocols=classic,consumer", "", "")
 	f("zookeeper.connect=z:2181", "", "no ZooKeeper is needed")
 	f("vendor.feature=1", "", "line 1): ignored: unknown setting")
 	f("num.partition=3", "num.partitions=1", "did you mean num.partitions?")

@@ -25,6 +25,10 @@ type Broker struct {
 	DataDir string // the first of log.dirs
 	// DataDirs are log.dirs, at least one.
 	DataDirs []string
+	// MetadataDir is metadata.log.dir, or empty. It has no effect until WithMetadataDir has put it among DataDirs.
+	MetadataDir string
+	// MetadataOnly says that the first of DataDirs is not in log.dirs, and so gets no partitions.
+	MetadataOnly bool
 
 	Listeners []Listener // for clients
 	Cluster   Cluster
@@ -153,8 +157,22 @@ func (b *Broker) Reread(again *Broker) (now *Broker, waiting []string, err error
 			delete(merged, d.Name)
 		}
 	}
-	now, err = parseBroker(merged, b.Cluster.Enabled)
+	if now, err = parseBroker(merged, b.Cluster.Enabled); err == nil {
+		now.DataDir, now.DataDirs, now.MetadataOnly = b.DataDir, b.DataDirs, b.MetadataOnly
+	}
 	return now, waiting, err
+}
+
+// WithMetadataDir returns the settings with MetadataDir as the first data directory.
+func (b *Broker) WithMetadataDir() *Broker {
+	if b.MetadataDir == "" || sameDir(b.MetadataDir, b.DataDirs[0]) {
+		return b
+	}
+	with := *b
+	others := slices.DeleteFunc(slices.Clone(b.DataDirs), func(dir string) bool { return sameDir(dir, b.MetadataDir) })
+	with.DataDir, with.DataDirs = b.MetadataDir, append([]string{b.MetadataDir}, others...)
+	with.MetadataOnly = len(others) == len(b.DataDirs)
+	return &with
 }
 
 // Names of settings that are used in several places.

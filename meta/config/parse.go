@@ -120,6 +120,7 @@ func (p *brokerParser) broker() *Broker {
 		MQTT:      p.mqtt(),
 		Tier:      p.tier(),
 
+		MetadataDir:          p.value("metadata.log.dir").Text,
 		NodeIDSet:            p.isSet("node.id") || p.isSet("broker.id"),
 		KRaft:                p.isSet(processRoles),
 		AdminListenSet:       p.isSet("millrace.admin.listen"),

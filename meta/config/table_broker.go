@@ -66,6 +66,10 @@ func brokerIdentity() []*Definition {
 				"The one listed first at the first start also holds topic metadata, settings, groups and offsets. " +
 				"A new partition goes to the directory with the most free space or, if they have about the same, the fewest " +
 				"partitions. A failed directory takes only its own partitions offline. If not set, log.dir is used."}),
+		{Name: "metadata.log.dir", Type: String, Null: true,
+			Doc: "The directory in which a new node keeps the cluster state, with groups, offsets and transactions. On a volume " +
+				"of its own, commits do not wait behind records. It gets no partitions unless it is in log.dirs. " +
+				"A node that already has its state in log.dirs keeps it there."},
 		{Name: cordonedDirs, Type: List, Default: "", Dynamic: true,
 			Doc: "The directories in log.dirs that receive no new partitions. * means all of them, in which case no topic " +
 				"can be created. Existing partitions stay and are still served."},

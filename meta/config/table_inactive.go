@@ -29,7 +29,6 @@ func brokerWithoutEffect() []*Definition {
 		"In the static settings, Kafka's file, directory and environment providers work.",
 		"dynamic configs cannot use providers", rowsOfProviders)
 	accept("Names a Java class that reports on the broker. millrace serves its metrics at millrace.admin.listen.", rowsOfReporters)
-	accept("Names the directory of the metadata log. millrace keeps the cluster state in one of log.dirs.", rowsOfMetaDirectory)
 	accept("Lists the enabled group protocols. In millrace all kinds of groups are always available.", rowsOfProtocols)
 	accept("Configures Kafka's plug-ins, threads and caches for tiered storage. "+
 		"millrace uses the millrace.tier.* settings instead.", rowsOfTiers)
@@ -150,9 +149,6 @@ config.providers list "" dynamic
 group.streams.topology.description.plugin.class class none
 kafka.metrics.reporters list ""
 metric.reporters list "org.apache.kafka.common.metrics.JmxReporter" dynamic
-`
-	rowsOfMetaDirectory = `
-metadata.log.dir string none
 `
 	rowsOfProtocols = `
 group.coordinator.rebalance.protocols list "classic,consumer,streams"

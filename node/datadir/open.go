@@ -29,9 +29,13 @@ func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logge
 	if err != nil {
 		return err
 	}
+	if settings.MetadataDir != "" && absolute(settings.MetadataDir) != absolute(paths[0]) {
+		log.Warn("metadata.log.dir applies only to new nodes", "cluster_state", paths[0],
+			"remedy", "replace the node by one with empty directories")
+	}
 	opened := make([]bool, len(paths))
 	for i, path := range paths {
-		at := &directory{path: absolute(path)}
+		at := &directory{path: absolute(path), stateOnly: i == 0 && settings.MetadataOnly}
 		d.list = append(d.list, at)
 		err := at.open(settings, i > 0, log)
 		if err != nil && (i == 0 || errors.Is(err, diskio.ErrLocked)) {
@@ -122,7 +126,11 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 	// Each partition keeps up to two blocks of ended transactions in memory.
 	const archiveBlock, limitPerTransaction = 512, 2 << 20
 	o.ArchiveBlock = int(settings.Memory.Fit(archiveBlock, limitPerTransaction))
-	if n := len(d.list); n > 1 {
+	n := len(d.list)
+	if n > 1 && d.list[0].stateOnly {
+		n--
+	}
+	if n > 1 {
 		o.EnsureDefaults()
 		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)
 		o.MappingsMax = o.OpenSegmentsMax

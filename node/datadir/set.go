@@ -44,6 +44,8 @@ type directory struct {
 	known bool  // it may hold partitions from before the start
 	cause error // why it cannot be opened
 
+	stateOnly bool // it is metadata.log.dir, and not in log.dirs
+
 	looked time.Time // when the following four were last measured
 	spare  int64     // what can be written before the directory is full
 	total  int64     // the size of its file system, or -1 if that is not known
@@ -199,7 +201,7 @@ func (d *Set) Configure(r *config.Resolver) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, at := range d.list {
-		at.cordoned = r.Cordoned(at.path)
+		at.cordoned = at.stateOnly || r.Cordoned(at.path)
 		at.store.SetUpkeep(d.upkeep(r.Upkeep()))
 	}
 }

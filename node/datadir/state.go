@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"millrace/internal/sys"
+	"millrace/meta/config"
 )
 
 // MemberName is the file that marks a member of a cluster. It is stored next to the cluster state, not in it, so that it
@@ -30,6 +31,23 @@ func stateFirst(paths []string) ([]string, error) {
 		}
 	}
 	return paths, unknown
+}
+
+// WithMetadataDir puts metadata.log.dir into effect, unless the node was set up without it.
+func WithMetadataDir(settings *config.Broker) *config.Broker {
+	with := settings.WithMetadataDir()
+	if with == settings {
+		return settings
+	}
+	founded, _ := holdsState(with.DataDir) // Opening the directory reports the error.
+	for _, path := range with.DataDirs[1:] {
+		holds, _ := holdsState(path)
+		id, empty, further, _ := whose(path)
+		if holds || !founded && !empty && (further || id.ID != "") && id.First != absolute(with.DataDir) {
+			return settings
+		}
+	}
+	return with
 }
 
 // holdsState reports whether a directory has the cluster state, or traces of a lost one.

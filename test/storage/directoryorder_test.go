@@ -1,11 +1,15 @@
 package storage
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
 )
@@ -62,4 +66,37 @@ func TestRefusalsDoNotAdviseRemovingData(t *testing.T) {
 		t.Fatal(err)
 	}
 	f("--repair", second, b.DataDir)
+}
+
+func TestMetadataLogDirAppliesOnlyToNewNodes(t *testing.T) {
+	data, state, old := t.TempDir(), filepath.Join(t.TempDir(), "new"), t.TempDir()
+	f := func(dir, metadataDir, wantState string, wantTopics int) {
+		t.Helper()
+		b := bt.Start(t, map[string]string{"log.dirs": dir, "metadata.log.dir": metadataDir})
+		c := bt.Dial(t, b.Addr)
+		bt.Want(t, "topics", len(c.Request(kmsg.NewPtrMetadataRequest(), 9).(*kmsg.MetadataResponse).Topics), wantTopics)
+		topic := b.NewTopic(t, 4, nil)
+		for p := range int32(4) {
+			c.MustProduce(topic, p, bt.BatchOf("a"))
+		}
+		of, _ := logDirs(c, topic)
+		bt.Want(t, "directories of the partitions", strings.Join(slices.Compact(slices.Sorted(maps.Values(of))), ","), dir)
+		if _, err := os.Stat(filepath.Join(wantState, "meta")); err != nil {
+			t.Error(err)
+		}
+		b.Kill(t)
+	}
+	f(data, state, state, 0)
+	f(data, state, state, 1)
+	f(old, "", old, 0)
+	f(old, filepath.Join(old, "unused"), old, 1)
+	f(old, state, old, 2)
+
+	binary, err := bt.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := serveFails(t, binary, data); !strings.Contains(text, "cluster state was in "+state) {
+		t.Errorf("without the setting:\n%s", text)
+	}
 }
