@@ -54,7 +54,7 @@ var paths = []path{
 	{"write: a stalled writer is relieved", "engine/writer.go", "w.store.stalled.Add(1)", always},
 	{"write: a follower's, with its frame", "engine/round.go", "return sh.appendStored(stored, done, r)", always},
 	{"write: padding", "engine/padding.go", "return aligned - p.end", always},
-	{"write: writeback", "engine/writeback.go", "s.writtenBack.Store(to)", always},
+	{"write: writeback", "engine/writeback.go", "s.writtenBack.Store(p.to)", always},
 	{"write: writeback waits for its turn", "engine/ioscheduler.go", "patience := time.NewTicker(", "class == iosched.Writeback"},
 	{"write: background work gives way", "engine/ioscheduler.go", "defer patience.Stop()", "class == iosched.Background"},
 	{"write: io_uring", "diskio/uring_writes.go", "s.vec.begin(op)", always},
