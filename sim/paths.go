@@ -82,7 +82,8 @@ var paths = []path{
 	{"read: from a cursor", "engine/read.go", "if !hinted {", "hinted"},
 
 	{"encode: general", encoder, "e.record(out[:at+size]", always},
-	{"encode: value runs", encoder, "d[size-1] = 0", always},
+	{"encode: value runs", "kafka/recordbatch/encoderuns.go", "le.PutUint64(d, w)", always},
+	{"encode: keyed runs", "kafka/recordbatch/encoderuns.go", "i += copy(d[i:], key)", always},
 	{"encode: kernel", "kafka/recordbatch/kernel.go", "return at + written, records[read:]", "read > 0"},
 	{"encode: verified while copied", encoder, "e.fused = rest[:b.Size()]", always},
 	{"encode: a packed append as it is", encoder, "return e.verbatim(dst, rest, res)", always},
