@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -34,6 +35,8 @@ type pageHost struct {
 	pageBytes int64
 	cachestat bool
 	populate  bool
+
+	mountTypes sync.Map // caches file.fileSystem, by device number and magic number
 }
 
 // probePages detects the supported calls by making two of them.
@@ -100,7 +103,8 @@ func (m *mapping) Resident(pos, end int64) bool {
 	if m.host.cachestat && fd != closedDescriptor && m.f.loads.Load() == 0 {
 		span := unix.CachestatRange{Off: uint64(pos), Len: uint64(end - pos)}
 		var stat unix.Cachestat_t
-		if unix.Cachestat(uint(fd), &span, &stat, 0) == nil {
+		// On an overlay, cachestat may ask a file that never has pages, so a count of 0 proves nothing.
+		if unix.Cachestat(uint(fd), &span, &stat, 0) == nil && stat.Cache > 0 {
 			return int64(stat.Cache) >= (end-pos)/m.host.pageBytes
 		}
 	}

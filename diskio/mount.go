@@ -1,6 +1,7 @@
 package diskio
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -59,6 +60,44 @@ func parseMountInfo(table, path string) (best Mount, found bool) {
 		best, found = Mount{FileSystem: rest[0], Point: point, Source: unescapeMount(rest[1]), Options: options}, true
 	}
 	return best, found
+}
+
+// fileSystem returns the type of a file's file system, or "" unless statfs and mountinfo agree on it. 9p, for one, reports the
+// magic number of its host.
+func (f *file) fileSystem() string {
+	fd, mountTypes := f.fd.get(), &f.host.mountTypes
+	var stat unix.Stat_t
+	var fs unix.Statfs_t
+	if unix.Fstat(fd, &stat) != nil || retry(func() error { return unix.Fstatfs(fd, &fs) }) != nil {
+		return ""
+	}
+	key := [2]uint64{stat.Dev, uint64(fs.Type)}
+	if kind, ok := mountTypes.Load(key); ok {
+		return kind.(string)
+	}
+	table, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil {
+		return ""
+	}
+	kind := mountType(string(table), stat.Dev)
+	if kind != fileSystemName(int64(fs.Type)) { // An overlay may give its files the device of a layer.
+		kind = ""
+	}
+	mountTypes.Store(key, kind)
+	return kind
+}
+
+// mountType returns the type of the file system with a device number, or "".
+func mountType(table string, device uint64) string {
+	number := fmt.Sprintf("%d:%d", unix.Major(device), unix.Minor(device))
+	for line := range strings.Lines(table) {
+		front, back, _ := strings.Cut(line, " - ")
+		if fields := strings.Fields(front); len(fields) > 2 && fields[2] == number {
+			kind, _, _ := strings.Cut(back, " ")
+			return kind
+		}
+	}
+	return ""
 }
 
 // leadsTo reports whether path is dir or lies below it.

@@ -33,7 +33,7 @@ func mountInstance(dir string) string {
 	if unix.Statfs(dir, &fs) != nil || unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE, &stat) != nil {
 		return ""
 	}
-	if fs.Type == unix.TMPFS_MAGIC {
+	if fs.Type == unix.TMPFS_MAGIC && findMount(dir).FileSystem == "tmpfs" {
 		return "tmpfs" // its files cannot outlive its page cache
 	}
 	if device, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", stat.Dev_major, stat.Dev_minor)); err == nil {

@@ -26,9 +26,8 @@ func syncOnce(call func() error) error {
 // handled signal. The first call detects the file system.
 func (f *file) syncOnce(call func() error) error {
 	f.probe.Do(func() {
-		var stat unix.Statfs_t
-		f.uninterruptible = unix.Fstatfs(f.fd.get(), &stat) == nil &&
-			(stat.Type == unix.EXT4_SUPER_MAGIC || stat.Type == unix.XFS_SUPER_MAGIC || stat.Type == unix.TMPFS_MAGIC)
+		kind := f.fileSystem()
+		f.uninterruptible = kind == "ext4" || kind == "xfs" || kind == "tmpfs"
 	})
 	if f.uninterruptible {
 		return call()

@@ -65,15 +65,9 @@ func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
 // honoursDSync reports whether the file's file system is known to complete an asynchronous direct write with RWF_DSYNC only once it is
 // durable. Each file system implements that by itself, and FUSE, for one, completes the write without any fsync. An overlay may
 // lie on anything.
-func (f *file) honoursDSync() bool {
-	var stat unix.Statfs_t
-	err := retry(func() error { return unix.Fstatfs(f.fd.get(), &stat) })
-	return err == nil && dsyncHolds(int64(stat.Type))
-}
+func (f *file) honoursDSync() bool { return dsyncHolds(f.fileSystem()) }
 
-func dsyncHolds(magic int64) bool {
-	return magic == unix.EXT4_SUPER_MAGIC || magic == unix.XFS_SUPER_MAGIC
-}
+func dsyncHolds(fileSystem string) bool { return fileSystem == "ext4" || fileSystem == "xfs" }
 
 // runOne submits the only entry and returns its result, which is ECANCELED if the kernel did not accept it.
 func (l *lane) runOne() int32 {

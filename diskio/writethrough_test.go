@@ -114,9 +114,10 @@ func TestWriteThroughOnABrokenRing(t *testing.T) {
 }
 
 func TestV38WriteThroughDeclinesOnOtherFileSystems(t *testing.T) {
-	for _, magic := range []int64{unix.FUSE_SUPER_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, unix.NFS_SUPER_MAGIC, unix.V9FS_MAGIC, 0} {
-		if dsyncHolds(magic) {
-			t.Errorf("%s is trusted", fileSystemName(magic))
+	const table = "30 1 8:1 / / rw - ext4 /dev/sda1 rw\n31 30 0:41 / /host rw - 9p share rw\n32 30 0:42 / /f rw - fuse.x x rw\n"
+	for device, trusted := range map[uint64]bool{unix.Mkdev(8, 1): true, unix.Mkdev(0, 41): false, unix.Mkdev(0, 42): false, 0: false} {
+		if kind := mountType(table, device); dsyncHolds(kind) != trusted {
+			t.Errorf("%q is trusted: %t", kind, !trusted)
 		}
 	}
 	dir, err := os.MkdirTemp("/dev/shm", "diskio-*")

@@ -168,6 +168,8 @@ var (
 	foreignSystems  = []string{"nfs", "nfs4", "cifs", "smb3", "fuse", "9p", "vboxsf", "overlay", "vfat", "exfat"}
 )
 
+const noWriteback = "the broker's steady writeback has no effect, so dirty pages reach the disk in bursts that delay producers"
+
 func fileSystem(d *Directory) Finding {
 	p := d.Probe
 	found := fmt.Sprintf("%s on %s (%s), backend %s", p.FileSystem, p.Point, p.Options, p.Backend)
@@ -187,12 +189,21 @@ func fileSystem(d *Directory) Finding {
 	case slices.Contains(foreignSystems, kind) || strings.HasPrefix(kind, "fuse."):
 		f.Level, f.Says = Warning, kind+" is unsuitable for a log: fsyncs, locks or mapped reads may be slow or missing"
 		f.Repair = "set --data-dir to a directory on a local ext4 or XFS"
+		if kind == "overlay" {
+			f.Says += "; " + noWriteback
+		}
 	case hasOption(p.Options, "nobarrier") || hasOption(p.Options, "barrier=0"):
 		f.Level, f.Says = Warning, "mounted without barriers: a power loss can lose records even after an fsync"
 		f.Repair = "mount -o remount,barrier " + p.Point
 	case hasOption(p.Options, "sync"):
 		f.Level, f.Says = Warning, "mounted with sync: every write waits for the disk"
 		f.Repair = "mount -o remount,async " + p.Point
+	case kind == "zfs":
+		f.Level, f.Says = Note, "on zfs, "+noWriteback
+		f.Repair = "for even latency, use ext4 or XFS, which may lie on a zvol"
+	case kind == "btrfs" && strings.Contains(p.Options, "compress") && !hasOption(p.Options, "compress=no"):
+		f.Level, f.Says = Note, "btrfs does not compress preallocated files, so segments stay uncompressed"
+		f.Repair = "let producers compress, and set millrace.keep.compressed=auto"
 	case !hasOption(p.Options, "noatime") && !hasOption(p.Options, "relatime") && !hasOption(p.Options, "lazytime"):
 		f.Level, f.Says = Note, "each read may write an access time"
 		f.Repair = "mount -o remount,noatime " + p.Point
