@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
@@ -23,20 +24,32 @@ type Key struct{ ID, Secret, SessionToken string }
 func (o S3Options) provider() credentials.Provider {
 	if o.Instance {
 		client := &http.Client{Timeout: connectTimeout, Transport: &http.Transport{Proxy: o.Proxy}}
-		return &instanceKey{credentials.IAM{Region: o.Region, Client: client}}
+		return &instanceKey{IAM: credentials.IAM{Region: o.Region, Client: client}}
 	}
 	return givenKey{o.KeyFile, o.Key}
 }
 
 // instanceKey provides the credentials of the IAM role of the machine, container or pod.
-type instanceKey struct{ credentials.IAM }
+type instanceKey struct {
+	credentials.IAM
+	last credentials.Value
+}
 
+// refreshRetry is the pause after a failed refresh. Requests wait during each attempt.
+const refreshRetry = 30 * time.Second
+
+// RetrieveWithCredContext goes on with the last key for as long as that is valid, if no new one can be had.
 func (k *instanceKey) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {
 	v, err := k.IAM.RetrieveWithCredContext(c)
-	if err != nil {
-		err = fmt.Errorf("%w: the metadata service gave no credentials: %v", ErrDenied, err)
+	if err == nil {
+		k.last = v
+		return v, nil
 	}
-	return v, err
+	if left := time.Until(k.last.Expiration); left > 0 {
+		k.SetExpiration(time.Now().Add(min(left, refreshRetry)), 0)
+		return k.last, nil
+	}
+	return v, fmt.Errorf("%w: the metadata service gave no credentials: %v", ErrDenied, err)
 }
 
 // givenKey provides the key that the operator configured. It does not use the library's file reader, which can run programs,

@@ -33,28 +33,43 @@ func (s *S3) List(ctx context.Context, prefix, after string) iter.Seq2[Object, e
 	}
 }
 
-func (s *S3) list(ctx context.Context, prefix, after string, visit func(Object) bool) error {
-	ctx = context.WithValue(ctx, listingKey{}, &listing{prefix: prefix, tokens: map[string]bool{}})
-	query := minio.ListObjectsOptions{Prefix: prefix, StartAfter: after, Recursive: true}
-	last := ""
+// list asks for each page after a name anew, and not by the continuation token. MinIO's token can skip a key if that name does not
+// exist (minio#21463).
+func (s *S3) list(ctx context.Context, prefix, after string, visit func(Object) bool) (err error) {
+	l := &listing{prefix: prefix}
+	ctx = context.WithValue(ctx, listingKey{}, l)
+	for again := true; again && err == nil; again = after != "" {
+		l.tokens = map[string]bool{}
+		after, err = s.listAfter(ctx, l, after, visit)
+	}
+	return err
+}
+
+// listAfter returns the name after which the listing goes on, or "" if it has ended.
+func (s *S3) listAfter(ctx context.Context, l *listing, after string, visit func(Object) bool) (next string, _ error) {
+	query := minio.ListObjectsOptions{Prefix: l.prefix, StartAfter: after, Recursive: true}
+	last, byName := "", after != ""
 	for o := range s.client.ListObjectsIter(ctx, s.options.Bucket, query) {
-		switch {
+		switch l.unread--; {
 		case o.Err != nil:
-			return o.Err
+			return "", o.Err
 		case strings.HasSuffix(o.Key, "/"): // consoles mark folders with empty objects
-			continue
-		case !strings.HasPrefix(o.Key, prefix):
-			return errors.New("the listing has names outside the prefix that was asked for")
+		case !strings.HasPrefix(o.Key, l.prefix):
+			return "", errors.New("the listing has names outside the prefix that was asked for")
 		case o.Key <= last:
-			return errors.New("the listing repeats names, or is not sorted by name")
+			return "", errors.New("the listing repeats names, or is not sorted by name")
+		case o.Key <= after: // Some servers ignore start-after.
+			last, byName = o.Key, false
+		case !visit(Object{Name: o.Key, Size: o.Size, Modified: o.LastModified}):
+			return "", nil
+		default:
+			last = o.Key
 		}
-		last = o.Key
-		// Some servers ignore start-after.
-		if o.Key > after && !visit(Object{Name: o.Key, Size: o.Size, Modified: o.LastModified}) {
-			return nil
+		if byName && l.truncated && l.unread == 0 && o.Key > after {
+			return max(o.Key, last), nil
 		}
 	}
-	return ctx.Err() // the library ends a canceled listing as if it were complete
+	return "", ctx.Err() // the library ends a canceled listing as if it were complete
 }
 
 // listedSize looks an object up in the listing.
@@ -73,6 +88,11 @@ type listing struct {
 	prefix string
 	tokens map[string]bool // the continuation tokens seen so far
 	empty  int             // pages since the last object
+	pages  int
+
+	// Of the current page.
+	unread    int
+	truncated bool
 }
 
 type listingKey struct{}
@@ -105,6 +125,8 @@ func (l *listing) check(reply *http.Response) error {
 		return errors.New("the reply is a different listing from the one requested")
 	}
 	l.empty++
+	l.pages++
+	l.unread, l.truncated = len(p.Contents), *p.IsTruncated
 	for _, o := range p.Contents {
 		if o.Key == "" || o.Size == nil {
 			return errors.New("the listing has an object without a name or size")
@@ -117,8 +139,8 @@ func (l *listing) check(reply *http.Response) error {
 	case !*p.IsTruncated:
 	case token == "" || l.tokens[token]:
 		return errors.New("the listing is incomplete, and has no new continuation token: the server must support ListObjectsV2")
-	case l.empty > emptyPagesMax || len(l.tokens) == pagesMax:
-		return fmt.Errorf("the listing has not ended after %d pages", len(l.tokens)+1)
+	case l.empty > emptyPagesMax || l.pages > pagesMax:
+		return fmt.Errorf("the listing has not ended after %d pages", l.pages)
 	default:
 		l.tokens[token] = true
 	}

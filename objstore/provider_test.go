@@ -10,6 +10,7 @@ import (
 	"path"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // The providers are only inspected: the one for Instance is never asked for a key.
@@ -60,5 +61,13 @@ func TestInstanceKeyFromAMock(t *testing.T) {
 	hasRole.Store(true)
 	if v, err := k.RetrieveWithCredContext(nil); err != nil || v.AccessKeyID != "id" || v.SessionToken != "token" || k.IsExpired() {
 		t.Errorf("%+v, %v", v, err)
+	}
+	hasRole.Store(false)
+	if v, err := k.RetrieveWithCredContext(nil); err != nil || v.AccessKeyID != "id" || k.IsExpired() {
+		t.Errorf("after a failed refresh: %+v, %v", v, err)
+	}
+	k.last.Expiration = time.Now()
+	if _, err := k.RetrieveWithCredContext(nil); !errors.Is(err, ErrDenied) {
+		t.Errorf("with an expired key: %v", err)
 	}
 }

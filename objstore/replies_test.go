@@ -299,3 +299,25 @@ func TestO56Addressing(t *testing.T) {
 		t.Errorf("a virtual host of an address: %v", err)
 	}
 }
+
+// MinIO's first continuation token skips a key if the name to start after does not exist.
+func TestListingAfterANameTrustsNoToken(t *testing.T) {
+	s := open(t, options(serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch query := r.URL.Query(); {
+		case query.Has("continuation-token"):
+			fmt.Fprint(w, page("", "a/4"))
+		case query.Get("start-after") == "a/0":
+			fmt.Fprint(w, page("skips", "a/1", "a/2"))
+		case query.Get("start-after") == "a/2":
+			fmt.Fprint(w, page("", "a/3", "a/4"))
+		}
+	})))
+	var names []string
+	for o, err := range s.List(t.Context(), "a/", "a/0") {
+		must(t, err)
+		names = append(names, o.Name)
+	}
+	if got := strings.Join(names, " "); got != "a/1 a/2 a/3 a/4" {
+		t.Error(got)
+	}
+}
