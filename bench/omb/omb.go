@@ -55,6 +55,9 @@ func Parse(text []byte) (Workload, error) {
 	if err != nil {
 		return Workload{}, err
 	}
+	if keys := len(root.Content) / 2; keys > keysMax {
+		return Workload{}, fmt.Errorf("this has %d keys, and so is not a workload, which has about twenty", keys)
+	}
 	p := &parser{}
 	for pair := range slices.Chunk(root.Content, 2) {
 		p.add(pair[0], pair[1])
@@ -130,13 +133,13 @@ func (p *parser) add(key, value *yaml.Node) {
 		p.fault(e, "must have a single value")
 	case value.Tag == "!!null" && folded(e.key) == folded("producerRate"): // Its default is a full load, which nobody should get by a slip.
 		p.fault(e, "is empty: write the records per second, or 0 to search for the highest rate")
-	case value.Tag != "!!null" && len(p.entries) < entriesMax:
+	case value.Tag != "!!null":
 		p.entries = append(p.entries, e)
 	}
 }
 
-// entriesMax bounds the work on a file that is something else. So many keys include an unknown one.
-const entriesMax = 50
+// keysMax bounds the work on a file that is something else.
+const keysMax = 100
 
 func (p *parser) find(key string) *entry {
 	p.known = append(p.known, key)

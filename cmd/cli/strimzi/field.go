@@ -1,6 +1,7 @@
 package strimzi
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -45,7 +46,9 @@ func (f field) quiet() field {
 func (f field) present() bool { return f.node != nil }
 
 func (f field) fault(format string, args ...any) {
-	f.files.Faults = append(f.files.Faults, Note{f.place, strings.TrimSpace(f.path + " " + fmt.Sprintf(format, args...))})
+	if len(f.files.Faults) < faultsMax {
+		f.files.Faults = append(f.files.Faults, Note{f.place, strings.TrimSpace(f.path + " " + fmt.Sprintf(format, args...))})
+	}
 }
 
 func (f field) required() field {
@@ -77,23 +80,37 @@ func (f field) mapping(known ...string) mapping {
 		}
 		lines[key.Value] = key.Line
 	}
-	var nodes map[string]yaml.Node
-	if f.node.Decode(&nodes) != nil {
+	if !m.merge(f.node) {
+		clear(m.fields)
 		f.fault("has a key that is not text, or a wrong merge (<<); is this a template that is not filled in?")
 		return m
-	}
-	for _, key := range slices.Sorted(maps.Keys(nodes)) {
-		node := nodes[key]
-		line, direct := lines[key]
-		if !direct {
-			line = node.Line
-		}
-		m.fields[key] = f.child(f.path+"."+key, line, &node)
 	}
 	if len(known) > 0 {
 		m.only(known...)
 	}
 	return m
+}
+
+// merge adds the keys of a node that m lacks, and then those of its merges. The library would compare every pair of keys.
+func (m mapping) merge(node *yaml.Node) (ok bool) {
+	if node = cmp.Or(node.Alias, node); node.Kind != yaml.MappingNode {
+		return false
+	}
+	var merged []*yaml.Node
+	for pair := range slices.Chunk(node.Content, 2) {
+		key, value := cmp.Or(pair[0].Alias, pair[0]), pair[1]
+		switch _, has := m.fields[key.Value]; {
+		case key.Kind != yaml.ScalarNode:
+			return false
+		case key.ShortTag() == "!!merge" && value.Kind == yaml.SequenceNode:
+			merged = append(merged, value.Content...)
+		case key.ShortTag() == "!!merge":
+			merged = append(merged, value)
+		case !has:
+			m.fields[key.Value] = m.child(m.path+"."+key.Value, pair[0].Line, value)
+		}
+	}
+	return !slices.ContainsFunc(merged, func(n *yaml.Node) bool { return !m.merge(n) })
 }
 
 func (m mapping) only(known ...string) {

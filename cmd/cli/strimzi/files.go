@@ -103,8 +103,16 @@ func (files *Files) Spare(other *Files) {
 
 // Add reads the YAML or JSON documents of one file.
 func (files *Files) Add(name string, text []byte) {
+	if isLargeData(text) {
+		files.Skipped++
+		files.foreign = append(files.foreign, name)
+		return
+	}
 	documents, err := decode(text)
-	if err != nil {
+	if errors.Is(err, errDense) || errors.Is(err, errAliases) {
+		files.Faults = append(files.Faults, Note{Place{name, 1}, err.Error()})
+		return
+	} else if err != nil {
 		files.Faults = append(files.Faults, syntaxFault(name, text, err))
 		return
 	}
@@ -143,6 +151,10 @@ func hasKind(node *yaml.Node) bool {
 }
 
 func decode(text []byte) (documents []*yaml.Node, _ error) {
+	if tooDense(text) {
+		return nil, errDense
+	}
+	aliases := expansion{sizes: map[*yaml.Node]int{}}
 	// Files that were joined by cat have a byte order mark in the middle, which would become part of a key.
 	decoder := yaml.NewDecoder(bytes.NewReader(bytes.ReplaceAll(text, []byte("\n\ufeff"), []byte("\n"))))
 	for {
@@ -151,6 +163,9 @@ func decode(text []byte) (documents []*yaml.Node, _ error) {
 			return documents, nil
 		} else if err != nil {
 			return nil, err
+		}
+		if aliases.measure(&document); aliases.added > aliasedMax {
+			return nil, errAliases
 		}
 		documents = append(documents, document.Content...)
 	}

@@ -156,3 +156,25 @@ func FuzzFiles(f *testing.F) {
 		}
 	})
 }
+
+func TestFilesHaveABoundedCost(t *testing.T) {
+	f := func(text, want string) {
+		t.Helper()
+		if files := read(text); !strings.Contains(fmt.Sprint(files.Faults, files.Skipped), want) {
+			t.Errorf("%.60q: faults %.200v, want %q", text, files.Faults, want)
+		}
+	}
+	laughs := "a0: &a0 {x: y}\n"
+	for i := 1; i < 80; i++ {
+		laughs += fmt.Sprintf("a%d: &a%[1]d {<<: [*a%d, *a%[2]d]}\n", i, i-1)
+	}
+	f(laughs, "its aliases")
+	f("a: &a {<<: *a}", "its aliases")
+	f("["+strings.Repeat("1,", 5<<20)+"1]", "[] 1")
+	f("kind: KafkaTopic\nspec: ["+strings.Repeat("1,", 5<<20)+"1]", "too many values")
+	var keys strings.Builder
+	for i := range 50_000 {
+		fmt.Fprintf(&keys, "k%d: v\n", i)
+	}
+	f(keys.String(), "[] 1")
+}
