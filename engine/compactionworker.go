@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
 	"syscall"
 
 	"millrace/diskio"
@@ -86,7 +87,7 @@ func (c *compactionScheduler) workWithin() *compactionWorker {
 	out, reports := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := Compact(c.store.fs, orders, reports)
+		err := compact.Serve(c.store.fs, orders, reports, func(int64) {})
 		reports.Close()
 		done <- err
 	}()
@@ -108,4 +109,10 @@ func (c *compactionScheduler) dismiss() error {
 
 // Compact runs the compaction jobs that a store sends on in, and reports on out, until in is closed. The process that
 // Options.CompactCommand starts must call it.
-func Compact(fs diskio.FS, in io.Reader, out io.Writer) error { return compact.Serve(fs, in, out) }
+func Compact(fs diskio.FS, in io.Reader, out io.Writer) error {
+	// Without a limit, the key map's earlier tables and the collector's headroom would take twice its size again.
+	return compact.Serve(fs, in, out, func(mapBytes int64) { debug.SetMemoryLimit(mapBytes + compactionBufferBytes) })
+}
+
+// compactionBufferBytes is what a compaction process needs beside its key map.
+const compactionBufferBytes = 12 << 20

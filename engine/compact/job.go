@@ -146,8 +146,8 @@ type compactor struct {
 	touched int64          // see keyMap.touch
 }
 
-// Serve reads jobs from in and writes reports to out, both in gob, until in ends.
-func Serve(fs diskio.FS, in io.Reader, out io.Writer) error {
+// Serve reads jobs from in and writes reports to out, both in gob, until in ends. It tells begins each job's MemoryBytes.
+func Serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes int64)) error {
 	c := &compactor{fs: fs, orders: gob.NewDecoder(in), out: gob.NewEncoder(out)}
 	c.reader.compactor, c.output.compactor = c, c
 	for {
@@ -157,6 +157,7 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer) error {
 		} else if err != nil {
 			return fmt.Errorf("read compaction job: %w", err)
 		}
+		begins(job.MemoryBytes)
 		result, err := c.compact(job)
 		if err != nil {
 			c.report.Failure = &Failure{Text: err.Error(), Corrupt: errors.Is(err, ondisk.ErrCorrupt),
@@ -174,7 +175,7 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer) error {
 func (c *compactor) compact(job *Job) (*Result, error) {
 	c.job, c.keys, c.transactions = job, newKeyMap(job.MemoryBytes), newTransactions(job.Aborted)
 	defer c.reader.close()
-	defer func() { c.repacker = repacker{} }()
+	defer func() { c.repacker, c.keys = repacker{}, nil }()
 	end, full, err := c.fill()
 	if err != nil {
 		return nil, err
