@@ -30,6 +30,7 @@ type room struct {
 // see testPackages and testMay.
 var rooms = []room{
 	{dir: "internal"},
+	{dir: "internal/fair", pure: true},
 	{dir: "internal/fields", pure: true},
 	{dir: "internal/fifo", pure: true},
 	{dir: "internal/throttle", packages: []string{"golang.org/x/time/rate"}},
@@ -112,7 +113,8 @@ var rooms = []room{
 	{dir: "kafka/errcode", may: []string{"node/.", "node/replication", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"},
 		packages: kmsg},
 	{dir: "kafka/call", may: []string{"access/acl", "node", "engine/.", "meta/cluster", "kafka/errcode"}, packages: kmsg},
-	{dir: "kafka/adminapi", may: []string{"access", "packed", "perf", "node", "engine", "meta", "kafka/call", "kafka/errcode"},
+	{dir: "kafka/adminapi", may: []string{"access", "packed", "perf", "node", "engine", "meta", "kafka/call", "kafka/errcode",
+		"kafka/group/."},
 		packages: kmsg},
 	{dir: "kafka/coordinator", may: []string{"node", "engine/model", "meta", "perf/.", "kafka/group", "kafka/txn"}, packages: kmsg},
 	{dir: "kafka/groupapi", may: []string{
@@ -150,7 +152,7 @@ var rooms = []room{
 		packages: kmsg, pure: true},
 	{dir: "mqtt", may: []string{"meta/cluster", "netio/.", "node/.", "node/partition", "node/rpc", "node/work", "perf/."}},
 	{dir: "mqtt/client", may: mqttParts("access/acl", "mqtt/call", "mqtt/eventloop", "mqtt/fanout", "mqtt/metrics", "mqtt/offline/.",
-		"mqtt/rights", "mqtt/sys", "mqtt/topics", "netio/.", "node/auth", "node/partition", "node/quota", "node/rpc", "perf/.")},
+		"mqtt/rights", "mqtt/sys", "mqtt/topics", "netio/.", "node/.", "node/auth", "node/partition", "node/quota", "node/rpc", "perf/.")},
 	{dir: "mqtt/coordinator", may: mqttParts("mqtt/call", "mqtt/eventloop", "mqtt/fanout", "mqtt/metrics", "mqtt/offline/.",
 		"mqtt/retained", "mqtt/rights", "mqtt/share", "mqtt/topics", "node/rpc")},
 	{dir: "mqtt/retained", may: mqttParts("mqtt/call", "mqtt/eventloop", "mqtt/fanout", "mqtt/topics")},

@@ -70,11 +70,18 @@ func reply(w http.ResponseWriter, body []byte, err error) {
 }
 
 // place acquires one of the asksMax request slots and returns the current view. The caller must call free to release the slot.
-func (s *Server) place() (v *view, free func(), err error) {
+func (s *Server) place(r *request) (v *view, free func(), err error) {
+	endTurn := func() {}
+	if r.session.Restricted() {
+		if endTurn, err = s.turns.take(r.Context(), r.session.User()); err != nil {
+			return nil, nil, err
+		}
+	}
 	select {
 	case s.asks <- struct{}{}:
-		free = func() { <-s.asks }
+		free = func() { <-s.asks; endTurn() }
 	default:
+		endTurn()
 		return nil, nil, refusef(http.StatusTooManyRequests, "%d requests are already in progress: try again", asksMax)
 	}
 	v, err = s.shown()
@@ -95,7 +102,7 @@ func (s *Server) shown() (*view, error) {
 
 // answerAPI builds a complete response. It holds a request slot only for that, not while a slow client reads it.
 func (s *Server) answerAPI(e *endpoint, r *request) ([]byte, error) {
-	v, free, err := s.place()
+	v, free, err := s.place(r)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (s *Server) write(act func(*view, *request) (any, error)) handler {
 }
 
 func (s *Server) carryOut(act func(*view, *request) (any, error), r *request) ([]byte, error) {
-	v, free, err := s.place()
+	v, free, err := s.place(r)
 	if err != nil {
 		return nil, err
 	}

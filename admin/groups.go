@@ -21,18 +21,18 @@ type GroupRow struct {
 	State    string   `json:"state"`
 	Members  int      `json:"members"`
 	Offsets  int      `json:"offsets"` // Committed offsets in partitions whose end is known.
-	Lag      int64    `json:"lag"`     // In records, summed over those and the uncommitted partitions.
+	Lag      *int64   `json:"lag"`     // In records, summed over those and the uncommitted partitions; see knownLag.
 	ReadRate *float64 `json:"records_committed_per_second"`
 	LagRate  *float64 `json:"lag_growth_per_second"` // From commit to commit; negative while the group catches up.
 
 	Uncommitted int `json:"uncommitted"` // Assigned partitions without a committed offset.
 	Unknown     int `json:"unknown"`     // Partitions that are missing from Lag because their end is not known.
 
-	trend       trend
-	committed   int64
-	assigned    []groupOffset // The uncommitted partitions, with those whose end is not known.
-	uncommitted []groupOffset
-	queues      []queueRow // Set for share groups.
+	trend          trend
+	committed, lag int64
+	assigned       []groupOffset // The uncommitted partitions, with those whose end is not known.
+	uncommitted    []groupOffset
+	queues         []queueRow // Set for share groups.
 }
 
 // groupRows returns the groups that have members, and those that have committed most recently. Rates exist only for these.
@@ -45,7 +45,7 @@ func (v *view) groupRows() []GroupRow {
 		rows := v.rowsOf(v.Kafka.Groups().WatchedGroups(), v.uncommitted())
 		for i := range rows {
 			row := &rows[i]
-			now := position{partitions: row.Offsets + row.Uncommitted, committed: row.committed, lag: row.Lag}
+			now := position{partitions: row.Offsets + row.Uncommitted, committed: row.committed, lag: row.lag}
 			if o := old[row.ID]; o != nil {
 				row.trend = o.trend.next(now, since, row.Members > 0)
 			} else {
@@ -116,7 +116,8 @@ func (v *view) unwatched(c caller, rows []GroupRow, part string, most int) (tota
 }
 
 func (g *GroupRow) setSum(sum coordinator.LagSum) {
-	g.Offsets, g.Unknown, g.Lag, g.committed = sum.Offsets, sum.Unknown, sum.Lag, sum.Committed
+	g.Offsets, g.Unknown, g.lag, g.committed = sum.Offsets, sum.Unknown, sum.Lag, sum.Committed
+	g.Lag = g.knownLag()
 }
 
 func (g *GroupRow) addUncommitted(partitions []groupOffset) {
@@ -126,9 +127,18 @@ func (g *GroupRow) addUncommitted(partitions []groupOffset) {
 			g.Unknown++
 			continue
 		}
-		g.uncommitted, g.Lag, g.committed = append(g.uncommitted, u), g.Lag+u.Lag, g.committed+u.Offset
+		g.uncommitted, g.lag, g.committed = append(g.uncommitted, u), g.lag+u.Lag, g.committed+u.Offset
 	}
 	g.assigned, g.Uncommitted = partitions, len(g.uncommitted)
+	g.Lag = g.knownLag()
+}
+
+// knownLag returns nil in place of a 0 that lacks partitions, which would say that the group has read everything.
+func (g *GroupRow) knownLag() *int64 {
+	if g.lag == 0 && g.Unknown > 0 {
+		return nil
+	}
+	return new(g.lag)
 }
 
 func groupID(g *GroupRow) string { return escape.ParseID(g.ID) }
@@ -182,7 +192,7 @@ func (v *view) groups(p *parameters) (any, error) {
 	list := listed(p, rows, func(g *GroupRow) string { return g.ID }, func(a, b *GroupRow) int {
 		switch order {
 		case "lag":
-			return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(b.Unknown, a.Unknown))
+			return cmp.Or(cmp.Compare(b.lag, a.lag), cmp.Compare(b.Unknown, a.Unknown))
 		case "rate":
 			return byRate(a.ReadRate, b.ReadRate)
 		}

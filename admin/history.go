@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"math"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -150,8 +152,53 @@ func (h *history) after(ms int64) [][]float64 {
 type History struct {
 	Columns []string    `json:"columns"`
 	Rows    [][]float64 `json:"rows"`
+
+	NodesMissing []int32 `json:"nodes_missing,omitempty"` // With scope=cluster.
 }
 
 func (v *view) chartHistory(p *parameters) (any, error) {
-	return History{columns[:], v.history.after(p.number("after", 0, 0, 1<<53))}, nil
+	out := History{Columns: columns[:], Rows: v.history.after(p.number("after", 0, 0, 1<<53))}
+	if p.choice("scope", "node", "cluster") == "node" || len(out.Rows) == 0 {
+		return out, nil
+	}
+	now := float64(time.Now().UnixMilli())
+	answers := survey(v, queryHistory, v.recentHistory, int64(now-out.Rows[0][0])+2*historyStep.Milliseconds())
+	for id, rows := range answers {
+		if id != v.ID {
+			addHistory(out.Rows, rows, now)
+		}
+	}
+	out.NodesMissing = v.missing(func(id int32) bool { return answers[id] != nil })
+	return out, nil
+}
+
+const queryHistory = "admin.history"
+
+// recentHistory returns the points of the last so many milliseconds. Their times count from now, since clocks differ.
+func (v *view) recentHistory(span int64) [][]float64 {
+	now := time.Now().UnixMilli()
+	rows := v.history.after(now - span)
+	for _, row := range rows {
+		row[0] -= float64(now)
+	}
+	return rows
+}
+
+// addHistory adds to each row the last point of another node that is not later. Of the latencies it keeps the worst.
+func addHistory(rows, other [][]float64, now float64) {
+	for _, row := range rows {
+		for len(other) > 1 && len(other[1]) > 0 && now+other[1][0] <= row[0] {
+			other = other[1:]
+		}
+		if len(other) == 0 || len(other[0]) < len(columns) || math.Abs(row[0]-now-other[0][0]) > float64(2*historyStep.Milliseconds()) {
+			continue
+		}
+		for i := 1; i < len(columns); i++ {
+			if strings.HasSuffix(columns[i], "_seconds") {
+				row[i] = max(row[i], other[0][i])
+			} else {
+				row[i] += other[0][i]
+			}
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -46,7 +47,8 @@ type lagScrape struct {
 }
 
 // groupLags returns a function that exports the series for each group and partition. Groups with members come first, those
-// with the most lag before the others, and then the groups that have committed most recently.
+// with the most lag before the others, and then the groups that have committed most recently. Those of the latter that lag get up to
+// a quarter of the series before any group without lag.
 func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Metric) {
 	labels := []string{"group", "topic", "partition"}
 	blank := lagScrape{
@@ -70,12 +72,19 @@ func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Me
 			lagOf[id], liveOffsets = sum.Lag, liveOffsets+sum.Offsets+sum.Unknown
 		}
 		slices.SortFunc(live, func(a, b string) int { return cmp.Or(cmp.Compare(lagOf[b], lagOf[a]), strings.Compare(a, b)) })
-		s.export(live)
-		out <- prometheus.MustNewConstMetric(unshownLive, prometheus.GaugeValue, float64(max(liveOffsets-s.offsets, 0)+s.queuesLeft))
-		s.export(slices.DeleteFunc(slices.Clone(server.Groups().RecentGroups()), func(id string) bool {
-			_, exported := lagOf[id]
-			return exported
+		calm := sort.Search(len(live), func(i int) bool { return lagOf[live[i]] == 0 })
+		lagging, rest := s.lagging(slices.DeleteFunc(slices.Clone(server.Groups().RecentGroups()), func(id string) bool {
+			_, isLive := lagOf[id]
+			return isLive
 		}))
+		s.export(live[:calm])
+		offsetsBefore, leftBefore := s.offsets, s.queuesLeft
+		s.export(lagging)
+		others, othersLeft := s.offsets-offsetsBefore, s.queuesLeft-leftBefore
+		s.export(live[calm:])
+		out <- prometheus.MustNewConstMetric(unshownLive, prometheus.GaugeValue,
+			float64(max(liveOffsets-s.offsets+others, 0)+s.queuesLeft-othersLeft))
+		s.export(rest)
 		_, offsets := store.Sizes()
 		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(max(offsets-s.offsets, 0)+s.queuesLeft))
 	}
@@ -89,6 +98,24 @@ func exportUncommitted(d *prometheus.Desc, byGroup map[string][]group.Assigned, 
 		}
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(partitions), groupLabel(id))
 	}
+}
+
+// lagging splits groups into the first that have lag, for up to a quarter of the series, and the rest. It looks at a bounded number
+// of offsets.
+func (s *lagScrape) lagging(ids []string) (lagging, rest []string) {
+	room, work := lagsMax/4, 25*lagsMax
+	for i, id := range ids {
+		if room <= 0 || work <= 0 {
+			return lagging, append(rest, ids[i:]...)
+		}
+		sum := s.lags.Sum(id, nil)
+		if work -= sum.Offsets + sum.Unknown; sum.Lag > 0 && sum.Offsets <= room {
+			lagging, room = append(lagging, id), room-sum.Offsets
+		} else {
+			rest = append(rest, id)
+		}
+	}
+	return lagging, rest
 }
 
 func (s *lagScrape) room() int { return lagsMax - s.offsets - s.queues }

@@ -9,7 +9,7 @@ import { transactionFaults } from "./transactions.js";
  * @typedef {import("./records.js").Kit & {
  *   chart: (title: string, format: (n: number) => string, lines: {column: string, name?: string}[]) => Chart,
  *   points: () => Promise<object[]>, count: (n: number) => string, ago: (from: string, to: string) => string, seesCluster: () => boolean,
- *   topicColumns: Column<any>[], groupColumns: Column<any>[]}} Kit
+ *   clusterPoints: () => Promise<object[]>, nodesMissing: () => number[], topicColumns: Column<any>[], groupColumns: Column<any>[]}} Kit
  * @typedef {{directory: string, backend: string, reason?: string, free_bytes: number, total_bytes: number, error?: string,
  *   cordoned?: boolean}} Disk
  * @typedef {{name: string, label?: string, value: number, limit: number, bytes: boolean}} Gauge
@@ -55,7 +55,7 @@ export function overviewView(kit) {
       traffic.hidden = !all;
       const [o, groups, topics, points, cluster, open] = await Promise.all([
         kit.ask("overview"), kit.ask("groups", { sort: "lag", limit: listed }), kit.ask("topics", { sort: "rate", limit: listed }),
-        all ? kit.points() : [], all && kit.ask("cluster"), all && kit.ask("transactions", { limit: 1 })]);
+        all ? kit.clusterPoints() : [], all && kit.ask("cluster"), all && kit.ask("transactions", { limit: 1 })]);
       /** @type {import("./cluster.js").ClusterNode[]} */
       const nodes = all ? cluster.nodes : [];
       kit.setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
@@ -70,7 +70,8 @@ export function overviewView(kit) {
         groups.unranked ? `No recently used group has lag; ${whole(groups.unranked)} others were not looked at.` :
           groups.total ? "No group has lag." : "There are no groups to show.");
       busiest.update(topics.rows, "There are no topics to show.");
-      kit.setText(trafficTitle, nodes.length > 1 ? "Traffic of node " + o.node_id : "Traffic");
+      const missing = kit.nodesMissing();
+      kit.setText(trafficTitle, nodes.length < 2 ? "Traffic" : "Traffic of all nodes" + (missing.length ? " but " + missing.join(", ") : ""));
       charts.forEach((c) => c.update(points, new Date(o.now).getTime()));
     },
   };

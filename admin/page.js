@@ -9,6 +9,7 @@ import { resetForm } from "./reset.js";
 import { showLogin, showSession } from "./session.js";
 import { tierSection } from "./tier.js";
 import { mirrorView } from "./mirror.js";
+import { trafficView } from "./traffic.js";
 import { transactionsView } from "./transactions.js";
 import { inUnits } from "./units.js";
 
@@ -244,15 +245,17 @@ function chart(title, format, lines) {
 }
 
 // past keeps the history's points: each look brings the newest only.
-const past = {
-  points: [],
+const pastOf = (scope) => ({
+  points: [], missing: [],
   async load() {
-    const answer = await ask("history", { after: this.points.length ? this.points.at(-1).time : 0 });
+    const answer = await ask("history", { scope, after: this.points.length ? this.points.at(-1).time : 0 });
     for (const row of answer.rows) this.points.push(Object.fromEntries(answer.columns.map((c, i) => [c, row[i]])));
     this.points.splice(0, this.points.length - 600);
+    if (answer.rows.length) this.missing = answer.nodes_missing ?? [];
     return this.points;
   },
-};
+});
+const past = pastOf("node"), clusterPast = pastOf("cluster");
 
 // -- Views: each returns its elements and what brings them up to date
 
@@ -300,7 +303,8 @@ const clientColumns = [
 ];
 
 const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text),
-  whyReadOnly, seesCluster: () => session.describe_cluster, chart, points: () => past.load(), count, ago, topicColumns, groupColumns };
+  whyReadOnly, seesCluster: () => session.describe_cluster, chart, points: () => past.load(), clusterPoints: () => clusterPast.load(),
+  nodesMissing: () => clusterPast.missing, count, ago, topicColumns, groupColumns };
 
 // listView is a list with a filter and an order.
 function listView(name, title, columns, key, orders, forms = []) {
@@ -495,7 +499,7 @@ const views = {
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
   topic: withPacking(topicView), group: groupView, records: (given) => recordsView(kit, given), cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
-  transactions: () => transactionsView(kit), mirror: () => mirrorView(kit),
+  traffic: (given) => trafficView(kit, given), transactions: () => transactionsView(kit), mirror: () => mirrorView(kit),
 };
 let view = null, paused = false, asking = false;
 
@@ -549,6 +553,7 @@ window.addEventListener("hashchange", open);
 window.addEventListener("userchange", () => {
   session = undefined;
   past.points = [];
+  clusterPast.points = [];
   if (location.hash === "#main") here("");
   open();
 });

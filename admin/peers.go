@@ -36,6 +36,7 @@ func AnswerPeers(source Source) {
 	v := &view{Source: source}
 	answerSurvey(v, queryNode, v.ownReport)
 	answerSurvey(v, queryTopics, v.ledTopics)
+	answerSurvey(v, queryTraffic, v.ownTraffic)
 	answerSurvey(v, queryPacking, v.ledFootprints)
 	answerSurvey(v, queryReplicas, v.ownReplicas)
 	answerSurvey(v, queryCorruption, v.ownCorruption)

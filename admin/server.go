@@ -58,6 +58,7 @@ type Server struct {
 	registry    *prometheus.Registry
 	address     string
 	served      sync.WaitGroup
+	turns       userTurns
 }
 
 // Start listens and serves in the background. If the address is in use, the error includes advice.
@@ -123,7 +124,8 @@ func (s *Server) Show(source Source) {
 	v := &view{Source: source}
 	remote := v.Clustered()
 	v.clusterBoard.remote, v.topicBoard.remote, v.groupBoard.remote, v.mqttBoard.remote = remote, remote, remote, remote
-	v.transactionBoard.remote, v.corruptionBoard.remote = remote, remote
+	v.transactionBoard.remote, v.corruptionBoard.remote, v.trafficBoard.remote = remote, remote, remote
+	answerSurvey(v, queryHistory, v.recentHistory)
 	s.certificate.Store(source.TLS)
 	s.view.Store(v)
 	s.served.Go(func() { v.record(s.stop) })

@@ -52,10 +52,12 @@ type readerRow struct {
 	State   string `json:"state"`
 	Members int    `json:"members"`
 	Offsets int    `json:"offsets"`
-	Lag     int64  `json:"lag"`
+	Lag     *int64 `json:"lag"`
 
 	Uncommitted int `json:"uncommitted,omitempty"`
 	Unknown     int `json:"unknown,omitempty"`
+
+	lag int64
 }
 
 // topicGroups lists the groups that have committed offsets, start offsets or assigned partitions in a topic, highest lag first.
@@ -76,12 +78,12 @@ func (v *view) topicGroups(p *parameters) (any, error) {
 		offsets := in.Offsets + in.Unknown
 		in.addUncommitted(slices.DeleteFunc(slices.Clone(g.assigned), func(u groupOffset) bool { return u.Topic != t.Name }))
 		if offsets+len(in.assigned) > 0 {
-			rows = append(rows, readerRow{ID: g.ID, State: g.State, Members: g.Members, Offsets: offsets, Lag: in.Lag,
+			rows = append(rows, readerRow{ID: g.ID, State: g.State, Members: g.Members, Offsets: offsets, Lag: in.Lag, lag: in.lag,
 				Uncommitted: in.Uncommitted, Unknown: in.Unknown})
 		}
 	}
 	_, unranked, _ := v.unwatched(p.caller, groups, p.text("filter"), 0)
 	return groupList[readerRow]{listed(p, rows, func(r *readerRow) string { return r.ID }, func(a, b *readerRow) int {
-		return cmp.Or(cmp.Compare(b.Lag, a.Lag), strings.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(b.lag, a.lag), strings.Compare(a.ID, b.ID))
 	}), unranked}, nil
 }

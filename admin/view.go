@@ -53,6 +53,8 @@ type view struct {
 	groupBoard   board[GroupRow]
 	clientBoard  board[ClientRow]
 	mqttBoard    board[MQTTState]
+	flowBoard    board[TrafficRow] // this node's
+	trafficBoard board[nodeTraffic]
 
 	transactionBoard board[transactionState]
 	corruptionBoard  board[corruption]

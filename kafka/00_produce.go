@@ -49,6 +49,7 @@ type produceRequest struct {
 	recordErrors   int         // The number of bad records listed so far.
 	crowding       int         // Batches with engine.Append.Crowds,
 	crowdedOut     int         // and those of them that were refused.
+	metered        bool        // Whether a producer_byte_rate applies.
 	throttled      int32       // The throttle time in milliseconds.
 
 	timeout      time.Duration
@@ -75,6 +76,9 @@ type produceTopic struct {
 	nameFrom, nameTo int
 	id               model.TopicID
 	slots            int
+
+	found            model.TopicID // Set once a batch is accepted.
+	accepted, stored int64         // The bytes of those batches, as sent and in the log.
 }
 
 type produceSlot struct {
@@ -107,6 +111,7 @@ func (l *loop) produce(e *exchange) {
 	p.slots, p.names = slices.Grow(p.slots, size.partitions), slices.Grow(p.names, size.nameBytes)
 	p.topics = slices.Grow(p.topics, size.topics)
 	p.throttled = e.conn.throttle(cluster.ProducerByteRate, float64(len(e.body)))
+	p.metered = e.conn.quota.Has(cluster.ProducerByteRate)
 	p.rest = wire.NewReader(e.body, e.flexible())
 	id, transactional := p.rest.NullableString()
 	p.acks = p.rest.Int16()
@@ -223,7 +228,13 @@ func (l *loop) answerProduce(p *produceRequest) {
 	e := p.e
 	l.server.answered(e)
 	l.server.metrics.ProducedBytes.Add(p.accepted)
-	e.conn.client.Produced.Add(p.accepted)
+	for i := range p.topics {
+		if t := &p.topics[i]; t.accepted > 0 {
+			flow := e.conn.client.Flow(t.found)
+			flow.Produced.Add(t.accepted)
+			flow.Stored.Add(t.stored)
+		}
+	}
 	if p.crowding > 0 {
 		l.noteCrowding(p)
 	}

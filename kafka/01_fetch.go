@@ -36,6 +36,7 @@ import (
 //   - caughtUpFetch: the cluster state has caught up, after an error that a stale one could have caused;
 //   - RunOnLoop: a worker found too little, and the request may no longer wait.
 type fetchRequest struct {
+	pollsAs       string // The user for whom its slots count while it waits.
 	e             *exchange
 	loop          *loop
 	maxWait       time.Duration
@@ -452,7 +453,11 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	m := &l.server.metrics
 	l.server.answered(e)
 	m.FetchedBytes.Add(int64(f.bytes))
-	e.conn.client.Fetched.Add(int64(f.bytes))
+	for i := 0; f.bytes > 0 && i < len(f.slots); i++ {
+		if s := &f.slots[i]; s.recordBytes > 0 && s.found.Topic != nil {
+			e.conn.client.Flow(s.found.Topic.ID).Fetched.Add(int64(s.recordBytes))
+		}
+	}
 	m.FetchedRecords.Add(int64(f.records))
 	m.FetchPartitions.Add(int64(len(f.slots)))
 	if reply == nil {

@@ -143,7 +143,7 @@ func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 		if !result.Failed() {
 			r.Audit(errcode.None, acl.Topic, names[i], "created automatically")
 			made += len(result.Topic.Partitions)
-		} else if result.Code == cluster.ErrInvalidReplicationFactor {
+		} else if result.Code == cluster.ErrInvalidReplicationFactor || result.Code == cluster.ErrTooManyPartitions {
 			s.logRefusedTopic(names[i], result.Message)
 		}
 	}

@@ -26,20 +26,20 @@ type conn struct {
 	lastOverlapping *job        // The newest of them.
 	queue           []*exchange // Exchanges that wait to start; netio limits their number.
 	pumping         bool
-	hurried         bool               // No more requests will be read, so long polls end at once.
-	draining        bool               // The broker is shutting down.
-	halfClosed      bool               // The peer has closed its sending side.
-	fetching        bool               // A worker is building a Fetch response.
-	waits           bool               // The open exchange is waiting for its group.
-	stalled         []*fetchRequest    // Fetches that wait for the peer to read earlier responses.
-	polls           *fetchRequest      // This connection's long polls, linked through fetchRequest.connNext.
-	parking         *parking           // The parked partitions of its fetch session, or nil.
-	session         *auth.Session      // nil on a broker without security, and before a login
-	login           *login             // nil without SASL
-	client          *node.ClientCounts // nil before the first request
-	quota           *quota.Client      // nil while there are no quotas
-	transactionalID string             // From the last Produce that had one.
-	first           firstBatches       // a worker that appends for the connection borrows it
+	hurried         bool            // No more requests will be read, so long polls end at once.
+	draining        bool            // The broker is shutting down.
+	halfClosed      bool            // The peer has closed its sending side.
+	fetching        bool            // A worker is building a Fetch response.
+	waits           bool            // The open exchange is waiting for its group.
+	stalled         []*fetchRequest // Fetches that wait for the peer to read earlier responses.
+	polls           *fetchRequest   // This connection's long polls, linked through fetchRequest.connNext.
+	parking         *parking        // The parked partitions of its fetch session, or nil.
+	session         *auth.Session   // nil on a broker without security, and before a login
+	login           *login          // nil without SASL
+	client          node.Tally
+	quota           *quota.Client // nil while there are no quotas
+	transactionalID string        // From the last Produce that had one.
+	first           firstBatches  // a worker that appends for the connection borrows it
 
 	share         *shareRequest       // The open share request, or nil.
 	shareSessions []*delivery.Session // Sessions opened on this connection; they end with it.
@@ -119,10 +119,10 @@ func (s *Server) OnFrame(x *netio.Exchange) {
 
 // count counts a request for its client ID, and selects that client's quota.
 func (c *conn) count(clientID []byte) {
-	if !c.client.Is(clientID) {
-		c.client = c.loop.server.node.Clients.Join(c.client, clientID, c.net.RemoteAddress())
+	if user := c.session.User(); !c.client.Is(user, clientID) {
+		c.loop.server.node.Clients.Join(&c.client, user, clientID, c.net.RemoteAddress())
 	}
-	c.client.Requests.Add(1)
+	c.client.Request()
 	if c.login == nil {
 		c.quota = c.loop.server.node.Quotas.Client(c.quota, c.session.User(), clientID)
 	}
@@ -220,9 +220,7 @@ func (c *conn) closed() {
 	if c.login != nil {
 		c.login.closed()
 	}
-	if c.client != nil {
-		c.loop.server.node.Clients.Leave(c.client)
-	}
+	c.client.Leave()
 	for _, e := range c.queue {
 		e.Drop()
 		c.loop.freeExchange(e)

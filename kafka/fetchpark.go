@@ -65,7 +65,7 @@ func (l *loop) park(f *fetchRequest) {
 	if f.session == nil || f.wide || f.bytes == 0 || !f.terms.waits || !f.thresholds().Parks {
 		return
 	}
-	if c.net.Closed() || l.pollSlots+len(f.slots) > pollSlotsMax {
+	if c.net.Closed() || l.parkedSlots+len(f.slots) > pollSlotsMax {
 		return
 	}
 	p := c.parking
@@ -133,7 +133,7 @@ func (p *parking) watch(s *fetchSlot) {
 	}
 	l, w := p.conn.loop, p.watches[p.live]
 	p.live++
-	l.pollSlots++
+	l.parkedSlots++
 	w.partition, w.wait.Owner = s.known, w
 	s.found.Shard.Watch(l.inbox.Index)
 	l.polls.Add(&w.wait, purgatory.Never, []*engine.Shard{s.found.Shard})
@@ -151,7 +151,7 @@ func (w *parkedPartition) wake() {
 func (w *parkedPartition) free() {
 	p := w.parking
 	p.conn.loop.polls.Remove(&w.wait)
-	p.conn.loop.pollSlots--
+	p.conn.loop.parkedSlots--
 	p.live--
 	last := p.watches[p.live]
 	p.watches[w.index], p.watches[p.live] = last, w

@@ -255,11 +255,10 @@ func (f *fetchRequest) takeActive(woken bool) {
 
 // createSession creates a session for f's partitions, if the cache has room.
 func (d *fetchReader) createSession(f *fetchRequest, now int64) {
-	s := d.server.sessions.Create(now, f.usesIDs, len(f.slots))
+	s := d.server.sessions.Create(now, f.usesIDs, len(f.slots), f.e.conn.session.User())
 	if s == nil {
 		return
 	}
-	d.server.sessions.SetOwner(s, f.e.conn.session.User())
 	s.Lock()
 	defer s.Unlock()
 	for i := range f.slots {

@@ -13,8 +13,8 @@ import (
 	"millrace/perf"
 )
 
-// Long polls hold their slots for as long as they wait. Once a loop's polls hold pollSlotsMax, further large ones are answered
-// at once.
+// Long polls hold their slots for as long as they wait. Once a loop's polls hold pollSlotsMax, further large ones of the users
+// who hold many are answered at once.
 const (
 	pollSlotsMax  = 1 << 18
 	pollSlotsFree = 16 // A poll this small may always wait, since the requests per connection are limited.
@@ -29,7 +29,7 @@ const (
 
 // mayPoll reports whether f may wait.
 func (l *loop) mayPoll(f *fetchRequest) bool {
-	return len(f.slots) <= pollSlotsFree || l.pollSlots+len(f.slots) <= pollSlotsMax
+	return len(f.slots) <= pollSlotsFree || l.pollSlots.Fits(f.e.conn.session.User(), len(f.slots))
 }
 
 // poll makes f wait until one of its partitions changes or it times out.
@@ -40,7 +40,10 @@ func (l *loop) poll(f *fetchRequest) {
 		l.server.metrics.FetchesWaited.Add(1)
 	}
 	f.e.waitsSince = l.server.o.Now()
-	l.pollSlots += len(f.slots)
+	if len(f.slots) > pollSlotsFree {
+		f.pollsAs = f.e.conn.session.User()
+		l.pollSlots.Add(f.pollsAs, len(f.slots))
+	}
 	l.keys = l.keys[:0]
 	watched, until := f.slots, f.deadline
 	if len(watched) > f.thresholds().WatchedSlotsMax {
@@ -79,7 +82,9 @@ func (l *loop) unpoll(f *fetchRequest) {
 	l.polls.Remove(&f.wait)
 	f.woken = false
 	f.e.waited += l.server.o.Now().Sub(f.e.waitsSince)
-	l.pollSlots -= len(f.slots)
+	if len(f.slots) > pollSlotsFree {
+		l.pollSlots.Add(f.pollsAs, -len(f.slots))
+	}
 	if f.connPrev != nil {
 		f.connPrev.connNext = f.connNext
 	} else {

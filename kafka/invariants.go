@@ -29,8 +29,8 @@ func (l *loop) CheckAtRest() error {
 	}
 	if next, waits := l.polls.Next(); waits && (l.timerAt == 0 || l.timerAt > next) {
 		return errors.New("its timer would miss a deadline")
-	} else if !waits && l.pollSlots != 0 {
-		return fmt.Errorf("no request waits, and %d partitions are counted as polled", l.pollSlots)
+	} else if !waits && l.pollSlots.Total()+l.parkedSlots != 0 {
+		return fmt.Errorf("no request waits, and %d partitions are counted as polled", l.pollSlots.Total()+l.parkedSlots)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/internal/fair"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/purgatory"
 	"millrace/netio"
@@ -21,17 +22,18 @@ type loop struct {
 	inbox  *node.Inbox
 	lookup node.Lookup
 
-	producer  *producer
-	encoder   fetchEncoder
-	reader    fetchReader
-	polls     *purgatory.Set[*engine.Shard] // long polls, and Produce requests that wait for followers
-	stalled   []*conn                       // Connections with fetches that wait for the peer to read.
-	pollSlots int                           // The total slots of all long polls.
-	waiting   []*exchange                   // Requests that wait for memory.
-	timerAt   int64                         // When the loop's timer fires, or 0 if it is not set.
-	woken     []*fetchRequest
-	keys      []*engine.Shard
-	quiet     []*fetchsession.Partition // Scratch space of park.
+	producer    *producer
+	encoder     fetchEncoder
+	reader      fetchReader
+	polls       *purgatory.Set[*engine.Shard] // long polls, and Produce requests that wait for followers
+	stalled     []*conn                       // Connections with fetches that wait for the peer to read.
+	pollSlots   fair.Pool                     // The slots of large long polls.
+	parkedSlots int                           // The parked partitions of all sessions.
+	waiting     []*exchange                   // Requests that wait for memory.
+	timerAt     int64                         // When the loop's timer fires, or 0 if it is not set.
+	woken       []*fetchRequest
+	keys        []*engine.Shard
+	quiet       []*fetchsession.Partition // Scratch space of park.
 
 	shares shareLoop
 
@@ -50,6 +52,7 @@ type loop struct {
 func newLoop(s *Server) *loop {
 	l := &loop{server: s, lookup: s.node.CachedLookup(), logins: map[*login]struct{}{}}
 	l.freeBytesMax = int(s.node.Config.Memory.Fit(freeBytesMax, 64*int64(s.o.Loops)))
+	l.pollSlots.Max = pollSlotsMax
 	l.inbox = s.node.NewInbox(l.wake)
 	l.reader = fetchReader{server: s, lookup: &l.lookup, seen: make(map[fetchsession.Key]int)}
 	l.producer = newProducer(s, l)

@@ -151,6 +151,8 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 		s.shard, s.lastOffset = to.Shard, a.Header.LastOffset
 		p.pending++
 		p.accepted += int64(len(records))
+		t := &p.topics[len(p.topics)-1]
+		t.found, t.accepted, t.stored = to.Topic.ID, t.accepted+int64(len(records)), t.stored+int64(a.Header.Length)
 		return true
 	}
 	if c.loop != nil {
@@ -244,7 +246,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	stored := int64(0)
 	if err == nil && batch.Codec() != model.CodecNone {
 		stored = min(int64(c.decoder.DecodedBytes()), int64(a.Header.Length))
-		c.server.keepAdvice.note(c.server.o.Logger, to, batch, c.decoder.DecodedBytes())
+		c.server.keepAdvice.note(c.server.o.Logger, to, batch, c.decoder.DecodedBytes(), p.metered)
 	}
 	c.decoder.Close()
 	c.charging = nil

@@ -90,7 +90,7 @@ func New(o Options) (*Server, error) {
 		return c
 	}
 	o.Node.OnSettings(func(r *config.Resolver) { s.slow.least.Store(int64(r.SlowRequest())) })
-	s.admin = adminapi.New(o.Node, o.LogLevels, o.Logger)
+	s.admin = adminapi.New(o.Node, o.Groups, o.LogLevels, o.Logger)
 	s.delivery = delivery.Start(delivery.Options{
 		Node: o.Node, Groups: o.Groups, GroupCode: o.GroupCode, Partitions: o.Partitions, Logger: o.Logger,
 	})

@@ -26,7 +26,6 @@ func (l *loop) sendShare(f *shareRequest) {
 	if size > 0 {
 		m.FetchedBytes.Add(int64(size))
 		m.FetchedRecords.Add(records)
-		c.client.Fetched.Add(int64(size))
 	}
 	if size > leastReply {
 		e.Charge(int64(size)) // limitReply checked for room, and acquired records are sent in any case.
@@ -53,6 +52,7 @@ func (f *shareRequest) count() {
 		countFailedRead(s.partition.Shard(), s.code)
 		if size := s.batches.to - s.batches.from; size > 0 {
 			s.partition.Shard().Throughput().Served(size)
+			f.e.conn.client.Flow(s.id.Topic).Fetched.Add(int64(size))
 		}
 	}
 }

@@ -143,7 +143,7 @@ func (f *shareRequest) enterSession(group, member []byte) {
 	case f.epoch == shareEpochOpen && !f.fetches:
 		err = delivery.ErrSessionEpoch
 	case f.epoch == shareEpochOpen:
-		session, err = service.OpenSession(string(group), string(member))
+		session, err = service.OpenSession(string(group), string(member), c.session.User())
 		if err == nil {
 			c.shareSessions = append(slices.DeleteFunc(c.shareSessions, (*delivery.Session).Over), session)
 		}

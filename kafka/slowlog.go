@@ -81,7 +81,7 @@ func (s *Server) logSlow(limiter *logs.Limiter, message string, x *netio.Exchang
 	}
 	total := p.read + p.queue + p.work + p.wait + p.send
 	s.o.Logger.Warn(message, slog.String("api", s.apiOf(key).name), slog.Int("api_version", int(int16(x.Notes[0]))),
-		slog.String("client_id", x.Conn.State.(*conn).client.ID), slog.String("remote", x.Conn.RemoteAddress()),
+		slog.String("client_id", x.Conn.State.(*conn).client.ID()), slog.String("remote", x.Conn.RemoteAddress()),
 		slog.Int64("took_ms", total.Milliseconds()),
 		slog.Int64("read_ms", p.read.Milliseconds()),
 		slog.Int64("queue_ms", p.queue.Milliseconds()),

@@ -12,6 +12,7 @@ import (
 
 	"millrace/access/acl"
 	"millrace/meta/cluster"
+	"millrace/node/auth"
 )
 
 // namesShownMax limits how many names a message lists.
@@ -53,6 +54,7 @@ func (s *Service) syncAccess(ctx context.Context, src *source) (notes []TopicNot
 	if missing := src.missingUsers(ctx, image); len(missing) > 0 {
 		note("passwords cannot be read from the source, so add these users with `millrace user create`: %s", someOf(missing))
 	}
+	s.noteSourceAccess(command)
 	changes, refusal := image.ChangedBy(command)
 	if refusal.Failed() {
 		note("an ACL or quota is not copied: %s", refusal.Message)
@@ -63,10 +65,46 @@ func (s *Service) syncAccess(ctx context.Context, src *source) (notes []TopicNot
 		defer cancel()
 		_, err = s.node.Controller.OperateMirror(ctx, command)
 		if err == nil {
+			s.auditAccess(image, command)
 			s.o.Logger.Info("ACLs and quotas copied from the source", "acls", len(command.ACLs), "quota_entities", len(command.Quotas))
 		}
 	}
 	return notes, errors.Join(aclErr, quotaErr, err)
+}
+
+// noteSourceAccess remembers what the source has. What was copied stands in for a part that could not be read.
+func (s *Service) noteSourceAccess(c cluster.SyncMirrorAccess) {
+	if m := s.node.Image().Mirror; m != nil && c.KeepACLs {
+		c.ACLs = m.CopiedAccess().ACLs
+	}
+	if m := s.node.Image().Mirror; m != nil && c.KeepQuotas {
+		c.Quotas = m.CopiedAccess().Quotas
+	}
+	s.sourceAccess.Store(&c)
+}
+
+// answerSourceAccess also counts what was copied, since another controller may have had later rounds.
+func (s *Service) answerSourceAccess(_ context.Context, a cluster.Access) (cluster.Access, error) {
+	source, m := s.sourceAccess.Load(), s.node.Image().Mirror
+	if source == nil || m == nil || source.ClusterID != m.ClusterID {
+		return cluster.Access{}, errors.New("this node has not read the source yet")
+	}
+	seen, copied := a.Within(source), a.Within(m.CopiedAccess())
+	return cluster.Access{Rules: append(seen.Rules, copied.Rules...), Quotas: append(seen.Quotas, copied.Quotas...)}, nil
+}
+
+func (s *Service) auditAccess(before *cluster.Image, c cluster.SyncMirrorAccess) {
+	by := s.node.Access.Trusted("Mirror:"+c.ClusterID, auth.Origin{})
+	added, removed, entities := before.AccessChanges(c)
+	for _, rule := range added {
+		by.AuditChange("CreateACLs", rule.Resource, rule.Name, rule.String())
+	}
+	for _, rule := range removed {
+		by.AuditChange("DeleteACLs", rule.Resource, rule.Name, rule.String())
+	}
+	for _, e := range entities {
+		by.AuditChange("AlterClientQuotas", acl.Cluster, acl.ClusterName, e.Name())
+	}
 }
 
 // acls returns the source's ACLs, or none if the source has no authorizer.

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -43,11 +44,12 @@ type Options struct {
 
 // Service is one node's part in the mirror. It is safe for concurrent use, and idle while there is no mirror.
 type Service struct {
-	o          Options
-	node       *node.Node
-	copier     *copier
-	controller *controller
-	openedAt   uint64 // the version of the cluster state at Open
+	o            Options
+	node         *node.Node
+	copier       *copier
+	controller   *controller
+	sourceAccess atomic.Pointer[cluster.SyncMirrorAccess] // as of this node's last round
+	openedAt     uint64                                   // the version of the cluster state at Open
 
 	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc
@@ -59,6 +61,7 @@ func Open(o Options) *Service {
 	s := &Service{o: o, node: o.Node, openedAt: o.Node.Image().Version}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.copier, s.controller = newCopier(s), newController(s)
+	node.SourceAccessQuery.Answer(s.node.RPC, s.answerSourceAccess)
 	probeQuery.Answer(s.node.RPC, s.answerProbe)
 	defaultsQuery.Answer(s.node.RPC, s.answerDefaults)
 	reportQuery.Answer(s.node.RPC, s.copier.answerReport)

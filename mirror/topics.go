@@ -95,7 +95,7 @@ func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r 
 	if err != nil {
 		return r, err
 	}
-	var changed []cluster.SourceTopic
+	var grown, changed []cluster.SourceTopic // They go apart, so that configs follow even if the nodes have no room for partitions.
 	var defaults map[string]string
 	if inherits(image) {
 		defaults = sourceDefaults(ctx, src, md, described.Resources)
@@ -108,11 +108,13 @@ func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r 
 		t, err := s.sourceTopic(origin, &resource, defaults, local, &r)
 		if err != nil {
 			r.fail(image, resource.ResourceName, err)
-		} else if local == nil || len(local.Partitions) < int(t.Partitions) || !local.HasCopied(t.Configs) {
+		} else if local == nil || len(local.Partitions) < int(t.Partitions) {
+			grown = append(grown, t)
+		} else if !local.HasCopied(t.Configs) {
 			changed = append(changed, t)
 		}
 	}
-	for some := range slices.Chunk(changed, topicsPerCommand) {
+	for _, some := range slices.AppendSeq(slices.Collect(slices.Chunk(changed, topicsPerCommand)), slices.Chunk(grown, topicsPerCommand)) {
 		if err := s.putTopics(ctx, src, some, &r); err != nil {
 			return r, err
 		}
@@ -144,7 +146,7 @@ func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.S
 	if err == nil && slices.Contains(outcomes, cluster.Outcome{}) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		outcomes, err = s.node.Controller.OperateMirror(ctx, command)
+		outcomes, err = s.node.Grow(ctx, command, func() ([]cluster.Outcome, error) { return s.node.Controller.OperateMirror(ctx, command) })
 	}
 	for i, o := range outcomes {
 		if o.Failed() {

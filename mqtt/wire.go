@@ -28,6 +28,8 @@ type (
 		From      string
 		Positions []position
 		Missed    []position
+		Covered   []position
+		Impatient bool
 		Window    int
 		Names     [][]byte
 	}
@@ -55,6 +57,7 @@ func encodeRequest(q *call.Request) request {
 		ClientID: q.ClientID, Session: q.Session, Clean: q.Clean, Evicted: q.Evicted,
 		Filter: q.Filter, From: q.From, Window: q.Window, Names: q.Names,
 		Positions: convert[position](q.Positions), Missed: convert[position](q.Missed),
+		Covered: convert[position](q.Covered), Impatient: q.Impatient,
 	}
 }
 
@@ -64,6 +67,7 @@ func (q *request) decode() *call.Request {
 		ClientID: q.ClientID, Session: q.Session, Clean: q.Clean, Evicted: q.Evicted,
 		Filter: q.Filter, From: q.From, Window: q.Window, Names: q.Names,
 		Positions: convert[stored.Position](q.Positions), Missed: convert[stored.Position](q.Missed),
+		Covered: convert[stored.Position](q.Covered), Impatient: q.Impatient,
 	}
 }
 

@@ -23,8 +23,8 @@ func TestCallsKeepTheirNamesOnTheWire(t *testing.T) {
 		}
 	}
 	f(request{}, "request: Op mqtt.operation, Repeated bool, Wait bool, ClientID string, Session session.Record, Clean bool, "+
-		"Evicted uint64, Filter string, From string, Positions []mqtt.position, Missed []mqtt.position, Window int, "+
-		"Names [][]uint8,")
+		"Evicted uint64, Filter string, From string, Positions []mqtt.position, Missed []mqtt.position, "+
+		"Covered []mqtt.position, Impatient bool, Window int, Names [][]uint8,")
 	f(response{}, "response: Status mqtt.status, Session session.Record, Claims mqtt.claimTimes, Messages []mqtt.reference, From string, "+
 		"Refused []int, Allowance int64,")
 	f(reference{}, "reference: Position mqtt.position, QoS uint8, Retain bool,")

@@ -1,24 +1,42 @@
 package node
 
 import (
+	"cmp"
+	"maps"
 	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
+	"millrace/engine/model"
+	"millrace/internal/fair"
+	"millrace/meta/cluster"
 	"millrace/perf"
 )
 
-// clientsMax limits the client ids that are counted individually. At the limit, ids without a connection are evicted; if there
-// are none, further ids share one entry.
-const clientsMax = 1000
+const (
+	// clientsMax limits the pairs of user and client id that are counted individually. At the limit, those without a connection are
+	// evicted; if there are none, further ids share one entry.
+	clientsMax = 1000
+	// flowsMax limits their counts by topic. Further topics share one count for each client.
+	flowsMax = 20_000
+	// cachedFlowsMax bounds what a connection remembers of topics that may have been deleted.
+	cachedFlowsMax = 4096
 
-// clientNameMax is the length in bytes at which a client id is truncated.
-const clientNameMax = 256
+	// clientNameMax is the length in bytes at which a client id is truncated.
+	clientNameMax = 256
+)
+
+// Others stands for the users, client ids or topics that are beyond a limit.
+const Others = "(others)"
+
+// MQTTClients is the client id under which all MQTT connections of a user count, since there may be millions.
+const MQTTClients = "(MQTT)"
 
 // Client holds the traffic totals of all connections that have used one client id.
 type Client struct {
-	ID            string // Truncated to 256 bytes. "(others)" sums the clients beyond clientsMax.
+	ID            string // Truncated to 256 bytes, or Others.
 	Address       string // The host of the newest connection.
 	Connections   int
 	Requests      int64
@@ -26,88 +44,185 @@ type Client struct {
 	FetchedBytes  int64 // Size of the batches sent.
 }
 
-// ClientCounts holds the live counters of one client id, which event loops update.
-type ClientCounts struct {
-	Requests, Produced, Fetched perf.Counter
+// Flow counts the bytes between one client of one user and one topic.
+type Flow struct {
+	Produced, Fetched atomic.Int64 // as on the wire
+	Stored            atomic.Int64 // what was produced, as in one replica's log
+}
 
-	connections int    // guarded by Clients.mu, as is address
+type clientKey struct{ user, id string }
+
+type clientCounts struct {
+	clientKey
+	requests perf.Counter
+
+	// Guarded by Clients.mu.
+	connections int
 	address     string // host:port
-	ID          string
+	joined      uint64
+	flows       map[model.TopicID]*Flow
+	rest        Flow // of further topics, and of deleted ones
 }
 
-// Clients tracks traffic by client id. An event loop calls Join whenever a connection's client id changes.
+// Clients tracks traffic by user, client id and topic. The zero value is ready.
 type Clients struct {
-	mu     sync.Mutex
-	byID   map[string]*ClientCounts
-	others ClientCounts
+	mu             sync.Mutex
+	byKey          map[clientKey]*clientCounts
+	entries, flows fair.Pool
+	joins          uint64
 }
 
-// Join moves a connection from its previous counters, nil for a new connection, to those of a client id.
-func (t *Clients) Join(from *ClientCounts, id []byte, address string) *ClientCounts {
-	id = id[:min(len(id), clientNameMax)]
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if from != nil {
-		from.connections--
-	}
-	c := t.byID[string(id)]
-	if c == nil {
-		c = t.add(string(id))
-	}
-	c.connections++
-	c.address = address
-	return c
+// Tally is a connection's way to its counts. It belongs to one event loop. The zero value has not joined.
+type Tally struct {
+	clientKey
+	clients *Clients
+	counts  *clientCounts
+	left    bool
+
+	lastTopic model.TopicID
+	last      *Flow
+	flows     map[model.TopicID]*Flow // Made for the second topic.
 }
 
-func (t *Clients) add(id string) *ClientCounts {
-	if t.byID == nil {
-		t.byID = make(map[string]*ClientCounts)
+// Is reports whether t has joined as the given user and client id.
+func (t *Tally) Is(user string, id []byte) bool {
+	return t.counts != nil && t.id == string(id[:min(len(id), clientNameMax)]) && t.user == user
+}
+
+// ID returns the client id.
+func (t *Tally) ID() string { return t.id }
+
+// Request counts a request.
+func (t *Tally) Request() { t.counts.requests.Add(1) }
+
+// Flow returns the counts of a topic that exists. Only the first call for a topic locks or allocates.
+func (t *Tally) Flow(topic model.TopicID) *Flow {
+	if t.last != nil && t.lastTopic == topic {
+		return t.last
 	}
-	if len(t.byID) >= clientsMax {
-		for old, c := range t.byID {
-			if c.connections == 0 {
-				delete(t.byID, old)
+	flow := t.flows[topic]
+	if flow == nil {
+		flow = t.clients.flow(t.counts, topic)
+		if t.last != nil {
+			if t.flows == nil || len(t.flows) >= cachedFlowsMax {
+				t.flows = map[model.TopicID]*Flow{t.lastTopic: t.last}
+			}
+			t.flows[topic] = flow
+		}
+	}
+	t.lastTopic, t.last = topic, flow
+	return flow
+}
+
+// Leave stops counting a connection, if it has joined. Requests that are still open may go on using t.
+func (t *Tally) Leave() {
+	if t.counts != nil && !t.left {
+		t.clients.mu.Lock()
+		defer t.clients.mu.Unlock()
+		t.counts.connections--
+		t.left = true
+	}
+}
+
+// Join makes a connection count for a user and a client id from now on.
+func (c *Clients) Join(t *Tally, user string, id []byte, address string) {
+	t.Leave()
+	key := clientKey{user, string(id[:min(len(id), clientNameMax)])}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	counts := c.byKey[key]
+	if counts == nil {
+		counts = c.addLocked(key)
+	}
+	c.joins++
+	counts.connections, counts.address, counts.joined = counts.connections+1, address, c.joins
+	*t = Tally{clientKey: key, clients: c, counts: counts}
+}
+
+func (c *Clients) addLocked(key clientKey) *clientCounts {
+	if c.byKey == nil {
+		c.byKey, c.entries.Max, c.flows.Max = map[clientKey]*clientCounts{}, clientsMax, flowsMax
+	}
+	if !c.entries.Fits(key.user, 1) {
+		maps.DeleteFunc(c.byKey, func(_ clientKey, old *clientCounts) bool {
+			if old.connections == 0 {
+				c.entries.Add(old.user, -1)
+				c.flows.Add(old.user, -len(old.flows))
+			}
+			return old.connections == 0
+		})
+	}
+	if !c.entries.Fits(key.user, 1) {
+		if key.id = Others; c.byKey[key] == nil && c.entries.Total() >= 2*clientsMax {
+			key.user = Others
+		}
+	}
+	if c.byKey[key] == nil {
+		c.entries.Add(key.user, 1)
+		c.byKey[key] = &clientCounts{clientKey: key, flows: map[model.TopicID]*Flow{}}
+	}
+	return c.byKey[key]
+}
+
+func (c *Clients) flow(of *clientCounts, topic model.TopicID) *Flow {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if of.flows[topic] == nil && c.byKey[of.clientKey] == of && c.flows.Take(of.user, 1) {
+		of.flows[topic] = new(Flow)
+	}
+	return cmp.Or(of.flows[topic], &of.rest)
+}
+
+// forgetDeleted frees the counts of deleted topics, and keeps their clients' totals.
+func (c *Clients) forgetDeleted(d cluster.Delta) {
+	if !slices.ContainsFunc(d.Topics, func(change cluster.TopicChange) bool { return change.New == nil }) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, counts := range c.byKey {
+		for topic, flow := range counts.flows {
+			if d.Image.TopicByID(topic) == nil {
+				counts.rest.Produced.Add(flow.Produced.Load())
+				counts.rest.Fetched.Add(flow.Fetched.Load())
+				counts.rest.Stored.Add(flow.Stored.Load())
+				delete(counts.flows, topic)
+				c.flows.Add(counts.user, -1)
 			}
 		}
 	}
-	if len(t.byID) >= clientsMax {
-		t.others.ID = "(others)"
-		return &t.others
-	}
-	c := &ClientCounts{ID: id}
-	t.byID[id] = c
-	return c
 }
 
-// Leave stops counting a connection that has closed.
-func (t *Clients) Leave(c *ClientCounts) {
-	t.mu.Lock()
-	c.connections--
-	t.mu.Unlock()
+// EachFlow visits all flows under a lock. The zero topic id stands for Others.
+func (c *Clients) EachFlow(visit func(user, client string, topic model.TopicID, flow *Flow)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, counts := range c.byKey {
+		visit(key.user, key.id, model.TopicID{}, &counts.rest)
+		for topic, flow := range counts.flows {
+			visit(key.user, key.id, topic, flow)
+		}
+	}
 }
 
-// Is reports whether c counts the given client id.
-func (c *ClientCounts) Is(id []byte) bool {
-	return c != nil && c.ID == string(id[:min(len(id), clientNameMax)])
-}
-
-// List returns the totals of all clients, sorted by id.
-func (t *Clients) List() []Client {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var list []Client
-	add := func(c *ClientCounts) {
-		list = append(list, Client{ID: c.ID, Address: HostOf(c.address), Connections: c.connections,
-			Requests: c.Requests.Load(), ProducedBytes: c.Produced.Load(), FetchedBytes: c.Fetched.Load()})
+// List returns the totals of Kafka's clients, sorted by id.
+func (c *Clients) List() []Client {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	byID := map[string]Client{}
+	for _, counts := range slices.SortedFunc(maps.Values(c.byKey), func(a, b *clientCounts) int { return cmp.Compare(a.joined, b.joined) }) {
+		if counts.id == MQTTClients && counts.address == "" {
+			continue
+		}
+		sum := byID[counts.id]
+		sum.ID, sum.Address = counts.id, HostOf(counts.address)
+		sum.Connections, sum.Requests = sum.Connections+counts.connections, sum.Requests+counts.requests.Load()
+		for _, flow := range slices.AppendSeq([]*Flow{&counts.rest}, maps.Values(counts.flows)) {
+			sum.ProducedBytes, sum.FetchedBytes = sum.ProducedBytes+flow.Produced.Load(), sum.FetchedBytes+flow.Fetched.Load()
+		}
+		byID[counts.id] = sum
 	}
-	for _, c := range t.byID {
-		add(c)
-	}
-	if t.others.ID != "" {
-		add(&t.others)
-	}
-	slices.SortFunc(list, func(a, b Client) int { return strings.Compare(a.ID, b.ID) })
-	return list
+	return slices.SortedFunc(maps.Values(byID), func(a, b Client) int { return strings.Compare(a.ID, b.ID) })
 }
 
 // HostOf returns an address without its port.

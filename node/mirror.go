@@ -1,10 +1,12 @@
 package node
 
 import (
+	"context"
 	"math"
 
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node/rpc"
 )
 
 // EndOffsetForEpoch is Shard.EndOffsetForEpoch for clients. A client that switches over from a mirror's source has a leader
@@ -30,4 +32,19 @@ func shardConfig(resolver *config.Resolver, t *cluster.Topic) *config.Topic {
 		settings.CleanupDelete = false
 	}
 	return settings
+}
+
+// SourceAccessQuery asks the controller which of some ACLs and quotas the mirror's source had in the last round.
+const SourceAccessQuery rpc.Query[cluster.Access, cluster.Access] = "mirror.access"
+
+// Mirrored returns the part of some ACLs and quotas that an active mirror would bring back if they were removed.
+func (n *Node) Mirrored(ctx context.Context, a cluster.Access) cluster.Access {
+	m := n.Image().Mirror
+	if !m.Active() || len(a.Rules)+len(a.Quotas) == 0 {
+		return cluster.Access{}
+	}
+	if part, err := SourceAccessQuery.Ask(ctx, n.RPC, n.ControllerID(), a); err == nil {
+		return part
+	}
+	return a.Within(m.CopiedAccess())
 }

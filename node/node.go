@@ -57,6 +57,8 @@ type Node struct {
 	Health      *health.Monitor
 	Repair      *repair.Service
 
+	PartitionBudget PartitionBudget
+
 	// Set by Join; nil for a standalone broker.
 	Control     *control.Agent
 	Replication *replication.Replicator
@@ -105,6 +107,7 @@ func New(o Options) *Node {
 		Retiring: n.reconciler.retiring,
 		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, Logger: o.Logger})
 	intentQuery.Answer(n.RPC, n.answerIntent)
+	reserveQuery.Answer(n.RPC, n.answerReservation)
 	o.Cluster.OnChange(n.onChange)
 	n.Repair.Start()
 	return n
@@ -118,6 +121,7 @@ func (n *Node) onChange(d cluster.Delta) {
 	}
 	n.reconciler.apply(d, n.Settings())
 	n.Tier.Apply(d)
+	n.Clients.forgetDeleted(d)
 	if n.Replication != nil {
 		n.Replication.Apply(d, n.Settings())
 	}

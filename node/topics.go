@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"slices"
 
 	"millrace/engine/model"
 	"millrace/meta/cluster"
@@ -34,17 +36,34 @@ func newTopicID() model.TopicID {
 
 // CreateTopics creates topics, or with validateOnly reports whether they could be created. It blocks until their shards
 // can be used.
-func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, validateOnly bool) ([]cluster.CreateTopicResult, error) {
+func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, validateOnly bool) (results []cluster.CreateTopicResult, err error) {
 	cordoned := n.cordoned()
-	if !validateOnly && !cordoned {
-		results, err := n.Controller.CreateTopics(ctx, command)
-		return n.explainShortage(command, results), err
+	propose := func() {
+		if !validateOnly && !cordoned {
+			results, err = n.Controller.CreateTopics(ctx, command)
+			return
+		}
+		results = n.Image().CheckCreateTopics(command)
+		for i := range results {
+			refuseCordoned(&results[i].Outcome, cordoned, command.Topics[i].Assignments)
+		}
 	}
-	results := n.Image().CheckCreateTopics(command)
-	for i := range results {
-		refuseCordoned(&results[i].Outcome, cordoned, command.Topics[i].Assignments)
+	if !slices.ContainsFunc(command.Topics, isBudgeted) {
+		propose()
+	} else if refusal := n.WithinBudget(ctx, command, propose); refusal.Failed() {
+		results = n.Image().CheckCreateTopics(command)
+		for i := range results {
+			if !results[i].Failed() {
+				results[i] = cluster.CreateTopicResult{Outcome: refusal}
+			}
+		}
 	}
-	return n.explainShortage(command, results), nil
+	return n.explainShortage(command, results), err
+}
+
+// isBudgeted exempts the broker's own topics, so that a full budget stops neither share groups nor MQTT.
+func isBudgeted(t cluster.NewTopic) bool {
+	return !IsOwnTopic(t.Name) || max(int(t.Partitions), len(t.Assignments)) > ShareStatePartitions
 }
 
 // explainShortage rewrites the errors that default.replication.factor caused, so that they name the setting.
@@ -62,14 +81,30 @@ func (n *Node) explainShortage(command cluster.CreateTopics, results []cluster.C
 // CreatePartitions is like CreateTopics, but adds partitions to existing topics.
 func (n *Node) CreatePartitions(ctx context.Context, command cluster.CreatePartitions, validateOnly bool) ([]cluster.Outcome, error) {
 	cordoned := n.cordoned()
-	if !validateOnly && !cordoned {
-		return n.Controller.CreatePartitions(ctx, command)
+	return n.Grow(ctx, command, func() ([]cluster.Outcome, error) {
+		if !validateOnly && !cordoned {
+			return n.Controller.CreatePartitions(ctx, command)
+		}
+		outcomes := n.Image().CheckCreatePartitions(command)
+		for i := range outcomes {
+			refuseCordoned(&outcomes[i], cordoned, command.Topics[i].Assignments)
+		}
+		return outcomes, nil
+	})
+}
+
+// Grow is WithinBudget for a command with an outcome for each of its parts. Those that are otherwise valid get the refusal.
+func (n *Node) Grow(ctx context.Context, command cluster.Command, propose func() ([]cluster.Outcome, error)) ([]cluster.Outcome, error) {
+	var outcomes []cluster.Outcome
+	var err error
+	refusal := n.WithinBudget(ctx, command, func() { outcomes, err = propose() })
+	if refusal.Failed() {
+		outcomes, err = n.Image().Check(command)
+		for i := range outcomes {
+			outcomes[i] = cmp.Or(outcomes[i], refusal)
+		}
 	}
-	outcomes := n.Image().CheckCreatePartitions(command)
-	for i := range outcomes {
-		refuseCordoned(&outcomes[i], cordoned, command.Topics[i].Assignments)
-	}
-	return outcomes, nil
+	return outcomes, err
 }
 
 // cordoned reports whether this is a standalone broker whose data directories are all cordoned. In a cluster, replica placement

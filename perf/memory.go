@@ -1,8 +1,13 @@
 package perf
 
 import (
+	"io/fs"
 	"math"
+	"os"
+	"path"
 	"runtime/debug"
+	"strconv"
+	"strings"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
@@ -16,12 +21,38 @@ func MemoryBytes() int64 {
 	if sys.Simulated {
 		return int64(least)
 	}
-	for _, source := range []memlimit.Provider{memlimit.FromCgroup, memlimit.FromSystem} {
+	for _, source := range []memlimit.Provider{cgroupLimit, memlimit.FromSystem} {
 		if bytes, err := source(); err == nil && bytes > 0 {
 			least = min(least, bytes)
 		}
 	}
 	return int64(least)
+}
+
+// cgroupLimit returns the lower of the cgroup's hard limit and its memory.high, above which the kernel stalls the process.
+func cgroupLimit() (uint64, error) {
+	hard, err := memlimit.FromCgroup()
+	if high := memoryHigh(os.DirFS("/")); high > 0 && (err != nil || high < hard) {
+		return high, nil
+	}
+	return hard, err
+}
+
+// memoryHigh returns the lowest memory.high of this process's cgroup and those above it, or 0.
+func memoryHigh(root fs.FS) (lowest uint64) {
+	own, _ := fs.ReadFile(root, "proc/self/cgroup") // Without it there is no limit.
+	_, dir, _ := strings.Cut("\n"+string(own), "\n0::")
+	dir, _, _ = strings.Cut(dir, "\n")
+	for ; strings.HasPrefix(dir, "/"); dir = path.Dir(dir) {
+		text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", dir, "memory.high"))
+		if high, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && (lowest == 0 || high < lowest) {
+			lowest = high
+		}
+		if dir == "/" {
+			break
+		}
+	}
+	return lowest
 }
 
 // heapPercent is the part of a cgroup's memory that the heap may use. The rest is for the page cache and for compaction.
@@ -33,7 +64,7 @@ func HeapLimit() (bytes int64, origin string) {
 		bytes, origin = given, "GOMEMLIMIT"
 	}
 	host, hostErr := memlimit.FromSystem()
-	if limit, err := memlimit.FromCgroup(); err == nil && limit > 0 && (hostErr != nil || limit < host) {
+	if limit, err := cgroupLimit(); err == nil && limit > 0 && (hostErr != nil || limit < host) {
 		if part := int64(limit / 100 * heapPercent); bytes == 0 || part < bytes {
 			bytes, origin = part, "the cgroup's memory limit"
 		}

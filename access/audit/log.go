@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"millrace/internal/fair"
 )
 
 const (
@@ -27,9 +29,10 @@ type Event struct {
 type Log struct {
 	out *slog.Logger
 
-	mu      sync.Mutex
-	repeats map[string]map[Event]*int // repeat counts in the current window, by kind and event
-	timer   *time.Timer
+	mu       sync.Mutex
+	distinct map[string]*fair.Pool     // The keys of repeats, by kind and principal.
+	repeats  map[string]map[Event]*int // repeat counts in the current window, by kind and event
+	timer    *time.Timer
 }
 
 // New returns a log that writes to out.
@@ -44,13 +47,14 @@ func (l *Log) Count(e Event) {
 	e.Principal, e.Name = e.Principal[:min(len(e.Principal), fieldBytesMax)], e.Name[:min(len(e.Name), fieldBytesMax)]
 	l.mu.Lock()
 	if l.repeats == nil {
+		l.distinct = map[string]*fair.Pool{}
 		l.repeats, l.timer = map[string]map[Event]*int{}, time.AfterFunc(window, l.Flush)
 	}
 	if l.repeats[e.Kind] == nil {
-		l.repeats[e.Kind] = map[Event]*int{}
+		l.repeats[e.Kind], l.distinct[e.Kind] = map[Event]*int{}, &fair.Pool{Max: distinctMax}
 	}
 	seen := l.repeats[e.Kind]
-	if len(seen) >= distinctMax && seen[e] == nil {
+	if seen[e] == nil && !l.distinct[e.Kind].Take(strings.Clone(e.Principal), 1) {
 		e = Event{Kind: e.Kind, Detail: "too many different events in one minute; the rest are only counted"}
 	}
 	count := seen[e]

@@ -126,7 +126,7 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.openAdmin(); err != nil {
 		return err
 	}
-	b.memory = newMemoryTrimmer(b.pool, b.cache)
+	b.memory = newMemoryTrimmer(b.pool, b.cache, b.log)
 	go b.memory.run() // until Close
 	if err := b.dirs.Find(ctx, b.config, b.log); err != nil {
 		return err

@@ -13,5 +13,7 @@ func (b *Broker) budgets() []admin.Budget {
 		{Name: "groups", Limit: b.config.Memory.Groups, Used: groups.Used, Evictions: groups.Evictions.Load, Refusals: groups.Refusals.Load},
 		{Name: "transactions", Limit: transactions.Bytes, Used: b.groups.TransactionBytes, Evictions: transactions.Evicted.Load,
 			Refusals: transactions.Refused.Load},
+		{Name: "partitions", Limit: b.config.Memory.Partitions, Refusals: b.node.PartitionBudget.Refusals.Load,
+			Used: func() int64 { return b.node.Image().Footprint().On(b.node.ID) }},
 	}, b.mqttBudgets()...)
 }

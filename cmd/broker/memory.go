@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"log/slog"
 	"runtime"
 	"runtime/metrics"
 	"time"
@@ -13,6 +14,8 @@ import (
 // memoryTrimmer returns memory to the operating system after a burst of work. On an idle broker nothing else would: the pool
 // keeps its buffers, and the garbage collector runs only when enough has been allocated.
 type memoryTrimmer struct {
+	log       *slog.Logger
+	available int64 // The memory of the process at the start, or at the last warning.
 	pool      *perf.Pool
 	cache     *tailcache.Cache
 	samples   []metrics.Sample
@@ -30,10 +33,11 @@ const (
 	memorySlack = 32 << 20
 )
 
-func newMemoryTrimmer(pool *perf.Pool, cache *tailcache.Cache) *memoryTrimmer {
-	return &memoryTrimmer{pool: pool, cache: cache, end: make(chan struct{}), ended: make(chan struct{}), samples: []metrics.Sample{
-		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
-		{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}}
+func newMemoryTrimmer(pool *perf.Pool, cache *tailcache.Cache, log *slog.Logger) *memoryTrimmer {
+	return &memoryTrimmer{log: log, available: perf.MemoryBytes(), pool: pool, cache: cache,
+		end: make(chan struct{}), ended: make(chan struct{}), samples: []metrics.Sample{
+			{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
+			{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}}
 }
 
 // run checks the memory every memoryInterval until close is called.
@@ -47,7 +51,17 @@ func (k *memoryTrimmer) run() {
 			return
 		case <-tick.C:
 			k.look()
+			k.noteLimit(perf.MemoryBytes())
 		}
+	}
+}
+
+// noteLimit warns if the memory of the process has shrunk noticeably. The budgets keep their sizes.
+func (k *memoryTrimmer) noteLimit(available int64) {
+	if available < k.available-k.available/20 {
+		k.log.Warn("the memory limit was lowered while the broker runs, and its memory budgets do not follow", "bytes", available,
+			"bytes_before", k.available, "remedy", "restart the broker, or raise the limit again")
+		k.available = available
 	}
 }
 

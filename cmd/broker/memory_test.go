@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"log/slog"
 	"runtime"
+	"strings"
 	"testing"
 
 	"millrace/engine/tailcache"
@@ -12,7 +14,7 @@ import (
 // TestMemoryOfABurstIsGivenBack checks that the pooled buffers and the garbage left by a burst are released after three checks.
 func TestMemoryOfABurstIsGivenBack(t *testing.T) {
 	brokertest.Long(t)
-	k := newMemoryTrimmer(perf.NewPool(poolRetainBytes), tailcache.New(0))
+	k := newMemoryTrimmer(perf.NewPool(poolRetainBytes), tailcache.New(0), slog.New(slog.DiscardHandler))
 	held := func() int64 {
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
@@ -40,4 +42,15 @@ func TestMemoryOfABurstIsGivenBack(t *testing.T) {
 		t.Errorf("%d bytes stay in the pool", idle)
 	}
 	brokertest.Eventually(t, "the heap is given back", func() bool { return held()-before <= memorySlack+32<<20 })
+}
+
+func TestLoweredMemoryLimitIsReportedOnce(t *testing.T) {
+	var out strings.Builder
+	k := &memoryTrimmer{log: slog.New(slog.NewTextHandler(&out, nil)), available: 1000}
+	for _, available := range []int64{1000, 2000, 990, 500, 500} {
+		k.noteLimit(available)
+	}
+	if text := out.String(); strings.Count(text, "was lowered") != 1 || !strings.Contains(text, "bytes=500") {
+		t.Error(text)
+	}
 }

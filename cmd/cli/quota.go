@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
+	"millrace/meta/config"
 )
 
 func (a *App) quotaCommand() *cobra.Command {
@@ -85,10 +86,29 @@ request_percentage and controller_mutation_rate; addresses have connection_creat
 			if user := entity["user"]; err == nil && user != nil {
 				a.warnOfUnknownUsers(ctx, s, *user)
 			}
+			if err == nil && slices.ContainsFunc(ops, func(op kmsg.AlterClientQuotasRequestEntryOp) bool { return op.Key == "producer_byte_rate" }) {
+				a.warnOfDecompression(ctx, s)
+			}
 			return err
 		})
 	}
 	return cmd
+}
+
+// warnOfDecompression is silent if the broker is not millrace, or its configs cannot be read.
+func (a *App) warnOfDecompression(ctx context.Context, s *session) {
+	md, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s)
+	if err != nil || len(md.Brokers) == 0 {
+		return
+	}
+	broker := []string{strconv.Itoa(int(md.Brokers[0].NodeID))}
+	_ = s.eachConfig(ctx, kmsg.ConfigResourceTypeBroker, broker, []string{config.KeepCompressed},
+		func(_ string, c kmsg.DescribeConfigsResponseResourceConfig) {
+			if c.Source == kmsg.ConfigSourceDefaultConfig {
+				fmt.Fprintf(a.Err, "warning: producer_byte_rate counts bytes as sent, but topics store them decompressed, which can take "+
+					"many times as much: set %s=auto for the cluster or the topics\n", config.KeepCompressed)
+			}
+		})
 }
 
 func (a *App) quotaDeleteCommand() *cobra.Command {

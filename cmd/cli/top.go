@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -25,19 +26,21 @@ type topFlags struct {
 	interval time.Duration
 	rows     int
 	asJSON   bool
+	by, sort string
 }
 
 func (a *App) topCommand() *cobra.Command {
 	var flags topFlags
 	cmd := &cobra.Command{
 		Use:   "top",
-		Short: "Watch the busiest topics, clients and groups of a broker",
-		Long: `Show the busiest topics, clients and groups of one millrace broker, refreshed every --interval until Ctrl-C. If the
-output is not a terminal, they are shown once, after one interval. They come from the broker's admin endpoint
+		Short: "Watch the busiest users, topics, clients and groups",
+		Long: `Show who writes and reads the most, and the busiest topics and groups, for the whole cluster; and the clients of one
+node. STORED is what a producer adds to each replica's disk. The view is refreshed every --interval until Ctrl-C. If the
+output is not a terminal, it is shown once, after one interval. It comes from the broker's admin endpoint
 (millrace.admin.listen); the environment's ` + tokenName + ` is sent as its token.
 On a secured broker, --client-config gives the login. If that file uses TLS, so does top, and the default host is that of
 its bootstrap.servers.`,
-		Example: "  millrace top\n  millrace top --json --rows 3 | jq .topics",
+		Example: "  millrace top\n  millrace top --by user --sort stored\n  millrace top --json --rows 3 | jq .topics",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -47,6 +50,10 @@ its bootstrap.servers.`,
 				return usagef("--timeout %v must be above zero", flags.timeout)
 			case flags.rows < 1 || flags.rows > 1000:
 				return usagef("--rows %d must be 1 to 1000", flags.rows)
+			case !slices.Contains([]string{"all", "user", "client", "topic"}, flags.by):
+				return usagef("--by %q must be user, client, topic or all", flags.by)
+			case !slices.Contains([]string{"rate", "stored", "fetched"}, flags.sort):
+				return usagef("--sort %q must be rate, stored or fetched", flags.sort)
 			}
 			if err := flags.prepare(cmd, a.Environ); err != nil {
 				return err
@@ -61,6 +68,8 @@ its bootstrap.servers.`,
 	flags.addFlags(cmd, adminTimeout)
 	f.DurationVar(&flags.interval, "interval", 2*time.Second, "time between refreshes; rates are averaged over it")
 	f.IntVar(&flags.rows, "rows", 10, "rows to show in each table")
+	f.StringVar(&flags.by, "by", "all", "sum the traffic by user, client or topic; all divides it by the three")
+	f.StringVar(&flags.sort, "sort", "rate", "order the traffic by stored or fetched bytes, or by their sum, rate")
 	f.BoolVar(&flags.asJSON, "json", false, "print JSON, once")
 	return cmd
 }
@@ -74,6 +83,9 @@ type busiest struct {
 	Groups   []admin.GroupRow   `json:"groups"`
 	MQTT     *admin.MQTTState   `json:"mqtt,omitempty"`
 	Cluster  *clusterHealth     `json:"cluster,omitempty"`
+	Traffic  *admin.Traffic     `json:"traffic,omitempty"`
+	// ClusterFigures are Figures summed over the nodes.
+	ClusterFigures map[string]float64 `json:"cluster_figures,omitempty"`
 }
 
 func (a *App) top(ctx context.Context, flags *topFlags) error {
@@ -154,7 +166,13 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	}
 	asks := map[string]any{"topics?sort=rate&" + rows: &topics, "groups?sort=rate&" + rows: &groups}
 	if !out.Overview.Limited {
-		asks["history?after="+strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10)] = &history
+		recent := "history?after=" + strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10)
+		asks[recent] = &history
+		// A broker of an earlier release has neither of these, and other faults show below.
+		_ = f.ask(ctx, "traffic?by="+f.by+"&sort="+f.sort+"&"+rows, &out.Traffic)
+		if len(out.Overview.Brokers) > 1 && f.ask(ctx, recent+"&scope=cluster", &history) == nil {
+			out.ClusterFigures = latest(&history)
+		}
 		asks["clients?sort=rate&"+rows] = &clients
 		if len(out.Overview.Brokers) > 1 {
 			asks["cluster"] = &out.Cluster
@@ -168,13 +186,18 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 			return nil, err
 		}
 	}
-	out.Topics, out.Clients, out.Groups, out.Figures = topics.Rows, clients.Rows, groups.Rows, map[string]float64{}
+	out.Topics, out.Clients, out.Groups, out.Figures = topics.Rows, clients.Rows, groups.Rows, latest(&history)
+	return &out, nil
+}
+
+func latest(history *admin.History) map[string]float64 {
+	figures := map[string]float64{}
 	for i, name := range history.Columns {
 		if n := len(history.Rows); n > 0 && i > 0 && i < len(history.Rows[n-1]) {
-			out.Figures[name] = history.Rows[n-1][i]
+			figures[name] = history.Rows[n-1][i]
 		}
 	}
-	return &out, nil
+	return figures
 }
 
 func (b *busiest) writeSummary(out io.Writer) {
@@ -196,6 +219,10 @@ func (b *busiest) writeSummary(out io.Writer) {
 	}
 	if b.Cluster != nil {
 		b.Cluster.write(out, o.Health)
+	}
+	if all := b.ClusterFigures; len(all) > 0 {
+		fmt.Fprintf(out, "all nodes: in %s/s, out %s/s\nthis node: ", size(int64(all["produced_bytes_per_second"])),
+			size(int64(all["fetched_bytes_per_second"])))
 	}
 	fixed := func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
 	milliseconds := func(v float64) string { return strconv.FormatFloat(v*1000, 'f', 1, 64) + " ms" }
@@ -222,6 +249,9 @@ func (b *busiest) writeSummary(out io.Writer) {
 func (b *busiest) write(out io.Writer) error {
 	b.writeSummary(out)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	if b.Traffic != nil {
+		writeTraffic(w, b.Traffic)
+	}
 	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS IN/S\tGROWTH/S")
 	for _, t := range b.Topics {
 		partitions, atLeast := strconv.Itoa(t.Partitions), ""
@@ -240,7 +270,7 @@ func (b *busiest) write(out io.Writer) error {
 	}
 	fmt.Fprintln(w, "\nGROUP\tSTATE\tMEMBERS\tLAG\tLAG GROWS/S\tCOMMITTED/S")
 	for _, g := range b.Groups {
-		escape.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", dash(g.ID), g.State, g.Members, g.Lag, rateOf(g.LagRate), rateOf(g.ReadRate))
+		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", dash(g.ID), g.State, g.Members, lagOf(&g), rateOf(g.LagRate), rateOf(g.ReadRate))
 	}
 	if b.MQTT != nil {
 		fmt.Fprintln(w, "\nMQTT SESSION\tSTATE\tADDRESS\tSUBSCRIPTIONS\tIN FLIGHT\tQUEUED\tLAG")
@@ -249,6 +279,28 @@ func (b *busiest) write(out io.Writer) error {
 		}
 	}
 	return w.Flush()
+}
+
+func writeTraffic(w io.Writer, traffic *admin.Traffic) {
+	fmt.Fprintln(w, "USER\tCLIENT\tTOPIC\tPRODUCED/S\tSTORED/S\tFETCHED/S\tSTORED\tFETCHED")
+	for _, r := range traffic.Rows {
+		escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", dash(r.User), dash(r.Client), dash(r.Topic),
+			sizeOf(r.ProducedRate), sizeOf(r.StoredRate), sizeOf(r.FetchedRate), size(r.Stored), size(r.Fetched))
+	}
+	if len(traffic.NodesMissing) > 0 {
+		fmt.Fprintln(w, "no response from the nodes", traffic.NodesMissing)
+	}
+	fmt.Fprintln(w)
+}
+
+func lagOf(g *admin.GroupRow) string {
+	switch {
+	case g.Lag == nil:
+		return "unknown"
+	case g.Unknown > 0:
+		return fmt.Sprint(">=", *g.Lag)
+	}
+	return fmt.Sprint(*g.Lag)
 }
 
 // knownAs formats *v with format, or returns "-" if v is nil.

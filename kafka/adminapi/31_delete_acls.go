@@ -56,6 +56,7 @@ func (s *Service) DeleteACLs(r *call.Request) kmsg.Response {
 		}
 	}
 	if err == nil {
+		command.Rules = s.keepMirroredACLs(r, command.Rules, resp.Results)
 		_, err = s.alterACLs(r, command) // Stored rules are valid, so there are no per-rule errors.
 	}
 	for i := range resp.Results {

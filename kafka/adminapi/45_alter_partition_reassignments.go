@@ -44,7 +44,7 @@ func (s *Service) AlterPartitionReassignments(r *call.Request) kmsg.Response {
 	}
 	ctx, cancel := r.Deadline(req.TimeoutMillis)
 	defer cancel()
-	outcomes, err := s.node.Controller.Operate(ctx, command)
+	outcomes, err := s.node.Grow(ctx, command, func() ([]cluster.Outcome, error) { return s.node.Controller.Operate(ctx, command) })
 	for i, answer := range answers {
 		answer.ErrorCode, answer.ErrorMessage = outcomeAt(outcomes, i, err)
 	}

@@ -35,6 +35,8 @@ func (s *Service) AlterClientQuotas(r *call.Request) kmsg.Response {
 		}
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = errcode.InvalidRequest, call.TextOrNull(err.Error())
+		} else if s.removesMirroredQuota(r.Ctx, change) {
+			out.ErrorCode, out.ErrorMessage = errcode.PolicyViolation, call.TextOrNull(mirroredQuota)
 		} else {
 			command.Changes = append(command.Changes, change)
 			at = append(at, i)

@@ -222,6 +222,12 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		a.refuse(errcode.ClusterAuthorizationFailed, claimDenied)
 		return out, false
 	}
+	if scope == config.ScopeGroup {
+		if err := s.checkDeadLetters(a.by, a.name, current, configs); err != nil {
+			a.refuse(errcode.TopicAuthorizationFailed, "%v", err)
+			return out, false
+		}
+	}
 	out.Configs = configs
 	return out, true
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
+	"millrace/kafka/group"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node"
@@ -18,14 +19,15 @@ import (
 // Service holds the state that the handlers share.
 type Service struct {
 	node      *node.Node
+	groups    *group.Store
 	logLevels *atomic.Pointer[config.LogLevels]
 	log       *slog.Logger
 	running   atomic.Int32 // The number of handlers running inside Bounded.
 }
 
 // New returns the handlers for a node. Clients read and replace logLevels as configs of the broker's loggers.
-func New(n *node.Node, logLevels *atomic.Pointer[config.LogLevels], log *slog.Logger) *Service {
-	return &Service{node: n, logLevels: logLevels, log: log}
+func New(n *node.Node, groups *group.Store, logLevels *atomic.Pointer[config.LogLevels], log *slog.Logger) *Service {
+	return &Service{node: n, groups: groups, logLevels: logLevels, log: log}
 }
 
 // waitingMax is how many workers admin requests may occupy while there is no controller. The rest stay free for Metadata

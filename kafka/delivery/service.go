@@ -58,8 +58,8 @@ type Service struct {
 	unpacked  unpackedCache
 	warnings  logs.Limiter
 
-	sessions, sessionPartitions atomic.Int64
-	writeMicros                 engine.Histogram
+	slots       sessionSlots
+	writeMicros engine.Histogram
 
 	mu      sync.RWMutex
 	groups  map[string]*Group
@@ -74,6 +74,7 @@ type Service struct {
 func Start(o Options) *Service {
 	s := &Service{o: o, started: time.Now(), loop: work.NewSerial(), reviewDue: make(chan struct{}, 1),
 		letters: make(chan struct{}, letterWritersMax), groups: map[string]*Group{}, byShard: map[*engine.Shard][]*Partition{}}
+	s.slots.sessions.Max, s.slots.partitions.Max = int(o.Node.Config.ShareSessionsMax), sessionPartitionsMax
 	memory := o.Node.Config.Memory
 	s.unpacked.bytesMax, s.extraRunsMax = int(memory.Fit(unpackedBytesMax, 32)), memory.Fit(extraRunsMax, 16*runBytes)
 	s.ctx, s.stop = context.WithCancel(context.Background())

@@ -10,16 +10,42 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/model"
+	"millrace/internal/fair"
 	"millrace/node/queue"
 )
 
 // sessionPartitionsMax limits the total number of partitions in all sessions.
 const sessionPartitionsMax = 1 << 20
 
+// sessionSlots counts the sessions and their partitions by user.
+type sessionSlots struct {
+	mu                   sync.Mutex
+	sessions, partitions fair.Pool
+}
+
+func (s *sessionSlots) take(of *fair.Pool, user string, n int, anyway bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !anyway && !of.Fits(user, n) {
+		return false
+	}
+	of.Add(user, n)
+	return true
+}
+
+func (s *sessionSlots) give(to *fair.Pool, user string, n int) { s.take(to, user, -n, true) }
+
+func (s *sessionSlots) open() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return int64(s.sessions.Total())
+}
+
 // Session is a member's share session with this node: its epoch and the partitions that it fetches.
 type Session struct {
 	Group  *Group
 	Member string
+	user   string      // who opened it
 	over   atomic.Bool // ended or replaced
 
 	mu         sync.Mutex
@@ -63,14 +89,14 @@ func CompareIDs(a, b model.ShardID) int {
 }
 
 // OpenSession begins a session. It replaces the member's former one, and takes over its locks.
-func (s *Service) OpenSession(group, member string) (*Session, error) {
-	session := &Session{Group: s.hold(group), Member: member, epoch: 1}
+func (s *Service) OpenSession(group, member, user string) (*Session, error) {
+	session := &Session{Group: s.hold(group), Member: member, user: user, epoch: 1}
 	g := session.Group
 	g.mu.Lock()
 	former := g.sessions[member]
-	if s.sessions.Add(1) > int64(s.o.Node.Config.ShareSessionsMax) && former == nil {
+	if !s.slots.take(&s.slots.sessions, user, 1, former != nil) {
 		g.mu.Unlock()
-		session.retire()
+		s.release(g)
 		return nil, ErrSessionLimit
 	}
 	session.turn.Served = g.served
@@ -127,10 +153,9 @@ func (x *Session) Update(dst, added, forgotten []model.ShardID) ([]model.ShardID
 			x.partitions = append(x.partitions, id)
 		}
 	}
-	total := &x.Group.service.sessionPartitions
-	if more := int64(len(x.partitions) - had); more > 0 {
-		if total.Add(more) > sessionPartitionsMax {
-			total.Add(-more)
+	slots := &x.Group.service.slots
+	if more := len(x.partitions) - had; more > 0 {
+		if !slots.take(&slots.partitions, x.user, more, false) {
 			x.partitions = slices.Clone(x.partitions[:had])
 			return dst, ErrSessionLimit
 		}
@@ -142,7 +167,7 @@ func (x *Session) Update(dst, added, forgotten []model.ShardID) ([]model.ShardID
 			_, gone := slices.BinarySearchFunc(forgotten, id, CompareIDs)
 			return gone
 		}))
-		total.Add(int64(len(x.partitions) - had))
+		slots.give(&slots.partitions, x.user, had-len(x.partitions))
 	}
 	return append(dst, x.partitions...), nil
 }
@@ -181,9 +206,9 @@ func (x *Session) retire() {
 	s := x.Group.service
 	x.mu.Lock()
 	x.over.Store(true)
-	s.sessionPartitions.Add(-int64(len(x.partitions)))
+	s.slots.give(&s.slots.partitions, x.user, len(x.partitions))
 	x.partitions = nil
 	x.mu.Unlock()
-	s.sessions.Add(-1)
+	s.slots.give(&s.slots.sessions, x.user, 1)
 	s.release(x.Group)
 }

@@ -156,7 +156,7 @@ type Totals struct {
 func (s *Service) Totals() Totals {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	t := Totals{Tally: s.retired, Sessions: s.sessions.Load()}
+	t := Totals{Tally: s.retired, Sessions: s.slots.open()}
 	for _, partitions := range s.byShard {
 		t.Loaded += int64(len(partitions))
 		for _, p := range partitions {

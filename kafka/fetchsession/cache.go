@@ -59,16 +59,16 @@ func (c *Cache) Evicted() int64 {
 }
 
 // Create creates a session sized for the given number of partitions, whose next request must carry epoch 1. It returns nil if
-// there is no slot or no room for the partitions, even after evicting the sessions that have been idle long enough. The client then
-// continues without a session.
-func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int) *Session {
+// there is no slot or no room for the partitions, even after evicting the sessions that have been idle long enough, and those of a
+// user who has far more than the owner. The client then continues without a session.
+func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int, owner string) *Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if int64(partitions) > c.partitionsMax {
 		return nil
 	}
 	for len(c.sessions) >= c.slots || c.follows.Load()+int64(partitions) > c.partitionsMax {
-		if !c.evictLocked(nowMillis) {
+		if !c.evictLocked(nowMillis) && !c.displaceLocked(owner, partitions) {
 			return nil
 		}
 	}
@@ -76,7 +76,7 @@ func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int) *Session {
 	for c.sessions[id] != nil {
 		id = rand.Int32N(1<<31-1) + 1
 	}
-	s := &Session{ID: id, UsesIDs: usesIDs, cache: c, epoch: 1,
+	s := &Session{ID: id, UsesIDs: usesIDs, cache: c, owner: owner, epoch: 1,
 		byKey: make(map[Key]*Partition, partitions), order: make([]*Partition, 0, partitions)}
 	s.usedMillis.Store(nowMillis)
 	c.sessions[id] = s
@@ -95,6 +95,32 @@ func (c *Cache) evictLocked(nowMillis int64) bool {
 		return false
 	}
 	c.removeLocked(oldest)
+	c.evicted++
+	return true
+}
+
+// displaceLocked evicts the largest session of the user who has the largest share of the slots or partitions, if that is over twice
+// what the owner of a new session would have.
+func (c *Cache) displaceLocked(owner string, partitions int) bool {
+	share := func(partitions int64) float64 {
+		return 1/float64(c.slots) + float64(partitions)/float64(c.partitionsMax)
+	}
+	shares, greediest := map[string]float64{owner: share(int64(partitions))}, owner
+	for _, s := range c.sessions {
+		if shares[s.owner] += share(s.follows.Load()); shares[s.owner] > shares[greediest] {
+			greediest = s.owner
+		}
+	}
+	if shares[greediest] <= 2*shares[owner] {
+		return false
+	}
+	var largest *Session
+	for _, s := range c.sessions {
+		if s.owner == greediest && (largest == nil || s.follows.Load() > largest.follows.Load()) {
+			largest = s
+		}
+	}
+	c.removeLocked(largest)
 	c.evicted++
 	return true
 }
@@ -152,15 +178,8 @@ func (c *Cache) Follows(id int32) int {
 	return 0
 }
 
-// SetOwner notes the user who created a session.
-func (c *Cache) SetOwner(s *Session, user string) { s.owner.Store(user) }
-
 // OwnedBy reports whether a session exists and was created by the user.
 func (c *Cache) OwnedBy(id int32, user string) bool {
 	s := c.find(id)
-	if s == nil {
-		return false
-	}
-	owner, _ := s.owner.Load().(string)
-	return owner == user
+	return s != nil && s.owner == user
 }

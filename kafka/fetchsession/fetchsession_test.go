@@ -11,7 +11,7 @@ import (
 
 func TestEpochsKeepBothSidesInStep(t *testing.T) {
 	c := NewCache(10, 1<<20)
-	s := c.Create(0, true, 1)
+	s := c.Create(0, true, 1, "")
 	mustFail := func(id, epoch int32, ids bool, want error) {
 		t.Helper()
 		if got, err := c.Continue(0, id, epoch, ids); !errors.Is(err, want) {
@@ -41,11 +41,11 @@ func TestEpochsKeepBothSidesInStep(t *testing.T) {
 
 func TestSlotsAreBoundedAndIdleOnesGiveWay(t *testing.T) {
 	c := NewCache(2, 1<<20)
-	a, b := c.Create(0, true, 1), c.Create(1000, true, 1)
-	if a == nil || b == nil || c.Create(idleMillis, true, 1) != nil {
+	a, b := c.Create(0, true, 1, ""), c.Create(1000, true, 1, "")
+	if a == nil || b == nil || c.Create(idleMillis, true, 1, "") != nil {
 		t.Fatal("a third session must wait until one has been idle")
 	}
-	if c.Create(idleMillis+1, true, 1) == nil || c.Len() != 2 || c.Evicted() != 1 {
+	if c.Create(idleMillis+1, true, 1, "") == nil || c.Len() != 2 || c.Evicted() != 1 {
 		t.Fatalf("the idle session keeps its slot: %d sessions, %d evicted", c.Len(), c.Evicted())
 	}
 	if _, err := c.Continue(0, a.ID, 1, true); !errors.Is(err, ErrNotFound) {
@@ -56,14 +56,14 @@ func TestSlotsAreBoundedAndIdleOnesGiveWay(t *testing.T) {
 func TestAbandonedSessionsMakeRoomForPartitions(t *testing.T) {
 	c := NewCache(10, 4*partitionBytes)
 	for range 2 {
-		s := c.Create(0, true, 2)
+		s := c.Create(0, true, 2, "")
 		s.Put(nil, model.TopicID{}, 0, 0, 1, -1, -1)
 		s.Put(nil, model.TopicID{}, 1, 0, 1, -1, -1)
 	}
-	if c.Create(idleMillis, true, 1) != nil || c.Create(idleMillis+1, true, 5) != nil || c.Evicted() != 0 {
+	if c.Create(idleMillis, true, 1, "") != nil || c.Create(idleMillis+1, true, 5, "") != nil || c.Evicted() != 0 {
 		t.Fatal("a session has displaced one that is in use, or although it can never fit")
 	}
-	if c.Create(idleMillis+1, true, 3) == nil || c.Evicted() != 2 {
+	if c.Create(idleMillis+1, true, 3, "") == nil || c.Evicted() != 2 {
 		t.Errorf("%d sessions, %d evicted", c.Len(), c.Evicted())
 	}
 }
@@ -88,7 +88,7 @@ func TestChangedTellsOfNewsOnly(t *testing.T) {
 }
 
 func TestServedPartitionsGoToTheEnd(t *testing.T) {
-	s := NewCache(1, 1<<20).Create(0, false, 1)
+	s := NewCache(1, 1<<20).Create(0, false, 1, "")
 	for i := range int32(4) {
 		s.Put([]byte("t"), model.TopicID{}, i, 0, 1, -1, -1)
 	}
@@ -109,7 +109,7 @@ func TestServedPartitionsGoToTheEnd(t *testing.T) {
 
 func TestRequestsTakeExactlyThePartitionsThatAreNotParked(t *testing.T) {
 	r, c := rand.New(rand.NewPCG(1, 2)), NewCache(1, 1<<20)
-	s, watcher := c.Create(0, true, 0), 0
+	s, watcher := c.Create(0, true, 0, ""), 0
 	known, parked := map[int32]*Partition{}, map[int32]bool{}
 	for epoch := int32(1); epoch < 5000; epoch++ {
 		if _, err := c.Continue(0, s.ID, epoch, true); err != nil || !s.Latest(epoch) || s.Latest(epoch-1) {
@@ -148,5 +148,21 @@ func TestRequestsTakeExactlyThePartitionsThatAreNotParked(t *testing.T) {
 			}
 		}
 		s.Unlock()
+	}
+}
+
+func TestOneUserCannotKeepAllSessions(t *testing.T) {
+	c := NewCache(10, 1<<20)
+	for range 10 {
+		c.Create(0, true, 1, "greedy")
+	}
+	got := 0
+	for range 10 {
+		if c.Create(0, true, 1, "other") != nil {
+			got++
+		}
+	}
+	if got != 3 || c.Len() != 10 || c.Create(0, true, 1, "greedy") != nil {
+		t.Errorf("another user gets %d of %d sessions", got, c.Len())
 	}
 }

@@ -54,6 +54,7 @@ type Session struct {
 	ID         int32
 	UsesIDs    bool // topics are named by id (Fetch v13 and later)
 	cache      *Cache
+	owner      string       // the user who created it
 	follows    atomic.Int64 // Its partitions as counted in the cache, or leftSession once it is removed.
 	sync.Mutex              // guards what follows
 	epoch      int32
@@ -65,7 +66,6 @@ type Session struct {
 	forgot     bool         // Whether order contains forgotten partitions.
 	name       string       // The topic name of the last new partition, so that a topic's partitions share one string.
 
-	owner      atomic.Value // a string
 	usedMillis atomic.Int64
 }
 

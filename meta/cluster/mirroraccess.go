@@ -90,3 +90,39 @@ func (t *transaction) syncQuotas(source map[QuotaEntity]Quotas) (outcomes []Outc
 	}
 	return outcomes
 }
+
+// Access is some ACLs and quotas, of which only the keys count.
+type Access struct {
+	Rules  []acl.Rule
+	Quotas []QuotaOf
+}
+
+// QuotaOf names one quota of an entity.
+type QuotaOf struct {
+	Entity QuotaEntity
+	Key    QuotaKey
+}
+
+// Within returns the part of a that the source has, and that the mirror would therefore copy again after a removal.
+func (a Access) Within(source *SyncMirrorAccess) (part Access) {
+	rules := slices.SortedFunc(slices.Values(source.ACLs), acl.Compare)
+	part.Rules = slices.DeleteFunc(slices.Clone(a.Rules), func(rule acl.Rule) bool { return !hasRule(rules, rule) })
+	part.Quotas = slices.DeleteFunc(slices.Clone(a.Quotas), func(q QuotaOf) bool { return source.Quotas[q.Entity][q.Key] == 0 })
+	return part
+}
+
+// CopiedAccess returns what the mirror has copied from the source. That leaves out what this cluster had before.
+func (m *Mirror) CopiedAccess() *SyncMirrorAccess {
+	return &SyncMirrorAccess{ACLs: m.acls, Quotas: m.quotas}
+}
+
+// AccessChanges returns the rules that the command would add and remove, and the entities whose quotas it would change.
+func (i *Image) AccessChanges(c SyncMirrorAccess) (added, removed []acl.Rule, entities []QuotaEntity) {
+	t := newTransaction(i)
+	c.run(t)
+	added = slices.DeleteFunc(slices.Clone(t.next.acls), func(rule acl.Rule) bool { return hasRule(i.acls, rule) })
+	removed = slices.DeleteFunc(slices.Clone(i.acls), func(rule acl.Rule) bool { return hasRule(t.next.acls, rule) })
+	entities = slices.AppendSeq(slices.Collect(maps.Keys(i.quotas)), maps.Keys(t.next.quotas))
+	slices.SortFunc(entities, compareQuotaEntities)
+	return added, removed, slices.DeleteFunc(slices.Compact(entities), func(e QuotaEntity) bool { return i.quotas[e] == t.next.quotas[e] })
+}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"millrace/internal/fields"
 )
@@ -292,4 +293,18 @@ func (r *reader) quotas(t *transaction) {
 			return
 		}
 	}
+}
+
+// Name names the entity as `millrace quota list` does.
+func (e QuotaEntity) Name() string {
+	var parts []string
+	for kind, part := range e {
+		switch part.Match {
+		case QuotaNamed:
+			parts = append(parts, QuotaPartName(kind)+"="+part.Name)
+		case QuotaDefault:
+			parts = append(parts, QuotaPartName(kind)+"=*")
+		}
+	}
+	return strings.Join(parts, ",")
 }

@@ -18,6 +18,7 @@ const (
 	BudgetProducers    = "millrace.producers.bytes.max"
 	BudgetGroups       = "millrace.groups.bytes.max"
 	BudgetTransactions = "millrace.transactions.bytes.max"
+	BudgetPartitions   = "millrace.partitions.bytes.max"
 	BudgetTierCache    = "millrace.tier.cache.bytes"
 	BudgetRetained     = "millrace.mqtt.retained.index.bytes.max"
 	BudgetSessions     = "millrace.mqtt.sessions.bytes.max"
@@ -27,8 +28,11 @@ const (
 // memoryLimitMin is the lowest MemoryLimit that sizes follow.
 const memoryLimitMin = 32 << 20
 
-// budgetsPercent is the part of MemoryLimit that the budgets share. The rest is for partitions, connections and garbage.
-const budgetsPercent = 70
+// The parts of MemoryLimit that BudgetPartitions gets, and that the other budgets share. The rest is for connections and garbage.
+const (
+	partitionsPercent = 20
+	budgetsPercent    = 70
+)
 
 // Memory holds the memory limit, and the budgets that have no other field in Broker, in bytes.
 type Memory struct {
@@ -36,6 +40,7 @@ type Memory struct {
 	Producers    int64
 	Groups       int64
 	Transactions int64
+	Partitions   int64
 
 	ProducerIdleMin time.Duration
 }
@@ -80,6 +85,9 @@ func brokerMemory() []*Definition {
 		limited(BudgetTransactions, Long, "268435456", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for transactional ids and their partitions. "+
 				"Near it, the longest idle are evicted, and new ids are refused if none is idle."+follows),
+		limited(BudgetPartitions, Long, "4294967296", 1<<16, math.MaxInt64,
+			"The memory limit, in bytes, for the cluster's topics and partitions and this broker's replicas. "+
+				"Creations and reassignments that would exceed it are refused; what exists is always loaded."+follows),
 		limited(BudgetSessions, Long, "1073741824", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for the MQTT sessions that this broker coordinates. "+
 				"From seven eighths of it on, new persistent sessions are refused."+follows),
@@ -105,6 +113,7 @@ func (p *brokerParser) fitMemory() {
 	for _, b := range budgets() { // Also the others: a node without MQTT listeners may have to coordinate the sessions.
 		p.lower(b.name, limit/claimed*budgetsPercent*b.weight)
 	}
+	p.lower(BudgetPartitions, limit/100*partitionsPercent)
 	// Compaction runs in a child process, in the part of a cgroup that the heap leaves free.
 	p.lower("log.cleaner.dedupe.buffer.size", limit/10)
 	p.fitRequests()
@@ -138,5 +147,6 @@ func (p *brokerParser) isGiven(name string) bool { return p.isSet(name) && !p.is
 
 func (p *brokerParser) memory() Memory {
 	return Memory{Limit: p.number(MemoryLimit), Producers: p.number(BudgetProducers), Groups: p.number(BudgetGroups),
-		Transactions: p.number(BudgetTransactions), ProducerIdleMin: milliseconds(p.number(ProducerIdleMin))}
+		Transactions: p.number(BudgetTransactions), Partitions: p.number(BudgetPartitions),
+		ProducerIdleMin: milliseconds(p.number(ProducerIdleMin))}
 }

@@ -11,9 +11,11 @@ import (
 
 // Names of the dead-letter configs.
 const (
-	DeadLetterTopic  = "errors.deadletterqueue.topic.name"   // group config
-	TakesDeadLetters = "errors.deadletterqueue.group.enable" // topic config
-	DeadLetterPrefix = "errors.deadletterqueue.topic.name.prefix"
+	DeadLetterTopic       = "errors.deadletterqueue.topic.name"         // group config
+	TakesDeadLetters      = "errors.deadletterqueue.group.enable"       // topic config
+	DeadLetterCopyRecord  = "errors.deadletterqueue.copy.record.enable" // group config
+	DeadLetterCopyHeaders = "millrace.share.dlq.copy.headers"           // group config
+	DeadLetterPrefix      = "errors.deadletterqueue.topic.name.prefix"
 )
 
 // Share holds the values that take effect for one share group (KIP-932, KIP-1191).
@@ -81,8 +83,8 @@ func (r *Resolver) Share(overrides map[string]string) Share {
 		RetryBackoff:     milliseconds(value("millrace.share.retry.backoff.ms").Number),
 		DeadLetterTopic:  value(DeadLetterTopic).Text,
 		DeadLetterPrefix: r.broker(DeadLetterPrefix).Text,
-		CopyRecord:       value("errors.deadletterqueue.copy.record.enable").Bool,
-		CopyHeaders:      value("millrace.share.dlq.copy.headers").Bool,
+		CopyRecord:       value(DeadLetterCopyRecord).Bool,
+		CopyHeaders:      value(DeadLetterCopyHeaders).Bool,
 	}
 	s.Reset, s.ResetDuration, _ = parseOffsetReset(value("share.auto.offset.reset").Text) // already validated
 	return s
@@ -145,9 +147,9 @@ func shareGroupConfigs() []*Definition {
 			Doc: "The topic that receives a dead letter for each record that is rejected or reaches the delivery limit. " +
 				"Its name must begin with the value of " + DeadLetterPrefix + ", and it must set " + TakesDeadLetters + ". " +
 				"If empty, such records are skipped."}, deadLetterTopic, ""),
-		{Name: "errors.deadletterqueue.copy.record.enable", Type: Bool, Default: "false",
+		{Name: DeadLetterCopyRecord, Type: Bool, Default: "false",
 			Doc: "Whether a dead letter carries the key and value of its record."},
-		{Name: "millrace.share.dlq.copy.headers", Type: Bool, Default: "false",
+		{Name: DeadLetterCopyHeaders, Type: Bool, Default: "false",
 			Doc: "Whether a dead letter carries the headers of its record."},
 	}, definitionsOf(NoMeaning, "When and where the assignment of a share group is computed. Accepted, and changes nothing: "+
 		"the coordinator computes it at once.", "",

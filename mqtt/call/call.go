@@ -44,19 +44,22 @@ type Status uint8
 
 // The outcomes.
 const (
-	OK     Status = iota
-	Retry         // The request cannot be served now or by this node. It may or may not have taken effect.
-	Gone          // The topic or session was deleted, or the caller canceled the call.
-	Full          // A disk is full or has failed, or a limit has been reached.
-	Fenced        // The caller does not hold the session.
-	Held          // Another connection holds the session.
+	OK      Status = iota
+	Retry          // The request cannot be served now or by this node. It may or may not have taken effect.
+	Gone           // The topic or session was deleted, or the caller canceled the call.
+	Full           // A disk is full or has failed, or a limit has been reached.
+	Fenced         // The caller does not hold the session.
+	Held           // Another connection holds the session.
+	_              // It had a meaning at feature level 5.
+	Loading        // The retained messages will take a while. Only an Impatient request gets this.
 )
 
 // Request is a call's argument. The call copies it, but the bytes that it refers to must not change afterwards.
 type Request struct {
-	Op       Op
-	Repeated bool // An earlier attempt may have been served.
-	Wait     bool // The request is a long poll.
+	Op        Op
+	Repeated  bool // An earlier attempt may have been served.
+	Wait      bool // The request is a long poll.
+	Impatient bool // See Loading.
 
 	ClientID string // The SessionKey.
 	Session  session.Record
@@ -67,6 +70,7 @@ type Request struct {
 	From      string
 	Positions []stored.Position
 	Missed    []stored.Position // Those of Positions whose records were deleted before they could be sent.
+	Covered   []stored.Position // Retained messages that records below these have replaced are not wanted.
 	Window    int
 	Names     [][]byte // The names of retained messages that are about to be published.
 }

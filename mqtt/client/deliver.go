@@ -210,6 +210,7 @@ func (c *Conn) send(d delivery, m *topics.Message) {
 	out.B = p.Append(out.B, s.Version)
 	l.Delivered++
 	c.hub.statistics.counted[sys.PayloadSent] += int64(len(p.Payload))
+	c.flow(m.Feed).Fetched.Add(int64(size))
 	c.charge(cluster.ConsumerByteRate, size)
 }
 

@@ -41,6 +41,7 @@ type Hub struct {
 	reviewDue     atomic.Bool // A call of review has been posted.
 	statistics    statistics
 	allowance     allowance
+	tallies       tallies
 
 	allOutputBytesMax int64
 

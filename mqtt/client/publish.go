@@ -68,6 +68,9 @@ func (c *Conn) publish(p *packet.Publish) {
 	}
 	h.origin = o.Append(h.origin[:0])
 	record.ProtocolData = h.origin
+	flow := c.flow(f)
+	flow.Produced.Add(int64(len(p.Name) + len(p.Properties) + len(p.Payload)))
+	flow.Stored.Add(int64(model.RecordOverhead + len(record.Key) + len(record.Headers) + len(record.ProtocolData) + len(record.Value)))
 	// Without an acknowledgement, nobody is told that a message is retained.
 	if asks := p.Retain && p.QoS > 0 && len(p.Payload) > 0 && f.IsOpen && !h.allows(record.Key); asks || c.deferred.admitting() {
 		c.deferral().awaitAdmission(f, &record, ticket, durable, asks)

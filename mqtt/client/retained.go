@@ -11,7 +11,9 @@ const fetchSweepsMax = 3
 
 // pausesForRetained reports whether the client's packets wait, so that their answers follow the retained messages, as with
 // mosquitto. The wait is short, because an open transaction can hold up a fetch for longer than the client waits for PINGRESP.
-func (c *Conn) pausesForRetained() bool { return c.fetching && c.fetchSweeps < fetchSweepsMax }
+func (c *Conn) pausesForRetained() bool {
+	return c.fetching && c.fetchSweeps < fetchSweepsMax && !c.reader.Overtaking()
+}
 
 // fetchRetained queues the next part of the retained messages that are owed, once the backlog before them is queued.
 func (c *Conn) fetchRetained() {
@@ -31,14 +33,24 @@ func (c *Conn) fetchRetained() {
 	}
 	q := c.request(call.OpRetained)
 	q.Filter, q.From, q.Positions = s.Filter, owed.From, owed.Before
+	q.Covered, q.Impatient = owed.Covered, !c.reader.Overtaking()
 	c.fetching = true
 	c.hub.calls.Ask(q, &c.closed, func(r *call.Response) {
 		c.fetching = false
+		if r.Status == call.Loading {
+			c.reader.Overtake()
+			c.Wake()
+			return
+		}
 		if r.Status != call.OK {
 			c.End(reasonOf(r.Status))
 			return
 		}
 		c.Wake()
+		if c.reader.Overtaking() { // The response may be older than the live messages that were sent meanwhile.
+			c.reader.StopOvertaking()
+			return
+		}
 		if !c.reader.StillOwes(s, owed) {
 			return
 		}

@@ -17,6 +17,8 @@ import (
 type Owed struct {
 	From   string            // The name at which they continue, or empty at first.
 	Before []stored.Position // The barrier: records from these positions on arrive as live messages instead.
+	// Covered, if set, is where live messages had got to when a long load ended. It is the barrier in place of Before.
+	Covered []stored.Position
 
 	serial uint64        // The value of Router.retainedSerial when the subscription was made.
 	next   *Subscription // The subscription whose retained messages follow; see LinkOwing.
@@ -117,7 +119,7 @@ func (r *Reader) LinkOwing(changed []*Subscription) {
 
 // placeBarrier must follow every change of r.owing.
 func (r *Reader) placeBarrier() {
-	if r.owing == nil {
+	if r.overtaking = r.overtaking && r.owing != nil; r.owing == nil || r.overtaking {
 		if r.order != nil {
 			r.order.SetBarrier(nil)
 		}
@@ -127,11 +129,40 @@ func (r *Reader) placeBarrier() {
 		r.order = new(session.Order[*topics.Feed])
 	}
 	before := r.owing.owed.Before
+	if r.owing.owed.Covered != nil {
+		before = r.owing.owed.Covered
+	}
 	r.order.SetBarrier(func(f *topics.Feed) int64 {
 		p, _ := stored.Search(before, f.ID)
 		return p.Offset
 	})
 	r.leaveLaggingTails()
+}
+
+// Overtake lets live messages pass the retained ones that are owed, while the coordinator loads those.
+func (r *Reader) Overtake() {
+	r.overtaking = true
+	r.placeBarrier()
+	r.Wake()
+}
+
+// Overtaking reports whether Overtake is in effect.
+func (r *Reader) Overtaking() bool { return r.overtaking }
+
+// StopOvertaking puts the barrier back, at the messages that are next. No retained message can then follow one that has replaced it.
+func (r *Reader) StopOvertaking() {
+	for s := r.owing; s != nil; s = s.owed.next {
+		s.owed.Covered = make([]stored.Position, len(r.feeds))
+		for i, f := range r.feeds {
+			at := r.Position(f)
+			if before, ok := stored.Search(s.owed.Before, f.ID); ok && before.Offset > at.Offset {
+				at = before
+			}
+			s.owed.Covered[i] = at
+		}
+	}
+	r.overtaking = false
+	r.placeBarrier()
 }
 
 // Owing reports whether any subscription is owed retained messages.

@@ -26,6 +26,7 @@ type Reader struct {
 	feeds         []*topics.Feed               // Sorted, and possibly shared with other readers.
 	cursors       []*cursor                    // Sorted by feed.
 	order         *session.Order[*topics.Feed] // nil while it would admit everything
+	overtaking    bool                         // See Overtake.
 	owing         *Subscription                // The subscription whose retained messages are queued next, or nil.
 	behind        int32                        // The number of cursors that are not live.
 	turn          int32                        // The index of the cursor that scanned last.

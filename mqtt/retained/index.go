@@ -246,7 +246,11 @@ func (x *Index) Latest(name []byte) (source stored.Position, timestamp int64, ex
 // Serve answers a call.OpRetained request with the next part of the retained messages that match its filter. It may call
 // reply before it returns.
 func (x *Index) Serve(q *call.Request, reply func(*call.Response)) {
-	if !x.loaded || !x.covers(q.Filter, q.Positions) {
+	if !x.loaded && q.Impatient && x.unloaded > awaitedRecordsMax {
+		reply(&call.Response{Status: call.Loading})
+		return
+	}
+	if !x.loaded || !x.covers(q.Filter, q.Positions) || q.Covered != nil && !x.covers(q.Filter, q.Covered) {
 		reply(&call.Response{Status: call.Retry})
 		return
 	}

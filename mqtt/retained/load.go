@@ -14,6 +14,9 @@ import (
 // has found no room is marked as unserved, and a start reads in two passes. The first restores the names that were served; if the
 // budget has shrunk, the least recently written give way. The second admits the unserved ones to the room that is left.
 
+// awaitedRecordsMax is the rest of a load, about a tenth of a second, for which a new subscriber's live messages wait.
+const awaitedRecordsMax = 50_000
+
 // dropsMax is how many names loader.dropOldest removes at a time.
 const dropsMax = 16
 

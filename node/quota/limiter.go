@@ -7,12 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/fair"
 	"millrace/meta/cluster"
 )
 
 const (
-	// metersMax limits the clients that are measured individually. Beyond it, new clients that fall under the same quota rule
-	// share one meter.
+	// metersMax limits the clients that are measured individually. Beyond it, the new clients of users who have many share
+	// one meter for each quota rule.
 	metersMax = 10_000
 	// meterIdle is how long the meter of an idle client is kept. At metersMax, a meter is evicted as soon as its past usage no
 	// longer affects throttling. Sweeps for such meters run at most every meterSweep, or every meterSweepFull at the limit.
@@ -44,6 +45,7 @@ type Limiter struct {
 
 	mu     sync.Mutex
 	meters map[meterKey]*meter
+	made   fair.Pool // The meters, by the user whose client needed each first.
 	swept  time.Duration
 }
 
@@ -62,7 +64,7 @@ type meterKey struct {
 
 // New returns a limiter without quotas.
 func New(o Options) *Limiter {
-	return &Limiter{o: o, started: o.Now(), meters: make(map[meterKey]*meter)}
+	return &Limiter{o: o, started: o.Now(), meters: make(map[meterKey]*meter), made: fair.Pool{Max: metersMax}}
 }
 
 func (k *Limiter) now() time.Duration { return k.o.Now().Sub(k.started) }
@@ -80,6 +82,7 @@ func (k *Limiter) Set(image *cluster.Image) {
 	if len(of) == 0 {
 		k.rules.Store(nil)
 		clear(k.meters)
+		k.made = fair.Pool{Max: metersMax}
 		return
 	}
 	k.rules.Store(&rules{of})
@@ -138,6 +141,7 @@ func (k *Limiter) sweep() {
 	for key, m := range k.meters {
 		if m.idle(now, full) {
 			delete(k.meters, key)
+			k.made.Add(m.madeBy, -1)
 		}
 	}
 	if r := k.rules.Load(); r != nil && len(k.meters) < before {
@@ -157,7 +161,7 @@ func (k *Limiter) meter(r *rules, quota cluster.QuotaKey, user, id string) *mete
 	if rule[cluster.QuotaClientID].Match != cluster.QuotaAny {
 		key.client = id
 	}
-	if k.meters[key] == nil && len(k.meters) >= metersMax {
+	if k.meters[key] == nil && !k.made.Fits(user, 1) {
 		key.user, key.client = "", ""
 	}
 	m := k.meters[key]
@@ -167,7 +171,8 @@ func (k *Limiter) meter(r *rules, quota cluster.QuotaKey, user, id string) *mete
 			windows = k.o.Mutations
 		}
 		m = newMeter(k.now, windows, limit)
-		k.meters[key] = m
+		k.meters[key], m.madeBy = m, user
+		k.made.Add(user, 1)
 	}
 	m.setLimit(limit)
 	return m
@@ -231,6 +236,9 @@ func (c *Client) Mutate(partitions int, strict bool) (wait time.Duration, ok boo
 	}
 	return c.meters[cluster.ControllerMutationRate].take(float64(partitions), strict)
 }
+
+// Has reports whether a quota applies.
+func (c *Client) Has(quota cluster.QuotaKey) bool { return c != nil && c.meters[quota] != nil }
 
 // Burst returns how much of a rate quota an idle client can use at once without being throttled.
 func (c *Client) Burst(quota cluster.QuotaKey) (most float64, limited bool) {

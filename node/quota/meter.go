@@ -7,6 +7,7 @@ import (
 
 // meter measures one client against one quota.
 type meter struct {
+	madeBy  string // guarded by Limiter.mu
 	now     func() time.Duration
 	windows Windows
 

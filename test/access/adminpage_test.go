@@ -117,6 +117,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/transactions":      {"describe cluster", ""},
 	"GET /api/mirror":            {"describe cluster", ""},
 	"GET /api/mqtt":              {"describe cluster", ""},
+	"GET /api/traffic":           {"describe cluster", ""},
 	"GET /api/clients":           {"describe cluster", ""},
 	"GET /api/users":             {"describe cluster", ""},
 	"GET /api/acls":              {"describe cluster", ""},

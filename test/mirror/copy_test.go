@@ -289,6 +289,14 @@ func TestX26ACLsAndQuotasFollow(t *testing.T) {
 		await(t, "ACLs and quotas", func() error { return equal(fmt.Sprint(p.dst.rules(name), " ", p.dst.quotas(name)), want) })
 	}
 	state("ALLOW User:both, ALLOW User:own, ALLOW User:stays, ALLOW User:theirs map[consumer_byte_rate:111 producer_byte_rate:333]")
+	for user, want := range map[string]error{"User:both": kerr.PolicyViolation, "User:theirs": kerr.PolicyViolation, "User:own": nil} {
+		deleted, err := p.dst.admin.DeleteACLs(p.dst.ctx(), p.dst.acl(user, name))
+		must(t, err, equal(deleted[0].Deleted[0].Err, want))
+	}
+	p.dst.allow("User:own", name)
+	removed, err := p.dst.admin.AlterClientQuotas(p.dst.ctx(), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &name}}, Ops: []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Remove: true}}}})
+	must(t, err, equal(removed[0].Err, error(kerr.PolicyViolation)))
 	p.dst.kill(0)
 	p.dst.revive()
 	for _, user := range []string{"User:both", "User:theirs"} {

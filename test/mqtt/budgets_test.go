@@ -276,3 +276,32 @@ func TestBudgetsCountTheHeap(t *testing.T) {
 		}
 	}, func(m mqtt.Metrics) bool { return m.Offline.Lag == 10*count })
 }
+
+func TestLiveMessagesDoNotWaitForALongLoadOfRetainedOnes(t *testing.T) {
+	bt.Long(t)
+	const names = 300_000
+	f := own(t)
+	f.equal(len(f.retainRange(0, names)), names)
+	f.awaitRetainedCopy(fmt.Sprint("r/", names-1))
+	for try := range 5 { // The load may have ended before the client is there.
+		f.reconfigure()
+		value := fmt.Sprint("new", try)
+		c := f.client(v3).Subscribe("r/+", 0)
+		f.client(v3).Publish(retained("r/7", value))
+		overtook, live := false, false
+		for others := 0; others < names-1 || !live; {
+			switch p := c.Next(); {
+			case string(p.Name) != "r/7":
+				others++
+			case string(p.Payload) == value:
+				overtook, live = others == 0, true
+			case live:
+				t.Fatalf("%s follows the message that has replaced it", p)
+			}
+		}
+		if overtook {
+			return
+		}
+	}
+	t.Error("the live message always waited")
+}

@@ -44,6 +44,9 @@ func TestI16OldGroupsTakeNoLagSeriesFromThoseInUse(t *testing.T) {
 	member.Session = 600_000
 	member.JoinAlone(t)
 	bt.Want(t, "commit", member.Commit(8, orders, 1, nil), bt.ErrNone)
+	left := b.NewMember(t, "members-left", orders.Name)
+	left.Generation = -1
+	bt.Want(t, "commit", left.Commit(8, orders, 0, nil), bt.ErrNone)
 	leaveGroups(t, b, 500, wide, 50)
 	loner := b.NewMember(t, "without-member", orders.Name)
 	loner.Generation = -1
@@ -52,7 +55,8 @@ func TestI16OldGroupsTakeNoLagSeriesFromThoseInUse(t *testing.T) {
 	for _, want := range []string{
 		fmt.Sprintf(`millrace_group_lag{group=%q,partition="0",topic=%q} 2`, member.Group, orders.Name),
 		fmt.Sprintf(`millrace_group_lag{group=%q,partition="0",topic=%q} 1`, loner.Group, orders.Name),
-		"millrace_group_lag_unshown 5002", "millrace_group_lag_unshown_live 0",
+		fmt.Sprintf(`millrace_group_lag{group=%q,partition="0",topic=%q} 3`, left.Group, orders.Name),
+		"millrace_group_lag_unshown 5003", "millrace_group_lag_unshown_live 0",
 	} {
 		bt.Want(t, want, strings.Contains(metrics, "\n"+want+"\n"), true)
 	}

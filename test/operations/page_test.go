@@ -154,6 +154,7 @@ func TestPageInBrowser(t *testing.T) {
 		{"records", "#/records?topic=" + topic.Name + "&partition=0", "order-59"},
 		{"groups", "#/groups", "Empty"},
 		{"clients", "#/clients", "127.0.0.1"},
+		{"traffic", "#/traffic", "ANONYMOUS"},
 		{"node", "#/node", "fetch sessions"},
 		{"access", "#/access", "no authorizer"},
 		{"quotas", "#/quotas", "There are no quotas"},

@@ -1,0 +1,52 @@
+// The admin page's view of who writes and reads how much, in the whole cluster. Values become text nodes only.
+
+/**
+ * @typedef {{user: string, client: string, topic: string, stored_bytes: number, fetched_bytes: number,
+ *   produced_bytes_per_second: ?number, stored_bytes_per_second: ?number, fetched_bytes_per_second: ?number}} Flow
+ * @typedef {import("./overview.js").Kit} Kit
+ * @typedef {import("./cluster.js").Column<Flow>} Column
+ */
+
+/** @type {Record<string, string[]>} */
+const divisions = { all: ["User", "Client id", "Topic"], user: ["User"], client: ["User", "Client id"], topic: ["Topic"] };
+const orders = [["rate", "stored and fetched"], ["stored", "stored"], ["fetched", "fetched"]];
+
+/** @type {(kit: Kit, given: URLSearchParams) => {title: string, elements: HTMLElement[], update: () => Promise<void>}} */
+export function trafficView(kit, given) {
+  const { h, bytes, visible } = kit;
+  const by = Object.keys(divisions).find((name) => name === given.get("by")) ?? "all";
+  const sort = orders.find(([name]) => name === given.get("sort"))?.[0] ?? "rate";
+  /** @type {(n: ?number) => string} */
+  const rate = (n) => n === null ? "–" : bytes(n) + "/s";
+  /** @type {Column[]} */
+  const names = [
+    { title: "User", text: (f) => visible(f.user) }, { title: "Client id", text: (f) => visible(f.client) || "(none)" },
+    { title: "Topic", text: (f) => visible(f.topic) },
+  ];
+  /** @type {Column[]} */
+  const figures = [
+    { title: "Produced", number: true, text: (f) => rate(f.produced_bytes_per_second) },
+    { title: "Stored", number: true, text: (f) => rate(f.stored_bytes_per_second) },
+    { title: "Fetched", number: true, text: (f) => rate(f.fetched_bytes_per_second) },
+    { title: "Stored in total", number: true, text: (f) => bytes(f.stored_bytes) },
+    { title: "Fetched in total", number: true, text: (f) => bytes(f.fetched_bytes) },
+  ];
+  const rows = kit.table("Traffic", [...names.filter((c) => divisions[by].includes(c.title)), ...figures],
+    (f) => JSON.stringify([f.user, f.client, f.topic]));
+  /** @type {(text: string, chosen: boolean, to: Record<string, string>) => (HTMLElement|string)[]} */
+  const choice = (text, chosen, to) => [" ", chosen ? h("strong", {}, text) : h("a", { href: kit.go("traffic", to) }, text)];
+  const left = h("p", { class: "soft" });
+  return {
+    title: "Traffic",
+    elements: [
+      h("p", {}, "By:", ...Object.keys(divisions).flatMap((name) => choice(name, name === by, { by: name, sort }))),
+      h("p", {}, "Most:", ...orders.flatMap(([name, text]) => choice(text, name === sort, { by, sort: name }))),
+      left, rows.element],
+    async update() {
+      const l = await kit.ask("traffic", { by, sort, limit: 200 });
+      kit.setText(left, `${kit.whole(l.rows.length)} of ${kit.whole(l.total)}. Stored is what each replica's disk gets. ` +
+        "Totals reach back to each node's start at most." + (l.nodes_missing.length ? ` No response from node ${l.nodes_missing.join(", ")}.` : ""));
+      rows.update(l.rows, "Nobody has written or read records yet.");
+    },
+  };
+}
