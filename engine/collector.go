@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"millrace/engine/copies"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	"millrace/engine/patch"
 )
 
@@ -101,7 +103,7 @@ func (c *collector) piece() ([]byte, error) {
 			continue
 		}
 		verdict := patch.Judge(log, target, from, o)
-		if verdict == patch.Usable {
+		if verdict == patch.Usable || verdict == patch.Unfit && sh.keepsNoMoreThan(donor, from) {
 			c.supplied.Add(copies.Range{From: from, End: o.Next, Epoch: copies.AnyEpoch})
 			c.next, c.found, c.cleaned = o.Next, true, max(c.cleaned, o.Cleaned)
 			return o.Appends, nil
@@ -119,4 +121,22 @@ func (c *collector) piece() ([]byte, error) {
 	c.next, c.doubted = resume, c.doubted || failed
 	c.uncommitted = c.uncommitted || resume > sh.State().HighWatermark
 	return sh.Placeholders(*d, from, resume)
+}
+
+// keepsNoMoreThan reports whether a donor still has every record that this log has below an offset. Then none of them waits for a
+// tombstone that the donor has purged. Compaction removes records in the same order everywhere, so counting them is enough.
+func (sh *Shard) keepsNoMoreThan(donor Donor, end int64) bool {
+	start, kept := sh.logStart.Load(), true
+	var theirs patch.Offer
+	err := sh.scan(start, func(_ *segment, e *ondisk.Extent, stored []byte) bool {
+		if stored == nil || e.Header.Kind != model.KindData || e.Header.RecordCount == 0 || e.End <= start || e.Base >= end {
+			return e.Base < end
+		}
+		if e.Base >= theirs.Next {
+			theirs, _ = donor(patch.Request{From: max(e.Base, start), End: end}) // A donor that fails offers nothing.
+		}
+		kept = theirs.Take(sh.identity, &e.Header)
+		return kept
+	})
+	return kept && err == nil
 }

@@ -99,3 +99,20 @@ func TestBrokerAloneWritesNoEvidence(t *testing.T) {
 		t.Fatal(names)
 	}
 }
+
+func TestLostFirstSegmentIsFoundAtEveryStart(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{SegmentBytes: 1})
+	r.must(r.s.Registered(5))
+	for range 3 {
+		leader.put("a=1")
+		r.catchUp(leader)
+	}
+	r.must(errors.Join(r.s.Close(), r.disk.Remove(r.list.Load().segments[0].path), r.disk.RemoveAll("/data/index")))
+	for start := range int64(2) {
+		r.open()
+		if !errors.Is(r.Fault(), ErrCorrupt) {
+			t.Fatalf("start %d: no fault with %+v", start, r.State())
+		}
+		r.must(errors.Join(r.s.Registered(6+start), r.s.Close()))
+	}
+}

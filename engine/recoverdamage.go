@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -55,6 +56,13 @@ func (r *shardRecovery) longDurable(i int) bool {
 	return r.known.Checkpoint == nil && age > checkpointsUntilDurable*max(r.shard.store.opts.CheckpointInterval.Milliseconds(), 1)
 }
 
+// emptied reports whether a segment lacks even its header, which was durable before it was recorded. No power cut does that.
+func (r *shardRecovery) emptied(s *segment) bool {
+	w := &r.shard.store.evidence
+	return (w.active.Load() || w.revoked) && r.sizes[s.number] == 0 &&
+		slices.ContainsFunc(r.known.Segments, func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
+}
+
 // scanBehindDamage keeps the log after damage in a segment that was durable, because one flipped bit must not cost all later records.
 // It replays all that can be read, and notes the rest for a replay after its repair.
 func (r *shardRecovery) scanBehindDamage(s *segment, scan *appendScan) error {
@@ -86,14 +94,28 @@ func (r *shardRecovery) scanBehindDamage(s *segment, scan *appendScan) error {
 	return err
 }
 
-// listMissing adds the files that a replica lacks below its checkpoint. The state covers them, so they are damage, as for a broker
-// that is running. A broker without replicas takes the shard out of service instead, until the operator restores or gives them up.
-func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) {
+// listMissing adds the sealed files that a replica lacks. They are damage, as for a broker that is running. One that the checkpoint
+// does not cover is made anew, empty, for the scan to pass. A broker without replicas takes the shard out of service instead, until
+// the operator restores or gives them up.
+func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) error {
 	w, c := &r.shard.store.evidence, r.known.Checkpoint
+	if !w.active.Load() && !w.revoked || c == nil {
+		return nil
+	}
+	last := slices.Max(append(slices.Collect(maps.Keys(files)), 0))
 	for number, m := range r.metas {
-		if (w.active.Load() || w.revoked) && files[number] == nil && m.Sealed && c != nil && number < c.Segment {
-			path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(number, m.Generation))
-			files[number] = []segmentFile{{number: number, generation: m.Generation, path: path, missing: true}}
+		covered := m.Sealed && number < c.Segment
+		if files[number] != nil || !covered && number >= last {
+			continue
+		}
+		path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(number, m.Generation))
+		files[number] = []segmentFile{{number: number, generation: m.Generation, path: path, missing: covered}}
+		if covered {
+			continue
+		}
+		if err := ondisk.ReplaceFile(r.shard.store.fs, path, nil, true); err != nil {
+			return fmt.Errorf("replace missing segment %s: %w", path, err)
 		}
 	}
+	return nil
 }

@@ -71,7 +71,7 @@ func (r *shardRecovery) clearTraces() {
 func (r *shardRecovery) cutAtLeadingGap() error {
 	sh, start := r.shard, max(r.known.LogStart, r.fileStart, 0)
 	w := &sh.store.evidence
-	if !w.active.Load() && !w.revoked || r.known.Checkpoint != nil || len(r.segments) == 0 ||
+	if !w.active.Load() && !w.revoked || len(r.segments) == 0 ||
 		slices.ContainsFunc(r.segments, func(s *segment) bool { return s.base <= start }) {
 		return nil
 	}
@@ -79,7 +79,10 @@ func (r *shardRecovery) cutAtLeadingGap() error {
 	w.mu.Lock()
 	blind := w.file.Level == Lost || w.file.Lost[sh.id.String()]
 	w.mu.Unlock()
-	if blind { // the stored log start may itself be lost, so keep the log until another replica can replace it
+	// The stored log start may itself be lost, so keep the log until another replica can replace it. A checkpoint means that an
+	// earlier start decided the same.
+	if blind || r.known.Checkpoint != nil {
+		sh.doubtedStart = r.segments[0].base
 		sh.MarkUnrepairable(r.segments[0].base+1, cause)
 		return nil
 	}

@@ -190,7 +190,9 @@ func (r *shardRecovery) collect() error {
 	if err := r.recordBehind(files); err != nil {
 		return err
 	}
-	r.listMissing(files)
+	if err := r.listMissing(files); err != nil {
+		return err
+	}
 	for _, number := range slices.Backward(slices.Sorted(maps.Keys(files))) { // A later segment may show that an earlier one is dead.
 		if err := r.choose(files[number]); err != nil {
 			return err
@@ -483,7 +485,8 @@ func (r *shardRecovery) scan() error {
 		if !last {
 			limit = r.segments[i+1].base
 		}
-		scan, err := r.scanOne(s, position, next, limit, !last && r.longDurable(i))
+		durable := !last && (r.longDurable(i) || r.emptied(s))
+		scan, err := r.scanOne(s, position, next, limit, durable)
 		if err != nil {
 			return err
 		}
@@ -491,7 +494,7 @@ func (r *shardRecovery) scan() error {
 			return r.endAt(s, scan)
 		}
 		if scan.next < limit && limit > sh.logStart.Load() {
-			if !r.longDurable(i) {
+			if !durable {
 				return r.cutBehind(i, scan)
 			}
 			if err := r.scanBehindDamage(s, scan); err != nil {

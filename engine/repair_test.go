@@ -506,3 +506,36 @@ func TestV102RewriteKeepsUnreadableRecordsThatHaveNoOtherCopy(t *testing.T) {
 	r.must(r.repairAll())
 	wantLog(t, r.Shard, log)
 }
+
+func TestPurgedTombstoneMattersOnlyIfItsKeyIsLeft(t *testing.T) {
+	for first, want := range map[string]error{"kept=1": nil, "secret=0": ErrUnfitCopy} {
+		leader, r := newPair(t, ShardConfig{CleanupCompact: true})
+		leader.put(first)
+		leader.put("secret", "other=1")
+		leader.put("last=1")
+		r.catchUp(leader)
+		leader.SetTombstoneBound(3)
+		leader.compact()
+		leader.compact()
+		r.flip(1, inRecords)
+		if err := r.repairAll(leader); !errors.Is(err, want) {
+			t.Fatalf("after %s: %v, want %v; the donor has %s", first, err, want, keyedLog(t, leader.Shard))
+		}
+	}
+}
+
+func TestLostSegmentOfTheCheckpointIsRepairedInPlace(t *testing.T) {
+	leader, r, _ := filledPair(t, ShardConfig{})
+	r.must(r.s.Registered(5))
+	lost := r.list.Load().active().path
+	leader.put("c=1")
+	r.catchUp(leader)
+	roll(r.Shard)
+	leader.put("d=1")
+	r.catchUp(leader)
+	r.must(r.disk.Remove(lost))
+	r.restart(disktest.CrashKeep)
+	r.wantDamage("0-12")
+	r.must(r.repairAll(leader))
+	wantLog(t, r.Shard, keyedLog(t, leader.Shard))
+}

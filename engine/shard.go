@@ -54,6 +54,7 @@ type Shard struct {
 	throughput    *Throughput
 	flushWaits    atomic.Bool  // its flush.ms timer is running
 	fileStale     atomic.Bool  // shard.json must be rewritten
+	doubtedStart  int64        // a log start that recovery took from the first file, although segments may be missing before it
 	journaled     atomic.Bool  // a journal file may name its segments
 	occupied      atomic.Int32 // SubmitLong calls in progress
 	cleaned       cleanState

@@ -49,7 +49,8 @@ func (sh *Shard) makeShardFile() error {
 
 // refreshFileLocked replaces the shard file if it is stale. The store's catalogue lock must be held.
 func (sh *Shard) refreshFileLocked() {
-	if !sh.fileStale.Load() {
+	// While the file keeps its lower log start, the next start finds the same segments missing.
+	if !sh.fileStale.Load() || sh.doubtedStart > 0 && sh.doubtedStart == sh.logStart.Load() && !sh.Leads() {
 		return
 	}
 	if err := sh.writeShardFile(false); err != nil {

@@ -34,6 +34,18 @@ type Offer struct {
 	Progress
 }
 
+// Take drops the offered appends up to the one at the offsets of h, and reports whether that has at least as many records as h.
+func (o *Offer) Take(identity uint32, h *model.AppendHeader) bool {
+	var own model.AppendHeader
+	for own.Parse(o.Appends, identity) == nil && own.BaseOffset <= h.BaseOffset && int(own.Length) <= len(o.Appends) {
+		o.Appends = o.Appends[own.Length:]
+		if own.BaseOffset == h.BaseOffset {
+			return own.LeaderEpoch == h.LeaderEpoch && own.RecordCount >= h.RecordCount
+		}
+	}
+	return false
+}
+
 // Progress says how far compaction has changed a log.
 type Progress struct {
 	Compacted bool  `json:"compacted,omitempty"` // it is or was a compacted log
