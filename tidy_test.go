@@ -130,7 +130,7 @@ var rooms = []room{
 		tests: []string{"diskio/.", "meta/config", "perf"}},
 	{dir: "mirror", may: []string{
 		"access/acl", "node", "engine/.", "engine/model", "meta", "packed", "perf", "kafka/errcode", "kafka/group",
-		"kafka/recordbatch",
+		"kafka/legacy", "kafka/recordbatch",
 	}, packages: clients},
 	{dir: "kafka/txnapi", may: []string{"access/acl", "node", "engine", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"},
 		packages: kmsg},
@@ -139,6 +139,7 @@ var rooms = []room{
 	{dir: "kafka/layout", may: []string{"kafka/wire"}, packages: kmsg, pure: true},
 	{dir: "kafka/layout/gen", packages: kmsg},
 	{dir: "kafka/recordbatch", may: []string{"packed", "engine/model", "perf"}},
+	{dir: "kafka/legacy", may: []string{"packed", "engine/model", "perf", "kafka/errcode", "kafka/recordbatch"}, packages: kmsg},
 	{dir: "kafka/group", may: []string{"engine/model", "kafka/txn", "perf"}, packages: append([]string{btree}, kmsg...), pure: true},
 	{dir: "kafka/purgatory", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},

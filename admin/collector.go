@@ -277,6 +277,8 @@ func Meta(n *meta.Node, machine *cluster.Machine) prometheus.Collector {
 func Kafka(s *kafka.Server, host *node.Node) prometheus.Collector {
 	m, c := s.Metrics(), &collector{}
 	c.counter("kafka_refused_total", "Requests that were refused by closing their connection.", &m.Refused)
+	c.counter("kafka_unsupported_requests_total", "Requests that were refused because their API or version is not served.", &m.Unsupported)
+	c.counter("kafka_old_requests_total", "Requests served in a version that Kafka 4 has removed.", &m.OldRequests)
 	c.counter("kafka_produced_bytes_total", "Bytes of batches accepted, as on the wire.", &m.ProducedBytes)
 	c.counter("kafka_produces_left_total", "Produce requests moved from an event loop to a worker.", &m.ProducesLeft)
 	c.counter("kafka_fetched_bytes_total", "Bytes of batches sent.", &m.FetchedBytes)

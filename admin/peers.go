@@ -37,6 +37,7 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryNode, v.ownReport)
 	answerSurvey(v, queryTopics, v.ledTopics)
 	answerSurvey(v, queryTraffic, v.ownTraffic)
+	answerSurvey(v, queryOldClients, v.ownOldClients)
 	answerSurvey(v, queryPacking, v.ledFootprints)
 	answerSurvey(v, queryReplicas, v.ownReplicas)
 	answerSurvey(v, queryCorruption, v.ownCorruption)

@@ -3,6 +3,8 @@
 /**
  * @typedef {{user: string, client: string, topic: string, stored_bytes: number, fetched_bytes: number,
  *   produced_bytes_per_second: ?number, stored_bytes_per_second: ?number, fetched_bytes_per_second: ?number}} Flow
+ * @typedef {{user: string, client: string, address: string, api: string, version: number, refused: boolean, requests: number,
+ *   last: string}} OldClient
  * @typedef {import("./overview.js").Kit} Kit
  * @typedef {import("./cluster.js").Column<Flow>} Column
  */
@@ -33,6 +35,15 @@ export function trafficView(kit, given) {
   ];
   const rows = kit.table("Traffic", [...names.filter((c) => divisions[by].includes(c.title)), ...figures],
     (f) => JSON.stringify([f.user, f.client, f.topic]));
+  /** @type {import("./cluster.js").Column<OldClient>[]} */
+  const uses = [
+    { title: "User", text: (c) => visible(c.user) }, { title: "Client id", text: (c) => visible(c.client) || "(none)" },
+    { title: "Address", text: (c) => c.address }, { title: "API", text: (c) => `${c.api} v${c.version}` },
+    { title: "Answer", text: (c) => c.refused ? "refused" : "served" },
+    { title: "Requests", number: true, text: (c) => kit.whole(c.requests) },
+    { title: "Last", text: (c) => new Date(c.last).toLocaleString() },
+  ];
+  const old = kit.table("Old clients", uses, (c) => JSON.stringify([c.user, c.client, c.api, c.version, c.refused]));
   /** @type {(text: string, chosen: boolean, to: Record<string, string>) => (HTMLElement|string)[]} */
   const choice = (text, chosen, to) => [" ", chosen ? h("strong", {}, text) : h("a", { href: kit.go("traffic", to) }, text)];
   const left = h("p", { class: "soft" });
@@ -41,12 +52,13 @@ export function trafficView(kit, given) {
     elements: [
       h("p", {}, "By:", ...Object.keys(divisions).flatMap((name) => choice(name, name === by, { by: name, sort }))),
       h("p", {}, "Most:", ...orders.flatMap(([name, text]) => choice(text, name === sort, { by, sort: name }))),
-      left, rows.element],
+      left, rows.element, h("h2", {}, "Old clients"), old.element],
     async update() {
       const l = await kit.ask("traffic", { by, sort, limit: 200 });
       kit.setText(left, `${kit.whole(l.rows.length)} of ${kit.whole(l.total)}. Stored is what each replica's disk gets. ` +
         "Totals reach back to each node's start at most." + (l.nodes_missing.length ? ` No response from node ${l.nodes_missing.join(", ")}.` : ""));
       rows.update(l.rows, "Nobody has written or read records yet.");
+      old.update((await kit.ask("old-clients", { limit: 200 })).rows, "No client has used a request version that Kafka 4 lacks.");
     },
   };
 }

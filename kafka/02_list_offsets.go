@@ -15,7 +15,7 @@ import (
 	"millrace/node/tier"
 )
 
-// ListOffsets (2), versions 1 to 11: v1 one offset each, v2 isolation level, v4 leader epochs (KIP-320),
+// ListOffsets (2), versions 0 to 11: v1 one offset each, v2 isolation level, v4 leader epochs (KIP-320),
 // v7 largest timestamp (KIP-734), v8 earliest local (KIP-405), v9 latest tiered (KIP-1005), v10 timeout,
 // v11 earliest pending upload (KIP-1023).
 
@@ -38,12 +38,14 @@ type listedOffset struct {
 	offset    int64
 	timestamp int64
 	epoch     int32
+	oldStyle  []int64 // The answer in v0.
 	// search, if set, computes the answer. It may wait for the object store.
 	search func(context.Context) listedOffset
 }
 
 func (o listedOffset) put(answer *kmsg.ListOffsetsResponseTopicPartition) {
 	answer.ErrorCode, answer.Offset, answer.Timestamp, answer.LeaderEpoch = o.code, o.offset, o.timestamp, o.epoch
+	answer.OldStyleOffsets = o.oldStyle
 }
 
 func nothingListed(code int16) listedOffset {
@@ -69,6 +71,8 @@ func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 			}
 			var found listedOffset
 			switch {
+			case r.Version == 0:
+				found = s.listOldStyle(r, req, in.Topic, *p)
 			case twice[name]:
 				found = nothingListed(errcode.InvalidRequest)
 			case req.IsolationLevel < 0 || req.IsolationLevel > 1:

@@ -65,7 +65,10 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	for _, a := range s.table {
 		if a != nil {
 			k := kmsg.NewApiVersionsResponseApiKey()
-			k.ApiKey, k.MinVersion, k.MaxVersion = a.key, a.min, a.max
+			k.ApiKey, k.MinVersion, k.MaxVersion = a.key, s.oldest(a), a.max
+			if a.key == keyProduce { // librdkafka takes a missing v0 for a broker without compression.
+				k.MinVersion = 0
+			}
 			resp.ApiKeys = append(resp.ApiKeys, k)
 		}
 	}

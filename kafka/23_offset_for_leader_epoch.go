@@ -7,7 +7,7 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// OffsetForLeaderEpoch (23), versions 2 to 4 (KIP-279, KIP-320): returns the end offset of a leader epoch, so that clients and
+// OffsetForLeaderEpoch (23), versions 0 to 4 (KIP-279, KIP-320): returns the end offset of a leader epoch, so that clients and
 // followers can find where their data diverges from the log.
 
 // offsetForLeaderEpoch answers the partitions in request order, including repeated ones.

@@ -30,7 +30,7 @@ const (
 	onWorker              // Answered by a call.Handler, which may block.
 )
 
-// api is one row of the table of supported APIs. min and max are the advertised versions.
+// api is one row of the table of supported APIs. min and max are the versions that Kafka 4 has; oldclients.go adds older ones.
 type api struct {
 	key      int16
 	name     string
@@ -43,6 +43,8 @@ type api struct {
 	inPlace  func() kmsg.Request        // Makes a body that parses the frame in place; nil if kmsg decodes it.
 	waits    bool                       // Whether it waits for a coordinator, and so is never logged as slow.
 	overlaps bool                       // See pipeline.go.
+	old      *api                       // onLoop only: the row of the versions below min; see oldrequest.go.
+	rewrites bool                       // Whether it is such a row.
 	request  *layout.Layout             // onWorker only: for estimating a request's memory.
 	note     string                     // The note in the table of docs/reference/protocol.md.
 }

@@ -21,9 +21,9 @@ func (s *Server) apis() []api {
 // logAPIs lists Produce and Fetch, which run on the event loops.
 func logAPIs() []api {
 	return []api{
-		{key: 0, name: "Produce", min: 0, max: 13, flexible: 9, class: onLoop, start: (*loop).produce,
+		{key: 0, name: "Produce", min: 3, max: 13, flexible: 9, class: onLoop, start: (*loop).produce,
 			needs: onTopics(acl.Write).and(onTransaction),
-			note:  "as in Kafka 4.4, v0-v2 are advertised for the feature detection of old clients, but close the connection"},
+			note:  "as in Kafka 4.4, v0-v2 are always advertised, for the feature detection of librdkafka"},
 		{key: 1, name: "Fetch", min: 4, max: 18, flexible: 12, class: onLoop, start: (*loop).fetch, needs: onTopics(acl.Read),
 			note: "in-sync followers also answer from v11 (KIP-392); incremental sessions (KIP-227)"},
 	}

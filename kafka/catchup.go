@@ -91,6 +91,8 @@ func (s *Server) catchUpOf(a *api) *catchUp {
 	case a.key == keyInitProducerID: // Any node answers an idempotent producer, which treats a denial by a stale ACL as fatal.
 	case a.waits || a.key == keyOffsetFetch: // the coordinator is the Raft leader
 		return nil
+	case a.rewrites: // The rewritten request catches up if it has to.
+		return nil
 	case a.key == keyListOffsets || a.key == keyOffsetForLeaderEpoch:
 		return s.partitionCatchUp
 	}

@@ -62,6 +62,7 @@ type exchange struct {
 	started     time.Time     // When it left the connection's queue.
 	waitsSince  time.Time     // When it began to wait for records, or for the peer to read.
 	waited      time.Duration // The total of its earlier waits.
+	old         *oldRequest   // Set while it runs in place of an older version.
 	charged     int64         // Its estimated memory, beyond the frame.
 }
 
@@ -104,8 +105,9 @@ func (s *Server) OnFrame(x *netio.Exchange) {
 	h.ParseStart(&r)
 	a := s.apiOf(h.Key)
 	if r.Bad() || a == nil || !a.admits(h.Version) {
-		c.loop.refuse(e, &h, "unknown api or version")
-		return
+		if a = c.admitsOld(e, h, r); a == nil {
+			return
+		}
 	}
 	h.ParseRest(&r, a.flexibleIn(h.Version))
 	if r.Bad() {
@@ -119,12 +121,16 @@ func (s *Server) OnFrame(x *netio.Exchange) {
 
 // count counts a request for its client ID, and selects that client's quota.
 func (c *conn) count(clientID []byte) {
-	if user := c.session.User(); !c.client.Is(user, clientID) {
-		c.loop.server.node.Clients.Join(&c.client, user, clientID, c.net.RemoteAddress())
-	}
+	c.join(clientID)
 	c.client.Request()
 	if c.login == nil {
 		c.quota = c.loop.server.node.Quotas.Client(c.quota, c.session.User(), clientID)
+	}
+}
+
+func (c *conn) join(clientID []byte) {
+	if user := c.session.User(); !c.client.Is(user, clientID) {
+		c.loop.server.node.Clients.Join(&c.client, user, clientID, c.net.RemoteAddress())
 	}
 }
 
@@ -239,6 +245,10 @@ func (c *conn) closed() {
 
 // reply finishes e by sending the complete frame b, and takes ownership of b.
 func (l *loop) reply(e *exchange, b *perf.Buffer) {
+	if e.old != nil {
+		e.old.convert(b)
+		return
+	}
 	e.Reply(b)
 	e.conn.finished(e)
 }

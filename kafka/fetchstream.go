@@ -44,7 +44,7 @@ type fetchStream struct {
 // cannot tell, and all of its hole would be padding.
 func (f *fetchRequest) streams(s *fetchSlot) bool {
 	h, t := &s.span.Header, f.thresholds()
-	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || s.span.Borrowed() {
+	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || s.span.Borrowed() || f.e.old != nil {
 		return false
 	}
 	perOffset := float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)

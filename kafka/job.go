@@ -61,6 +61,8 @@ func (l *loop) classOf(e *exchange) work.Class {
 	switch {
 	case e.charged > largeRequest:
 		return work.Large
+	case e.api.rewrites:
+		return work.Busy
 	case e.urgent():
 		return work.Urgent
 	case e.api.key == keyMetadata && asksForAllTopics(e.version, e.body) && l.server.node.Image().PartitionCount() >= widePartitionsMin:

@@ -13,6 +13,8 @@ type Metrics struct {
 	Requests [keyMax]RequestMetrics // by API key
 
 	Refused         atomic.Int64 // Requests that caused their connection to be closed.
+	Unsupported     atomic.Int64 // Those of them whose API or version is not served.
+	OldRequests     atomic.Int64 // Requests served in a version that Kafka 4 has removed.
 	ProducedBytes   perf.Counter // bytes of batches accepted, as on the wire
 	ProducesLeft    atomic.Int64 // Produce requests that were handed to a worker.
 	FetchedBytes    perf.Counter // bytes of batches sent

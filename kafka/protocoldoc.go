@@ -6,6 +6,7 @@ import (
 
 	"millrace/kafka/adminapi"
 	"millrace/kafka/groupapi"
+	"millrace/kafka/legacy"
 )
 
 const protocolHead = `# The Kafka protocol
@@ -13,12 +14,13 @@ const protocolHead = `# The Kafka protocol
 Generated from the broker's table of APIs; do not edit.
 
 An API is listed, here and in ApiVersions, only if the broker answers every version in its range as Apache Kafka 4.4
-does. Any other request closes the connection. A request that runs on a worker starts once its estimated memory fits into
+does. "Old" are the further versions that it answers as Kafka 3.9 does, for [old clients](clients.md#old-clients). Any other request
+closes the connection, with a warning in the log. A request that runs on a worker starts once its estimated memory fits into
 queued.max.request.bytes. "Flexible" is the first version with compact types and tagged fields.
 [Compatibility](compatibility.md) lists where answers differ from Kafka's.
 
-| key | API | versions | flexible | runs on | [permission](../access.md#acls) | notes |
-|--:|---|---|---|---|---|---|
+| key | API | versions | old | flexible | runs on | [permission](../access.md#acls) | notes |
+|--:|---|---|---|---|---|---|---|
 `
 
 const privateTagsHead = `
@@ -113,8 +115,12 @@ func WriteProtocol(w io.Writer) error {
 		if a.class == onLoop {
 			runs = "event loop"
 		}
-		out = fmt.Appendf(out, "| %d | %s | %s | %s | %s | %s | %s |\n",
-			a.key, a.name, versionRange(a.min, a.max), fromVersion(a.flexible), runs, a.needs.text, a.note)
+		old := ""
+		if oldest := legacy.Oldest(a.key, a.min); oldest < a.min {
+			old = versionRange(oldest, a.min-1)
+		}
+		out = fmt.Appendf(out, "| %d | %s | %s | %s | %s | %s | %s | %s |\n",
+			a.key, a.name, versionRange(a.min, a.max), old, fromVersion(a.flexible), runs, a.needs.text, a.note)
 	}
 	out = append(out, privateTagsHead...)
 	for _, t := range privateTags() {

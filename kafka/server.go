@@ -15,6 +15,7 @@ import (
 	"millrace/kafka/delivery"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/groupapi"
+	"millrace/kafka/legacy"
 	"millrace/kafka/txnapi"
 	"millrace/kafka/wire"
 	"millrace/meta/config"
@@ -56,10 +57,12 @@ type Server struct {
 
 	partitionCatchUp, metadataCatchUp *catchUp
 
-	encoders  sync.Pool // of *fetchEncoder, for workers
-	producers sync.Pool // of *producer, for workers
-	wide      wideReplies
-	overdrawn atomic.Bool // Whether a request is running beyond queued.max.request.bytes.
+	encoders   sync.Pool // of *fetchEncoder, for workers
+	producers  sync.Pool // of *producer, for workers
+	converters sync.Pool // of *legacy.Converter, for workers
+	wide       wideReplies
+	refusesOld atomic.Bool // Whether config.ServeOldClients is false.
+	overdrawn  atomic.Bool // Whether a request is running beyond queued.max.request.bytes.
 
 	damage     damageLog
 	slow       slowLog
@@ -68,6 +71,7 @@ type Server struct {
 
 	// These limit log lines about things that clients retry.
 	refusedRequests, refusedTopics, largeBatches, largeRequests, offsetsFetches logs.Limiter
+	unsupportedRequests, oldRequests                                            logs.Limiter
 }
 
 // New returns a server for o.Loops event loops.
@@ -89,7 +93,11 @@ func New(o Options) (*Server, error) {
 		c.in.Yields = true
 		return c
 	}
-	o.Node.OnSettings(func(r *config.Resolver) { s.slow.least.Store(int64(r.SlowRequest())) })
+	s.converters.New = func() any { return new(legacy.Converter) }
+	o.Node.OnSettings(func(r *config.Resolver) {
+		s.slow.least.Store(int64(r.SlowRequest()))
+		s.refusesOld.Store(!r.ServesOldClients())
+	})
 	s.admin = adminapi.New(o.Node, o.Groups, o.LogLevels, o.Logger)
 	s.delivery = delivery.Start(delivery.Options{
 		Node: o.Node, Groups: o.Groups, GroupCode: o.GroupCode, Partitions: o.Partitions, Logger: o.Logger,
@@ -104,6 +112,9 @@ func New(o Options) (*Server, error) {
 		if a.needs == (right{}) {
 			s.Close()
 			return nil, fmt.Errorf("kafka: API %s does not declare the permission that it needs", a.name)
+		}
+		if a.class == onLoop && legacy.Oldest(a.key, a.min) < a.min {
+			a.old = s.rewriting(&a)
 		}
 		s.table[a.key] = &a
 	}
@@ -210,16 +221,10 @@ func (s *Server) apiOf(key int16) *api {
 	return s.table[key]
 }
 
-// admits reports whether a request with this version is accepted. ApiVersions is answered even in an unknown version, so that
-// the client can choose another. Produce v0-v2 is advertised, but closes the connection.
+// admits reports whether a version is one that Kafka 4 has. ApiVersions is answered even in an unknown version, so that the client
+// can choose another.
 func (a *api) admits(version int16) bool {
-	switch a.key {
-	case keyApiVersions:
-		return version >= 0
-	case keyProduce:
-		return version >= 3 && version <= a.max
-	}
-	return version >= a.min && version <= a.max
+	return version >= a.min && (version <= a.max || a.key == keyApiVersions)
 }
 
 // explainEmptyOffsetsTopic logs why a lag monitor that reads the offsets topic sees nothing.
@@ -236,5 +241,6 @@ func (s *Server) logRefused(c *netio.Conn, h *wire.Header, reason string) {
 	}
 	s.o.Logger.Info("request refused, closing connection", slog.String("reason", reason),
 		slog.String("remote", c.RemoteAddress()), slog.String("listener", c.Listener()),
+		slog.String("client_id", c.State.(*conn).client.ID()), slog.String("api", apiName(h.Key)),
 		slog.Int("api_key", int(h.Key)), slog.Int("api_version", int(h.Version)))
 }

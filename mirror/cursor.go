@@ -13,6 +13,7 @@ import (
 	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/kafka/legacy"
 	"millrace/kafka/recordbatch"
 	"millrace/meta/cluster"
 	"millrace/node"
@@ -154,7 +155,7 @@ func (c *cursor) take(p *kmsg.FetchResponseTopicPartition) {
 	before := c.end
 	var b recordbatch.Batch
 	for rest := p.RecordBatches; c.wanted && recordbatch.Whole(rest); {
-		size, err := b.Parse(rest)
+		size, err := c.fetcher.parse(&b, rest)
 		if err == nil {
 			err = b.CheckFetched()
 		}
@@ -181,6 +182,21 @@ func (c *cursor) take(p *kmsg.FetchResponseTopicPartition) {
 	if c.wanted && c.next == c.end && p.HighWatermark >= c.end {
 		c.followStart(p.LogStartOffset, p.HighWatermark)
 	}
+}
+
+// oldMessagesMax limits what one compressed message of a source decompresses to.
+const oldMessagesMax = 256 << 20
+
+// parse reads the first batch of fetched records, and returns its size there. Messages from before Kafka 0.11 are converted to one.
+func (f *fetcher) parse(b *recordbatch.Batch, records []byte) (size int, err error) {
+	if !legacy.IsMessageSet(records) {
+		return b.Parse(records)
+	}
+	records, size, err = f.converter.Stored(records, oldMessagesMax)
+	if err == nil {
+		_, err = b.Parse(records)
+	}
+	return size, err
 }
 
 // followStart records the source's log start offset, below which the copier then deletes.

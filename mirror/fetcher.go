@@ -14,6 +14,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/internal/sleep"
+	"millrace/kafka/legacy"
 	"millrace/kafka/recordbatch"
 	"millrace/meta/cluster"
 	"millrace/node"
@@ -49,12 +50,13 @@ type fetcher struct {
 	dialed    atomic.Bool // the last Fetch went over a new connection
 	submitted int64       // appends submitted so far
 
-	cursors map[topicPartition]*cursor
-	names   map[model.TopicID]string // by the source's id
-	session session
-	lookup  node.Lookup
-	batches *recordbatch.Copier
-	size    fetchSize
+	cursors   map[topicPartition]*cursor
+	names     map[model.TopicID]string // by the source's id
+	session   session
+	lookup    node.Lookup
+	batches   *recordbatch.Copier
+	converter legacy.Converter
+	size      fetchSize
 }
 
 func startFetcher(c *copier, broker int32, list []assignment) *fetcher {

@@ -61,6 +61,7 @@ type clientCounts struct {
 	address     string // host:port
 	joined      uint64
 	flows       map[model.TopicID]*Flow
+	versions    map[VersionUse]versionCounts
 	rest        Flow // of further topics, and of deleted ones
 }
 

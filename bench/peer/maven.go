@@ -13,6 +13,7 @@ import (
 const (
 	log4jVersion       = "2.25.3"
 	mirrorMakerVersion = "4.1.0"
+	oldKafkaVersion    = "3.9.1"
 )
 
 // brought is a set of jars that is downloaded from Maven Central.
@@ -113,6 +114,12 @@ func MirrorMaker(ctx context.Context, say func(string)) (*JavaTools, error) {
 	const artifact = "connect-mirror"
 	jars := brought{"apache-kafka-mirror-" + mirrorMakerVersion, artifact, artifact + "-" + mirrorMakerVersion + ".jar", mirrorMakerVersion}
 	return jars.tools(ctx, say)
+}
+
+// OldKafkaHome downloads the last Kafka that serves the request versions which Kafka 4 has removed, and returns its home for Kafka.
+func OldKafkaHome(ctx context.Context, say func(string)) (string, error) {
+	const artifact = "kafka_" + scalaVersion
+	return brought{"apache-kafka-" + oldKafkaVersion, artifact, artifact + "-" + oldKafkaVersion + ".jar", oldKafkaVersion}.fetch(ctx, say)
 }
 
 func (b brought) tools(ctx context.Context, say func(string)) (*JavaTools, error) {

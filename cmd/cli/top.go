@@ -76,14 +76,15 @@ its bootstrap.servers.`,
 
 // busiest is one snapshot of a broker's activity.
 type busiest struct {
-	Overview admin.Overview     `json:"overview"`
-	Figures  map[string]float64 `json:"figures"` // The latest row of /api/history, by column; -1 means unknown.
-	Topics   []admin.TopicRow   `json:"topics"`
-	Clients  []admin.ClientRow  `json:"clients"`
-	Groups   []admin.GroupRow   `json:"groups"`
-	MQTT     *admin.MQTTState   `json:"mqtt,omitempty"`
-	Cluster  *clusterHealth     `json:"cluster,omitempty"`
-	Traffic  *admin.Traffic     `json:"traffic,omitempty"`
+	Overview   admin.Overview     `json:"overview"`
+	Figures    map[string]float64 `json:"figures"` // The latest row of /api/history, by column; -1 means unknown.
+	Topics     []admin.TopicRow   `json:"topics"`
+	Clients    []admin.ClientRow  `json:"clients"`
+	Groups     []admin.GroupRow   `json:"groups"`
+	MQTT       *admin.MQTTState   `json:"mqtt,omitempty"`
+	Cluster    *clusterHealth     `json:"cluster,omitempty"`
+	Traffic    *admin.Traffic     `json:"traffic,omitempty"`
+	OldClients *admin.OldClients  `json:"old_clients,omitempty"`
 	// ClusterFigures are Figures summed over the nodes.
 	ClusterFigures map[string]float64 `json:"cluster_figures,omitempty"`
 }
@@ -168,8 +169,9 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	if !out.Overview.Limited {
 		recent := "history?after=" + strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10)
 		asks[recent] = &history
-		// A broker of an earlier release has neither of these, and other faults show below.
+		// A broker of an earlier release has none of these, and other faults show below.
 		_ = f.ask(ctx, "traffic?by="+f.by+"&sort="+f.sort+"&"+rows, &out.Traffic)
+		_ = f.ask(ctx, "old-clients?"+rows, &out.OldClients)
 		if len(out.Overview.Brokers) > 1 && f.ask(ctx, recent+"&scope=cluster", &history) == nil {
 			out.ClusterFigures = latest(&history)
 		}
@@ -268,6 +270,9 @@ func (b *busiest) write(out io.Writer) error {
 		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n",
 			dash(c.ID), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
 	}
+	if b.OldClients != nil && len(b.OldClients.Rows) > 0 {
+		writeOldClients(w, b.OldClients, b.Overview.Now)
+	}
 	fmt.Fprintln(w, "\nGROUP\tSTATE\tMEMBERS\tLAG\tLAG GROWS/S\tCOMMITTED/S")
 	for _, g := range b.Groups {
 		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", dash(g.ID), g.State, g.Members, lagOf(&g), rateOf(g.LagRate), rateOf(g.ReadRate))
@@ -291,6 +296,21 @@ func writeTraffic(w io.Writer, traffic *admin.Traffic) {
 		fmt.Fprintln(w, "no response from the nodes", traffic.NodesMissing)
 	}
 	fmt.Fprintln(w)
+}
+
+func writeOldClients(w io.Writer, old *admin.OldClients, now time.Time) {
+	fmt.Fprintln(w, "\nOLD CLIENT\tUSER\tADDRESS\tAPI\tANSWER\tREQUESTS\tLAST")
+	for _, r := range old.Rows {
+		answer := "served"
+		if r.Refused {
+			answer = "REFUSED"
+		}
+		escape.Fprintf(w, "%s\t%s\t%s\t%s v%d\t%s\t%d\t%v ago\n", dash(r.Client), dash(r.User), r.Address, r.API, r.Version, answer,
+			r.Requests, max(now.Sub(r.Last), 0).Round(time.Second))
+	}
+	if more := old.Total - len(old.Rows); more > 0 {
+		fmt.Fprintf(w, "and %d more, which a higher --rows shows\n", more)
+	}
 }
 
 func lagOf(g *admin.GroupRow) string {

@@ -18,7 +18,7 @@ import (
 	"millrace/perf"
 )
 
-// CreateTopics (19), versions 2 to 7: v4 lets -1 stand for the default counts (as in Kafka, earlier versions accept that too),
+// CreateTopics (19), versions 0 to 7: v4 lets -1 stand for the default counts (as in Kafka, earlier versions accept that too),
 // v5 returns counts and configs (KIP-525), v7 returns topic IDs (KIP-516).
 //
 // A topic gets error code NONE only once its logs are usable on this broker.

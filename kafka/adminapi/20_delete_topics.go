@@ -10,7 +10,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// DeleteTopics (20), versions 1 to 6: v5 error messages (KIP-599), v6 topics by id (KIP-516).
+// DeleteTopics (20), versions 0 to 6: v5 error messages (KIP-599), v6 topics by id (KIP-516).
 
 // namedTopic identifies a topic in a DeleteTopics request. A valid one has either a name or an ID.
 type namedTopic struct {

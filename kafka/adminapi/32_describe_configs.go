@@ -12,7 +12,7 @@ import (
 	"millrace/meta/config"
 )
 
-// DescribeConfigs (32), versions 1 to 4 (KIP-133; v1 synonyms, KIP-226; v3 types and documentation, KIP-569). Topics, groups,
+// DescribeConfigs (32), versions 0 to 4 (KIP-133; v1 synonyms, KIP-226; v3 types and documentation, KIP-569). Topics, groups,
 // this broker and its loggers have configs; a group need not exist to have them. An empty list of keys asks for all, as null
 // does. An empty broker name means the cluster-wide dynamic defaults.
 
@@ -150,6 +150,7 @@ func (d *configDescriber) config(e *config.Entry) kmsg.DescribeConfigsResponseRe
 	out := kmsg.NewDescribeConfigsResponseResourceConfig()
 	out.Name, out.ReadOnly, out.IsSensitive = e.Name, e.ReadOnly, e.Sensitive
 	out.Source, out.ConfigType = configSource(e.Source), configType(e.Type)
+	out.IsDefault = out.Source == kmsg.ConfigSourceDefaultConfig // Version 0 has this instead of the source.
 	if !e.Null && !e.Sensitive {
 		value := e.Value // Copy it: a pointer into e would keep all the entries alive.
 		out.Value = &value

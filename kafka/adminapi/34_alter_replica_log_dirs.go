@@ -8,7 +8,7 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// AlterReplicaLogDirs (34), versions 1 to 2 (KIP-113): moves partitions to other data directories. The response only confirms
+// AlterReplicaLogDirs (34), versions 0 to 2 (KIP-113): moves partitions to other data directories. The response only confirms
 // that a move has started; DescribeLogDirs shows its progress. The last request for a partition wins, and asking for its
 // current directory cancels its move. A cordoned directory gets INVALID_REPLICA_ASSIGNMENT (KIP-1066). A restart cancels all
 // moves and leaves the partitions where they were. A partition that is not on this broker gets REPLICA_NOT_AVAILABLE; as in

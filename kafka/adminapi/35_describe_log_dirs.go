@@ -9,7 +9,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// DescribeLogDirs (35), versions 1 to 5 (KIP-113; v4 volume sizes, KIP-827; v5 cordoned directories, KIP-1066). A failed
+// DescribeLogDirs (35), versions 0 to 5 (KIP-113; v4 volume sizes, KIP-827; v5 cordoned directories, KIP-1066). A failed
 // directory has KAFKA_STORAGE_ERROR and, as in Kafka, no partitions. Partitions that are not on this broker are left out,
 // because the response has no error code per partition.
 

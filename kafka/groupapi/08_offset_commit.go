@@ -9,7 +9,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// OffsetCommit (8), versions 2 to 10: retention in v2 to v4 only (KIP-211), v6 leader epochs (KIP-320), v7 static
+// OffsetCommit (8), versions 1 to 10: retention in v2 to v4 only (KIP-211), v6 leader epochs (KIP-320), v7 static
 // members (KIP-345), v9 GROUP_ID_NOT_FOUND and KIP-848's errors, v10 topics by id (KIP-848).
 
 // OffsetCommit responds once the offsets are replicated. As in Kafka, an unknown partition is refused without consulting the
@@ -19,7 +19,7 @@ func (s *Service) OffsetCommit(r *call.Request) {
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 	commit := &group.Commit{Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID,
 		Generation: req.Generation, Version: r.Version, Retention: -1, Client: clientOf(r)}
-	if r.Version < 5 {
+	if r.Version >= 2 && r.Version < 5 {
 		commit.Retention = req.RetentionTimeMillis
 	}
 	image := s.node.Image()

@@ -139,6 +139,12 @@ const FillOffsetsTopic = "millrace.offsets.topic.enable"
 // FillsOffsetsTopic returns the value of FillOffsetsTopic.
 func (r *Resolver) FillsOffsetsTopic() bool { return r.broker(FillOffsetsTopic).Bool }
 
+// ServeOldClients is the setting that enables the request versions that Kafka 4 has removed.
+const ServeOldClients = "millrace.old.clients.enable"
+
+// ServesOldClients returns the value of ServeOldClients.
+func (r *Resolver) ServesOldClients() bool { return r.broker(ServeOldClients).Bool }
+
 // ConnectionsMax returns the total connection limit, the limit per address, and the overrides for individual addresses.
 func (r *Resolver) ConnectionsMax() (all, perAddress int, overrides map[string]int) {
 	overrides, _ = parseOverrides(r.broker("max.connections.per.ip.overrides").Text) // already validated

@@ -147,6 +147,9 @@ func brokerNetwork() []*Definition {
 			"The maximum size of a fetch response, in bytes, even if the client asks for more."),
 		limited("max.request.partition.size.limit", Int, "2000", 1, math.MaxInt32,
 			"The maximum number of partitions in one DescribeTopicPartitions response. The response has a cursor for requesting the rest."),
+		{Name: ServeOldClients, Type: Bool, Default: "true", Dynamic: true,
+			Doc: "Whether the request versions that Kafka 3.9 served and Kafka 4 has removed (KIP-896) are served. If not, such a " +
+				"request closes its connection, with a warning that names the client. `millrace top` lists these clients either way."},
 		limited("max.incremental.fetch.session.cache.slots", Int, "1000", 0, 1_000_000,
 			"The maximum number of incremental fetch sessions kept for clients."),
 		numbered("connections.max.idle.ms", Long, "600000", -1, "",

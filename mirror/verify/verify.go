@@ -218,9 +218,17 @@ func (p *partition) explainLone(ctx context.Context) error {
 
 func sameBytes(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }
 
+// timestampOf gives a message of magic 0, which has no timestamp, the one that its copy has.
+func timestampOf(r *kgo.Record) int64 {
+	if r.Attrs.TimestampType() < 0 {
+		return -1
+	}
+	return r.Timestamp.UnixMilli()
+}
+
 func differingField(a, b *kgo.Record) string {
 	switch {
-	case !a.Timestamp.Equal(b.Timestamp) || a.Attrs.TimestampType() != b.Attrs.TimestampType():
+	case timestampOf(a) != timestampOf(b) || max(a.Attrs.TimestampType(), 0) != max(b.Attrs.TimestampType(), 0):
 		return "timestamp"
 	case !sameBytes(a.Key, b.Key):
 		return "key"

@@ -65,9 +65,7 @@ func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 		if len(rights) == 0 {
 			t.Fatalf("%s is advertised, and this test does not know its right", kmsg.NameForKey(key))
 		}
-		if key == 0 {
-			span[0] = 3
-		} else if key == 24 {
+		if key == 24 {
 			span[1] = 3 // see TestBrokersVersionsOfAddPartitionsNeedClusterAction
 		}
 		try := func(missing string, rules ...string) {
@@ -141,7 +139,7 @@ func TestResponsesDoNotTellWhatExists(t *testing.T) {
 	ask := func() map[[2]int16]string {
 		responses := map[[2]int16]string{}
 		for key, span := range alice.Versions() {
-			for version := span[1]; version >= span[0] && (key != 0 || version >= 3); version-- {
+			for version := span[1]; version >= span[0]; version-- {
 				req := brokertest.Minimal(key, version, named)
 				if key == 1 {
 					req = brokertest.FetchRequest(version, 0, named, brokertest.FetchFrom{},

@@ -73,3 +73,21 @@ func TestS56S58ConsumerAndMutationQuotasByUser(t *testing.T) {
 	}
 	f.codes(f.as("bob").Request(createTopics("bobs"), 7), 0)
 }
+
+func TestS55OldClientsAreChargedWhatIsOnTheWire(t *testing.T) {
+	f := start(t, slowWindows...)
+	topic := f.topic("t")
+	f.only("all topic t User:alice")
+	f.quota(new("alice"), nil, "producer_byte_rate", 1)
+	f.quota(new("alice"), nil, "consumer_byte_rate", 1)
+	empty := brokertest.Part{Records: brokertest.MessageSet(brokertest.Messages(1, brokertest.Now(), make([]string, 400)...)...)}
+	f.codes(f.as("bob").Request(brokertest.ProduceRequest(2, 1, topic, empty), 2), 29)
+	resp := f.as("alice").Request(brokertest.ProduceRequest(2, 1, topic, empty), 2).(*kmsg.ProduceResponse)
+	f.equal(resp.Topics[0].Partitions[0].ErrorCode == 0 && resp.ThrottleMillis > 0, true) // 13.6 kB, which are 3 kB as a batch
+	fetch := func() *kmsg.FetchResponse {
+		return f.as("alice").Request(brokertest.FetchRequest(2, 0, topic, brokertest.FetchFrom{}), 2).(*kmsg.FetchResponse)
+	}
+	n := len(fetch().Topics[0].Partitions[0].RecordBatches)
+	f.equal(n > 9000 && n <= 10_000, true)
+	f.equal(fetch().ThrottleMillis > 0, true)
+}

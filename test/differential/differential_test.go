@@ -12,16 +12,24 @@ import (
 // peers returns a connection to millrace and one to Apache Kafka, and on each a topic with the same records.
 func peers(t *testing.T) (own, peer *bt.Conn, ownTopic, peerTopic bt.Topic) {
 	t.Helper()
+	return peersAt(t, kafkaAddr, nil)
+}
+
+func peersAt(t *testing.T, kafkaAddr string, configs map[string]string) (own, peer *bt.Conn, ownTopic, peerTopic bt.Topic) {
+	t.Helper()
 	if kafkaAddr == "" {
 		t.Skip("runs in make test-differential")
 	}
 	b, kafka := bt.Start(t, nil), &bt.Broker{Addr: kafkaAddr}
 	own, peer = bt.Dial(t, b.Addr), bt.Dial(t, kafkaAddr)
-	ownTopic, peerTopic = b.CreateTopic(t, bt.FreshName("diff"), 2, nil), kafka.CreateTopic(t, bt.FreshName("diff"), 2, nil)
+	ownTopic, peerTopic = b.CreateTopic(t, bt.FreshName("diff"), 2, configs), kafka.CreateTopic(t, bt.FreshName("diff"), 2, configs)
 	for c, topic := range map[*bt.Conn]bt.Topic{own: ownTopic, peer: peerTopic} {
 		bt.Eventually(t, "the leader answers", func() bool {
 			return c.ListOffset(topic, 0, -1).ErrorCode == 0 && c.ListOffset(topic, 1, -1).ErrorCode == 0
 		})
+		if configs["cleanup.policy"] == "compact" {
+			continue
+		}
 		c.MustProduce(topic, 0, bt.NewBatch(bt.Values(1_700_000_000_000, "a", "b", "c")...))
 		c.MustProduce(topic, 0, bt.NewBatch(bt.Values(1_700_000_001_000, "d")...).Compressed(bt.Gzip))
 	}
@@ -31,6 +39,8 @@ func peers(t *testing.T) (own, peer *bt.Conn, ownTopic, peerTopic bt.Topic) {
 func TestDifferentialVersionRanges(t *testing.T) {
 	own, peer, _, _ := peers(t)
 	theirs := peer.Versions()
+	bt.Want(t, "refusing old clients", own.AlterBroker("", "millrace.old.clients.enable", new("false")), 0)
+	bt.Eventually(t, "they are refused", func() bool { return own.Versions()[1][0] > 0 })
 	for key, span := range own.Versions() {
 		// Kafka 4 has dropped version 0 of the ACL APIs. millrace has released it, so it stays.
 		if key := kmsg.Key(key); key == kmsg.DescribeACLs || key == kmsg.CreateACLs || key == kmsg.DeleteACLs {

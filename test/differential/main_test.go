@@ -9,7 +9,7 @@ import (
 	"millrace/bench/peer"
 )
 
-var kafkaAddr = os.Getenv("MILLRACE_TEST_KAFKA")
+var kafkaAddr, oldKafkaAddr = os.Getenv("MILLRACE_TEST_KAFKA"), ""
 
 func TestMain(m *testing.M) {
 	if kafkaAddr != "start" {
@@ -26,16 +26,27 @@ func runBesideKafka(ctx context.Context, m *testing.M) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	spec, err := peer.Kafka(ctx, "", nil, func(text string) { fmt.Println(text) })
+	say := func(text string) { fmt.Println(text) }
+	oldHome, err := peer.OldKafkaHome(ctx, say)
 	if err != nil {
 		return err
 	}
-	kafka, err := spec.Start(ctx, dir, nil)
-	if err != nil {
-		return err
+	for home, address := range map[string]*string{"": &kafkaAddr, oldHome: &oldKafkaAddr} {
+		spec, err := peer.Kafka(ctx, home, nil, say)
+		if err != nil {
+			return err
+		}
+		own, err := os.MkdirTemp(dir, "")
+		if err != nil {
+			return err
+		}
+		kafka, err := spec.Start(ctx, own, nil)
+		if err != nil {
+			return err
+		}
+		defer kafka.Kill()
+		*address = kafka.Address
 	}
-	defer kafka.Kill()
-	kafkaAddr = kafka.Address
 	m.Run()
 	return nil
 }

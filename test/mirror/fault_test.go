@@ -320,7 +320,7 @@ func TestX28BadBatchStopsItsTopic(t *testing.T) {
 	}
 	p.start()
 	p.awaitStates("stopped", "following", "stopped")
-	p.want(1, "batch at offset 1 .*checksum.*batch at offset 1 .*magic 1", "status", "--check")
+	p.want(1, "batch at offset 1 .*checksum.*batch at offset 1 .*checksum of a message of magic 1", "status", "--check")
 	p.same(names[1])
 	must(t, equal(slices.Concat(p.dst.ends(names[0]), p.dst.ends(names[2])), "[1 1]"))
 	p.want(0, "verified: 5 records", "status", "--verify")

@@ -19,6 +19,8 @@ import (
 type proxy struct {
 	onRequest  atomic.Pointer[func(key int16)]
 	onResponse atomic.Pointer[func(frame []byte)]
+	// rewriteFetch replaces the Fetch responses for all clients.
+	rewriteFetch atomic.Pointer[func(version int16, frame []byte) []byte]
 
 	// Once switched is closed, the connections of the client id "moving" end, and its new ones go to target.
 	switched chan struct{}
@@ -66,15 +68,24 @@ func (x *proxy) serve(client net.Conn, addr string) {
 	if err != nil {
 		return
 	}
-	go relay(client, server, func(frame []byte) {
+	var fetches sync.Map // Their versions, by correlation id.
+	go relay(client, server, func(frame []byte) []byte {
 		if hook := x.onResponse.Load(); hook != nil && ofMirror {
 			(*hook)(frame)
 		}
+		if version, ok := fetches.LoadAndDelete(string(frame[4:8])); ok && x.rewriteFetch.Load() != nil {
+			return (*x.rewriteFetch.Load())(version.(int16), frame)
+		}
+		return frame
 	})
-	relay(server, io.MultiReader(bytes.NewReader(first), client), func(frame []byte) {
+	relay(server, io.MultiReader(bytes.NewReader(first), client), func(frame []byte) []byte {
 		if hook := x.onRequest.Load(); hook != nil && ofMirror {
 			(*hook)(int16(binary.BigEndian.Uint16(frame[4:])))
 		}
+		if binary.BigEndian.Uint16(frame[4:]) == 1 {
+			fetches.Store(string(frame[8:12]), int16(binary.BigEndian.Uint16(frame[6:])))
+		}
+		return frame
 	})
 }
 
@@ -108,15 +119,14 @@ func readFrame(from io.Reader) ([]byte, error) {
 	return frame, err
 }
 
-func relay(to net.Conn, from io.Reader, see func(frame []byte)) {
+func relay(to net.Conn, from io.Reader, pass func(frame []byte) []byte) {
 	defer to.Close()
 	for {
 		frame, err := readFrame(from)
 		if err != nil {
 			return
 		}
-		see(frame)
-		if _, err := to.Write(frame); err != nil {
+		if _, err := to.Write(pass(frame)); err != nil {
 			return
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"slices"
 	"testing"
@@ -13,54 +12,6 @@ import (
 
 	bt "millrace/test/brokertest"
 )
-
-// oldMessage encodes a magic 0 or 1 message; its CRC is the IEEE one.
-func oldMessage(magic, attributes byte, offset int64, value []byte) []byte {
-	body := []byte{magic, attributes}
-	if magic == 1 {
-		body = binary.BigEndian.AppendUint64(body, 1000)
-	}
-	body = binary.BigEndian.AppendUint32(body, math.MaxUint32) // null key
-	body = binary.BigEndian.AppendUint32(body, uint32(len(value)))
-	body = append(body, value...)
-	out := binary.BigEndian.AppendUint64(nil, uint64(offset))
-	out = binary.BigEndian.AppendUint32(out, uint32(len(body)+4))
-	out = binary.BigEndian.AppendUint32(out, crc32.ChecksumIEEE(body))
-	return append(out, body...)
-}
-
-func TestC12OldMessageFormats(t *testing.T) {
-	b, c := start(t)
-	for version := range int16(3) {
-		for magic := range byte(2) {
-			topic := b.NewTopic(t, 1, nil)
-			var plain, inner []byte
-			for i := range int64(5) {
-				plain = append(plain, oldMessage(magic, 0, i, []byte("value"))...)
-				inner = append(inner, oldMessage(magic, 0, 0, []byte("value"))...)
-			}
-			wrapped := oldMessage(magic, 1, 0, bt.Compress(bt.Gzip, inner))
-			for _, records := range [][]byte{plain, wrapped} {
-				c := bt.Dial(t, b.Addr)
-				req := bt.ProduceRequest(version, -1, topic, bt.Part{Records: records})
-				_, err := c.TryReceive(req, c.Send(req, version), bt.Patience)
-				if err != nil && err != bt.ErrClosed {
-					t.Errorf("v%d magic %d: %v", version, magic, err)
-				}
-			}
-			bt.WantOneOf(t, fmt.Sprintf("v%d magic %d: log end", version, magic), c.LogEnd(topic, 0), 0, 10)
-			_, err := oldRead(c, topic)
-			if err != nil {
-				t.Error(err)
-			}
-		}
-	}
-}
-
-// oldRead checks that any stored records are served as v2 batches.
-func oldRead(c *bt.Conn, topic bt.Topic) ([]*bt.Batch, error) {
-	return bt.DecodeBatches(c.Fetch(topic, 0, 0).RecordBatches)
-}
 
 // codecBatch is three records of 40 KiB each, which make several chunks and blocks in every codec.
 func codecBatch(codec int16) *bt.Batch {

@@ -1,0 +1,98 @@
+package legacy
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/errcode"
+)
+
+// Fetch is a Fetch request of a version below FetchVersion.
+type Fetch struct {
+	version    int16
+	request    *kmsg.FetchRequest
+	partitions map[topicPartition]*kmsg.FetchRequestTopicPartition // If one is named twice, the last entry counts.
+	deadline   time.Time
+}
+
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+// NewFetch takes ownership of a request.
+func NewFetch(req *kmsg.FetchRequest, now time.Time) *Fetch {
+	f := &Fetch{version: req.Version, request: req, partitions: map[topicPartition]*kmsg.FetchRequestTopicPartition{},
+		deadline: now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)}
+	if req.Version < 3 {
+		req.MaxBytes = math.MaxInt32
+	}
+	req.Version = FetchVersion
+	for _, t := range req.Topics {
+		for i := range t.Partitions {
+			f.partitions[topicPartition{t.Topic, t.Partitions[i].Partition}] = &t.Partitions[i]
+		}
+	}
+	return f
+}
+
+// Request returns the body of a request of FetchVersion for the same records.
+func (f *Fetch) Request(now time.Time) []byte {
+	f.request.MaxWaitMillis = int32(max(f.deadline.Sub(now).Milliseconds(), 0))
+	return f.request.AppendTo(nil)
+}
+
+// Response converts the body of the response to Request, into at most bytesMax bytes of messages, apart from a first one that is larger.
+//
+// A message set cannot tell a consumer to skip offsets without records, such as transaction markers, so the consumer asks for them
+// again and again. Where they fill the response, it is nil, and Request then begins behind them.
+func (c *Converter) Response(f *Fetch, body []byte, bytesMax int, now time.Time) (resp *kmsg.FetchResponse, messageBytes int, err error) {
+	resp = &kmsg.FetchResponse{Version: FetchVersion}
+	if err := resp.ReadFrom(body); err != nil {
+		return nil, 0, err
+	}
+	resp.Version, bytesMax = f.version, min(bytesMax, int(f.request.MaxBytes))
+	skipped, hidden := false, false
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			asked := f.partitions[topicPartition{t.Topic, p.Partition}]
+			set, next, waits, err := c.messages(p.RecordBatches, f.wanted(asked, bytesMax-messageBytes, messageBytes == 0))
+			if err != nil {
+				p.ErrorCode = errcode.Of(err)
+			} else if len(set) == 0 && next > asked.FetchOffset {
+				asked.FetchOffset, skipped, hidden = next, true, hidden || next < p.HighWatermark && !waits
+			}
+			p.ErrorCode, p.RecordBatches, messageBytes = knownCode(p.ErrorCode), set, messageBytes+len(set)
+			if set == nil {
+				p.RecordBatches = []byte{} // Old clients do not expect null.
+			}
+		}
+	}
+	if hidden || skipped && messageBytes == 0 && now.Before(f.deadline) && !failed(resp) {
+		return nil, 0, nil
+	}
+	return resp, messageBytes, nil
+}
+
+func (f *Fetch) wanted(p *kmsg.FetchRequestTopicPartition, left int, first bool) wanted {
+	w := wanted{from: p.FetchOffset, bytesMax: max(min(int(p.PartitionMaxBytes), left), 0)}
+	if f.version >= 2 {
+		w.magic = 1
+	}
+	if f.version < 3 && left >= int(p.PartitionMaxBytes) { // The broker's own limit must not look like the consumer's.
+		w.oversize = cut
+	} else if first {
+		w.oversize = whole
+	}
+	return w
+}
+
+func failed(resp *kmsg.FetchResponse) bool {
+	return slices.ContainsFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.FetchResponseTopicPartition) bool { return p.ErrorCode != errcode.None })
+	})
+}

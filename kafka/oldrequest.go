@@ -1,0 +1,217 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/legacy"
+	"millrace/kafka/recordbatch"
+	"millrace/kafka/wire"
+	"millrace/meta/cluster"
+	"millrace/netio"
+	"millrace/node/work"
+	"millrace/packed"
+	"millrace/perf"
+)
+
+// oldRequest is a Produce or Fetch in a version that Kafka 4 has removed. It begins like any request on a worker, where package
+// legacy rewrites it. The loop then runs it in the oldest current version, and a worker converts the response.
+type oldRequest struct {
+	loop *loop
+	e    *exchange
+	body []byte // The rewritten request, until the loop takes it.
+
+	produce *legacy.Produce
+	fetch   *legacy.Fetch
+
+	reply   *perf.Buffer // The converted response; nil if there is none.
+	surplus int          // The bytes on the wire that the current version does not charge to the quota.
+}
+
+// rewriting returns the row under which the old versions of an API on the event loop begin.
+func (s *Server) rewriting(a *api) *api {
+	row := workerRow(a.key, a.name, 0, a.min-1, -1, a.needs, s.rewrite, "")
+	row.rewrites = true
+	return &row
+}
+
+func (s *Server) rewrite(r *call.Request) kmsg.Response {
+	j := r.Transport.(*job)
+	o := &oldRequest{loop: j.loop, e: j.e}
+	switch req := r.Body.(type) {
+	case *kmsg.FetchRequest:
+		o.fetch = legacy.NewFetch(req, s.o.Now())
+		o.body = o.fetch.Request(s.o.Now())
+	case *kmsg.ProduceRequest:
+		if !o.rewriteProduce(r, req, false) {
+			s.node.Work.Run(work.Expanding, func() {
+				r.Quota.During(func() { o.rewriteProduce(r, req, true) })
+				o.loop.net.Post(o)
+			})
+			return call.Pending{}
+		}
+	}
+	o.loop.net.Post(o)
+	return call.Pending{}
+}
+
+// rewriteProduce returns false if the request has to be rewritten again, in work.Expanding; see expansionMax.
+func (o *oldRequest) rewriteProduce(r *call.Request, req *kmsg.ProduceRequest, expands bool) bool {
+	s := o.loop.server
+	limits := &oldLimits{server: s, request: r, e: o.e, expands: expands, credit: expansionSlack}
+	c := s.converters.Get().(*legacy.Converter)
+	c.Memory = packed.Memory{Pool: s.o.Pool, Charge: limits.charge, Yields: true}
+	o.produce, o.body = c.Produce(req, limits)
+	c.Memory = packed.Memory{}
+	s.converters.Put(c)
+	o.surplus = len(o.e.body) - len(o.body)
+	return !limits.lowered || !slices.ContainsFunc(o.produce.Faults(), func(err error) bool { return errors.Is(err, recordbatch.ErrTooLarge) })
+}
+
+// oldLimits implements legacy.Limits.
+type oldLimits struct {
+	server  *Server
+	request *call.Request
+	e       *exchange
+	expands bool
+	credit  int64 // What is left of expansionSlack.
+	lowered bool  // Whether a limit was below that of its topic.
+}
+
+func (l *oldLimits) Decompressed(topic string, setBytes int) (bytesMax int64, allowed bool) {
+	n, session := l.server.node, l.request.Session
+	if session != nil && !session.Rights().Allows(acl.Write, acl.Topic, topic) {
+		return 0, false
+	}
+	bytesMax = n.Config.ProduceDecodedBytesMax
+	if t := n.Image().TopicByName([]byte(topic)); t != nil {
+		bytesMax = n.Config.DecodedLimit(n.Settings().Topic(t.Configs)).Bytes
+	}
+	bytesMax = min(bytesMax, n.Config.QueuedRequestBytesMax/4) // More could never be charged, and the producer would retry for ever.
+	if most := expansionMax*int64(setBytes) + l.credit; !l.expands && most < bytesMax {
+		bytesMax, l.credit, l.lowered = most, l.credit/2, true
+	}
+	return bytesMax, true
+}
+
+func (l *oldLimits) Keep(bytes int) bool { return bytes <= leastReply || l.e.Charge(int64(bytes)) }
+
+// charge counts decompressed messages twice, since they are copied into a list of records.
+func (l *oldLimits) charge(bytes int64) bool {
+	if bytes < 0 {
+		l.e.Uncharge(-2 * bytes)
+	}
+	return bytes < 0 || l.e.Charge(2*bytes)
+}
+
+// RunOnLoop runs the rewritten request, or sends the converted response.
+func (o *oldRequest) RunOnLoop(*netio.Loop) {
+	l, e, c := o.loop, o.e, o.e.conn
+	rate, version := cluster.ProducerByteRate, int16(legacy.ProduceVersion)
+	if o.fetch != nil {
+		rate, version = cluster.ConsumerByteRate, legacy.FetchVersion
+	}
+	if o.surplus > 0 {
+		c.quota.Record(rate, float64(o.surplus))
+	}
+	switch {
+	case o.reply != nil:
+		e.old = nil
+		l.reply(e, o.reply)
+	case c.net.Closed():
+		l.drop(e)
+	case o.body == nil:
+		l.closeConn(e, "the response cannot be converted")
+	default:
+		if e.api.rewrites {
+			c.alone--
+		}
+		if o.fetch != nil { // A long poll holds no memory, and each round is charged anew.
+			e.Forget()
+			e.clientID = nil
+		}
+		e.api, e.version, e.body, e.charged, e.old = l.server.table[e.api.key], version, o.body, 0, o
+		o.body, o.surplus = nil, 0
+		c.quota.During(func() { e.api.start(l, e) })
+		c.pump()
+	}
+}
+
+// convert takes ownership of the response to the rewritten request.
+func (o *oldRequest) convert(reply *perf.Buffer) {
+	s, q := o.loop.server, o.e.conn.quota
+	room := min(max(int(s.replyRoom(o.e.Conn)/2), leastReply), s.node.Config.FetchBytesMax)
+	if burst, limited := q.Burst(cluster.ConsumerByteRate); limited {
+		room = int(min(float64(room), burst))
+	}
+	s.node.Work.Run(work.Busy, func() {
+		q.During(func() { o.convertOnWorker(reply, room) })
+		o.loop.net.Post(o)
+	})
+}
+
+// convertedMax bounds the messages of a Fetch response as a multiple of its batches. The consumer asks again for the rest.
+const convertedMax = 8
+
+func (o *oldRequest) convertOnWorker(reply *perf.Buffer, room int) {
+	const headerBytes = 8 // the length and the correlation ID
+	s, body := o.loop.server, reply.Flatten()[headerBytes:]
+	defer reply.Release()
+	var response kmsg.Response
+	size := len(body)
+	if o.produce != nil {
+		response, _ = o.produce.Response(body)
+	} else {
+		for room = min(room, max(convertedMax*len(body), leastReply)); room > leastReply && !o.e.Charge(int64(room)); {
+			room = max(room/4, leastReply)
+		}
+		c := s.converters.Get().(*legacy.Converter)
+		c.Memory = packed.Memory{Pool: s.o.Pool, Yields: true}
+		fetched, messageBytes, err := c.Response(o.fetch, body, room, s.o.Now())
+		s.converters.Put(c)
+		if fetched != nil {
+			response, size, o.surplus = fetched, size+messageBytes, messageBytes-len(body)
+		} else if err == nil {
+			o.body = o.fetch.Request(s.o.Now())
+		}
+	}
+	if response != nil {
+		o.reply = s.o.Pool.Reserve(headerBytes + size)
+		o.reply.B = response.AppendTo(wire.BeginReply(o.reply.B, o.e.correlation, false))
+		wire.EndReply(o.reply.B)
+	}
+}
+
+// listOldStyle answers ListOffsets v0. A time after the last record gives the log end.
+func (s *Server) listOldStyle(
+	r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p kmsg.ListOffsetsRequestTopicPartition,
+) listedOffset {
+	at := func(timestamp int64) listedOffset {
+		p.Timestamp = timestamp
+		return s.listOffset(r, req, topic, &p)
+	}
+	found := at(p.Timestamp)
+	if found.code != errcode.None {
+		return found
+	}
+	start, end := at(offsetEarliest), at(offsetLatest)
+	list := func(found listedOffset) listedOffset {
+		if found.code == errcode.None && found.offset < 0 {
+			found = end
+		}
+		if found.code == errcode.None {
+			found.oldStyle = legacy.Offsets(found.offset, max(start.offset, 0), p.MaxNumOffsets)
+		}
+		return found
+	}
+	if search := found.search; search != nil {
+		return listedOffset{search: func(ctx context.Context) listedOffset { return list(search(ctx)) }}
+	}
+	return list(found)
+}
