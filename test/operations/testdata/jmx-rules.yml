@@ -67,3 +67,40 @@ tests:
       - expr: sum by (request) (kafka_network_requestmetrics_totaltimems{quantile="0.50"})
         eval_time: 5m
         exp_samples: [{labels: '{request="Fetch"}', value: 250}, {labels: '{request="FetchConsumer"}', value: 250}]
+
+  - name: the Metrics Reporter's names have the same figures, without a delay
+    interval: 1m
+    input_series:
+      - {series: 'millrace_topic_in_bytes_total{topic="orders"}', values: 0+600x5}
+      - {series: 'millrace_topic_out_bytes_total{topic="orders"}', values: 0+1200x5}
+      - {series: 'millrace_topic_in_records_total{topic="orders"}', values: 0+180x5}
+      - {series: 'millrace_topic_in_batches_total{topic="orders"}', values: 0+120x5}
+      - {series: 'millrace_topic_refused_batches_total{topic="orders"}', values: 0+60x5}
+      - {series: 'millrace_topic_reads_total{topic="orders"}', values: 0+240x5}
+      - {series: 'millrace_topic_failed_reads_total{topic="orders"}', values: 0+300x5}
+      - {series: 'millrace_cluster_unclean_elections_total{instance="a"}', values: 0x4 60}
+    promql_expr_test:
+      - expr: irate(kafka_server_brokertopicmetrics_bytesinpersec_total[5m])
+        eval_time: 5m
+        exp_samples: [{labels: '{topic="orders"}', value: 10}]
+      - expr: irate(kafka_server_brokertopicmetrics_bytesoutpersec_total[5m])
+        eval_time: 5m
+        exp_samples: [{labels: '{topic="orders"}', value: 20}]
+      - expr: irate(kafka_server_brokertopicmetrics_messagesinpersec_total[5m])
+        eval_time: 5m
+        exp_samples: [{labels: '{topic="orders"}', value: 3}]
+      - expr: irate(kafka_server_brokertopicmetrics_totalproducerequestspersec_total[5m])
+        eval_time: 5m
+        exp_samples: [{labels: '{topic="orders"}', value: 3}]
+      - expr: irate(kafka_server_brokertopicmetrics_failedproducerequestspersec_total[5m])
+        eval_time: 5m
+        exp_samples: [{labels: '{topic="orders"}', value: 1}]
+      - expr: irate(kafka_server_brokertopicmetrics_totalfetchrequestspersec_total[5m])
+        eval_time: 5m
+        exp_samples: [{labels: '{topic="orders"}', value: 9}]
+      - expr: irate(kafka_server_brokertopicmetrics_failedfetchrequestspersec_total[5m])
+        eval_time: 5m
+        exp_samples: [{labels: '{topic="orders"}', value: 5}]
+      - expr: irate(kafka_controller_controllerstats_uncleanleaderelectionspersec_total[5m])
+        eval_time: 5m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]

@@ -1,4 +1,5 @@
-# Prometheus recording rules that give millrace's series the names and labels of Kafka's JMX exporter, as Strimzi configures it.
+# Prometheus recording rules that give millrace's series the names and labels of Kafka's JMX exporter, as Strimzi configures it,
+# and those of Strimzi's Metrics Reporter that its Kafka dashboard reads.
 # Evaluate them at the interval of the scrapes. monitoring.md says where the figures differ, and which have no counterpart.
 groups:
   - name: millrace-jmx
@@ -114,3 +115,21 @@ groups:
         expr: millrace_process_disk_read_bytes_total
       - record: kafka_server_kafkaserver_linux_disk_write_bytes
         expr: millrace_process_disk_written_bytes_total
+
+      # Strimzi's Metrics Reporter keeps the "PerSec" that the JMX exporter drops. These rules read those above, so they come last.
+      - record: kafka_server_brokertopicmetrics_bytesinpersec_total
+        expr: kafka_server_brokertopicmetrics_bytesin_total
+      - record: kafka_server_brokertopicmetrics_bytesoutpersec_total
+        expr: kafka_server_brokertopicmetrics_bytesout_total
+      - record: kafka_server_brokertopicmetrics_messagesinpersec_total
+        expr: kafka_server_brokertopicmetrics_messagesin_total
+      - record: kafka_server_brokertopicmetrics_totalproducerequestspersec_total
+        expr: kafka_server_brokertopicmetrics_totalproducerequests_total
+      - record: kafka_server_brokertopicmetrics_failedproducerequestspersec_total
+        expr: kafka_server_brokertopicmetrics_failedproducerequests_total
+      - record: kafka_server_brokertopicmetrics_totalfetchrequestspersec_total
+        expr: kafka_server_brokertopicmetrics_totalfetchrequests_total
+      - record: kafka_server_brokertopicmetrics_failedfetchrequestspersec_total
+        expr: kafka_server_brokertopicmetrics_failedfetchrequests_total
+      - record: kafka_controller_controllerstats_uncleanleaderelectionspersec_total
+        expr: kafka_controller_controllerstats_uncleanleaderelections_total
