@@ -68,6 +68,7 @@ func (c *collector) replication(n *node.Node) {
 	c.counter("replication_received_bytes_total", "Bytes received from leaders.", &m.ReceivedBytes)
 	c.counter("replication_isr_shrinks_total", "ISR shrinks in partitions that this node leads.", &m.ISRShrinks)
 	c.counter("replication_isr_expands_total", "ISR expansions in partitions that this node leads.", &m.ISRExpands)
+	c.exits(n, &m.Exits)
 	c.counter("replication_truncations_total", "Truncations of a local replica to match its leader.", &m.Truncations)
 	c.counter("replication_resets_total", "Times a local replica was emptied to be copied again from its leader.", &m.Resets)
 	records := c.describe("replication_lag_records",
@@ -78,6 +79,19 @@ func (c *collector) replication(n *node.Node) {
 		for id, lag := range ledLags(n) {
 			out <- prometheus.MustNewConstMetric(records, prometheus.GaugeValue, float64(lag.Records), strconv.Itoa(int(id)))
 			out <- prometheus.MustNewConstMetric(seconds, prometheus.GaugeValue, lag.Seconds, strconv.Itoa(int(id)))
+		}
+	})
+}
+
+func (c *collector) exits(n *node.Node, exits *replication.Exits) {
+	c.counter("replication_isr_unplanned_exits_total",
+		"Followers that left the ISR of a partition that this node leads, other than by a stop, restart or reassignment.", &exits.Unplanned)
+	byFollower := c.describe("replication_isr_exits_total",
+		"Times a follower left the ISR of a partition that this node leads, other than by a reassignment.", "replica")
+	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
+		// Every broker has a series from the start, because Prometheus sees no change in a series' first sample.
+		for _, b := range n.Image().Brokers() {
+			out <- prometheus.MustNewConstMetric(byFollower, prometheus.CounterValue, float64(exits.Of(b.NodeID)), strconv.Itoa(int(b.NodeID)))
 		}
 	})
 }

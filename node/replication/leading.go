@@ -44,6 +44,7 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	} else if grown := int64(len(p.state.ISR) - len(previous.ISR)); grown != 0 {
 		r.Metrics.ISRExpands.Add(max(grown, 0))
 		r.Metrics.ISRShrinks.Add(max(-grown, 0))
+		r.Metrics.Exits.count(image, previous.ISR, &p.state)
 		p.report(slog.LevelInfo, "ISR changed", "from", previous.ISR, "to", p.state.ISR)
 	}
 	if len(p.state.Replicas) > 1 && (begins || len(previous.Replicas) == 1) {

@@ -58,6 +58,7 @@ type Metrics struct {
 	SentBytes, ReceivedBytes atomic.Int64
 	ISRExpands, ISRShrinks   atomic.Int64 // of the partitions led here
 	Truncations, Resets      atomic.Int64
+	Exits                    Exits
 }
 
 // Replicator makes a broker's shards leaders or followers, and keeps them in sync with the other replicas.

@@ -18,18 +18,24 @@ import (
 // These tests bring about the state in which an alert of docs/alerts.yml fires, and follow each remedy that docs/monitoring.md
 // gives for it. An alert is named by the gauge in its expression, which onCall.worst evaluates:
 //
-//	MillracePartitionsOffline: max without (instance, pod, kubernetes_pod_name)
-//		(millrace_cluster_partitions_offline and millrace_cluster_lease == 1) > 0
-//	MillraceUnderMinISR: max without (instance, pod, kubernetes_pod_name)
-//		(millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1) > 0
-//	MillraceAtMinISR: max without (instance, pod, kubernetes_pod_name)
-//		(millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1) > 0
-//	MillraceUnderReplicated: max without (instance, pod, kubernetes_pod_name)
-//		(millrace_cluster_partitions_under_replicated and millrace_cluster_lease == 1) > 0
-//	MillraceBrokerFenced: max without (instance, pod, kubernetes_pod_name)
-//		(millrace_cluster_brokers_fenced and millrace_cluster_lease == 1) > 0
-//	MillraceReassignmentSlow: max without (instance, pod, kubernetes_pod_name)
-//		(millrace_cluster_partitions_reassigning and millrace_cluster_lease == 1) > 0
+//	MillracePartitionsOffline: (max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_offline and millrace_cluster_lease == 1)
+//		or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_offline)) > 0
+//	MillraceUnderMinISR: (max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1)
+//		or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_min_isr)) > 0
+//	MillraceAtMinISR: (max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1)
+//		or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_at_min_isr)) > 0
+//	MillraceUnderReplicated: (max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_under_replicated and millrace_cluster_lease == 1)
+//		or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_replicated)) > 0
+//	MillraceBrokerFenced: (max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_brokers_fenced and millrace_cluster_lease == 1)
+//		or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_brokers_fenced)) > 0
+//	MillraceReassignmentSlow: (max without (instance, pod, kubernetes_pod_name)
+//		(millrace_cluster_partitions_reassigning and millrace_cluster_lease == 1)
+//		or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_reassigning)) > 0
 const (
 	alertPartitionsOffline = "millrace_cluster_partitions_offline"
 	alertUnderMinISR       = "millrace_cluster_partitions_under_min_isr"
@@ -58,15 +64,23 @@ func beOnCall(t *testing.T, size int, minISR string, replicas []int32, body func
 	})
 }
 
-// worst evaluates an alert's expression: the highest value among the nodes that have a lease, or -1 if none has.
+// worst evaluates an alert's expression: the highest value among the nodes that have a lease, or among all if none has.
 func (o onCall) worst(gauge string) float64 {
-	worst := -1.0
+	leased, all := -1.0, -1.0
 	for _, n := range o.Nodes {
-		if n.Alive() && n.Metric(o.T, "millrace_cluster_lease") == 1 {
-			worst = max(worst, n.Metric(o.T, gauge))
+		if !n.Alive() {
+			continue
+		}
+		value := n.Metric(o.T, gauge)
+		all = max(all, value)
+		if n.Metric(o.T, "millrace_cluster_lease") == 1 {
+			leased = max(leased, value)
 		}
 	}
-	return worst
+	if leased < 0 {
+		return all
+	}
+	return leased
 }
 
 // fires waits for alerts, and checks that they do not clear without a remedy.
@@ -164,6 +178,19 @@ func TestV27RemediesForUnderMinISR(t *testing.T) {
 		o.fires(alertUnderMinISR)
 		o.do("cluster remove 3")
 		o.clears(alertUnderMinISR, alertUnderReplicated, alertBrokerFenced)
+	})
+}
+
+func TestV27AlertsOutlastTheQuorum(t *testing.T) {
+	beOnCall(t, 3, "2", []int32{1, 3}, func(o onCall) {
+		o.NewTopic(o.T, nil, []int32{3})
+		o.dropOut(3)
+		o.fires(alertPartitionsOffline, alertUnderMinISR)
+		o.Node(2).Kill(o.T)
+		o.Await("no lease is left", func() bool { return o.Node(1).Metric(o.T, "millrace_cluster_lease") == 0 })
+		o.fires(alertPartitionsOffline, alertUnderMinISR, alertUnderReplicated, alertBrokerFenced)
+		o.StartAll()
+		o.clears(alertPartitionsOffline, alertUnderMinISR, alertUnderReplicated, alertBrokerFenced)
 	})
 }
 

@@ -186,7 +186,8 @@ func TestV65AlertFollowerStalled(t *testing.T) {
 
 // The rule is:
 //
-//	MillraceISRFlapping: changes(millrace_replication_isr_shrinks_total[30m]) > 5
+//	MillraceISRFlapping: changes(millrace_replication_isr_unplanned_exits_total[30m]) > 5 or max without (replica)
+//		(changes(millrace_replication_isr_exits_total[30m]) - resets(millrace_replication_isr_exits_total[30m])) > 5
 func TestV66AlertISRFlapping(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.StartAll()
@@ -201,7 +202,7 @@ func TestV66AlertISRFlapping(t *testing.T) {
 					trouble()
 					p.Write(leader, "more")
 					time.Sleep(15 * time.Second)
-				}, "millrace_replication_isr_shrinks_total")[0] > 0 {
+				}, "millrace_replication_isr_unplanned_exits_total")[0] > 0 {
 					changes++
 				}
 			}
@@ -214,6 +215,30 @@ func TestV66AlertISRFlapping(t *testing.T) {
 			}
 		}, func() { trouble = func() {} })
 		s.awaitHealthy()
+	})
+}
+
+func TestV66PlannedWorkIsNoFlapping(t *testing.T) {
+	beOnCall(t, 3, "1", []int32{1, 2, 3}, func(o onCall) {
+		leader, follower := o.Node(1), o.Node(3)
+		exits := func(during func()) []float64 {
+			return o.increases(leader, func() {
+				during()
+				time.Sleep(15 * time.Second)
+				o.clears(alertUnderReplicated, alertReassignmentSlow)
+			}, "millrace_replication_isr_shrinks_total", "millrace_replication_isr_exits_total", "millrace_replication_isr_unplanned_exits_total")
+		}
+		restart := func(end func(testing.TB), pause time.Duration) func() {
+			return func() {
+				end(o.T)
+				time.Sleep(pause)
+				o.StartAll()
+			}
+		}
+		bt.Want(o.T, "a clean restart", fmt.Sprint(exits(restart(follower.Stop, lab.BeyondSession))), "[1 1 0]")
+		bt.Want(o.T, "a crash", fmt.Sprint(exits(restart(follower.Kill, lab.BeyondSession))), "[1 1 1]")
+		bt.Want(o.T, "a crash with a quick return", fmt.Sprint(exits(restart(follower.Kill, 0))[:2]), "[1 1]")
+		bt.Want(o.T, "a reassignment", fmt.Sprint(exits(func() { o.do("topic alter TOPIC --replication-factor 2") })[1:]), "[0 0]")
 	})
 }
 

@@ -69,6 +69,11 @@ func TestAlertNamesALostLinkToTheController(t *testing.T) {
 	promtool(t, "", "test", "rules", "testdata/link-alerts.yml")
 }
 
+func TestAlertsOnReplicasIgnorePlannedWorkAndOutlastTheQuorum(t *testing.T) {
+	bt.Long(t)
+	promtool(t, "", "test", "rules", "testdata/replica-alerts.yml")
+}
+
 func TestRecordingRulesGiveKafkasNames(t *testing.T) {
 	bt.Long(t)
 	promtool(t, "", "test", "rules", "testdata/jmx-rules.yml")

@@ -114,25 +114,34 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} dead letters on {{ $labels.instance }} cannot be written"}
   # Every node counts the partitions and brokers of the whole cluster; the counts of a node without a lease may be stale.
+  # Without a quorum no node has a lease. The last known counts then stand in, so that a further failure resolves no alert.
   - name: millrace-cluster
     rules:
       - alert: MillracePartitionsOffline
-        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_offline and millrace_cluster_lease == 1) > 0
+        expr: >-
+          (max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_offline and millrace_cluster_lease == 1)
+          or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_offline)) > 0
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} partitions have no leader"}
       - alert: MillraceUnderMinISR
-        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1) > 0
+        expr: >-
+          (max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1)
+          or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_min_isr)) > 0
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} partitions refuse acks=all"}
       - alert: MillraceAtMinISR
-        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1) > 0
+        expr: >-
+          (max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1)
+          or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_at_min_isr)) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} partitions cannot afford to lose another replica"}
       - alert: MillraceUnderReplicated
-        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_replicated and millrace_cluster_lease == 1) > 0
+        expr: >-
+          (max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_replicated and millrace_cluster_lease == 1)
+          or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_under_replicated)) > 0
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} partitions have replicas out of sync"}
@@ -152,17 +161,24 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The clock of {{ $labels.instance }} differs from those of the other nodes"}
       - alert: MillraceBrokerFenced
-        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_brokers_fenced and millrace_cluster_lease == 1) > 0
+        expr: >-
+          (max without (instance, pod, kubernetes_pod_name) (millrace_cluster_brokers_fenced and millrace_cluster_lease == 1)
+          or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_brokers_fenced)) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} brokers are down or cut off"}
       - alert: MillraceReassignmentSlow
-        expr: max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_reassigning and millrace_cluster_lease == 1) > 0
+        expr: >-
+          (max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_reassigning and millrace_cluster_lease == 1)
+          or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_reassigning)) > 0
         for: 6h
         labels: {severity: warning}
         annotations: {summary: "Partitions have been moving for six hours"}
+      # A rolling restart takes each follower out once, so stops count for each follower alone. A reset is the leader's own restart.
       - alert: MillraceISRFlapping
-        expr: changes(millrace_replication_isr_shrinks_total[30m]) > 5
+        expr: >-
+          changes(millrace_replication_isr_unplanned_exits_total[30m]) > 5 or max without (replica)
+          (changes(millrace_replication_isr_exits_total[30m]) - resets(millrace_replication_isr_exits_total[30m])) > 5
         labels: {severity: warning}
         annotations: {summary: "Followers of {{ $labels.instance }} keep leaving the ISR"}
       - alert: MillraceRaftUnstable
