@@ -112,6 +112,7 @@ func (c *collector) raft(n *node.Node) {
 	c.gauge("meta_learners", "Raft members that do not vote.", members(false))
 	c.gauge("meta_commit_index", "Index of the last Raft entry known to be committed.", &m.Commit)
 	c.counter("meta_leader_changes_total", "Changes of the Raft leader that this node has seen.", &m.LeaderChanges)
+	c.counter("meta_leader_handovers_total", "Changes of the Raft leader after which the previous one stopped cleanly.", &m.LeaderHandovers)
 	c.counter("meta_proposals_forwarded_total", "Proposals sent to the Raft leader.", &m.Forwarded)
 	c.counter("meta_messages_sent_total", "Raft messages sent.", &m.MessagesSent)
 	c.counter("meta_messages_dropped_total", "Raft messages dropped because a member's queue was full.", &m.MessagesDropped)

@@ -182,7 +182,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Followers of {{ $labels.instance }} keep leaving the ISR"}
       - alert: MillraceRaftUnstable
-        expr: increase(millrace_meta_leader_changes_total[15m]) > 5
+        expr: increase(millrace_meta_leader_changes_total[15m]) - increase(millrace_meta_leader_handovers_total[15m]) > 5
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} sees frequent Raft elections"}
       - alert: MillraceStateDiverged

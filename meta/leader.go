@@ -23,6 +23,10 @@ type view struct {
 	changed chan struct{}
 }
 
+// succession remembers the last two leaders. A leader that stops hands over first and is recorded as stopped afterwards, so only
+// then does a change turn out to be planned.
+type succession struct{ current, previous leadership }
+
 // office is the state that a leader keeps for the duration of its term.
 type office struct {
 	term     uint64
@@ -88,6 +92,18 @@ func (l *loop) publishLeader() {
 		now.leadingIn = l.appliedTerm
 	}
 	l.node.publish(now)
+	l.countHandover(now)
+}
+
+func (l *loop) countHandover(now leadership) {
+	s := &l.succession
+	if now.known && (!s.current.known || s.current.leader != now.leader) {
+		s.previous, s.current = s.current, now
+	}
+	if s.previous.known && l.node.stopped(s.previous.leader) {
+		s.previous = leadership{}
+		l.node.metrics.LeaderHandovers.Add(1)
+	}
 }
 
 func (l *loop) leading() bool {

@@ -42,12 +42,13 @@ type loop struct {
 	barriers map[uint64]*barrier
 	calls    map[uint64]*call
 
-	ticks    int64
-	heard    map[uint64]time.Time // When each member's last message arrived.
-	office   office
-	election election
-	audit    audit
-	doubt    *doubt // nil once this run has followed a leader
+	ticks      int64
+	heard      map[uint64]time.Time // When each member's last message arrived.
+	office     office
+	succession succession
+	election   election
+	audit      audit
+	doubt      *doubt // nil once this run has followed a leader
 
 	saving   *save               // nil unless one is running
 	outgoing map[uint64]outgoing // The snapshots in the messages that Raft has not handed over yet, by index.

@@ -18,6 +18,7 @@ type Metrics struct {
 	Term              atomic.Int64
 	Commit            atomic.Int64 // index of the last entry known to be committed
 	LeaderChanges     atomic.Int64 // leaders seen since startup
+	LeaderHandovers   atomic.Int64 // the LeaderChanges after which the previous leader stopped cleanly
 	Forwarded         atomic.Int64 // proposals sent to the leader, including retries
 	MessagesSent      atomic.Int64
 	MessagesDropped   atomic.Int64 // because the queue to a member was full

@@ -74,6 +74,11 @@ func TestAlertsOnReplicasIgnorePlannedWorkAndOutlastTheQuorum(t *testing.T) {
 	promtool(t, "", "test", "rules", "testdata/replica-alerts.yml")
 }
 
+func TestAlertOnElectionsIgnoresRollingRestarts(t *testing.T) {
+	bt.Long(t)
+	promtool(t, "", "test", "rules", "testdata/raft-alerts.yml")
+}
+
 func TestRecordingRulesGiveKafkasNames(t *testing.T) {
 	bt.Long(t)
 	promtool(t, "", "test", "rules", "testdata/jmx-rules.yml")
