@@ -2,7 +2,8 @@
 # what they need; clients and Apache Kafka are installed under ~/.cache.
 
 GO         ?= go
-VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+NUMBER     := $(shell sed -n 's/^var version = "\(.*\)"$$/\1/p' cmd/millrace/main.go)
+VERSION    ?= $(NUMBER)
 LDFLAGS     = -s -w -X main.version=$(VERSION)
 MQTT ?= 127.0.0.1:1883
 DATA       ?= ./data
@@ -56,7 +57,7 @@ Build
   build                  bin/millrace
   run                    a broker with its data in ./data
   help                   this list
-  docs                   the reference pages that the program writes
+  docs                   the reference pages that the program writes, and the chart's version
   install                binary, man pages, completions and systemd unit
   uninstall              what install has put there
   dist                   archives, packages and the container image
@@ -283,19 +284,24 @@ crash-shares:
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
 # Rolling upgrades under load from RELEASED, the last release, which is built from git.
-RELEASED ?= 1fb137a
+RELEASED ?= 489ef90
+# The earlier releases that tests need.
+COMMIT_0.2.0 := dde39af
+COMMIT_0.3.0 := c50f4b9
+COMMIT_0.4.0 := 1fb137a
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
 		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|V14)' $(CLUSTERTEST)
 
-# The same from the second release; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back.
-# Last, sick nodes beside the third release, which does not hand over.
+# The same from 0.2.0; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back. Then sick nodes
+# beside 0.3.0, which does not hand over, and last the upgrades from 0.4.0, whose voters do not pass on their votes.
 PREVIOUS ?= 75b1d9e
 .PHONY: test-upgrade-older
-test-upgrade-older: bin/at-dde39af/bin/millrace bin/at-c50f4b9/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
+test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< MILLRACE_TEST_PREVIOUS=$(CURDIR)/$(lastword $^) MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -timeout 30m -run '^Test(N62|HalfSecuredClusterWarnsBelowItsLevel)' $(CLUSTERTEST)
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$(word 2,$^) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestN98MixedVersions' $(CLUSTERTEST)
+	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.4.0)
 
 # The program of an earlier commit.
 bin/at-%/bin/millrace:
@@ -320,7 +326,7 @@ test-templates:
 # The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.
 .PHONY: test-chart
 test-chart: build
-	GO='$(GO)' RELEASED=$(RELEASED) test/chart/run.sh $(ARGS)
+	GO='$(GO)' RELEASED=$(COMMIT_0.4.0) test/chart/run.sh $(ARGS)
 
 # The program must compile without the assembly for amd64. ARGS=short does not optimize it.
 .PHONY: build-arm64
@@ -450,6 +456,7 @@ docs: build
 	./bin/millrace docs inactive-settings > docs/reference/inactive-settings.md
 	./bin/millrace docs protocol > docs/reference/protocol.md
 	cp docs/alerts.yml docs/grafana.json docs/jmx-rules.yml packaging/helm/millrace/files
+	sed -i -E 's/^(version|appVersion): .*/\1: $(NUMBER)/' packaging/helm/millrace/Chart.yaml
 
 # The longer matrix of clients; its result table is docs/reference/clients.md.
 test-clients: build
@@ -460,12 +467,12 @@ test-clients-cluster: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
 
 # The cases of the mirror from an Apache Kafka of each size in KAFKA_NODES, with Java, librdkafka and Kafka Streams too.
-# MirrorMaker 2 takes the way back, and one case begins on RELEASED.
+# MirrorMaker 2 takes the way back, and one case begins on 0.4.0, whose mirror topics inherit no defaults.
 KAFKA_NODES ?= 1 3
 MIRROR_KILLS ?= 100
 MIRROR_OUTAGE_SECONDS ?= 300
 .PHONY: test-mirror
-test-mirror: bin/at-$(RELEASED)/bin/millrace
+test-mirror: bin/at-$(COMMIT_0.4.0)/bin/millrace
 	bench/clients/setup/setup.sh java python
 	for nodes in $(KAFKA_NODES); do \
 		MILLRACE_TEST_KAFKA_NODES=$$nodes MILLRACE_TEST_KILLS=$(MIRROR_KILLS) MILLRACE_TEST_OUTAGE_SECONDS=$(MIRROR_OUTAGE_SECONDS) CGO_ENABLED=0 \

@@ -3,6 +3,11 @@
 set -eu
 umask 022
 : "${GO:?}" "${VERSION:?}" "${ARCHS:?}" "${NFPM:?}"
+# Package managers must sort 1.2.0~rc1 < 1.2.0 < 1.2.0+4.gCOMMIT.
+case ${VERSION#v} in
+[0-9]*.*) RELEASE=$(echo "${VERSION#v}" | sed -E 's/-([0-9]+-g|dirty)/+\1/; s/^([0-9.]+)-/\1~/; s/-/./g') ;;
+*) echo "VERSION=$VERSION is no version for a package: give one like 1.2.0 or 1.2.0-rc1, or leave it out" >&2 && exit 2 ;;
+esac
 src=$PWD work=$PWD/dist/work
 rm -rf dist
 mkdir -p "$work"
@@ -10,11 +15,6 @@ trap 'rm -rf "$work"' EXIT
 
 # Every timestamp is the commit's, so that a commit always gives the same bytes.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
-# Package managers must sort 0.0.0+TIME.COMMIT < 1.2.0~rc1 < 1.2.0 < 1.2.0+4.gCOMMIT.
-case ${VERSION#v} in
-[0-9]*.*) RELEASE=$(echo "${VERSION#v}" | sed -E 's/-([0-9]+-g|dirty)/+\1/; s/^([0-9.]+)-/\1~/; s/-/./g') ;;
-*) RELEASE=0.0.0+$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S).$(echo "$VERSION" | tr -c 'A-Za-z0-9\n' .) ;;
-esac
 export SOURCE_DATE_EPOCH RELEASE ARCH CGO_ENABLED=0 TZ=UTC LC_ALL=C
 
 build() {

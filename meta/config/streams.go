@@ -51,7 +51,7 @@ func OfStreamsGroups(configs map[string]string) string {
 	return ""
 }
 
-// OfLaterStreamsGroups returns the name of a config in configs that the first releases with streams groups do not know, or "".
+// OfLaterStreamsGroups returns the name of a config in configs that releases before 0.5.0 do not know, or "".
 func OfLaterStreamsGroups(configs map[string]string) string {
 	for _, name := range []string{rackTags, "streams.task.offset.interval.ms", "streams.acceptable.recovery.lag", "streams.assignor.name",
 		"streams.num.warmup.replicas", "streams.assignor.offload.enable"} {

@@ -128,7 +128,7 @@ END
 	o.until("kubectl get pods" + brokers + "-o jsonpath='{..conditions[*].message}' | grep anti-affinity")
 }
 
-// usersOfAReleasedInstall begins with the chart of the last release, which knows neither exact nor client certificates.
+// usersOfAReleasedInstall begins with the chart of 0.4.0, which knows neither exact nor client certificates.
 func usersOfAReleasedInstall(o operator) {
 	o.sh(`mv packaging current; cp -rL "$MILLRACE_TEST_CHART/released/packaging" .`)
 	o.follow("Install with TLS and logins")

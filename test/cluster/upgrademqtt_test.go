@@ -47,7 +47,7 @@ func TestN62RollingUpgradeServesMQTTThroughout(t *testing.T) {
 	roll(released, 1)
 	roll("", 3)
 	roll("", 1)
-	o.raiseLevel() // Coming from the second release, the links change their protocol under load.
+	o.raiseLevel() // Coming from 0.2.0, the links change their protocol under load.
 	check()
 	roll("", 2)
 	log := w.VerifyDeliveries()

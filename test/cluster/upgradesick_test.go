@@ -19,7 +19,7 @@ import (
 // whatever moves is moved by the rules for sick nodes, and no check needs a clock.
 type mixedCluster struct {
 	*checker.Workload
-	old, upgraded, other *bt.Node // Only old runs the third release.
+	old, upgraded, other *bt.Node // Only old runs 0.3.0.
 	disks                map[*bt.Node]*lab.Disk
 	epochs               map[int32]int32 // the leader epoch of each partition at the start
 }
@@ -27,7 +27,7 @@ type mixedCluster struct {
 func inMixedCluster(t *testing.T, body func(*mixedCluster)) {
 	released := os.Getenv("MILLRACE_TEST_RELEASED")
 	if released == "" {
-		t.Skip("MILLRACE_TEST_RELEASED does not name the third release: make test-upgrade-older")
+		t.Skip("MILLRACE_TEST_RELEASED does not name release 0.3.0: make test-upgrade-older")
 	}
 	lab.Run(t, 3, func(l *lab.Lab) {
 		m := &mixedCluster{old: l.Nodes[0], upgraded: l.Nodes[1], other: l.Nodes[2], disks: map[*bt.Node]*lab.Disk{}}

@@ -133,10 +133,10 @@ func TestX40DefaultOfOneNodeDiffers(t *testing.T) {
 		"topic", "describe", name)
 }
 
-func TestX42TopicsThatTheLastReleaseHasMirrored(t *testing.T) {
+func TestX42TopicsThatAnOlderReleaseHasMirrored(t *testing.T) {
 	released := os.Getenv("MILLRACE_TEST_RELEASED")
 	if released == "" {
-		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-mirror")
+		t.Skip("MILLRACE_TEST_RELEASED does not name release 0.4.0: make test-mirror")
 	}
 	parallel(t)
 	c := bt.NewCluster(t, 1, "millrace.admin.write=true", eagerDeletes, shortDefault)

@@ -79,7 +79,7 @@ func TestX31BatchesStayCompressed(t *testing.T) {
 	must(t, equal(p.dst.config(decoded, bt.KeepCompressed), "false"), equal(p.dst.size(decoded) > 5<<20, true))
 }
 
-// The broker's setting makes the copy as the first release of the mirror did.
+// The broker's setting makes the copy as the mirror of 0.3.0 did.
 func TestX32X41PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
 	parallel(t)
 	p := newPair(compressingSource(t), 1, eagerDeletes, bt.KeepCompressed+"=false")

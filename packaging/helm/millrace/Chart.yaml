@@ -2,6 +2,8 @@ apiVersion: v2
 name: millrace
 description: A Kafka-compatible message broker
 type: application
-version: 0.2.0 # Flux takes a changed chart only if this changes too.
+# `make docs` writes the release's number here. Flux takes a changed chart only if its version changes too.
+version: 0.6.0
+appVersion: 0.6.0
 kubeVersion: ">=1.27.0-0"
 keywords: [kafka, mqtt]
