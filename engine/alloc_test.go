@@ -95,6 +95,7 @@ func TestReadDoesNotAllocate(t *testing.T) {
 		if h.Parse(sp.Bytes(), sh.Identity()) != nil {
 			t.Fatal("no append")
 		}
+		sp.EndBefore(offset + 200)
 		offset = (offset + 777) % sh.State().LogEnd
 		offset -= offset % 100
 		sp.Release()

@@ -74,6 +74,24 @@ func (sp *Span) SegmentEndsBelow(offset int64) bool {
 // ends with a block.
 func (sp *Span) Limited() bool { return sp.handle != nil && sp.end < sp.walk.limit }
 
+// EndBefore ends a span from Reader.Read before the append that begins at offset, as if the log ended there. It does nothing if that
+// append is neither in the span nor right behind it, or if finding it would need the disk. It does not block or allocate.
+func (sp *Span) EndBefore(offset int64) {
+	if sp.handle == nil || offset >= min(sp.LogEnd, sp.handle.segment.next.Load()) {
+		return
+	}
+	s, w := sp.handle.segment, &sp.walk
+	from, ok := s.index.floor(s.base, offset)
+	if !ok || from.Position > sp.end {
+		return
+	}
+	*w = walk{segment: s, mapping: sp.mapping, limit: w.limit, from: from, offset: offset, most: 1}
+	if Guard(w) == nil && w.header.BaseOffset >= offset && w.headerPosition > sp.start && w.headerPosition <= sp.end {
+		sp.end, w.limit = w.headerPosition, w.headerPosition
+	}
+	w.mapping, w.segment = nil, nil
+}
+
 // Bytes returns the leased bytes, which are not verified, and are empty at the log end. They may be accessed only under
 // diskio.Guard, and only if Resident is true or after Load.
 func (sp *Span) Bytes() []byte {

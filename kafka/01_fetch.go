@@ -332,6 +332,9 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	if err != nil || s.span.Len() == 0 {
 		return 0, err
 	}
+	if s.upTo < s.state.HighWatermark && f.minBytes > 1 { // As in Kafka, nothing behind the last stable offset counts towards minBytes.
+		s.span.EndBefore(s.upTo)
+	}
 	s.spanBytes = s.span.Len()
 	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
 	sent = form.Sent(&s.span.Header, s.spanBytes)

@@ -171,8 +171,10 @@ func (r *Reader) settle() {
 // Place).
 func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 	var offset, count, limit int64
+	var state engine.State
 	if p.lock() {
-		limit = p.limitLocked(p.logState())
+		state = p.logState()
+		limit = p.limitLocked(state)
 		offset, count = p.window.Next(limit)
 		if count > 0 && count >= min(f.Records, p.window.Rules.LocksMax-p.window.Counts().Locked) {
 			p.unlock()
@@ -187,6 +189,9 @@ func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 	defer r.span.Release()
 	if p.log().Read(&r.span, offset, limit, 2*enough, false) != nil || r.span.Borrowed() || r.span.SegmentEndsBelow(limit) {
 		return enough
+	}
+	if limit < state.HighWatermark { // An open transaction is not available.
+		r.span.EndBefore(limit)
 	}
 	stored := r.span.Len()
 	if r.span.Limited() { // It may end far earlier, before a large record.

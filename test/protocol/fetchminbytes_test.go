@@ -123,3 +123,50 @@ func TestE33ShareFetchWithMinBytesAndABacklog(t *testing.T) {
 	f(100_000, 10, 300_000)                 // The read ends before the large record.
 	f(1_500_000, 600_000, 600_000, 600_000) // No segment has enough.
 }
+
+func TestE31MinBytesBeforeAnOpenTransaction(t *testing.T) {
+	const stable, wait = 10_000, 50
+	b, c := start(t)
+	f := func(size, count int, limit int32) {
+		t.Helper()
+		topic := b.NewTopic(t, 1, nil)
+		c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("v", stable)))
+		x := c.NewTransactor(topic)
+		for range count {
+			codes(t, "produce", "[0]", x.Produce(12, strings.Repeat("v", size)))
+		}
+		mapSegment(c, topic)
+		request := func() *kmsg.FetchRequest {
+			req := bt.CommittedFetch(topic, bt.FetchFrom{})
+			req.Version, req.MaxBytes = 9, limit // This version bypasses the cache.
+			return req
+		}
+		req, began := request(), time.Now()
+		req.MinBytes, req.MaxWaitMillis = 2*stable, wait
+		bt.Want(t, "batches", len(decoded(t, "records", c.FetchParts(req)[0].RecordBatches)), 1)
+		bt.Want(t, fmt.Sprintf("it waited before %d records of %d bytes", count, size), time.Since(began) >= wait*time.Millisecond, true)
+
+		fetchWithoutWaiting(c, request(), stable)
+		req = request()
+		req.IsolationLevel = 0
+		fetchWithoutWaiting(c, req, 2*stable)
+		codes(t, "commit", "[0]", x.End(5, true))
+		fetchWithoutWaiting(c, request(), 2*stable)
+	}
+	b.SkipOnKafka(t, "it answers CONCURRENT_TRANSACTIONS rather than wait")
+	f(30_000, 1, 1<<20)
+	f(300_000, 1, 100_000) // The read ends before the transaction.
+	f(5000, 40, 100_000)   // The transaction would fill the response.
+}
+
+func TestE33ShareFetchWithMinBytesBeforeAnOpenTransaction(t *testing.T) {
+	const wait = 50
+	q := newWorkQueue(t, []int{2}, "share.isolation.level=read_committed")
+	q.see("0-1#1, ok", q.a.Take(), q.a.AckAll("a"))
+	q.produce(2)
+	codes(t, "produce", "[0]", q.conn.NewTransactor(q.topic).Produce(12, strings.Repeat("v", 30_000)))
+	mapSegment(q.conn, q.topic)
+	began := time.Now()
+	q.see("2-3#1", q.a.Poll(func(r *kmsg.ShareFetchRequest) { r.MinBytes, r.MaxWaitMillis = 20_000, wait }))
+	bt.Want(t, "it waited for MinBytes", time.Since(began) >= wait*time.Millisecond, true)
+}
