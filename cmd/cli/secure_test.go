@@ -218,3 +218,21 @@ func (s *secured) get(url string, authorizations ...string) {
 	}
 	s.Errorf("%s cannot be read", url)
 }
+
+func TestSecureKnowsTheNodesThatWereAdded(t *testing.T) {
+	s := newSecured(t)
+	const secure = "secure --dir DIR/new --cluster "
+	s.want(0, "node3", "", secure+"a,b,c")
+	s.want(0, "node4", "", secure+"a,b,c,d")
+	for _, list := range []string{"a,b,c", "a,b,c,e", "a,b,c,e,f", "e,a,b,c,d"} {
+		s.want(1, "for the cluster a:9093,b:9093,c:9093,d:9093: add", "", secure+list)
+	}
+	s.want(0, "node10", "", secure+"a,b,c,d,e,f,g,h,i,j")
+	s.want(0, "node11", "", secure+"a,b,c,d,e,f,g,h,i,j,k")
+	s.want(1, "j:9093,k:9093: add", "", secure+"a,b,c,d,e,f,g,h,i,j,l")
+	os.RemoveAll(s.dir + "/new/node1")
+	s.want(0, "node12", "", secure+"a,b,c,d,e,f,g,h,i,j,k,l")
+	if s.read("new/node12/cluster.secret") != s.read("new/node2/cluster.secret") {
+		t.Error("the new node has another secret")
+	}
+}

@@ -66,8 +66,8 @@ func (d *Directory) has(name ...string) bool {
 func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 	var common shared
 	var secret []byte
-	if nodes[0].Dir != "" && d.has(nodes[0].Dir, BrokerProperties) {
-		common, secret, err = d.extend(nodes)
+	if existing := d.nodeDirs(); nodes[0].Dir != "" && len(existing) > 0 {
+		common, secret, err = d.extend(nodes, existing)
 	} else {
 		common, secret, err = d.found(nodes)
 	}
@@ -111,20 +111,37 @@ func (d *Directory) found(nodes []Node) (_ shared, secret []byte, err error) {
 	return shared{bootstrapUsers(password), "auto"}, []byte(rand.Text() + rand.Text() + "\n"), err
 }
 
-// extend loads the shared settings, the cluster secret and the CA, which new nodes share with the first node.
-func (d *Directory) extend(nodes []Node) (_ shared, secret []byte, err error) {
-	first, err := settings.ReadProperties(d.path(nodes[0].Dir, BrokerProperties), nil)
+// nodeDirs returns the directories of the nodes that have settings, in the order in which they were added.
+func (d *Directory) nodeDirs() (dirs []string) {
+	matches, _ := fs.Glob(os.DirFS(d.Path), "node*/"+BrokerProperties) // the pattern is valid
+	for _, name := range matches {
+		if dir := filepath.Dir(name); regexp.MustCompile(`^node\d+$`).MatchString(dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	slices.SortStableFunc(dirs, func(a, b string) int { return len(a) - len(b) }) // node10 comes after node9.
+	return dirs
+}
+
+// extend loads the shared settings, the cluster secret and the CA, which new nodes share with the first existing node.
+func (d *Directory) extend(nodes []Node, existing []string) (_ shared, secret []byte, err error) {
+	first, err := settings.ReadProperties(d.path(existing[0], BrokerProperties), nil)
 	if err != nil {
 		return shared{}, nil, err
 	}
-	founders := first["controller.quorum.bootstrap.servers"].Value
-	for i, peer := range strings.Split(founders, ",") {
+	// Only the newest node's settings list all nodes, since no file is replaced.
+	newest, err := settings.ReadProperties(d.path(existing[len(existing)-1], BrokerProperties), nil)
+	if err != nil {
+		return shared{}, nil, err
+	}
+	known := newest["controller.quorum.bootstrap.servers"].Value
+	for i, peer := range strings.Split(known, ",") {
 		if i >= len(nodes) || nodes[i].Peer != peer {
 			return shared{}, nil, fmt.Errorf("%s is for the cluster %s: add new nodes at the end of that list, or name another --dir",
-				d.Path, founders)
+				d.Path, known)
 		}
 	}
-	secret, err = os.ReadFile(d.path(nodes[0].Dir, clusterSecret))
+	secret, err = os.ReadFile(d.path(existing[0], clusterSecret))
 	return shared{first["millrace.bootstrap.users"].Value, first[config.KeepCompressed].Value}, secret, cmp.Or(err, d.loadAuthority())
 }
 
