@@ -12,8 +12,8 @@ import (
 	"millrace/cmd/cli/strimzi"
 )
 
-// readSettings reads the defaults of topics and the super users from one broker. They stay unknown to a login that may not
-// describe the cluster's configs.
+// readSettings reads the defaults of topics, the ways to log in and the super users from one broker. They stay unknown to a login
+// that may not describe the cluster's configs.
 func (r *applier) readSettings(ctx context.Context) error {
 	cluster, err := r.session.brokers(ctx)
 	if err != nil || len(cluster.Brokers) == 0 {
@@ -35,7 +35,7 @@ func (r *applier) readSettings(ctx context.Context) error {
 			r.protected = append(r.protected, "admin")
 		}
 	}
-	r.cluster.Defaults = strimzi.DefaultsOf(settings)
+	r.cluster.Defaults, r.cluster.Logins = strimzi.DefaultsOf(settings), strimzi.LoginsOf(settings)
 	for principal := range strings.SplitSeq(settings["super.users"], ";") {
 		if name, ok := strings.CutPrefix(strings.TrimSpace(principal), acl.UserPrefix); ok {
 			r.cluster.SuperUsers = append(r.cluster.SuperUsers, name)

@@ -118,3 +118,23 @@ func TestApplyRefusesBeforeItConnects(t *testing.T) {
 	}
 	s.want(1, "shop.yaml: no such file", "", "apply -f DIR")
 }
+
+func TestApplyWarnsOfUsersWhoCannotLogIn(t *testing.T) {
+	const user = "apiVersion: kafka.strimzi.io/v1\nkind: KafkaUser\nmetadata: {name: anna}\n" +
+		"spec: {authentication: {type: tls}, quotas: {requestPercentage: 1}}"
+	s := newSecured(t)
+	s.serve()
+	s.want(0, "warning: .*CN=anna.* no Kafka listener takes client certificates", user, "apply -f - --owner a @admin")
+	s.want(0, "^0 created", user, "apply -f - --owner a @admin")
+
+	s = &secured{T: t, dir: t.TempDir(), host: ownHost(t)}
+	s.want(0, "", "", "secure --dir DIR --port 21292 --host "+s.host)
+	listeners := "SASL_SSL://" + s.host + ":21292,MUTUAL://" + s.host + ":21293"
+	serve(t, s.dir+"/data", "--config", s.dir+"/broker.properties", "--listen", listeners, "--advertise", listeners,
+		"--set", "listener.security.protocol.map=SASL_SSL:SASL_SSL,MUTUAL:SSL", "--set", "listener.name.mutual.ssl.client.auth=required",
+		"--set", "ssl.truststore.type=PEM", "--set", "ssl.truststore.location="+s.dir+"/ca.pem")
+	s.want(0, `^\+ user`, user, "apply -f - --owner a @admin")
+	if strings.Contains(s.printed, "warning") {
+		t.Error(s.printed)
+	}
+}

@@ -125,6 +125,7 @@ func NewPlan(files *Files, cluster *Cluster, options Options) *Plan {
 		login := p.Changes[i]
 		p.Changes = append(slices.Delete(p.Changes, i, i+1), login)
 	}
+	p.warnOfLogins()
 	return p
 }
 

@@ -124,6 +124,7 @@ type Cluster struct {
 	// These are empty if the cluster does not tell.
 	Defaults   Retention
 	SuperUsers []string
+	Logins     *Logins
 
 	inherited map[string]Retention // by topic
 }
