@@ -248,8 +248,8 @@ func explain(topic string, err error) error {
 	case errors.Is(err, kerr.InvalidRecord):
 		hint = "a topic whose cleanup.policy is compact requires a key in each record (--key, --key-separator), " +
 			"and no topic accepts a record larger than its max.decompressed.message.bytes"
-	case errors.Is(err, kerr.PolicyViolation):
-		hint = "if `millrace mirror status` lists it, it is a read-only mirror until `millrace mirror promote`"
+	case errors.Is(err, kerr.PolicyViolation): // It has several causes, and only the broker's message tells which.
+		return &hinted{text: fmt.Sprintf("topic %s: %s", topic, brief(err)), err: err}
 	case errors.Is(err, kerr.InvalidTimestamp):
 		hint = fmt.Sprintf("a record's timestamp is too far from the broker's clock; "+
 			"`millrace config describe topic %s message.timestamp.before.max.ms message.timestamp.after.max.ms` shows "+

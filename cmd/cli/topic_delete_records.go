@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
 )
@@ -85,7 +88,7 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 	if err != nil {
 		return nil, explain(topic, err)
 	}
-	rows := []deletionRow{}
+	rows, policy := []deletionRow{}, sync.OnceValue(func() string { return deletionPolicy(ctx, adm, topic) })
 	for _, p := range slices.Sorted(maps.Keys(places)) {
 		row := deletionRow{Partition: p, StartOffset: -1, EndOffset: ends[p]}
 		answer, ok := answers.Lookup(topic, p)
@@ -93,9 +96,7 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 		case !ok:
 			row.Error = fmt.Sprintf("topic %s partition %d: the broker did not answer for it", topic, p)
 		case errors.Is(answer.Err, kerr.PolicyViolation):
-			row.Error = fmt.Sprintf("topic %s partition %d: its cleanup.policy keeps the last record of each key; "+
-				"write records with a null value to delete keys, or add delete to the policy together with retention.ms=-1 and "+
-				"retention.bytes=-1, without which retention deletes old keys too", topic, p)
+			row.Error = fmt.Sprintf("topic %s partition %d: %s", topic, p, policy())
 		case answer.Err != nil:
 			row.Error = explain(topic, fmt.Errorf("partition %d: %w", p, answer.Err)).Error()
 		default:
@@ -104,6 +105,23 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 		rows = append(rows, row)
 	}
 	return rows, nil
+}
+
+// deletionPolicy explains a POLICY_VIOLATION of DeleteRecords, whose response has no message.
+func deletionPolicy(ctx context.Context, adm *session, topic string) string {
+	const mirrored = "it is a read-only mirror: delete the records at the source, or first run `millrace mirror promote`"
+	const compacted = "its cleanup.policy keeps the last record of each key; write records with a null value to delete keys, or add " +
+		"delete to the policy together with retention.ms=-1 and retention.bytes=-1, without which retention deletes old keys too"
+	policy := ""
+	err := adm.eachConfig(ctx, kmsg.ConfigResourceTypeTopic, []string{topic}, []string{"cleanup.policy"},
+		func(_ string, c kmsg.DescribeConfigsResponseResourceConfig) { policy = deref(c.Value) })
+	switch {
+	case err != nil:
+		return "either " + mirrored + "; or " + compacted
+	case strings.Contains(policy, "compact") && !strings.Contains(policy, "delete"):
+		return compacted
+	}
+	return mirrored
 }
 
 // reportDeletions prints the partitions' new log start offsets, and fails if the deletion failed in any of them.

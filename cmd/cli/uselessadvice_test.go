@@ -38,3 +38,15 @@ func TestStatusSaysWhatKeepingCompressionSaves(t *testing.T) {
 	s.want(0, `\n\nTopic logs is stored decompressed.* instead of (19|20)[.0-9]* M.*: millrace config set topic logs millrace.keep.compressed=auto\n$`,
 		"", "cluster status"+at)
 }
+
+func TestPolicyViolationBlamesNoMirrorWithoutOne(t *testing.T) {
+	t.Parallel()
+	s := &secured{T: t, dir: t.TempDir()}
+	at := " --timeout 1m --broker " + serve(t, s.dir).address
+	s.want(1, "POLICY_VIOLATION \\(.*partitions", "", "topic create a -p 100001"+at)
+	s.want(0, "", "", "topic create a"+at)
+	s.want(1, "POLICY_VIOLATION \\(.*partitions", "", "topic alter a --partitions 2000000"+at)
+	if strings.Contains(s.printed, "mirror") {
+		t.Error(s.printed)
+	}
+}

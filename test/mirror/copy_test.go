@@ -172,6 +172,10 @@ func TestX06MirrorTopicsAreReadOnly(t *testing.T) {
 	wantError(t, "Produce", fmt.Errorf("%w: %s", kerr.ErrorForCode(refused.ErrorCode), *refused.ErrorMessage),
 		kerr.PolicyViolation, "millrace mirror promote")
 	wantError(t, "DeleteRecords", p.dst.deleteRecords(name, 1), kerr.PolicyViolation, "")
+	for _, args := range [][]string{{"topic", "delete-records", name, "--before", "end"}, {"topic", "alter", name, "--partitions", "2"}} {
+		out, _ := millrace(t, append(args, "--broker", p.dst.addrs[0])...).CombinedOutput()
+		bt.Want(t, string(out)+" names the remedy once", strings.Count(string(out), "millrace mirror promote"), 1)
+	}
 	wantError(t, "a copied config", p.dst.setConfig(name, "retention.ms", "1"), kerr.PolicyViolation, "millrace mirror promote")
 	wantError(t, "tiering", p.dst.setConfig(name, "remote.storage.enable", "true"), kerr.PolicyViolation, "cannot be tiered")
 	added, err := p.dst.admin.CreatePartitions(p.dst.ctx(), 1, name)
