@@ -154,7 +154,7 @@ func (m dirMove) refused(code int16) error {
 
 func (a *App) awaitDirMoves(ctx context.Context, s *session, moves []dirMove) error {
 	brokers := dirMoveBrokers(moves)
-	return a.await(ctx, func() (string, error) {
+	return a.await(ctx, func() (string, bool, error) {
 		v := s.dirView(ctx, brokers...)
 		left, bytes, obstacle := 0, int64(0), ""
 		for _, m := range moves {
@@ -166,15 +166,13 @@ func (a *App) awaitDirMoves(ctx context.Context, s *session, moves []dirMove) er
 			case r.dir != nil && r.dir.path == m.To:
 			case r.dir == nil && !slices.ContainsFunc(v.of(m.Broker), func(d *dataDir) bool { return d.failed }): // It was deleted.
 			default:
-				return "", fmt.Errorf("the move of %s to %s has stopped: it was cancelled, or broker %d has restarted or logged why "+
+				return "", false, fmt.Errorf("the move of %s to %s has stopped: it was cancelled, or broker %d has restarted or logged why "+
 					"(\"shard not moved\"); repeat the command to finish", m.label(), m.To, m.Broker)
 			}
 		}
-		if left == 0 {
-			return "", nil
-		}
 		total := count(int64(len(moves)), "replica")
-		return fmt.Sprintf("moved %d of %s between directories, %s left to copy%s", len(moves)-left, total, size(bytes), obstacle), nil
+		line := fmt.Sprintf("moved %d of %s between directories, %s left to copy%s", len(moves)-left, total, size(bytes), obstacle)
+		return line, left == 0, nil
 	})
 }
 

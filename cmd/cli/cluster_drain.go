@@ -123,12 +123,12 @@ func (a *App) cordonLate(ctx context.Context, s *session, view *dirView, dir *da
 	if err := s.startDirMoves(ctx, moves); err != nil {
 		return err
 	}
-	return a.await(ctx, func() (string, error) {
+	return a.await(ctx, func() (string, bool, error) {
 		if err := s.cordon(ctx, view, dir); !errors.Is(err, kerr.KafkaStorageError) {
-			return "", err
+			return "the cordon is recorded", true, err
 		}
 		return fmt.Sprintf("waiting for room to record the cordon; if no move makes any, free a few MB on the disk of node %d that has meta/",
-			dir.broker), nil
+			dir.broker), false, nil
 	})
 }
 

@@ -98,11 +98,11 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 				return err
 			}
 			verified = true
-			err = a.await(ctx, func() (string, error) {
+			err = a.await(ctx, func() (string, bool, error) {
 				if v, err := s.view(ctx); err != nil || !v.up(r.Node) || slices.ContainsFunc(v.partitions, r.holds) {
-					return "", err
+					return "", true, err
 				}
-				return fmt.Sprintf("node %d has no replicas left: stop it now; waiting", r.Node), nil
+				return fmt.Sprintf("node %d has no replicas left: stop it now; waiting", r.Node), false, nil
 			})
 		default:
 			if !verified && !r.loseDamaged {

@@ -126,16 +126,16 @@ func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
 	// Take the nodes in the order in which they stop: one may wait until another's seat as a voter has been filled.
 	for len(leaving) > 0 && !f.moveOnly {
 		var stopped int32
-		if err := a.await(ctx, func() (string, error) {
+		if err := a.await(ctx, func() (string, bool, error) {
 			v, err := s.view(ctx)
 			if err != nil {
-				return "", err
+				return "", false, err
 			}
 			if down := slices.DeleteFunc(slices.Clone(leaving), v.up); len(down) > 0 {
 				stopped = down[0]
-				return "", nil
+				return "", true, nil
 			}
-			return fmt.Sprintf("the nodes %v have no replicas left: stop them now; waiting", leaving), nil
+			return fmt.Sprintf("the nodes %v have no replicas left: stop them now; waiting", leaving), false, nil
 		}); err != nil {
 			return err
 		}

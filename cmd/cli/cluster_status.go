@@ -120,7 +120,7 @@ func (a *App) awaitHealthy(parent context.Context, flags *clientFlags, wait time
 	ctx, stop := interruptible(parent)
 	defer stop()
 	end := time.Now().Add(wait)
-	return a.await(ctx, func() (string, error) {
+	return a.await(ctx, func() (string, bool, error) {
 		err := flags.admin(ctx, func(ctx context.Context, s *session) error {
 			status, err := s.status(ctx)
 			if err == nil && !status.Healthy {
@@ -129,12 +129,15 @@ func (a *App) awaitHealthy(parent context.Context, flags *clientFlags, wait time
 			return err
 		})
 		if _, usage := errors.AsType[*usageError](err); usage {
-			return "", err
+			return "", false, err
 		}
-		if err == nil || time.Now().After(end) {
-			return "", nil
+		switch {
+		case err == nil:
+			return "the cluster is healthy", true, nil
+		case time.Now().After(end):
+			return fmt.Sprintf("gave up waiting after %v", wait), true, nil
 		}
-		return "waiting: " + err.Error(), nil
+		return "waiting: " + err.Error(), false, nil
 	})
 }
 

@@ -12,17 +12,20 @@ import (
 // awaitVerified waits until a node has removed the logs that were moved away from one of its directories, or from all with "".
 // Until then they may hold the only intact copy of a record, so the disk must stay.
 func (a *App) awaitVerified(ctx context.Context, s *session, node int32, dir string) error {
-	return a.await(ctx, func() (string, error) {
+	return a.await(ctx, func() (string, bool, error) {
 		v, err := s.view(ctx)
 		if err != nil || !v.up(node) {
-			return "", err
+			return fmt.Sprintf("node %d has stopped", node), true, err
 		}
 		nodes := []nodeStatus{{ID: node, State: "up"}}
 		s.addDirectories(ctx, nodes)
 		if nodes[0].Directories == nil && !nodes[0].earlierRelease {
-			return fmt.Sprintf("waiting for node %d to answer", node), nil
+			return fmt.Sprintf("waiting for node %d to answer", node), false, nil
 		}
-		return verifying(node, dir, nodes[0].Directories), nil
+		if line := verifying(node, dir, nodes[0].Directories); line != "" {
+			return line, false, nil
+		}
+		return fmt.Sprintf("node %d has removed the moved logs", node), true, nil
 	})
 }
 

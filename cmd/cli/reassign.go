@@ -144,10 +144,10 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 	for _, m := range moves {
 		targets[m.topicPartition] = m.To
 	}
-	return a.await(ctx, func() (string, error) {
+	return a.await(ctx, func() (string, bool, error) {
 		v, err := s.view(ctx)
 		if err != nil {
-			return "", err
+			return "", false, err
 		}
 		st := s.storage(ctx, v)
 		left, bytes, obstacle := 0, int64(0), ""
@@ -155,9 +155,9 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 			switch to := targets[p.topicPartition]; {
 			case to == nil:
 			case v.controller < 0:
-				return "waiting: " + errNoQuorum.Error(), nil
+				return "waiting: " + errNoQuorum.Error(), false, nil
 			case !slices.Equal(to, p.target()):
-				return "", fmt.Errorf("the move of %s was cancelled or redirected by someone else", p.label())
+				return "", false, fmt.Errorf("the move of %s was cancelled or redirected by someone else", p.label())
 			case p.moving():
 				left, bytes = left+1, bytes+st.toCopy(p, to)
 				if down := slices.DeleteFunc(p.target(), v.up); len(down) > 0 {
@@ -167,25 +167,27 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 				}
 			}
 		}
-		if left == 0 {
-			return "", nil
-		}
 		total := count(int64(len(moves)), "partition")
-		return fmt.Sprintf("reassigned %d of %s, %s left to copy%s", len(moves)-left, total, size(bytes), obstacle), nil
+		return fmt.Sprintf("reassigned %d of %s, %s left to copy%s", len(moves)-left, total, size(bytes), obstacle), left == 0, nil
 	})
 }
 
-// await polls look until it returns an empty progress line or an error. It shows every line on a terminal, and otherwise one
-// every ten seconds.
-func (a *App) await(ctx context.Context, look func() (string, error)) error {
+// await polls look until it is done or fails. It shows every progress line on a terminal, and erases the last. Elsewhere it logs
+// one every ten seconds and then the final one, unless that is empty, so that the log does not end with an outdated line.
+func (a *App) await(ctx context.Context, look func() (line string, done bool, err error)) error {
 	if a.Terminal {
 		defer fmt.Fprint(a.Err, "\r\033[K")
 	}
 	for began, logged := time.Now(), (time.Time{}); ; {
-		line, err := look()
+		line, done, err := look()
 		switch {
-		case err != nil || line == "":
+		case err != nil:
 			return err
+		case done:
+			if !logged.IsZero() && line != "" {
+				fmt.Fprintln(a.Err, escape.Line(line))
+			}
+			return nil
 		case a.Terminal:
 			fmt.Fprint(a.Err, "\r\033[K", escape.Line(line))
 		case time.Since(logged) >= 10*time.Second:
