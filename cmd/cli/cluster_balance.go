@@ -12,11 +12,15 @@ import (
 	"millrace/internal/textfile"
 )
 
-const factorsBytesMax = 64 << 20
+const (
+	factorsBytesMax = 64 << 20
+	balanceCommand  = "cluster balance"
+)
 
 type balanceFlags struct {
 	throttle                rateFlag
 	load                    loadFlags
+	plan                    planFlags
 	factorsFile             string
 	execute, cancel, asJSON bool
 }
@@ -45,7 +49,9 @@ func (a *App) clusterBalanceCommand() *cobra.Command {
 		Use:   "balance",
 		Short: "Even out replicas and leaders, for example after adding a node",
 		Long: `Show a plan that spreads each partition over the racks, and evens out the numbers of replicas and leaders per broker while
-moving few replicas. --execute applies the plan and waits. If it is interrupted, the moves continue; repeat it to finish.
+moving few replicas. --execute makes a plan, applies it and waits. If it is interrupted, the moves continue; repeat it to finish.
+
+To apply exactly the plan that you have reviewed, --save it and pass the file to --plan. It is refused if its partitions have moved.
 
 --by bytes makes the brokers, and the data directories of each, equally full instead. --by traffic makes them equally busy.
 Both copy as little as they can, keep each partition in as many racks, and fill no disk.
@@ -53,7 +59,8 @@ Both copy as little as they can, keep each partition in as many racks, and fill 
 After a restore, pass the file that it left in the data directory to --replication-factors to give topics their replicas back.`,
 		Example: `  millrace cluster balance
   millrace cluster balance --execute --throttle 50MB
-  millrace cluster balance --by bytes,traffic
+  millrace cluster balance --by bytes,traffic --save plan.json
+  millrace cluster balance --plan plan.json --execute
   millrace cluster balance --replication-factors /var/lib/millrace/replication-factors.json --execute`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -63,7 +70,7 @@ After a restore, pass the file that it left in the data directory to --replicati
 			if f.cancel && f.factorsFile != "" {
 				return usagef("--cancel cannot be combined with --replication-factors")
 			}
-			if err := cmp.Or(refuseEmpty(cmd, "replication-factors"), f.load.check(cmd)); err != nil {
+			if err := cmp.Or(refuseEmpty(cmd, "replication-factors"), f.load.check(cmd), f.plan.read(cmd)); err != nil {
 				return err
 			}
 			factors, err := readFactors(f.factorsFile)
@@ -73,6 +80,9 @@ After a restore, pass the file that it left in the data directory to --replicati
 			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
 				if f.cancel {
 					return a.cancelMoves(ctx, s, f.asJSON)
+				}
+				if f.plan.saved != nil {
+					return a.balanceAsSaved(ctx, s, f)
 				}
 				if len(f.load.by) > 0 {
 					return a.balanceLoad(ctx, s, f)
@@ -84,6 +94,7 @@ After a restore, pass the file that it left in the data directory to --replicati
 	client.add(cmd)
 	f.throttle.add(cmd)
 	f.load.add(cmd)
+	f.plan.add(cmd)
 	cmd.Flags().StringVar(&f.factorsFile, "replication-factors", "", "JSON `FILE` with the minimum replication factor of each topic")
 	cmd.Flags().BoolVar(&f.execute, "execute", false, "apply the plan")
 	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments and moves between directories, and remove their throttles")
@@ -128,6 +139,9 @@ func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors m
 	}
 	pl.Balance()
 	r, err := describeBalance(pl)
+	if err == nil {
+		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, nil, r.Elections})
+	}
 	if err == nil && !f.asJSON {
 		err = a.table(r.write)
 	}
@@ -145,7 +159,7 @@ func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors m
 	case f.execute || len(r.Moves)+len(r.Elections) == 0:
 		_, err = fmt.Fprintln(a.Out, "the cluster is balanced")
 	default:
-		fmt.Fprintln(a.Err, "nothing was changed: add --execute to apply the plan")
+		f.plan.advise(a)
 	}
 	return err
 }

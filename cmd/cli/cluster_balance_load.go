@@ -84,6 +84,9 @@ type diskRow struct {
 
 func (a *App) balanceLoad(ctx context.Context, s *session, f balanceFlags) error {
 	pl, r, err := a.planLoad(ctx, s, f.load)
+	if err == nil {
+		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, r.DirMoves, r.Elections})
+	}
 	if err == nil && !f.asJSON {
 		err = a.table(r.write)
 	}
@@ -99,7 +102,7 @@ func (a *App) balanceLoad(ctx context.Context, s *session, f balanceFlags) error
 	case f.asJSON:
 		err = a.printJSON(r)
 	case !f.execute && len(r.Moves)+len(r.DirMoves)+len(r.Elections) > 0:
-		fmt.Fprintln(a.Err, "nothing was changed: add --execute to apply the plan")
+		f.plan.advise(a)
 	case r.Even:
 		_, err = fmt.Fprintln(a.Out, "the cluster is balanced")
 	default:

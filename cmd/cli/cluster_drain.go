@@ -25,6 +25,7 @@ type drain struct {
 
 	throttle rateFlag
 	keepFree percentFlag
+	files    planFlags
 	asJSON   bool
 }
 
@@ -38,7 +39,9 @@ func (a *App) clusterDrainCommand() *cobra.Command {
 have no room. The directory may be full. If it has failed, other nodes copy its partitions from their leaders.
 
 --execute adds the directory to the node's cordoned.log.dirs, so that it gets no new partitions, applies the plan and waits.
-If it is interrupted, the moves continue; repeat it to finish.`,
+If it is interrupted, the moves continue; repeat it to finish.
+
+--execute makes a new plan, unless --plan names one that --save wrote. Partitions that have arrived since then are moved afterwards.`,
 		Example: `  millrace cluster drain 2 /disk2/millrace
   millrace cluster drain 2 /disk2/millrace --execute --throttle 50MB`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,6 +51,9 @@ If it is interrupted, the moves continue; repeat it to finish.`,
 			id, err := strconv.ParseUint(args[0], 10, 31)
 			if err != nil {
 				return usagef("%q is not the id of a node; `millrace cluster status` lists them", args[0])
+			}
+			if err := d.files.read(cmd); err != nil {
+				return err
 			}
 			d.Node, d.Directory = int32(id), args[1]
 			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
@@ -59,7 +65,7 @@ If it is interrupted, the moves continue; repeat it to finish.`,
 				case d.Executed:
 					_, err = escape.Fprintf(a.Out, "%s of node %d is drained and cordoned\n", d.Directory, d.Node)
 				default:
-					fmt.Fprintln(a.Err, "nothing was changed: add --execute to cordon the directory and apply the plan")
+					d.files.advise(a)
 				}
 				return err
 			})
@@ -67,8 +73,9 @@ If it is interrupted, the moves continue; repeat it to finish.`,
 	}
 	client.add(cmd)
 	d.throttle.add(cmd)
+	d.files.add(cmd)
 	addKeepFree(cmd, &d.keepFree)
-	cmd.Flags().BoolVar(&d.Executed, "execute", false, "apply the plan")
+	cmd.Flags().BoolVar(&d.Executed, "execute", false, "cordon the directory and apply the plan")
 	cmd.Flags().BoolVar(&d.asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -88,7 +95,7 @@ func (a *App) drain(ctx context.Context, s *session, d *drain) error {
 		if err != nil {
 			return err
 		}
-		moves, dirMoves, err := d.plan(pl, view, dir)
+		moves, dirMoves, err := d.nextPlan(pl, view, dir, first)
 		if err != nil {
 			return err
 		} else if !first && len(moves)+len(dirMoves) == 0 {
@@ -130,6 +137,20 @@ func (a *App) cordonLate(ctx context.Context, s *session, view *dirView, dir *da
 		return fmt.Sprintf("waiting for room to record the cordon; if no move makes any, free a few MB on the disk of node %d that has meta/",
 			dir.broker), false, nil
 	})
+}
+
+// nextPlan returns the moves of a round. Those of the first come from --plan, or go to --save.
+func (d *drain) nextPlan(pl *planner, view *dirView, dir *dataDir, first bool) ([]move, []dirMove, error) {
+	command := fmt.Sprintf("cluster drain %d %s", d.Node, dir.path)
+	if first && d.files.saved != nil {
+		p, err := d.files.remaining(command, pl, view)
+		return p.Moves, p.DirMoves, err
+	}
+	moves, dirMoves, err := d.plan(pl, view, dir)
+	if err == nil {
+		err = d.files.keep(savedPlan{pl.id, command, moves, dirMoves, nil})
+	}
+	return moves, dirMoves, err
 }
 
 func (d *drain) plan(pl *planner, view *dirView, dir *dataDir) ([]move, []dirMove, error) {

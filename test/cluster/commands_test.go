@@ -139,6 +139,29 @@ func TestFourthNodeIsBalancedAndFirstRemoved(t *testing.T) {
 	verify()
 }
 
+func TestBalanceRunsTheReviewedPlan(t *testing.T) {
+	o := operate(t)
+	crowded := slices.Repeat([][]int32{{1}}, 6)
+	reviewed, plan := o.NewTopic(t, nil, crowded...), t.TempDir()+"/plan.json"
+	o.cli(0, "cluster balance --save "+plan, "4 partitions to reassign", "--plan "+plan+" --execute")
+	later := o.NewTopic(t, nil, crowded...)
+	o.cli(0, "cluster balance", "8 partitions to reassign")
+	o.cli(0, "cluster balance --plan "+plan, "4 partitions to reassign", "nothing was changed")
+	o.cli(0, "cluster balance --execute --plan "+plan, "4 partitions to reassign", "the plan was applied")
+	for name, want := range map[string]int{reviewed.Name: 4, later.Name: 0} {
+		moved := 0
+		for _, p := range o.Controller(t, o.Node(1)).Metadata(t, name).Topics[0].Partitions {
+			if p.Replicas[0] != 1 {
+				moved++
+			}
+		}
+		o.is("moved partitions of "+name, moved, want)
+	}
+	o.cli(0, "cluster balance --execute --json --plan "+plan, `"executed": true`, `"moves": []`)
+	o.cli(0, "topic alter -r 2 "+reviewed.Name)
+	o.cli(1, "cluster balance --execute --plan "+plan, "does not fit the cluster")
+}
+
 func TestN48ThrottledMove(t *testing.T) {
 	o := operate(t)
 	topic := o.NewTopic(t, nil, []int32{1, 2})
@@ -156,7 +179,7 @@ func TestN48ThrottledMove(t *testing.T) {
 
 	o.cli(0, "config set broker 1 leader.replication.throttled.rate=777000000")
 	began := time.Now()
-	o.cli(0, alter+" -r 3 --throttle 1MB")
+	o.cli(0, alter+" -r 3 --throttle 1MB", "reassigned 1 of 1 partition, 0 B left")
 	if took := time.Since(began); took < 1700*time.Millisecond { // the first and the last tenth of a second are not waited for
 		t.Errorf("2 MB at 1 MB/s took %v", took)
 	}
