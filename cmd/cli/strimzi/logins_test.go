@@ -23,7 +23,8 @@ func TestLoginsOf(t *testing.T) {
 	f("listeners=SSL://:1 ssl.client.auth=required listener.name.ssl.ssl.client.auth=none", Logins{})
 	f("listeners=SASL_SSL://:1 listener.name.sasl_ssl.ssl.client.auth=required", Logins{Passwords: true})
 	f("listeners=SASL_SSL://:1 listener.name.sasl_ssl.sasl.enabled.mechanisms=OAUTHBEARER", Logins{})
-	f("listeners=A://:1,b://:2 listener.security.protocol.map=A:SASL_PLAINTEXT,B:SSL listener.name.b.ssl.client.auth=required", Logins{true, true})
+	f("listeners=A://:1,b://:2 listener.security.protocol.map=A:SASL_PLAINTEXT,B:SSL listener.name.b.ssl.client.auth=required",
+		Logins{true, true})
 }
 
 func TestNewUsersThatCannotLogIn(t *testing.T) {
