@@ -14,7 +14,7 @@ import (
 
 func readPage(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("docs/reference/" + name)
+	text, err := os.ReadFile("docs/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +196,7 @@ var formatPhrases = map[string]map[string]string{
 
 // TestTidyFormatPage compares docs/reference/format.md with the code's versions, sizes, keys and kinds.
 func TestTidyFormatPage(t *testing.T) {
-	page := strings.Join(strings.Fields(readPage(t, "format.md")), " ")
+	page := strings.Join(strings.Fields(readPage(t, "reference/format.md")), " ")
 	page = regexp.MustCompile(`(\d),(\d{3})`).ReplaceAllString(page, "$1$2")
 	required := regexp.MustCompile(`^kind[A-Z]|^[a-z]\w*Version$`)
 	of := constants(t)
@@ -226,7 +226,7 @@ func TestTidyFormatPage(t *testing.T) {
 
 // TestTidyFormatPageShowsGoldenBytes checks that the examples of format.md are the bytes that the encoders are tested against.
 func TestTidyFormatPageShowsGoldenBytes(t *testing.T) {
-	page := readPage(t, "format.md")
+	page := readPage(t, "reference/format.md")
 	for _, dir := range []string{"engine", "engine/model", "packed"} {
 		paths, _ := filepath.Glob(dir + "/testdata/*.hex")
 		if len(paths) == 0 {
@@ -240,9 +240,9 @@ func TestTidyFormatPageShowsGoldenBytes(t *testing.T) {
 	}
 }
 
-// TestTidyBehaviourPage checks that every row of docs/reference/behaviour.md has a test, and every id in a test's name a row.
+// TestTidyBehaviourPage checks that every row of docs/contributing/behaviour.md has a test, and every id in a test's name a row.
 func TestTidyBehaviourPage(t *testing.T) {
-	page := readPage(t, "behaviour.md")
+	page := readPage(t, "contributing/behaviour.md")
 	prefix, oneID := regexp.MustCompile(`^Test([A-Z]\d{2,3})+`), regexp.MustCompile(`[A-Z]\d{2,3}`)
 	tested := map[string]bool{}
 	_, all := sources(t)
@@ -255,14 +255,14 @@ func TestTidyBehaviourPage(t *testing.T) {
 			for _, id := range oneID.FindAllString(prefix.FindString(f.Name.Name), -1) {
 				tested[id] = true
 				if !strings.Contains(page, "\n| "+id+" |") {
-					t.Errorf("%s: docs/reference/behaviour.md has no row %s for %s", s.name, id, f.Name.Name)
+					t.Errorf("%s: docs/contributing/behaviour.md has no row %s for %s", s.name, id, f.Name.Name)
 				}
 			}
 		}
 	}
 	for _, row := range regexp.MustCompile(`(?m)^\| ([A-Z]\d{2,3}) \|`).FindAllStringSubmatch(page, -1) {
 		if !tested[row[1]] {
-			t.Errorf("docs/reference/behaviour.md: no test is named Test%s...", row[1])
+			t.Errorf("docs/contributing/behaviour.md: no test is named Test%s...", row[1])
 		}
 	}
 }

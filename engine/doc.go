@@ -6,4 +6,31 @@
 // Read uses an immutable list of segments and an in-memory index, and returns a Span: a lease on mapped bytes.
 //
 // After a crash, Open verifies the appends written since the last checkpoint and ends each log at the last intact one.
+//
+// # Rules
+//
+//   - Call Shard.Watch first and check the shard's state afterwards. In the other order, an append in between would wake nobody.
+//   - State derived from the log, such as producer sequences, is updated when an append is submitted and rolled back if its write fails.
+//   - Every change of a log, except an append or a higher log start offset, calls invalidateCaches. Cached buffers are shared and never
+//     change.
+//   - A segment's file size is not its log end: large writes are padded with zeros (padding.go).
+//   - Appends go through the page cache, not O_DIRECT (docs/contributing/hot-path.md).
+//   - A failed fsync is never retried: that data directory takes no more writes.
+//   - Files are never shortened below what was published. Readers run under a guard that turns SIGBUS into an error.
+//   - When an append is acknowledged is decided in watermark.go.
+//   - A group commit of small appends copies them into a journal with one direct, durable write through io_uring, in place of an fsync of
+//     each segment (groupcommit.go). Segments are always written first, so no reader knows of the journal.
+//
+// # Background work
+//
+//   - groupCommitter, flushTimer: fsync for flush.messages and flush.ms.
+//   - indexer, checkpointer: save index entries and recovery points.
+//   - journalSet: fsyncs the segments that a journal file covers, and removes it.
+//   - expirer: retention and producer expiry; while space is scarce, frees that of deleted records (reclaim.go).
+//   - compactionScheduler: picks the dirtiest shard and gives it to millrace compact.
+//   - verifier, scrubber: locate the damage that readers meet; verify every segment in turn.
+//   - replayer: derives state from the log again after a repair.
+//   - fileReaper, spaceMonitor: close and remove files, watch free space.
+//   - producerEvictor: makes room in the ProducerBudget that all stores share.
+//   - preallocator, writeback: allocate blocks ahead of growing segments, and write their dirty pages steadily.
 package engine

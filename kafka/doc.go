@@ -6,6 +6,15 @@
 // Produce, Fetch, ShareFetch and ShareAcknowledge run on the event loops, parse their requests in place and allocate nothing
 // in the steady state. All other APIs run on workers, as does any part of those four that is too much work for a loop.
 //
-// The requests of one connection are answered in order. A request of a worker API waits until all earlier ones are
-// finished, and blocks all later ones.
+// The requests of one connection are answered in order. Produce and Fetch overlap, and so do commits and heartbeats (pipeline.go).
+// Any other request waits for those before it and holds up those behind it.
+//
+// # Rules
+//
+//   - A connection, its requests and its long polls belong to its loop. State that refers to the loop follows it in move.go.
+//   - A few bytes of request must not cost much memory. Fetch replies grow with what the peer has read (stall.go), and are never empty
+//     while there are records. Responses about many partitions are built a few at a time (largereplies.go).
+//   - A fetch's limits count bytes as they are sent. A read converts them by its first append's header (engine.Form), and the encoder
+//     enforces them.
+//   - No request changes a process-wide setting.
 package kafka

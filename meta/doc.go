@@ -8,6 +8,12 @@
 // In a cluster every node is a member. It joins as a learner (Admit), and the leader keeps one, three or five members as voters.
 // In a cluster, Open does not wait for a leader; the machines are up to date only after Barrier.
 //
-// Any node may call Propose. A component that runs only on the leader uses ProposeIn, whose commands have no effect in another
-// term.
+// Any node may call Propose. The controller and the coordinators, which run only on the leader, use ProposeIn, which appends in the
+// given term or not at all.
+//
+// A rejected command is an ordinary result of a state machine; only an unreadable entry or a panic stops a node. A panic in a
+// group's rules disables only that group.
+//
+// A member's image is current only after Node.Barrier, which Metadata and admin requests pass (kafka/catchup.go). Snapshots must be
+// byte-equal on all nodes, which compare hashes.
 package meta

@@ -8,10 +8,10 @@
 //
 // # How it is built
 //
-// A Loop runs gnet's poller (pkg/netpoll) but reads and writes its sockets itself, because gnet's engine cannot do backpressure
-// or half-close, or survive running out of file descriptors (see Loop). Sockets are registered once, edge-triggered. An event
-// only sets a flag; Loop.pump then advances the connection as far as possible. Pausing a connection simply means not reading
-// it.
+// A Loop runs gnet's poller (pkg/netpoll) but reads and writes its sockets itself, because gnet's engine cannot pause reading,
+// closes at a half-close while responses are due, ends on EMFILE and buffers unsent bytes without bound (see Loop).
+// Sockets are registered once, edge-triggered. An event only sets a flag; Loop.pump then advances the connection as far as
+// possible. Pausing a connection simply means not reading it.
 //
 // A connection from a proxy is admitted only once its PROXY header has named the client (proxy.go).
 //
@@ -24,4 +24,10 @@
 //     waiting for it cannot deadlock.
 //   - An extra quarter of InflightBytesMax covers the parked frames of slow senders (slowsender.go).
 //   - Each connection may have OutboundBytesMax plus one reply unsent, and 1,024 exchanges.
+//
+// # Rules
+//
+//   - An event loop never blocks: no disk write, cold page, Raft or lock held over I/O. Results come back through Loop.Post.
+//   - A frame above 16 MiB is a mapping that is freed as it is consumed. Touching it after its exchange has ended faults.
+//   - All bytes of a connection pass the layers of layer.go.
 package netio

@@ -6,4 +6,7 @@
 // shard, and an Inbox, through which finished appends and moved watermarks come back.
 //
 // A member of a cluster goes through New, Join, Announce (once its listeners are open), Leave, StopPeers and Close.
+//
+// With ACLs enabled, a Lookup refuses a request that has no session. After an unclean stop, leader epochs rise before the first
+// append.
 package node

@@ -1,4 +1,8 @@
 // Package compact rewrites sealed segments so that each key keeps only its last record. It normally runs in its own
 // process and shares only files and two pipes with the store, which sends a Job and receives Reports. It never changes an
 // existing file: an Output takes effect when the store swaps it in.
+//
+// It has a process of its own because a low-priority thread inside the broker stalls Go's scheduler and collector. The child
+// inherits the directory's locks and dies with the broker. Its output has the number of the last segment that it replaces, the base
+// offset of the first and a higher generation, so the log can be found from the files alone, without a manifest.
 package compact

@@ -3,6 +3,8 @@
 //
 // ID is applied once, where an id enters a report. Line, Text and JSON are applied on output and are idempotent.
 // Ordinary text, backslashes included, passes through all of them unchanged.
+//
+// All text of clients goes through this package before it reaches a terminal, a label or JSON.
 package escape
 
 import (

@@ -219,7 +219,7 @@ func TestLostHeartbeatsRepeatNoRecord(t *testing.T) {
 }
 
 // Heartbeats have no sequence number, so one that arrives after its retry can release a partition that the retry brought.
-// This limit of the protocol (see docs/groups.md) also shows that the simulation can detect two owners.
+// This limit of the protocol (see docs/reference/groups.md) also shows that the simulation can detect two owners.
 func TestOvertakenHeartbeatCanGiveTwoOwners(t *testing.T) {
 	for seed := range uint64(500) {
 		if lossyHistory(seed, true)[faultTwoOwners] {

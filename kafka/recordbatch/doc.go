@@ -12,4 +12,7 @@
 //
 // Uncompressed batches allocate nothing in either direction. No allocation is ever sized by a count or length that a batch
 // merely claims.
+//
+// Assembly cannot be preempted, so a call takes at most perf.KernelBytesMax. The assembly reports no errors: it stops, and Go code
+// handles that record. A block may be encoded before its checksum is verified, but is never sent before.
 package recordbatch

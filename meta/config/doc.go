@@ -9,4 +9,7 @@
 // entries for DescribeConfigs.
 //
 // The package is pure: no files, no environment, no clock. Everything it returns is immutable.
+//
+// A cluster.Topic's Configs may hold inherited defaults (inherited.go). Read a value through the resolver or Override, and apply a
+// client's change with Image.Reconfigure.
 package config

@@ -1,5 +1,7 @@
 // Package auth authenticates and authorizes clients, for every protocol. A login yields a Session, whose permissions follow the
 // cluster state. The package also writes logins and denials to the audit log.
+//
+// TLS handshakes and logins run on bounded goroutines of their own.
 package auth
 
 import (

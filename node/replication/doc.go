@@ -11,4 +11,13 @@
 //
 // Records and pulls acquire only the locks of their partition and their link. The order is feed.intake, partition.mu, and then
 // one of Replicator.mu, feed.mu, fetcher.mu and the shard's. None is held while waiting for I/O.
+//
+// # Rules
+//
+//   - A replica whose disk is full must not pull, or it would rejoin the ISR. It probes for the log start instead
+//     (node/replica/probe.go).
+//   - A replica leaves the ISR and ELR before its log is emptied, and a restart never makes its log count as more complete than before
+//     (engine/evidence.go).
+//   - A follower whose log ends below the last tombstone or marker that its leader has removed is copied again from the start
+//     (engine/purged.go).
 package replication

@@ -14,6 +14,16 @@
 //
 // Appends never wait for the store, except that a replica whose log lacks records of the store must catch up before it leads;
 // see Service.Prepare.
+//
+// # Rules
+//
+//   - A Log leases a span from the shard's engine.Reader or from a cache of decoded chunks. On a miss, a goroutine loads the chunk and
+//     wakes the shard's watchers, so no loop or worker waits for the store.
+//   - The eviction is committed too, before the shard's log start is raised.
+//   - Objects are built in memory, two at a time, because a full disk must not stop the uploads that free it.
+//   - An object is garbage if the committed sequence has passed it and no manifest leads to it. That holds however stale the sweeper's
+//     image is.
+//   - A cluster state that lacks a change of the store's newest backup writes nothing (node/backup/lineage.go).
 package tier
 
 import "errors"

@@ -1,5 +1,8 @@
 // Package work runs jobs that are too slow for an event loop, for all protocols, on goroutines that are started on demand. It
 // also defines Loop, the interface through which results return to an event loop.
+//
+// Commits and heartbeats, metadata of all topics, and batches that expand far beyond their size each have their own class of workers.
+// Long work on a worker calls perf.GiveWay.
 package work
 
 import (
