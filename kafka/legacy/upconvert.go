@@ -65,13 +65,15 @@ func (c *Converter) encode(b *batch, logAppendTime bool) (out []byte, err error)
 func (c *Converter) Produced(set []byte, bytesMax int64) ([]byte, error) {
 	var b batch
 	var m message
-	logAppendTime := false
+	first, logAppendTime := set, false
 	for recordbatch.Whole(set) {
 		size, err := m.parse(set)
 		switch {
 		case err != nil:
 		case b.codec != model.CodecNone || m.codec() != model.CodecNone && b.NumRecords > 0:
 			err = refuse(recordbatch.ErrInvalidRecord, "a compressed message is not the only one")
+		case byte(m.Magic) != first[magicAt]:
+			err = refuse(recordbatch.ErrInvalidRecord, "the messages differ in their magic")
 		case m.codec() == model.CodecNone:
 			b.add(&m, int64(b.NumRecords), m.Timestamp)
 		default:

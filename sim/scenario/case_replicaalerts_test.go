@@ -15,7 +15,7 @@ import (
 	"millrace/test/lab"
 )
 
-// These tests bring about the state in which an alert of docs/alerts.yml fires, and follow each remedy that docs/monitoring.md
+// These tests bring about the state in which an alert of docs/alerts.yml fires, and follow each remedy that docs/reference/alerts.md
 // gives for it. An alert is named by the gauge in its expression, which onCall.worst evaluates:
 //
 //	MillracePartitionsOffline: (max without (instance, pod, kubernetes_pod_name)

@@ -15,7 +15,7 @@ import (
 	"millrace/test/lab"
 )
 
-// Each test brings about the state in which an alert of docs/alerts.yml fires, follows the remedy of docs/monitoring.md, and sees it
+// Each test brings about the state in which an alert of docs/alerts.yml fires, follows the remedy of docs/reference/alerts.md, and sees it
 // clear. The conditions restate the quoted expressions, with shorter ranges. test/manual compares the quotes with the rules.
 
 // seriesSum adds up the series of a node's metric.

@@ -91,6 +91,23 @@ func TestDifferentialOldProduce(t *testing.T) {
 	}
 }
 
+// readOld fetches until nothing more comes, since the brokers end a response in different places.
+func readOld(c *bt.Conn, version int16, topic bt.Topic, from bt.FetchFrom) (text string) {
+	for {
+		p := c.FetchParts(bt.FetchRequest(version, 0, topic, from))[0]
+		messages, _, err := bt.DecodeMessages(p.RecordBatches)
+		if len(messages) == 0 {
+			return text + fmt.Sprintf("error %d high watermark %d null %v %v", p.ErrorCode, p.HighWatermark, p.RecordBatches == nil, err)
+		}
+		for _, m := range messages {
+			m.Timestamp = min(m.Timestamp, 1_750_000_000_000) // Each broker has its own time of appending.
+			if m.Offset >= from.Offset {                      // Kafka sends all of a compressed batch.
+				text, from.Offset = text+fmt.Sprintf("%#v ", m), m.Offset+1
+			}
+		}
+	}
+}
+
 func TestDifferentialOldFetch(t *testing.T) {
 	for _, kind := range []string{"CreateTime", "LogAppendTime"} {
 		compare := both(t, map[string]string{"message.timestamp.type": kind})
@@ -102,18 +119,7 @@ func TestDifferentialOldFetch(t *testing.T) {
 			for _, partition := range []int32{0, 1, 2} {
 				for _, offset := range []int64{0, 1, 3, 4, 5, 6, -1} {
 					compare(fmt.Sprintf("%s v%d partition %d offset %d", kind, version, partition, offset), func(c *bt.Conn, topic bt.Topic) string {
-						p := c.FetchParts(bt.FetchRequest(version, 0, topic, bt.FetchFrom{Partition: partition, Offset: offset}))[0]
-						messages, _, err := bt.DecodeMessages(p.RecordBatches)
-						text := fmt.Sprintf("error %d high watermark %d null %v %v:", p.ErrorCode, p.HighWatermark, p.RecordBatches == nil, err)
-						for _, m := range messages {
-							if kind == "LogAppendTime" {
-								m.Timestamp = min(m.Timestamp, 1_790_000_000_000)
-							}
-							if m.Offset >= offset { // Kafka sends all of a compressed batch.
-								text += fmt.Sprintf(" %#v", m)
-							}
-						}
-						return text
+						return readOld(c, version, topic, bt.FetchFrom{Partition: partition, Offset: offset})
 					})
 				}
 			}
@@ -167,7 +173,8 @@ func TestDifferentialOldAdministration(t *testing.T) {
 				text += fmt.Sprint(c.Request(bt.CreateTopicsRequest(false, spec), version).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, " ")
 			}
 			for range 2 {
-				text += fmt.Sprintf("%+v", c.Request(&kmsg.DeleteTopicsRequest{TopicNames: []string{fresh}, TimeoutMillis: 10_000}, 0))
+				resp := c.Request(&kmsg.DeleteTopicsRequest{TopicNames: []string{fresh}, TimeoutMillis: 10_000}, 0).(*kmsg.DeleteTopicsResponse)
+				text += fmt.Sprint(*resp.Topics[0].Topic, resp.Topics[0].ErrorCode)
 			}
 			return text
 		})

@@ -11,21 +11,22 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-func TestMonitoringPageHasEveryAlert(t *testing.T) {
-	page := readPage(t, "monitoring.md")
+func TestAlertsPageHasEveryAlert(t *testing.T) {
+	page := readPage(t, "reference/alerts.md")
 	alerts := regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(readPage(t, "alerts.yml"), -1)
 	if len(alerts) == 0 {
 		t.Error("docs/alerts.yml has no alerts")
 	}
 	for _, alert := range alerts {
 		if !strings.Contains(page, alert[1]) {
-			t.Errorf("docs/monitoring.md does not explain %s", alert[1])
+			t.Errorf("docs/reference/alerts.md does not explain %s", alert[1])
 		}
 	}
 }
 
 // otherAlerts are about neither disks nor replicas.
 var otherAlerts = regexp.MustCompile(`^Millrace(Down|NotLeader|ConnectionsRefused|CompactionBehind|HalfSecured|LogDropped|` +
+	`RequestsUnsupported|` +
 	`MetricsIncomplete|QueueStuck|DeadLettersWaiting|ControllerLinkLost|ClockSkewed|RaftUnstable|StateDiverged|UploadBehind|BackupOld|` +
 	`(Group|Memory|Certificate|Transaction|Mirror|MQTT|Store)\w+)$`)
 

@@ -443,11 +443,6 @@ func TestE25ServedHeadersAreTrue(t *testing.T) {
 	bt.Want(t, "records", n, 18)
 }
 
-func TestE26FetchBeforeV4IsNotAdvertised(t *testing.T) {
-	_, c := start(t)
-	bt.Want(t, "lowest Fetch", c.Versions()[1][0], 4)
-}
-
 func TestM08DuplicatesInARequest(t *testing.T) {
 	b, c := start(t)
 	topic := b.NewTopic(t, 1, nil)

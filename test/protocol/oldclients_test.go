@@ -112,7 +112,7 @@ func TestC12PipelinedOldAndCurrentRequestsKeepTheirOrder(t *testing.T) {
 	bt.Want(t, "messages", oldFetch(t, c, 0, topic, bt.FetchFrom{}), strings.Join(want, " "))
 }
 
-func TestD30OldFetchLimits(t *testing.T) {
+func TestE26OldFetchLimits(t *testing.T) {
 	b, c := startForOldClients(t)
 	for _, topic := range []bt.Topic{b.NewTopic(t, 2, nil), b.NewPackedTopic(t)} {
 		c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("a", 1000), strings.Repeat("b", 1000), "c").Compressed(bt.Zstd))
@@ -124,7 +124,7 @@ func TestD30OldFetchLimits(t *testing.T) {
 	}
 }
 
-func TestD30OldConsumerCatchesUpOnALargeLog(t *testing.T) {
+func TestE26OldConsumerCatchesUpOnALargeLog(t *testing.T) {
 	b, c := startForOldClients(t)
 	topic := b.NewTopic(t, 1, nil)
 	for range 40 {
@@ -139,7 +139,7 @@ func TestD30OldConsumerCatchesUpOnALargeLog(t *testing.T) {
 	}
 }
 
-func TestD31OldConsumerPassesMarkersAndWaitsBehindThem(t *testing.T) {
+func TestE26OldConsumerPassesMarkersAndWaitsBehindThem(t *testing.T) {
 	b, c := startForOldClients(t)
 	topic := b.NewTopic(t, 1, nil)
 	x := c.NewTransactor(topic)

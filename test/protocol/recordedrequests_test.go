@@ -12,7 +12,7 @@ import (
 )
 
 // TestVectorsRequests replays requests recorded from real clients. Each is answered in its version, except that
-// Produce before v3 closes the connection.
+// Kafka 4 closes the connection of a Produce before v3.
 func TestVectorsRequests(t *testing.T) {
 	b, c := start(t)
 	for _, client := range []string{"kcat", "franz-go"} {
@@ -29,7 +29,7 @@ func TestVectorsRequests(t *testing.T) {
 			one.SendFrame(frame)
 			if produce, ok := req.(*kmsg.ProduceRequest); ok {
 				recordedBatch(t, b, c, what, produce, frame)
-				if produce.Version < 3 {
+				if produce.Version < 3 && c.Versions()[1][0] > 0 {
 					one.MustClose()
 					continue
 				}

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/monitoring.md says what to do on each.
+# Alert rules for Prometheus. docs/reference/alerts.md says what to do on each.
 groups:
   - name: millrace
     rules:
@@ -62,6 +62,10 @@ groups:
         expr: increase(millrace_net_connections_refused_total[5m]) > 0 or increase(millrace_net_connections_refused_address_total[5m]) > 0 or increase(millrace_net_connections_refused_rate_total[5m]) > 0 or increase(millrace_net_accept_pauses_total[5m]) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} rejects connections"}
+      - alert: MillraceRequestsUnsupported
+        expr: increase(millrace_kafka_unsupported_requests_total[15m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} refuses a client's API or version"}
       - alert: MillraceGroupsRefused
         expr: increase(millrace_group_refused_total[5m]) > 0
         labels: {severity: warning}
