@@ -20,7 +20,8 @@ func (r *shardRecovery) adoptGaps() error {
 				return fmt.Errorf("segment %s: %w", s.path, err)
 			}
 		}
-		if !s.gap {
+		deleted := i+1 < len(r.segments) && r.segments[i+1].base <= r.shard.logStart.Load() // by retention, which the index store forgot
+		if !s.gap && !deleted {
 			r.shard.store.log.Error("segment is shorter than recorded", "segment", s.path, "bytes", size, "recorded_bytes", recorded)
 			if s.recorded.Load() {
 				r.shard.suspectRange(s.base, s.next.Load())

@@ -70,7 +70,8 @@ func (l *loop) down(id uint64) bool { return l.election.down[id].After(l.heard[i
 func (l *loop) campaignEarly() {
 	status := l.raft.BasicStatus()
 	l.election.due = nil
-	if status.Lead == raft.None && status.GetTerm() == l.election.term && time.Now().Before(l.election.until) {
+	if status.Lead == raft.None && status.GetTerm() == l.election.term && time.Now().Before(l.election.until) &&
+		slices.Contains(l.conf.Voters, l.self()) {
 		_ = l.raft.Campaign()
 		l.election.due = time.After(time.Duration(len(l.conf.Voters)-1) * campaignStagger)
 	}

@@ -121,7 +121,7 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 				return nil, nil, errStateElsewhere(path, id)
 			case !empty:
 				return nil, nil, fmt.Errorf("data directory %s holds files, but is not known to belong with %s "+
-					"(%s there does not list it): name only one of the two in log.dirs; "+
+					"(%s there does not list it): check their mounts, or name only one of the two in log.dirs and metadata.log.dir; "+
 					"to add a disk, name a new subdirectory on it", path, first, furtherName)
 			case at >= 0:
 				missing[i] = fmt.Errorf("%w %s", errMissing, lostDiskAdvice(first))
@@ -163,6 +163,10 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 // checkListed returns an error if a known directory is missing from log.dirs, or two known directories have the same path.
 func checkListed(further []furtherEntry, paths []string, first string) error {
 	for i, e := range further {
+		if e.Path == first {
+			return fmt.Errorf("data directory %s now holds the cluster state, and the one with partitions that was there is not in "+
+				"log.dirs: mount each volume where it was, or correct log.dirs and metadata.log.dir. %s", first, lostDiskAdvice(first))
+		}
 		if !slices.ContainsFunc(paths, func(p string) bool { return absolute(p) == e.Path }) {
 			return fmt.Errorf("data directory %s belongs to this broker and is not in log.dirs, so its partitions would start empty: "+
 				"put it back, even if it cannot be read. %s", e.Path, lostDiskAdvice(first))

@@ -29,10 +29,6 @@ func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logge
 	if err != nil {
 		return err
 	}
-	if settings.MetadataDir != "" && absolute(settings.MetadataDir) != absolute(paths[0]) {
-		log.Warn("metadata.log.dir applies only to new nodes", "cluster_state", paths[0],
-			"remedy", "replace the node by one with empty directories")
-	}
 	opened := make([]bool, len(paths))
 	for i, path := range paths {
 		at := &directory{path: absolute(path), stateOnly: i == 0 && settings.MetadataOnly}
@@ -51,6 +47,10 @@ func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logge
 	})
 	if err != nil {
 		return err
+	}
+	if settings.MetadataDir != "" && absolute(settings.MetadataDir) != absolute(paths[0]) {
+		log.Warn("metadata.log.dir applies only to new nodes", "cluster_state", paths[0],
+			"remedy", "remove the setting; or add a new node with it, and then run `millrace cluster remove` for this one")
 	}
 	for i, at := range d.list {
 		at.known = known[i]

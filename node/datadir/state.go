@@ -69,7 +69,8 @@ func (d *Set) StateDir() string { return filepath.Join(d.list[0].path, StateName
 // errStateElsewhere refuses a further directory whose cluster state is not the one in log.dirs.
 func errStateElsewhere(path string, id identityFile) error {
 	return fmt.Errorf("data directory %s belongs to broker %d, whose cluster state was in %s: "+
-		"mount that directory and add it to log.dirs, or, if that is another broker, leave %s out of log.dirs",
+		"mount that directory and name it in log.dirs or metadata.log.dir as before, "+
+		"or, if that is another broker, leave %s out of log.dirs",
 		path, id.NodeID, id.First, path)
 }
 

@@ -61,6 +61,14 @@ func StartOperator(l *lab.Lab) *Operator {
 		{"acks", (*visit).produceWithoutAcks}, {"fetch session", (*visit).useFetchSession},
 	}
 	for _, api := range l.Nodes[0].Request(l.T, bt.Minimal(18, 3, o.Topic), 3).(*kmsg.ApiVersionsResponse).ApiKeys {
+		switch kmsg.Key(api.ApiKey) { // Their old versions lack fields that the errands rely on.
+		case kmsg.CreateTopics, kmsg.ListOffsets, kmsg.DescribeConfigs:
+			api.MinVersion = max(api.MinVersion, 1)
+		case kmsg.OffsetForLeaderEpoch:
+			api.MinVersion = 2
+		case kmsg.Fetch:
+			api.MinVersion = 4
+		}
 		o.versions[api.ApiKey] = api
 	}
 	lab.RepeatUntilDone(o.WhileProducing, &o.Producing, 2*time.Second, func() { o.attempt(pick(o.errands...), pick(l.Nodes...)) })

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -98,5 +99,12 @@ func TestMetadataLogDirAppliesOnlyToNewNodes(t *testing.T) {
 	}
 	if text := serveFails(t, binary, data); !strings.Contains(text, "cluster state was in "+state) {
 		t.Errorf("without the setting:\n%s", text)
+	}
+	if err := errors.Join(os.Rename(data, data+".x"), os.Rename(state, data), os.Rename(data+".x", state)); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("MILLRACE_METADATA_LOG_DIR", state)
+	if text := serveFails(t, binary, data); !strings.Contains(text, "mount each volume where it was") || strings.Contains(text, "replace") {
+		t.Errorf("with the volumes swapped:\n%s", text)
 	}
 }
