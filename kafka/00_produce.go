@@ -238,6 +238,9 @@ func (l *loop) answerProduce(p *produceRequest) {
 	if p.crowding > 0 {
 		l.noteCrowding(p)
 	}
+	if p.failed && e.old != nil {
+		e.old.explain(p)
+	}
 	for i := 0; p.failed && i < len(p.slots); i++ {
 		l.server.errorCounts(e).add(p.slots[i].code)
 	}

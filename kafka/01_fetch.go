@@ -71,6 +71,7 @@ type fetchRequest struct {
 
 	capped  bool         // Whether there are more records than one response can carry; see due.
 	offered int          // The bytes that count towards minBytes; see due.
+	heldTo  int          // The connection's credit, if the planned response exceeded it.
 	planned int          // The cached and stored bytes that the response is made from.
 	reply   *perf.Buffer // The encoded response.
 	stream  fetchStream  // Used if the response has holes.
@@ -432,6 +433,9 @@ func (f *fetchRequest) sameTopic(a, b *fetchSlot) bool {
 // waiting for slow readers, or if it exceeds credit. A response of up to leastReply is not charged, so that every fetch makes
 // progress.
 func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
+	if total > credit {
+		f.heldTo = credit
+	}
 	if most := min(max(int(l.server.replyRoom(f.e.Conn)/2), leastReply), credit); total > most {
 		total = most
 		f.maxBytes = min(f.maxBytes, most)
@@ -468,6 +472,9 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	}
 	if throttled := e.conn.throttle(cluster.ConsumerByteRate, float64(f.bytes)); throttled > 0 {
 		f.putThrottle(reply.B, throttled)
+	}
+	if f.heldTo > 2*f.bytes {
+		e.conn.unusedCredit += f.heldTo
 	}
 	l.park(f)
 	f.reply = nil

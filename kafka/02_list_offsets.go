@@ -11,6 +11,7 @@ import (
 	"millrace/engine"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
+	"millrace/kafka/legacy"
 	"millrace/node"
 	"millrace/node/tier"
 )
@@ -28,6 +29,9 @@ const (
 	offsetLatestTiered    = -5
 	offsetEarliestPending = -6
 )
+
+// maxTimestampVersion is the first version with offsetMaxTimestamp.
+const maxTimestampVersion = 7
 
 // debuggingReplica is the replica ID of tools that compare replicas. Any replica answers it, and its latest offset is the log
 // end.
@@ -78,7 +82,7 @@ func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 			case req.IsolationLevel < 0 || req.IsolationLevel > 1:
 				found = nothingListed(errcode.InvalidRequest)
 			default:
-				found = s.listOffset(r, req, in.Topic, p)
+				found = s.listOffset(r, req, in.Topic, p, r.Version)
 			}
 			answer := kmsg.NewListOffsetsResponseTopicPartition()
 			answer.Partition = p.Partition
@@ -138,7 +142,7 @@ func repeatedPartitions(req *kmsg.ListOffsetsRequest) map[call.PartitionName]boo
 }
 
 func (s *Server) listOffset(
-	r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
+	r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition, specVersion int16,
 ) listedOffset {
 	debugging := req.ReplicaID == debuggingReplica
 	partition, state, code := locateListed(r, topic, p, debugging)
@@ -146,7 +150,7 @@ func (s *Server) listOffset(
 		return nothingListed(code)
 	}
 	sh, log := partition.Shard, partition.Log()
-	if !offsetSpecAllowed(p.Timestamp, r.Version) {
+	if !offsetSpecAllowed(p.Timestamp, specVersion) {
 		return nothingListed(errcode.UnsupportedVersion)
 	}
 	bound := state.HighWatermark
@@ -241,7 +245,7 @@ func lookUpTime(ctx context.Context, log tier.Log, timestamp int64) (*tier.Found
 func offsetSpecAllowed(timestamp int64, version int16) bool {
 	switch timestamp {
 	case offsetMaxTimestamp:
-		return version >= 7
+		return version >= maxTimestampVersion
 	case offsetEarliestLocal:
 		return version >= 8
 	case offsetLatestTiered:
@@ -258,4 +262,55 @@ func epochOf(sh *engine.Shard, offset int64, state engine.State) int32 {
 		return epoch
 	}
 	return state.LeaderEpoch
+}
+
+// listOldStyle answers v0. Records of magic 0 have no timestamp, so a past time that no record has reached leads behind the newest
+// record that has one, and not to the log end.
+func (s *Server) listOldStyle(
+	r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p kmsg.ListOffsetsRequestTopicPartition,
+) listedOffset {
+	asked := p.Timestamp
+	if !offsetSpecAllowed(asked, 0) {
+		return nothingListed(errcode.UnsupportedVersion)
+	}
+	at := func(timestamp int64) listedOffset {
+		p.Timestamp = timestamp
+		return s.listOffset(r, req, topic, &p, maxTimestampVersion)
+	}
+	found := at(asked)
+	if found.code != errcode.None {
+		return found
+	}
+	start, end, newest := at(offsetEarliest), at(offsetLatest), nothingListed(errcode.None)
+	past := asked >= 0 && asked < s.o.Now().UnixMilli()
+	if past {
+		newest = at(offsetMaxTimestamp)
+	}
+	list := func(ctx context.Context) listedOffset {
+		switch found = found.searched(ctx); {
+		case found.code != errcode.None || found.offset >= 0:
+		case !past:
+			found = end
+		default:
+			found = newest.searched(ctx)
+			if found.offset++; found.timestamp < 0 {
+				found.offset = start.offset
+			}
+		}
+		if found.code == errcode.None {
+			found.oldStyle = legacy.Offsets(found.offset, max(start.offset, 0), p.MaxNumOffsets)
+		}
+		return found
+	}
+	if found.search != nil || newest.search != nil {
+		return listedOffset{search: list}
+	}
+	return list(r.Ctx)
+}
+
+func (o listedOffset) searched(ctx context.Context) listedOffset {
+	if o.search == nil {
+		return o
+	}
+	return o.search(ctx)
 }

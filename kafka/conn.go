@@ -32,6 +32,7 @@ type conn struct {
 	fetching        bool            // A worker is building a Fetch response.
 	waits           bool            // The open exchange is waiting for its group.
 	stalled         []*fetchRequest // Fetches that wait for the peer to read earlier responses.
+	unusedCredit    int             // See credit.
 	polls           *fetchRequest   // This connection's long polls, linked through fetchRequest.connNext.
 	parking         *parking        // The parked partitions of its fetch session, or nil.
 	session         *auth.Session   // nil on a broker without security, and before a login

@@ -1,9 +1,9 @@
 package kafka
 
 import (
-	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -23,9 +23,10 @@ import (
 // oldRequest is a Produce or Fetch in a version that Kafka 4 has removed. It begins like any request on a worker, where package
 // legacy rewrites it. The loop then runs it in the oldest current version, and a worker converts the response.
 type oldRequest struct {
-	loop *loop
-	e    *exchange
-	body []byte // The rewritten request, until the loop takes it.
+	loop    *loop
+	e       *exchange
+	version int16  // as it was sent
+	body    []byte // The rewritten request, until the loop takes it.
 
 	produce *legacy.Produce
 	fetch   *legacy.Fetch
@@ -43,7 +44,7 @@ func (s *Server) rewriting(a *api) *api {
 
 func (s *Server) rewrite(r *call.Request) kmsg.Response {
 	j := r.Transport.(*job)
-	o := &oldRequest{loop: j.loop, e: j.e}
+	o := &oldRequest{loop: j.loop, e: j.e, version: r.Version}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		o.fetch = legacy.NewFetch(req, s.o.Now())
@@ -143,6 +144,23 @@ func (o *oldRequest) RunOnLoop(*netio.Loop) {
 	}
 }
 
+// explain gives the partitions that were refused for their lack of records the reason why they had none.
+func (o *oldRequest) explain(p *produceRequest) {
+	s, slots, faults := o.loop.server, p.slots, o.produce.Faults()
+	for _, t := range p.topics {
+		for i, fault := range faults[:t.slots] {
+			if fault == nil || slots[i].code != errcode.InvalidRecord {
+				continue
+			}
+			slots[i].code = legacy.Code(fault)
+			if s.largeBatches.Due(time.Minute) { // Old responses have no message.
+				s.o.Logger.Warn("batch refused", "topic", string(p.names[t.nameFrom:t.nameTo]), "err", fault.Error())
+			}
+		}
+		slots, faults = slots[t.slots:], faults[t.slots:]
+	}
+}
+
 // convert takes ownership of the response to the rewritten request.
 func (o *oldRequest) convert(reply *perf.Buffer) {
 	s, q := o.loop.server, o.e.conn.quota
@@ -161,8 +179,12 @@ const convertedMax = 8
 
 func (o *oldRequest) convertOnWorker(reply *perf.Buffer, room int) {
 	const headerBytes = 8 // the length and the correlation ID
-	s, body := o.loop.server, reply.Flatten()[headerBytes:]
-	defer reply.Release()
+	s := o.loop.server
+	flat := s.o.Pool.Reserve(reply.Len())
+	defer flat.Release()
+	flat.B = reply.AppendTo(flat.B)
+	reply.Release()
+	body := flat.B[headerBytes:]
 	var response kmsg.Response
 	size := len(body)
 	if o.produce != nil {
@@ -173,7 +195,9 @@ func (o *oldRequest) convertOnWorker(reply *perf.Buffer, room int) {
 		}
 		c := s.converters.Get().(*legacy.Converter)
 		c.Memory = packed.Memory{Pool: s.o.Pool, Yields: true}
-		fetched, messageBytes, err := c.Response(o.fetch, body, room, s.o.Now())
+		scratch := s.o.Pool.Reserve(max(room, len(body)))
+		defer scratch.Release()
+		fetched, messageBytes, err := c.Response(o.fetch, body, scratch.B, room, s.o.Now())
 		s.converters.Put(c)
 		if fetched != nil {
 			response, size, o.surplus = fetched, size+messageBytes, messageBytes-len(body)
@@ -186,32 +210,4 @@ func (o *oldRequest) convertOnWorker(reply *perf.Buffer, room int) {
 		o.reply.B = response.AppendTo(wire.BeginReply(o.reply.B, o.e.correlation, false))
 		wire.EndReply(o.reply.B)
 	}
-}
-
-// listOldStyle answers ListOffsets v0. A time after the last record gives the log end.
-func (s *Server) listOldStyle(
-	r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p kmsg.ListOffsetsRequestTopicPartition,
-) listedOffset {
-	at := func(timestamp int64) listedOffset {
-		p.Timestamp = timestamp
-		return s.listOffset(r, req, topic, &p)
-	}
-	found := at(p.Timestamp)
-	if found.code != errcode.None {
-		return found
-	}
-	start, end := at(offsetEarliest), at(offsetLatest)
-	list := func(found listedOffset) listedOffset {
-		if found.code == errcode.None && found.offset < 0 {
-			found = end
-		}
-		if found.code == errcode.None {
-			found.oldStyle = legacy.Offsets(found.offset, max(start.offset, 0), p.MaxNumOffsets)
-		}
-		return found
-	}
-	if search := found.search; search != nil {
-		return listedOffset{search: func(ctx context.Context) listedOffset { return list(search(ctx)) }}
-	}
-	return list(found)
 }

@@ -34,7 +34,11 @@ func (s *Server) answered(e *exchange) {
 	}
 	x := e.Exchange
 	x.Answered = now
-	x.Notes = [3]int64{int64(e.api.key)<<16 | int64(e.version), int64(e.started.Sub(x.Received)), int64(e.waited)}
+	version := e.version
+	if e.old != nil {
+		version = e.old.version
+	}
+	x.Notes = [3]int64{int64(e.api.key)<<16 | int64(version), int64(e.started.Sub(x.Received)), int64(e.waited)}
 	p := phasesOf(x, now)
 	x.Tell = p.queue+p.work >= least || p.read >= least
 }

@@ -35,8 +35,9 @@ func (c *conn) mayAnswer(f *fetchRequest) bool {
 const firstReplyMax = 256 << 10
 
 // credit returns the largest Fetch response allowed on the connection. It doubles with each full response that the peer reads,
-// so little is built for a peer that asks for much and never reads.
-func (c *conn) credit() int { return firstReplyMax + int(c.net.TakenBytes()) }
+// so little is built for a peer that asks for much and never reads. It also doubles if the next batch did not fit, or a trickle
+// of records in one partition would keep a large batch of a later one out for a long time.
+func (c *conn) credit() int { return firstReplyMax + int(c.net.TakenBytes()) + c.unusedCredit }
 
 // retryStalled retries the fetches that are waiting for their peers to read.
 func (l *loop) retryStalled() {

@@ -61,7 +61,7 @@ type clientCounts struct {
 	address     string // host:port
 	joined      uint64
 	flows       map[model.TopicID]*Flow
-	versions    map[VersionUse]versionCounts
+	versions    versionUses
 	rest        Flow // of further topics, and of deleted ones
 }
 
@@ -71,6 +71,7 @@ type Clients struct {
 	byKey          map[clientKey]*clientCounts
 	entries, flows fair.Pool
 	joins          uint64
+	evicted        versionUses // The sum over the clients that are no longer counted individually.
 }
 
 // Tally is a connection's way to its counts. It belongs to one event loop. The zero value has not joined.
@@ -145,12 +146,14 @@ func (c *Clients) addLocked(key clientKey) *clientCounts {
 		c.byKey, c.entries.Max, c.flows.Max = map[clientKey]*clientCounts{}, clientsMax, flowsMax
 	}
 	if !c.entries.Fits(key.user, 1) {
+		keptOld := 0
 		maps.DeleteFunc(c.byKey, func(_ clientKey, old *clientCounts) bool {
-			if old.connections == 0 {
-				c.entries.Add(old.user, -1)
-				c.flows.Add(old.user, -len(old.flows))
+			if old.connections > 0 || c.keepsOldLocked(old, &keptOld) {
+				return false
 			}
-			return old.connections == 0
+			c.entries.Add(old.user, -1)
+			c.flows.Add(old.user, -len(old.flows))
+			return true
 		})
 	}
 	if !c.entries.Fits(key.user, 1) {

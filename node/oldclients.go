@@ -6,8 +6,12 @@ import (
 	"millrace/internal/logs"
 )
 
-// versionUsesMax limits the versions that are remembered of one client. Further ones share an entry.
-const versionUsesMax = 16
+const (
+	// versionUsesMax limits the versions that are remembered of one client. Further ones share an entry.
+	versionUsesMax = 16
+	// idleOldClientsMax limits the old clients without a connection that are exempt from eviction.
+	idleOldClientsMax = clientsMax / 4
+)
 
 // VersionUse is a version of a Kafka API that Kafka 4 does not have.
 type VersionUse struct {
@@ -19,6 +23,24 @@ type VersionUse struct {
 type versionCounts struct {
 	requests     int64
 	last, logged time.Time
+}
+
+type versionUses map[VersionUse]versionCounts
+
+// add returns the entry under which it has counted.
+func (u *versionUses) add(use VersionUse, more versionCounts) VersionUse {
+	if *u == nil {
+		*u = versionUses{}
+	}
+	if _, known := (*u)[use]; !known && len(*u) >= versionUsesMax {
+		use.API, use.Version = Others, -1
+	}
+	v := (*u)[use]
+	if v.requests += more.requests; more.last.After(v.last) {
+		v.last = more.last
+	}
+	(*u)[use] = v
+	return use
 }
 
 // OldClient is one client's use of such a version.
@@ -35,28 +57,37 @@ type OldClient struct {
 func (t *Tally) NoteVersion(use VersionUse, now time.Time, interval time.Duration, all *logs.Limiter) (log bool) {
 	t.clients.mu.Lock()
 	defer t.clients.mu.Unlock()
-	c := t.counts
-	if c.versions == nil {
-		c.versions = map[VersionUse]versionCounts{}
-	}
-	if _, known := c.versions[use]; !known && len(c.versions) >= versionUsesMax {
-		use.API, use.Version = Others, -1
-	}
-	v := c.versions[use]
-	v.requests, v.last = v.requests+1, now
+	use = t.counts.versions.add(use, versionCounts{requests: 1, last: now})
+	v := t.counts.versions[use]
 	if now.Sub(v.logged).Abs() >= interval {
 		if _, log = all.Allow(now, time.Second/10); log {
 			v.logged = now
 		}
 	}
-	c.versions[use] = v
+	t.counts.versions[use] = v
 	return log
+}
+
+// keepsOldLocked reports whether a client without connections stays because it has used old versions, as a nightly job may. Of one
+// that goes, the counts remain under Others: an operator takes an empty list to mean that such versions can be refused.
+func (c *Clients) keepsOldLocked(client *clientCounts, kept *int) bool {
+	if len(client.versions) > 0 && *kept < idleOldClientsMax {
+		*kept++
+		return true
+	}
+	for use, v := range client.versions {
+		c.evicted.add(use, v)
+	}
+	return false
 }
 
 // Old lists what NoteVersion has counted.
 func (c *Clients) Old() (list []OldClient) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for use, v := range c.evicted {
+		list = append(list, OldClient{use, Others, Others, "", v.requests, v.last})
+	}
 	for key, counts := range c.byKey {
 		for use, v := range counts.versions {
 			list = append(list, OldClient{use, key.user, key.id, HostOf(counts.address), v.requests, v.last})

@@ -83,14 +83,11 @@ func (v *Vector) Reset() {
 // Write calls sys.Writev once.
 func (v *Vector) Write(fd int) (int, error) { return sys.Writev(fd, v.Slices, &v.iovecs) }
 
-// Flatten returns the bytes of a buffer without holes, with its splices in their places. They are valid until Release.
-func (b *Buffer) Flatten() []byte {
-	if len(b.Splices) == 0 {
-		return b.B
-	}
-	flat, at := make([]byte, 0, b.Len()), 0
+// AppendTo appends the bytes of a buffer without holes, with its splices in their places.
+func (b *Buffer) AppendTo(dst []byte) []byte {
+	at := 0
 	for _, s := range b.Splices {
-		flat, at = append(append(flat, b.B[at:s.At]...), s.Bytes()...), s.At
+		dst, at = append(append(dst, b.B[at:s.At]...), s.Bytes()...), s.At
 	}
-	return append(flat, b.B[at:]...)
+	return append(dst, b.B[at:]...)
 }

@@ -42,7 +42,7 @@ func stored(set []byte) (text string, err error) {
 		if err != nil {
 			return text, err
 		}
-		back, _, _, err := c.messages(converted, wanted{magic: 1, bytesMax: 1 << 20})
+		back, _, _, err := c.messages(nil, converted, wanted{magic: 1, bytesMax: 1 << 20})
 		for m := (message{}); err == nil && len(back) > 0; back = back[m.size():] {
 			_, err = m.parse(back)
 			text += fmt.Sprintf("%d@%d ", m.Offset, m.Timestamp)
@@ -101,7 +101,7 @@ func TestRandomMessagesSurviveBothConversions(t *testing.T) {
 			}
 		}
 		converted, err := c.Produced(set, int64(len(want)))
-		got, next, _, back := c.messages(converted, wanted{magic: magic, bytesMax: len(want)})
+		got, next, _, back := c.messages(nil, converted, wanted{magic: magic, bytesMax: len(want)})
 		if err != nil || back != nil || !bytes.Equal(got, want) || next != int64(len(messages)) {
 			t.Fatalf("%+v: %v, %v, next %d", messages, err, back, next)
 		}
@@ -132,7 +132,7 @@ func FuzzMessageSet(f *testing.F) {
 				t.Fatal(err)
 			}
 			_, err = b.Parse(converted)
-			_, _, _, back := c.messages(converted, wanted{bytesMax: 1 << 20})
+			_, _, _, back := c.messages(nil, converted, wanted{bytesMax: 1 << 20})
 			if err != nil || back != nil || b.Count < 1 || b.Count > b.LastOffsetDelta+1 {
 				t.Fatalf("%+v: %v, %v", b, err, back)
 			}

@@ -26,9 +26,10 @@ const (
 	cut              // Consumers before KIP-74 learn from an incomplete message that they have to ask for more.
 )
 
-// messages converts the whole batches of a Fetch response. As in Kafka, headers and transaction markers are dropped. Messages are
-// never compressed. next is the offset at which the conversion stopped, and waits is whether a message there did not fit.
-func (c *Converter) messages(batches []byte, w wanted) (set []byte, next int64, waits bool, err error) {
+// messages converts the whole batches of a Fetch response into the empty set. As in Kafka, headers and transaction markers are dropped.
+// Messages are never compressed. next is the offset at which the conversion stopped, and
+// waits is whether a message there did not fit.
+func (c *Converter) messages(set, batches []byte, w wanted) (_ []byte, next int64, waits bool, err error) {
 	defer c.unpacker.Release()
 	var b recordbatch.Batch
 	var r model.Record
@@ -59,9 +60,9 @@ func (c *Converter) messages(batches []byte, w wanted) (set []byte, next int64, 
 			case len(set) > 0 || w.oversize == omitted:
 				return set, m.Offset, true, nil
 			case w.oversize == whole:
-				return m.appendTo(nil), m.Offset + 1, false, nil
+				return m.appendTo(set), m.Offset + 1, false, nil
 			default:
-				return m.appendTo(nil)[:w.bytesMax], m.Offset, true, nil
+				return m.appendTo(set)[:w.bytesMax], m.Offset, true, nil
 			}
 		}
 		batches = batches[size:]

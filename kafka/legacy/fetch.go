@@ -2,6 +2,7 @@ package legacy
 
 import (
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -28,7 +29,12 @@ func NewFetch(req *kmsg.FetchRequest, now time.Time) *Fetch {
 	f := &Fetch{version: req.Version, request: req, partitions: map[topicPartition]*kmsg.FetchRequestTopicPartition{},
 		deadline: now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)}
 	if req.Version < 3 {
+		// These consumers do not take turns among their partitions, and the current version lets only the first exceed a limit.
 		req.MaxBytes = math.MaxInt32
+		shuffle(req.Topics)
+		for _, t := range req.Topics {
+			shuffle(t.Partitions)
+		}
 	}
 	req.Version = FetchVersion
 	for _, t := range req.Topics {
@@ -39,6 +45,10 @@ func NewFetch(req *kmsg.FetchRequest, now time.Time) *Fetch {
 	return f
 }
 
+func shuffle[T any](list []T) {
+	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+}
+
 // Request returns the body of a request of FetchVersion for the same records.
 func (f *Fetch) Request(now time.Time) []byte {
 	f.request.MaxWaitMillis = int32(max(f.deadline.Sub(now).Milliseconds(), 0))
@@ -46,10 +56,13 @@ func (f *Fetch) Request(now time.Time) []byte {
 }
 
 // Response converts the body of the response to Request, into at most bytesMax bytes of messages, apart from a first one that is larger.
+// They are built in scratch as far as it has room.
 //
 // A message set cannot tell a consumer to skip offsets without records, such as transaction markers, so the consumer asks for them
 // again and again. Where they fill the response, it is nil, and Request then begins behind them.
-func (c *Converter) Response(f *Fetch, body []byte, bytesMax int, now time.Time) (resp *kmsg.FetchResponse, messageBytes int, err error) {
+func (c *Converter) Response(
+	f *Fetch, body, scratch []byte, bytesMax int, now time.Time,
+) (resp *kmsg.FetchResponse, messageBytes int, err error) {
 	resp = &kmsg.FetchResponse{Version: FetchVersion}
 	if err := resp.ReadFrom(body); err != nil {
 		return nil, 0, err
@@ -60,7 +73,8 @@ func (c *Converter) Response(f *Fetch, body []byte, bytesMax int, now time.Time)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			asked := f.partitions[topicPartition{t.Topic, p.Partition}]
-			set, next, waits, err := c.messages(p.RecordBatches, f.wanted(asked, bytesMax-messageBytes, messageBytes == 0))
+			set, next, waits, err := c.messages(scratch[:0], p.RecordBatches, f.wanted(asked, bytesMax-messageBytes, messageBytes == 0))
+			scratch = scratch[min(len(set), cap(scratch)):cap(scratch)]
 			if err != nil {
 				p.ErrorCode = errcode.Of(err)
 			} else if len(set) == 0 && next > asked.FetchOffset {

@@ -17,7 +17,7 @@ var (
 // Produce is a Produce request of a version below ProduceVersion.
 type Produce struct {
 	version int16
-	faults  []error // For each partition in the request's order, why its messages cannot be converted, or nil.
+	faults  []error
 }
 
 // Limits bounds the conversion of a request.
@@ -61,8 +61,16 @@ func (c *Converter) partition(topic string, set []byte, limits Limits) ([]byte, 
 	return batch, err
 }
 
-// Faults returns why partitions were left without records. Most elements are nil.
+// Faults returns, for each partition of the request, why it was left without records, or nil.
 func (p *Produce) Faults() []error { return p.faults }
+
+// Code returns the error code for one of the Faults.
+func Code(fault error) int16 {
+	if fault == errNotAllowed {
+		return errcode.TopicAuthorizationFailed
+	}
+	return errcode.Of(fault)
+}
 
 // Response converts the body of the response to the rewritten request.
 func (p *Produce) Response(body []byte) (kmsg.Response, error) {
@@ -71,20 +79,10 @@ func (p *Produce) Response(body []byte) (kmsg.Response, error) {
 		return nil, err
 	}
 	resp.Version = p.version
-	faults := p.faults
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
-			code := &t.Partitions[i].ErrorCode
-			switch {
-			case *code != errcode.InvalidRecord || faults[i] == nil:
-			case faults[i] == errNotAllowed:
-				*code = errcode.TopicAuthorizationFailed
-			default:
-				*code = errcode.Of(faults[i])
-			}
-			*code = knownCode(*code)
+			t.Partitions[i].ErrorCode = knownCode(t.Partitions[i].ErrorCode)
 		}
-		faults = faults[len(t.Partitions):]
 	}
 	return resp, nil
 }

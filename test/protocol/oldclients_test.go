@@ -92,6 +92,7 @@ func TestC12BadMessageSetsStoreNothing(t *testing.T) {
 		bt.Want(t, what, fmt.Sprint(answers[0].ErrorCode, answers[1].ErrorCode), fmt.Sprint(bad.code, 0))
 	}
 	bt.Want(t, "log end", c.LogEnd(topic, 0), 0)
+	bt.Want(t, "counted", strings.Contains(b.Metrics(t), `request_errors_total{api="Produce",error="CORRUPT_MESSAGE"}`), true)
 	dense := bt.Messages(1, bt.Now(), strings.Repeat("x", 6<<20))
 	bt.Want(t, "well compressed", c.ProduceParts(2, 1, topic, bt.Part{Records: bt.MessageSet(bt.Wrapped(bt.Gzip, dense...))})[0].ErrorCode, 0)
 }
@@ -197,4 +198,39 @@ func TestA20OldClientsAreNamedAndCanBeRefused(t *testing.T) {
 	bt.Want(t, "rows", strings.Join(rows, ", "), "billing OffsetFetch 0 true 1, shop Produce 2 true 1, billing OffsetCommit 1 false 1")
 	bt.Want(t, "refused", b.Metric(t, "millrace_kafka_unsupported_requests_total"), 2)
 	bt.Want(t, "served", b.Metric(t, "millrace_kafka_old_requests_total"), 1)
+}
+
+func TestE26BusyPartitionDoesNotStarveALargeMessage(t *testing.T) {
+	b, c := startForOldClients(t)
+	topic := b.NewTopic(t, 2, nil)
+	c.MustProduce(topic, 0, bt.BatchOf("a"))
+	c.MustProduce(topic, 1, bt.BatchOf(strings.Repeat("b", 900_000)))
+	for _, try := range []struct {
+		version int16
+		limit   int32
+	}{{2, 1 << 20}, {2, 1000}, {3, 1 << 20}, {4, 1 << 20}, {12, 1 << 20}} {
+		c, got := bt.Dial(t, b.Addr), false
+		for i := 0; i < 50 && !got; i++ {
+			for _, p := range c.FetchParts(bt.FetchRequest(try.version, 0, topic, bt.FetchFrom{}, bt.FetchFrom{Partition: 1, BytesMax: try.limit})) {
+				got = got || p.Partition == 1 && len(p.RecordBatches) > 0
+			}
+		}
+		bt.Want(t, fmt.Sprintf("%+v gets the second partition", try), got, true)
+	}
+}
+
+func TestE26ListOffsetsV0SkipsNoRecordWithoutATimestamp(t *testing.T) {
+	b, c := startForOldClients(t)
+	topic, now := b.NewTopic(t, 1, nil), bt.Now()
+	f := func(magic byte, timestamp int64, want string) {
+		t.Helper()
+		c.ProduceParts(2, 1, topic, bt.Part{Records: bt.MessageSet(bt.Messages(magic, now-5000, "a", "b")...)})
+		req := bt.ListOffsetsRequest(topic, 0, timestamp)
+		req.Topics[0].Partitions[0].MaxNumOffsets = 5
+		bt.Want(t, "offsets", fmt.Sprint(c.Request(req, 0).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].OldStyleOffsets), want)
+	}
+	f(0, now-1000, "[0]")
+	f(1, now-4999, "[3 0]")
+	f(0, now-1000, "[4 0]")
+	f(0, now+3600_000, "[8 0]")
 }

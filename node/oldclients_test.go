@@ -1,0 +1,39 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"millrace/internal/logs"
+)
+
+func TestOldClientsOutlastManyOtherIDs(t *testing.T) {
+	var clients Clients
+	visit := func(id string, old bool) {
+		var tally Tally
+		clients.Join(&tally, "user", []byte(id), "host:1")
+		if old {
+			tally.NoteVersion(VersionUse{API: "Fetch"}, time.Unix(1, 0), time.Hour, new(logs.Limiter))
+		}
+		tally.Leave()
+	}
+	visit("nightly", true)
+	for i := range 3 * clientsMax {
+		visit(fmt.Sprint(i), false)
+	}
+	if !slices.ContainsFunc(clients.Old(), func(c OldClient) bool { return c.ID == "nightly" }) {
+		t.Errorf("the old client is forgotten: %v", clients.Old())
+	}
+	requests := int64(0)
+	for i := range 3 * clientsMax {
+		visit(fmt.Sprint("old", i), true)
+	}
+	for _, c := range clients.Old() {
+		requests += c.Requests
+	}
+	if rows := len(clients.Old()); requests != 3*clientsMax+1 || rows > 2*clientsMax {
+		t.Errorf("%d requests in %d rows", requests, rows)
+	}
+}
