@@ -43,7 +43,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-mqtt bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models bench-state test-model-rules install clean
+.PHONY: build run test test-long test-cluster bench-growth test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-mqtt bench-cluster bench-full bench-micro bench-check docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models bench-state test-model-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -115,9 +115,6 @@ Benchmarks
   bench-cluster          three nodes beside three of Apache Kafka
   bench-scale            1, 2, 4 ... cores
   bench-mqtt             beside Mosquitto
-  bench-mqtt-unrelated   an MQTT client beside unrelated data
-  bench-mirror           beside MirrorMaker 2
-  bench-tier             the cost of tiered storage
   bench-replication      the CPU of three replicas
   bench-scrub            producers beside the scrubber
   bench-estimate         the estimate of tune against a modelled volume
@@ -128,8 +125,6 @@ Benchmarks
   bench-forks            what each fork of the hot path saves
   bench-micro            the Go benchmarks of the hot path
   bench-check            fails if those are slower than in BASE
-  bench-floor            what the kernel alone takes
-  bench-crosscheck       our load generator against others
 endef
 
 .PHONY: help
@@ -373,31 +368,12 @@ bench-scale: build
 bench-mqtt: build
 	./bin/millrace bench compare --against mosquitto --rounds 4 --bytes 500MB
 
-# What an MQTT client costs beside ten times the unrelated data, as ratios.
-.PHONY: bench-mqtt-unrelated
-bench-mqtt-unrelated:
-	CGO_ENABLED=0 $(GO) test -vet=off ./test/mqtt -run '^$$' -bench '^BenchmarkUnrelated$$' -benchtime 1x -timeout 30m
-
-# What tiered storage costs, as ratios, on SeaweedFS with topics of MB megabytes. TIER_BASE is the commit before tiered storage.
-.PHONY: bench-tier
-TIER_BASE ?= 16630ef
-bench-tier: MB ?= 1000
-bench-tier: ROUNDS ?= 3
-bench-tier: bin/at-$(TIER_BASE)/bin/millrace
-	MILLRACE_TEST_BASE=$(CURDIR)/$< MILLRACE_TEST_MB=$(MB) MILLRACE_TEST_ROUNDS=$(ROUNDS) CGO_ENABLED=0 .ci/with-s3 \
-		$(GO) test -vet=off ./test/backup -run '^$$' -bench '^BenchmarkTier$$/$(ROWS)' -benchtime 1x -timeout 0
-
 bench-full: build
 	./bin/millrace bench compare --rounds 7 --placement both --out $(OUT) --resume
 
 # Three nodes beside one, and beside three of Apache Kafka. ARGS=-help lists how to select rows, systems and directories.
 bench-cluster: build
 	CGO_ENABLED=0 $(GO) run ./bench/cluster $(ARGS)
-
-# The mirror beside MirrorMaker 2, both from one Apache Kafka. ARGS=-help lists the options.
-.PHONY: bench-mirror
-bench-mirror: build
-	CGO_ENABLED=0 $(GO) run ./bench/mirror $(ARGS)
 
 # The busiest goroutines and locks with GOMAXPROCS=16, whatever this host has. ARGS=-help lists the options.
 .PHONY: bench-contention
@@ -436,19 +412,9 @@ bench-ageing:
 bench-state:
 	CGO_ENABLED=0 $(GO) test -vet=off ./meta/cluster -run '^$$' -bench '^BenchmarkState$$' -benchtime 5x
 
-# What the kernel alone takes here for the input and output of P1, P5, P7, L1, F1 and F2.
-bench-floor:
-	CGO_ENABLED=0 $(GO) test ./bench -run '^$$' -bench Floor -benchtime 10000x -count 5
-
 # Fails where the hot path is slower than in BASE by more than 15 %.
 bench-check:
 	$(GO) run ./bench/check -base '$(BASE)' -skip '$(UNCHECKED)' $(CHECKED)
-
-# What bench's load, kgo, Apache Kafka's tools and librdkafka each reach and cost the broker. What a client needs is built
-# once, outside the tree; one that cannot be had is left out.
-bench-crosscheck: build
-	-bench/clients/setup/setup.sh rdkafka_performance
-	$(GO) run ./bench/crosscheck -rdkafka "$${MILLRACE_CLIENTS_CACHE:-$$HOME/.cache/millrace-clients}/rdkafka_performance/rdkafka_performance"
 
 # These pages are written from the tables that the broker itself runs on. The Helm chart can read no file outside itself.
 docs: build
