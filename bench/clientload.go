@@ -55,6 +55,8 @@ type clientLoad struct {
 	stopReading context.CancelFunc
 	stored      int64 // The sum of the end offsets.
 	appendTime  atomic.Bool
+	codecs      atomic.Uint32 // A bit for each of Codecs in which a consumer has got a batch.
+	commits     atomic.Int64  // Those that followed a poll.
 	extras      []Extra
 }
 
@@ -107,7 +109,8 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	if f.Interrupted {
 		return f, nil // Records were under way, so they cannot add up.
 	}
-	f.Count = &Count{Acknowledged: sum(m.producers).records, Stored: l.stored, Received: sum(m.readers).records}
+	f.Count = &Count{Acknowledged: sum(m.producers).records, Stored: l.stored, Received: sum(m.readers).records, Commits: l.commits.Load()}
+	l.addSizes(ctx, f)
 	if len(l.consumers) > 0 && f.Count.Received == 0 && r.options.Processes > 1 {
 		r.note("the consumers of process %d received no record: either their groups have more consumers than partitions, "+
 			"or the other processes did not produce", r.options.Process)

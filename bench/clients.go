@@ -25,7 +25,9 @@ const (
 	burstMax = 256
 	// distinctKeys is the number of keys that the OpenMessaging Benchmark has. Each has ten characters.
 	distinctKeys = 10_000
-	feedNapMax   = 200 * time.Millisecond
+	// A consumer that commits after each poll takes pollRecordsMax at a time, as Java's does.
+	pollRecordsMax = 500
+	feedNapMax     = 200 * time.Millisecond
 )
 
 // clientWorker is what a producer and a consumer have in common.
@@ -135,13 +137,21 @@ func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record
 		}
 		gap, n := math.Float64frombits(l.gap.Load()), int64(0)
 		for ; int64(next) < due && n < burstMax && !l.gate.stopped.Load(); n, next, turn = n+1, next+gap, turn+producers {
-			p.client.Produce(ctx, &kgo.Record{Key: l.key(turn), Value: l.values[turn%len(l.values)], Timestamp: stamp}, acknowledged)
+			p.client.Produce(ctx, &kgo.Record{Key: l.key(turn), Value: l.value(turn), Timestamp: stamp}, acknowledged)
 		}
 		if l.gate.measures(due) {
 			p.lag.record(late, n)
 		}
 	}
 	return nil
+}
+
+// value returns the value of the record with a given number.
+func (l *clientLoad) value(turn int) []byte {
+	if l.settings.WholePool {
+		turn = rand.IntN(len(l.values))
+	}
+	return l.values[turn%len(l.values)]
 }
 
 // key returns the key of the record with a given number.
@@ -161,8 +171,9 @@ func (l *clientLoad) key(turn int) []byte {
 // clientConsumer is a member of a group, which must get every record.
 type clientConsumer struct {
 	clientWorker
-	load  *clientLoad
-	group *clientGroup
+	load       *clientLoad
+	group      *clientGroup
+	committing atomic.Bool
 }
 
 func (c *clientConsumer) run(ctx context.Context) error {
@@ -173,7 +184,7 @@ func (c *clientConsumer) run(ctx context.Context) error {
 			sleep.For(l.reading, sampleEvery)
 			continue
 		}
-		fetches := c.client.PollFetches(l.reading)
+		fetches := c.poll()
 		for _, e := range fetches.Errors() { // The client rejoins its group and finds new leaders by itself.
 			if l.reading.Err() == nil && !passing(e.Err) && !errors.As(e.Err, new(*kgo.ErrGroupSession)) {
 				return fmt.Errorf("fetch from %s: %w", c.group.topic.name, e.Err)
@@ -187,6 +198,26 @@ func (c *clientConsumer) run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// poll returns the next records. If the settings ask for it, it first commits the previous ones without waiting for the answer.
+// franz-go sends a group's commits one after the other, so they would queue without bound: while one is under way, a later poll or
+// the periodic commit covers these records.
+func (c *clientConsumer) poll() kgo.Fetches {
+	l := c.load
+	if !l.settings.Client.CommitEachPoll {
+		return c.client.PollFetches(l.reading)
+	}
+	if c.committing.CompareAndSwap(false, true) {
+		c.client.CommitOffsets(l.reading, c.client.UncommittedOffsets(),
+			func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {
+				if err == nil && len(answer.Topics) > 0 {
+					l.commits.Add(1)
+				}
+				c.committing.Store(false)
+			})
+	}
+	return c.client.PollRecords(l.reading, pollRecordsMax)
 }
 
 func (c *clientConsumer) take(r *kgo.Record, now int64) error {
@@ -204,6 +235,9 @@ func (c *clientConsumer) take(r *kgo.Record, now int64) error {
 		return fmt.Errorf("the record at offset %d is not what was produced: %d bytes %.40q", r.Offset, len(r.Value), r.Value)
 	case r.Attrs.TimestampType() == 1:
 		l.appendTime.Store(true)
+	}
+	if codec := uint32(1) << r.Attrs.CompressionType(); l.codecs.Load()&codec == 0 {
+		l.codecs.Or(codec)
 	}
 	next.Store(r.Offset + 1)
 	c.count(l, r, now)

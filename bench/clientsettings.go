@@ -23,6 +23,7 @@ type ClientSettings struct {
 	FetchWaitMs         int    `json:"fetch_wait_ms,omitempty"`
 	CommitMs            int    `json:"commit_interval_ms,omitempty"`
 	RequestTimeoutMs    int    `json:"request_timeout_ms,omitempty"`
+	CommitEachPoll      bool   `json:"commit_each_poll,omitempty"`
 	ReadCommitted       bool   `json:"read_committed,omitempty"`
 	Rack                string `json:"rack,omitempty"`
 }
@@ -31,6 +32,7 @@ const (
 	// batchOverheadBytes is more than a batch of one record adds to its value.
 	batchOverheadBytes = 512
 	commitMsMin        = 100 // franz-go allows no less.
+	settingInFlight    = "max.in.flight.requests.per.connection"
 )
 
 // hasClients reports whether real clients generate the load.
@@ -67,16 +69,16 @@ func (s *Settings) clientSetters() map[string]func(value string) error {
 		"linger.ms":          number(0, 10_000, func(n int) { s.Linger = time.Duration(n) * time.Millisecond }),
 		"batch.size":         number(1, requestBytesMax, into(&c.BatchBytes)),
 		"buffer.memory":      number(1, 1<<40, into(&c.BufferBytes)),
-
-		"max.in.flight.requests.per.connection": number(1, windowMax, into(&s.Window)),
+		settingInFlight:      number(1, windowMax, into(&s.Window)),
 
 		"fetch.min.bytes":           number(1, requestBytesMax, into(&c.FetchMinBytes)),
 		"fetch.max.bytes":           number(1, 100<<20, into(&c.FetchMaxBytes)),
 		"max.partition.fetch.bytes": number(1, 100<<20, into(&c.PartitionFetchBytes)),
 		"fetch.max.wait.ms":         number(10, 10_000, into(&c.FetchWaitMs)),
 		"auto.commit.interval.ms":   number(commitMsMin, 10_000, into(&c.CommitMs)),
+		"enable.auto.commit":        choice(func(i int) { c.CommitEachPoll = i == 0 }, "false", "true"),
 		"isolation.level":           choice(func(i int) { c.ReadCommitted = i == 1 }, "read_uncommitted", "read_committed"),
-		"request.timeout.ms":        number(1000, 600_000, into(&c.RequestTimeoutMs)),
+		"request.timeout.ms":        number(1000, 1_800_000, into(&c.RequestTimeoutMs)),
 		"client.rack":               func(value string) error { c.Rack = value; return nil },
 	}
 }

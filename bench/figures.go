@@ -18,8 +18,10 @@ type Result struct {
 	Host     Host       `json:"host"`
 	Parts    []*Figures `json:"parts"`
 	// Brokers were up at the start, and Replicas is what each partition had. Both are 0 if they are unknown, as with MQTT.
-	Brokers  int `json:"brokers,omitempty"`
-	Replicas int `json:"replicas,omitempty"`
+	Brokers  int    `json:"brokers,omitempty"`
+	Replicas int    `json:"replicas,omitempty"`
+	TLS      bool   `json:"tls,omitempty"`
+	Login    string `json:"login,omitempty"` // The SASL mechanism.
 	// Share is set in the result of one of several processes, and Processes in the merged result.
 	Share     *Share `json:"share,omitempty"`
 	Processes int    `json:"processes,omitempty"`
@@ -64,12 +66,19 @@ type Figures struct {
 	Verified int64    `json:"verified_records,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
 
+	// TopicConfigs are all configs of the topics as the cluster reported them, defaults included.
+	TopicConfigs map[string]string `json:"topic_configs,omitempty"`
+	// FetchedCodecs are the Codecs of the batches that real consumers got.
+	FetchedCodecs []string `json:"fetched_codecs,omitempty"`
+
 	Intervals  []Interval  `json:"intervals,omitempty"`
 	Count      *Count      `json:"records,omitempty"`
 	Nodes      []Node      `json:"nodes,omitempty"`
 	Generators []Generator `json:"load_processes,omitempty"`
-	// Interrupted marks a file's run that was cancelled. Its rates are those of the complete intervals, and it has no Count.
-	Interrupted bool `json:"interrupted,omitempty"`
+	// Interrupted marks a file's run that was cancelled, and any part that failed. Its rates are those of its intervals, and it has
+	// no Count.
+	Interrupted bool   `json:"interrupted,omitempty"`
+	Failure     string `json:"failure,omitempty"` // The error that ended the part.
 	// Carried says whether a file's load was carried. It is nil after a search for the highest rate or an interruption.
 	Carried *bool  `json:"carried,omitempty"`
 	Verdict string `json:"verdict,omitempty"`
@@ -91,6 +100,7 @@ type Flow struct {
 
 // Usage is the resource usage of the broker's process. The ratios are relative to the sum of all flows.
 type Usage struct {
+	Processes        int     `json:"processes,omitempty"` // How many brokers the CPU time covers.
 	CPUSeconds       float64 `json:"cpu_seconds"`
 	CPUSecondsPerGB  float64 `json:"cpu_seconds_per_gb"`
 	CPUNanosPerRec   float64 `json:"cpu_nanoseconds_per_record"`

@@ -34,22 +34,24 @@ const (
 // workloadFile is what a workload has from its file, beside its settings.
 type workloadFile struct {
 	omb.Workload
-	payload []byte // The content of PayloadFile, or nil if that was not found.
+	payload []byte   // The content of PayloadFile, or nil if that was not found.
+	ignored []string // Its unknown keys.
 }
 
 // ReadFile reads a workload file of the OpenMessaging Benchmark. The clients' settings are those of that project's Kafka driver.
-func ReadFile(path string) (*Workload, error) {
+// With lenient, unknown keys are only noted.
+func ReadFile(path string, lenient bool) (*Workload, error) {
 	text, err := textfile.Read(path, fileBytesMax)
 	if err != nil {
 		return nil, err
 	}
 	f := new(workloadFile)
-	f.Workload, err = omb.Parse(text)
+	f.Workload, f.ignored, err = omb.Parse(text, lenient)
 	if err == nil && f.PayloadFile != "" {
 		err = f.readPayload(filepath.Dir(path))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
+		return nil, inFile(path, err)
 	}
 	s := Settings{Role: RoleFile, Topics: f.Topics, Partitions: f.Partitions, Connections: f.Producers, Readers: f.Subscriptions,
 		Members: f.Consumers, Keys: f.Keys, Size: f.SizeBytes, Rate: f.Rate, Backlog: f.BacklogBytes, DrainRatio: f.DrainRatio,
@@ -61,6 +63,11 @@ func ReadFile(path string) (*Workload, error) {
 	}
 	return &Workload{ID: id, Summary: cmp.Or(f.Name, path), parts: []Settings{s}, run: runFile, file: f,
 		accepts: []string{"partitions", "size", "rate", "backlog", "duration", "warmup", "acks", "codec"}}, nil
+}
+
+// inFile begins each line of an error with the file's path.
+func inFile(path string, err error) error {
+	return fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
 }
 
 // readPayload looks in the working directory as the OpenMessaging Benchmark does, then beside the workload file and above it.
@@ -98,6 +105,18 @@ func (f *workloadFile) values(size int) [][]byte {
 		_, _ = random.Read(values[i][:int(float64(size)*f.RandomRatio)]) // It never fails.
 	}
 	return values
+}
+
+// valuesSeen returns how many values of a pool one producer sends. The producers take turns, so each steps by their number.
+func (s *Settings) valuesSeen(pool int) int {
+	if s.WholePool {
+		return pool
+	}
+	divisor := pool
+	for rest := s.Topics * s.Connections; rest != 0; {
+		divisor, rest = rest, divisor%rest
+	}
+	return pool / divisor
 }
 
 // validate checks the settings of the file's load, after the flags have changed them.
@@ -141,7 +160,18 @@ func runFile(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if file.payload == nil && file.PayloadFile != "" {
 		r.note("payloadFile %s was not found, so the values are random bytes; without compression that makes no difference", file.PayloadFile)
 	}
-	f, err := r.runClients(ctx, s, nil, file.values(s.Size))
+	if len(file.ignored) > 0 {
+		r.note("unknown keys of the workload file were ignored: %.200s", strings.Join(file.ignored, ", "))
+	}
+	if keys := r.options.unapplied; len(keys) > 0 {
+		r.note("these settings of the driver file were not applied: %.200s", strings.Join(keys, ", "))
+	}
+	values := file.values(s.Size)
+	if seen := s.valuesSeen(len(values)); seen < len(values) && s.Codec != "none" {
+		r.note("each producer sent only %d of the pool's %d values, which compress better: --whole-pool draws from all, "+
+			"as the OpenMessaging Benchmark does", seen, len(values))
+	}
+	f, err := r.runClients(ctx, s, nil, values)
 	if err != nil {
 		return nil, err
 	}

@@ -2,12 +2,15 @@ package bench
 
 import (
 	"bytes"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"millrace/bench/omb"
 )
 
 const sampleFile = "topics: 1\npartitionsPerTopic: 3\nmessageSize: 4\npayloadFile: payload/p.data\nproducersPerTopic: 1\n" +
@@ -23,7 +26,7 @@ func readSample(t *testing.T, text, payload string) (*Workload, error) {
 			t.Fatal("cannot write", path, err)
 		}
 	}
-	return ReadFile(filepath.Join(dir, "workloads/w.yaml"))
+	return ReadFile(filepath.Join(dir, "workloads/w.yaml"), false)
 }
 
 func TestFileValues(t *testing.T) {
@@ -113,5 +116,99 @@ func TestRateSearch(t *testing.T) {
 		if served < 0.95*capacity || longest > 1 {
 			t.Errorf("found %.0f of %.0f, with a queue of up to %.1f s", served, capacity, longest)
 		}
+	}
+}
+
+// TestRateSearchIsNoSawTooth runs a search against brokers that carry 800 records a second, but not evenly.
+func TestRateSearchIsNoSawTooth(t *testing.T) {
+	const ticks, warmup, seconds = 20, 60, 300
+	f := func(name string, capacity func(tick int, served float64) float64) {
+		t.Helper()
+		type waiting struct {
+			since   int
+			records float64
+		}
+		var queue []waiting
+		var served, measured float64
+		s := newRateSearch()
+		for second := range warmup + seconds {
+			var done, waited float64
+			for tick := second * ticks; tick < (second+1)*ticks; tick++ {
+				queue = append(queue, waiting{tick, s.rate / ticks})
+				for room := capacity(tick, served); room > 0 && len(queue) > 0; {
+					n := min(room, queue[0].records)
+					room, served, done, waited = room-n, served+n, done+n, waited+n*float64(tick-queue[0].since)/ticks
+					if queue[0].records -= n; queue[0].records == 0 {
+						queue = queue[1:]
+					}
+				}
+			}
+			s.step(done, time.Duration(ratio(waited, done)*1e9))
+			if second >= warmup {
+				measured += done / seconds
+			}
+		}
+		if measured < 0.95*800 || measured > 1.03*800 {
+			t.Errorf("%s: found %.0f of 800", name, measured)
+		}
+	}
+	pausing := func(pause, every int) func(int, float64) float64 {
+		return func(tick int, _ float64) float64 {
+			if tick%every >= every-pause {
+				return 0
+			}
+			return 800.0 / ticks * float64(every) / float64(every-pause)
+		}
+	}
+	f("steady", pausing(0, ticks))
+	f("a pause of 0.6 s in 5 s", pausing(12, 5*ticks))
+	f("a pause of 2 s in 10 s", pausing(2*ticks, 10*ticks))
+	var tokens, paid float64
+	f("a quota with a burst of 10 s", func(_ int, served float64) float64 {
+		tokens, paid = min(tokens+800/ticks-(served-paid), 8000), served
+		if tokens <= 0 {
+			return 0
+		}
+		return math.Inf(1)
+	})
+}
+
+func TestWholePool(t *testing.T) {
+	f := func(producers int, whole bool, want int) {
+		t.Helper()
+		l := &clientLoad{settings: Settings{Topics: 1, Connections: producers, WholePool: whole}, values: new(workloadFile).values(1)}
+		seen := map[*byte]bool{}
+		for turn := 0; turn < 100_000*producers; turn += producers {
+			seen[&l.value(turn)[0]] = true
+		}
+		if said := l.settings.valuesSeen(len(l.values)); len(seen) != want || said != want {
+			t.Errorf("one of %d producers sent %d values, and the note says %d; want %d", producers, len(seen), said, want)
+		}
+	}
+	f(99, false, 1000)
+	f(100, false, 10)
+	f(100, true, 1000)
+}
+
+func TestFlagsPrecedeTheDriver(t *testing.T) {
+	w, _ := readSample(t, sampleFile, "abcd")
+	o := Options{File: w, Given: []string{"codec"}, Settings: Settings{Codec: "zstd"}, Clients: map[string]string{"Linger.ms": "7"},
+		TopicConfigs: map[string]string{"a": "flag"}}
+	err := o.takeDriver(omb.Driver{Replicas: 3, Topic: map[string]string{"a": "file", "b": "file"}, Clients: map[string]string{
+		"compression.type": "lz4", "linger.ms": "1", "request.timeout.ms": "1200000", "retries": "9", settingInFlight: "1"}})
+	parts, invalid := o.Settled()
+	if err != nil || invalid != nil {
+		t.Fatal(err, invalid)
+	}
+	if s := parts[0]; s.Codec != "zstd" || s.Linger != 7*time.Millisecond || !s.WholePool || !s.Client.CommitEachPoll ||
+		s.Client.BatchBytes != 16384 || s.Client.RequestTimeoutMs != 1_200_000 {
+		t.Errorf("%+v", s)
+	}
+	if o.Replicas != 3 || o.TopicConfigs["a"] != "flag" || o.TopicConfigs["b"] != "file" ||
+		!slices.Equal(o.unapplied, []string{settingInFlight, "retries"}) {
+		t.Errorf("%+v", o)
+	}
+	if err := o.takeDriver(omb.Driver{Topic: o.TopicConfigs, Clients: map[string]string{"acks": "2"}}); err == nil {
+		t.Error("acks=2 was accepted")
 	}
 }

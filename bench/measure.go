@@ -64,6 +64,7 @@ type mark struct {
 	produced, fetched counts
 	neighbour         counts
 	broker            proc.Usage
+	brokerCPU         time.Duration // 0 if a process is unknown or gone.
 	self, idle        time.Duration // CPU time of this process, and idle time of its CPUs.
 }
 
@@ -95,10 +96,12 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	cause := context.Cause(ctx)
 	interrupted := parent.Err() != nil && errors.Is(cause, context.Canceled) && m.runner.workload.file != nil && len(m.timeline.intervals) > 0
 	if cause != nil && !interrupted {
+		m.abandon(begin, nodes)
 		return nil, cause
 	}
 	end, err := m.mark()
 	if err != nil {
+		m.abandon(begin, nodes)
 		return nil, err
 	}
 	stopSide()
@@ -218,10 +221,25 @@ func (m *measurement) await(ctx context.Context, lead *crew) error {
 	}
 }
 
-// counters returns a mark without the broker's usage.
+// counters returns a mark without the broker's usage, which may fail to be read.
 func (m *measurement) counters() mark {
 	return mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), neighbour: sum(m.neighbours),
-		self: ownCPU(), idle: proc.IdleTime(m.runner.cpus)}
+		self: ownCPU(), idle: proc.IdleTime(m.runner.cpus), brokerCPU: m.runner.brokerCPU()}
+}
+
+// brokerCPU returns the CPU time of the brokers' processes, or 0 if one is unknown or gone.
+func (r *runner) brokerCPU() (all time.Duration) {
+	if r.process == nil {
+		return 0
+	}
+	for _, p := range append([]*proc.Process{r.process}, r.peers...) {
+		used, err := proc.CPUTime(p.PID)
+		if err != nil {
+			return 0
+		}
+		all += used
+	}
+	return all
 }
 
 func (m *measurement) mark() (mark, error) {
@@ -287,6 +305,7 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 			DiskReadBytes:    end.broker.ReadBytes - begin.broker.ReadBytes,
 			DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes}
 		u.MemoryPeakBytes, u.MappedPeakBytes = peak.own.Load(), peak.mapped.Load()
+		u.Processes = 1 + len(m.runner.peers)
 		u.per(all)
 		f.Broker = u
 	}

@@ -49,7 +49,8 @@ func Merge(results []*Result) (*Result, error) {
 	}
 	results = slices.SortedFunc(slices.Values(results), func(a, b *Result) int { return a.Share.Process - b.Share.Process })
 	merged, first := *results[0], results[0].Parts[0]
-	f := &Figures{Settings: first.Settings, Durability: first.Durability, Extras: first.Extras, Count: new(Count)}
+	f := &Figures{Settings: first.Settings, Durability: first.Durability, Extras: first.Extras, Count: new(Count),
+		TopicConfigs: first.TopicConfigs}
 	merged.Share, merged.Processes, merged.Parts = nil, len(results), []*Figures{f}
 	var latencies []Latency
 	var timelines [][]Interval
@@ -109,8 +110,12 @@ func (f *Figures) add(part *Figures, process int) {
 	f.LoadCPU += part.LoadCPU
 	f.Broker = cmp.Or(f.Broker, part.Broker)
 	f.Count.Acknowledged += part.Count.Acknowledged
+	f.Count.Commits += part.Count.Commits
 	f.Count.Received += part.Count.Received
 	f.Count.Stored = max(f.Count.Stored, part.Count.Stored)
+	if f.FetchedCodecs == nil {
+		f.FetchedCodecs = part.FetchedCodecs
+	}
 	for _, g := range part.Generators {
 		g.Process = process
 		f.Generators = append(f.Generators, g)

@@ -43,6 +43,7 @@ func (o *Options) Settled() ([]Settings, error) {
 	for i := 0; err == nil && i < len(parts); i++ {
 		s := &parts[i]
 		s.scale(o.Scale)
+		s.WholePool = o.WholePool
 		switch {
 		case o.interval() < max(IntervalMin, s.Duration/intervalsMax):
 			err = fmt.Errorf("--interval %v must be at least %v", o.interval(), max(IntervalMin, s.Duration/intervalsMax))

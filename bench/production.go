@@ -18,7 +18,6 @@ const (
 	ExtraCPU         = "CPU per produced record"
 	ExtraCalls       = "read and write calls per produced record"
 	ExtraBatch       = "records per batch"
-	ExtraToConsumer  = "to a consumer"
 	ExtraHighestRate = "highest rate within the bound"
 )
 
@@ -89,8 +88,7 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 			f.Extras = append(f.Extras, Extra{ExtraCalls, ratio(float64(u.ReadWriteCalls), records), "calls"})
 		}
 	}
-	f.Extras = append(f.Extras, Extra{ExtraBatch, ratio(records, float64(f.Produced.Batches)), ""},
-		Extra{ExtraToConsumer, ratio(float64(f.Fetched.ReceivedBytes), float64(f.Fetched.Records)), "B/record"})
+	f.Extras = append(f.Extras, Extra{ExtraBatch, ratio(records, float64(f.Produced.Batches)), ""})
 	if configs[keepConfig] != "" && r.configs[keepConfig] == "" {
 		f.Notes = append(f.Notes, "the topic has "+keepConfig+"=auto")
 	}

@@ -41,6 +41,7 @@ type Options struct {
 	Given     []string  // Flag names of the fields of Settings that override the workload's defaults.
 	Settings  Settings
 	Clients   map[string]string // Settings of real clients, by the names of Java's.
+	WholePool bool              // A file's producers draw each value at random.
 	Nodes     []Endpoint        // Their metrics give the figures of Figures.Nodes.
 	// Processes, if above 1, share a file's load. This is number Process, from 1. Their warm-up begins at Start.
 	Process, Processes int
@@ -74,6 +75,8 @@ type Options struct {
 	// Restart kills the broker, which must not lose acknowledged records, and starts it again at the same address without
 	// waiting for it. It returns the new process's start time. S3 requires it.
 	Restart func(ctx context.Context) (time.Time, error)
+
+	unapplied []string // The settings of a driver file that have no effect.
 }
 
 // Status is the progress of a run.
@@ -110,12 +113,13 @@ type runner struct {
 	of       int
 	phase    string
 	notes    []string     // for the figures of the current part
+	partial  *Figures     // What the current part had measured when its load failed.
 	files    func() error // drops the page cache
 }
 
 // Run runs a workload and returns its figures. It rejects invalid options with a *UsageError before it touches the broker. It
-// deletes its topics before it returns, even if the context is cancelled. A result comes with an error only if a file's run is
-// cancelled after its first interval; see Figures.Interrupted.
+// deletes its topics before it returns, even if the context is cancelled. A result comes with an error only if a load fails, or if
+// a file's run is cancelled after its first interval; see Figures.Interrupted.
 func Run(parent context.Context, o Options) (*Result, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -150,7 +154,11 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	defer r.close()
 	pages := NewWarmPages()
 	defer pages.Close()
-	result := &Result{Workload: w.ID, Summary: w.Summary, Broker: o.Broker, Began: time.Now().UTC(), Host: r.host()}
+	result := &Result{Workload: w.ID, Summary: w.Summary, Broker: o.Broker, Began: time.Now().UTC(), Host: r.host(),
+		TLS: o.Dialer.TLS != nil}
+	if o.Dialer.SASL != nil {
+		result.Login = o.Dialer.SASL.Name()
+	}
 	if o.Processes > 1 {
 		result.Share = &Share{Process: o.Process, Processes: o.Processes, Start: o.Start.UTC(), Load: o.Fingerprint()}
 	}
@@ -173,10 +181,15 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		if interrupted {
 			err = errInterrupted
 		}
-		if err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.clean(ctx))); err != nil && !interrupted {
+		failed := err != nil && r.partial != nil && parent.Err() == nil
+		if err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.clean(ctx))); failed {
+			result.Parts = append(result.Parts, r.failed(s, err))
+			break
+		}
+		if err != nil && !interrupted {
 			return nil, err
 		}
-		result.Parts = append(result.Parts, figures...)
+		result.Parts, r.partial = append(result.Parts, figures...), nil
 	}
 	result.Ended, result.Brokers, result.Replicas = time.Now().UTC(), len(r.brokers), int(r.placed.Load())
 	return result, err
@@ -191,7 +204,7 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 	before := r.localSeries(ctx)
 	figures, err := r.workload.run(ctx, r, s)
 	for try := 1; err != nil && try < partTries && !s.hasClients() && r.clustered() && passing(err) && sleep.For(ctx, repeatAfter); try++ {
-		r.notes = nil
+		r.notes, r.partial = nil, nil
 		r.note("the part was measured again after a change in the cluster: %v", err)
 		figures, err = r.workload.run(ctx, r, s)
 	}
@@ -199,7 +212,7 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 		figures[0].RingShare = series{}.addGrowth(before, r.localSeries(ctx)).ringShare()
 	}
 	for i := 0; err == nil && i < len(figures); i++ {
-		figures[i].Notes = append(figures[i].Notes, r.notes...)
+		figures[i].Notes, figures[i].TopicConfigs = append(figures[i].Notes, r.notes...), r.effective
 		if r.options.Processes <= 1 {
 			figures[i].judge()
 		}
@@ -342,7 +355,8 @@ func (r *runner) open(o Options) error {
 		r.peers = append(r.peers, p)
 	}
 	_, port, _ := net.SplitHostPort(o.Broker) // isLocal has split it
-	if n, err := strconv.Atoi(port); err == nil && !r.process.Listens(n) {
+	n, err := strconv.Atoi(port)
+	if err == nil && !r.process.Listens(n) && !slices.ContainsFunc(r.peers, func(p *proc.Process) bool { return p.Listens(n) }) {
 		if err := r.process.Alive(); err != nil {
 			return fmt.Errorf("--broker-pid: %w", err)
 		}

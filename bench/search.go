@@ -15,31 +15,50 @@ const (
 	searchFrom  = 1000 // records per second
 	// queueMax is how far the mean latency may rise above its lowest before a rate counts as too high.
 	queueMax = 200 * time.Millisecond
-	// After it was too high, the rate drops to searchBackoff of what was reached, and then rises by rampMin and ever faster.
-	searchBackoff, rampMin, rampGrowth = 0.9, 0.01, 1.5
+	// A queue lowers the rate by as much as drains it in drainTime, but at most by half.
+	drainTime = 6 * time.Second
+	// Once the queue is gone, the rate rises by rampMin and ever faster.
+	rampMin, rampGrowth = 0.01, 1.3
+	// What was reached is remembered for so many steps, so that one slow second is not taken for the cluster's limit.
+	rememberedSteps = 20
+	// A second in which nothing arrived may be a pause that the cluster makes up for, so it leaves this much room above the mean.
+	pauseRoom = 1.25
 )
 
-// rateSearch keeps a rate near the highest that producers and consumers sustain. It never stops adapting, since a page cache or
-// burst credits make a cluster faster at first. Several of them share a cluster as TCP connections share a link.
+// rateSearch holds a rate at the highest that producers and consumers sustain. It never stops adapting, since a page cache or
+// burst credits make a cluster faster at first.
+//
+// The run reports its mean, so the cluster must not stand idle after a queue. The search therefore keeps the level that the
+// cluster carries apart from the rate that drains a queue, and returns to that level at once.
 type rateSearch struct {
-	rate, ramp float64
-	lowest     time.Duration
+	rate, level, ramp float64
+	lowest            time.Duration
+	reached           []float64
 }
 
 func newRateSearch() *rateSearch {
-	return &rateSearch{rate: searchFrom, ramp: 1, lowest: math.MaxInt64}
+	return &rateSearch{rate: searchFrom, level: searchFrom, ramp: 1, lowest: math.MaxInt64}
 }
 
 // step takes the rate that was reached and the mean latency since the last step. It reports whether the rate was too high.
 func (s *rateSearch) step(reached float64, latency time.Duration) (tooHigh bool) {
+	s.reached = append(s.reached[max(len(s.reached)+1-rememberedSteps, 0):], reached)
+	mean := 0.0
+	for _, each := range s.reached {
+		mean += each / float64(len(s.reached))
+	}
+	carried, queue := pauseRoom*mean, time.Duration(0)
 	if reached > 0 {
 		s.lowest = min(s.lowest, latency)
+		carried, queue = max(reached, mean), latency-s.lowest
 	}
-	if reached > 0 && latency-s.lowest <= queueMax {
-		s.rate, s.ramp = min(s.rate*(1+s.ramp), omb.RateMax), min(s.ramp*rampGrowth, 1)
+	if reached > 0 && queue <= queueMax {
+		s.level, s.ramp = min(s.level*(1+s.ramp), omb.RateMax), min(s.ramp*rampGrowth, 1)
+		s.rate = s.level
 		return false
 	}
-	s.rate, s.ramp = max(min(s.rate, searchBackoff*reached), s.rate/2, searchFrom/100), rampMin
+	s.level, s.ramp = max(min(s.level, carried), searchFrom/100), rampMin
+	s.rate = s.level * max(1-queue.Seconds()/drainTime.Seconds(), 0.5)
 	return true
 }
 

@@ -1,14 +1,25 @@
 package bench
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 const keepConfig = "millrace.keep.compressed"
+
+// The names and the unit of the figures that count bytes.
+const (
+	ExtraOnDisk       = "on disk" // in one replica
+	ExtraBetweenNodes = "between nodes"
+	ExtraToConsumer   = "to a consumer"
+	UnitBytes         = "B/record"
+)
 
 // keepCompressed adds the topic config that makes millrace store batches as Kafka does. Other brokers do not have it.
 func (a *admin) keepCompressed(ctx context.Context, configs map[string]string) error {
@@ -36,7 +47,69 @@ func runSizes(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	var size int64 // of the largest replica of the only partition
 	dirs.Each(func(d kadm.DescribedLogDir) { size = max(size, d.Topics[l.topic.name][0].Size) })
 	f.Extras = append(f.Extras,
-		Extra{"on disk", ratio(float64(size), float64(slices.Max(l.acknowledged()))), "B/record"},
-		Extra{ExtraToConsumer, ratio(float64(l.readBack.ReceivedBytes), float64(l.readBack.Records)), "B/record"})
+		Extra{ExtraOnDisk, ratio(float64(size), float64(slices.Max(l.acknowledged()))), UnitBytes},
+		Extra{ExtraToConsumer, ratio(float64(l.readBack.ReceivedBytes), float64(l.readBack.Records)), UnitBytes})
 	return []*Figures{f}, nil
+}
+
+// addSizes adds what a record of real clients takes on disk, between the nodes and on the way to a consumer.
+//
+// Kafka's protocol has no counter of replicated bytes. But a follower stores the batches as it gets them, so the size of the
+// followers' logs is that figure without the requests' headers, and it is found in the same way on every broker.
+func (l *clientLoad) addSizes(ctx context.Context, f *Figures) {
+	r := l.runner
+	switch perRecord, err := l.storedBytesPerRecord(ctx); {
+	case err != nil:
+		r.note("the bytes on disk and between nodes are unknown: %v", err)
+	case r.placed.Load() > 1:
+		f.Extras = append(f.Extras, Extra{ExtraOnDisk, perRecord, UnitBytes},
+			Extra{ExtraBetweenNodes, perRecord * float64(r.placed.Load()-1), UnitBytes})
+	default:
+		f.Extras = append(f.Extras, Extra{ExtraOnDisk, perRecord, UnitBytes})
+	}
+	if got := sum(workers(l.consumers)); got.records > 0 {
+		f.Extras = append(f.Extras, Extra{ExtraToConsumer, float64(got.recvBytes) / float64(got.records), UnitBytes})
+	}
+	for i, codec := range Codecs() { // They are in the order of their numbers.
+		if l.codecs.Load()&(1<<i) != 0 {
+			f.FetchedCodecs = append(f.FetchedCodecs, codec)
+		}
+	}
+}
+
+// storedBytesPerRecord divides the size of each partition's largest replica by the records that retention has left.
+func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) {
+	r := l.runner
+	if strings.Contains(r.effective["cleanup.policy"], "compact") || r.effective["remote.storage.enable"] == "true" {
+		return 0, errors.New("a compacted or tiered log does not hold all its records")
+	}
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	records, err := l.storedRecords(ctx)
+	if err != nil {
+		return 0, err
+	}
+	starts, err := r.adm.ListStartOffsets(ctx, namesOf(l.topics)...)
+	if err = cmp.Or(err, starts.Error()); err != nil {
+		return 0, firstShardError(err)
+	}
+	var ours kadm.TopicsSet
+	starts.Each(func(o kadm.ListedOffset) {
+		ours.Add(o.Topic, o.Partition)
+		records -= o.Offset
+	})
+	dirs, err := r.adm.DescribeAllLogDirs(ctx, ours)
+	var bytes int64
+	ours.Each(func(topic string, partition int32) {
+		var largest int64
+		dirs.Each(func(d kadm.DescribedLogDir) { largest = max(largest, d.Topics[topic][partition].Size) })
+		if largest == 0 && err != nil { // A broker that is down does not matter while another replica answers.
+			records = 0
+		}
+		bytes += largest
+	})
+	if bytes == 0 || records <= 0 {
+		return 0, cmp.Or(firstShardError(err), errors.New("the brokers report no sizes, which takes Describe on the cluster"))
+	}
+	return float64(bytes) / float64(records), nil
 }

@@ -19,6 +19,8 @@ type Interval struct {
 	// is only a term of that sum, and may be negative.
 	Backlog   *int64    `json:"backlog_records,omitempty"`
 	Latencies []Latency `json:"latencies,omitempty"`
+	// BrokerCPU is the CPU time of the brokers' processes in seconds, or 0 if they are unknown.
+	BrokerCPU float64 `json:"broker_cpu_seconds,omitempty"`
 	// Tail marks the last interval if it holds what was still under way when the load stopped.
 	Tail bool `json:"tail,omitempty"`
 }
@@ -66,6 +68,9 @@ func (m *measurement) cut(k mark, tail bool) {
 	t, o := &m.timeline, m.runner.options
 	produced, fetched := k.produced.minus(t.last.produced), k.fetched.minus(t.last.fetched)
 	i := Interval{End: float64(k.at-t.begin) / 1e9, Seconds: float64(k.at-t.last.at) / 1e9, Tail: tail}
+	if t.last.brokerCPU > 0 {
+		i.BrokerCPU = max(k.brokerCPU-t.last.brokerCPU, 0).Seconds()
+	}
 	t.last = k
 	if len(m.producers) > 0 {
 		i.Produced = newFlow(produced, i.Seconds)

@@ -34,15 +34,16 @@ const (
 
 // admin creates and deletes topics, from one goroutine. Any goroutine may ask it about them.
 type admin struct {
-	client   *kgo.Client
-	adm      *kadm.Client
-	brokers  []string          // The addresses of all brokers that were up at the start.
-	prefix   string            // Prefix of this run's topic names.
-	replicas int               // of each topic; 0 leaves it to the cluster
-	configs  map[string]string // of each topic, over those of the workload
-	made     []string
-	count    int
-	placed   atomic.Int64 // The replicas that the cluster has given to the partition that was last looked up.
+	client    *kgo.Client
+	adm       *kadm.Client
+	brokers   []string          // The addresses of all brokers that were up at the start.
+	prefix    string            // Prefix of this run's topic names.
+	replicas  int               // of each topic; 0 leaves it to the cluster
+	configs   map[string]string // of each topic, over those of the workload
+	effective map[string]string // All configs of the topic that was last created, as the cluster reported them.
+	made      []string
+	count     int
+	placed    atomic.Int64 // The replicas that the cluster has given to the partition that was last looked up.
 }
 
 // topic is a topic that this run created.
@@ -140,6 +141,9 @@ func (a *admin) create(ctx context.Context, topics []*topic, configs map[string]
 	created, err := a.adm.CreateTopics(ctx, int32(topics[0].partitions), int16(cmp.Or(a.replicas, -1)), configs, namesOf(topics)...)
 	for _, t := range topics {
 		failed := cmp.Or(err, created[t.name].Err)
+		if failed == nil {
+			a.effective = effectiveConfigs(created[t.name])
+		}
 		if failed == nil || errors.Is(failed, kerr.TopicAlreadyExists) {
 			continue
 		}

@@ -26,6 +26,7 @@ type Count struct {
 	Acknowledged int64 `json:"acknowledged"`
 	Stored       int64 `json:"stored"`
 	Received     int64 `json:"received"` // by all groups
+	Commits      int64 `json:"commits_after_polls,omitempty"`
 }
 
 // checkCount returns an error if records are lost, or stored twice in spite of their sequence numbers.

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"millrace/bench"
@@ -10,6 +11,7 @@ import (
 const (
 	noiseCPU   = 0.10 // Noise floor of CPU time and memory.
 	noiseOther = 0.15 // Noise floor of wall-clock figures.
+	noiseBytes = 0.05 // Noise floor of bytes per record, which vary only with the size of batches.
 	mib        = 1 << 20
 )
 
@@ -18,6 +20,7 @@ const (
 	MetricThroughput = "throughput"
 	MetricCPU        = "broker CPU"
 	MetricMemory     = "memory, peak"
+	metricCores      = "CPU of all nodes"
 	metricReady      = "start to ready, empty"
 )
 
@@ -55,7 +58,7 @@ func MetricsOf(f *bench.Figures) []Metric {
 	if f.Neighbour != nil {
 		all = append(all, Metric{"neighbour's throughput", "MB/s", "higher", noiseOther, f.Neighbour.PayloadMBPerSec})
 	}
-	if u := f.Broker; u != nil {
+	if u, _ := f.CPU(); u != nil {
 		unit, value := "s/GB", u.CPUSecondsPerGB
 		switch {
 		case file:
@@ -70,12 +73,8 @@ func MetricsOf(f *bench.Figures) []Metric {
 		}
 		all = append(all, Metric{MetricCPU, unit, "lower", noiseCPU, value})
 	}
-	if len(f.Nodes) > 0 {
-		cores := 0.0
-		for _, n := range f.Nodes {
-			cores += n.CPU
-		}
-		all = append(all, Metric{"CPU of all nodes", "cores", "lower", noiseCPU, cores})
+	if u, _ := f.CPU(); u != nil && f.Seconds > 0 && (file || len(f.Nodes) > 0) {
+		all = append(all, Metric{metricCores, "cores", "lower", noiseCPU, u.CPUSeconds / f.Seconds})
 	}
 	for _, l := range f.Latencies {
 		if !paced || l.Of == bench.SendAfterDue {
@@ -96,11 +95,14 @@ func MetricsOf(f *bench.Figures) []Metric {
 		if e.Unit == "" {
 			continue
 		}
-		better := "lower"
-		if e.Unit == bench.UnitPerSecond {
-			better = "higher"
+		m := Metric{e.Name, e.Unit, "lower", noiseOther, e.Value}
+		switch e.Unit {
+		case bench.UnitPerSecond:
+			m.Better = "higher"
+		case bench.UnitBytes:
+			m.Noise = noiseBytes
 		}
-		all = append(all, Metric{e.Name, e.Unit, better, noiseOther, e.Value})
+		all = append(all, m)
 	}
 	return all
 }
@@ -157,6 +159,9 @@ func (r *Report) evaluate() error {
 	r.Rows = []Row{}
 	for _, k := range order {
 		m := found[k]
+		if k.metric == metricCores && (len(m.sides[0]) == 0 || len(m.sides[1]) == 0) {
+			continue // MetricCPU has the same measurement.
+		}
 		row := Row{Workload: k.workload, Part: k.part, Placement: k.placement, Metric: k.metric,
 			Unit: m.metric.Unit, Better: m.metric.Better, Noise: m.metric.Noise}
 		for round := 1; round <= r.Plan.Rounds; round++ {
@@ -167,10 +172,35 @@ func (r *Report) evaluate() error {
 			}
 		}
 		row.Judge()
+		switch a, b := slices.Collect(maps.Values(m.sides[0])), slices.Collect(maps.Values(m.sides[1])); {
+		case len(b) == 0:
+			row.Verdict, row.MedianA = OneSided, median(a)
+		case len(a) == 0:
+			row.Verdict, row.MedianB = OneSided, median(b)
+		case row.ofProcesses() && r.partlyMeasured():
+			row.Verdict, row.Ratio, row.RatioLow, row.RatioHigh = Partial, 0, 0, 0
+		}
 		r.Rows = append(r.Rows, row)
 	}
 	r.order()
 	return r.pool(starts)
+}
+
+// ofProcesses reports whether a row's figure covers only the brokers whose processes or metrics were read.
+func (r *Row) ofProcesses() bool {
+	return slices.Contains([]string{MetricCPU, metricCores, bench.ExtraCPU, bench.ExtraCalls}, r.Metric)
+}
+
+// partlyMeasured reports whether the CPU time of a side lacks some of its brokers.
+func (r *Report) partlyMeasured() bool {
+	for side := range r.Brokers {
+		for result, f := range r.parts(side) {
+			if _, brokers := f.CPU(); brokers > 0 && brokers < result.Brokers {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // order sorts the rows by placement and workload. Rows that belong to no workload come last in each placement.

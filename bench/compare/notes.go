@@ -11,6 +11,31 @@ import (
 // whoMax is the number of parts that a note names.
 const whoMax = 3
 
+// explain puts the rows and the starts into words.
+func (r *Report) explain() {
+	r.Notes, r.Differences = r.notes(), r.differences()
+	r.Summary = r.summary()
+}
+
+// Rounds returns the number of rounds in which both sides were measured.
+func (r *Report) Rounds() (n int) {
+	for _, row := range r.Rows {
+		n = max(n, len(row.A))
+	}
+	return n
+}
+
+// LoadOnly reports whether the host ran nothing but the load, as far as the comparison knows.
+func (r *Report) LoadOnly() bool { return !r.Brokers[0].Owned && !r.Brokers[1].Owned }
+
+// failures names the starts that failed.
+func (r *Report) failures() (lines []string) {
+	for _, s := range r.Failures {
+		lines = append(lines, fmt.Sprintf("%s failed in round %d, after %.0f s: %s", r.Brokers[s.Side].Name, s.Round, s.Seconds, s.Failure))
+	}
+	return lines
+}
+
 // notes returns the caveats that are printed with the table.
 func (r *Report) notes() []string {
 	var notes []string
@@ -20,8 +45,9 @@ func (r *Report) notes() []string {
 	} else if a != "" && b != "" {
 		notes = append(notes, "each side has "+a)
 	}
-	if r.Plan.Rounds < RoundsMin {
-		notes = append(notes, fmt.Sprintf("too few rounds for a verdict: %d of at least %d; 7 are usual", r.Plan.Rounds, RoundsMin))
+	notes = append(notes, r.failures()...)
+	if r.Rounds() < RoundsMin {
+		notes = append(notes, fmt.Sprintf("too few rounds for a verdict: %d of at least %d; 7 are usual", r.Rounds(), RoundsMin))
 	}
 	if !r.Complete {
 		notes = append(notes, fmt.Sprintf("not complete: %d of %d starts", len(r.Starts), len(r.Plan.steps())))
@@ -33,7 +59,7 @@ func (r *Report) notes() []string {
 		notes = append(notes, fmt.Sprintf("%d of %d rows have ratios that vary by more than %.0f %%: "+
 			"this host was too noisy to measure the size of the difference", noisy, len(r.Rows), spreadMax*100))
 	}
-	if !r.Brokers[0].Owned && !r.Brokers[1].Owned {
+	if r.LoadOnly() {
 		notes = append(notes, "both sides were already running: the host that is described here only generated the load")
 	} else if r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs" {
 		notes = append(notes, "the data was in memory ("+r.Host.FileSystem+"): these figures say nothing about a disk")
@@ -172,6 +198,8 @@ func (r *Report) Durability() []string {
 	lines, sides := make([]string, len(order)), ", on both sides"
 	if r.unlike() {
 		sides = ", but the sides differ in their brokers or replicas"
+	} else if r.seen(0, fsyncOf) != r.seen(1, fsyncOf) {
+		sides = ", but the sides differ in fsync"
 	}
 	for i, o := range order {
 		lines[i] = strings.Join(where[o], ", ") + ": " + o + sides

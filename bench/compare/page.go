@@ -16,15 +16,16 @@ var pageText string
 
 // page is what the template shows.
 type page struct {
-	Title, Subtitle string
-	Banners         []string
-	A, B            string // with versions
-	NameA, NameB    string
-	Sections        []section
-	Rows            []pageRow
-	Notes           []string
-	Facts           []fact
-	Configurations  []fact
+	Title, Subtitle      string
+	Summary, Differences []string
+	Banners              []string
+	A, B                 string // with versions
+	NameA, NameB         string
+	Sections             []section
+	Rows                 []pageRow
+	Notes                []string
+	Facts                []fact
+	Configurations       []fact
 }
 
 // section is a group of charts.
@@ -71,12 +72,11 @@ func (r *Report) view() page {
 		Subtitle: fmt.Sprintf("%s; %s, %d CPUs, Linux %s",
 			r.Ended.Format("2 January 2006 15:04 MST"), r.Host.CPU, r.Host.CPUs, r.Host.Kernel),
 		A: a.Title(), B: b.Title(), NameA: a.Name, NameB: b.Name,
-		Sections: r.sections(), Facts: r.facts(),
+		Summary: r.Summary, Differences: r.Differences, Banners: r.failures(), Sections: r.sections(), Facts: r.facts(),
 		Configurations: []fact{{a.Name, "# " + a.Command + "\n" + a.Configuration}, {b.Name, "# " + b.Command + "\n" + b.Configuration}},
 	}
-	if r.Plan.Rounds < RoundsMin {
-		p.Banners = append(p.Banners, fmt.Sprintf("%d rounds: too few for a verdict. The differences shown may be due to chance.",
-			r.Plan.Rounds))
+	if r.Rounds() < RoundsMin {
+		p.Banners = append(p.Banners, counted(r.Rounds(), "round")+": too few for a verdict. The differences shown may be due to chance.")
 	}
 	if !r.Complete {
 		p.Banners = append(p.Banners, "This comparison is not complete.")
@@ -93,8 +93,8 @@ func (r *Report) view() page {
 		p.Notes = append(p.Notes, "Meaning of an acknowledgement in "+d+".")
 	}
 	p.Notes = append(p.Notes, "A difference counts if the Mann-Whitney U test finds it significant (p below 0.05) and it exceeds "+
-		"the usual noise: 10 % for CPU time and memory, 15 % for the rest. If the ratios of the pairs vary by more than 20 %, "+
-		"it counts only when all pairs agree.")
+		"the usual noise: 10 % for CPU time and memory, 5 % for bytes, 15 % for the rest. If the ratios of the pairs vary by more than "+
+		"20 %, it counts only when all pairs agree.")
 	p.Notes = append(p.Notes, r.Notes...)
 	return p
 }
@@ -112,15 +112,18 @@ func (r *Report) placed(name, placement string) string {
 }
 
 func (r *Report) sections() []section {
-	bars := func(id, title, text string, wanted func(metric string) bool) section {
+	bars := func(id, title, text string, wanted func(Row) bool) section {
 		s := section{ID: id, Title: title, Text: text}
 		for _, row := range r.Rows {
-			if !wanted(row.Metric) || len(row.A) == 0 {
+			if !wanted(row) || len(row.A) == 0 {
 				continue
 			}
 			detail := row.Unit
 			if !charted(row.Metric) {
 				detail = row.Metric + ", " + row.Unit
+			}
+			if row.Metric == MetricThroughput {
+				detail += ", " + r.paceOf(row)
 			}
 			foot := "ratio " + row.Ratios()
 			if row.Ratio == 0 {
@@ -131,7 +134,8 @@ func (r *Report) sections() []section {
 		}
 		return s
 	}
-	is := func(name string) func(string) bool { return func(metric string) bool { return metric == name } }
+	is := func(name string) func(Row) bool { return func(row Row) bool { return row.Metric == name } }
+	isBytes := func(row Row) bool { return row.Unit == bench.UnitBytes }
 	curves := section{ID: "latency", Title: "Latency",
 		Text: "Open loop, measured from each request's scheduled time; all rounds pooled. Lower is better."}
 	for _, c := range r.Latencies {
@@ -139,15 +143,27 @@ func (r *Report) sections() []section {
 			Detail: c.Of, SVG: curveChart(c, r.Brokers[0].Name, r.Brokers[1].Name)})
 	}
 	return []section{
-		bars("throughput", "Throughput", "Saturated: as fast as the broker answers. Higher is better.", is(MetricThroughput)),
-		bars("cpu", "Broker CPU", "CPU time of the broker's process for the work done. Lower is better.", is(MetricCPU)),
+		bars("throughput", "Throughput", "What was reached. Higher is better.", is(MetricThroughput)),
+		bars("cpu", "Broker CPU", "CPU time of the brokers' processes for the work done. Lower is better.", is(MetricCPU)),
+		bars("bytes", "Bytes", "For each record: in one replica's log, in the logs of all followers, which is what crossed the network "+
+			"between nodes apart from headers, and in the responses to one consumer. Lower is better.", isBytes),
 		curves,
 		r.overTime(),
 		bars("memory", "Memory", "Peak of the broker's anonymous and shared memory; "+
 			"mapped file pages count as page cache and are left out. Lower is better.", is(MetricMemory)),
-		bars("other", "Starts, connections, partitions", "Lower is better.",
-			func(metric string) bool { return !charted(metric) && !isPercentile(metric) }),
+		bars("other", "Other figures", "Lower is better, except for rates.",
+			func(row Row) bool { return !charted(row.Metric) && !isPercentile(row.Metric) && !isBytes(row) }),
 	}
+}
+
+// paceOf says what set the rate of a row's part.
+func (r *Report) paceOf(row Row) string {
+	for result, f := range r.parts(0) {
+		if result.Workload == row.Workload && f.Part == row.Part {
+			return pace(f.Settings)
+		}
+	}
+	return ""
 }
 
 func charted(metric string) bool {
@@ -166,20 +182,26 @@ func (r *Report) facts() []fact {
 	}
 	facts := []fact{
 		{"Command", r.Command},
-		{"millrace", strings.TrimSpace(r.Millrace + " " + r.Commit)},
-		{r.Brokers[1].Name, r.Brokers[1].Version},
+		{"Measured by millrace", strings.TrimSpace(r.Millrace + " " + r.Commit)},
+		{"Sides", r.Brokers[0].Title() + "; " + r.Brokers[1].Title()},
 		{"Workloads", strings.Join(p.Workloads, ", ")},
 		{"Rounds", fmt.Sprintf("%d, in each %s, %s then %s (%s)",
-			p.Rounds, turn, r.Brokers[0].Name, r.Brokers[1].Name, strings.Join(p.Placements, ", "))},
+			r.Rounds(), turn, r.Brokers[0].Name, r.Brokers[1].Name, strings.Join(p.Placements, ", "))},
 		{"Share of the full workloads", fmt.Sprintf("%.4g", p.Scale)},
-		{"Warm-up of " + r.Brokers[1].Name, p.Warm.String()},
 		{"Began", r.Began.Format(time.RFC3339)},
 		{"Ended", r.Ended.Format(time.RFC3339)},
 		{"Host", h.Name},
 		{"CPU", fmt.Sprintf("%s, %d CPUs", h.CPU, h.CPUs)},
 		{"Memory", fmt.Sprintf("%.1f GiB", float64(h.MemoryBytes)/(1<<30))},
 		{"Kernel", h.Kernel},
-		{"Data on", fmt.Sprintf("%s, %s (%s)", h.FileSystem, h.Device, h.Mount)},
+	}
+	if !r.LoadOnly() {
+		facts = append(facts, fact{"Data on", fmt.Sprintf("%s, %s (%s)", h.FileSystem, h.Device, h.Mount)})
+	}
+	for _, c := range conditions() {
+		if a, b := r.seen(0, c.of), r.seen(1, c.of); a == b && a != "" {
+			facts = append(facts, fact{"Both sides, " + c.name, a})
+		}
 	}
 	if h.BrokerCPUs != "" {
 		facts = append(facts, fact{"Pinned", fmt.Sprintf("broker on CPU %s, load on CPU %s", h.BrokerCPUs, h.LoadCPUs)})
@@ -191,6 +213,7 @@ func (r *Report) facts() []fact {
 				seconds = append(seconds, fmt.Sprintf("%.0f", s.Seconds))
 			}
 		}
+		facts = append(facts, fact{"Warm-up of " + broker.Name, r.warmUpOf(side)})
 		facts = append(facts, fact{"Seconds of each start, " + broker.Name, strings.Join(seconds, ", ")})
 	}
 	return facts

@@ -55,7 +55,7 @@ func TestPage(t *testing.T) {
 	if err := r.evaluate(); err != nil {
 		t.Fatal(err)
 	}
-	r.Notes = r.notes()
+	r.explain()
 	raw, err := r.page()
 	if err != nil {
 		t.Fatal(err)
@@ -133,6 +133,7 @@ func TestGoesOn(t *testing.T) {
 	f("rounds: 5 then, 4 now", func(r *Report) { r.Plan.Rounds = 5 })
 	f("workloads", func(r *Report) { r.Plan.Workloads = r.Plan.Workloads[:1] })
 	f("broker", func(r *Report) { r.Brokers[1].Version = "3" })
+	f("broker", func(r *Report) { r.Brokers[1].ID = "a:1" })
 	f("configuration of millrace", func(r *Report) { r.Brokers[0].Configuration = "a=c" })
 	f("kernel", func(r *Report) { r.Host.Kernel = "5" })
 	f("millrace", func(r *Report) { r.Commit = "dead" })

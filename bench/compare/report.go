@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,20 +28,23 @@ const (
 
 // Report holds a comparison's plan, host and measurements.
 type Report struct {
-	Format    int       `json:"format"`
-	Command   string    `json:"command"`
-	Millrace  string    `json:"millrace_version"`
-	Commit    string    `json:"commit"`
-	Began     time.Time `json:"began"`
-	Ended     time.Time `json:"ended"`
-	Complete  bool      `json:"complete"`
-	Plan      Plan      `json:"plan"`
-	Host      Host      `json:"host"`
-	Brokers   []Broker  `json:"brokers"` // A and B
-	Starts    []Start   `json:"starts"`
-	Rows      []Row     `json:"rows"` // Recomputed from Starts on each save.
-	Latencies []Curve   `json:"latencies"`
-	Notes     []string  `json:"notes"`
+	Format      int       `json:"format"`
+	Command     string    `json:"command"`
+	Millrace    string    `json:"millrace_version"`
+	Commit      string    `json:"commit"`
+	Began       time.Time `json:"began"`
+	Ended       time.Time `json:"ended"`
+	Complete    bool      `json:"complete"`
+	Plan        Plan      `json:"plan"`
+	Host        Host      `json:"host"`
+	Brokers     []Broker  `json:"brokers"` // A and B
+	Starts      []Start   `json:"starts"`
+	Failures    []Start   `json:"failures,omitempty"` // Starts that failed under load. No row counts them.
+	Rows        []Row     `json:"rows"`               // Recomputed from Starts on each save.
+	Latencies   []Curve   `json:"latencies"`
+	Notes       []string  `json:"notes"`
+	Summary     []string  `json:"summary"`     // The load, the gains and the losses, in a sentence each.
+	Differences []string  `json:"differences"` // How the conditions of the sides differed.
 }
 
 // Plan says what a comparison runs.
@@ -49,7 +53,7 @@ type Plan struct {
 	Rounds     int           `json:"rounds"`
 	Placements []string      `json:"placements"`
 	Scale      float64       `json:"scale"`   // Fraction of each workload's default bytes and duration.
-	Warm       time.Duration `json:"warm_ns"` // How long B, and an A of the same kind, is warmed up at least.
+	Warm       time.Duration `json:"warm_ns"` // What was asked for; Start.WarmSeconds is what was done.
 	// Loads holds a fingerprint of each workload file with its flags, and the settings of the topics.
 	Loads []string `json:"loads,omitempty"`
 }
@@ -70,15 +74,19 @@ type Host struct {
 
 // Broker describes one side of the comparison.
 type Broker struct {
-	Name          string `json:"name"`
+	ID            string `json:"name"`  // The program that was started, or the address of a running broker.
+	Name          string `json:"label"` // What the report calls it.
 	Version       string `json:"version"`
 	Command       string `json:"command"`
 	Configuration string `json:"configuration"`
 	Owned         bool   `json:"started_here"`
 }
 
-// Title returns the name, with the version if that is known.
+// Title returns the name, with the version or the address.
 func (b Broker) Title() string {
+	if b.Version == peer.VersionUnknown && !strings.Contains(b.Name, b.ID) {
+		return b.Name + " at " + b.ID
+	}
 	if b.Version == peer.VersionUnknown {
 		return b.Name
 	}
@@ -94,6 +102,10 @@ type Start struct {
 	Seconds      float64         `json:"seconds"`
 	ReadySeconds float64         `json:"ready_seconds"` // 0 for an external broker.
 	Results      []*bench.Result `json:"results"`
+	// WarmSeconds is how long the broker was loaded before the first workload, beside each part's own warm-up.
+	WarmSeconds float64 `json:"warm_seconds"`
+	Warming     bool    `json:"still_warming,omitempty"` // The last pass of that load was still the cheapest by far.
+	Failure     string  `json:"failure,omitempty"`
 }
 
 // Curve is a latency of one part, pooled over the rounds.
@@ -122,6 +134,9 @@ func Read(file string) (*Report, error) {
 	}
 	if len(r.Brokers) != 2 || len(r.Plan.Placements) == 0 {
 		return nil, fmt.Errorf("%s is not a comparison of two brokers", file)
+	}
+	for i, b := range r.Brokers { // Older reports have no labels.
+		r.Brokers[i].Name = cmp.Or(b.Name, b.ID)
 	}
 	return r, nil
 }
@@ -178,7 +193,7 @@ func (r *Report) goesOn(earlier *Report) error {
 	for i := range r.Brokers {
 		if i < len(earlier.Brokers) {
 			now, then := r.Brokers[i], earlier.Brokers[i]
-			same("broker", now.Name+" "+now.Version, then.Name+" "+then.Version)
+			same("broker", now.ID+" "+now.Version, then.ID+" "+then.Version)
 			same("configuration of "+now.Name, now.Configuration, then.Configuration)
 		}
 	}
@@ -203,7 +218,7 @@ func earlier(dir string, resume bool) (*Report, error) {
 	file := filepath.Join(dir, ReportFile)
 	r, err := Read(file)
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist), err == nil && !resume && len(r.Starts) == 0: // The latter has only a failure.
 		return nil, nil
 	case err == nil && !resume:
 		return nil, &bench.UsageError{Err: fmt.Errorf("%s holds a comparison: continue it with --resume, or name another --out", dir)}

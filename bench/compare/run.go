@@ -24,6 +24,7 @@ const RoundsMax = 1000
 // Options say what to compare and how.
 type Options struct {
 	A, B  *peer.Spec
+	Names [2]string // What the report calls A and B. By default it says what they are.
 	Plan  Plan
 	Files []*bench.Workload // Plan.Workloads may name these too.
 	// Load has the replicas and topic configs of all workloads, and the settings that change the files.
@@ -78,7 +79,7 @@ type comparison struct {
 
 // Run runs a comparison and returns the report, which it also writes to Out. Invalid options are a *bench.UsageError. If ctx is
 // cancelled or anything fails, it stops the brokers that it started and removes their data. The report then holds the completed
-// starts, and a later Run with Resume continues from there.
+// starts and the failed one, and a later Run with Resume continues from there.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	c := &comparison{Options: o}
 	if err := c.validate(); err != nil {
@@ -99,7 +100,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if c.Dir == "" {
 		c.Dir = o.Out
 	}
-	if err := c.plan(); err != nil {
+	if err := c.plan(ctx); err != nil {
 		return nil, err
 	}
 	c.say("%d workloads, %d rounds%s: --workloads, --rounds and --bytes make it shorter, Ctrl-C stops it, --resume continues it",
@@ -169,7 +170,7 @@ func (c *comparison) load(id string) bench.Options {
 }
 
 // plan creates the empty report, and takes over the starts of an earlier one when resuming.
-func (c *comparison) plan() error {
+func (c *comparison) plan(ctx context.Context) error {
 	for _, w := range c.Files {
 		c.Plan.Loads = append(c.Plan.Loads, w.ID+" "+new(c.load(w.ID)).Fingerprint())
 	}
@@ -182,9 +183,10 @@ func (c *comparison) plan() error {
 		broker, load := CPUs(Pinned, c.allowed)
 		c.report.Host.BrokerCPUs, c.report.Host.LoadCPUs = cpuList(broker), cpuList(load)
 	}
-	for _, s := range []*peer.Spec{c.A, c.B} {
+	names := c.names(ctx)
+	for side, s := range []*peer.Spec{c.A, c.B} {
 		c.report.Brokers = append(c.report.Brokers,
-			Broker{Name: s.Name, Version: s.Version, Command: s.Command, Configuration: s.Configuration, Owned: s.Owned()})
+			Broker{ID: s.Name, Name: names[side], Version: s.Version, Command: s.Command, Configuration: s.Configuration, Owned: s.Owned()})
 	}
 	before, err := earlier(c.Out, c.Resume)
 	if err != nil || before == nil {
@@ -193,9 +195,28 @@ func (c *comparison) plan() error {
 	if err := c.report.goesOn(before); err != nil {
 		return &bench.UsageError{Err: fmt.Errorf("%s holds a different comparison; name another --out:\n%w", c.Out, err)}
 	}
-	c.report.Starts, c.report.Began = before.Starts, before.Began
+	c.report.Starts, c.report.Failures, c.report.Began = before.Starts, before.Failures, before.Began
 	c.say("resuming after %d of %d starts", len(before.Starts), len(c.Plan.steps()))
 	return nil
+}
+
+// names returns what to call the sides. A running broker is asked what it is, and keeps its address if that tells them apart.
+func (c *comparison) names(ctx context.Context) [2]string {
+	names, specs := c.Names, []*peer.Spec{c.A, c.B}
+	for side, s := range specs {
+		if names[side] == "" && !s.Owned() {
+			names[side] = bench.Identify(ctx, bench.Options{Broker: s.Name, Seeds: s.Seeds, Dialer: s.Dialer})
+		}
+		names[side] = cmp.Or(names[side], s.Name)
+	}
+	if names[0] == names[1] {
+		for side, s := range specs {
+			if names[side] != s.Name {
+				names[side] += " at " + s.Name
+			}
+		}
+	}
+	return names
 }
 
 func (c *comparison) say(format string, args ...any) {
@@ -216,7 +237,8 @@ func (c *comparison) all(ctx context.Context) error {
 			if ctx.Err() != nil && !errors.Is(err, errDied) {
 				err = errors.New("interrupted")
 			}
-			return fmt.Errorf("round %d, %s, %s: %w%s", s.round, s.placement, c.spec(s).Name, err, c.hint())
+			err = fmt.Errorf("round %d, %s, %s: %w", s.round, s.placement, c.name(s), err)
+			return fmt.Errorf("%w%s", errors.Join(err, c.keepFailure(start)), c.hint())
 		}
 		c.report.Starts = append(c.report.Starts, *start)
 		if err := c.save(); err != nil {
@@ -226,8 +248,17 @@ func (c *comparison) all(ctx context.Context) error {
 	return c.save()
 }
 
+// keepFailure saves a start that failed under load, since a broker that dies is a result too.
+func (c *comparison) keepFailure(start *Start) error {
+	if start == nil {
+		return nil
+	}
+	c.report.Failures = append(c.report.Failures, *start)
+	return c.save()
+}
+
 func (c *comparison) hint() string {
-	if n := len(c.report.Starts); n > 0 {
+	if n := len(c.report.Starts); n+len(c.report.Failures) > 0 {
 		return fmt.Sprintf("\n%d of %d starts are in %s: repeat the command with --resume to continue",
 			n, len(c.Plan.steps()), filepath.Join(c.Out, ReportFile))
 	}
@@ -240,7 +271,7 @@ func (c *comparison) save() error {
 	if err := r.evaluate(); err != nil {
 		return err
 	}
-	r.Notes = r.notes()
+	r.explain()
 	if err := r.write(filepath.Join(c.Out, ReportFile)); err != nil {
 		return err
 	}
@@ -252,10 +283,12 @@ func (c *comparison) save() error {
 
 func (c *comparison) spec(s step) *peer.Spec { return []*peer.Spec{c.A, c.B}[s.side] }
 
+func (c *comparison) name(s step) string { return c.report.Brokers[s.side].Name }
+
 // errDied reports that a broker exited on its own.
 var errDied = errors.New("the broker has died under load")
 
-// start starts one broker and runs all workloads on it.
+// start starts one broker and runs all workloads on it. If it fails under load, the start comes with the error.
 func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 	dir, err := os.MkdirTemp(c.dir, fmt.Sprintf("round-%d-%d-", s.round, s.side))
 	if err != nil {
@@ -270,7 +303,7 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 		broker = c.allowed
 	}
 	began := time.Now()
-	c.say("round %d of %d, %s: starting %s%s", s.round, c.Plan.Rounds, s.placement, c.spec(s).Name, c.leftText())
+	c.say("round %d of %d, %s: starting %s%s", s.round, c.Plan.Rounds, s.placement, c.name(s), c.leftText())
 	var protocols []wire.Protocol
 	for _, id := range c.Plan.Workloads {
 		protocols = append(protocols, c.find(id).Protocol)
@@ -286,10 +319,15 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 		if !p.Alive() {
 			err = fmt.Errorf("%w: %v", errDied, err)
 		}
-		if ctx.Err() == nil {
-			err = p.Blame(err)
+		if ctx.Err() != nil {
+			return nil, err
 		}
-		return nil, err
+		if errors.As(err, new(*bench.UsageError)) {
+			return nil, p.Blame(err)
+		}
+		start.Failure, _, _ = strings.Cut(err.Error(), "\n")
+		start.Seconds = time.Since(began).Seconds()
+		return start, p.Blame(err)
 	}
 	p.Stop()
 	start.Seconds = time.Since(began).Seconds()
@@ -298,17 +336,21 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 
 func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, start *Start) error {
 	if c.warms(s) {
-		if err := c.warmUp(ctx, p); err != nil {
+		began := time.Now()
+		if err := c.warmUp(ctx, p, start); err != nil {
 			return fmt.Errorf("warming up: %w", err)
 		}
+		start.WarmSeconds = time.Since(began).Seconds()
 	}
 	for _, id := range c.Plan.Workloads {
-		c.say("round %d of %d, %s: %s %s%s", s.round, c.Plan.Rounds, s.placement, c.spec(s).Name, id, c.leftText())
+		c.say("round %d of %d, %s: %s %s%s", s.round, c.Plan.Rounds, s.placement, c.name(s), id, c.leftText())
 		result, err := bench.Run(ctx, c.options(id, p))
+		if result != nil {
+			start.Results = append(start.Results, result)
+		}
 		if err != nil {
 			return err
 		}
-		start.Results = append(start.Results, result)
 	}
 	return nil
 }
@@ -317,7 +359,7 @@ func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, sta
 func (c *comparison) options(id string, p *peer.Process) bench.Options {
 	o, spec, protocol := c.load(id), c.spec(c.current), c.find(id).Protocol
 	o.Broker, o.Seeds, o.Dialer, o.BrokerPID, o.Admin = p.AddressOf(protocol), spec.Seeds, spec.Dialer, p.PID, p.Admin
-	o.Nodes, o.Say = c.Nodes[c.current.side], c.Say
+	o.Nodes, o.PeerPIDs, o.Say = c.Nodes[c.current.side], spec.PeerPIDs, c.Say
 	if protocol == wire.KafkaTLS && o.Dialer.TLS == nil {
 		o.Dialer.TLS = &tls.Config{RootCAs: p.Roots}
 	}
@@ -332,7 +374,7 @@ func (c *comparison) options(id string, p *peer.Process) bench.Options {
 func (c *comparison) progress(s bench.Status) {
 	if c.Progress != nil {
 		c.Progress(Progress{Round: c.current.round, Rounds: c.Plan.Rounds, Placement: c.current.placement,
-			Broker: c.spec(c.current).Name, Run: s, Left: c.left()})
+			Broker: c.name(c.current), Run: s, Left: c.left()})
 	}
 }
 

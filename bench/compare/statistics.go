@@ -52,6 +52,8 @@ const (
 	TooNoisy  Verdict = "host too noisy for a verdict"
 	TooFew    Verdict = "too few rounds for a verdict"
 	NoFigures Verdict = "too little to be measured"
+	OneSided  Verdict = "measured on one side only"
+	Partial   Verdict = "not comparable: some brokers were not measured"
 )
 
 // Judge computes the medians, ratios and verdict from A and B.
@@ -137,12 +139,15 @@ func Number(v float64) string {
 	return strconv.FormatFloat(v, 'g', 3, 64)
 }
 
-// Medians formats both medians, or returns "-" for each if no pair was measured.
+// Medians formats both medians, with "-" for a side that was not measured.
 func (r *Row) Medians() (a, b string) {
-	if len(r.A) == 0 {
-		return "-", "-"
+	format := func(median float64) string {
+		if len(r.A) == 0 && median == 0 {
+			return "-"
+		}
+		return Number(median)
 	}
-	return Number(r.MedianA), Number(r.MedianB)
+	return format(r.MedianA), format(r.MedianB)
 }
 
 // Ratios formats the median ratio and its range, or returns "-" if there is none.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"html"
 	"strings"
+
+	"millrace/bench"
 )
 
 // ChartFile is the small chart that a comparison leaves beside its page.
@@ -36,12 +38,15 @@ const chartStyle = `<style>
 </style>
 `
 
-// Chart returns throughput, broker CPU and their ratios as a small, self-contained SVG for light and dark pages. It shows only
-// the first placement.
+// Chart returns throughput, broker CPU, bytes and their ratios as a small, self-contained SVG for light and dark pages. It shows
+// only the first placement.
 func (r *Report) Chart() []byte {
 	panels := []struct{ title, metric string }{
 		{"Throughput, higher is better", MetricThroughput},
 		{"Broker CPU for the same work, lower is better", MetricCPU},
+		{"Bytes on disk, lower is better", bench.ExtraOnDisk},
+		{"Bytes between nodes, lower is better", bench.ExtraBetweenNodes},
+		{"Bytes to a consumer, lower is better", bench.ExtraToConsumer},
 	}
 	var body strings.Builder
 	y := chartTop
@@ -132,8 +137,8 @@ func chartRowAt(b *strings.Builder, row Row, y float64) {
 
 // chartFoot returns the footer lines, which describe the measurement, truncated to fit.
 func (r *Report) chartFoot() []string {
-	rounds := fmt.Sprintf("medians of %d rounds", r.Plan.Rounds)
-	if r.Plan.Rounds < RoundsMin {
+	rounds := "medians of " + counted(r.Rounds(), "round")
+	if r.Rounds() < RoundsMin {
 		rounds += ", too few for a verdict"
 	}
 	lines := []string{

@@ -22,36 +22,25 @@ const (
 
 // warms reports whether the broker of a step is warmed up. millrace needs no warm-up, but one changes its heap and the page
 // cache, so two brokers of a kind get the same.
+// A running broker gets none for files: it is warm from their own warm-up and from earlier rounds.
 func (c *comparison) warms(s step) bool {
-	return c.Plan.Warm > 0 && (s.side == 1 || c.A.Program == c.B.Program)
+	loads := c.spec(s).Owned() && len(c.Files) > 0 || slices.ContainsFunc(c.Plan.Workloads, builtInOverKafka)
+	return loads && c.Plan.Warm > 0 && (s.side == 1 || c.A.Program == c.B.Program)
 }
 
 // warmUp exercises a broker before it is measured, so that its JIT compiler has run and its buffers have grown.
-func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
-	spec := c.spec(c.current)
-	for _, w := range c.Files {
-		if !spec.Owned() {
-			break // It is warm from the file's own warm-up and from earlier rounds.
-		}
-		c.say("warming up %s with %s for %v", spec.Name, w.ID, c.Plan.Warm)
-		o := c.options(w.ID, p)
-		o.Scale, o.BrokerPID, o.Given = 0, 0, append(slices.Clone(o.Given), "duration", "warmup", "backlog")
-		o.Settings.Duration, o.Settings.Warmup, o.Settings.Backlog = max(c.Plan.Warm, bench.DurationMin), 0, 0
-		if _, err := bench.Run(ctx, o); err != nil {
-			return err
-		}
-	}
-	if !slices.ContainsFunc(c.Plan.Workloads, builtInOverKafka) {
-		return nil
-	}
-	c.say("warming up %s for %v", spec.Name, c.Plan.Warm)
-	if _, err := c.warmPass(ctx, p, c.Plan.Warm); err != nil || spec.Program != peer.ProgramKafka {
+func (c *comparison) warmUp(ctx context.Context, p *peer.Process, start *Start) error {
+	name := c.name(c.current)
+	c.say("warming up %s for %v", name, c.Plan.Warm)
+	if _, err := c.warmPass(ctx, p, c.Plan.Warm); err != nil || c.spec(c.current).Program != peer.ProgramKafka {
 		return err
 	}
+	lowest := math.Inf(1)
 	return bench.UntilWarm(func() (float64, error) {
 		cost, err := c.warmPass(ctx, p, c.Plan.Warm/furtherPassDivisor)
 		if err == nil {
-			c.say("warming up %s until its cost stops falling: %s ns of CPU per record", spec.Name, Number(cost))
+			start.Warming, lowest = cost < (1-noiseCPU)*lowest, min(lowest, cost)
+			c.say("warming up %s until its cost stops falling: %s ns of CPU per record", name, Number(cost))
 		}
 		return cost, err
 	})
@@ -66,6 +55,33 @@ func builtInOverKafka(id string) bool {
 // warmPass runs each kind of request that the plan will send. For a broker that was started here, it returns the geometric mean of
 // their CPU nanoseconds per record.
 func (c *comparison) warmPass(ctx context.Context, p *peer.Process, lasts time.Duration) (cost float64, err error) {
+	var loads []bench.Options
+	for _, w := range c.Files {
+		if c.spec(c.current).Owned() {
+			o := c.options(w.ID, p)
+			o.Scale, o.BrokerPID, o.Given = 0, 0, append(slices.Clone(o.Given), "duration", "warmup", "backlog")
+			o.Settings.Duration, o.Settings.Warmup, o.Settings.Backlog = max(lasts, bench.DurationMin), 0, 0
+			loads = append(loads, o)
+		}
+	}
+	if slices.ContainsFunc(c.Plan.Workloads, builtInOverKafka) {
+		loads = append(loads, c.builtInWarmLoads(p, lasts)...)
+	}
+	cost = 1
+	for _, o := range loads {
+		before, errBefore := proc.CPUTime(p.PID)
+		result, err := bench.Run(ctx, o)
+		if err != nil {
+			return 0, err
+		}
+		if after, err := proc.CPUTime(p.PID); errors.Join(errBefore, err) == nil {
+			cost *= math.Pow(float64(after-before)/float64(max(recordsOf(result), 1)), 1/float64(len(loads)))
+		}
+	}
+	return cost, nil
+}
+
+func (c *comparison) builtInWarmLoads(p *peer.Process, lasts time.Duration) (loads []bench.Options) {
 	ids := []string{"P1", "P3", "F1"}
 	if p.Roots != nil {
 		ids = append(ids, "T1", "T2")
@@ -77,18 +93,10 @@ func (c *comparison) warmPass(ctx context.Context, p *peer.Process, lasts time.D
 	if slices.ContainsFunc(c.Plan.Workloads, func(id string) bool { return id[0] == 'Q' && c.file(id) == nil }) {
 		ids = append(ids, "Q2", "Q4")
 	}
-	cost = 1
 	for _, id := range ids {
-		before, errBefore := proc.CPUTime(p.PID)
-		result, err := bench.Run(ctx, c.warmOptions(id, p, each))
-		if err != nil {
-			return 0, err
-		}
-		if after, err := proc.CPUTime(p.PID); errors.Join(errBefore, err) == nil {
-			cost *= math.Pow(float64(after-before)/float64(max(recordsOf(result), 1)), 1/float64(len(ids)))
-		}
+		loads = append(loads, c.warmOptions(id, p, each))
 	}
-	return cost, nil
+	return loads
 }
 
 func (c *comparison) warmOptions(id string, p *peer.Process, lasts time.Duration) bench.Options {

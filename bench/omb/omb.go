@@ -1,4 +1,4 @@
-// Package omb parses the workload files of the OpenMessaging Benchmark. Keys, units and defaults are those of its class Workload.
+// Package omb parses the workload and driver files of the OpenMessaging Benchmark. Keys, units and defaults are its own.
 package omb
 
 import (
@@ -49,41 +49,52 @@ type Workload struct {
 	Warmup        time.Duration
 }
 
-// Parse reads a file whose lines end in LF. Its error lists all faults, with their lines.
-func Parse(text []byte) (Workload, error) {
-	root, err := decode(text)
+// Parse reads a file whose lines end in LF. Its error lists all faults, with their lines. An unknown key is one of them, unless
+// lenient is set: then it is returned in ignored.
+func Parse(text []byte, lenient bool) (w Workload, ignored []string, err error) {
+	p, err := newParser(text, "workload")
 	if err != nil {
-		return Workload{}, err
+		return Workload{}, nil, err
+	}
+	if p.find("driverClass") != nil {
+		return Workload{}, nil, errors.New("this is a driver file, not a workload: give it with --driver")
+	}
+	p.known = nil
+	w = p.workload()
+	for _, e := range p.entries {
+		if !e.used && lenient {
+			ignored = append(ignored, e.key)
+		} else if !e.used {
+			p.fault(e, "is not a key of a workload, which has %s; --ignore-unknown-keys skips it", strings.Join(p.known, ", "))
+		}
+	}
+	return w, ignored, errors.Join(p.faults...)
+}
+
+// newParser reads the keys of a file. Its errors say what kind of file was expected.
+func newParser(text []byte, kind string) (*parser, error) {
+	root, err := decode(text, kind)
+	if err != nil {
+		return nil, err
 	}
 	if keys := len(root.Content) / 2; keys > keysMax {
-		return Workload{}, fmt.Errorf("this has %d keys, and so is not a workload, which has about twenty", keys)
+		return nil, fmt.Errorf("this has %d keys, and so is not a %s, which has about twenty at most", keys, kind)
 	}
 	p := &parser{}
 	for pair := range slices.Chunk(root.Content, 2) {
 		p.add(pair[0], pair[1])
 	}
-	if p.find("driverClass") != nil {
-		return Workload{}, errors.New("this is a driver file, not a workload: give its settings with --replication-factor, " +
-			"--topic-config and --client-set")
-	}
-	p.known = nil
-	w := p.workload()
-	for _, e := range p.entries {
-		if !e.used {
-			p.fault(e, "is not a key of a workload, which has %s", strings.Join(p.known, ", "))
-		}
-	}
-	return w, errors.Join(p.faults...)
+	return p, nil
 }
 
 // decode returns the file's only mapping. Text from a web page has no-break spaces, and a comment may be in any encoding.
-func decode(text []byte) (root *yaml.Node, _ error) {
+func decode(text []byte, kind string) (root *yaml.Node, _ error) {
 	text = bytes.ReplaceAll(bytes.ToValidUTF8(text, []byte("?")), []byte("\u00a0"), []byte(" "))
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var document yaml.Node
 		switch err := decoder.Decode(&document); {
 		case errors.Is(err, io.EOF) && root == nil:
-			return nil, errors.New("the file has no workload")
+			return nil, errors.New("the file has no " + kind)
 		case errors.Is(err, io.EOF):
 			return root, nil
 		case err != nil:
@@ -91,9 +102,9 @@ func decode(text []byte) (root *yaml.Node, _ error) {
 				strings.TrimPrefix(err.Error(), "yaml: "))
 		case len(document.Content) == 0 || document.Content[0].Tag == "!!null":
 		case root != nil:
-			return nil, fmt.Errorf("line %d: a second workload begins; give each its own file", document.Content[0].Line)
+			return nil, fmt.Errorf("line %d: a second %s begins; give each its own file", document.Content[0].Line, kind)
 		case document.Content[0].Kind != yaml.MappingNode:
-			return nil, fmt.Errorf("line %d: not a workload, whose lines are `key: value`", document.Content[0].Line)
+			return nil, fmt.Errorf("line %d: not a %s, whose lines are `key: value`", document.Content[0].Line, kind)
 		default:
 			root = document.Content[0]
 		}
@@ -104,6 +115,7 @@ type entry struct {
 	key, value string
 	line       int
 	used       bool
+	nested     bool // The value is a list or a mapping.
 }
 
 type parser struct {
@@ -125,12 +137,10 @@ func (p *parser) add(key, value *yaml.Node) {
 	if value.Kind == yaml.AliasNode {
 		value = value.Alias
 	}
-	e := &entry{key: key.Value, value: strings.TrimSpace(value.Value), line: key.Line}
+	e := &entry{key: key.Value, value: strings.TrimSpace(value.Value), line: key.Line, nested: value.Kind != yaml.ScalarNode}
 	switch i := slices.IndexFunc(p.entries, func(other *entry) bool { return folded(other.key) == folded(e.key) }); {
 	case i >= 0:
 		p.fault(e, "is already in line %d", p.entries[i].line)
-	case value.Kind != yaml.ScalarNode:
-		p.fault(e, "must have a single value")
 	case value.Tag == "!!null" && folded(e.key) == folded("producerRate"): // Its default is a full load, which nobody should get by a slip.
 		p.fault(e, "is empty: write the records per second, or 0 to search for the highest rate")
 	case value.Tag != "!!null":
@@ -146,6 +156,10 @@ func (p *parser) find(key string) *entry {
 	for _, e := range p.entries {
 		if folded(e.key) == folded(key) {
 			e.used = true
+			if e.nested {
+				p.fault(e, "must have a single value")
+				return nil
+			}
 			return e
 		}
 	}

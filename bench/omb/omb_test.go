@@ -1,6 +1,8 @@
 package omb
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,7 +31,7 @@ func TestSpellingsMeanTheSame(t *testing.T) {
 		Duration: 15 * time.Minute, Warmup: time.Minute}
 	f := func(old, replacement string) {
 		t.Helper()
-		if got, err := Parse([]byte(strings.ReplaceAll(sample, old, replacement))); got != want || err != nil {
+		if got, _, err := Parse([]byte(strings.ReplaceAll(sample, old, replacement)), false); got != want || err != nil {
 			t.Errorf("%q as %q: %+v, %v", old, replacement, got, err)
 		}
 	}
@@ -50,7 +52,8 @@ func TestSpellingsMeanTheSame(t *testing.T) {
 func TestFaultsAreNamed(t *testing.T) {
 	f := func(old, replacement, want string) {
 		t.Helper()
-		if _, err := Parse([]byte(strings.Replace(sample, old, replacement, 1))); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := Parse([]byte(strings.Replace(sample, old, replacement, 1)), false); err == nil ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("%q as %q: %v, want %q", old, replacement, err, want)
 		}
 	}
@@ -72,4 +75,32 @@ func TestFaultsAreNamed(t *testing.T) {
 	f("10000", "", `line 13: "producerRate" is empty`)
 	f("500", "1KB", "without a unit")
 	f("KEY_ROUND_ROBIN", "ZIPF", "one of NO_KEY")
+}
+
+func TestUnknownKeysCanBeIgnored(t *testing.T) {
+	w, ignored, err := Parse([]byte(sample+"sampleRateMillis: 1000\nextra: [1, 2]\n"), true)
+	if err != nil || w.Topics != 2 || !slices.Equal(ignored, []string{"sampleRateMillis", "extra"}) {
+		t.Errorf("%+v, %q, %v", w, ignored, err)
+	}
+}
+
+func TestDriver(t *testing.T) {
+	const file = "driverClass: a.KafkaBenchmarkDriver\nreplicationFactor: 3\nreset: true\ntopicConfig: \"\"\n" +
+		"commonConfig: |\n  bootstrap.servers=a:1\n  acks=1\n  # b=c\nproducerConfig: |\n  acks = all\n  long=a \\\n  b\n"
+	d, err := ParseDriver([]byte(file))
+	if want := map[string]string{"bootstrap.servers": "a:1", "acks": "all", "long": "a b"}; err != nil || d.Replicas != 3 ||
+		len(d.Topic) != 0 || !maps.Equal(d.Clients, want) {
+		t.Errorf("%+v, %v", d, err)
+	}
+	f := func(old, replacement, want string) {
+		t.Helper()
+		if _, err := ParseDriver([]byte(strings.Replace(file, old, replacement, 1))); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q as %q: %v, want %q", old, replacement, err, want)
+		}
+	}
+	f(file, "", "has no driver file")
+	f(file, sample, "no driverClass")
+	f("Kafka", "Pulsar", "only files for KafkaBenchmarkDriver")
+	f("Factor: 3", "Factor: 0", "between 1 and")
+	f("acks=1", "acks", `line 5: "commonConfig" has a line that is not KEY=VALUE`)
 }

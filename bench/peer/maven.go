@@ -24,14 +24,10 @@ type brought struct {
 	version  string
 }
 
-// brokerJars returns the jars of the broker, and toolJars those of Kafka's command-line tools.
+// brokerJars returns the jars of the broker.
 func brokerJars() brought {
 	return brought{"apache-kafka-" + KafkaVersion, "kafka_" + scalaVersion,
 		"kafka_" + scalaVersion + "-" + KafkaVersion + ".jar", KafkaVersion}
-}
-
-func toolJars() brought {
-	return brought{"apache-kafka-tools-" + KafkaVersion, "kafka-tools", "kafka-tools-" + KafkaVersion + ".jar", KafkaVersion}
 }
 
 // have reports whether the jars are in dir.
@@ -101,28 +97,19 @@ func (b brought) fetch(ctx context.Context, say func(string)) (string, error) {
 	return home, nil
 }
 
-// JavaTools says how to run Apache Kafka's own tools: java -cp ClassPath CLASS.
-type JavaTools struct{ Java, ClassPath, Version string }
-
-// Tools returns Apache Kafka's tools of KafkaVersion. They are downloaded like the broker's jars, with the same errors.
-func Tools(ctx context.Context, say func(string)) (*JavaTools, error) {
-	return toolJars().tools(ctx, say)
-}
-
-// MirrorMaker is Tools for MirrorMaker 2.
-func MirrorMaker(ctx context.Context, say func(string)) (*JavaTools, error) {
-	const artifact = "connect-mirror"
-	jars := brought{"apache-kafka-mirror-" + mirrorMakerVersion, artifact, artifact + "-" + mirrorMakerVersion + ".jar", mirrorMakerVersion}
-	return jars.tools(ctx, say)
-}
-
 // OldKafkaHome downloads the last Kafka that serves the request versions which Kafka 4 has removed, and returns its home for Kafka.
 func OldKafkaHome(ctx context.Context, say func(string)) (string, error) {
 	const artifact = "kafka_" + scalaVersion
 	return brought{"apache-kafka-" + oldKafkaVersion, artifact, artifact + "-" + oldKafkaVersion + ".jar", oldKafkaVersion}.fetch(ctx, say)
 }
 
-func (b brought) tools(ctx context.Context, say func(string)) (*JavaTools, error) {
+// JavaTools says how to run Apache Kafka's own tools: java -cp ClassPath CLASS.
+type JavaTools struct{ Java, ClassPath, Version string }
+
+// MirrorMaker returns MirrorMaker 2. It is downloaded like the broker's jars, with the same errors.
+func MirrorMaker(ctx context.Context, say func(string)) (*JavaTools, error) {
+	const artifact = "connect-mirror"
+	b := brought{"apache-kafka-mirror-" + mirrorMakerVersion, artifact, artifact + "-" + mirrorMakerVersion + ".jar", mirrorMakerVersion}
 	java, err := findJava(ctx)
 	if err != nil {
 		return nil, err

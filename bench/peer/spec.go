@@ -35,6 +35,8 @@ type Spec struct {
 	// Dialer and Seeds say how a broker that is already running is reached, beside its address.
 	Dialer wire.Dialer
 	Seeds  []string
+	// PeerPIDs are the processes of its cluster beside the first.
+	PeerPIDs []int
 
 	lacks    []wire.Protocol
 	hasAdmin bool
@@ -62,10 +64,14 @@ func (s *Spec) admin(at seat) string {
 	return loopback(at.adminPort)
 }
 
-// Running returns the spec of a broker that is already running. With a pid of 0, its resource usage is not measured.
-func Running(address string, pid int) *Spec {
-	return &Spec{Name: address, Version: VersionUnknown, Configuration: "of a broker that was running already",
-		Command: "(not started here)", fixed: &fixed{address, pid}}
+// Running returns the spec of a broker or cluster that is already running. Without pids, its resource usage is not measured.
+func Running(address string, pids ...int) *Spec {
+	s := &Spec{Name: address, Version: VersionUnknown, Configuration: "of a broker that was running already",
+		Command: "(not started here)", fixed: &fixed{address: address}}
+	if len(pids) > 0 {
+		s.fixed.pid, s.PeerPIDs = pids[0], pids[1:]
+	}
+	return s
 }
 
 // Millrace returns the spec of a millrace broker, which runs as `binary serve` with the given KEY=VALUE settings. Unless they

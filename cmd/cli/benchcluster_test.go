@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -52,6 +53,12 @@ func TestBenchFileUsage(t *testing.T) {
 	f("ends in .html or .json", "run FILE --out x.txt")
 	f("would replace", "report a.json --out ./a.json")
 	f("applies only to workload files", "compare --against millrace --rate 5")
+	f("--driver applies only to workload files", "run P1 --driver FILE")
+	f("--whole-pool applies only to workload files", "compare --against millrace --whole-pool")
+	f("it has no driverClass", "run FILE --driver FILE")
+	f("--broker-pid requires --broker", "compare FILE --against millrace --broker-pid 1")
+	f("names 1 twice", "compare FILE --against a:1 --against-pid 1,1")
+	f("must differ", "compare FILE --against millrace --name a --against-name a")
 	f("name it with --workloads", "compare P1")
 	f("--admin requires --broker", "compare FILE --against millrace --admin a")
 }
@@ -71,7 +78,8 @@ func TestBenchOnACluster(t *testing.T) {
 	t.Parallel()
 	c := brokertest.StartCluster(t, 3, "group.initial.rebalance.delay.ms=0")
 	var running sync.WaitGroup
-	for _, test := range []func(*testing.T, *brokertest.Cluster){benchAtDefaults, benchInTwoProcesses, benchBacklog, benchTwoClusters} {
+	for _, test := range []func(*testing.T, *brokertest.Cluster){benchAtDefaults, benchInTwoProcesses, benchBacklog, benchTwoClusters,
+		benchWithADriver} {
 		running.Go(func() { test(t, c) })
 	}
 	running.Wait()
@@ -119,23 +127,73 @@ func benchBacklog(t *testing.T, c *brokertest.Cluster) {
 		for _, i := range f.Intervals {
 			most = max(most, *i.Backlog)
 		}
-		if most < 200 || len(f.Extras) != 2 || f.Count.Received != 2*f.Count.Stored {
+		if most < 200 || len(f.Extras) < 4 || f.Count.Received != 2*f.Count.Stored {
 			t.Errorf("a backlog of up to %d: %+v", most, f)
 		}
 	}
 }
 
 func benchTwoClusters(t *testing.T, c *brokertest.Cluster) {
-	r := benchJSON[compare.Report](t, fmt.Sprintf("compare %s --broker %s --against %s --rounds 1 --duration 300ms --out %s",
+	r := benchJSON[compare.Report](t, fmt.Sprintf("compare %s --broker %s --against %s --against-name b --rounds 1 --duration 300ms "+
+		"--replication-factor 3 --out %s",
 		workloadFile(t, ""), c.Nodes[0].Addr, c.Nodes[1].Addr, t.TempDir()))
-	if len(r.Rows) != 7 || r.Rows[0].Unit != "records/s" || len(r.Rows[0].B) != 1 || r.Brokers[0].Owned || len(r.Latencies) != 2 {
+	if r.Brokers[0].Name != "millrace" || r.Brokers[0].ID != c.Nodes[0].Addr || r.Brokers[1].Name != "b" || len(r.Summary) != 3 ||
+		len(r.Rows) != 10 || r.Rows[0].Unit != "records/s" || len(r.Rows[0].B) != 1 || r.Brokers[0].Owned || len(r.Latencies) != 2 {
 		t.Errorf("compared: %+v", r.Rows)
+	}
+}
+
+func benchWithADriver(t *testing.T, c *brokertest.Cluster) {
+	driver := filepath.Join(t.TempDir(), "driver.yaml")
+	text := "driverClass: a.KafkaBenchmarkDriver\nreplicationFactor: 3\ntopicConfig: min.insync.replicas=2\n" +
+		"commonConfig: bootstrap.servers=" + c.Nodes[0].Addr + "\nproducerConfig: retries=1\n"
+	if err := os.WriteFile(driver, []byte(text), 0o644); err != nil {
+		t.Error(err)
+	}
+	for _, f := range benchJSON[bench.Result](t, "run "+workloadFile(t, "sampleRateMillis: 1\n")+" --driver "+driver).Parts {
+		sizes := map[string]float64{}
+		for _, e := range f.Extras {
+			sizes[e.Name] = e.Value
+		}
+		notes, disk := fmt.Sprint(f.Notes), sizes[bench.ExtraOnDisk]
+		if disk < 110 || disk > 300 || sizes[bench.ExtraBetweenNodes] != 2*disk || sizes[bench.ExtraToConsumer] < 110 || f.Count.Commits == 0 ||
+			f.TopicConfigs["min.insync.replicas"] != "2" || !strings.Contains(notes, "sampleRateMillis") || !strings.Contains(notes, "retries") {
+			t.Errorf("with a driver: %+v, %+v", f, f.Count)
+		}
+	}
+}
+
+// TestBenchReportsADeadBroker kills the broker after the first interval.
+func TestBenchReportsADeadBroker(t *testing.T) {
+	brokertest.Long(t)
+	c := serve(t, filepath.Join(t.TempDir(), "data"))
+	file, err := bench.ReadFile(workloadFile(t, ""), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	kill := sync.OnceFunc(func() { _ = c.end(syscall.SIGKILL) })
+	r, err := bench.Run(t.Context(), bench.Options{File: file, Broker: c.address, BrokerPID: c.cmd.Process.Pid, Interval: bench.IntervalMin,
+		Given: []string{"duration"}, Settings: bench.Settings{Duration: time.Hour},
+		OnInterval: func(_ string, i bench.Interval, _ bool) {
+			if i.Produced.Records > 0 {
+				kill()
+			}
+		}})
+	if err == nil || r == nil || *r.Parts[0].Carried || r.Parts[0].Produced.Records == 0 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	var out strings.Builder
+	page := filepath.Join(t.TempDir(), "run.html")
+	err = (&App{Out: &out}).showResult(r, &reportFlags{files: []string{page}})
+	if html, _ := os.ReadFile(page); err != nil || !strings.Contains(out.String(), "failed after") ||
+		!strings.Contains(string(html), "the broker has died") {
+		t.Errorf("%v, %s", err, &out)
 	}
 }
 
 // benchThroughAKill kills a leader under loads with readers, with sequence numbers and with real clients.
 func benchThroughAKill(t *testing.T, c *brokertest.Cluster) {
-	file, err := bench.ReadFile(workloadFile(t, ""))
+	file, err := bench.ReadFile(workloadFile(t, ""), false)
 	if err != nil {
 		t.Fatal(err)
 	}

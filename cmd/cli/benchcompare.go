@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -30,7 +31,8 @@ const shortCommit = 12
 // compareFlags holds the flags of bench compare. bench scale shares some of them.
 type compareFlags struct {
 	against, home    string
-	pid              int
+	pids             [2][]int // Of sides that are already running.
+	names            [2]string
 	settings         []string // Settings for millrace.
 	others           []string // Settings for the other broker.
 	workloads        []string
@@ -56,18 +58,19 @@ noise. The command starts both brokers on fresh data directories, which it remov
 from its published jars (needs Java 17 and Maven; they are kept in the user's cache directory).
 
 Each FILE is a workload file of the OpenMessaging Benchmark. With --broker or --client-config, the first side is
-a cluster that is already running, and nothing is started for it.
+a cluster that is already running, and nothing is started for it. A broker that the command starts gets one CPU,
+unless --unpinned is given.
 
 --against is one of
   kafka       Apache Kafka ` + peer.KafkaVersion + `, or the one installed in --against-home
   mosquitto   the one on the PATH, for the MQTT workloads
-  HOST:PORT   any broker that is already running; --against-pid gives its process id
+  HOST:PORT   any broker that is already running; --against-pid gives the processes of its nodes
   millrace    a second copy of this program, so that any difference is noise
   ./BINARY    another millrace
 
 The output directory gets compare.json, compare.html (a self-contained page with charts) and compare.svg (a
-summary chart of throughput and CPU time). To continue an interrupted comparison, repeat the command
-with --resume.`,
+summary chart of throughput, CPU time and bytes). To continue an interrupted comparison, repeat the
+command with --resume.`,
 		Example: `  millrace bench compare --workloads P1,P3,L1,F1 --rounds 3 --bytes 1GB
   millrace bench compare --against 127.0.0.1:9092 --against-pid $(pidof redpanda) --unpinned
   millrace bench compare orders.yaml --broker millrace1:9092 --against kafka1:9092 --rounds 4
@@ -78,7 +81,10 @@ with --resume.`,
 	flags.StringVar(&f.against, "against", "kafka",
 		"the other broker: kafka, mosquitto, HOST:PORT, millrace, or the path of another millrace")
 	flags.StringVar(&f.home, "against-home", "", "directory of an installed Apache Kafka, in place of the published jars")
-	flags.IntVar(&f.pid, "against-pid", 0, "process id of the other broker, if it is already running on this host")
+	flags.IntSliceVar(&f.pids[1], "against-pid", nil, "comma-separated process ids of the other side's nodes, if they already run on this host")
+	flags.IntSliceVar(&f.pids[0], "broker-pid", nil, "as --against-pid, for --broker")
+	flags.StringVar(&f.names[0], "name", "", "what the report calls the first side; by default, what it is")
+	flags.StringVar(&f.names[1], "against-name", "", "what the report calls the other side")
 	flags.StringArrayVarP(&f.settings, "set", "s", nil, "KEY=VALUE of a setting of millrace; repeatable")
 	flags.StringArrayVar(&f.others, "against-set", nil, "KEY=VALUE of a setting of the other broker; repeatable")
 	flags.StringSliceVar(&f.workloads, "workloads", nil, "comma-separated workloads; all if not given")
@@ -105,7 +111,7 @@ with --resume.`,
 
 func (a *App) benchCompare(cmd *cobra.Command, files []string, f *compareFlags) error {
 	if err := refuseEmpty(cmd, "broker", "client-config", "against-client-config",
-		"against", "against-home", "placement", "bytes", "out", "dir"); err != nil {
+		"against", "against-home", "placement", "bytes", "out", "dir", "name", "against-name"); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("workloads") && len(f.workloads) == 0 {
@@ -131,7 +137,7 @@ func (a *App) benchCompare(cmd *cobra.Command, files []string, f *compareFlags) 
 func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, files []string, f *compareFlags) (compare.Options, error) {
 	o := compare.Options{
 		Dir: f.dir, Resume: f.resume, Version: a.Version, Commit: commit(), Command: "millrace " + strings.Join(a.Args, " "),
-		Say: a.say, Plan: compare.Plan{Rounds: f.rounds, Warm: f.warm, Scale: 1},
+		Names: f.names, Say: a.say, Plan: compare.Plan{Rounds: f.rounds, Warm: f.warm, Scale: 1},
 	}
 	if a.Terminal {
 		o.Progress = func(p compare.Progress) { fmt.Fprintf(a.Err, "\r\033[K%s", compareLine(p)) }
@@ -165,11 +171,14 @@ func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, files []st
 // readFiles adds the workload files, and the flags that change them, to o.
 func (f *compareFlags) readFiles(cmd *cobra.Command, files []string, o *compare.Options) error {
 	for _, path := range files {
-		w, err := readWorkload(path)
+		w, err := f.load.read(path)
 		if err != nil {
 			return err
 		}
 		o.Files, o.Plan.Workloads = append(o.Files, w), append(o.Plan.Workloads, w.ID)
+	}
+	if name := fileFlag(cmd.Flags()); len(files) == 0 && name != "" {
+		return usagef("--%s applies only to workload files", name)
 	}
 	if err := f.load.apply(cmd.Flags(), &o.Load); err != nil {
 		return err
@@ -193,6 +202,10 @@ func (a *App) runningSides(cmd *cobra.Command, f *compareFlags, o *compare.Optio
 		return usagef("--set %s: the cluster is already running", f.settings[0])
 	case !f.firstRuns() && len(first.admins) > 0:
 		return usagef("--admin requires --broker or --client-config: the command measures the brokers that it starts")
+	case !f.firstRuns() && len(f.pids[0]) > 0:
+		return usagef("--broker-pid requires --broker or --client-config: the command measures the brokers that it starts")
+	case f.names[0] != "" && f.names[0] == f.names[1]:
+		return usagef("--name and --against-name must differ")
 	case o.B.Owned() && (other.configFile != "" || len(other.admins) > 0):
 		return usagef("--against-client-config and --against-admin require --against HOST:PORT")
 	}
@@ -201,7 +214,7 @@ func (a *App) runningSides(cmd *cobra.Command, f *compareFlags, o *compare.Optio
 		if err != nil {
 			return err
 		}
-		o.A, o.Nodes[0] = peer.Running(access.Broker, 0), access.Nodes
+		o.A, o.Nodes[0] = peer.Running(access.Broker, f.pids[0]...), access.Nodes
 		o.A.Dialer, o.A.Seeds = access.Dialer, access.Seeds
 	}
 	if !o.B.Owned() {
@@ -299,6 +312,15 @@ func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o 
 	if err := errors.Join(peer.ParseSettings(f.settings), peer.ParseSettings(f.others)); err != nil {
 		return usagef("%w", err)
 	}
+	for side, flag := range []string{"broker-pid", "against-pid"} {
+		for i, pid := range f.pids[side] {
+			if pid <= 0 {
+				return usagef("--%s %d is not a process id", flag, pid)
+			} else if slices.Contains(f.pids[side][:i], pid) {
+				return usagef("--%s names %d twice", flag, pid)
+			}
+		}
+	}
 	binary, err := os.Executable()
 	if err != nil {
 		return err
@@ -329,10 +351,7 @@ func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o 
 		if err != nil || host == "" || port == "" {
 			return usagef("--against %q is not HOST:PORT", f.against)
 		}
-		if cmd.Flags().Changed("against-pid") && f.pid <= 0 {
-			return usagef("--against-pid %d is not a process id", f.pid)
-		}
-		o.B = peer.Running(f.against, f.pid)
+		o.B = peer.Running(f.against, f.pids[1]...)
 	default:
 		return usagef("--against %q must be kafka, HOST:PORT, mosquitto, millrace or the path of another millrace", f.against)
 	}
@@ -355,12 +374,16 @@ func compareLine(p compare.Progress) string {
 // printCompare prints the table of results, its notes and the paths of the report files.
 func (a *App) printCompare(r *compare.Report, out string) error {
 	h := r.Host
-	escape.Fprintf(a.Out, "%s against %s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n",
-		r.Brokers[0].Title(), r.Brokers[1].Title(),
-		h.CPU, h.CPUs, h.Kernel, h.FileSystem, h.Mount)
+	host := fmt.Sprintf("%s, %d CPUs, Linux %s", h.CPU, h.CPUs, h.Kernel)
+	if r.LoadOnly() {
+		host = "load from " + host
+	} else {
+		host += fmt.Sprintf(", data on %s (%s)", h.FileSystem, h.Mount)
+	}
+	escape.Fprintf(a.Out, "%s against %s\n%s\n\n", r.Brokers[0].Title(), r.Brokers[1].Title(), host)
 	err := a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintf(w, "WORKLOAD\tFIGURE\tUNIT\t%s\t%s\tRATIO (RANGE)\tVERDICT\n",
-			strings.ToUpper(r.Brokers[0].Name), strings.ToUpper(r.Brokers[1].Name))
+			escape.Label(strings.ToUpper(r.Brokers[0].Name)), escape.Label(strings.ToUpper(r.Brokers[1].Name)))
 		for _, row := range r.Rows {
 			name := escape.Label(strings.TrimSpace(row.Workload + " " + row.Part))
 			if len(r.Plan.Placements) > 1 {
@@ -374,13 +397,17 @@ func (a *App) printCompare(r *compare.Report, out string) error {
 		return err
 	}
 	lines := []string{fmt.Sprintf("\nmedians of %s; ratio: median of %s / %s over the pairs, with its range",
-		count(int64(r.Plan.Rounds), "round"), r.Brokers[0].Name, r.Brokers[1].Name)}
+		count(int64(r.Rounds()), "round"), r.Brokers[0].Name, r.Brokers[1].Name)}
 	for _, d := range r.Durability() {
 		lines = append(lines, "acknowledged means, "+d)
 	}
 	for _, n := range r.Notes {
 		lines = append(lines, "note: "+n)
 	}
+	for _, d := range r.Differences {
+		lines = append(lines, "the sides differ: "+d)
+	}
+	lines = append(append(lines, ""), r.Summary...)
 	lines = append(lines, "wrote "+filepath.Join(out, compare.ReportFile)+", "+compare.PageFile+" and "+compare.ChartFile)
 	_, err = fmt.Fprintln(a.Out, escape.Text(strings.Join(lines, "\n")))
 	return err

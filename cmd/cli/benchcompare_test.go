@@ -161,11 +161,11 @@ func TestBenchCompareRunning(t *testing.T) {
 	if err := json.Unmarshal(stdout.Bytes(), &r); cmd.ProcessState.ExitCode() != 0 || err != nil {
 		t.Fatalf("code %d, %v\n%s", cmd.ProcessState.ExitCode(), err, stderr.String())
 	}
-	if r.Brokers[1].Owned || r.Brokers[1].Name != c.address || r.Plan.Placements[0] != compare.Unpinned {
+	if r.Brokers[1].Owned || r.Brokers[1].ID != c.address || r.Plan.Placements[0] != compare.Unpinned {
 		t.Errorf("%+v %+v", r.Brokers[1], r.Plan)
 	}
 	for _, row := range r.Rows {
-		if row.Workload == "start" && row.Verdict != compare.NoFigures || row.Metric == compare.MetricMemory && len(row.B) != 2 {
+		if row.Workload == "start" && row.Verdict != compare.OneSided || row.Metric == compare.MetricMemory && len(row.B) != 2 {
 			t.Errorf("%+v", row)
 		}
 	}
@@ -192,7 +192,8 @@ func processesOf(t *testing.T, dir string) []int {
 	return all
 }
 
-// TestBenchCompareEnds checks that no brokers or files are left after Ctrl-C, a closed terminal or the death of a broker.
+// TestBenchCompareEnds checks that no brokers or data are left after Ctrl-C, a closed terminal or the death of a broker. Only the
+// last of these leaves a report.
 func TestBenchCompareEnds(t *testing.T) {
 	f := func(want string, do func(cmd *exec.Cmd, brokers []int)) {
 		t.Helper()
@@ -219,8 +220,11 @@ func TestBenchCompareEnds(t *testing.T) {
 		if left := processesOf(t, out); len(left) != 0 {
 			t.Errorf("processes %v are left", left)
 		}
-		if left := names(t, out); len(left) != 0 {
+		page, _ := os.ReadFile(filepath.Join(out, compare.PageFile))
+		if left := names(t, out); strings.HasSuffix(want, "interrupted") && len(left) != 0 {
 			t.Errorf("files %v are left", left)
+		} else if strings.HasSuffix(want, "log") && (len(left) != 3 || !bytes.Contains(page, []byte("millrace failed in round 1"))) {
+			t.Errorf("files %v are left, and the page is %s", left, page)
 		}
 	}
 	f("round 1, pinned, millrace: interrupted", func(cmd *exec.Cmd, brokers []int) {

@@ -27,6 +27,9 @@ type workloadFlags struct {
 	bytes, backlog, acks  string
 	replicas              int
 	topicConfigs, clients []string
+	driver                string
+	wholePool, lenient    bool
+	servers               []string       // Those of the driver file; set by apply.
 	overrides             *pflag.FlagSet // The flags that stand for a field of settings.
 }
 
@@ -46,6 +49,20 @@ func (f *workloadFlags) add(flags *pflag.FlagSet) {
 	flags.IntVar(&f.replicas, "replication-factor", 0, "replicas of each partition; the cluster's default if not given")
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil, "KEY=VALUE of a config of the topics; repeatable")
 	flags.StringArrayVar(&f.clients, "client-set", nil, "KEY=VALUE of a producer or consumer setting, such as linger.ms=5; repeatable")
+	flags.BoolVar(&f.wholePool, "whole-pool", false, "draw each value at random from a file's whole payload pool")
+	flags.BoolVar(&f.lenient, "ignore-unknown-keys", false, "skip the keys of a workload file that mean nothing here")
+	flags.StringVar(&f.driver, "driver", "",
+		"`FILE` for the Kafka driver of the OpenMessaging Benchmark; implies --whole-pool and --ignore-unknown-keys")
+}
+
+// fileFlag returns a flag that was given although it needs a workload file, or "".
+func fileFlag(flags *pflag.FlagSet) string {
+	for _, name := range []string{"driver", "whole-pool", "ignore-unknown-keys"} {
+		if flags.Changed(name) {
+			return name
+		}
+	}
+	return ""
 }
 
 // addBuiltIn adds the flags that only built-in workloads have. It follows add.
@@ -69,7 +86,7 @@ func (f *workloadFlags) apply(flags *pflag.FlagSet, o *bench.Options) (err error
 			o.Given = append(o.Given, flag.Name)
 		}
 	})
-	o.Settings, o.Replicas = f.settings, f.replicas
+	o.Settings, o.Replicas, o.WholePool = f.settings, f.replicas, f.wholePool
 	if slices.Contains(o.Given, "bytes") {
 		o.Settings.Bytes, err = parseSize(f.bytes)
 		if err != nil {
@@ -96,12 +113,18 @@ func (f *workloadFlags) apply(flags *pflag.FlagSet, o *bench.Options) (err error
 	if err == nil {
 		o.Clients, err = keyValues("client-set", f.clients)
 	}
-	return err
+	if err != nil || !flags.Changed("driver") {
+		return err
+	}
+	if f.servers, err = o.UseDriver(f.driver); err != nil {
+		return usagef("--driver: %w", err)
+	}
+	return nil
 }
 
-// readWorkload reads a workload file. All its faults are usage errors.
-func readWorkload(path string) (*bench.Workload, error) {
-	w, err := bench.ReadFile(path)
+// read reads a workload file. All its faults are usage errors.
+func (f *workloadFlags) read(path string) (*bench.Workload, error) {
+	w, err := bench.ReadFile(path, f.lenient || f.driver != "")
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && bench.Find(strings.ToUpper(path)) != nil:
 		return nil, usagef("%s is a built-in workload: name it with --workloads", path)
@@ -119,7 +142,8 @@ const adminsUsage = "HOST:PORT of the admin endpoint of each millrace node, sepa
 type clusterFlags struct {
 	broker, configFile string
 	admins             []string
-	foreign            bool // The credentials in the environment are not for this cluster.
+	servers            []string // If not nil, they take the place of the default of broker.
+	foreign            bool     // The credentials in the environment are not for this cluster.
 
 	client clientFlags // Set by access.
 }
@@ -128,6 +152,9 @@ type clusterFlags struct {
 func (f *clusterFlags) access(cmd *cobra.Command, environ []string) (o bench.Options, err error) {
 	// The benchmark has connections of its own, so a failure may be blamed on the advertised addresses at once.
 	f.client = clientFlags{cmd: cmd, configFile: f.configFile, brokers: []string{f.broker}, timeout: 10 * time.Second, connected: true}
+	if len(f.servers) > 0 && !cmd.Flags().Changed("broker") {
+		f.client.brokers = f.servers
+	}
 	var config clientconfig.Config
 	if !f.foreign {
 		config, err = f.client.access(cmd.Context())

@@ -100,8 +100,14 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *runFlags) error {
 	for _, name := range o.Given {
 		fmt.Fprintf(&changed, " --%s %s", name, cmd.Flags().Lookup(name).Value)
 	}
-	if o.Replicas > 0 {
-		fmt.Fprint(&changed, " --replication-factor ", o.Replicas)
+	if f.load.driver != "" {
+		changed.WriteString(" --driver " + f.load.driver)
+	}
+	if f.load.wholePool {
+		changed.WriteString(" --whole-pool")
+	}
+	if f.load.replicas > 0 {
+		fmt.Fprint(&changed, " --replication-factor ", f.load.replicas)
 	}
 	for _, pair := range f.load.topicConfigs {
 		changed.WriteString(" --topic-config " + pair)
@@ -110,7 +116,7 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *runFlags) error {
 		changed.WriteString(" --client-set " + pair)
 	}
 	result.Changed = strings.TrimSpace(changed.String())
-	return errors.Join(a.showResult(result, &f.output), err) // An interrupted run has both.
+	return errors.Join(a.showResult(result, &f.output), err) // A run that was interrupted or has failed has both.
 }
 
 // options converts the flags to bench.Options, and validates them.
@@ -118,25 +124,34 @@ func (f *runFlags) options(cmd *cobra.Command, environ []string, workload string
 	w, builtIn := bench.Find(strings.ToUpper(workload)), true
 	if w == nil {
 		builtIn = false
-		if w, err = readWorkload(workload); err != nil {
+		if w, err = f.load.read(workload); err != nil {
 			return o, err
 		}
 	}
+	if name := fileFlag(cmd.Flags()); builtIn && name != "" {
+		return o, usagef("--%s applies only to workload files", name)
+	}
+	if err := f.load.apply(cmd.Flags(), &o); err != nil {
+		return o, err
+	}
+	var access bench.Options
 	switch {
 	case w.Protocol != wire.MQTT:
-		o, err = f.cluster.access(cmd, environ)
+		f.cluster.servers = f.load.servers
+		access, err = f.cluster.access(cmd, environ)
 	case f.cluster.configFile != "":
 		err = usagef("%s needs an open MQTT listener and takes no --client-config", w.ID)
 	case f.load.replicas != 0 || len(f.load.topicConfigs) > 0:
 		err = usagef("%s creates no topic, so --replication-factor and --topic-config do not apply", w.ID)
 	default:
 		f.cluster.foreign = true
-		o, err = f.cluster.access(cmd, environ)
+		access, err = f.cluster.access(cmd, environ)
 		f.cluster.client.connected = false
 	}
 	if err != nil {
 		return o, err
 	}
+	o.Broker, o.Seeds, o.Dialer, o.Nodes = access.Broker, access.Seeds, access.Dialer, access.Nodes
 	if f.interval < bench.IntervalMin {
 		return o, usagef("--interval %v must be at least %v", f.interval, bench.IntervalMin)
 	}
@@ -146,9 +161,6 @@ func (f *runFlags) options(cmd *cobra.Command, environ []string, workload string
 	}
 	if cmd.Flags().Changed("broker-pid") && f.pid <= 0 {
 		return o, usagef("--broker-pid %d is not a process id", f.pid)
-	}
-	if err := f.load.apply(cmd.Flags(), &o); err != nil {
-		return o, err
 	}
 	if err := f.share(cmd, &o); err != nil {
 		return o, err

@@ -24,7 +24,7 @@ func (a *App) printBench(r *bench.Result) error {
 		summary += "\nchanged by " + r.Changed
 	}
 	if s := r.Parts[0].Settings; s.Role == bench.RoleFile {
-		summary += "\n" + fileLine(s)
+		summary += "\n" + s.Load()
 	}
 	if _, err := fmt.Fprint(a.Out, escape.Text(fmt.Sprintf("%s: %s\n%s\n\n", r.Workload, summary, hostLine(r)))); err != nil {
 		return err
@@ -95,7 +95,9 @@ func benchNotes(r *bench.Result) []string {
 
 // benchVerdicts returns the answers: whether the load was carried, and what limits it.
 func benchVerdicts(r *bench.Result) (lines []string) {
-	if s := r.Share; s != nil && r.Parts[0].Interrupted {
+	if s := r.Share; s != nil && r.Parts[0].Failure != "" {
+		return []string{r.Parts[0].Verdict}
+	} else if s != nil && r.Parts[0].Interrupted {
 		return []string{fmt.Sprintf("interrupted: these are the figures of process %d of %d, which cannot be merged", s.Process, s.Processes)}
 	} else if s != nil {
 		return []string{fmt.Sprintf("these are the figures of process %d of %d; `millrace bench report` merges their JSON",
@@ -109,16 +111,6 @@ func benchVerdicts(r *bench.Result) (lines []string) {
 		}
 	}
 	return lines
-}
-
-// fileLine describes the load of a workload file.
-func fileLine(s bench.Settings) string {
-	line := fmt.Sprintf("%s of %s, each with %s and %s", count(int64(s.Topics), "topic"), count(int64(s.Partitions), "partition"),
-		count(int64(s.Connections), "producer"), count(int64(s.Readers), "group"))
-	if s.Readers > 0 {
-		line += " of " + count(int64(s.Members), "consumer")
-	}
-	return line + fmt.Sprintf("; values of %d B, compression %s, linger %v", s.Size, s.Codec, s.Linger)
 }
 
 func hostLine(r *bench.Result) string {

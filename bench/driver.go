@@ -1,0 +1,64 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"millrace/bench/omb"
+	"millrace/internal/textfile"
+)
+
+// UseDriver makes a workload file run as the OpenMessaging Benchmark runs it with a file for its Kafka driver. What the options
+// already say takes precedence. It returns the file's bootstrap servers.
+func (o *Options) UseDriver(path string) (servers []string, err error) {
+	text, err := textfile.Read(path, fileBytesMax)
+	if err != nil {
+		return nil, err
+	}
+	d, err := omb.ParseDriver(text)
+	if err == nil {
+		err = o.takeDriver(d)
+	}
+	if err != nil {
+		return nil, inFile(path, err)
+	}
+	return strings.Fields(strings.ReplaceAll(d.Clients["bootstrap.servers"], ",", " ")), nil
+}
+
+func (o *Options) takeDriver(d omb.Driver) error {
+	// These are the defaults of that driver and its Java client, where they differ from those of a workload file.
+	clients := map[string]string{"linger.ms": "0", "batch.size": "16384", "max.partition.fetch.bytes": "1048576",
+		"enable.auto.commit": "false"}
+	setters := new(Settings).clientSetters()
+	var errs []error
+	for _, key := range slices.Sorted(maps.Keys(d.Clients)) {
+		value := d.Clients[key]
+		switch set := setters[key]; {
+		case key == "bootstrap.servers", key == "auto.offset.reset" && value == "earliest":
+		case set == nil, key == settingInFlight && d.Clients["enable.idempotence"] != "false": // Idempotence fixes it at five.
+			o.unapplied = append(o.unapplied, key)
+		default:
+			if err := set(value); err != nil {
+				errs = append(errs, fmt.Errorf("%s=%s %w", key, value, err))
+			}
+			clients[key] = value
+		}
+	}
+	for flag, key := range map[string]string{"acks": "acks", "codec": "compression.type"} {
+		if slices.Contains(o.Given, flag) {
+			delete(clients, key)
+		}
+	}
+	for key, value := range o.Clients {
+		clients[strings.ToLower(key)] = value
+	}
+	maps.Copy(d.Topic, o.TopicConfigs)
+	o.Clients, o.TopicConfigs, o.WholePool = clients, d.Topic, true
+	if o.Replicas == 0 {
+		o.Replicas = d.Replicas
+	}
+	return errors.Join(errs...)
+}
