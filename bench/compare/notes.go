@@ -25,7 +25,7 @@ func (r *Report) Rounds() (n int) {
 	return n
 }
 
-// LoadOnly reports whether the host ran nothing but the load, as far as the comparison knows.
+// LoadOnly reports whether both sides were already running, so that the host is only known to have run the load.
 func (r *Report) LoadOnly() bool { return !r.Brokers[0].Owned && !r.Brokers[1].Owned }
 
 // failures names the starts that failed.
@@ -60,7 +60,7 @@ func (r *Report) notes() []string {
 			"this host was too noisy to measure the size of the difference", noisy, len(r.Rows), spreadMax*100))
 	}
 	if r.LoadOnly() {
-		notes = append(notes, "both sides were already running: the host that is described here only generated the load")
+		notes = append(notes, "both sides were already running: the host that is described here generated the load, and may not be theirs")
 	} else if r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs" {
 		notes = append(notes, "the data was in memory ("+r.Host.FileSystem+"): these figures say nothing about a disk")
 	}

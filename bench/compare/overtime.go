@@ -72,7 +72,7 @@ func (r *Report) overTime() section {
 		both := func(detail string, logarithmic bool, value reading) {
 			s.chart(sides[0][n].Workload, detail, logarithmic, lineOf(r.Brokers[0].Name, a, value), lineOf(r.Brokers[1].Name, b, value))
 		}
-		if a.Settings.Role == bench.RoleFile {
+		if a.Settings.Role == bench.RoleFile && a.Seconds > 1.5*bench.IntervalDefault.Seconds() { // One point is no line.
 			both("records/s produced", false, produced)
 			for _, of := range []string{bench.Produce, bench.DueToReceived} {
 				both(of+" p99", true, latency(of, p99))

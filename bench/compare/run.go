@@ -303,7 +303,9 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 		broker = c.allowed
 	}
 	began := time.Now()
-	c.say("round %d of %d, %s: starting %s%s", s.round, c.Plan.Rounds, s.placement, c.name(s), c.leftText())
+	if c.spec(s).Owned() {
+		c.say("round %d of %d, %s: starting %s%s", s.round, c.Plan.Rounds, s.placement, c.name(s), c.leftText())
+	}
 	var protocols []wire.Protocol
 	for _, id := range c.Plan.Workloads {
 		protocols = append(protocols, c.find(id).Protocol)

@@ -93,7 +93,7 @@ func (r *Report) listed(rows []Row) string {
 	})
 	var names []string
 	for _, row := range rows[:min(len(rows), namedMax)] {
-		name := row.Metric
+		name := strings.Replace(row.Metric, bench.DueToReceived, "end-to-end", 1)
 		if row.Unit == bench.UnitBytes {
 			name = "bytes " + name
 		} else if row.Metric == MetricMemory {

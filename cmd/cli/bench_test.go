@@ -352,7 +352,7 @@ func TestBenchCompareOpensMQTTAndTLSListeners(t *testing.T) {
 	out, err := exec.Command(binary, "bench", "compare", "--against", "millrace",
 		"--workloads", "MQ1,MQ3,T1", "--rounds", "1", "--bytes", "2MB",
 		"--warm", "0s", "--unpinned", "--out", t.TempDir()).CombinedOutput()
-	if err != nil || strings.Count(string(out), "us/delivery") != 3 || !strings.Contains(string(out), "s/GB") {
+	if err != nil || strings.Count(string(out), "us/delivery ") != 3 || !strings.Contains(string(out), "s/GB") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
