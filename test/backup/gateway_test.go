@@ -20,6 +20,9 @@ import (
 
 const maintenancePage = "<html><body>Back soon</body></html>"
 
+// firstPending is the timestamp for which ListOffsets returns the first offset that is not uploaded.
+const firstPending = -6
+
 // gateway puts a handler in front of the bucket, for the brokers and commands that start from now on.
 func (s *site) gateway(handle http.HandlerFunc) {
 	server := httptest.NewServer(handle)
