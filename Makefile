@@ -43,7 +43,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-mqtt bench-cluster bench-full bench-micro bench-check docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models bench-state test-model-rules install clean
+.PHONY: build run test test-long test-cluster test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-mqtt bench-cluster bench-full bench-micro bench-check docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models bench-state test-model-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -118,7 +118,6 @@ Benchmarks
   bench-replication      the CPU of three replicas
   bench-scrub            producers beside the scrubber
   bench-estimate         the estimate of tune against a modelled volume
-  bench-growth           up to 100,000 partitions
   bench-ageing           what clients leave behind, under a memory limit
   bench-state            a cluster state of 1,000,000 partitions
   bench-contention       the busiest goroutines and locks
@@ -397,11 +396,6 @@ bench-estimate: build
 
 bench-micro:
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)
-
-# How first records, a neighbour's latency, start and stop grow from 3,000 to 100,000 partitions. MILLRACE_TEST_BINARY
-# names another build to measure.
-bench-growth:
-	CGO_ENABLED=0 $(GO) test ./test/storage -run '^$$' -bench '^BenchmarkGrowth$$' -benchtime 1x -timeout 1h
 
 # Three nodes in cgroups, filled with producers, groups and retained messages. It needs root; ROWS=256MiB/all selects some.
 .PHONY: bench-ageing
