@@ -17,7 +17,7 @@ import (
 
 const (
 	// clientsMax limits the pairs of user and client id that are counted individually. At the limit, those without a connection are
-	// evicted; if there are none, further ids share one entry.
+	// summed by user; if there are none, further ids share that entry.
 	clientsMax = 1000
 	// flowsMax limits their counts by topic. Further topics share one count for each client.
 	flowsMax = 20_000
@@ -71,7 +71,6 @@ type Clients struct {
 	byKey          map[clientKey]*clientCounts
 	entries, flows fair.Pool
 	joins          uint64
-	evicted        versionUses // The sum over the clients that are no longer counted individually.
 }
 
 // Tally is a connection's way to its counts. It belongs to one event loop. The zero value has not joined.
@@ -146,21 +145,18 @@ func (c *Clients) addLocked(key clientKey) *clientCounts {
 		c.byKey, c.entries.Max, c.flows.Max = map[clientKey]*clientCounts{}, clientsMax, flowsMax
 	}
 	if !c.entries.Fits(key.user, 1) {
-		keptOld := 0
-		maps.DeleteFunc(c.byKey, func(_ clientKey, old *clientCounts) bool {
-			if old.connections > 0 || c.keepsOldLocked(old, &keptOld) {
-				return false
-			}
-			c.entries.Add(old.user, -1)
-			c.flows.Add(old.user, -len(old.flows))
-			return true
-		})
+		c.evictLocked(func(user string) bool { return user == key.user })
+	}
+	if !c.entries.Fits(key.user, 1) && c.entries.Total() >= clientsMax {
+		c.evictLocked(func(string) bool { return true })
 	}
 	if !c.entries.Fits(key.user, 1) {
-		if key.id = Others; c.byKey[key] == nil && c.entries.Total() >= 2*clientsMax {
-			key.user = Others
-		}
+		return c.othersLocked(key.user)
 	}
+	return c.entryLocked(key)
+}
+
+func (c *Clients) entryLocked(key clientKey) *clientCounts {
 	if c.byKey[key] == nil {
 		c.entries.Add(key.user, 1)
 		c.byKey[key] = &clientCounts{clientKey: key, flows: map[model.TopicID]*Flow{}}
@@ -168,9 +164,59 @@ func (c *Clients) addLocked(key clientKey) *clientCounts {
 	return c.byKey[key]
 }
 
+// othersLocked returns the entry that a user's further clients share.
+func (c *Clients) othersLocked(user string) *clientCounts {
+	if c.byKey[clientKey{user, Others}] == nil && c.entries.Total() >= 2*clientsMax {
+		user = Others
+	}
+	return c.entryLocked(clientKey{user, Others})
+}
+
+// evictLocked frees the entries without a connection of some users. What they have counted stays in their users' totals. Some that
+// have used old versions stay, since a nightly job must be found by its name.
+func (c *Clients) evictLocked(ofUser func(string) bool) {
+	keptOld := 0
+	for _, old := range slices.Collect(maps.Values(c.byKey)) {
+		if old.connections > 0 || !ofUser(old.user) || old.id == Others && !old.empty() {
+			continue
+		} else if len(old.versions) > 0 && keptOld < idleOldClientsMax {
+			keptOld++
+			continue
+		}
+		delete(c.byKey, old.clientKey)
+		c.entries.Add(old.user, -1)
+		c.flows.Add(old.user, -len(old.flows))
+		if old.empty() {
+			continue
+		}
+		others := c.othersLocked(old.user)
+		others.rest.add(&old.rest)
+		for topic, flow := range old.flows {
+			c.flowLocked(others, topic).add(flow)
+		}
+		for use, v := range old.versions {
+			others.versions.add(use, v)
+		}
+	}
+}
+
+func (c *clientCounts) empty() bool {
+	return len(c.flows)+len(c.versions) == 0 && c.rest.Produced.Load()+c.rest.Fetched.Load() == 0
+}
+
+func (f *Flow) add(more *Flow) {
+	f.Produced.Add(more.Produced.Load())
+	f.Fetched.Add(more.Fetched.Load())
+	f.Stored.Add(more.Stored.Load())
+}
+
 func (c *Clients) flow(of *clientCounts, topic model.TopicID) *Flow {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.flowLocked(of, topic)
+}
+
+func (c *Clients) flowLocked(of *clientCounts, topic model.TopicID) *Flow {
 	if of.flows[topic] == nil && c.byKey[of.clientKey] == of && c.flows.Take(of.user, 1) {
 		of.flows[topic] = new(Flow)
 	}
@@ -187,9 +233,7 @@ func (c *Clients) forgetDeleted(d cluster.Delta) {
 	for _, counts := range c.byKey {
 		for topic, flow := range counts.flows {
 			if d.Image.TopicByID(topic) == nil {
-				counts.rest.Produced.Add(flow.Produced.Load())
-				counts.rest.Fetched.Add(flow.Fetched.Load())
-				counts.rest.Stored.Add(flow.Stored.Load())
+				counts.rest.add(flow)
 				delete(counts.flows, topic)
 				c.flows.Add(counts.user, -1)
 			}

@@ -68,26 +68,10 @@ func (t *Tally) NoteVersion(use VersionUse, now time.Time, interval time.Duratio
 	return log
 }
 
-// keepsOldLocked reports whether a client without connections stays because it has used old versions, as a nightly job may. Of one
-// that goes, the counts remain under Others: an operator takes an empty list to mean that such versions can be refused.
-func (c *Clients) keepsOldLocked(client *clientCounts, kept *int) bool {
-	if len(client.versions) > 0 && *kept < idleOldClientsMax {
-		*kept++
-		return true
-	}
-	for use, v := range client.versions {
-		c.evicted.add(use, v)
-	}
-	return false
-}
-
 // Old lists what NoteVersion has counted.
 func (c *Clients) Old() (list []OldClient) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for use, v := range c.evicted {
-		list = append(list, OldClient{use, Others, Others, "", v.requests, v.last})
-	}
 	for key, counts := range c.byKey {
 		for use, v := range counts.versions {
 			list = append(list, OldClient{use, key.user, key.id, HostOf(counts.address), v.requests, v.last})

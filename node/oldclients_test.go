@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/internal/logs"
 )
 
@@ -35,5 +36,31 @@ func TestOldClientsOutlastManyOtherIDs(t *testing.T) {
 	}
 	if rows := len(clients.Old()); requests != 3*clientsMax+1 || rows > 2*clientsMax {
 		t.Errorf("%d requests in %d rows", requests, rows)
+	}
+}
+
+func TestManyClientIDsEraseNoTotals(t *testing.T) {
+	var clients Clients
+	write := func(user, id string) {
+		var tally Tally
+		clients.Join(&tally, user, []byte(id), "host:1")
+		tally.Flow(model.TopicID{1}).Produced.Add(1)
+		tally.Leave()
+	}
+	write("bob", "nightly")
+	for i := range 3 * clientsMax {
+		write("anna", fmt.Sprint(i))
+	}
+	totals := map[string]int64{}
+	clients.EachFlow(func(user, client string, topic model.TopicID, flow *Flow) {
+		if user == "bob" {
+			user = client
+		}
+		if topic == (model.TopicID{1}) {
+			totals[user] += flow.Produced.Load()
+		}
+	})
+	if totals["nightly"] != 1 || totals["anna"] != 3*clientsMax {
+		t.Error(totals)
 	}
 }

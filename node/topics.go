@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 )
 
 // ReservedTopic is a name that no topic may have, because Kafka's tools treat it as the metadata log.
@@ -63,7 +64,7 @@ func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, v
 
 // isBudgeted exempts the broker's own topics, so that a full budget stops neither share groups nor MQTT.
 func isBudgeted(t cluster.NewTopic) bool {
-	return !IsOwnTopic(t.Name) || max(int(t.Partitions), len(t.Assignments)) > ShareStatePartitions
+	return !IsOwnTopic(t.Name) && t.Name != config.MQTTDefaultTopic || max(int(t.Partitions), len(t.Assignments)) > ShareStatePartitions
 }
 
 // explainShortage rewrites the errors that default.replication.factor caused, so that they name the setting.

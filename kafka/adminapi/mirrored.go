@@ -28,10 +28,12 @@ func (s *Service) keepMirroredACLs(r *call.Request, rules []acl.Rule, results []
 	for _, rule := range s.node.Mirrored(r.Ctx, cluster.Access{Rules: rules}).Rules {
 		mirrored[rule] = true
 	}
-	for _, result := range results {
+	for filter := range results {
+		result := &results[filter]
 		for i := range result.MatchingACLs {
 			if match, rule := &result.MatchingACLs[i], rules[0]; mirrored[rule] {
 				match.ErrorCode, match.ErrorMessage = errcode.PolicyViolation, call.TextOrNull(mirroredRule)
+				result.ErrorCode, result.ErrorMessage = match.ErrorCode, match.ErrorMessage // librdkafka reports only this one.
 			} else {
 				others = append(others, rule)
 			}

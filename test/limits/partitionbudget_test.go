@@ -36,6 +36,7 @@ func TestPartitionsHaveABudget(t *testing.T) {
 	bt.Want(t, "refusals", b.Metric(t, `millrace_budget_refusals_total{budget="partitions"}`), 3)
 	c.Request(bt.DeleteTopicsRequest("fits"), 5)
 	bt.Want(t, "after a deletion", create(c, "again", 100, 1).ErrorCode, bt.ErrNone)
+	bt.Want(t, "the topic that MQTT needs", create(c, "mqtt", 4, 1).ErrorCode, bt.ErrNone)
 
 	b.Kill(t)
 	b = bt.Start(t, map[string]string{partitionBudget: "70000", "log.dirs": b.DataDir})

@@ -67,6 +67,7 @@ type Files struct {
 	Faults, Warnings []Note
 
 	label          Note // the first cluster label
+	aliased        int  // values that aliases have added
 	byKey          map[ID]*Declared
 	skipped        []*Declared     // the topics and users that are there but are not applied; they may be incomplete
 	doubts         []Note          // signs that files are missing
@@ -108,7 +109,9 @@ func (files *Files) Add(name string, text []byte) {
 		files.foreign = append(files.foreign, name)
 		return
 	}
-	documents, err := decode(text)
+	text, emptied := withoutLargeData(text)
+	files.Skipped += emptied
+	documents, err := decode(text, &files.aliased)
 	if errors.Is(err, errDense) || errors.Is(err, errAliases) {
 		files.Faults = append(files.Faults, Note{Place{name, 1}, err.Error()})
 		return
@@ -150,7 +153,8 @@ func hasKind(node *yaml.Node) bool {
 	return slices.ContainsFunc(node.Content, func(n *yaml.Node) bool { return n.Value == "kind" })
 }
 
-func decode(text []byte) (documents []*yaml.Node, _ error) {
+// decode adds the values that aliases stand for to aliased.
+func decode(text []byte, aliased *int) (documents []*yaml.Node, _ error) {
 	if tooDense(text) {
 		return nil, errDense
 	}
@@ -160,11 +164,12 @@ func decode(text []byte) (documents []*yaml.Node, _ error) {
 	for {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
+			*aliased += aliases.added
 			return documents, nil
 		} else if err != nil {
 			return nil, err
 		}
-		if aliases.measure(&document); aliases.added > aliasedMax {
+		if aliases.measure(&document); *aliased+aliases.added > aliasedMax {
 			return nil, errAliases
 		}
 		documents = append(documents, document.Content...)
@@ -179,7 +184,7 @@ func syntaxFault(name string, text []byte, err error) Note {
 		return Note{Place{name, i + 1}, "not valid YAML: save the file as UTF-8"}
 	}
 	last := sort.Search(len(lines)-1, func(i int) bool {
-		_, again := decode(bytes.Join(lines[:i+1], nil))
+		_, again := decode(bytes.Join(lines[:i+1], nil), new(int))
 		return again != nil && again.Error() == err.Error()
 	})
 	problem := regexp.MustCompile(`^yaml: (line \d+: )?`).ReplaceAllString(err.Error(), "")

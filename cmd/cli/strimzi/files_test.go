@@ -168,8 +168,8 @@ func TestFilesHaveABoundedCost(t *testing.T) {
 	for i := 1; i < 80; i++ {
 		laughs += fmt.Sprintf("a%d: &a%[1]d {<<: [*a%d, *a%[2]d]}\n", i, i-1)
 	}
-	f(laughs, "its aliases")
-	f("a: &a {<<: *a}", "its aliases")
+	f(laughs, "the aliases")
+	f("a: &a {<<: *a}", "the aliases")
 	f("["+strings.Repeat("1,", 5<<20)+"1]", "[] 1")
 	f("kind: KafkaTopic\nspec: ["+strings.Repeat("1,", 5<<20)+"1]", "too many values")
 	var keys strings.Builder
@@ -177,4 +177,12 @@ func TestFilesHaveABoundedCost(t *testing.T) {
 		fmt.Fprintf(&keys, "k%d: v\n", i)
 	}
 	f(keys.String(), "[] 1")
+	f("kind: Kafka # strimzi\n---\nkind: ConfigMap\ndata: ["+strings.Repeat("1,", 5<<20)+"1]", "[] 2")
+	var many Files
+	for range 3 {
+		many.Add("f", []byte("a: &a ["+strings.Repeat("1,", 300)+"1]\nb: ["+strings.Repeat("*a,", 1000)+"1]"))
+	}
+	if !strings.Contains(fmt.Sprint(many.Faults), "the aliases") {
+		t.Errorf("many files: %v", many.Faults)
+	}
 }

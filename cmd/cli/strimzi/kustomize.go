@@ -29,7 +29,7 @@ func isKustomization(document mapping, kind string) bool {
 
 // AddEnclosing reads the kustomization of a directory above the paths to apply.
 func (files *Files) AddEnclosing(name string, text []byte) {
-	documents, _ := decode(text) // A fault in a file that is not applied does not matter.
+	documents, _ := decode(text, new(int)) // A fault in a file that is not applied does not matter.
 	for _, node := range documents {
 		document := field{place: Place{File: name}}.quiet().child("", node.Line, node).mapping()
 		files.kustomizations = append(files.kustomizations, kustomization{document, true})

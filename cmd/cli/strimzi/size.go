@@ -12,13 +12,13 @@ const (
 	smallFileBytes = 1 << 20
 	// A file of resources has a separator in about twelve bytes, and one of numbers in two.
 	separatorsFree, bytesPerSeparatorMin = 1 << 20, 6
-	aliasedMax                           = 1 << 19 // values that aliases add, in one file
+	aliasedMax                           = 1 << 19 // values that aliases add, in all files together
 	faultsMax                            = 10_000
 )
 
 var (
 	errDense   = errors.New("this has too many values to be read as resources: move the data elsewhere, or split the file")
-	errAliases = errors.New("its aliases (*name) stand for too many values, or for themselves: write the values out, or split the file")
+	errAliases = errors.New("the aliases (*name) up to this file stand for too many values, or for themselves: write the values out")
 )
 
 // isLargeData reports whether a file is large and cannot declare or patch a resource, so that it need not be parsed.
@@ -35,9 +35,21 @@ func isLargeData(text []byte) bool {
 	return true
 }
 
+// withoutLargeData empties the documents of a file that isLargeData, and keeps the numbers of its lines.
+func withoutLargeData(text []byte) (rest []byte, emptied int) {
+	separator := []byte("\n---")
+	documents := bytes.Split(text, separator)
+	for i, document := range documents {
+		if isLargeData(document) && (i == 0 || document[0] <= ' ') {
+			documents[i], emptied = bytes.Repeat([]byte("\n"), bytes.Count(document, []byte("\n"))), emptied+1
+		}
+	}
+	return bytes.Join(documents, separator), emptied
+}
+
 func tooDense(text []byte) bool {
-	separators := bytes.Count(text, []byte("- ")) + bytes.Count(text, []byte("? "))
-	for _, c := range []byte(",:[{\n") {
+	separators := bytes.Count(text, []byte("- ")) + bytes.Count(text, []byte("? ")) + bytes.Count(text, []byte("\n-"))
+	for _, c := range []byte(",:[{") {
 		separators += bytes.Count(text, []byte{c})
 	}
 	return separators > max(separatorsFree, len(text)/bytesPerSeparatorMin)
