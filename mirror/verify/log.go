@@ -49,7 +49,7 @@ type side struct {
 }
 
 func newSide(name string, client *kgo.Client) side {
-	return side{name, client, kadm.NewClient(client), kgo.DefaultDecompressor()}
+	return side{name, client, kadm.NewClient(client), decompressor{kgo.DefaultDecompressor()}}
 }
 
 type topicInfo struct {

@@ -5,10 +5,22 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
 )
+
+// wrapped compresses a message. For magic 0 it uses lz4, with the wrong header checksum that Kafka writes there (KIP-57).
+func wrapped(m bt.Message) bt.Message {
+	if m.Magic > 0 {
+		return bt.Wrapped(bt.Gzip, m)
+	}
+	wrapper := bt.Wrapped(bt.LZ4, m)
+	wrapper.Value = bt.CompressLZ4(bt.MessageSet(m), lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false))
+	wrapper.Value[6] = 0x1a
+	return wrapper
+}
 
 // asMessages rewrites a Fetch response as from a log of Kafka 0.10. Batches become plain and compressed messages of both magics in turn.
 func asMessages(t *testing.T, version int16, frame []byte) []byte {
@@ -28,7 +40,7 @@ func asMessages(t *testing.T, version int16, frame []byte) []byte {
 					m := bt.Message{Magic: byte(r.Offset / 3 % 2), Offset: r.Offset, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value}
 					if r.Offset/6%2 == 1 {
 						m.Offset *= int64(1 - m.Magic) // Inner offsets of magic 1 are relative.
-						m = bt.Wrapped(bt.Gzip, m)
+						m = wrapped(m)
 						m.Offset = r.Offset
 					}
 					set = append(set, bt.MessageSet(m)...)
