@@ -76,6 +76,7 @@ Also in CI
   test-model-rules       the model of replication, which must fail without each rule
   race                   the race detector
   test-e2e               five Kafka clients
+  test-old-clients       clients that Kafka 4 refuses, through a rolling restart
   test-paho              the tests of an MQTT client
   test-s3                tiering and restore on an S3 server
   test-backends          both disk backends on two file systems
@@ -155,6 +156,11 @@ test-s3:
 
 test-e2e: build
 	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
+
+# Clients that Kafka 4 no longer serves, through a rolling restart of three nodes.
+.PHONY: test-old-clients
+test-old-clients: build
+	cd bench/clients && MILLRACE=$(CURDIR)/bin/millrace CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -v ./old
 
 # The functional tests of the MQTT client paho.mqtt.golang, in a network namespace.
 test-paho: build

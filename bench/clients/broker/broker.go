@@ -74,6 +74,9 @@ func (p *Process) Metric(name, token string) (float64, error) {
 	return 0, fmt.Errorf("the broker reports no metric %s (%s)", name, resp.Status)
 }
 
+// AdminAddr returns host:port of the admin endpoint.
+func (p *Process) AdminAddr() string { return p.admin }
+
 // LogFile returns the path of the broker's log.
 func (p *Process) LogFile() string { return filepath.Join(p.dir, "broker.log") }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds what the client runs need, once, outside the repository.
 #   setup.sh PART...    parts: python node java librdkafka gotests confluent kcat (all without an argument), and
-#                       sarama, for the runs on a cluster
+#                       sarama, for the runs on a cluster, and old_python, old_node and old_java, for the run of old clients
 # Everything lands under $MILLRACE_CLIENTS_CACHE (~/.cache/millrace-clients); a finished part carries a
 # stamp of its pinned versions, so a second run returns at once. What comes from a registry is asked for twice before it
 # counts as not to be had. A part that is missing prints "missing PART: why" and does not fail the others; the exit status
@@ -113,6 +113,43 @@ sarama_() {
   echo "$sarama $toxiproxy" >"$cache/sarama.stamp"
 }
 
+# The copy of six in kafka-python 1.4 cannot be imported from Python 3.12 on, so a current one takes its place.
+old_python_works() { "$cache/old_python/bin/python" -c 'import kafka, lz4, snappy' 2>/dev/null; }
+old_python_() {
+  have python3 || { missing old_python "no python3"; return 3; }
+  local want; want=$(stamp "$here/old/requirements.txt")
+  done_ old_python "$want" && old_python_works && return
+  rm -rf "$cache/old_python" "$cache/old_python.stamp"
+  (python3 -m venv "$cache/old_python" && cd "$cache/old_python" &&
+    twice bin/pip install -q --disable-pip-version-check -r "$here/old/requirements.txt" &&
+    cd lib/python3*/site-packages && cp six.py kafka/vendor/ && old_python_works) >"$cache/old_python.log" 2>&1 ||
+    { missing old_python "the installation fails" "$cache/old_python.log"; return 3; }
+  echo "$want" >"$cache/old_python.stamp"
+}
+
+# kafka-node's optional snappy is left out: it is native code, whose build needs more than the registry.
+old_node_() {
+  have npm && have node || { missing old_node "no node or npm"; return 3; }
+  local want; want=$(stamp "$here"/old/package*.json)
+  done_ old_node "$want" && return
+  rm -rf "$cache/old_node" "$cache/old_node.stamp"; mkdir -p "$cache/old_node"
+  cp "$here"/old/package*.json "$cache/old_node/"
+  (cd "$cache/old_node" && twice npm ci --omit=optional --no-audit --no-fund --loglevel=error) >"$cache/old_node.log" 2>&1 ||
+    { missing old_node "npm ci fails" "$cache/old_node.log"; return 3; }
+  echo "$want" >"$cache/old_node.stamp"
+}
+
+old_java_() {
+  have java && have javac && have mvn || { missing old_java "needs java, javac and mvn"; return 3; }
+  local source=$here/../old/clients/OldClient.java want; want=$(stamp "$here/old/pom.xml" "$source")
+  done_ old_java "$want" && return
+  rm -rf "$cache/old_java" "$cache/old_java.stamp"
+  (twice mvn -B -q -f "$here/old/pom.xml" dependency:copy-dependencies -DoutputDirectory="$cache/old_java" &&
+    javac -cp "$cache/old_java/*" -d "$cache/old_java" "$source") >"$cache/old_java.log" 2>&1 ||
+    { missing old_java "mvn or javac fails" "$cache/old_java.log"; return 3; }
+  echo "$want" >"$cache/old_java.stamp"
+}
+
 kcat_() {
   have kcat && return
   have apt-get && [ "$(id -u)" = 0 ] || { missing kcat "no kcat (apt-get install kcat)"; return 3; }
@@ -122,7 +159,8 @@ kcat_() {
 [ $# -gt 0 ] || set -- python node java librdkafka gotests confluent kcat
 for part in "$@"; do
   case $part in
-  python | node | java | librdkafka | gotests | confluent | sarama | kcat) locked "$part" "${part}_" ; rc=$?; [ $rc -eq 0 ] || status=3 ;;
+  python | node | java | librdkafka | gotests | confluent | sarama | kcat | old_python | old_node | old_java)
+    locked "$part" "${part}_" ; rc=$?; [ $rc -eq 0 ] || status=3 ;;
   *) echo "setup.sh: no part $part" >&2; exit 2 ;;
   esac
 done
