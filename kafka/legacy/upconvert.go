@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -75,6 +76,7 @@ func (c *Converter) Produced(set []byte, bytesMax int64) ([]byte, error) {
 		case byte(m.Magic) != first[magicAt]:
 			err = refuse(recordbatch.ErrInvalidRecord, "the messages differ in their magic")
 		case m.codec() == model.CodecNone:
+			b.Records = slices.Grow(b.Records, len(set)) // A record is smaller than its message, so this grows once.
 			b.add(&m, int64(b.NumRecords), m.Timestamp)
 		default:
 			b.codec = m.codec()
