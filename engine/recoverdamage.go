@@ -102,10 +102,12 @@ func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) error {
 	if !w.active.Load() && !w.revoked || c == nil {
 		return nil
 	}
-	last := slices.Max(append(slices.Collect(maps.Keys(files)), 0))
+	present := slices.Sorted(maps.Keys(files))
 	for number, m := range r.metas {
 		covered := m.Sealed && number < c.Segment
-		if files[number] != nil || !covered && number >= last {
+		// At the start of the log, retention may have deleted it before the index store was rolled back.
+		inside := len(present) > 0 && present[0] < number && number < present[len(present)-1]
+		if files[number] != nil || !covered && !inside {
 			continue
 		}
 		path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(number, m.Generation))

@@ -527,6 +527,10 @@ func TestPurgedTombstoneMattersOnlyIfItsKeyIsLeft(t *testing.T) {
 func TestLostSegmentOfTheCheckpointIsRepairedInPlace(t *testing.T) {
 	leader, r, _ := filledPair(t, ShardConfig{})
 	r.must(r.s.Registered(5))
+	roll(r.Shard)
+	leader.put("c=0")
+	r.catchUp(leader)
+	r.must(r.s.checkpointer.checkpointAll(r.s.all()))
 	lost := r.list.Load().active().path
 	leader.put("c=1")
 	r.catchUp(leader)
@@ -535,7 +539,7 @@ func TestLostSegmentOfTheCheckpointIsRepairedInPlace(t *testing.T) {
 	r.catchUp(leader)
 	r.must(r.disk.Remove(lost))
 	r.restart(disktest.CrashKeep)
-	r.wantDamage("0-12")
+	r.wantDamage("12-13")
 	r.must(r.repairAll(leader))
 	wantLog(t, r.Shard, keyedLog(t, leader.Shard))
 }

@@ -211,8 +211,8 @@ func (c *scrubber) scrubSegment(s *segment, file io.ReaderAt) error {
 // scrubHeader writes a damaged segment header again. It is needed only once the index store is lost, and then it is too late.
 func (c *scrubber) scrubHeader(s *segment, file io.ReaderAt) {
 	want, got := segmentHeaderOf(s.shard.id, new(s.meta())), make([]byte, ondisk.SegmentHeaderSize)
-	if _, err := file.ReadAt(got, 0); err != nil && !errors.Is(err, io.EOF) || bytes.Equal(got, want) {
-		return
+	if _, err := file.ReadAt(got, 0); err != nil || bytes.Equal(got, want) {
+		return // A file without a whole header is repaired with its records. A header alone would pass for a gap segment.
 	}
 	if err := new(ondisk.SegmentHeader).Parse(got); err == nil || errors.Is(err, model.ErrVersion) {
 		return

@@ -76,7 +76,13 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 	}
 	victim := bt.Pick(appends...)
 	if rand.IntN(2) == 0 {
-		if s.repairLostSegment(spare, victim.path, func() bool { damaged = nil; walk(); return hasSibling(damaged, victim.path) }) {
+		unused := damaged // A file with a damaged header stays beside the log.
+		isDamaged := func() bool {
+			damaged = nil
+			walk()
+			return hasSibling(slices.DeleteFunc(damaged, func(path string) bool { return slices.Contains(unused, path) }), victim.path)
+		}
+		if s.repairLostSegment(spare, victim.path, isDamaged) {
 			s.reopen(spare, w, victim, appends)
 		}
 		return
