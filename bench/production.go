@@ -82,6 +82,8 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 	}
 	f.Verified = f.Count.Acknowledged
 	records := float64(f.Produced.Records)
+	sizes := f.Extras // They come last, so that the others keep their released places.
+	f.Extras = nil
 	if u := f.Broker; u != nil {
 		f.Extras = append(f.Extras, Extra{ExtraCPU, ratio(u.CPUSeconds*1e6, records), "us"})
 		if u.HasIO {
@@ -89,6 +91,7 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 		}
 	}
 	f.Extras = append(f.Extras, Extra{ExtraBatch, ratio(records, float64(f.Produced.Batches)), ""})
+	f.Extras = append(f.Extras, sizes...)
 	if configs[keepConfig] != "" && r.configs[keepConfig] == "" {
 		f.Notes = append(f.Notes, "the topic has "+keepConfig+"=auto")
 	}

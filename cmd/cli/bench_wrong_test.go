@@ -96,7 +96,7 @@ func TestBenchWrongRecords(t *testing.T) {
 		for _, workload := range []string{"P1", "F1", "F3"} {
 			code, out, errOut := run(t, "", "bench", "run", workload, "--broker", l.listener.Addr().String(),
 				"--bytes", "1MB", "--warmup", "0s")
-			wrong := want != "" && (code != 1 || out != "" || !strings.Contains(errOut, want))
+			wrong := want != "" && (code != 1 || !strings.Contains(out, "failed") || !strings.Contains(errOut, want))
 			if wrong || want == "" && code != 0 {
 				t.Errorf("%s: code %d, want %q, got %s%s", workload, code, want, out, errOut)
 			}

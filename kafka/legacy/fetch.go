@@ -16,6 +16,7 @@ type Fetch struct {
 	version    int16
 	request    *kmsg.FetchRequest
 	partitions map[topicPartition]*kmsg.FetchRequestTopicPartition // If one is named twice, the last entry counts.
+	places     map[topicPartition]int                              // in the request as it was sent; a topic has that of its partition wholeTopic
 	deadline   time.Time
 }
 
@@ -24,6 +25,8 @@ type topicPartition struct {
 	partition int32
 }
 
+const wholeTopic = math.MinInt32
+
 // NewFetch takes ownership of a request.
 func NewFetch(req *kmsg.FetchRequest, now time.Time) *Fetch {
 	f := &Fetch{version: req.Version, request: req, partitions: map[topicPartition]*kmsg.FetchRequestTopicPartition{},
@@ -31,6 +34,13 @@ func NewFetch(req *kmsg.FetchRequest, now time.Time) *Fetch {
 	if req.Version < 3 {
 		// These consumers do not take turns among their partitions, and the current version lets only the first exceed a limit.
 		req.MaxBytes = math.MaxInt32
+		f.places = map[topicPartition]int{}
+		for i, t := range req.Topics {
+			f.places[topicPartition{t.Topic, wholeTopic}] = i
+			for j, p := range t.Partitions {
+				f.places[topicPartition{t.Topic, p.Partition}] = j
+			}
+		}
 		shuffle(req.Topics)
 		for _, t := range req.Topics {
 			shuffle(t.Partitions)
@@ -89,7 +99,21 @@ func (c *Converter) Response(
 	if hidden || skipped && messageBytes == 0 && now.Before(f.deadline) && !failed(resp) {
 		return nil, 0, nil
 	}
+	if f.places != nil {
+		f.unshuffle(resp.Topics)
+	}
 	return resp, messageBytes, nil
+}
+
+func (f *Fetch) unshuffle(topics []kmsg.FetchResponseTopic) {
+	slices.SortStableFunc(topics, func(a, b kmsg.FetchResponseTopic) int {
+		return f.places[topicPartition{a.Topic, wholeTopic}] - f.places[topicPartition{b.Topic, wholeTopic}]
+	})
+	for _, t := range topics {
+		slices.SortStableFunc(t.Partitions, func(a, b kmsg.FetchResponseTopicPartition) int {
+			return f.places[topicPartition{t.Topic, a.Partition}] - f.places[topicPartition{t.Topic, b.Partition}]
+		})
+	}
 }
 
 func (f *Fetch) wanted(p *kmsg.FetchRequestTopicPartition, left int, first bool) wanted {
