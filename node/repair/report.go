@@ -129,5 +129,5 @@ func remedy(d *engine.Damage, state engine.DamageState) string {
 			"check the disk, %s, or %s", d.Err, restore, giveUp)
 	}
 	return "they are repaired once a copy can be fetched: start the nodes that are down, finish an upgrade, and check " +
-		"the other nodes' damage, the object store and the free space; the node's log has the cause"
+		"the other nodes' damage and retention.hold, the object store and the free space; the node's log has the cause"
 }

@@ -15,6 +15,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/indexstore"
+	"millrace/node/datadir"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 	"millrace/test/lab"
@@ -134,6 +135,11 @@ func (s *simulation) injectCorruption() {
 	}
 	s.phase("corruption")
 	s.Set(cleanerBackoff, "500")
+	for _, n := range s.Nodes { // As `cluster recover` advises. A repair may have to wait for another replica's compaction.
+		for _, dir := range dirsOf(n) {
+			_ = n.Disk().Remove(filepath.Join(dir, datadir.HoldName))
+		}
+	}
 	s.reserve(needsAllNodes, nil)
 	defer s.release(needsAllNodes, nil)
 	s.begin(bt.Pick(faults...), s.victim())()
