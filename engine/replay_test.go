@@ -193,3 +193,30 @@ func (r *testReplica) wantReplayToAgree() {
 		r.t.Fatalf("a replay finds that %s", replay.wrong)
 	}
 }
+
+func TestV105RepairByRecordsThatAreCompactedAwayEndsTheRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, r := newPair(t, ShardConfig{CleanupCompact: true})
+		donors(leader, r)
+		for _, records := range [][]string{{"a=1", "b=1", "c=1"}, {"b=2"}, {"d=1"}} {
+			for _, record := range records {
+				leader.put(record)
+			}
+			r.catchUp(leader)
+			roll(r.Shard)
+			r.late.Add(int64(24 * time.Hour))
+		}
+		leader.compact()
+		s, at := r.place(1)
+		r.rebuild(func([]*segment) { r.flipAt(s.path, at.From+inHeader) })
+		settle()
+		if r.replayMark.spans() == nil {
+			t.Fatal("the rebuild has read everything")
+		}
+		r.must(r.repairAll(leader))
+		settle()
+		if unread := r.replayMark.spans(); unread != nil {
+			t.Errorf("%v are still unread in %s", unread, keyedLog(t, r.Shard))
+		}
+	})
+}

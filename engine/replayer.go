@@ -179,12 +179,15 @@ func (r *replay) confirm() error {
 	return nil
 }
 
-// anyReadable reports whether some of the offsets that could not be read have been repaired, or put back.
+// anyReadable reports whether some of the offsets that could not be read have been repaired, or put back. The repair from a
+// compacted replica may leave no append at all for them.
 func (p *replayer) anyReadable(sh *Shard, unread []unreadSpan) (readable bool, err error) {
 	for _, u := range unread {
 		if u.base < u.end && !readable && err == nil {
+			next := u.base
 			err = sh.scanBy(p.io.fromCache, u.base, func(s *segment, e *ondisk.Extent, stored []byte) bool {
-				readable = e.End > u.base && e.Base < u.end && !s.gap && replayable(e, stored) != nil
+				readable = e.Base > next || e.End > u.base && e.Base < u.end && !s.gap && replayable(e, stored) != nil
+				next = max(next, e.End)
 				return !readable && e.End < u.end
 			})
 		}
