@@ -57,8 +57,11 @@ func (s *Store) offerFile(path string, h *ondisk.SegmentHeader, end int64, r pat
 		switch {
 		case st.Err != nil:
 			o.Resume, o.Unreadable, more = st.End, st.Unreadable, false
-		case st.Base >= r.End: // Compaction has removed the rest. It keeps the last append of each epoch.
-			o.Next, o.Epoch, more = r.End, st.Header.LeaderEpoch, false
+		case st.Base >= r.End: // Compaction has removed the rest, which may be of the epoch before or behind it.
+			o.Next, o.EpochAtEnd, more = r.End, st.Header.LeaderEpoch, false
+			if len(o.Appends) == 0 {
+				o.Epoch = o.EpochAtEnd
+			}
 		default:
 			more = addToOffer(&o, r, &st.Header, stored)
 		}
