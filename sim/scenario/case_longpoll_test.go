@@ -164,7 +164,9 @@ func TestFetchOfANewTopicWaitsForTheClusterState(t *testing.T) {
 			spec := bt.NewTopicSpec(bt.FreshName("new"), -1, nil)
 			spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{late.ID}}}
 			created := send[*kmsg.CreateTopicsResponse](e.dial(controller), inVersion(7, bt.CreateTopicsRequest(false, spec)))
-			time.Sleep(atOnce) // The other two nodes commit it.
+			for controller.Metadata(e.T, spec.Topic).Topics[0].ErrorCode != bt.ErrNone { // The other two nodes commit it.
+				time.Sleep(atOnce)
+			}
 			conn := e.dial(late)
 			topic := bt.Topic{Name: spec.Topic}
 			receive := send[*kmsg.FetchResponse](conn, bt.FetchRequest(12, 600_000, topic, bt.FetchFrom{}))

@@ -48,6 +48,13 @@ func TestRequestsForSeveralTopics(t *testing.T) {
 			for i, topic := range conn.Request(fetch, fetchVersions[0]+int16(offset)).(*kmsg.FetchResponse).Topics {
 				for _, p := range topic.Partitions {
 					records, _, err := bt.Delivered(p, offset)
+					if fetch.Version < 4 {
+						var messages []bt.Message
+						messages, _, err = bt.DecodeMessages(p.RecordBatches)
+						for _, m := range messages {
+							records = append(records, bt.Record{Offset: m.Offset, Value: m.Value})
+						}
+					}
 					s.Check(err)
 					for _, r := range records {
 						got = append(got, fmt.Sprintf("%s %d %d: %s", fetch.Topics[i].Topic, p.Partition, r.Offset, r.Value))
