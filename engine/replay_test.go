@@ -108,6 +108,21 @@ func TestV105V106RebuildAcrossDamageServesNoAbortedRecord(t *testing.T) {
 	}
 }
 
+func TestV105RecoveryKnowsThatAPlaceholderMayStandForAMarker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, intact := oldTransactions(t)
+		leader.flip(3, inHeader)
+		leader.wantDamage("3-3")
+		r := newReplica(t, 3, leader.settings)
+		r.copyDamaged(leader)
+		r.rebuild(func([]*segment) {})
+		r.wantNoWrongOutcome()
+		r.must(r.repairAll(intact))
+		settle()
+		r.wantStable(9, allAborted)
+	})
+}
+
 func TestV105RebuildReplaysTheSegmentBehindItsDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newLeader(t, ShardConfig{})

@@ -76,6 +76,10 @@ func (s *appendScan) step() {
 		b := s.mapping.Slice(s.position, min(end, s.size))
 		h, n, err = ondisk.ScanAppend(b, s.segment.generation, s.shard.identity, s.next, s.epoch)
 		if err == nil {
+			if h.ProducerID < 0 && ondisk.IsPlaceholder(b, s.shard.identity) {
+				s.shard.noteUnreadLocked(h.BaseOffset, h.LastOffset+1)
+				s.shard.suspectRange(h.BaseOffset, h.LastOffset+1)
+			}
 			s.take(h, b)
 		}
 	}
