@@ -190,7 +190,7 @@ func (p *partition) cut(a replica.Answer, producers []byte) {
 // finish completes the handling of an answer.
 func (p *partition) finish(err error) {
 	passing := errors.Is(err, engine.ErrBackpressure) || errors.Is(err, engine.ErrShardDeleted) || errors.Is(err, engine.ErrClosed)
-	if err != nil && p.failure == nil && !passing {
+	if err != nil && p.failure == nil && !passing && p.r.ctx.Err() == nil {
 		p.report(slog.LevelWarn, "replica cannot follow its leader, retrying", "leader", p.state.Leader, "err", err)
 	}
 	p.failure = err

@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -85,6 +86,13 @@ func (s *Service) KeepOnlyCopy(ctx context.Context, shard *engine.Shard, leaderS
 	limited, stop := whileGrowing(ctx, producersTimeout, s.Metrics.ReadBytes.Load)
 	defer stop()
 	err := s.mayDrop(limited, l, state.LogStart, min(state.LogEnd, leaderStart, l.tier.End))
+	if asBadObject(err) != nil { // Retention may have deleted the object since this node's cluster state was current.
+		if err := s.o.CatchUp(ctx); err != nil {
+			return fmt.Errorf("no majority of the voters confirms the cluster state: %w", err)
+		}
+		l.tier = s.image().Tier(l.id)
+		err = s.mayDrop(limited, l, state.LogStart, min(state.LogEnd, leaderStart, l.tier.End))
+	}
 	if err == nil || ctx.Err() != nil || errors.Is(err, errOvertaken) {
 		return err
 	}

@@ -127,6 +127,7 @@ var kinds = []kind{
 	{message: "broker fenced", anywhere: outage},
 	{message: "no contact with a controller", anywhere: outage},
 	{message: "leader cannot be reached for replication", anywhere: outage},
+	{message: "replica cannot follow its leader", details: regexp.MustCompile(`no majority of the voters`), anywhere: outage},
 	{message: "sick node or link", details: saysClock, anywhere: clockJump | outage},
 	{message: "sick node or link", anywhere: outage},
 	{message: "start waits for other nodes", anywhere: outage},
