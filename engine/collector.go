@@ -103,7 +103,11 @@ func (c *collector) piece() ([]byte, error) {
 			continue
 		}
 		verdict := patch.Judge(log, target, from, o)
-		if verdict == patch.Usable || verdict == patch.Unfit && sh.keepsNoMoreThan(donor, from) {
+		if verdict == patch.Unfit && sh.keepsNoMoreThan(donor, from) ||
+			verdict == patch.Stale && log.Cleaned <= from && o.Next == d.End && sh.keepsAllOf(donor, d.End, log.Level()) {
+			verdict = patch.Usable
+		}
+		if verdict == patch.Usable {
 			c.supplied.Add(copies.Range{From: from, End: o.Next, Epoch: copies.AnyEpoch})
 			c.next, c.found, c.cleaned = o.Next, true, max(c.cleaned, o.Cleaned)
 			return o.Appends, nil
@@ -139,4 +143,32 @@ func (sh *Shard) keepsNoMoreThan(donor Donor, end int64) bool {
 		return kept
 	})
 	return kept && err == nil
+}
+
+// keepsAllOf reports whether this log has every record and marker that a donor has at the offsets [from, end). Then it has purged
+// nothing that the donor's earlier records wait for. That ends the wait for a donor that is out of service, and so never compacts.
+func (sh *Shard) keepsAllOf(donor Donor, from, end int64) bool {
+	var own patch.Offer
+	for from < end {
+		theirs, err := donor(patch.Request{From: from, End: end})
+		if err != nil || theirs.Next <= from {
+			return false
+		}
+		var h model.AppendHeader
+		for b := theirs.Appends; len(b) > 0; b = b[h.Length:] {
+			if h.Parse(b, sh.identity) != nil || int(h.Length) > len(b) {
+				return false
+			} else if h.RecordCount == 0 {
+				continue
+			}
+			if h.BaseOffset >= own.Next {
+				own, err = sh.Offer(patch.Request{From: h.BaseOffset, End: end})
+			}
+			if err != nil || !own.Take(sh.identity, &h) {
+				return false
+			}
+		}
+		from = theirs.Next
+	}
+	return true
 }

@@ -524,6 +524,31 @@ func TestPurgedTombstoneMattersOnlyIfItsKeyIsLeft(t *testing.T) {
 	}
 }
 
+func TestDonorNeedNotCompactIfNoTombstoneIsPurged(t *testing.T) {
+	for purged, want := range map[bool]error{false: nil, true: ErrStaleCopy} {
+		leader, donor := newPair(t, ShardConfig{CleanupCompact: true})
+		donors(leader, donor)
+		leader.put("kept=1", "secret=0")
+		leader.put("secret", "other=1")
+		leader.put("last=1")
+		donor.catchUp(leader)
+		if purged {
+			leader.SetTombstoneBound(4)
+			leader.compact()
+			leader.compact()
+		}
+		leader.flip(0, inRecords)
+		leader.wantDamage("0-1")
+		r := newReplica(t, 3, leader.settings)
+		donors(r)
+		r.copyDamaged(leader)
+		r.RaisePurged(4)
+		if err := r.repairAll(donor); !errors.Is(err, want) {
+			t.Fatalf("purged %v: %v, want %v; the log has %s", purged, err, want, keyedLog(t, r.Shard))
+		}
+	}
+}
+
 func TestLostSegmentOfTheCheckpointIsRepairedInPlace(t *testing.T) {
 	leader, r, _ := filledPair(t, ShardConfig{})
 	r.must(r.s.Registered(5))

@@ -107,6 +107,9 @@ func (s *Store) DiscardSetAside(ctx context.Context, l SetAsideLog, replicas []V
 				base = h.BaseOffset
 			}
 		}
+		if m := d.moved; kept != nil && m != nil && m.Cleaned < m.Purged && base < m.Purged {
+			continue // A repair from the segment that stays needs this one as evidence; see keepsAllOf.
+		}
 		if err := d.file(filepath.Join(l.Dir, name), base, end); errors.Is(err, ErrOnlyCopy) {
 			kept = cmp.Or(kept, err)
 		} else if err != nil {
