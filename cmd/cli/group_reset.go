@@ -138,7 +138,7 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return err
 	}
-	if len(view.Members) > 0 {
+	if backup := f.export && f.target == "to-current" && !f.execute; len(view.Members) > 0 && !backup {
 		return explainGroup(group, kerr.NonEmptyGroup)
 	}
 	if f.share && err == nil && view.Type != typeShare {

@@ -148,6 +148,8 @@ func TestGroupCommandsTakeStreamsGroups(t *testing.T) {
 	f(0, "count words 0 1 2 1 "+thread.ID, "group describe count")
 	f(0, "words:0,words:1 "+thread.ID+" 0_0,0_1 -", "group describe count --members")
 	f(1, "it has members", "group reset-offsets count --all-topics --to-earliest --execute")
+	f(0, "words,0,1", "group reset-offsets count --all-topics --to-current --export")
+	f(1, "it has members", "group reset-offsets count --all-topics --to-current --export --execute")
 	f(1, "is a streams group with members", "consume words --group count")
 	thread.Leave()
 	f(0, "", "group reset-offsets count --all-topics --to-earliest --execute")
