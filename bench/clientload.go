@@ -7,6 +7,7 @@ import (
 	"hash/maphash"
 	"maps"
 	"math"
+	"net"
 	"runtime"
 	"slices"
 	"strconv"
@@ -209,8 +210,14 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 		return l.producers[i].client.EnsureProduceConnectionIsOpen(ctx)
 	})
 	r.phase = "waiting for the consumers"
-	for said := time.Now(); ; {
+	for said, answered := time.Now(), time.Now(); ; {
 		err := l.formed(ctx)
+		if _, down := errors.AsType[*net.OpError](err); !down {
+			answered = time.Now()
+		} else if time.Since(answered) > stallMax {
+			r.partial = new(Figures)
+			return fmt.Errorf("the broker has not answered for %v: %w", stallMax, err)
+		}
 		late := time.Now().After(deadline)
 		if err == nil && !late {
 			break

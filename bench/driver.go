@@ -34,6 +34,7 @@ func (o *Options) takeDriver(d omb.Driver) error {
 		"enable.auto.commit": "false"}
 	setters := new(Settings).clientSetters()
 	var errs []error
+	o.unapplied = append(o.unapplied, d.Ignored...)
 	for _, key := range slices.Sorted(maps.Keys(d.Clients)) {
 		value := d.Clients[key]
 		switch set := setters[key]; {

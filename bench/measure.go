@@ -353,7 +353,7 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 				before, moved = all, now
 			case now.Sub(moved) <= stallMax:
 			case m.clients:
-				cancel(fmt.Errorf("no record was acknowledged or received for %v: are enough replicas in sync, "+
+				cancel(fmt.Errorf("no record was acknowledged or received for %v: are the brokers up and enough replicas in sync, "+
 					"and do all load processes run with the same file and flags?", stallMax))
 			default:
 				cancel(fmt.Errorf("the broker has not answered for %v", stallMax))

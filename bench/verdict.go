@@ -70,8 +70,11 @@ func (f *Figures) reachedRate() bool {
 func (f *Figures) judgeFile() (carried bool) {
 	s, rate := f.Settings, f.Produced.RecordsPerSecond
 	var backlog int64
+	var late float64 // The p99 in seconds of the records that were under way at the end.
 	for _, i := range f.Intervals {
-		if !i.Tail && i.Backlog != nil {
+		if i.Tail {
+			late = i.Latency(DueToReceived).P99 / 1e3
+		} else if i.Backlog != nil {
 			backlog = *i.Backlog
 		}
 	}
@@ -93,6 +96,8 @@ func (f *Figures) judgeFile() (carried bool) {
 		return false
 	case !f.reachedRate():
 		f.Verdict = fmt.Sprintf("not carried: %s of %.0f were reached%s", reached, s.Rate, advice)
+	case s.Backlog == 0 && late > (keepingUp + s.Linger).Seconds():
+		f.Verdict = fmt.Sprintf("not carried: the last records of %s were received %.1f s after they were due%s", reached, late, advice)
 	default:
 		f.Verdict, carried = fmt.Sprintf("carried: %s, with a produce p99 of %.1f ms", reached, latencyOf(f.Latencies, Produce).P99), true
 	}

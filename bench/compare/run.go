@@ -103,7 +103,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err := c.plan(ctx); err != nil {
 		return nil, err
 	}
-	c.say("%d workloads, %d rounds%s: --workloads, --rounds and --bytes make it shorter, Ctrl-C stops it, --resume continues it",
+	c.say("workloads: %d, rounds: %d%s; --workloads, --rounds and --bytes make it shorter, Ctrl-C stops it, --resume continues it",
 		len(c.Plan.Workloads), c.Plan.Rounds, c.leftText())
 	c.dir, err = os.MkdirTemp(c.Dir, "millrace-bench-")
 	if err != nil {

@@ -12,6 +12,7 @@ type Driver struct {
 	Replicas int               // 0 if the file does not say.
 	Topic    map[string]string // The configs of the topics.
 	Clients  map[string]string // The common settings, and over them those of producers and consumers.
+	Ignored  []string          // The keys that mean nothing to the driver.
 }
 
 // ParseDriver reads a driver file whose lines end in LF. Like the Kafka driver, it ignores the keys that it does not know.
@@ -30,6 +31,12 @@ func ParseDriver(text []byte) (Driver, error) {
 		Clients: p.properties("commonConfig")}
 	maps.Copy(d.Clients, p.properties("producerConfig"))
 	maps.Copy(d.Clients, p.properties("consumerConfig"))
+	p.find("name")
+	for _, e := range p.entries {
+		if !e.used {
+			d.Ignored = append(d.Ignored, e.key)
+		}
+	}
 	return d, errors.Join(p.faults...)
 }
 

@@ -94,7 +94,7 @@ func decode(text []byte, kind string) (root *yaml.Node, _ error) {
 		var document yaml.Node
 		switch err := decoder.Decode(&document); {
 		case errors.Is(err, io.EOF) && root == nil:
-			return nil, errors.New("the file has no " + kind)
+			return nil, errors.New("an empty file is not a " + kind)
 		case errors.Is(err, io.EOF):
 			return root, nil
 		case err != nil:

@@ -57,7 +57,7 @@ func TestFaultsAreNamed(t *testing.T) {
 			t.Errorf("%q as %q: %v, want %q", old, replacement, err, want)
 		}
 	}
-	f(sample, "# nothing\n", "has no workload")
+	f(sample, "# nothing\n", "empty file is not a workload")
 	f(sample, "- 1\n", "line 1: not a workload")
 	f(sample, "name: Kafka\ndriverClass: x\n", "a driver file")
 	f("15\n", "15\n---\ntopics: 1\n", "line 17: a second workload")
@@ -89,7 +89,7 @@ func TestDriver(t *testing.T) {
 		"commonConfig: |\n  bootstrap.servers=a:1\n  acks=1\n  # b=c\nproducerConfig: |\n  acks = all\n  long=a \\\n  b\n"
 	d, err := ParseDriver([]byte(file))
 	if want := map[string]string{"bootstrap.servers": "a:1", "acks": "all", "long": "a b"}; err != nil || d.Replicas != 3 ||
-		len(d.Topic) != 0 || !maps.Equal(d.Clients, want) {
+		len(d.Topic) != 0 || !maps.Equal(d.Clients, want) || len(d.Ignored) != 1 || d.Ignored[0] != "reset" {
 		t.Errorf("%+v, %v", d, err)
 	}
 	f := func(old, replacement, want string) {
@@ -98,7 +98,7 @@ func TestDriver(t *testing.T) {
 			t.Errorf("%q as %q: %v, want %q", old, replacement, err, want)
 		}
 	}
-	f(file, "", "has no driver file")
+	f(file, "", "empty file is not a driver file")
 	f(file, sample, "no driverClass")
 	f("Kafka", "Pulsar", "only files for KafkaBenchmarkDriver")
 	f("Factor: 3", "Factor: 0", "between 1 and")

@@ -218,6 +218,9 @@ func (a *App) runningSides(cmd *cobra.Command, f *compareFlags, o *compare.Optio
 		o.A.Dialer, o.A.Seeds = access.Dialer, access.Seeds
 	}
 	if !o.B.Owned() {
+		if cmd.Flags().Changed("warm") && len(o.Files) == len(o.Plan.Workloads) {
+			fmt.Fprintln(a.Err, "warning: --warm has no effect on a running broker with workload files: use --warmup")
+		}
 		other.broker, other.foreign = f.against, true
 		access, err := other.access(cmd, a.Environ)
 		if err != nil {
