@@ -20,6 +20,7 @@ const (
 	tornFiles                        // A write was cut short.
 	tornEarlier                      // A write was cut short before the cluster healed, and the node has not started since.
 	truncation                       // A start finds segments that supersede others, so a crash may have interrupted a truncation.
+	reset                            // A replica has started over, and a crash before its new log exists leaves it with none.
 	denied                           // A segment cannot be opened.
 	lostFiles                        // Files are removed, or replaced by older ones.
 	impostor                         // A name leads to another node, or a node runs twice.

@@ -21,6 +21,7 @@ const (
 	segmentUnknown = "ignoring a segment file that is not in the index store"
 	isrChanged     = "ISR changed"
 	segmentCut     = "segment is set aside: the log was cut before it"
+	startsOver     = "replica starts over at the leader's log start"
 	headerTorn     = "segment file is not used: its header is damaged"
 )
 
@@ -46,13 +47,13 @@ var kinds = []kind{
 	// Logs that go back, or differ. Only a disaster or an unclean election takes committed records back.
 	{message: "replica truncates to match the leader", info: true, anywhere: outage},
 	{message: "replica truncates to match the leader", anywhere: disaster | unclean},
-	{message: "replica starts over at the leader's log start", info: true, anywhere: outage},
-	{message: "replica starts over at the leader's log start", anywhere: outage}, // It may have missed tombstones.
+	{message: startsOver, info: true, anywhere: outage},
+	{message: startsOver, anywhere: outage}, // It may have missed tombstones.
 	{message: "diverged shard is set aside", anywhere: disaster | storeDown | rottenObject},
 	{details: saysDiverged, anywhere: disaster},
 	{message: "segments that were set aside ", here: cutSegments, anywhere: disaster | unclean | rottenRecords | rottenJournal | rottenIndex},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
-	{message: "replicas may have lost records", here: lostLog | tornAtStart},
+	{message: "replicas may have lost records", here: lostLog | tornAtStart | reset},
 	{message: "the data directory has none of this broker's partitions", here: lostFiles},
 	{message: "the local log lacks records of the object store", anywhere: lostLog},
 	{message: "shard of a topic that does not exist is set aside", here: lostFiles | rottenState},
