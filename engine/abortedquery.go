@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"math"
 
 	"millrace/engine/model"
@@ -71,7 +72,15 @@ func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64, block bool
 			return dst, upTo, errUnknownOutcome
 		}
 	}
-	return sh.transactions.aborted(dst, from, upTo, abortedPerRead, block)
+	list, end, err := sh.transactions.aborted(dst, from, upTo, abortedPerRead, block)
+	if errors.Is(err, ErrStorage) { // A move or a deletion takes the archive away under a reader.
+		if moved := sh.Current(); moved != sh {
+			return moved.AppendAborted(dst, from, upTo, block)
+		} else if sh.deleted.Load() {
+			err = ErrShardDeleted
+		}
+	}
+	return list, end, err
 }
 
 // allAborted returns the aborted transactions that begin below upTo. It blocks.

@@ -55,4 +55,8 @@ func TestOldAbortedTransactionsLeaveMemory(t *testing.T) {
 	if _, _, err := r.AppendAborted(nil, 202, 400, true); !errors.Is(err, ErrStorage) {
 		t.Errorf("with a block missing: %v", err)
 	}
+	r.must(r.s.DropShards(r.id))
+	if _, _, err := r.AppendAborted(nil, 202, 400, true); !errors.Is(err, ErrShardDeleted) {
+		t.Errorf("after the deletion: %v", err)
+	}
 }
