@@ -15,6 +15,10 @@ import (
 // maxWaitMax caps the wait that a client may ask for.
 const maxWaitMax = 24 * time.Hour
 
+// shrunkWaitMax caps the wait of a request that removes partitions from its session. Java consumers leave out a partition while they
+// have records of it buffered, and cannot ask for it again before this request is answered.
+const shrunkWaitMax = 5 * time.Millisecond
+
 // fetchParsed is the result of parsing a request.
 type fetchParsed uint8
 
@@ -217,7 +221,11 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 			full = true
 		}
 	}, &ok)
+	held := s.Len()
 	eachForgotten(&topics, f.e.version, s.Forget, &ok)
+	if s.Len() < held && f.minBytes == 1 {
+		f.maxWait = min(f.maxWait, shrunkWaitMax)
+	}
 	if full { // The client will start over without a session.
 		sessions.Close(s.ID)
 		f.code = errcode.FetchSessionIDNotFound

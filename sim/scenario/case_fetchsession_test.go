@@ -143,6 +143,23 @@ func TestSessionListsWhatHasChangedAndEndsWhenItIsTold(t *testing.T) {
 	})
 }
 
+func TestFetchThatLeavesOutAPartitionWaitsOnlyBriefly(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		topic := e.newTopic(3)
+		id := fetch(e.conn, inSession(bt.FetchRequest(12, 0, topic, fromAll(3, 0)...), 0, 0)).SessionID
+		for i, step := range []struct {
+			forgotten []int32
+			minBytes  int32
+			wait      time.Duration
+		}{{[]int32{0}, 1, 5 * time.Millisecond}, {nil, 1, 500 * time.Millisecond}, {[]int32{1}, 1000, 500 * time.Millisecond}} {
+			req := inSession(bt.FetchRequest(12, 500, topic), id, int32(i+1))
+			req.MinBytes, req.ForgottenTopics = step.minBytes, []kmsg.FetchRequestForgottenTopic{{Topic: topic.Name, Partitions: step.forgotten}}
+			e.takes(fmt.Sprint("a fetch without ", step.forgotten), step.wait, atOnce, func() { fetch(e.conn, req) })
+		}
+	})
+}
+
 // There are so many partitions that their count takes two bytes in a full response, and one in an incremental one.
 func TestSessionServesItsPartitionsInTurn(t *testing.T) {
 	const partitions = 130
