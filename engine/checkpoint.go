@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"millrace/engine/indexstore"
 	"millrace/engine/iosched"
@@ -132,6 +133,22 @@ func (k *checkpointer) checkpointAll(shards []*Shard) error {
 	return nil
 }
 
+// deletionPatience is how long a deletion lets checkpoints write back one shard after another.
+const deletionPatience = 2 * time.Second
+
+// checkpointForDeletion is checkpointAll for one deletion at a time. On a saturated disk, each busy shard's writeback takes about a
+// second, and the disk would fill up while the deletion waits for all of them.
+func (k *checkpointer) checkpointForDeletion(shards []*Shard) error {
+	k.hurryAt.Store(new(time.Now().Add(deletionPatience)))
+	defer k.hurryAt.Store(nil)
+	return k.checkpointAll(shards)
+}
+
+func (k *checkpointer) hurried() bool {
+	at := k.hurryAt.Load()
+	return at != nil && time.Now().After(*at)
+}
+
 // packedBytesMax is the size of packed entries from which no further shard joins a commit, since a commit is built in memory.
 const packedBytesMax = 1 << 20
 
@@ -164,11 +181,11 @@ func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 	return n, err
 }
 
-// sync fsyncs the captured shards together, except that a busy one goes alone as soon as it is written back.
+// sync fsyncs the captured shards together, except that a busy one goes alone as soon as it is written back, if there is time.
 func (k *checkpointer) sync(taken []captured) error {
 	var group syncGroup
 	for i := range taken {
-		if sh := taken[i].shard; !k.store.writeback.drain(sh) {
+		if sh := taken[i].shard; k.hurried() || !k.store.writeback.drain(sh) {
 			group.add(sh)
 		} else if err := (&syncGroup{shards: []*Shard{sh}}).sync(k.store); err != nil {
 			return err

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"millrace/engine/iosched"
@@ -27,6 +28,8 @@ type checkpointer struct {
 
 	// checkpoints serializes checkpoints, so that an older one is never committed after a newer one.
 	checkpoints sync.Mutex
+	// hurryAt is set while a deletion waits for a checkpoint.
+	hurryAt atomic.Pointer[time.Time]
 }
 
 type dirtyShard struct {

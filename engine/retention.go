@@ -163,7 +163,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	// could rebuild. This is needed even if no segment is deleted: a power cut could otherwise lose markers and sequences.
 	// Mostly an earlier checkpoint has done so, and a new one would wait for the newest records to reach a busy disk.
 	if n >= len(list.segments) || !sh.checkpointedUpTo(list.segments[n], start) {
-		if err := store.deletionCheckpoints.do(sh, store.checkpointer.checkpointAll); err != nil {
+		if err := store.deletionCheckpoints.do(sh, store.checkpointer.checkpointForDeletion); err != nil {
 			return err
 		}
 	}

@@ -139,3 +139,22 @@ func TestSaturatedDiskHoldsBackOnlyBusyShards(t *testing.T) {
 		}
 	})
 }
+
+func TestDeletionDoesNotWaitForTheWritebackOfEveryShard(t *testing.T) {
+	onVirtualTime(t, func(o *Options) { o.Thresholds = smallPieces() }, func(t *testing.T, s *testStore, disk *disktest.Disk) {
+		disk.Before(func(k disktest.Kind, _ string) {
+			if k == disktest.KindWriteBack {
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+		all := openShards(s, 24)
+		for _, sh := range all {
+			s.append(sh, batchOf(40, 100_000, 1))
+		}
+		began := time.Now()
+		if err := s.checkpointer.checkpointForDeletion(all); err != nil || time.Since(began) > 2*deletionPatience {
+			t.Errorf("the checkpoint has taken %v: %v", time.Since(began), err)
+		}
+		disk.Before(nil)
+	})
+}
