@@ -185,7 +185,7 @@ func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 func (k *checkpointer) sync(taken []captured) error {
 	var group syncGroup
 	for i := range taken {
-		if sh := taken[i].shard; k.hurried() || !k.store.writeback.drain(sh) {
+		if sh := taken[i].shard; !k.store.writeback.drain(sh, k.hurried) {
 			group.add(sh)
 		} else if err := (&syncGroup{shards: []*Shard{sh}}).sync(k.store); err != nil {
 			return err

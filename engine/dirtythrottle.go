@@ -30,7 +30,8 @@ func (t *dirtyThrottle) sample() {
 	s := t.store
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := iosched.DirtySample{At: s.io.now(), Dirty: s.metrics.DirtyBytes.Estimate(), WrittenBack: s.metrics.WritebackBytes.Load()}
+	now := iosched.DirtySample{At: s.io.now(), Dirty: s.metrics.DirtyBytes.Estimate(), WrittenBack: s.metrics.WritebackBytes.Load(),
+		Background: s.io.backgroundBytes.Load()}
 	t.ceiling.Store(t.rule.Update(now, float64(s.metrics.DiskSpeed.Load()), s.writeback.dirtyMax()))
 }
 

@@ -100,8 +100,8 @@ func (w *writeback) writePiece(s dueSegment) {
 }
 
 // drain writes back what a shard has written so far, if that is several pieces, and reports whether it was. An fsync would put it all
-// into the device's queue, where the file system's journal, and with it every append, waits behind it.
-func (w *writeback) drain(sh *Shard) (drained bool) {
+// into the device's queue, where the file system's journal, and with it every append, waits behind it. It gives up once it is hurried.
+func (w *writeback) drain(sh *Shard, hurried func() bool) (drained bool) {
 	var g syncGroup
 	g.collect(sh)
 	for i, s := range g.segments {
@@ -109,11 +109,15 @@ func (w *writeback) drain(sh *Shard) (drained bool) {
 			continue
 		}
 		drained = true
-		for p, ok := w.begin(s, g.upTo[i]); ok; p, ok = w.begin(s, g.upTo[i]) {
+		for !hurried() {
+			p, ok := w.begin(s, g.upTo[i])
+			if !ok {
+				break
+			}
 			w.finish(p)
 		}
 	}
-	return drained
+	return drained && !hurried()
 }
 
 // writebackPiece is a range of a segment whose turn has come.

@@ -144,12 +144,12 @@ func TestDeletionDoesNotWaitForTheWritebackOfEveryShard(t *testing.T) {
 	onVirtualTime(t, func(o *Options) { o.Thresholds = smallPieces() }, func(t *testing.T, s *testStore, disk *disktest.Disk) {
 		disk.Before(func(k disktest.Kind, _ string) {
 			if k == disktest.KindWriteBack {
-				time.Sleep(100 * time.Millisecond)
+				time.Sleep(300 * time.Millisecond)
 			}
 		})
-		all := openShards(s, 24)
+		all := openShards(s, 48)
 		for _, sh := range all {
-			s.append(sh, batchOf(40, 100_000, 1))
+			s.append(sh, batchOf(20, 100_000, 1))
 		}
 		began := time.Now()
 		if err := s.checkpointer.checkpointForDeletion(all); err != nil || time.Since(began) > 2*deletionPatience {

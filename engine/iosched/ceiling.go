@@ -24,6 +24,7 @@ type DirtySample struct {
 	At          time.Duration
 	Dirty       int64
 	WrittenBack int64 // in total
+	Background  int64 // the bytes of that class, in total
 }
 
 // Update returns the ceiling, which sinks to floor, for a disk of the given speed in bytes per second.
@@ -32,6 +33,8 @@ func (c *Ceiling) Update(s DirtySample, speed float64, floor int64) int64 {
 		capacity, growth := int64(speed*took.Seconds()), s.Dirty-c.last.Dirty
 		switch {
 		case s.WrittenBack-c.last.WrittenBack < capacity/2 || s.Dirty < floor/2:
+			c.bytes = 0
+		case s.Background-c.last.Background > 2*capacity/backgroundShare: // It gets that much only if writeback leaves it over.
 			c.bytes = 0
 		case c.bytes > 0 && s.Dirty > c.bytes-capacity/2:
 			c.bytes = max(c.bytes-capacity/ceilingDescent, floor)

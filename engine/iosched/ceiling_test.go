@@ -12,7 +12,7 @@ func TestCeilingLetsBurstsPassAndHoldsASaturatedDisk(t *testing.T) {
 	var s DirtySample
 	f := func(why string, dirty, writtenBack, want int64) {
 		t.Helper()
-		s = DirtySample{s.At + time.Second, dirty, s.WrittenBack + writtenBack}
+		s = DirtySample{s.At + time.Second, dirty, s.WrittenBack + writtenBack, s.Background}
 		if got := c.Update(s, speed, floor); got != want {
 			t.Fatalf("%s: ceiling %d, want %d", why, got, want)
 		}
@@ -21,6 +21,8 @@ func TestCeilingLetsBurstsPassAndHoldsASaturatedDisk(t *testing.T) {
 	f("a burst", 800, 100, none)
 	f("it drains", 700, 100, none)
 	f("many small files on an idle disk", 700, 10, none)
+	s.Background += 35
+	f("cold reads take the rest of the disk", 700, 60, none)
 	f("the kernel throttles", 710, 100, 710)
 	for ceiling := int64(710); ceiling > floor; ceiling -= 10 {
 		f("saturated", ceiling, 100, ceiling-10)
