@@ -144,7 +144,7 @@ func TestDeletionDoesNotWaitForTheWritebackOfEveryShard(t *testing.T) {
 	onVirtualTime(t, func(o *Options) { o.Thresholds = smallPieces() }, func(t *testing.T, s *testStore, disk *disktest.Disk) {
 		disk.Before(func(k disktest.Kind, _ string) {
 			if k == disktest.KindWriteBack {
-				time.Sleep(300 * time.Millisecond)
+				time.Sleep(300 * time.Millisecond) // A piece takes this long on virtual time.
 			}
 		})
 		all := openShards(s, 48)

@@ -165,7 +165,7 @@ func TestFetchOfANewTopicWaitsForTheClusterState(t *testing.T) {
 			spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{late.ID}}}
 			created := send[*kmsg.CreateTopicsResponse](e.dial(controller), inVersion(7, bt.CreateTopicsRequest(false, spec)))
 			for controller.Metadata(e.T, spec.Topic).Topics[0].ErrorCode != bt.ErrNone { // The other two nodes commit it.
-				time.Sleep(atOnce)
+				time.Sleep(atOnce) // On virtual time, the reservation of memory first waits for the late node.
 			}
 			conn := e.dial(late)
 			topic := bt.Topic{Name: spec.Topic}
