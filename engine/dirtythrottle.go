@@ -31,7 +31,7 @@ func (t *dirtyThrottle) sample() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := iosched.DirtySample{At: s.io.now(), Dirty: s.metrics.DirtyBytes.Estimate(), WrittenBack: s.metrics.WritebackBytes.Load(),
-		Background: s.io.backgroundBytes.Load()}
+		Lagging: s.io.lags()}
 	t.ceiling.Store(t.rule.Update(now, float64(s.metrics.DiskSpeed.Load()), s.writeback.dirtyMax()))
 }
 

@@ -19,8 +19,6 @@ const (
 // ioScheduler makes a store's bulk I/O wait for its turn, and paces its background fsyncs, by the rules of iosched. Appends, and
 // the fsyncs that clients wait for, bypass it.
 type ioScheduler struct {
-	backgroundBytes atomic.Int64 // requested in total
-
 	metrics *Metrics
 	began   time.Time
 	piece   atomic.Int64 // the size of a piece while latency matters
@@ -81,6 +79,12 @@ func (q *ioScheduler) noteLag(lag time.Duration) {
 	}
 }
 
+func (q *ioScheduler) lags() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.now() < q.lagsUntil
+}
+
 // nextPiece returns how many of so many bytes to transfer with one request. It leaves no small remainder.
 func (q *ioScheduler) nextPiece(bytes int64) int64 {
 	q.mu.Lock()
@@ -93,9 +97,6 @@ func (q *ioScheduler) nextPiece(bytes int64) int64 {
 
 // begin blocks until a request may start. end or withdraw must follow.
 func (q *ioScheduler) begin(class iosched.Class, bytes int64) iosched.Ticket {
-	if class == iosched.Background {
-		q.backgroundBytes.Add(bytes)
-	}
 	ready := make(chan iosched.Ticket, 1)
 	q.change(func() { q.queue.Add(class, bytes, ready) })
 	if len(ready) > 0 {

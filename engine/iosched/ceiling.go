@@ -12,8 +12,8 @@ const (
 )
 
 // Ceiling finds the amount of dirty pages above which busy writers are to wait. A burst may fill the page cache, so there is no ceiling
-// while that amount grows or drains. Once it stands still on a busy disk, the kernel is throttling, and the ceiling takes over.
-// The zero value is ready.
+// while that amount grows or drains. Once it stands still although writeback is behind and has the disk to itself, the kernel is
+// throttling, and the ceiling takes over. The zero value is ready.
 type Ceiling struct {
 	last  DirtySample
 	bytes int64 // 0 if there is none
@@ -24,7 +24,7 @@ type DirtySample struct {
 	At          time.Duration
 	Dirty       int64
 	WrittenBack int64 // in total
-	Background  int64 // the bytes of that class, in total
+	Lagging     bool  // A segment has been waiting for its writeback for long.
 }
 
 // Update returns the ceiling, which sinks to floor, for a disk of the given speed in bytes per second.
@@ -32,13 +32,11 @@ func (c *Ceiling) Update(s DirtySample, speed float64, floor int64) int64 {
 	if took := s.At - c.last.At; took >= ceilingInterval {
 		capacity, growth := int64(speed*took.Seconds()), s.Dirty-c.last.Dirty
 		switch {
-		case s.WrittenBack-c.last.WrittenBack < capacity/2 || s.Dirty < floor/2:
-			c.bytes = 0
-		case s.Background-c.last.Background > 2*capacity/backgroundShare: // It gets that much only if writeback leaves it over.
+		case s.WrittenBack-c.last.WrittenBack < capacity*3/4 || s.Dirty < floor/2:
 			c.bytes = 0
 		case c.bytes > 0 && s.Dirty > c.bytes-capacity/2:
 			c.bytes = max(c.bytes-capacity/ceilingDescent, floor)
-		case s.Dirty > floor && max(growth, -growth) < capacity/4:
+		case s.Lagging && s.Dirty > floor && max(growth, -growth) < capacity/4:
 			c.bytes = s.Dirty
 		default:
 			c.bytes = 0
