@@ -9,51 +9,59 @@ import (
 	"millrace/engine/iosched"
 )
 
-// throttlePoll is how often the dirty pages are counted while shards wait.
+// throttlePoll is how often the limit is checked while shards wait.
 const throttlePoll = time.Millisecond
 
-// dirtyThrottle is the backpressure of a saturated disk. Above a ceiling of dirty pages it holds back the writes to the segments that
-// wait for writeback, and only those. The kernel would pause every writer, also a light one, for up to 200 ms at a time.
+// dirtyThrottle is the backpressure of a saturated disk. While there is a backlog of dirty pages, it limits the writes of the busy
+// shards, and only those. The kernel would pause every writer, also a light one, for up to 200 ms at a time.
 type dirtyThrottle struct {
 	store   *Store
-	ceiling atomic.Int64
+	limited atomic.Bool
 
 	mu    sync.Mutex
-	rule  iosched.Ceiling
+	rule  iosched.Throttle
 	held  []*Shard
 	since time.Time
 	timer *time.Timer
 }
 
-// sample updates the ceiling. Writeback calls it for each piece.
+// sample updates the limit. Writeback calls it for each piece.
 func (t *dirtyThrottle) sample() {
-	s := t.store
+	io, m := t.store.io, t.store.metrics
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := iosched.DirtySample{At: s.io.now(), Dirty: s.metrics.DirtyBytes.Estimate(), WrittenBack: s.metrics.WritebackBytes.Load(),
-		Lagging: s.io.lags()}
-	t.ceiling.Store(t.rule.Update(now, float64(s.metrics.DiskSpeed.Load()), s.writeback.dirtyMax()))
+	now := iosched.WriteSample{At: io.now(), Appended: m.AppendBytes.Load(), WrittenBack: m.WritebackBytes.Load(),
+		Paused: time.Duration(m.PausedWriteNanos.Load()), Lagging: io.lags()}
+	t.limited.Store(t.rule.Update(now, float64(m.DiskSpeed.Load())))
 }
 
-func (t *dirtyThrottle) overLimit() bool {
-	return t.store.metrics.DirtyBytes.Estimate() > t.ceiling.Load()
+// backlog is the amount of dirty pages up to which nobody waits. It keeps the disk busy, and is too little to wake the kernel's flusher.
+func (t *dirtyThrottle) backlog() int64 { return t.store.writeback.dirtyMax() / 2 }
+
+func (t *dirtyThrottle) overLimitLocked() bool {
+	s := t.store
+	return s.metrics.DirtyBytes.Estimate() > t.backlog() && t.rule.Exceeded(s.io.now(), s.metrics.AppendBytes.Load())
 }
 
-func (sh *Shard) awaitsWriteback() bool {
-	active := sh.list.Load().active()
-	return active != nil && active.writingBack.Load()
+// busy reports whether a shard waits for writeback with about its share of the backlog, or more.
+func (t *dirtyThrottle) busy(sh *Shard) bool {
+	active, sharers := sh.list.Load().active(), int64(len(t.store.writeback.queue)+writebackWorkers)
+	return active != nil && active.writingBack.Load() && active.dirtyBytes.Load()*sharers > t.backlog()*2/3
 }
 
 // holdLocked takes over a shard that is to wait, and reports whether it has. Each write waits once at most.
 func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
-	if sh.throttled || !sh.awaitsWriteback() || !t.overLimit() {
+	if sh.throttled || !t.limited.Load() || !t.busy(sh) {
 		sh.throttled = false
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.overLimitLocked() {
 		return false
 	}
 	sh.throttled = true
 	t.store.metrics.ThrottledWrites.Add(1)
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	if t.held = append(t.held, sh); len(t.held) > 1 {
 		return true
 	}
@@ -65,10 +73,10 @@ func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
 	return true
 }
 
-// poll queues the shards again once writeback has made room. It does not wait long for one that hangs.
+// poll queues the shards again once the limit has room. It does not wait long for a writeback that hangs.
 func (t *dirtyThrottle) poll() {
 	t.mu.Lock()
-	if t.overLimit() && slices.ContainsFunc(t.held, (*Shard).awaitsWriteback) &&
+	if t.overLimitLocked() && slices.ContainsFunc(t.held, t.busy) &&
 		time.Since(t.since) < iosched.Patience && !t.store.closing.Load() {
 		t.timer.Reset(throttlePoll)
 		t.mu.Unlock()

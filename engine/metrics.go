@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/engine/iosched"
 	"millrace/perf"
 )
 
@@ -23,6 +24,7 @@ type Metrics struct {
 	RingBytes         perf.Counter // bytes written through io_uring
 	PlainBytes        perf.Counter // bytes written by ordinary system calls
 	ThrottledWrites   atomic.Int64 // writes that waited for writeback
+	PausedWriteNanos  atomic.Int64 // spent in writes so slow that the kernel has probably paused them
 	StalledWrites     atomic.Int64 // ordinary writes so slow that a new goroutine took over the writer's queue
 	DirtyBytes        perf.Gauge   // gauge: estimated bytes written whose writeback or fsync has not begun
 	WritebackBytes    atomic.Int64 // bytes whose writeback was started early
@@ -75,7 +77,11 @@ type Metrics struct {
 func (m *Metrics) noteWrite(path *perf.Counter, c *chunk, started time.Time) {
 	path.Add(c.bytes)
 	m.Writes.Add(int64(len(c.ops)))
-	m.WriteDuration.observeSince(started)
+	took := time.Since(started)
+	m.WriteDuration.Observe(took.Microseconds())
+	if took >= iosched.KernelPause {
+		m.PausedWriteNanos.Add(int64(took))
+	}
 }
 
 // Limits holds the configured upper limits of the Metrics with the same names.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"math"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -186,7 +185,6 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.flushTimer, s.fileReaper, s.indexer = newFlushTimer(s), newFileReaper(s), newIndexer(s)
 	s.io, s.preallocator, s.writeback = newIOScheduler(s), newPreallocator(s.jobsStop), newWriteback(s)
 	s.throttle.store = s
-	s.throttle.ceiling.Store(math.MaxInt64)
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
 	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}

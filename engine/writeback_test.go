@@ -129,7 +129,14 @@ func TestSaturatedDiskHoldsBackOnlyBusyShards(t *testing.T) {
 			return time.Since(began)
 		}
 		took(busy, 200)
-		s.throttle.ceiling.Store(1 << 20)
+		took(busy, 200)
+		s.throttle.mu.Lock()
+		for i := range time.Duration(2) { // The kernel has paused the writers for two seconds.
+			at := s.io.now() + (i+1)*time.Second
+			paused := iosched.WriteSample{At: at, Paused: at, Lagging: true}
+			s.throttle.limited.Store(s.throttle.rule.Update(paused, 0))
+		}
+		s.throttle.mu.Unlock()
 		if d := took(light, 1) + took(busy, 1); d != iosched.Patience {
 			t.Errorf("with writeback that hangs, a light and a busy shard have waited for %v", d)
 		}

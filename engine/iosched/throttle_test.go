@@ -1,0 +1,52 @@
+package iosched
+
+import (
+	"testing"
+	"time"
+)
+
+// throttled feeds a Throttle one sample a second, on a disk of 100 bytes a second.
+type throttled struct {
+	*testing.T
+	rule   Throttle
+	sample WriteSample
+}
+
+func (t *throttled) second(why string, appended, writtenBack int64, paused time.Duration, wantRate int64) {
+	t.Helper()
+	s := &t.sample
+	s.At, s.Appended, s.WrittenBack, s.Paused = s.At+time.Second, s.Appended+appended, s.WrittenBack+writtenBack, s.Paused+paused
+	limited := t.rule.Update(*s, 100)
+	exceeds := func(bytes int64) bool { return t.rule.Exceeded(s.At+time.Second, s.Appended+bytes) }
+	if limited != (wantRate > 0) || exceeds(wantRate-1) || exceeds(wantRate+1) != limited {
+		t.Fatalf("%s: the limit is %v, want %d", why, t.rule.rate, wantRate)
+	}
+}
+
+func TestThrottleLeavesADiskAloneThatKeepsUp(t *testing.T) {
+	d := throttled{T: t}
+	for range 5 {
+		d.second("writes are slow for lack of CPU", 90, 90, time.Second, 0)
+	}
+}
+
+func TestThrottleLetsABurstPassAndDrainsItsBacklog(t *testing.T) {
+	d := throttled{T: t, sample: WriteSample{Lagging: true}}
+	d.second("a burst", 900, 100, 0, 0)
+	d.second("a burst", 900, 100, 0, 0)
+	d.second("the page cache is full", 400, 100, time.Second, 0)
+	d.second("the kernel sets the pace", 100, 100, time.Second, 90)
+	d.second("the flusher competes", 90, 20, 0, 90)
+	d.second("the journal stalls, but writers catch up", 90, 20, time.Second, 90)
+	for range 3 {
+		d.second("writeback passes pages that the flusher has written", 90, 300, 0, 90)
+	}
+	d.second("the disk slows down", 50, 50, time.Second, 45)
+	for range 3 {
+		d.second("it recovers", 45, 100, 0, 45)
+	}
+	d.second("it has recovered", 45, 100, 0, 90)
+	d.sample.Lagging = false
+	d.second("the backlog has drained", 100, 100, 0, 90)
+	d.second("the load falls", 60, 60, 0, 0)
+}
