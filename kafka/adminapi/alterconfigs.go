@@ -149,28 +149,25 @@ func refuseRepeatedResources(list []*alteration) {
 	}
 }
 
-// alteredResource computes a resource's new configs. If the change is refused, it records the error in a and returns false.
-func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.ResourceConfigs, bool) {
-	var out cluster.ResourceConfigs
-	var current map[string]string
-	var scope config.Scope
+// currentResource looks up the resource that a names. If there is none, it records the error in a and returns false.
+func (s *Service) currentResource(image *cluster.Image, a *alteration) (out cluster.ResourceConfigs, scope config.Scope, ok bool) {
 	switch a.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		if a.name == "" {
 			a.refuse(errcode.InvalidRequest, "the topic name is empty: defaults for all topics cannot be changed this way")
-			return out, false
+			return out, scope, false
 		}
 		if err := cluster.CheckTopicName(a.name); err != nil {
 			a.refuse(errcode.InvalidTopic, "%v", err)
-			return out, false
+			return out, scope, false
 		}
 		t := image.TopicByName([]byte(a.name))
 		if t == nil {
 			a.refuse(errcode.UnknownTopicOrPartition, "there is no topic %q", a.name)
-			return out, false
+			return out, scope, false
 		}
-		scope, current = config.ScopeTopic, t.Configs
-		out = cluster.ResourceConfigs{Kind: cluster.TopicResource, Name: a.name, Version: t.ConfigVersion}
+		out = cluster.ResourceConfigs{Kind: cluster.TopicResource, Name: a.name, Version: t.ConfigVersion, Configs: t.Configs}
+		return out, config.ScopeTopic, true
 	case kmsg.ConfigResourceTypeBroker:
 		broker := cluster.AllBrokers
 		if id, ok := s.otherBroker(image, a.name); ok {
@@ -178,26 +175,35 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		} else if a.name != "" {
 			if message := s.checkBrokerName(a.name); message != "" {
 				a.refuse(errcode.InvalidRequest, "%s", message)
-				return out, false
+				return out, scope, false
 			}
 			broker = s.node.ID
 		}
 		resource := image.BrokerConfigs(broker)
-		scope, current = config.ScopeBroker, resource.Configs
-		out = cluster.ResourceConfigs{Kind: cluster.BrokerResource, Broker: broker, Version: resource.Version}
+		out = cluster.ResourceConfigs{Kind: cluster.BrokerResource, Broker: broker, Version: resource.Version, Configs: resource.Configs}
+		return out, config.ScopeBroker, true
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if a.name == "" {
 			a.refuse(errcode.InvalidRequest,
 				"the group name is empty: name a group, or change the defaults with the broker's group.consumer.* settings")
-			return out, false
+			return out, scope, false
 		}
 		resource := image.GroupConfigs(a.name)
-		scope, current = config.ScopeGroup, resource.Configs
-		out = cluster.ResourceConfigs{Kind: cluster.GroupResource, Name: a.name, Version: resource.Version}
+		out = cluster.ResourceConfigs{Kind: cluster.GroupResource, Name: a.name, Version: resource.Version, Configs: resource.Configs}
+		return out, config.ScopeGroup, true
 	default:
 		a.refuse(errcode.InvalidRequest, "configs of resource type %d are not supported", a.kind)
+		return out, scope, false
+	}
+}
+
+// alteredResource computes a resource's new configs. If the change is refused, it records the error in a and returns false.
+func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.ResourceConfigs, bool) {
+	out, scope, ok := s.currentResource(image, a)
+	if !ok {
 		return out, false
 	}
+	current := out.Configs
 	configs, err := s.computed(image, a, scope, current)
 	if err == nil {
 		err = s.node.CheckLevel(configs)
