@@ -113,6 +113,25 @@ func TestV101MovedLogStaysUntilItsRecordsAreVerified(t *testing.T) {
 	}
 }
 
+func TestV101MovedLogKeepsTheSegmentsThatProveItsTombstones(t *testing.T) {
+	settings := ShardConfig{SegmentBytes: 1, CleanupCompact: true}
+	leader, moved, log := filledPair(t, settings)
+	leader.flip(4, inHeader)
+	leader.wantDamage("4-5")
+	added := newReplica(t, 3, settings)
+	added.copyDamaged(leader)
+	added.wantDamage("4-5")
+	added.SetDamageState(added.Damage()[0], DamageStranded)
+	for _, r := range []*testReplica{moved, added} {
+		r.RaisePurged(10)
+	}
+	moved.must(moved.s.RetireShards(moved.id))
+	moved.wantSetAside(ErrOnlyCopy, 3, added)
+	added.must(added.Repair(added.Damage()[0], []Donor{moved.donorAside}))
+	moved.wantSetAside(nil, 0, added)
+	wantLog(t, added.Shard, log)
+}
+
 func TestV101VerifiedRecordsSurviveAPowerCut(t *testing.T) {
 	leader, moved, log := filledPair(t, ShardConfig{})
 	moved.must(moved.s.RetireShards(moved.id))

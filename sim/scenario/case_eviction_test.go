@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -141,7 +142,7 @@ func TestO74SmallFollowerHasItsLeaderReplaceACorruptObject(t *testing.T) {
 }
 
 // missEviction returns a partition whose leader has evicted three records while node 2 was down, and has then lost an object.
-// overlaps says whether that node has the fourth record too.
+// overlaps says whether that node, which is still down, has the fourth record too.
 func (s *simulation) missEviction(overlaps bool) (u *uploaded, follower *bt.Node) {
 	s.runFor(5 * time.Minute)
 	s.addBucket()
@@ -157,14 +158,22 @@ func (s *simulation) missEviction(overlaps bool) (u *uploaded, follower *bt.Node
 	s.Await("the leader evicts", func() bool { return localStart(u.Partition) == 3 })
 	s.Nodes[0].Disk().SetCapacity(0)
 	s.corrupt(u.objects()[1].Name, corruptions()["missing"])
-	s.StartAll()
-	s.awaitInSync()
 	return u, follower
+}
+
+func (u *uploaded) setAsideOn(n *bt.Node) bool {
+	names, err := n.Disk().List(n.DataDir)
+	u.s.Check(err)
+	return slices.ContainsFunc(names, func(name string) bool {
+		return strings.HasPrefix(name, fmt.Sprintf("%x", u.Topic.ID)) && strings.HasSuffix(name, ".diverged")
+	})
 }
 
 func TestO74FollowerKeepsWhatItsLeaderHasEvictedToACorruptObject(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		u, follower := s.missEviction(true)
+		s.StartAll()
+		s.awaitInSync()
 		s.awaitStatus(true, "is not evicted", "make this node the leader")
 		u.SetConfig("remote.log.copy.disable", "false")
 		s.Nodes[0].Stop(s.T)
@@ -177,10 +186,23 @@ func TestO74FollowerKeepsWhatItsLeaderHasEvictedToACorruptObject(t *testing.T) {
 func TestO74FollowerThatStartsOverSetsTheOnlyCopyAside(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		u, follower := s.missEviction(false)
-		names, err := follower.Disk().List(follower.DataDir)
-		s.Check(err)
-		lab.Sees(s.T, "the log is set aside", "true", slices.ContainsFunc(names, func(name string) bool {
-			return strings.HasPrefix(name, fmt.Sprintf("%x", u.Topic.ID)) && strings.HasSuffix(name, ".diverged")
-		}))
+		s.StartAll()
+		s.awaitInSync()
+		lab.Sees(s.T, "the log is set aside", "true", u.setAsideOn(follower))
+	})
+}
+
+func TestO74FollowerDoesNotMissAnObjectWhoseRecordsAreDeletedMeanwhile(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		u, follower := s.missEviction(false)
+		var verifies atomic.Bool
+		s.bucket.SetFault(objstoretest.When(func(r objstore.Request) bool {
+			return r.Op == objstore.OpGet && strings.Contains(r.Name, "/topics/") && !verifies.Swap(true)
+		}, objstoretest.Delay(10*time.Second)))
+		s.StartAll()
+		s.Await("the follower reads from the store", verifies.Load)
+		bt.Dial(s.T, s.Nodes[0].Addr).Request(bt.DeleteRecordsRequest(u.Topic, 0, 2), 2)
+		s.awaitInSync()
+		lab.Sees(s.T, "the log is set aside", "false", u.setAsideOn(follower))
 	})
 }
