@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -153,6 +154,26 @@ func TestV101UncommittedRecordsDoNotPinAMovedLog(t *testing.T) {
 	moved.s.sink.wait(t, 1)
 	moved.must(moved.s.RetireShards(moved.id))
 	moved.wantSetAside(nil, 0, leader)
+}
+
+func TestV101CrashWhileALogIsSetAsideDeletesNothing(t *testing.T) {
+	restart := func(sh *Shard, start int64) error { return sh.Restart(start, nil) }
+	for _, setAside := range []func(*Shard, int64) error{restart, (*Shard).SetAside} {
+		for n, finished := int64(0), false; !finished; n++ {
+			_, r, log := filledPair(t, ShardConfig{})
+			r.disk.CutAfter(n)
+			finished = setAside(r.Shard, 0) == nil
+			r.restart(disktest.CrashMix)
+			r.restart(disktest.CrashDrop)
+			names, err := r.disk.List(r.s.Dir())
+			r.must(errors.Join(err, r.Fault()))
+			if !slices.ContainsFunc(names, func(name string) bool {
+				return strings.HasSuffix(name, movedSuffix) || strings.HasSuffix(name, divergedSuffix)
+			}) {
+				wantLog(t, r.Shard, log)
+			}
+		}
+	}
 }
 
 func TestV101FollowerThatStartsOverKeepsWhatTheLeaderLacks(t *testing.T) {

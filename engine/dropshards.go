@@ -70,9 +70,26 @@ func (s *Store) deferDrops(ids []model.ShardID) error {
 	return s.index.Commit(b, true)
 }
 
-// finishDrops completes deferDrops at a start, and takes those shards out of dirs and catalogue, so they are not
-// recovered. Directories are only renamed here; they are removed in the background.
+// cancelResets undoes the resets that a crash interrupted before their rename. Such a log may hold the only copy of a record.
+func (s *Store) cancelResets(dirs map[model.ShardID]string, catalogue map[model.ShardID]*indexstore.ShardRecord) error {
+	var errs []error
+	for id, k := range catalogue {
+		if k.Resetting && dirs[id] != "" {
+			k.Dropped = false
+			b := s.index.NewBatch()
+			b.DeleteKind(ondisk.KeyDropped, id)
+			errs = append(errs, s.index.Commit(b, true))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// finishDrops completes deferDrops and interrupted resets at a start, and takes those shards out of dirs and catalogue, so they are
+// not recovered. Directories are only renamed here; they are removed in the background.
 func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.ShardID]*indexstore.ShardRecord) error {
+	if err := s.cancelResets(dirs, catalogue); err != nil {
+		return err
+	}
 	var ids []model.ShardID
 	for id, k := range catalogue {
 		if k.Dropped {
@@ -92,6 +109,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 				return fmt.Errorf("remove deleted shard %s: %w", dir, err)
 			}
 		}
+		s.evidence.removeMarker(id) // It would make the missing directory look like a loss.
 		delete(dirs, id)
 		delete(catalogue, id)
 	}

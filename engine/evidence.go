@@ -190,8 +190,12 @@ func (w *evidenceKeeper) mark(id model.ShardID) {
 
 func (w *evidenceKeeper) unmark(id model.ShardID) {
 	if w.active.Load() || w.revoked {
-		_ = w.store.fs.Remove(w.path(writtenName, id.String())) // a leftover marker can only lower the evidence, which is safe
+		w.removeMarker(id)
 	}
+}
+
+func (w *evidenceKeeper) removeMarker(id model.ShardID) {
+	_ = w.store.fs.Remove(w.path(writtenName, id.String())) // a leftover marker can only lower the evidence, which is safe
 }
 
 // lose notes that a shard may lack records. save makes that durable.

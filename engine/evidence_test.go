@@ -65,6 +65,21 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 	})
 }
 
+func TestKillDuringAResetIsNoLoss(t *testing.T) {
+	for n, finished := int64(0), false; !finished; n++ {
+		r := newReplica(t, 1, ShardConfig{})
+		r.must(r.s.Registered(5))
+		r.Lead(0, 0)
+		r.put("a=1")
+		r.disk.CutAfter(n)
+		finished = r.Reset(7) == nil
+		r.restart(disktest.CrashKeep)
+		if got := r.s.Evidence(r.id, 5); got != Intact {
+			t.Fatalf("killed after %d operations: evidence %d", n, got)
+		}
+	}
+}
+
 func TestResetShardStillHasALog(t *testing.T) {
 	f := func(name string, want bool, event func(*testReplica)) {
 		t.Run(name, func(t *testing.T) {

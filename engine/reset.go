@@ -100,7 +100,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved move
 			suffix = damagedSuffix
 		} else {
 			b := store.index.NewBatch()
-			b.SetDropped(sh.id) // otherwise a restart would treat the missing directory as damage
+			b.SetResetting(sh.id)
 			if err := store.index.Commit(b, true); err != nil {
 				return err
 			}

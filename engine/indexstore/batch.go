@@ -73,6 +73,11 @@ func (b *Batch) SetDropped(id model.ShardID) {
 	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyDropped, id), append(b.value, ondisk.ValueVersion))
 }
 
+// SetResetting notes that a shard's directory is about to be renamed, so that the next start does not take its absence for damage.
+func (b *Batch) SetResetting(id model.ShardID) {
+	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyDropped, id), append(b.value, ondisk.ValueVersion, 1))
+}
+
 // SetSegment records a durable segment.
 func (b *Batch) SetSegment(id model.ShardID, m *ondisk.SegmentMeta) {
 	b.set(ondisk.AppendSegmentKey(b.key, id, m.Number), m.Append(b.value))

@@ -18,6 +18,7 @@ type ShardRecord struct {
 	Cleaned    ondisk.CleanedValue
 	MovedTo    string // data directory that the shard was moved to
 	Dropped    bool   // see KeyDropped
+	Resetting  bool   // Dropped holds only if the directory is gone.
 	Damaged    bool   // an entry could not be decoded
 }
 
@@ -87,7 +88,7 @@ func (k *ShardRecord) Decode(kind byte, rest, value []byte) error {
 		}
 		k.MovedTo = string(value[1:])
 	case ondisk.KeyDropped:
-		k.Dropped = true
+		k.Dropped, k.Resetting = true, len(value) > 1
 	case ondisk.KeyIndex, ondisk.KeyArchive: // loaded on demand
 	default:
 		k.setStates(kind, append(k.States[kind], StateEntry{Key: slices.Clone(rest), Value: slices.Clone(value)}))

@@ -22,7 +22,7 @@ const (
 	KeyArchive    = 'a' // + offset u64 of the last marker: a block of ended transactions
 	KeyCleaned    = 'd' // progress of compaction
 	KeyMoved      = 'm' // the directory that the shard was moved to
-	KeyDropped    = 'x' // deleted just before a stop: the next start removes the files and the other keys
+	KeyDropped    = 'x' // deleted just before a stop, or being reset: the next start removes the files and the other keys
 )
 
 // ShardKinds returns all kinds of keys that belong to shards, given those of derived state.
