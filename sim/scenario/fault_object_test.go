@@ -78,7 +78,9 @@ func (s *simulation) corruptNewObject(n *bt.Node, fill bool) (end func()) {
 	for _, other := range s.Others(n)[:min(2, len(s.Nodes)-1)] {
 		replicas = append(replicas, other.ID)
 	}
-	topic, ok := s.scratchTopic(bt.FreshName("objects"), replicas...)
+	// A later change of these configs might fail, and a wiped disk may then take the only replica in the ISR.
+	durable := map[string]string{"min.insync.replicas": "2", "flush.messages": "1"}
+	topic, ok := s.scratchTopicWith(durable, bt.FreshName("objects"), replicas...)
 	if !ok {
 		return func() {}
 	}
@@ -92,7 +94,7 @@ func (s *simulation) corruptNewObject(n *bt.Node, fill bool) (end func()) {
 			s.corrupt(name, how)
 		}
 	})
-	s.configure(topic, "remote.storage.enable=true", "min.insync.replicas=2", "flush.messages=1")
+	s.configure(topic, "remote.storage.enable=true")
 	if !fill {
 		s.configure(topic, evictSoon...)
 	}

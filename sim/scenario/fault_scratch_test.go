@@ -28,7 +28,11 @@ func (s *simulation) scratchFaults() []fault {
 
 // scratchTopic creates a topic of one partition, unless it exists. ok is false if a node that knows it cannot be found at once.
 func (s *simulation) scratchTopic(name string, replicas ...int32) (topic bt.Topic, ok bool) {
-	spec := bt.NewTopicSpec(name, -1, map[string]string{"min.insync.replicas": "1"})
+	return s.scratchTopicWith(map[string]string{"min.insync.replicas": "1"}, name, replicas...)
+}
+
+func (s *simulation) scratchTopicWith(configs map[string]string, name string, replicas ...int32) (topic bt.Topic, ok bool) {
+	spec := bt.NewTopicSpec(name, -1, configs)
 	spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
 	asked := bt.Pick(s.Nodes...)
 	s.ask(asked, bt.CreateTopicsRequest(false, spec))
