@@ -41,7 +41,8 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 			continue
 		}
 		fresh := end > p.from
-		if end > below || fresh && config.MinCompactionLag > 0 && now-s.retentionTime() < config.MinCompactionLag.Milliseconds() {
+		if end > below || fresh && config.MinCompactionLag > 0 && now-s.retentionTime() < config.MinCompactionLag.Milliseconds() ||
+			sh.needsCutTailOf(s) {
 			break
 		}
 		p.segments = append(p.segments, s)

@@ -98,6 +98,22 @@ func (s *Store) RecoveryFindings() []string {
 // HasCutTails reports whether Salvage or DiscardCutTails may find anything. It does not block.
 func (sh *Shard) HasCutTails() bool { return sh.cutTails() != nil }
 
+// needsCutTailOf reports whether a segment of the log must not be compacted, because the bytes beyond its end may be the only intact copy
+// of records that this replica has yet to fetch or repair.
+func (sh *Shard) needsCutTailOf(s *segment) bool {
+	m := sh.cutTails()
+	if m == nil || sh.Leads() && !sh.awaitsRepair() {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.files, func(f cutTail) bool { return f.path == s.path })
+}
+
+func (sh *Shard) awaitsRepair() bool {
+	return slices.ContainsFunc(sh.Damage(), func(d Damage) bool { return d.State != DamageLost })
+}
+
 // Salvaged is a run of intact appends for AppendStored.
 type Salvaged struct {
 	Stored    []byte
@@ -212,8 +228,10 @@ func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
 	defer d.close()
 	for _, f := range files {
 		var err error
-		if strings.HasSuffix(f.path, cutSuffix) { // Any other is a segment, and goes when retention takes it.
+		if strings.HasSuffix(f.path, cutSuffix) {
 			err = d.file(f.path, unknownBase, math.MaxInt64)
+		} else if sh.awaitsRepair() { // It is the end of a segment, and goes with that.
+			err = errNotVerified
 		}
 		if errors.Is(err, ErrOnlyCopy) {
 			kept = cmp.Or(kept, err)

@@ -10,6 +10,7 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/inspect"
 	"millrace/engine/ondisk"
+	"millrace/engine/patch"
 )
 
 // damagedReplica has had a record in each of the given leader epochs, each in a segment of its own, and has lost the second.
@@ -78,6 +79,33 @@ func damageIn(t *testing.T, disk *disktest.Disk) (found []string) {
 		t.Fatal(err)
 	}
 	return found
+}
+
+func TestV37CompactionSparesACutTailThatMayBeTheOnlyCopy(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{CleanupCompact: true, FlushMessages: 1})
+	donors(leader, r)
+	r.must(r.s.Registered(5))
+	for _, record := range []string{"a=1", "a=2", "b=1", "c=1", "d=1"} {
+		leader.put(record)
+	}
+	log := keyedLog(t, leader.Shard)
+	r.catchUp(leader)
+	r.flip(2, inRecords)
+	r.restart(disktest.CrashDrop)
+	r.Follow(0)
+	leader.flip(3, inRecords)
+	leader.wantDamage("3-3")
+	r.copyDamaged(leader)
+	r.wantDamage("3-3")
+	if err := r.DiscardCutTails(t.Context()); !errors.Is(err, errNotVerified) {
+		t.Fatal(err)
+	}
+	r.compact()
+	r.must(r.Repair(r.Damage()[0], []Donor{func(q patch.Request) (patch.Offer, error) { return r.OfferCutTails(q), nil }}))
+	wantLog(t, r.Shard, log)
+	r.must(r.DiscardCutTails(t.Context()))
+	r.compact()
+	wantLog(t, r.Shard, strings.TrimPrefix(log, "0:a=1 "))
 }
 
 func TestV39NewSegmentAfterAPowerCutIsNoDamage(t *testing.T) {
