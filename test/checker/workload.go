@@ -108,6 +108,8 @@ func (w *Workload) Options(more ...kgo.Opt) []kgo.Opt {
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 		// Otherwise the client assumes that a node killed before its first response requires SASL.
 		kgo.AlwaysRetryEOF(),
+		// Each request that is queued for a frozen node waits for two TLS handshakes, which adds up to two minutes by default.
+		kgo.DialTimeout(3 * time.Second),
 	}, more)
 }
 
