@@ -66,6 +66,8 @@ type Options struct {
 	// MayBeRestored says that the directory may be an old copy. Its Evidence is then Lost unless the last stop was clean, because a
 	// snapshot of a running broker that is put back in place cannot be told from a crash.
 	MayBeRestored bool
+	// HasSiblings says that the process has other data directories, which may hang while this one works.
+	HasSiblings bool
 	// ScrubbedStores names the subdirectories, where they exist, in which others keep a Pebble store for the scrubber to verify.
 	ScrubbedStores []string
 	// Sinks receive completed appends, one Sink per event loop. They may also be set later with SetSinks.

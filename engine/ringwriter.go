@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"runtime"
 	"sync"
 	"time"
 
@@ -26,6 +27,7 @@ type ringWriter struct {
 
 	running sync.Mutex // held by run, rescue and close; guards the fields below
 	ended   bool
+	pinned  bool     // The loop is locked to its thread.
 	taken   []*Shard // swapped with queue
 	writes  []ringWrite
 	free    []int // unused indexes of writes
@@ -106,6 +108,11 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 	r.mu.Unlock()
 	if len(r.taken) == 0 {
 		return false
+	}
+	// The kernel completes a write on the thread that submitted it, which must not get stuck in another directory's system call.
+	if r.store.opts.HasSiblings && !r.pinned {
+		runtime.LockOSThread()
+		r.pinned = true
 	}
 	now, at := r.store.nowMillis(), time.Now()
 	for _, sh := range r.taken {

@@ -145,6 +145,7 @@ func (d *Set) Open(ctx context.Context, o engine.Options) error {
 	// The manual has the operator move the cluster state out of a restored directory, so its absence is the sign of a restore.
 	_, err := sys.Stat(d.StateDir())
 	o.MayBeRestored = errors.Is(err, os.ErrNotExist)
+	o.HasSiblings = len(d.list) > 1
 	errs := make([]error, len(d.list))
 	var opening sync.WaitGroup
 	for i, at := range d.list {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -40,6 +41,8 @@ func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
 		req.TimeoutMillis = 4000
 		stuck := bt.Dial(t, n.Addr)
 		correlation := stuck.Send(req, 12)
+		// The next writes are to be in the ring when those are cancelled and repeated with system calls that hang.
+		time.Sleep(150 * time.Millisecond)
 		for range 3 {
 			produce(healthy)
 		}
