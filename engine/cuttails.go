@@ -230,7 +230,7 @@ func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
 		var err error
 		if strings.HasSuffix(f.path, cutSuffix) {
 			err = d.file(f.path, unknownBase, math.MaxInt64)
-		} else if sh.awaitsRepair() { // It is the end of a segment, and goes with that.
+		} else if sh.awaitsRepair() { // A tail inside a live segment has no file to remove, but the repair may need it.
 			err = errNotVerified
 		}
 		if errors.Is(err, ErrOnlyCopy) {

@@ -41,8 +41,9 @@ func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
 		req.TimeoutMillis = 4000
 		stuck := bt.Dial(t, n.Addr)
 		correlation := stuck.Send(req, 12)
-		// The next writes are to be in the ring when those are cancelled and repeated with system calls that hang.
-		time.Sleep(150 * time.Millisecond)
+		// After 250 ms the broker repeats the frozen disk's writes with system calls that hang. The healthy disk's writes are to be
+		// younger, and so still in the ring then.
+		time.Sleep(150 * time.Millisecond) // The broker shows no event to wait for.
 		for range 3 {
 			produce(healthy)
 		}
