@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"slices"
 
 	"millrace/engine/model"
 )
@@ -12,10 +13,20 @@ import (
 type Ticket struct {
 	// FromZero requires an unknown producer to begin with sequence 0, as KIP-890 clients do.
 	FromZero bool
+	// Started becomes the TransactionStarted of the append.
+	Started int64
 
 	shard       *Shard
 	leaderEpoch int32
 	markers     uint64
+}
+
+// started returns Started, or 0 if t is nil.
+func (t *Ticket) started() int64 {
+	if t == nil {
+		return 0
+	}
+	return t.Started
 }
 
 // Ticket returns a ticket for the shard's current state.
@@ -40,21 +51,54 @@ func (sh *Shard) CoordinatorEpoch(producerID int64) int32 {
 func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) error {
 	i, open := sh.transactions.find(h.ProducerID)
 	transactional := h.Flags&model.FlagTransactional != 0
-	if !open && !transactional || open && transactional && sh.transactions.open[i].epoch == h.ProducerEpoch {
+	if !open && !transactional {
 		return nil
 	}
+
 	p := sh.producers.byID[h.ProducerID]
+	sameEpoch := open && transactional && sh.transactions.open[i].epoch == h.ProducerEpoch
 	switch {
+	case sameEpoch && !sh.inheritedLocked(&sh.transactions.open[i], p):
+		return nil
 	case h.ProducerEpoch < p.newestEpoch():
 		return fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
 	case transactional && !sh.ticketValidLocked(ticket, p):
 		return ErrNotEnrolled
+	case sameEpoch && !sh.isOtherLocked(&sh.transactions.open[i], h.ProducerEpoch, ticket.Started):
+		return nil
 	case open:
 		return fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, h.ProducerID, sh.transactions.open[i].first)
 	case ticket.FromZero && h.BaseSequence != 0 && (p == nil || len(p.batches) == 0):
 		return fmt.Errorf("%w: producer %d begins with sequence %d", ErrOutOfOrderSequence, h.ProducerID, h.BaseSequence)
 	}
 	return nil
+}
+
+// inheritedLocked reports whether the next batch of the open transaction x needs a ticket again: its producer p reuses its epoch,
+// and has not written since this leadership began. The log may have lost a marker then, and p may be in a later transaction.
+func (sh *Shard) inheritedLocked(x *transaction, p *producerState) bool {
+	start := sh.epochStart.Load()
+	return x.started != 0 && x.first < start && !p.wroteFrom(start)
+}
+
+// wroteFrom reports whether the producer has a batch that ends at or above an offset. p may be nil.
+func (p *producerState) wroteFrom(offset int64) bool {
+	return p != nil && len(p.batches) > 0 && p.batches[len(p.batches)-1].lastOffset >= offset
+}
+
+// isOtherLocked reports whether the open transaction x is known not to be the one that the coordinator names by its producer epoch
+// and start time. A start time of 0 names none.
+func (sh *Shard) isOtherLocked(x *transaction, epoch int16, started int64) bool {
+	if started == 0 || sh.unreadAfter(x.first) {
+		return false
+	}
+	return x.epoch != epoch || (x.started != 0 && x.started != started)
+}
+
+// unreadAfter reports whether the derived state lacks records after an offset. A transaction that seems open from that offset may
+// have ended there, and the next one begun.
+func (sh *Shard) unreadAfter(offset int64) bool {
+	return slices.ContainsFunc(sh.replayMark.spans(), func(u unreadSpan) bool { return u.base > offset })
 }
 
 // ticketValidLocked reports whether ticket was issued by this shard in its current leader epoch, after p's last marker.
@@ -76,7 +120,17 @@ type Marker struct {
 	// after that.
 	Retried   bool
 	Timestamp int64
-	Hanging   *Hanging // if nil, the marker ends whichever transaction is open
+	// Started is the coordinator's start time of the transaction. Without it or Hanging, the marker ends whichever one is open.
+	Started int64
+	Hanging *Hanging
+}
+
+// transactionEpoch returns the producer epoch of the records that the marker is about.
+func (m *Marker) transactionEpoch() int16 {
+	if m.Raises {
+		return m.ProducerEpoch - 1
+	}
+	return m.ProducerEpoch
 }
 
 // Hanging restricts a marker to the transaction that was found hanging, provided that its producer has not written since.
@@ -88,7 +142,7 @@ type Hanging struct {
 // SubmitMarker is Submit for a marker. It sets a's header, and a completes once the high watermark has passed it. A marker is
 // appended even if no transaction is open, because it invalidates tickets. A repeated marker completes as a duplicate only if
 // Raises or Retried is set. Besides Submit's errors it returns ErrCoordinatorFenced, and ErrOpenTransaction if the transaction
-// in Hanging is no longer hanging.
+// in Hanging is no longer hanging, or if another is open than the one that Started names.
 func (sh *Shard) SubmitMarker(a *Append, m *Marker) error {
 	a.RequireHighWatermark = true
 	a.Header = m.Header()
@@ -125,7 +179,7 @@ func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 	p := sh.producers.byID[m.ProducerID]
 	if h := m.Hanging; h != nil {
 		first, open := sh.transactions.firstOf[m.ProducerID]
-		if !open || first != h.First || p != nil && len(p.batches) > 0 && p.batches[len(p.batches)-1].lastOffset >= h.IdleFrom {
+		if !open || first != h.First || p.wroteFrom(h.IdleFrom) || sh.unreadAfter(first) {
 			return nil, fmt.Errorf("%w: the transaction of producer %d from offset %d is not hanging",
 				ErrOpenTransaction, m.ProducerID, h.First)
 		}
@@ -142,6 +196,9 @@ func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 	i, open := sh.transactions.find(m.ProducerID)
 	if m.ProducerEpoch < p.newestEpoch() || open && m.Raises && m.ProducerEpoch <= sh.transactions.open[i].epoch {
 		return nil, fencedProducer(m.ProducerID, m.ProducerEpoch, p.newestEpoch())
+	}
+	if open && sh.isOtherLocked(&sh.transactions.open[i], m.transactionEpoch(), m.Started) {
+		return nil, fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, m.ProducerID, sh.transactions.open[i].first)
 	}
 	return nil, nil
 }

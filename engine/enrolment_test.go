@@ -1,6 +1,10 @@
 package engine
 
-import "testing"
+import (
+	"testing"
+
+	"millrace/diskio/disktest"
+)
 
 func TestMarkerOfARescueSparesATransactionThatWentOn(t *testing.T) {
 	r := newLeader(t, ShardConfig{})
@@ -21,4 +25,57 @@ func TestMarkerOfARescueSparesATransactionThatWentOn(t *testing.T) {
 	send(2)
 	rescue(ErrOpenTransaction, 0, 4)
 	rescue(nil, 3, 4)
+}
+
+func (r *testReplica) ticketOf(started int64) *Ticket {
+	ticket := r.Ticket()
+	ticket.Started = started
+	return &ticket
+}
+
+func commitOf(started int64) Marker {
+	m := markerOf(1, 0, true, false)
+	m.Started = started
+	return m
+}
+
+func TestT61OpenTransactionTakesNoBatchOrMarkerOfAnother(t *testing.T) {
+	for name, interrupt := range map[string]func(*testReplica){
+		"an election":  func(*testReplica) {},
+		"a kill":       func(r *testReplica) { r.restart(disktest.CrashKeep) },
+		"a clean stop": func(r *testReplica) { r.must(r.s.Close()); r.open() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newLeader(t, ShardConfig{})
+			expect(t, nil)(r.send(sent{producer: 1, ticket: r.ticketOf(100)}))
+			interrupt(r)
+			r.Lead(1, Unreplicated)
+
+			expect(t, ErrNotEnrolled)(r.send(sent{producer: 1, sequence: 1}))
+			expect(t, ErrOpenTransaction)(r.send(sent{producer: 1, sequence: 1, ticket: r.ticketOf(101)}))
+			expect(t, ErrOpenTransaction)(r.end(commitOf(101)))
+			laterEpoch := commitOf(100)
+			laterEpoch.ProducerEpoch = 1
+			expect(t, ErrOpenTransaction)(r.end(laterEpoch))
+
+			expect(t, nil)(r.send(sent{producer: 1, sequence: 1, ticket: r.ticketOf(100)}))
+			expect(t, nil)(r.send(sent{producer: 1, sequence: 2}))
+			expect(t, nil)(r.end(commitOf(100)))
+			r.wantStable(4, "[]")
+		})
+	}
+}
+
+// During an upgrade, either the leader or the coordinator may not know start times.
+func TestT61TransactionCommitsIfOneSideLacksItsStartTime(t *testing.T) {
+	f := func(stored, named int64) {
+		r := newLeader(t, ShardConfig{})
+		expect(t, nil)(r.send(sent{producer: 1, ticket: r.ticketOf(stored)}))
+		r.Lead(1, Unreplicated)
+		expect(t, nil)(r.send(sent{producer: 1, sequence: 1, ticket: r.ticketOf(named)}))
+		expect(t, nil)(r.end(commitOf(named)))
+		r.wantStable(3, "[]")
+	}
+	f(0, 100)
+	f(100, 0)
 }

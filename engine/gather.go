@@ -107,6 +107,7 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	start := len(buffer.B)
 	h := &a.Header
 	h.LeaderEpoch = epoch
+	h.TransactionStarted = a.Ticket.started()
 	if h.Kind == 0 {
 		h.Kind = model.KindData
 	}

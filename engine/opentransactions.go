@@ -11,6 +11,7 @@ type OpenTransaction struct {
 	ProducerID    int64
 	ProducerEpoch int16
 	First         int64 // the transaction's first offset
+	Started       int64 // see model.AppendHeader.TransactionStarted
 	// Age is measured by the broker's clock, never by record timestamps. After a restart it may count from a later batch than
 	// the first.
 	Age time.Duration
@@ -25,7 +26,7 @@ func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	for _, x := range sh.transactions.open {
-		open := OpenTransaction{ProducerID: x.producer, ProducerEpoch: x.epoch, First: x.first}
+		open := x.asOpen()
 		if p := sh.producers.byID[x.producer]; p != nil {
 			open.Age = time.Duration(max(now-cmp.Or(p.opened, p.seen), 0)) * time.Millisecond
 		}
@@ -43,5 +44,9 @@ func (sh *Shard) TransactionOf(producer int64) (_ OpenTransaction, open bool) {
 	if !open {
 		return OpenTransaction{}, false
 	}
-	return OpenTransaction{ProducerID: producer, ProducerEpoch: l.open[i].epoch, First: l.open[i].first}, true
+	return l.open[i].asOpen(), true
+}
+
+func (x transaction) asOpen() OpenTransaction {
+	return OpenTransaction{ProducerID: x.producer, ProducerEpoch: x.epoch, First: x.first, Started: x.started}
 }

@@ -24,8 +24,8 @@ func TestAgeOfATransactionCountsFromItsFirstBatch(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
-	f(0, 0, "[{7 0 0 1m0s}]")
-	f(0, 1, "[{7 0 0 2m0s}]")
+	f(0, 0, "[{7 0 0 0 1m0s}]")
+	f(0, 1, "[{7 0 0 0 2m0s}]")
 	ok(r.end(markerOf(7, 1, true, true)))
-	f(1, 0, "[{7 1 3 1m0s}]")
+	f(1, 0, "[{7 1 3 0 1m0s}]")
 }

@@ -24,6 +24,7 @@ type transaction struct {
 	marker   int64 // the marker's offset; marker and stableAfter are 0 while the transaction is open
 	// stableAfter is the first offset of the oldest transaction that was open after the marker, or else the next offset.
 	stableAfter int64
+	started     int64 // the TransactionStarted of its first append
 	epoch       int16
 	aborted     bool
 }
@@ -65,7 +66,7 @@ func (t *transactionTable) apply(h *model.AppendHeader, stored []byte) {
 	switch i, open := t.find(h.ProducerID); {
 	case h.Flags&model.FlagTransactional == 0:
 	case h.Kind == model.KindData && !open:
-		t.reopen(transaction{producer: h.ProducerID, first: h.BaseOffset, epoch: h.ProducerEpoch})
+		t.reopen(transaction{producer: h.ProducerID, first: h.BaseOffset, started: h.TransactionStarted, epoch: h.ProducerEpoch})
 	case h.Kind == model.KindControl && open:
 		if m, err := model.ParseMarker(stored); err == nil {
 			t.end(i, h.BaseOffset, !m.Commit)
@@ -85,7 +86,7 @@ func (t *transactionTable) reopen(x transaction) {
 		t.firstOf = map[int64]int64{}
 	}
 	i, _ := slices.BinarySearchFunc(t.open, x.first, byFirst)
-	t.open = slices.Insert(t.open, i, transaction{producer: x.producer, first: x.first, epoch: x.epoch})
+	t.open = slices.Insert(t.open, i, transaction{producer: x.producer, first: x.first, started: x.started, epoch: x.epoch})
 	t.firstOf[x.producer] = x.first
 }
 

@@ -225,8 +225,17 @@ func (l *transactionLog) inspect() (lines []string) {
 
 const transactionSize = 4*8 + 2 + 1
 
+// startedOfAborted stands for the start time of an aborted transaction, which is not stored. It matches no decision, so the
+// transaction is aborted again if a truncation removes its marker.
+const startedOfAborted = -2
+
+// append encodes a transaction. An open one has its start time in the place of stableAfter.
 func (x transaction) append(dst []byte) []byte {
-	for _, n := range [...]int64{x.producer, x.first, x.marker, x.stableAfter} {
+	fourth := x.stableAfter
+	if x.marker == 0 {
+		fourth = x.started
+	}
+	for _, n := range [...]int64{x.producer, x.first, x.marker, fourth} {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(n))
 	}
 	return append(binary.BigEndian.AppendUint16(dst, uint16(x.epoch)), byteOf(x.aborted))
@@ -234,8 +243,14 @@ func (x transaction) append(dst []byte) []byte {
 
 func parseTransaction(b []byte) transaction {
 	number := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[8*i:])) }
-	return transaction{producer: number(0), first: number(1), marker: number(2), stableAfter: number(3),
+	x := transaction{producer: number(0), first: number(1), marker: number(2), stableAfter: number(3),
 		epoch: int16(binary.BigEndian.Uint16(b[32:])), aborted: b[34] != 0}
+	if x.marker == 0 {
+		x.started, x.stableAfter = number(3), 0
+	} else if x.aborted {
+		x.started = startedOfAborted
+	}
+	return x
 }
 
 func byteOf(b bool) byte {

@@ -18,7 +18,7 @@ import (
 
 // A shard opens a transaction only with a ticket. At the first batch that needs one, the request leaves its loop, draws tickets
 // for all its remaining transactional batches, asks the coordinator once, and continues. Later batches of the transaction need
-// no such call.
+// no such call, except for the first at a new leader if the producer predates KIP-890.
 
 const (
 	// implicitEnrolmentVersion is the first Produce version that adds its partitions to the transaction itself (KIP-890). For
@@ -88,7 +88,9 @@ func (p *produceRequest) enrol() {
 		} else if code == errcode.TransactionAbortable && p.e.version < abortableVersion {
 			code = errcode.InvalidTxnState
 		}
-		p.enrolments[q.Partitions[i]].code = code
+		e := p.enrolments[q.Partitions[i]]
+		e.code = code
+		e.ticket.Started = result.Started
 	}
 }
 

@@ -43,6 +43,10 @@ type AppendHeader struct {
 	BaseSequence  int32 // -1 if the append has no sequence numbers
 	LastSequence  int32
 	DeleteHorizon int64 // 0 unless FlagDeleteHorizon
+	// TransactionStarted tells apart the transactions of a producer that does not bump its epoch. In the append that opens one, it is
+	// the coordinator's start time of that transaction, and otherwise 0. It is stored in the place of DeleteHorizon, which only an
+	// ended transaction gets.
+	TransactionStarted int64
 	// BodyCRC is the unseeded checksum of a packed body and ContentLength its decompressed size. Both are 0 otherwise.
 	BodyCRC       uint32
 	ContentLength uint32
@@ -72,7 +76,11 @@ func (h *AppendHeader) Put(dst []byte) {
 	be.PutUint16(d[74:], 0)
 	be.PutUint32(d[76:], uint32(h.BaseSequence))
 	be.PutUint32(d[80:], uint32(h.LastSequence))
-	be.PutUint64(d[84:], uint64(h.DeleteHorizon))
+	if h.Flags&FlagDeleteHorizon != 0 {
+		be.PutUint64(d[84:], uint64(h.DeleteHorizon))
+	} else {
+		be.PutUint64(d[84:], uint64(h.TransactionStarted))
+	}
 	be.PutUint32(d[92:], h.BodyCRC)
 	be.PutUint32(d[96:], h.ContentLength)
 	clear(d[100:])
@@ -114,7 +122,11 @@ func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 	h.ProducerEpoch = int16(be.Uint16(d[72:]))
 	h.BaseSequence = int32(be.Uint32(d[76:]))
 	h.LastSequence = int32(be.Uint32(d[80:]))
-	h.DeleteHorizon = int64(be.Uint64(d[84:]))
+	if at := int64(be.Uint64(d[84:])); h.Flags&FlagDeleteHorizon != 0 {
+		h.DeleteHorizon, h.TransactionStarted = at, 0
+	} else {
+		h.DeleteHorizon, h.TransactionStarted = 0, at
+	}
 	h.BodyCodec, h.BodyCRC, h.ContentLength = Codec(d[11]), be.Uint32(d[92:]), be.Uint32(d[96:])
 	if h.BodyCodec > CodecMax {
 		return fmt.Errorf("append header: %w %d", ErrBodyCodec, d[11])

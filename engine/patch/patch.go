@@ -142,9 +142,10 @@ func examine(identity uint32, h Target, from int64, o Offer) (c content, valid b
 	return c, true
 }
 
-// alike ignores the delete horizon, which each replica sets by its own clock.
+// alike ignores the delete horizon, which each replica sets by its own clock, and the field that it overwrites.
 func alike(a, b model.AppendHeader) bool {
 	a.Flags, a.DeleteHorizon = a.Flags&^model.FlagDeleteHorizon, 0
 	b.Flags, b.DeleteHorizon = b.Flags&^model.FlagDeleteHorizon, 0
+	a.TransactionStarted, b.TransactionStarted = 0, 0
 	return a == b
 }

@@ -59,6 +59,8 @@ type Markers struct {
 	Producer       Producer
 	Commit, Raises bool
 	Partitions     []model.ShardID
+	// Started is the start time of the transaction. Unless it is 0, a partition in which another one is open refuses the marker.
+	Started int64
 }
 
 // Options holds the limits of transactions and the coordinator's callbacks.
@@ -83,6 +85,8 @@ type Result struct {
 	Producer Producer
 	// Missing lists the partitions of a verify-only Enrolment that are not part of the transaction.
 	Missing []model.ShardID
+	// Started is the start time of the open transaction, in the answer to a verify-only Enrolment. Partitions store it.
+	Started int64
 	// Logged is set if the result is backed by a change replicated for this request. Other results may come from a deposed
 	// coordinator.
 	Logged bool
@@ -129,6 +133,10 @@ type entry struct {
 	unsaved  bool          // Whether it is complete while the store still has it as decided.
 	waiting  []waiter      // Requests that wait for the markers.
 	cancel   func()        // Cancels WriteMarkers.
+
+	// decidedStarted is the start time of the transaction of the latest decision. The store has it only until the next transaction
+	// or Init, so a new coordinator may have 0.
+	decidedStarted int64
 }
 
 // waiter is a request that waits for markers. One of its functions is called.
@@ -177,6 +185,9 @@ func (c *Coordinator) apply(change *Change) *entry {
 		return e
 	}
 	e.Apply(change)
+	if e.Phase != Empty && e.Phase != Ongoing {
+		e.decidedStarted = e.Started
+	}
 	c.owners[e.Producer.ID] = e
 	if e.Marker != nobody {
 		c.owners[e.Marker.ID] = e

@@ -96,7 +96,7 @@ func (c *Coordinator) decide(next Record, applied, lost func()) {
 }
 
 func (c *Coordinator) writeMarkers(e *entry) {
-	m := Markers{Producer: e.Marker, Commit: e.Phase == PrepareCommit, Raises: e.Raises, Partitions: e.Whole().Partitions}
+	m := Markers{Producer: e.Marker, Commit: e.Phase == PrepareCommit, Raises: e.Raises, Partitions: e.Whole().Partitions, Started: e.Started}
 	e.cancel = c.o.WriteMarkers(m, func(now Now) {
 		c.now = now
 		if e.cancel != nil { // A nil cancel means that the coordinator was closed.

@@ -56,6 +56,9 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 		c.open(e, change)
 		r.Logged = true
 	}
+	if q.VerifyOnly && open {
+		r.Started = e.Started
+	}
 	if r.Code == 0 && accepted != nil {
 		accepted()
 	}
@@ -69,10 +72,23 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 
 func (c *Coordinator) open(e *entry, change *Change) {
 	if e.Phase != Ongoing {
-		change.Phase, change.Started, change.Forced = Ongoing, c.now.Unix, false
+		change.Phase, change.Started, change.Forced = Ongoing, e.nextStarted(c.now.Unix), false
 		e.deadline = c.now.Monotonic + time.Duration(e.Timeout)*time.Millisecond
 	}
 	c.emit(change)
+}
+
+// startedLeadMax is how far a start time may be ahead of the clock. It keeps a clock that was once wrong from dating all of a
+// producer's later transactions.
+const startedLeadMax = time.Minute
+
+// nextStarted returns the start time of a transaction that opens now. Nothing else tells apart the transactions of one epoch, so
+// it rises even if the clock does not.
+func (e *entry) nextStarted(now int64) int64 {
+	if e.decidedFor(e.Producer) && e.Started-now < startedLeadMax.Milliseconds() {
+		return max(now, e.Started+1)
+	}
+	return now
 }
 
 // identify returns an error code unless p has the current or previous producer ID of the transactional ID. e may be nil.

@@ -6,12 +6,14 @@ import "millrace/engine/model"
 type Suspect struct {
 	Producer  Producer
 	Partition model.ShardID
+	Started   int64 // The Result.Started that the partition has stored, or 0.
 }
 
 // Judge returns for each suspect the marker that ends it, without Partitions, or nil if the coordinator will end it normally. A
 // transaction hangs when a log has lost its marker or the cluster state has lost its enrolment. If the producer's last decision
-// was about that transaction, it gets the same decision. Otherwise it gets an abort that fences its epoch, so that no later
-// part of it can commit alone. done is called once all changes that the verdicts depend on are applied.
+// was provably about that transaction, it gets the same decision, and otherwise an abort. If that decision was not even about its
+// epoch, the abort fences the epoch, so that no later part of the transaction can commit alone.
+// done is called once all changes that the verdicts depend on are applied.
 func (c *Coordinator) Judge(suspects []Suspect, done func([]*Markers, Result)) {
 	c.loadAll()
 	verdicts := make([]*Markers, len(suspects))
@@ -27,16 +29,35 @@ func (e *entry) judge(s Suspect) *Markers {
 	if e == nil {
 		return fence
 	}
+
 	_, listed := e.partitions[s.Partition]
-	decided := e.Marker == s.Producer && !e.Raises || e.Marker == fence.Producer && e.Raises
-	coverage := Coverage{Phase: e.Phase, Listed: listed, SameEpoch: e.Producer == s.Producer}
+	sameStart := s.Started == 0 || s.Started == e.Started
+	ongoing := e.Phase == Ongoing && e.Producer == s.Producer && sameStart
+	decided := e.decidedFor(s.Producer)
 	switch {
-	case !coverage.Hangs():
+	case listed && (ongoing || (e.Phase.Decided() && decided && sameStart)):
 		return nil
-	case e.Phase == Ongoing && coverage.SameEpoch && !decided:
+	case ongoing && (!decided || s.Started != 0):
 		return nil // It hangs for now, but the producer may still enrol the partition, and aborting it would tear the transaction.
 	case decided:
-		return &Markers{Producer: e.Marker, Commit: e.Committed, Raises: e.Raises}
+		return &Markers{Producer: e.Marker, Commit: e.Committed && e.covers(s), Raises: e.Raises}
 	}
 	return fence
+}
+
+// decidedFor reports whether the latest decision was about a transaction of p.
+func (e *entry) decidedFor(p Producer) bool {
+	if e.Raises {
+		p.Epoch++
+	}
+	return e.Marker == p
+}
+
+// covers reports whether the latest decision, which was about the suspect's epoch, was provably about the suspect. An epoch has
+// one transaction from KIP-890 on, and any number before.
+func (e *entry) covers(s Suspect) bool {
+	if s.Started == 0 {
+		return e.Raises
+	}
+	return s.Started == e.decidedStarted
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"millrace/engine"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
 	"millrace/kafka/txn"
@@ -13,11 +14,14 @@ import (
 var enrolMethod = rpc.Method[txn.Enrolment, txn.Result]{Name: "txn.enrol"}
 
 // Enrol asks the coordinator, on whichever node it runs, to add or verify the partitions of a Produce request. It keeps
-// retrying through elections and while the previous transaction's markers are written, until ctx is done.
+// retrying through elections and while the previous transaction's markers are written, until ctx is done. It then ends any other
+// transaction that the producer has left open in these partitions, which would keep the batches out.
 func (s *Service) Enrol(ctx context.Context, q txn.Enrolment) (txn.Result, error) {
 	r, err := enrolMethod.Await(ctx, s.node.RPC, s.node.RPC.Controller, q)
-	if err == nil && r.Code == errcode.None {
-		s.rescueEarlier(ctx, q)
+	if err == nil && (r.Code == errcode.None || r.Started != 0) {
+		s.markers.rescueWhere(ctx, q.Producer.ID, q.Partitions, func(x engine.OpenTransaction) bool {
+			return x.ProducerEpoch < q.Producer.Epoch || (x.Started != 0 && x.Started != r.Started)
+		})
 	}
 	return r, err
 }

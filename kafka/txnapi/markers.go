@@ -3,6 +3,7 @@ package txnapi
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -47,7 +48,11 @@ func NewMarkerWriter(n *node.Node) *MarkerWriter {
 		// The call may time out long before a slow follower has the marker. The next call then keeps waiting for the same
 		// marker.
 		q.retried = true
-		return markerResult{w.append(ctx, q)}, nil
+		codes := w.append(ctx, q)
+		if slices.Contains(codes, errcode.InvalidTxnState) { // Another transaction is in the way of the next call too.
+			w.rescueWhere(ctx, q.Producer.ID, q.Partitions, func(engine.OpenTransaction) bool { return true })
+		}
+		return markerResult{codes}, nil
 	})
 	return w
 }
@@ -130,7 +135,7 @@ func onlyOnce(nodeID int32) rpc.Target {
 func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 	marker := &engine.Marker{Marker: model.Marker{Commit: q.Commit, CoordinatorEpoch: q.CoordinatorEpoch}, ProducerID: q.Producer.ID,
 		ProducerEpoch: q.Producer.Epoch, Raises: q.Raises, Overrides: q.Overrides, Retried: q.retried, Hanging: q.hanging,
-		Timestamp: time.Now().UnixMilli()}
+		Started: q.Started, Timestamp: time.Now().UnixMilli()}
 	codes, done := make([]int16, len(q.Partitions)), make(markerOwner, len(q.Partitions))
 	waiting, lookup := map[int32]*engine.Shard{}, w.node.Lookup()
 	for i, id := range q.Partitions {

@@ -16,7 +16,7 @@ import (
 
 // An unclean election can lose a marker, and a recovery of the cluster state can lose an enrolment. Nothing would ever end such
 // a transaction, so leaders ask the coordinator about open transactions in three cases: one stays open from one round to the
-// next, the cluster state changes, or one blocks its producer's next transaction.
+// next, the cluster state changes, or one blocks a batch or the marker of another transaction of its producer.
 
 const (
 	rescueIntervalMin = time.Second
@@ -63,7 +63,7 @@ func (s *Service) rescue(ctx context.Context) {
 		})
 		round, cancel := context.WithTimeout(ctx, rescueIntervalMax)
 		for some := range slices.Chunk(suspects, suspectsPerCall) {
-			s.rescueSome(round, some, logEnds)
+			s.markers.rescueSome(round, some, logEnds)
 		}
 		cancel()
 		if isRound {
@@ -72,24 +72,24 @@ func (s *Service) rescue(ctx context.Context) {
 	}
 }
 
-// rescueEarlier ends any transaction that a producer has left open from an earlier epoch in the partitions of an accepted
-// enrolment. Otherwise the new transaction's marker would end it too, possibly with the wrong outcome.
-func (s *Service) rescueEarlier(ctx context.Context, q txn.Enrolment) {
+// rescueWhere is rescueSome for the transactions that a producer has open in some partitions, as far as they are suspect.
+func (w *MarkerWriter) rescueWhere(ctx context.Context, producerID int64, ids []model.ShardID, suspect func(engine.OpenTransaction) bool) {
 	logEnds := map[sighting]int64{}
-	for _, id := range q.Partitions {
-		if shard := s.node.Replica(id.Topic, id.Partition); shard != nil {
-			if x, open := shard.TransactionOf(q.Producer.ID); open && x.ProducerEpoch < q.Producer.Epoch {
+	for _, id := range ids {
+		if shard := w.node.Replica(id.Topic, id.Partition); shard != nil {
+			if x, open := shard.TransactionOf(producerID); open && suspect(x) {
 				logEnds[sightingOf(shard, x)] = shard.State().LogEnd
 			}
 		}
 	}
 	if len(logEnds) > 0 {
-		s.rescueSome(ctx, slices.Collect(maps.Keys(logEnds)), logEnds)
+		w.rescueSome(ctx, slices.Collect(maps.Keys(logEnds)), logEnds)
 	}
 }
 
 func sightingOf(shard *engine.Shard, x engine.OpenTransaction) sighting {
-	return sighting{txn.Suspect{Producer: txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}, Partition: shard.ID()}, x.First}
+	producer := txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}
+	return sighting{txn.Suspect{Producer: producer, Partition: shard.ID(), Started: x.Started}, x.First}
 }
 
 // sightings returns the open transactions, each with its partition's log end offset.
@@ -105,22 +105,22 @@ func (s *Service) sightings() map[sighting]int64 {
 }
 
 // rescueSome asks the coordinator about some open transactions and ends those that hang. Failures are left to the next round.
-func (s *Service) rescueSome(ctx context.Context, old []sighting, logEnds map[sighting]int64) {
+func (w *MarkerWriter) rescueSome(ctx context.Context, old []sighting, logEnds map[sighting]int64) {
 	var q judgeCall
 	for _, x := range old {
 		q.Suspects = append(q.Suspects, x.Suspect)
 	}
-	result, err := judgeMethod.Await(ctx, s.node.RPC, s.node.RPC.Controller, q)
+	result, err := judgeMethod.Await(ctx, w.node.RPC, w.node.RPC.Controller, q)
 	for i, x := range old {
 		m, hangs := result.Hanging[i]
-		topic, _ := s.node.Image().Partition(x.Partition)
+		topic, _ := w.node.Image().Partition(x.Partition)
 		if err != nil || !hangs || topic == nil {
 			continue
 		}
 		m.Partitions = []model.ShardID{x.Partition}
 		call := markerCall{Markers: m, Overrides: true, hanging: &engine.Hanging{First: x.first, IdleFrom: logEnds[x]}}
-		if s.markers.append(ctx, call)[0] == errcode.None {
-			s.node.Logger.Warn("a hanging transaction was ended in one partition: its marker or its enrolment had been lost",
+		if w.append(ctx, call)[0] == errcode.None {
+			w.node.Logger.Warn("a hanging transaction was ended in one partition: its marker or its enrolment had been lost",
 				"topic", topic.Name, "partition", x.Partition.Partition, "producer_id", x.Producer.ID,
 				"first_offset", x.first, "commit", m.Commit)
 		}
