@@ -38,6 +38,7 @@ var (
 	ledgerCrashes     = aim{"ledger", "^kill|cut off"}
 	ledgerCopies      = aim{"ledger", "wipe|preferred"}
 	ledgerDelays      = aim{"ledger", "late frames"}
+	lostMarkers       = aim{"ledger", "markers lost"}
 	compactionOldCopy = aim{"compaction", "old copy|preferred"}
 	queueCrashes      = aim{"queue", "^kill|cut off"}
 	queueRefusals     = aim{"queue", "dead letters"}
@@ -129,6 +130,10 @@ var rules = append([]rule{
 		"if !%[2]s { applied(); c.writeMarkers(e); return }; %[1]s"},
 	{"a later marker makes a verification ask the quorum", ledgerDelays, "kafka/txn/enrol.go", "c.o.Term() >= q.MemoryFrom", asTrue},
 	{"markers void tickets", ledgerDelays, "engine/enrolment.go", "ticket.markers >= sh.producers.lastMarker(p)", asTrue},
+	{"a verdict commits only what the decision covers", lostMarkers, "kafka/txn/judge.go", "e.covers(s)", asTrue},
+	{"a marker ends only its own transaction", lostMarkers, "engine/enrolment.go",
+		"sh.isOtherLocked(&sh.transactions.open[i], m.transactionEpoch(), m.Started)", asFalse},
+	{"a new leader verifies open transactions", lostMarkers, "engine/enrolment.go", "!p.wroteFrom(start)", asFalse},
 	{"truncation reopens transactions", ledgerCrashes, "engine/transactions.go", "x.first < end", asFalse},
 	{"read_committed ends at the stable offset", ledgerCrashes, "kafka/01_fetch.go", "s.upTo = s.state.LastStable",
 		"if s.upTo == s.state.LastStable || %[2]s { %[1]s }"},

@@ -53,6 +53,8 @@ var effects = []struct {
 }{
 	{regexp.MustCompile(`\ball\b|^hasty|last in-sync|majority|^fresh rot|^rot beside|^unclean|^corruption|^segments`), 0, outage},
 	{regexp.MustCompile(`^unclean election`), lostFiles, unclean},
+	{regexp.MustCompile(`^markers lost in an unclean`), 0, unclean | outage},
+	{regexp.MustCompile(`^markers lost in a restore`), 0, disaster | lostFiles},
 	{regexp.MustCompile(`^move between`), move, 0},
 	{regexp.MustCompile(`^clock jump`), clockJump, 0},
 	{regexp.MustCompile(`^store |for the store`), 0, storeDown},

@@ -52,6 +52,7 @@ var kinds = []kind{
 	{message: "diverged shard is set aside", anywhere: disaster | storeDown | rottenObject},
 	{details: saysDiverged, anywhere: disaster},
 	{message: "segments that were set aside ", here: cutSegments, anywhere: disaster | unclean | rottenRecords | rottenJournal | rottenIndex},
+	{message: "a hanging transaction was ended", anywhere: disaster | unclean},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
 	{message: "replicas may have lost records", here: lostLog | tornAtStart | reset},
 	{message: "the data directory has none of this broker's partitions", here: lostFiles},
