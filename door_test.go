@@ -24,6 +24,7 @@ var unsimulated = map[string]string{
 	"netio/peer/secret.go":         "a secret in a file",
 	"netio/unixsocket.go":          "Unix sockets",
 	"node/datadir/disk.go":         "the sizes of disks for the admin page",
+	"node/datadir/place.go":        "whether metadata.log.dir is writable and lasting",
 	"node/membership/localgate.go": "a secured node without a secret",
 }
 

@@ -44,6 +44,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	n.Control = control.New(control.Options{
 		Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, RPC: n.RPC, Client: n.Controller,
 		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger, Pasts: pasts,
+		Diskless: n.Dirs.OnlyStateLeft,
 	})
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,
@@ -62,8 +63,7 @@ func (n *Node) register(ctx context.Context, client *cluster.Client, broker clus
 	if err := n.fencePreviousRun(ctx, client); err != nil {
 		return registered, nil, fmt.Errorf("fence its previous run: %w", err)
 	}
-	killed := !n.Dirs.Clean() && !n.Dirs.MayBeSnapshot()
-	rolledBack := killed && check.RolledBack(ctx, n.Image(), n.ID)
+	rolledBack := n.Dirs.Killed() && check.RolledBack(ctx, n.Image(), n.ID)
 	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
 	pasts = map[model.ShardID]controller.Past{}
 	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image, rolledBack) })

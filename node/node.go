@@ -102,7 +102,7 @@ func New(o Options) *Node {
 		Controls: func() bool { return n.ControllerID() == n.ID }, Held: o.Dirs.RetentionHeld,
 		Settings: n.Settings, Shard: n.reconciler.shard, CatchUp: n.catchUp, RPC: n.RPC, Logger: o.Logger})
 	n.Health = health.New(health.Options{NodeID: n.ID, Config: o.Config.Cluster, Stores: o.Dirs.Stores(), Raft: o.Raft, Image: n.Image,
-		RPC: n.RPC, Work: n.Work, Logger: o.Logger})
+		RPC: n.RPC, Work: n.Work, Logger: o.Logger, StateApart: o.Dirs.StateApart()})
 	n.Repair = repair.New(repair.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,
 		Retiring: n.reconciler.retiring,
 		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, Logger: o.Logger})

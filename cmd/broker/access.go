@@ -27,8 +27,9 @@ const bootstrapTimeout = 10 * time.Second
 
 // accessParts holds the broker's state for authentication, authorization and the audit log.
 type accessParts struct {
-	lastRun protection
-	waived  config.Protection // What the cluster enforces but this run does not.
+	lastRun  protection        // by the file beside the cluster state and its copies
+	recorded protection        // by that file alone
+	waived   config.Protection // What the cluster enforces but this run does not.
 
 	watch     sync.WaitGroup
 	stopWatch context.CancelFunc

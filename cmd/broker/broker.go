@@ -248,6 +248,9 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	defer context.AfterFunc(ctx, b.giveUp)()
 	client := cluster.NewClient(patient{b}, offline.ClusterMachine, b.machine)
 	if b.peers == nil {
+		if err := b.watchConfigs(ctx); err != nil {
+			return err
+		}
 		if err := settleLevel(ctx, client); err != nil {
 			return err
 		}
@@ -264,11 +267,6 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	}
 	if err := checkStatic(b.machine.Image(), b.config); err != nil {
 		return err
-	}
-	if b.peers == nil {
-		if err := b.watchConfigs(ctx); err != nil {
-			return err
-		}
 	}
 	b.node = node.New(node.Options{Bucket: b.objects.bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
 		Controller: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine),

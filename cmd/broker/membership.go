@@ -9,11 +9,12 @@ import (
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node/datadir"
 	"millrace/node/membership"
 )
 
 // IsMember reports whether one of the data directories remembers that it belongs to a cluster.
-func IsMember(dataDirs []string) bool { return slices.ContainsFunc(dataDirs, membership.IsMember) }
+func IsMember(dataDirs []string) bool { return slices.ContainsFunc(dataDirs, datadir.OfMember) }
 
 // applyMembership gives a member the settings of a cluster, also without --cluster.
 func (b *Broker) applyMembership() error {
@@ -45,7 +46,8 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 			registered := b.machine.Image().Broker(nodeID)
 			return registered != nil && registered.Stopped
 		},
-		OnWait: b.waitFor,
+		OnRecord: func() { b.dirs.UpdateCopies(datadir.MemberName) },
+		OnWait:   b.waitFor,
 	})
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 	"millrace/objstore"
 )
 
-// TierDirName is the directory, beside the cluster state, that serves as the object store if no URL is set.
+// TierDirName is the subdirectory of a data directory that serves as the object store if no URL is set.
 const TierDirName = "tier"
 
 // staleName is the file beside the cluster state that marks it as older than its object store.
@@ -106,13 +106,7 @@ func (b *Broker) openObjectStore() error {
 		}
 		return nil
 	}
-	if t.URL == "" {
-		t.Dir = filepath.Join(filepath.Dir(b.dirs.StateDir()), TierDirName)
-		if err := diskio.MakeHostDir(t.Dir); err != nil {
-			return err
-		}
-	}
-	store, closeStore, err := OpenStore(t, b.program.Environ)
+	store, closeStore, err := b.openOwnStore(t)
 	if err != nil {
 		return err
 	}
@@ -121,6 +115,26 @@ func (b *Broker) openObjectStore() error {
 		Protection: sharedProtection(b.config), Decode: offline.BackedUpImage,
 		StaleFile: filepath.Join(filepath.Dir(b.dirs.StateDir()), staleName), Logger: b.log})}
 	return nil
+}
+
+// openOwnStore is OpenStore, with TierDirName as the default.
+func (b *Broker) openOwnStore(t config.Tier) (store objstore.Store, closeStore func(), err error) {
+	if t.URL != "" {
+		return OpenStore(t, b.program.Environ)
+	}
+
+	dir, cause := b.dirs.Subdirectory(TierDirName)
+	if cause != nil { // A new store elsewhere would hide this one once its disk is back.
+		refuse := func(context.Context, objstore.Request, func() error) error {
+			return fmt.Errorf("file://%s: %w: %v", dir, objstore.ErrUnavailable, cause)
+		}
+		return objstore.Intercept(objstore.Dir(dir), refuse), func() {}, nil
+	}
+	if err := diskio.MakeHostDir(dir); err != nil {
+		return nil, nil, err
+	}
+	t.Dir = dir
+	return OpenStore(t, nil)
 }
 
 // startBackup runs once the broker serves, so that settings that fail to start are not backed up.

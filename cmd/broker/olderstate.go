@@ -26,15 +26,14 @@ const (
 
 // watchConfigs holds retention on a single broker whose cluster state has lost config changes, since an outdated retention
 // could delete records. A cluster member needs no such check, because it gets a lost state from the other nodes. It must run
-// before the shards get their configs.
+// before this start changes the state, and before the shards get their configs.
 func (b *Broker) watchConfigs(ctx context.Context) error {
 	hold := func() error { return b.dirs.HoldIfConfigsWereLost(b.machine.Image().Version) }
 	if err := datadir.AwaitSpace(ctx, b.log, hold); err != nil {
 		return fmt.Errorf("hold retention, since the cluster state may lack changes of configs: %w", err)
 	}
-	if b.dirs.RetentionHeld() {
-		b.log.Warn("retention and compaction are held: check the configs, which may have gone back, then remove the file",
-			"file", b.dirs.HoldPath())
+	for _, path := range b.dirs.Holds() {
+		b.log.Warn("retention and compaction are held: check the configs, which may have gone back, then remove the file", "file", path)
 	}
 	started := b.machine.Image().Version
 	b.machine.OnChange(func(d cluster.Delta) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/cmd/offline"
 	"millrace/internal/sys"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -55,30 +54,39 @@ func sharedProtection(c *config.Broker) protection {
 }
 
 func (b *Broker) protectionPath() string {
-	return filepath.Join(filepath.Dir(b.dirs.StateDir()), offline.ProtectionName)
+	return filepath.Join(filepath.Dir(b.dirs.StateDir()), datadir.ProtectionName)
 }
 
 // checkProtection refuses settings that enforce less than those of the last run.
 func (b *Broker) checkProtection() error {
-	path, last := b.protectionPath(), &b.access.lastRun
-	text, err := sys.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+	path := b.protectionPath()
+	if text, err := sys.ReadFile(path); !errors.Is(err, fs.ErrNotExist) {
+		b.access.recorded = b.parseProtection(text, err)
 	}
-	if err == nil {
-		err = json.Unmarshal(text, last)
+	b.access.lastRun = b.access.recorded
+	for _, text := range b.dirs.Copies(datadir.ProtectionName) {
+		b.access.lastRun = b.access.lastRun.Union(b.parseProtection(text, nil))
 	}
-	if err != nil {
-		b.log.Warn("cannot read how the last run was secured; assuming logins and ACLs", "path", path, "err", err)
-		*last = protection{Logins: true, Kafka: true, ACLs: true}
-	}
-	if lost := lostProtection(*last, protectionOf(b.config)); lost != "" && !b.config.Access.AllowDowngrade {
+
+	if lost := lostProtection(b.access.lastRun, protectionOf(b.config)); lost != "" && !b.config.Access.AllowDowngrade {
 		return fmt.Errorf("data directory %s was last run with %s, which these settings turn off: "+
 			"start with its settings (--config FILE) or, to open it on purpose, once with --set %s=true. "+
 			"A lost password needs no restart: `millrace user passwd NAME --data-dir DIR`",
 			filepath.Dir(path), lost, config.SecurityDowngrade)
 	}
 	return nil
+}
+
+// parseProtection takes the outcome of reading a record of the last run, and assumes the most if it is damaged.
+func (b *Broker) parseProtection(text []byte, err error) (last protection) {
+	if err == nil {
+		err = json.Unmarshal(text, &last)
+	}
+	if err != nil {
+		b.log.Warn("cannot read how the last run was secured; assuming logins and ACLs", "path", b.protectionPath(), "err", err)
+		return protection{Logins: true, Kafka: true, ACLs: true}
+	}
+	return last
 }
 
 const joinAdvice = "join with this node's secured settings (--config FILE); only a member can be opened, with " + config.SecurityDowngrade
@@ -114,6 +122,7 @@ func (b *Broker) inheritProtection(ctx context.Context, members protection) erro
 		return nil
 	}
 	b.access.lastRun = inherited
+	b.access.recorded = inherited
 	return datadir.AwaitSpace(ctx, b.log, func() error { return datadir.WriteJSON(b.protectionPath(), inherited) })
 }
 
@@ -127,9 +136,13 @@ func (b *Broker) recordProtection() {
 	} else if b.config.Access.AllowDowngrade && b.access.waived == 0 {
 		b.log.Warn(config.SecurityDowngrade + " is not needed for this start: remove it")
 	}
+	if lost == "" && beingClosed(b.config) {
+		now = last
+	}
+
 	var err error
 	switch {
-	case now == last, lost == "" && beingClosed(b.config):
+	case now == b.access.recorded:
 	case now == protection{}:
 		err = sys.Remove(path)
 	default:
@@ -137,5 +150,7 @@ func (b *Broker) recordProtection() {
 	}
 	if err != nil {
 		b.log.Error("cannot record how this run is secured, so the next start is compared with an earlier one", "path", path, "err", err)
+		return
 	}
+	b.dirs.UpdateCopies(datadir.ProtectionName)
 }

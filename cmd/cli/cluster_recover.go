@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -43,8 +42,7 @@ retention settings, so the command creates the file retention.hold. Remove it on
 			if dirs == "" {
 				return usagef("name the surviving node's data directory: --data-dir DIR")
 			}
-			list := strings.Split(dirs, ",")
-			dir := list[max(slices.IndexFunc(list, holdsClusterState), 0)]
+			dir := datadir.FirstOf(strings.Split(dirs, ",")...)
 			defer a.restoreOwner(dir)
 			if err := offline.Recover(cmd.Context(), dir, !dryRun, a.printSurvivor); err != nil {
 				return err
@@ -72,11 +70,6 @@ retention settings, so the command creates the file retention.hold. Remove it on
 	cmd.Flags().StringVarP(&dirs, "data-dir", "d", "", "data directory of the stopped node, as given to serve")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", true, "only show the node's cluster state")
 	return cmd
-}
-
-func holdsClusterState(dir string) bool {
-	_, err := sys.Stat(filepath.Join(dir, datadir.StateName))
-	return err == nil || broker.IsMember([]string{dir})
 }
 
 func (a *App) printSurvivor(s *meta.Survivor) {

@@ -115,8 +115,12 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o offline.R
 	if o.Drill {
 		what = "Restored for a drill. This node never writes to the store"
 	}
+	dirs := strings.Join(o.DataDirs, ",")
+	if loaded.MetadataOnly {
+		dirs = strings.Join(o.DataDirs[1:], ",") + ", metadata.log.dir=" + loaded.MetadataDir
+	}
 	escape.Fprintf(a.Out, "\n%s. Start it as node %d with --data-dir %s, %s=%s and the lost cluster's other settings.\n",
-		what, o.NodeID, strings.Join(o.DataDirs, ","), config.TierURL, loaded.Tier.URL)
+		what, o.NodeID, dirs, config.TierURL, loaded.Tier.URL)
 	if r.FactorsFile != "" {
 		file, err := filepath.Abs(r.FactorsFile)
 		if err != nil {

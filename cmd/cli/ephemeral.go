@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,7 +34,14 @@ func (a *App) serveEphemeral(parent context.Context, flags settings.Flags, start
 		return fmt.Errorf("temporary directory: %w; set TMPDIR to a writable directory", err)
 	}
 	defer os.RemoveAll(dir)
-	flags.DataDir, flags.Set = dir, slices.Clone(flags.Set)
+
+	// The cluster state must end with the records, wherever the settings would put it.
+	const noMetadataDir = "metadata.log.dir="
+	flags.DataDir = dir
+	flags.Set = slices.DeleteFunc(slices.Clone(flags.Set), func(pair string) bool {
+		return strings.HasPrefix(strings.ReplaceAll(pair, " ", ""), noMetadataDir)
+	})
+	flags.Set = append(flags.Set, noMetadataDir)
 	for name, value := range ephemeralDefaults {
 		if _, ok := given[name]; !ok {
 			flags.Set = append(flags.Set, name+"="+value)

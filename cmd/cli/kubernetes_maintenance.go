@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,16 +54,17 @@ func (a *App) kubernetesMaintenanceCommand() *cobra.Command {
 	}
 }
 
-// dataDirStep completes a command that works on one data directory.
+// dataDirStep completes a command that works on the data directory with a node's cluster state.
 func (a *App) dataDirStep(cmd *cobra.Command, step func(ctx context.Context, dir string) error) *cobra.Command {
-	dir := cmd.Flags().StringP("data-dir", "d", "", "the node's data directory; of several, the one with meta")
+	dir := cmd.Flags().StringP("data-dir", "d", "", "the node's data directory; of several, any")
 	cmd.Use, cmd.Args = cmd.Use+" --data-dir DIR", noArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *dir == "" {
 			return usagef("name the node's data directory: --data-dir DIR")
 		}
-		defer a.restoreOwner(*dir)
-		return step(cmd.Context(), *dir)
+		first := datadir.FirstOf(*dir)
+		defer a.restoreOwner(first)
+		return step(cmd.Context(), first)
 	}
 	return cmd
 }
@@ -116,7 +116,7 @@ func (a *App) resumeRetention(_ context.Context, dir string) error {
 	if _, err := os.Stat(dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if err := os.Remove(filepath.Join(dir, datadir.HoldName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := datadir.RemoveHolds(dir); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(a.Out, "retention and compaction run")

@@ -15,6 +15,10 @@ func Settings(settings *config.Broker) (findings []Finding) {
 			findings = append(findings, Finding{Check: "log.dirs", Level: Serious, Found: "Kafka's data", Says: err.Error()})
 		}
 	}
+	if reason := settings.MetadataIgnored; reason != "" {
+		findings = append(findings,
+			Finding{Check: "setting metadata.log.dir", Level: Warning, Found: settings.MetadataSetting.Origin, Says: "ignored: " + reason})
+	}
 	for _, n := range settings.Notices {
 		findings = append(findings, Finding{Check: "setting " + n.Name, Level: Warning, Found: n.Origin, Says: n.Text})
 	}

@@ -36,8 +36,8 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	return errors.Join(err, lock.Close())
 }
 
-// IsMember reports whether a data directory holds the cluster state of a node of a cluster.
-func IsMember(dir string) bool { return membership.IsMember(dir) }
+// IsMember reports whether a data directory belongs to a node of a cluster.
+func IsMember(dir string) bool { return datadir.OfMember(dir) }
 
 func repairShards(dir string, fsys diskio.FS, apply bool, report func(string)) error {
 	found := false
@@ -45,7 +45,7 @@ func repairShards(dir string, fsys diskio.FS, apply bool, report func(string)) e
 		found = true
 		report(line)
 	})
-	if found && membership.IsMember(dir) {
+	if found && IsMember(dir) {
 		report("this is a node of a cluster: after its start it copies what other replicas have, so only the rest is lost")
 	}
 	return err

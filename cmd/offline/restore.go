@@ -30,10 +30,6 @@ import (
 // restoreReaders is how many partitions are looked up in the store at a time.
 const restoreReaders = 16
 
-// ProtectionName is the file in a data directory that records which security the last run enforced, so that a forgotten --config
-// cannot open a secured broker. It is kept apart from the cluster state, so it also survives a repair of that state.
-const ProtectionName = "secured.json"
-
 // factorsName is the file in which a restore leaves the replication factors of the lost cluster. No broker reads it.
 const factorsName = "replication-factors.json"
 
@@ -284,12 +280,12 @@ func (r *Restoration) Apply(ctx context.Context) (err error) {
 	}
 	defer func() {
 		if err != nil { // the next attempt needs an empty directory
-			_ = sys.Remove(filepath.Join(dir, ProtectionName))
+			_ = sys.Remove(filepath.Join(dir, datadir.ProtectionName))
 			_ = sys.Remove(filepath.Join(dir, factorsName))
 		}
 	}()
 	if r.State.Protection != (membership.Protection{}) {
-		if err := datadir.WriteJSON(filepath.Join(dir, ProtectionName), r.State.Protection); err != nil {
+		if err := datadir.WriteJSON(filepath.Join(dir, datadir.ProtectionName), r.State.Protection); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ func BackedUpImage(state []byte) (*cluster.Image, error) {
 // Running reports whether a broker runs on the data directories. If its cluster state can be read, it also returns the directory
 // of that state and the brokers that are registered in it.
 func Running(ctx context.Context, dataDirs []string) (stateDir string, brokers []*cluster.Broker, running bool) {
-	for _, dir := range dataDirs {
+	for _, dir := range datadir.Siblings(dataDirs...) {
 		if !diskio.LockOwned(filepath.Join(dir, datadir.LockName)) {
 			continue
 		}
@@ -53,6 +53,7 @@ func Running(ctx context.Context, dataDirs []string) (stateDir string, brokers [
 
 // StoredImage returns the cluster state in one of the data directories, nil if none can be read.
 func StoredImage(ctx context.Context, dataDirs []string) (image *cluster.Image) {
+	dataDirs = datadir.Siblings(dataDirs...)
 	for i := 0; image == nil && i < len(dataDirs); i++ {
 		image = storedImage(ctx, dataDirs[i])
 	}

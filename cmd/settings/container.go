@@ -35,7 +35,7 @@ func addContainerDefaults(merged config.Settings) {
 		return !set
 	}
 	if unset("log.dirs") && unset("log.dir") {
-		merged["log.dirs"] = config.Setting{Value: VolumeDir(), Origin: originContainer}
+		override(merged, config.Settings{"log.dirs": {Value: VolumeDir(), Origin: originContainer}})
 	}
 	if unset("listeners") {
 		merged["listeners"] = config.Setting{Value: "PLAINTEXT://0.0.0.0:9092", Origin: originContainer}

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -66,13 +67,13 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	if flags.KafkaEnv || flags.Container {
 		fromKafka, err := parseKafkaEnviron(environ, flags.Container)
 		faults = append(faults, err)
-		maps.Copy(merged, fromKafka)
+		override(merged, fromKafka)
 	} else {
 		maps.Copy(merged, noticeKafkaEnviron(environ))
 	}
 	fromEnviron, err := parseEnviron(environ)
 	faults = append(faults, err, resolveFiles(fromEnviron))
-	maps.Copy(merged, fromEnviron)
+	override(merged, fromEnviron)
 	faults = append(faults, checkListen(merged, flags.Listen))
 	sole, _ := soleListener(merged)
 	fromFlags, err := flags.parse(sole)
@@ -80,7 +81,7 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 		moveAdvertised(merged, flags.Listen)
 	}
 	faults = append(faults, err, resolveFiles(fromFlags))
-	maps.Copy(merged, fromFlags)
+	override(merged, fromFlags)
 	bindAdvertised(merged)
 	if flags.Container {
 		addContainerDefaults(merged)
@@ -93,6 +94,23 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 		return nil, err
 	}
 	return merged, nil
+}
+
+// override puts the settings of a source over those of lower precedence. Whoever names other data directories than a file or an
+// environment for Kafka means all data, so its metadata.log.dir is superseded. That value stays, for a node that has its state there.
+func override(merged, source config.Settings) {
+	const metadataDir = "metadata.log.dir"
+	dataDirs := func() config.Setting { return cmp.Or(merged["log.dirs"], merged["log.dir"]) }
+	before := dataDirs()
+	maps.Copy(merged, source)
+
+	state, set := merged[metadataDir]
+	_, together := source[metadataDir]
+	deliberate := !state.Lenient || strings.HasPrefix(state.Origin, "environment "+environPrefix)
+	if now := dataDirs(); set && !together && !deliberate && now.Value != before.Value {
+		state.SupersededBy = now.Origin
+		merged[metadataDir] = state
+	}
 }
 
 // parse converts the flags to settings. An address without a listener name is assigned to the listener sole.

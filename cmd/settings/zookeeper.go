@@ -80,9 +80,9 @@ func hasData(merged config.Settings) bool {
 		}
 	}
 	return slices.ContainsFunc(dirs, func(dir string) bool {
-		_, state := os.Stat(filepath.Join(strings.TrimSpace(dir), datadir.StateName))
-		_, member := os.Stat(filepath.Join(strings.TrimSpace(dir), datadir.MemberName))
-		return state == nil || member == nil
+		dir = strings.TrimSpace(dir)
+		_, state := os.Stat(filepath.Join(datadir.FirstOf(dir), datadir.StateName))
+		return state == nil || datadir.OfMember(dir)
 	})
 }
 

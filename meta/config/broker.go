@@ -29,6 +29,10 @@ type Broker struct {
 	MetadataDir string
 	// MetadataOnly says that the first of DataDirs is not in log.dirs, and so gets no partitions.
 	MetadataOnly bool
+	// MetadataSetting is metadata.log.dir as it was given.
+	MetadataSetting Setting
+	// MetadataIgnored says why a look at the directories has left MetadataDir without effect, or is empty.
+	MetadataIgnored string
 
 	Listeners []Listener // for clients
 	Cluster   Cluster
@@ -139,6 +143,8 @@ type Setting struct {
 	Replaces string
 	// File is the file that the value was read from, if it can be read again.
 	File string
+	// SupersededBy is, for metadata.log.dir, the origin of data directories that a source of higher precedence has named.
+	SupersededBy string
 }
 
 // Reread returns b with its dynamic settings replaced by those of again. waiting lists, sorted, the other settings that differ
@@ -171,6 +177,7 @@ func (b *Broker) WithMetadataDir() *Broker {
 	with := *b
 	others := slices.DeleteFunc(slices.Clone(b.DataDirs), func(dir string) bool { return sameDir(dir, b.MetadataDir) })
 	with.DataDir, with.DataDirs = b.MetadataDir, append([]string{b.MetadataDir}, others...)
+	with.MetadataIgnored = ""
 	with.MetadataOnly = len(others) == len(b.DataDirs)
 	return &with
 }

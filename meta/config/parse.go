@@ -121,6 +121,7 @@ func (p *brokerParser) broker() *Broker {
 		Tier:      p.tier(),
 
 		MetadataDir:          p.value("metadata.log.dir").Text,
+		MetadataSetting:      p.settings["metadata.log.dir"],
 		NodeIDSet:            p.isSet("node.id") || p.isSet("broker.id"),
 		KRaft:                p.isSet(processRoles),
 		AdminListenSet:       p.isSet("millrace.admin.listen"),

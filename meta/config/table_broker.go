@@ -69,7 +69,8 @@ func brokerIdentity() []*Definition {
 		{Name: "metadata.log.dir", Type: String, Null: true,
 			Doc: "The directory in which a new node keeps the cluster state, with groups, offsets and transactions. On a volume " +
 				"of its own, commits do not wait behind records. It gets no partitions unless it is in log.dirs. " +
-				"A node that already has its state in log.dirs keeps it there."},
+				"It is ignored, with a warning, if the node has its state in log.dirs, if the directory is unsuitable, " +
+				"or if it comes from a file whose log.dirs --data-dir replaces."},
 		{Name: cordonedDirs, Type: List, Default: "", Dynamic: true,
 			Doc: "The directories in log.dirs that receive no new partitions. * means all of them, in which case no topic " +
 				"can be created. Existing partitions stay and are still served."},

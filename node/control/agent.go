@@ -33,6 +33,8 @@ type Options struct {
 	Traits   func() cluster.Traits
 	Logger   *slog.Logger
 	Pasts    map[model.ShardID]controller.Past // of the replicas that did not register as intact; may be empty
+	// Diskless, if set, reports whether the broker has lost all storage for records while its Raft log works.
+	Diskless func() bool
 }
 
 // Agent is one broker's part in the control plane. It is safe for concurrent use.

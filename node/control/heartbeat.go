@@ -78,6 +78,9 @@ func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn, barrier func(con
 	if err := barrier(ctx); err != nil {
 		return err
 	}
+	if a.o.Diskless != nil && a.o.Diskless() {
+		return a.standAside(ctx)
+	}
 	a.ReportTraits(ctx)
 	if conn == nil {
 		return a.takeHeartbeat(a.o.Session)
@@ -87,6 +90,15 @@ func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn, barrier func(con
 	}
 	_, err := conn.Receive(nil)
 	return err
+}
+
+// standAside takes the place of a heartbeat on a broker that can store no records. The broker is then fenced, and so leads no new
+// partitions, but keeps its vote. It must not stay the controller, since clients could not reach its coordinators.
+func (a *Agent) standAside(ctx context.Context) error {
+	if !sleep.For(ctx, a.o.Config.HeartbeatInterval) { // The next controller may be in the same state.
+		return ctx.Err()
+	}
+	return errors.Join(errors.New("all data directories have failed"), a.o.Raft.TransferLeadership(ctx))
 }
 
 // ReportTraits brings this broker's traits in the cluster state up to date. If that fails, the next heartbeat tries again.

@@ -22,10 +22,10 @@ const (
 
 // layBallast writes the ballast of each directory that lacks one and has room for it.
 func (d *Set) layBallast(log *slog.Logger) {
-	if len(d.list) == 1 {
+	if len(d.forRecords()) == 1 {
 		return
 	}
-	for _, at := range d.list {
+	for _, at := range d.forRecords() {
 		if at.store.Failed() != nil || at.store.Stalled() != nil {
 			continue
 		}

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"errors"
+	"slices"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -18,13 +19,13 @@ const (
 )
 
 // Evidence returns the Evidence of a shard, on which Ensure must have been called, relative to the broker's last registration.
-// A shard without files may have been in any directory, so it gets the lowest level of all directories. It may block.
+// A shard without files may have been in any directory for records, so it gets the lowest level of those. It may block.
 func (d *Set) Evidence(id model.ShardID, previousBrokerEpoch int64) Evidence {
 	if sh := d.Shard(id); sh != nil && sh.HasFiles() {
 		return sh.Store().Evidence(id, previousBrokerEpoch)
 	}
 	worst := Intact
-	for _, at := range d.list {
+	for _, at := range d.forRecords() {
 		worst = min(worst, at.store.Evidence(id, previousBrokerEpoch))
 	}
 	return worst
@@ -32,6 +33,12 @@ func (d *Set) Evidence(id model.ShardID, previousBrokerEpoch int64) Evidence {
 
 // MayBeSnapshot reports whether the directory with the cluster state may have been restored from a snapshot. It may block.
 func (d *Set) MayBeSnapshot() bool { return d.list[0].store.MayBeSnapshot() }
+
+// Killed reports whether a directory for records looks as after a kill, so that its logs count as complete. One that was rolled back
+// in place looks the same, whatever has happened to the other volumes. It may block.
+func (d *Set) Killed() bool {
+	return slices.ContainsFunc(d.forRecords(), func(at *directory) bool { return !at.store.Clean() && !at.store.MayBeSnapshot() })
+}
 
 // Registering lets the next run adopt the registration that this one is about to propose. After an error the broker may continue.
 // It blocks.

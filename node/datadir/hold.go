@@ -4,56 +4,94 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"math"
 	"path/filepath"
 
 	"millrace/internal/sys"
 )
 
-// Both files are stored next to the cluster state, not in it, so that they survive when it is replaced by an older copy.
-const (
-	// HoldName stops retention and compaction for as long as it exists. Only the operator removes it.
-	HoldName = "retention.hold"
-	// configsName records the version of the cluster state in which configs last changed.
-	configsName = "configs.json"
-)
+// HoldName stops a broker's retention and compaction for as long as any of its data directories has it. Only the operator removes it.
+const HoldName = "retention.hold"
 
 type configsFile struct {
 	StateVersion uint64 `json:"state_version"`
 }
 
-// HoldPath returns the path of the file that stops retention and compaction.
-func (d *Set) HoldPath() string { return filepath.Join(d.list[0].path, HoldName) }
-
-// RetentionHeld reports whether the file at HoldPath exists. It may block.
-func (d *Set) RetentionHeld() bool {
-	_, err := sys.Lstat(d.HoldPath())
-	return err == nil
+// Holds returns the paths of the files that stop retention and compaction. For a further directory that does not answer, its last
+// answer counts. It may block.
+func (d *Set) Holds() (paths []string) {
+	d.list[0].lookForHold()
+	d.inFurther(HoldName, (*directory).lookForHold)
+	for _, at := range d.list {
+		if at.held.Load() {
+			paths = append(paths, filepath.Join(at.path, HoldName))
+		}
+	}
+	return paths
 }
 
-// Hold stops retention and compaction, for use when the cluster state may be missing config changes. dir is the data directory
-// that holds the cluster state.
+func (at *directory) lookForHold() {
+	_, err := sys.Lstat(filepath.Join(at.path, HoldName))
+	at.held.Store(err == nil)
+}
+
+// RetentionHeld reports whether there are Holds. It may block.
+func (d *Set) RetentionHeld() bool { return len(d.Holds()) > 0 }
+
+// Hold stops retention and compaction, for use when the cluster state may be missing config changes.
 func Hold(dir string) error {
 	return writeJSON(filepath.Join(dir, HoldName), map[string]string{"reason": "the cluster state may be missing config changes"})
 }
 
+// RemoveHolds lets retention and compaction go on at the broker that dir belongs to.
+func RemoveHolds(dir string) error {
+	for _, path := range Siblings(dir) {
+		if err := sys.Remove(filepath.Join(path, HoldName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
 // NoteConfigChange durably records that configs changed in a version of the cluster state.
 func (d *Set) NoteConfigChange(stateVersion uint64) error {
-	return writeJSON(filepath.Join(d.list[0].path, configsName), configsFile{stateVersion})
+	if err := writeJSON(filepath.Join(d.list[0].path, configsName), configsFile{stateVersion}); err != nil {
+		return err
+	}
+	d.UpdateCopies(configsName)
+	return nil
 }
 
 // HoldIfConfigsWereLost stops retention and compaction if the cluster state is older than the last config change, or if that
-// cannot be determined. Otherwise an older retention limit or cleanup policy would apply again and could delete records.
+// cannot be determined. Otherwise an older retention limit or cleanup policy would apply again and could delete records. Call it
+// before this start changes the state.
 func (d *Set) HoldIfConfigsWereLost(stateVersion uint64) error {
-	content, err := sys.ReadFile(filepath.Join(d.list[0].path, configsName))
-	if errors.Is(err, fs.ErrNotExist) {
+	var noted uint64
+	if content, err := sys.ReadFile(filepath.Join(d.list[0].path, configsName)); !errors.Is(err, fs.ErrNotExist) {
+		noted = notedVersion(content)
+	}
+	lost := noted > stateVersion
+	for _, content := range d.Copies(configsName) {
+		wentBack := notedVersion(content) > noted // A copy is written after its original.
+		lost = lost || wentBack
+	}
+	if !lost {
+		d.UpdateCopies(configsName)
 		return nil
 	}
-	var noted configsFile
-	if err == nil && json.Unmarshal(content, &noted) == nil && noted.StateVersion <= stateVersion {
-		return nil
-	}
+
 	if err := Hold(d.list[0].path); err != nil {
 		return err
 	}
-	return d.NoteConfigChange(stateVersion)
+	// The broker's registration makes the next version. Noting that one exposes the same old state if it is put back again.
+	return d.NoteConfigChange(stateVersion + 1)
+}
+
+// notedVersion returns the version in a configsFile, or the highest possible one if it is damaged.
+func notedVersion(content []byte) uint64 {
+	var noted configsFile
+	if json.Unmarshal(content, &noted) != nil {
+		return math.MaxUint64
+	}
+	return noted.StateVersion
 }

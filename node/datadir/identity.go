@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"millrace/internal/sys"
 )
@@ -33,8 +34,8 @@ type furtherEntry struct {
 	Path string `json:"path"` // last known path
 }
 
-// identityFile identifies a further directory. Normally only the id matters; the other fields serve error messages and the
-// recovery of a lost furtherFile.
+// identityFile identifies a further directory. Normally only the id matters; the other fields serve FirstOf, error messages
+// and the recovery of a lost furtherFile.
 type identityFile struct {
 	Version int    `json:"version"`
 	ID      string `json:"id"`
@@ -63,8 +64,8 @@ func RoleOf(path string) (r Role, err error) {
 			return r, err
 		}
 	}
-	var list furtherFile
-	if err := readJSON(filepath.Join(path, furtherName), &list); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	list, err := readFurther(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return r, err
 	}
 	for _, e := range list.Further {
@@ -91,11 +92,8 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 	if id, err := readIdentity(first); err == nil && id.ID != "" {
 		return nil, nil, errStateElsewhere(first, id)
 	}
-	var list furtherFile
-	lost := readJSON(filepath.Join(first, furtherName), &list)
-	if lost != nil {
-		list = furtherFile{}
-	}
+	list, lost := readFurther(first)
+	founded, _ := holdsState(first) // Without its state, a node may not know its id.
 	before := slices.Clone(list.Further)
 	known, missing = make([]bool, len(paths)), make([]error, len(paths))
 	unnamed := map[string]bool{} // ids whose directories need their identity file written
@@ -111,7 +109,8 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 				missing[i] = err // as if it had not been opened
 			case id.ID != "" && byID >= 0:
 				at = byID
-			case lost != nil && !empty && id.ID != "" && id.First == first && id.NodeID == nodeID:
+				noteFirst(path, id, first)
+			case lost != nil && !empty && id.ID != "" && id.First == first && (id.NodeID == nodeID || !founded):
 				at = len(list.Further)
 				list.Further = append(list.Further, furtherEntry{ID: id.ID})
 				found++
@@ -119,6 +118,10 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 				unnamed[list.Further[at].ID] = true
 			case !empty && id.ID != "" && id.First != first:
 				return nil, nil, errStateElsewhere(path, id)
+			case !empty && id.ID != "" && id.NodeID == nodeID:
+				return nil, nil, fmt.Errorf("data directory %s has been one of this broker's, but %s does not list it: if it was "+
+					"given up, leave it out of log.dirs; if %s is an older copy, move that file away, and the start writes it again",
+					path, filepath.Join(first, furtherName), first)
 			case !empty:
 				return nil, nil, fmt.Errorf("data directory %s holds files, but is not known to belong with %s "+
 					"(%s there does not list it): check their mounts, or name only one of the two in log.dirs and metadata.log.dir; "+
@@ -160,6 +163,14 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 	return known, missing, writeJSON(filepath.Join(first, furtherName), list)
 }
 
+// noteFirst keeps a further directory's path to the first up to date. After a failure, commands need that path from the operator.
+func noteFirst(path string, id identityFile, first string) {
+	if id.First != first {
+		id.First = first
+		_ = writeJSON(filepath.Join(path, identityName), id)
+	}
+}
+
 // checkListed returns an error if a known directory is missing from log.dirs, or two known directories have the same path.
 func checkListed(further []furtherEntry, paths []string, first string) error {
 	for i, e := range further {
@@ -190,7 +201,8 @@ func whose(path string) (id identityFile, empty, further bool, err error) {
 		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return slices.Contains(names, e.Name()) })
 	}
 	empty = !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return !slices.Contains([]string{identityName, identityName + ".new", LockName, ballastName, "lost+found"}, e.Name())
+		return !slices.Contains([]string{identityName, LockName, ballastName, HoldName, "lost+found",
+			MemberName + copySuffix, ProtectionName + copySuffix, configsName + copySuffix}, strings.TrimSuffix(e.Name(), ".new"))
 	})
 	id, err = readIdentity(path)
 	if unread := (*fs.PathError)(nil); errors.As(err, &unread) && !errors.Is(err, fs.ErrNotExist) {
@@ -198,7 +210,15 @@ func whose(path string) (id identityFile, empty, further bool, err error) {
 	} else if err != nil {
 		id = identityFile{}
 	}
-	return id, empty, has("index") && !has(StateName, StateName+".copy"), nil
+	return id, empty, has(indexName) && !has(StateName, StateName+".copy"), nil
+}
+
+// readFurther returns the list in a first directory, which is empty after an error.
+func readFurther(first string) (list furtherFile, err error) {
+	if err := readJSON(filepath.Join(first, furtherName), &list); err != nil {
+		return furtherFile{}, err
+	}
+	return list, nil
 }
 
 func readIdentity(path string) (id identityFile, err error) {

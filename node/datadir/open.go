@@ -18,8 +18,12 @@ import (
 )
 
 // Find creates any missing data directories, locks them, probes their file systems and checks their identity. It fails if the
-// directory that holds the cluster state cannot be used; any other unusable directory is left offline.
+// directory that holds the cluster state cannot be used, or none for records can; any other unusable directory is left offline.
 func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logger) error {
+	d.log = log
+	if settings.MetadataIgnored != "" {
+		log.Warn("metadata.log.dir is ignored", "origin", settings.MetadataSetting.Origin, "reason", settings.MetadataIgnored)
+	}
 	for _, dir := range settings.DataDirs {
 		if err := CheckNotKafka(dir); err != nil {
 			return err
@@ -29,11 +33,17 @@ func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logge
 	if err != nil {
 		return err
 	}
+	for _, path := range paths {
+		d.list = append(d.list, &directory{path: absolute(path)})
+	}
+	d.list[0].stateOnly = settings.MetadataOnly
+	d.stateApart = settings.MetadataOnly && countShards(paths[0]) == 0 // It has some if it was in log.dirs once.
+
+	disk := diskio.Options{Backend: settings.IOBackend, RingBytesMin: settings.RingBytesMin,
+		BesideOthers: len(d.forRecords()) > 1, Logger: log}
 	opened := make([]bool, len(paths))
-	for i, path := range paths {
-		at := &directory{path: absolute(path), stateOnly: i == 0 && settings.MetadataOnly}
-		d.list = append(d.list, at)
-		err := at.open(settings, i > 0, log)
+	for i, at := range d.list {
+		err := at.open(disk, i > 0)
 		if err != nil && (i == 0 || errors.Is(err, diskio.ErrLocked)) {
 			return err
 		}
@@ -48,10 +58,7 @@ func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logge
 	if err != nil {
 		return err
 	}
-	if settings.MetadataDir != "" && absolute(settings.MetadataDir) != absolute(paths[0]) {
-		log.Warn("metadata.log.dir applies only to new nodes", "cluster_state", paths[0],
-			"remedy", "remove the setting; or add a new node with it, and then run `millrace cluster remove` for this one")
-	}
+
 	for i, at := range d.list {
 		at.known = known[i]
 		if at.cause == nil {
@@ -60,19 +67,36 @@ func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logge
 		if at.cause != nil {
 			log.Error("data directory cannot be used: its partitions answer KAFKA_STORAGE_ERROR "+
 				"until it is repaired and the broker restarts", "dir", at.path, "err", at.cause)
+			continue
 		}
+		at.identified = true
+		at.lookForHold()
 	}
-	return nil
+	if err := d.checkUsable(); err != nil {
+		return err
+	}
+	return AwaitSpace(ctx, log, d.restoreMember)
+}
+
+// checkUsable refuses a start without any directory for records. The node would serve nothing, and yet be given new partitions.
+func (d *Set) checkUsable() error {
+	var causes []error
+	for _, at := range d.forRecords() {
+		if at.cause == nil {
+			return nil
+		}
+		causes = append(causes, fmt.Errorf("%s: %w", at.path, at.cause))
+	}
+	return fmt.Errorf("no data directory can be used: %w", errors.Join(causes...))
 }
 
 // open creates, probes and locks the directory.
-func (at *directory) open(settings *config.Broker, further bool, log *slog.Logger) error {
+func (at *directory) open(o diskio.Options, further bool) error {
 	dir := at.path
 	if err := diskio.MakeHostDir(dir); err != nil {
 		return fmt.Errorf("data directory: %w; set log.dirs (--data-dir) to one that can be written", err)
 	}
-	fs, err := diskio.Open(dir, diskio.Options{Backend: settings.IOBackend, RingBytesMin: settings.RingBytesMin,
-		BesideOthers: len(settings.DataDirs) > 1, Logger: log})
+	fs, err := diskio.Open(dir, o)
 	if err != nil {
 		return unwritable(dir, fmt.Errorf("data directory: %w", err))
 	}
@@ -126,11 +150,8 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 	// Each partition keeps up to two blocks of ended transactions in memory.
 	const archiveBlock, limitPerTransaction = 512, 2 << 20
 	o.ArchiveBlock = int(settings.Memory.Fit(archiveBlock, limitPerTransaction))
-	n := len(d.list)
-	if n > 1 && d.list[0].stateOnly {
-		n--
-	}
-	if n > 1 {
+	if n := len(d.forRecords()); n > 1 {
+		o.HasSiblings = true
 		o.EnsureDefaults()
 		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)
 		o.MappingsMax = o.OpenSegmentsMax
@@ -140,12 +161,11 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 	return o
 }
 
-// Open opens the stores in parallel. Only a failure of the first directory is fatal; another one goes offline.
+// Open opens the stores in parallel. A directory that fails goes offline, unless it is the first, or the last one for records.
 func (d *Set) Open(ctx context.Context, o engine.Options) error {
 	// The manual has the operator move the cluster state out of a restored directory, so its absence is the sign of a restore.
 	_, err := sys.Stat(d.StateDir())
 	o.MayBeRestored = errors.Is(err, os.ErrNotExist)
-	o.HasSiblings = len(d.list) > 1
 	errs := make([]error, len(d.list))
 	var opening sync.WaitGroup
 	for i, at := range d.list {
@@ -177,5 +197,8 @@ func (d *Set) Open(ctx context.Context, o engine.Options) error {
 		})
 	}
 	opening.Wait()
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return d.checkUsable()
 }

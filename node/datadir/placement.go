@@ -36,7 +36,7 @@ func (d *Set) Cordoned(store *engine.Store) (it, all bool) {
 // Prefer names the store for a shard that this broker does not have yet, so that it need not be copied twice. The wish is
 // ignored if the store is cordoned, failed or full when the shard arrives, and does not outlast a restart.
 func (d *Set) Prefer(id model.ShardID, store *engine.Store) {
-	if len(d.list) == 1 {
+	if len(d.forRecords()) == 1 {
 		return
 	}
 	d.mu.Lock()
@@ -50,12 +50,12 @@ func (d *Set) Prefer(id model.ShardID, store *engine.Store) {
 // pick chooses the directory for a new shard. A shard uses no space before its first append, so pick reserves a segment for it
 // at once; otherwise all shards of a topic would go to one disk.
 func (d *Set) pick(id model.ShardID, segmentBytes int64) *directory {
-	if len(d.list) == 1 {
-		return d.list[0]
+	if list := d.forRecords(); len(list) == 1 {
+		return list[0]
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, at := range d.list {
+	for _, at := range d.forRecords() {
 		at.look(segmentBytes)
 	}
 	best := roomiest(d.candidates(segmentBytes))
@@ -76,9 +76,9 @@ func (d *Set) pick(id model.ShardID, segmentBytes int64) *directory {
 // unless all are, and those that are nearly full beside a better one. That is judged by the space that is really spare: the
 // segments reserved for empty shards soon exceed any disk, and would make a full one look as good as the others.
 func (d *Set) candidates(segmentBytes int64) []*directory {
-	open := slices.DeleteFunc(slices.Clone(d.list), func(at *directory) bool { return at.cordoned })
+	open := slices.DeleteFunc(slices.Clone(d.forRecords()), func(at *directory) bool { return at.cordoned })
 	if len(open) == 0 {
-		open = d.list
+		open = d.forRecords()
 	}
 	low := func(at *directory) bool { return at.spare < max(segmentBytes, at.total/nearlyFull) }
 	return slices.DeleteFunc(slices.Clone(open), func(at *directory) bool {

@@ -4,13 +4,16 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"millrace/diskio"
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/sys"
 	"millrace/meta/config"
 )
 
@@ -18,6 +21,7 @@ import (
 const (
 	LockName  = "broker.lock"
 	StateName = "meta" // the cluster state
+	indexName = "index"
 )
 
 // Set is a broker's data directories. The one that holds the cluster state comes first, and the others follow in the order of
@@ -26,8 +30,12 @@ type Set struct {
 	// Producers is the budget that the stores share. EngineOptions sets it.
 	Producers *engine.ProducerBudget
 
-	list []*directory
-	mu   sync.Mutex // Guards preferred, and the fields of each directory from looked on.
+	list       []*directory
+	stateApart bool // see StateApart
+	log        *slog.Logger
+	chores     sync.WaitGroup
+
+	mu sync.Mutex // Guards preferred, and the fields of each directory from looked on.
 
 	preferred map[model.ShardID]*engine.Store // see Prefer
 
@@ -44,7 +52,11 @@ type directory struct {
 	known bool  // it may hold partitions from before the start
 	cause error // why it cannot be opened
 
-	stateOnly bool // it is metadata.log.dir, and not in log.dirs
+	stateOnly  bool // it is metadata.log.dir, and not in log.dirs
+	identified bool // Find has locked it, and it is this broker's
+
+	held   atomic.Bool // it had HoldName at the last look
+	chores sync.Map    // the name of a file to its *chore
 
 	looked time.Time // when the following four were last measured
 	spare  int64     // what can be written before the directory is full
@@ -53,6 +65,36 @@ type directory struct {
 	shards int
 
 	cordoned bool // it gets no new partitions
+}
+
+// StateApart reports whether the first directory is for the cluster state alone. Its store has no shards, and serves only to watch
+// and scrub that volume.
+func (d *Set) StateApart() bool { return d.stateApart }
+
+// forRecords returns the directories that have or get partitions.
+func (d *Set) forRecords() []*directory {
+	if d.stateApart {
+		return d.list[1:]
+	}
+	return d.list
+}
+
+// Subdirectory returns the path of a subdirectory for records that the broker has once: where it exists, or else in the first
+// directory for records. The error says that it may be in a directory that cannot be used.
+func (d *Set) Subdirectory(name string) (string, error) {
+	for _, at := range slices.Concat(d.forRecords(), d.list[:1]) {
+		path := filepath.Join(at.path, name)
+		if _, err := sys.Lstat(path); err == nil {
+			return path, nil
+		}
+	}
+	for _, at := range d.list {
+		if d.stateApart && at.known && !at.identified {
+			return filepath.Join(at.path, name), at.cause
+		}
+	}
+	usable := slices.IndexFunc(d.forRecords(), func(at *directory) bool { return at.cause == nil })
+	return filepath.Join(d.forRecords()[usable].path, name), nil
 }
 
 // Shard returns a shard that Ensure has opened, or nil. It does not block or allocate.
@@ -101,7 +143,7 @@ func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*eng
 	}
 	if at == nil {
 		at = d.pick(id, spec.Config.SegmentBytes)
-		spec.Record = len(d.list) > 1
+		spec.Record = len(d.forRecords()) > 1
 	}
 	return at.store.EnsureShard(id, spec)
 }
@@ -132,7 +174,7 @@ func (d *Set) Drop(ids []model.ShardID, moved map[model.ShardID]bool) error {
 // SyncRecords fsyncs the records of which directory each new shard is in. If a record is lost in a crash, the next start
 // assumes that the shard is in an offline directory, if there is one.
 func (d *Set) SyncRecords(log *slog.Logger) {
-	if len(d.list) == 1 {
+	if len(d.forRecords()) == 1 {
 		return
 	}
 	for _, at := range d.list {
@@ -147,19 +189,26 @@ func (d *Set) Clean() bool {
 	return !slices.ContainsFunc(d.list, func(at *directory) bool { return !at.store.Clean() })
 }
 
-// Failed returns the errors of the directories that have failed. If all have, nothing can be served.
+// Failed returns the errors of the directories that have failed. If all those for records have, nothing can be served.
 func (d *Set) Failed() (errs []error, all bool) {
 	for _, at := range d.list {
 		if err := at.store.Failed(); err != nil {
 			errs = append(errs, err)
 		}
 	}
-	return errs, len(errs) == len(d.list)
+	return errs, d.allFailed()
 }
+
+func (d *Set) allFailed() bool {
+	return !slices.ContainsFunc(d.forRecords(), func(at *directory) bool { return at.store.Failed() == nil })
+}
+
+// OnlyStateLeft reports whether all directories for records have failed beside one for the cluster state alone. It does not block.
+func (d *Set) OnlyStateLeft() bool { return d.stateApart && d.allFailed() }
 
 // upkeep returns one directory's share of the broker-wide compaction limits.
 func (d *Set) upkeep(u config.Upkeep) engine.Upkeep {
-	n := int64(len(d.list))
+	n := int64(len(d.forRecords()))
 	part := engine.Upkeep{CleanInterval: u.CleanInterval, CleanMemoryBytes: max(u.CleanMemoryBytes/n, 1<<20),
 		CleanBytesPerSecond: u.CleanBytesPerSecond, ProducerExpiration: u.ProducerIDExpiration, ScrubPeriod: u.ScrubPeriod}
 	if part.CleanBytesPerSecond != 0 {
@@ -183,6 +232,7 @@ func (d *Set) Close() error {
 
 // Release closes the directories' file systems and releases their locks.
 func (d *Set) Release() error {
+	d.chores.Wait()
 	var errs []error
 	for _, at := range d.list {
 		if at.fs != nil {

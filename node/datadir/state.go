@@ -9,45 +9,76 @@ import (
 	"syscall"
 
 	"millrace/internal/sys"
-	"millrace/meta/config"
 )
 
-// MemberName is the file that marks a member of a cluster. It is stored next to the cluster state, not in it, so that it
-// survives the loss of that state.
-const MemberName = "member.json"
-
-// stateFirst returns log.dirs with the directory that holds the cluster state in front. If none does, the order stays and
-// a new cluster begins in the first.
+// stateFirst returns log.dirs with the directory that holds the cluster state in front. If none does, that is the one that has
+// lost it. Otherwise the order stays, and a new cluster begins in the first.
 func stateFirst(paths []string) ([]string, error) {
+	inFront := func(i int) []string { return slices.Concat(paths[i:i+1], paths[:i], paths[i+1:]) }
 	var unknown error
 	for i, path := range paths {
 		holds, err := holdsState(path)
 		if holds {
-			return slices.Concat(paths[i:i+1], paths[:i], paths[i+1:]), nil
+			return inFront(i), nil
 		}
 		if err != nil && i > 0 { // errors of the first directory are reported when it is opened
 			unknown = fmt.Errorf("data directory %s cannot be read and may hold the cluster state, which no other one does: %w; "+
 				"make it readable or, if it is new, leave it out of log.dirs", path, err)
 		}
 	}
+
+	for i, path := range paths {
+		if isFirstOf(absolute(path), paths) {
+			return inFront(i), unknown
+		}
+	}
 	return paths, unknown
 }
 
-// WithMetadataDir puts metadata.log.dir into effect, unless the node was set up without it.
-func WithMetadataDir(settings *config.Broker) *config.Broker {
-	with := settings.WithMetadataDir()
-	if with == settings {
-		return settings
-	}
-	founded, _ := holdsState(with.DataDir) // Opening the directory reports the error.
-	for _, path := range with.DataDirs[1:] {
-		holds, _ := holdsState(path)
-		id, empty, further, _ := whose(path)
-		if holds || !founded && !empty && (further || id.ID != "") && id.First != absolute(with.DataDir) {
-			return settings
+// FirstOf returns the directory with the cluster state of the broker that dirs belong to, which need not be among them. If it
+// finds none, it returns the first of dirs.
+func FirstOf(dirs ...string) string {
+	for _, dir := range dirs {
+		if holds, _ := holdsState(dir); holds {
+			return dir
 		}
 	}
-	return with
+	for _, dir := range dirs {
+		if id, _ := readIdentity(dir); id.First != "" && lists(id.First, id.ID, dir) {
+			return id.First
+		}
+	}
+	return dirs[0]
+}
+
+// lists reports whether first has the further directory of an id at dir. The path matters, since the copy of a directory, such as a
+// backup, must not lead to the original's broker.
+func lists(first, id, dir string) bool {
+	list, _ := readFurther(first)
+	return slices.ContainsFunc(list.Further, func(e furtherEntry) bool { return e.ID == id && locate(e.Path).path == locate(dir).path })
+}
+
+// Siblings returns dirs, followed by the other data directories of their broker.
+func Siblings(dirs ...string) []string {
+	if len(dirs) == 0 {
+		return nil
+	}
+	all := slices.Clone(dirs)
+	include := func(dir string) {
+		if !slices.ContainsFunc(all, func(known string) bool { return absolute(known) == absolute(dir) }) {
+			all = append(all, dir)
+		}
+	}
+
+	first := FirstOf(dirs...)
+	include(first)
+	list, _ := readFurther(first)
+	for _, e := range list.Further {
+		if locate(FirstOf(e.Path)).path == locate(first).path {
+			include(e.Path)
+		}
+	}
+	return all
 }
 
 // holdsState reports whether a directory has the cluster state, or traces of a lost one.
@@ -79,15 +110,20 @@ func CheckNoShards(dir string) error {
 	if further, _ := readIdentity(dir); further.First != "" {
 		return nil // the state is in the first directory
 	}
+	if shards := countShards(dir); shards > 0 {
+		return stateLost(dir, shards, filepath.Join(dir, StateName))
+	}
+	return nil
+}
+
+// countShards counts the logs in a directory, which need not be open.
+func countShards(dir string) int {
 	entries, _ := sys.ReadDir(dir)
 	shards := slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
 		_, err := sys.Lstat(filepath.Join(dir, e.Name(), "shard.json"))
 		return err != nil
 	})
-	if len(shards) == 0 {
-		return nil
-	}
-	return stateLost(dir, len(shards), filepath.Join(dir, StateName))
+	return len(shards)
 }
 
 // stateLost returns the error for a directory that holds shards but has no cluster state to describe them.

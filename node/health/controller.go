@@ -19,7 +19,7 @@ const controllerQuery rpc.Query[struct{}, int32] = "health.controller"
 func (m *Monitor) watchController(session cluster.Session) {
 	for sleep.For(m.ctx, verdict.SampleEvery) {
 		var named []int32
-		if !m.leased() && m.o.Image().Current(session) {
+		if !m.leased() && m.o.Image().Current(session) && !m.Report().onlyStateLeft() {
 			named = askEach(m.ctx, findingsWait, m.neighbours(), func(ctx context.Context, id int32) (int32, error) {
 				return controllerQuery.Ask(ctx, m.o.RPC, id, struct{}{})
 			})

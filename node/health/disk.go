@@ -123,7 +123,7 @@ func (m *Monitor) answerWaitingLocked(d *disk) {
 
 // separateRingsLocked keeps writes that hang in io_uring from holding up those to other disks; see engine.Store.AvoidRings.
 func (m *Monitor) separateRingsLocked() {
-	if len(m.disks) == 1 {
+	if len(forRecords(m.disks, m.o.StateApart)) == 1 {
 		return
 	}
 	overdue := false

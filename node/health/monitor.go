@@ -28,6 +28,8 @@ type Options struct {
 	RPC    *rpc.Endpoint
 	Work   *work.Scheduler
 	Logger *slog.Logger
+
+	StateApart bool // The first of Stores has no shards.
 }
 
 // Monitor watches one node. It is safe for concurrent use.
@@ -102,6 +104,14 @@ func (m *Monitor) Close() {
 	m.mu.Unlock()
 	m.workers.Wait()
 	m.probes.Wait()
+}
+
+// forRecords leaves the first of disks out if it is for the cluster state alone.
+func forRecords[T any](disks []T, stateApart bool) []T {
+	if stateApart {
+		return disks[1:]
+	}
+	return disks
 }
 
 func (m *Monitor) now() time.Duration { return time.Since(m.began) }

@@ -22,6 +22,8 @@ type Report struct {
 	LostController int32 // that controller; valid only with ControllerLink
 	// Findings are for the operator. Each names what is wrong and what was done.
 	Findings []Finding
+
+	stateApart bool // see Options
 }
 
 // DiskReport is the state of one data directory.
@@ -48,14 +50,19 @@ func (m *Monitor) Report() *Report { return m.report.Load() }
 
 // OwnFault reports whether a lack of contact with the controller is this node's own trouble, so that clients are better off elsewhere.
 func (r *Report) OwnFault() bool {
-	return r.Disks[0].Evacuated || r.Disks[0].Unwritable || r.ControllerLink != ""
+	return r.Disks[0].Evacuated || r.Disks[0].Unwritable || r.ControllerLink != "" || r.onlyStateLeft()
 }
 
-// Unusable reports whether the node is of no use to clients: none of its data directories works, or the trouble of the one with the
+// onlyStateLeft reports whether all directories for records have failed beside that of the cluster state, which ends the heartbeats.
+func (r *Report) onlyStateLeft() bool {
+	return r.stateApart && !slices.ContainsFunc(r.Disks[1:], func(d DiskReport) bool { return !d.Failed })
+}
+
+// Unusable reports whether the node is of no use to clients: no directory for records works, or the trouble of the one with the
 // Raft log has cost it its lease, which cutOff means.
 func (r *Report) Unusable(cutOff bool) bool {
 	works := func(d DiskReport) bool { return !d.Sick && !d.Unwritable && !d.Failed }
-	return !slices.ContainsFunc(r.Disks, works) || cutOff && (r.Disks[0].Sick || r.Disks[0].Unwritable)
+	return !slices.ContainsFunc(forRecords(r.Disks, r.stateApart), works) || (cutOff && (r.Disks[0].Sick || r.Disks[0].Unwritable))
 }
 
 // Texts returns the text of each finding.
@@ -78,7 +85,7 @@ func (r *Report) add(subject, state, format string, args ...any) *Finding {
 
 func (m *Monitor) publishLocked() {
 	r := &m.draft
-	*r = Report{Disks: r.Disks[:0], Clocks: m.clocks}
+	*r = Report{Disks: r.Disks[:0], Clocks: m.clocks, stateApart: m.o.StateApart}
 	for _, d := range m.disks {
 		r.Disks = append(r.Disks, DiskReport{d.store.Dir(), d.delay.Write, d.delay.Read, d.Stalled, d.Evacuated,
 			d.store.ReadsStalled(), d.Sick, d.writes.Unwritable, d.store.Failed() != nil})

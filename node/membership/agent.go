@@ -24,6 +24,8 @@ type Options struct {
 	Meta     meta.Options // Start fills in Cluster.
 	// CheckEmpty returns an error if the data directories hold partitions. Only a node that knows its cluster may have any.
 	CheckEmpty func() error
+	// OnRecord, if set, is called whenever the file datadir.MemberName has been written or found up to date.
+	OnRecord func()
 	// CheckAddress, if set, may refuse the address that the peer port is bound to, before any peer learns of it.
 	CheckAddress func(listen string) error
 	// OnWait is called with the reason why the start is waiting, and with nil when the wait is over.

@@ -71,8 +71,9 @@ func (a *Agent) claim(id meta.Identity) (meta.Identity, error) {
 			id.NodeID = s.NodeID
 		}
 		if err := a.options.CheckEmpty(); err != nil {
-			return id, fmt.Errorf("%w. If that disk is lost for good, move this node's other data directories away and start it "+
-				"empty: it copies its replicas from their leaders", err)
+			return id, fmt.Errorf("%w. If that disk is lost for good, write %s to %s, with the ids that `millrace cluster status` "+
+				"shows: the node then gets the state from the others and keeps its records",
+				err, `{"version": 1, "cluster_id": "ID", "node_id": N}`, a.recordPath())
 		}
 	case r.ClusterID != "" && (r.ClusterID != id.ClusterID || r.NodeID != id.NodeID):
 		return id, fmt.Errorf("%s belongs to node %d of cluster %s, but the cluster state beside it belongs to node %d of cluster %s; "+

@@ -65,12 +65,17 @@ func (a *Agent) remember() error {
 	}
 	peers = slices.DeleteFunc(distinct(peers), func(address string) bool { return address == a.self.Address })
 	now := record{recordVersion, a.Meta.ClusterID(), a.self.NodeID, a.self.Address, a.listen, peers}
-	if reflect.DeepEqual(now, a.record) && !a.unsaved {
-		return nil
+	if !reflect.DeepEqual(now, a.record) || a.unsaved {
+		err := datadir.WriteJSON(a.recordPath(), now)
+		a.record, a.unsaved = now, err != nil
+		if err != nil {
+			return err
+		}
 	}
-	err := datadir.WriteJSON(a.recordPath(), now)
-	a.record, a.unsaved = now, err != nil
-	return err
+	if a.options.OnRecord != nil {
+		a.options.OnRecord()
+	}
+	return nil
 }
 
 func addresses(members []meta.Member) (list []string) {

@@ -78,6 +78,8 @@ var kinds = []kind{
 	{message: "copy of the cluster state cannot be read", details: saysDamage, here: powerCut},
 	{message: "retention and compaction wait until retention.hold", here: olderState},
 	{message: "retention and compaction are held", here: olderState},
+	{message: "the node's record of its cluster was lost", here: lostFiles},
+	{message: "file is not copied beside the records", here: refusal},
 	{message: "group's offset is beyond the log's end", here: olderState, anywhere: clients},
 	{message: "copy of the cluster state belongs to another cluster", anywhere: disaster},
 
