@@ -61,6 +61,9 @@ var rules = append([]rule{
 	{"a restart begins a new leader epoch", logOnlyReplica, "meta/cluster/member.go", "d.Leader == c.NodeID", asFalse},
 	{"a reboot lowers the evidence", logLoss, "engine/evidence.go", "level = min(level, Synced)", skipped},
 	{"a restored node is not trusted", logOldCopy, "engine/evidence.go", "s.opts.MayBeRestored", asFalse},
+	{"an old state volume holds retention", logOldCopy, "node/datadir/hold.go", "notedVersion(content) > noted", asFalse},
+	{"a member outlives its state volume", aim{"log", "lost meta volume"}, "node/datadir/guards.go", "i < 0", asTrue},
+	{"a node without a disk for records is fenced", aim{"log", "failed"}, "node/control/heartbeat.go", "a.o.Diskless()", asFalse},
 	{"only an own registration is adopted", aim{"log", "cold backup"}, "engine/registration.go",
 		"slices.Contains(w.file.Attempts, hex.EncodeToString(incarnation[:]))", asTrue},
 	{"a refused start is no clean stop", aim{"log", "old snapshot|hasty"}, "engine/store.go", "s.evidence.closing()", skipped},
@@ -186,6 +189,7 @@ var rules = append([]rule{
 
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
+	"an old state volume holds retention", "a member outlives its state volume", "a node without a disk for records is fenced",
 	"the only copy stays set aside",
 	"the longest log is completed from cut tails", "a damaged Raft log elects no shorter one",
 	"a later marker makes a verification ask the quorum",
