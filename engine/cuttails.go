@@ -38,6 +38,7 @@ type cutTail struct {
 
 // noteCutTails remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
 func (r *shardRecovery) noteCutTails() {
+	r.shard.store.noteCutFiles(r.aside...)
 	w := &r.shard.store.evidence
 	if r.garbled || len(r.headless) > 0 {
 		w.garbled.Add(1)
@@ -62,6 +63,7 @@ func (r *shardRecovery) noteCutTails() {
 		note(path, ondisk.SegmentHeaderSize)
 	}
 	for _, path := range r.headless { // clearTraces renames them
+		r.shard.store.noteCutFiles(path + cutSuffix)
 		note(path+cutSuffix, ondisk.SegmentHeaderSize)
 	}
 	slices.SortFunc(found.files, func(a, b cutTail) int { return strings.Compare(a.path, b.path) })

@@ -279,6 +279,7 @@ func (l *leaving) remove() {
 	if l.suffix == orphanSuffix {
 		l.store.log.Warn("shard of a topic that does not exist is set aside, and its records are kept",
 			"shard", l.id.String(), "topic", l.topicName, "dir", l.aside)
+		l.store.noteSetAside(SetAsideLog{l.id, l.aside})
 		return
 	}
 	l.store.log.Log(context.Background(), perShardLevel(l.id), "shard dropped", "shard", l.id.String(), "topic", l.topicName)

@@ -140,7 +140,7 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 		id, ok := ondisk.ParseShardName(first)
 		switch suffix := filepath.Ext(name); {
 		case !ok:
-		case suffix == damagedSuffix || suffix == movedSuffix:
+		case suffix == damagedSuffix, suffix == movedSuffix, suffix == divergedSuffix, suffix == orphanSuffix:
 			s.noteSetAside(SetAsideLog{id, path})
 		case suffix == deletedSuffix || suffix == futureSuffix:
 			if suffix == futureSuffix { // rename it first, or its removal could race with the shard's next move

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 )
 
-// divergedSuffix marks the directory of a shard that SetAside replaced. Nothing removes it.
+// divergedSuffix marks the directory of a shard that SetAside replaced. Only its topic's deletion removes it.
 const divergedSuffix = ".diverged"
 
 // Reset empties the log and sets its start, high watermark and end to start, which may be lower than before. It heals a
@@ -40,16 +40,22 @@ func (sh *Shard) reset(start int64, suffix string, producers []*producerState) e
 	if err := store.markUnclean(); err != nil {
 		return err
 	}
-	if suffix == divergedSuffix && sh.journaled.Load() { // A replay would not find the renamed files.
+	// Users have deleted the records below start, unless they may have been evicted.
+	deletedBelow, tiered := sh.logStart.Load(), sh.config.Load().RemoteStorage
+	if !tiered {
+		deletedBelow = max(deletedBelow, start)
+	}
+	if suffix == movedSuffix && sh.logEnd.Load() <= deletedBelow {
+		suffix = deletedSuffix
+	}
+	mayBeOnlyCopy := suffix == divergedSuffix || (suffix == movedSuffix && tiered && sh.damaged() == nil)
+	if mayBeOnlyCopy && sh.journaled.Load() { // A replay would not find the renamed files.
 		kept := syncGroup{shards: []*Shard{sh}}
 		if err := kept.sync(store); err != nil {
 			return err
 		}
 	}
 	cause, moved := sh.damaged(), movedLog{Progress: sh.progress()}
-	if suffix == movedSuffix && sh.logEnd.Load() <= max(start, sh.logStart.Load()) {
-		suffix = deletedSuffix
-	}
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
 	inherited := sh.clearLog(start, producers)
 	sh.FailWaiting(ErrNotLeader, nil)
@@ -124,6 +130,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved move
 		case suffix == divergedSuffix:
 			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside)
+			store.noteSetAside(SetAsideLog{sh.id, aside})
 		default:
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}

@@ -33,10 +33,17 @@ type SetAsideLog struct {
 // Moved reports whether the log was reassigned or replaced, rather than damaged.
 func (l SetAsideLog) Moved() bool { return strings.HasSuffix(l.Dir, movedSuffix) }
 
+// Foreign reports whether the log may be of another history, which not even its leader epochs would show. It supplies no repair, and
+// no replica can verify it.
+func (l SetAsideLog) Foreign() bool {
+	return strings.HasSuffix(l.Dir, divergedSuffix) || strings.HasSuffix(l.Dir, orphanSuffix)
+}
+
 // setAsideLogs lists those of a store.
 type setAsideLogs struct {
 	mu   sync.Mutex // a leaf
 	list []SetAsideLog
+	cut  []string // the files with cutSuffix that the start has found or made
 }
 
 // SetAsideLogs returns the logs that are set aside, oldest first. It does not block.
@@ -44,6 +51,40 @@ func (s *Store) SetAsideLogs() []SetAsideLog {
 	s.setAside.mu.Lock()
 	defer s.setAside.mu.Unlock()
 	return slices.Clone(s.setAside.list)
+}
+
+// HasMovedLog reports whether a moved log of a partition is set aside. It does not block.
+func (s *Store) HasMovedLog(id model.ShardID) bool {
+	s.setAside.mu.Lock()
+	defer s.setAside.mu.Unlock()
+	return slices.ContainsFunc(s.setAside.list, func(l SetAsideLog) bool { return l.ID == id && l.Moved() })
+}
+
+// SetAsideBytes returns the size of the logs and the cut segments that are set aside. Files that cannot be found count as removed.
+// It blocks.
+func (s *Store) SetAsideBytes() (bytes int64) {
+	s.setAside.mu.Lock()
+	paths := slices.Clone(s.setAside.cut)
+	s.setAside.mu.Unlock()
+	for _, l := range s.SetAsideLogs() {
+		names, _ := s.fs.List(l.Dir)
+		for _, name := range names {
+			paths = append(paths, filepath.Join(l.Dir, name))
+		}
+	}
+
+	for _, path := range paths {
+		if size, err := s.fs.Size(path); err == nil {
+			bytes += size
+		}
+	}
+	return bytes
+}
+
+func (s *Store) noteCutFiles(paths ...string) {
+	s.setAside.mu.Lock()
+	defer s.setAside.mu.Unlock()
+	s.setAside.cut = append(s.setAside.cut, paths...)
 }
 
 func (s *Store) noteSetAside(l SetAsideLog) {
@@ -130,7 +171,7 @@ func (s *Store) DeleteSetAside(l SetAsideLog) error {
 	if l.Moved() {
 		s.log.Log(context.Background(), perShardLevel(l.ID), "moved log is removed", "dir", l.Dir)
 	} else {
-		s.log.Info("damaged log that was set aside is removed", "dir", l.Dir)
+		s.log.Info("log that was set aside is removed", "dir", l.Dir)
 	}
 	s.setAside.mu.Lock()
 	defer s.setAside.mu.Unlock()

@@ -105,7 +105,7 @@ func New(o Options) *Node {
 		RPC: n.RPC, Work: n.Work, Logger: o.Logger, StateApart: o.Dirs.StateApart()})
 	n.Repair = repair.New(repair.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,
 		Retiring: n.reconciler.retiring,
-		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, Logger: o.Logger})
+		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, WithEvicted: n.Tier.WithEvicted, Logger: o.Logger})
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	reserveQuery.Answer(n.RPC, n.answerReservation)
 	o.Cluster.OnChange(n.onChange)

@@ -60,7 +60,7 @@ func (s *S3) listAfter(ctx context.Context, l *listing, after string, visit func
 			return "", errors.New("the listing repeats names, or is not sorted by name")
 		case o.Key <= after: // Some servers ignore start-after.
 			last, byName = o.Key, false
-		case !visit(Object{Name: o.Key, Size: o.Size, Modified: o.LastModified}):
+		case !visit(Object{Name: o.Key, Size: o.Size, Modified: o.LastModified, ETag: o.ETag}):
 			return "", nil
 		default:
 			last = o.Key

@@ -33,6 +33,7 @@ type Object struct {
 	Name     string // in full, with the prefix
 	Size     int64
 	Modified time.Time // by the store's clock
+	ETag     string    // empty if the store has none
 }
 
 // PutBytes stores data as an object.

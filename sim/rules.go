@@ -175,7 +175,11 @@ var rules = append([]rule{
 	{"subscribers wait for a whole replica", mqttDamage, "node/partition/leader.go", "l.client.node.AwaitsRepair(log.Shard, p.Next)", asFalse},
 
 	// Tiering and the object store.
-	{"only verified records are evicted", storeRot, "node/tier/eviction.go", "s.storeHas(p, l, l.state.LogStart, end)", asTrue},
+	{"only verified records are evicted", storeRot, "node/tier/eviction.go", "s.storeHas(p, l, &p.receipts, from, end)", asTrue},
+	{"only verified records are evicted", sameRule, "node/tier/room.go", "uploaded = at.verifiedEnd(uploaded)",
+		"if at.verifiedEnd(uploaded) < uploaded && %[2]s { %[1]s }"},
+	{"only verified records are evicted", sameRule, "node/tier/verification.go", "run.Match(from, e.End, listed)", asTrue},
+	{"a moved log outlasts the eviction of its records", storeRot, "node/tier/moved.go", "v.Verified = stored", skipped},
 	{"a downloaded log may lack tombstones", aim{"disaster", ""}, "node/tier/prepare.go", "defer shard.RaisePurged(t.End)", skipped},
 	{"an upload needs the store's receipt", storeFaults, "objstore/s3.go", "etagIs(receipt.ETag, sum)", asTrue},
 

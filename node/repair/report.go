@@ -27,6 +27,10 @@ type Report struct {
 	// Moved counts the logs that were moved away, and stay until other replicas have verified their records.
 	Moved int    `json:"moved_logs,omitempty"`
 	Kept  []Kept `json:"kept,omitempty"`
+	// SetAsideBytes is the size of all logs and cut segments that are set aside, as of a few seconds ago.
+	SetAsideBytes int64 `json:"set_aside_bytes,omitempty"`
+	// Foreign lists the diverged and orphaned logs among them, which no replica can verify.
+	Foreign []string `json:"foreign_logs,omitempty"`
 }
 
 // Kept is a log that was set aside, and that no replica has been able to verify.
@@ -85,9 +89,13 @@ func (m *Service) Reports() (all []Report) {
 }
 
 func (s *sweeper) addSetAside(r *Report) {
+	r.SetAsideBytes = s.bytes.Load()
 	for _, l := range s.store.SetAsideLogs() {
 		if l.Moved() {
 			r.Moved++
+		}
+		if l.Foreign() && len(r.Foreign) < reportedMax {
+			r.Foreign = append(r.Foreign, l.Dir)
 		}
 		if k := s.why(l); k.err != nil && time.Since(k.since) >= keptAfter && (l.Moved() || k.named) && len(r.Kept) < reportedMax {
 			r.Kept = append(r.Kept, Kept{l.Dir, k.err.Error(), errors.Is(k.err, engine.ErrOnlyCopy)})

@@ -48,7 +48,7 @@ func (m *Service) answer(_ context.Context, r offerRequest) (patch.Offer, error)
 func (m *Service) offerSetAside(id model.ShardID, r patch.Request) (best patch.Offer, failure error) {
 	for _, store := range m.o.Stores {
 		for _, l := range slices.Backward(store.SetAsideLogs()) {
-			if l.ID != id {
+			if l.ID != id || l.Foreign() {
 				continue
 			}
 			o, err := store.OfferFiles(id, l.Dir, r)

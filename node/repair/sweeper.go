@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"millrace/engine"
@@ -20,6 +21,8 @@ const (
 	sweepRetryMax = time.Hour
 	// keptAfter is how long a repair may take before the files that it needs are reported as the only copy.
 	keptAfter = 5 * time.Second
+	// measureEvery is how often the size of what is set aside is measured while the number of logs stays the same.
+	measureEvery = 5 * time.Second
 )
 
 // verifyQuery asks an in-sync replica to read records from its disk, so that another copy of them may go.
@@ -48,6 +51,10 @@ type sweeper struct {
 	store *engine.Store
 	found chan struct{}
 
+	bytes        atomic.Int64 // of all that is set aside
+	measured     time.Time
+	measuredLogs int
+
 	mu   sync.Mutex // only the goroutine changes kept
 	kept map[engine.SetAsideLog]kept
 }
@@ -75,6 +82,7 @@ func (s *sweeper) run() {
 
 // sweep removes what it can, and reports whether anything may be left.
 func (s *sweeper) sweep() bool {
+	s.measure()
 	all := s.store.SetAsideLogs()
 	for _, id := range s.store.WithCutTails() {
 		all = append(all, engine.SetAsideLog{ID: id})
@@ -86,18 +94,28 @@ func (s *sweeper) sweep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.kept = left
-	return len(all) > 0
+	return len(all) > 0 || s.bytes.Load() > 0
+}
+
+func (s *sweeper) measure() {
+	if logs := len(s.store.SetAsideLogs()); logs != s.measuredLogs || time.Since(s.measured) >= measureEvery {
+		s.bytes.Store(s.store.SetAsideBytes())
+		s.measured = time.Now()
+		s.measuredLogs = logs
+	}
 }
 
 func (s *sweeper) try(l engine.SetAsideLog, k kept, silent map[int32]error) kept {
 	image := s.o.Image()
 	_, p := image.Partition(l.ID)
+	hurried := l.Moved() && s.store.Full() && !errors.Is(k.err, engine.ErrOnlyCopy)
 	switch {
 	case s.ctx.Err() != nil:
 		return k
 	case l.Dir != "" && (p == nil && slices.Contains(image.Deleted(), l.ID.Topic) || !k.since.IsZero() && s.store.Deleted(l)):
 		k.err = s.store.DeleteSetAside(l)
-	case p == nil || time.Now().Before(k.retry):
+	case l.Foreign(): // It goes only with its topic, or by the hand of the operator.
+	case p == nil || (time.Now().Before(k.retry) && !hurried):
 		return k
 	case l.Moved() || l.Dir != "" && !slices.Contains(p.Replicas, s.o.NodeID):
 		k.err = s.store.DiscardSetAside(s.ctx, l, s.verifiers(image, l.ID, p, silent))
@@ -126,11 +144,13 @@ func (s *sweeper) try(l engine.SetAsideLog, k kept, silent map[int32]error) kept
 
 // verifiers lists the in-sync replicas of a partition. silent holds the brokers that are not waited for again in this sweep.
 func (s *sweeper) verifiers(image *cluster.Image, id model.ShardID, p *cluster.Partition, silent map[int32]error) (all []engine.Verifier) {
+	// An outage of the object store must hold up neither writes nor the removal of this node.
+	urgent := s.store.Full() || s.store.Shortfall() > 0 || !slices.Contains(p.Replicas, s.o.NodeID)
 	for _, peer := range slices.Backward(p.ISR) { // The newest has no old rot, and is least likely to lead.
 		if !image.Live(peer) {
 			continue
 		}
-		all = append(all, func(from, end int64) (v engine.Verification, err error) {
+		replica := func(from, end int64) (v engine.Verification, err error) {
 			if err = silent[peer]; err == nil {
 				v, err = verifyQuery.Ask(s.ctx, s.o.RPC, peer, verifyRequest{id.Topic, id.Partition, from, end})
 			}
@@ -138,7 +158,8 @@ func (s *sweeper) verifiers(image *cluster.Image, id model.ShardID, p *cluster.P
 				silent[peer] = err
 			}
 			return v, err
-		})
+		}
+		all = append(all, s.o.WithEvicted(s.ctx, id, replica, urgent))
 	}
 	return all
 }

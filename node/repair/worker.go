@@ -38,7 +38,9 @@ type Options struct {
 	RPC     *rpc.Endpoint
 	// Archive offers what the object store has of a shard.
 	Archive func(context.Context, *engine.Shard, patch.Request) (patch.Offer, error)
-	Logger  *slog.Logger
+	// WithEvicted extends a replica's verifier by what the object store has of the records that the replica has evicted.
+	WithEvicted func(ctx context.Context, id model.ShardID, replica engine.Verifier, urgent bool) engine.Verifier
+	Logger      *slog.Logger
 }
 
 // Service repairs the logs of one broker, and supplies the others with intact copies.

@@ -172,19 +172,7 @@ func (p *partition) cut(a replica.Answer, producers []byte) {
 	}
 	count.Add(1)
 	p.report(level, message, "offset", offset, "high_watermark", high, "log_end", end, "leader", p.state.Leader)
-	run := func() { p.diskJob(func() error { return job(offset) }, p.finish) }
-	shard := p.shard()
-	if !reset || p.r.o.Tier == nil || !shard.Config().RemoteStorage {
-		run()
-		return
-	}
-	p.r.spawn(func() { // This waits for the object store, so it takes no slot of the disk jobs.
-		if err := p.r.o.Tier.KeepOnlyCopy(p.r.ctx, shard, offset); err != nil {
-			p.locked(func() { p.finish(err) })
-		} else {
-			p.locked(run)
-		}
-	})
+	p.diskJob(func() error { return job(offset) }, p.finish)
 }
 
 // finish completes the handling of an answer.

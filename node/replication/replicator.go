@@ -50,7 +50,6 @@ type Tier interface {
 	Ready(*engine.Shard) bool
 	Prepare(ctx context.Context, shard *engine.Shard, epoch int32) error
 	Follow(shard *engine.Shard, leaderStart int64, retry func()) int64
-	KeepOnlyCopy(ctx context.Context, shard *engine.Shard, leaderStart int64) error
 }
 
 // Metrics holds the counters of replication.

@@ -10,16 +10,15 @@ import (
 	"millrace/meta/cluster"
 )
 
-// evictionsMax limits the partitions whose objects are being verified at once. It is above uploadsMax, so that evictions keep up.
-const evictionsMax = 4
-
 // evictionState tracks the evictions of a replica. Service.mu guards it.
 type evictionState struct {
 	verifying bool // a goroutine verifies its objects, or waits for its turn
 
-	// unverified says why the store's copy of the offset suspect could not be verified. Nothing is evicted until it can.
+	// unverified says why the store's copy of the offset suspect could not be verified. Until it can, only an outage lets a
+	// filling disk evict.
 	unverified     error
 	suspect        int64
+	foundBad       bool // one of these failures was a bad object, so nothing is evicted in an outage either
 	verifyFailures int
 	recheckAt      time.Time
 
@@ -60,11 +59,9 @@ func (s *Service) startVerifyingLocked(p *partition, job func()) {
 	}
 	p.verifying = true
 	s.goLocked(func() {
-		select {
-		case s.evictions <- struct{}{}:
+		if s.evictions.acquire(s.ctx) {
 			job()
-			<-s.evictions
-		case <-s.ctx.Done():
+			s.evictions.release()
 		}
 		s.locked(func() { p.verifying = false })
 	})
@@ -80,50 +77,76 @@ func (s *Service) evictable(p *partition) (l lead, ok bool) {
 			return l, false
 		}
 	}
-	return l, l.config.RemoteStorage && !l.config.CleanupCompact && s.writable() == nil && !(leads && s.holdsRemoved(l))
+	s.locked(func() { ok = s.receiptsLoadedLocked(l.shard.Store()) })
+	return l, ok && l.config.RemoteStorage && !l.config.CleanupCompact && s.mayEvict() && !(leads && s.holdsRemoved(l))
 }
 
-// evictStep verifies and evicts the oldest segments below target. It takes about an object's worth of them, so that a large
-// eviction frees space from its beginning, and what it has verified is still fresh.
+// evictStep evicts the records below target that have receipts, if their objects are unchanged. A follower that gets no receipts from
+// its leader reads about an object's worth of records itself, so that a large eviction frees space from its beginning.
 func (s *Service) evictStep(p *partition, l lead, target int64) error {
-	if target <= l.state.LogStart {
+	from := l.state.LogStart
+	if target <= from {
 		return nil
 	}
-	segments, end, bytes := l.shard.Reader().Segments(), l.state.LogStart, int64(0)
-	for _, next := range appendPieces(nil, 0, segments, l.state.LogStart, target) {
-		if bytes < objectBytesMax {
-			end, bytes = next.end, bytes+next.bytes
-		}
+	var coming bool
+	if l.shard.Leads() {
+		s.locked(func() { coming = p.verifiesAheadLocked(l) })
+	} else { // A follower asks even if it has receipts, since the leader may have replaced the objects.
+		coming = s.fetchReceipts(s.ctx, l.id, &p.receipts, max(from, l.tier.Start), target)
 	}
-	if !s.storeHas(p, l, l.state.LogStart, end) {
+	end := min(p.unverifiedFrom(l), target)
+	if end == from && coming {
+		return errOvertaken
+	} else if end == from {
+		end = stepEnd(l, from, target, objectBytesMax)
+	}
+
+	if !s.storeHas(p, l, &p.receipts, from, end) {
 		return errOvertaken
 	}
 	if end <= l.tier.Start { // these records are deleted altogether
 		return l.shard.FollowLogStart(end)
 	}
-	return s.evictBelow(l, segments, end)
+	return s.evictBelow(l, l.shard.Reader().Segments(), end)
+}
+
+// stepEnd returns the end of the segments that hold the given bytes from an offset on, or upTo if that is lower.
+func stepEnd(l lead, from, upTo, bytes int64) int64 {
+	for _, next := range appendPieces(nil, 0, l.shard.Reader().Segments(), from, upTo) {
+		if bytes -= next.bytes; bytes <= 0 {
+			return next.end
+		}
+	}
+	return upTo
 }
 
 // storeHas reports whether the local records [from, end) may go. If not, it records why, and a leader uploads a bad object again.
-func (s *Service) storeHas(p *partition, l lead, from, end int64) bool {
-	err := s.mayDrop(s.ctx, l, from, end)
+func (s *Service) storeHas(p *partition, l lead, receipts *receiptList, from, end int64) bool {
+	err := s.mayDrop(s.ctx, l, receipts, from, end)
+	if err == nil {
+		return true
+	}
 	if bad := asBadObject(err); bad != nil {
 		// The bytes may have been corrupted in transit, or the object deleted because the tier has moved on.
 		if s.o.CatchUp(s.ctx) != nil {
 			return false
 		}
-		from, l.tier = min(max(bad.from, from), end-1), s.image().Tier(l.id)
-		if err = s.mayDrop(s.ctx, l, from, max(min(bad.end, end), from+1)); err == nil {
-			return false
+		l.tier = s.image().Tier(l.id)
+		from = max(bad.from, from)
+		err = s.mayDrop(s.ctx, l, nil, from, max(bad.end, from+1))
+	}
+	if err == nil || errors.Is(err, errOvertaken) || s.ctx.Err() != nil {
+		return false
+	}
+
+	s.noteVerified(p, l, from, err)
+	if bad := asBadObject(err); bad != nil {
+		p.receipts.revoke(bad.from, bad.end)
+		if !l.shard.Leads() {
+			s.reportToLeader(l.id, from)
 		}
 	}
-	if !errors.Is(err, errOvertaken) && s.ctx.Err() == nil {
-		s.noteVerified(p, l, from, err)
-	}
-	if asBadObject(err) != nil && !l.shard.Leads() {
-		s.reportToLeader(l.id, from)
-	}
-	return err == nil
+	return false
 }
 
 // noteVerified records the outcome of a verification that began at an offset, and logs the first of a series of failures.
@@ -135,10 +158,11 @@ func (s *Service) noteVerified(p *partition, l lead, offset int64, cause error) 
 		s.ledgerLocked(l).bad = bad
 	}
 	if cause == nil {
-		p.unverified, p.verifyFailures = nil, 0
+		p.clearUnverifiedLocked()
 		return
 	}
 	known := p.unverified
+	p.foundBad = p.foundBad || bad != nil
 	p.unverified = fmt.Errorf("%s-%d is not evicted, since its copy in the object store cannot be verified (%w): %s",
 		p.topic, p.id.Partition, cause, evictionRemedy(l, leads, cause))
 	p.suspect, p.verifyFailures, p.recheckAt = offset, p.verifyFailures+1, time.Now().Add(backoff(p.verifyFailures))
@@ -152,7 +176,7 @@ func (s *Service) noteVerified(p *partition, l lead, offset int64, cause error) 
 func evictionRemedy(l lead, leads bool, cause error) string {
 	switch {
 	case asBadObject(cause) == nil:
-		return "eviction resumes when it can"
+		return "eviction resumes when it can, and a filling disk evicts what was verified before"
 	case !leads:
 		return "the leader uploads the records again if it has them; if this lasts, make this node the leader or put the object back"
 	case !l.uploads():
@@ -166,16 +190,26 @@ func (s *Service) recheckLocked(p *partition) {
 	if p.unverified == nil || p.renewing || time.Now().Before(p.recheckAt) {
 		return
 	}
-	offset := p.suspect
-	s.startVerifyingLocked(p, func() { s.recheck(p, offset) })
+	offset, receipts := p.suspect, &p.receipts
+	if p.foundBad { // An object can rot without a change in the listing.
+		receipts = nil
+	}
+	s.startVerifyingLocked(p, func() { s.recheck(p, receipts, offset) })
 }
 
-func (s *Service) recheck(p *partition, offset int64) {
-	if l, ok := s.evictable(p); ok && l.state.LogStart <= offset && offset < l.tier.End {
-		s.storeHas(p, l, offset, offset+1)
-	} else {
-		s.locked(func() { p.unverified, p.verifyFailures = nil, 0 })
+func (s *Service) recheck(p *partition, receipts *receiptList, offset int64) {
+	l, ok := s.evictable(p)
+	if !ok || offset < l.state.LogStart || offset >= l.tier.End {
+		s.locked(p.clearUnverifiedLocked)
+	} else if s.storeHas(p, l, receipts, offset, offset+1) {
+		s.noteVerified(p, l, offset, nil)
 	}
+}
+
+func (p *partition) clearUnverifiedLocked() {
+	p.unverified = nil
+	p.foundBad = false
+	p.verifyFailures = 0
 }
 
 // evictBelow raises the local log start to target, below which the store's copy must have been verified.

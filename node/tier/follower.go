@@ -2,8 +2,6 @@ package tier
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -11,7 +9,7 @@ import (
 )
 
 // A leader may have evicted its records long before a follower learns of it: the follower was down, or the leader had a smaller
-// disk while it followed. So a follower verifies the store's copy itself before it drops its own.
+// disk while it followed. So a follower checks the store's copy itself before it drops its own.
 
 // recheckQuery tells a leader of an offset whose object a follower has found bad.
 const recheckQuery rpc.Query[recheckRequest, struct{}] = "tier.recheck"
@@ -34,7 +32,7 @@ func (s *Service) answerRecheck(_ context.Context, r recheckRequest) (struct{}, 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.partitions[r.ID]; p != nil && leads && p.unverified == nil && !p.renewing {
-		s.startVerifyingLocked(p, func() { s.recheck(p, r.Offset) })
+		s.startVerifyingLocked(p, func() { s.recheck(p, nil, r.Offset) })
 	}
 	return struct{}{}, nil
 }
@@ -45,11 +43,10 @@ func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) i
 	if !shard.Config().RemoteStorage {
 		return leaderStart
 	}
-	state := shard.State()
-	l := lead{shard.ID(), shard, state, shard.Config(), s.image().Tier(shard.ID())}
+	l := s.snapshot(shard)
 	// What lies above Evicted was deleted by users, or evicted so lately that the cluster state here does not show it yet.
 	end := min(leaderStart, l.tier.Evicted)
-	if end <= max(state.LogStart, l.tier.Start) {
+	if end <= max(l.state.LogStart, l.tier.Start) {
 		return leaderStart
 	}
 	var p *partition
@@ -71,30 +68,4 @@ func (s *Service) retryFollow(p *partition) {
 	if retry != nil {
 		retry()
 	}
-}
-
-// KeepOnlyCopy precedes a follower's restart at its leader's log start. It sets the log aside unless the store has an intact copy
-// of the records that the leader has evicted. It blocks for as long as the verification makes progress.
-func (s *Service) KeepOnlyCopy(ctx context.Context, shard *engine.Shard, leaderStart int64) error {
-	state := shard.State()
-	l := lead{shard.ID(), shard, state, shard.Config(), s.image().Tier(shard.ID())}
-	var p *partition
-	s.locked(func() { p = s.partitions[l.id] })
-	if p == nil || !l.tier.HasEvicted() || state.Quarantined { // The files of a quarantined log are kept anyway.
-		return nil
-	}
-	limited, stop := whileGrowing(ctx, producersTimeout, s.Metrics.ReadBytes.Load)
-	defer stop()
-	err := s.mayDrop(limited, l, state.LogStart, min(state.LogEnd, leaderStart, l.tier.End))
-	if asBadObject(err) != nil { // Retention may have deleted the object since this node's cluster state was current.
-		if err := s.o.CatchUp(ctx); err != nil {
-			return fmt.Errorf("no majority of the voters confirms the cluster state: %w", err)
-		}
-		l.tier = s.image().Tier(l.id)
-		err = s.mayDrop(limited, l, state.LogStart, min(state.LogEnd, leaderStart, l.tier.End))
-	}
-	if err == nil || ctx.Err() != nil || errors.Is(err, errOvertaken) {
-		return err
-	}
-	return s.setAside(p, shard, leaderStart, err)
 }

@@ -54,7 +54,7 @@ func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 }
 
 // Prepare makes a follower shard ready to lead in an epoch. The store wins any conflict: a log that lacks records of the store
-// downloads them, or is emptied and continues after them. Its files are kept unless the store's copy of them is intact. Prepare
+// downloads them, or is emptied and continues after them. Its files are kept until the store's copy of them is verified. Prepare
 // blocks, and nothing else may change the log meanwhile.
 func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32) (err error) {
 	var p *partition
@@ -120,7 +120,6 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 	if idsAreSafe && s.extend(limited, p, shard, epoch, t) {
 		return nil
 	}
-	unverified := s.mayEmpty(limited, shard, t)
 	var producers []byte
 	if idsAreSafe {
 		producers = s.producers(ctx, p, t)
@@ -128,18 +127,18 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if unverified != nil {
-		if err := s.setAside(p, shard, t.End, unverified); err != nil {
-			return err
-		}
-	}
 	return shard.Restart(t.End, producers)
 }
 
 // mayEmpty returns nil if the store has an intact copy of a log. What the log has beyond the store's records is of another history.
 func (s *Service) mayEmpty(ctx context.Context, shard *engine.Shard, t cluster.Tier) error {
 	l := lead{shard.ID(), shard, shard.State(), shard.Config(), t}
-	return s.mayDrop(ctx, l, l.state.LogStart, min(l.state.LogEnd, t.End))
+	from, end := l.state.LogStart, min(l.state.LogEnd, t.End)
+	err := s.mayDrop(ctx, l, nil, from, end)
+	if asBadObject(err) != nil { // The bytes may have been corrupted in transit.
+		err = s.mayDrop(ctx, l, nil, from, end)
+	}
+	return err
 }
 
 // setAside empties a log and keeps its files, which may be the only intact copy of their records.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 )
@@ -28,6 +29,7 @@ type spare struct {
 // makeRoom evicts uploaded records from the directories that are filling up, whatever the local retention says. Followers do so
 // too, since their disks may be smaller than the leader's.
 func (s *Service) makeRoom() {
+	down := s.outage() != nil
 	var spares map[*engine.Store][]spare
 	for _, p := range s.all() {
 		shard := s.o.Shard(p.id)
@@ -40,8 +42,14 @@ func (s *Service) makeRoom() {
 		}
 		r := shard.Reader()
 		hurries := shard.Leads() && r.Behind(l.uploadFrom())-r.Behind(l.state.LastStable) >= hurriedBytesMin
-		// A replica that has failed its verification is left out, so that the others make room in its place.
-		s.locked(func() { p.wanted, ok = p.wanted || hurries, p.unverified == nil })
+		s.locked(func() {
+			p.wanted = p.wanted || hurries
+			// A replica that has failed its verification is left out, so that the others make room in its place.
+			ok = p.unverified == nil || (down && !p.foundBad)
+			if p.verifying || p.unverifiedFrom(l) < l.tier.End {
+				s.suspectOutageLocked(l)
+			}
+		})
 		if ok && l.tier.Holds() {
 			if spares == nil {
 				spares = map[*engine.Store][]spare{}
@@ -50,7 +58,7 @@ func (s *Service) makeRoom() {
 		}
 	}
 	for store, list := range spares {
-		s.evictOldest(list, store.Shortfall())
+		s.evictOldest(list, store.Shortfall(), down)
 	}
 }
 
@@ -67,11 +75,14 @@ func (s *Service) followed(id model.ShardID) (l lead, ok bool) {
 	return l, follows && !state.Deleted && !state.Quarantined && !l.tier.Behind && !l.tier.CatchingUp
 }
 
-// evictOldest frees about the given bytes in one directory.
-func (s *Service) evictOldest(spares []spare, bytes int64) {
+// evictOldest frees about the given bytes in one directory. While the store is down, it takes only records with receipts.
+func (s *Service) evictOldest(spares []spare, bytes int64, down bool) {
 	var pieces []piece
 	for i, at := range spares {
 		uploaded := min(at.tier.End, at.state.HighWatermark)
+		if down {
+			uploaded = at.verifiedEnd(uploaded)
+		}
 		pieces = appendPieces(pieces, i, at.segments, at.state.LogStart, uploaded)
 	}
 	for i, target := range oldestFirst(pieces, len(spares), bytes) {
@@ -86,12 +97,24 @@ func (s *Service) evictOldest(spares []spare, bytes int64) {
 				s.report(at.p, slog.LevelDebug, "uploaded records cannot be evicted yet", "err", err)
 			}
 		}
-		if target <= at.tier.Start { // these records are deleted altogether
+		switch {
+		case target <= at.tier.Start: // these records are deleted altogether
 			done(at.shard.FollowLogStart(target))
-		} else {
+		case down:
+			done(s.evictBelow(at.lead, at.segments, target))
+		default:
 			s.startEviction(at.p, at.lead, target, done)
 		}
 	}
+}
+
+// verifiedEnd returns the offset, upTo at most, below which the receipts allow the local records to go.
+func (at spare) verifiedEnd(upTo int64) int64 {
+	local := copies.Part{Range: offsets(at.state.LogStart, upTo)}
+	if ok, missing := copies.MayGo(local, at.p.receipts.load().Verified(at.tier.Start)); !ok {
+		return missing
+	}
+	return upTo
 }
 
 // piece is the uploaded part of one segment.

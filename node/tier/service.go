@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -70,12 +71,16 @@ type Service struct {
 	uploads uploader
 	sweeper sweeper
 
-	evictions chan struct{} // a semaphore
+	// Each kind of work has slots of its own, so that long reads delay no eviction.
+	evictions, verifications, receiptFetches, chunkReads semaphore
 
 	mu         sync.Mutex
 	applied    bool // Apply was called
 	started    bool
 	partitions map[model.ShardID]*partition
+	outageState
+
+	receiptsLoaded map[*engine.Store]bool
 }
 
 // partition is a replica on this node of a topic that is or was tiered. Service.mu guards it.
@@ -97,6 +102,8 @@ type partition struct {
 	renewing     bool      // objects are being replaced
 	sweepState
 	evictionState
+	aheadState
+	receipts receiptList // has its own lock
 
 	// unchecked is set while the log may be an old copy: it predates the start, and has been compared with neither the store
 	// nor another leader.
@@ -107,12 +114,18 @@ type partition struct {
 
 // New returns a service. The first Apply must name every topic.
 func New(o Options) *Service {
-	s := &Service{o: o, began: time.Now(), partitions: map[model.ShardID]*partition{}}
+	s := &Service{o: o, began: time.Now(), partitions: map[model.ShardID]*partition{}, receiptsLoaded: map[*engine.Store]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.objects, s.cache = newObjects(s), newCache(s)
-	s.uploads.slots, s.evictions = make(chan struct{}, uploadsMax), make(chan struct{}, evictionsMax)
+	s.uploads.slots = make(chan struct{}, uploadsMax)
+	s.evictions = make(semaphore, verificationsMax)
+	s.verifications = make(semaphore, verificationsMax)
+	s.receiptFetches = make(semaphore, verificationsMax)
+	s.chunkReads = make(semaphore, verificationsMax)
 	s.sweeper = sweeper{garbage: map[string]garbage{}, leftovers: map[leftover]bool{}, purges: map[model.TopicID]purge{}}
 	recheckQuery.Answer(o.RPC, s.answerRecheck)
+	receiptsQuery.Answer(o.RPC, s.answerReceipts)
+	mayEvictQuery.Answer(o.RPC, func(context.Context, struct{}) (bool, error) { return s.mayEvict(), nil })
 	return s
 }
 
@@ -190,6 +203,7 @@ func (s *Service) writable() error {
 // look polls all partitions and starts any work that is due. It does not wait for that work.
 func (s *Service) look() {
 	interval := s.settings().UploadInterval
+	unreached := s.unreached() && !s.o.Alone
 	for _, p := range s.all() {
 		shard := s.o.Shard(p.id)
 		if shard == nil {
@@ -198,6 +212,9 @@ func (s *Service) look() {
 		if s.o.Alone && !shard.Leads() {
 			s.prepareAlone(p, shard)
 		}
+		replica := s.snapshot(shard)
+		p.receipts.trim(replica)
+		s.verifyAhead(p)
 		s.retryFollow(p)
 		l, leads := s.leading(p.id)
 		s.mu.Lock()
@@ -214,6 +231,9 @@ func (s *Service) look() {
 			s.goLocked(func() { s.uploadAll(p) })
 		}
 		s.recheckLocked(p)
+		if unreached || (leads && errors.Is(p.err, objstore.ErrUnavailable)) || (p.unverified != nil && !p.foundBad) {
+			s.suspectOutageLocked(replica)
+		}
 		s.mu.Unlock()
 	}
 	s.cache.expire()
@@ -226,6 +246,10 @@ type lead struct {
 	state  engine.State // local
 	config config.Topic
 	tier   cluster.Tier
+}
+
+func (s *Service) snapshot(shard *engine.Shard) lead {
+	return lead{shard.ID(), shard, shard.State(), shard.Config(), s.image().Tier(shard.ID())}
 }
 
 func (s *Service) leading(id model.ShardID) (l lead, ok bool) {

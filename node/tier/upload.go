@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -132,6 +133,7 @@ func (s *Service) uploadAll(p *partition) {
 		if !errors.Is(err, errOvertaken) {
 			s.noteUpload(p, err)
 		}
+		s.verifyAhead(p)
 		slots = s.nextUpload(p, err == nil)
 	}
 }
@@ -184,6 +186,7 @@ func (s *Service) upload(p *partition) error {
 	if err != nil {
 		return err
 	}
+	p.receipts.revoke(next.Base, math.MaxInt64) // Any receipts of these offsets are for objects that were replaced.
 	for _, f := range chain {
 		s.Metrics.UploadedObjects.Add(1)
 		s.Metrics.UploadedBytes.Add(f.Size)

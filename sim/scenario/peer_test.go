@@ -165,9 +165,6 @@ func (t *scriptedTier) Prepare(context.Context, *engine.Shard, int32) error {
 // Follow implements replication.Tier. Nothing is evicted.
 func (*scriptedTier) Follow(_ *engine.Shard, leaderStart int64, _ func()) int64 { return leaderStart }
 
-// KeepOnlyCopy implements replication.Tier.
-func (*scriptedTier) KeepOnlyCopy(context.Context, *engine.Shard, int64) error { return nil }
-
 // link is the script's end of a link. It has its own code for the frames, which other releases send too.
 type link struct {
 	p      *peers

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"millrace/objstore"
@@ -79,6 +78,7 @@ func TestO72RecordsThatAnUploadLeftOutAreUploadedOnceTheyAreIntact(t *testing.T)
 }
 
 func TestO73ShortLogIsSetAsideIfTheStoreLacksItsRecords(t *testing.T) {
+	bt.Long(t)
 	f := start(t, objstoretest.NewBucket).with(1)
 	f.fillObjects(1, 10)
 	path, size := f.lastSegment()
@@ -86,11 +86,16 @@ func TestO73ShortLogIsSetAsideIfTheStoreLacksItsRecords(t *testing.T) {
 	f.awaitSwept(0, end)
 	f.broker.Kill(t)
 	bt.Want(t, "as after a power cut", os.Truncate(path, size), nil)
-	f.corrupt(f.objects()[0], 0)
+	first := f.objects()[0]
+	f.corrupt(first, 0)
 	f.restart(func(testing.TB) {})
 	bt.Want(t, "local start", f.offset(earliestLocal), end)
-	bt.Want(t, "segments that are set aside", len(f.segments("*.diverged")), 1)
-	bt.Want(t, "the log says so", strings.Contains(f.broker.Log(), "the local log is set aside"), true)
+	f.awaitOutput([]string{"cluster", "status"}, "set aside in", ".moved is kept: ")
+	bt.Want(t, "segments that are set aside", len(f.segments("*.moved")), 1)
+
+	bt.Want(t, "the object is put back", objstore.PutBytes(f.Context(), f.bucket.Store, first.name, first.data), nil)
+	f.await("the segment is removed", func() bool { return len(f.segments("*.moved")) == 0 })
+	f.wantLog(0, end)
 }
 
 func TestO73LogThatLacksLittleDownloadsItsEnd(t *testing.T) {

@@ -1,0 +1,73 @@
+package tier
+
+import (
+	"context"
+	"fmt"
+
+	"millrace/engine"
+	"millrace/engine/copies"
+	"millrace/engine/model"
+	"millrace/meta/config"
+)
+
+// WithEvicted extends a replica's verifier by the records that it has evicted, which it would report as deleted. They count only if
+// the store has them. If the space is needed urgently, receipts stand in for a store that is down.
+func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica engine.Verifier, urgent bool) engine.Verifier {
+	return func(from, end int64) (engine.Verification, error) {
+		v, err := replica(from, end)
+		if topic := s.image().TopicByID(id.Topic); err != nil || v.LogStart == 0 || topic == nil || !config.Tiered(topic.Configs) {
+			return v, err
+		}
+		// The tier must be no older than the replica's answer.
+		if err := s.o.CatchUp(ctx); err != nil {
+			return v, fmt.Errorf("no majority of the voters confirms the cluster state: %w", err)
+		}
+		l := lead{id: id, tier: s.image().Tier(id)}
+		stored, err := s.evictedCopy(ctx, l, max(from, l.tier.Start), min(end, v.LogStart, l.tier.End), urgent)
+		if err != nil {
+			return v, fmt.Errorf("the object store cannot be read: %w", err)
+		}
+
+		stored.LogStart = l.tier.LogStart(v.LogStart)
+		for _, r := range v.Intact {
+			stored.Add(r)
+		}
+		v.Verified = stored
+		return v, nil
+	}
+}
+
+// evictedCopy returns what the store has intact of the offsets [from, end), up to the first bad object.
+func (s *Service) evictedCopy(ctx context.Context, l lead, from, end int64, urgent bool) (copies.Verified, error) {
+	if from >= end {
+		return copies.Verified{}, nil
+	}
+	receipts := new(receiptList)
+	s.locked(func() {
+		if p := s.partitions[l.id]; p != nil {
+			receipts = &p.receipts
+		}
+	})
+	if reach := receipts.load().Reach(from, end); reach < end {
+		s.fetchReceipts(ctx, l.id, receipts, reach, end)
+	}
+
+	down := s.outage()
+	if down == nil {
+		down = s.probe(ctx, l.id, l.tier.Head)
+	}
+	if down == nil {
+		stored, err := s.verify(ctx, l, receipts, from, end)
+		if asBadObject(err) != nil {
+			return stored, nil
+		}
+		return stored, err
+	}
+
+	s.locked(func() { s.suspectOutageLocked(l) })
+	run := receipts.load().Run(from, end)
+	if !urgent || run.Reach(from, end) < end {
+		return copies.Verified{}, down
+	}
+	return attested(l, run, end), nil
+}

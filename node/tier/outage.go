@@ -1,0 +1,120 @@
+package tier
+
+import (
+	"context"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/internal/sleep"
+	"millrace/node/rpc"
+)
+
+// While the store is down, a disk that fills up evicts by its receipts alone. Ordinary requests may queue or hang for minutes, so
+// probes of their own decide whether it is down.
+const (
+	probeAttempts = 3
+	probeTimeout  = 5 * time.Second // of one request with its retries
+	probePause    = 500 * time.Millisecond
+)
+
+// outageState says whether the store answers. Service.mu guards it.
+type outageState struct {
+	probing bool
+	down    error // why the last probe has failed
+	// vouched is set during an outage that began before this node's start, if another node knows that the cluster state is no old copy.
+	vouched bool
+}
+
+// mayEvictQuery asks a node for the result of its mayEvict.
+const mayEvictQuery rpc.Query[struct{}, bool] = "tier.mayevict"
+
+// mayEvict reports whether the store was last seen to belong to this cluster state. The receipts of an old copy may name objects that
+// were deleted long ago.
+func (s *Service) mayEvict() (ok bool) {
+	s.locked(func() { ok = s.vouched })
+	return ok || s.writable() == nil
+}
+
+// unreached reports whether this node has yet to compare the cluster state with the store.
+func (s *Service) unreached() bool {
+	return s.o.Bucket != nil && !s.o.Bucket.Verified() && !s.o.Bucket.Superseded()
+}
+
+func (s *Service) anotherNodeMayEvict() bool {
+	image := s.image()
+	for _, b := range image.Brokers() {
+		if b.NodeID == s.o.Config.NodeID || !image.Live(b.NodeID) {
+			continue
+		}
+		if ok, err := mayEvictQuery.Ask(s.ctx, s.o.RPC, b.NodeID, struct{}{}); ok && err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// outage returns why the store counts as down, or nil.
+func (s *Service) outage() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.down
+}
+
+// suspectOutageLocked has the store probed until it answers.
+func (s *Service) suspectOutageLocked(l lead) {
+	if s.probing || !l.tier.Holds() || s.o.Bucket == nil {
+		return
+	}
+	s.probing = true
+	id, head := l.id, l.tier.Head
+	s.goLocked(func() {
+		defer s.locked(func() { s.probing = false })
+		for {
+			err := s.probe(s.ctx, id, head)
+			if s.ctx.Err() != nil {
+				return
+			}
+			vouched := err != nil && s.unreached() && (s.mayEvict() || s.anotherNodeMayEvict())
+			s.locked(func() {
+				s.down = err
+				s.vouched = vouched
+			})
+			if !sleep.For(s.ctx, probePause) || err == nil {
+				return
+			}
+		}
+	})
+}
+
+// probe returns nil if the store answers a listing and a read. That the object is missing is an answer.
+func (s *Service) probe(ctx context.Context, id model.ShardID, object tierformat.Ref) error {
+	if s.o.Bucket == nil {
+		return errNoStore
+	}
+	err := probeWith(ctx, func(ctx context.Context) error {
+		_, err := listObjectsAfter(ctx, s.o.Bucket, id, max(object.Sequence, s.image().Tier(id).Sequence))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return probeWith(ctx, func(ctx context.Context) error {
+		_, err := getRange(ctx, s.o.Bucket, object.Name(id), 0, 1)
+		return err
+	})
+}
+
+func probeWith(ctx context.Context, request func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	for attempt := 0; ; attempt++ {
+		err := request(ctx)
+		if err == nil || lost(err) {
+			return nil
+		}
+		if attempt+1 == probeAttempts || !sleep.For(ctx, backoff(attempt)) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package tier
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"millrace/objstore/objstoretest"
+	bt "millrace/test/brokertest"
+)
+
+// awaitVerified waits until the broker has read as much as it has uploaded.
+func (f *fixture) awaitVerified() {
+	f.Helper()
+	f.awaitMetric("read_bytes_total", f.metric("uploaded_bytes_total"))
+}
+
+func TestO75ReplicasReadAnUploadBackOnce(t *testing.T) {
+	r := startReplicated(t, objstoretest.NewS3, []int32{1, 2, 3}, evictAll)
+	r.bucket.Calm()
+	r.fillObjects(4, 1000)
+	for _, n := range r.cluster.Nodes {
+		r.await("the replica has evicted all", func() bool { return r.localBytes(n.Broker) < 1000 })
+	}
+
+	var read, uploaded int64
+	for _, get := range r.gets() {
+		read += get.Bytes
+	}
+	for _, o := range r.names() {
+		uploaded += o.Size
+	}
+	t.Logf("%d bytes read for %d uploaded", read, uploaded)
+	bt.Want(t, "1 to 1.1 bytes are read for each", uploaded <= read && read <= uploaded*11/10, true)
+}
+
+func TestO75DamagedReceiptsAreMadeAgain(t *testing.T) {
+	f := start(t, objstoretest.NewBucket).with(1)
+	f.fillObjects(1, 100)
+	path := filepath.Join(f.broker.DataDir, "receipts.v1")
+	var saved []byte
+	f.await("the receipts are saved", func() bool { saved, _ = os.ReadFile(path); return saved != nil })
+
+	f.restart(func(t testing.TB) {
+		f.broker.Stop(t)
+		damaged := slices.Clone(saved)
+		damaged[len(damaged)-2] ^= 1
+		bt.Want(f.T, "write", os.WriteFile(path, damaged, 0o600), nil)
+	})
+	f.await("they are saved again", func() bool { again, _ := os.ReadFile(path); return slices.Equal(again, saved) })
+}
+
+func TestO78NodeThatReturnsDuringAnOutageKeepsNothingAfterIt(t *testing.T) {
+	r := startReplicated(t, objstoretest.NewS3, []int32{1, 2, 3})
+	leader := r.follow(r.cluster.Nodes[0], bt.InSync)
+	away := r.cluster.Others(leader)[0]
+	r.fillObjects(1, 100)
+	away.Stop(t)
+	end := r.fillObjects(1, 100)
+	r.mustAlter(evictAll)
+	r.awaitEvicted()
+	setAside := func() int {
+		paths, _ := filepath.Glob(fmt.Sprintf("%s/%x-0.*/*.msg", away.DataDir, r.topic.ID))
+		return len(paths)
+	}
+
+	r.bucket.SetFault(objstoretest.Down())
+	away.Restart(t)
+	r.follow(leader, bt.InSync)
+	bt.Want(t, "segments that are set aside during the outage", setAside(), 1)
+
+	r.bucket.SetFault()
+	r.await("they are removed after it", func() bool { return setAside() == 0 })
+	r.wantLog(0, end)
+}
+
+func TestO79ForeignLogsAreShownAndGoWithTheirTopic(t *testing.T) {
+	f := start(t, objstoretest.NewBucket).with(1)
+	f.fillObjects(1, 100)
+	path, _ := f.lastSegment()
+	f.restart(func(t testing.TB) {
+		f.broker.Stop(t)
+		for _, suffix := range []string{".1.diverged", ".2.orphan"} {
+			bt.Want(f.T, "copy", os.CopyFS(filepath.Dir(path)+suffix, os.DirFS(filepath.Dir(path))), nil)
+		}
+	})
+	f.awaitOutput([]string{"cluster", "status"}, "B set aside in "+f.broker.DataDir, ".1.diverged may have", ".2.orphan may have")
+
+	f.conn.Request(bt.DeleteTopicsRequest(f.topic.Name), 5)
+	f.await("both are removed", func() bool { return len(f.segments(".*")) == 0 })
+}
