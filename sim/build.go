@@ -3,11 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 
 	"millrace/sim/overlay"
 )
@@ -17,19 +14,23 @@ const buildDir = "tmp/sim"
 
 // build compiles the scenarios, and returns a runner for the program.
 func build(ctx context.Context, opts options) (*runner, error) {
-	out, err := exec.CommandContext(ctx, "go", "env", "GOROOT", "GOVERSION", "GOMOD").Output()
+	module, err := goEnv(ctx, nil, "GOMOD")
 	if err != nil {
-		return nil, fmt.Errorf("go env: %w", err)
+		return nil, err
 	}
-	env := strings.Split(string(out), "\n")
-	goroot, version, root := env[0], env[1], filepath.Dir(env[2])
+	root := filepath.Dir(module[0])
 	if err := opts.checkTests(root); err != nil { // A typo should not cost a build.
 		return nil, err
 	}
-	o, err := overlay.Runtime(goroot)
+
+	tools, err := chooseToolchain(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("the simulation edits the runtime of %s, and does not fit %s: %w; "+
-			"install that release, or adapt sim/overlay/runtime.go", overlay.GoRelease, version, err)
+		return nil, err
+	}
+	o, err := overlay.Runtime(tools.root)
+	if err != nil {
+		return nil, fmt.Errorf("the simulation's edits of the runtime do not fit %s: %w; "+
+			"run `GOTOOLCHAIN=%s make sim`, or adapt sim/overlay/runtime.go", tools.version, err, overlay.Toolchain)
 	}
 	if err := insertProbes(o, root); err != nil {
 		return nil, err
@@ -56,11 +57,11 @@ func build(ctx context.Context, opts options) (*runner, error) {
 	fmt.Println("building; the first time takes a few minutes")
 	r.binary = filepath.Join(dir, "scenario.test")
 	// The compiler's flags are the Makefile's, so the build cache serves `make sim` and `go run ./sim` alike.
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-toolexec=env GOGC=400", "-gcflags=all=-dwarf=false", "-ldflags=-w",
+	cmd := tools.command(ctx, "test", "-c", "-vet=off", "-toolexec=env GOGC=400", "-gcflags=all=-dwarf=false", "-ldflags=-w",
 		"-tags=sim,invariants", "-overlay", index, "-o", r.binary, "./sim/scenario")
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = root, append(os.Environ(), "CGO_ENABLED=0"), os.Stdout, os.Stderr
+	cmd.Dir = root
 	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("build with %s (the overlay is written for %s): %w", version, overlay.GoRelease, err)
+		return nil, fmt.Errorf("build with %s: %w", tools.version, err)
 	}
 	return r, nil
 }

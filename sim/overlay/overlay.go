@@ -1,5 +1,5 @@
 // Package overlay generates the file for `go build -overlay` that makes the Go runtime deterministic. The edits apply to the
-// installed Go, and each names a text that must occur exactly once, so a Go that they do not fit is refused.
+// installed Go, and each names a text that must occur a known number of times, so a Go that they do not fit is refused.
 package overlay
 
 import (
@@ -21,16 +21,24 @@ type Overlay map[string]string
 // Apply makes edits to the files below root.
 func (o Overlay) Apply(root string, edits ...Edit) error {
 	for _, e := range edits {
-		path := filepath.Join(root, e.File)
-		text, err := o.Read(path)
-		if err != nil {
+		if err := o.replace(root, e, 1); err != nil {
 			return err
 		}
-		if n := strings.Count(text, e.Old); n != 1 {
-			return fmt.Errorf("%s must contain %q once, but does %d times", e.File, e.Old, n)
-		}
-		o[path] = strings.Replace(text, e.Old, e.New, 1)
 	}
+	return nil
+}
+
+// replace makes an edit in exactly count places.
+func (o Overlay) replace(root string, e Edit, count int) error {
+	path := filepath.Join(root, e.File)
+	text, err := o.Read(path)
+	if err != nil {
+		return err
+	}
+	if n := strings.Count(text, e.Old); n != count {
+		return fmt.Errorf("%s must contain %d of %q, but has %d", e.File, count, e.Old, n)
+	}
+	o[path] = strings.ReplaceAll(text, e.Old, e.New)
 	return nil
 }
 

@@ -4,11 +4,10 @@ import (
 	_ "embed"
 	"path/filepath"
 	"slices"
-	"strings"
 )
 
-// GoRelease is the release of Go that the edits are written for.
-const GoRelease = "go1.26"
+// Toolchain is a Go that the edits are known to fit. Other patch versions of its release usually do too.
+const Toolchain = "go1.26.8"
 
 var (
 	//go:embed runtime.go.txt
@@ -30,16 +29,21 @@ func Runtime(goroot string) (Overlay, error) {
 	if err := o.Apply(src, slices.Concat(scheduler(), clocks(), randomness(), locks(), collector(), sockets(), savings())...); err != nil {
 		return nil, err
 	}
-	// These files hash the keys that may hold addresses.
-	for _, name := range []string{"map.go", "table.go", "runtime.go", "runtime_fast64.go"} {
-		path := filepath.Join(src, "internal/runtime/maps", name)
-		text, err := o.Read(path)
-		if err != nil {
-			return nil, err
-		}
-		o[path] = strings.ReplaceAll(text, "typ.Hasher(", "simHash(typ, ")
+	if err := o.replaceHashers(src); err != nil {
+		return nil, err
 	}
 	return o, nil
+}
+
+// replaceHashers edits the files that hash keys which may hold addresses. A call that it missed would make seeds unrepeatable.
+func (o Overlay) replaceHashers(src string) error {
+	for name, calls := range map[string]int{"map.go": 5, "table.go": 4, "runtime.go": 3, "runtime_fast64.go": 4} {
+		edit := Edit{"internal/runtime/maps/" + name, "typ.Hasher(", "simHash(typ, "}
+		if err := o.replace(src, edit, calls); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // after and before add code on the line of the text, which keeps the line numbers of stack traces right.
