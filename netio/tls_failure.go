@@ -3,7 +3,6 @@ package netio
 import (
 	"errors"
 	"io"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -46,8 +45,8 @@ func (c *Conn) failTLS(err error) {
 	}
 	_, _ = c.socket.readKernel(l.chunk) // unread input would turn the close into a reset
 	reason := err.Error()
-	reason = reason[:min(len(reason), 300)]          // it may quote the client
-	if strings.HasSuffix(reason, "bad record MAC") { // OpenSSL sends its alert unencrypted, where TLS 1.3 expects encryption
+	reason = reason[:min(len(reason), 300)] // it may quote the client
+	if IsAlert(err, AlertBadRecordMAC) {    // OpenSSL sends its alert unencrypted, where TLS 1.3 expects encryption
 		reason += " (usually a client that does not trust the certificate: give it the authority, ca.pem)"
 	}
 	if l.server.tlsFailures.isNew(c.listener.Name+reason, l.now()) {

@@ -221,9 +221,9 @@ func decryptKey(block *pem.Block, password config.Secret) (*pem.Block, error) {
 	if _, unsupported := err.(unsupportedError); unsupported && info.Algorithm.Algorithm.String() == oidPBES2 {
 		if key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password)); err == nil { // It also supports scrypt and 3DES.
 			return keyBlock(key)
-		} else if strings.Contains(err.Error(), "incorrect password") || password == "" {
-			return nil, errKeyPassword
 		}
+		// The errors of package pkcs8 have no types that would tell the two apart.
+		return nil, fmt.Errorf("%w; if it is right, the key cannot be read: %w; %s", errKeyPassword, err, convertKey)
 	}
 	return nil, fmt.Errorf("the key cannot be read: %w; %s", err, convertKey)
 }

@@ -198,9 +198,18 @@ func TestJSONReaderFaults(t *testing.T) {
 	f(`{"value":"a","headers":[{"key":"h","value":1}]}`, "must be a string or null")
 	f(`{"value":"a","headers":{}}`, "field headers is an object and must be an array")
 	f("{\"value\":\"a\"}\n7\n", `input record 2, line 2: a number is not a record; a record is an object`)
-	f("{\"value\":\"a\"}\n{\"value\":\n x}", "input record 2, line 3: not JSON (invalid character 'x'")
+	f("{\"value\":\"a\"}\n{\"value\":\n x}", "input record 2, line 3: not JSON")
 	f("{\"value\":\"a\"}\n{\"value\":", "input record 2, line 2: the input ends within the record")
 	f(`x`, "input record 1, line 1: not JSON")
+	f("\r\n [\n {\"Value\":\"a\"} ,\n {\"value\":\"b\"}\n ]\n [ ]\n{\"value\":\"c\"}\n", "")
+	f("[{\"value\":\"a\"},\n{\"value\":\nx}]", "input record 2, line 3: not JSON")
+	f("[{\"value\":\"a\"},\n{\"key\":true}]", "input record 2, line 2: field key is a bool and must be a string or null")
+	f(`[{"value":"a"},]`, "input record 2, line 1: not JSON")
+	f(`[,{"value":"a"}]`, "input record 1, line 1: not JSON")
+	f(`[{"value":"a"}`, "the input ends within the record")
+	f(`[{"value":"a"},`, "the input ends within the record")
+	f(`{"value":"a"}]`, "input record 2, line 1: not JSON")
+	f(`{"value":"a","headers":[{"name":"h"}]}`, `unknown field "headers.name"`)
 }
 
 func TestLineReader(t *testing.T) {

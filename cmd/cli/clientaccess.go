@@ -13,6 +13,7 @@ import (
 
 	"millrace/cmd/clientconfig"
 	"millrace/meta/config"
+	"millrace/netio"
 )
 
 // environKey is the key of App.Environ in a command's context.
@@ -67,7 +68,7 @@ func (f *clientFlags) given(flag string) bool { return f.cmd != nil && f.cmd.Fla
 
 // securityHint returns advice for a failed TLS handshake or login, and "" for other errors.
 func securityHint(err error) string {
-	switch text := err.Error(); {
+	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return "set ssl.truststore.location in the client config to the CA that issued the broker's certificate"
 	case errors.As(err, new(x509.HostnameError)):
@@ -81,11 +82,12 @@ func securityHint(err error) string {
 		return "set sasl.mechanism to one of the broker's sasl.enabled.mechanisms"
 	case errors.Is(err, kerr.IllegalSaslState):
 		return "this listener does not use SASL: check security.protocol and the port"
-	case strings.Contains(text, "tls: protocol version"):
+	case netio.IsAlert(err, netio.AlertProtocolVersion):
 		return "this listener is plaintext or has other TLS versions: check security.protocol and the port"
-	case strings.Contains(text, "remote error: tls") && strings.Contains(text, "certificate"):
+	case netio.IsAlert(err, netio.AlertBadCertificate, netio.AlertUnsupportedCertificate, netio.AlertCertificateRevoked,
+		netio.AlertCertificateExpired, netio.AlertCertificateUnknown, netio.AlertUnknownCA, netio.AlertCertificateRequired):
 		return "set ssl.keystore.location in the client config to a certificate that the broker trusts"
-	case strings.Contains(text, "tls alert"):
+	case strings.Contains(err.Error(), "tls alert"): // franz-go has no type for this error.
 		return "this listener uses TLS: add --client-config FILE with security.protocol=SSL or SASL_SSL"
 	}
 	return ""

@@ -6,182 +6,145 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/transform"
 )
 
-// jsonReader reads records from a stream of JSON objects, or of arrays of objects.
+// jsonReader reads records from a stream of JSON objects, or of arrays of objects. It looks ahead and explains errors from its own
+// copy of the input, because the decoder's buffer and errors differ between releases of Go.
 type jsonReader struct {
 	decoder *json.Decoder
-	lines   *lineCounter
+	input   *inputWindow
 	n       int
 	inArray bool
 }
 
 func newJSONReader(in io.Reader) *jsonReader {
-	lines := &lineCounter{in: transform.NewReader(in, encoding.UTF8Validator)} // the decoder would silently replace bad bytes
-	d := json.NewDecoder(lines)
+	// The decoder would silently replace invalid bytes.
+	input := &inputWindow{in: transform.NewReader(in, encoding.UTF8Validator)}
+	d := json.NewDecoder(input)
 	d.DisallowUnknownFields()
-	return &jsonReader{decoder: d, lines: lines}
+	return &jsonReader{decoder: d, input: input}
 }
 
 func (r *jsonReader) read() (*kgo.Record, error) {
-	r.lines.forget(r.decoder.InputOffset())
 	var j jsonRecord
 	err := r.decode(&j)
-	if err == io.EOF {
+	if err == io.EOF && !r.inArray {
 		return nil, io.EOF
 	}
 	r.n++
-	at := r.decoder.InputOffset()
 	if err != nil {
-		var syntax *json.SyntaxError
-		if errors.As(err, &syntax) {
-			at += r.syntaxErrorOffset()
-		} else if errors.Is(err, io.ErrUnexpectedEOF) {
-			at = r.lines.read
-		} else if errors.Is(err, encoding.ErrInvalidUTF8) {
-			at = r.lines.read + 1
-		}
-		err = explainJSON(err)
+		position, err := r.explain(err)
+		return nil, fmt.Errorf("%s: %w", r.placeAt(position), err)
 	}
-	var record *kgo.Record
-	if err == nil {
-		record, err = j.record()
-	}
+
+	record, err := j.record()
 	if err != nil {
-		return nil, fmt.Errorf("input record %d, line %d: %w", r.n, r.lines.line(at), err)
+		return nil, fmt.Errorf("%s: %w", r.place(), err)
 	}
 	return record, nil
 }
 
-// decode decodes the next record, skipping the brackets of arrays.
+// decode decodes the next record, skipping the brackets of arrays. It leaves the window at that record or at the comma before it.
 func (r *jsonReader) decode(j *jsonRecord) error {
 	for {
-		r.decoder.More() // skips white space
-		var next [1]byte
-		r.decoder.Buffered().Read(next[:])
-		if r.inArray && next[0] != ']' || !r.inArray && next[0] != '[' {
-			break
+		r.input.advance(r.decoder.InputOffset())
+		r.decoder.More() // This reads up to the next token.
+		r.input.skipSpace()
+
+		bracket := byte('[')
+		if r.inArray {
+			bracket = ']'
+		}
+		if !r.input.startsWith(bracket) {
+			return r.decoder.Decode(j)
 		}
 		if _, err := r.decoder.Token(); err != nil {
 			return err
 		}
 		r.inArray = !r.inArray
 	}
-	err := r.decoder.Decode(j)
-	if err == io.EOF && r.inArray {
-		return io.ErrUnexpectedEOF
+}
+
+// explain parses a record that decode has refused once more, and returns where and why it is wrong.
+func (r *jsonReader) explain(refusal error) (position int64, _ error) {
+	w := r.input
+	if r.inArray && w.startsWith(',') {
+		w.advance(w.start + 1)
+		w.skipSpace()
 	}
-	return err
-}
 
-// syntaxErrorOffset scans the failed record again, because the decoder's own offset omits brackets and white space.
-func (r *jsonReader) syntaxErrorOffset() int64 {
-	var syntax *json.SyntaxError
-	if errors.As(json.NewDecoder(r.decoder.Buffered()).Decode(new(json.RawMessage)), &syntax) {
-		return syntax.Offset
+	var value json.RawMessage
+	err := json.NewDecoder(bytes.NewReader(w.text)).Decode(&value)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return w.start + syntax.Offset, notJSON(syntax)
 	}
-	return 1
-}
-
-func (r *jsonReader) place() string {
-	return fmt.Sprintf("input record %d, line %d", r.n, r.lines.line(r.decoder.InputOffset()))
-}
-
-const jsonExample = `a record is an object like {"key":"k","value":"v"}`
-
-// explainJSON replaces a decoder's error with one that says what was expected.
-func explainJSON(err error) error {
-	var syntax *json.SyntaxError
-	var mismatch *json.UnmarshalTypeError
 	switch {
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("the input ends within the record")
-	case errors.Is(err, encoding.ErrInvalidUTF8):
-		return errors.New("not UTF-8: save the file as UTF-8, or put binary data in key_base64 and value_base64")
-	case errors.As(err, &syntax):
-		return fmt.Errorf("not JSON (%w); %s", syntax, jsonExample)
-	case errors.As(err, &mismatch) && mismatch.Field == "":
-		return fmt.Errorf("%s is not a record; %s", article(mismatch.Value), jsonExample)
-	case errors.As(err, &mismatch):
-		return fmt.Errorf("field %s is %s and must be %s", mismatch.Field, article(mismatch.Value), expected(mismatch))
-	case strings.HasPrefix(err.Error(), "json: unknown field "):
-		return fmt.Errorf("%s; a record's fields are key, key_base64, value, value_base64, headers, partition and timestamp",
-			strings.TrimPrefix(err.Error(), "json: "))
+	case errors.Is(refusal, encoding.ErrInvalidUTF8):
+		return w.end() + 1, errors.New("not UTF-8: save the file as UTF-8, or put binary data in key_base64 and value_base64")
+	case err != nil && w.ended:
+		return w.end(), errors.New("the input ends within the record")
+	case errors.As(refusal, new(*json.SyntaxError)): // A comma is missing or misplaced.
+		return w.start + 1, notJSON(refusal)
+	case err != nil:
+		return w.end(), refusal
 	}
-	return err
+
+	if mismatch := checkRecordFields(value); mismatch != nil {
+		refusal = mismatch
+	}
+	return w.start + int64(len(value)), refusal
 }
 
-// article adds "a" or "an" to the name of a JSON type. Other texts, such as "number 1.5", are returned unchanged.
-func article(value string) string {
-	switch value {
-	case "number", "string", "bool":
-		return "a " + value
-	case "object", "array":
-		return "an " + value
-	}
-	return value
+func notJSON(cause error) error { return fmt.Errorf("not JSON (%w); %s", cause, jsonExample) }
+
+func (r *jsonReader) place() string { return r.placeAt(r.decoder.InputOffset()) }
+
+func (r *jsonReader) placeAt(position int64) string {
+	return fmt.Sprintf("input record %d, line %d", r.n, r.input.line(position))
 }
 
-func expected(mismatch *json.UnmarshalTypeError) string {
-	switch mismatch.Type.Kind() {
-	case reflect.String:
-		if name := mismatch.Field[strings.LastIndexByte(mismatch.Field, '.')+1:]; name == "value" || mismatch.Field == "key" {
-			return "a string or null"
-		}
-		return "a string"
-	case reflect.Int32:
-		return "a whole number up to 2147483647"
-	case reflect.Int64:
-		return "a whole number"
-	case reflect.Slice:
-		return `an array of {"key":"h","value":"v"}`
-	}
-	return `an object like {"key":"h","value":"v"}`
+// inputWindow is a reader that keeps what it has read from a position on.
+type inputWindow struct {
+	in    io.Reader
+	text  []byte
+	start int64 // The position of text in the input.
+	lines int   // The line ends before start.
+	ended bool
 }
 
-// lineCounter is a reader that maps byte positions of its input to line numbers.
-type lineCounter struct {
-	in        io.Reader
-	read      int64
-	forgotten int     // Line ends dropped from ends.
-	ends      []int64 // positions after line ends
-}
-
-func (c *lineCounter) Read(p []byte) (int, error) {
-	n, err := c.in.Read(p)
-	for rest := p[:n]; ; {
-		i := bytes.IndexByte(rest, '\n')
-		if i < 0 {
-			break
-		}
-		rest = rest[i+1:]
-		c.ends = append(c.ends, c.read+int64(n-len(rest)))
-	}
-	c.read += int64(n)
+func (w *inputWindow) Read(p []byte) (int, error) {
+	n, err := w.in.Read(p)
+	w.text = append(w.text, p[:n]...)
+	w.ended = err == io.EOF
 	return n, err
 }
 
-// before counts the kept line ends before a position.
-func (c *lineCounter) before(position int64) int {
-	n := 0
-	for n < len(c.ends) && c.ends[n] < position {
-		n++
-	}
-	return n
+func (w *inputWindow) end() int64 { return w.start + int64(len(w.text)) }
+
+func (w *inputWindow) startsWith(c byte) bool { return len(w.text) > 0 && w.text[0] == c }
+
+// before returns the part of the window that precedes position.
+func (w *inputWindow) before(position int64) []byte {
+	return w.text[:max(min(position, w.end())-w.start, 0)]
 }
 
-// forget drops the line ends before position, to limit memory use.
-func (c *lineCounter) forget(position int64) {
-	n := c.before(position)
-	c.forgotten += n
-	c.ends = c.ends[:copy(c.ends, c.ends[n:])]
+// advance drops the input before position.
+func (w *inputWindow) advance(position int64) {
+	dropped := w.before(position)
+	w.lines += bytes.Count(dropped, []byte("\n"))
+	w.start += int64(len(dropped))
+	w.text = w.text[len(dropped):]
+}
+
+func (w *inputWindow) skipSpace() {
+	w.advance(w.end() - int64(len(bytes.TrimLeft(w.text, " \t\r\n"))))
 }
 
 // line returns the 1-based number of the line that holds the byte before position.
-func (c *lineCounter) line(position int64) int { return c.forgotten + c.before(position) + 1 }
+func (w *inputWindow) line(position int64) int {
+	return w.lines + bytes.Count(w.before(position-1), []byte("\n")) + 1
+}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -121,7 +122,7 @@ func (p *Process) stat() ([]string, error) {
 }
 
 func (p *Process) explain(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || strings.Contains(err.Error(), "no such process") {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
 		return ErrGone
 	}
 	return err
