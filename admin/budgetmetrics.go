@@ -5,7 +5,7 @@ import "github.com/prometheus/client_golang/prometheus"
 // Budget is the memory that one kind of state may use on this broker. Its functions must not block.
 type Budget struct {
 	Name      string
-	Limit     int64
+	Limit     func() int64
 	Used      func() int64
 	Evictions func() int64 // Nil if nothing is ever evicted.
 	Refusals  func() int64 // Nil if nothing is ever refused.
@@ -21,7 +21,7 @@ func Budgets(budgets []Budget) prometheus.Collector {
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		for _, b := range budgets {
 			out <- prometheus.MustNewConstMetric(used, prometheus.GaugeValue, float64(b.Used()), b.Name)
-			out <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(b.Limit), b.Name)
+			out <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(b.Limit()), b.Name)
 			if b.Evictions != nil {
 				out <- prometheus.MustNewConstMetric(evictions, prometheus.CounterValue, float64(b.Evictions()), b.Name)
 			}

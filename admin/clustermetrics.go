@@ -40,7 +40,8 @@ func Cluster(n *node.Node) prometheus.Collector {
 func (c *collector) partitions(n *node.Node) {
 	gauges := map[*prometheus.Desc]func(*census) int{}
 	gauge := func(name, help string, read func(*census) int) { gauges[c.describe(name, help)] = read }
-	gauge("cluster_partitions_offline", "Partitions without a leader.", func(s *census) int { return s.all.Offline })
+	gauge("cluster_partitions_offline", "Partitions without a leader, and those that this node leads but cannot open.",
+		func(s *census) int { return s.all.Offline })
 	gauge("cluster_partitions_under_replicated", "Partitions with a leader and a replica missing from the ISR.",
 		func(s *census) int { return s.all.UnderReplicated })
 	gauge("cluster_partitions_at_min_isr", "Under-replicated partitions with exactly min.insync.replicas in sync.",
@@ -52,7 +53,11 @@ func (c *collector) partitions(n *node.Node) {
 	gauge("replication_replicas", "Replicas on this node.", func(s *census) int { return s.replicas[n.ID] })
 	gauge("replication_replicas_in_sync", "Replicas on this node that are in their ISR.", func(s *census) int { return s.inSync[n.ID] })
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
-		s := takeCensus(n.Image(), nil)
+		unserved := corruption{}
+		for _, p := range n.Unserved() {
+			unserved[p.ID] = offline
+		}
+		s := takeCensus(n.Image(), unserved)
 		for d, read := range gauges {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(s)))
 		}

@@ -5,17 +5,32 @@ import (
 	"millrace/engine/model"
 )
 
-// corruption holds the condition of each partition that has corrupt records on some replica: corrupt or lostRecords.
+// corruption holds the condition of each partition that has corrupt records on some replica: corrupt, lostRecords, or offline
+// if its leader cannot open the log.
 type corruption map[model.ShardID]string
 
 // corruptReplica is a replica in a node's answer to queryCorruption.
 type corruptReplica struct {
-	ID   model.ShardID
-	Lost bool // no replica has some of the records
+	ID       model.ShardID
+	Lost     bool // no replica has some of the records
+	Unserved bool
+}
+
+func (r corruptReplica) condition() string {
+	switch {
+	case r.Unserved:
+		return offline
+	case r.Lost:
+		return lostRecords
+	}
+	return corrupt
 }
 
 // ownCorruption lists all of this node's corrupt replicas. The reports of package repair would name only the first ones.
 func (v *view) ownCorruption(struct{}) (all []corruptReplica) {
+	for _, p := range v.Unserved() {
+		all = append(all, corruptReplica{ID: p.ID, Unserved: true})
+	}
 	for _, store := range v.Dirs.Stores() {
 		for _, shard := range store.Damaged() {
 			replica := corruptReplica{ID: shard.ID()}
@@ -30,8 +45,8 @@ func (v *view) ownCorruption(struct{}) (all []corruptReplica) {
 	}
 	for t := range v.Image().Topics {
 		for i := range t.Partitions {
-			if shard := v.Dirs.Shard(model.ShardID{Topic: t.ID, Partition: int32(i)}); shard != nil && shard.State().Quarantined {
-				all = append(all, corruptReplica{ID: shard.ID()})
+			if id := (model.ShardID{Topic: t.ID, Partition: int32(i)}); v.Quarantined(id) {
+				all = append(all, corruptReplica{ID: id})
 			}
 		}
 	}
@@ -45,11 +60,7 @@ func (v *view) corruption() corruption {
 		c := corruption{}
 		for _, replicas := range survey(v, queryCorruption, v.ownCorruption, struct{}{}) {
 			for _, r := range replicas {
-				if r.Lost {
-					c[r.ID] = lostRecords
-				} else {
-					c[r.ID] = worse(c[r.ID], corrupt)
-				}
+				c[r.ID] = worse(c[r.ID], r.condition())
 			}
 		}
 		return []corruption{c}

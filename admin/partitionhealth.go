@@ -77,6 +77,9 @@ type conditionCounts struct {
 }
 
 func (c *conditionCounts) add(p *cluster.Partition, condition, corruption string) {
+	if corruption == offline {
+		condition = offline
+	}
 	c.Offline += oneIf(condition == offline)
 	c.UnderMinISR += oneIf(condition == underMinISR)
 	c.AtMinISR += oneIf(condition == atMinISR)

@@ -108,6 +108,8 @@ func New(o Options) *Node {
 		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, WithEvicted: n.Tier.WithEvicted, Logger: o.Logger})
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	reserveQuery.Answer(n.RPC, n.answerReservation)
+	limitQuery.Answer(n.RPC, n.answerLimit)
+	unservedQuery.Answer(n.RPC, n.answerUnserved)
 	o.Cluster.OnChange(n.onChange)
 	n.Repair.Start()
 	return n

@@ -39,7 +39,7 @@ func newTopicID() model.TopicID {
 // can be used.
 func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, validateOnly bool) (results []cluster.CreateTopicResult, err error) {
 	cordoned := n.cordoned()
-	propose := func() {
+	propose := func(command cluster.CreateTopics) {
 		if !validateOnly && !cordoned {
 			results, err = n.Controller.CreateTopics(ctx, command)
 			return
@@ -50,8 +50,8 @@ func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, v
 		}
 	}
 	if !slices.ContainsFunc(command.Topics, isBudgeted) {
-		propose()
-	} else if refusal := n.WithinBudget(ctx, command, propose); refusal.Failed() {
+		propose(command)
+	} else if refusal := placeWithinBudget(ctx, n, command, propose); refusal.Failed() {
 		results = n.Image().CheckCreateTopics(command)
 		for i := range results {
 			if !results[i].Failed() {
@@ -82,28 +82,39 @@ func (n *Node) explainShortage(command cluster.CreateTopics, results []cluster.C
 // CreatePartitions is like CreateTopics, but adds partitions to existing topics.
 func (n *Node) CreatePartitions(ctx context.Context, command cluster.CreatePartitions, validateOnly bool) ([]cluster.Outcome, error) {
 	cordoned := n.cordoned()
-	return n.Grow(ctx, command, func() ([]cluster.Outcome, error) {
+	var outcomes []cluster.Outcome
+	var err error
+	refusal := placeWithinBudget(ctx, n, command, func(command cluster.CreatePartitions) {
 		if !validateOnly && !cordoned {
-			return n.Controller.CreatePartitions(ctx, command)
+			outcomes, err = n.Controller.CreatePartitions(ctx, command)
+			return
 		}
-		outcomes := n.Image().CheckCreatePartitions(command)
+		outcomes = n.Image().CheckCreatePartitions(command)
 		for i := range outcomes {
 			refuseCordoned(&outcomes[i], cordoned, command.Topics[i].Assignments)
 		}
-		return outcomes, nil
 	})
+	if refusal.Failed() {
+		return n.refuse(command, refusal)
+	}
+	return outcomes, err
 }
 
-// Grow is WithinBudget for a command with an outcome for each of its parts. Those that are otherwise valid get the refusal.
+// Grow calls propose, which proposes the command, if each node has memory for what that adds.
 func (n *Node) Grow(ctx context.Context, command cluster.Command, propose func() ([]cluster.Outcome, error)) ([]cluster.Outcome, error) {
 	var outcomes []cluster.Outcome
 	var err error
-	refusal := n.WithinBudget(ctx, command, func() { outcomes, err = propose() })
-	if refusal.Failed() {
-		outcomes, err = n.Image().Check(command)
-		for i := range outcomes {
-			outcomes[i] = cmp.Or(outcomes[i], refusal)
-		}
+	if refusal, _ := n.withinBudget(ctx, command, func() { outcomes, err = propose() }); refusal.Failed() {
+		return n.refuse(command, refusal)
+	}
+	return outcomes, err
+}
+
+// refuse gives the refusal to the parts of a command that are otherwise valid.
+func (n *Node) refuse(command cluster.Command, refusal cluster.Outcome) ([]cluster.Outcome, error) {
+	outcomes, err := n.Image().Check(command)
+	for i := range outcomes {
+		outcomes[i] = cmp.Or(outcomes[i], refusal)
 	}
 	return outcomes, err
 }

@@ -400,7 +400,7 @@ func (b *Broker) Impaired() error {
 	if err := b.node.StoreTrouble(); err != nil {
 		errs = append(errs, fmt.Errorf("object store: %w", err))
 	}
-	return errors.Join(append(errs, b.meta.Waiting())...)
+	return errors.Join(append(errs, b.node.UnservedFault(), b.meta.Waiting())...)
 }
 
 // Addresses returns the address of each listener, with the real port.

@@ -7,13 +7,16 @@ func (b *Broker) budgets() []admin.Budget {
 	producers, transactions := &b.dirs.Producers.Metrics, &b.kafka.Groups().TransactionBudget
 	groups := b.kafka.Groups().GroupBudget()
 	return append([]admin.Budget{
-		{Name: "requests", Limit: b.config.QueuedRequestBytesMax, Used: b.net.Metrics().InflightBytes.Load},
-		{Name: "producers", Limit: b.config.Memory.Producers, Used: producers.Bytes.Load, Evictions: producers.Evicted.Load,
+		{Name: "requests", Limit: fixed(b.config.QueuedRequestBytesMax), Used: b.net.Metrics().InflightBytes.Load},
+		{Name: "producers", Limit: fixed(b.config.Memory.Producers), Used: producers.Bytes.Load, Evictions: producers.Evicted.Load,
 			Refusals: producers.Refused.Load},
-		{Name: "groups", Limit: b.config.Memory.Groups, Used: groups.Used, Evictions: groups.Evictions.Load, Refusals: groups.Refusals.Load},
-		{Name: "transactions", Limit: transactions.Bytes, Used: b.groups.TransactionBytes, Evictions: transactions.Evicted.Load,
+		{Name: "groups", Limit: fixed(b.config.Memory.Groups), Used: groups.Used, Evictions: groups.Evictions.Load,
+			Refusals: groups.Refusals.Load},
+		{Name: "transactions", Limit: fixed(transactions.Bytes), Used: b.groups.TransactionBytes, Evictions: transactions.Evicted.Load,
 			Refusals: transactions.Refused.Load},
-		{Name: "partitions", Limit: b.config.Memory.Partitions, Refusals: b.node.PartitionBudget.Refusals.Load,
+		{Name: "partitions", Limit: b.node.PartitionLimit, Refusals: b.node.PartitionBudget.Refusals.Load,
 			Used: func() int64 { return b.node.Image().Footprint().On(b.node.ID) }},
 	}, b.mqttBudgets()...)
 }
+
+func fixed(limit int64) func() int64 { return func() int64 { return limit } }

@@ -53,7 +53,7 @@ func (b *Broker) mqttBudgets() []admin.Budget {
 		return nil
 	}
 	row := func(name string, limit int64, figures *metrics.Budget) admin.Budget {
-		return admin.Budget{Name: name, Limit: limit, Used: figures.Used.Load, Refusals: figures.Refusals.Load}
+		return admin.Budget{Name: name, Limit: fixed(limit), Used: figures.Used.Load, Refusals: figures.Refusals.Load}
 	}
 	limits, figures := b.config.MQTT, b.mqtt.Budgets()
 	return []admin.Budget{

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +18,7 @@ import (
 
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
+	"millrace/node"
 	"millrace/node/repair"
 )
 
@@ -41,6 +41,7 @@ type clusterStatus struct {
 	Advice          []string          `json:"advice"`
 
 	partitions []partitionView
+	unserved   int // The part of Offline whose leaders cannot open their logs.
 }
 
 type nodeStatus struct {
@@ -61,6 +62,7 @@ type nodeStatus struct {
 	Directories []repair.Report `json:"directories,omitempty"` // The scrubber and the damage of each data directory.
 
 	earlierRelease bool // The node is up, and reports no directories.
+	silentOnDirs   bool // The node is up, and the request for its directories has failed.
 }
 
 type partitionStatus struct {
@@ -124,7 +126,7 @@ func (a *App) awaitHealthy(parent context.Context, flags *clientFlags, wait time
 		err := flags.admin(ctx, func(ctx context.Context, s *session) error {
 			status, err := s.status(ctx)
 			if err == nil && !status.Healthy {
-				err = errors.New("a node is down or catching up")
+				err = errors.New(status.trouble())
 			}
 			return err
 		})
@@ -139,6 +141,14 @@ func (a *App) awaitHealthy(parent context.Context, flags *clientFlags, wait time
 		}
 		return "waiting: " + err.Error(), false, nil
 	})
+}
+
+// trouble sums up why the cluster is not healthy.
+func (c *clusterStatus) trouble() string {
+	if c.unserved > 0 {
+		return "the logs of " + count(int64(c.unserved), "partition") + " cannot be opened"
+	}
+	return "a node is down or catching up"
 }
 
 func (s *session) status(ctx context.Context) (*clusterStatus, error) {
@@ -168,7 +178,12 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	c := &clusterStatus{ClusterID: v.id, Controller: q.LeaderID, Term: q.LeaderEpoch, Voters: memberIDs(q.CurrentVoters), Level: level,
 		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: advice,
 		partitions: v.partitions}
+	unserved := s.addFindings(ctx, c)
 	for _, p := range v.partitions {
+		if unserved[p.topicPartition] {
+			p.Leader = -1
+			c.unserved++
+		}
 		if _, answers := supported[p.Leader]; !answers && c.Controller < 0 { // no other leader can be elected
 			p.Leader = -1
 		}
@@ -177,7 +192,6 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	slices.SortStableFunc(c.Affected, func(a, b partitionStatus) int {
 		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
 	})
-	s.addFindings(ctx, c.Nodes)
 	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
 	s.addDirectories(ctx, c.Nodes)
 	c.advise()
@@ -188,23 +202,29 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	return c, nil
 }
 
-// addFindings does nothing if the broker does not know the tag.
-func (s *session) addFindings(ctx context.Context, nodes []nodeStatus) {
-	req := &kmsg.DescribeClusterRequest{EndpointType: 1}
-	req.UnknownTags.Set(adminapi.TagFindings, nil)
-	resp, err := req.RequestWith(ctx, s)
+// addFindings adds what the nodes report of themselves, and returns the partitions whose leaders cannot open their logs.
+func (s *session) addFindings(ctx context.Context, c *clusterStatus) map[topicPartition]bool {
+	var unserved map[int32][]node.UnservedPartition
+	findings, err := clusterReport[[]string](ctx, s, adminapi.TagFindings)
+	if err == nil {
+		unserved, err = clusterReport[[]node.UnservedPartition](ctx, s, adminapi.TagUnserved)
+	}
 	if err != nil {
-		return
+		c.Advice = append(c.Advice, fmt.Sprintf("The nodes could not be asked for their faults: %s.", escape.Text(err.Error())))
 	}
-	var findings map[int32][]string
-	resp.UnknownTags.Each(func(tag uint32, text []byte) {
-		if tag == adminapi.TagFindings {
-			_ = json.Unmarshal(text, &findings) // Another implementation may use this tag for something else.
+
+	offline := map[topicPartition]bool{}
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		n.Findings = findings[n.ID]
+		for _, p := range unserved[n.ID] {
+			offline[topicPartition{p.Topic, p.Partition}] = true
+			if p.Cause != "" {
+				n.Findings = append(n.Findings, fmt.Sprintf("%s:%d is offline: %s", p.Topic, p.Partition, p.Cause))
+			}
 		}
-	})
-	for i := range nodes {
-		nodes[i].Findings = findings[nodes[i].ID]
 	}
+	return offline
 }
 
 func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (list []nodeStatus) {
@@ -293,6 +313,9 @@ func (c *clusterStatus) advise() {
 	for _, n := range c.Nodes {
 		switch n.State {
 		case "up":
+			if n.silentOnDirs {
+				say("Node %d does not describe its data directories, so it may have damage. If this lasts, check its disks and its log.", n.ID)
+			}
 		case "unlisted":
 			say("Node %d has no listener of this name: for its state, run this command against a listener that all nodes have.", n.ID)
 		case "unregistered":
@@ -312,7 +335,7 @@ func (c *clusterStatus) advise() {
 		}
 		upgradable = upgradable && n.LevelMax != nil && *n.LevelMax > int32(c.Level)
 	}
-	if c.Offline > 0 {
+	if c.Offline > c.unserved {
 		say("Offline partitions wait for a replica that has all records, or after a power failure for all that were in sync. " +
 			"`millrace topic elect --all --unclean` shows what the others have.")
 	}

@@ -106,6 +106,23 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 	}
 }
 
+// clusterReport asks for one of DescribeCluster's reports by node. It is empty if the broker does not know the tag.
+func clusterReport[T any](ctx context.Context, s *session, tag uint32) (report map[int32]T, _ error) {
+	req := &kmsg.DescribeClusterRequest{EndpointType: 1}
+	req.UnknownTags.Set(tag, nil)
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+
+	resp.UnknownTags.Each(func(found uint32, text []byte) {
+		if found == tag {
+			_ = json.Unmarshal(text, &report) // Another implementation may use this tag for something else.
+		}
+	})
+	return report, nil
+}
+
 // currentView is like view, but waits for a controller to be elected. Commands that change the cluster use it.
 func (s *session) currentView(ctx context.Context) (*clusterView, error) {
 	for began := time.Now(); ; {

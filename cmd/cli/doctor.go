@@ -30,7 +30,7 @@ or --set, a node's settings and certificates are checked before its first start.
 
 The configured object store is tested with one small object, which is deleted again.
 
-To find failing uploads and old or hanging transactions, doctor queries the broker that runs on the data directory,
+To find offline partitions, failing uploads and hanging transactions, doctor queries the broker on the data directory,
 or the one that --broker or --client-config names. For these two it also checks that the advertised addresses work from here.
 
 In the container image, --container is the default.`,
@@ -96,7 +96,8 @@ func checkBroker(ctx context.Context, flags *clientFlags, loaded *config.Broker)
 			return found // The other checks would take the nodes for down.
 		}
 	}
-	return slices.Concat(found, checkUploads(ctx, flags, loaded), checkTransactions(ctx, flags, loaded), checkQueues(ctx, flags, loaded))
+	return slices.Concat(found, checkHealth(ctx, flags, loaded), checkUploads(ctx, flags, loaded),
+		checkTransactions(ctx, flags, loaded), checkQueues(ctx, flags, loaded))
 }
 
 // checkAdvertised returns no finding if no broker answers, which checkTransactions reports.

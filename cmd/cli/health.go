@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/settings"
+	"millrace/internal/escape"
 	"millrace/meta/config"
 )
 
@@ -36,7 +37,7 @@ check of the container image, which has no shell. Without an admin endpoint, the
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)
 			defer cancel()
-			if err := askReady(ctx, loaded); err != nil {
+			if err := askReady(ctx, loaded, a.Err); err != nil {
 				return fmt.Errorf("not ready: %w", err)
 			}
 			_, err = fmt.Fprintln(a.Out, "ready")
@@ -55,7 +56,8 @@ func addImageFlags(cmd *cobra.Command, flags *settings.Flags) {
 		"--kafka-env with the defaults of the container image: data in a volume, port 9092 on every address")
 }
 
-func askReady(ctx context.Context, b *config.Broker) error {
+// askReady returns why the broker is not ready. The faults under which it keeps serving go to warnings.
+func askReady(ctx context.Context, b *config.Broker, warnings io.Writer) error {
 	if b.AdminListen == "" {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(b.Listeners[0].Host, strconv.Itoa(b.Listeners[0].Port)))
 		if err != nil {
@@ -77,9 +79,13 @@ func askReady(ctx context.Context, b *config.Broker) error {
 		return err
 	}
 	defer response.Body.Close()
+	reason, _ := io.ReadAll(io.LimitReader(response.Body, 4096))
 	if response.StatusCode == http.StatusOK {
+		_, faults, _ := strings.Cut(string(reason), "\n")
+		for fault := range strings.Lines(faults) {
+			fmt.Fprintln(warnings, "warning:", escape.Line(strings.TrimSpace(fault)))
+		}
 		return nil
 	}
-	reason, _ := io.ReadAll(io.LimitReader(response.Body, 4096))
 	return errors.New(response.Status + ": " + strings.TrimSpace(string(reason)))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"text/tabwriter"
 	"time"
@@ -15,6 +16,8 @@ import (
 	"millrace/cmd/cli/placement"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
+	"millrace/kafka/adminapi"
+	"millrace/meta/cluster"
 )
 
 // move is the reassignment of one partition.
@@ -30,6 +33,7 @@ type planner struct {
 	*placement.Plan
 	*clusterView
 	storage storage
+	rooms   map[int32]cluster.Room // The partition budgets of the nodes that report one.
 }
 
 // planner plans no new replicas on the closed brokers.
@@ -38,6 +42,11 @@ func (s *session) planner(ctx context.Context, closed ...int32) (*planner, error
 	if err != nil {
 		return nil, err
 	}
+	rooms, err := clusterReport[cluster.Room](ctx, s, adminapi.TagRooms)
+	if err != nil {
+		return nil, err
+	}
+
 	st := s.storage(ctx, v)
 	var brokers []placement.Broker
 	for _, b := range v.brokers {
@@ -49,7 +58,7 @@ func (s *session) planner(ctx context.Context, closed ...int32) (*planner, error
 		partitions = append(partitions, placement.Partition{Topic: p.Topic, Replicas: p.target(), ISR: slices.Concat(p.ISR, p.ELR),
 			Bytes: st.size(p)})
 	}
-	return &planner{placement.New(brokers, partitions), v, st}, nil
+	return &planner{placement.New(brokers, partitions), v, st, rooms}, nil
 }
 
 // moves returns the planned and the running moves of the chosen partitions.
@@ -65,7 +74,33 @@ func (pl *planner) moves(chosen func(partitionView) bool) ([]move, error) {
 			moves = append(moves, move{p.topicPartition, p.origin(), to, pl.storage.toCopy(p, to)})
 		}
 	}
+	if err := pl.checkBudgets(moves); err != nil {
+		return nil, err
+	}
 	return moves, nil
+}
+
+// checkBudgets refuses moves for which a node has no memory. The brokers would too, but not in a dry run, and only halfway through
+// a large plan.
+func (pl *planner) checkBudgets(moves []move) error {
+	targets := map[topicPartition][]int32{}
+	for _, m := range moves {
+		targets[m.topicPartition] = m.To
+	}
+	var growth cluster.Footprint
+	for _, p := range pl.partitions {
+		if to, moved := targets[p.topicPartition]; moved {
+			growth.AddMove(p.Replicas, p.ISR, to)
+		}
+	}
+
+	var refusals []error
+	for _, id := range slices.Sorted(maps.Keys(pl.rooms)) {
+		if refusal := pl.rooms[id].Refusal(id, growth.Demand(id)); refusal != "" {
+			refusals = append(refusals, errors.New(refusal))
+		}
+	}
+	return errors.Join(refusals...)
 }
 
 func writeMoves(w *tabwriter.Writer, moves []move) {

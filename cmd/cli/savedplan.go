@@ -147,7 +147,7 @@ func (p *savedPlan) remaining(pl *planner, view *dirView) (savedPlan, error) {
 			rest.Elections = append(rest.Elections, tp)
 		}
 	}
-	return rest, nil
+	return rest, pl.checkBudgets(rest.Moves)
 }
 
 // fits returns an error unless the move is done, is running, or can start from where it was planned.

@@ -43,6 +43,8 @@ func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 	for i := range nodes {
 		n := &nodes[i]
 		n.Directories, n.earlierRelease = reports[n.ID], answered[n.ID] && reports[n.ID] == nil
+		_, responded := answered[n.ID]
+		n.silentOnDirs = n.State == "up" && !responded
 	}
 }
 
@@ -55,6 +57,7 @@ func (c *clusterStatus) adviseOnDamage() {
 	for _, n := range c.Nodes {
 		for _, r := range n.Directories {
 			if r.Full {
+				c.Healthy = false
 				say("Node %d: %s is full. Add space, lower retention.ms or run `millrace topic delete-records`.", n.ID, escape.Text(r.Dir))
 			}
 			for i, d := range r.Damage {
@@ -124,6 +127,8 @@ func (c *clusterStatus) scrubSummary() string {
 		text = fmt.Sprintf("off in %d of %d directories", off, dirs)
 	case unverified > 0:
 		text = fmt.Sprintf("no complete pass yet in %d of %d directories", unverified, dirs)
+	case c.Offline > 0:
+		text += ", except in offline partitions"
 	}
 	if running > 0 {
 		text += fmt.Sprintf(", %d at work and %.0f%% done", running, 100*progress/float64(running))

@@ -87,6 +87,8 @@ type busiest struct {
 	OldClients *admin.OldClients  `json:"old_clients,omitempty"`
 	// ClusterFigures are Figures summed over the nodes.
 	ClusterFigures map[string]float64 `json:"cluster_figures,omitempty"`
+
+	standalone clusterHealth // Of a single broker only the damage is shown.
 }
 
 func (a *App) top(ctx context.Context, flags *topFlags) error {
@@ -178,6 +180,8 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 		asks["clients?sort=rate&"+rows] = &clients
 		if len(out.Overview.Brokers) > 1 {
 			asks["cluster"] = &out.Cluster
+		} else {
+			_ = f.ask(ctx, "cluster", &out.standalone)
 		}
 		if out.Overview.MQTT {
 			asks["mqtt?"+rows] = &out.MQTT
@@ -219,6 +223,7 @@ func (b *busiest) writeSummary(out io.Writer) {
 	if o.Health != "" {
 		escape.Fprintf(out, "UNHEALTHY: %s\n", o.Health)
 	}
+	b.standalone.writeDamage(out)
 	if b.Cluster != nil {
 		b.Cluster.write(out, o.Health)
 	}

@@ -15,6 +15,8 @@ type clusterHealth struct {
 		Offline         int `json:"offline"`
 		UnderMinISR     int `json:"under_min_isr"`
 		UnderReplicated int `json:"under_replicated"`
+		Corrupt         int `json:"corrupt"`
+		LostRecords     int `json:"lost_records"`
 	} `json:"partitions"`
 	Nodes []struct {
 		ID     int32  `json:"node_id"`
@@ -47,6 +49,7 @@ func (c *clusterHealth) write(out io.Writer, health string) {
 	if len(down) > 0 {
 		escape.Fprintf(out, "UNHEALTHY: %s\n", strings.Join(down, ", "))
 	}
+	c.writeDamage(out)
 	for _, n := range c.Nodes {
 		for line := range strings.Lines(n.Report.Health + strings.Join(n.Findings, "\n")) {
 			if line = strings.TrimSpace(line); !strings.Contains(health, line) {
@@ -56,5 +59,11 @@ func (c *clusterHealth) write(out io.Writer, health string) {
 	}
 	if !strings.Contains(health, c.Disconnected) {
 		escape.Fprintf(out, "UNHEALTHY: %s\n", c.Disconnected)
+	}
+}
+
+func (c *clusterHealth) writeDamage(out io.Writer) {
+	if damaged := c.Partitions.Corrupt + c.Partitions.LostRecords; damaged > 0 {
+		fmt.Fprintf(out, "UNHEALTHY: damaged records in %s, which `millrace cluster status` names\n", count(int64(damaged), "partition"))
 	}
 }

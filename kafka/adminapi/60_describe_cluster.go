@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -26,8 +27,12 @@ const (
 // JSON, and is sent only if that is not empty and the client may describe the cluster.
 const TagUnprotected = 10_000
 
-// TagFindings in a request asks for health.Monitor.AllFindings, which the response then holds as JSON.
-const TagFindings = 10_001
+// These private tags of a request ask for a report by node id, which the response then holds as JSON under the same tag.
+const (
+	TagFindings = 10_001 // health.Monitor.AllFindings
+	TagUnserved = 10_002 // node.Node.AllUnserved
+	TagRooms    = 10_003 // node.Node.Rooms
+)
 
 // DescribeCluster lists the brokers with their addresses for the listener that the client connected to.
 func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
@@ -60,15 +65,28 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 		resp.UnknownTags.Set(TagUnprotected, text)
 	}
 	req.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if tag == TagFindings && r.Session.Rights().Allows(acl.Describe, acl.Cluster, acl.ClusterName) {
-			text, _ := json.Marshal(s.node.Health.AllFindings())
-			resp.UnknownTags.Set(TagFindings, text)
+		if report := s.clusterReport(tag); report != nil && r.Session.Rights().Allows(acl.Describe, acl.Cluster, acl.ClusterName) {
+			text, _ := json.Marshal(report())
+			resp.UnknownTags.Set(tag, text)
 		}
 	})
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = call.Operations(r.Session.Rights(), acl.Cluster, acl.ClusterName)
 	}
 	return resp
+}
+
+// clusterReport returns the source of the report that a tag asks for, or nil. Each has a timeout of its own.
+func (s *Service) clusterReport(tag uint32) func() any {
+	switch tag {
+	case TagFindings:
+		return func() any { return s.node.Health.AllFindings() }
+	case TagUnserved:
+		return func() any { return s.node.AllUnserved(context.Background()) }
+	case TagRooms:
+		return func() any { return s.node.Rooms(context.Background()) }
+	}
+	return nil
 }
 
 func withFenced(list []kmsg.DescribeClusterResponseBroker, image *cluster.Image, listener string) []kmsg.DescribeClusterResponseBroker {

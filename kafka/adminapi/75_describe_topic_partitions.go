@@ -117,9 +117,15 @@ func (d *partitionDescriber) partition(t *cluster.Topic, i int) kmsg.DescribeTop
 	p := &t.Partitions[i]
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	out.Partition, out.LeaderEpoch, out.Replicas, out.ISR = int32(i), p.LeaderEpoch, p.Replicas, p.ISR
-	out.LeaderID = d.node.LeaderOf(model.ShardID{Topic: t.ID, Partition: int32(i)}, p)
+	id := model.ShardID{Topic: t.ID, Partition: int32(i)}
+	out.LeaderID = d.node.LeaderOf(id, p)
 	out.EligibleLeaderReplicas, out.LastKnownELR = append([]int32{}, p.ELR()...), append([]int32{}, p.LastKnownELR()...) // never null
 	out.OfflineReplicas = node.OfflineReplicas(d.image, p)
+	if out.LeaderID == d.node.ID && d.node.Quarantined(id) {
+		// Metadata still names the leader, so that producers and consumers get its storage error instead of waiting.
+		out.LeaderID = cluster.NoLeader
+		out.OfflineReplicas = append(out.OfflineReplicas, d.node.ID)
+	}
 	if out.LeaderID < 0 {
 		out.ErrorCode = errcode.LeaderNotAvailable
 	}

@@ -1,5 +1,7 @@
 package cluster
 
+import "millrace/engine/model"
+
 // The approximate memory, in bytes, of a topic and a partition on every node, and of a replica without records on its own.
 const (
 	topicBytes     = 1000
@@ -11,10 +13,39 @@ const (
 type Footprint struct {
 	shared   int64
 	replicas map[int32]int64
+	restored map[int32]int64 // The part of replicas that replaces replicas outside their ISR.
 }
 
 // On returns the bytes on a node.
 func (f *Footprint) On(nodeID int32) int64 { return f.shared + f.replicas[nodeID]*ReplicaBytes }
+
+// Demand returns what a growth needs on a node. Headroom serves the replicas that restore redundancy, and the metadata of other
+// nodes' partitions, so that one full node does not stop all creations.
+func (f *Footprint) Demand(nodeID int32) Demand {
+	if f.replicas[nodeID] <= 0 {
+		return Demand{HeadroomBytes: f.On(nodeID)}
+	}
+	restored := f.restored[nodeID] * ReplicaBytes
+	return Demand{Bytes: f.On(nodeID) - restored, HeadroomBytes: restored}
+}
+
+// AddMove adds the new replicas of one reassignment. Those that leave take their memory until it completes.
+func (f *Footprint) AddMove(replicas, isr, to []int32) {
+	if f.replicas == nil {
+		f.replicas = map[int32]int64{}
+	}
+	if f.restored == nil {
+		f.restored = map[int32]int64{}
+	}
+
+	replaced := len(without(without(replicas, to...), isr...))
+	for at, id := range without(to, replicas...) {
+		f.replicas[id]++
+		if at < replaced {
+			f.restored[id]++
+		}
+	}
+}
 
 func (f *Footprint) add(t *Topic, sign int64) {
 	if t == nil {
@@ -55,7 +86,21 @@ func (i *Image) Growth(command Command) *Footprint {
 		}
 		return f
 	}
+
 	command.apply(t)
+	if c, moves := command.(ReassignPartitions); moves {
+		moved := map[model.ShardID]bool{}
+		for _, r := range c.Reassignments {
+			if topic, old := i.Partition(r.ID); old != nil && !moved[r.ID] {
+				moved[r.ID] = true
+				next := &t.topicByName(topic.Name).Partitions[r.ID.Partition]
+				// A partition that the command names twice keeps the replicas of both moves for now.
+				f.AddMove(old.Replicas, old.ISR, union(next.Target(), without(next.Replicas, old.Replicas...)))
+			}
+		}
+		return f
+	}
+
 	seen := map[string]bool{}
 	for _, change := range t.delta.Topics {
 		if change.New != nil && !seen[change.New.Name] {

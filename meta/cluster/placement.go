@@ -18,7 +18,7 @@ func (t *transaction) placed(id model.TopicID, existing []Partition, count, fact
 	var live, fenced []*Broker
 	for _, b := range t.next.brokers {
 		switch {
-		case b.Cordoned:
+		case b.Cordoned || slices.Contains(t.avoided, b.NodeID):
 		case b.Fenced:
 			fenced = append(fenced, b)
 		default:

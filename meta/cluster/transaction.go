@@ -15,6 +15,7 @@ type transaction struct {
 	ordered radixTxn[*Topic]
 	owned   map[*Topic]bool // see own
 	dry     bool            // Only count new topics, because indexing them is most of the work.
+	avoided []int32         // Automatic placement treats these brokers as cordoned.
 }
 
 func newTransaction(before *Image) *transaction {

@@ -40,7 +40,7 @@ type Memory struct {
 	Producers    int64
 	Groups       int64
 	Transactions int64
-	Partitions   int64
+	Partitions   int64 // The static value, which a dynamic config may override.
 
 	ProducerIdleMin time.Duration
 }
@@ -85,9 +85,10 @@ func brokerMemory() []*Definition {
 		limited(BudgetTransactions, Long, "268435456", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for transactional ids and their partitions. "+
 				"Near it, the longest idle are evicted, and new ids are refused if none is idle."+follows),
-		limited(BudgetPartitions, Long, "4294967296", 1<<16, math.MaxInt64,
+		dynamic(limited(BudgetPartitions, Long, "4294967296", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for the cluster's topics and partitions and this broker's replicas. "+
-				"Creations and reassignments that would exceed it are refused; what exists is always loaded."+follows),
+				"New partitions avoid a full broker or are refused. Replicas that replace lost ones may use twice as much. "+
+				"What exists is always loaded."+follows)),
 		limited(BudgetSessions, Long, "1073741824", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for the MQTT sessions that this broker coordinates. "+
 				"From seven eighths of it on, new persistent sessions are refused."+follows),
@@ -149,4 +150,11 @@ func (p *brokerParser) memory() Memory {
 	return Memory{Limit: p.number(MemoryLimit), Producers: p.number(BudgetProducers), Groups: p.number(BudgetGroups),
 		Transactions: p.number(BudgetTransactions), Partitions: p.number(BudgetPartitions),
 		ProducerIdleMin: milliseconds(p.number(ProducerIdleMin))}
+}
+
+// PartitionBudgetWith returns BudgetPartitions for a broker that has these dynamic configs of its own.
+func (r *Resolver) PartitionBudgetWith(own map[string]string) int64 {
+	other := *r
+	other.dynamic = own
+	return other.broker(BudgetPartitions).Number
 }

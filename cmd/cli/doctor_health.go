@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"millrace/cmd/doctor"
+	"millrace/meta/config"
+)
+
+// checkHealth sums up cluster status. It returns no finding if no broker answers, which checkTransactions reports. A finding is
+// at most a warning, since scripts run doctor before they start the node that the partitions wait for.
+func checkHealth(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
+	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error {
+		status, err := adm.status(ctx)
+		if err != nil {
+			return err
+		}
+
+		f := doctor.Finding{Check: "partitions", Level: doctor.OK,
+			Found: fmt.Sprintf("%d offline, %d under-replicated", status.Offline, status.UnderReplicated)}
+		if !status.Healthy {
+			f.Level = doctor.Warning
+			f.Says = "the cluster is not healthy"
+			f.Repair = "run `millrace cluster status`, which names the faults"
+		}
+		found = append(found, f)
+		return nil
+	})
+	return found
+}

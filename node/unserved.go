@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node/rpc"
+)
+
+// A leader whose log cannot be opened stays the leader in the cluster state if no other replica can take over. Its partition is
+// offline all the same, and only that node knows it.
+
+const (
+	unservedQuery rpc.Query[struct{}, []UnservedPartition] = "node.unserved"
+
+	unservedTimeout = 500 * time.Millisecond
+	// unservedCausesMax limits the causes in a node's list, since a lost directory has thousands of partitions.
+	unservedCausesMax = 5
+)
+
+// UnservedPartition is a partition whose leader cannot open its log.
+type UnservedPartition struct {
+	ID        model.ShardID `json:"-"`
+	Topic     string        `json:"topic"`
+	Partition int32         `json:"partition"`
+	Cause     string        `json:"cause,omitempty"`
+}
+
+// Quarantined reports whether this node has a replica of the partition whose log is out of service. It does not block.
+func (n *Node) Quarantined(id model.ShardID) bool {
+	shard := n.Dirs.Shard(id)
+	return shard != nil && shard.State().Quarantined
+}
+
+// Unserved lists the partitions that this node leads and cannot serve. It does not block, and visits none on a healthy node.
+func (n *Node) Unserved() (all []UnservedPartition) {
+	if !slices.ContainsFunc(n.Dirs.Stores(), func(s *engine.Store) bool { return s.Offline() || s.Metrics().QuarantinedShards.Load() > 0 }) {
+		return nil
+	}
+
+	for topic := range n.Image().Topics {
+		for i := range topic.Partitions {
+			id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
+			shard := n.Dirs.Shard(id)
+			if topic.Partitions[i].Leader != n.ID || shard == nil || !shard.State().Quarantined {
+				continue
+			}
+			p := UnservedPartition{ID: id, Topic: topic.Name, Partition: id.Partition}
+			if len(all) < unservedCausesMax {
+				p.Cause = fmt.Sprint(shard.Fault())
+			}
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// UnservedFault counts the unserved partitions, or returns nil. It names no topic, because the health endpoints need no login.
+func (n *Node) UnservedFault() error {
+	count := len(n.Unserved())
+	if count == 0 {
+		return nil
+	}
+	return fmt.Errorf("partitions that are offline because their logs cannot be opened: %d; `millrace cluster status` names them", count)
+}
+
+// AllUnserved returns Unserved of each live node that answers in time.
+func (n *Node) AllUnserved(ctx context.Context) map[int32][]UnservedPartition {
+	var mu sync.Mutex
+	all := map[int32][]UnservedPartition{n.ID: n.Unserved()}
+	askEach(ctx, unservedTimeout, n.Image().Brokers(), func(ctx context.Context, _ int, b *cluster.Broker) {
+		if b.NodeID == n.ID || !n.canAsk(b) {
+			return
+		}
+		if list, err := unservedQuery.Ask(ctx, n.RPC, b.NodeID, struct{}{}); err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			all[b.NodeID] = list
+		}
+	})
+	return all
+}
+
+func (n *Node) answerUnserved(context.Context, struct{}) ([]UnservedPartition, error) {
+	return n.Unserved(), nil
+}
