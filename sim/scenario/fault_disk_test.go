@@ -32,6 +32,7 @@ func (s *simulation) diskFaults() []fault {
 	return []fault{
 		whileDown("wipe", func(n *bt.Node) { n.Wipe(s.T) }),
 		whileDown("lost meta directory", s.removeState),
+		whileDown("lost meta volume", s.loseStateVolume),
 		whileDown("repaired state", s.repairState),
 		whileDown("flipped bit", s.flipBit),
 		{"bad sector", needsNode | needsReplicas, s.breakSector},
@@ -99,6 +100,17 @@ func (s *simulation) followAdvice(n *bt.Node) {
 func (s *simulation) removeState(n *bt.Node) {
 	s.Check(n.Disk().RemoveAll(filepath.Join(n.DataDir, "meta")))
 	s.Check(n.Disk().SyncDir(n.DataDir))
+}
+
+// loseStateVolume empties a node's metadata.log.dir or, if it has none, removes its cluster state.
+func (s *simulation) loseStateVolume(n *bt.Node) {
+	if slices.Contains(dirsOf(n), n.DataDir) {
+		s.removeState(n)
+		return
+	}
+	s.Check(n.Disk().RemoveAll(n.DataDir))
+	s.Check(n.Disk().MkdirAll(n.DataDir))
+	s.Check(n.Disk().SyncDir(filepath.Dir(n.DataDir)))
 }
 
 // putBackOldCopy restores a node without its cluster state, as the manual describes.

@@ -112,7 +112,11 @@ func (s *simulation) repairIfRefused(n *bt.Node) {
 
 // filesIn lists the files of a folder in a node's data directories whose names contain a text.
 func filesIn(n *bt.Node, folder, text string) (paths []string) {
-	for _, dir := range dirsOf(n) {
+	dirs := dirsOf(n)
+	if folder == "meta" {
+		dirs = []string{n.DataDir}
+	}
+	for _, dir := range dirs {
 		names, _ := n.Disk().List(filepath.Join(dir, folder))
 		for _, name := range names {
 			if strings.Contains(name, text) {

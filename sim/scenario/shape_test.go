@@ -23,8 +23,12 @@ func drawSize(workload string) int {
 	return bt.Pick(1, 3, 3, 3, 3, 3, 3, 4, 5)
 }
 
-// drawShape decides whether topics have replicas, and how many data directories each node has.
+// drawShape decides whether topics have replicas, how many data directories each node has, and where its state is.
 func (s *simulation) drawShape() {
+	if rand.IntN(3) == 0 {
+		s.run.Counts["seeds with metadata.log.dir"]++
+		s.setStatesApart()
+	}
 	if slices.Contains(needsReplication, s.run.Workload) {
 		return
 	}
@@ -35,11 +39,20 @@ func (s *simulation) drawShape() {
 	if rand.IntN(4) == 0 {
 		s.run.Counts["seeds with several directories"]++
 		for _, n := range s.Nodes {
-			n.Settings["log.dirs"] = strings.Join([]string{n.DataDir, n.DataDir + "-b", n.DataDir + "-c"}[:bt.Pick(1, 2, 2, 3)], ",")
+			n.Settings["log.dirs"] = strings.Join([]string{dirsOf(n)[0], n.DataDir + "-b", n.DataDir + "-c"}[:bt.Pick(1, 2, 2, 3)], ",")
 		}
 	}
 }
 
+// setStatesApart leaves only the cluster state in each node's DataDir.
+func (s *simulation) setStatesApart() {
+	for _, n := range s.Nodes {
+		n.Settings["metadata.log.dir"] = n.DataDir
+		n.Settings["log.dirs"] = n.DataDir + "-a"
+	}
+}
+
+// dirsOf returns the directories for a node's records.
 func dirsOf(n *bt.Node) []string {
 	return strings.Split(cmp.Or(n.Settings["log.dirs"], n.DataDir), ",")
 }

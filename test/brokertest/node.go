@@ -98,7 +98,11 @@ func (n *Node) signal(t testing.TB, signal syscall.Signal) {
 func (n *Node) Wipe(t testing.TB) {
 	t.Helper()
 	n.End()
-	for dir := range strings.SplitSeq(cmp.Or(n.Settings["log.dirs"], n.DataDir), ",") {
+	dirs := strings.Split(cmp.Or(n.Settings["log.dirs"], n.DataDir), ",")
+	if state := n.Settings["metadata.log.dir"]; state != "" {
+		dirs = append(dirs, state)
+	}
+	for _, dir := range dirs {
 		if err := n.empty(dir); err != nil {
 			t.Fatal(err)
 		}
