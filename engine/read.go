@@ -37,7 +37,7 @@ func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error 
 	if indexWrong(err) && !r.changedSince(list) {
 		err = r.repairAndRead(sp, offset, upTo, maxBytes, err)
 	}
-	if errors.Is(err, ErrCorrupt) && !r.changedSince(list) {
+	if suggestsDamage(err) && !r.changedSince(list) {
 		r.verify(offset, 1)
 		err = r.readBehindDamage(sp, offset, upTo, maxBytes, err)
 	}

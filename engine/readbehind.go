@@ -41,6 +41,11 @@ func (r *Reader) resumeFrom(offset int64) (resumePoint, error) {
 func (r *Reader) resumeIn(s *segment, offset int64) (at resumePoint, err error) {
 	err = s.withFile(func(file io.ReaderAt) error {
 		scan := s.scanFrom(file, offset)
+		for _, d := range r.shard.Damage() { // Each attempt to read a bad sector can take seconds.
+			if d.segment == s && d.Unreadable && d.End <= offset && d.To > scan.Position {
+				scan.Position, scan.Next = d.To, d.End
+			}
+		}
 		for err := scan.Skip(offset); scan.More(); err = scan.Skip(offset) {
 			var e ondisk.Extent
 			if err == nil {
@@ -62,9 +67,12 @@ func (r *Reader) resumeIn(s *segment, offset int64) (at resumePoint, err error) 
 	return at, err
 }
 
-// readBehindDamage serves an intact append that a damaged header cuts off from its index entry. If the offset itself is
-// damaged it returns cause.
+// readBehindDamage serves an intact append that a damaged or unreadable header cuts off from its index entry. If the offset
+// itself is damaged it returns cause.
 func (r *Reader) readBehindDamage(sp *Span, offset, upTo int64, maxBytes int, cause error) error {
+	if d, known := r.shard.DamageAt(offset); known && d.Unreadable {
+		return cause
+	}
 	at, err := r.resumeFrom(offset)
 	if err != nil || at.segment == nil || at.offset != offset {
 		return cause

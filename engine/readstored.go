@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"errors"
-
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -151,7 +149,7 @@ func (s *Stored) locate(h *handle, offset int64) (int64, error) {
 // positionOf is findAppend, and also finds an intact append that a damaged header cuts off from its index entry.
 func (r *Reader) positionOf(sp *Span, s *segment, offset int64) (int64, error) {
 	_, position, err := r.findAppend(sp, s, offset)
-	if errors.Is(err, ErrCorrupt) {
+	if suggestsDamage(err) {
 		if at, failed := r.resumeIn(s, offset); failed == nil && at.segment != nil && at.offset == offset {
 			return at.entry.Position, nil
 		}

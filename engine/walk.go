@@ -87,7 +87,12 @@ func (w *walk) bytes(pos, n int64) ([]byte, error) {
 					return nil, ErrNeedsLoad
 				}
 				ahead = min(w.limit, max(end, pos+residencyStep))
-				if err := w.segment.shard.store.load(w.mapping, pos, ahead); err != nil {
+				err := w.segment.shard.store.load(w.mapping, pos, ahead)
+				if err != nil && ahead > end { // The unreadable part may lie beyond end.
+					ahead = end
+					err = w.segment.shard.store.load(w.mapping, pos, end)
+				}
+				if err != nil {
 					return nil, fmt.Errorf("load segment %s at %d: %w: %w", w.segment.path, pos, ErrStorage, err)
 				}
 			}
