@@ -150,11 +150,11 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 		epoch := max(h.LeaderEpoch, epochs.latest())
 		if h.Kind == model.KindEmpty && (h.BaseOffset < sh.next || h.LeaderEpoch < epoch) {
 			// This empty append fills a gap in the leader's log, but this replica still has some of those offsets.
-			sh.coverLocked(c, h.LastOffset+1, epoch)
+			sh.coverLocked(c, h.LastOffset+1, epoch, h.Lost())
 			continue
 		}
 		// Compaction keeps the last append of each epoch, so a gap belongs to the epoch of what follows it.
-		sh.coverLocked(c, h.BaseOffset, epoch)
+		sh.coverLocked(c, h.BaseOffset, epoch, false)
 		straddles := h.BaseOffset < sh.next
 		if hasPlaceholders && h.ProducerID < 0 && ondisk.IsPlaceholder(stored[position:], sh.identity) {
 			sh.noteUnreadLocked(h.BaseOffset, h.LastOffset+1)
@@ -168,10 +168,13 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 	sh.leaderEpoch.Store(max(sh.leaderEpoch.Load(), epochs.latest()))
 }
 
-// coverLocked adds empty appends to c that fill the offsets up to end.
-func (sh *Shard) coverLocked(c *chunk, end int64, epoch int32) {
+// coverLocked adds empty appends to c that fill the offsets up to end. Their records are lost, or else compacted.
+func (sh *Shard) coverLocked(c *chunk, end int64, epoch int32, lost bool) {
 	for sh.next < end {
 		c.header = ondisk.GapHeader(sh.identity, epoch, sh.next, end)
+		if lost {
+			c.header.MaxTimestamp = model.LostTimestamp
+		}
 		buffer, index := c.room(sh.store.pool, model.HeaderSize)
 		position := len(buffer.B)
 		buffer.B = buffer.B[:position+model.HeaderSize]

@@ -123,6 +123,7 @@ func TestV39NewSegmentAfterAPowerCutIsNoDamage(t *testing.T) {
 			if found := damageIn(t, r.disk); len(found) > 0 != wantDamage {
 				t.Errorf("%d bytes, %s a start: %v", len(content), when, found)
 			}
+			wantDamage = false // The start sets the file aside.
 			r.open()
 			r.Lead(1, Unreplicated)
 			r.put("a=2")

@@ -100,7 +100,7 @@ func (d *discard) read(path string, end int64) (parts []copies.Part, err error) 
 // partOf describes an extent for package copies.
 func partOf(e *ondisk.Extent) copies.Part {
 	p := copies.Part{Range: copies.Range{From: e.Base, End: e.End, Epoch: e.Header.LeaderEpoch}}
-	p.Useless = !e.Unreadable && (e.Err != nil || e.Header.Kind == model.KindEmpty)
+	p.Useless = !e.Unreadable && (e.Err != nil || e.Header.Kind == model.KindEmpty || e.Header.Lost())
 	if e.Err != nil {
 		p.Epoch = copies.AnyEpoch
 	}

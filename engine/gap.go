@@ -2,26 +2,34 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
 
+	"millrace/diskio"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
-// adoptGaps examines the segments that are shorter than recorded. Each is either a gap segment, which a repair left in place of
-// lost records, or damaged.
+// A gap segment takes the place of a segment that an operator has given up. The repair only writes a draft. The next start completes
+// it with the markers of the transactions that ended there (gapoutcomes.go), and records it like any segment. So every rebuild,
+// replica and upload finds the same outcomes in the log.
+
+// adoptGaps examines the sealed segments that are not as the index store describes them, or that it describes as gaps.
 func (r *shardRecovery) adoptGaps() error {
 	for i, s := range r.segments {
-		size, recorded := r.sizes[s.number], s.published.Load()
-		if size >= recorded {
-			continue
-		}
-		if i+1 < len(r.segments) {
+		sealed := i+1 < len(r.segments)
+		if sealed {
 			if err := r.adoptGap(s, r.segments[i+1].base); err != nil {
 				return fmt.Errorf("segment %s: %w", s.path, err)
 			}
 		}
-		deleted := i+1 < len(r.segments) && r.segments[i+1].base <= r.shard.logStart.Load() // by retention, which the index store forgot
-		if !s.gap && !deleted {
+
+		size, recorded := r.sizes[s.number], s.published.Load()
+		deleted := sealed && r.segments[i+1].base <= r.shard.logStart.Load() // by retention, which the index store forgot
+		if size < recorded && !deleted {
 			r.shard.store.log.Error("segment is shorter than recorded", "segment", s.path, "bytes", size, "recorded_bytes", recorded)
 			if s.recorded.Load() {
 				r.shard.suspectRange(s.base, s.next.Load())
@@ -31,30 +39,138 @@ func (r *shardRecovery) adoptGaps() error {
 	return nil
 }
 
-// adoptGap sets s.gap if s is a gap segment. If the file is a bare segment header, as repairs of earlier versions left it,
-// adoptGap writes the rest.
+// adoptGap brings a segment in line with its file, if that is a gap, or a backup that has replaced a gap.
 func (r *shardRecovery) adoptGap(s *segment, end int64) error {
-	sh, store, m := r.shard, r.shard.store, s.meta()
-	want, size := ondisk.GapSegment(sh.id, &m, end), r.sizes[s.number]
-	if size != ondisk.SegmentHeaderSize && size != int64(len(want)) {
+	sh, size, recorded := r.shard, r.sizes[s.number], s.published.Load()
+	// A follower's segment may consist of lost appends too, but it has the offset of its largest timestamp.
+	wasGap := s.maxTimestamp.Load() == model.LostTimestamp && s.maxTimestampBase.Load() < 0
+	if !wasGap && (size == recorded || ondisk.MayBePadding(recorded, size)) {
 		return nil
 	}
-	got, err := ondisk.ReadFile(store.fs, s.path, size)
-	if err != nil || !bytes.HasPrefix(want, got) {
+
+	head := make([]byte, min(size, ondisk.SegmentHeaderSize+model.HeaderSize))
+	err := r.withFile(s, func(file io.ReaderAt) error {
+		_, err := file.ReadAt(head, 0)
 		return err
+	})
+	if diskio.Short(err) {
+		return err
+	} else if err != nil || len(head) < ondisk.SegmentHeaderSize {
+		return nil // That is damage, which the caller or the scan reports.
 	}
-	if len(got) < len(want) {
-		if err := ondisk.ReplaceFile(store.fs, s.path, want, true); err != nil {
+
+	var first model.AppendHeader
+	intact := first.Parse(head[ondisk.SegmentHeaderSize:], sh.identity) == nil
+	switch {
+	case intact && ondisk.IsGapDraft(&first), r.isUnmarkedGap(s, head, end):
+		if err := r.completeGap(s, end); err != nil {
 			return err
 		}
+	case !intact, !first.Lost() && !wasGap:
+		return nil
 	}
-	m.Bytes, m.End, m.Sealed = int64(len(want)), end, s.recorded.Load()
-	s.restore(&m)
-	s.gap, r.sizes[s.number] = true, m.Bytes
-	sh.gapsEnd.Store(end)
-	store.log.Warn("records are lost: consumers skip their offsets", "topic", sh.topicName, "partition", sh.id.Partition,
-		"segment", s.path, "offset", s.base, "next_good_offset", end)
-	b := store.index.NewBatch()
-	b.DeleteIndex(s.id(), 0)
-	return store.index.Commit(b, false)
+	return r.describeFile(s, end, wasGap)
 }
+
+// isUnmarkedGap recognizes what the repairs of earlier releases wrote: a bare header, or empty appends like those of compaction.
+// Those prove a gap only in a file that has shrunk, or on a single broker, which copies no leader.
+func (r *shardRecovery) isUnmarkedGap(s *segment, head []byte, end int64) bool {
+	sh, size, w := r.shard, r.sizes[s.number], &r.shard.store.evidence
+	want := ondisk.AppendGap(segmentHeaderOf(sh.id, new(s.meta())), sh.identity, s.epoch, s.base, end)
+	if !bytes.HasPrefix(want, head) {
+		return false
+	}
+
+	whole := size == int64(len(want))
+	if size < s.published.Load() {
+		return whole || size == ondisk.SegmentHeaderSize
+	}
+	single := !w.active.Load() && !w.revoked
+	return whole && single && s.generation == 1 && r.known.Checkpoint == nil
+}
+
+// completeGap replaces the draft of a gap segment.
+func (r *shardRecovery) completeGap(s *segment, end int64) error {
+	sh := r.shard
+	outcomes, err := r.outcomesIn(s, end)
+	if err != nil {
+		return err
+	}
+
+	if sh.replayMark.spans() != nil {
+		sh.replayMark.doubt()
+	}
+
+	epochAt := func(offset int64) int32 { return max(s.epoch, sh.epochsLocked().at(offset)) }
+	loss := ondisk.Loss{Base: s.base, End: end, EpochAt: epochAt, Outcomes: outcomes}
+	content := loss.Append(segmentHeaderOf(sh.id, new(s.meta())), sh.identity)
+	r.sizes[s.number] = int64(len(content))
+	return ondisk.ReplaceFile(sh.store.fs, s.path, content, true)
+}
+
+// describeFile takes the size and timestamps of a gap, or of what was one, from its file.
+func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
+	sh, m := r.shard, s.meta()
+	m.End, m.Sealed = end, s.recorded.Load()
+	m.MaxTimestamp, m.MaxTimestampBase = model.LostTimestamp, -1
+	damaged, hasRecords := false, false
+	err := r.visitFile(s, end, func(e *ondisk.Extent, _ []byte) {
+		m.Bytes = e.To
+		damaged = damaged || e.Err != nil
+		hasRecords = hasRecords || e.Header.RecordCount > 0
+		if e.HasHeader() && e.Header.MaxTimestamp > m.MaxTimestamp {
+			m.MaxTimestamp, m.MaxTimestampBase = e.Header.MaxTimestamp, e.Base
+		}
+	})
+
+	isGap := m.MaxTimestamp == model.LostTimestamp
+	switch {
+	case err != nil, isGap && damaged, !isGap && !wasGap:
+		return err
+	case isGap:
+		s.gap = !hasRecords
+		sh.gapsEnd.Store(end)
+		sh.store.log.Warn("records are lost: consumers skip their offsets", "topic", sh.topicName, "partition", sh.id.Partition,
+			"segment", s.path, "offset", s.base, "next_good_offset", end)
+	}
+	s.restore(&m)
+	r.replaced = append(r.replaced, s)
+
+	b := sh.store.index.NewBatch()
+	b.DeleteIndex(s.id(), 0)
+	if m.Sealed {
+		b.SetSegment(sh.id, &m)
+	}
+	if !isGap { // The backup may end transactions in another way than the gap did, so the state is compared with the log.
+		sh.replayMark.doubt()
+	}
+	return sh.store.index.Commit(b, false)
+}
+
+// visitFile visits the extents of a segment's file below an offset, before recovery has settled the segment's size.
+func (r *shardRecovery) visitFile(s *segment, end int64, visit func(e *ondisk.Extent, stored []byte)) error {
+	return r.withFile(s, func(file io.ReaderAt) error {
+		scan := ondisk.Scanner{File: file, Identity: r.shard.identity, Position: ondisk.SegmentHeaderSize, Size: r.sizes[s.number],
+			Next: s.base, End: end}
+		for scan.More() && scan.Next < end {
+			e, stored, err := scan.Step()
+			if err = cmp.Or(err, r.ctx.Err()); err != nil {
+				return err
+			}
+			visit(&e, stored)
+		}
+		return nil
+	})
+}
+
+// withFile is segment.withFile without the cache of open files, which would keep a file that is about to be replaced.
+func (r *shardRecovery) withFile(s *segment, read func(io.ReaderAt) error) error {
+	file, err := r.shard.store.fs.OpenReadOnly(s.path)
+	if err != nil {
+		return read(unopened{err})
+	}
+	return errors.Join(read(file), file.Close())
+}
+
+// wasReplaced reports whether a segment's file may be another one than that in which a checkpoint was taken.
+func (r *shardRecovery) wasReplaced(s *segment) bool { return slices.Contains(r.replaced, s) }

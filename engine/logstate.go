@@ -17,6 +17,7 @@ func stateKinds() []stateKind {
 		{name: "producers", key: keyProducer, open: openProducers},
 		{name: "epochs", open: openEpochs},
 		{name: "purged", key: keyPurged, open: openPurgeMark},
+		{name: "undated", key: keyUndated, open: openUndatedRange},
 		{name: "index", open: openSparseIndex},
 		{name: "unread", key: keyReplay, open: openReplayMark},
 	}

@@ -46,7 +46,9 @@ func addToOffer(o *patch.Offer, r patch.Request, h *model.AppendHeader, stored [
 	from, end := max(h.BaseOffset, r.From), min(h.LastOffset+1, r.End)
 	switch {
 	case h.Kind == model.KindEmpty && (from > h.BaseOffset || end <= h.LastOffset): // Replicas divide a gap in different ways.
-		o.Appends = ondisk.AppendGap(o.Appends, h.Identity, h.LeaderEpoch, from, end)
+		part := ondisk.GapHeader(h.Identity, h.LeaderEpoch, from, end)
+		part.MaxTimestamp = h.MaxTimestamp
+		o.Appends = ondisk.AppendEmpty(o.Appends, part)
 	case end <= h.LastOffset:
 		return false
 	default:
@@ -97,7 +99,7 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 	if h := d.Header; d.HasHeader() && h.Kind == model.KindData && from <= h.BaseOffset && h.LastOffset < end {
 		return ondisk.AppendPlaceholder(nil, h), nil
 	} else if _, aborts := aborts[from]; h.Kind == model.KindControl && (aborts || end <= sh.State().LastStable && replayed) {
-		return appendMarker(nil, h, !aborts), nil
+		return ondisk.AppendMarker(nil, h, !aborts), nil
 	}
 	for from < end {
 		epoch := max(sh.EpochAt(from), 0)
@@ -109,7 +111,7 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 		}
 		if producer, ok := aborts[from]; ok {
 			h.LastOffset, h.ProducerID, h.ProducerEpoch = from, producer, 0
-			appends = appendMarker(appends, h, false)
+			appends = ondisk.AppendMarker(appends, h, false)
 		} else {
 			appends = ondisk.AppendPlaceholder(appends, h)
 		}
@@ -124,12 +126,4 @@ func (sh *Shard) sameEpochUntil(epoch int32, from, end int64) int64 {
 		until = math.MaxInt64
 	}
 	return min(until, end)
-}
-
-func appendMarker(dst []byte, h model.AppendHeader, commit bool) []byte {
-	h.Kind, h.Flags = model.KindControl, model.FlagControl|model.FlagTransactional
-	var b model.Builder
-	b.Begin(dst, h.Identity, &h, h.BaseOffset)
-	b.AddMarker(h.BaseOffset, model.Marker{Commit: commit})
-	return b.Finish(nil)
 }

@@ -75,7 +75,11 @@ type shardRecovery struct {
 	cause       error
 	garbled     bool     // the files have damage that a power cut can cause, but killing the process cannot
 	headless    []string // files after the checkpoint without a valid header
+	torn        []string // files without a valid header, to be set aside once the log is recovered
 	aside       []string // files with cutSuffix
+
+	replaced  []*segment // gaps, and backups that have taken their place
+	beforeGap replayedPrefix
 }
 
 func (r *shardRecovery) run() error {
@@ -128,6 +132,9 @@ func (r *shardRecovery) run() error {
 	r.judge()
 	if err := errors.Join(r.settleCleaned(), r.settleHighWatermark()); err != nil {
 		return err
+	}
+	for _, path := range r.torn {
+		_ = sh.store.fs.Rename(path, path+cutSuffix) // After a failure, the next start tries again.
 	}
 	if r.scanned > 0 || r.cutAt >= 0 {
 		fields := []any{"shard", sh.id.String(), "topic", sh.topicName,
@@ -308,6 +315,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		return s, nil
 	}
 	header, err := ondisk.ReadSegmentHeader(store.fs, path)
+	garbled := errors.Is(err, ErrCorrupt)
 	if err == nil && (header.Shard != sh.id || header.Number != number || header.Generation != f.generation) {
 		err = fmt.Errorf("%w: header is of shard %s segment %d generation %d", ErrCorrupt, header.Shard, header.Number,
 			header.Generation)
@@ -321,10 +329,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 			store.log.Info("unfinished segment removed", "segment", path, "bytes", size)
 			return nil, store.fs.Remove(path)
 		}
-		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", path, "err", err)
-		if c := r.known.Checkpoint; c == nil || number > c.Segment {
-			r.headless = append(r.headless, path)
-		}
+		r.omitHeadless(f, garbled, err)
 		return nil, nil
 	}
 	if c := r.known.Checkpoint; c != nil && number < c.Segment {
@@ -343,6 +348,35 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		return nil, nil
 	}
 	return newSegment(sh, &header, path), nil
+}
+
+// omitHeadless reports an unrecorded file whose header is of no use. If that is garbled, rather than foreign or newer, the file is set
+// aside, so that only one start reports it.
+func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
+	store, c := r.shard.store, r.known.Checkpoint
+	w := &store.evidence
+	recent := c == nil || f.number > c.Segment
+	if recent {
+		r.headless = append(r.headless, f.path)
+	}
+	if !garbled || f.generation > 1 {
+		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", f.path, "err", cause)
+		return
+	}
+
+	// A checkpoint would have recorded a durable segment. Without one, only the newest file is likely to be torn.
+	level := slog.LevelError
+	if c != nil || len(r.segments) == 0 {
+		level = slog.LevelWarn
+	}
+	store.log.Log(r.ctx, level, "segment file is not used: its header is damaged, as when a power failure tears a new segment",
+		"segment", f.path, "kept_as", f.path+cutSuffix, "err", cause)
+
+	// A replica must first save the evidence of its loss; see clearTraces.
+	replica := w.active.Load() || w.revoked
+	if !recent || !replica {
+		r.torn = append(r.torn, f.path)
+	}
 }
 
 // neverWritten reports whether a power cut has left a new segment's size, but none of its bytes.
@@ -490,6 +524,9 @@ func (r *shardRecovery) scan() error {
 		if err != nil {
 			return err
 		}
+		if scan.position > position || (!last && scan.next < limit) {
+			s.lastWritten.Store(max(s.lastWritten.Load(), r.writtenBy(i)))
+		}
 		if last {
 			return r.endAt(s, scan)
 		}
@@ -503,6 +540,15 @@ func (r *shardRecovery) scan() error {
 		}
 	}
 	return nil
+}
+
+// writtenBy returns the latest time at which segment i can have been appended to. Only a checkpoint has the exact time, and an
+// earlier one would let retention delete records without a timestamp too soon.
+func (r *shardRecovery) writtenBy(i int) int64 {
+	if i+1 < len(r.segments) {
+		return r.segments[i+1].created
+	}
+	return r.shard.store.nowMillis()
 }
 
 // begin finds where to scan from: the checkpoint, or the first segment that is not below the log start.
@@ -541,7 +587,7 @@ func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) 
 // fits reports whether the checkpoint lies within the current bounds of segment i.
 func (r *shardRecovery) fits(i int, c *ondisk.CheckpointValue) bool {
 	s := r.segments[i]
-	return c.Next >= s.base && r.sizes[s.number] >= c.Position &&
+	return c.Next >= s.base && r.sizes[s.number] >= c.Position && !r.wasReplaced(s) &&
 		(i+1 == len(r.segments) || c.Next <= r.segments[i+1].base)
 }
 
@@ -601,8 +647,8 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable
 		}
 	}
 	r.scanned += scan.position - position
-	if scan.position > position {
-		s.lastWritten.Store(max(s.lastWritten.Load(), s.created))
+	if r.wasReplaced(s) && s.maxTimestamp.Load() == model.LostTimestamp {
+		s.maxTimestampBase.Store(-1) // The next start knows a gap by that.
 	}
 	sh.noteUnsynced(s)
 	sh.unflushed = math.MaxInt64 / 2 // the number of unsynced records is unknown

@@ -22,6 +22,7 @@ type replay struct {
 	producers    producerTable // only those that the shard tracks
 	epochs       epochList
 	timestamps   map[*segment]timestampAt // of the segments that know of none as large
+	undated      undatedRange
 	unread       []unreadSpan
 
 	// The state in use when the log ended at end. It says nothing of the offsets below cleaned.
@@ -69,16 +70,10 @@ func (r *replay) advance(open segmentOpener, upTo int64, pause func() bool) erro
 }
 
 func (r *replay) take(s *segment, e *ondisk.Extent, stored []byte) {
-	h := &e.Header
-	switch stored = replayable(e, stored); {
-	case stored == nil:
+	if stored = replayable(e, stored); stored == nil {
 		r.unread = r.transactions.skip(r.unread, e.Base, e.End)
-	case h.Kind == model.KindEmpty && (s.gap || !r.compacted): // These records were given up, so no later replay can read them.
-		if len(r.transactions.open) > 0 {
-			r.unread = r.transactions.skip(r.unread, e.End, e.End)
-		}
-	default:
-		r.apply(s, h, stored)
+	} else {
+		r.apply(s, &e.Header, stored)
 	}
 	if r.next = e.End; r.next != r.end || r.compacted { // A repair can leave a compacted log with records whose marker is gone.
 		return
@@ -95,6 +90,7 @@ func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 		r.compareOutcome(h, stored)
 	}
 	r.transactions.apply(h, stored)
+	r.undated.note(notedAppend{header: h})
 	if h.Kind != model.KindControl && r.tracked[h.ProducerID] {
 		r.producers.apply(notedAppend{header: h}, nil)
 	}
@@ -120,7 +116,7 @@ func (r *replay) compareOutcome(h *model.AppendHeader, stored []byte) {
 	switch {
 	case open && began < at, aborted && list[i].Last != at:
 		r.differ("a transaction has ended at offset %d", at)
-	case hasRecords && m.Commit && aborted:
+	case hasRecords && m.Commit && (aborted || (i > 0 && list[i-1].Last > first)):
 		r.differ("the transaction at offsets %d to %d was committed", first, at)
 	case hasRecords && !m.Commit && (!aborted || list[i].First > first && first >= r.cleaned):
 		r.differ("the transaction at offsets %d to %d was aborted", first, at)
@@ -156,6 +152,7 @@ func (r *replay) correctLocked() {
 			sh.producers.mark(p)
 		}
 	}
+	sh.undated.add(r.undated.from.Load(), r.undated.end.Load())
 	for s, at := range r.timestamps {
 		s.noteTimestamp(at.timestamp, at.base)
 		s.recorded.Store(false)

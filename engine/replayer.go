@@ -185,8 +185,8 @@ func (p *replayer) anyReadable(sh *Shard, unread []unreadSpan) (readable bool, e
 	for _, u := range unread {
 		if u.base < u.end && !readable && err == nil {
 			next := u.base
-			err = sh.scanBy(p.io.fromCache, u.base, func(s *segment, e *ondisk.Extent, stored []byte) bool {
-				readable = e.Base > next || e.End > u.base && e.Base < u.end && !s.gap && replayable(e, stored) != nil
+			err = sh.scanBy(p.io.fromCache, u.base, func(_ *segment, e *ondisk.Extent, stored []byte) bool {
+				readable = e.Base > next || e.End > u.base && e.Base < u.end && replayable(e, stored) != nil
 				next = max(next, e.End)
 				return !readable && e.End < u.end
 			})

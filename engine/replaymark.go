@@ -47,6 +47,12 @@ func (m *replayMark) set(unread []unreadSpan) {
 	}
 }
 
+// doubt has the state compared with the log once the shard is in use.
+func (m *replayMark) doubt() {
+	m.checked = false
+	m.changed = true
+}
+
 func (m *replayMark) spans() []unreadSpan {
 	if unread := m.unread.Load(); unread != nil {
 		return *unread

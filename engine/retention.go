@@ -59,7 +59,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	config := sh.config.Load()
 	deletes := config.CleanupDelete && !config.RemoteStorage && !sh.following.Load()
 	expired := func(s *segment) bool {
-		return byAge && deletes && config.RetentionAge >= 0 && now-max(s.retentionTime(), sh.unreadUntil(s)) > config.RetentionAge.Milliseconds()
+		return byAge && deletes && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
 	}
 	bySize := deletes && config.RetentionBytes >= 0
 	start, nothing := sh.logStart.Load(), bySize && config.RetentionBytes == 0

@@ -18,7 +18,7 @@ type segment struct {
 	epoch      int32 // leader epoch at creation
 	created    int64 // milliseconds
 	path       string
-	gap        bool // replaces a lost segment; set by recovery
+	gap        bool // replaces a lost segment, and has no marker for readers; set by recovery
 
 	// Readers may see [SegmentHeaderSize, published) and the offsets [base, next). published is stored
 	// before next.
@@ -28,7 +28,7 @@ type segment struct {
 	// of the first append that has it.
 	maxTimestamp     atomic.Int64
 	maxTimestampBase atomic.Int64
-	lastWritten      atomic.Int64 // time of the last append, milliseconds
+	lastWritten      atomic.Int64 // time of the last append or later, milliseconds
 	firstWritten     atomic.Int64 // time of the first append in this run, or 0
 	sealed           atomic.Bool
 	removed          atomic.Bool  // no longer part of the log
@@ -97,13 +97,14 @@ func (s *segment) noteTimestamp(ts, base int64) {
 	}
 }
 
-// retentionTime returns the time from which the segment's age is measured: its largest timestamp or, if producers set no valid
-// one, the time of its last append.
+// retentionTime returns the time from which the segment's age is measured. That is its largest timestamp, and a record without one
+// counts as stamped at the segment's last append.
 func (s *segment) retentionTime() int64 {
-	if ts := s.maxTimestamp.Load(); ts >= 0 {
-		return ts
+	newest := s.maxTimestamp.Load()
+	if newest < 0 || s.shard.undated.overlaps(s.base, s.next.Load()) {
+		newest = max(newest, s.lastWritten.Load())
 	}
-	return s.lastWritten.Load()
+	return max(newest, s.shard.unreadUntil(s))
 }
 
 // noteAppend adds the stored append b to the in-memory index and the largest timestamp. It reports whether the segment

@@ -59,6 +59,7 @@ type Shard struct {
 	occupied      atomic.Int32 // SubmitLong calls in progress
 	cleaned       cleanState
 	purged        purgeMark
+	undated       undatedRange
 	replayMark    replayMark
 	movedTo       string // the data directory to which the index store says the shard was moved, or ""
 	role

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"millrace/engine/copies"
-	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
@@ -47,13 +46,13 @@ func (sh *Shard) VerifyCopy(from, end int64) (v Verification, err error) {
 func (sh *Shard) verifyInto(v *Verification, end int64) error {
 	background := backgroundIO{store: sh.store}
 	defer background.close()
-	compacted, began, durable, more := sh.progress().Compacted, time.Now(), true, true
+	began, durable, more := time.Now(), true, true
 	err := sh.scanBy(background.fromDevice, v.Next, func(s *segment, e *ondisk.Extent, _ []byte) bool {
 		if e.End <= v.Next {
 			return true
 		}
 		intact := e.Base // Compaction has removed the offsets before the extent.
-		if givenUp := s.gap || e.Header.Kind == model.KindEmpty && !compacted; e.Err == nil && !givenUp {
+		if e.Err == nil && !e.Header.Lost() {
 			intact = e.End
 		}
 		for from := max(e.After, v.Next); from < min(intact, end); {

@@ -98,7 +98,7 @@ type verdict struct {
 // empty one, so that the segment's end offset can be read from the file.
 func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last bool) error {
 	if h.Kind == model.KindEmpty {
-		if last || p.job.keepsHeader(h) {
+		if last || h.Lost() || p.job.keepsHeader(h) {
 			return p.copy(h, b)
 		}
 		return p.change(position)

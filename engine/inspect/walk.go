@@ -353,13 +353,14 @@ type segmentWalk struct {
 	behind       int64 // offset after the segment, 0 if it is not known
 	checkpointed bool  // a checkpoint lies in a later segment, so recovery does not scan this one
 	records      bool  // the segment has at least one record
+	lost         bool  // some of its records were given up
 	rereads      int   // how often the current append has been read again
 }
 
-// compare reports a segment that is shorter than recorded.
+// compare reports a segment that was given up, or is shorter than recorded.
 func (w *segmentWalk) compare() error {
 	s := w.info
-	if !w.records && s.FileBytes < w.recorded && s.EndOffset >= s.Limit && w.visitor.Note != nil {
+	if !w.records && (w.lost || s.FileBytes < w.recorded) && s.EndOffset >= s.Limit && w.visitor.Note != nil {
 		return w.visitor.Note(fmt.Sprintf("%s: offsets %d to %d are lost, and consumers skip them", s.Path, s.BaseOffset, s.Limit-1))
 	}
 	if w.damaged || s.Bytes >= w.recorded || s.EndOffset >= s.Limit {
@@ -408,7 +409,9 @@ func (w *segmentWalk) step() error {
 	if err := w.visit(&h, b); err != nil {
 		return err
 	}
-	w.epoch, w.records = h.LeaderEpoch, w.records || h.RecordCount > 0
+	w.epoch = h.LeaderEpoch
+	w.lost = w.lost || h.Lost()
+	w.records = w.records || (h.RecordCount > 0 && !h.Lost())
 	w.rereads = 0
 	s.Bytes += int64(h.Length)
 	s.EndOffset = h.LastOffset + 1

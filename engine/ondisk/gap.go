@@ -6,27 +6,42 @@ import (
 	"millrace/engine/model"
 )
 
-// A gap segment replaces a lost segment. It covers the lost offsets with empty appends, like those that compaction leaves, so
-// recovery, compaction and moves see a contiguous log. The index store keeps describing the lost file, which can therefore
-// still be restored from a backup.
-
-// GapSegment returns the file that covers the offsets from the segment's base up to end.
+// GapSegment returns the draft of the file that replaces a lost segment, and covers the offsets from its base up to end. The next
+// start completes it as a Loss.
 func GapSegment(id model.ShardID, m *SegmentMeta, end int64) []byte {
 	b := make([]byte, SegmentHeaderSize)
 	header := m.Header(id)
 	header.Put(b)
-	return AppendGap(b, id.Identity(), m.Epoch, m.Base, end)
+
+	for base := m.Base; base < end; {
+		h := GapHeader(id.Identity(), m.Epoch, base, end)
+		h.BaseTimestamp, h.MaxTimestamp = model.LostTimestamp, model.LostTimestamp
+		b = AppendEmpty(b, h)
+		base = h.LastOffset + 1
+	}
+	return b
 }
 
-// AppendGap encodes the empty appends that cover the offsets from base up to end.
+// IsGapDraft reports whether GapSegment has written an append.
+func IsGapDraft(h *model.AppendHeader) bool {
+	return h.Lost() && h.BaseTimestamp == model.LostTimestamp
+}
+
+// AppendGap encodes the empty appends that cover the offsets from base up to end, whose records compaction has removed.
 func AppendGap(dst []byte, identity uint32, epoch int32, base, end int64) []byte {
 	for base < end {
 		h := GapHeader(identity, epoch, base, end)
-		var frame [model.HeaderSize]byte
-		h.Put(frame[:])
-		dst, base = append(dst, frame[:]...), h.LastOffset+1
+		dst = AppendEmpty(dst, h)
+		base = h.LastOffset + 1
 	}
 	return dst
+}
+
+// AppendEmpty encodes an append that is a header alone.
+func AppendEmpty(dst []byte, h model.AppendHeader) []byte {
+	var frame [model.HeaderSize]byte
+	h.Put(frame[:])
+	return append(dst, frame[:]...)
 }
 
 // GapHeader returns an empty append for the offsets from base up to end, or as many as one append can cover.

@@ -87,14 +87,19 @@ func Judge(l Log, h Target, from int64, o Offer) Verdict {
 	if !valid || !sameHistory(l, h, o) {
 		return Useless
 	}
-	compacted, thinned := l.Compacted || o.Compacted, c.records < o.Next-c.base
+
+	// A log that was copied after its topic ceased to be compacted shows that only by its empty appends.
+	compacted := l.Compacted || o.Compacted || (c.empties && !o.Archived)
+	thinned := c.records < o.Next-c.base
 	switch {
 	case c.same:
 		return Usable
 	case !compacted && c.covered < o.Next-c.base:
 		return Useless
-	case !compacted && c.empties && (o.Archived || h.Bytes < OfferBytes):
-		return Useless // Empty appends also stand for records that were given up.
+	case c.lost && (o.Archived || h.Bytes < OfferBytes):
+		return Useless // Another donor may have the records that this one has given up.
+	case !compacted && c.empties:
+		return Useless // In the archives of earlier releases, plain empty appends stand for lost records too.
 	case !compacted:
 		return Usable
 	case o.Archived && (thinned || from < l.Level()):
@@ -116,8 +121,9 @@ func sameHistory(l Log, h Target, o Offer) bool {
 type content struct {
 	base, records int64
 	covered       int64 // offsets that belong to an append
-	empties       bool
-	same          bool // They are those that the target had.
+	empties       bool  // Compaction has emptied some.
+	lost          bool  // Some were given up.
+	same          bool  // They are those that the target had.
 }
 
 func examine(identity uint32, h Target, from int64, o Offer) (c content, valid bool) {
@@ -135,7 +141,8 @@ func examine(identity uint32, h Target, from int64, o Offer) (c content, valid b
 		}
 		next, c.covered = last.LastOffset+1, c.covered+last.LastOffset+1-last.BaseOffset
 		c.base, c.records = min(c.base, last.BaseOffset), c.records+int64(last.RecordCount)
-		c.empties = c.empties || last.Kind == model.KindEmpty
+		c.empties = c.empties || (last.Kind == model.KindEmpty && !last.Lost())
+		c.lost = c.lost || last.Lost()
 	}
 	// Compaction removes records in the same order everywhere, so an equal size means equal records.
 	c.same = c.base == h.Base && o.Next == h.End && int64(len(o.Appends)) == h.Bytes && (h.Header.Length == 0 || alike(h.Header, last))

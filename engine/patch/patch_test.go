@@ -46,7 +46,10 @@ func TestJudge(t *testing.T) {
 	f("compacted less, in the dirty part", Usable, func(l *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned, l.Cleaned, l.Purged = all, 0, 10, 0 })
 	f("an archive with removed records", Useless, func(_ *Log, _ *Target, o *Offer) { o.Appends, o.Archived = all, true })
 	f("without a tombstone that is not applied here", Unfit, func(l *Log, _ *Target, o *Offer) { o.Appends, l.Cleaned = one, 0 })
-	f("given up in a log that is not compacted", Useless, func(l *Log, _ *Target, o *Offer) {
+	f("given up", Useless, func(l *Log, _ *Target, o *Offer) {
+		o.Appends = (&ondisk.Loss{Base: 10, End: 13, EpochAt: l.EpochAt}).Append(nil, 7)
+	})
+	f("emptied in a log that is no longer compacted", Usable, func(l *Log, _ *Target, o *Offer) {
 		o.Appends, o.Compacted, l.Compacted = ondisk.AppendGap(nil, 7, 1, 10, 13), false, false
 	})
 	f("missing in a log that is not compacted", Useless, func(l *Log, _ *Target, o *Offer) { o.Appends, o.Compacted, l.Compacted = nil, false, false })

@@ -107,3 +107,6 @@ func (p *Part) seekBlock(b []byte, offset int64, maxBytes int) {
 		p.End = after(p.End)
 	}
 }
+
+// undated reports whether the chunk has records, but none with a timestamp.
+func (c Chunk) undated() bool { return c.MaxTimestamp == -1 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"sort"
 
 	"millrace/engine/model"
@@ -72,8 +73,8 @@ func (f *Footer) ownEntry() Entry {
 		e.Bytes, e.MaxTimestamp = e.Bytes+c.Bytes, max(e.MaxTimestamp, c.MaxTimestamp)
 	}
 	e.Time = e.MaxTimestamp
-	if e.Time < 0 {
-		e.Time = f.Uploaded
+	if e.Time < 0 || slices.ContainsFunc(f.Chunks, Chunk.undated) {
+		e.Time = max(e.Time, f.Uploaded)
 	}
 	return e
 }

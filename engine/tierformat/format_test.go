@@ -229,3 +229,34 @@ func TestManifestFoldsFullRuns(t *testing.T) {
 		t.Errorf("%+v", m)
 	}
 }
+
+func TestK16ObjectAgesRecordsWithoutATimestampFromTheUpload(t *testing.T) {
+	f := func(wantTime int64, wantChunks int, timestamps ...int64) {
+		t.Helper()
+		var appends []byte
+		for offset, timestamp := range timestamps {
+			var b model.Builder
+			h := model.AppendHeader{Kind: model.KindData, BaseTimestamp: timestamp, MaxTimestamp: timestamp}
+			b.Begin(appends, shard.Identity(), &h, int64(offset))
+			b.AddValue(int64(offset), 0, nil)
+			appends = b.Finish(nil)
+		}
+
+		var w Writer
+		w.Begin(Footer{Shard: shard, Uploaded: 2000}, false)
+		added := w.AddChunk(appends, 100)
+		object, _ := w.Finish(nil, 0, false)
+		footer, chunks, err := read(object, ID{})
+		if err = errors.Join(added, err); err != nil {
+			t.Fatal(err)
+		}
+		if got := footer.Manifest[0].Time; got != wantTime || len(chunks) != wantChunks || !bytes.Equal(slices.Concat(chunks...), appends) {
+			t.Errorf("%v: time %d in %d chunks, want %d in %d", timestamps, got, len(chunks), wantTime, wantChunks)
+		}
+	}
+	f(20, 1, 10, 20)
+	f(2000, 1, -1, -1)
+	f(2000, 2, -1, 10)
+	f(2000, 3, 10, -1, 20, -1, 30, -1)
+	f(3000, 2, 3000, -1)
+}

@@ -17,7 +17,7 @@ type Entry struct {
 	Bytes        int64 // of the appends, before compression
 	ObjectBytes  int64
 	MaxTimestamp int64 // math.MinInt64 if there are no records
-	// Time is the time that retention uses: the largest timestamp or, for an object without any, the upload time.
+	// Time is the time that retention uses: the largest timestamp, where a record without one counts as stamped at the upload.
 	Time int64
 }
 

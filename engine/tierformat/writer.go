@@ -52,8 +52,12 @@ func (w *Writer) AddAborted(list []model.Aborted) {
 
 // AddChunk verifies stored appends that continue the object, and adds those that begin below upTo as one chunk, which ends at
 // upTo at the latest. It returns the errors of package model; the appends before an invalid one are still added.
+//
+// The object's first records without a timestamp get a chunk of their own, by which the footer shows that it has some.
 func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	f := &w.footer
+	var rest []byte
+	separates := !slices.ContainsFunc(f.Chunks, Chunk.undated)
 	c := Chunk{Base: f.End, End: f.End, Position: int64(len(w.object)), MaxTimestamp: math.MinInt64}
 	decoded := false // whether any append is uncompressed; packed ones would not shrink
 	for h := (model.AppendHeader{}); c.Bytes < int64(len(appends)); c.Bytes += int64(h.Length) {
@@ -65,7 +69,11 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 			err = fmt.Errorf("%w: offset %d after %d", model.ErrOrder, h.LastOffset, c.End-1)
 			break
 		}
-		if h.Kind != model.KindEmpty {
+		if h.Kind != model.KindEmpty && !h.Lost() {
+			if separates && c.MaxTimestamp != math.MinInt64 && c.undated() != (h.MaxTimestamp == -1) {
+				rest = appends[c.Bytes:]
+				break
+			}
 			c.MaxTimestamp = max(c.MaxTimestamp, h.MaxTimestamp)
 		}
 		c.End, decoded = min(h.LastOffset+1, upTo), decoded || !h.Packed()
@@ -82,6 +90,9 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	}
 	c.Size = int64(len(w.object)) - c.Position
 	f.Chunks, f.End, w.bytes = append(f.Chunks, c), c.End, w.bytes+c.Bytes
+	if rest != nil {
+		return w.AddChunk(rest, upTo)
+	}
 	return err
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"millrace/engine"
-	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // localDamage is the error for records that cannot be read from the local disk. It is not a failure of the object store.
@@ -65,17 +65,13 @@ func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error
 	}
 	d.remedy = "no other replica has them, so the uploads go on without them; once they are evicted or restored, consumers skip them"
 	st.skipped = append(st.skipped, d)
-	return st.writer.AddChunk(emptyAppend(l.shard.Identity(), max(l.shard.EpochAt(from), 0), from, d.end), d.end)
+	return st.writer.AddChunk(lostAppends(l.shard.Identity(), max(l.shard.EpochAt(from), 0), from, d.end), d.end)
 }
 
-// emptyAppend returns an append without records that covers the offsets [from, end).
-func emptyAppend(identity uint32, epoch int32, from, end int64) []byte {
-	h := model.AppendHeader{Kind: model.KindEmpty, Identity: identity, Length: model.HeaderSize, LeaderEpoch: epoch,
-		BaseOffset: from, LastOffset: end - 1, BaseTimestamp: -1, MaxTimestamp: -1,
-		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}
-	b := make([]byte, model.HeaderSize)
-	h.Put(b)
-	return b
+// lostAppends returns what stands for the records at the offsets [from, end), which are given up.
+func lostAppends(identity uint32, epoch int32, from, end int64, outcomes ...ondisk.Outcome) []byte {
+	loss := ondisk.Loss{Base: from, End: end, EpochAt: func(int64) int32 { return epoch }, Outcomes: outcomes}
+	return loss.Append(nil, identity)
 }
 
 // awaitsReplica reports whether another replica may yet supply what is damaged here. One that is down or out of sync may have it too.

@@ -11,6 +11,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	"millrace/engine/tierformat"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
@@ -44,6 +45,13 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 		default:
 			s.report(p, slog.LevelError, "records are lost: consumers skip their offsets",
 				"offset", d.next, "next_good_offset", e.End, "err", err)
+			if e.End == t.End {
+				break
+			}
+			_, lastEpoch, _ := shard.Tail()
+			if err := d.giveUp(ctx, e.End, max(lastEpoch, 0)); err != nil {
+				return err
+			}
 		}
 	}
 	if d.next >= t.End {
@@ -54,7 +62,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	for producer := range d.open {
 		head.Aborted = append(head.Aborted, model.Aborted{ProducerID: producer, Last: t.End})
 	}
-	last := emptyAppend(shard.Identity(), epoch, t.End-1, t.End)
+	last := lostAppends(shard.Identity(), epoch, d.next, t.End)
 	d.next = t.End
 	return d.store(ctx, d.appendMarkers(last, head, epoch))
 }
@@ -134,13 +142,16 @@ type replay struct {
 	next  int64           // the next offset to append
 	open  map[int64]int16 // the epoch of each producer whose transaction has no marker yet
 	done  chan error
+
+	aborted []model.Aborted // those that overlap the object of the last chunk
 }
 
 // storeChunk appends one downloaded chunk of object f to the local log. After the last chunk of a restore, it also appends markers
 // for the transactions that are still open.
 func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer, epoch int32, last bool) error {
+	r.aborted = f.Aborted
 	if c.empty() {
-		if err := r.store(ctx, r.lostAborts(c)); err != nil {
+		if err := r.recreateMarkers(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -151,18 +162,43 @@ func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer,
 	return r.store(ctx, appends)
 }
 
-// lostAborts recreates the abort markers that were among the damaged records which an empty chunk replaces. Without them, the
+// giveUp fills the offsets of lost records, up to end, with the markers that they may have had. An upload stops at the last stable
+// offset, so the last object lists the open transactions that were aborted, and the others were committed.
+func (r *replay) giveUp(ctx context.Context, end int64, epoch int32) error {
+	var outcomes []ondisk.Outcome
+	for _, producer := range slices.Sorted(maps.Keys(r.open)) {
+		o := ondisk.Outcome{ProducerID: producer, ProducerEpoch: r.open[producer], Commit: true, Offset: -1}
+		for _, a := range r.aborted {
+			if a.ProducerID == producer && a.First < r.next && r.next <= a.Last {
+				o.Commit, o.Offset = false, a.Last
+			}
+		}
+		if o.Offset < end {
+			outcomes = append(outcomes, o)
+		}
+	}
+
+	return r.store(ctx, r.take(lostAppends(r.shard.Identity(), epoch, r.next, end, outcomes...)))
+}
+
+// recreateMarkers stores the markers that were among the damaged records which an empty chunk replaces. Without them, the
 // producer's next commit would also commit the aborted records.
-func (r *replay) lostAborts(c *chunk) (markers []byte) {
+func (r *replay) recreateMarkers(ctx context.Context, c *chunk) error {
 	var gap model.AppendHeader
 	_ = gap.Parse(c.appends, r.shard.Identity()) // verified before
+	if gap.Lost() {
+		return r.giveUp(ctx, c.End, gap.LeaderEpoch)
+	}
+
+	// Earlier releases did not tell lost records from compacted ones, so only the aborts are known.
+	var markers []byte
 	for _, a := range c.aborted {
 		if _, open := r.open[a.ProducerID]; open && a.Last >= r.next && a.Last < c.End {
 			r.next = a.Last
 			markers = r.appendMarker(markers, a.ProducerID, false, gap.LeaderEpoch, time.Now().UnixMilli())
 		}
 	}
-	return markers
+	return r.store(ctx, markers)
 }
 
 // take drops the leading batches that the local log already has, and returns the rest. It notes which transactions they open or end.

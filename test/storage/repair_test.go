@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
 )
@@ -132,4 +133,38 @@ func TestInspectSaysWhatAStartWillServe(t *testing.T) {
 
 	bt.Want(t, "remove", errors.Join(os.Remove(l.segments[1]), os.RemoveAll(filepath.Join(l.DataDir, "index"))), nil)
 	l.inspect(t, 1, "end the log here", "--repair")
+}
+
+func TestV130AbortedRecordsStayHiddenBehindARepairedGap(t *testing.T) {
+	l := &stoppedLog{Broker: bt.Start(t, map[string]string{"log.segment.bytes": "1048576"})}
+	l.topic = l.NewTopic(t, 1, nil)
+	x, large := bt.Dial(t, l.Addr).NewTransactor(l.topic), strings.Repeat("v", 300_000) // It is both key and value.
+	bt.Want(t, "abort", fmt.Sprint(x.Produce(12, large), x.Produce(12, large), x.End(5, false)), "0 0 0")
+	x.AwaitState("CompleteAbort")
+	bt.Want(t, "commit", fmt.Sprint(x.Produce(12, large), x.End(5, true)), "0 0")
+	x.AwaitState("CompleteCommit")
+	l.Stop(t)
+	l.segments, _ = filepath.Glob(fmt.Sprintf("%s/%x-0/*.msg", l.DataDir, l.topic.ID))
+	bt.Want(t, "remove", os.Remove(l.segments[1]), nil)
+	l.inspect(t, 0, "from 1 to 2", "--repair", "--dry-run=false")
+
+	for _, when := range []string{"after the repair", "after an index rebuild"} {
+		l.Restart(t)
+		var offsets []int64
+		c, next := bt.Dial(t, l.Addr), int64(0)
+		bt.Eventually(t, "the consumer reaches the end", func() bool {
+			resp := c.Try(bt.CommittedFetch(l.topic, bt.FetchFrom{Offset: next}), 12).(*kmsg.FetchResponse)
+			records, after, err := bt.Delivered(resp.Topics[0].Partitions[0], next)
+			bt.Want(t, "decode", err, nil)
+			for _, r := range records {
+				offsets = append(offsets, r.Offset)
+			}
+			next = after
+			return next == 5
+		})
+		bt.Want(t, "offsets "+when, fmt.Sprint(offsets), "[3]")
+		l.Stop(t)
+		l.inspect(t, 0, "offsets 1 to 2 are lost")
+		bt.Want(t, "remove the index", os.RemoveAll(filepath.Join(l.DataDir, "index")), nil)
+	}
 }

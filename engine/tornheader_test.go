@@ -1,0 +1,45 @@
+package engine
+
+import (
+	"bytes"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestV133TornFirstPageIsReportedOnce(t *testing.T) {
+	o := testOptions(t, t.TempDir())
+	o.CheckpointInterval = time.Hour
+	s := openTest(t, o)
+	sh := s.shard(1, ShardConfig{})
+	put(t, s, sh, -1, 0, "a=1")
+	roll(sh)
+	s.append(sh, batchOf(100, 100, 1))
+	path := sh.list.Load().active().path
+	kill(s)
+
+	torn, err := os.ReadFile(path)
+	if err == nil {
+		clear(torn[:4096])
+		err = os.WriteFile(path, torn, 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var log strings.Builder
+	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	for range 2 {
+		s = openTest(t, o)
+		wantLog(t, s.shard(1, ShardConfig{}), "0:a=1")
+		s.Close()
+	}
+	if strings.Contains(log.String(), "ERROR") || strings.Count(log.String(), "its header is damaged") != 1 {
+		t.Errorf("want one warning:\n%s", &log)
+	}
+	if kept, err := os.ReadFile(path + cutSuffix); !bytes.Equal(kept, torn) {
+		t.Errorf("the file is not kept: %v", err)
+	}
+}
