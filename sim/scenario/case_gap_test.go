@@ -3,11 +3,16 @@
 package scenario
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/engine/inspect"
 	bt "millrace/test/brokertest"
+	"millrace/test/checker"
+	"millrace/test/lab"
 )
 
 // The seeds repair only copies of disks. Here a broker serves the result.
@@ -34,5 +39,47 @@ func TestFetchesSkipSegmentsThatARepairGaveUp(t *testing.T) {
 				s.T.Errorf("a Fetch at offset %d has %d records, which should begin at offset %d (%v)", offset, len(records), want, err)
 			}
 		}
+	})
+}
+
+func TestV130NewReplicaHidesAbortedRecordsBeforeAGap(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.start()
+		s.openAdmin()
+		n := s.Controller(s.T, s.Nodes[0])
+		configs := pairs([]string{"segment.bytes=1048576", "min.insync.replicas=1", "unclean.leader.election.enable=true"})
+		topic := s.NewTopic(s.T, configs, []int32{n.ID})
+		x, large := bt.Dial(s.T, n.Addr).NewTransactor(topic), strings.Repeat("v", 300_000)
+		lab.Sees(s.T, "the abort", "0 0 0", x.Produce(12, large), x.Produce(12, large), x.End(5, false))
+		x.AwaitState("CompleteAbort")
+		lab.Sees(s.T, "the commit", "0 0", x.Produce(12, large), x.End(5, true))
+		x.AwaitState("CompleteCommit")
+
+		n.Stop(s.T)
+		s.Check(n.Disk().Remove(segmentsOfTopic(n, topic.ID)[1]))
+		s.Check(bt.RunOn(n.Host(), func() error { return inspect.Repair(n.DataDir, n.Disk(), true, func(string) {}) }))
+		s.start()
+		s.awaitInSync()
+
+		added := s.Others(n)[0]
+		s.ask(added, checker.Reassignment([]*checker.Workload{{Topic: topic, Replicas: [][]int32{{added.ID}}}}, slices.Clone))
+		s.Await("the new replica leads", func() bool { return s.describe(topic.Name).Partitions[0].Leader == added.ID })
+		var offsets []int64
+		next := int64(0)
+		s.Await("the consumer reaches the end", func() bool {
+			resp := bt.Dial(s.T, added.Addr).Try(bt.CommittedFetch(topic, bt.FetchFrom{Offset: next}), 12).(*kmsg.FetchResponse)
+			records, after, err := bt.Delivered(resp.Topics[0].Partitions[0], next)
+			s.Check(err)
+			for _, r := range records {
+				offsets = append(offsets, r.Offset)
+			}
+			next = after
+			return next == 5
+		})
+		lab.Sees(s.T, "the committed offsets", "[3]", offsets)
+		s.Await("the moved log goes", func() bool {
+			names, err := n.Disk().List(n.DataDir)
+			return err == nil && !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".moved") })
+		})
 	})
 }

@@ -114,9 +114,11 @@ func TestRandomFaults(t *testing.T) {
 		s.phase("durability")
 		bt.Pick(s.auditFlushInterval, s.auditFlushMessages)()
 		stopAudits := s.startAudits()
+		stopRetentionAudits := s.startRetentionAudits()
 		s.phase("faults")
 		s.injectFaults(s.faultTime())
 		stopAudits()
+		stopRetentionAudits()
 		s.phase("recovery")
 		s.recover()
 		if lasting := s.chosen(s.lastingFaults()); len(lasting) > 0 && (rand.IntN(3) == 0 || len(s.run.Faults) == 0) {
