@@ -159,6 +159,13 @@ var rules = append([]rule{
 	{"unreadable is not lost", sameRule, "engine/damage.go", "return !ok", "%[1]s && %[2]s"},
 	{"the log is replayed behind damage", aim{"ledger", "index rebuild"}, "engine/recoverdamage.go", "stored = replayable(&e, stored); stored != nil",
 		"stored = replayable(&e, stored); !%[2]s { scan.position, scan.next = e.To, e.End; continue } else if stored != nil"},
+	{"a gap has the markers of its transactions", aim{"ledger", ""}, "engine/ondisk/lost.go", "markers[o.Offset] = o", skipped},
+
+	// Retention.
+	{"recovery dates a segment late", aim{"compaction", "^kill"}, "engine/recovershard.go",
+		"s.lastWritten.Store(max(s.lastWritten.Load(), r.writtenBy(i)))", skipped},
+	{"a record without a timestamp ages from its append", aim{"compaction", "^kill"}, "engine/segment.go",
+		"s.shard.undated.overlaps(s.base, s.next.Load())", asFalse},
 
 	// Queues.
 	{"an acknowledgement waits until it is stored", queueCrashes, "kafka/delivery/partition.go", "p.durable >= int64(t)", asTrue},
@@ -201,7 +208,7 @@ var rare = []string{
 	"a stall that all share moves nothing", "a node that returns unfenced leaves its ISRs", "a lost first segment is damage",
 	"subscribers wait for a whole replica", "a patch is as compacted as its log", "damage that is not committed is not copied",
 	"no placeholder is stored above the high watermark", "a failed writeback counts as a failed fsync", "a corrupt manifest leaves no gap",
-	"unreadable is not lost", "the log is replayed behind damage",
+	"unreadable is not lost", "the log is replayed behind damage", "a gap has the markers of its transactions",
 	"the first election waits for a newer snapshot", "a node notices that the others went back", "a rollback without a reboot is found",
 	"logs are compared once starting brokers are back",
 }

@@ -69,7 +69,7 @@ var kinds = []kind{
 	// A checkpoint covers only what is fsynced, so no power cut explains these two.
 	{message: "segment does not reach its checkpoint", here: truncation | rottenRecords | rottenIndex},
 	{message: "checkpoint does not fit the files", here: truncation | lostFiles | rottenRecords | rottenIndex},
-	{message: headerTorn, here: tornAtStart | rottenRecords | unusedSegment}, // Each start repeats it.
+	{message: headerTorn, here: tornAtStart | rottenRecords | unusedSegment}, // A power cut may undo the rename.
 	{message: segmentUnknown, here: tornFiles | rottenIndex | unusedSegment}, // Every start says so.
 	{message: "removing a deleted segment that has reappeared", here: powerCut | outage},
 	{message: "journal is damaged or torn", here: tornAtStart | rottenJournal},
@@ -101,6 +101,7 @@ var kinds = []kind{
 	{message: "stored records are damaged", details: saysCopied, anywhere: rottenRecords},
 	{message: "stored records are damaged", here: rottenRecords},
 	{message: "stored records cannot be read", here: rottenRecords},
+	{message: "transaction is aborted: its outcome may have been in lost records", here: lostFiles},
 	{message: "segment is damaged", here: rottenRecords},
 	{message: "segment is shorter than recorded", here: rottenRecords},
 	{message: "segment header is damaged", here: rottenRecords},
