@@ -205,6 +205,17 @@ func TestH05Reconciliation(t *testing.T) {
 	}
 }
 
+func TestH05SecondRevocationKeepsTheEpoch(t *testing.T) {
+	w := newWorld(t, newTopics("t", 3))
+	w.want(w.beat(beat("a", 0)), 2, "t-0 t-1 t-2")
+	w.want(w.beat(beat("b", 0)), 3, "")
+	w.want(w.beat(beat("a", 2, delta)), 2, "t-0 t-1")
+	w.want(w.beat(beat("c", 0)), 4, "")
+	w.want(w.beat(beat("a", 2, delta, owns(w, "t", 0, 1))), 2, "t-0")
+	w.want(w.beat(beat("a", 2, owns(w, "t", 0, 1))), 2, "t-0") // the reply was lost
+	w.want(w.beat(beat("a", 2, delta, owns(w, "t", 0))), 4, "unchanged")
+}
+
 func TestH06FullAndDelta(t *testing.T) {
 	w := newWorld(t, newTopics("t", 2))
 	w.beat(beat("a", 0))

@@ -61,6 +61,9 @@ type Target[K comparable] struct {
 
 // Step returns the member's next step towards its target. moves is false, and target is not called, while the member has
 // reached the target of that epoch or still holds what it must revoke.
+//
+// A member keeps its epoch through any number of revocations (KAFKA-19974). In a later epoch, a partition that it has yet to revoke
+// may belong to another member, and one partition must not have two owners in one epoch.
 func (p *Progress[K]) Step(targetEpoch int32, target func() Target[K], owned Reported[K]) (next Progress[K], moves bool) {
 	epoch := p.Epoch
 	switch p.State {
@@ -72,8 +75,6 @@ func (p *Progress[K]) Step(targetEpoch int32, target func() Target[K], owned Rep
 		if owned.MayHold(p.Pending) {
 			return *p, false
 		}
-		// If the revocation was caused by a subscription change, there may be no newer target yet.
-		epoch = min(p.Epoch+1, targetEpoch)
 	case Unknown:
 		epoch = targetEpoch
 	}
