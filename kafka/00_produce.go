@@ -50,7 +50,6 @@ type produceRequest struct {
 	crowding       int         // Batches with engine.Append.Crowds,
 	crowdedOut     int         // and those of them that were refused.
 	metered        bool        // Whether a producer_byte_rate applies.
-	throttled      int32       // The throttle time in milliseconds.
 
 	timeout      time.Duration
 	diskDeadline time.Time // See engine.Append.Deadline.
@@ -110,7 +109,6 @@ func (l *loop) produce(e *exchange) {
 	// Growing by append would leave several times as much garbage.
 	p.slots, p.names = slices.Grow(p.slots, size.partitions), slices.Grow(p.names, size.nameBytes)
 	p.topics = slices.Grow(p.topics, size.topics)
-	p.throttled = e.conn.throttle(cluster.ProducerByteRate, float64(len(e.body)))
 	p.metered = e.conn.quota.Has(cluster.ProducerByteRate)
 	p.rest = wire.NewReader(e.body, e.flexible())
 	id, transactional := p.rest.NullableString()
@@ -285,7 +283,7 @@ func (l *loop) replyProduce(p *produceRequest) {
 		slots = slots[t.slots:]
 		b = wire.AppendNoTags(b, flexible)
 	}
-	b = wire.AppendInt32(b, p.throttled)
+	b = wire.AppendInt32(b, e.throttled)
 	reply.B = hints.appendEndpoints(b, e)
 	wire.EndReply(reply.B)
 	l.reply(e, reply)

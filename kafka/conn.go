@@ -60,6 +60,8 @@ type exchange struct {
 	retained    bool
 	overlapping bool          // It counts in conn.overlapping.
 	overdrawn   bool          // see overdraw
+	metered     bool          // Whether a Produce has been charged to its client's quota.
+	throttled   int32         // The throttle time of a Produce, in milliseconds.
 	started     time.Time     // When it left the connection's queue.
 	waitsSince  time.Time     // When it began to wait for records, or for the peer to read.
 	waited      time.Duration // The total of its earlier waits.
@@ -116,18 +118,16 @@ func (s *Server) OnFrame(x *netio.Exchange) {
 		return
 	}
 	e.api, e.version, e.correlation, e.clientID, e.body = a, h.Version, h.Correlation, h.ClientID, r.Rest()
-	c.count(h.ClientID)
+	c.join(h.ClientID)
+	c.client.Request()
+	if c.identified() {
+		c.meter(e)
+	}
 	c.enqueue(e)
 }
 
-// count counts a request for its client ID, and selects that client's quota.
-func (c *conn) count(clientID []byte) {
-	c.join(clientID)
-	c.client.Request()
-	if c.login == nil {
-		c.quota = c.loop.server.node.Quotas.Client(c.quota, c.session.User(), clientID)
-	}
-}
+// identified reports whether the connection's user is known: it has logged in, or needs no login.
+func (c *conn) identified() bool { return c.login == nil || c.session != nil }
 
 func (c *conn) join(clientID []byte) {
 	if user := c.session.User(); !c.client.Is(user, clientID) {

@@ -141,7 +141,7 @@ func (g *login) takesFrame(e *exchange) bool {
 func (g *login) passes(e *exchange) bool {
 	switch c := g.conn; {
 	case g.state == loggedIn:
-		c.quota = c.loop.server.node.Quotas.Client(c.quota, c.session.User(), e.clientID) // it may have arrived before the login
+		c.meter(e) // It may have arrived before the login.
 		expires := c.session.Expires()
 		return expires.IsZero() || e.api.key != keySaslHandshake && e.Received.Before(expires)
 	case g.state == awaitsHandshake && e.api.key == keyApiVersions && !g.versionsSeen:

@@ -42,7 +42,7 @@ func (c *conn) admitsOld(e *exchange, h wire.Header, r wire.Reader) *api {
 		c.loop.freeExchange(e)
 		return nil
 	}
-	if c.login == nil || c.session != nil { // Before a login, no version is served.
+	if c.identified() { // Before a login, no version is served.
 		s.metrics.OldRequests.Add(1)
 		if c.client.NoteVersion(use, s.o.Now(), 24*time.Hour, &s.oldRequests) {
 			s.o.Logger.Info("a client uses a version that Kafka 4 has removed", c.describe(use)...)

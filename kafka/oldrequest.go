@@ -32,7 +32,7 @@ type oldRequest struct {
 	fetch   *legacy.Fetch
 
 	reply   *perf.Buffer // The converted response; nil if there is none.
-	surplus int          // The bytes on the wire that the current version does not charge to the quota.
+	surplus int          // The bytes of a Fetch response that the current version does not charge to the quota.
 }
 
 // rewriting returns the row under which the old versions of an API on the event loop begin.
@@ -47,8 +47,9 @@ func (s *Server) rewrite(r *call.Request) kmsg.Response {
 	o := &oldRequest{loop: j.loop, e: j.e, version: r.Version}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
-		o.fetch = legacy.NewFetch(req, s.o.Now())
-		o.body = o.fetch.Request(s.o.Now())
+		now := s.o.Now()
+		o.fetch = legacy.NewFetch(req, now)
+		o.body = o.fetch.Request(now)
 	case *kmsg.ProduceRequest:
 		if !o.rewriteProduce(r, req, false) {
 			s.node.Work.Run(work.Expanding, func() {
@@ -71,7 +72,6 @@ func (o *oldRequest) rewriteProduce(r *call.Request, req *kmsg.ProduceRequest, e
 	o.produce, o.body = c.Produce(req, limits)
 	c.Memory = packed.Memory{}
 	s.converters.Put(c)
-	o.surplus = len(o.e.body) - len(o.body)
 	return !limits.lowered || !slices.ContainsFunc(o.produce.Faults(), func(err error) bool { return errors.Is(err, recordbatch.ErrTooLarge) })
 }
 
@@ -114,12 +114,12 @@ func (l *oldLimits) charge(bytes int64) bool {
 // RunOnLoop runs the rewritten request, or sends the converted response.
 func (o *oldRequest) RunOnLoop(*netio.Loop) {
 	l, e, c := o.loop, o.e, o.e.conn
-	rate, version := cluster.ProducerByteRate, int16(legacy.ProduceVersion)
+	version := int16(legacy.ProduceVersion)
 	if o.fetch != nil {
-		rate, version = cluster.ConsumerByteRate, legacy.FetchVersion
+		version = legacy.FetchVersion
 	}
 	if o.surplus > 0 {
-		c.quota.Record(rate, float64(o.surplus))
+		c.quota.Record(cluster.ConsumerByteRate, float64(o.surplus))
 	}
 	switch {
 	case o.reply != nil:

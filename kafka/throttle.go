@@ -8,6 +8,16 @@ import (
 // Clients that exceed a quota are throttled as in Kafka (KIP-219): the response is sent at once with the throttle time, and the
 // connection is not read for that long. A fetch from a client that is over its quota gets no records.
 
+// meter selects the quota of a request's client, and charges a Produce to it once. That must happen when the request arrives: while
+// it waits behind one that a worker has, the connection is still read, and hundreds of further requests would get past the quota.
+func (c *conn) meter(e *exchange) {
+	c.quota = c.loop.server.node.Quotas.Client(c.quota, c.session.User(), e.clientID)
+	if e.api.key == keyProduce && !e.metered {
+		e.metered = true
+		e.throttled = c.throttle(cluster.ProducerByteRate, float64(len(e.body)))
+	}
+}
+
 // throttle charges value to a quota, and mutes the connection if the client is over it. It returns the throttle time in
 // milliseconds, for the response.
 func (c *conn) throttle(rate cluster.QuotaKey, value float64) int32 {

@@ -3,6 +3,7 @@ package limits
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"testing"
@@ -63,6 +64,30 @@ func TestQuotas(t *testing.T) {
 		}
 		throttledSince(t, began, c, throttled)
 	})
+	// Workers handle these requests, so that later ones queue up on the connection.
+	noise := make([]byte, 50_000)
+	rand.Read(noise)
+	for version, records := range map[int16][]byte{
+		2: bt.MessageSet(bt.Messages(1, bt.Now(), string(noise))...),
+		9: bt.BatchOf(string(noise), strings.Repeat("x", 500_000)).Compressed(bt.Gzip).Encode(),
+	} {
+		t.Run(fmt.Sprint("producer_byte_rate with pipelining in v", version), func(t *testing.T) {
+			t.Parallel()
+			c := dial(t, "producer_byte_rate", 200_000)
+			req := bt.ProduceRequest(version, 1, b.NewTopic(t, 1, nil), bt.Part{Records: records})
+			frame, correlation := c.Frame(req, version)
+			go c.TrySendFrame(bytes.Repeat(frame, 200)) // It ends with the connection.
+
+			// A request is worth 250 ms, and one read takes in up to three. Beyond that, only a window that ends adds to the wait.
+			var longest int32
+			for range 20 {
+				longest = max(longest, c.Receive(req, correlation).(*kmsg.ProduceResponse).ThrottleMillis)
+			}
+			if longest == 0 || longest > 2000 {
+				t.Errorf("the longest throttle time is %d ms", longest)
+			}
+		})
+	}
 	t.Run("producer_byte_rate without acknowledgement", func(t *testing.T) {
 		t.Parallel()
 		c := dial(t, "producer_byte_rate", 100_000)
