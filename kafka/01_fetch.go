@@ -226,6 +226,10 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		s.code = errcode.Of(err)
 		return
 	}
+	if f.e.old != nil && s.found.Config.NoDownconversion {
+		s.code = errcode.UnsupportedVersion
+		return
+	}
 	if s.found.Topic.Name == node.OffsetsTopic && node.IsInternal(s.found.Topic) {
 		f.loop.server.explainEmptyOffsetsTopic()
 	}

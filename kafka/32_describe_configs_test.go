@@ -110,3 +110,34 @@ func TestI23InternalSegmentBytes(t *testing.T) {
 	f("plain", 1<<30)
 	f("small", 1000, name, "1000", "segment.bytes", "2000000")
 }
+
+func TestI24ConfigsOfKafka3NeedTheirLevel(t *testing.T) {
+	h := newHandlerTest(t)
+	configs := map[string]string{
+		"message.format.version": "0.10.2-IV0", "message.downconversion.enable": "true", "message.timestamp.difference.max.ms": "5",
+	}
+	raise := func(level cluster.Level) {
+		if _, err := h.s.node.Controller.RaiseLevel(t.Context(), cluster.RaiseLevel{Level: level}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	raise(cluster.LevelKafka3Configs - 1)
+	for name, value := range configs {
+		out := h.createTopics(7, false, topicToCreate(name, 1, 1, name, value))[0]
+		equal(h, name, out.ErrorCode, errcode.InvalidConfig)
+		for _, words := range []string{name, "unknown", "cluster upgrade"} {
+			equal(h, "the refusal says "+words, strings.Contains(*out.ErrorMessage, words), true)
+		}
+	}
+
+	raise(cluster.LevelKafka3Configs)
+	for set, value := range configs {
+		out := h.createTopics(7, false, topicToCreate(set, 1, 1, set, value))[0]
+		for name := range configs {
+			echoed := slices.ContainsFunc(out.Configs, func(c kmsg.CreateTopicsResponseTopicConfig) bool { return c.Name == name })
+			equal(h, name+" is echoed", echoed, name == set)
+			equal(h, name+" is described", strings.Contains(h.described(4, topicKind, set), name+"="), name == set)
+		}
+	}
+}

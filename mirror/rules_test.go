@@ -78,10 +78,11 @@ func TestStartRequest(t *testing.T) {
 
 func TestCopiedConfigs(t *testing.T) {
 	const set, inherited = kmsg.ConfigSourceDynamicTopicConfig, kmsg.ConfigSourceDefaultConfig
+	level := cluster.LevelKafka3Configs
 	f := func(name, value string, source kmsg.ConfigSource, unfencedLimit, copiedAndLeft string) {
 		t.Helper()
 		described := []kmsg.DescribeConfigsResponseResourceConfig{{Name: name, Value: &value, Source: source}}
-		copied, left := copiedConfigs(described, unfencedLimit)
+		copied, left := copiedConfigs(described, unfencedLimit, level)
 		want(t, fmt.Sprint(copied, left), copiedAndLeft)
 	}
 	f("segment.ms", "5", set, "", "map[segment.ms:5] []")
@@ -92,6 +93,10 @@ func TestCopiedConfigs(t *testing.T) {
 	f("remote.storage.enable", "true", set, "", "map[] [remote.storage.enable]")
 	f(messageBytesMax, "0", set, "7", "map[max.message.bytes:7] []")
 	f(messageBytesMax, "0", set, "", "map[] [max.message.bytes]")
+
+	f("message.format.version", "2.8", set, "", "map[message.format.version:2.8] []")
+	level--
+	f("message.format.version", "2.8", set, "", "map[] [message.format.version]")
 }
 
 func TestStraysOutlastASourceThatDoesNotAnswer(t *testing.T) {

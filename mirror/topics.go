@@ -178,7 +178,7 @@ func (s *Service) sourceTopic(
 	}
 	var left []string
 	t.Partitions = int32(len(origin.Partitions))
-	t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local))
+	t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local), s.node.Image().Level)
 	if defaults == nil {
 		t.Configs = pin(t.Configs)
 	} else {
@@ -217,7 +217,9 @@ func canCopy(name, value string) bool {
 }
 
 // copiedConfigs returns the configs to set or inherit here, and the names of those that are set on the source and left out.
-func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfencedLimit string) (copied map[string]string, left []string) {
+func copiedConfigs(
+	described []kmsg.DescribeConfigsResponseResourceConfig, unfencedLimit string, level cluster.Level,
+) (copied map[string]string, left []string) {
 	copied = map[string]string{}
 	for _, c := range described {
 		switch {
@@ -234,6 +236,13 @@ func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfen
 			copied[c.Name] = *c.Value
 		default:
 			copied[config.Inherited(c.Name)] = *c.Value
+		}
+	}
+
+	if level < cluster.LevelKafka3Configs { // A node of an earlier release would refuse every change of the topic's configs.
+		for _, name := range config.OfKafka3(copied) {
+			delete(copied, name)
+			left = append(left, name)
 		}
 	}
 	slices.Sort(left)

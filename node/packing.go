@@ -22,6 +22,10 @@ func (n *Node) CheckLevel(configs map[string]string) error {
 	if _, set := configs[config.InternalSegmentBytes]; set && n.Image().Level < cluster.LevelLargeState {
 		return n.Image().Require(cluster.LevelLargeState, config.InternalSegmentBytes)
 	}
+	if names := config.OfKafka3(configs); len(names) > 0 && n.Image().Level < cluster.LevelKafka3Configs {
+		// `millrace apply` of any release skips the configs for old formats that a refusal calls unknown.
+		return n.Image().Require(cluster.LevelKafka3Configs, names[0]+", which is unknown to earlier releases,")
+	}
 	if name := config.OfShareGroups(configs); name != "" && n.Image().Level < cluster.LevelShareGroups {
 		return n.Image().Require(cluster.LevelShareGroups, name)
 	}

@@ -100,7 +100,8 @@ func TestApplyTakesFilesForKafka3(t *testing.T) {
 	orders += "    message.format.version: 2.8-IV1\n    message.downconversion.enable: true\n"
 	s.want(1, "stdin:11: topic orders: INVALID_CONFIG", orders+"    segment.ms: soon\n", "apply -f - @admin")
 	s.want(0, "1 created", orders, "apply -f - @admin")
-	s.want(0, "warning: stdin:9: message.format.version is skipped", orders, "apply -f - --check @admin")
+	s.want(0, "", orders, "apply -f - --check @admin")
+	s.want(0, "2.8-IV1", "", "config describe topic orders message.format.version @admin")
 }
 
 // These faults need no broker.

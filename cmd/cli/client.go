@@ -252,8 +252,8 @@ func explain(topic string, err error) error {
 		return &hinted{text: fmt.Sprintf("topic %s: %s", topic, brief(err)), err: err}
 	case errors.Is(err, kerr.InvalidTimestamp):
 		hint = fmt.Sprintf("a record's timestamp is too far from the broker's clock; "+
-			"`millrace config describe topic %s message.timestamp.before.max.ms message.timestamp.after.max.ms` shows "+
-			"how far it may be", topic)
+			"`millrace config describe topic %s message.timestamp.before.max.ms message.timestamp.after.max.ms "+
+			"message.timestamp.difference.max.ms` shows how far it may be", topic)
 	case errors.Is(err, errConnectionLost):
 		hint = "the broker may have stopped, or the request exceeds its socket.request.max.bytes; " +
 			"a smaller --batch-bytes makes requests smaller"

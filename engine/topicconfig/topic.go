@@ -18,6 +18,8 @@ type Topic struct {
 	MessageBytesMax             int // of a batch on the wire
 	DecompressedMessageBytesMax int // of one record
 
+	NoDownconversion bool // consumers that need a message format before Kafka 0.11 are refused
+
 	LogAppendTime        bool  // the broker sets timestamps
 	TimestampBeforeMaxMS int64 // how far a producer's timestamp may be behind the broker's clock
 	TimestampAfterMaxMS  int64 // how far it may be ahead of the broker's clock

@@ -177,8 +177,10 @@ func withOwn(defaults []kmsg.CreateTopicsResponseTopicConfig, own map[string]str
 		return defaults
 	}
 	configs := slices.Clone(defaults)
-	if _, set := own[config.InternalSegmentBytes]; set { // The defaults do not list it.
-		configs = append(configs, kmsg.CreateTopicsResponseTopicConfig{Name: config.InternalSegmentBytes})
+	for _, d := range config.TopicDefinitions() {
+		if _, set := own[d.Name]; set && d.Unlisted {
+			configs = append(configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name})
+		}
 	}
 	for i := range configs {
 		if value, ok := own[configs[i].Name]; ok {

@@ -30,7 +30,9 @@ const (
 	LevelLargeState    Level = 12              // commands, audits and snapshots whose cost does not grow with the whole state
 	LevelInherited           = LevelLargeState // topics inherit the defaults of a mirror's source
 
-	LevelMax = LevelLargeState
+	LevelKafka3Configs Level = 13 // the topic configs that Kafka 4 has removed
+
+	LevelMax = LevelKafka3Configs
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

@@ -16,11 +16,12 @@ const (
 	noCopyLag = "Accepted, and changes nothing: uploads follow millrace.tier.upload.interval.ms."
 )
 
-// topicTable lists the configs of topics: those of Apache Kafka 4.4, KeepCompressed and MQTTTopics.
+// topicTable lists the configs of topics: those of Apache Kafka 4.4 and 3.9, KeepCompressed and MQTTTopics.
 func topicTable() []*Definition {
 	var list []*Definition
 	list = append(list, topicCompression()...)
 	list = append(list, topicMessages()...)
+	list = append(list, topicKafka3()...)
 	list = append(list, topicRetention()...)
 	list = append(list, topicTiering()...)
 	list = append(list, topicFlush()...)
@@ -53,8 +54,9 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		MessageBytesMax:             int(number("max.message.bytes")),
 		DecompressedMessageBytesMax: int(number("max.decompressed.message.bytes")),
 		LogAppendTime:               value("message.timestamp.type").Text == "LogAppendTime",
-		TimestampBeforeMaxMS:        number("message.timestamp.before.max.ms"),
-		TimestampAfterMaxMS:         number("message.timestamp.after.max.ms"),
+		TimestampBeforeMaxMS:        r.timestampBound("message.timestamp.before.max.ms", overrides),
+		TimestampAfterMaxMS:         r.timestampBound("message.timestamp.after.max.ms", overrides),
+		NoDownconversion:            !value(downconversion).Bool,
 		RetentionBytes:              r.raisedRetentionBytes(overrides),
 		RetentionAge:                -1,
 		SegmentBytes:                r.segmentBytes(overrides),

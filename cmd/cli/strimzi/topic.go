@@ -32,13 +32,13 @@ func (d *Declared) readTopic(name, f field) {
 }
 
 // DropObsolete removes the configs for old record formats that a broker's refusal calls unknown, and returns a warning for each.
-// Kafka 4 has removed them (KIP-724), so they can go without effect. Older brokers still take them.
+// Kafka 4 has removed them (KIP-724), and millrace takes them only from feature level 13.
 func (d *Declared) DropObsolete(refusal string) (warnings []Note) {
 	for _, name := range []string{"message.format.version", "message.downconversion.enable"} {
 		item := Item{Type: Config, Name: name}
 		if d.Items.Has(item) && strings.Contains(refusal, name) && strings.Contains(strings.ToLower(refusal), "unknown") {
 			delete(d.Items, item)
-			warnings = append(warnings, Note{d.PlaceOf(item), name + " is skipped: this cluster has only one record format"})
+			warnings = append(warnings, Note{d.PlaceOf(item), name + " is skipped: this cluster does not have it"})
 		}
 	}
 	return warnings
