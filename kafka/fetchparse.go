@@ -12,6 +12,10 @@ import (
 	"millrace/node"
 )
 
+// roundingFetchVersion is the newest Fetch of kafka-go's Conn, which rounds its deadline down to a max_wait in milliseconds. It can
+// take an empty response before that deadline for an empty message, so polls up to this version wait one millisecond more.
+const roundingFetchVersion = 10
+
 // maxWaitMax caps the wait that a client may ask for.
 const maxWaitMax = 24 * time.Hour
 
@@ -48,6 +52,9 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 		r.Int32() // replica id
 	}
 	f.maxWait = min(max(time.Duration(r.Int32()), 0)*time.Millisecond, maxWaitMax)
+	if f.maxWait > 0 && f.e.version <= roundingFetchVersion {
+		f.maxWait += time.Millisecond
+	}
 	f.minBytes, f.maxBytes = int(r.Int32()), int(r.Int32())
 	f.maxBytes = max(min(f.maxBytes, l.server.node.Config.FetchBytesMax), 0)
 	f.minBytes = min(f.minBytes, max(f.maxBytes, 1))

@@ -90,6 +90,10 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 
 // encodeSpan encodes the span of s piece by piece, and returns the position in it at which it stopped.
 func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err error) {
+	if old := f.e.old; old != nil {
+		old.fetch.NoteCodec(string(f.name(s)), s.partition, s.span.Header.Codec)
+	}
+
 	c.compresses = f.needsCompressor(&c.in, s)
 	if c.compresses {
 		c.compressor.Method = packed.Configured(s.found.Config)

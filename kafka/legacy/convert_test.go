@@ -21,17 +21,14 @@ func setOf(messages ...message) (set []byte) {
 	return set
 }
 
-// wrapped returns a compressed message, whose attributes appendTo would leave out for magic 0.
+// wrapped returns a compressed message.
 func wrapped(t testing.TB, wrapper message, codec model.Codec, inner []byte) []byte {
 	value, err := new(packed.Packer).Pack(nil, packed.Default(codec), inner)
 	if err != nil {
 		t.Fatal(err)
 	}
 	wrapper.Value, wrapper.Attributes = value, wrapper.Attributes|int8(codec)
-	set := wrapper.appendTo(nil)
-	set[magicAt+1] = byte(wrapper.Attributes)
-	seal(set)
-	return set
+	return wrapper.appendTo(nil)
 }
 
 // stored converts a whole log and lists its records as "offset@timestamp", with a bar between batches.

@@ -1,6 +1,7 @@
 package legacy
 
 import (
+	"cmp"
 	"math"
 
 	"millrace/engine/model"
@@ -15,6 +16,14 @@ type wanted struct {
 	from     int64
 	bytesMax int
 	oversize oversize
+
+	messageBytesMax int         // The largest message that a consumer before KIP-74 can read; 0 for a later consumer.
+	producerCodec   model.Codec // of the first batch
+}
+
+// compresses reports whether a first message has to be compressed for the consumer to get past it.
+func (w wanted) compresses(m *message) bool {
+	return w.oversize != omitted && w.messageBytesMax > 0 && m.size() > w.messageBytesMax
 }
 
 // oversize says what becomes of a first message that exceeds the limit.
@@ -27,7 +36,7 @@ const (
 )
 
 // messages converts the whole batches of a Fetch response into the empty set. As in Kafka, headers and transaction markers are dropped.
-// Messages are never compressed. next is the offset at which the conversion stopped, and
+// Only a message that the consumer could not read otherwise is compressed. next is the offset at which the conversion stopped, and
 // waits is whether a message there did not fit.
 func (c *Converter) messages(set, batches []byte, w wanted) (_ []byte, next int64, waits bool, err error) {
 	defer c.unpacker.Release()
@@ -53,8 +62,14 @@ func (c *Converter) messages(set, batches []byte, w wanted) (_ []byte, next int6
 			if b.LogAppendTime() {
 				m.Attributes, m.Timestamp = attributeLogAppendTime, b.MaxTimestamp
 			}
+			if m.Offset < w.from {
+				continue
+			}
+
+			if len(set) == 0 && w.compresses(&m) {
+				m = c.shrink(m, cmp.Or(b.Codec(), w.producerCodec), w.messageBytesMax)
+			}
 			switch {
-			case m.Offset < w.from:
 			case len(set)+m.size() <= w.bytesMax:
 				set = m.appendTo(set)
 			case len(set) > 0 || w.oversize == omitted:
@@ -69,3 +84,38 @@ func (c *Converter) messages(set, batches []byte, w wanted) (_ []byte, next int6
 	}
 	return set, next, false, nil
 }
+
+// shrink returns a compressed message of at most bytesMax bytes that holds m, or else m itself. codec is the one in which Kafka
+// would serve the record, and so one that the topic's consumers have.
+func (c *Converter) shrink(m message, codec model.Codec, bytesMax int) message {
+	switch {
+	case codec == model.CodecNone:
+		return m
+	case codec == model.CodecZstd, codec == model.CodecLZ4 && m.Magic == 0:
+		codec = model.CodecGzip // Messages have no zstd, and clients disagree on the lz4 of magic 0 (KIP-57).
+	}
+
+	inner := m
+	inner.Attributes = 0
+	if m.Magic == 1 {
+		inner.Offset = 0 // It is relative to the wrapper's (KIP-31).
+	}
+	content := inner.appendTo(make([]byte, 0, inner.size()))
+
+	wrapper := message{Offset: m.Offset, Magic: m.Magic, Timestamp: m.Timestamp}
+	for _, method := range []packed.Method{packed.Default(codec), {Codec: model.CodecGzip, Level: gzipLevelBest}} {
+		var err error
+		wrapper.Attributes = m.Attributes | int8(method.Codec)
+		wrapper.Value, err = c.packer.Pack(wrapper.Value[:0], method, content)
+		if err == nil && wrapper.size() <= bytesMax {
+			return wrapper
+		}
+		if wrapper.size() >= min(len(content), 2*bytesMax) {
+			break // The best level is slow, and would not close the gap.
+		}
+	}
+	return m
+}
+
+// gzipLevelBest is for the records that a producer has compressed better than the default level of its codec does here.
+const gzipLevelBest = 9

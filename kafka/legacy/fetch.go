@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/engine/model"
 	"millrace/kafka/errcode"
 )
 
@@ -17,6 +18,7 @@ type Fetch struct {
 	request    *kmsg.FetchRequest
 	partitions map[topicPartition]*kmsg.FetchRequestTopicPartition // If one is named twice, the last entry counts.
 	places     map[topicPartition]int                              // in the request as it was sent; a topic has that of its partition wholeTopic
+	codecs     map[topicPartition]model.Codec                      // see NoteCodec
 	deadline   time.Time
 }
 
@@ -30,7 +32,7 @@ const wholeTopic = math.MinInt32
 // NewFetch takes ownership of a request.
 func NewFetch(req *kmsg.FetchRequest, now time.Time) *Fetch {
 	f := &Fetch{version: req.Version, request: req, partitions: map[topicPartition]*kmsg.FetchRequestTopicPartition{},
-		deadline: now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)}
+		codecs: map[topicPartition]model.Codec{}, deadline: now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)}
 	if req.Version < 3 {
 		// These consumers do not take turns among their partitions, and the current version lets only the first exceed a limit.
 		req.MaxBytes = math.MaxInt32
@@ -61,8 +63,15 @@ func shuffle[T any](list []T) {
 
 // Request returns the body of a request of FetchVersion for the same records.
 func (f *Fetch) Request(now time.Time) []byte {
-	f.request.MaxWaitMillis = int32(max(f.deadline.Sub(now).Milliseconds(), 0))
+	left := max(f.deadline.Sub(now), 0)
+	f.request.MaxWaitMillis = int32((left + time.Millisecond - 1).Milliseconds()) // Rounding down would end the wait early.
 	return f.request.AppendTo(nil)
+}
+
+// NoteCodec records how the producer had compressed a partition's first batch in the response to Request. A batch that is stored
+// decoded no longer says so itself.
+func (f *Fetch) NoteCodec(topic string, partition int32, codec model.Codec) {
+	f.codecs[topicPartition{topic, partition}] = codec
 }
 
 // Response converts the body of the response to Request, into at most bytesMax bytes of messages, apart from a first one that is larger.
@@ -82,8 +91,9 @@ func (c *Converter) Response(
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			asked := f.partitions[topicPartition{t.Topic, p.Partition}]
-			set, next, waits, err := c.messages(scratch[:0], p.RecordBatches, f.wanted(asked, bytesMax-messageBytes, messageBytes == 0))
+			key := topicPartition{t.Topic, p.Partition}
+			asked := f.partitions[key]
+			set, next, waits, err := c.messages(scratch[:0], p.RecordBatches, f.wanted(key, bytesMax-messageBytes, messageBytes == 0))
 			scratch = scratch[min(len(set), cap(scratch)):cap(scratch)]
 			if err != nil {
 				p.ErrorCode = errcode.Of(err)
@@ -116,10 +126,15 @@ func (f *Fetch) unshuffle(topics []kmsg.FetchResponseTopic) {
 	}
 }
 
-func (f *Fetch) wanted(p *kmsg.FetchRequestTopicPartition, left int, first bool) wanted {
+func (f *Fetch) wanted(key topicPartition, left int, first bool) wanted {
+	p := f.partitions[key]
 	w := wanted{from: p.FetchOffset, bytesMax: max(min(int(p.PartitionMaxBytes), left), 0)}
 	if f.version >= 2 {
 		w.magic = 1
+	}
+	if f.version < 3 {
+		w.messageBytesMax = int(p.PartitionMaxBytes)
+		w.producerCodec = f.codecs[key]
 	}
 	if f.version < 3 && left >= int(p.PartitionMaxBytes) { // The broker's own limit must not look like the consumer's.
 		w.oversize = cut

@@ -75,7 +75,8 @@ func (m *message) appendTo(dst []byte) []byte {
 	start := len(dst)
 	m.MessageSize = int32(m.size() - crcAt)
 	if m.Magic == 0 {
-		dst = (&kmsg.MessageV0{Offset: m.Offset, MessageSize: m.MessageSize, Key: m.Key, Value: m.Value}).AppendTo(dst)
+		dst = (&kmsg.MessageV0{Offset: m.Offset, MessageSize: m.MessageSize, Attributes: m.Attributes & attributeCodec,
+			Key: m.Key, Value: m.Value}).AppendTo(dst)
 	} else {
 		dst = (*kmsg.MessageV1)(m).AppendTo(dst)
 	}

@@ -3,6 +3,7 @@ package differential
 import (
 	"bytes"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"testing"
@@ -97,7 +98,9 @@ func readOld(c *bt.Conn, version int16, topic bt.Topic, from bt.FetchFrom) (text
 		p := c.FetchParts(bt.FetchRequest(version, 0, topic, from))[0]
 		messages, _, err := bt.DecodeMessages(p.RecordBatches)
 		if len(messages) == 0 {
-			return text + fmt.Sprintf("error %d high watermark %d null %v %v", p.ErrorCode, p.HighWatermark, p.RecordBatches == nil, err)
+			// Kafka sends null records with this one error. millrace never does, since old clients do not expect them.
+			null := p.RecordBatches == nil && p.ErrorCode != bt.ErrUnsupportedVersion
+			return text + fmt.Sprintf("error %d high watermark %d null %v %v", p.ErrorCode, p.HighWatermark, null, err)
 		}
 		for _, m := range messages {
 			m.Timestamp = min(m.Timestamp, 1_750_000_000_000) // Each broker has its own time of appending.
@@ -125,6 +128,65 @@ func TestDifferentialOldFetch(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestDifferentialOldFetchOfARecordThatFitsOnlyCompressed(t *testing.T) {
+	compare := both(t, nil)
+	large := bt.NewBatch(bt.Values(1_700_000_002_000, strings.Repeat("large", 20_000))...).Compressed(bt.Gzip)
+	for version := range int16(4) {
+		compare(fmt.Sprint("v", version), func(c *bt.Conn, topic bt.Topic) string {
+			text := readOld(c, version, topic, bt.FetchFrom{Offset: c.MustProduce(topic, 0, large), BytesMax: 50_000})
+			return fmt.Sprintf("%.120s %x", text, crc32.ChecksumIEEE([]byte(text)))
+		})
+	}
+}
+
+func TestDifferentialOldTopicConfigs(t *testing.T) {
+	const hour, forever = 3600_000, "9223372036854775807"
+	const difference = "message.timestamp.difference.max.ms"
+	const before, after = "message.timestamp.before.max.ms", "message.timestamp.after.max.ms"
+	compare := both(t, nil)
+	for _, configs := range []map[string]string{
+		{difference: "10800000"}, {difference: forever}, {difference: "-1"},
+		{difference: "10800000", before: "18000000", after: "3600000"},
+		{difference: "10800000", before: forever, after: forever},
+		{difference: "0", "message.timestamp.type": "LogAppendTime"},
+	} {
+		compare(fmt.Sprint(configs), func(c *bt.Conn, _ bt.Topic) (text string) {
+			topic := bt.Topic{Name: bt.FreshName("diff")}
+			if code := create(c, topic.Name, configs); code != bt.ErrNone {
+				return fmt.Sprint("error ", code)
+			}
+			bt.Eventually(t, "the leader answers", func() bool { return c.ListOffset(topic, 0, -1).ErrorCode == bt.ErrNone })
+			for _, hours := range []int64{-4, -2, 0, 2, 4} {
+				batch := bt.NewBatch(bt.Values(bt.Now()+hours*hour, "v")...)
+				text += fmt.Sprint(c.ProduceParts(9, 1, topic, bt.Part{Records: batch.Encode()})[0].ErrorCode, " ")
+			}
+			return text + fmt.Sprint(c.ProduceParts(0, 1, topic, bt.Part{Records: bt.MessageSet(bt.Messages(0, 0, "v")...)})[0].ErrorCode)
+		})
+	}
+
+	for _, version := range []string{"0.8.2", "0.10.2.1", "0.11.0-IV2", "1.0", "2.8.1", "2.8-IV1", "3.9-IV0", "0.10", "2", "5.0", "new", ""} {
+		compare("format "+version, func(c *bt.Conn, _ bt.Topic) string {
+			return fmt.Sprint(create(c, bt.FreshName("diff"), map[string]string{"message.format.version": version}))
+		})
+	}
+
+	for _, configs := range []map[string]string{{"message.downconversion.enable": "false"}, {"message.format.version": "0.9.0"}} {
+		compare := both(t, configs)
+		for version := range int16(4) {
+			for _, from := range []bt.FetchFrom{{}, {Offset: 9}, {Partition: 1}, {Partition: 2}} {
+				compare(fmt.Sprintf("%v: v%d %+v", configs, version, from), func(c *bt.Conn, topic bt.Topic) string {
+					return readOld(c, version, topic, from)
+				})
+			}
+		}
+		compare(fmt.Sprint(configs), func(c *bt.Conn, topic bt.Topic) string { return fmt.Sprint(c.Records(topic, 0, 0)) })
+	}
+}
+
+func create(c *bt.Conn, topic string, configs map[string]string) int16 {
+	return c.Request(bt.CreateTopicsRequest(false, bt.NewTopicSpec(topic, 1, configs)), 4).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode
 }
 
 func TestDifferentialOldOffsets(t *testing.T) {

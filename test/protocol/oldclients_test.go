@@ -3,9 +3,11 @@ package protocol
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -120,9 +122,109 @@ func TestE26OldFetchLimits(t *testing.T) {
 		for version := range int16(4) {
 			bt.Want(t, "from the middle", oldFetch(t, c, version, topic, bt.FetchFrom{Offset: 1}), "1:bbbbb 2:c")
 			bt.Want(t, "one fits", oldFetch(t, c, version, topic, bt.FetchFrom{BytesMax: 1500}), "0:aaaaa")
-			bt.Want(t, "none fits", oldFetch(t, c, version, topic, bt.FetchFrom{BytesMax: 100}), map[bool]string{true: "cut", false: "0:aaaaa"}[version < 3])
+			bt.Want(t, "none fits", oldFetch(t, c, version, topic, bt.FetchFrom{BytesMax: 50}), map[bool]string{true: "cut", false: "0:aaaaa"}[version < 3])
 		}
 	}
+}
+
+func TestE26RecordThatFitsOnlyCompressedIsServed(t *testing.T) {
+	b, c := startForOldClients(t)
+	large := bt.Record{Key: []byte("key"), Value: bytes.Repeat([]byte("large"), 400_000), Timestamp: bt.Now()}
+	stamped := b.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
+	for _, topic := range []bt.Topic{b.NewTopic(t, 1, nil), b.NewPackedTopic(t), stamped} {
+		c.MustProduce(topic, 0, bt.BatchOf("a"))
+		c.MustProduce(topic, 0, bt.NewBatch(large, large).Compressed(bt.Gzip))
+		for _, stored := range c.Records(topic, 0, 1) {
+			for version := range int16(3) {
+				from := bt.FetchFrom{Offset: stored.Offset, BytesMax: 1 << 20}
+				set := c.FetchParts(bt.FetchRequest(version, 0, topic, from))[0].RecordBatches
+				messages, incomplete, err := bt.DecodeMessages(set)
+				if len(set) > int(from.BytesMax) || len(messages) == 0 || incomplete > 0 || err != nil {
+					t.Fatalf("v%d: %d bytes with %d messages and %d of an incomplete one, %v", version, len(set), len(messages), incomplete, err)
+				}
+
+				m := messages[0]
+				bt.Want(t, "offset", m.Offset, stored.Offset)
+				bt.Want(t, "key and value", bytes.Equal(m.Key, large.Key) && bytes.Equal(m.Value, large.Value), true)
+				if version == 2 {
+					bt.Want(t, "timestamp", m.Timestamp, stored.Timestamp)
+					bt.Want(t, "LogAppendTime", m.Attributes != 0, topic.Name == stamped.Name)
+				}
+			}
+		}
+	}
+}
+
+func TestE26OldConsumerGetsTheCodecOfTheProducer(t *testing.T) {
+	b, c := startForOldClients(t)
+	const attributesAt = 17
+	topic := b.NewTopic(t, 1, nil)
+	f := func(produced, version, want int16) {
+		t.Helper()
+		offset := c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("v", 200_000)).Compressed(produced))
+		from := bt.FetchFrom{Offset: offset, BytesMax: 20_000}
+		bt.Want(t, "codec", int16(c.FetchParts(bt.FetchRequest(version, 0, topic, from))[0].RecordBatches[attributesAt]), want)
+		bt.Want(t, "the message is cut", oldFetch(t, c, version, topic, from) == "cut", produced == 0)
+	}
+	f(0, 2, 0)
+	f(bt.Snappy, 0, bt.Snappy)
+	f(bt.LZ4, 2, bt.LZ4)
+	f(bt.LZ4, 1, bt.Gzip)
+	f(bt.Zstd, 2, bt.Gzip)
+	f(bt.Gzip, 3, 0)
+}
+
+// A slow host only makes the waits longer.
+func TestE26EmptyOldFetchOutlastsMaxWait(t *testing.T) {
+	b, c := startForOldClients(t)
+	topic := b.NewTopic(t, 1, nil)
+	for i := range int16(110) {
+		began := time.Now()
+		c.FetchParts(bt.FetchRequest(i%11, 1, topic, bt.FetchFrom{}))
+		if took := time.Since(began); took < 2*time.Millisecond {
+			t.Fatalf("v%d ended after %v, and a client that asks for 1 ms may mean nearly 2", i%11, took)
+		}
+	}
+}
+
+func TestI24TopicWithoutDownconversion(t *testing.T) {
+	b, c := startForOldClients(t)
+	const name = "message.downconversion.enable"
+	topic := b.NewTopic(t, 1, map[string]string{name: "false", "message.format.version": "0.10.2"})
+	bt.Want(t, "an old producer", c.ProduceParts(2, 1, topic, bt.Part{Records: bt.MessageSet(bt.Messages(1, bt.Now(), "a")...)})[0].ErrorCode, 0)
+	code := func(version int16) int16 {
+		return c.FetchParts(bt.FetchRequest(version, 0, topic, bt.FetchFrom{}))[0].ErrorCode
+	}
+	for version := range int16(4) {
+		bt.Want(t, fmt.Sprint("Fetch v", version), code(version), bt.ErrUnsupportedVersion)
+	}
+	bt.Want(t, "Fetch v4", code(4), bt.ErrNone)
+
+	bt.Want(t, "change", c.AlterTopic(topic.Name, bt.Change(name, 0, new("true"))), bt.ErrNone)
+	bt.Eventually(t, "old consumers are served", func() bool { return code(2) == bt.ErrNone })
+	bt.Want(t, "messages", oldFetch(t, c, 2, topic, bt.FetchFrom{}), "0:a")
+}
+
+func TestI24TimestampDifference(t *testing.T) {
+	b, c := startForOldClients(t)
+	const hour = 3600_000
+	f := func(limits map[string]int64, wantHours string) {
+		t.Helper()
+		configs := map[string]string{}
+		for name, limit := range limits {
+			configs["message.timestamp."+name+".max.ms"] = fmt.Sprint(limit)
+		}
+		topic := b.NewTopic(t, 1, configs)
+		accepted := slices.DeleteFunc([]int64{-4, -2, 0, 2, 4}, func(hours int64) bool {
+			return c.Produce(topic, 0, bt.NewBatch(bt.Values(bt.Now()+hours*hour, "v")...).Encode()).ErrorCode != bt.ErrNone
+		})
+		bt.Want(t, fmt.Sprint(limits), fmt.Sprint(accepted), wantHours)
+	}
+	f(nil, "[-4 -2 0]")
+	f(map[string]int64{"difference": 3 * hour}, "[-2 0 2]")
+	f(map[string]int64{"difference": math.MaxInt64}, "[-4 -2 0 2 4]")
+	f(map[string]int64{"difference": 3 * hour, "before": 5 * hour, "after": hour}, "[-4 -2 0]")
+	f(map[string]int64{"difference": 3 * hour, "before": math.MaxInt64}, "[-2 0 2]")
 }
 
 func TestE26OldConsumerCatchesUpOnALargeLog(t *testing.T) {
