@@ -13,6 +13,7 @@ import (
 
 	"millrace/cmd/clientconfig"
 	"millrace/meta/config"
+	"millrace/node/datadir"
 	"millrace/netio"
 )
 
@@ -28,17 +29,26 @@ func (f *clientFlags) addLocal(cmd *cobra.Command) {
 	cmd.MarkFlagsMutuallyExclusive("data-dir", "client-config")
 }
 
+// localAccess finds the admin socket of the broker that runs on dirs, in whichever of its data directories that is.
+func localAccess(ctx context.Context, dirs []string) (c clientconfig.Config, failure error) {
+	for _, dir := range datadir.Siblings(dirs...) {
+		c.Socket = filepath.Join(dir, config.AdminSocketName)
+		conn, err := c.Dial(ctx, "")
+		if err == nil {
+			return c, conn.Close()
+		}
+		if failure == nil {
+			failure = err
+		}
+	}
+	return c, fmt.Errorf("%w; --data-dir needs a broker that runs on this directory with logins or ACLs, "+
+		"and must be run as the broker's user or root", failure)
+}
+
 // access returns the connection settings. The brokers come from the client config unless --broker is given.
 func (f *clientFlags) access(ctx context.Context) (c clientconfig.Config, err error) {
 	if f.dataDir != "" {
-		first, _, _ := strings.Cut(f.dataDir, ",")
-		c.Socket = filepath.Join(first, config.AdminSocketName)
-		conn, err := c.Dial(ctx, "")
-		if err != nil {
-			return c, fmt.Errorf("%w; --data-dir needs a broker that runs on this directory with logins or ACLs, "+
-				"and must be run as the broker's user or root", err)
-		}
-		return c, conn.Close()
+		return localAccess(ctx, strings.Split(f.dataDir, ","))
 	}
 	for _, name := range []string{"client-config", "data-dir"} {
 		if f.given(name) && f.configFile == "" {

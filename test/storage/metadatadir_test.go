@@ -222,6 +222,7 @@ func TestMetadataDirIsFoundFromTheRecords(t *testing.T) {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
 	}
+	f(true, "user", "list", "--data-dir", records)
 	b.Stop(t)
 	f(true, "cluster", "recover", "--data-dir", records)
 
