@@ -13,8 +13,8 @@ import (
 
 	"millrace/cmd/clientconfig"
 	"millrace/meta/config"
-	"millrace/node/datadir"
 	"millrace/netio"
+	"millrace/node/datadir"
 )
 
 // environKey is the key of App.Environ in a command's context.
