@@ -15,6 +15,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/indexstore"
+	"millrace/engine/model"
 	"millrace/node/datadir"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -124,6 +125,7 @@ func (s *simulation) repairFaults() []fault {
 		meeting("corruption and an index rebuild", bt.Pick(2, 3), (*specimen).corruptAndRebuild),
 		meeting("corruption and a change of replicas", 1+rand.IntN(min(3, len(s.Nodes)-1)), (*specimen).corruptAndReassign),
 		meeting("segments that cannot be opened", bt.Pick(1, 2, 3, 3), (*specimen).denyAccess),
+		meeting("segments that cannot be opened hold a damaged marker's copies", bt.Pick(2, 3), (*specimen).strandMarker),
 	}
 }
 
@@ -278,7 +280,7 @@ func (p *specimen) corruptAndReassign() {
 		resp, _ := p.s.ask(leader, checker.Reassignment(moved, slices.Clone)).(*kmsg.AlterPartitionAssignmentsResponse)
 		return resp != nil && lab.Reassigned(resp)
 	})
-	time.Sleep(bt.Pick(time.Second, 10*time.Second, 30*time.Second, 30*time.Second))
+	p.readWhileDamaged(bt.Pick(time.Second, 10*time.Second, 30*time.Second, 30*time.Second))
 	putRight()
 	p.s.start()
 	p.maybeCutPower(bt.Pick(p.replicas...))
@@ -304,11 +306,51 @@ func (p *specimen) denyAccess() {
 	if rand.IntN(4) > 0 {
 		p.compact()
 	}
-	time.Sleep(bt.Pick(3*time.Second, 10*time.Second, 30*time.Second))
+	p.readWhileDamaged(bt.Pick(3*time.Second, 10*time.Second, 30*time.Second))
 	for _, putRight := range shuffled(undo) {
 		putRight()
 		time.Sleep(rand.N(3 * time.Second))
 	}
+}
+
+// strandMarker damages a transaction's marker on one replica, which mostly loses its index store too. For a while the other
+// replicas cannot supply it.
+func (p *specimen) strandMarker() {
+	for _, n := range p.replicas {
+		n.Stop(p.T)
+	}
+	victim := bt.Pick(p.replicas...)
+	markers := p.sealedMarkers(victim)
+	if len(markers) == 0 {
+		return
+	}
+
+	marker := bt.Pick(markers...)
+	p.s.corruptByte(victim, marker.path, marker.From+rand.Int64N(marker.To-marker.From), 1<<rand.IntN(8))
+	p.Check(victim.Disk().Evict(marker.path))
+	if rand.IntN(4) > 0 {
+		p.s.loseIndexStore(victim)
+	}
+	for _, n := range p.replicas {
+		for _, a := range p.sealedMarkers(n) {
+			if n != victim && a.Base == marker.Base {
+				putRight := p.refuse(n, a.path, syscall.EACCES, disktest.KindOpen)
+				defer putRight()
+			}
+		}
+	}
+
+	p.spawn(p.replicas)
+	p.s.start()
+	p.maybeCompact()
+	p.readWhileDamaged(bt.Pick(3*time.Second, 10*time.Second))
+}
+
+func (p *specimen) sealedMarkers(n *bt.Node) []storedAppend {
+	sealed := p.sealedSegments(n)
+	return slices.DeleteFunc(appendsOf(n, p.shard()), func(a storedAppend) bool {
+		return a.Header.Kind != model.KindControl || !slices.Contains(sealed, a.path)
+	})
 }
 
 // refuse makes some operations on a segment fail, although its bytes are intact.

@@ -136,6 +136,7 @@ func TestRandomFaults(t *testing.T) {
 		}
 		s.calmAfter()
 		s.injectCorruption()
+		s.injectLostMarkers()
 		if w.name == "log" {
 			s.floodWithProducers()
 		}

@@ -22,12 +22,13 @@ import (
 // specimen is a partition of several segments, in which it is known what a consumer with read_committed gets at each offset.
 type specimen struct {
 	lab.Partition
-	s         *simulation
-	replicas  []*bt.Node
-	committed []bt.Record // in order
-	end       int64       // the offset after the last append, which is a committed record
-	compacted bool
-	corrupt   map[*bt.Node][]intact.Range
+	s          *simulation
+	replicas   []*bt.Node
+	committed  []bt.Record // in order
+	end        int64       // the offset after the last append, which is a committed record
+	compacted  bool
+	oldClients bool // its transactional producers predate KIP-890
+	corrupt    map[*bt.Node][]intact.Range
 }
 
 func idsOf(nodes []*bt.Node) (ids []int32) {
@@ -50,6 +51,7 @@ func (s *simulation) newSpecimen(first *bt.Node, replicas int) *specimen {
 		"min.insync.replicas": "1", "flush.messages": "1", "segment.ms": "100", "min.cleanable.dirty.ratio": "0", "file.delete.delay.ms": "0",
 	}, idsOf(p.replicas))}
 	first.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
+	p.oldClients = rand.IntN(2) == 0
 	p.fill(4 + rand.IntN(5))
 	if rand.IntN(4) > 0 {
 		s.noteFault("clock jump", complaint.AllNodes)
@@ -75,12 +77,16 @@ func (p *specimen) fill(segments int) {
 	coordinator := bt.Dial(p.T, p.Controller(p.T, p.Nodes[0]).Addr)
 	defer coordinator.NetConn.Close()
 	producers, open := []*bt.Transactor{coordinator.NewTransactor(p.Topic), coordinator.NewTransactor(p.Topic)}, map[*bt.Transactor][]bt.Record{}
+	endVersion := int16(5)
+	if p.oldClients {
+		endVersion = 3
+	}
 	finish := func(x *bt.Transactor) {
 		if open[x] == nil {
 			return
 		}
 		commit := rand.IntN(2) == 0
-		p.Await("the transaction ends", func() bool { return x.End(5, commit) == bt.ErrNone })
+		p.Await("the transaction ends", func() bool { return x.End(endVersion, commit) == bt.ErrNone })
 		x.AwaitState(map[bool]string{true: "CompleteCommit", false: "CompleteAbort"}[commit])
 		if commit {
 			p.committed = append(p.committed, open[x]...)
@@ -120,14 +126,19 @@ func (p *specimen) write(x *bt.Transactor) (records []bt.Record) {
 		batch.Idempotent(x.ProducerID, x.Epoch, x.Sequences[0])
 		x.Sequences[0] += int32(len(records))
 	}
-	req := bt.ProduceRequest(12, -1, p.Topic, bt.Part{Records: batch.Encode()})
+	version := int16(12)
+	if x != nil && p.oldClients {
+		version = 9
+		p.Await("the partition is added", func() bool { return x.Add() == bt.ErrNone })
+	}
+	req := bt.ProduceRequest(version, -1, p.Topic, bt.Part{Records: batch.Encode()})
 	req.TransactionID = transaction
 	p.Await("the batch is taken", func() bool {
 		leader := p.CurrentLeader()
 		if leader == nil {
 			return false
 		}
-		answer := leader.Request(p.T, req, 12).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		answer := leader.Request(p.T, req, version).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 		p.end = answer.BaseOffset + int64(len(records))
 		return answer.ErrorCode == bt.ErrNone
 	})
@@ -186,6 +197,23 @@ func (p *specimen) startReading() (stop func()) {
 		}
 	}()
 	return func() { stopped = true; <-done }
+}
+
+// readWhileDamaged lets some time pass, in which the caller keeps damage from being repaired. Before and after, it reads from
+// every offset at every replica.
+func (p *specimen) readWhileDamaged(span time.Duration) {
+	for _, pause := range []time.Duration{0, span} {
+		time.Sleep(pause)
+		for _, n := range p.replicas {
+			for from := int64(0); from < p.end && n.Alive() && !p.T.Failed(); from++ {
+				if p.read(n, from) > from {
+					p.s.run.Counts["committed reads served during damage"]++
+				} else {
+					p.s.run.Counts["committed reads refused during damage"]++
+				}
+			}
+		}
+	}
 }
 
 // verify expects every replica to be repaired, to serve all committed records, and to take new ones.
