@@ -99,6 +99,9 @@ func (e *UsageError) Error() string { return e.Err.Error() }
 // Unwrap returns the reasons.
 func (e *UsageError) Unwrap() error { return e.Err }
 
+// ErrBrokerPID is wrapped by the UsageError for a BrokerPID that is not the running broker's.
+var ErrBrokerPID = errors.New("--broker-pid")
+
 // runner holds the state of one run.
 type runner struct {
 	*admin
@@ -340,12 +343,12 @@ func (r *runner) open(o Options) error {
 		return fmt.Errorf("--broker-pid %d cannot be a broker's process", o.BrokerPID)
 	}
 	if err := isLocal(o.Broker); err != nil {
-		return fmt.Errorf("--broker-pid: %w", err)
+		return fmt.Errorf("%w: %w", ErrBrokerPID, err)
 	}
 	var err error
 	r.process, err = proc.Open(o.BrokerPID)
 	if err != nil {
-		return fmt.Errorf("--broker-pid: %w", err)
+		return fmt.Errorf("%w: %w", ErrBrokerPID, err)
 	}
 	for _, pid := range o.PeerPIDs {
 		p, err := proc.Open(pid)
@@ -358,9 +361,9 @@ func (r *runner) open(o Options) error {
 	n, err := strconv.Atoi(port)
 	if err == nil && !r.process.Listens(n) && !slices.ContainsFunc(r.peers, func(p *proc.Process) bool { return p.Listens(n) }) {
 		if err := r.process.Alive(); err != nil {
-			return fmt.Errorf("--broker-pid: %w", err)
+			return fmt.Errorf("%w: %w", ErrBrokerPID, err)
 		}
-		return fmt.Errorf("--broker-pid: process %d does not listen on port %s, so it is not the broker at %s", o.BrokerPID, port, o.Broker)
+		return fmt.Errorf("%w: process %d does not listen on port %s, so it is not the broker at %s", ErrBrokerPID, o.BrokerPID, port, o.Broker)
 	}
 	return nil
 }

@@ -318,7 +318,8 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 	defer p.Kill()
 	start := &Start{Round: s.round, Placement: s.placement, Side: s.side, Began: began.UTC(), ReadySeconds: p.Ready.Seconds()}
 	if err := c.workloads(ctx, p, s, start); err != nil {
-		if !p.Alive() {
+		// A dying process closes its sockets before it has ended.
+		if !p.Alive() || (c.spec(s).Owned() && errors.Is(err, bench.ErrBrokerPID)) {
 			err = fmt.Errorf("%w: %v", errDied, err)
 		}
 		if ctx.Err() != nil {
