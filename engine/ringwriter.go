@@ -100,6 +100,24 @@ func (r *ringWriter) run() {
 	if r.submit(ring) {
 		r.reap(ring, false) // some file systems complete the write during submission
 	}
+	if len(r.free) == len(r.writes) {
+		r.pin(false)
+	}
+}
+
+// pin locks the loop to its thread, or unlocks it. The kernel completes a write on the thread that submitted it, which must not get
+// stuck in another directory's system call meanwhile. A locked loop pays two thread switches at each idle poll, so it stays locked
+// only while writes are in flight.
+func (r *ringWriter) pin(pinned bool) {
+	if pinned == r.pinned {
+		return
+	}
+	r.pinned = pinned
+	if pinned {
+		runtime.LockOSThread()
+	} else {
+		runtime.UnlockOSThread()
+	}
 }
 
 func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
@@ -109,11 +127,7 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 	if len(r.taken) == 0 {
 		return false
 	}
-	// The kernel completes a write on the thread that submitted it, which must not get stuck in another directory's system call.
-	if r.store.opts.HasSiblings && !r.pinned {
-		runtime.LockOSThread()
-		r.pinned = true
-	}
+	r.pin(r.store.opts.HasSiblings)
 	now, at := r.store.nowMillis(), time.Now()
 	for _, sh := range r.taken {
 		if len(r.free) == 0 && len(r.writes) < diskio.RingSlots {
