@@ -52,8 +52,12 @@ func (f *fileReaper) kick() {
 	signal(f.wake)
 }
 
-// sealed queues a newly sealed segment, so that its preallocated tail is released.
+// sealed queues a segment for the release of its preallocated tail, if it is sealed and durable. Whichever comes last calls it. The
+// size decides, because an earlier run may have made the preallocation.
 func (f *fileReaper) sealed(s *segment) {
+	if !s.sealed.Load() || s.dirty() || (s.written.Load() < allocateMin && s.allocated.Load() == 0) {
+		return
+	}
 	f.mu.Lock()
 	f.seals = append(f.seals, s)
 	f.mu.Unlock()
@@ -104,8 +108,6 @@ func (f *fileReaper) run() { runTimedRounds(f.wake, f.stop, f.round) }
 // round does the work that is due and returns the time until the next removal.
 func (f *fileReaper) round(now time.Time) time.Duration {
 	f.mu.Lock()
-	seals := f.seals
-	f.seals = nil
 	due := f.removals[:min(f.dueLocked(now), removalsPerRound)]
 	f.removals, f.busy = f.removals[len(due):], len(due) > 0
 	next := time.Hour
@@ -116,9 +118,7 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 	}
 	f.mu.Unlock()
 	f.store.handles.closeRetired() // An open file would keep its space.
-	for _, s := range seals {
-		f.giveBack(s)
-	}
+	f.releaseTails()
 	race := f.store.newDeletionRace()
 	for i := 0; i < len(due) && !stopped(f.stop); i++ {
 		size, _ := f.store.fs.Size(due[i].path) // The removal reports a failure.
@@ -155,17 +155,22 @@ func (f *fileReaper) carryOut(r *removal) {
 	}
 }
 
-// giveBack releases the preallocated tail of a sealed segment.
-func (f *fileReaper) giveBack(s *segment) {
-	if s.allocated.Load() == 0 {
-		return
-	}
-	h := s.acquire()
-	if h == nil {
-		return
-	}
-	defer h.release()
-	if err := h.file.ReleasePreallocated(); err != nil {
-		f.store.log.Debug("cannot release preallocated space", "segment", s.path, "err", err)
+// releaseTails releases the preallocated tails of the queued segments.
+func (f *fileReaper) releaseTails() {
+	f.mu.Lock()
+	seals := f.seals
+	f.seals = nil
+	f.mu.Unlock()
+
+	for _, s := range seals {
+		h, err := f.store.handles.openSegment(s)
+		if err == nil {
+			err = h.file.ReleasePreallocated()
+			h.release()
+			f.store.handles.closeRetired() // The open may have evicted another file.
+		}
+		if err != nil {
+			f.store.log.Debug("cannot release preallocated space", "segment", s.path, "err", err)
+		}
 	}
 }

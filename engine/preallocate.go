@@ -73,7 +73,5 @@ func (s *segment) preallocate(h *handle) {
 	}
 	s.allocated.Store(to)
 	// If the segment was sealed in the meantime, the fileReaper may already have released its tail.
-	if s.sealed.Load() {
-		h.file.ReleasePreallocated()
-	}
+	s.shard.store.fileReaper.sealed(s)
 }

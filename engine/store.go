@@ -430,6 +430,7 @@ func (s *Store) Close() error {
 	}
 	s.journal.round(true)
 	err := s.closeClean()
+	s.fileReaper.releaseTails()
 	s.handles.closeAll()
 	return errors.Join(err, s.index.Close(), s.lock.Close())
 }

@@ -251,4 +251,5 @@ func (sh *Shard) noteSynced(s *segment, upTo int64) {
 		return
 	}
 	sh.dropUnsyncedLocked(s)
+	sh.store.fileReaper.sealed(s)
 }
