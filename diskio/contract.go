@@ -114,6 +114,7 @@ type File interface {
 	// Preallocate reserves blocks for [pos, pos+size) without changing the size. Failure is harmless.
 	Preallocate(pos, size int64) error
 	// ReleasePreallocated frees the blocks reserved beyond the file's size. It must not run while the file is being written.
+	// Call it after Sync: XFS writes dirty pages back first, and blocks all page faults on the file meanwhile.
 	ReleasePreallocated() error
 	Size() (int64, error)
 	// Map maps [0, size) for reading. size may exceed the file's size: bytes appended later appear in the mapping, but the
@@ -130,8 +131,10 @@ type Mapping interface {
 	// Slice returns the bytes [pos, end) without copying. Accessing a page that is not resident stalls the goroutine and its
 	// thread, so check Resident first. A page that cannot be read raises SIGBUS, so readers must run under Guard.
 	Slice(pos, end int64) []byte
-	// Resident reports whether all of [pos, end) is in the page cache. It does not block. Bytes beyond the file's last page are
-	// not resident, though they may appear to be after another process has truncated the file.
+	// Cached reports whether all of [pos, end) is in the page cache. It does not block. Bytes beyond the file's last page are
+	// not cached, though they may appear to be after another process has truncated the file.
+	Cached(pos, end int64) bool
+	// Resident is like Cached, but false for pages that a slow disk may keep locked.
 	Resident(pos, end int64) bool
 	// Load brings [pos, end) into the page cache and blocks until that is done. It returns ErrFault if the bytes cannot be
 	// read. If the file ends before end, it loads what exists and returns an error that wraps io.EOF. It never raises SIGBUS.

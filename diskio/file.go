@@ -31,7 +31,7 @@ type file struct {
 	fd   *descriptor
 	name string
 	host *pageHost
-	// loads counts the Load calls in flight on any mapping of this file: see mapping.Resident.
+	// loads counts the Load calls in flight on any mapping of this file: see mapping.query.
 	loads atomic.Int32
 
 	probe           sync.Once
@@ -99,6 +99,7 @@ func (f *file) ReadAt(b []byte, pos int64) (int, error) {
 
 // Sync implements File.
 func (f *file) Sync() error {
+	defer f.host.flushes.end(f.host.flushes.begin())
 	if err := f.syncOnce(func() error { return unix.Fdatasync(f.fd.get()) }); err != nil {
 		return f.fail("sync", err)
 	}
@@ -107,6 +108,7 @@ func (f *file) Sync() error {
 
 // WriteBack implements File. Unlike Sync, it does not commit the file system's journal.
 func (f *file) WriteBack(pos, size int64, wait bool) error {
+	defer f.host.flushes.end(f.host.flushes.begin())
 	flags := unix.SYNC_FILE_RANGE_WRITE
 	if wait {
 		flags |= unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WAIT_AFTER
@@ -124,6 +126,7 @@ func (f *file) WriteBack(pos, size int64, wait bool) error {
 
 // Preallocate implements File.
 func (f *file) Preallocate(pos, size int64) error {
+	defer f.host.flushes.end(f.host.flushes.begin())
 	if size <= 0 {
 		return nil
 	}
@@ -135,15 +138,23 @@ func (f *file) Preallocate(pos, size int64) error {
 	return nil
 }
 
+// releaseBytesMin is the least excess of blocks that is worth a truncation, which locks the file and changes its time.
+const releaseBytesMin = 32 << 10
+
 // ReleasePreallocated implements File. ext4 and XFS free the blocks beyond the end when a file is truncated to its current
 // size. Punching a hole there has no effect on ext4.
 func (f *file) ReleasePreallocated() error {
-	size, err := f.Size()
-	if err != nil {
-		return err
-	}
 	fd := f.fd.get()
-	if err := retry(func() error { return unix.Ftruncate(fd, size) }); err != nil {
+	var stat unix.Stat_t
+	if err := retry(func() error { return unix.Fstat(fd, &stat) }); err != nil {
+		return f.fail("stat", err)
+	}
+	if stat.Blocks*512-stat.Size < releaseBytesMin {
+		return nil
+	}
+
+	defer f.host.flushes.end(f.host.flushes.begin())
+	if err := retry(func() error { return unix.Ftruncate(fd, stat.Size) }); err != nil {
 		return f.fail("release preallocated", err)
 	}
 	return nil

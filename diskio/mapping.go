@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -28,6 +29,7 @@ type mapping struct {
 	host *pageHost // the same as f.host
 
 	prefetches atomic.Int32 // Prefetch calls in progress
+	loaded     loadedRanges
 }
 
 // pageHost records which page cache system calls the kernel supports. The files of a backend share one.
@@ -37,11 +39,13 @@ type pageHost struct {
 	populate  bool
 
 	mountTypes sync.Map // caches file.fileSystem, by device number and magic number
+	flushes    flushWatch
 }
 
 // probePages detects the supported calls by making two of them.
 func probePages() *pageHost {
 	host := &pageHost{pageBytes: int64(os.Getpagesize())}
+	host.flushes.epoch = time.Now()
 	host.cachestat = probeCachestat() == unix.EBADF
 	// Linux before 5.14 rejects this advice, even for an empty range.
 	_, _, errno := unix.Syscall(unix.SYS_MADVISE, 0, 0, unix.MADV_POPULATE_READ)
@@ -87,17 +91,31 @@ func (m *mapping) Unmap() error {
 	return nil
 }
 
-// Resident implements Mapping. cachestat is cheaper than mincore (0.7 us against 2.5 to 33 us for 1 MiB), but it also counts
+// Resident implements Mapping. pagelocks.go explains why a cached page may not count.
+func (m *mapping) Resident(pos, end int64) bool {
+	cached, clean := m.query(pos, end)
+	return cached && (clean || !m.host.flushes.slow() || m.loaded.covers(pos, end))
+}
+
+// Cached implements Mapping.
+func (m *mapping) Cached(pos, end int64) bool {
+	cached, _ := m.query(pos, end)
+	return cached
+}
+
+// query reports whether a range is in the page cache, and whether it is known to need no writeback.
+//
+// cachestat is cheaper than mincore (0.7 us against 2.5 to 33 us for 1 MiB), but it also counts
 // pages that are still being read. Only Load causes such pages (see mapping), so mincore, which excludes them, is used while
 // a Load runs on the file.
 //
 // Two races can give a wrong answer, which costs one stall. Another goroutine may close the file just before the call, so
 // that the descriptor refers to another file. Or a read may land just after the range of a finished Prefetch, where the
 // kernel is still reading ahead.
-func (m *mapping) Resident(pos, end int64) bool {
+func (m *mapping) query(pos, end int64) (cached, clean bool) {
 	pos, end = m.pages(pos, end)
 	if pos >= end {
-		return true
+		return true, true
 	}
 	fd := m.f.fd.get()
 	if m.host.cachestat && fd != closedDescriptor && m.f.loads.Load() == 0 {
@@ -105,10 +123,10 @@ func (m *mapping) Resident(pos, end int64) bool {
 		var stat unix.Cachestat_t
 		// On an overlay, cachestat may ask a file that never has pages, so a count of 0 proves nothing.
 		if unix.Cachestat(uint(fd), &span, &stat, 0) == nil && stat.Cache > 0 {
-			return int64(stat.Cache) >= (end-pos)/m.host.pageBytes
+			return int64(stat.Cache) >= (end-pos)/m.host.pageBytes, stat.Dirty+stat.Writeback == 0
 		}
 	}
-	return m.mincore(pos, end)
+	return m.mincore(pos, end), false
 }
 
 // mincore checks residency page by page. pos and end must be page-aligned.
@@ -152,6 +170,7 @@ func (m *mapping) Load(pos, end int64) error {
 		if err := m.loadPages(m.pages(pos, end)); err != nil {
 			return m.f.fail("load", err)
 		}
+		m.loaded.add(m.pages(pos, end))
 	}
 	if short {
 		return m.f.fail("load", io.EOF)

@@ -82,6 +82,10 @@ func (r *Report) RingBytesMin(o Options) int64 {
 	return math.MaxInt64
 }
 
+// writesInline reports whether an event loop may carry out its ring's writes itself. No probe of an idle disk shows that: btrfs
+// accepts non-blocking writes too, but then waits for writeback.
+func (r *Report) writesInline() bool { return r.NowaitWrites && r.FileSystem == "xfs" }
+
 func (r *Report) recommend() {
 	switch {
 	case !r.Uring:
@@ -90,7 +94,7 @@ func (r *Report) recommend() {
 	case !slices.Contains(localFileSystems[:], r.FileSystem):
 		r.Backend = BackendRing
 		r.Reason = r.FileSystem + " is not known as a local file system: writes by plain calls, batches of syncs through the ring"
-	case r.NowaitWrites:
+	case r.writesInline():
 		r.Backend, r.RingWrites = BackendRing, true
 		r.Reason = r.FileSystem + " takes buffered writes without blocking: large writes and batches of syncs go through the ring"
 	default:
@@ -103,15 +107,10 @@ func (r *Report) recommend() {
 // thread, whatever it is doing by then, and on FUSE and network file systems that could fail an fsync.
 var localFileSystems = [...]string{"ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "bcachefs", "tmpfs", "overlay"}
 
-// probeWriteBytes is the size of the probe's file, and probeWrites the number of non-blocking writes to it. Only a majority
-// must succeed, since one may hit a lock by chance.
-const (
-	probeWriteBytes = 64 << 10
-	probeWrites     = 8
-)
+// probeWriteBytes is the size of the probe's file.
+const probeWriteBytes = 64 << 10
 
-// probeNowait tries non-blocking writes over preallocated and already written bytes of a file. The reason is empty if they
-// work.
+// probeNowait writes a file, and then tries a non-blocking write. The reason is empty if the file system knows such writes.
 func probeNowait(dir string) (reason string, err error) {
 	fd, err := openProbe(dir)
 	if err != nil {
@@ -126,24 +125,12 @@ func probeNowait(dir string) (reason string, err error) {
 	if err := whole.writeRest(fd, pwritev); err != nil {
 		return "", fmt.Errorf("probe %s: %w", dir, err)
 	}
-	const pageBytes = probeWriteBytes / probeWrites
-	done := 0
-	for i := range probeWrites {
-		page := [][]byte{content[0][:pageBytes]}
-		n, err := unix.Pwritev2(fd, page, int64(i*pageBytes), unix.RWF_NOWAIT)
-		if err == nil && n == pageBytes {
-			done++
-		} else if err != nil && err != unix.EINTR {
-			reason = err.Error()
-		}
+
+	// EAGAIN means only that this write would have waited, for example to update the file's time.
+	if _, err := unix.Pwritev2(fd, content, 0, unix.RWF_NOWAIT); err != nil && err != unix.EAGAIN && err != unix.EINTR {
+		return err.Error(), nil
 	}
-	if done > probeWrites/2 {
-		return "", nil
-	}
-	if reason == "" {
-		reason = "writes came back short"
-	}
-	return reason, nil
+	return "", nil
 }
 
 // openProbe opens a temporary file in dir that is deleted when its descriptor is closed.

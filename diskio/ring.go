@@ -28,7 +28,7 @@ func newRingFS(first *ring, report *Report, o *Options) *ringFS {
 	if o.Backend == BackendRing {
 		r.reason, r.syncOpsMin = "forced by the settings", 1
 	}
-	if report.NowaitWrites {
+	if report.writesInline() {
 		r.inlineMax = inlineBytesMax
 	}
 	if o.BesideOthers {
@@ -74,6 +74,7 @@ func (r *ringFS) Sync(ops []SyncOp) {
 		r.posixFS.Sync(ops)
 		return
 	}
+	defer r.host.flushes.end(r.host.flushes.begin())
 	l.sync(ops)
 	r.syncers.giveBack(l)
 }

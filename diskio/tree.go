@@ -95,7 +95,11 @@ func (tree) Place(path string) (Place, error) {
 
 // openFile opens a file without handing it to the runtime's poller, which could not wait for it anyway.
 func (t tree) openFile(path string, flags int) (File, error) {
-	fd, err := openRetry(path, flags)
+	// mmap updates the access time under the address-space lock, so a hung journal would stop the whole process.
+	fd, err := openRetry(path, flags|unix.O_NOATIME)
+	if err == unix.EPERM { // Only the owner may use the flag.
+		fd, err = openRetry(path, flags)
+	}
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
@@ -120,4 +124,13 @@ func retry(f func() error) error {
 			return err
 		}
 	}
+}
+
+// NoAtimeRefused reports whether this user may not open a file without updating its access time.
+func NoAtimeRefused(path string) bool {
+	fd, err := openRetry(path, unix.O_RDONLY|unix.O_NOATIME)
+	if err == nil {
+		_ = unix.Close(fd)
+	}
+	return err == unix.EPERM
 }

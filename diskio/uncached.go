@@ -64,7 +64,7 @@ func (u *Uncached) ReadAt(b []byte, pos int64) (int, error) {
 	}
 	end := pos + int64(len(b))
 	if mapping, err := host.Map(end); err == nil {
-		if !mapping.Resident(pos, end) {
+		if !mapping.Cached(pos, end) {
 			defer unix.Fadvise(host.fd.get(), pos&^(BlockBytes-1), end-pos&^(BlockBytes-1), unix.FADV_DONTNEED)
 		}
 		_ = mapping.Unmap() // Nothing has used it.

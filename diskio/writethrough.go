@@ -87,9 +87,13 @@ func (f *file) setDirect(on bool) error {
 	if f.direct == on {
 		return nil
 	}
-	flags := 0
+	flags, err := unix.FcntlInt(uintptr(f.fd.get()), unix.F_GETFL, 0) // O_NOATIME must stay.
+	if err != nil {
+		return err
+	}
+	flags &^= unix.O_DIRECT
 	if on {
-		flags = unix.O_DIRECT
+		flags |= unix.O_DIRECT
 	}
 	if _, err := unix.FcntlInt(uintptr(f.fd.get()), unix.F_SETFL, flags); err != nil {
 		return err

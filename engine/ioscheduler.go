@@ -144,9 +144,9 @@ func (q *ioScheduler) change(apply func()) {
 // write by other means, and so gets what the producers leave of the disk, but at least a share.
 func (s *Store) GiveWay(bytes int64) { s.io.withdraw(s.io.begin(iosched.Background, bytes)) }
 
-// eachPiece calls load for each piece of a range of a mapping, until one fails. A range that is resident is a single piece.
+// eachPiece calls load for each piece of a range of a mapping, until one fails. A range that is cached is a single piece.
 func (q *ioScheduler) eachPiece(m diskio.Mapping, from, to int64, load func(from, to int64) error) error {
-	if m.Resident(from, to) {
+	if m.Cached(from, to) {
 		return load(from, to)
 	}
 	for end := from; from < to; from = end {
@@ -160,7 +160,7 @@ func (q *ioScheduler) eachPiece(m diskio.Mapping, from, to int64, load func(from
 
 // loadPiece calls load, which brings a piece of a mapping into memory. If that needs the disk, it waits for its turn first.
 func (q *ioScheduler) loadPiece(m diskio.Mapping, from, to int64, load func(from, to int64) error) error {
-	if !m.Resident(from, to) {
+	if !m.Cached(from, to) {
 		defer q.end(q.begin(iosched.Background, to-from))
 	}
 	return load(from, to)

@@ -43,7 +43,7 @@ func (r *readAhead) follow(sp *Span) {
 	if step == sp.start/readAheadStep || to <= sp.end {
 		return
 	}
-	if _, can := sp.mapping.(diskio.Prefetcher); !can || sp.mapping.Resident(max(sp.end, to-readAheadStep), to) {
+	if _, can := sp.mapping.(diskio.Prefetcher); !can || sp.mapping.Cached(max(sp.end, to-readAheadStep), to) {
 		return
 	}
 	r.mu.Lock()

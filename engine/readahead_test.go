@@ -18,7 +18,9 @@ type coldMapping struct {
 	prefetched atomic.Bool
 }
 
-func (m *coldMapping) Resident(_, end int64) bool { return end <= m.end.Load() }
+func (m *coldMapping) Resident(pos, end int64) bool { return m.Cached(pos, end) }
+
+func (m *coldMapping) Cached(_, end int64) bool { return end <= m.end.Load() }
 
 func (m *coldMapping) Prefetch(pos, end int64) {
 	m.prefetched.Store(true)

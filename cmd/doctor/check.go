@@ -204,6 +204,11 @@ func fileSystem(d *Directory) Finding {
 	case kind == "btrfs" && strings.Contains(p.Options, "compress") && !hasOption(p.Options, "compress=no"):
 		f.Level, f.Says = Note, "btrfs does not compress preallocated files, so segments stay uncompressed"
 		f.Repair = "let producers compress, and set millrace.keep.compressed=auto"
+	case d.NoAtimeRefused && !hasOption(p.Options, "noatime"):
+		f.Level = Warning
+		f.Says = "the files belong to another user, so a broker run as this one updates their access times; " +
+			"if this disk hangs, that stops the whole broker"
+		f.Repair = "run the broker as the files' owner, or: mount -o remount,noatime " + p.Point
 	case !hasOption(p.Options, "noatime") && !hasOption(p.Options, "relatime") && !hasOption(p.Options, "lazytime"):
 		f.Level, f.Says = Note, "each read may write an access time"
 		f.Repair = "mount -o remount,noatime " + p.Point

@@ -86,6 +86,10 @@ func TestCheck(t *testing.T) {
 	f("file system", Note, "keep.compressed", func(h *Host, _ map[string]string) {
 		h.Directories[0].Probe.FileSystem, h.Directories[0].Probe.Options = "btrfs", "rw,noatime,compress=zstd:3"
 	})
+	f("file system", Warning, "noatime", func(h *Host, _ map[string]string) {
+		h.Directories[0].Probe.Options = "rw,relatime"
+		h.Directories[0].NoAtimeRefused = true
+	})
 	f("file system", Note, "noatime", func(h *Host, _ map[string]string) { h.Directories[0].Probe.Options = "rw" })
 	f("free space", Serious, "du", func(h *Host, _ map[string]string) { h.Directories[0].FreeBytes = 1 << 20 })
 	f("free space", Warning, "retention.bytes", func(h *Host, _ map[string]string) { h.Directories[0].FreeBytes = 5 << 30 })

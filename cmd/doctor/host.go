@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"millrace/diskio"
+	"millrace/engine/ondisk"
 	"millrace/perf"
 )
 
@@ -47,6 +48,8 @@ type Directory struct {
 	FreeFiles, TotalFiles uint64
 	// Device is the device ID of the file system.
 	Device uint64
+	// NoAtimeRefused says that this user may not open the broker's files with O_NOATIME.
+	NoAtimeRefused bool
 }
 
 // Limit is a resource limit: Current is the soft limit and Highest the hard limit.
@@ -87,6 +90,7 @@ func System(dirs []string) Host {
 func directory(dir string) (d Directory) {
 	d.Path, d.ProbedDir, d.Obstacle = locate(dir)
 	d.Probe = diskio.Probe(d.ProbedDir)
+	d.NoAtimeRefused = diskio.NoAtimeRefused(filepath.Join(dir, ondisk.LockName))
 	var space unix.Statfs_t
 	if unix.Statfs(d.ProbedDir, &space) == nil {
 		unit := uint64(space.Frsize)

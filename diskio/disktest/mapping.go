@@ -111,8 +111,11 @@ func (m *mapping) poisonLocked(size int64) []byte {
 	return m.poison[:size:size]
 }
 
-// Resident implements diskio.Mapping.
-func (m *mapping) Resident(pos, end int64) bool {
+// Resident implements diskio.Mapping. Simulated pages have no locks.
+func (m *mapping) Resident(pos, end int64) bool { return m.Cached(pos, end) }
+
+// Cached implements diskio.Mapping.
+func (m *mapping) Cached(pos, end int64) bool {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
 	if pos >= end {

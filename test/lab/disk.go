@@ -21,8 +21,9 @@ type FileSystem struct {
 }
 
 var (
-	Ext4 = FileSystem{"mkfs.ext4 -q -b 4096 -m 0", 256 << 20}
-	Xfs  = FileSystem{"mkfs.xfs -q", 512 << 20}
+	Ext4          = FileSystem{"mkfs.ext4 -q -b 4096 -m 0", 256 << 20}
+	JournaledExt4 = FileSystem{"mkfs.ext4 -q -b 4096 -O has_journal -J size=8", 512 << 20}
+	Xfs           = FileSystem{"mkfs.xfs -q", 512 << 20}
 )
 
 // Disk is a file system on a loop device in memory. Only ext4 can be filled or failed.
@@ -43,6 +44,22 @@ func (l *Lab) NewDiskOf(fs FileSystem) *Disk {
 	dir := l.T.TempDir()
 	l.Check(unix.Mount("tmpfs", dir, "tmpfs", 0, ""))
 	l.T.Cleanup(func() { unix.Unmount(dir, unix.MNT_DETACH) })
+	return l.newDiskIn(dir, fs)
+}
+
+// NewDiskOnDevice also returns a disk that holds the image. If that one hangs, the file system above keeps its locks, as on a device
+// that hangs. Both are nil if they cannot be made.
+func (l *Lab) NewDiskOnDevice(fs FileSystem) (disk, device *Disk) {
+	if device = l.NewDiskOf(FileSystem{Ext4.Mkfs, 2 * fs.Bytes}); device != nil {
+		disk = l.newDiskIn(device.Mount, fs)
+	}
+	if disk == nil {
+		return nil, nil
+	}
+	return disk, device
+}
+
+func (l *Lab) newDiskIn(dir string, fs FileSystem) *Disk {
 	d := &Disk{Lab: l, Image: dir + "/image", Mount: dir + "/disk", DataDir: dir + "/disk/data"}
 	l.Check(os.Mkdir(d.Mount, 0o755))
 	l.Check(os.WriteFile(d.Image, nil, 0o600))
