@@ -72,10 +72,14 @@ func TestV14FullFollowerIsFreedByALeaderOfTheLastRelease(t *testing.T) {
 		l.Need(disk != nil)
 		small.Settings["log.dirs"] = disk.DataDir
 		l.Exec("fallocate", "-l", "170M", disk.Mount+"/other")
-		for _, n := range l.Others(small) {
+		for _, n := range l.Nodes { // A newer founder could choose a feature level that the release does not have.
 			n.Binary = released
 		}
 		l.StartAll()
+		small.Stop(l.T)
+		small.Binary = ""
+		small.Restart(l.T)
+
 		p := l.NewPartition(l.Nodes[0])
 		p.FillWithRecords(500_000, small)
 		p.AwaitISR(2)
