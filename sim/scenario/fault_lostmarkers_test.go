@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/sim/complaint"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 )
@@ -33,8 +34,25 @@ func (s *simulation) injectLostMarkers() {
 		return
 	}
 	s.phase("lost markers")
+	s.agreeOnTime()
 	s.injectSolo(bt.Pick(faults...))
 	s.noteHealed()
+}
+
+// agreeOnTime restarts the nodes if a clock has jumped, since only a start believes the new time at once. Otherwise the next
+// coordinator may find that the open transactions have timed out.
+func (s *simulation) agreeOnTime() {
+	if s.complaints.faults["clock jump"] == 0 {
+		return
+	}
+	s.noteFault("restart of all nodes", complaint.AllNodes)
+	s.reserve(needsAllNodes, nil)
+	defer s.release(needsAllNodes, nil)
+	for _, n := range s.Nodes {
+		n.Stop(s.T)
+		s.start()
+		s.awaitInSync()
+	}
 }
 
 // restoreBeforeMarkers restores a cluster of more nodes than replicas. The node with the newest snapshot has no replica of the log.
