@@ -284,17 +284,18 @@ crash-shares:
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
 # Rolling upgrades under load from RELEASED, the last release, which is built from git.
-RELEASED ?= 489ef90
+RELEASED ?= dad71c6
 # The earlier releases that tests need.
 COMMIT_0.2.0 := dde39af
 COMMIT_0.3.0 := c50f4b9
 COMMIT_0.4.0 := 1fb137a
+COMMIT_0.5.0 := 489ef90
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
 		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|V14)' $(CLUSTERTEST)
 
 # The same from 0.2.0; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back. Then sick nodes
-# beside 0.3.0, which does not hand over, and last the upgrades from 0.4.0, whose voters do not pass on their votes.
+# beside 0.3.0, which does not hand over, and last the upgrades from 0.4.0, whose voters do not pass on their votes, and 0.5.0.
 PREVIOUS ?= 75b1d9e
 .PHONY: test-upgrade-older
 test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
@@ -302,6 +303,7 @@ test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/b
 		$(GO) test -count=1 -vet=off -timeout 30m -run '^Test(N62|HalfSecuredClusterWarnsBelowItsLevel)' $(CLUSTERTEST)
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$(word 2,$^) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestN98MixedVersions' $(CLUSTERTEST)
 	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.4.0)
+	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.5.0)
 
 # The program of an earlier commit.
 bin/at-%/bin/millrace:
