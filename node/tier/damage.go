@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"millrace/engine"
-	"millrace/engine/ondisk"
 )
 
 // localDamage is the error for records that cannot be read from the local disk. It is not a failure of the object store.
@@ -69,8 +68,8 @@ func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error
 }
 
 // lostAppends returns what stands for the records at the offsets [from, end), which are given up.
-func lostAppends(identity uint32, epoch int32, from, end int64, outcomes ...ondisk.Outcome) []byte {
-	loss := ondisk.Loss{Base: from, End: end, EpochAt: func(int64) int32 { return epoch }, Outcomes: outcomes}
+func lostAppends(identity uint32, epoch int32, from, end int64, outcomes ...engine.Outcome) []byte {
+	loss := engine.Loss{Base: from, End: end, EpochAt: func(int64) int32 { return epoch }, Outcomes: outcomes}
 	return loss.Append(nil, identity)
 }
 

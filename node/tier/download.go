@@ -11,7 +11,6 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
 	"millrace/engine/tierformat"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
@@ -165,9 +164,9 @@ func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer,
 // giveUp fills the offsets of lost records, up to end, with the markers that they may have had. An upload stops at the last stable
 // offset, so the last object lists the open transactions that were aborted, and the others were committed.
 func (r *replay) giveUp(ctx context.Context, end int64, epoch int32) error {
-	var outcomes []ondisk.Outcome
+	var outcomes []engine.Outcome
 	for _, producer := range slices.Sorted(maps.Keys(r.open)) {
-		o := ondisk.Outcome{ProducerID: producer, ProducerEpoch: r.open[producer], Commit: true, Offset: -1}
+		o := engine.Outcome{ProducerID: producer, ProducerEpoch: r.open[producer], Commit: true, Offset: -1}
 		for _, a := range r.aborted {
 			if a.ProducerID == producer && a.First < r.next && r.next <= a.Last {
 				o.Commit, o.Offset = false, a.Last
