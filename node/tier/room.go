@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"millrace/engine"
-	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 )
@@ -110,11 +109,9 @@ func (s *Service) evictOldest(spares []spare, bytes int64, down bool) {
 
 // verifiedEnd returns the offset, upTo at most, below which the receipts allow the local records to go.
 func (at spare) verifiedEnd(upTo int64) int64 {
-	local := copies.Part{Range: offsets(at.state.LogStart, upTo)}
-	if ok, missing := copies.MayGo(local, at.p.receipts.load().Verified(at.tier.Start)); !ok {
-		return missing
-	}
-	return upTo
+	stored := at.p.receipts.load().Verified(at.tier.Start)
+	only, _ := onlyLocal(at.shard, stored, at.state.LogStart, min(upTo, at.p.unverifiedFrom(at.lead))) // What cannot be read stays.
+	return only.From
 }
 
 // piece is the uploaded part of one segment.

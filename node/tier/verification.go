@@ -214,16 +214,32 @@ func (v *verification) chunks(f *tierformat.Footer, chunks []tierformat.Chunk) (
 	var decoded []byte
 	for _, c := range chunks {
 		decoded = slices.Grow(decoded, int(c.Bytes))
-		if _, err := v.s.cache.decoder().Decode(decoded, stored[c.Position-first.Position:][:c.Size], c, v.l.id.Identity()); err != nil {
+		appends, err := v.s.cache.decoder().Decode(decoded, stored[c.Position-first.Position:][:c.Size], c, v.l.id.Identity())
+		if err != nil {
 			v.s.Metrics.ReadErrors.Add(1)
 			return run, blame(fmt.Errorf("%s: %w", name, err), f.Base, c.Base, c.End)
 		}
-		// Unless compaction has emptied it, a chunk without records stands for corrupt ones; see passDamage.
+		// In an object of 0.6.0 or earlier, a chunk without records stands for corrupt ones, unless compaction has emptied it.
 		gap := c.Bytes <= model.HeaderSize && !compacted
-		run = append(run, copies.Receipt{From: c.Base, End: min(c.End, f.End), Fingerprint: v.fingerprints[f.ID], Gap: gap})
+		whole := copies.Receipt{From: c.Base, End: c.End, Fingerprint: v.fingerprints[f.ID], Gap: gap}
+		run = append(run, splitAtLost(whole, appends, v.l.id.Identity()).Without(f.End, math.MaxInt64)...)
 		perf.GiveWay()
 	}
 	return run, nil
+}
+
+// splitAtLost returns the receipt of a chunk, with a gap for each append that stands for records which were given up.
+func splitAtLost(whole copies.Receipt, appends []byte, identity uint32) copies.Receipts {
+	run := copies.Receipts{whole}
+	var h model.AppendHeader
+	for at := 0; at < len(appends); at += int(h.Length) {
+		_ = h.Parse(appends[at:], identity) // verified before
+		if h.Lost() {
+			gap := copies.Receipt{From: max(h.BaseOffset, whole.From), End: h.LastOffset + 1, Fingerprint: whole.Fingerprint, Gap: true}
+			run = run.With(copies.Receipts{gap})
+		}
+	}
+	return run
 }
 
 // collect verifies adjacent parts concurrently, each in a slot. It returns their merged receipts, up to the first error.

@@ -40,26 +40,36 @@ func (s *Service) mayDrop(ctx context.Context, l lead, receipts *receiptList, fr
 	if err != nil {
 		return err
 	}
+	only, err := onlyLocal(l.shard, stored, from, end)
+	if err != nil || only.From >= end {
+		return err
+	}
+	f, err := s.objects.locate(ctx, l.id, l.tier, only.From)
+	if f == nil {
+		return cmp.Or(err, errOvertaken)
+	}
+	return &badObject{f.Base, only.From, only.End, fmt.Errorf("%s: %w", f.Name(l.id), errLeftOut)}
+}
+
+// onlyLocal returns the first records of [from, end) that a log has and the store's copy lacks, or an empty range at end. The offsets
+// below the range may go, also after an error.
+func onlyLocal(shard *engine.Shard, stored copies.Verified, from, end int64) (copies.Range, error) {
 	for from < end {
 		ok, missing := copies.MayGo(copies.Part{Range: offsets(from, end)}, stored)
 		if ok {
 			break
 		}
 		// An upload leaves out what is corrupt, which is no loss if it is still corrupt here.
-		part, err := localPart(l.shard, missing, end)
+		part, err := localPart(shard, missing, end)
 		if err != nil {
-			return err
+			return offsets(missing, end), err
 		}
 		if ok, _ := copies.MayGo(part, stored); !ok {
-			f, err := s.objects.locate(ctx, l.id, l.tier, missing)
-			if f == nil {
-				return cmp.Or(err, errOvertaken)
-			}
-			return &badObject{f.Base, missing, part.End, fmt.Errorf("%s: %w", f.Name(l.id), errLeftOut)}
+			return part.Range, nil
 		}
 		from = part.End
 	}
-	return nil
+	return offsets(end, end), nil
 }
 
 // mayReplace reports whether the store's copy of the offsets [from, end) may be replaced by one without records. The local
@@ -105,7 +115,7 @@ func localPart(shard *engine.Shard, offset, end int64) (copies.Part, error) {
 	case err == nil && h.BaseOffset > offset:
 		return copies.Part{Range: offsets(offset, h.BaseOffset), Useless: true}, nil
 	case err == nil:
-		return copies.Part{Range: offsets(offset, min(h.LastOffset+1, end)), Useless: h.Kind == model.KindEmpty}, nil
+		return copies.Part{Range: offsets(offset, min(h.LastOffset+1, end)), Useless: h.Kind == model.KindEmpty || h.Lost()}, nil
 	}
 	next, failure := shard.Reader().NextGoodOffset(offset)
 	if failure != nil || next <= offset {
