@@ -72,6 +72,12 @@ func (c *clusterStatus) adviseOnDamage() {
 			if len(r.Damage) > damageShownMax {
 				say("Node %d has more damage in %s, which --json lists.", n.ID, escape.Text(r.Dir))
 			}
+			if r.SetAsideBytes > 0 {
+				say("Node %d has %s set aside in %s.", n.ID, size(r.SetAsideBytes), escape.Text(r.Dir))
+			}
+			for _, dir := range r.Foreign[:min(len(r.Foreign), damageShownMax)] {
+				say("Node %d: %s may have records that no topic serves. Save what you need and delete it.", n.ID, escape.Text(dir))
+			}
 			for _, k := range r.Kept[:min(len(r.Kept), damageShownMax)] {
 				say("Node %d: %s.", n.ID, escape.Text(k.Advice()))
 			}

@@ -17,13 +17,18 @@ func (f *fixture) awaitVerified() {
 	f.awaitMetric("read_bytes_total", f.metric("uploaded_bytes_total"))
 }
 
+func (r replicated) awaitEvictedOn(nodes []*bt.Node) {
+	r.Helper()
+	for _, n := range nodes {
+		r.await("the replica has evicted all", func() bool { return r.localBytes(n.Broker) < 1000 })
+	}
+}
+
 func TestO75ReplicasReadAnUploadBackOnce(t *testing.T) {
 	r := startReplicated(t, objstoretest.NewS3, []int32{1, 2, 3}, evictAll)
 	r.bucket.Calm()
 	r.fillObjects(4, 1000)
-	for _, n := range r.cluster.Nodes {
-		r.await("the replica has evicted all", func() bool { return r.localBytes(n.Broker) < 1000 })
-	}
+	r.awaitEvictedOn(r.cluster.Nodes)
 
 	var read, uploaded int64
 	for _, get := range r.gets() {
@@ -60,7 +65,7 @@ func TestO78NodeThatReturnsDuringAnOutageKeepsNothingAfterIt(t *testing.T) {
 	away.Stop(t)
 	end := r.fillObjects(1, 100)
 	r.mustAlter(evictAll)
-	r.awaitEvicted()
+	r.awaitEvictedOn(r.cluster.Others(away))
 	setAside := func() int {
 		paths, _ := filepath.Glob(fmt.Sprintf("%s/%x-0.*/*.msg", away.DataDir, r.topic.ID))
 		return len(paths)
