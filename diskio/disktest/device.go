@@ -32,6 +32,14 @@ func (d *Disk) OnDevice(path string) []byte {
 	return n.onDevice()
 }
 
+// HasBadSector reports whether a part of a file cannot be read from the device. It is not counted and meets no fault.
+func (d *Disk) HasBadSector(path string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n, err := d.findFile(path)
+	return err == nil && len(n.bad) > 0
+}
+
 func (n *node) onDevice() []byte {
 	if len(n.masked)+len(n.bad)+len(n.flips) == 0 {
 		return n.data

@@ -98,24 +98,24 @@ func TestO70EvictionVerifiesTheManifestOfARun(t *testing.T) {
 	})
 }
 
-func TestO71NothingIsEvictedWhileTheStoreCannotBeRead(t *testing.T) {
+func TestO71NothingUnverifiedIsEvictedWhileTheStoreCannotBeRead(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.runFor(5 * time.Minute)
 		s.addBucket()
 		s.StartAll()
 		s.openAdmin()
-		u, leader := s.newUploaded(2), s.Nodes[0]
 		s.bucket.SetFault(objstoretest.When(func(r objstore.Request) bool {
 			return r.Op == objstore.OpGet && strings.Contains(r.Name, "/topics/")
 		}, objstoretest.Fail(objstore.ErrDenied)))
+		u, leader := s.newUploaded(2), s.Nodes[0]
 		s.Await("the topic is configured", func() bool { return s.configure(u.Topic, evictSoon...) })
 		leaveRoom(1<<20, s.Nodes...)
 		time.Sleep(2 * time.Minute)
 		lab.Sees(s.T, "the local start", "0", localStart(u.Partition))
 		for _, n := range s.Nodes {
-			lab.Sees(s.T, "the failing partitions and the evicted bytes", "1 0",
-				n.Metric(s.T, "millrace_tier_failing_partitions"), n.Metric(s.T, "millrace_tier_evicted_bytes_total"))
+			lab.Sees(s.T, "the evicted bytes", "0", n.Metric(s.T, "millrace_tier_evicted_bytes_total"))
 		}
+		lab.Sees(s.T, "the failing partitions", "1", leader.Metric(s.T, "millrace_tier_failing_partitions"))
 		lab.Sees(s.T, "warnings", "1", strings.Count(leader.Log(), "records are not evicted"))
 		s.awaitStatus(true, "object store fails on node 1", objstore.ErrDenied.Error())
 		described, _ := s.command("topic", "describe", u.Topic.Name, "--broker", leader.Addr)
@@ -165,7 +165,7 @@ func (u *uploaded) setAsideOn(n *bt.Node) bool {
 	names, err := n.Disk().List(n.DataDir)
 	u.s.Check(err)
 	return slices.ContainsFunc(names, func(name string) bool {
-		return strings.HasPrefix(name, fmt.Sprintf("%x", u.Topic.ID)) && strings.HasSuffix(name, ".diverged")
+		return strings.HasPrefix(name, fmt.Sprintf("%x", u.Topic.ID)) && strings.HasSuffix(name, ".moved")
 	})
 }
 
@@ -186,9 +186,16 @@ func TestO74FollowerKeepsWhatItsLeaderHasEvictedToACorruptObject(t *testing.T) {
 func TestO74FollowerThatStartsOverSetsTheOnlyCopyAside(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		u, follower := s.missEviction(false)
+		s.bucket.SetFault(objstoretest.Down()) // The follower has receipts, and no need to rely on them.
 		s.StartAll()
 		s.awaitInSync()
+		s.awaitStatus(true, "the object store cannot be read")
+		s.bucket.SetFault()
+		s.awaitStatus(true, "set aside in", ".moved is kept: ")
 		lab.Sees(s.T, "the log is set aside", "true", u.setAsideOn(follower))
+
+		bt.Dial(s.T, follower.Addr).Request(bt.DeleteTopicsRequest(u.Topic.Name), 5)
+		s.Await("the log goes with its topic", func() bool { return !u.setAsideOn(follower) })
 	})
 }
 
@@ -198,11 +205,11 @@ func TestO74FollowerDoesNotMissAnObjectWhoseRecordsAreDeletedMeanwhile(t *testin
 		var verifies atomic.Bool
 		s.bucket.SetFault(objstoretest.When(func(r objstore.Request) bool {
 			return r.Op == objstore.OpGet && strings.Contains(r.Name, "/topics/") && !verifies.Swap(true)
-		}, objstoretest.Delay(10*time.Second)))
+		}, objstoretest.Delay(3*time.Second)))
 		s.StartAll()
 		s.Await("the follower reads from the store", verifies.Load)
 		bt.Dial(s.T, s.Nodes[0].Addr).Request(bt.DeleteRecordsRequest(u.Topic, 0, 2), 2)
 		s.awaitInSync()
-		lab.Sees(s.T, "the log is set aside", "false", u.setAsideOn(follower))
+		s.Await("the old log is removed", func() bool { return !u.setAsideOn(follower) })
 	})
 }

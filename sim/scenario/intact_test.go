@@ -66,6 +66,7 @@ func (s *simulation) tryDescribe(id model.ShardID) (p intact.Partition, ok bool)
 	if i < 0 || partitions[i].Leader < 0 {
 		return p, false
 	}
+	p.Replicas = len(partitions[i].Replicas)
 	leader := s.Node(partitions[i].Leader)
 	list := func(timestamp int64) int64 {
 		resp, _ := s.ask(leader, bt.ListOffsetsRequest(topic, id.Partition, timestamp)).(*kmsg.ListOffsetsResponse)

@@ -142,6 +142,7 @@ func TestRandomFaults(t *testing.T) {
 		}
 		s.judgeLosses()
 		s.awaitIntact(s.Nodes...)
+		s.awaitOnlyCopiesSetAside()
 		s.comeToRest()
 	})
 }

@@ -166,6 +166,7 @@ func (c *Census) noteLoss(id model.ShardID, gone []Append, object, cause string)
 type Partition struct {
 	Committed Range // from the log start offset to the high watermark
 	Compacted bool
+	Replicas  int
 }
 
 // Judge returns an error if a loss has left a gap among the committed offsets of a partition, and forgets the losses. An offset that

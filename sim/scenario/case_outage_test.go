@@ -1,0 +1,115 @@
+//go:build sim
+
+package scenario
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/objstore"
+	"millrace/objstore/objstoretest"
+	bt "millrace/test/brokertest"
+	"millrace/test/lab"
+)
+
+// startTiered returns a tiered partition on three nodes, whose objects are as large as their records.
+func (s *simulation) startTiered(configs ...string) lab.Partition {
+	s.runFor(10 * time.Minute)
+	s.Set("millrace.tier.compression", "none")
+	s.StartAll()
+	s.openAdmin()
+	return s.NewPartition(s.Nodes[0], append(configs, "remote.storage.enable", "true")...)
+}
+
+// offerFillers writes up to the given bytes at 1 MB/s, and returns how many were taken before writes stopped for resumeWithin.
+func offerFillers(p lab.Partition, bytes int64) (taken int64) {
+	for last := time.Now(); taken < bytes && time.Since(last) < resumeWithin; time.Sleep(100 * time.Millisecond) {
+		if p.Offer(-1, fillerBytes) == nil {
+			taken += fillerBytes
+			last = time.Now()
+		}
+	}
+	return taken
+}
+
+// transferred sums up the bytes of one kind of request for the objects of topics.
+func (s *simulation) transferred(op objstore.Op) (bytes int64) {
+	for _, r := range s.bucket.Requests() {
+		if r.Op == op && strings.Contains(r.Name, "/topics/") {
+			bytes += r.Bytes
+		}
+	}
+	return bytes
+}
+
+// writeThroughOutage fills the disks with uploaded records and restarts all nodes. During the outage that follows, one restarts again,
+// and another topic must get the space of those records.
+func (s *simulation) writeThroughOutage(outage objstore.Interceptor, configs ...string) {
+	const uploaded = 12_000_000
+	s.addBucket()
+	tiered := s.startTiered(configs...)
+	other := s.NewPartition(s.Nodes[0], "min.insync.replicas", "3")
+	offerFillers(tiered, uploaded)
+	time.Sleep(10 * time.Second)
+	for _, n := range s.Nodes {
+		n.End()
+	}
+	s.StartAll()
+	s.awaitInSync()
+	time.Sleep(10 * time.Second)
+	read, put := s.transferred(objstore.OpGet), s.transferred(objstore.OpPut)
+
+	s.bucket.SetFault(outage)
+	s.Nodes[2].End()
+	s.StartAll()
+	s.awaitInSync()
+	leaveRoom(1<<20, s.Nodes...)
+	taken := offerFillers(other, uploaded*3/4)
+	s.T.Logf("%d bytes uploaded, %d read back, %d taken during the outage, local start %d", put, read, taken, localStart(tiered))
+	bt.Want(s.T, "bytes taken during the outage", taken, uploaded*3/4)
+	bt.Want(s.T, "at most 1.1 bytes are read for each uploaded", read <= put*11/10, true)
+
+	s.bucket.SetFault()
+	s.readsAll(tiered)
+}
+
+func TestO76FullDisksEvictWhileTheStoreIsDown(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) { s.writeThroughOutage(objstoretest.Down(), "segment.bytes", "1048576") })
+}
+
+func TestO76FullDisksEvictWhileTheStoreHangs(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) { s.writeThroughOutage(objstoretest.Delay(time.Minute)) })
+}
+
+// Each request takes half a second, and each direction carries 1.25 MB/s for all nodes together.
+func TestO77EvictionKeepsUpWithUploadsToASlowStore(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.addBucket()
+		s.Set("millrace.tier.upload.interval.ms", "100")
+		s.Set("log.retention.check.interval.ms", "500")
+		p := s.startTiered("segment.bytes", "1048576", "local.retention.bytes", "0")
+		busyUntil := map[objstore.Op]time.Time{}
+		s.bucket.SetFault(objstoretest.Delay(500*time.Millisecond), func(ctx context.Context, r objstore.Request, send func() error) error {
+			wait := max(time.Until(busyUntil[r.Op]), 0) + time.Duration(r.Bytes)*time.Second/1_250_000
+			busyUntil[r.Op] = time.Now().Add(wait)
+			return objstoretest.Delay(wait)(ctx, r, send)
+		})
+
+		for range 3 {
+			offerFillers(p, 20_000_000)
+			uploaded := s.Nodes[0].Metric(s.T, "millrace_tier_uploaded_bytes_total")
+			began := time.Now()
+			for _, n := range s.Nodes {
+				for n.Metric(s.T, "millrace_tier_evicted_bytes_total") < uploaded*0.99 && time.Since(began) < time.Minute {
+					offerFillers(p, fillerBytes)
+				}
+			}
+			s.T.Logf("%.0f uploaded bytes are evicted everywhere %v later", uploaded, time.Since(began))
+			if time.Since(began) > 30*time.Second {
+				s.T.Fatalf("eviction is %v behind the uploads", time.Since(began))
+			}
+		}
+	})
+}
