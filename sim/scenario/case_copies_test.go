@@ -151,7 +151,8 @@ func TestV104EachReplicaLacksAnotherSegmentAtItsStart(t *testing.T) {
 		p, first := s.fourSegments(s.Nodes...), bt.Pick(0, 1)
 		for i, n := range s.Nodes {
 			n.Stop(s.T)
-			s.Check(n.Disk().Remove(p.segment(n, first+i)))
+			// The last replica in sync keeps its newest segment, or the partition would wait for an operator.
+			s.Check(n.Disk().Remove(p.segment(n, first+2-i)))
 		}
 		s.StartAll()
 		p.awaitWhole(fourWords)
