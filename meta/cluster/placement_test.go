@@ -84,7 +84,7 @@ func evenMembers(t *testing.T, racks []string) *members {
 		m.register(c, OK)
 		m.unfence(c.NodeID)
 	}
-	if o, err := m.RaiseLevel(m.Context(), RaiseLevel{LevelEvenPlacement}); err != nil || o[0].Failed() {
+	if o, err := m.RaiseLevel(m.Context(), RaiseLevel{LevelMax}); err != nil || o[0].Failed() {
 		t.Fatal(o, err)
 	}
 	return m
