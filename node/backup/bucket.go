@@ -297,7 +297,7 @@ func (b *Bucket) report() {
 		b.o.Logger.Error("nothing is uploaded or evicted", "err", trouble)
 		b.logged = trouble.Error()
 	case due:
-		b.o.Logger.Warn("object store is failing; tiered topics stay on local disks until it is back", "err", trouble)
+		b.o.Logger.Warn("object store is failing; nothing is uploaded until it is back", "err", trouble)
 		b.logged = trouble.Error()
 	}
 }

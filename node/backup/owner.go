@@ -72,7 +72,7 @@ func Judge(image *cluster.Image, highest uint64) error {
 		return errUnclaimed
 	case highest < claim.Epoch:
 		return fmt.Errorf("%w (%s/%s): millrace.tier.url must name the same store as before, and the same on every node; "+
-			"if it does and the object was lost, put an object of that name there, with any content",
+			"a directory must be mounted; if the store is right and the object was lost, put an object of that name there, with any content",
 			ErrNoOwner, image.ClusterID, ownerName(claim.Epoch))
 	}
 	return nil

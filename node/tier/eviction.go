@@ -169,7 +169,7 @@ func (s *Service) noteVerified(p *partition, l lead, offset int64, cause error) 
 	if bad != nil && asBadObject(known) == nil {
 		s.report(p, slog.LevelError, "records are not evicted: an object is missing or corrupt", "err", p.unverified)
 	} else if known == nil {
-		s.report(p, slog.LevelWarn, "records are not evicted until the object store can be read, retrying", "err", p.unverified)
+		s.report(p, slog.LevelWarn, "records are not evicted until the object store can be read or the disk fills up, retrying", "err", p.unverified)
 	}
 }
 
