@@ -107,7 +107,11 @@ func Open(ctx context.Context, settings *config.Broker, program Program, log *sl
 	if err := b.open(ctx); err != nil {
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		return nil, errors.Join(err, b.Close(stopping))
+		err = errors.Join(err, b.Close(stopping))
+		if without := datadir.YieldMetadataDir(b.config, err); without != nil {
+			return Open(ctx, without, program, log)
+		}
+		return nil, err
 	}
 	return b, nil
 }

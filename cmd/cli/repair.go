@@ -9,6 +9,7 @@ import (
 	"millrace/cmd/owner"
 	"millrace/diskio"
 	"millrace/internal/escape"
+	"millrace/node/datadir"
 )
 
 // repair shows the repairs that would let a broker start on the directory again. With --dry-run=false it performs them.
@@ -39,6 +40,10 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 		return err
 	case !found && damaged:
 		return errQuiet
+	case !found && datadir.MissingState(f.dir) != "":
+		fmt.Fprintf(a.Out, "nothing to repair here, but the cluster state is no longer in %s: mount it, or name its new place in the settings\n",
+			escape.Text(datadir.MissingState(f.dir)))
+		return nil
 	case !found:
 		fmt.Fprintln(a.Out, "nothing to repair: a broker starts on this directory with all its partitions")
 		return nil

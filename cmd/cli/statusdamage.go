@@ -56,8 +56,11 @@ func (c *clusterStatus) adviseOnDamage() {
 	upgrading := slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return n.earlierRelease })
 	for _, n := range c.Nodes {
 		for _, r := range n.Directories {
-			if r.Full {
-				c.Healthy = false
+			if r.Held {
+				say("Node %d: retention and compaction are stopped. Check the topics' configs, then remove %s.",
+					n.ID, escape.Text(filepath.Join(r.Dir, datadir.HoldName)))
+			}
+			if r.Full { // The cluster stays healthy, since adding a disk takes a rolling restart.
 				say("Node %d: %s is full. Add space, lower retention.ms or run `millrace topic delete-records`.", n.ID, escape.Text(r.Dir))
 			}
 			for i, d := range r.Damage {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -107,10 +108,22 @@ func override(merged, source config.Settings) {
 	state, set := merged[metadataDir]
 	_, together := source[metadataDir]
 	deliberate := !state.Lenient || strings.HasPrefix(state.Origin, "environment "+environPrefix)
-	if now := dataDirs(); set && !together && !deliberate && now.Value != before.Value {
+	if now := dataDirs(); set && !together && !deliberate && !slices.Equal(directorySet(now.Value), directorySet(before.Value)) {
 		state.SupersededBy = now.Origin
 		merged[metadataDir] = state
 	}
+}
+
+// directorySet returns the directories of a list in one spelling and order.
+func directorySet(list string) (dirs []string) {
+	for dir := range strings.SplitSeq(list, ",") {
+		if dir = strings.TrimSpace(dir); dir != "" {
+			absolute, _ := filepath.Abs(dir) // It fails only without a working directory.
+			dirs = append(dirs, cmp.Or(absolute, dir))
+		}
+	}
+	slices.Sort(dirs)
+	return dirs
 }
 
 // parse converts the flags to settings. An address without a listener name is assigned to the listener sole.

@@ -18,6 +18,7 @@ func TestOtherDataDirectoriesSupersedeKafkasMetadataDir(t *testing.T) {
 	}
 	f("", settings.Flags{}, state, logs)
 	f("", settings.Flags{DataDir: "/logs"}, state, logs)
+	f("", settings.Flags{DataDir: "/x/../logs/"}, state, logs)
 	f("--data-dir", settings.Flags{DataDir: "/other"}, state, logs)
 	f("environment MILLRACE_LOG_DIRS", settings.Flags{}, state, "MILLRACE_LOG_DIRS=/other")
 	f("default of --container", settings.Flags{Container: true}, state)

@@ -14,7 +14,11 @@ const DamageTag = 0x4D44
 
 func (s *Service) addDamageReports(req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
 	if _, asked := call.Tagged(&req.UnknownTags, DamageTag); asked {
-		text, _ := json.Marshal(s.node.Repair.Reports()) // Numbers and strings always marshal.
+		reports := s.node.Repair.Reports()
+		for i := range reports {
+			reports[i].Held = s.node.Dirs.HadHold(reports[i].Dir)
+		}
+		text, _ := json.Marshal(reports) // Numbers and strings always marshal.
 		resp.UnknownTags.Set(DamageTag, text)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"millrace/internal/sys"
 )
@@ -28,6 +29,11 @@ func (d *Set) Holds() (paths []string) {
 		}
 	}
 	return paths
+}
+
+// HadHold reports whether a data directory had the file at the last look. It does not block.
+func (d *Set) HadHold(dir string) bool {
+	return slices.ContainsFunc(d.list, func(at *directory) bool { return at.path == dir && at.held.Load() })
 }
 
 func (at *directory) lookForHold() {
@@ -83,6 +89,7 @@ func (d *Set) HoldIfConfigsWereLost(stateVersion uint64) error {
 	if err := Hold(d.list[0].path); err != nil {
 		return err
 	}
+	d.list[0].held.Store(true)
 	// The broker's registration makes the next version. Noting that one exposes the same old state if it is put back again.
 	return d.NoteConfigChange(stateVersion + 1)
 }

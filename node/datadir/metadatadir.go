@@ -1,9 +1,11 @@
 package datadir
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
 
+	"millrace/diskio"
 	"millrace/internal/sys"
 	"millrace/meta/config"
 )
@@ -22,6 +24,26 @@ func WithMetadataDir(settings *config.Broker) *config.Broker {
 		return with
 	}
 	without := *settings
+	without.MetadataIgnored = reason
+	return &without
+}
+
+// YieldMetadataDir returns the settings for another start if this one has failed because a second new broker took metadata.log.dir
+// at the same moment, and otherwise nil.
+func YieldMetadataDir(with *config.Broker, failure error) *config.Broker {
+	if !with.MetadataOnly || !errors.Is(failure, diskio.ErrLocked) {
+		return nil
+	}
+	reason := whyIgnored(with)
+	if reason == "" {
+		return nil
+	}
+
+	without := *with
+	without.DataDirs = with.DataDirs[1:]
+	without.DataDir = without.DataDirs[0]
+	without.MetadataDir = ""
+	without.MetadataOnly = false
 	without.MetadataIgnored = reason
 	return &without
 }

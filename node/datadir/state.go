@@ -116,6 +116,15 @@ func CheckNoShards(dir string) error {
 	return nil
 }
 
+// MissingState returns the directory that had the cluster state of a further directory, if it has it no longer, and otherwise "".
+func MissingState(dir string) string {
+	further, _ := readIdentity(dir)
+	if holds, err := holdsState(further.First); holds || err != nil {
+		return ""
+	}
+	return further.First
+}
+
 // countShards counts the logs in a directory, which need not be open.
 func countShards(dir string) int {
 	entries, _ := sys.ReadDir(dir)

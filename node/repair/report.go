@@ -17,6 +17,7 @@ const reportedMax = 100
 type Report struct {
 	Dir      string             `json:"dir"`
 	Full     bool               `json:"full"`
+	Held     bool               `json:"retention_hold,omitempty"` // The caller of Reports sets it.
 	Scrub    engine.ScrubStatus `json:"scrub"`
 	Found    int64              `json:"found"` // since the start of the broker, like Repaired
 	Repaired int64              `json:"mended"`

@@ -274,3 +274,32 @@ func TestMetadataDirThatIsLostCostsAMemberNoRecords(t *testing.T) {
 	bt.Want(t, "copy", exec.Command("cp", n.DataDir+"/member.json.copy", state+"/member.json").Run(), nil)
 	wantRecord()
 }
+
+func TestNewBrokersThatRaceForOneMetadataDirAllStart(t *testing.T) {
+	cluster := bt.StartCluster(t, 3, "metadata.log.dir="+t.TempDir())
+	ignoring := 0
+	for _, n := range cluster.Nodes {
+		ignoring += strings.Count(n.Log(), "metadata.log.dir is ignored")
+	}
+	bt.Want(t, "nodes that keep their state beside their records", ignoring, 2)
+}
+
+func TestHoldAndLostMetadataDirAreNamed(t *testing.T) {
+	state := t.TempDir()
+	b := bt.Start(t, map[string]string{"metadata.log.dir": state})
+	f := func(want string, args ...string) {
+		t.Helper()
+		if out, _ := millraceCommand(t, args...).CombinedOutput(); !strings.Contains(string(out), want) {
+			t.Errorf("%v lacks %q:\n%s", args, want, out)
+		}
+	}
+
+	b.Stop(t)
+	bt.Want(t, "write", os.WriteFile(state+"/retention.hold", nil, 0o644), nil)
+	b.Restart(t)
+	f("remove "+state+"/retention.hold", "cluster", "status", "--broker", b.Addr)
+
+	b.Stop(t)
+	bt.Want(t, "remove", os.RemoveAll(state), nil)
+	f("the cluster state is no longer in "+state, "inspect", "--repair", "--data-dir", b.DataDir)
+}
