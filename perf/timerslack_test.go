@@ -7,13 +7,15 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 )
 
 // With one P, all threads of a process get the larger timer slack; with more, none does. Each case runs in a child process.
 func TestRelaxTimers(t *testing.T) {
 	if os.Getenv("MILLRACE_TEST_RELAX") != "" {
-		want := slackOf(t, "self")
+		runtime.LockOSThread() // Without CAP_SYS_NICE, a thread may read only its own slack.
+		want := slackOf(t, fmt.Sprint(syscall.Gettid()))
 		if err := RelaxTimers(); err != nil {
 			t.Skip(err)
 		}
@@ -40,10 +42,10 @@ func TestRelaxTimers(t *testing.T) {
 	}
 }
 
-// slackOf returns a thread's timer slack in nanoseconds, or "" if the thread has exited.
+// slackOf returns a thread's timer slack in nanoseconds, or "" if the thread has exited or may not be asked.
 func slackOf(t *testing.T, thread string) string {
 	slack, err := os.ReadFile("/proc/" + thread + "/timerslack_ns")
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, os.ErrPermission) {
 		t.Fatal(err)
 	}
 	return strings.TrimSpace(string(slack))

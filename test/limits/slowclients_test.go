@@ -77,7 +77,9 @@ func dropPackets(t *testing.T, nc net.Conn) {
 	err = raw.Control(func(fd uintptr) {
 		failed = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &filter})
 	})
-	if err := errors.Join(err, failed); err != nil {
+	if errors.Is(failed, unix.EPERM) {
+		t.Log("NOT RUN: lost packets, since this user may not filter a TCP socket; the peer is only silent")
+	} else if err := errors.Join(err, failed); err != nil {
 		t.Fatal(err)
 	}
 }
