@@ -128,7 +128,7 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 	if saysCopied.MatchString(details) { // The node now has that damage too.
 		h.events = append(h.events, event{causes: rottenRecords, node: node, shard: shardName.FindString(details)})
 	}
-	if message == startsOver {
+	if message == startsOver || message == quarantined { // A quarantined replica starts over once another leads.
 		h.events = append(h.events, event{causes: reset, node: node})
 	}
 	if strings.HasPrefix(message, segmentCut) || strings.HasPrefix(message, headerTorn) { // Either file is set aside.

@@ -22,6 +22,7 @@ const (
 	isrChanged     = "ISR changed"
 	segmentCut     = "segment is set aside: the log was cut before it"
 	startsOver     = "replica starts over at the leader's log start"
+	quarantined    = "shard quarantined"
 	headerTorn     = "segment file is not used: its header is damaged"
 )
 
@@ -56,7 +57,7 @@ var kinds = []kind{
 	{message: "a hanging transaction was ended", anywhere: disaster | unclean},
 	{message: "no eligible replica: the longest log leads", anywhere: lostLog | tornFiles | unclean},
 	{message: "replicas may have lost records", here: lostLog | tornAtStart | reset},
-	{message: "the data directory has none of this broker's partitions", here: lostFiles},
+	{message: "the data directory has none of this broker's partitions", here: lostFiles | reset},
 	{message: "the local log lacks records of the object store", anywhere: lostLog},
 	{message: "shard of a topic that does not exist is set aside", here: lostFiles | rottenState},
 	{message: "the longest log is completed from beyond the damage", anywhere: lostLog},
@@ -109,9 +110,9 @@ var kinds = []kind{
 	{message: "damaged records cannot be mended", here: rottenRecords},
 	{details: regexp.MustCompile(`offsets \d+ to \d+ of \S+ are missing`), here: tornFiles | lostFiles | rot}, // The first segment is lost.
 	// A start reports the stale copy of an interrupted move before it drops that. A damaged index store may forget a removal.
-	{message: "shard quarantined", details: regexp.MustCompile(`directory \S+ is missing`), here: move | lostFiles | rottenIndex},
-	{message: "shard quarantined", details: regexp.MustCompile(`segment \S+ is missing`), here: rottenRecords | lostFiles | rottenIndex},
-	{message: "shard quarantined", here: rottenRecords | lostFiles},
+	{message: quarantined, details: regexp.MustCompile(`directory \S+ is missing`), here: move | lostFiles | rottenIndex},
+	{message: quarantined, details: regexp.MustCompile(`segment \S+ is missing`), here: rottenRecords | lostFiles | rottenIndex},
+	{message: quarantined, here: rottenRecords | lostFiles},
 	{message: "shard of this topic is quarantined", here: rottenRecords | lostFiles | rottenIndex},
 	{message: "damaged shard is set aside", here: rottenRecords | lostFiles | rottenIndex},
 	{message: "damaged replica copies its leader", here: rottenRecords | lostFiles | rottenIndex | tornFiles},
