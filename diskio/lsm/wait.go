@@ -117,6 +117,11 @@ func (w *WaitFS) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts
 	return w.open(func() (vfs.File, error) { return w.FS.OpenReadWrite(name, category, opts...) })
 }
 
+// OpenDir implements vfs.FS.
+func (w *WaitFS) OpenDir(name string) (vfs.File, error) {
+	return w.open(func() (vfs.File, error) { return w.FS.OpenDir(name) })
+}
+
 // Rename implements vfs.FS.
 func (w *WaitFS) Rename(from, to string) error {
 	return w.Try(func() error { return w.FS.Rename(from, to) })

@@ -78,3 +78,18 @@ func TestReuseWithoutFilesToOpen(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A snapshot opens its directory to fsync it, and its failure stops the Raft node until a restart.
+func TestDirectoryIsOpenedOnceThereAreDescriptors(t *testing.T) {
+	disk := disktest.New(1)
+	fence := NewFence(disk.PebbleFS(), slog.New(slog.DiscardHandler), "a store", func(err error) { t.Error(err) })
+	disk.Inject(disktest.Fault{Kind: disktest.KindOpen, Path: "/", Err: syscall.EMFILE, Times: 2})
+
+	dir, err := fence.OpenDir("/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
+		t.Error(err)
+	}
+}
