@@ -45,6 +45,7 @@ var rooms = []room{
 		"sim", "test/brokertest", "test/checker", "test/lab",
 	}, packages: append([]string{"github.com/prometheus"}, clients...)},
 	{dir: "perf", packages: []string{"golang.org/x/sys", "github.com/KimMachineGun/automemlimit/memlimit"}},
+	{dir: "perf/diagnosis", pure: true},
 	{dir: "diskio", may: []string{"perf"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio/disktest", may: []string{"diskio", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sys"}},
 	{dir: "diskio/lsm", may: []string{"diskio/."}, packages: []string{pebble}},

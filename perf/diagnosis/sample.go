@@ -1,0 +1,176 @@
+package diagnosis
+
+// Others stands for the client ids or topics that a node does not count individually, and for topics that the asker may not describe.
+const Others = "(others)"
+
+// Sample is what a whole cluster did in one window.
+type Sample struct {
+	Seconds float64 `json:"seconds"` // The length of the window that was asked for.
+	Nodes   []Node  `json:"nodes"`   // Every registered broker, by id.
+}
+
+// State says whether a node was measured, or else why not.
+type State string
+
+// The states of a node.
+const (
+	Measured     State = "measured"
+	Stopped      State = "stopped"       // It has shut down cleanly, or is doing so.
+	Restarted    State = "restarted"     // It has started during the window, or is starting.
+	Down         State = "down"          // It is fenced without a clean stop, and does not answer.
+	Silent       State = "silent"        // It is not fenced, but has missed the beginning or the end of the window.
+	OlderRelease State = "older_release" // It runs, but its release takes no samples.
+)
+
+// Node is one broker's part of a sample. The fields from Seconds on are set only in the state Measured.
+type Node struct {
+	ID            int32   `json:"id"`
+	State         State   `json:"state"`
+	Version       string  `json:"version"`
+	UptimeSeconds float64 `json:"uptime_seconds"` // At the end of the window.
+
+	// These count partitions in the cluster state at the end of the window.
+	Leaders          int `json:"leaders"`
+	PreferredLeaders int `json:"preferred_leaders"` // The node is their first replica.
+	OutOfSync        int `json:"out_of_sync"`       // The node is a replica outside the ISR.
+	Incoming         int `json:"incoming"`          // Those of OutOfSync that a reassignment is adding.
+
+	Seconds     float64     `json:"seconds"` // The length of the window by the node's own clock.
+	Host        string      `json:"host"`    // Equal for nodes that share a kernel.
+	CPU         CPU         `json:"cpu"`
+	Loops       []Loop      `json:"loops,omitempty"`
+	FixedLoops  bool        `json:"fixed_loops"` // millrace.net.loops is set, so connections do not move between loops.
+	Disks       []Disk      `json:"disks,omitempty"`
+	Produce     ProduceTime `json:"produce"`
+	Connections int64       `json:"connections_opened"` // By Kafka clients.
+	Followers   []Follower  `json:"followers,omitempty"`
+	Clients     []Client    `json:"clients,omitempty"` // All that were active or throttled.
+	Topics      []Topic     `json:"topics,omitempty"`  // All that clients wrote or read here.
+}
+
+// CPU is the use of the CPUs on which a node may run. Its times are summed over those CPUs.
+type CPU struct {
+	Allowed []int `json:"allowed,omitempty"` // The CPUs of its affinity mask, by number.
+	Procs   int   `json:"procs"`             // GOMAXPROCS: how many of them it uses at once.
+
+	ProcessSeconds float64 `json:"process_seconds"` // Used by the broker.
+	BusySeconds    float64 `json:"busy_seconds"`    // Not idle: used by any process, or stolen.
+	StolenSeconds  float64 `json:"stolen_seconds"`  // Taken by the hypervisor.
+	WaitSeconds    float64 `json:"wait_seconds"`    // For which the broker's threads were runnable without a CPU.
+
+	// These describe the cgroup with the tightest CPU limit above the broker, if there is one.
+	Limit            float64 `json:"limit"` // In CPUs.
+	Periods          int64   `json:"periods"`
+	ThrottledPeriods int64   `json:"throttled_periods"`
+}
+
+// Loop is one event loop.
+type Loop struct {
+	Protocol string `json:"protocol"` // "kafka" or "mqtt"
+	Index    int    `json:"index"`
+	// BusySeconds is the time spent on events. It includes waiting for a CPU in the middle of one, so a busy host raises it too.
+	BusySeconds float64 `json:"busy_seconds"`
+
+	// These describe the loop's last tenth of a second with traffic.
+	Connections   int     `json:"connections"`   // That were active.
+	BusiestShare  float64 `json:"busiest_share"` // The busiest connection's share of the work, from 0 to 1.
+	BusiestUser   string  `json:"busiest_user"`  // Known for Kafka only, as is the client id.
+	BusiestClient string  `json:"busiest_client"`
+}
+
+// Disk is one data directory.
+type Disk struct {
+	Directory string `json:"directory"`
+	Device    uint64 `json:"device"` // Equal for directories of one host that share a file system.
+
+	// These count all processes, and are 0 for a file system without a block device of its own.
+	BusySeconds        float64 `json:"busy_seconds"` // With requests in flight.
+	DeviceReadBytes    int64   `json:"device_read_bytes"`
+	DeviceWrittenBytes int64   `json:"device_written_bytes"`
+
+	AppendedBytes   int64   `json:"appended_bytes"`   // As a leader and as a follower.
+	ColdReadBytes   int64   `json:"cold_read_bytes"`  // Loaded for readers that missed the page cache.
+	ThrottledWrites int64   `json:"throttled_writes"` // Writes that waited for writeback.
+	PausedSeconds   float64 `json:"paused_seconds"`   // In writes so slow that the kernel has probably paused them.
+	WaitSeconds     float64 `json:"wait_seconds"`     // For which cold reads and background work waited for their turn.
+	Syncs           int64   `json:"syncs"`            // Batches of fsyncs, including those that no client waits for.
+	SyncSeconds     float64 `json:"sync_seconds"`
+}
+
+// ProduceTime divides the time of the Produce requests that were answered. A request counts by its append that finished last.
+// All parts but the throttle add up to the time from reading a request to its response.
+type ProduceTime struct {
+	Requests         int64   `json:"requests"`
+	QueueSeconds     float64 `json:"queue_seconds"`     // Waiting for earlier requests, for a worker, and for the loop to respond.
+	WriteSeconds     float64 `json:"write_seconds"`     // Validating, encoding and writing, with any wait for writeback.
+	FsyncSeconds     float64 `json:"fsync_seconds"`     // Waiting for the leader's fsync.
+	FollowersSeconds float64 `json:"followers_seconds"` // Waiting for the high watermark, and so for the followers' fsyncs too.
+	ThrottleSeconds  float64 `json:"throttle_seconds"`  // For which they muted their connections, counted when that begins.
+}
+
+// Follower is another node, as the leader of the partitions that it copies sees it.
+type Follower struct {
+	ID int32 `json:"id"`
+	// Confirmations counts the times that it confirmed records of a partition in whose ISR it is, and ConfirmSeconds sums the time
+	// since they were sent.
+	Confirmations  int64   `json:"confirmations"`
+	ConfirmSeconds float64 `json:"confirm_seconds"`
+
+	// These describe the end of the window.
+	LagSeconds float64 `json:"lag_seconds"` // The longest time since it was caught up in a partition in whose ISR it is.
+	OutOfSync  int     `json:"out_of_sync"` // Partitions whose ISR lacks it.
+}
+
+// Client is all connections of one user and client id to one node.
+type Client struct {
+	User        string     `json:"user"`
+	ID          string     `json:"id"`
+	Requests    int64      `json:"requests"` // Of all APIs.
+	Connections int64      `json:"connections_opened"`
+	Throttles   []Throttle `json:"throttles,omitempty"`
+	Flows       []Flow     `json:"flows,omitempty"`
+}
+
+// Throttle is the effect of one quota on a client.
+type Throttle struct {
+	Quota   string  `json:"quota"`   // Such as "producer_byte_rate".
+	Seconds float64 `json:"seconds"` // The part of the window in which any of the client's connections was held back.
+
+	// These describe the rule. They are empty if it is gone, or if the asker may not describe quotas.
+	Limit  float64 `json:"limit"`
+	User   *string `json:"user"`   // As for `quota set --user`: "*" is the default, and nil means that the rule names no user.
+	Client *string `json:"client"` // As for `quota set --client-id`.
+}
+
+// Flow is the traffic between a client and a topic.
+type Flow struct {
+	Topic         string `json:"topic"`
+	Batches       int64  `json:"batches"` // Produced by Kafka clients, as are the records.
+	Records       int64  `json:"records"`
+	ProducedBytes int64  `json:"produced_bytes"` // As on the wire.
+	StoredBytes   int64  `json:"stored_bytes"`   // As in one replica's log.
+	// DecodedBytes is the part of ProducedBytes that arrived compressed and was stored decompressed, as DecodedStoredBytes.
+	DecodedBytes       int64 `json:"decoded_bytes"`
+	DecodedStoredBytes int64 `json:"decoded_stored_bytes"`
+	FetchedBytes       int64 `json:"fetched_bytes"`
+	// ColdBytes is the client's share of what was loaded from disk for the topic, by the bytes that it fetched while it was behind.
+	ColdBytes int64 `json:"cold_bytes"`
+}
+
+// Topic is the clients' traffic in one topic on one node. Several may be named Others.
+type Topic struct {
+	Name          string `json:"name"`
+	Internal      bool   `json:"internal"`   // The broker writes it for itself.
+	Partitions    int    `json:"partitions"` // In the whole cluster.
+	Leaders       int    `json:"leaders"`    // Partitions led here.
+	Batches       int64  `json:"batches"`
+	Records       int64  `json:"records"`
+	ProducedBytes int64  `json:"produced_bytes"`
+	FetchedBytes  int64  `json:"fetched_bytes"`
+	Hottest       int32  `json:"hottest_partition"` // The partition here with the most produced bytes.
+	HottestBytes  int64  `json:"hottest_bytes"`
+
+	// These are empty if the asker may not describe the topic's configs.
+	FlushMessages   int64 `json:"flush_messages"`   // 0 if no number of records forces an fsync.
+	KeepsCompressed bool  `json:"keeps_compressed"` // millrace.keep.compressed is true or auto.
+}
