@@ -1,0 +1,125 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+)
+
+const (
+	// diskSaturated is lower than cpuSaturated, because writeback pauses between its batches.
+	diskSaturated = 0.8
+	// pausedMin is the share of the time in paused writes that shows saturation where the device's counters are unknown.
+	pausedMin = 0.5
+	// fsyncSlowSeconds is several times what an SSD or a cloud volume needs.
+	fsyncSlowSeconds = 0.01
+	// fsyncBytesMax is the size beyond which the time of an fsync is put down to the disk's throughput, and not to its latency.
+	fsyncBytesMax = 1 << 20
+	// coldShareMin is the share of a saturated disk's bytes from which its readers are blamed.
+	coldShareMin = 1.0 / 3
+)
+
+// syncsEagerly reports whether a disk is busy only because group commit starts an fsync as soon as the last one has ended. More
+// load would make those fsyncs larger, so the disk's busy time says nothing about its headroom.
+func (n *Node) syncsEagerly(d Disk) bool {
+	quick := d.Syncs > 0 && ratio(d.SyncSeconds, d.Syncs) < fsyncSlowSeconds
+	small := ratio(d.AppendedBytes+d.ColdReadBytes, d.Syncs) < fsyncBytesMax/4
+	return quick && small && d.SyncSeconds >= d.BusySeconds/2 && n.share(d.WaitSeconds) < pausedMin
+}
+
+func (a *analysis) disks() (found []Finding) {
+	catchUp := slices.ContainsFunc(a.measured, (*Node).catchingUp)
+	for _, n := range a.measured {
+		readers := rank([]*Node{n}, func(f Flow) int64 { return f.ColdBytes })
+		for _, d := range n.Disks {
+			busy := n.share(d.BusySeconds) >= diskSaturated && !n.syncsEagerly(d)
+			saturated := busy || (d.ThrottledWrites > 0 && n.share(d.PausedSeconds) >= pausedMin)
+			reading := ratio(d.ColdReadBytes, d.ColdReadBytes+d.AppendedBytes) >= coldShareMin
+			byConsumers := readers.sum() >= n.rate(d.ColdReadBytes)/2
+
+			switch {
+			case n.catchingUp():
+			case saturated && reading && byConsumers && d.AppendedBytes > 0:
+				found = append(found, a.coldReads(n, d, readers))
+			case saturated && reading && catchUp: // A restarted follower reads what it has missed.
+			case n.syncsSlowly(d):
+				found = append(found, a.slowFsync(n, d))
+			case saturated:
+				found = append(found, a.saturatedDisk(n, d, readers))
+			}
+		}
+	}
+	return found
+}
+
+// syncsSlowly reports whether producers wait for small fsyncs that take long.
+func (n *Node) syncsSlowly(d Disk) bool {
+	if ratio(d.SyncSeconds, d.Syncs) < fsyncSlowSeconds || ratio(d.AppendedBytes, d.Syncs) > fsyncBytesMax || d.AppendedBytes == 0 {
+		return false
+	}
+	awaited := ratio(n.Produce.FsyncSeconds, n.Produce.unthrottledSeconds()) >= 0.25
+	// A few slow ones do not limit a load.
+	return awaited && n.share(n.Produce.FsyncSeconds) >= 0.25
+}
+
+func (a *analysis) coldReads(n *Node, d Disk, readers ranking) Finding {
+	reader := readers.first()
+	busy := n.share(d.BusySeconds)
+	quota := fmt.Sprintf("consumer_byte_rate=%.0fKB", max(readers[reader]/3e3, 1))
+	return Finding{
+		Cause: ColdReads, Nodes: []int32{n.ID}, severity: busy,
+		Subject: fmt.Sprintf("the cold reads of %s on %s", reader, a.name(n.ID)),
+		Text: sentence("the disk of %s (%s) is %s busy: consumers that are behind read %s from it, beside %s of appends.",
+			a.name(n.ID), d.Directory, percent(busy), byteRate(n.rate(d.ColdReadBytes)), byteRate(n.rate(d.AppendedBytes))) +
+			readers.blame("the reads"),
+		Advice: "It ends when the consumer has caught up. To free the disk now, give it a quota, which must exceed what its topics " +
+			"take in. More memory keeps more of the log in the page cache.",
+		Commands: command("quota", "set", "--user", reader.user, "--client-id", reader.id, quota),
+	}
+}
+
+func (a *analysis) slowFsync(n *Node, d Disk) Finding {
+	mean := milliseconds(ratio(d.SyncSeconds, d.Syncs))
+	share := ratio(n.Produce.FsyncSeconds, n.Produce.unthrottledSeconds())
+	f := Finding{
+		Cause: SlowFsync, Nodes: []int32{n.ID}, severity: share,
+		Subject: fmt.Sprintf("the fsyncs of %s (%s)", a.name(n.ID), mean),
+		Text: sentence("an fsync on %s (%s) takes %s, and Produce requests there spend %s of their time waiting for one.",
+			a.name(n.ID), d.Directory, mean, percent(share)),
+		Advice: "Use a disk with a lower write latency or more IOPS.",
+	}
+
+	var flushed Topic
+	for _, t := range n.Topics {
+		if t.FlushMessages > 0 && t.Batches > flushed.Batches {
+			flushed = t
+		}
+	}
+	if flushed.Name != "" {
+		// This trades durability away, so it is not among the commands to paste.
+		f.Advice += fmt.Sprintf(" Or remove flush.messages=%d from topic %s, if you accept that a power failure of all its replicas "+
+			"loses acknowledged records.", flushed.FlushMessages, flushed.Name)
+	}
+	return f
+}
+
+func (a *analysis) saturatedDisk(n *Node, d Disk, readers ranking) Finding {
+	busy := n.share(max(d.BusySeconds, d.PausedSeconds))
+	f := Finding{
+		Cause: SaturatedDisk, Nodes: []int32{n.ID}, severity: busy,
+		Subject: Resource{"the disk of " + a.name(n.ID), busy}.String(),
+		Text: sentence("the disk of %s (%s) is %s busy. It writes %s and reads %s, while the node appends %s.",
+			a.name(n.ID), d.Directory, percent(busy), byteRate(n.rate(d.DeviceWrittenBytes)), byteRate(n.rate(d.DeviceReadBytes)),
+			byteRate(n.rate(d.AppendedBytes))),
+		Advice: "Use a disk with more throughput, or add a disk or a node and run `millrace cluster balance --by traffic --execute`. " +
+			"Compressed batches with millrace.keep.compressed=auto need less.",
+	}
+
+	// The journal and the file system multiply the bytes of small appends, but hardly tenfold.
+	if own := d.AppendedBytes + d.ColdReadBytes; d.DeviceWrittenBytes+d.DeviceReadBytes > 10*own {
+		f.Advice = "Clients cause little of that. Look for another process with `iotop`, and give the broker a disk of its own. " +
+			"Compaction, a move or the writeback of a burst ends by itself."
+		return f
+	}
+	f.Text += rank(a.measured, func(f Flow) int64 { return f.StoredBytes }).blame("the cluster's writes") + readers.blame("the reads")
+	return f
+}

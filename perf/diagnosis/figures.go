@@ -1,0 +1,74 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"millrace/internal/escape"
+)
+
+type number interface{ int | int64 | float64 }
+
+// ratio returns 0 if the divisor is unknown.
+func ratio[A, B number](a A, b B) float64 {
+	if b <= 0 {
+		return 0
+	}
+	return float64(a) / float64(b)
+}
+
+// rate returns a count of the node's window per second.
+func (n *Node) rate(count int64) float64 { return ratio(count, n.Seconds) }
+
+// share returns a time as a fraction of the node's window.
+func (n *Node) share(seconds float64) float64 { return min(ratio(seconds, n.Seconds), 1) }
+
+func percent(fraction float64) string { return fmt.Sprintf("%.0f %%", 100*fraction) }
+
+func milliseconds(seconds float64) string { return fmt.Sprintf("%.1f ms", 1e3*seconds) }
+
+func byteRate(perSecond float64) string {
+	if perSecond < 1e6 {
+		return fmt.Sprintf("%.0f kB/s", perSecond/1e3)
+	}
+	return fmt.Sprintf("%.1f MB/s", perSecond/1e6)
+}
+
+// sentence formats a text that begins with an ASCII letter, and capitalizes it.
+func sentence(format string, args ...any) string {
+	text := fmt.Sprintf(format, args...)
+	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+// name returns a phrase for one or more nodes.
+func (a *analysis) name(ids ...int32) string {
+	var names []string
+	for _, id := range ids {
+		names = append(names, cmp.Or(a.names[id], fmt.Sprint(id)))
+	}
+	list := strings.Join(names, ", ")
+	switch {
+	case a.names != nil:
+		return list
+	case len(ids) == 1:
+		return "node " + list
+	}
+	return "nodes " + list
+}
+
+// command returns a millrace command for a shell, or none if an argument is a name that was hidden or escaped.
+func command(args ...string) []string {
+	words := []string{"millrace"}
+	for _, arg := range args {
+		if arg == Others || escape.ParseID(arg) != arg || escape.Line(arg) != arg {
+			return nil
+		}
+		if name, value, isSetting := strings.Cut(arg, "="); isSetting {
+			words = append(words, escape.Word(name)+"="+escape.Word(value))
+		} else {
+			words = append(words, escape.Word(arg))
+		}
+	}
+	return []string{strings.Join(words, " ")}
+}

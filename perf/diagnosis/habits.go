@@ -1,0 +1,126 @@
+package diagnosis
+
+import (
+	"fmt"
+	"math"
+)
+
+// A habit is reported only from a rate per second at which it costs something.
+const (
+	churnConnectionsMin = 20
+	tinyBatchesMin      = 500 // For each node that takes them.
+	discardedBytesMin   = 2e6
+)
+
+const (
+	// churnRequestsMax is how many requests a connection that serves one record may need, with its handshake and metadata.
+	churnRequestsMax = 10
+	// A batch is tiny below both of these.
+	tinyRecords, tinyBytes = 4, 4096
+	// The advised linger aims at lingerRecords in a batch, within bounds in milliseconds.
+	lingerRecords, lingerMin, lingerMax = 16, 20, 100
+)
+
+// connectionChurn judges by user, because a client that is made for each record often has a new id each time.
+func (a *analysis) connectionChurn() (found []Finding) {
+	if len(a.restarting()) > 0 {
+		return nil // All clients of a node connect anew.
+	}
+	type churn struct {
+		nodes       []int32
+		connections ranking
+		requests    float64
+	}
+	users := map[string]*churn{}
+	for _, n := range a.measured {
+		for _, c := range n.Clients {
+			if c.Connections == 0 || c.Requests > churnRequestsMax*c.Connections {
+				continue
+			}
+			u := users[c.User]
+			if u == nil {
+				u = &churn{connections: ranking{}}
+				users[c.User] = u
+			}
+			u.nodes = including(u.nodes, n.ID)
+			u.connections[c.identity()] += n.rate(c.Connections)
+			u.requests += n.rate(c.Requests)
+		}
+	}
+
+	for _, u := range users {
+		if rate := u.connections.sum(); rate >= churnConnectionsMin {
+			found = append(found, Finding{
+				Cause: ConnectionChurn, Nodes: u.nodes, severity: rate,
+				Subject: "the short connections of " + u.connections.first().String(),
+				Text: sentence("clients open %.0f connections a second, and send only %.1f requests on each.", rate, u.requests/rate) +
+					u.connections.blame("them"),
+				Advice: "Create one producer or consumer when the application starts, and use it for all records.",
+			})
+		}
+	}
+	return found
+}
+
+// topics returns each topic as one of the nodes describes it.
+func (a *analysis) topics() map[string]Topic {
+	topics := map[string]Topic{}
+	for _, n := range a.measured {
+		for _, t := range n.Topics {
+			topics[t.Name] = t
+		}
+	}
+	return topics
+}
+
+func (a *analysis) tinyBatches() (found []Finding) {
+	topics := a.topics()
+	tiny := func(f Flow) int64 {
+		if f.Records >= tinyRecords*f.Batches || f.ProducedBytes >= tinyBytes*f.Batches {
+			return 0
+		}
+		return f.Batches
+	}
+	for name, t := range a.flowsByTopic(tiny) {
+		if ratio(t.batches, len(t.nodes)) < tinyBatchesMin {
+			continue
+		}
+
+		// Each producer fills a batch for each partition.
+		partitions := topics[name].Partitions
+		linger := 1e3 * ratio(lingerRecords*partitions*len(t.clients), t.records)
+		advice := fmt.Sprintf("Set linger.ms=%.0f and batch.size=131072 in the producers, and do not flush or wait after each record. "+
+			"Records then wait up to that long.", min(max(5*math.Ceil(linger/5), lingerMin), lingerMax))
+		if linger > lingerMax {
+			advice += fmt.Sprintf(" Fewer producers, or fewer partitions than %d, would fill batches sooner.", partitions)
+		}
+		found = append(found, Finding{
+			Cause: TinyBatches, Nodes: t.nodes, severity: t.batches,
+			Subject: "tiny batches in topic " + name,
+			Text: sentence("topic %s gets %.0f batches a second with only %.1f records and %.0f bytes each, and brokers spend CPU by the batch.",
+				name, t.batches, t.records/t.batches, t.produced/t.batches) + t.clients.blame("them"),
+			Advice: advice,
+		})
+	}
+	return found
+}
+
+func (a *analysis) discardedCompression() (found []Finding) {
+	topics := a.topics()
+	for name, t := range a.flowsByTopic(func(f Flow) int64 { return f.DecodedBytes }) {
+		growth := t.decodedStored - t.decoded
+		// A topic that is set to keep compression and does not has a reason, such as compaction.
+		if growth < discardedBytesMin || growth < t.decoded/2 || topics[name].KeepsCompressed {
+			continue
+		}
+		found = append(found, Finding{
+			Cause: DiscardedCompression, Nodes: t.nodes, severity: growth,
+			Subject: "discarded compression in topic " + name,
+			Text: sentence("topic %s gets %s of compressed batches, which it stores and replicates decompressed, as %s.",
+				name, byteRate(t.decoded), byteRate(t.decodedStored)) + t.clients.blame("them"),
+			Advice:   "Keep the producers' compression.",
+			Commands: command("topic", "alter", "--topic", name, "--config", "millrace.keep.compressed=auto"),
+		})
+	}
+	return found
+}

@@ -1,0 +1,75 @@
+package diagnosis
+
+import (
+	"fmt"
+	"strconv"
+)
+
+// quotaThrottledMin is the share of the time from which a quota counts as holding a client back.
+const quotaThrottledMin = 0.05
+
+// quotas finds the throttled clients. Those with half of the cluster's traffic or more are major.
+func (a *analysis) quotas() (major, minor []Finding) {
+	type key struct {
+		identity
+		quota string
+	}
+	type effect struct {
+		rule  Throttle
+		share float64 // On the node where it is largest.
+		nodes []int32
+	}
+	effects := map[key]effect{}
+	for _, n := range a.measured {
+		for _, c := range n.Clients {
+			for _, t := range c.Throttles {
+				if share := n.share(t.Seconds); share >= quotaThrottledMin {
+					k := key{c.identity(), t.Quota}
+					effects[k] = effect{t, max(effects[k].share, share), including(effects[k].nodes, n.ID)}
+				}
+			}
+		}
+	}
+
+	traffic := rank(a.measured, Flow.wireBytes)
+	total := traffic.sum()
+	for k, e := range effects {
+		quota := k.quota
+		if e.rule.Limit > 0 {
+			quota = e.rule.setting(1)
+		}
+		f := Finding{
+			Cause: Quota, Nodes: e.nodes, severity: e.share,
+			Subject: "a quota on " + k.identity.String(),
+			Text: sentence("the quota %s held back %s for %s of the time on %s.",
+				quota, k.identity, percent(e.share), a.name(e.nodes...)),
+			Advice:   "Unless that is intended, raise the quota. A throttled client does not show how much it wants, so look again afterwards.",
+			Commands: e.rule.raise(),
+		}
+		if traffic[k.identity] >= total/2 {
+			major = append(major, f)
+		} else {
+			minor = append(minor, f)
+		}
+	}
+	return major, minor
+}
+
+func (t Throttle) setting(factor float64) string {
+	return fmt.Sprintf("%s=%s", t.Quota, strconv.FormatFloat(factor*t.Limit, 'f', -1, 64))
+}
+
+// raise returns the command that quadruples the rule's limit, if the rule is known.
+func (t Throttle) raise() []string {
+	if t.User == nil && t.Client == nil {
+		return nil
+	}
+	args := []string{"quota", "set"}
+	if t.User != nil {
+		args = append(args, "--user", *t.User)
+	}
+	if t.Client != nil {
+		args = append(args, "--client-id", *t.Client)
+	}
+	return command(append(args, t.setting(4))...)
+}

@@ -1,0 +1,204 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Report is the answer to the question of what limits a cluster.
+type Report struct {
+	Seconds  float64   `json:"seconds"`
+	Summary  string    `json:"summary"`
+	Findings []Finding `json:"findings"` // The worst first, and a cause before its effects.
+	Notes    []string  `json:"notes"`    // About nodes that restart, catch up or were not measured.
+	Busiest  Resource  `json:"busiest"`  // What a higher load will exhaust first.
+	Produce  []Part    `json:"produce_time"`
+}
+
+// Cause is a kind of finding.
+type Cause string
+
+// The causes. Those from HotPartition on waste capacity, but are not bottlenecks by themselves.
+const (
+	Quota                Cause = "quota"
+	CPUThrottled         Cause = "cpu_throttled"
+	OtherProcesses       Cause = "other_processes"
+	SaturatedCPU         Cause = "cpu"
+	SaturatedConnection  Cause = "connection"
+	SaturatedLoop        Cause = "event_loop"
+	ColdReads            Cause = "cold_reads"
+	SlowFsync            Cause = "slow_fsync"
+	SaturatedDisk        Cause = "disk"
+	SlowFollower         Cause = "slow_follower"
+	HotPartition         Cause = "hot_partition"
+	UnevenLeaders        Cause = "uneven_leaders"
+	ConnectionChurn      Cause = "connection_churn"
+	TinyBatches          Cause = "tiny_batches"
+	DiscardedCompression Cause = "discarded_compression"
+)
+
+// Finding is one thing that limits the load or makes it costly.
+type Finding struct {
+	Cause      Cause    `json:"cause"`
+	Bottleneck bool     `json:"bottleneck"` // Clients wait for it now.
+	Nodes      []int32  `json:"nodes"`
+	Subject    string   `json:"subject"` // A phrase, such as "the disk of node 2 (97 %)".
+	Text       string   `json:"text"`
+	Advice     string   `json:"advice"`
+	Commands   []string `json:"commands"` // For a shell. They lack the cluster's address and credentials.
+
+	severity float64 // Orders the findings of one rule.
+}
+
+// Resource is something that a load can exhaust.
+type Resource struct {
+	Name        string  `json:"name"`
+	Utilization float64 `json:"utilization"` // From 0 to 1.
+}
+
+func (r Resource) String() string { return fmt.Sprintf("%s (%s)", r.Name, percent(r.Utilization)) }
+
+// Part is one step of a Produce request.
+type Part struct {
+	Name    string  `json:"name"`
+	Seconds float64 `json:"seconds"` // The mean per request.
+	Share   float64 `json:"share"`
+}
+
+// findingsMax bounds the findings of one rule. It applies after they are ranked.
+const findingsMax = 5
+
+// analysis is the state of one diagnosis.
+type analysis struct {
+	Report
+	sample   Sample
+	names    map[int32]string
+	measured []*Node
+	found    []Finding // Including those that the report leaves out.
+}
+
+// Diagnose applies all rules to a sample, which it does not change.
+func Diagnose(s Sample) Report { return DiagnoseNamed(s, nil) }
+
+// DiagnoseNamed is Diagnose with other names for the nodes than their ids.
+func DiagnoseNamed(s Sample, names map[int32]string) Report {
+	a := &analysis{sample: s, names: names}
+	a.Report = Report{Seconds: s.Seconds, Findings: []Finding{}, Notes: []string{}, Produce: []Part{}}
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.State == Measured && n.Seconds > 0 {
+			a.measured = append(a.measured, n)
+		}
+	}
+	a.noteNodes()
+
+	// The order is the ranking, and a rule may leave out what an earlier one explains. No hardware lifts a quota, but one that
+	// holds back a small part of the traffic matters less than what all clients wait for.
+	majorQuotas, minorQuotas := a.quotas()
+	a.add(true, majorQuotas)
+	a.add(true, a.cpus())
+	a.add(true, a.loops())
+	a.add(true, a.disks())
+	a.add(true, a.slowFollowers())
+	a.add(true, minorQuotas)
+	a.add(false, a.hotPartitions())
+	a.add(false, a.unevenLeaders())
+	a.add(false, a.connectionChurn())
+	a.add(false, a.tinyBatches())
+	a.add(false, a.discardedCompression())
+
+	for _, n := range a.measured {
+		if r := a.busiestOf(n); a.Busiest.Name == "" || r.Utilization > a.Busiest.Utilization {
+			a.Busiest = r
+		}
+	}
+	a.divideProduce()
+	a.Summary = a.summary()
+	return a.Report
+}
+
+func (a *analysis) add(bottleneck bool, found []Finding) {
+	slices.SortFunc(found, func(x, y Finding) int {
+		return cmp.Or(cmp.Compare(y.severity, x.severity), cmp.Compare(x.Text, y.Text))
+	})
+	a.found = append(a.found, found...)
+	if more := len(found) - findingsMax; more > 0 {
+		a.note("Lesser findings are left out, from %s on: %d in all.", found[findingsMax].Subject, more)
+		found = found[:findingsMax]
+	}
+
+	for _, f := range found {
+		f.Bottleneck = bottleneck
+		if f.Commands == nil {
+			f.Commands = []string{}
+		}
+		a.Findings = append(a.Findings, f)
+	}
+}
+
+func (a *analysis) note(format string, args ...any) {
+	a.Notes = append(a.Notes, sentence(format, args...))
+}
+
+// has reports whether an earlier rule has found one of the causes on a node.
+func (a *analysis) has(node int32, causes ...Cause) bool {
+	return slices.ContainsFunc(a.found, func(f Finding) bool { return slices.Contains(causes, f.Cause) && slices.Contains(f.Nodes, node) })
+}
+
+func (a *analysis) busiestOf(n *Node) Resource {
+	name := a.name(n.ID)
+	all := []Resource{{"the CPU of " + name, n.cpuUtilization()}, {"the CPU of the host of " + name, n.hostUtilization()}}
+	for _, l := range n.Loops {
+		all = append(all, Resource{"an event loop of " + name, n.share(l.BusySeconds)})
+	}
+	for _, d := range n.Disks {
+		if !n.syncsEagerly(d) {
+			all = append(all, Resource{"the disk of " + name, n.share(d.BusySeconds)})
+		}
+	}
+	return slices.MaxFunc(all, func(x, y Resource) int { return cmp.Compare(x.Utilization, y.Utilization) })
+}
+
+// unthrottledSeconds returns the time from reading the requests to their responses.
+func (p ProduceTime) unthrottledSeconds() float64 {
+	return p.QueueSeconds + p.WriteSeconds + p.FsyncSeconds + p.FollowersSeconds
+}
+
+func (a *analysis) divideProduce() {
+	var sum ProduceTime
+	for _, n := range a.measured {
+		sum.Requests += n.Produce.Requests
+		sum.QueueSeconds += n.Produce.QueueSeconds
+		sum.WriteSeconds += n.Produce.WriteSeconds
+		sum.FsyncSeconds += n.Produce.FsyncSeconds
+		sum.FollowersSeconds += n.Produce.FollowersSeconds
+		sum.ThrottleSeconds += n.Produce.ThrottleSeconds
+	}
+	if sum.Requests == 0 {
+		return
+	}
+
+	part := func(name string, seconds float64) Part {
+		return Part{name, ratio(seconds, sum.Requests), ratio(seconds, sum.unthrottledSeconds()+sum.ThrottleSeconds)}
+	}
+	a.Produce = []Part{part("queue", sum.QueueSeconds), part("write", sum.WriteSeconds), part("fsync", sum.FsyncSeconds),
+		part("followers", sum.FollowersSeconds), part("throttle", sum.ThrottleSeconds)}
+}
+
+func (a *analysis) summary() string {
+	headroom := fmt.Sprintf("The busiest resource is %s, which leaves %s of headroom.", a.Busiest, percent(1-a.Busiest.Utilization))
+	switch restarting := a.restarting(); {
+	case len(a.Findings) > 0 && a.Findings[0].Bottleneck:
+		return "The load is limited by " + a.Findings[0].Subject + "."
+	case len(restarting) > 0:
+		return "A restart of " + a.name(restarting...) + " is under way, as in a rolling restart. No bottleneck was found."
+	case len(a.measured) == 0:
+		return "No node could be measured."
+	case len(a.measured) < len(a.sample.Nodes):
+		return fmt.Sprintf("Only %d of %d nodes were measured, and nothing on them limits this load. %s",
+			len(a.measured), len(a.sample.Nodes), headroom)
+	case len(a.Findings) > 0:
+		return "Nothing is saturated, but capacity is wasted by " + a.Findings[0].Subject + ". " + headroom
+	}
+	return "Nothing in the cluster limits this load. " + headroom
+}
