@@ -67,6 +67,11 @@ func (t traffic) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
 	}
 }
 
+// OnBrokerThrottle implements kgo.HookBrokerThrottle.
+func (t traffic) OnBrokerThrottle(_ kgo.BrokerMetadata, pause time.Duration, _ bool) {
+	t.tally.throttledMs.Add(pause.Milliseconds())
+}
+
 // emptyFetchBytes is more than a Fetch response without partitions has.
 const emptyFetchBytes = 32
 

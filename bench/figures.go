@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"millrace/perf/diagnosis"
 )
 
 // Result is the outcome of one run of a workload.
@@ -83,6 +85,8 @@ type Figures struct {
 	Carried *bool  `json:"carried,omitempty"`
 	Verdict string `json:"verdict,omitempty"`
 	Limit   string `json:"limit,omitempty"`
+	// Diagnosis is that of the cluster late in the part, without quotas. It is nil if some node gave no sample.
+	Diagnosis *diagnosis.Report `json:"diagnosis,omitempty"`
 }
 
 // Flow is the traffic in one direction, produced or fetched.

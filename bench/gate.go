@@ -49,6 +49,7 @@ type tally struct {
 	fetched                            bool // False for a producer.
 	requests, batches, records         atomic.Int64
 	payloadBytes, sentBytes, recvBytes atomic.Int64
+	throttledMs                        atomic.Int64 // The sum of the throttle times in its responses.
 	last                               atomic.Int64 // Time of the latest update.
 	latency                            *recorder
 	lag                                *recorder // Delay from scheduled to actual send; nil without a schedule.

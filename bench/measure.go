@@ -14,6 +14,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"millrace/perf/diagnosis"
 	"millrace/perf/proc"
 )
 
@@ -56,6 +57,8 @@ type measurement struct {
 	fetchName string       // Label of the readers' latency, or empty to omit it.
 	onMark    func()       // Called at each mark; may be nil.
 	base      atomic.Int64 // Payload bytes at the first mark, for the progress display.
+
+	diagnosis *diagnosis.Report
 }
 
 // mark is a snapshot of the counters.
@@ -66,6 +69,7 @@ type mark struct {
 	broker            proc.Usage
 	brokerCPU         time.Duration // 0 if a process is unknown or gone.
 	self, idle        time.Duration // CPU time of this process, and idle time of its CPUs.
+	throttled         time.Duration
 }
 
 // run performs the measurement and returns its figures, after all workers have returned.
@@ -108,6 +112,7 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	side.Wait()
 	f := m.figures(begin, end, peak)
 	f.Nodes, f.Interrupted = nodes, interrupted
+	f.Diagnosis = m.diagnosis
 	f.noteGaps(time.Duration(m.stop.at - begin.at))
 	return f, nil
 }
@@ -224,7 +229,14 @@ func (m *measurement) await(ctx context.Context, lead *crew) error {
 // counters returns a mark without the broker's usage, which may fail to be read.
 func (m *measurement) counters() mark {
 	return mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), neighbour: sum(m.neighbours),
-		self: ownCPU(), idle: proc.IdleTime(m.runner.cpus), brokerCPU: m.runner.brokerCPU()}
+		self: ownCPU(), idle: proc.IdleTime(m.runner.cpus), brokerCPU: m.runner.brokerCPU(), throttled: m.throttled()}
+}
+
+func (m *measurement) throttled() (all time.Duration) {
+	for _, w := range slices.Concat(m.producers, m.readers) {
+		all += time.Duration(w.own().throttledMs.Load()) * time.Millisecond
+	}
+	return all
 }
 
 // brokerCPU returns the CPU time of the brokers' processes, or 0 if one is unknown or gone.
@@ -331,7 +343,7 @@ func (m *measurement) generator(begin mark) Generator {
 	if m.stop.idle > 0 {
 		u.HostBusy = max(1-cores(m.stop.idle-begin.idle)/float64(len(m.runner.cpus)), 0)
 	}
-	return Generator{Utilization: u}
+	return Generator{Utilization: u, ThrottledRate: cores(m.stop.throttled - begin.throttled)}
 }
 
 // watch reports progress, and cancels the run if it stalls.

@@ -109,6 +109,7 @@ func checkShares(results []*Result) error {
 func (f *Figures) add(part *Figures, process int) {
 	f.LoadCPU += part.LoadCPU
 	f.Broker = cmp.Or(f.Broker, part.Broker)
+	f.Diagnosis = cmp.Or(f.Diagnosis, part.Diagnosis)
 	f.Count.Acknowledged += part.Count.Acknowledged
 	f.Count.Commits += part.Count.Commits
 	f.Count.Received += part.Count.Received

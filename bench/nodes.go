@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"millrace/perf/diagnosis"
 )
 
 // MetricsBytesMax bounds what is read of a node's metrics.
@@ -18,6 +20,8 @@ const MetricsBytesMax = 64 << 20
 type Endpoint struct {
 	Address string
 	Metrics func(ctx context.Context) ([]byte, error) // returns the text of /metrics
+	// Sample, if not nil, watches the node's whole cluster for some seconds.
+	Sample func(ctx context.Context, seconds int) (diagnosis.Sample, error)
 }
 
 // Node is what a millrace node's metrics say about a part. A figure that its release lacks is 0.
@@ -169,7 +173,8 @@ func (f *Figures) noteGaps(measured time.Duration) {
 	}
 }
 
-// watchNodes scrapes the nodes at once, after each interval and when over is closed. wait returns their figures.
+// watchNodes scrapes the nodes at once, after each interval and when over is closed. wait returns their figures, and
+// m.diagnosis is valid after it.
 func (m *measurement) watchNodes(ctx context.Context, over <-chan struct{}) (wait func() []Node) {
 	endpoints := m.runner.options.Nodes
 	if m.timeline.every == 0 {
@@ -197,7 +202,11 @@ func (m *measurement) watchNodes(ctx context.Context, over <-chan struct{}) (wai
 			nodes[i] = w.node(e.Address)
 		})
 	}
+
+	sampling, stopSampling := context.WithCancel(ctx)
+	watching.Go(func() { m.diagnosis = m.diagnoseCluster(sampling) })
 	return func() []Node {
+		stopSampling()
 		watching.Wait()
 		return nodes
 	}

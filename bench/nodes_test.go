@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"millrace/perf/diagnosis"
 )
 
 func TestRingShare(t *testing.T) {
@@ -55,8 +57,18 @@ func TestGapInMetricsIsNoted(t *testing.T) {
 
 func TestQuotaIsNamedFirst(t *testing.T) {
 	busy := Node{Admin: "a", Utilization: Utilization{CPU: 1, CPUs: 1}, DiskBusy: 1}
-	f := &Figures{Nodes: []Node{busy, busy, {Admin: "c", ThrottledRate: 1}}}
-	if got := f.limit(false); !strings.HasPrefix(got, "limited by a quota at c") {
+	f := &Figures{Nodes: []Node{busy, busy}, Generators: []Generator{{ThrottledRate: 1}}}
+	if got := f.limit(false); !strings.HasPrefix(got, "limited by a quota on") {
+		t.Error(got)
+	}
+}
+
+func TestLimitComesFromTheClustersSample(t *testing.T) {
+	n := Utilization{CPU: 1, CPUs: 4}.second(2)
+	n.Loops = []diagnosis.Loop{{BusySeconds: 1}}
+	n.Clients = []diagnosis.Client{{User: "another", ID: clientID, Throttles: []diagnosis.Throttle{{Seconds: 1}}}}
+	f := &Figures{Nodes: []Node{{Admin: "a"}}, Diagnosis: diagnoseWithoutQuotas(diagnosis.Sample{Nodes: []diagnosis.Node{n}})}
+	if got := f.limit(false); got != "limited by an event loop of node 2 (100 %)" {
 		t.Error(got)
 	}
 }

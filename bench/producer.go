@@ -357,6 +357,7 @@ func (p *producer) read() (bytes int, err error) {
 		if err != nil {
 			return 0, fmt.Errorf("parse a produce response: %w", err)
 		}
+		p.throttledMs.Add(wire.ProduceThrottleMs(frame))
 		bytes += len(frame) + 4
 	}
 	for _, a := range p.acks {

@@ -182,6 +182,7 @@ func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) 
 	if err != nil {
 		return 0, fmt.Errorf("parse a fetch response: %w", err)
 	}
+	r.throttledMs.Add(wire.FetchThrottleMs(frame))
 	if err := kerr.ErrorForCode(code); err != nil {
 		return 0, fmt.Errorf("fetch: %w", err)
 	}

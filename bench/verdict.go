@@ -1,24 +1,16 @@
 package bench
 
-import (
-	"cmp"
-	"fmt"
-	"slices"
-	"strings"
-)
+import "fmt"
 
-const (
-	// rateReached is the fraction of a fixed rate that counts as reaching it.
-	rateReached = 0.98
-	// A resource is saturated from this utilization on. A disk's is lower, because writeback pauses between its batches.
-	cpuSaturated, diskSaturated = 0.9, 0.8
-	throttledMin                = 0.05 // seconds per second
-)
+// rateReached is the fraction of a fixed rate that counts as reaching it.
+const rateReached = 0.98
 
 // Generator is the CPU use of a load process.
 type Generator struct {
 	Process int `json:"process,omitempty"` // 0 if it is the only one
 	Utilization
+	// ThrottledRate sums the throttle times in the responses that the process got.
+	ThrottledRate float64 `json:"throttled_seconds_per_second,omitempty"`
 }
 
 // Count accounts for all records of a load of real clients, warm-up included.
@@ -103,68 +95,4 @@ func (f *Figures) judgeFile() (carried bool) {
 	}
 	f.Carried = &carried
 	return carried
-}
-
-// resource is something that may limit a load.
-type resource struct {
-	name            string
-	used, saturated float64
-}
-
-func (r resource) String() string { return fmt.Sprintf("%s (%.0f %%)", r.name, 100*r.used) }
-
-// resources lists what was measured, the busiest first. Quotas precede all, since no hardware lifts them. A host is listed only if
-// its CPUs are busier than the process makes them.
-func (f *Figures) resources() []resource {
-	var quotas, all []resource
-	cpu := func(of string, u Utilization) {
-		own := ratio(u.CPU, u.CPUs)
-		all = append(all, resource{"the CPU of " + of, own, cpuSaturated})
-		if own < cpuSaturated && u.HostBusy >= cpuSaturated {
-			all = append(all, resource{"the host of " + of + ", with other processes", u.HostBusy, cpuSaturated})
-		}
-	}
-	for _, n := range f.Nodes {
-		cpu(n.Admin, n.Utilization)
-		all = append(all, resource{"the disk of " + n.Admin, n.DiskBusy, diskSaturated})
-		if n.ThrottledRate >= throttledMin {
-			quotas = append(quotas, resource{"a quota at " + n.Admin, 1, 1})
-		}
-	}
-	for _, g := range f.Generators {
-		name := "the load generator"
-		if g.Process > 0 {
-			name = fmt.Sprint("load process ", g.Process)
-		}
-		cpu(name, g.Utilization)
-	}
-	slices.SortStableFunc(all, func(a, b resource) int { return cmp.Compare(b.used/b.saturated, a.used/a.saturated) })
-	return append(quotas, all...)
-}
-
-// limit names the saturated resources, or the busiest one of a load that was held.
-func (f *Figures) limit(held bool) string {
-	all := f.resources()
-	var saturated []string
-	for _, r := range all {
-		if r.used >= r.saturated {
-			saturated = append(saturated, r.String())
-		}
-	}
-	const namedMax = 4
-	if more := len(saturated) - namedMax; more > 0 {
-		saturated = append(saturated[:namedMax], fmt.Sprintf("%d more", more))
-	}
-	switch {
-	case len(saturated) > 0 && !held:
-		return "limited by " + strings.Join(saturated, "; ")
-	case len(f.Nodes) == 0 && f.Broker != nil:
-		return "" // The figures of its process say more.
-	case len(f.Nodes) == 0:
-		return "the brokers' CPUs and disks are unknown; for millrace, --admin reads them"
-	case held:
-		return "the busiest resource is " + all[0].String()
-	}
-	return "no CPU or disk is saturated, the busiest being " + all[0].String() +
-		": look at the network, or try more producers, consumers or partitions"
 }

@@ -88,6 +88,14 @@ func ParseProduce(acks []Ack, frame []byte) ([]Ack, error) {
 	return acks, nil
 }
 
+// ProduceThrottleMs returns the throttle time of a frame that ParseProduce has accepted.
+func ProduceThrottleMs(frame []byte) int64 {
+	return int64(binary.BigEndian.Uint32(frame[len(frame)-4:]))
+}
+
+// FetchThrottleMs returns the throttle time of a frame that ParseFetch has accepted.
+func FetchThrottleMs(frame []byte) int64 { return int64(binary.BigEndian.Uint32(frame[4:])) }
+
 // Fetched is one partition of a fetch response.
 type Fetched struct {
 	Partition     int32

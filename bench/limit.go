@@ -1,0 +1,119 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"millrace/internal/sleep"
+	"millrace/perf/diagnosis"
+)
+
+// sampleMax bounds the window for which a cluster is diagnosed.
+const sampleMax = time.Minute
+
+// diagnoseCluster has the cluster sample itself until shortly before the duration ends. It returns nil if some node cannot, or if
+// the part is too short or has no duration.
+func (m *measurement) diagnoseCluster(ctx context.Context) *diagnosis.Report {
+	nodes := m.runner.options.Nodes
+	window := min(m.duration*8/10, sampleMax).Truncate(time.Second)
+	if len(nodes) == 0 || nodes[0].Sample == nil || window == 0 || m.prelude != nil {
+		return nil
+	}
+	sleep.For(ctx, m.duration*9/10-window)
+	sample, err := nodes[0].Sample(ctx, int(window.Seconds()))
+	if err != nil {
+		return nil
+	}
+	return diagnoseWithoutQuotas(sample)
+}
+
+// diagnoseWithoutQuotas leaves the quotas out, because they may be anybody's. The load knows its own from its responses.
+func diagnoseWithoutQuotas(sample diagnosis.Sample) *diagnosis.Report {
+	for _, n := range sample.Nodes {
+		if n.State != diagnosis.Measured {
+			return nil
+		}
+		for i := range n.Clients {
+			n.Clients[i].Throttles = nil
+		}
+	}
+	return new(diagnosis.Diagnose(sample))
+}
+
+// second returns an average second of a process. Only the busy fraction of its host is known, so the host gets as many CPUs as the
+// process may use.
+func (u Utilization) second(id int32) diagnosis.Node {
+	cpu := diagnosis.CPU{Procs: int(u.CPUs), ProcessSeconds: u.CPU, BusySeconds: u.HostBusy * u.CPUs}
+	for i := range cpu.Procs {
+		cpu.Allowed = append(cpu.Allowed, i)
+	}
+	return diagnosis.Node{ID: id, State: diagnosis.Measured, Seconds: 1, CPU: cpu}
+}
+
+// diagnoseProcesses applies the rules to the load processes, and to the nodes' metrics if the cluster has given no sample.
+func (f *Figures) diagnoseProcesses() diagnosis.Report {
+	var sample diagnosis.Sample
+	names := map[int32]string{}
+	add := func(name string, u Utilization) *diagnosis.Node {
+		id := int32(len(sample.Nodes))
+		names[id] = name
+		sample.Nodes = append(sample.Nodes, u.second(id))
+		return &sample.Nodes[id]
+	}
+
+	if f.Diagnosis == nil {
+		for _, n := range f.Nodes {
+			add(n.Admin, n.Utilization).Disks = []diagnosis.Disk{{BusySeconds: n.DiskBusy}}
+		}
+	}
+	for _, g := range f.Generators {
+		name := "the load generator"
+		if g.Process > 0 {
+			name = fmt.Sprint("load process ", g.Process)
+		}
+		add(name, g.Utilization).Clients = []diagnosis.Client{{ID: clientID, Throttles: []diagnosis.Throttle{{Seconds: g.ThrottledRate}}}}
+	}
+	return diagnosis.DiagnoseNamed(sample, names)
+}
+
+// limit names the bottlenecks, or the busiest resource of a load that was held.
+func (f *Figures) limit(held bool) string {
+	processes := f.diagnoseProcesses()
+	findings := processes.Findings
+	busiest := processes.Busiest
+	if cluster := f.Diagnosis; cluster != nil {
+		findings = slices.Concat(cluster.Findings, findings)
+		if cluster.Busiest.Utilization >= busiest.Utilization {
+			busiest = cluster.Busiest
+		}
+	}
+
+	var saturated []string
+	for _, found := range findings {
+		if found.Cause == diagnosis.Quota {
+			saturated = slices.Insert(saturated, 0, found.Subject) // No hardware lifts it.
+		} else if found.Bottleneck {
+			saturated = append(saturated, found.Subject)
+		}
+	}
+	const namedMax = 4
+	if len(saturated) > namedMax {
+		saturated = append(saturated[:namedMax], "and more")
+	}
+
+	switch {
+	case len(saturated) > 0 && !held:
+		return "limited by " + strings.Join(saturated, "; ")
+	case len(f.Nodes) == 0 && f.Broker != nil:
+		return "" // The figures of its process say more.
+	case len(f.Nodes) == 0:
+		return "the brokers' CPUs and disks are unknown; for millrace, --admin reads them"
+	case held:
+		return "the busiest resource is " + busiest.String()
+	}
+	return "no CPU or disk is saturated, the busiest being " + busiest.String() +
+		": look at the network, or try more producers, consumers or partitions"
+}
