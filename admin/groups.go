@@ -326,51 +326,6 @@ func taskNames(list []group.Tasks) (names []string) {
 	return names
 }
 
-// ClientRow is a client id in /api/clients. Rates are nil until they are known.
-type ClientRow struct {
-	ID           string   `json:"id"`
-	Address      string   `json:"address"`
-	Connections  int      `json:"connections"`
-	Requests     int64    `json:"requests"`
-	Produced     int64    `json:"produced_bytes"`
-	Fetched      int64    `json:"fetched_bytes"`
-	RequestRate  *float64 `json:"requests_per_second"`
-	ProducedRate *float64 `json:"produced_bytes_per_second"`
-	FetchedRate  *float64 `json:"fetched_bytes_per_second"`
-}
-
-func (v *view) clients(p *parameters) (any, error) {
-	rows := v.clientBoard.look(func(before []ClientRow, since float64) []ClientRow {
-		old := make(map[string]*ClientRow, len(before))
-		for i := range before {
-			old[before[i].ID] = &before[i]
-		}
-		var rows []ClientRow
-		for _, c := range v.Clients.List() {
-			row := ClientRow{
-				ID: escape.ID(c.ID), Address: c.Address, Connections: c.Connections,
-				Requests: c.Requests, Produced: c.ProducedBytes, Fetched: c.FetchedBytes,
-			}
-			if o := old[row.ID]; o != nil {
-				row.RequestRate, row.ProducedRate, row.FetchedRate =
-					rate(row.Requests, o.Requests, since), rate(row.Produced, o.Produced, since), rate(row.Fetched, o.Fetched, since)
-			}
-			rows = append(rows, row)
-		}
-		return rows
-	})
-	order := p.choice("sort", "id", "rate", "requests")
-	return listed(p, rows, func(c *ClientRow) string { return c.ID }, func(a, b *ClientRow) int {
-		switch order {
-		case "rate":
-			return byRate(sum(a.ProducedRate, a.FetchedRate), sum(b.ProducedRate, b.FetchedRate))
-		case "requests":
-			return byRate(a.RequestRate, b.RequestRate)
-		}
-		return strings.Compare(a.ID, b.ID)
-	}), nil
-}
-
 // sum adds two rates, which must be both known or both nil.
 func sum(a, b *float64) *float64 {
 	if a == nil {

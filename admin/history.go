@@ -9,6 +9,7 @@ import (
 
 	"millrace/engine"
 	"millrace/kafka"
+	"millrace/perf/diagnosis"
 	"millrace/perf/proc"
 )
 
@@ -24,6 +25,8 @@ var columns = [...]string{
 	"produced_bytes_per_second", "fetched_bytes_per_second", "records_in_per_second", "records_out_per_second",
 	"requests_per_second", "produce_p50_seconds", "produce_p99_seconds", "sync_seconds",
 	"cpus", "memory_bytes", "mapped_bytes", "connections",
+	"host_cpu_ratio", // How busy the broker's CPUs are, whichever process uses them.
+	"loop_ratio",     // How busy the busiest event loop is.
 }
 
 type point [len(columns)]float64
@@ -43,6 +46,8 @@ type totals struct {
 	produceBelow                 []int64
 	cpu                          time.Duration
 	own, mapped, connections     int64
+	host                         idleReading
+	loops                        []diagnosis.Loop
 }
 
 func (v *view) totals(self *proc.Process) totals {
@@ -51,7 +56,7 @@ func (v *view) totals(self *proc.Process) totals {
 		recordsIn:   v.engine(func(m *engine.Metrics) int64 { return m.RecordsIn.Load() }),
 		syncs:       v.engine(func(m *engine.Metrics) int64 { return m.SyncDuration.Count() }),
 		syncMicros:  v.engine(func(m *engine.Metrics) int64 { return m.SyncDuration.Sum.Load() }),
-		connections: v.Net.ConnectionsOpen.Load()}
+		connections: v.Net.ConnectionsOpen.Load(), host: readIdle(), loops: loopTotals(v.Net, v.MQTT)}
 	for i := range m.Requests {
 		t.requests += m.Requests[i].Count.Load()
 	}
@@ -96,12 +101,23 @@ func pointOf(before, now *totals) point {
 	for i := range below {
 		below[i] = now.produceBelow[i] - before.produceBelow[i]
 	}
+
+	host := float64(-1)
+	if busy, known := now.host.busySince(before.host); known {
+		host = min(busy.Seconds()/seconds/float64(len(now.host.cpus)), 1)
+	}
+	loop := 0.0
+	for i := range min(len(before.loops), len(now.loops)) {
+		loop = max(loop, (now.loops[i].BusySeconds-before.loops[i].BusySeconds)/seconds)
+	}
+
 	return point{
 		float64(now.at.UnixMilli()),
 		per(before.produced, now.produced), per(before.fetched, now.fetched),
 		per(before.recordsIn, now.recordsIn), per(before.recordsOut, now.recordsOut),
 		per(before.requests, now.requests), quantile(below, 0.5), quantile(below, 0.99), sync,
 		(now.cpu - before.cpu).Seconds() / seconds, float64(now.own), float64(now.mapped), float64(now.connections),
+		host, min(loop, 1),
 	}
 }
 
@@ -184,17 +200,18 @@ func (v *view) recentHistory(span int64) [][]float64 {
 	return rows
 }
 
-// addHistory adds to each row the last point of another node that is not later. Of the latencies it keeps the worst.
+// addHistory adds to each row the last point of another node that is not later. Of latencies and ratios it keeps the worst.
+// An earlier release has fewer columns.
 func addHistory(rows, other [][]float64, now float64) {
 	for _, row := range rows {
 		for len(other) > 1 && len(other[1]) > 0 && now+other[1][0] <= row[0] {
 			other = other[1:]
 		}
-		if len(other) == 0 || len(other[0]) < len(columns) || math.Abs(row[0]-now-other[0][0]) > float64(2*historyStep.Milliseconds()) {
+		if len(other) == 0 || len(other[0]) == 0 || math.Abs(row[0]-now-other[0][0]) > float64(2*historyStep.Milliseconds()) {
 			continue
 		}
-		for i := 1; i < len(columns); i++ {
-			if strings.HasSuffix(columns[i], "_seconds") {
+		for i := 1; i < min(len(row), len(other[0])); i++ {
+			if strings.HasSuffix(columns[i], "_seconds") || strings.HasSuffix(columns[i], "_ratio") {
 				row[i] = max(row[i], other[0][i])
 			} else {
 				row[i] += other[0][i]

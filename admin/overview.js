@@ -2,6 +2,7 @@
 // Values become text nodes only.
 
 import { clusterFaults, linesOf } from "./cluster.js";
+import { percent } from "./diagnosis.js";
 import { transactionFaults } from "./transactions.js";
 
 /**
@@ -81,7 +82,9 @@ export function overviewView(kit) {
 export function nodeView(kit) {
   const { h, chart, bytes, whole } = kit, health = h("div"), facts = tiles(kit, ["Node", "Version", "Uptime", "Connections"]);
   const charts = [
-    chart("CPUs busy", (n) => n.toFixed(2), [{ column: "cpus" }]),
+    chart("Host CPU, all processes", percent, [{ column: "host_cpu_ratio" }]),
+    chart("CPUs used by the broker", (n) => n.toFixed(2), [{ column: "cpus" }]),
+    chart("Busiest event loop", percent, [{ column: "loop_ratio" }]),
     chart("Memory", bytes, [{ column: "memory_bytes", name: "process" }, { column: "mapped_bytes", name: "mapped" }]),
     chart("Requests", (n) => kit.count(n) + "/s", [{ column: "requests_per_second" }]),
   ];

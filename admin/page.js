@@ -2,6 +2,7 @@
 
 import { accessView, quotasView, topicRules } from "./access.js";
 import { atLeast, clusterView, isFault, partitionColumns, topicState } from "./cluster.js";
+import { diagnosisView } from "./diagnosis.js";
 import { mqttView } from "./mqtt.js";
 import { nodeView, overviewView } from "./overview.js";
 import { recordsView } from "./records.js";
@@ -500,6 +501,7 @@ const views = {
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
   topic: withPacking(topicView), group: groupView, records: (given) => recordsView(kit, given), cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
   traffic: (given) => trafficView(kit, given), transactions: () => transactionsView(kit), mirror: () => mirrorView(kit),
+  diagnosis: (given) => diagnosisView(kit, given),
 };
 let view = null, paused = false, asking = false;
 

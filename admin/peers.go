@@ -34,6 +34,8 @@ const (
 // no endpoint.
 func AnswerPeers(source Source) {
 	v := &view{Source: source}
+	answerSurvey(v, queryOpenWindow, v.openWindow)
+	answerSurvey(v, queryCloseWindow, v.closeWindow)
 	answerSurvey(v, queryNode, v.ownReport)
 	answerSurvey(v, queryTopics, v.ledTopics)
 	answerSurvey(v, queryTraffic, v.ownTraffic)

@@ -122,10 +122,26 @@ func (v *view) partitionRows(t *cluster.Topic, from, to int64) []partitionRow {
 type topicSum struct {
 	Partitions           int
 	Bytes, Offsets, Ends int64
+	Fingerprint          uint32 // The sum of partitionHash over the partitions. Earlier releases leave it 0.
+}
+
+func partitionHash(partition int) uint32 {
+	h := uint32(partition+1) * 0x9e3779b1
+	return (h ^ h>>15) * 0x85ebca6b
+}
+
+// missing returns the number and the fingerprint of those of a topic's partitions that the sum lacks. The number alone does not tell
+// two sums apart: while leaders move, one partition may be missing and another counted twice.
+func (s topicSum) missing(partitions int) topicSum {
+	rest := topicSum{Partitions: partitions - s.Partitions, Fingerprint: -s.Fingerprint}
+	for i := range partitions {
+		rest.Fingerprint += partitionHash(i)
+	}
+	return rest
 }
 
 func (s *topicSum) add(o topicSum) {
-	*s = topicSum{s.Partitions + o.Partitions, s.Bytes + o.Bytes, s.Offsets + o.Offsets, s.Ends + o.Ends}
+	*s = topicSum{s.Partitions + o.Partitions, s.Bytes + o.Bytes, s.Offsets + o.Offsets, s.Ends + o.Ends, s.Fingerprint + o.Fingerprint}
 }
 
 // ownSum adds up this node's replicas of the partitions whose leader is selected.
@@ -136,7 +152,7 @@ func (v *view) ownSum(t *cluster.Topic, selected func(leader int32) bool) (sum t
 		}
 		if shard := v.Replica(t.ID, int32(i)); shard != nil {
 			s := v.Log(shard).State()
-			sum.add(topicSum{1, shard.Reader().Size(), s.HighWatermark - s.LogStart, s.HighWatermark})
+			sum.add(topicSum{1, shard.Reader().Size(), s.HighWatermark - s.LogStart, s.HighWatermark, partitionHash(i)})
 		}
 	}
 	return sum

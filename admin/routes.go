@@ -42,6 +42,7 @@ func (s *Server) routes() []route {
 		{"GET /api/cluster", onCluster(acl.Describe), s.read((*view).cluster)},
 		{"GET /api/history", onCluster(acl.Describe), s.read((*view).chartHistory, "after", "scope")},
 		{"GET /api/traffic", onCluster(acl.Describe), s.read((*view).traffic, "by", "filter", "sort", "limit")},
+		{"GET /api/diagnosis", onCluster(acl.Describe), s.serveDiagnosis},
 		{"GET /api/old-clients", onCluster(acl.Describe), s.read((*view).oldClients, "filter", "limit")},
 		{"GET /api/clients", onCluster(acl.Describe), s.read((*view).clients, "filter", "sort", "limit")},
 		{"GET /api/mqtt", onCluster(acl.Describe), s.read((*view).mqtt, "prefix", "limit")},

@@ -17,7 +17,8 @@ const (
 // board caches the latest snapshot of some changing rows, so that the next snapshot can compute rates. The zero value is ready
 // for use.
 type board[T any] struct {
-	remote bool // Collecting may wait for other nodes, which does not count as cost.
+	remote  bool          // Collecting may wait for other nodes, which does not count as cost.
+	timeout time.Duration // How long it waits for them, if not surveyTimeout.
 
 	mu   sync.Mutex
 	at   time.Time
@@ -42,7 +43,7 @@ func (b *board[T]) look(take func(before []T, since float64) []T) []T {
 	}
 	b.at, b.took = now, time.Since(now)
 	if b.remote {
-		b.took = max(b.took-surveyTimeout, 0)
+		b.took = max(b.took-cmp.Or(b.timeout, surveyTimeout), 0)
 	}
 	return b.rows
 }

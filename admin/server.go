@@ -59,6 +59,9 @@ type Server struct {
 	address     string
 	served      sync.WaitGroup
 	turns       userTurns
+
+	diagnoses      atomic.Int32 // In progress.
+	diagnosisTurns userTurns
 }
 
 // Start listens and serves in the background. If the address is in use, the error includes advice.
@@ -124,7 +127,11 @@ func (s *Server) Show(source Source) {
 	v := &view{Source: source}
 	remote := v.Clustered()
 	v.clusterBoard.remote, v.topicBoard.remote, v.groupBoard.remote, v.mqttBoard.remote = remote, remote, remote, remote
-	v.transactionBoard.remote, v.corruptionBoard.remote, v.trafficBoard.remote = remote, remote, remote
+	v.transactionBoard.remote, v.corruptionBoard.remote = remote, remote
+	for i := range v.trafficBoards {
+		v.trafficBoards[i].remote = remote
+		v.trafficBoards[i].timeout = trafficTimeout
+	}
 	answerSurvey(v, queryHistory, v.recentHistory)
 	s.certificate.Store(source.TLS)
 	s.view.Store(v)

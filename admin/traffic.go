@@ -5,18 +5,27 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/internal/escape"
+	"millrace/meta/cluster"
 	"millrace/node"
 )
 
 const (
 	queryTraffic = "admin.traffic"
-	// reportedFlowsMax limits the rows that one node reports. Its quietest are summed.
-	reportedFlowsMax = 2000
+	// trafficTimeout leaves a node the time to report all the flows that node.Clients can hold. None may be left out, since rows that
+	// are small on each node can add up to the largest.
+	trafficTimeout = 1500 * time.Millisecond
 )
+
+// trafficDivisions are the values of the parameter by.
+var trafficDivisions = [...]string{"all", "user", "client", "topic"}
+
+// trafficQuery asks a node for its rows. Earlier releases neither send nor heed By.
+type trafficQuery struct{ By string }
 
 // TrafficKey says whose bytes a row counts. A part by which the rows are not divided is empty.
 type TrafficKey struct {
@@ -69,46 +78,39 @@ func busierFirst(a, b *TrafficRow) int {
 
 func (r *TrafficRow) name() string { return r.User + " " + r.Client + " " + r.Topic }
 
-func (v *view) ownTraffic(struct{}) []TrafficRow {
-	rows := v.flowBoard.look(func(before []TrafficRow, since float64) []TrafficRow {
-		old, now, image := trafficSums{}, trafficSums{}, v.Image()
-		for _, row := range before {
-			old[row.TrafficKey] = row
-		}
-		v.Clients.EachFlow(func(user, client string, topic model.TopicID, f *node.Flow) {
-			key, row := TrafficKey{escape.ID(user), escape.ID(client), node.Others}, TrafficRow{
-				Produced: f.Produced.Load(), Stored: f.Stored.Load(), Fetched: f.Fetched.Load()}
-			if t := image.TopicByID(topic); t != nil {
-				key.Topic = t.Name
+func (v *view) ownTraffic(q trafficQuery) []TrafficRow {
+	traffic, image := v.clientTraffic(), v.Image()
+	sums := trafficSums{}
+	for _, c := range traffic.clients {
+		key := TrafficKey{User: escape.ID(c.User), Client: escape.ID(c.ID)}
+		for _, f := range c.Flows {
+			if f.Total.Produced+f.Total.Fetched == 0 {
+				continue
 			}
-			if row.Produced+row.Fetched > 0 {
-				now.add(key, &row)
-			}
-		})
-		rows := slices.Collect(maps.Values(now))
-		for i := 0; since > 0 && i < len(rows); i++ {
-			r, o := &rows[i], old[rows[i].TrafficKey]
-			r.ProducedRate, r.StoredRate = rate(r.Produced, o.Produced, since), rate(r.Stored, o.Stored, since)
-			r.FetchedRate = rate(r.Fetched, o.Fetched, since)
+			key.Topic = flowTopic(image, f.Topic)
+			sums.add(key.only(q.By), &TrafficRow{
+				Produced: f.Total.Produced, ProducedRate: traffic.rate(f.Recent.Produced),
+				Stored: f.Total.Stored, StoredRate: traffic.rate(f.Recent.Stored),
+				Fetched: f.Total.Fetched, FetchedRate: traffic.rate(f.Recent.Fetched),
+			})
 		}
-		slices.SortFunc(rows, func(a, b TrafficRow) int { return busierFirst(&a, &b) })
-		return rows
-	})
-	if len(rows) <= reportedFlowsMax {
-		return rows
 	}
-	rest, others := trafficSums{}, TrafficKey{node.Others, node.Others, node.Others}
-	for i := reportedFlowsMax; i < len(rows); i++ {
-		rest.add(others, &rows[i])
+	return slices.Collect(maps.Values(sums))
+}
+
+// flowTopic returns the name under which a flow's topic is shown.
+func flowTopic(image *cluster.Image, id model.TopicID) string {
+	if t := image.TopicByID(id); t != nil {
+		return t.Name
 	}
-	return append(rows[:reportedFlowsMax:reportedFlowsMax], rest[others])
+	return node.Others
 }
 
 // traffic answers who writes and reads how much, in the whole cluster.
 func (v *view) traffic(p *parameters) (any, error) {
-	by, order := p.choice("by", "all", "user", "client", "topic"), p.choice("sort", "rate", "stored", "fetched", "name")
-	nodes := v.trafficBoard.look(func([]nodeTraffic, float64) (nodes []nodeTraffic) {
-		for id, rows := range survey(v, queryTraffic, v.ownTraffic, struct{}{}) {
+	by, order := p.choice("by", trafficDivisions[:]...), p.choice("sort", "rate", "stored", "fetched", "name")
+	nodes := v.trafficBoards[slices.Index(trafficDivisions[:], by)].look(func([]nodeTraffic, float64) (nodes []nodeTraffic) {
+		for id, rows := range surveyWithin(trafficTimeout, v, queryTraffic, v.ownTraffic, trafficQuery{by}) {
 			nodes = append(nodes, nodeTraffic{id, rows})
 		}
 		return nodes

@@ -51,11 +51,11 @@ type view struct {
 	topicBoard   board[TopicRow]
 	packingBoard board[packingRow]
 	groupBoard   board[GroupRow]
-	clientBoard  board[ClientRow]
+	clientBoard  board[clientTraffic]
 	mqttBoard    board[MQTTState]
-	flowBoard    board[TrafficRow] // this node's
-	trafficBoard board[nodeTraffic]
+	windows      windows
 
+	trafficBoards    [len(trafficDivisions)]board[nodeTraffic]
 	transactionBoard board[transactionState]
 	corruptionBoard  board[corruption]
 }
@@ -230,8 +230,8 @@ func (v *view) topicRows() []TopicRow {
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
 			row.ReplicationFactor, row.CleanupPolicy = replicationFactor(t), cleanupPolicy(v.Settings().Topic(t.Configs))
 			row.Condition, row.InCondition = worstCondition(t, image.MinISR(t), corruption)
-			// Give no rate if the number of missing partitions changed, since one that comes back would look like a burst.
-			if o := old[row.ID]; o != nil && o.Partitions-o.sum.Partitions == row.Partitions-sum.Partitions {
+			// Give no rate if the set of missing partitions changed, since one that comes back would look like a burst.
+			if o := old[row.ID]; o != nil && o.sum.missing(o.Partitions) == sum.missing(row.Partitions) {
 				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
 			}
 			rows = append(rows, row)

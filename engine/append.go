@@ -56,10 +56,42 @@ type Append struct {
 	Duplicate bool
 	// Crowds reports that a Refusable append needs a new producer state while there are very many. Submit sets it before it returns.
 	Crowds bool
+	// Timing says when the append passed its stages.
+	Timing Timing
 	// Err is nil after success. After an error the records are in the log, uncommitted, if BaseOffset is not -1.
 	Err error
 	// Next links the completed appends that are passed to a Sink.
 	Next *Append
+}
+
+// Timing divides the time of a published append. Its clock readings are shared by whole chunks and rounds.
+type Timing struct {
+	Written     time.Time     // Zero if its chunk held only duplicates.
+	Sync        time.Duration // From the write to the end of the fsync, if it waited for one.
+	Replication time.Duration // From its publication until it stopped waiting for the high watermark.
+
+	held bool // It has waited for the high watermark.
+}
+
+func (t *Timing) noteSynced(now time.Time) {
+	if !t.Written.IsZero() {
+		t.Sync = now.Sub(t.Written)
+	}
+}
+
+// noteReplicated ends the timing of the completed appends that have waited for the high watermark.
+func noteReplicated(done []*Append) {
+	var now time.Time
+	for _, a := range done {
+		t := &a.Timing
+		if !t.held || t.Written.IsZero() {
+			continue
+		}
+		if now.IsZero() {
+			now = time.Now()
+		}
+		t.Replication = now.Sub(t.Written) - t.Sync
+	}
 }
 
 // Owner is the request that an append belongs to. Its dynamic type must be comparable, as a pointer is.

@@ -49,6 +49,7 @@ type chunk struct {
 	bytes   int64
 	records int64
 	durable bool // at least one append requires an fsync
+	timing  Timing
 
 	ops  []diskio.WriteOp // one for each part
 	bufs [][]byte         // backing array for the Bufs of ops

@@ -75,6 +75,7 @@ func (d *deliverer) flush() {
 	clear(d.observers)
 	clear(d.stored)
 	d.observers, d.stored = d.observers[:0], d.stored[:0]
+	noteReplicated(d.done)
 	d.sortByLoop()
 	loops := d.store.loopList()
 	for _, i := range d.touched {
@@ -148,6 +149,7 @@ func (d *deliverer) publish(c *chunk) {
 	}
 	for i := range c.entries[:c.good] {
 		if a := c.entries[i].append; a != nil {
+			a.Timing = c.timing
 			d.complete(sh, a, nil)
 		}
 	}

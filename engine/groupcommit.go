@@ -1,6 +1,9 @@
 package engine
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // groupCommitter is a goroutine that fsyncs chunks before they are published. One group commit covers all waiting chunks, while
 // the writers continue with others.
@@ -50,10 +53,12 @@ func (y *groupCommitter) round() bool {
 		return false
 	}
 	err := y.commit(chunks)
+	synced := time.Now()
 	for i, c := range chunks {
 		if err != nil {
 			y.deliver.fail(c, 0, err)
 		} else {
+			c.timing.noteSynced(synced)
 			y.deliver.publish(c)
 		}
 		chunks[i] = nil

@@ -73,11 +73,12 @@ type Metrics struct {
 	DirtiestPermille  atomic.Int64 // gauge: the highest dirty ratio of any shard at the last check, in thousandths
 }
 
-// noteWrite counts a chunk's writes, and adds their bytes to path, which is RingBytes or PlainBytes.
+// noteWrite counts and times a chunk's writes, and adds their bytes to path, which is RingBytes or PlainBytes.
 func (m *Metrics) noteWrite(path *perf.Counter, c *chunk, started time.Time) {
 	path.Add(c.bytes)
 	m.Writes.Add(int64(len(c.ops)))
 	took := time.Since(started)
+	c.timing.Written = started.Add(took)
 	m.WriteDuration.Observe(took.Microseconds())
 	if took >= iosched.KernelPause {
 		m.PausedWriteNanos.Add(int64(took))

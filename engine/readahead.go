@@ -71,6 +71,7 @@ func (r *readAhead) run(h *handle) {
 	defer h.release()
 	for from, to := r.next(&h.ahead); from < to; from, to = r.next(&h.ahead) {
 		m, s := h.mapped(to), h.segment.shard.store
+		h.segment.shard.throughput.noteLoad(m, from, to)
 		_ = s.io.loadInBackground(m, from, to, func(from, to int64) error { // The reader reports errors.
 			if s.io.speed() < prefetchSpeedMin {
 				return m.Load(from, to)

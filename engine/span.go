@@ -117,6 +117,9 @@ func (sp *Span) Load() error {
 	if sp.handle == nil {
 		return nil
 	}
+	if !sp.resident {
+		sp.handle.segment.shard.throughput.noteLoad(sp.mapping, sp.start, sp.end)
+	}
 	if err := sp.handle.segment.shard.store.load(sp.mapping, sp.start, sp.end); err != nil {
 		return fmt.Errorf("load segment %s at %d: %w: %w", sp.handle.segment.path, sp.start, ErrStorage, err)
 	}

@@ -1,6 +1,10 @@
 package engine
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"millrace/diskio"
+)
 
 // Throughput counts what clients have written to and read from one shard since it was opened. Copies between replicas are not
 // counted. The shard counts what it stores, and the protocols count the rest. It refers to nothing, so a reader may keep it after
@@ -14,6 +18,8 @@ type Throughput struct {
 	Reads, BytesOut atomic.Int64
 	// FailedReads counts the reads that met damage or a failing disk.
 	FailedReads atomic.Int64
+	// ColdBytes counts what was loaded from the disk for readers, and ahead of them.
+	ColdBytes atomic.Int64
 }
 
 // Throughput returns the shard's counters. A shard that has moved to another directory has new ones.
@@ -23,6 +29,13 @@ func (sh *Shard) Throughput() *Throughput { return sh.throughput }
 func (t *Throughput) Served(bytes int) {
 	t.Reads.Add(1)
 	t.BytesOut.Add(int64(bytes))
+}
+
+// noteLoad counts a range that is about to be loaded, unless it is in the page cache.
+func (t *Throughput) noteLoad(m diskio.Mapping, from, to int64) {
+	if !m.Cached(from, to) {
+		t.ColdBytes.Add(to - from)
+	}
 }
 
 // intake sums the appends of a chunk that were submitted here.

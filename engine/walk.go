@@ -87,6 +87,7 @@ func (w *walk) bytes(pos, n int64) ([]byte, error) {
 					return nil, ErrNeedsLoad
 				}
 				ahead = min(w.limit, max(end, pos+residencyStep))
+				w.segment.shard.throughput.noteLoad(w.mapping, pos, ahead)
 				err := w.segment.shard.store.load(w.mapping, pos, ahead)
 				if err != nil && ahead > end { // The unreadable part may lie beyond end.
 					ahead = end

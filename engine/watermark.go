@@ -72,6 +72,9 @@ func (sh *Shard) holdLocked(c *chunk) {
 		if e.append == nil || e.last < high || !e.append.RequireHighWatermark && !sh.holdAcks {
 			continue
 		}
+		e.append.Timing = c.timing
+		e.append.Timing.held = true
+
 		// It is inserted at the end, unless it is a duplicate.
 		at := sort.Search(len(sh.waiting), func(i int) bool { return sh.waiting[i].LastOffset > e.last })
 		sh.waiting, e.append = slices.Insert(sh.waiting, at, e.append), nil

@@ -51,6 +51,10 @@ type produceRequest struct {
 	crowdedOut     int         // and those of them that were refused.
 	metered        bool        // Whether a producer_byte_rate applies.
 
+	timing     engine.Timing // Of the append that finished last.
+	leftAt     int64         // When it was last handed to a worker.
+	workerWait time.Duration // How long it has waited for workers.
+
 	timeout      time.Duration
 	diskDeadline time.Time // See engine.Append.Deadline.
 
@@ -76,8 +80,8 @@ type produceTopic struct {
 	id               model.TopicID
 	slots            int
 
-	found            model.TopicID // Set once a batch is accepted.
-	accepted, stored int64         // The bytes of those batches, as sent and in the log.
+	found    model.TopicID // Set once a batch is accepted.
+	accepted acceptedBatches
 }
 
 type produceSlot struct {
@@ -209,6 +213,7 @@ func (p *produceRequest) finished(a *engine.Append) {
 		}
 	}
 	s.shard = nil
+	p.timing = a.Timing
 	p.pending--
 	p.e.conn.loop.freeAppend(a)
 }
@@ -224,13 +229,12 @@ func (l *loop) produced(p *produceRequest) {
 // answerProduce ends a request. With acks=0, the only way to signal an error is to close the connection.
 func (l *loop) answerProduce(p *produceRequest) {
 	e := p.e
-	l.server.answered(e)
+	took := l.server.answered(e)
+	l.produceTime.add(p, took)
 	l.server.metrics.ProducedBytes.Add(p.accepted)
 	for i := range p.topics {
-		if t := &p.topics[i]; t.accepted > 0 {
-			flow := e.conn.client.Flow(t.found)
-			flow.Produced.Add(t.accepted)
-			flow.Stored.Add(t.stored)
+		if t := &p.topics[i]; t.accepted.batches > 0 {
+			t.accepted.count(e.conn.client.Flow(t.found))
 		}
 	}
 	if p.crowding > 0 {

@@ -31,6 +31,9 @@ func (c *conn) identify() {
 	}
 }
 
+// Name implements netio.Named.
+func (c *conn) Name() (user, client string) { return c.session.User(), c.client.ID() }
+
 // advertisedListener returns the listener whose addresses are sent to the client. The admin socket has none of its own.
 func (c *conn) advertisedListener() string {
 	if name := c.net.Listener(); name != LocalListener {

@@ -37,6 +37,8 @@ type loop struct {
 
 	shares shareLoop
 
+	produceTime produceTime // Any goroutine may read it.
+
 	logins    map[*login]struct{}
 	hasLogins atomic.Bool // Once true, net is set and other goroutines may post to it.
 

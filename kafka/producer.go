@@ -152,7 +152,8 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 		p.pending++
 		p.accepted += int64(len(records))
 		t := &p.topics[len(p.topics)-1]
-		t.found, t.accepted, t.stored = to.Topic.ID, t.accepted+int64(len(records)), t.stored+int64(a.Header.Length)
+		t.found = to.Topic.ID
+		t.accepted.add(&a.Header, len(records))
 		return true
 	}
 	if c.loop != nil {
@@ -347,6 +348,7 @@ func (l *loop) leave(p *produceRequest) {
 		l.server.enrolling.Go(p.enrol)
 		return
 	}
+	p.leftAt = l.now()
 	if p.expands {
 		l.server.node.Work.Run(work.Expanding, p.runOnWorker)
 		return
@@ -357,6 +359,7 @@ func (l *loop) leave(p *produceRequest) {
 
 func (p *produceRequest) runOnWorker() {
 	l := p.e.conn.loop
+	p.workerWait += time.Duration(l.now() - p.leftAt)
 	c := l.server.producers.Get().(*producer)
 	c.walk(p)
 	l.server.producers.Put(c)

@@ -24,13 +24,14 @@ type slowLog struct {
 // responses; it is not included in work.
 type phases struct{ read, queue, work, wait, send time.Duration }
 
-// answered counts a request whose response is ready, and records its phases for OnSent.
-func (s *Server) answered(e *exchange) {
+// answered counts a request whose response is ready, and records its phases for OnSent. It returns the time that the request took.
+func (s *Server) answered(e *exchange) (took time.Duration) {
 	now := s.o.Now()
-	s.metrics.request(e.api.key, now.Sub(e.Received))
+	took = now.Sub(e.Received)
+	s.metrics.request(e.api.key, took)
 	least := time.Duration(s.slow.least.Load())
 	if least <= 0 || e.api.waits {
-		return
+		return took
 	}
 	x := e.Exchange
 	x.Answered = now
@@ -41,6 +42,7 @@ func (s *Server) answered(e *exchange) {
 	x.Notes = [3]int64{int64(e.api.key)<<16 | int64(version), int64(e.started.Sub(x.Received)), int64(e.waited)}
 	p := phasesOf(x, now)
 	x.Tell = p.queue+p.work >= least || p.read >= least
+	return took
 }
 
 func phasesOf(x *netio.Exchange, sent time.Time) phases {

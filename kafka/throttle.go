@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"time"
+
 	"millrace/meta/cluster"
 	"millrace/node/quota"
 )
@@ -26,19 +28,22 @@ func (c *conn) throttle(rate cluster.QuotaKey, value float64) int32 {
 	}
 	t := quota.Throttle{Wait: c.quota.Record(rate, value), Quota: rate}
 	t.Add(c.quota.Record(cluster.RequestPercentage, 0), cluster.RequestPercentage)
-	c.mute(t)
+	if added := c.mute(t); added > 0 && rate == cluster.ProducerByteRate {
+		c.loop.produceTime.throttle.Add(added.Microseconds())
+	}
 	return t.Milliseconds()
 }
 
-// mute stops reading from the connection for the throttle time.
-func (c *conn) mute(t quota.Throttle) {
+// mute stops reading from the connection for the throttle time, and returns by how much that prolongs an earlier mute.
+func (c *conn) mute(t quota.Throttle) (added time.Duration) {
 	if t.Wait <= 0 {
-		return
+		return 0
 	}
 	m := &c.loop.server.metrics.Throttled[t.Quota]
 	m.Count.Add(1)
 	m.Micros.Add(t.Wait.Microseconds())
-	c.net.Mute(t.Wait)
+	c.client.Throttled(t, c.quota)
+	return c.net.Mute(t.Wait)
 }
 
 // overQuota reports whether a fetch is answered without records.

@@ -16,8 +16,6 @@ const (
 
 // balancer places and moves the connections of a server with Options.ByLoad.
 type balancer struct {
-	began time.Time
-
 	mu    sync.Mutex
 	rules *balance.Balancer
 }
@@ -26,37 +24,81 @@ func newBalancer(o *Options) *balancer {
 	if !o.ByLoad || o.Loops == 1 {
 		return nil
 	}
-	return &balancer{began: time.Now(), rules: balance.New(o.Loops, o.Thresholds.LoopBusy)}
+	return &balancer{rules: balance.New(o.Loops, o.Thresholds.LoopBusy)}
 }
 
-func (b *balancer) now() time.Duration { return time.Since(b.began) }
+// uptime is the clock of the meters and the balancer.
+func (s *Server) uptime() time.Duration { return time.Since(s.began) }
 
-func (b *balancer) place() int {
+func (b *balancer) place(now time.Duration) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.rules.Place(b.now())
+	return b.rules.Place(now)
 }
 
 // meter sums the time that a loop has worked in the current period.
 type meter struct{ since, worked time.Duration }
 
-// account counts an event that began at a time, and rebalances at the end of a period.
+// Named is a Conn.State that knows whose connection it is.
+type Named interface {
+	// Name is called on the connection's loop.
+	Name() (user, client string)
+}
+
+// account counts an event that began at a time. At the end of a period it publishes the load, and rebalances.
 func (l *Loop) account(began time.Duration) {
-	b, m := l.server.balancer, &l.meter
-	now := b.now()
+	m, now := &l.meter, l.server.uptime()
 	m.worked += now - began + eventCost
-	if elapsed := now - m.since; elapsed >= balance.Period {
-		l.rebalance(now, elapsed)
-		*m = meter{since: now}
-		l.settle()
-		l.runDeferred()
+	elapsed := now - m.since
+	if elapsed < balance.Period {
+		return
 	}
+
+	total := l.publishLoad(elapsed)
+	if l.server.balancer != nil {
+		l.rebalance(now, elapsed, total)
+	}
+	*m = meter{since: now}
+	l.settle()
+	l.runDeferred()
+}
+
+// publishLoad adds a period to the loop's metrics, and returns the work of all connections in it.
+func (l *Loop) publishLoad(elapsed time.Duration) (total float64) {
+	var load LoopLoad
+	var busiest *Conn
+	var most float32
+	l.idle.eachYounger(l.now(), elapsed, func(c *Conn) {
+		load.Connections++
+		total += float64(c.work)
+		if c.work > most {
+			busiest, most = c, c.work
+		}
+		if l.server.balancer == nil { // Otherwise rebalance needs the work, and resets it.
+			c.work = 0
+		}
+	})
+
+	m := &l.server.metrics.Loops[l.index]
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.load.Busy += min(l.meter.worked, elapsed)
+	if busiest == nil {
+		return 0
+	}
+
+	load.Busy = m.load.Busy
+	load.BusiestShare = float64(most) / total
+	if named, ok := busiest.State.(Named); ok {
+		load.BusiestUser, load.BusiestClient = named.Name()
+	}
+	m.load = load
+	return total
 }
 
 // rebalance reports the loop's load, and sends away as many of the connections that were active in the period as it is asked to.
-func (l *Loop) rebalance(now, elapsed time.Duration) {
-	b, total := l.server.balancer, 0.0
-	l.idle.eachYounger(l.now(), elapsed, func(c *Conn) { total += float64(c.work) })
+func (l *Loop) rebalance(now, elapsed time.Duration, total float64) {
+	b := l.server.balancer
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	move := b.rules.Report(l.index, now, min(float64(l.meter.worked)/float64(elapsed), 1))

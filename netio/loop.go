@@ -177,11 +177,7 @@ func (l *Loop) SetTimer(h Handler, at time.Time) { l.timer.setHandler(h, at) }
 
 // run serves events until the server stops.
 func (l *Loop) run() {
-	serve := l.onEvent
-	if l.server.balancer != nil {
-		serve = l.onTimedEvent
-	}
-	if err := l.poller.Polling(serve); err != nil && !l.stopping {
+	if err := l.poller.Polling(l.onTimedEvent); err != nil && !l.stopping {
 		panic("netio: event loop failed: " + err.Error()) // a bad epoll descriptor: our bug
 	}
 	l.endSources()
@@ -189,7 +185,7 @@ func (l *Loop) run() {
 
 // onTimedEvent is onEvent that also measures the loop's load.
 func (l *Loop) onTimedEvent(fd int, event netpoll.IOEvent, flags netpoll.IOFlags) error {
-	began := l.server.balancer.now()
+	began := l.server.uptime()
 	err := l.onEvent(fd, event, flags)
 	if err == nil {
 		l.account(began)

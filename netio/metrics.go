@@ -1,7 +1,9 @@
 package netio
 
 import (
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"millrace/perf"
 )
@@ -95,6 +97,31 @@ type Metrics struct {
 
 	// ByListener holds the gauge of open connections for the name of each listener. The map does not change after Start.
 	ByListener map[string]*atomic.Int64
+	// Loops has an element for each event loop.
+	Loops []LoopMetrics
+}
+
+// LoopLoad is what an event loop has done. A loop with events updates it every balance.Period.
+type LoopLoad struct {
+	Busy time.Duration // The time that it has spent on events since its start.
+
+	// These describe the last period with traffic.
+	Connections                int     // That were active.
+	BusiestShare               float64 // The busiest connection's share of the work.
+	BusiestUser, BusiestClient string  // Set if that connection's State is Named.
+}
+
+// LoopMetrics holds the load of one event loop.
+type LoopMetrics struct {
+	mu   sync.Mutex
+	load LoopLoad
+}
+
+// Load returns the loop's latest figures.
+func (m *LoopMetrics) Load() LoopLoad {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.load
 }
 
 // Closed returns how many connections were closed for the cause.

@@ -14,17 +14,22 @@ const (
 // Mute stops reading requests from the connection for d, or longer if it is already muted for longer. Requests that were
 // already read are still delivered, and a partial frame is read to its end, so a muted connection holds no memory. Replies are
 // sent as usual. If the peer has stopped sending, the connection is read anyway, so that its close is not delayed.
-func (c *Conn) Mute(d time.Duration) {
+// It returns by how much the mute has become longer.
+func (c *Conn) Mute(d time.Duration) (added time.Duration) {
 	if d <= 0 || c.phase == phaseClosed {
-		return
+		return 0
 	}
 	l := c.loop
 	if !c.muted() {
 		l.muted = append(l.muted, c)
 		l.server.metrics.ConnectionsMuted.Add(1)
 	}
-	c.mutedUntil = max(c.mutedUntil, InstantOf(l.now().Add(d)))
+
+	now := InstantOf(l.now())
+	from := max(c.mutedUntil, now)
+	c.mutedUntil = max(from, now+Instant(d))
 	l.timer.unmuteIn(d)
+	return time.Duration(c.mutedUntil - from)
 }
 
 func (c *Conn) muted() bool { return c.mutedUntil != 0 }

@@ -17,6 +17,7 @@ import (
 // Server accepts connections and spreads them over event loops.
 type Server struct {
 	options   Options
+	began     time.Time
 	metrics   Metrics
 	budget    *budget
 	limits    *limits
@@ -48,7 +49,7 @@ func Start(o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{options: o, drained: make(chan struct{}, 1), balancer: newBalancer(&o)}
+	s := &Server{options: o, began: time.Now(), drained: make(chan struct{}, 1), balancer: newBalancer(&o)}
 	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
 	s.budget.overdraft = 2 * int64(min(o.SmallFrameBytes, smallReadBytes)) // the start of a frame, and a stash
@@ -75,6 +76,7 @@ func Start(o Options) (*Server, error) {
 
 func (s *Server) open() error {
 	period := min(max(min(s.options.IdleTimeout, s.options.SlowTimeout, s.options.HandshakeTimeout)/8, 5*time.Millisecond), time.Second)
+	s.metrics.Loops = make([]LoopMetrics, s.options.Loops)
 	for i := range s.options.Loops {
 		l, err := newLoop(s, i)
 		if err != nil {
@@ -183,7 +185,7 @@ func (s *Server) place() *Loop {
 	if s.balancer == nil {
 		return s.leastLoaded()
 	}
-	l := s.loops[s.balancer.place()]
+	l := s.loops[s.balancer.place(s.uptime())]
 	l.load.Add(1)
 	return l
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -34,31 +33,31 @@ const Others = "(others)"
 // MQTTClients is the client id under which all MQTT connections of a user count, since there may be millions.
 const MQTTClients = "(MQTT)"
 
-// Client holds the traffic totals of all connections that have used one client id.
-type Client struct {
-	ID            string // Truncated to 256 bytes, or Others.
-	Address       string // The host of the newest connection.
-	Connections   int
-	Requests      int64
-	ProducedBytes int64 // Size of the accepted batches, as on the wire.
-	FetchedBytes  int64 // Size of the batches sent.
-}
-
 // Flow counts the bytes between one client of one user and one topic.
 type Flow struct {
 	Produced, Fetched atomic.Int64 // as on the wire
 	Stored            atomic.Int64 // what was produced, as in one replica's log
+	Batches, Records  atomic.Int64 // produced by Kafka clients
+	// Decoded is the part of Produced that arrived compressed and was stored decompressed, and DecodedStored its part of Stored.
+	Decoded, DecodedStored atomic.Int64
+	// Backlog is the part of Fetched that may have come from the disk, because the client was behind.
+	Backlog atomic.Int64
+
+	heir *Flow // The flow that has taken over its counts. Guarded by Clients.mu.
 }
 
 type clientKey struct{ user, id string }
 
 type clientCounts struct {
 	clientKey
-	requests perf.Counter
+	requests  perf.Counter
+	throttles throttles
 
 	// Guarded by Clients.mu.
 	connections int
-	address     string // host:port
+	opened      int64         // connections so far
+	heir        *clientCounts // the entry that has taken over its counts
+	address     string        // host:port
 	joined      uint64
 	flows       map[model.TopicID]*Flow
 	versions    versionUses
@@ -135,6 +134,9 @@ func (c *Clients) Join(t *Tally, user string, id []byte, address string) {
 	if counts == nil {
 		counts = c.addLocked(key)
 	}
+	if t.counts == nil || t.user != user { // A connection that only changes its client id is not new.
+		counts.opened++
+	}
 	c.joins++
 	counts.connections, counts.address, counts.joined = counts.connections+1, address, c.joins
 	*t = Tally{clientKey: key, clients: c, counts: counts}
@@ -190,9 +192,9 @@ func (c *Clients) evictLocked(ofUser func(string) bool) {
 			continue
 		}
 		others := c.othersLocked(old.user)
-		others.rest.add(&old.rest)
+		others.inherit(old)
 		for topic, flow := range old.flows {
-			c.flowLocked(others, topic).add(flow)
+			c.flowLocked(others, topic).inherit(flow)
 		}
 		for use, v := range old.versions {
 			others.versions.add(use, v)
@@ -204,10 +206,26 @@ func (c *clientCounts) empty() bool {
 	return len(c.flows)+len(c.versions) == 0 && c.rest.Produced.Load()+c.rest.Fetched.Load() == 0
 }
 
-func (f *Flow) add(more *Flow) {
-	f.Produced.Add(more.Produced.Load())
-	f.Fetched.Add(more.Fetched.Load())
-	f.Stored.Add(more.Stored.Load())
+// inherit takes over the counts of an evicted entry, except those by topic and by version.
+func (c *clientCounts) inherit(old *clientCounts) {
+	old.heir = c
+	c.opened += old.opened
+	c.requests.Add(old.requests.Load())
+	c.throttles.inherit(&old.throttles)
+	c.rest.inherit(&old.rest)
+}
+
+// inherit takes over the counts of a flow that is freed.
+func (f *Flow) inherit(old *Flow) {
+	old.heir = f
+	f.Produced.Add(old.Produced.Load())
+	f.Fetched.Add(old.Fetched.Load())
+	f.Stored.Add(old.Stored.Load())
+	f.Batches.Add(old.Batches.Load())
+	f.Records.Add(old.Records.Load())
+	f.Decoded.Add(old.Decoded.Load())
+	f.DecodedStored.Add(old.DecodedStored.Load())
+	f.Backlog.Add(old.Backlog.Load())
 }
 
 func (c *Clients) flow(of *clientCounts, topic model.TopicID) *Flow {
@@ -233,44 +251,12 @@ func (c *Clients) forgetDeleted(d cluster.Delta) {
 	for _, counts := range c.byKey {
 		for topic, flow := range counts.flows {
 			if d.Image.TopicByID(topic) == nil {
-				counts.rest.add(flow)
+				counts.rest.inherit(flow)
 				delete(counts.flows, topic)
 				c.flows.Add(counts.user, -1)
 			}
 		}
 	}
-}
-
-// EachFlow visits all flows under a lock. The zero topic id stands for Others.
-func (c *Clients) EachFlow(visit func(user, client string, topic model.TopicID, flow *Flow)) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for key, counts := range c.byKey {
-		visit(key.user, key.id, model.TopicID{}, &counts.rest)
-		for topic, flow := range counts.flows {
-			visit(key.user, key.id, topic, flow)
-		}
-	}
-}
-
-// List returns the totals of Kafka's clients, sorted by id.
-func (c *Clients) List() []Client {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	byID := map[string]Client{}
-	for _, counts := range slices.SortedFunc(maps.Values(c.byKey), func(a, b *clientCounts) int { return cmp.Compare(a.joined, b.joined) }) {
-		if counts.id == MQTTClients && counts.address == "" {
-			continue
-		}
-		sum := byID[counts.id]
-		sum.ID, sum.Address = counts.id, HostOf(counts.address)
-		sum.Connections, sum.Requests = sum.Connections+counts.connections, sum.Requests+counts.requests.Load()
-		for _, flow := range slices.AppendSeq([]*Flow{&counts.rest}, maps.Values(counts.flows)) {
-			sum.ProducedBytes, sum.FetchedBytes = sum.ProducedBytes+flow.Produced.Load(), sum.FetchedBytes+flow.Fetched.Load()
-		}
-		byID[counts.id] = sum
-	}
-	return slices.SortedFunc(maps.Values(byID), func(a, b Client) int { return strings.Compare(a.ID, b.ID) })
 }
 
 // HostOf returns an address without its port.

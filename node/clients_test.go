@@ -20,11 +20,11 @@ func TestOneUserCannotTakeAllCounts(t *testing.T) {
 	clients.Join(&tally, "other", []byte("app"), "host:2")
 	tally.Flow(model.TopicID{2}).Produced.Add(7)
 	var flows, greedy, other int64
-	clients.EachFlow(func(user, client string, topic model.TopicID, flow *Flow) {
+	eachFlow(&clients, func(user, client string, topic model.TopicID, flow FlowCounts) {
 		if flows++; user == "greedy" {
-			greedy += flow.Produced.Load()
+			greedy += flow.Produced
 		} else if client == "app" && topic == (model.TopicID{2}) {
-			other += flow.Produced.Load()
+			other += flow.Produced
 		}
 	})
 	if flows > flowsMax+clientsMax+3 || greedy != 2*clientsMax*50 || other != 7 {

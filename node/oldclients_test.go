@@ -52,12 +52,12 @@ func TestManyClientIDsEraseNoTotals(t *testing.T) {
 		write("anna", fmt.Sprint(i))
 	}
 	totals := map[string]int64{}
-	clients.EachFlow(func(user, client string, topic model.TopicID, flow *Flow) {
+	eachFlow(&clients, func(user, client string, topic model.TopicID, flow FlowCounts) {
 		if user == "bob" {
 			user = client
 		}
 		if topic == (model.TopicID{1}) {
-			totals[user] += flow.Produced.Load()
+			totals[user] += flow.Produced
 		}
 	})
 	if totals["nightly"] != 1 || totals["anna"] != 3*clientsMax {

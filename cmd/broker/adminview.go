@@ -78,6 +78,7 @@ func (b *Broker) showAdmin() error {
 		admin.Tier(b.node.Tier),
 		admin.Mirror(b.mirror),
 		admin.Net(b.net.Metrics()),
+		admin.Load(source),
 		admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
 		admin.Limits(b.config, b.dirs.Disks),
 		admin.Budgets(b.budgets()),

@@ -236,6 +236,9 @@ func (b *busiest) writeSummary(out io.Writer) {
 	escape.Fprintf(out, "in %s/s, out %s/s, %s requests/s, produce p99 %s, %s CPUs, %s memory\n",
 		sizeOf(figure("produced_bytes_per_second")), sizeOf(figure("fetched_bytes_per_second")), rateOf(figure("requests_per_second")),
 		knownAs(figure("produce_p99_seconds"), milliseconds), knownAs(figure("cpus"), fixed), sizeOf(figure("memory_bytes")))
+	if host, loop := figure("host_cpu_ratio"), figure("loop_ratio"); host != nil && loop != nil {
+		fmt.Fprintf(out, "host CPU %.0f %% busy with all processes, busiest event loop %.0f %%\n", *host*100, *loop*100)
+	}
 	if m := b.MQTT; m != nil {
 		escape.Fprintf(out, "MQTT: %s, %s (%d offline), %s, %d queued, lag %d, in %s/s, out %s/s\n",
 			count(m.Clients, "client"), count(m.Sessions, "session"),

@@ -52,6 +52,7 @@ func (m *meter) await(rate cluster.QuotaKey, wait time.Duration) {
 		return
 	}
 	was := m.quota
+	m.conn.tally().Throttled(quota.Throttle{Wait: min(wait, quotaRecheck), Quota: rate}, was)
 	m.conn.hub.loop.After(min(wait, quotaRecheck), func() {
 		wait -= quotaRecheck
 		m.refresh()

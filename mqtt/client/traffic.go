@@ -16,14 +16,17 @@ type tallies struct {
 }
 
 // flow returns the counts of the client's user in a feed's topic.
-func (c *Conn) flow(f *topics.Feed) *node.Flow {
+func (c *Conn) flow(f *topics.Feed) *node.Flow { return c.tally().Flow(f.ID.Topic) }
+
+// tally returns the counts of the client's user.
+func (c *Conn) tally() *node.Tally {
 	t, user := &c.hub.tallies, c.user.User()
 	if t.last == nil || t.user != user {
 		if t.user, t.last = user, t.byUser[user]; t.last == nil {
 			t.join(&c.hub.loop.Node.Clients)
 		}
 	}
-	return t.last.Flow(f.ID.Topic)
+	return t.last
 }
 
 func (t *tallies) join(clients *node.Clients) {

@@ -237,6 +237,14 @@ func (c *Client) Mutate(partitions int, strict bool) (wait time.Duration, ok boo
 	return c.meters[cluster.ControllerMutationRate].take(float64(partitions), strict)
 }
 
+// Rule returns the entity whose quota applies, and its limit, which is 0 if there is none.
+func (c *Client) Rule(quota cluster.QuotaKey) (rule cluster.QuotaEntity, limit float64) {
+	if c == nil {
+		return rule, 0
+	}
+	return c.rules.find(quota, c.user, c.id)
+}
+
 // Has reports whether a quota applies.
 func (c *Client) Has(quota cluster.QuotaKey) bool { return c != nil && c.meters[quota] != nil }
 

@@ -42,17 +42,39 @@ func IdleTime(cpus []int) time.Duration {
 	return idleTime(string(raw), cpus)
 }
 
-func idleTime(stat string, cpus []int) (idle time.Duration) {
+// StolenTime returns how long the hypervisor has kept the given CPUs from running.
+func StolenTime(cpus []int) time.Duration {
+	raw, _ := os.ReadFile("/proc/stat")
+	return sumColumns(string(raw), cpus, 8, 9)
+}
+
+// idleTime sums the columns idle and iowait.
+func idleTime(stat string, cpus []int) time.Duration { return sumColumns(stat, cpus, 4, 6) }
+
+func sumColumns(stat string, cpus []int, from, to int) (total time.Duration) {
 	for line := range strings.Lines(stat) {
 		fields := strings.Fields(line)
-		if len(fields) < 6 || !strings.HasPrefix(fields[0], "cpu") {
+		if len(fields) < to || !strings.HasPrefix(fields[0], "cpu") {
 			continue
 		}
 		if n, err := strconv.Atoi(fields[0][len("cpu"):]); err == nil && slices.Contains(cpus, n) {
-			idle += sum(fields[4:6], tick) // idle and iowait
+			total += sum(fields[from:to], tick)
 		}
 	}
-	return idle
+	return total
+}
+
+// OwnRunQueueTimes returns how long each thread of this process has been runnable without a CPU, by id.
+func OwnRunQueueTimes() map[string]time.Duration {
+	threads, _ := os.ReadDir("/proc/self/task")
+	all := map[string]time.Duration{}
+	for _, thread := range threads {
+		raw, _ := os.ReadFile("/proc/self/task/" + thread.Name() + "/schedstat")
+		if fields := strings.Fields(string(raw)); len(fields) > 1 {
+			all[thread.Name()] = sum(fields[1:2], time.Nanosecond)
+		}
+	}
+	return all
 }
 
 // DiskTime returns how long the device that holds a directory has had requests in flight. It is 0 for a file system
@@ -62,7 +84,12 @@ func DiskTime(dir string) time.Duration {
 	if unix.Stat(dir, &stat) != nil {
 		return 0
 	}
-	raw, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))))
+	return DeviceTime(uint64(stat.Dev))
+}
+
+// DeviceTime is DiskTime for a device number. It does not wait for the device.
+func DeviceTime(device uint64) time.Duration {
+	raw, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
 	if fields := strings.Fields(string(raw)); len(fields) > 9 {
 		return sum(fields[9:10], time.Millisecond)
 	}

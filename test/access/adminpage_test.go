@@ -118,6 +118,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/mirror":            {"describe cluster", ""},
 	"GET /api/mqtt":              {"describe cluster", ""},
 	"GET /api/traffic":           {"describe cluster", ""},
+	"GET /api/diagnosis":         {"describe cluster", "?seconds=1"},
 	"GET /api/old-clients":       {"describe cluster", ""},
 	"GET /api/clients":           {"describe cluster", ""},
 	"GET /api/users":             {"describe cluster", ""},
