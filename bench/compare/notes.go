@@ -13,6 +13,7 @@ const whoMax = 3
 
 // explain puts the rows and the starts into words.
 func (r *Report) explain() {
+	r.Warnings = r.warnings()
 	r.Notes, r.Differences = r.notes(), r.differences()
 	r.Summary = r.summary()
 }
@@ -28,29 +29,11 @@ func (r *Report) Rounds() (n int) {
 // LoadOnly reports whether both sides were already running, so that the host is only known to have run the load.
 func (r *Report) LoadOnly() bool { return !r.Brokers[0].Owned && !r.Brokers[1].Owned }
 
-// failures names the starts that failed.
-func (r *Report) failures() (lines []string) {
-	for _, s := range r.Failures {
-		lines = append(lines, fmt.Sprintf("%s failed in round %d, after %.0f s: %s", r.Brokers[s.Side].Name, s.Round, s.Seconds, s.Failure))
-	}
-	return lines
-}
-
-// notes returns the caveats that are printed with the table.
+// notes returns the warnings, and then the caveats that are printed below the table.
 func (r *Report) notes() []string {
-	var notes []string
-	if a, b := r.layouts(); r.unlike() {
-		notes = append(notes, fmt.Sprintf("WARNING, the sides are not alike: %s has %s, but %s has %s; "+
-			"compare equal numbers of brokers, and give --replication-factor", r.Brokers[0].Name, a, r.Brokers[1].Name, b))
-	} else if a != "" && b != "" {
+	notes := r.warnings()
+	if a, b := r.layouts(); a != "" && a == b {
 		notes = append(notes, "each side has "+a)
-	}
-	notes = append(notes, r.failures()...)
-	if r.Rounds() < RoundsMin {
-		notes = append(notes, fmt.Sprintf("too few rounds for a verdict: %d of at least %d; 7 are usual", r.Rounds(), RoundsMin))
-	}
-	if !r.Complete {
-		notes = append(notes, fmt.Sprintf("not complete: %d of %d starts", len(r.Starts), len(r.Plan.steps())))
 	}
 	if r.Plan.Scale < 1 {
 		notes = append(notes, fmt.Sprintf("each part ran %.3g %% of the bytes or the time of the full workload", r.Plan.Scale*100))

@@ -15,7 +15,7 @@ func TestUnlikeSidesAreNamed(t *testing.T) {
 			result := &bench.Result{Brokers: 3, Replicas: n, Parts: []*bench.Figures{{Durability: "written"}}}
 			r.Starts = append(r.Starts, Start{Side: side, Results: []*bench.Result{result}})
 		}
-		if !strings.Contains(r.notes()[0], note) || !strings.Contains(r.Durability()[0], durability) {
+		if !strings.Contains(strings.Join(r.notes(), "\n"), note) || !strings.Contains(r.Durability()[0], durability) {
 			t.Errorf("%q, %q", r.notes(), r.Durability())
 		}
 	}

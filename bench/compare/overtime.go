@@ -1,7 +1,6 @@
 package compare
 
 import (
-	"bytes"
 	"fmt"
 	"html/template"
 	"math"
@@ -35,13 +34,6 @@ const runPageText = `<!DOCTYPE html>
 
 // RunPage returns a self-contained page of one run: its verdicts, charts over time, and its figures as text.
 func RunPage(r *bench.Result, verdicts []string, figures string) ([]byte, error) {
-	t, err := template.New("page").Parse(pageText)
-	if err == nil {
-		t, err = t.New("run").Parse(runPageText)
-	}
-	if err != nil {
-		return nil, err
-	}
 	p := page{Title: r.Summary, Subtitle: r.Ended.Format("2 January 2006 15:04 MST") + "; " + r.Broker, Banners: verdicts,
 		Notes: []string{figures}}
 	for n, f := range r.Parts {
@@ -58,9 +50,7 @@ func RunPage(r *bench.Result, verdicts []string, figures string) ([]byte, error)
 		}
 		p.Sections = append(p.Sections, s)
 	}
-	var b bytes.Buffer
-	err = t.Execute(&b, p)
-	return b.Bytes(), err
+	return Render(runPageText, p)
 }
 
 // overTime charts both sides of each workload file.
@@ -143,7 +133,7 @@ func (s *section) chart(name, detail string, logarithmic bool, lines ...line) {
 		return
 	}
 	const top, bottom, right = curveTop + 18, curveHeight - curveBottom, curveWidth - curveRight
-	ticks, scale, label := linearTicks(high), func(v float64) float64 { return v }, shortNumber
+	ticks, scale, label := LinearTicks(high), func(v float64) float64 { return v }, shortNumber
 	if logarithmic {
 		ticks, scale, label = decades(low, high), math.Log10, milliseconds
 	}
@@ -157,7 +147,7 @@ func (s *section) chart(name, detail string, logarithmic bool, lines ...line) {
 		fmt.Fprintf(&b, `<line class="grid-line" x1="%.0f" x2="%.0f" y1="%.1f" y2="%.1f"></line>`+
 			`<text class="axis" x="%.0f" y="%.1f" text-anchor="end">%s</text>`, curveLeft, right, y(v), y(v), curveLeft-6, y(v)+4, label(v))
 	}
-	for _, seconds := range linearTicks(end) {
+	for _, seconds := range LinearTicks(end) {
 		if seconds <= end*1.01 {
 			fmt.Fprintf(&b, `<text class="axis" x="%.1f" y="%.0f" text-anchor="middle">%g s</text>`, x(seconds), curveHeight-6, float32(seconds))
 		}
@@ -178,8 +168,8 @@ func (s *section) chart(name, detail string, logarithmic bool, lines ...line) {
 	s.Figures = append(s.Figures, figure{Name: name, Detail: detail, SVG: template.HTML(b.String())}) // All text was escaped above.
 }
 
-// linearTicks returns round values from 0 to at least high.
-func linearTicks(high float64) []float64 {
+// LinearTicks returns round values from 0 to at least high.
+func LinearTicks(high float64) []float64 {
 	high = max(high, 1)
 	step := math.Pow(10, math.Floor(math.Log10(high/5)))
 	for _, factor := range []float64{2, 2.5, 2} {

@@ -53,16 +53,21 @@ func (r *Report) WritePage(file string) error {
 	return Replace(file, raw)
 }
 
-func (r *Report) page() ([]byte, error) {
-	t, err := template.New("page").Parse(pageText)
+func (r *Report) page() ([]byte, error) { return Render(`{{template "comparison" .}}`, r.view()) }
+
+// Render executes the template of a page, which may use the "style" of a comparison's page.
+func Render(text string, data any) ([]byte, error) {
+	t, err := template.New("comparison").Parse(pageText)
+	if err == nil {
+		t, err = t.New("page").Parse(text)
+	}
 	if err != nil {
 		return nil, err
 	}
+
 	var b bytes.Buffer
-	if err := t.Execute(&b, r.view()); err != nil {
-		return nil, err
-	}
-	return b.Bytes(), nil
+	err = t.Execute(&b, data)
+	return b.Bytes(), err
 }
 
 func (r *Report) view() page {
@@ -72,14 +77,8 @@ func (r *Report) view() page {
 		Subtitle: fmt.Sprintf("%s; %s, %d CPUs, Linux %s",
 			r.Ended.Format("2 January 2006 15:04 MST"), r.Host.CPU, r.Host.CPUs, r.Host.Kernel),
 		A: a.Title(), B: b.Title(), NameA: a.Name, NameB: b.Name,
-		Summary: r.Summary, Differences: r.Differences, Banners: r.failures(), Sections: r.sections(), Facts: r.facts(),
+		Summary: r.Summary, Differences: r.Differences, Banners: r.Warnings, Sections: r.sections(), Facts: r.facts(),
 		Configurations: []fact{{a.Name, "# " + a.Command + "\n" + a.Configuration}, {b.Name, "# " + b.Command + "\n" + b.Configuration}},
-	}
-	if r.Rounds() < RoundsMin {
-		p.Banners = append(p.Banners, counted(r.Rounds(), "round")+": too few for a verdict. The differences shown may be due to chance.")
-	}
-	if !r.Complete {
-		p.Banners = append(p.Banners, "This comparison is not complete.")
 	}
 	for _, row := range r.Rows {
 		class := ""
@@ -95,7 +94,7 @@ func (r *Report) view() page {
 	p.Notes = append(p.Notes, "A difference counts if the Mann-Whitney U test finds it significant (p below 0.05) and it exceeds "+
 		"the usual noise: 10 % for CPU time and memory, 5 % for bytes, 15 % for the rest. If the ratios of the pairs vary by more than "+
 		"20 %, it counts only when all pairs agree.")
-	p.Notes = append(p.Notes, r.Notes...)
+	p.Notes = append(p.Notes, r.Footnotes()...)
 	return p
 }
 

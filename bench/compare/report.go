@@ -42,6 +42,7 @@ type Report struct {
 	Failures    []Start   `json:"failures,omitempty"` // Starts that failed under load. No row counts them.
 	Rows        []Row     `json:"rows"`               // Recomputed from Starts on each save.
 	Latencies   []Curve   `json:"latencies"`
+	Warnings    []string  `json:"warnings"` // What makes the result invalid. Notes begins with the same.
 	Notes       []string  `json:"notes"`
 	Summary     []string  `json:"summary"`     // The load, the gains and the losses, in a sentence each.
 	Differences []string  `json:"differences"` // How the conditions of the sides differed.

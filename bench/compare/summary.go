@@ -53,14 +53,20 @@ func (r *Report) loadSentence() string {
 	}
 	text := fmt.Sprintf("%s and %s each ran %s, in %s", r.Brokers[0].Name, r.Brokers[1].Name, load, counted(r.Rounds(), "round"))
 	for side, b := range r.Brokers {
-		missed := 0
+		missed, busy := 0, 0
 		for _, f := range r.parts(side) {
 			if f.Carried != nil && !*f.Carried {
 				missed++
+				if f.GeneratorLimit() != "" {
+					busy++
+				}
 			}
 		}
 		if missed > 0 {
 			text += fmt.Sprintf("; %s did not carry the load in %s", b.Name, counted(missed, "run"))
+		}
+		if busy > 0 {
+			text += fmt.Sprintf(" (%d on a busy host)", busy)
 		}
 	}
 	return text + "."

@@ -50,6 +50,10 @@ func (r *Report) Chart() []byte {
 	}
 	var body strings.Builder
 	y := chartTop
+	for _, warning := range r.Warnings {
+		fmt.Fprintf(&body, `<text x="%.0f" y="%.0f">%s</text>`+"\n", chartMargin, y+10, escaped(cut("Warning: "+warning, chartTextLine)))
+		y += chartFoot
+	}
 	for _, p := range panels {
 		rows := r.charted(p.metric)
 		if len(rows) == 0 {

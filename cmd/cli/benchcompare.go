@@ -374,8 +374,15 @@ func compareLine(p compare.Progress) string {
 		p.Round, p.Rounds, p.Placement, p.Broker, statusLine(p.Run), p.Left.Round(time.Second))
 }
 
-// printCompare prints the table of results, its notes and the paths of the report files.
+// printCompare prints what puts the result in doubt, then the table, its notes and the paths of the report files.
 func (a *App) printCompare(r *compare.Report, out string) error {
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(a.Out, escape.Text("WARNING, "+warning))
+	}
+	for _, d := range r.Differences {
+		fmt.Fprintln(a.Out, escape.Text("the sides differ: "+d))
+	}
+
 	h := r.Host
 	host := fmt.Sprintf("%s, %d CPUs, Linux %s", h.CPU, h.CPUs, h.Kernel)
 	if r.LoadOnly() {
@@ -404,11 +411,8 @@ func (a *App) printCompare(r *compare.Report, out string) error {
 	for _, d := range r.Durability() {
 		lines = append(lines, "acknowledged means, "+d)
 	}
-	for _, n := range r.Notes {
+	for _, n := range r.Footnotes() {
 		lines = append(lines, "note: "+n)
-	}
-	for _, d := range r.Differences {
-		lines = append(lines, "the sides differ: "+d)
 	}
 	lines = append(append(lines, ""), r.Summary...)
 	lines = append(lines, "wrote "+filepath.Join(out, compare.ReportFile)+", "+compare.PageFile+" and "+compare.ChartFile)

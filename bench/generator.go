@@ -1,0 +1,37 @@
+package bench
+
+import "fmt"
+
+const (
+	// generatorBusy is the utilization from which the load generator has to wait for a CPU.
+	generatorBusy = 0.9
+	// lateMsMin is more than a quiet host delays a timer.
+	lateMsMin = 5
+)
+
+// GeneratorLimit says how the load generator or its host distorted the figures, or returns "" if nothing suggests that.
+func (f *Figures) GeneratorLimit() string {
+	paced := f.Settings.Rate > 0
+	for _, g := range f.Generators {
+		own := ratio(g.CPU, g.CPUs)
+		switch {
+		case paced && own >= generatorBusy:
+			return fmt.Sprintf("the load generator used %.0f %% of its CPUs", 100*own)
+		case g.HostBusy < generatorBusy:
+		case paced:
+			return fmt.Sprintf("the load generator's host was %.0f %% busy", 100*g.HostBusy)
+		case f.Broker != nil:
+			// A load without a fixed rate is meant to fill the host, and the kernel's writeback counts as others' work.
+			if others := g.HostBusy - own - ratio(f.Broker.CPUSeconds, f.Seconds*g.CPUs); others > 0.5 {
+				return fmt.Sprintf("other processes took %.0f %% of the host's CPUs", 100*others)
+			}
+		}
+	}
+
+	// A slow broker also delays sending, once buffers or windows are full. But the wait in those then adds to the latency.
+	late := latencyOf(f.Latencies, SendAfterDue).P99
+	if late > lateMsMin && late > 0.9*(latencyOf(f.Latencies, Produce).P99-float64(f.Settings.Linger.Milliseconds())) {
+		return fmt.Sprintf("the load generator sent 1 %% of the load %.0f ms late or more", late)
+	}
+	return ""
+}
