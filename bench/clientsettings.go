@@ -28,6 +28,9 @@ type ClientSettings struct {
 	Rack                string `json:"rack,omitempty"`
 }
 
+// FetchWaitMsDefault is the default of fetch.max.wait.ms.
+const FetchWaitMsDefault = 500
+
 const (
 	// batchOverheadBytes is more than a batch of one record adds to its value.
 	batchOverheadBytes = 512
@@ -112,7 +115,7 @@ func (s *Settings) setClients(settings map[string]string, given []string) error 
 
 // batchBytes is the size limit of a batch. As in the Java client, a larger record gets a batch of its own.
 func (s *Settings) batchBytes() int {
-	return max(cmp.Or(s.Client.BatchBytes, 1_000_012), s.Size+batchOverheadBytes)
+	return max(cmp.Or(s.Client.BatchBytes, 1_000_012), max(s.Size, s.SizeMax)+batchOverheadBytes)
 }
 
 // timeoutOptions make a client wait request.timeout.ms for the answer to a produce request. franz-go waits for the sum of the time
@@ -129,7 +132,7 @@ func (s *Settings) producerOptions() []kgo.Opt {
 	acks := map[int]kgo.Acks{-1: kgo.AllISRAcks(), 0: kgo.NoAck(), 1: kgo.LeaderAck()}
 	options := []kgo.Opt{kgo.ProducerLinger(s.Linger), kgo.ProducerBatchCompression(clientCodec(s.Codec)), kgo.RequiredAcks(acks[s.Acks]),
 		kgo.ProducerBatchMaxBytes(int32(s.batchBytes())),
-		kgo.MaxBufferedBytes(max(cmp.Or(s.Client.BufferBytes, 32<<20), s.Size+batchOverheadBytes))}
+		kgo.MaxBufferedBytes(max(cmp.Or(s.Client.BufferBytes, 32<<20), max(s.Size, s.SizeMax)+batchOverheadBytes))}
 	if !s.Idempotent {
 		options = append(options, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(s.Window))
 	}
@@ -143,7 +146,7 @@ func (s *Settings) consumerOptions() []kgo.Opt {
 		commit = min(commit, backlogEvery) // The committed offsets tell when it is drained.
 	}
 	options := []kgo.Opt{kgo.Balancers(kgo.RangeBalancer()), kgo.AutoCommitInterval(commit), kgo.Rack(c.Rack),
-		kgo.FetchMaxWait(time.Duration(cmp.Or(c.FetchWaitMs, 500)) * time.Millisecond), kgo.FetchMinBytes(int32(max(c.FetchMinBytes, 1))),
+		kgo.FetchMaxWait(time.Duration(cmp.Or(c.FetchWaitMs, FetchWaitMsDefault)) * time.Millisecond), kgo.FetchMinBytes(int32(max(c.FetchMinBytes, 1))),
 		kgo.FetchMaxBytes(int32(cmp.Or(c.FetchMaxBytes, 50<<20))), kgo.FetchMaxPartitionBytes(int32(cmp.Or(c.PartitionFetchBytes, 1<<20))),
 		kgo.BrokerMaxReadBytes(256 << 20)}
 	if c.ReadCommitted {

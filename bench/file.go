@@ -35,6 +35,7 @@ const (
 type workloadFile struct {
 	omb.Workload
 	payload []byte   // The content of PayloadFile, or nil if that was not found.
+	sample  [][]byte // The values from UseSample, or nil.
 	ignored []string // Its unknown keys.
 }
 
@@ -95,6 +96,9 @@ func (f *workloadFile) readPayload(dir string) error {
 
 // values returns the records' values, which are the same in every process.
 func (f *workloadFile) values(size int) [][]byte {
+	if f.sample != nil {
+		return f.sample
+	}
 	if f.payload != nil {
 		return [][]byte{f.payload}
 	}
@@ -152,7 +156,11 @@ func (o *Options) Fingerprint() string {
 	parts, _ := o.Settled()
 	f := o.File.file
 	described, _ := json.Marshal([]any{parts, f.payload, f.Pool, f.RandomRatio, o.Replicas, o.TopicConfigs, o.Processes, o.interval()})
-	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(described))
+	sum := crc32.ChecksumIEEE(described)
+	for _, value := range f.sample {
+		sum = crc32.Update(sum, crc32.IEEETable, value)
+	}
+	return fmt.Sprintf("%08x", sum)
 }
 
 func runFile(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {

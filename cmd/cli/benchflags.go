@@ -21,13 +21,13 @@ import (
 	"millrace/cmd/clientconfig"
 )
 
-// workloadFlags change a workload, in bench run and bench compare.
+// workloadFlags change a workload, in bench run, bench compare and tune.
 type workloadFlags struct {
 	settings              bench.Settings
 	bytes, backlog, acks  string
 	replicas              int
 	topicConfigs, clients []string
-	driver                string
+	driver, sample        string
 	wholePool, lenient    bool
 	servers               []string       // Those of the driver file; set by apply.
 	overrides             *pflag.FlagSet // The flags that stand for a field of settings.
@@ -49,6 +49,7 @@ func (f *workloadFlags) add(flags *pflag.FlagSet) {
 	flags.IntVar(&f.replicas, "replication-factor", 0, "replicas of each partition; the cluster's default if not given")
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil, "KEY=VALUE of a config of the topics; repeatable")
 	flags.StringArrayVar(&f.clients, "client-set", nil, "KEY=VALUE of a producer or consumer setting, such as linger.ms=5; repeatable")
+	flags.StringVar(&f.sample, "sample", "", "text `FILE` of real records, one on each line, from which a file's values are drawn")
 	flags.BoolVar(&f.wholePool, "whole-pool", false, "draw each value at random from a file's whole payload pool")
 	flags.BoolVar(&f.lenient, "ignore-unknown-keys", false, "skip the keys of a workload file that mean nothing here")
 	flags.StringVar(&f.driver, "driver", "",
@@ -57,7 +58,7 @@ func (f *workloadFlags) add(flags *pflag.FlagSet) {
 
 // fileFlag returns a flag that was given although it needs a workload file, or "".
 func fileFlag(flags *pflag.FlagSet) string {
-	for _, name := range []string{"driver", "whole-pool", "ignore-unknown-keys"} {
+	for _, name := range []string{"driver", "sample", "whole-pool", "ignore-unknown-keys"} {
 		if flags.Changed(name) {
 			return name
 		}
@@ -87,6 +88,15 @@ func (f *workloadFlags) apply(flags *pflag.FlagSet, o *bench.Options) (err error
 		}
 	})
 	o.Settings, o.Replicas, o.WholePool = f.settings, f.replicas, f.wholePool
+	if flags.Changed("sample") {
+		if f.sample == "" {
+			return usagef("--sample is empty: name a file or leave it out")
+		}
+		if flags.Changed("size") {
+			return usagef("--size does not apply with --sample, whose records have their own sizes")
+		}
+		o.WholePool = true
+	}
 	if slices.Contains(o.Given, "bytes") {
 		o.Settings.Bytes, err = parseSize(f.bytes)
 		if err != nil {
@@ -132,6 +142,11 @@ func (f *workloadFlags) read(path string) (*bench.Workload, error) {
 		return nil, usagef("there is no workload %q, and no such file; millrace bench list shows the built-in ones", path)
 	case err != nil:
 		return nil, usagef("%w", err)
+	}
+	if f.sample != "" {
+		if err := w.UseSample(f.sample); err != nil {
+			return nil, usagef("--sample: %w", err)
+		}
 	}
 	return w, nil
 }

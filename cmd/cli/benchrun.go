@@ -103,6 +103,9 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *runFlags) error {
 	if f.load.driver != "" {
 		changed.WriteString(" --driver " + f.load.driver)
 	}
+	if f.load.sample != "" {
+		changed.WriteString(" --sample " + f.load.sample)
+	}
 	if f.load.wholePool {
 		changed.WriteString(" --whole-pool")
 	}
