@@ -64,6 +64,8 @@ type Options struct {
 	Scale float64
 	// FillBytes limits the backlog that F1 writes and then reads repeatedly. 0 means fillBytesMax.
 	FillBytes int64
+	// ColdMemory does without WarmPages, which can take longer than a short run.
+	ColdMemory bool
 	// Histograms keeps the histograms of latencies in the figures, to be pooled with those of other runs.
 	Histograms bool
 	// Probe, if not nil, runs during each warm-up, which is extended until it returns.
@@ -171,7 +173,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		}
 		r.part, r.number = w.partName(s), i+1
 		var figures []*Figures
-		if r.process != nil && !w.reads {
+		if r.process != nil && !w.reads && !o.ColdMemory {
 			if o.Progress != nil { // it may take a minute
 				o.Progress(Status{Workload: w.ID, Part: r.part, Number: r.number, Of: r.of, Phase: "warming memory", Left: -1})
 			}

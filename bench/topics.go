@@ -32,6 +32,9 @@ const (
 	namePrefix = "millrace-bench-"
 )
 
+// ErrNotDeleted is wrapped by the error of a run that has left topics behind.
+var ErrNotDeleted = errors.New("were not deleted")
+
 // admin creates and deletes topics, from one goroutine. Any goroutine may ask it about them.
 type admin struct {
 	client    *kgo.Client
@@ -267,7 +270,7 @@ func (a *admin) clean(ctx context.Context) error {
 		return nil
 	}
 	if !a.answers(ctx) {
-		return fmt.Errorf("topics %v were not deleted: the broker does not answer", a.made)
+		return fmt.Errorf("topics %v %w: the broker does not answer", a.made, ErrNotDeleted)
 	}
 	deleted, err := a.adm.DeleteTopics(ctx, a.made...)
 	for _, name := range a.made {
@@ -284,7 +287,7 @@ func (a *admin) clean(ctx context.Context) error {
 	}
 	a.made = left
 	if len(left) > 0 {
-		return fmt.Errorf("topics %v were not deleted: %w", left, errs[0])
+		return fmt.Errorf("topics %v %w: %w", left, ErrNotDeleted, errs[0])
 	}
 	return nil
 }

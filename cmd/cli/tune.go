@@ -30,14 +30,21 @@ type tuneFlags struct {
 	rounds             int
 	seconds            float64
 	asJSON, estimate   bool
+	file               tuneFileFlags
 }
 
 func (a *App) tuneCommand() *cobra.Command {
 	var f tuneFlags
 	cmd := &cobra.Command{
-		Use:   "tune",
-		Short: "Estimate the load that this host will carry, and find its best settings",
-		Long: `Estimate the load that a node on this host will carry, and find its best settings. The estimate follows from the
+		Use:   "tune [FILE]",
+		Short: "Find the best settings for your workload, or for this host",
+		Long: `With a workload file, search linger, batch size, codec, kept compression, partitions and fetch settings for the
+lowest cost at the file's rate, or for the highest rate, within --p99. Give the settings that you have today as flags.
+The trials run on a running cluster, in topics of their own, or on brokers that are started in --data-dir. Acks,
+replicas and idempotence stay as they are. A change is recommended only if it wins again in fresh alternating pairs.
+The search ends within --time, and Ctrl-C reports what it has. docs/tuning.md is the guide.
+
+Without a file, estimate the load that this host will carry, and find its best settings. The estimate follows from the
 disk's sustained speed and the broker's CPU cost; --estimate stops there, after about half a minute.
 
 The command goes on to measure the file system, memory and the loopback.
@@ -48,21 +55,35 @@ again in a second measurement. With several directories, each is measured and th
 All files go into a temporary directory in each --data-dir, which is removed at the end, even after Ctrl-C or a
 failure. No broker may run in --data-dir meanwhile. --out FILE writes the settings as a file for serve --config.
 docs/benchmarking.md explains the estimate, and docs/contributing/benchmarking.md the search.`,
-		Example: `  millrace tune --data-dir /var/lib/millrace --estimate
+		Example: `  millrace tune orders.yaml --data-dir /var/tmp --p99 100ms --sample orders.jsonl --codec lz4 --out tune.html
+  millrace tune orders.yaml --broker a:9092 --admin a:9644,b:9644,c:9644 --client-set linger.ms=5 --hold partitions
+  millrace tune --data-dir /var/lib/millrace --estimate
   millrace tune --data-dir /var/lib/millrace --out tuned.properties
   millrace tune --data-dir /var/lib/millrace --for durability --json > tune.json`,
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.tune(cmd, &f) },
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 1 {
+				return usagef("tune takes one workload file, not %q as well", args[1])
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				return a.tuneFile(cmd, args[0], &f)
+			}
+			return a.tune(cmd, &f)
+		},
 	}
 	flags := cmd.Flags()
 	flags.StringVarP(&f.dataDir, "data-dir", "d", "",
 		"directory on the disk that the broker will use, or several separated by commas; created temporarily if missing")
-	flags.StringVar(&f.goal, "for", string(tune.Throughput), "what to optimise for: throughput, latency or durability")
+	flags.StringVar(&f.goal, "for", string(tune.Throughput),
+		"with a file, cost (the default at a fixed rate) or throughput; without one, throughput, latency or durability")
 	flags.IntVar(&f.rounds, "rounds", 5, "broker starts with each setting, and as many with the defaults; a verdict needs at least 4")
 	flags.Float64Var(&f.seconds, "seconds", 2, "how long each workload is measured on each start")
-	flags.StringVarP(&f.out, "out", "o", "", "file to write the settings to; it must not exist")
+	flags.StringVarP(&f.out, "out", "o", "", "with a workload file, FILE.html for a page or FILE.json; without one, a new file for the settings")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	flags.BoolVar(&f.estimate, "estimate", false, "only estimate the load, and try no settings")
+	f.file.add(flags)
 	return cmd
 }
 
@@ -75,6 +96,9 @@ type tuned struct {
 
 func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 	if err := refuseEmpty(cmd, "data-dir", "out", "for"); err != nil {
+		return err
+	}
+	if err := refuseFlags(cmd, "needs a workload file: millrace tune FILE", f.file.names...); err != nil {
 		return err
 	}
 	if f.dataDir == "" {

@@ -40,7 +40,7 @@ func TestTuneUsage(t *testing.T) {
 	}
 	f("--data-dir DIR")
 	f("--data-dir is empty", "--data-dir", "")
-	f("takes no argument", "x")
+	f("takes a workload file", "x")
 	f(`--for "speed" must be one of`, "--data-dir", dir, "--for", "speed")
 	f("--rounds 0", "--data-dir", dir, "--rounds", "0")
 	f("--seconds 1000", "--data-dir", dir, "--seconds", "1000")

@@ -1,0 +1,71 @@
+package search
+
+// These are ratios of two costs. A first trial that gains less than gainPromising is dropped, and one that gains gainObvious is
+// believed. Between them a fresh pair decides, in which the gain must show again, and reach gainStep on average.
+const (
+	gainPromising = 1.03
+	gainStep      = 1.07
+	gainObvious   = 1.35
+)
+
+// beginCost measures the start, and again if it misses the bound: one stall of the host decides the p99 of a short trial.
+func (s *search) beginCost() error {
+	t, err := s.try(s.Start, s.Rate)
+	if err == nil && !s.holds(t) {
+		_, err = s.try(s.Start, s.Rate)
+	}
+	return err
+}
+
+// usuallyHolds reports whether a candidate has held the bound in at least half of its trials.
+func (s *search) usuallyHolds(c Candidate) bool {
+	trials := s.trialsOf(c)
+	return len(trials) > 0 && 2*count(trials, s.holds) >= len(trials)
+}
+
+// challengeCost makes c the best candidate if it is cheaper within the bound, or nearer to a bound that is not held yet.
+func (s *search) challengeCost(c Candidate) error {
+	first, err := s.try(c, s.Rate)
+	if err != nil || first.Refusal != "" {
+		return err
+	}
+
+	best := Typical(s.trialsOf(s.Best))
+	if !s.usuallyHolds(s.Best) {
+		if s.holds(first) || (first.P99Ms > 0 && first.P99Ms*gainObvious < best.P99Ms) {
+			s.Best = c
+		}
+		return nil
+	}
+
+	if first.cost() == 0 {
+		return nil // No record arrived.
+	}
+	gain := best.cost() / first.cost()
+	if gain < gainPromising {
+		return nil
+	}
+	if gain >= gainObvious && s.holds(first) {
+		s.Best = c
+		return nil
+	}
+	return s.rematch(c, gain)
+}
+
+// rematch measures a promising candidate next to the best one, since the host's speed drifts.
+func (s *search) rematch(c Candidate, firstGain float64) error {
+	second, err := s.try(c, s.Rate)
+	if err != nil || !s.usuallyHolds(c) || second.cost() == 0 {
+		return err
+	}
+	best, err := s.try(s.Best, s.Rate)
+	if err != nil {
+		return err
+	}
+
+	gain := best.cost() / second.cost()
+	if gain >= gainPromising && (firstGain+gain)/2 >= gainStep {
+		s.Best = c
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"millrace/bench"
+	"millrace/bench/tune/search"
+)
+
+const (
+	// cleanupTime is kept from the time limit for deleting the last topics and writing the report.
+	cleanupTime = 3 * time.Second
+	// A trial measures for a share of the time limit, so that more time buys both longer trials and more of them.
+	trialShare         = 100
+	trialMin, trialMax = 2 * time.Second, time.Minute
+	// recordsMin is the least that gives a trial a p99.
+	recordsMin = 100
+	// firstRateMax is where a search for the highest rate begins, unless the file's rate is lower.
+	firstRateMax = 20_000
+)
+
+// Options say what to tune.
+type Options struct {
+	Load    bench.Options // The file with its flags, and the access to a running cluster.
+	Brokers *Brokers      // If not nil, these are started and take the load.
+	Goal    search.Goal   // If empty, Cost for a fixed rate and Throughput otherwise.
+	Bound   time.Duration // on the p99
+	Limit   time.Duration // of the whole run
+	Held    []search.Dimension
+	Command string
+	Say     func(line string) // Gets a line for each trial.
+}
+
+var (
+	errTimeLimit   = errors.New("the time limit was reached")
+	errInterrupted = errors.New("interrupted")
+)
+
+// Run searches for the best settings. Invalid options are a *bench.UsageError. If it is cancelled or fails during the search, it
+// returns the report so far with the error. It leaves no topics, brokers or files.
+func Run(parent context.Context, o Options) (_ *Report, err error) {
+	l, err := newLab(o)
+	if err != nil {
+		return nil, &bench.UsageError{Err: err}
+	}
+	ctx, cancel := context.WithDeadline(parent, l.deadline)
+	defer cancel()
+	l.ctx = ctx
+
+	if o.Brokers != nil {
+		o.Say("starting the brokers")
+		c := new(cluster)
+		defer func() { err = c.stop(err) }()
+		if err := c.start(ctx, o.Brokers, &l.load); err != nil {
+			return nil, l.explain(err)
+		}
+	}
+
+	r := l.report
+	o.Say(fmt.Sprintf("searching for %s, for at most %v", r.Aim(), o.Limit))
+	if err := l.survey(); err != nil {
+		return nil, err
+	}
+	r.Result, err = search.Run(r.Problem, l)
+	if err == nil && r.Outcome == search.Unfinished {
+		err = l.tooShort()
+	}
+	r.Ended = time.Now().UTC()
+	r.explain()
+	return r, err
+}
+
+// newLab validates the options and fills in their defaults.
+func newLab(o Options) (*lab, error) {
+	parts, err := o.Load.Settled()
+	if err != nil {
+		return nil, err
+	}
+	s := parts[0]
+	if !slices.Contains(o.Load.Given, "duration") {
+		s.Duration = min(max(o.Limit/trialShare, trialMin), trialMax)
+	}
+	if !slices.Contains(o.Load.Given, "warmup") {
+		s.Warmup = max(s.Duration/5, time.Second)
+	}
+
+	if o.Goal == "" && s.Rate == 0 {
+		o.Goal = search.Throughput
+	}
+	o.Goal = cmp.Or(o.Goal, search.Cost)
+	if o.Goal == search.Throughput {
+		s.Rate = min(max(cmp.Or(s.Rate, firstRateMax), search.RateMin), firstRateMax)
+	}
+	if err := o.validate(s); err != nil {
+		return nil, err
+	}
+
+	r := &Report{Command: o.Command, Workload: o.Load.File.Summary, Settings: s, Began: time.Now().UTC(), OwnBrokers: o.Brokers != nil}
+	r.SampleRecords = o.Load.File.SampleRecords()
+	r.TopicConfigs = o.Load.TopicConfigs
+	r.Problem = search.Problem{Goal: o.Goal, BoundMs: o.Bound.Seconds() * 1000, Rate: s.Rate, Start: candidateOf(s),
+		Held: slices.Clone(o.Held), Consumers: s.Members}
+	if !o.Load.File.ModelsCompression() {
+		r.Held = append(r.Held, search.Codec)
+		r.Notes = append(r.Notes, "Codecs were not compared, since the file's values are random or all alike: "+
+			"give --sample FILE with real records.")
+	}
+	return &lab{load: o.Load, report: r, say: o.Say, deadline: time.Now().Add(o.Limit - cleanupTime)}, nil
+}
+
+// validate takes the settings of a trial.
+func (o *Options) validate(s bench.Settings) error {
+	for _, d := range o.Held {
+		if !slices.Contains(search.Dimensions(), d) {
+			return fmt.Errorf("--hold %q must be one of %v", d, search.Dimensions())
+		}
+	}
+
+	least := (search.TrialsMin+1)*(s.Warmup+s.Duration) + cleanupTime
+	switch {
+	case o.Goal != search.Cost && o.Goal != search.Throughput:
+		return fmt.Errorf("--for %q must be cost or throughput with a workload file; --p99 bounds the latency", o.Goal)
+	case o.Bound < time.Millisecond:
+		return fmt.Errorf("--p99 %v must be at least 1ms", o.Bound)
+	case o.Limit < least:
+		return fmt.Errorf("--time %v is too short for trials of %v: give more than %v", o.Limit, s.Warmup+s.Duration, least)
+	case s.Backlog > 0:
+		return errors.New("records in a backlog hold no bound on their latency: add --backlog 0")
+	case o.Goal == search.Throughput:
+		return nil
+	case s.Rate == 0:
+		return errors.New("--for cost needs a fixed rate: set producerRate or --rate")
+	case s.Rate*s.Duration.Seconds() < recordsMin:
+		return fmt.Errorf("a trial of %v has fewer than %d records, and so no p99: raise --duration or --rate", s.Duration, recordsMin)
+	case o.Brokers == nil && o.Load.BrokerPID == 0 && len(o.Load.Nodes) == 0:
+		return errors.New("the cost is the brokers' CPU time: name all nodes with --admin or --broker-pid, or search --for throughput")
+	}
+	return nil
+}
