@@ -96,13 +96,13 @@ func (r *Report) class(c search.Candidate) string {
 	return "other"
 }
 
-// dropCrowdedNumbers removes each number that would run into a point on its right.
+// dropCrowdedNumbers removes each number that could be taken for that of a point drawn later.
 func (c *chart) dropCrowdedNumbers() {
 	for i, p := range c.Points {
 		crowds := func(q point) bool {
-			return q != p && q.X >= p.X && q.X-p.X < labelWidth && math.Abs(q.Y-p.Y) < labelHeight
+			return math.Abs(q.X-p.X) < labelWidth && math.Abs(q.Y-p.Y) < labelHeight
 		}
-		if slices.ContainsFunc(c.Points, crowds) {
+		if slices.ContainsFunc(c.Points[i+1:], crowds) {
 			c.Points[i].Number = 0
 		}
 	}
