@@ -103,10 +103,11 @@ func TestN102LargeSnapshotIsEncodedOnceAndNeverWholeInMemory(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	views := live.views.Load()
+	snapshots := n.Metrics().Snapshots.Load() // A slow start has taken one.
 	for range 20 {
 		mustPropose(t, n, 1)
 	}
-	waitFor(t, func() bool { return n.Metrics().Snapshots.Load() > 0 })
+	waitFor(t, func() bool { return n.Metrics().Snapshots.Load() > snapshots })
 	runtime.ReadMemStats(&after)
 	allocated, views := after.TotalAlloc-before.TotalAlloc, live.views.Load()-views
 	t.Logf("a snapshot of %d bytes and its copy allocated %d", stateBytes, allocated)
