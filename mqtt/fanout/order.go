@@ -51,6 +51,24 @@ func (r *Reader) merge() {
 	r.leaveLaggingTails()
 }
 
+// refreshEnds makes the reader ask the leaders again for the feeds in which it is behind. Only a running tail keeps a feed's end
+// current, and a merge that took an old end for the real one would go on without the rest of that partition's backlog.
+func (r *Reader) refreshEnds() {
+	for _, c := range r.cursors {
+		if c.located && !c.live && c.feed.Live == 0 {
+			c.located = false
+			c.epoch = c.feed.Epoch
+		}
+	}
+
+	// A full sink would not ask by itself. The answer may update the catalog, which is in the middle of a change now.
+	r.router.loop.Later(func() {
+		for _, c := range slices.Clone(r.cursors) {
+			r.locate(c)
+		}
+	})
+}
+
 // leaveLaggingTails makes the reader scan the feeds in which the order needs records that the tail has not delivered yet.
 func (r *Reader) leaveLaggingTails() {
 	for _, f := range r.feeds {

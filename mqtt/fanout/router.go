@@ -153,6 +153,7 @@ func (x *Router) AfterTopicsChange(old *cluster.Image) {
 		})
 		if was, behind := x.routings[r]; behind && was != r.routing() {
 			r.merge()
+			r.refreshEnds()
 		}
 	}
 	x.routings = nil

@@ -81,6 +81,27 @@ func narrow(p packet.Connect) packet.Connect {
 	return p
 }
 
+// Of two subscribers on two loops, one has no other reader beside it that follows the log for it.
+func TestMergeIncludesWhatWasPublishedWhileNobodyTailed(t *testing.T) {
+	f := own(t, "millrace.net.loops=2")
+	var slow []*bt.MQTT
+	for _, id := range []string{"a", "b"} {
+		slow = append(slow, f.connect(narrow(persistent(v5, id)), newSession).Subscribe("n/#", 1))
+	}
+
+	f.publishRound(0, 4)
+	for _, c := range slow {
+		f.expectRounds(c, map[string]string{}, 10)
+	}
+	f.publishRound(0, 1)
+	f.growTo(2)
+	f.publishRound(1, 1)
+
+	for _, c := range slow {
+		f.expectRounds(c, map[string]string{}, 6*movedNames-10)
+	}
+}
+
 func TestBacklogKeepsItsOrderWhenNamesMove(t *testing.T) {
 	for _, setting := range queueSettings {
 		t.Run(setting, func(t *testing.T) {
