@@ -51,7 +51,7 @@ type rig struct {
 
 func (r row) rig() rig {
 	switch r.name {
-	case "cold-consumer":
+	case "cold-consumer", "saturated-wide":
 		return rig{oneNode: true, confined: true}
 	case "cold-replica":
 		return rig{confined: true}
@@ -78,6 +78,7 @@ func rows() []row {
 		{"transactions", all, (*cluster).transactions},
 		{"commits", clusters, (*cluster).commits},
 		{"cpu", append([]string{single}, secured...), (*cluster).produceCost},
+		{"throughput", clusters, (*cluster).throughput},
 		{"catchup", secured, (*cluster).catchUp},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
 		{"checkpoints", []string{millrace, other}, (*cluster).checkpoints},
@@ -85,6 +86,7 @@ func rows() []row {
 		{"cold-consumer", clusters, (*cluster).coldConsumer},
 		{"cold-replica", []string{millrace, other}, (*cluster).coldReplica},
 		{"saturated", clusters, (*cluster).saturated},
+		{"saturated-wide", clusters, (*cluster).saturatedWide},
 	}
 }
 
@@ -117,7 +119,7 @@ func parse(args []string) (*options, error) {
 			return nil
 		})
 	}
-	list(&o.rows, "rows", "what to measure; the cold rows and saturated need root", known)
+	list(&o.rows, "rows", "what to measure; the cold and the saturated rows need root", known)
 	list(&o.systems, "systems", "one millrace node; three, also with default storage and with peer TLS; three of Apache Kafka", o.systems)
 	list(&o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
 	flags.Func("set", "`KEY=VALUE` for the millrace nodes; may be repeated", func(text string) error {
@@ -135,10 +137,10 @@ func parse(args []string) (*options, error) {
 	})
 	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
-	flags.IntVar(&o.repeats, "repeats", 1, "repetitions of the row production on the same nodes, which saves warming Kafka again")
-	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu and catchup")
+	flags.IntVar(&o.repeats, "repeats", 1, "repetitions of production and throughput on the same nodes, which saves warming Kafka again")
+	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu, throughput and catchup")
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
-	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints, fsync and saturated measure")
+	flags.DurationVar(&o.long, "long", 130*time.Second, "how long checkpoints, fsync and the saturated rows measure")
 	switch err := flags.Parse(args); {
 	case err != nil:
 		return nil, err
