@@ -60,6 +60,10 @@ func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
 	if !t.overLimitLocked() {
 		return false
 	}
+	if c := sh.gather; c != nil && t.rule.Exempts(c.bytes, len(c.entries)) {
+		return false
+	}
+
 	sh.throttled = true
 	t.store.metrics.ThrottledWrites.Add(1)
 	if t.held = append(t.held, sh); len(t.held) > 1 {

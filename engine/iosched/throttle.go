@@ -12,6 +12,11 @@ const (
 	throttleInterval = time.Second
 	// throttleShare is the part of the disk's speed that writers get while their backlog of dirty pages drains.
 	throttleShare = 0.9
+
+	// smallAppendBytes is the largest average size of the appends of a write that may pass the limit.
+	smallAppendBytes = 4 << 10
+	// smallShare is the part of the limit that such writes get without waiting.
+	smallShare = 0.1
 )
 
 // Throttle finds the rate at which writers may add to a backlog of dirty pages. A burst may fill the page cache, so there is no limit
@@ -23,6 +28,7 @@ type Throttle struct {
 	paused    bool       // The kernel has paused writers for much of the last interval.
 	wroteBack [4]float64 // bytes per second in the last intervals, newest first
 	rate      float64    // bytes per second, or 0 if there is no limit
+	exempted  int64      // bytes that Exempts has let pass since the last sample
 }
 
 // WriteSample is the state of a directory's writes. The counters are totals.
@@ -55,10 +61,26 @@ func (t *Throttle) Update(s WriteSample, speed float64) (limited bool) {
 		t.rate = max(t.rate, throttleShare*slices.Min(t.wroteBack[:]))
 	}
 	t.last, t.paused = s, paused
+	t.exempted = 0
 	return t.rate > 0
 }
 
 // Exceeded reports whether the total of appended bytes is ahead of the limit.
 func (t *Throttle) Exceeded(now time.Duration, appended int64) bool {
 	return t.rate > 0 && float64(appended-t.last.Appended) > t.rate*(now-t.last.At).Seconds()
+}
+
+// Exempts reports whether a write of so many bytes and appends need not wait for the limit, and counts it if so.
+//
+// A shard's dirty pages do not tell a light producer from a heavy one, whose load may be spread over a thousand shards. Its small
+// appends do, as do those of offset commits and transaction markers. Their bytes count toward the limit like all others.
+func (t *Throttle) Exempts(bytes int64, appends int) bool {
+	if bytes > int64(appends)*smallAppendBytes {
+		return false
+	}
+	if float64(t.exempted+bytes) > smallShare*t.rate*throttleInterval.Seconds() {
+		return false
+	}
+	t.exempted += bytes
+	return true
 }

@@ -50,3 +50,24 @@ func TestThrottleLetsABurstPassAndDrainsItsBacklog(t *testing.T) {
 	d.second("the backlog has drained", 100, 100, 0, 90)
 	d.second("the load falls", 60, 60, 0, 0)
 }
+
+func TestThrottleExemptsSmallAppendsUpToTheirShare(t *testing.T) {
+	d := throttled{T: t, sample: WriteSample{Lagging: true}}
+	d.second("the page cache is full", 400e6, 100e6, time.Second, 0)
+	d.second("the kernel sets the pace", 100e6, 100e6, time.Second, 90e6)
+	f := func(why string, bytes int64, appends int, want bool) {
+		t.Helper()
+		if d.rule.Exempts(bytes, appends) != want {
+			t.Errorf("%s: want %t", why, want)
+		}
+	}
+
+	f("a full batch", 16e3, 1, false)
+	f("one record", 1e3, 1, true)
+	f("records that gathered during a stall", 50e3, 50, true)
+	f("the rest of the share", 8.9e6, 8900, true)
+	f("small appends are the heavy load", 100e3, 100, false)
+
+	d.second("the limit holds", 90e6, 100e6, 0, 90e6)
+	f("the next interval", 100e3, 100, true)
+}
