@@ -24,8 +24,12 @@ const (
 	ringEntriesMax     = 4096
 )
 
-// RingBytesMinDefault is the size from which the hand-off to a kernel worker adds little to a write.
-const RingBytesMinDefault = 64 << 10
+const (
+	// workerBytesMin is the size from which the hand-off to a kernel worker adds little to a write.
+	workerBytesMin = 64 << 10
+	// inlineBytesMin is the size from which writes use the ring where they need no worker. It includes the Java client's batches.
+	inlineBytesMin = 8 << 10
+)
 
 // Options configure Open.
 type Options struct {
@@ -35,7 +39,7 @@ type Options struct {
 	// RingEntries is the number of fsyncs that one ring has in flight, 2 to 4,096; 0 means 256. It is rounded up to a power of
 	// two. Larger batches are submitted in several steps.
 	RingEntries int
-	// RingBytesMin is FS.RingBytesMin for the backend auto; 0 means RingBytesMinDefault.
+	// RingBytesMin is FS.RingBytesMin for the backend auto; 0 chooses it by the file system.
 	RingBytesMin int64
 	// BesideOthers says that the process also writes to other disks, which must go on if this one hangs.
 	BesideOthers bool
@@ -50,9 +54,6 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.RingEntries == 0 {
 		o.RingEntries = ringEntriesDefault
-	}
-	if o.RingBytesMin == 0 {
-		o.RingBytesMin = RingBytesMinDefault
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -76,10 +76,14 @@ func (r *Report) RingBytesMin(o Options) int64 {
 	switch {
 	case r.Uring && o.Backend == BackendRing:
 		return 1
-	case r.RingWrites && o.Backend == BackendAuto:
+	case !r.RingWrites || o.Backend != BackendAuto:
+		return math.MaxInt64
+	case o.RingBytesMin > 0:
 		return o.RingBytesMin
+	case r.writesInline():
+		return inlineBytesMin
 	}
-	return math.MaxInt64
+	return workerBytesMin
 }
 
 // writesInline reports whether an event loop may carry out its ring's writes itself. No probe of an idle disk shows that: btrfs

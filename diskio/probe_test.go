@@ -155,3 +155,20 @@ func TestRefusedRingChild(t *testing.T) {
 		t.Errorf("posix: %v", err)
 	}
 }
+
+func TestRingThresholdFollowsTheFileSystemUnlessItIsSet(t *testing.T) {
+	f := func(fileSystem string, nowait bool, given, want int64) {
+		t.Helper()
+		r := Report{Mount: Mount{FileSystem: fileSystem}, Uring: true, NowaitWrites: nowait}
+		r.recommend()
+		if got := r.RingBytesMin(Options{RingBytesMin: given}); got != want {
+			t.Errorf("%s, non-blocking %t, set to %d: %d, want %d", fileSystem, nowait, given, got, want)
+		}
+	}
+	f("xfs", true, 0, 8192)
+	f("xfs", true, 65536, 65536)
+	f("xfs", false, 0, 65536)
+	f("btrfs", true, 0, 65536)
+	f("ext4", false, 0, 65536)
+	f("ext4", false, 4096, 4096)
+}

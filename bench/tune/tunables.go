@@ -1,6 +1,7 @@
 package tune
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 )
@@ -22,6 +23,8 @@ type Facts struct {
 	// Ring reports whether io_uring works in the directory. If not, RingReason says why.
 	Ring       bool
 	RingReason string
+	// RingBytesMin is the threshold that the broker chooses for the directory, or 0 if its appends do not use the ring.
+	RingBytesMin int64
 }
 
 // Tunables returns the settings to sweep on a host. docs/contributing/benchmarking.md lists those that are left out because
@@ -39,7 +42,7 @@ func Tunables(f Facts) []Tunable {
 	}
 	backend := Tunable{Name: "disk backend", Setting: "millrace.io.backend", Default: "auto"}
 	threshold := Tunable{Name: "smallest write through io_uring", Setting: "millrace.io.ring.bytes.min",
-		Default: "65536", voidedBy: backend.Setting}
+		Default: strconv.FormatInt(cmp.Or(f.RingBytesMin, 65536), 10), voidedBy: backend.Setting}
 	if f.Ring {
 		backend.Values, threshold.Values = []string{"ring", "posix"}, []string{"16384", "262144"}
 	} else {

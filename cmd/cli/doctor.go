@@ -57,7 +57,7 @@ In the container image, --container is the default.`,
 				return err
 			}
 			host := doctor.System(loaded.DataDirs)
-			host.Disk.Backend, host.Disk.RingBytesMin = loaded.IOBackend, loaded.RingBytesMin
+			host.Disk.Backend, host.Disk.RingBytesMin = loaded.IOBackend, loaded.GivenRingBytesMin()
 			host.InContainer = inImage || flags.Container
 			findings := slices.Concat(doctor.Check(host), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
 			if flags.Container && !client.given("broker") {

@@ -17,6 +17,7 @@ import (
 	"millrace/bench/compare"
 	"millrace/bench/tune"
 	"millrace/cmd/hostspeed"
+	"millrace/diskio"
 	"millrace/internal/escape"
 	"millrace/perf"
 )
@@ -177,6 +178,9 @@ func (a *App) tuneIn(ctx context.Context, o tune.Options, onlyEstimate bool) (t 
 		return t, err
 	}
 	o.Facts.Ring, o.Facts.RingReason = t.Measured.Probe.Uring, t.Measured.Probe.UringReason
+	if t.Measured.Probe.RingWrites {
+		o.Facts.RingBytesMin = t.Measured.Probe.RingBytesMin(diskio.Options{})
+	}
 	t.Report, err = tune.Run(ctx, o)
 	return t, err
 }

@@ -169,7 +169,7 @@ func TestLocate(t *testing.T) {
 func TestAppendsNamesThePath(t *testing.T) {
 	h, _ := healthy()
 	for o, want := range map[diskio.Options]string{
-		{}:                             "io_uring from 65536 bytes, plain writes below",
+		{}:                             "io_uring from 8192 bytes, plain writes below",
 		{RingBytesMin: 4096}:           "io_uring from 4096 bytes, plain writes below",
 		{Backend: diskio.BackendRing}:  "io_uring",
 		{Backend: diskio.BackendPosix}: "plain writes",

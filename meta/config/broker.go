@@ -88,6 +88,7 @@ type Broker struct {
 
 	IOBackend              string // auto, ring, posix
 	RingBytesMin           int64  // millrace.io.ring.bytes.min
+	ringBytesMinSet        bool
 	NetLoops               int    // 0 means derived from the number of CPUs.
 	AdminListen            string // HOST:PORT, or empty for no admin endpoint.
 	AdminTLS               bool
@@ -236,3 +237,14 @@ func sameDir(a, b string) bool {
 
 // Settings are the static settings of a broker, merged by the caller.
 type Settings map[string]Setting
+
+// GivenRingBytesMin returns RingBytesMin if the user has chosen it, and otherwise 0, which leaves the choice to each directory. A program
+// that embeds the broker chooses by changing the field.
+func (b *Broker) GivenRingBytesMin() int64 {
+	if b.ringBytesMinSet || b.RingBytesMin != ringBytesMinDefault {
+		return b.RingBytesMin
+	}
+	return 0
+}
+
+const ringBytesMinDefault = 64 << 10

@@ -193,6 +193,7 @@ func (p *brokerParser) quotas(b *Broker) {
 func (p *brokerParser) process(b *Broker) {
 	b.IOBackend = p.value("millrace.io.backend").Text
 	b.RingBytesMin = p.number("millrace.io.ring.bytes.min")
+	b.ringBytesMinSet = p.isSet("millrace.io.ring.bytes.min")
 	b.NetLoops = int(p.number("millrace.net.loops"))
 	b.AdminToken = p.value("millrace.admin.token").Text
 	b.AdminWrite = p.value("millrace.admin.write").Bool

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
 )
 
 // brokerTable lists the broker settings, except the topic defaults, which synonymDefinitions derives from the topic configs.
@@ -234,8 +235,9 @@ func brokerOwn() []*Definition {
 				"small appends too, and 'posix' never uses it. Set it to compare backends, or if automatic detection " +
 				"chooses wrongly."},
 			backend, backendValid),
-		limited("millrace.io.ring.bytes.min", Int, "65536", 1, math.MaxInt32,
+		limited("millrace.io.ring.bytes.min", Int, strconv.Itoa(ringBytesMinDefault), 1, math.MaxInt32,
 			"With millrace.io.backend=auto, the smallest write to one partition, in bytes, that goes through io_uring. "+
+				"Unless it is set, XFS uses 8192 where it takes writes without blocking. "+
 				"Smaller writes, a follower's writes and writes that must open a file use ordinary system calls. "+
 				"The best value depends on the cost of the hand-off to a kernel worker, which `millrace tune` measures."),
 		limited("millrace.disk.free.bytes.min", Long, "16777216", 4<<20, 1<<50,

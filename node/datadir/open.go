@@ -39,7 +39,7 @@ func (d *Set) Find(ctx context.Context, settings *config.Broker, log *slog.Logge
 	d.list[0].stateOnly = settings.MetadataOnly
 	d.stateApart = settings.MetadataOnly && countShards(paths[0]) == 0 // It has some if it was in log.dirs once.
 
-	disk := diskio.Options{Backend: settings.IOBackend, RingBytesMin: settings.RingBytesMin,
+	disk := diskio.Options{Backend: settings.IOBackend, RingBytesMin: settings.GivenRingBytesMin(),
 		BesideOthers: len(d.forRecords()) > 1, Logger: log}
 	opened := make([]bool, len(paths))
 	for i, at := range d.list {
