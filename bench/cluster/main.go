@@ -140,7 +140,7 @@ func parse(args []string) (*options, error) {
 	flags.IntVar(&o.repeats, "repeats", 1, "repetitions of production and throughput on the same nodes, which saves warming Kafka again")
 	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu, throughput and catchup")
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
-	flags.DurationVar(&o.long, "long", 130*time.Second, "how long checkpoints, fsync and the saturated rows measure")
+	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints, fsync and saturated measure")
 	switch err := flags.Parse(args); {
 	case err != nil:
 		return nil, err

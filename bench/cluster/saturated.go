@@ -22,6 +22,8 @@ const (
 	widePartitions = 1000
 	// fillTime lets the heavy load fill the page cache, so that the volume sets its pace.
 	fillTime = 12 * time.Second
+	// wideTime ends before the volume is full.
+	wideTime = 30 * time.Second
 )
 
 // saturated measures the producers, a light one on another topic, and how much more space is in use than retention allows.
@@ -72,7 +74,7 @@ func (c *cluster) saturatedWide(ctx context.Context) error {
 	heavy := bench.Options{
 		Workload: "P4",
 		Given:    []string{"partitions", "duration", "warmup"},
-		Settings: bench.Settings{Partitions: widePartitions, Duration: c.long, Warmup: fillTime},
+		Settings: bench.Settings{Partitions: widePartitions, Duration: wideTime, Warmup: fillTime},
 	}
 	if c.system == kafka {
 		// Small requests in quick succession compile the light producer's path soonest.
@@ -89,7 +91,7 @@ func (c *cluster) saturatedWide(ctx context.Context) error {
 	var light *bench.Result
 	var lightErr error
 	heavy.Mark = sync.OnceFunc(func() {
-		beside.Go(func() { light, lightErr = bench.Run(ctx, c.lightProducer(c.long-2*settleTime)) })
+		beside.Go(func() { light, lightErr = bench.Run(ctx, c.lightProducer(wideTime-2*settleTime)) })
 	})
 	parts, err := c.runWorkload(ctx, heavy)
 	beside.Wait()
