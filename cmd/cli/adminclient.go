@@ -154,6 +154,9 @@ func (c *adminClient) unreachable(err error) error {
 // tooEarlyError is an HTTP 425 response: the request can be retried later.
 type tooEarlyError struct{ error }
 
+// notFoundError is an HTTP 404 response, which a release gives for the routes of later ones.
+type notFoundError struct{ error }
+
 func (c *adminClient) refusal(resp *http.Response, body []byte) error {
 	var told struct{ Error string }
 	_ = json.Unmarshal(body, &told) // other servers send no JSON
@@ -175,6 +178,11 @@ func (c *adminClient) refusal(resp *http.Response, body []byte) error {
 	case strings.Contains(string(body), "HTTP request to an HTTPS server"):
 		return fmt.Errorf("admin endpoint %s uses TLS: pass --client-config FILE, or --admin https://HOST:PORT", c.address)
 	}
-	return fmt.Errorf("admin endpoint %s: %s: %s", c.address, resp.Status, cmp.Or(told.Error,
+
+	err := fmt.Errorf("admin endpoint %s: %s: %s", c.address, resp.Status, cmp.Or(told.Error,
 		"is this the admin endpoint of a millrace broker?"))
+	if resp.StatusCode == http.StatusNotFound {
+		return notFoundError{err}
+	}
+	return err
 }

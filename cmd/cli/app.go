@@ -105,7 +105,8 @@ func (a *App) root() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
 		a.serveCommand(), a.clusterCommand(), a.topicCommand(), a.shardCommand(), a.groupCommand(), a.configCommand(),
-		a.produceCommand(), a.consumeCommand(), a.topCommand(), a.inspectCommand(), a.benchCommand(), a.tuneCommand(),
+		a.produceCommand(), a.consumeCommand(), a.topCommand(), a.diagnoseCommand(),
+		a.inspectCommand(), a.benchCommand(), a.tuneCommand(),
 		a.doctorCommand(), a.versionCommand(), a.docsCommand(), a.compactCommand(), a.secureCommand(), a.userCommand(),
 		a.aclCommand(), a.quotaCommand(), a.transactionCommand(), a.mirrorCommand(), a.healthCommand(), a.applyCommand(), a.exportCommand(),
 		a.kubernetesCommand(),

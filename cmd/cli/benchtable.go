@@ -89,6 +89,11 @@ func benchNotes(r *bench.Result) []string {
 			}
 			add("note: " + n)
 		}
+		if f.Diagnosis != nil {
+			for _, found := range f.Diagnosis.Findings {
+				add("finding: " + escape.Line(strings.TrimPrefix(f.Part+": "+found.Text+" "+found.Advice, ": ")))
+			}
+		}
 	}
 	return append(lines, benchVerdicts(r)...)
 }

@@ -118,7 +118,7 @@ func (a *analysis) discardedCompression() (found []Finding) {
 			Subject: "discarded compression in topic " + name,
 			Text: sentence("topic %s gets %s of compressed batches, which it stores and replicates decompressed, as %s.",
 				name, byteRate(t.decoded), byteRate(t.decodedStored)) + t.clients.blame("them"),
-			Advice:   "Keep the producers' compression.",
+			Advice:   "Set millrace.keep.compressed=auto, which keeps the producers' compression.",
 			Commands: command("topic", "alter", "--topic", name, "--config", "millrace.keep.compressed=auto"),
 		})
 	}

@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestDiagnose(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.String() != "/api/diagnosis?seconds=5" {
+			http.NotFound(w, r)
+			return
+		}
+		w.Write([]byte(`{"summary":"Limited.","findings":[{"cause":"quota","text":"By \u001b[2J.","advice":"Raise it.",` +
+			`"commands":["millrace quota"]}],"produce_time":[{"name":"fsync","seconds":0.002,"share":0.5}]}`))
+	}))
+	defer server.Close()
+
+	f := func(flags string, wantCode int, want string) {
+		t.Helper()
+		code, out, errOut := run(t, "", strings.Fields("diagnose --admin "+server.URL+" "+flags)...)
+		if code != wantCode || !strings.Contains(out+errOut, want) {
+			t.Errorf("%q: code %d, and no %q in\n%s%s", flags, code, want, out, errOut)
+		}
+	}
+	f("", exitDone, "Limited.\n\n1. By \\x1b[2J.\n   Raise it.\n       millrace quota\n")
+	f("", exitDone, "2.00 ms   50 %")
+	f("--json", exitDone, `"quota"`)
+	f("--seconds 6", exitFailed, "newer than 0.6.0")
+	f("--seconds 61", exitUsage, "1 to 60")
+}
