@@ -206,7 +206,7 @@ func (f *clusterFlags) access(cmd *cobra.Command, environ []string) (o bench.Opt
 		named[admin.base()] = true
 		admin.http = http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config.TLS},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-		o.Nodes = append(o.Nodes, bench.Endpoint{Address: admin.address, Metrics: admin.metrics})
+		o.Nodes = append(o.Nodes, bench.Endpoint{Address: admin.address, Metrics: admin.metrics, Sample: admin.sample})
 	}
 	return o, nil
 }
