@@ -109,6 +109,7 @@ Other software
   test-chart             the Helm chart on a real control plane
   test-containers        Testcontainers on the image
   test-large             the admin page with 10,000 partitions
+  test-diagnose          each cause that diagnose names, staged and cured
 
 Benchmarks
   bench                  one broker beside Apache Kafka
@@ -355,6 +356,12 @@ soak:
 # The admin page and what is behind it, of a broker with 10,000 partitions and 1,000 groups; the page needs chromium.
 test-large:
 	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./test/operations
+
+# Needs root and an idle host. RUN selects stages, and RUN=KeptSamples applies the rules to what earlier runs left in tmp/diagnose.
+.PHONY: test-diagnose
+test-diagnose:
+	MILLRACE_TEST_SAMPLES=$(CURDIR)/tmp/diagnose CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 30m -parallel 1 \
+		$(if $(value RUN),-run='$(value RUN)',-skip=KeptSamples) ./test/bottlenecks
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
 # for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
