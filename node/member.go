@@ -49,7 +49,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,
 			Address: n.peerAddress, Shard: n.reconciler.shard, Tier: n.Tier, Controller: n.Controller, Logger: n.Logger,
-			Thresholds: n.Thresholds})
+			Thresholds: n.Thresholds, WindowBytes: int(n.Config.Memory.Fit(replication.WindowBytesMax, 16))})
 		n.Replication.Apply(everyTopic(image), n.Settings())
 	})
 	n.Control.ExtendLogsWith(n.Replication.Extend)

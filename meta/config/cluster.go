@@ -40,6 +40,8 @@ type Cluster struct {
 	LeaderImbalanceCheck time.Duration
 	ShutdownWait         time.Duration
 
+	ReplicaFetchBytes int // replica.fetch.max.bytes if it is set, and otherwise 0
+
 	AutoLeaderRebalance bool
 	RackAwareSelector   bool
 	ControlledShutdown  bool
@@ -124,6 +126,9 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		RackAwareSelector:    p.isSet("replica.selector.class"),
 		ControlledShutdown:   p.value("controlled.shutdown.enable").Bool,
 		StallFailover:        p.value("millrace.stall.failover.enable").Bool,
+	}
+	if p.isSet("replica.fetch.max.bytes") {
+		c.ReplicaFetchBytes = int(p.number("replica.fetch.max.bytes"))
 	}
 	if c.Enabled {
 		c.Addresses = p.peerAddresses()

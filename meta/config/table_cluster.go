@@ -78,6 +78,9 @@ func brokerCluster() []*Definition {
 			Doc: "How often the controller looks for partitions to return to their preferred replica."},
 		{Name: "replica.lag.time.max.ms", Type: Long, Default: "30000",
 			Doc: "How long a follower may lag behind its leader before it leaves the in-sync replicas."},
+		{Name: "replica.fetch.max.bytes", Type: Int, Default: "1048576",
+			Doc: "Raises the bytes that this broker, as a follower, gets over one link per round trip, as far as " + MemoryLimit +
+				" allows. It never lowers them: they follow the link, from 1 MiB for each partition to 32 MiB."},
 		{Name: "millrace.stall.failover.enable", Type: Bool, Default: "true",
 			Doc: "Whether a replica whose disk or link stalls for broker.session.timeout.ms leaves the ISR and hands over its " +
 				"leadership, if enough other replicas are healthy. With false, stalls are only reported. Set it alike on all nodes."},

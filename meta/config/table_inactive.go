@@ -264,7 +264,6 @@ alter.log.dirs.replication.quota.window.size.seconds int "1"
 num.replica.alter.log.dirs.threads int none
 num.replica.fetchers int "1" dynamic
 replica.fetch.backoff.ms int "1000"
-replica.fetch.max.bytes int "1048576"
 replica.fetch.min.bytes int "1"
 replica.fetch.response.max.bytes int "10485760"
 replica.fetch.wait.max.ms int "500"

@@ -216,15 +216,23 @@ func (c *Conn) flushLocked() (err error) {
 	return err
 }
 
+// Await waits for the next frame to begin, and returns the size that it announces. It counts as a call of Receive, and takes nothing.
+func (c *Conn) Await() (size int64, err error) {
+	prefix, err := c.reader.Peek(prefixBytes)
+	if err != nil {
+		return 0, err
+	}
+	return int64(binary.BigEndian.Uint32(prefix)), nil
+}
+
 // Receive returns the next frame, in buf if its capacity suffices. It returns io.EOF if the other side closed between
 // frames. A deadline that passes between frames leaves the link usable; an error within a frame closes it.
 func (c *Conn) Receive(buf []byte) ([]byte, error) {
 	buf = buf[:0]
-	prefix, err := c.reader.Peek(prefixBytes)
+	size, err := c.Await()
 	if err != nil {
 		return buf, err
 	}
-	size := int64(binary.BigEndian.Uint32(prefix))
 	_, _ = c.reader.Discard(prefixBytes) // they are buffered
 	err = c.checkSize(size)
 	for have := 0; err == nil && have < int(size); have = len(buf) {

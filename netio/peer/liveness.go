@@ -65,6 +65,16 @@ func hostIsDead(info unix.TCPInfo) bool {
 	return silence >= deadHostTimeout && (info.Retransmits > 0 || info.Probes > 1)
 }
 
+// RoundTrip returns the link's shortest round trip of the last minutes, or 0 if the kernel does not tell. Behind a TCP proxy it is the
+// round trip to that proxy.
+func (c *Conn) RoundTrip() time.Duration {
+	tcp, ok := c.socket.(tcpConn)
+	if !ok {
+		return 0
+	}
+	return time.Duration(tcpInfo(tcp).Min_rtt) * time.Microsecond
+}
+
 // tcpInfo returns zeros for a closed socket.
 func tcpInfo(tcp tcpConn) (info unix.TCPInfo) {
 	control(tcp, func(fd uintptr) {

@@ -30,8 +30,9 @@ type feed struct {
 	from cluster.Session
 	lane lane
 
-	heard atomic.Int64 // this broker's clock reading that the follower last echoed; it was still pulling then
-	limit throttle     // the follower's replication throttle
+	heard   atomic.Int64 // this broker's clock reading that the follower last echoed; it was still pulling then
+	limit   throttle     // the follower's replication throttle
+	granted atomic.Int64 // the follower's window, or 0 if it has granted none
 
 	intake sync.Mutex // keeps the link's pulls in order
 	round  engine.Round
@@ -116,6 +117,10 @@ func (f *feed) retryEarly() {
 
 // takePull handles one pull. The caller must hold f.intake.
 func (f *feed) takePull(pulled versionedPull) {
+	if pulled.isGrant() {
+		f.granted.Store(pulled.Next)
+		return
+	}
 	if f.place(&pulled) {
 		f.early[pulled.id] = pulled
 	} else if len(f.early) > 0 {

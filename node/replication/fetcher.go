@@ -38,7 +38,7 @@ type fetcher struct {
 	route
 	r          *Replicator
 	striping   *striping
-	room       chan struct{} // a token for each frame in use
+	room       chan struct{} // a token for each frame in use, and two for a wide one
 	echo       atomic.Int64
 	partitions int // guarded by the replicator's lock
 
@@ -59,6 +59,7 @@ type frame struct {
 	fetcher *fetcher
 	bytes   []byte
 	users   atomic.Int32
+	wide    bool // see linkWindow.isWide
 }
 
 func (f *frame) hold() *frame {
@@ -73,7 +74,10 @@ func (f *frame) release() {
 		return
 	}
 	<-from.room
-	if cap(f.bytes) <= frameKeptMax {
+	if f.wide {
+		<-from.room
+		from.r.wideFrames.Put(f)
+	} else if cap(f.bytes) <= frameKeptMax {
 		from.r.frames.Put(f)
 	}
 	from.sendNow()
@@ -172,13 +176,14 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 		silence = max(silence, r.o.Config.ReplicaLagMax)
 	}
 	conn.SetSilenceTimeout(silence)
+	window := &linkWindow{fetcher: f, conn: conn, granted: r.o.Thresholds.AnswerBytes}
+	defer window.count(false)
 	for {
-		select {
-		case f.room <- struct{}{}:
-		case <-ctx.Done():
-			return ctx.Err()
+		next, err := f.awaitFrame(ctx, window)
+		if err != nil {
+			return err
 		}
-		backlog, err := f.receive(conn)
+		backlog, err := f.receive(next, window)
 		if err != nil {
 			return err
 		}
@@ -195,16 +200,54 @@ func (f *fetcher) use(conn *peer.Conn) {
 	f.conn, f.queued, f.timed = conn, nil, false
 }
 
+// awaitFrame waits until a frame begins to arrive and there is room for it, and returns the frame to receive it in.
+func (f *fetcher) awaitFrame(ctx context.Context, w *linkWindow) (*frame, error) {
+	announced, err := w.conn.Await()
+	if err != nil {
+		return nil, err
+	}
+	size := int(announced)
+	if !f.takeRoom(ctx) {
+		return nil, ctx.Err()
+	}
+	if !w.isWide(size) {
+		return f.r.frames.Get().(*frame), nil
+	}
+
+	if !f.takeRoom(ctx) {
+		<-f.room
+		return nil, ctx.Err()
+	}
+	next := f.r.wideFrames.Get().(*frame)
+	if cap(next.bytes) < size || cap(next.bytes) > 2*max(size, w.granted) {
+		next.bytes = make([]byte, 0, size+size/4) // The next frames are of about that size.
+	}
+	return next, nil
+}
+
+func (f *fetcher) takeRoom(ctx context.Context) bool {
+	select {
+	case f.room <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // receive stores the records of one frame. It returns their size if they are all for replicas that catch up outside the ISR.
-func (f *fetcher) receive(conn *peer.Conn) (backlog int64, err error) {
+func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, err error) {
 	r := f.r
-	received := r.frames.Get().(*frame).hold()
+	received.hold()
 	received.fetcher = f
 	defer received.release()
-	received.bytes, err = conn.Receive(received.bytes)
+
+	began := r.now()
+	received.bytes, err = window.conn.Receive(received.bytes)
 	if err != nil {
 		return 0, err
 	}
+	window.observe(len(received.bytes), began)
+
 	in := fields.New(received.bytes)
 	f.echo.Store(in.Varint())
 	bytes, stored, awaited := int64(0), int64(0), f.lane == liveLane

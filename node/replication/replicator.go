@@ -31,7 +31,10 @@ const (
 	stripesMax   = 8  // links per lane and leader; more links mean smaller frames
 )
 
-// Options holds the dependencies of a Replicator. All but Tier and Thresholds are required.
+// WindowBytesMax is Options.WindowBytes for a broker with ample memory.
+const WindowBytesMax = 256 << 20
+
+// Options holds the dependencies of a Replicator. All but Tier, Thresholds and WindowBytes are required.
 type Options struct {
 	Session    cluster.Session
 	Config     config.Cluster
@@ -42,6 +45,9 @@ type Options struct {
 	Controller *cluster.Client
 	Logger     *slog.Logger
 	Thresholds hotpath.Thresholds
+
+	// WindowBytes is the memory that all links share for frames above the usual size; see window.go.
+	WindowBytes int
 }
 
 // Tier keeps a replica from leading while its log lacks records that are in the object store, and a follower from dropping records
@@ -75,6 +81,9 @@ type Replicator struct {
 	retry    signal    // early pulls may be due
 	frames   sync.Pool // of *frame
 
+	wideFrames sync.Pool    // of *frame; apart from frames, so that light traffic keeps no large buffer alive
+	wideLinks  atomic.Int32 // the fetchers that share Options.WindowBytes
+
 	stripesMax int // links of one lane to one leader
 
 	image        atomic.Pointer[cluster.Image]
@@ -105,6 +114,7 @@ func New(o Options) *Replicator {
 	r.image.Store(o.Controller.Image())
 	r.stalls.Store(new(Stalls))
 	r.frames.New = func() any { return new(frame) }
+	r.wideFrames.New = func() any { return &frame{wide: true} }
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.workers.Go(r.runProposals)
 	r.workers.Go(r.runSweeps)

@@ -13,6 +13,9 @@ import (
 	"millrace/node/replica"
 )
 
+// copiedBytesMax bounds the cached appends that are copied into one frame, since the sender keeps its buffer.
+const copiedBytesMax = 2 << 20
+
 // sender builds the frames of one feed.
 type sender struct {
 	*feed
@@ -26,6 +29,9 @@ type sender struct {
 	leases   []*lease
 	leased   int
 	cached   []tailcache.Batch // leased until the frame is sent
+
+	answerBytes int            // the limit of each answer to batch
+	readable    replica.Window // how much of its logs the sender can read in good time
 }
 
 type lease struct {
@@ -70,6 +76,11 @@ func (s *sender) addUpdates() {
 
 // addAnswers fills a frame from the queued pulls in their order, which shares the link evenly between partitions.
 func (s *sender) addAnswers() {
+	if s.answered == 0 {
+		s.shareWindow()
+	}
+	defer s.observeReads(s.r.now())
+
 	for ; s.answered < len(s.batch) && s.size < s.r.o.Thresholds.AnswerBytes; s.answered++ {
 		at := s.batch[s.answered]
 		if job, ok := s.plan(at); ok && job.shard == nil {
@@ -105,7 +116,7 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 		epoch:  p.state.LeaderEpoch,
 		from:   at.pull.Next,
 		upTo:   p.leader.ReadLimit(),
-		most:   s.r.o.Thresholds.AnswerBytes,
+		most:   s.answerBytes,
 	}
 	job.Marks = p.leader.Marks()
 	if job.Kind == replica.Records && job.from < job.upTo {
@@ -169,7 +180,7 @@ func (s *sender) addCached(job *read) bool {
 	cache.Cache().Followers.HitBytes.Add(int64(run.Bytes))
 	s.announce(job, run.Bytes)
 	for _, b := range s.cached[first:] {
-		if b.Len() < s.r.o.Thresholds.CopiedAppendMax {
+		if b.Len() < s.r.o.Thresholds.CopiedAppendMax && len(s.buf) < copiedBytesMax {
 			s.buf = append(s.buf, b.Bytes()...)
 		} else {
 			s.addPart(peer.Part{Bytes: b.Bytes()})

@@ -38,6 +38,14 @@ type pull struct {
 	corrupt   bool // the last records did not verify
 }
 
+// grantOf returns the item that tells a leader the link's window. It has the form of a withdrawn pull for no topic, which releases up
+// to 0.6 ignore.
+func grantOf(windowBytes int) pull {
+	return pull{Pull: replica.Pull{Next: int64(windowBytes)}, withdrawn: true}
+}
+
+func (p *pull) isGrant() bool { return p.withdrawn && p.id == model.ShardID{} }
+
 type answer struct {
 	id model.ShardID
 	replica.Answer
