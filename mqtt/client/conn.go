@@ -45,6 +45,9 @@ type Conn struct {
 	fetching    bool // Retained messages are being fetched.
 	interactive bool // The client has sent a PUBLISH or PUBREC; see coalesceAcks.
 
+	// awaitedBytes is the room for which the first queued delivery waits, so that its record is not read again at each attempt.
+	awaitedBytes uint16
+
 	fetchSweeps uint8 // The sweeps that have found fetching set since nothing was owed; see pausesForRetained.
 
 	// These tell the hot paths whether any subscription has No Local, or an identifier. They may stay true after the last

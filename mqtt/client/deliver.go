@@ -108,7 +108,8 @@ func (c *Conn) Truncated(f *topics.Feed, end int64) {
 // drain sends queued deliveries while there is room.
 func (c *Conn) drain() {
 	m := &c.hub.message
-	for c.queue.Len() > 0 && !c.loading && c.hasRoom(0) {
+	for c.queue.Len() > 0 && !c.loading && c.hasRoom(int(c.awaitedBytes)) {
+		c.awaitedBytes = 0
 		d, found := c.queue.All()[0], false
 		if c.session.Blocks(d.qos) || !c.reader.Locate(d.feed) {
 			return
@@ -130,6 +131,7 @@ func (c *Conn) drain() {
 		case c.hasRoom(partition.RecordSize(m.Record)):
 			c.send(c.queue.Take(0), m)
 		default:
+			c.awaitedBytes = uint16(min(partition.RecordSize(m.Record), smallBytes+1))
 			return
 		}
 	}

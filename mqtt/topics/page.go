@@ -12,6 +12,9 @@ import (
 const (
 	pagesCached = 32
 	fetchesMax  = 16 // The number of pages that one loop fetches at a time.
+	// pageCacheBytesMax bounds a loop's cached pages, and those that it fetches, since a page holds a record of any size. One page
+	// may exceed it. It is lower if memory is short.
+	pageCacheBytesMax = 64 << 20
 )
 
 // Page is a run of records of one feed, in which readers can seek.
@@ -58,16 +61,35 @@ func (p *Page) From(offset int64) []byte {
 
 // pageCache holds the pages that were last read for subscribers that are not at the tail.
 type pageCache struct {
-	slots    [pagesCached]Page
-	newest   int
-	fetching int
-	waiting  fifo.Queue[func()] // The retries of readers that found fetchesMax reached.
+	slots        [pagesCached]Page
+	newest       int
+	bytesMax     int
+	fetchedBytes int // The size of the last page that was fetched.
+	fetching     int
+	waiting      fifo.Queue[func()] // The retries of readers that found too many pages being fetched.
 }
 
 // evict returns the slot of the oldest page, which becomes the newest.
 func (c *pageCache) evict() *Page {
 	c.newest = (c.newest + pagesCached - 1) % pagesCached
 	return &c.slots[c.newest]
+}
+
+// trim drops the older pages that do not fit into bytesMax.
+func (c *pageCache) trim() {
+	bytes := cap(c.slots[c.newest].bytes)
+	for i := 1; i < pagesCached; i++ {
+		p := &c.slots[(c.newest+i)%pagesCached]
+		if bytes+cap(p.bytes) > c.bytesMax {
+			*p = Page{}
+		}
+		bytes += cap(p.bytes)
+	}
+}
+
+// mayFetch reports whether another page may be fetched now. It expects pages like the last one.
+func (c *pageCache) mayFetch() bool {
+	return c.fetching == 0 || (c.fetching < fetchesMax && c.fetching*c.fetchedBytes < c.bytesMax)
 }
 
 // Cached returns the cached page that covers an offset, or nil.
@@ -94,6 +116,7 @@ func (f *Feed) TryPage(offset int64) *Page {
 	p := c.pages.evict()
 	got, ok := c.partitions.TryRead(f.ID, offset, Isolation, p.bytes)
 	p.set(got)
+	c.pages.trim()
 	if !ok || p.Next <= offset {
 		return nil
 	}
@@ -106,7 +129,7 @@ func (f *Feed) TryPage(offset int64) *Page {
 // another attempt is due.
 func (f *Feed) FetchPage(offset int64, retry func()) {
 	c := &f.catalog.pages
-	if c.fetching >= fetchesMax {
+	if !c.mayFetch() {
 		c.waiting.Push(retry)
 		return
 	}
@@ -117,6 +140,8 @@ func (f *Feed) FetchPage(offset int64, retry func()) {
 			p := c.evict()
 			p.set(got)
 			p.feed = f
+			c.fetchedBytes = len(p.bytes)
+			c.trim()
 			f.Note(p.end, p.epoch)
 			retry()
 		case err == nil && got.Limit <= offset && offset < got.HighWatermark:
@@ -128,7 +153,7 @@ func (f *Feed) FetchPage(offset int64, retry func()) {
 			f.catalog.loop.After(eventloop.TickInterval, retry)
 		}
 		c.fetching--
-		for c.fetching < fetchesMax && c.waiting.Len() > 0 {
+		for c.mayFetch() && c.waiting.Len() > 0 {
 			c.waiting.Take(0)()
 		}
 	})
