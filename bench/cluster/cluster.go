@@ -27,6 +27,7 @@ type cluster struct {
 	dir                 string
 	nodes               []*peer.Process // nil while stopped
 	volumes             []*volume.Volume
+	delay               *delayLine
 	topics              int
 	startTime, startCPU time.Duration
 }
@@ -46,7 +47,7 @@ func (c *cluster) measure(ctx context.Context) (failures error) {
 		ctx, cancel := context.WithTimeout(ctx, rowTimeout)
 		defer cancel()
 		rig := r.rig()
-		special := rig.confined || rig.settings != nil
+		special := rig.confined || rig.delayed || rig.settings != nil
 		if special {
 			c.stop()
 		}
@@ -112,6 +113,12 @@ func (c *cluster) prepare(ctx context.Context, r rig) (err error) {
 	if err != nil {
 		return err
 	}
+	if r.delayed {
+		spec.Detour = &peer.Detour{Listen: nearIP, Dial: farIP}
+		if c.delay, err = openDelayLine(ctx, r.roundTrip); err != nil {
+			return err
+		}
+	}
 	if c.nodes, err = spec.Cluster(ctx, c.dir, count); err != nil {
 		return err
 	}
@@ -159,6 +166,8 @@ func (c *cluster) stop() {
 			fmt.Fprintf(c.table.progress, "the volume at %s is not removed: %v\n", v.Dir, err)
 		}
 	}
+	c.delay.close()
+	c.delay = nil
 	os.RemoveAll(c.dir)
 	c.nodes, c.volumes, c.dir = nil, nil, ""
 }

@@ -47,6 +47,9 @@ type rig struct {
 	oneNode  bool
 	confined bool // Each node has a volume and a memory limit, whatever the directory is.
 	settings []string
+
+	delayed   bool // The nodes reach each other over a delayLine.
+	roundTrip time.Duration
 }
 
 func (r row) rig() rig {
@@ -57,6 +60,10 @@ func (r row) rig() rig {
 		return rig{confined: true}
 	case "saturated":
 		return rig{oneNode: true, confined: true, settings: []string{"log.retention.check.interval.ms=1000", "log.initial.task.delay.ms=1000"}}
+	case "distant":
+		return rig{delayed: true, roundTrip: distantRoundTrip}
+	case "near":
+		return rig{delayed: true}
 	case "checkpoints":
 		return rig{settings: []string{"log.retention.check.interval.ms=5000"}}
 	}
@@ -80,6 +87,8 @@ func rows() []row {
 		{"cpu", append([]string{single}, secured...), (*cluster).produceCost},
 		{"throughput", clusters, (*cluster).throughput},
 		{"catchup", secured, (*cluster).catchUp},
+		{"distant", clusters, distance(distantRoundTrip).run},
+		{"near", clusters, distance(0).run},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
 		{"checkpoints", []string{millrace, other}, (*cluster).checkpoints},
 		{"fsync", []string{millrace, other}, (*cluster).fsyncs},
@@ -107,6 +116,7 @@ func parse(args []string) (*options, error) {
 	if os.Geteuid() != 0 {
 		o.rows = slices.DeleteFunc(slices.Clone(known), func(name string) bool { return row{name: name}.rig().confined })
 	}
+	o.rows = slices.DeleteFunc(slices.Clone(o.rows), needsDelayLine)
 	flags := flag.NewFlagSet("bench-cluster", flag.ContinueOnError)
 	list := func(into *[]string, name, usage string, known []string) {
 		flags.Func(name, usage+" (default "+strings.Join(*into, ",")+")", func(text string) error {
@@ -119,7 +129,7 @@ func parse(args []string) (*options, error) {
 			return nil
 		})
 	}
-	list(&o.rows, "rows", "what to measure; the cold and the saturated rows need root", known)
+	list(&o.rows, "rows", "what to measure; the cold and the saturated rows need root, as do the further rows distant and near", known)
 	list(&o.systems, "systems", "one millrace node; three, also with default storage and with peer TLS; three of Apache Kafka", o.systems)
 	list(&o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
 	flags.Func("set", "`KEY=VALUE` for the millrace nodes; may be repeated", func(text string) error {
@@ -138,7 +148,7 @@ func parse(args []string) (*options, error) {
 	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
 	flags.IntVar(&o.repeats, "repeats", 1, "repetitions of production and throughput on the same nodes, which saves warming Kafka again")
-	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu, throughput and catchup")
+	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu, throughput, catchup, distant and near")
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
 	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints, fsync and saturated measure")
 	switch err := flags.Parse(args); {
@@ -190,7 +200,12 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		if err != nil {
 			return fmt.Errorf("%w\n-systems single,millrace,tls runs without Kafka", err)
 		}
-		fmt.Fprintln(out, "Apache Kafka", spec.Version)
+		if !isolated() {
+			fmt.Fprintln(out, "Apache Kafka", spec.Version)
+		}
+	}
+	if slices.ContainsFunc(o.rows, needsDelayLine) && !isolated() {
+		return runIsolated(ctx, args, out, progress)
 	}
 	for _, dir := range o.dirs {
 		t := &table{systems: o.systems, progress: progress}
@@ -220,13 +235,14 @@ func (o *options) specOf(ctx context.Context, system string, r rig, progress io.
 	if system != single && !r.oneNode {
 		common = append(common, "default.replication.factor=3", "min.insync.replicas=2", "auto.leader.rebalance.enable=false")
 	}
+	if system == peerTLS || (r.delayed && system != kafka) { // Nodes on different hosts need the secret.
+		common = append(common, "millrace.cluster.secret.file="+o.secret)
+	}
 	switch system {
 	case kafka:
 		return peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) })
 	case other:
 		return peer.Millrace(millrace, o.otherBinary, "", common), nil
-	case peerTLS:
-		common = append(common, "millrace.cluster.secret.file="+o.secret)
 	}
 	return peer.Millrace(millrace, o.binary, "", slices.Concat(common, o.settings)), nil
 }

@@ -17,9 +17,15 @@ type seat struct {
 	tlsPort, mqttPort  int // 0 if there is no such listener.
 	// The peer addresses and directory IDs of all nodes, ordered by node ID; nil for a single broker.
 	peers, directoryIDs []string
+	detour              *Detour
 }
 
-func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+// Detour names the IP address on which nodes listen for each other, and another that leads there.
+type Detour struct{ Listen, Dial string }
+
+func address(ip string, port int) string { return ip + ":" + strconv.Itoa(port) }
+
+func loopback(port int) string { return address("127.0.0.1", port) }
 
 // Cluster prepares nodes with the ids 1 to count in directories of those names below dir, ready for Launch. One
 // node is an ordinary single broker. The spec must be Owned.
@@ -28,10 +34,14 @@ func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, 
 	if err != nil {
 		return nil, err
 	}
-	at := seat{clusterID: clusterID()}
+	at := seat{clusterID: clusterID(), detour: s.Detour}
+	peerIP := "127.0.0.1"
+	if s.Detour != nil {
+		peerIP = s.Detour.Dial
+	}
 	if count > 1 {
 		for _, port := range ports[count : 2*count] {
-			at.peers, at.directoryIDs = append(at.peers, loopback(port)), append(at.directoryIDs, clusterID())
+			at.peers, at.directoryIDs = append(at.peers, address(peerIP, port)), append(at.directoryIDs, clusterID())
 		}
 	}
 	var nodes []*Process

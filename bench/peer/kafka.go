@@ -81,6 +81,22 @@ func kafkaQuorum(at seat) (properties, format []string) {
 	}, []string{"--initial-controllers", strings.Join(voters, ",")}
 }
 
+// kafkaDetour returns the properties that lead replication and the quorum over a detour. Replication gets the unused admin port.
+func kafkaDetour(at seat) []string {
+	if at.detour == nil {
+		return nil
+	}
+	listeners := func(ip string) string {
+		return "PLAINTEXT://" + loopback(at.port) + ",CONTROLLER://" + address(ip, at.peerPort) + ",PEER://" + address(ip, at.adminPort)
+	}
+	return []string{
+		"listeners=" + listeners(at.detour.Listen),
+		"advertised.listeners=" + listeners(at.detour.Dial),
+		"inter.broker.listener.name=PEER",
+		"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PEER:PLAINTEXT",
+	}
+}
+
 // Kafka returns the spec of an Apache Kafka whose jars are in home, home/libs or home/lib. If home is empty, it uses the jars
 // of KafkaVersion in the user's cache directory, downloading them from Maven Central if necessary. say receives progress
 // messages for slow steps.
@@ -108,7 +124,7 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 		properties, logging := filepath.Join(dir, "server.properties"), filepath.Join(dir, "log4j2.properties")
 		overrides, quorum := kafkaQuorum(at)
 		tls := at.tlsSettings(dir, ",CONTROLLER://"+loopback(at.peerPort))
-		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), slices.Concat(overrides, tls, settings))
+		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), slices.Concat(overrides, tls, kafkaDetour(at), settings))
 		if err := os.WriteFile(properties, []byte(text), 0o644); err != nil {
 			return nil, err
 		}

@@ -37,6 +37,8 @@ type Spec struct {
 	Seeds  []string
 	// PeerPIDs are the processes of its cluster beside the first.
 	PeerPIDs []int
+	// Detour, if set, is the way by which the nodes of a cluster reach each other. Clients do not take it.
+	Detour *Detour
 
 	lacks    []wire.Protocol
 	hasAdmin bool
@@ -107,7 +109,12 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 			if at.mqttPort != 0 {
 				argv = append(argv, "--mqtt", loopback(at.mqttPort))
 			}
-			if at.peers != nil {
+			if d := at.detour; d != nil {
+				argv = slices.Delete(argv, 2, 4) // --listen
+				argv = append(argv, "--node-id", strconv.Itoa(at.id), "--cluster", strings.Join(at.peers, ","),
+					"--set", "listeners=PLAINTEXT://"+address("0.0.0.0", at.port)+",PEER://"+address(d.Listen, at.peerPort),
+					"--set", "advertised.listeners=PLAINTEXT://"+address(d.Listen, at.port)+",PEER://"+address(d.Dial, at.peerPort))
+			} else if at.peers != nil {
 				argv = append(argv, "--node-id", strconv.Itoa(at.id), "--peer-listen", loopback(at.peerPort),
 					"--cluster", strings.Join(at.peers, ","))
 			}
