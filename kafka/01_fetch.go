@@ -343,7 +343,8 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	s.spanBytes = s.span.Len()
 	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
 	sent = form.Sent(&s.span.Header, s.spanBytes)
-	if sent > limit { // Only a part of its one block is encoded.
+	goesWhole := f.planned == 0 && s.spanBytes > wholeBatchMax
+	if sent > limit && !goesWhole { // Only a part of its one block is encoded.
 		f.planned += form.Stored(&s.span.Header, limit)
 	} else {
 		f.planned += s.spanBytes

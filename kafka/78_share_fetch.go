@@ -143,6 +143,7 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 		switch {
 		case s.acquired.from == 0 && s.acquired.to > 0:
 			f.session.Served(s.partition, got)
+			f.fitFirstBatch(s.partition)
 		case err == delivery.ErrBusy:
 			f.busy = true // Records from other partitions would keep the member busy forever.
 		case err == delivery.ErrNeedsDisk && len(got.Acquired) == 0:
@@ -155,6 +156,16 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 		}
 	}
 	return delivery.OnLoop
+}
+
+// fitFirstBatch replaces the first records, which are those of p, by their outline if they exceed the limit and have no room.
+func (f *shareRequest) fitFirstBatch(p *delivery.Partition) {
+	s, got := f.loop.server, &f.fetch
+	limit := got.Size() + got.Bytes
+	if isOversize(got.Size(), limit) && !s.keepsWhole(f.e, got.Size()) {
+		f.e.outline = outlineBatch(s.node.Log(p.Shard()), got.Batches.B)
+		got.ReleaseBatches()
+	}
 }
 
 // slotAfter returns the index of the first slot that sorts after a partition, which need not have a slot itself.

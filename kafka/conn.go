@@ -66,6 +66,7 @@ type exchange struct {
 	waitsSince  time.Time     // When it began to wait for records, or for the peer to read.
 	waited      time.Duration // The total of its earlier waits.
 	old         *oldRequest   // Set while it runs in place of an older version.
+	outline     *outline      // Set if the records of its response are an oversize batch without its payloads.
 	charged     int64         // Its estimated memory, beyond the frame.
 }
 
@@ -249,6 +250,9 @@ func (l *loop) reply(e *exchange, b *perf.Buffer) {
 	if e.old != nil {
 		e.old.convert(b)
 		return
+	}
+	if e.outline != nil {
+		l.streamPayloads(e)
 	}
 	e.Reply(b)
 	e.conn.finished(e)

@@ -66,6 +66,12 @@ func (f *fetchRequest) planCached(s *fetchSlot, limit int, first bool) (bytes in
 	var run tailcache.Run
 	s.cachedFrom = len(f.cached)
 	f.cached, run = s.cache.Read(f.cached, s.offset, s.upTo, limit)
+	if first && run.Bytes > wholeBatchMax && isOversize(f.cached[s.cachedFrom].Len(), int(f.loop.server.replyRoom(f.e.Conn)/2)) {
+		// The response would keep the batch in memory after the cache has let go of it. From the log it can be cut or streamed.
+		tailcache.Release(f.cached[s.cachedFrom:])
+		f.cached = f.cached[:s.cachedFrom]
+		run = tailcache.Run{Next: s.offset}
+	}
 	s.cachedTo, s.spanOffset = len(f.cached), run.Next
 	return run.Bytes, run.Bytes == limit || run.Refused > 0 && (run.Bytes > 0 || !first && run.Refused <= s.maxBytes)
 }

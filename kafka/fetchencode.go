@@ -129,7 +129,11 @@ func (f *fetchRequest) news(s *fetchSlot) bool {
 func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetchSlot) {
 	f.collectRecords(c, s)
 	f.encodePartitionHead(w, s)
-	w.appendRecords(c.pool, c.pieces, s.recordBytes)
+	if f.e.outline != nil && s.recordBytes > 0 {
+		f.e.outline.writeTo(w)
+	} else {
+		w.appendRecords(c.pool, c.pieces, s.recordBytes)
+	}
 	c.pieces = c.pieces[:0]
 	if f.hints.wanted(s.code) {
 		w.b = f.hints.appendLeader(w.b, fetchHintTag, f.topicOf(s), s.partition)

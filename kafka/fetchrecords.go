@@ -92,6 +92,7 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err error) {
 	if old := f.e.old; old != nil {
 		old.fetch.NoteCodec(string(f.name(s)), s.partition, s.span.Header.Codec)
+		old.logs[topicPartition{string(f.name(s)), s.partition}] = s.found.Log()
 	}
 
 	c.compresses = f.needsCompressor(&c.in, s)
@@ -136,10 +137,25 @@ func (f *fetchRequest) encodePiece(c *fetchEncoder, s *fetchSlot, stored []byte)
 	if err != nil || len(b.B) == 0 {
 		return err
 	}
-	c.add(perf.Piece{Buffer: b, To: len(b.B)})
+
+	outlined := isOversize(len(b.B), in.MaxBytes) && !f.loop.server.keepsWhole(f.e, len(b.B))
+	if outlined && recordbatch.Served(b.B).Compressed() && !s.span.Header.Packed() && c.compressor.Method.Codec != model.CodecNone {
+		// The log lacks the bytes that were compressed for this fetch, so the record is streamed uncompressed.
+		c.compressor.Method = packed.Method{}
+		in.Header = s.span.Header
+		return f.encodePiece(c, s, stored)
+	}
+
 	s.recordBytes += len(b.B)
 	f.bytes += len(b.B)
 	f.records += result.Records
+	if outlined {
+		f.e.outline = outlineBatch(s.found.Log(), b.B)
+		f.maxBytes = 0 // A response has one stream, so no other records follow.
+		return nil
+	}
+
+	c.add(perf.Piece{Buffer: b, To: len(b.B)})
 	cut := in.MaxBytes < len(stored) && result.Consumed < len(stored) && result.NextOffset < in.UpTo
 	f.cacheEncoded(s, b, in.From, result.NextOffset, cut)
 	return nil

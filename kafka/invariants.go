@@ -35,6 +35,14 @@ func (l *loop) CheckAtRest() error {
 	return nil
 }
 
+// CheckAtRest reports a count that has drifted, and would let responses exceed their budget.
+func (s *Server) CheckAtRest() error {
+	if unread := s.unreadBytes.Load(); unread != 0 {
+		return fmt.Errorf("no response is being sent, and %d bytes of payloads are counted as unread", unread)
+	}
+	return nil
+}
+
 // CheckAtRest reports a connection that is busy, or should have been forgotten.
 func (c *conn) CheckAtRest() error {
 	if c.net.Closed() {

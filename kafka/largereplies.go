@@ -76,5 +76,5 @@ func (j *job) Reserve(partitions int) bool {
 // replyRoom returns how many more bytes of responses may be buffered for slow readers. No response may exceed half of it, or
 // leastReply if that is more. Apart from small ones, responses thus stay within queued.max.request.bytes.
 func (s *Server) replyRoom(c *netio.Conn) int64 {
-	return s.node.Config.QueuedRequestBytesMax - c.ServerOutboundBytes()
+	return s.node.Config.QueuedRequestBytesMax - max(c.ServerOutboundBytes()-s.unreadBytes.Load(), 0)
 }

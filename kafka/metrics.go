@@ -23,6 +23,7 @@ type Metrics struct {
 	FetchPartitions perf.Counter                                    // slots of answered fetches
 	FetchesBlocking atomic.Int64                                    // fetches that had to leave the event loop
 	FetchesWaited   perf.Counter                                    // fetches that became long polls
+	StreamedBatches atomic.Int64                                    // oversize batches for which the budget had no room
 	Throttled       [cluster.ConnectionCreationRate]ThrottleMetrics // by quota
 	// SlowRequests counts requests that took longer in the broker than millrace.log.slow.request.ms. SlowClients counts the
 	// other requests whose clients took that long to send them and read the response.

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/netio"
+	"millrace/node/tier"
 	"millrace/node/work"
 	"millrace/packed"
 	"millrace/perf"
@@ -30,9 +32,15 @@ type oldRequest struct {
 
 	produce *legacy.Produce
 	fetch   *legacy.Fetch
+	logs    map[topicPartition]tier.Log // those that the Fetch has read
 
 	reply   *perf.Buffer // The converted response; nil if there is none.
 	surplus int          // The bytes of a Fetch response that the current version does not charge to the quota.
+}
+
+type topicPartition struct {
+	topic     string
+	partition int32
 }
 
 // rewriting returns the row under which the old versions of an API on the event loop begin.
@@ -49,6 +57,7 @@ func (s *Server) rewrite(r *call.Request) kmsg.Response {
 	case *kmsg.FetchRequest:
 		now := s.o.Now()
 		o.fetch = legacy.NewFetch(req, now)
+		o.logs = map[topicPartition]tier.Log{}
 		o.body = o.fetch.Request(now)
 	case *kmsg.ProduceRequest:
 		if !o.rewriteProduce(r, req, false) {
@@ -180,6 +189,14 @@ const convertedMax = 8
 func (o *oldRequest) convertOnWorker(reply *perf.Buffer, room int) {
 	const headerBytes = 8 // the length and the correlation ID
 	s := o.loop.server
+	if outline := o.e.outline; outline != nil {
+		o.e.outline = nil
+		if s.fillHoles(reply, outline) != nil { // The connection closes, and the next fetch learns what has become of the record.
+			reply.Release()
+			return
+		}
+	}
+
 	flat := s.o.Pool.Reserve(reply.Len())
 	defer flat.Release()
 	flat.B = reply.AppendTo(flat.B)
@@ -204,10 +221,31 @@ func (o *oldRequest) convertOnWorker(reply *perf.Buffer, room int) {
 		} else if err == nil {
 			o.body = o.fetch.Request(s.o.Now())
 		}
+		if isOversize(messageBytes, room) && !s.keepsWhole(o.e, messageBytes) && o.replyInOutline(fetched) {
+			return
+		}
 	}
 	if response != nil {
 		o.reply = s.o.Pool.Reserve(headerBytes + size)
 		o.reply.B = response.AppendTo(wire.BeginReply(o.reply.B, o.e.correlation, false))
 		wire.EndReply(o.reply.B)
 	}
+}
+
+// replyInOutline makes o.reply of a response without the payloads of its oversize message, and reports whether it could.
+func (o *oldRequest) replyInOutline(response *kmsg.FetchResponse) bool {
+	m, ok := legacy.SplitOversize(response)
+	if !ok {
+		return false
+	}
+	o.e.outline = newOutline(o.logs[topicPartition{m.Topic, m.Partition}], m.Record.Offset, m.Message, recordPayloads(&m.Record))
+
+	o.reply = o.loop.server.o.Pool.Get(replyOverhead + len(m.Before) + len(o.e.outline.rest) + len(m.After))
+	w := replyWriter{b: wire.BeginReply(o.reply.B, o.e.correlation, false)}
+	w.b = append(w.b, m.Before...)
+	o.e.outline.writeTo(&w)
+	w.b = append(w.b, m.After...)
+	o.reply.B, o.reply.Splices = w.b, w.splices
+	binary.BigEndian.PutUint32(o.reply.B, uint32(o.reply.Len()-4))
+	return true
 }

@@ -92,7 +92,8 @@ const protocolTail = `
   that. By default CreateTopics may name about 70,000 topics, and DescribeConfigs about 40,000.
   A request that does not fit at the moment waits; after a second, one such request at a time may exceed the limit.
 - Responses that wait for slow readers stay within queued.max.request.bytes, apart from those of up to 64 KiB. A larger
-  response that exceeds half of the remaining room closes its connection, except that a Fetch response is made smaller.
+  response that exceeds half of the remaining room closes its connection, except that a Fetch response is made smaller,
+  down to a first batch of 132 KiB. A larger batch is [streamed](limits.md#large-records).
 - A Produce response lists every bad record of a refused batch (KIP-467), up to 1,000,000 per request, the first 1,000
   with a message. Beyond that, or while queued.max.request.bytes is used up, it lists the first of each batch and gives
   the count in the error message. Records after one with a wrong length cannot be checked.

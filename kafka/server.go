@@ -64,6 +64,8 @@ type Server struct {
 	refusesOld atomic.Bool // Whether config.ServeOldClients is false.
 	overdrawn  atomic.Bool // Whether a request is running beyond queued.max.request.bytes.
 
+	unreadBytes atomic.Int64 // The payloads that netio counts as unsent, and that are still in the log.
+
 	damage     damageLog
 	slow       slowLog
 	keepAdvice keepAdvice

@@ -27,7 +27,7 @@ func (l *loop) sendShare(f *shareRequest) {
 		m.FetchedBytes.Add(int64(size))
 		m.FetchedRecords.Add(records)
 	}
-	if size > leastReply {
+	if size > leastReply && f.fetch.Bytes >= 0 {
 		e.Charge(int64(size)) // limitReply checked for room, and acquired records are sent in any case.
 	}
 	f.count()
@@ -61,7 +61,7 @@ func (f *shareRequest) count() {
 func (f *shareRequest) encode(throttle int32, splits int) *perf.Buffer {
 	s := f.loop.server
 	spare := min(f.fetch.Size(), s.thresholds.CopyBytesMax)
-	if len(f.slots) == 1 && spare >= s.thresholds.SpliceBytesMin {
+	if f.e.outline != nil || (len(f.slots) == 1 && spare >= s.thresholds.SpliceBytesMin) {
 		spare = 0
 	}
 	ranges := len(f.fetch.Acquired) + splits
@@ -142,6 +142,8 @@ func (f *shareRequest) encodeRecords(w *replyWriter, s *shareSlot) {
 	pieces := [1]perf.Piece{{Buffer: f.fetch.Batches, From: s.batches.from, To: s.batches.to}}
 	if size := pieces[0].Len(); size == 0 {
 		w.b = wire.AppendArrayLength(w.b, 0, true)
+	} else if f.e.outline != nil {
+		f.e.outline.writeTo(w)
 	} else {
 		f.fetch.Batches.Share()
 		w.appendRecords(f.loop.server.o.Pool, pieces[:], size)

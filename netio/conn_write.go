@@ -16,6 +16,9 @@ func (c *Conn) flush(t *turn) {
 			break
 		}
 		n, err := c.writeNext()
+		if err == errStreamWaits {
+			break
+		}
 		if err != nil {
 			l.close(c, CauseIO)
 			return

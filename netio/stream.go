@@ -1,12 +1,18 @@
 package netio
 
-import "millrace/perf"
+import (
+	"errors"
+
+	"millrace/perf"
+)
+
+var errStreamWaits = errors.New("the stream has no bytes yet")
 
 // Stream produces the bytes for the holes of a reply (see perf.Splice) just before they are sent, so that they are still in the
 // CPU cache and a slow peer holds little memory. Its methods run on the connection's loop and must not block.
 type Stream interface {
 	// Next returns the next bytes of the first unfilled hole: at least one byte, and no more than the hole has left. netio
-	// releases the buffer.
+	// releases the buffer. If they are not ready, Next returns nil, and the handler later calls Conn.ResumeStream or Conn.Abort.
 	Next() *perf.Buffer
 	// End is called once, when the reply is sent or never will be.
 	End()
@@ -25,9 +31,22 @@ func (x *Exchange) SetStream(s Stream) {
 	x.stream.source = s
 }
 
+// ResumeStream goes on with a reply whose Stream had no bytes ready.
+func (c *Conn) ResumeStream() { c.loop.markDirty(c) }
+
+// Abort closes a connection whose Stream cannot complete its reply. OnClose is called before it returns, so only a Task may call it.
+// The reason is logged.
+func (c *Conn) Abort(reason string) {
+	c.loop.logClose(c, reason)
+	c.loop.close(c, CauseHandler)
+}
+
 func (s *streaming) write(to *socket, v *perf.Vector) (n int, err error) {
 	if s.piece == nil {
 		s.piece = s.source.Next()
+	}
+	if s.piece == nil {
+		return 0, errStreamWaits
 	}
 	v.Fill(s.piece, s.sent, writeBytesMax)
 	if to.layer != nil {

@@ -20,6 +20,8 @@ const (
 	readsMax  = 2 * claimsMax
 	// guessedRecordBytes is the assumed record size until a partition has been read.
 	guessedRecordBytes = 256
+	// hugeBytes is the size above which a read needs WithCodec. Few workers have that effort, so few such copies exist at once.
+	hugeBytes = 2 << 20
 )
 
 // Effort is how much slow work a Take may do.
@@ -29,7 +31,7 @@ type Effort uint8
 const (
 	OnLoop    Effort = iota // Neither blocks nor decompresses.
 	WithDisk                // May wait for the disk.
-	WithCodec               // May also decompress.
+	WithCodec               // May also decompress, and copy huge records.
 )
 
 // Fetch holds the limits and the results of one request. Take decrements the limits.
@@ -43,12 +45,21 @@ type Fetch struct {
 	Acquired []queue.Claim
 	// Isolation is the isolation of the acquired records. Unless it is queue.Shared, Records is 0.
 	Isolation queue.Isolation
+
+	released int // the size of Batches at ReleaseBatches
+}
+
+// ReleaseBatches frees the batches of a fetch that takes no more records. Size stays the same.
+func (f *Fetch) ReleaseBatches() {
+	f.released = f.Size()
+	f.Batches.Release()
+	f.Batches = nil
 }
 
 // Size returns the bytes of all batches.
 func (f *Fetch) Size() int {
 	if f.Batches == nil {
-		return 0
+		return f.released
 	}
 	return len(f.Batches.B)
 }
@@ -221,6 +232,8 @@ func (r *Reader) step(c *queue.Claim) error {
 		r.skip(r.span.Offset)
 	case h.RecordCount == 0 || h.Kind != model.KindData || h.Flags&model.FlagTransactional != 0 && r.isAborted(h.ProducerID, h.BaseOffset):
 		r.skip(h.LastOffset + 1)
+	case r.span.Len() > hugeBytes && r.effort < WithCodec:
+		return ErrNeedsCPU
 	case h.Packed():
 		return r.fallBack(r.sendPacked(c, upTo))
 	default:
