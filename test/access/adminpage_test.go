@@ -88,6 +88,8 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""},
+	"GET /diagnosis.js": {"nothing", ""},
+
 	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""}, "GET /traffic.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
 	"GET /overview.js": {"nothing", ""}, "GET /access.js": {"nothing", ""}, "GET /units.js": {"nothing", ""},

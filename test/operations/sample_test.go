@@ -123,7 +123,7 @@ func TestPageShowsADiagnosisWithNamesAsText(t *testing.T) {
 	throttleForLong(t, b, "<img src=x>"+strings.Repeat("w", 80))
 
 	browser.show("http://"+b.AdminAddr+"/#/diagnosis?seconds=2", 390, 800, "light")
-	browser.await("the client's id", "document.querySelector('.finding')?.innerText.includes('<img src=x>')")
+	browser.await("the client's id", "document.querySelector('#findings')?.innerText.includes('<img src=x>')")
 	browser.await("text that fits", "!document.querySelector('main img') && document.documentElement.scrollWidth <= 390")
 	if faults := browser.reported(); len(faults) > 0 {
 		t.Error(faults)
