@@ -144,7 +144,7 @@ func (v *view) followerTotals() map[int32]*diagnosis.Follower {
 	all := map[int32]*diagnosis.Follower{}
 	for _, b := range v.Image().Brokers() {
 		if v.Clustered() && b.NodeID != v.ID {
-			var count, micros int64
+			count, micros := v.Replication.Metrics.Confirmations.Of(b.NodeID)
 			all[b.NodeID] = &diagnosis.Follower{ID: b.NodeID, Confirmations: count, ConfirmSeconds: float64(micros) * microsecond}
 		}
 	}

@@ -95,6 +95,7 @@ type fetchSlot struct {
 	atLeader               bool  // Whether this broker was its leader in any attempt.
 	early                  bool  // Whether the offset is past this follower's log end; refused after the wait.
 	loading                bool  // Whether its records are being loaded from the object store.
+	behind                 bool  // Whether its records may have come from the disk, also by read-ahead.
 	readReplica            int32 // The preferred read replica, or -1 for this broker.
 	code                   int16
 	state                  engine.State
@@ -341,6 +342,7 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 		s.span.EndBefore(s.upTo)
 	}
 	s.spanBytes = s.span.Len()
+	s.behind = block || s.span.Limited()
 	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
 	sent = form.Sent(&s.span.Header, s.spanBytes)
 	goesWhole := f.planned == 0 && s.spanBytes > wholeBatchMax
@@ -467,7 +469,11 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	m.FetchedBytes.Add(int64(f.bytes))
 	for i := 0; f.bytes > 0 && i < len(f.slots); i++ {
 		if s := &f.slots[i]; s.recordBytes > 0 && s.found.Topic != nil {
-			e.conn.client.Flow(s.found.Topic.ID).Fetched.Add(int64(s.recordBytes))
+			flow := e.conn.client.Flow(s.found.Topic.ID)
+			flow.Fetched.Add(int64(s.recordBytes))
+			if s.behind {
+				flow.Backlog.Add(int64(s.recordBytes))
+			}
 		}
 	}
 	m.FetchedRecords.Add(int64(f.records))

@@ -34,9 +34,10 @@ type feed struct {
 	limit   throttle     // the follower's replication throttle
 	granted atomic.Int64 // the follower's window, or 0 if it has granted none
 
-	intake sync.Mutex // keeps the link's pulls in order
-	round  engine.Round
-	early  map[model.ShardID]versionedPull // pulls made under a cluster state that this broker has not reached
+	intake    sync.Mutex // keeps the link's pulls in order
+	round     engine.Round
+	confirmed confirmationBatch
+	early     map[model.ShardID]versionedPull // pulls made under a cluster state that this broker has not reached
 
 	mu         sync.Mutex
 	sending    bool // The sender is awake, and checks for more work before it sleeps.
@@ -99,6 +100,7 @@ func (f *feed) takeFrame(frame []byte, first bool) error {
 		}
 	}
 	f.round.End()
+	f.countConfirmations()
 	f.intake.Unlock()
 	if in.Err() != nil {
 		f.r.o.Logger.Warn("malformed pull, link closed", "follower", f.from.NodeID, "err", in.Err())
@@ -113,6 +115,7 @@ func (f *feed) retryEarly() {
 		f.takePull(early)
 	}
 	f.round.End()
+	f.countConfirmations()
 }
 
 // takePull handles one pull. The caller must hold f.intake.

@@ -3,6 +3,7 @@ package replication
 import (
 	"log/slog"
 	"slices"
+	"time"
 
 	"millrace/engine"
 	"millrace/internal/sleep"
@@ -23,6 +24,7 @@ type pendingPull struct {
 	feed   *feed // the feed on which the pull arrived
 	pull   pull  // its marks are updated to those last sent to the follower
 	answer replica.Answer
+	sentAt time.Duration // when it was answered with records that the high watermark waits for, or 0
 
 	unanswered   bool // not answered yet
 	due          bool // queued in the feed
@@ -153,6 +155,7 @@ func (p *partition) holdPull(f *feed, pulled pull, a replica.Answer) {
 		s = &pendingPull{p: p, feed: f}
 		p.pending = append(p.pending, s)
 	}
+	f.confirmed.note(s)
 	s.pull, s.answer, s.unanswered = pulled, a, true
 }
 

@@ -64,6 +64,7 @@ type Metrics struct {
 	ISRExpands, ISRShrinks   atomic.Int64 // of the partitions led here
 	Truncations, Resets      atomic.Int64
 	Exits                    Exits
+	Confirmations            Confirmations
 }
 
 // Replicator makes a broker's shards leaders or followers, and keeps them in sync with the other replicas.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"syscall"
+	"time"
 
 	"millrace/engine"
 	"millrace/engine/tailcache"
@@ -22,6 +23,7 @@ type sender struct {
 	batch    []*pendingPull
 	answered int            // how many pulls of batch are answered
 	updating []*pendingPull // pulls that are to be sent new watermarks
+	began    time.Duration  // when the frame was begun
 	buf      []byte
 	parts    []peer.Part
 	cut      int // buf up to here is in parts
@@ -52,7 +54,8 @@ type read struct {
 
 func (s *sender) begin() {
 	if len(s.buf) == 0 {
-		s.buf = appendInts(s.buf, int64(s.r.now()))
+		s.began = s.r.now()
+		s.buf = appendInts(s.buf, int64(s.began))
 	}
 }
 
@@ -139,6 +142,10 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 			return job, false
 		}
 		job.most = t.step(job.most)
+	}
+	if job.shard != nil && slices.Contains(p.state.ISR, s.from.NodeID) {
+		s.begin()
+		at.sentAt = s.began
 	}
 	at.unanswered = false
 	return job, true

@@ -89,7 +89,7 @@ type Disk struct {
 	DeviceWrittenBytes int64   `json:"device_written_bytes"`
 
 	AppendedBytes   int64   `json:"appended_bytes"`   // As a leader and as a follower.
-	ColdReadBytes   int64   `json:"cold_read_bytes"`  // Loaded for readers that missed the page cache.
+	ColdReadBytes   int64   `json:"cold_read_bytes"`  // Of reads and read-ahead that missed the page cache. They may overlap.
 	ThrottledWrites int64   `json:"throttled_writes"` // Writes that waited for writeback.
 	PausedSeconds   float64 `json:"paused_seconds"`   // In writes so slow that the kernel has probably paused them.
 	WaitSeconds     float64 `json:"wait_seconds"`     // For which cold reads and background work waited for their turn.

@@ -3,12 +3,17 @@ package operations
 import (
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
 
 	"millrace/admin"
 	"millrace/perf/diagnosis"
@@ -75,7 +80,7 @@ func TestSampleOfACluster(t *testing.T) {
 			return "the writer's batches"
 		case len(n.Topics) != 1 || n.Topics[0].Hottest != 1 || n.Topics[0].FlushMessages != 1 || len(nodes[0].Topics) > 0:
 			return "the hot partition"
-		case len(n.Followers) != 2:
+		case len(n.Followers) != 2 || n.Followers[0].ConfirmSeconds <= 0 || n.Followers[1].ConfirmSeconds > 1.1*p.FollowersSeconds:
 			return "the followers"
 		case !slices.ContainsFunc(n.Loops, func(l diagnosis.Loop) bool { return l.BusySeconds > 0 && l.BusiestClient == "writer" }):
 			return "the writer's loop"
@@ -92,6 +97,44 @@ func TestSampleOfACluster(t *testing.T) {
 		}
 		if nodes[1].Produce != (diagnosis.ProduceTime{}) || len(nodes[1].Topics) > 0 {
 			return "an idle leader"
+		}
+		return ""
+	})
+}
+
+func TestSampleNamesTheColdReader(t *testing.T) {
+	b := bt.Start(t, nil)
+	var disk unix.Statfs_t
+	if unix.Statfs(b.DataDir, &disk) != nil || disk.Type == unix.TMPFS_MAGIC {
+		t.Skip("the data directory cannot leave the page cache")
+	}
+	topic := b.NewTopic(t, 1, nil)
+	const records = 200
+	writer := bt.Dial(t, b.Addr)
+	for range records {
+		writer.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("x", 200_000)))
+	}
+	b.Stop(t)
+	_ = filepath.WalkDir(b.DataDir, func(path string, _ fs.DirEntry, _ error) error {
+		if f, err := os.Open(path); err == nil {
+			defer f.Close()
+			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // If it fails, the sample shows that.
+		}
+		return nil
+	})
+	b.Restart(t)
+
+	cold, next := dialAs(t, b, "cold"), int64(0)
+	pace := time.Tick(100 * time.Millisecond) // The cold records must last for many windows.
+	read := func() {
+		<-pace
+		cold.Fetch(topic, 0, next%records)
+		next++
+	}
+	awaitSample(t, b, read, func(nodes []diagnosis.Node) string {
+		flows := sampledClient(nodes[0], "cold").Flows
+		if len(flows) != 1 || flows[0].ColdBytes == 0 || flows[0].ColdBytes > nodes[0].Disks[0].ColdReadBytes {
+			return "the cold bytes"
 		}
 		return ""
 	})
