@@ -188,7 +188,9 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 			return err
 		}
 		if backlog > 0 { // A new replica would otherwise fill the page cache faster than the disk can empty it.
+			began := r.now()
 			f.store.GiveWay(backlog)
+			window.gaveWay += r.now() - began
 		}
 	}
 }

@@ -29,6 +29,10 @@ type linkWindow struct {
 	granted  int  // what the leader was last told
 	counted  bool // in Replicator.wideLinks
 
+	// gaveWay is how long the link has waited for the disk since the last measurement. It counts as time of the link, or a frame
+	// that has arrived meanwhile would widen the window of a replica that already outruns its disk.
+	gaveWay time.Duration
+
 	roundTrip      time.Duration
 	roundTripUntil time.Duration
 }
@@ -38,7 +42,8 @@ func (w *linkWindow) observe(bytes int, began time.Duration) {
 	r := w.fetcher.r
 	now, usual := r.now(), r.o.Thresholds.AnswerBytes
 	if bytes >= usual/2 { // A smaller frame says little about the link's rate.
-		w.measured.Observe(now, bytes, now-began, w.aim(now))
+		w.measured.Observe(now, bytes, now-began+w.gaveWay, w.aim(now))
+		w.gaveWay = 0
 	}
 
 	wanted := min(w.measured.Bytes(now), replica.WindowMax)
