@@ -74,7 +74,8 @@ func withPeers(t *testing.T, script func(p *peers), tune ...func(*engine.Options
 		p.replicator = replication.New(replication.Options{Session: p.sessions[realNode], Peers: own, Address: p.addressOf,
 			Config:     config.Cluster{HeartbeatInterval: time.Second, SessionTimeout: time.Minute, ReplicaLagMax: time.Minute},
 			Controller: p.controller, Logger: b.options.Logger, Tier: &p.tier, Thresholds: thresholds,
-			Shard: func(id model.ShardID) *engine.Shard { return b.store.Shard(id) }})
+			WindowBytes: 16 * thresholds.AnswerBytes,
+			Shard:       func(id model.ShardID) *engine.Shard { return b.store.Shard(id) }})
 		p.machine.OnChange(func(d cluster.Delta) { p.replicator.Apply(d, config.NewResolver(&config.Broker{}, nil, nil)) })
 		script(p)
 		p.takes("closing the replicator", 0, atOnce, p.replicator.Close)
