@@ -151,6 +151,7 @@ var rules = append([]rule{
 	{"damage is repaired", logRot, "engine/collector.go", "verdict == patch.Usable", asFalse},
 	{"a patch is as compacted as its log", compactionRot, "engine/patch/patch.go", "from < l.Level() && o.Cleaned < l.Level()", asFalse},
 	{"no placeholder is stored above the high watermark", logFreshRot, "engine/collector.go", "c.found && c.uncommitted", asFalse},
+	{"a streamed record is verified before its end", logRot, "kafka/oversizeread.go", "r.sum != r.payloads[r.index].sum", asFalse},
 	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.awaitsSuccessor(job.id, job.shard, d)", asFalse},
 	{"the only copy stays set aside", logUnclean, "engine/discard.go", "len(parts) == 0:", "len(parts) == 0 || failure == nil && !pending && d.moved == nil && parts[0].Epoch >= 0 && !%[2]s:"},
 	{"a moved log waits to be verified", aim{"log", "change of replicas"}, "node/reconciler.go", "r.moved[id] = true", skipped},
@@ -201,7 +202,7 @@ var rules = append([]rule{
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
 	"an old state volume holds retention", "a member outlives its state volume", "a node without a disk for records is fenced",
-	"the only copy stays set aside",
+	"the only copy stays set aside", "a streamed record is verified before its end",
 	"the longest log is completed from cut tails", "a damaged Raft log elects no shorter one",
 	"a later marker makes a verification ask the quorum",
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",
