@@ -191,7 +191,7 @@ func (f *clusterFlags) access(cmd *cobra.Command, environ []string) (o bench.Opt
 	o.Broker, o.Seeds, o.Dialer = o.Seeds[0], o.Seeds[1:], wire.Dialer{TLS: config.TLS, SASL: config.SASL}
 	named := map[string]bool{}
 	for _, address := range f.admins {
-		admin := &adminClient{address: strings.TrimSpace(address), config: config}
+		admin := &adminClient{address: strings.TrimSpace(address), config: config, timeout: adminTimeout}
 		for _, pair := range environ {
 			if token, ok := strings.CutPrefix(pair, tokenName+"="); ok && !f.foreign {
 				admin.token = token

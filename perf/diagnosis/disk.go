@@ -31,10 +31,14 @@ func (a *analysis) disks() (found []Finding) {
 	for _, n := range a.measured {
 		readers := rank([]*Node{n}, func(f Flow) int64 { return f.ColdBytes })
 		for _, d := range n.Disks {
+			if d.BusySeconds > 0 {
+				// The broker counts a range again if a reader asks for it while it is being read ahead.
+				d.ColdReadBytes = min(d.ColdReadBytes, d.DeviceReadBytes)
+			}
 			busy := n.share(d.BusySeconds) >= diskSaturated && !n.syncsEagerly(d)
 			saturated := busy || (d.ThrottledWrites > 0 && n.share(d.PausedSeconds) >= pausedMin)
 			reading := ratio(d.ColdReadBytes, d.ColdReadBytes+d.AppendedBytes) >= coldShareMin
-			byConsumers := readers.sum() >= n.rate(d.ColdReadBytes)/2
+			byConsumers := readers.sum() >= coldShareMin*n.rate(d.ColdReadBytes)
 
 			switch {
 			case n.catchingUp():

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -64,12 +65,9 @@ func (a *analysis) slowFollowers() (found []Finding) {
 	// A node with a slow network also sees all its own followers as slow, so the node with the most slow links is blamed for them.
 	for len(outliers) > 0 {
 		node := commonEnd(outliers)
-		var worst link
-		for _, l := range outliers {
-			if l.touches(node) && l.seconds > worst.seconds {
-				worst = l
-			}
-		}
+		worst := slices.MaxFunc(outliers, func(x, y link) int {
+			return cmp.Or(cmp.Compare(x.suspicion(node), y.suspicion(node)), cmp.Compare(x.seconds, y.seconds))
+		})
 		found = append(found, a.slowFollower(node, worst, fastest))
 		outliers = slices.DeleteFunc(outliers, func(l link) bool { return l.touches(node) })
 	}
@@ -78,12 +76,23 @@ func (a *analysis) slowFollowers() (found []Finding) {
 
 func (l link) touches(node int32) bool { return l.leader == node || l.follower == node }
 
-// commonEnd returns the node that most links touch. A follower wins a tie with a leader.
+// suspicion says how much a slow link speaks against a node. Two links as a leader outweigh one as a follower.
+func (l link) suspicion(node int32) int {
+	switch node {
+	case l.follower:
+		return 3
+	case l.leader:
+		return 2
+	}
+	return 0
+}
+
+// commonEnd returns the node against which the links speak most.
 func commonEnd(links []link) int32 {
 	votes := map[int32]int{}
 	for _, l := range links {
-		votes[l.follower] += 3
-		votes[l.leader] += 2
+		votes[l.follower] += l.suspicion(l.follower)
+		votes[l.leader] += l.suspicion(l.leader)
 	}
 	most := links[0].follower
 	for node, count := range votes {

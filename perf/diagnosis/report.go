@@ -187,8 +187,12 @@ func (a *analysis) divideProduce() {
 
 func (a *analysis) summary() string {
 	headroom := fmt.Sprintf("The busiest resource is %s, which leaves %s of headroom.", a.Busiest, percent(1-a.Busiest.Utilization))
+	limited := len(a.Findings) > 0 && a.Findings[0].Bottleneck
+	idle := !slices.ContainsFunc(a.measured, func(n *Node) bool { return len(n.Topics) > 0 })
 	switch restarting := a.restarting(); {
-	case len(a.Findings) > 0 && a.Findings[0].Bottleneck:
+	case limited && idle:
+		return "No records were written or read, but a load would be limited by " + a.Findings[0].Subject + "."
+	case limited:
 		return "The load is limited by " + a.Findings[0].Subject + "."
 	case len(restarting) > 0:
 		return "A restart of " + a.name(restarting...) + " is under way, as in a rolling restart. No bottleneck was found."

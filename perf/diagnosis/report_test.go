@@ -68,7 +68,7 @@ func TestOrdinaryDays(t *testing.T) {
 		n[1].OutOfSync = 5
 		n[1].Topics = nil
 		n[1].Disks[0].BusySeconds = 1
-		n[0].Disks[0] = Disk{BusySeconds: 1, AppendedBytes: 30e6, ColdReadBytes: 90e6}
+		n[0].Disks[0] = Disk{BusySeconds: 1, AppendedBytes: 30e6, ColdReadBytes: 90e6, DeviceReadBytes: 90e6}
 	})
 }
 
@@ -96,7 +96,7 @@ func TestDisk(t *testing.T) {
 	check(t, "disk", "more throughput", func(n []Node) { n[0].Disks[0].BusySeconds = 0.9 })
 	check(t, "disk", "another process", func(n []Node) { n[0].Disks[0] = Disk{BusySeconds: 1, DeviceWrittenBytes: 1e8} })
 	check(t, "cold_reads", "--user bob --client-id replay consumer_byte_rate=30000KB", func(n []Node) {
-		n[0].Disks[0] = Disk{BusySeconds: 1, AppendedBytes: 30e6, ColdReadBytes: 90e6}
+		n[0].Disks[0] = Disk{BusySeconds: 1, AppendedBytes: 30e6, ColdReadBytes: 300e6, DeviceReadBytes: 90e6}
 		n[0].Clients = append(n[0].Clients, Client{User: "bob", ID: "replay", Flows: []Flow{{ColdBytes: 90e6}}})
 	})
 	syncs := func(count, bytes int64) func([]Node) {

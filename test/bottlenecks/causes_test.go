@@ -77,6 +77,27 @@ func TestQuota(t *testing.T) {
 	})
 }
 
+func TestBenchBlamesOnlyItsOwnQuota(t *testing.T) {
+	run(t, func(s stage) {
+		s.start("--partitions 6")
+		n := s.Nodes[0]
+		t.Setenv("MILLRACE_ADMIN_TOKEN", n.Settings["millrace.admin.token"])
+		s.paste("millrace quota set --client-id shop producer_byte_rate=100KB")
+		s.produce(light, kgo.ProducerBatchMaxBytes(10_000))
+		bench := func() string {
+			return s.Exec("sh", "-c", "millrace bench run P3 --duration 3s --warmup 0s --broker "+n.Addr+" --admin "+n.AdminAddr)
+		}
+
+		if out := bench(); strings.Contains(out, "quota") || !strings.Contains(out, "finding: ") {
+			t.Errorf("want findings, but no quota:\n%s", out)
+		}
+		s.paste("millrace quota set --client-id millrace-bench producer_byte_rate=20KB")
+		if out := bench(); !strings.Contains(out, "limited by a quota") {
+			t.Errorf("want a quota:\n%s", out)
+		}
+	})
+}
+
 func TestNodeCPU(t *testing.T) {
 	run(t, func(s stage) {
 		n := s.Nodes[0]
