@@ -170,11 +170,19 @@ type creation[C any] interface {
 	Avoiding(image *cluster.Image, full []int32) C
 }
 
+// inAllRacks assigns the command's partitions if the state machine would leave out a rack that is down.
+func inAllRacks[C creation[C]](image *cluster.Image, command C) C {
+	if image.NeedsAssignments() {
+		return command.Avoiding(image, nil)
+	}
+	return command
+}
+
 // placeWithinBudget is like withinBudget, but tries again without the nodes that are full. If that fails too, it returns the first
 // refusal.
 func placeWithinBudget[C creation[C]](ctx context.Context, n *Node, command C, propose func(C)) (first cluster.Outcome) {
 	var avoided []int32
-	for placed := command; ; {
+	for placed := inAllRacks(n.Image(), command); ; {
 		refusal, full := n.withinBudget(ctx, placed, func() { propose(placed) })
 		if !refusal.Failed() {
 			return refusal

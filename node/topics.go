@@ -50,7 +50,7 @@ func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, v
 		}
 	}
 	if !slices.ContainsFunc(command.Topics, isBudgeted) {
-		propose(command)
+		propose(inAllRacks(n.Image(), command))
 	} else if refusal := placeWithinBudget(ctx, n, command, propose); refusal.Failed() {
 		results = n.Image().CheckCreateTopics(command)
 		for i := range results {

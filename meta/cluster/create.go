@@ -102,7 +102,7 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 		return nil, Outcome{ErrInvalidReplicationFactor,
 			fmt.Sprintf("replication factor must be larger than 0, not %d", n.ReplicationFactor)}
 	}
-	return t.placed(n.ID, nil, int(n.Partitions), int(n.ReplicationFactor))
+	return t.placed(&Topic{ID: n.ID, Configs: n.Configs}, int(n.Partitions), int(n.ReplicationFactor))
 }
 
 func (t *transaction) checkRoom(count int) Outcome {

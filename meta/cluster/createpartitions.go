@@ -54,7 +54,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	if n.Assignments != nil {
 		more, o = t.assigned(n.Assignments, factor)
 	} else {
-		more, o = t.placed(topic.ID, topic.Partitions, int(count), factor)
+		more, o = t.placed(topic, int(count), factor)
 	}
 	if o.Failed() {
 		return o

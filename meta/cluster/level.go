@@ -30,7 +30,9 @@ const (
 	LevelLargeState    Level = 12              // commands, audits and snapshots whose cost does not grow with the whole state
 	LevelInherited           = LevelLargeState // topics inherit the defaults of a mirror's source
 
-	LevelKafka3Configs Level = 13 // the topic configs that Kafka 4 has removed
+	LevelKafka3Configs Level = 13                 // the topic configs that Kafka 4 has removed
+	LevelMoveRate            = LevelKafka3Configs // a reassignment carries its throttle
+	LevelRacksFirst          = LevelKafka3Configs // the state machine places replicas in racks that are down
 
 	LevelMax = LevelKafka3Configs
 )

@@ -5,16 +5,15 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
-
-	"millrace/engine/model"
 )
 
 // LevelEvenPlacement is the level from which a topic's replicas are evened out. Every node must compute the same placement.
 const LevelEvenPlacement = LevelLargeState
 
 // placed assigns the partitions that follow a topic's existing ones to brokers: leaders round-robin, and followers preferably in
-// other racks. Fenced brokers get replicas only if there are too few live ones.
-func (t *transaction) placed(id model.TopicID, existing []Partition, count, factor int) ([]Partition, Outcome) {
+// other racks. Fenced brokers get replicas only if there are too few live ones, or for the sake of their rack.
+func (t *transaction) placed(topic *Topic, count, factor int) ([]Partition, Outcome) {
+	existing := topic.Partitions
 	var live, fenced []*Broker
 	for _, b := range t.next.brokers {
 		switch {
@@ -37,11 +36,14 @@ func (t *transaction) placed(id model.TopicID, existing []Partition, count, fact
 	if o := t.checkRoom(count); o.Failed() {
 		return nil, o
 	}
+
+	awaited := t.awaitedRacks(topic, live, fenced, factor)
+	liveFactor := factor - awaited
 	alternateRacks(live)
 	// Each round of leaders gets different followers, so that a failed broker's load is spread over all the others.
 	n := uint64(len(live))
 	period := n * max(n-1, 1)
-	first, evens := binary.BigEndian.Uint32(id[:]), t.next.Level >= LevelEvenPlacement
+	first, evens := binary.BigEndian.Uint32(topic.ID[:]), t.next.Level >= LevelEvenPlacement
 	var roundStart uint64
 	if evens { // Only a whole round is even, so the first one begins with the topic's first partition.
 		roundStart = uint64(first) % n
@@ -57,11 +59,19 @@ func (t *transaction) placed(id model.TopicID, existing []Partition, count, fact
 		leader, round := turn%n, (turn+period-roundStart)%period/n
 		others = append(append(others[:0], live[leader+1:]...), live[:leader]...)
 		others = append(others, others[:round]...)
-		lists[i] = spread(spread([]*Broker{live[leader]}, others[round:], factor), slices.Clone(fenced), factor)
+		lists[i] = spread([]*Broker{live[leader]}, others[round:], liveFactor)
 	}
-	if evens && factor < len(live) {
+	if evens && liveFactor < len(live) {
 		evenOut(lists, live, existing)
 	}
+	for i := 0; i < count && len(lists[i]) < factor; i++ {
+		turn := 0
+		if awaited > 0 {
+			turn = int((first + uint32(len(existing)+i)) % uint32(len(fenced)))
+		}
+		lists[i] = spread(slices.Clip(lists[i]), slices.Concat(fenced[turn:], fenced[:turn]), factor)
+	}
+
 	partitions := make([]Partition, count)
 	for i, list := range lists {
 		if same := i - int(period); same >= 0 && slices.Equal(list, lists[same]) {
@@ -75,6 +85,35 @@ func (t *transaction) placed(id model.TopicID, existing []Partition, count, fact
 		partitions[i] = t.newPartition(replicas)
 	}
 	return partitions, Outcome{}
+}
+
+// awaitedRacks returns how many replicas of each new partition go to racks whose brokers are all fenced. A restart is soon over, and
+// a placement stays. But enough replicas must be live for the partition to accept acks=all at once.
+func (t *transaction) awaitedRacks(topic *Topic, live, fenced []*Broker, factor int) int {
+	if !t.racksFirst && t.next.Level < LevelRacksFirst {
+		return 0
+	}
+	down := slices.DeleteFunc(slices.Clone(fenced), func(b *Broker) bool { return b.Rack == "" || inRack(live, b.Rack) > 0 })
+	if len(down) == 0 {
+		return 0
+	}
+	return max(min(countRacks(down), factor-countRacks(live), factor-t.next.MinISR(topic)), 0)
+}
+
+// NeedsAssignments reports whether a proposer must place new partitions itself, with Avoiding, to have them in all racks.
+func (i *Image) NeedsAssignments() bool {
+	live := slices.DeleteFunc(slices.Clone(i.brokers), func(b *Broker) bool { return b.Fenced || b.Cordoned })
+	rackIsDown := func(b *Broker) bool { return !b.Cordoned && b.Rack != "" && inRack(live, b.Rack) == 0 }
+	return i.Level < LevelRacksFirst && slices.ContainsFunc(i.brokers, rackIsDown)
+}
+
+func countRacks(brokers []*Broker) (count int) {
+	for at, b := range brokers {
+		if inRack(brokers[:at], b.Rack) == 0 {
+			count++
+		}
+	}
+	return count
 }
 
 // evenOut moves followers in lists to brokers that have fewer replicas of the topic, until no such move is left that keeps a

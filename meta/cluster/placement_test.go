@@ -93,7 +93,7 @@ func evenMembers(t *testing.T, racks []string) *members {
 // grown places a topic whose partition count passes through counts.
 func (m *members) grown(seed byte, factor int, counts ...int) (all []Partition) {
 	for _, count := range counts {
-		more, o := newTransaction(m.Image()).placed(model.TopicID{3: seed}, all, count-len(all), factor)
+		more, o := newTransaction(m.Image()).placed(&Topic{ID: model.TopicID{3: seed}, Partitions: all}, count-len(all), factor)
 		if o.Failed() {
 			m.Fatal(o)
 		}
@@ -149,7 +149,7 @@ func TestN122ATopicIsEvenOverBrokersAndRacks(t *testing.T) {
 
 func TestN122NewPartitionsFavourNewBrokers(t *testing.T) {
 	old := evenMembers(t, []string{"a", "b"}).grown(0, 2, 8)
-	more, _ := newTransaction(evenMembers(t, []string{"a", "b", "a", "b"}).Image()).placed(model.TopicID{}, old, 4, 2)
+	more, _ := newTransaction(evenMembers(t, []string{"a", "b", "a", "b"}).Image()).placed(&Topic{Partitions: old}, 4, 2)
 	for _, p := range more {
 		if p.Replicas[1] < 3 {
 			t.Errorf("replicas %v: the follower is on a broker that has 8 already", p.Replicas)
@@ -165,5 +165,43 @@ func TestPlacementBelowItsLevel(t *testing.T) {
 	}
 	if want := "[[3 1] [2 3] [4 2] [1 4] [3 1] [2 3] [4 2] [1 3]]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
+func TestN140NewPartitionsUseARackThatIsDown(t *testing.T) {
+	f := func(layout string, down []int32, factor int16, minISR string, wantRacks, wantLive int) {
+		t.Helper()
+		racks := strings.Split(layout, ",")
+		for _, m := range []*members{evenMembers(t, racks), newMembers(t, racks...)} {
+			m.fence(down...)
+			c := CreateTopics{Topics: []NewTopic{{Name: "t", ID: testID(7), Partitions: 12, ReplicationFactor: factor,
+				Configs: map[string]string{"min.insync.replicas": minISR}}}}
+			image := m.Image()
+			if image.NeedsAssignments() {
+				c = c.Avoiding(image, nil)
+			}
+			for _, p := range image.CheckCreateTopics(c)[0].Topic.Partitions {
+				if image.rackCount(p.Replicas) != wantRacks || len(p.ISR) != wantLive || p.Leader != p.Replicas[0] {
+					t.Fatalf("%s without %v at level %d: %+v", layout, down, image.Level, p)
+				}
+			}
+		}
+	}
+	f("a,a,b,b,c", []int32{5}, 3, "2", 3, 2)
+	f("a,a,b,b,c", []int32{1, 5}, 3, "2", 3, 2)
+	f("a,a,b,b,c", []int32{1}, 3, "2", 3, 3)
+	f("a,a,b,b,c", []int32{5}, 2, "1", 2, 2)
+	f("a,a,b,b,c", []int32{5}, 3, "3", 2, 3)
+	f("a,a,a,b,c", []int32{4, 5}, 3, "2", 2, 2)
+	f("a,a,a,b,c", []int32{4, 5}, 3, "1", 3, 1)
+}
+
+func TestStateMachineSkipsARackThatIsDownBelowItsLevel(t *testing.T) {
+	m := newMembers(t, "a", "a", "b", "b", "c")
+	m.fence(5)
+	for _, p := range m.grown(0, 3, 12) {
+		if slices.Contains(p.Replicas, 5) {
+			t.Fatalf("replicas %v, which a released program would not compute", p.Replicas)
+		}
 	}
 }

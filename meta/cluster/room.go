@@ -25,9 +25,14 @@ type Demand struct {
 // Total returns all bytes of the demand.
 func (d Demand) Total() int64 { return d.Bytes + d.HeadroomBytes }
 
-// Refusal explains why a demand does not fit, or returns "".
-func (r Room) Refusal(nodeID int32, d Demand) string {
-	var limitNeeded, free, wanted int64
+// Fits reports whether the node has memory for a demand.
+func (r Room) Fits(d Demand) bool {
+	limitNeeded, _, _ := r.needs(d)
+	return limitNeeded <= r.Limit
+}
+
+// needs returns the budget that a demand needs, and the free and wanted bytes under the rule that decides this.
+func (r Room) needs(d Demand) (limitNeeded, free, wanted int64) {
 	if d.Bytes > 0 {
 		limitNeeded = r.Used + d.Bytes
 		free = r.Limit - r.Used
@@ -38,6 +43,12 @@ func (r Room) Refusal(nodeID int32, d Demand) string {
 		free = r.Limit*headroomFactor - r.Used
 		wanted = d.Total()
 	}
+	return limitNeeded, free, wanted
+}
+
+// Refusal explains why a demand does not fit, or returns "".
+func (r Room) Refusal(nodeID int32, d Demand) string {
+	limitNeeded, free, wanted := r.needs(d)
 	if limitNeeded <= r.Limit {
 		return ""
 	}
@@ -82,9 +93,13 @@ func (c CreatePartitions) Avoiding(i *Image, full []int32) CreatePartitions {
 // racks or live replicas: a lack of memory must not cost redundancy unnoticed.
 func (i *Image) placedAvoiding(topic *Topic, first int, full []int32) (assignments [][]int32) {
 	t := newTransaction(i)
+	t.racksFirst = true
+	before := &Topic{ID: topic.ID, Partitions: topic.Partitions[:first], Configs: topic.Configs}
+	count, factor := len(topic.Partitions)-first, len(topic.Partitions[first].Replicas)
+	usual, _ := t.placed(before, count, factor) // If this fails, so does the placement on fewer nodes.
+
 	t.avoided = full
-	usual := topic.Partitions[first:]
-	partitions, outcome := t.placed(topic.ID, topic.Partitions[:first], len(usual), len(usual[0].Replicas))
+	partitions, outcome := t.placed(before, count, factor)
 	if outcome.Failed() {
 		return nil
 	}
@@ -99,11 +114,9 @@ func (i *Image) placedAvoiding(topic *Topic, first int, full []int32) (assignmen
 }
 
 func (i *Image) rackCount(replicas []int32) int {
-	var distinct []*Broker
-	for _, id := range replicas {
-		if b := i.Broker(id); inRack(distinct, b.Rack) == 0 {
-			distinct = append(distinct, b)
-		}
+	brokers := make([]*Broker, len(replicas))
+	for at, id := range replicas {
+		brokers[at] = i.Broker(id)
 	}
-	return len(distinct)
+	return countRacks(brokers)
 }

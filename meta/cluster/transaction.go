@@ -16,6 +16,8 @@ type transaction struct {
 	owned   map[*Topic]bool // see own
 	dry     bool            // Only count new topics, because indexing them is most of the work.
 	avoided []int32         // Automatic placement treats these brokers as cordoned.
+
+	racksFirst bool // Automatic placement follows LevelRacksFirst at any level. Only a proposer may set this.
 }
 
 func newTransaction(before *Image) *transaction {
