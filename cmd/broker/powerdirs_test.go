@@ -48,7 +48,7 @@ func (h *powerHistory) move() {
 	id := model.ShardID{Topic: topic.id, Partition: int32(p)}
 	stores := h.broker.dirs.Stores()
 	to := stores[h.random.IntN(len(stores))]
-	h.broker.dirs.Move(h.shard(topic, p), to)
+	h.broker.dirs.Move(h.shard(topic, p), to, 0)
 	brokertest.Eventually(h.t, "the end of a move", func() bool { at, _ := h.broker.dirs.Moving(id); return at == nil })
 	if sh := h.shard(topic, p); !h.disk.IsCut() && (sh == nil || sh.Store() != to) {
 		h.fault("%s-%d did not move to %s", name, p, to.Dir())

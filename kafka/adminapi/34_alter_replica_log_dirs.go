@@ -19,6 +19,7 @@ func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
 	stores, places := s.node.Dirs.Stores(), map[string]int{}
+	rate := MoveRate(&req.UnknownTags)
 	for i := range req.Dirs {
 		var to *engine.Store
 		for _, store := range stores {
@@ -35,7 +36,7 @@ func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
 			out := &resp.Topics[places[in.Topic]]
 			for _, partition := range in.Partitions {
 				p := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
-				p.Partition, p.ErrorCode = partition, s.moveTo(to, in.Topic, partition)
+				p.Partition, p.ErrorCode = partition, s.moveTo(to, in.Topic, partition, rate)
 				out.Partitions = append(out.Partitions, p)
 			}
 		}
@@ -43,7 +44,7 @@ func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
 	return resp
 }
 
-func (s *Service) moveTo(to *engine.Store, topic string, partition int32) int16 {
+func (s *Service) moveTo(to *engine.Store, topic string, partition int32, rate int64) int16 {
 	shard, code := s.replica(topic, partition)
 	cordoned, _ := s.node.Dirs.Cordoned(to)
 	switch {
@@ -61,6 +62,6 @@ func (s *Service) moveTo(to *engine.Store, topic string, partition int32) int16 
 	case cordoned && shard.Store() != to: // Naming the current directory only cancels a move.
 		return errcode.InvalidReplicaAssignment
 	}
-	s.node.Dirs.Move(shard, to)
+	s.node.Dirs.Move(shard, to, rate)
 	return errcode.None
 }

@@ -30,8 +30,10 @@ func (s *Service) ListPartitionReassignments(r *call.Request) kmsg.Response {
 		out := kmsg.ListPartitionReassignmentsResponseTopic{Topic: in.Topic}
 		for _, index := range in.Partitions {
 			if id, p, err := findPartition(image, in.Topic, index); err == nil && p.Reassigning() && !seen.Again(id) {
-				out.Partitions = append(out.Partitions, kmsg.ListPartitionReassignmentsResponseTopicPartition{
-					Partition: index, Replicas: p.Replicas, AddingReplicas: p.Adding(), RemovingReplicas: p.Removing()})
+				listed := kmsg.ListPartitionReassignmentsResponseTopicPartition{
+					Partition: index, Replicas: p.Replicas, AddingReplicas: p.Adding(), RemovingReplicas: p.Removing()}
+				SetMoveRate(&listed.UnknownTags, p.MoveRate())
+				out.Partitions = append(out.Partitions, listed)
 			}
 		}
 		if out.Partitions != nil {

@@ -67,7 +67,7 @@ func (d *draft) settle() {
 
 func (d *draft) equal(p *Partition) bool {
 	a, b := d.transition, p.pending()
-	return equalPartitions(&d.Partition, p) && a.prefer == b.prefer && slices.Equal(a.elr, b.elr) &&
+	return equalPartitions(&d.Partition, p) && a.prefer == b.prefer && a.rate == b.rate && slices.Equal(a.elr, b.elr) &&
 		slices.Equal(a.lastKnown, b.lastKnown) && slices.Equal(a.from, b.from) && slices.Equal(a.to, b.to)
 }
 

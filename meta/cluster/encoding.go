@@ -49,6 +49,8 @@ const (
 	// From LevelTiering on.
 	kindCommitTier byte = 23
 	kindForgetTier byte = 24
+	// From LevelMoveRate on.
+	kindReassignThrottled byte = 35
 )
 
 // commandVersion is the version of every command so far.
@@ -94,6 +96,7 @@ var commandKinds = map[byte]commandKind{
 	kindSetMirrorState:      parsedBy(parseSetMirrorState),
 	kindNoteMirror:          parsedBy(parseNoteMirror),
 	kindSyncMirrorAccess:    parsedBy(parseSyncMirrorAccess),
+	kindReassignThrottled:   parsedBy(parseReassignThrottled),
 }
 
 // AppendCommand implements Command.

@@ -24,6 +24,7 @@ type Partition struct {
 type transition struct {
 	elr, lastKnown []int32
 	from, to       []int32 // the replicas before and after a reassignment
+	rate           int64   // see MoveRate
 	prefer         bool    // leadership is to move to the first replica
 }
 
@@ -63,6 +64,9 @@ func (p *Partition) Target() []int32 {
 	}
 	return p.Replicas
 }
+
+// MoveRate returns the bytes per second to which the reassignment limits its Incoming replicas, or 0 if it sets no limit.
+func (p *Partition) MoveRate() int64 { return p.pending().rate }
 
 // Adding returns the replicas that a reassignment adds.
 func (p *Partition) Adding() []int32 { return without(p.pending().to, p.pending().from...) }

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"cmp"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -19,27 +21,46 @@ type Reassignment struct {
 type ReassignPartitions struct {
 	Reassignments []Reassignment
 	KeepFactor    bool // refuse a change of the replication factor
+	// Rate limits the copies to the new replicas, in bytes per second. With 0, a reassignment in progress keeps its rate. Other values
+	// need LevelMoveRate.
+	Rate int64
 }
 
 // AppendCommand implements Command.
 func (c ReassignPartitions) AppendCommand(dst []byte) []byte {
-	dst = appendList(append(dst, kindReassignPartitions, commandVersion), c.Reassignments, func(dst []byte, r Reassignment) []byte {
+	if c.Rate == 0 {
+		dst = append(dst, kindReassignPartitions, commandVersion)
+	} else {
+		dst = binary.AppendVarint(append(dst, kindReassignThrottled, commandVersion), c.Rate)
+	}
+	dst = appendList(dst, c.Reassignments, func(dst []byte, r Reassignment) []byte {
 		return appendInts(appendShard(dst, r.ID), r.Replicas)
 	})
 	return fields.AppendBool(dst, c.KeepFactor)
 }
 
 func parseReassignPartitions(r *reader) ReassignPartitions {
-	return ReassignPartitions{readList(r, shardBytesMin, func() Reassignment { return Reassignment{r.shard(), r.ints()} }), r.Bool()}
+	list := readList(r, shardBytesMin, func() Reassignment { return Reassignment{r.shard(), r.ints()} })
+	return ReassignPartitions{Reassignments: list, KeepFactor: r.Bool()}
+}
+
+func parseReassignThrottled(r *reader) ReassignPartitions {
+	rate := r.Varint()
+	if rate <= 0 {
+		r.Fail(fmt.Errorf("rate %d", rate))
+	}
+	c := parseReassignPartitions(r)
+	c.Rate = rate
+	return c
 }
 
 func (c ReassignPartitions) apply(t *transaction) []byte {
 	return each(c.Reassignments, func(r Reassignment) Outcome {
-		return t.edit(r.ID, func(d *draft) Outcome { return d.reassign(r.Replicas, c.KeepFactor) })
+		return t.edit(r.ID, func(d *draft) Outcome { return d.reassign(r.Replicas, c.KeepFactor, c.Rate) })
 	})
 }
 
-func (d *draft) reassign(to []int32, keepFactor bool) Outcome {
+func (d *draft) reassign(to []int32, keepFactor bool, rate int64) Outcome {
 	if o := d.image.checkReplicas(to, d.Replicas); o.Failed() {
 		return o
 	}
@@ -55,6 +76,9 @@ func (d *draft) reassign(to []int32, keepFactor bool) Outcome {
 		d.transition.from = d.Replicas
 	}
 	d.transition.to, d.Replicas = to, union(to, d.Replicas)
+	if d.image.Level >= LevelMoveRate { // A snapshot below that level would lose the rate.
+		d.transition.rate = cmp.Or(rate, d.transition.rate)
+	}
 	return Outcome{}
 }
 
@@ -79,5 +103,6 @@ func (d *draft) finishReassignment() {
 	d.Replicas, d.ISR = t.to, within(d.ISR, t.to)
 	t.elr, t.lastKnown = within(t.elr, t.to), within(t.lastKnown, t.to)
 	t.from, t.to = nil, nil
+	t.rate = 0
 	d.newEpoch = d.newEpoch || len(removing) > 0
 }

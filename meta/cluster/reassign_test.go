@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"testing"
 
 	"millrace/engine/model"
@@ -17,7 +18,7 @@ func TestN45InvalidReassignments(t *testing.T) {
 	m.do(reassignment(), ErrNoReassignment)
 	unknown := model.ShardID{Topic: testShard.Topic, Partition: 1}
 	m.do(ReassignPartitions{Reassignments: []Reassignment{{unknown, []int32{1}}}}, ErrUnknownTopic)
-	m.do(ReassignPartitions{reassignment(1, 2, 3).Reassignments, true}, ErrInvalidReplicationFactor)
+	m.do(ReassignPartitions{reassignment(1, 2, 3).Reassignments, true, 0}, ErrInvalidReplicationFactor)
 	m.expect("leader 1 epoch 0 of [1 2] ISR [1 2] ELR []")
 }
 
@@ -51,4 +52,30 @@ func TestCancelKeepsTheLongestLog(t *testing.T) {
 	m.do(reassignment(), OK)
 	m.restart(2, false)
 	m.expect("leader -1 epoch 2 of [1 2 3] ISR [] ELR []")
+}
+
+func TestRateLastsAsLongAsItsReassignment(t *testing.T) {
+	m := evenMembers(t, []string{"", "", ""})
+	mustCreate(t, m.Client, NewTopic{Name: "t", ID: testShard.Topic, Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{{1}}})
+	f := func(c Command, want int64) {
+		t.Helper()
+		m.do(c, OK)
+		if err := m.machine.Restore(appendImage(nil, m.Image())); err != nil || m.partition().MoveRate() != want {
+			t.Fatalf("after %+v: rate %d, %v; want %d", c, m.partition().MoveRate(), err, want)
+		}
+	}
+	at := func(rate int64, to ...int32) Command {
+		return ReassignPartitions{Reassignments: reassignment(to...).Reassignments, Rate: rate}
+	}
+	f(at(5, 1, 2), 5)
+	f(at(0, 1, 2), 5)
+	f(at(7, 1, 2), 7)
+	f(m.alterISR(1, 2), 0)
+	f(at(0, 1, 2, 3), 0)
+	f(at(5, 1, 2, 3), 5)
+	f(reassignment(), 0)
+
+	if got := fmt.Sprintf("%x", ReassignPartitions{KeepFactor: true, Rate: 5}.AppendCommand(nil)); got != "23010a0001" {
+		t.Errorf("the command is stored as %s", got)
+	}
 }

@@ -172,7 +172,11 @@ func appendReplication(dst []byte, i *Image) []byte {
 		_, p := i.Partition(id)
 		t := p.transition
 		dst = appendInts(appendInts(appendShard(dst, id), t.elr), t.lastKnown)
-		return fields.AppendBool(appendInts(appendInts(dst, t.from), t.to), t.prefer)
+		dst = fields.AppendBool(appendInts(appendInts(dst, t.from), t.to), t.prefer)
+		if i.Level >= LevelMoveRate && p.Reassigning() {
+			dst = binary.AppendVarint(dst, t.rate)
+		}
+		return dst
 	})
 }
 
@@ -192,5 +196,8 @@ func (r *reader) replication(i *Image) {
 			return
 		}
 		p.transition = &transition{elr: r.ints(), lastKnown: r.ints(), from: r.ints(), to: r.ints(), prefer: r.Bool()}
+		if i.Level >= LevelMoveRate && p.Reassigning() {
+			p.transition.rate = r.Varint()
+		}
 	}
 }

@@ -62,8 +62,8 @@ func wantSettledIn(t *testing.T, d *Set, id model.ShardID, want *engine.Store) {
 func TestMoveBackDuringTheSwapIsNotLost(t *testing.T) {
 	d, disks, sh := twoDisks(t)
 	first, second := d.list[0].store, d.list[1].store
-	resume := stallSync(t, disks[1], func() { d.Move(sh, second) })
-	d.Move(sh, first)
+	resume := stallSync(t, disks[1], func() { d.Move(sh, second, 0) })
+	d.Move(sh, first, 0)
 	if to, _ := d.Moving(sh.ID()); to != second {
 		t.Error("a move that can no longer be cancelled is not shown")
 	}
@@ -79,7 +79,7 @@ func TestMoveBackDuringTheSwapIsNotLost(t *testing.T) {
 func TestMoveOfAStaleShardIsNotLost(t *testing.T) {
 	d, _, sh := twoDisks(t)
 	for _, i := range []int{1, 0, 1} {
-		d.Move(sh, d.list[i].store)
+		d.Move(sh, d.list[i].store, 0)
 		wantSettledIn(t, d, sh.ID(), d.list[i].store)
 	}
 }

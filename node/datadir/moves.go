@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -30,6 +31,7 @@ type move struct {
 	shard    *engine.Shard
 	to       *engine.Store
 	progress engine.MoveProgress
+	rate     atomic.Int64 // bytes per second; if 0, moves.rate applies
 	ctx      context.Context
 	cancel   context.CancelFunc
 }
@@ -96,7 +98,8 @@ func (m *moves) carryOut(ctx context.Context, next *move, log *slog.Logger) {
 	var err error
 	if next.ctx.Err() == nil && next.shard.Store() != next.to {
 		log.Info("shard is being moved", append(fields, "bytes", next.shard.Reader().Size())...)
-		err = next.shard.Move(next.ctx, next.to, m.rate.Load, &next.progress)
+		rate := func() int64 { return cmp.Or(next.rate.Load(), m.rate.Load()) }
+		err = next.shard.Move(next.ctx, next.to, rate, &next.progress)
 		switch {
 		case err == nil:
 			log.Info("shard moved", append(fields, "bytes", next.progress.Bytes.Load())...)
@@ -121,13 +124,14 @@ func (m *moves) swappingLocked(id model.ShardID) bool {
 }
 
 // Move requests that a shard be moved to a store. It supersedes any earlier request, and works even if the shard has moved
-// since the caller looked it up. It does not block.
-func (d *Set) Move(sh *engine.Shard, to *engine.Store) {
+// since the caller looked it up. It does not block. A rate other than 0 limits this move in place of the broker's setting.
+func (d *Set) Move(sh *engine.Shard, to *engine.Store, rate int64) {
 	m := &d.moves
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := m.of[sh.ID()]
 	if before != nil && before.to == to && before.shard.Current() == sh.Current() {
+		before.rate.Store(cmp.Or(rate, before.rate.Load()))
 		return
 	}
 	if before != nil {
@@ -139,6 +143,7 @@ func (d *Set) Move(sh *engine.Shard, to *engine.Store) {
 		return
 	}
 	next := &move{shard: sh, to: to}
+	next.rate.Store(rate)
 	next.ctx, next.cancel = context.WithCancel(context.Background())
 	m.of[sh.ID()] = next
 	m.due = append(m.due, next)

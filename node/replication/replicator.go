@@ -95,6 +95,7 @@ type Replicator struct {
 	stalls       atomic.Pointer[Stalls]
 	anyResigning atomic.Bool // resigning is not empty; written under mu
 	sendLimit    throttle
+	moveLimits   moveThrottles
 	followerRate atomic.Int64
 
 	mu        sync.Mutex
@@ -135,6 +136,7 @@ func (r *Replicator) Apply(d cluster.Delta, settings *config.Resolver) {
 	leaderRate, followerRate := settings.ReplicationRates()
 	r.sendLimit.rate.Store(leaderRate)
 	r.followerRate.Store(followerRate)
+	r.moveLimits.apply(d, r.o.Session.NodeID)
 	r.image.Store(d.Image)
 	for _, change := range d.Topics {
 		topic := cmp.Or(change.New, change.Old)

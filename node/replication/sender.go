@@ -162,6 +162,10 @@ func (s *sender) throttlesOf(p *partition) (throttles [2]*throttle) {
 	if p.leader.Awaits(p.leader.Follower(s.from.NodeID)) {
 		return throttles
 	}
+	if ofMove, ok := s.r.moveLimits.of(&p.state, s.from.NodeID); ok {
+		return ofMove
+	}
+
 	config := p.shard().Config()
 	if s.r.sendLimit.rate.Load() > 0 && config.LeaderThrottled.Has(p.id.Partition, p.state.Leader) {
 		throttles[0] = &s.r.sendLimit

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/adminapi"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -253,7 +254,7 @@ func TestV29RemediesForASlowReassignment(t *testing.T) {
 		o.Node(3).Restart(o.T)
 		o.clears(alertReassignmentSlow)
 
-		// The throttle is as an interrupted command leaves it: on each broker, where a rate for all would not override it.
+		// The throttle is as Kafka's tool sets it: on each broker, where a rate for all would not override it.
 		o.do("config set topic TOPIC leader.replication.throttled.replicas=0:1,0:2,0:3 follower.replication.throttled.replicas=0:2")
 		for _, n := range o.Nodes {
 			o.do(fmt.Sprintf("config set broker %d leader.replication.throttled.rate=1000 follower.replication.throttled.rate=1000", n.ID))
@@ -261,5 +262,29 @@ func TestV29RemediesForASlowReassignment(t *testing.T) {
 		reassign(1, 3, 2)
 		o.do("topic alter TOPIC --replication-factor 3 --throttle 10MB")
 		o.clears(alertReassignmentSlow)
+	})
+}
+
+func TestN142ThrottleOutlastsALeaderButNotItsMove(t *testing.T) {
+	beOnCall(t, 5, "1", []int32{2, 3}, func(o onCall) {
+		o.write(200) // These take 40 s at the rate.
+		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: o.topic.Name,
+			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{2, 3, 4}}}}}
+		adminapi.SetMoveRate(&req.UnknownTags, 100_000)
+		bt.Want(o.T, "reassigned", lab.Reassigned(o.Node(1).Request(o.T, req, 1).(*kmsg.AlterPartitionAssignmentsResponse)), true)
+		o.dropOut(2)
+		o.Node(2).Restart(o.T)
+		o.fires(alertReassignmentSlow)
+		o.clears(alertReassignmentSlow)
+
+		o.dropOut(4)
+		o.write(200)
+		began := time.Now()
+		o.Node(4).Restart(o.T)
+		o.clears(alertUnderReplicated)
+		if took := time.Since(began); took > 20*time.Second {
+			o.T.Fatalf("the follower took %v to catch up", took)
+		}
 	})
 }
