@@ -81,7 +81,8 @@ var rooms = []room{
 		packages: []string{pebble, "go.etcd.io/raft/v3", "google.golang.org/protobuf"}},
 	{dir: "meta/cluster", may: []string{"access/acl", "access/scram", "engine/model", "engine/tierformat", "meta/config"},
 		packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
-	{dir: "meta/controller", may: []string{"engine/model", "meta/cluster"}, pure: true},
+	{dir: "meta/controller", may: []string{"engine/model", "meta/cluster", "meta/placement"}, pure: true},
+	{dir: "meta/placement", may: []string{"meta/cluster"}, pure: true},
 	{dir: "meta/config", may: []string{"access/principal", "access/sasl", "access/scram", "engine/model", "engine/topicconfig"},
 		pure: true},
 	{dir: "node", may: []string{"objstore/.", "access", "packed", "netio", "engine", "meta", "perf"}},
@@ -203,7 +204,6 @@ var rooms = []room{
 	{dir: "admin/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
 	{dir: "admin/serdes", pure: true},
 	{dir: "mirror/verify", packages: clients}, // shares no code with the mirror that it checks
-	{dir: "cmd/cli/placement", pure: true},
 	{dir: "cmd/cli/strimzi", may: []string{"access/acl", "access/scram", "meta/cluster"}, packages: []string{"go.yaml.in/yaml/v3"},
 		pure: true},
 	{dir: "test", may: []string{

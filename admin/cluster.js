@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{offline: number, under_min_isr: number, at_min_isr: number, under_replicated: number, reassigning: number,
- *   corrupt: number, lost_records: number}} Counts
+ *   corrupt: number, lost_records: number, too_few_racks: number}} Counts
  * @typedef {{node_id: number, lag: number, lag_seconds: number}} Lag
  * @typedef {{version: string, health: string, connections: number, free_bytes: number, damaged_shards: number,
  *   damaged_ranges: number,
@@ -44,6 +44,7 @@ const unknown = "–";
 const conditions = [
   ["offline", "Offline"], ["under_min_isr", "Under min ISR"], ["at_min_isr", "At min ISR"],
   ["under_replicated", "Under-replicated"], ["reassigning", "Reassigning"], ["corrupt", "Corrupt"], ["lost_records", "Lost records"],
+  ["too_few_racks", "Too few racks"],
 ];
 
 /** @type {(kit: Kit, lag: Lag) => string} */
@@ -85,6 +86,7 @@ export function clusterFaults({ nodes, partitions }) {
     ...partitions.corrupt ? [`Partitions with corruption that is not repaired yet: ${partitions.corrupt}`] : [],
     ...partitions.under_min_isr ? [`Partitions that refuse acks=all: ${partitions.under_min_isr}`] : [],
     ...partitions.under_replicated ? [`Under-replicated partitions: ${partitions.under_replicated}`] : [],
+    ...partitions.too_few_racks ? [`Partitions that "millrace cluster balance" would put in more racks: ${partitions.too_few_racks}`] : [],
   ];
 }
 

@@ -49,6 +49,8 @@ func (c *collector) partitions(n *node.Node) {
 	gauge("cluster_partitions_under_min_isr", "Under-replicated partitions that refuse acks=all.",
 		func(s *census) int { return s.all.UnderMinISR })
 	gauge("cluster_partitions_reassigning", "Partitions that are being reassigned.", func(s *census) int { return s.all.Reassigning })
+	gauge("cluster_partitions_too_few_racks", "Partitions whose replicas could be in more racks.",
+		func(s *census) int { return s.all.TooFewRacks })
 	gauge("replication_leaders", "Partitions that this node leads.", func(s *census) int { return s.leaders[n.ID] })
 	gauge("replication_replicas", "Replicas on this node.", func(s *census) int { return s.replicas[n.ID] })
 	gauge("replication_replicas_in_sync", "Replicas on this node that are in their ISR.", func(s *census) int { return s.inSync[n.ID] })

@@ -5,6 +5,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/meta/cluster"
+	"millrace/meta/placement"
 	"millrace/node"
 )
 
@@ -65,7 +66,7 @@ func worstCondition(t *cluster.Topic, minISR int, c corruption) (worst string, p
 }
 
 // conditionCounts counts partitions by condition. Those at or under min ISR also count as under-replicated.
-// Corruption is counted apart from the ISR.
+// Corruption and racks are counted apart from the ISR.
 type conditionCounts struct {
 	Offline         int `json:"offline"`
 	UnderMinISR     int `json:"under_min_isr"`
@@ -74,6 +75,7 @@ type conditionCounts struct {
 	Reassigning     int `json:"reassigning"`
 	Corrupt         int `json:"corrupt"`
 	LostRecords     int `json:"lost_records"`
+	TooFewRacks     int `json:"too_few_racks"`
 }
 
 func (c *conditionCounts) add(p *cluster.Partition, condition, corruption string) {
@@ -110,6 +112,8 @@ type troubledTopic struct {
 
 func takeCensus(image *cluster.Image, corruption corruption) *census {
 	c := &census{troubled: []troubledTopic{}, leaders: map[int32]int{}, replicas: map[int32]int{}, inSync: map[int32]int{}}
+	racks := racksOf(image)
+	var misplaced []troubledTopic // Topics that only lack racks come last, so that they hide no outage.
 	for t := range image.Topics {
 		var counts conditionCounts
 		minISR := image.MinISR(t)
@@ -119,6 +123,10 @@ func takeCensus(image *cluster.Image, corruption corruption) *census {
 				counts.add(p, condition, records)
 				c.all.add(p, condition, records)
 			}
+			if racks.TooFew(p.Target()) {
+				counts.TooFewRacks++
+				c.all.TooFewRacks++
+			}
 			c.leaders[p.Leader]++
 			for _, id := range p.Replicas {
 				c.replicas[id]++
@@ -127,11 +135,29 @@ func takeCensus(image *cluster.Image, corruption corruption) *census {
 				c.inSync[id]++
 			}
 		}
-		if counts != (conditionCounts{}) && len(c.troubled) < listMax {
-			c.troubled = append(c.troubled, troubledTopic{t.Name, counts})
+		list := &c.troubled
+		if counts == (conditionCounts{TooFewRacks: counts.TooFewRacks}) {
+			list = &misplaced
+		}
+		if counts != (conditionCounts{}) && len(*list) < listMax {
+			*list = append(*list, troubledTopic{t.Name, counts})
 		}
 	}
+	c.troubled = append(c.troubled, misplaced[:min(len(misplaced), listMax-len(c.troubled))]...)
 	return c
+}
+
+// racksOf includes fenced brokers, so that a restart changes no count.
+func racksOf(image *cluster.Image) *placement.Racks {
+	var brokers []placement.Broker
+	var cordoned []int32
+	for _, b := range image.Brokers() {
+		brokers = append(brokers, placement.Broker{ID: b.NodeID, Rack: b.Rack})
+		if b.Cordoned {
+			cordoned = append(cordoned, b.NodeID)
+		}
+	}
+	return placement.NewRacks(brokers, cordoned)
 }
 
 // lagTotals holds, by follower, the total number of records that it lacks and its longest lag in time.

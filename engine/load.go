@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 )
@@ -25,6 +26,14 @@ func (s *Store) Spare() (int64, error) {
 
 // Device identifies the directory's file system among those of the host.
 func (s *Store) Device() uint64 { return s.place.Device }
+
+// FileSystem identifies the directory's file system among those of all hosts, until it is mounted again. It is "" if unknown.
+func (s *Store) FileSystem() string {
+	if s.opts.BootID == "" || s.place.Device == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s/%d", s.opts.BootID, s.place.Device)
+}
 
 // Reclaimable returns the size of the deleted segments and shards whose files still wait for file.delete.delay.ms. It blocks.
 func (s *Store) Reclaimable() (bytes int64) {

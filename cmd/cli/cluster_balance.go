@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/internal/escape"
 	"millrace/internal/textfile"
 )
 
@@ -30,6 +31,7 @@ type balanceResult struct {
 	Moves     []move           `json:"moves"`
 	Elections []topicPartition `json:"elections"`
 	Brokers   []brokerLoad     `json:"brokers"`
+	Missing   []string         `json:"missing,omitempty"` // What the cluster lacks for further moves.
 }
 
 type brokerLoad struct {
@@ -54,7 +56,7 @@ moving few replicas. --execute makes a plan, applies it and waits. If it is inte
 To apply exactly the plan that you have reviewed, --save it and pass the file to --plan. It is refused if its partitions have moved.
 
 --by bytes makes the brokers, and the data directories of each, equally full instead. --by traffic makes them equally busy.
-Both copy as little as they can, keep each partition in as many racks, and fill no disk.
+Both copy as little as they can, and keep each partition in as many racks. No plan fills a disk.
 
 After a restore, pass the file that it left in the data directory to --replication-factors to give topics their replicas back.`,
 		Example: `  millrace cluster balance
@@ -120,34 +122,37 @@ func readFactors(file string) (factors map[string]int, err error) {
 // raiseFactors raises replication factors to those given. It never lowers one, because the topic may have changed since the
 // file was written.
 func (pl *planner) raiseFactors(factors map[string]int) error {
+	short := pl.Resize(func(i int) int { return max(factors[pl.partitions[i].Topic], len(pl.Replicas(i))) })
 	for i, p := range pl.partitions {
-		if factor := factors[p.Topic]; factor > len(pl.Replicas(i)) && !pl.Resize(i, factor) {
+		if factor := factors[p.Topic]; factor > len(pl.Replicas(i)) {
 			return fmt.Errorf("topic %s: there are brokers for only %s, not %d; start or add nodes (`millrace cluster status`), "+
 				"or lower the number in the file", p.Topic, count(int64(len(pl.Replicas(i))), "replica"), factor)
 		}
 	}
-	return nil
+	return pl.refusal(short)
 }
 
 func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors map[string]int) error {
-	pl, err := s.planner(ctx)
+	pl, err := s.planner(ctx, planOptions{roomFlags: f.load.roomFlags})
 	if err != nil {
 		return err
 	}
 	if err := pl.raiseFactors(factors); err != nil {
 		return err
 	}
-	pl.Balance()
+	rest := pl.Balance()
+	arrivals := pl.arrivals()
 	r, err := describeBalance(pl)
+	r.Missing = pl.missing(rest)
 	if err == nil {
-		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, nil, r.Elections})
+		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, arrivals, r.Elections})
 	}
 	if err == nil && !f.asJSON {
 		err = a.table(r.write)
 	}
 	r.Executed = f.execute
 	if err == nil && f.execute {
-		err = a.reassign(ctx, s, pl.clusterView, r.Moves, f.throttle)
+		err = a.relocate(ctx, s, pl.clusterView, r.Moves, arrivals, f.throttle)
 		if err == nil {
 			err = s.elect(ctx, r.Elections, false)
 		}
@@ -156,10 +161,10 @@ func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors m
 	case err != nil:
 	case f.asJSON:
 		err = a.printJSON(r)
-	case f.execute || len(r.Moves)+len(r.Elections) == 0:
-		_, err = fmt.Fprintln(a.Out, "the cluster is balanced")
-	default:
+	case !f.execute && len(r.Moves)+len(r.Elections) > 0:
 		f.plan.advise(a)
+	case rest.Empty():
+		_, err = fmt.Fprintln(a.Out, "the cluster is balanced")
 	}
 	return err
 }
@@ -173,7 +178,7 @@ func describeBalance(pl *planner) (r balanceResult, err error) {
 	}
 	for i, p := range pl.partitions {
 		for _, id := range p.Replicas {
-			if _, answers := pl.storage.open[id]; !answers {
+			if !pl.dirs.answers(id) {
 				return r, fmt.Errorf("broker %d is down: start it first, or run `millrace cluster remove %d` if it is gone for good",
 					id, id)
 			}
@@ -203,6 +208,9 @@ func (r balanceResult) write(w *tabwriter.Writer) {
 	for _, b := range r.Brokers {
 		fmt.Fprintf(w, "%d\t%d -> %d\t%d -> %d\n", b.ID, b.Replicas, b.ReplicasAfter, b.Leaders, b.LeadersAfter)
 	}
+	for _, line := range r.Missing {
+		escape.Fprintf(w, "further moves do not fit: %s\n", line)
+	}
 }
 
 func (a *App) cancelMoves(ctx context.Context, s *session, asJSON bool) error {
@@ -216,10 +224,7 @@ func (a *App) cancelMoves(ctx context.Context, s *session, asJSON bool) error {
 			moves = append(moves, move{topicPartition: p.topicPartition})
 		}
 	}
-	current, err := s.throttles(ctx, v)
-	if err == nil {
-		err = cmp.Or(s.startMoves(ctx, moves), s.resetThrottles(ctx, current.permanent()))
-	}
+	err = cmp.Or(s.startMoves(ctx, moves, 0), s.dropThrottles(ctx, v))
 	dirMoves := 0
 	if err == nil {
 		dirMoves, err = s.cancelDirMoves(ctx, v)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,17 +11,18 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/cmd/cli/placement"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
+	"millrace/meta/placement"
 )
 
 // loadFlags are the flags of cluster balance --by.
 type loadFlags struct {
-	by                  []string
-	tolerance, keepFree percentFlag
-	sample              time.Duration
-	goal                placement.Goal // set by check
+	roomFlags
+	by        []string
+	tolerance percentFlag
+	sample    time.Duration
+	goal      placement.Goal // set by check
 }
 
 func (f *loadFlags) add(cmd *cobra.Command) {
@@ -29,7 +31,7 @@ func (f *loadFlags) add(cmd *cobra.Command) {
 		"even out `LOAD` instead of counts, also among each broker's directories: bytes, traffic, or bytes,traffic")
 	cmd.Flags().Var(&f.tolerance, "tolerance", "with --by, how far a broker or directory may differ from its share")
 	cmd.Flags().DurationVar(&f.sample, "sample", 30*time.Second, "with --by traffic, how long to measure it")
-	addKeepFree(cmd, &f.keepFree)
+	f.roomFlags.add(cmd)
 }
 
 func (f *loadFlags) check(cmd *cobra.Command) error {
@@ -50,8 +52,12 @@ func (f *loadFlags) check(cmd *cobra.Command) error {
 		return usagef("--by is empty: balance by bytes, traffic, or bytes,traffic")
 	case given("by") && (given("cancel") || given("replication-factors")):
 		return usagef("--by cannot be combined with --cancel or --replication-factors")
-	case !given("by") && (given("tolerance") || given("keep-free")):
-		return usagef("--tolerance and --keep-free need --by")
+	case !given("by") && given("tolerance"):
+		return usagef("--tolerance needs --by")
+	case given("keep-free") && (given("plan") || given("cancel")):
+		return usagef("--keep-free cannot be combined with --plan or --cancel")
+	case f.fewerRacks && !given("replication-factors"):
+		return usagef("--allow-fewer-racks needs --replication-factors")
 	case given("sample") && !f.goal.Traffic:
 		return usagef("--sample needs --by traffic")
 	case f.sample < time.Second:
@@ -107,36 +113,35 @@ func (a *App) balanceLoad(ctx context.Context, s *session, f balanceFlags) error
 		_, err = fmt.Fprintln(a.Out, "the cluster is balanced")
 	default:
 		_, err = fmt.Fprintf(a.Out, "some loads differ from their share by more than %d%%: the sizes of partitions, "+
-			"their replication factors, the racks or the free space allow no better now\n", f.load.tolerance)
+			"their replication factors, the racks, the partition budgets or the free space allow no better now\n", f.load.tolerance)
 	}
 	return err
 }
 
 func (a *App) planLoad(ctx context.Context, s *session, f loadFlags) (pl *planner, r loadResult, err error) {
-	var traffic map[topicPartition]placement.Usage
+	var traffic map[topicPartition]placement.Traffic
 	r.traffic = f.goal.Traffic
 	if r.traffic {
 		if traffic, err = a.measureTraffic(ctx, s, f.sample); err != nil {
 			return nil, r, err
 		}
 	}
-	if pl, err = s.planner(ctx); err != nil {
+	f.keepFree = cmp.Or(f.keepFree, keepFreeDefault)
+	if pl, err = s.planner(ctx, planOptions{roomFlags: f.roomFlags, byLoad: true, traffic: traffic}); err != nil {
 		return nil, r, err
 	}
-	view := s.dirView(ctx, pl.liveBrokers()...)
 	for _, id := range pl.liveBrokers() {
-		if err := view.silent[id]; err != nil {
+		if err := pl.dirs.silent[id]; err != nil {
 			return nil, r, err
 		}
 	}
-	l := newLayout(pl, view, f.keepFree, nil, traffic)
-	before := l.Loads()
-	r.Even = l.Balance(f.goal)
-	r.DirMoves = l.dirMoves(func(partitionView) bool { return true })
-	for i, after := range l.Loads() {
-		row := diskRow{Broker: l.disks[i].Broker, Open: l.disks[i].Open, CapacityBytes: max(l.disks[i].Capacity, 0),
+	before := pl.Loads()
+	r.Even = pl.BalanceLoad(f.goal)
+	r.DirMoves = pl.dirMoves(func(partitionView) bool { return true })
+	for i, after := range pl.Loads() {
+		row := diskRow{Broker: pl.disks[i].Broker, Open: pl.disks[i].Open, CapacityBytes: max(pl.disks[i].Capacity, 0),
 			Bytes: before[i].Bytes, BytesAfter: after.Bytes, Traffic: before[i].Traffic, TrafficAfter: after.Traffic}
-		for _, d := range l.dirs[i] {
+		for _, d := range pl.dirsOf[i] {
 			row.Directories = append(row.Directories, d.path)
 		}
 		if row.Directories != nil {
@@ -148,7 +153,7 @@ func (a *App) planLoad(ctx context.Context, s *session, f loadFlags) (pl *planne
 }
 
 // measureTraffic reads the brokers' counters twice, span apart, and returns the rates of each partition.
-func (a *App) measureTraffic(ctx context.Context, s *session, span time.Duration) (map[topicPartition]placement.Usage, error) {
+func (a *App) measureTraffic(ctx context.Context, s *session, span time.Duration) (map[topicPartition]placement.Traffic, error) {
 	v, err := s.currentView(ctx)
 	if err != nil {
 		return nil, err
@@ -164,9 +169,9 @@ func (a *App) measureTraffic(ctx context.Context, s *session, span time.Duration
 		return nil, errors.New("interrupted")
 	}
 	second := s.dirView(ctx, v.liveBrokers()...)
-	seconds, traffic := second.taken.Sub(first.taken).Seconds(), map[topicPartition]placement.Usage{}
+	seconds, traffic := second.taken.Sub(first.taken).Seconds(), map[topicPartition]placement.Traffic{}
 	for _, p := range v.partitions {
-		var u placement.Usage
+		var u placement.Traffic
 		for _, id := range p.ISR { // The other replicas write faster or slower than the producers do.
 			name := replicaName{p.topicPartition, id}
 			was, is := first.replicas[name], second.replicas[name]

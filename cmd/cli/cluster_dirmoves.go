@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
+	"millrace/kafka/adminapi"
 )
 
 // dirMoveRate is the config that throttles moves between the directories of a broker.
@@ -54,28 +55,26 @@ func writeDirMoves(w *tabwriter.Writer, moves []dirMove) {
 // relocate carries out reassignments and moves between directories together, and waits until they finish. If rate is set, it
 // throttles both meanwhile.
 func (a *App) relocate(ctx context.Context, s *session, v *clusterView, moves []move, dirMoves []dirMove, rate rateFlag) error {
-	restore, err := s.throttleDirMoves(ctx, v, dirMoves, rate)
-	if err == nil {
-		err = s.startDirMoves(ctx, dirMoves) // This also tells the brokers where their new replicas belong.
+	if rate > 0 && !s.movesCarryRates(ctx, v) {
+		return s.throttleByConfigs(ctx, v, moves, dirMoves, rate, func() error { return a.relocate(ctx, s, v, moves, dirMoves, 0) })
 	}
+
+	err := s.startDirMoves(ctx, dirMoves, rate) // This also tells the brokers where their new replicas belong.
 	if err == nil {
-		err = a.reassign(ctx, s, v, moves, rate)
+		err = a.reassign(ctx, s, moves, rate)
 	}
 	if err == nil { // A broker that has restarted, or is of an older release, may have put a new replica elsewhere.
-		err = s.startDirMoves(ctx, slices.DeleteFunc(slices.Clone(dirMoves), func(m dirMove) bool { return m.From != "" }))
+		err = s.startDirMoves(ctx, slices.DeleteFunc(slices.Clone(dirMoves), func(m dirMove) bool { return m.From != "" }), rate)
 	}
 	if err == nil {
 		err = a.awaitDirMoves(ctx, s, dirMoves)
 	}
-	return cmp.Or(err, s.restoreDirMoveRates(ctx, restore))
+	return err
 }
 
 // throttleDirMoves sets the rate of the brokers that have moves, and returns the values to restore afterwards. A value is taken
 // to be left from an interrupted run, and is not restored, if it equals rate or if its broker is moving replicas already.
 func (s *session) throttleDirMoves(ctx context.Context, v *clusterView, moves []dirMove, rate rateFlag) (map[int32]string, error) {
-	if rate == 0 {
-		return nil, nil
-	}
 	restore, brokers := map[int32]string{}, dirMoveBrokers(moves)
 	dirs := s.dirView(ctx, brokers...)
 	for _, id := range v.liveBrokers() {
@@ -112,12 +111,13 @@ func (s *session) restoreDirMoveRates(ctx context.Context, rates map[int32]strin
 }
 
 // startDirMoves starts the moves. One to the directory that the replica is in cancels that replica's move.
-func (s *session) startDirMoves(ctx context.Context, moves []dirMove) (err error) {
+func (s *session) startDirMoves(ctx context.Context, moves []dirMove, rate rateFlag) (err error) {
 	for chunk := range slices.Chunk(moves, resourcesMax) {
 		requests, asked := map[int32]*kmsg.AlterReplicaLogDirsRequest{}, map[replicaName]dirMove{}
 		for _, m := range chunk {
 			if requests[m.Broker] == nil {
 				requests[m.Broker] = kmsg.NewPtrAlterReplicaLogDirsRequest()
+				adminapi.SetMoveRate(&requests[m.Broker].UnknownTags, int64(rate))
 			}
 			req, topic := requests[m.Broker], kmsg.AlterReplicaLogDirsRequestDirTopic{Topic: m.Topic, Partitions: []int32{m.Partition}}
 			req.Dirs = append(req.Dirs, kmsg.AlterReplicaLogDirsRequestDir{Dir: m.To, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{topic}})
@@ -184,7 +184,10 @@ func (s *session) cancelDirMoves(ctx context.Context, v *clusterView) (int, erro
 			moves = append(moves, dirMove{topicPartition: name.topicPartition, Broker: name.broker, To: r.dir.path})
 		}
 	}
-	err := s.startDirMoves(ctx, moves)
+	err := s.startDirMoves(ctx, moves, 0)
+	if s.movesCarryRates(ctx, v) {
+		return len(moves), err
+	}
 	for _, id := range dirMoveBrokers(moves) {
 		err = cmp.Or(err, s.configureBroker(ctx, id, dirMoveRate, ""))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/adminapi"
+	"millrace/node"
 )
 
 // dirView holds the data directories of brokers, and the replicas in them.
@@ -20,6 +21,8 @@ type dirView struct {
 	replicas map[replicaName]storedReplica
 	silent   map[int32]error // why a broker that was asked has reported nothing
 	taken    time.Time
+
+	unuploaded map[topicPartition]int64 // The bytes that the object store lacks, of the tiered partitions whose uploads work.
 }
 
 type dataDir struct {
@@ -28,13 +31,26 @@ type dataDir struct {
 	path             string
 	failed, cordoned bool
 	totalBytes       int64
-	heldBytes        int64 // of its replicas, and of the copies that are being made there
+	heldBytes        int64  // of its replicas, and of the copies that are being made there
+	evictableBytes   int64  // see discountTiered
+	fileSystem       string // see adminapi.FileSystem
+}
+
+func (d *dataDir) open() bool { return !d.failed && !d.cordoned }
+
+// space returns a name that is equal for directories that share their free space. Quotas can divide a file system.
+func (d *dataDir) space() string {
+	if d.fileSystem == "" {
+		return fmt.Sprint(d.broker, d.Device, d.totalBytes)
+	}
+	return fmt.Sprint(d.fileSystem, d.totalBytes)
 }
 
 // storedReplica is a replica in its directory. future is the directory that it is being moved to, or nil.
 type storedReplica struct {
 	dir, future        *dataDir
 	bytes, futureBytes int64
+	evictableBytes     int64 // see discountTiered
 	traffic            adminapi.ReplicaLoad
 	metered            bool // The broker reports traffic.
 }
@@ -50,11 +66,19 @@ func (v *clusterView) liveBrokers() (ids []int32) {
 }
 
 func (s *session) dirView(ctx context.Context, brokers ...int32) *dirView {
-	v := &dirView{replicas: map[replicaName]storedReplica{}, silent: map[int32]error{}, taken: time.Now()}
+	return s.describeDirs(ctx, brokers, adminapi.LoadTag)
+}
+
+// describeDirs asks brokers for their directories, and for the further reports that tags name.
+func (s *session) describeDirs(ctx context.Context, brokers []int32, tags ...uint32) *dirView {
+	v := &dirView{replicas: map[replicaName]storedReplica{}, silent: map[int32]error{}, taken: time.Now(),
+		unuploaded: map[topicPartition]int64{}}
 	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
 	for _, id := range brokers {
 		requests[id] = kmsg.NewPtrDescribeLogDirsRequest()
-		requests[id].UnknownTags.Set(adminapi.LoadTag, nil)
+		for _, tag := range tags {
+			requests[id].UnknownTags.Set(tag, nil)
+		}
 	}
 	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if err == nil {
@@ -78,7 +102,7 @@ func (v *dirView) add(broker int32, in *kmsg.DescribeLogDirsResponseDir) {
 		load = adminapi.DirectoryLoad{Device: uint64(in.TotalBytes), SpareBytes: in.UsableBytes}
 	}
 	dir := &dataDir{DirectoryLoad: load, broker: broker, path: in.Dir, failed: in.ErrorCode != 0, cordoned: in.IsCordoned,
-		totalBytes: in.TotalBytes}
+		totalBytes: in.TotalBytes, fileSystem: adminapi.FileSystem(&in.UnknownTags)}
 	v.dirs = append(v.dirs, dir)
 	for _, t := range in.Topics {
 		for _, p := range t.Partitions {
@@ -92,12 +116,46 @@ func (v *dirView) add(broker int32, in *kmsg.DescribeLogDirsResponseDir) {
 			}
 			v.replicas[name] = r
 			dir.heldBytes += p.Size
+			if tier := adminapi.TierReport[node.TierReport](&p.UnknownTags); tier != nil && tier.Error == "" && tier.Disabled == 0 {
+				v.unuploaded[name.topicPartition] = max(tier.PendingBytes, tier.LocalBytes-tier.RemoteBytes)
+			}
 		}
 	}
 }
 
 func (v *dirView) of(broker int32) []*dataDir {
 	return slices.DeleteFunc(slices.Clone(v.dirs), func(d *dataDir) bool { return d.broker != broker })
+}
+
+// answers reports whether a broker has described its directories.
+func (v *dirView) answers(broker int32) bool {
+	return slices.ContainsFunc(v.dirs, func(d *dataDir) bool { return d.broker == broker })
+}
+
+// accepts reports whether a broker has a directory for new replicas.
+func (v *dirView) accepts(broker int32) bool {
+	return slices.ContainsFunc(v.dirs, func(d *dataDir) bool { return d.broker == broker && d.open() })
+}
+
+// size returns the bytes that a partition needs on disk at its leader, or else at its largest replica that is known.
+func (v *dirView) size(p partitionView) (bytes int64) {
+	for _, id := range p.Replicas {
+		r := v.replicas[replicaName{p.topicPartition, id}]
+		if id == p.Leader && r.dir != nil {
+			return r.bytes - r.evictableBytes
+		}
+		bytes = max(bytes, r.bytes-r.evictableBytes)
+	}
+	return bytes
+}
+
+// toCopy estimates the bytes that a partition's future replicas still lack.
+func (v *dirView) toCopy(p partitionView, replicas []int32) (bytes int64) {
+	whole := v.replicas[replicaName{p.topicPartition, p.Leader}].bytes
+	for _, id := range except(replicas, p.ISR...) {
+		bytes += max(0, whole-v.replicas[replicaName{p.topicPartition, id}].bytes)
+	}
+	return bytes
 }
 
 // find returns the directory that a user has named.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,19 +84,12 @@ If it is interrupted, the moves continue; repeat it to finish.
 // drain plans again after each round, because partitions may have arrived in the directory before it was cordoned.
 func (a *App) drain(ctx context.Context, s *session, d *drain) error {
 	for first := true; ; first = false {
-		pl, err := s.planner(ctx)
-		if err == nil {
-			err = pl.checkUp(d.Node)
-		}
+		pl, err := s.planner(ctx, planOptions{roomFlags: roomFlags{keepFree: d.keepFree}, byLoad: true, drain: d})
 		if err != nil {
 			return err
 		}
-		view := s.dirView(ctx, pl.liveBrokers()...)
-		dir, err := view.find(d.Node, d.Directory)
-		if err != nil {
-			return err
-		}
-		moves, dirMoves, err := d.nextPlan(pl, view, dir, first)
+		view, dir := pl.dirs, pl.drained
+		moves, dirMoves, err := d.nextPlan(pl, dir, first)
 		if err != nil {
 			return err
 		} else if !first && len(moves)+len(dirMoves) == 0 {
@@ -127,7 +121,7 @@ func (a *App) drain(ctx context.Context, s *session, d *drain) error {
 // cordonLate is for a directory so full that the cluster state in it takes no change. Moves within the broker need none, so it
 // starts those, and cordons the directory as soon as they have made room.
 func (a *App) cordonLate(ctx context.Context, s *session, view *dirView, dir *dataDir, moves []dirMove) error {
-	if err := s.startDirMoves(ctx, moves); err != nil {
+	if err := s.startDirMoves(ctx, moves, 0); err != nil {
 		return err
 	}
 	return a.await(ctx, func() (string, bool, error) {
@@ -140,34 +134,34 @@ func (a *App) cordonLate(ctx context.Context, s *session, view *dirView, dir *da
 }
 
 // nextPlan returns the moves of a round. Those of the first come from --plan, or go to --save.
-func (d *drain) nextPlan(pl *planner, view *dirView, dir *dataDir, first bool) ([]move, []dirMove, error) {
+func (d *drain) nextPlan(pl *planner, dir *dataDir, first bool) ([]move, []dirMove, error) {
 	command := fmt.Sprintf("cluster drain %d %s", d.Node, dir.path)
 	if first && d.files.saved != nil {
-		p, err := d.files.remaining(command, pl, view)
+		p, err := d.files.remaining(command, pl)
 		return p.Moves, p.DirMoves, err
 	}
-	moves, dirMoves, err := d.plan(pl, view, dir)
+	moves, dirMoves, err := d.plan(pl, dir)
 	if err == nil {
 		err = d.files.keep(savedPlan{pl.id, command, moves, dirMoves, nil})
 	}
 	return moves, dirMoves, err
 }
 
-func (d *drain) plan(pl *planner, view *dirView, dir *dataDir) ([]move, []dirMove, error) {
-	l := newLayout(pl, view, d.keepFree, dir, nil)
-	if stuck := l.Drain(l.disk[dir]); len(stuck) > 0 {
+func (d *drain) plan(pl *planner, dir *dataDir) ([]move, []dirMove, error) {
+	stuck, short := pl.Drain(pl.diskOf[dir])
+	if len(stuck) > 0 {
 		p := pl.partitions[stuck[0]]
 		return nil, nil, fmt.Errorf("there is no place for %s, such as %s (%s): no other directory of node %d and no node without "+
 			"that partition can take it and keep %d%% free; add a disk or a node, delete records, lower --keep-free, "+
 			"or move some partitions with `millrace shard move`",
-			count(int64(len(stuck)), "replica"), p.label(), size(pl.storage.size(p)), d.Node, d.keepFree)
+			count(int64(len(stuck)), "replica"), p.label(), size(pl.dirs.size(p)), d.Node, d.keepFree)
 	}
 	concerned := func(p partitionView) bool {
-		r := view.replicas[replicaName{p.topicPartition, d.Node}]
+		r := pl.dirs.replicas[replicaName{p.topicPartition, d.Node}]
 		return slices.Contains(p.Replicas, d.Node) && (r.dir == dir || r.future == dir || r.dir == nil && dir.failed)
 	}
 	moves, err := pl.moves(concerned)
-	return moves, l.dirMoves(concerned), err
+	return moves, pl.dirMoves(concerned), cmp.Or(err, pl.refusal(short))
 }
 
 // cordon adds a directory to those of its broker that get no new partitions (KIP-1066).

@@ -20,9 +20,10 @@ type removal struct {
 	Moves    []move `json:"moves"`
 
 	throttle                           rateFlag
+	room                               roomFlags
 	lower, loseDamaged, dryRun, asJSON bool
 
-	closed   []int32 // These nodes leave too, and take no replicas.
+	closed   []int32 // These nodes leave too, and one plan empties them all.
 	moveOnly bool    // The node stays registered and may keep running.
 }
 
@@ -33,7 +34,9 @@ func (a *App) clusterRemoveCommand() *cobra.Command {
 		Use:   "remove ID",
 		Short: "Remove a node from the cluster permanently",
 		Long: `Move a node's replicas to the other brokers, have them verified there, wait for you to stop it, then unregister it and take it
-out of Raft. The node may already be down. If the command is interrupted, repeat it.`,
+out of Raft. The node may already be down. If the command is interrupted, repeat it.
+
+If the other brokers lack disk space or memory for the replicas, it says how much and moves nothing.`,
 		Example: "  millrace cluster remove 4 --throttle 50MB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseUint(strings.Join(args, " "), 10, 31)
@@ -58,6 +61,7 @@ out of Raft. The node may already be down. If the command is interrupted, repeat
 	}
 	client.add(cmd)
 	r.throttle.add(cmd)
+	r.room.add(cmd)
 	cmd.Flags().BoolVar(&r.lower, "lower-replication-factor", false, "drop the replicas for which no other broker is left")
 	cmd.Flags().BoolVar(&r.loseDamaged, "lose-damaged-records", false, "remove a node that is down even if it may have the only intact copy of a record")
 	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "only show the moves")
@@ -70,7 +74,7 @@ out of Raft. The node may already be down. If the command is interrupted, repeat
 func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 	verified := false // The node has stopped after all its logs were verified elsewhere.
 	for first := true; ; first = false {
-		pl, err := s.planner(ctx, r.closed...)
+		pl, err := s.planner(ctx, planOptions{roomFlags: r.room})
 		if err != nil {
 			return err
 		}
@@ -90,7 +94,7 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 		case err != nil || r.dryRun:
 			return err
 		case first || len(moves) > 0: // even without moves an earlier run may have left its throttle
-			err = a.reassign(ctx, s, pl.clusterView, moves, r.throttle)
+			err = a.relocate(ctx, s, pl.clusterView, moves, pl.arrivals(), r.throttle)
 		case r.moveOnly:
 			return a.awaitVerified(ctx, s, r.Node, "")
 		case pl.up(r.Node):
@@ -119,7 +123,9 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 	}
 }
 
-func (r *removal) holds(p partitionView) bool { return slices.Contains(p.Replicas, r.Node) }
+func (r *removal) holds(p partitionView) bool {
+	return slices.ContainsFunc(p.Replicas, func(id int32) bool { return id == r.Node || slices.Contains(r.closed, id) })
+}
 
 func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
 	voters := memberIDs(q.CurrentVoters)
@@ -131,7 +137,7 @@ func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
 	case pl.up(r.Node) && !r.moveOnly && len(others)-len(down) <= len(voters)/2:
 		return nil, fmt.Errorf("the voters %v would have no majority once node %d stops: start or remove %v first", voters, r.Node, down)
 	}
-	pl.Evacuate(r.Node)
+	short := pl.Evacuate(append([]int32{r.Node}, r.closed...)...)
 	moves, err := pl.moves(r.holds)
 	if err != nil {
 		return nil, err
@@ -148,6 +154,9 @@ func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
 			return nil, fmt.Errorf("%s would go from %d replicas to %d, since no other broker can take one: add a node first, "+
 				"or pass --lower-replication-factor", p.label(), len(p.target()), len(to))
 		}
+	}
+	if err := pl.refusal(short); err != nil {
+		return nil, err
 	}
 	return moves, nil
 }

@@ -20,6 +20,7 @@ const shrunkNodesMin = 3
 type shrinkFlags struct {
 	keep       []string
 	throttle   rateFlag
+	room       roomFlags
 	moveOnly   bool
 	ifResolves string
 	optional   string
@@ -64,6 +65,7 @@ stay, and no replication factor is lowered.`,
 	}
 	client.add(cmd)
 	f.throttle.add(cmd)
+	f.room.add(cmd)
 	cmd.Flags().StringSliceVar(&f.keep, "keep", nil, "the peer addresses of the nodes that stay, as `HOST:PORT,...`")
 	cmd.Flags().BoolVar(&f.moveOnly, "move-only", false, "move the replicas away, and leave the nodes running")
 	cmd.Flags().StringVar(&f.ifResolves, "if-resolves", "", "do nothing, not even connect, if DNS says that `HOST` does not exist")
@@ -119,7 +121,7 @@ func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
 		return err
 	}
 	for _, id := range leaving {
-		if err := a.remove(ctx, s, &removal{Node: id, throttle: f.throttle, closed: leaving, moveOnly: true}); err != nil {
+		if err := a.remove(ctx, s, &removal{Node: id, throttle: f.throttle, room: f.room, closed: leaving, moveOnly: true}); err != nil {
 			return err
 		}
 	}
@@ -139,7 +141,7 @@ func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
 		}); err != nil {
 			return err
 		}
-		if err := a.remove(ctx, s, &removal{Node: stopped, throttle: f.throttle, closed: leaving}); err != nil {
+		if err := a.remove(ctx, s, &removal{Node: stopped, throttle: f.throttle, room: f.room, closed: leaving}); err != nil {
 			return err
 		}
 		fmt.Fprintf(a.Out, "removed node %d\n", stopped)

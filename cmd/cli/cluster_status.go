@@ -36,6 +36,7 @@ type clusterStatus struct {
 	AtMinISR        int               `json:"at_min_isr"`
 	UnderReplicated int               `json:"under_replicated"`
 	Reassigning     int               `json:"reassigning"`
+	TooFewRacks     int               `json:"too_few_racks"`
 	Affected        []partitionStatus `json:"affected_partitions"`
 	Store           *storeStatus      `json:"store,omitempty"`
 	Advice          []string          `json:"advice"`
@@ -63,6 +64,7 @@ type nodeStatus struct {
 
 	earlierRelease bool // The node is up, and reports no directories.
 	silentOnDirs   bool // The node is up, and the request for its directories has failed.
+	cordoned       bool // The node is up, and all its directories are cordoned.
 }
 
 type partitionStatus struct {
@@ -179,6 +181,8 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: advice,
 		partitions: v.partitions}
 	unserved := s.addFindings(ctx, c)
+	s.addDirectories(ctx, c.Nodes)
+	racks := c.racks(v)
 	for _, p := range v.partitions {
 		if unserved[p.topicPartition] {
 			p.Leader = -1
@@ -187,15 +191,16 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 		if _, answers := supported[p.Leader]; !answers && c.Controller < 0 { // no other leader can be elected
 			p.Leader = -1
 		}
-		c.add(p, minISR[p.Topic])
+		c.add(p, minISR[p.Topic], racks.TooFew(p.target()))
 	}
 	slices.SortStableFunc(c.Affected, func(a, b partitionStatus) int {
 		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
 	})
 	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
-	s.addDirectories(ctx, c.Nodes)
 	c.advise()
 	c.adviseOnDamage()
+	c.adviseOnPlacement(v)
+	s.adviseOnThrottles(ctx, c, v)
 	if c.Store != nil { // still healthy: a rolling restart must not wait for the store
 		c.Advice = append(c.Advice, c.Store.advice()...)
 	}
@@ -278,7 +283,7 @@ func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (lis
 	return list
 }
 
-func (c *clusterStatus) add(p partitionView, minISR int) {
+func (c *clusterStatus) add(p partitionView, minISR int, tooFewRacks bool) {
 	var states []string
 	mark := func(holds bool, counter *int, state string) {
 		if holds {
@@ -291,6 +296,7 @@ func (c *clusterStatus) add(p partitionView, minISR int) {
 	mark(short, &c.UnderReplicated, "under-replicated")
 	mark(short && len(p.ISR) < minISR, &c.UnderMinISR, "under min ISR")
 	mark(short && len(p.ISR) == minISR, &c.AtMinISR, "at min ISR")
+	mark(tooFewRacks, &c.TooFewRacks, "too few racks")
 	mark(p.moving(), &c.Reassigning, "reassigning")
 	if states != nil {
 		c.Affected = append(c.Affected, partitionStatus{p, states})
@@ -379,6 +385,9 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 		state := strings.Join(p.States, ", ")
 		if p.moving() {
 			state += fmt.Sprint(" to ", p.target())
+		}
+		if p.Throttle > 0 {
+			state += " at " + size(p.Throttle) + "/s"
 		}
 		escape.Fprintf(w, "%s\t%d\t%s\t%v\t%v\t%v\t%s\n", p.Topic, p.Partition, known(int64(p.Leader)), p.Replicas, p.ISR, p.ELR, state)
 	}

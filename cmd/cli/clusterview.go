@@ -35,6 +35,7 @@ type partitionView struct {
 	ELR      []int32 `json:"elr,omitempty"`
 	Adding   []int32 `json:"adding,omitempty"`
 	Removing []int32 `json:"removing,omitempty"`
+	Throttle int64   `json:"throttle,omitempty"` // the reassignment's own, in bytes per second
 
 	lastKnownELR []int32
 }
@@ -57,6 +58,15 @@ func (v *clusterView) registered(id int32) bool {
 
 func (v *clusterView) up(id int32) bool {
 	return slices.ContainsFunc(v.brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == id && !b.IsFenced })
+}
+
+func (v *clusterView) rack(id int32) string {
+	for _, b := range v.brokers {
+		if b.NodeID == id {
+			return deref(b.Rack)
+		}
+	}
+	return ""
 }
 
 func (s *session) view(ctx context.Context) (*clusterView, error) {
@@ -94,6 +104,7 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 					Replicas: in.Replicas, ISR: except(in.ISR), ELR: in.EligibleLeaderReplicas, lastKnownELR: in.LastKnownELR}
 				if m, ok := moves[p.topicPartition]; ok {
 					p.Replicas, p.Adding, p.Removing = m.Replicas, m.AddingReplicas, m.RemovingReplicas
+					p.Throttle = adminapi.MoveRate(&m.UnknownTags)
 				}
 				v.partitions = append(v.partitions, p)
 			}
@@ -197,56 +208,6 @@ func parseQuorum(resp *kmsg.DescribeQuorumResponse) (*quorumView, error) {
 		}
 	}
 	return q, refusal(q.ErrorCode, q.ErrorMessage)
-}
-
-// storage holds the replica sizes and disk states of the brokers that responded.
-type storage struct {
-	bytes map[replicaName]int64
-	open  map[int32]bool // Whether the broker has a directory that accepts new replicas.
-}
-
-func (s *session) storage(ctx context.Context, v *clusterView) storage {
-	st, requests := storage{map[replicaName]int64{}, map[int32]bool{}}, map[int32]kmsg.Request{}
-	for _, b := range v.brokers {
-		if !b.IsFenced {
-			requests[b.NodeID] = kmsg.NewPtrDescribeLogDirsRequest()
-		}
-	}
-	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
-		if err != nil {
-			return
-		}
-		for _, dir := range resp.(*kmsg.DescribeLogDirsResponse).Dirs {
-			st.open[id] = st.open[id] || dir.ErrorCode == 0 && !dir.IsCordoned
-			for _, t := range dir.Topics {
-				for _, p := range t.Partitions {
-					if !p.IsFuture {
-						st.bytes[replicaName{topicPartition{t.Topic, p.Partition}, id}] = p.Size
-					}
-				}
-			}
-		}
-	})
-	return st
-}
-
-// size returns the size of a partition's log at its leader, or else of its largest replica.
-func (st storage) size(p partitionView) int64 {
-	bytes, ok := st.bytes[replicaName{p.topicPartition, p.Leader}]
-	if !ok {
-		for _, id := range p.Replicas {
-			bytes = max(bytes, st.bytes[replicaName{p.topicPartition, id}])
-		}
-	}
-	return bytes
-}
-
-// toCopy estimates the bytes that a partition's future replicas still lack.
-func (st storage) toCopy(p partitionView, replicas []int32) (bytes int64) {
-	for _, id := range except(replicas, p.ISR...) {
-		bytes += max(0, st.bytes[replicaName{p.topicPartition, p.Leader}]-st.bytes[replicaName{p.topicPartition, id}])
-	}
-	return bytes
 }
 
 // resourcesMax is the number of resources per config request. It keeps requests well below a broker's limits.

@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"text/tabwriter"
 	"time"
@@ -13,11 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/cli/placement"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
 	"millrace/kafka/adminapi"
-	"millrace/meta/cluster"
 )
 
 // move is the reassignment of one partition.
@@ -26,81 +22,6 @@ type move struct {
 	From  []int32 `json:"from"`
 	To    []int32 `json:"to"`
 	Bytes int64   `json:"bytes"` // to be copied
-}
-
-// planner plans on top of the reassignments in progress, so that an interrupted command can be repeated.
-type planner struct {
-	*placement.Plan
-	*clusterView
-	storage storage
-	rooms   map[int32]cluster.Room // The partition budgets of the nodes that report one.
-}
-
-// planner plans no new replicas on the closed brokers.
-func (s *session) planner(ctx context.Context, closed ...int32) (*planner, error) {
-	v, err := s.currentView(ctx)
-	if err != nil {
-		return nil, err
-	}
-	rooms, err := clusterReport[cluster.Room](ctx, s, adminapi.TagRooms)
-	if err != nil {
-		return nil, err
-	}
-
-	st := s.storage(ctx, v)
-	var brokers []placement.Broker
-	for _, b := range v.brokers {
-		open := st.open[b.NodeID] && !slices.Contains(closed, b.NodeID)
-		brokers = append(brokers, placement.Broker{ID: b.NodeID, Rack: deref(b.Rack), Open: open})
-	}
-	var partitions []placement.Partition
-	for _, p := range v.partitions {
-		partitions = append(partitions, placement.Partition{Topic: p.Topic, Replicas: p.target(), ISR: slices.Concat(p.ISR, p.ELR),
-			Bytes: st.size(p)})
-	}
-	return &planner{placement.New(brokers, partitions), v, st, rooms}, nil
-}
-
-// moves returns the planned and the running moves of the chosen partitions.
-func (pl *planner) moves(chosen func(partitionView) bool) ([]move, error) {
-	moves := []move{}
-	for i, p := range pl.partitions {
-		switch to := pl.Replicas(i); {
-		case !chosen(p) || !p.moving() && slices.Equal(to, p.Replicas):
-		case p.Leader < 0:
-			return nil, fmt.Errorf("%s is offline, and its last clean replica would be lost or cannot be copied: start its brokers %v, "+
-				"accept a loss with `millrace topic elect %s --unclean`, or delete the topic", p.label(), p.Replicas, p.Topic)
-		default:
-			moves = append(moves, move{p.topicPartition, p.origin(), to, pl.storage.toCopy(p, to)})
-		}
-	}
-	if err := pl.checkBudgets(moves); err != nil {
-		return nil, err
-	}
-	return moves, nil
-}
-
-// checkBudgets refuses moves for which a node has no memory. The brokers would too, but not in a dry run, and only halfway through
-// a large plan.
-func (pl *planner) checkBudgets(moves []move) error {
-	targets := map[topicPartition][]int32{}
-	for _, m := range moves {
-		targets[m.topicPartition] = m.To
-	}
-	var growth cluster.Footprint
-	for _, p := range pl.partitions {
-		if to, moved := targets[p.topicPartition]; moved {
-			growth.AddMove(p.Replicas, p.ISR, to)
-		}
-	}
-
-	var refusals []error
-	for _, id := range slices.Sorted(maps.Keys(pl.rooms)) {
-		if refusal := pl.rooms[id].Refusal(id, growth.Demand(id)); refusal != "" {
-			refusals = append(refusals, errors.New(refusal))
-		}
-	}
-	return errors.Join(refusals...)
 }
 
 func writeMoves(w *tabwriter.Writer, moves []move) {
@@ -115,24 +36,11 @@ func writeMoves(w *tabwriter.Writer, moves []move) {
 	fmt.Fprintf(w, "%s to reassign, %s to copy\n", count(int64(len(moves)), "partition"), size(bytes))
 }
 
-// reassign starts the moves and waits until they finish. If rate is set, it throttles them meanwhile.
-func (a *App) reassign(ctx context.Context, s *session, v *clusterView, moves []move, rate rateFlag) (err error) {
-	var before throttles
-	if rate > 0 {
-		before, err = s.throttles(ctx, v)
-		if err != nil {
-			return err
-		}
-		err = s.setThrottles(ctx, before.with(v, moves, rate))
-	}
-	if err == nil {
-		err = s.startMoves(ctx, moves)
-	}
+// reassign starts the moves and waits until they finish.
+func (a *App) reassign(ctx context.Context, s *session, moves []move, rate rateFlag) error {
+	err := s.startMoves(ctx, moves, rate)
 	if err == nil {
 		err = a.awaitMoves(ctx, s, moves)
-	}
-	if rate > 0 {
-		err = cmp.Or(err, s.resetThrottles(ctx, before.permanent()))
 	}
 	if ctx.Err() != nil {
 		err = errors.New("interrupted")
@@ -145,9 +53,10 @@ func (a *App) reassign(ctx context.Context, s *session, v *clusterView, moves []
 }
 
 // startMoves starts the moves. A move whose To is nil cancels that partition's reassignment.
-func (s *session) startMoves(ctx context.Context, moves []move) error {
+func (s *session) startMoves(ctx context.Context, moves []move, rate rateFlag) error {
 	for chunk := range slices.Chunk(moves, resourcesMax) {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		adminapi.SetMoveRate(&req.UnknownTags, int64(rate))
 		for _, m := range chunk {
 			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
 				req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: m.Topic})
@@ -184,7 +93,7 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 		if err != nil {
 			return "", false, err
 		}
-		st := s.storage(ctx, v)
+		dirs := s.describeDirs(ctx, v.liveBrokers())
 		left, bytes, obstacle := 0, int64(0), ""
 		for _, p := range v.partitions {
 			switch to := targets[p.topicPartition]; {
@@ -194,7 +103,7 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 			case !slices.Equal(to, p.target()):
 				return "", false, fmt.Errorf("the move of %s was cancelled or redirected by someone else", p.label())
 			case p.moving():
-				left, bytes = left+1, bytes+st.toCopy(p, to)
+				left, bytes = left+1, bytes+dirs.toCopy(p, to)
 				if down := slices.DeleteFunc(p.target(), v.up); len(down) > 0 {
 					obstacle = fmt.Sprintf("; broker %d is down", down[0])
 				} else if p.Leader < 0 {

@@ -13,6 +13,8 @@ import (
 
 	"millrace/internal/escape"
 	"millrace/internal/textfile"
+	"millrace/meta/cluster"
+	"millrace/meta/placement"
 )
 
 const planBytesMax = 256 << 20
@@ -91,21 +93,22 @@ func (f *planFlags) advise(a *App) {
 }
 
 // remaining returns the part of the saved plan that is not done yet, so that an interrupted command can be repeated.
-func (f *planFlags) remaining(command string, pl *planner, view *dirView) (savedPlan, error) {
+func (f *planFlags) remaining(command string, pl *planner) (savedPlan, error) {
 	switch p := f.saved; {
 	case p.ClusterID != pl.id:
 		return savedPlan{}, fmt.Errorf("%s is a plan for the cluster %q, and this is %q", f.file, p.ClusterID, pl.id)
 	case p.Command != command:
 		return savedPlan{}, fmt.Errorf("%s is a plan of `%s`, not of `%s`", f.file, p.Command, command)
 	}
-	rest, err := f.saved.remaining(pl, view)
+	rest, err := f.saved.remaining(pl)
 	if err != nil {
 		err = fmt.Errorf("the plan in %s does not fit the cluster: %w; nothing was changed, so make a new plan", f.file, err)
 	}
 	return rest, err
 }
 
-func (p *savedPlan) remaining(pl *planner, view *dirView) (savedPlan, error) {
+func (p *savedPlan) remaining(pl *planner) (savedPlan, error) {
+	view := pl.dirs
 	rest := savedPlan{p.ClusterID, p.Command, []move{}, []dirMove{}, []topicPartition{}}
 	partitions, room := map[topicPartition]partitionView{}, roomTaken{}
 	for _, now := range pl.partitions {
@@ -113,16 +116,16 @@ func (p *savedPlan) remaining(pl *planner, view *dirView) (savedPlan, error) {
 	}
 	for _, m := range p.Moves {
 		now := partitions[m.topicPartition]
-		if err := m.fits(now, pl.storage); err != nil {
+		if err := m.fits(now, view); err != nil {
 			return rest, err
 		}
 		if now.moving() || !slices.Equal(now.Replicas, m.To) {
-			m.Bytes = pl.storage.toCopy(now, m.To)
+			m.Bytes = view.toCopy(now, m.To)
 			rest.Moves = append(rest.Moves, m)
 		}
 		for _, id := range except(m.To, now.Replicas...) {
 			if dirs := view.of(id); len(dirs) == 1 { // Where a broker has a choice, a dirMove makes it, or the broker does.
-				if err := room.take(dirs[0], pl.storage.size(now)); err != nil {
+				if err := room.take(dirs[0], view.size(now)); err != nil {
 					return rest, err
 				}
 			}
@@ -135,7 +138,7 @@ func (p *savedPlan) remaining(pl *planner, view *dirView) (savedPlan, error) {
 		}
 		to, err := m.fits(view)
 		if err == nil && to != r.dir && to != r.future {
-			err = room.take(to, pl.storage.size(partitions[m.topicPartition]))
+			err = room.take(to, view.size(partitions[m.topicPartition]))
 		}
 		if err != nil {
 			return rest, err
@@ -150,9 +153,26 @@ func (p *savedPlan) remaining(pl *planner, view *dirView) (savedPlan, error) {
 	return rest, pl.checkBudgets(rest.Moves)
 }
 
+// checkBudgets refuses saved moves for which a node has no memory. The brokers would too, but not in a dry run, and only halfway through
+// a large plan.
+func (pl *planner) checkBudgets(moves []move) error {
+	targets := map[topicPartition][]int32{}
+	for _, m := range moves {
+		targets[m.topicPartition] = m.To
+	}
+	var growth cluster.Footprint
+	for _, p := range pl.partitions {
+		if to, moved := targets[p.topicPartition]; moved {
+			growth.AddMove(p.Replicas, p.ISR, to)
+		}
+	}
+
+	return pl.refusal(placement.Shortage{Budgets: pl.budgets.Refusals(&growth)})
+}
+
 // fits returns an error unless the move is done, is running, or can start from where it was planned.
-func (m move) fits(now partitionView, st storage) error {
-	closed := slices.DeleteFunc(except(m.To, now.Replicas...), func(id int32) bool { return st.open[id] })
+func (m move) fits(now partitionView, view *dirView) error {
+	closed := slices.DeleteFunc(except(m.To, now.Replicas...), view.accepts)
 	switch {
 	case now.Replicas == nil:
 		return fmt.Errorf("there is no partition %s", m.label())
@@ -188,26 +208,26 @@ func (m dirMove) fits(view *dirView) (*dataDir, error) {
 	return to, nil
 }
 
-// roomTaken is the bytes that a plan sends to each file system, by broker and device.
-type roomTaken map[[2]uint64]int64
+// roomTaken is the bytes that a plan sends to each file system.
+type roomTaken map[string]int64
 
 // take ignores --keep-free, which is the margin for what has grown since the plan was made.
 func (r roomTaken) take(d *dataDir, bytes int64) error {
-	disk := [2]uint64{uint64(d.broker), d.Device}
+	disk := d.space()
 	r[disk] += bytes
-	if r[disk] > d.SpareBytes {
-		return fmt.Errorf("%s on broker %d has room for only %s", d.path, d.broker, size(max(d.SpareBytes, 0)))
+	if room := d.SpareBytes + d.evictableBytes; r[disk] > room {
+		return fmt.Errorf("%s on broker %d has room for only %s", d.path, d.broker, size(max(room, 0)))
 	}
 	return nil
 }
 
 // balanceAsSaved is cluster balance --plan.
 func (a *App) balanceAsSaved(ctx context.Context, s *session, f balanceFlags) error {
-	pl, err := s.planner(ctx)
+	pl, err := s.planner(ctx, planOptions{})
 	if err != nil {
 		return err
 	}
-	p, err := f.plan.remaining(balanceCommand, pl, s.dirView(ctx, pl.liveBrokers()...))
+	p, err := f.plan.remaining(balanceCommand, pl)
 	if err == nil && !f.asJSON {
 		err = a.table(func(w *tabwriter.Writer) {
 			writeDirMoves(w, p.DirMoves)

@@ -18,14 +18,14 @@ func TestSavedPlanFitsOrIsRefused(t *testing.T) {
 		t.Helper()
 		a, b, c = &dataDir{broker: 1, path: "/a"}, &dataDir{broker: 1, path: "/b"}, &dataDir{broker: 3, path: "/c"}
 		b.SpareBytes, c.SpareBytes = 100, 100
-		view = &dirView{dirs: []*dataDir{a, b, c}, replicas: map[replicaName]storedReplica{{tp, 1}: {dir: a}}}
+		view = &dirView{dirs: []*dataDir{a, b, c}, replicas: map[replicaName]storedReplica{{tp, 1}: {dir: a, bytes: 100}}}
 		pl = &planner{clusterView: &clusterView{partitions: []partitionView{{topicPartition: tp, Leader: 1, Replicas: []int32{1, 2}}}},
-			storage: storage{map[replicaName]int64{{tp, 1}: 100}, map[int32]bool{3: true}}}
+			dirs: view}
 		now = &pl.partitions[0]
 		change()
 		saved := savedPlan{Moves: []move{{topicPartition: tp, From: []int32{1, 2}, To: []int32{1, 3}}},
 			DirMoves: []dirMove{{topicPartition: tp, Broker: 1, From: "/a", To: "/b"}}}
-		rest, err := saved.remaining(pl, view)
+		rest, err := saved.remaining(pl)
 		got := fmt.Sprintf("%d and %d left", len(rest.Moves), len(rest.DirMoves))
 		if err != nil {
 			got = err.Error()
@@ -44,7 +44,7 @@ func TestSavedPlanFitsOrIsRefused(t *testing.T) {
 	f("is on [1 2 4], not on [1 2]", func() { now.Replicas = []int32{1, 2, 4} })
 	f("being moved to [1 2 4]", func() { now.Replicas, now.Adding = []int32{1, 2, 4}, []int32{4} })
 	f("offline", func() { now.Leader = -1 })
-	f("broker 3 is down", func() { clear(pl.storage.open) })
+	f("broker 3 is down", func() { view.dirs = view.dirs[:2] })
 	f("not in /a", func() { place(storedReplica{}) })
 	f("being moved to /d", func() { place(storedReplica{dir: a, future: &dataDir{path: "/d"}}) })
 	f("/b on broker 1 has failed or is cordoned", func() { b.cordoned = true })

@@ -22,7 +22,7 @@ const damageShownMax = 5
 // addDirectories asks the nodes that are up about their scrubbers and their damage. Earlier releases report nothing.
 func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32][]repair.Report{}
-	answered := map[int32]bool{}
+	answered, cordoned := map[int32]bool{}, map[int32]bool{}
 	for _, n := range nodes {
 		if n.State == "up" {
 			requests[n.ID] = &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
@@ -32,6 +32,7 @@ func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if dirs, _ := resp.(*kmsg.DescribeLogDirsResponse); err == nil {
 			answered[id] = dirs.ErrorCode == 0
+			cordoned[id] = answered[id] && !slices.ContainsFunc(dirs.Dirs, func(d kmsg.DescribeLogDirsResponseDir) bool { return !d.IsCordoned })
 			dirs.UnknownTags.Each(func(tag uint32, text []byte) {
 				var list []repair.Report
 				if tag == adminapi.DamageTag && json.Unmarshal(text, &list) == nil { // Another implementation may use this tag.
@@ -45,6 +46,7 @@ func (s *session) addDirectories(ctx context.Context, nodes []nodeStatus) {
 		n.Directories, n.earlierRelease = reports[n.ID], answered[n.ID] && reports[n.ID] == nil
 		_, responded := answered[n.ID]
 		n.silentOnDirs = n.State == "up" && !responded
+		n.cordoned = cordoned[n.ID]
 	}
 }
 

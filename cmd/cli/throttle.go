@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/meta/cluster"
 )
 
 // The configs of replication throttles (KIP-73).
@@ -28,7 +30,7 @@ type rateFlag int64
 
 func (r *rateFlag) add(cmd *cobra.Command) {
 	cmd.Flags().Var(r, "throttle",
-		"bytes per second, like 50MB, that each broker may send and receive for new replicas; removed afterwards")
+		"bytes per second, like 50MB, that each broker may send and receive for new replicas; it ends with the moves")
 }
 
 func (r *rateFlag) Type() string   { return "rate" }
@@ -38,6 +40,60 @@ func (r *rateFlag) Set(text string) error {
 	*r = rateFlag(n)
 	return err
 }
+
+// movesCarryRates reports whether the brokers take a throttle as part of a move, so that both end together.
+func (s *session) movesCarryRates(ctx context.Context, v *clusterView) bool {
+	level, _ := s.levels(ctx, v)
+	return level >= int16(cluster.LevelMoveRate)
+}
+
+// throttleByConfigs sets Kafka's throttle configs while run carries out the moves. Only this process can restore them, so it
+// outlasts its terminal until then.
+func (s *session) throttleByConfigs(
+	ctx context.Context, v *clusterView, moves []move, dirMoves []dirMove, rate rateFlag, run func() error,
+) error {
+	defer postponeHangup()()
+	before, err := s.throttles(ctx, v)
+	if err != nil {
+		return err
+	}
+
+	var dirRates map[int32]string
+	if dirMoves != nil { // An empty list still removes what an interrupted run has left.
+		dirRates, err = s.throttleDirMoves(ctx, v, dirMoves, rate)
+	}
+	if err == nil {
+		err = s.setThrottles(ctx, before.with(v, moves, rate))
+	}
+	if err == nil {
+		err = run()
+	}
+	return cmp.Or(err, s.resetThrottles(ctx, before.permanent()), s.restoreDirMoveRates(ctx, dirRates))
+}
+
+// dropThrottles removes the throttle configs of the reassignments in v, which have been cancelled. Where moves carry their rates,
+// the configs are the operator's, unless they name a replica that was being added.
+func (s *session) dropThrottles(ctx context.Context, v *clusterView) error {
+	current, err := s.throttles(ctx, v)
+	if err != nil {
+		return err
+	}
+	listed := func(p partitionView) bool {
+		list := current[throttleKey{kmsg.ConfigResourceTypeTopic, p.Topic, followerReplicas}]
+		return len(p.Adding) > 0 && p.Throttle == 0 && slices.Contains(throttledReplicas(list), throttledReplica(p.Partition, p.Adding[0]))
+	}
+	if s.movesCarryRates(ctx, v) && !slices.ContainsFunc(v.partitions, listed) {
+		return nil
+	}
+	return s.resetThrottles(ctx, current.permanent())
+}
+
+// throttledReplicas splits the value of leaderReplicas or followerReplicas.
+func throttledReplicas(list string) []string {
+	return strings.Fields(strings.ReplaceAll(list, ",", " "))
+}
+
+func throttledReplica(partition, broker int32) string { return fmt.Sprintf("%d:%d", partition, broker) }
 
 // throttles holds the values of the throttle configs of individual topics and brokers. An empty value means not set.
 type throttles map[throttleKey]string
@@ -87,7 +143,7 @@ func (t throttles) with(v *clusterView, moves []move, rate rateFlag) throttles {
 		for name, ids := range map[string][]int32{leaderReplicas: slices.Concat(m.From, added), followerReplicas: added} {
 			key := throttleKey{kmsg.ConfigResourceTypeTopic, m.Topic, name}
 			for _, id := range ids {
-				lists[key] = append(lists[key], fmt.Sprintf("%d:%d", m.Partition, id))
+				lists[key] = append(lists[key], throttledReplica(m.Partition, id))
 				if v.registered(id) {
 					changes[throttleKey{kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), leaderRate}] = rate.String()
 					changes[throttleKey{kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), followerRate}] = rate.String()

@@ -13,6 +13,8 @@ type alterFlags struct {
 	partitions       int32
 	factor           int16
 	throttle         rateFlag
+	room             roomFlags
+	dryRun           bool
 	configs, deleted []string
 	all, asJSON      bool
 }
@@ -41,7 +43,7 @@ func (a *App) topicAlterCommand() *cobra.Command {
 					err = alterTopic(ctx, s, names[0], changes, f.partitions > 0, int(f.partitions))
 				}
 				if err == nil && f.factor > 0 {
-					results, err = a.setReplicationFactor(ctx, s, names, f.factor, f.throttle)
+					results, err = a.setReplicationFactor(ctx, s, names, f)
 				}
 				if err != nil && f.all {
 					return err
@@ -54,12 +56,14 @@ func (a *App) topicAlterCommand() *cobra.Command {
 	}
 	client.add(cmd)
 	f.throttle.add(cmd)
+	f.room.add(cmd)
 	flags := cmd.Flags()
 	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "new number of partitions; it can only grow")
 	flags.Int16VarP(&f.factor, "replication-factor", "r", 0, "new number of replicas; waits until they are in sync")
 	flags.BoolVar(&f.all, "all", false, "change the replication factor of all topics")
 	flags.StringArrayVarP(&f.configs, "config", "c", nil, "NAME=VALUE of a topic config to set; repeatable")
 	flags.StringArrayVar(&f.deleted, "delete-config", nil, "NAME of a topic config to reset to its default; repeatable")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "with --replication-factor, only show the moves")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -90,6 +94,10 @@ func (f *alterFlags) changes(cmd *cobra.Command) (changes []kadm.AlterConfig, er
 		err = usagef("--all can be used only with --replication-factor")
 	case f.throttle > 0 && !resize:
 		err = usagef("--throttle needs --replication-factor")
+	case f.room != roomFlags{} && !resize:
+		err = usagef("--keep-free and --allow-fewer-racks need --replication-factor")
+	case f.dryRun && (grow || len(changes) > 0):
+		err = usagef("--dry-run can be used only with --replication-factor")
 	}
 	return changes, err
 }

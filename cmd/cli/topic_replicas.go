@@ -1,17 +1,19 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // setReplicationFactor reassigns the partitions of the named topics, or of all, and returns a result for each topic.
-func (a *App) setReplicationFactor(ctx context.Context, s *session, names []string, factor int16, rate rateFlag) ([]topicResult, error) {
-	pl, err := s.planner(ctx)
+func (a *App) setReplicationFactor(ctx context.Context, s *session, names []string, f alterFlags) ([]topicResult, error) {
+	pl, err := s.planner(ctx, planOptions{roomFlags: f.room})
 	if err != nil {
 		return nil, err
 	}
@@ -19,25 +21,41 @@ func (a *App) setReplicationFactor(ctx context.Context, s *session, names []stri
 	if err != nil {
 		return nil, err
 	}
+	short := pl.Resize(func(i int) int {
+		if chosen(pl.partitions[i]) {
+			return int(f.factor)
+		}
+		return len(pl.Replicas(i))
+	})
+
+	outcome := "altered"
+	if f.dryRun {
+		outcome = "would alter"
+	}
 	results := []topicResult{}
 	for i, p := range pl.partitions {
 		if !chosen(p) {
 			continue
 		}
-		if !pl.Resize(i, int(factor)) {
+		if len(pl.Replicas(i)) < int(f.factor) {
 			return nil, fmt.Errorf("topic %s: there are brokers for only %s, not %d; "+
 				"start or add nodes (`millrace cluster status`), and check cordoned.log.dirs",
-				p.Topic, count(int64(len(pl.Replicas(i))), "replica"), factor)
+				p.Topic, count(int64(len(pl.Replicas(i))), "replica"), f.factor)
 		}
 		if p.Partition == 0 {
-			results = append(results, topicResult{Topic: p.Topic, ReplicationFactor: factor, Result: "altered"})
+			results = append(results, topicResult{Topic: p.Topic, ReplicationFactor: f.factor, Result: outcome})
 		}
 	}
 	moves, err := pl.moves(chosen)
-	if err != nil {
+	switch err = cmp.Or(err, pl.refusal(short)); {
+	case err != nil:
 		return nil, err
+	case !f.dryRun:
+		err = a.relocate(ctx, s, pl.clusterView, moves, pl.arrivals(), f.throttle)
+	case !f.asJSON:
+		err = a.table(func(w *tabwriter.Writer) { writeMoves(w, moves) })
 	}
-	return results, a.reassign(ctx, s, pl.clusterView, moves, rate)
+	return results, err
 }
 
 // choose returns a predicate that matches the partitions of the named topics, or all partitions if names is empty.

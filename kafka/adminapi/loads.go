@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,6 +13,15 @@ import (
 // LoadTag is a private tagged field of DescribeLogDirs. In the request it is empty and asks for what a plan of moves needs. In
 // the response it holds the big-endian integers of a DirectoryLoad in each directory, and of a ReplicaLoad in each partition.
 const LoadTag = 0x4D4C
+
+// fileSystemTag accompanies LoadTag in a directory. It holds a hash of engine.Store.FileSystem.
+const fileSystemTag = 0x4D46
+
+// FileSystem returns a name that is equal for directories that share their space, even on different brokers, or "" if unknown.
+func FileSystem(tags *kmsg.Tags) string {
+	field, _ := call.Tagged(tags, fileSystemTag)
+	return string(field)
+}
 
 // DirectoryLoad completes the sizes that Kafka reports for a directory.
 type DirectoryLoad struct {
@@ -26,6 +36,10 @@ type ReplicaLoad struct{ WrittenBytes, FetchedBytes int64 }
 func setDirectoryLoad(tags *kmsg.Tags, store *engine.Store) {
 	if spare, err := store.Spare(); err == nil {
 		setLoad(tags, DirectoryLoad{store.Device(), spare, store.Reclaimable()})
+	}
+	if name := store.FileSystem(); name != "" {
+		hash := sha256.Sum256([]byte(name))
+		tags.Set(fileSystemTag, hash[:])
 	}
 }
 

@@ -178,6 +178,13 @@ groups:
         for: 6h
         labels: {severity: warning}
         annotations: {summary: "Partitions have been moving for six hours"}
+      - alert: MillraceTooFewRacks
+        expr: >-
+          (max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_too_few_racks and millrace_cluster_lease == 1)
+          or max without (instance, pod, kubernetes_pod_name) (millrace_cluster_partitions_too_few_racks)) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} partitions could be spread over more racks"}
       # A rolling restart takes each follower out once, so stops count for each follower alone. A reset is the leader's own restart.
       - alert: MillraceISRFlapping
         expr: >-

@@ -1,6 +1,8 @@
 package placement
 
-// Goal says what Layout.Balance evens out.
+import "math"
+
+// Goal says what Plan.BalanceLoad evens out.
 type Goal struct {
 	Bytes     bool    // in proportion to capacity
 	Traffic   bool    // in equal shares
@@ -15,7 +17,7 @@ const (
 
 // bin is a broker, or a disk, whose load is compared with that of its peers.
 type bin struct {
-	disks          []int
+	disks          []*disk
 	capacity       int64 // at least 1
 	bytes, traffic gauge
 }
@@ -25,6 +27,16 @@ type gauge struct {
 	load         int64
 	share, slack float64
 	weight       float64 // makes the penalties of both kinds comparable; 0 if this kind is not balanced
+
+	// A search reads these far more often than the load changes.
+	level      float64 // how many slacks the load is above the share
+	penaltyNow float64
+}
+
+func (g *gauge) add(load int64) {
+	g.load += load
+	g.level = (float64(g.load) - g.share) / g.slack
+	g.penaltyNow = g.penalty(0)
 }
 
 // setShares divides the total load among peers.
@@ -39,6 +51,7 @@ func setShares(peers []*bin, goal Goal) {
 		if wanted {
 			g.weight = 1 / (g.slack * max(mean*goal.Tolerance, slackMin))
 		}
+		g.add(0)
 	}
 	for _, b := range peers {
 		set(&b.bytes, goal.Bytes, bytes*float64(b.capacity)/capacity, bytes/n, bytesSlackMin)
@@ -49,14 +62,16 @@ func setShares(peers []*bin, goal Goal) {
 // penalty is 0 while the load, with more added, is within the slack of its share. Beyond that it grows with the square, so that
 // bins which cannot reach their shares are still evened out among themselves.
 func (g *gauge) penalty(more int64) float64 {
-	off := float64(g.load+more) - g.share
-	excess := max(off-g.slack, -off-g.slack, 0)
+	excess := math.Abs(float64(g.load+more)-g.share) - g.slack
+	if excess <= 0 {
+		return 0
+	}
 	return excess * excess * g.weight
 }
 
 // above reports whether g exceeds other by more than the tolerance.
 func (g *gauge) above(other *gauge) bool {
-	return g.weight > 0 && (float64(g.load)-g.share)/g.slack-(float64(other.load)-other.share)/other.slack > 1
+	return g.weight > 0 && g.level-other.level > 1
 }
 
 func (b *bin) penalty(more Load) float64 {
@@ -70,11 +85,18 @@ func (b *bin) above(other *bin) bool {
 
 // gain returns by how much the penalties fall if a load passes from b to other.
 func (b *bin) gain(other *bin, load Load) float64 {
-	return b.penalty(Load{}) - b.penalty(Load{-load.Bytes, -load.Traffic}) + (other.penalty(Load{}) - other.penalty(load))
+	return b.relief(Load{-load.Bytes, -load.Traffic}) + other.relief(load)
+}
+
+// relief returns by how much the penalty of b falls if a load is added.
+func (b *bin) relief(more Load) float64 {
+	return b.bytes.penaltyNow + b.traffic.penaltyNow - b.penalty(more)
 }
 
 // pass hands a load from b to other.
 func (b *bin) pass(other *bin, load Load) {
-	b.bytes.load, other.bytes.load = b.bytes.load-load.Bytes, other.bytes.load+load.Bytes
-	b.traffic.load, other.traffic.load = b.traffic.load-load.Traffic, other.traffic.load+load.Traffic
+	b.bytes.add(-load.Bytes)
+	b.traffic.add(-load.Traffic)
+	other.bytes.add(load.Bytes)
+	other.traffic.add(load.Traffic)
 }

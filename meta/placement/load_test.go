@@ -16,25 +16,26 @@ type site struct {
 	brokers    []Broker
 	partitions []Partition
 	disks      []Disk
-	usage      []Usage
+	budgets    Budgets
 }
 
-func (s site) layout() *Layout { return NewLayout(New(s.brokers, s.partitions), s.disks, s.usage) }
+func (s site) plan() *Plan { return New(Cluster{s.brokers, s.disks, s.partitions, s.budgets}) }
 
 // add puts a partition on disks.
 func (s *site) add(bytes, written, fetched int64, disks ...int) {
-	part := Partition{Topic: "a", Bytes: bytes}
+	part := Partition{Topic: "a", Bytes: bytes, Disks: disks, Traffic: Traffic{written, fetched}}
 	for _, disk := range disks {
 		part.Replicas = append(part.Replicas, s.disks[disk].Broker)
 		s.disks[disk].Room -= bytes
 	}
-	s.partitions, s.usage = append(s.partitions, part), append(s.usage, Usage{disks, written, fetched})
+	part.ISR = part.Replicas
+	s.partitions = append(s.partitions, part)
 }
 
 // newSite has a broker for each list of capacities.
 func newSite(capacities ...[]int64) (s site) {
 	for id, list := range capacities {
-		s.brokers = append(s.brokers, Broker{ID: int32(id), Open: true})
+		s.brokers = append(s.brokers, Broker{ID: int32(id)})
 		for _, capacity := range list {
 			s.disks = append(s.disks, Disk{Broker: int32(id), Open: true, Capacity: capacity, Room: capacity})
 		}
@@ -42,18 +43,18 @@ func newSite(capacities ...[]int64) (s site) {
 	return s
 }
 
-// after returns the site once the layout has been carried out.
-func (s site) after(l *Layout) site {
+// after returns the site once the plan has been carried out.
+func (s site) after(l *Plan) site {
 	next := site{brokers: s.brokers, disks: slices.Clone(s.disks)}
 	for i := range next.disks {
 		next.disks[i].Room = next.disks[i].Capacity
 	}
 	for i, part := range s.partitions {
 		var disks []int
-		for _, id := range l.plan.Replicas(i) {
+		for _, id := range l.Replicas(i) {
 			disks = append(disks, l.Disk(i, id))
 		}
-		next.add(part.Bytes, s.usage[i].Written, s.usage[i].Fetched, disks...)
+		next.add(part.Bytes, part.Traffic.Written, part.Traffic.Fetched, disks...)
 	}
 	return next
 }
@@ -61,9 +62,9 @@ func (s site) after(l *Layout) site {
 // arrivals returns the bytes that each disk is sent on the way to next, and their sum.
 func (s site) arrivals(next site) (byDisk []int64, total int64) {
 	byDisk = make([]int64, len(s.disks))
-	for i, u := range next.usage {
+	for i, u := range next.partitions {
 		for _, disk := range u.Disks {
-			if !slices.Contains(s.usage[i].Disks, disk) {
+			if !slices.Contains(s.partitions[i].Disks, disk) {
 				byDisk[disk] += s.partitions[i].Bytes
 				total += s.partitions[i].Bytes
 			}
@@ -132,20 +133,20 @@ func TestV21BalanceByLoadKeepsItsLimitsAndSettles(t *testing.T) {
 	sites(t, func(r *rand.Rand, must func(bool, string, ...any)) {
 		s, kind := randomSite(r), r.IntN(3)
 		goal := Goal{Bytes: kind != 0, Traffic: kind != 1, Tolerance: 0.1}
-		l, twin := s.layout(), s.layout()
-		even := l.Balance(goal)
-		twin.Balance(goal)
+		l, twin := s.plan(), s.plan()
+		even := l.BalanceLoad(goal)
+		twin.BalanceLoad(goal)
 		next := s.after(l)
 		must(reflect.DeepEqual(next, s.after(twin)), "the same plan each time")
 		s.checkLimits(next, must)
-		for i, u := range s.usage {
+		for i, u := range s.partitions {
 			must(next.racks(i) >= s.racks(i), "no fewer racks", i)
 			for _, disk := range u.Disks {
-				must(s.disks[disk].Open || slices.Contains(next.usage[i].Disks, disk), "replicas to stay on closed disks", i)
+				must(s.disks[disk].Open || slices.Contains(next.partitions[i].Disks, disk), "replicas to stay on closed disks", i)
 			}
 		}
-		if again := next.layout(); even {
-			must(again.Balance(goal), "a balance to be seen as one")
+		if again := next.plan(); even {
+			must(again.BalanceLoad(goal), "a balance to be seen as one")
 			_, copied := next.arrivals(next.after(again))
 			must(copied == 0, "an empty second plan")
 		}
@@ -170,9 +171,9 @@ func TestV21BalanceByBytesCopiesLittleMoreThanItMust(t *testing.T) {
 		for used := 1 + r.IntN(n); len(s.partitions) < 60*n; bytes += float64(s.partitions[len(s.partitions)-1].Bytes) {
 			s.add(r.Int64N(gib), 0, 0, min(r.IntN(used), r.IntN(used)))
 		}
-		l, goal := s.layout(), Goal{Bytes: true, Tolerance: 0.1}
+		l, goal := s.plan(), Goal{Bytes: true, Tolerance: 0.1}
 		before := l.Loads()
-		must(l.Balance(goal), "a balance")
+		must(l.BalanceLoad(goal), "a balance")
 		var surplus, deficit float64
 		for i, load := range l.Loads() {
 			share := bytes * float64(capacities[i]) / capacity
@@ -183,8 +184,8 @@ func TestV21BalanceByBytesCopiesLittleMoreThanItMust(t *testing.T) {
 		next := s.after(l)
 		_, copied := s.arrivals(next)
 		must(float64(copied) <= max(surplus, deficit)+float64(n)*gib/2, "few bytes copied", copied, surplus, deficit)
-		again := next.layout()
-		again.Balance(goal)
+		again := next.plan()
+		again.BalanceLoad(goal)
 		_, copied = next.arrivals(next.after(again))
 		must(copied == 0, "an empty second plan")
 	})
@@ -194,9 +195,9 @@ func TestV22BalanceByTraffic(t *testing.T) {
 	const hot = 10 << 20
 	f := func(what string, s site, goal Goal, wantEven bool, wantCopied int64) {
 		t.Helper()
-		l := s.layout()
+		l := s.plan()
 		goal.Tolerance = 0.1
-		even := l.Balance(goal)
+		even := l.BalanceLoad(goal)
 		if _, copied := s.arrivals(s.after(l)); even != wantEven || copied != wantCopied {
 			t.Errorf("%s: even %v with %d bytes copied, want %v with %d; loads %v", what, even, copied, wantEven, wantCopied, l.Loads())
 		}
@@ -236,13 +237,13 @@ func TestV23DrainStaysOnTheBrokerWhereItCan(t *testing.T) {
 		s := randomSite(r)
 		disk := r.IntN(len(s.disks))
 		s.disks[disk].Open, s.disks[disk].Failed = false, r.IntN(5) == 0
-		l, broker := s.layout(), s.disks[disk].Broker
-		stuck := l.Drain(disk)
+		l, broker := s.plan(), s.disks[disk].Broker
+		stuck, _ := l.Drain(disk)
 		next := s.after(l)
 		s.checkLimits(next, must)
-		for i, u := range s.usage {
+		for i, u := range s.partitions {
 			for index, was := range u.Disks {
-				now := next.usage[i].Disks[index]
+				now := next.partitions[i].Disks[index]
 				must((now != was) == (was == disk && !slices.Contains(stuck, i)), "that disk's replicas to move, and no others", i)
 				if was != disk {
 					continue
@@ -250,26 +251,17 @@ func TestV23DrainStaysOnTheBrokerWhereItCan(t *testing.T) {
 				local := now != was && s.disks[now].Broker == broker
 				must(!local || !s.disks[disk].Failed, "no copy from a failed disk", i)
 				for _, d := range l.disks {
-					if !d.Open || d.Room < max(s.partitions[i].Bytes, 1) {
+					if !d.Open || d.room() < max(s.partitions[i].Bytes, 1) {
 						continue
 					}
 					must(d.Broker != broker || local || s.disks[disk].Failed, "room on the broker to be used first", i)
 					if staying := without(s.partitions[i].Replicas, broker); d.Broker != broker && !slices.Contains(staying, d.Broker) {
 						must(now != was, "room on other brokers to be used", i)
-						must(local || l.plan.rackMates(staying, s.disks[now].Broker) <= l.plan.rackMates(staying, d.Broker), "the best rack", i)
+						moved := l.partitions[i].replicas[index]
+						must(local || moved.rackMates(moved.disk.broker) <= moved.rackMates(d.broker), "the best rack", i)
 					}
 				}
 			}
 		}
 	})
-}
-
-func BenchmarkBalanceByLoad(b *testing.B) {
-	r, s := rand.New(rand.NewPCG(1, 1)), newSite(slices.Repeat([][]int64{{1 << 50, 1 << 50}}, 12)...)
-	for i := range 100_000 {
-		s.add(r.Int64N(gib), r.Int64N(1<<16), r.Int64N(1<<16), 2*(i%9), 2*((i+1)%9)+r.IntN(2), 2*((i+2)%9))
-	}
-	for b.Loop() {
-		s.layout().Balance(Goal{Bytes: true, Traffic: true, Tolerance: 0.1})
-	}
 }

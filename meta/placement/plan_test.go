@@ -21,7 +21,7 @@ func worlds(t *testing.T, racks bool, check func(world, *Plan)) {
 	for seed := range uint64(400) {
 		w := world{Rand: rand.New(rand.NewPCG(seed, 0))}
 		for id := range 1 + w.Int32N(7) {
-			w.brokers = append(w.brokers, Broker{ID: id, Open: true})
+			w.brokers = append(w.brokers, Broker{ID: id})
 			if racks {
 				w.brokers[id].Rack = fmt.Sprint(w.IntN(3))
 			}
@@ -36,18 +36,38 @@ func worlds(t *testing.T, racks bool, check func(world, *Plan)) {
 			part.ISR = part.Replicas[w.IntN(w.factor):]
 			w.partitions = append(w.partitions, part)
 		}
-		p := New(w.brokers, w.partitions)
+		p := w.plan(w.partitions)
 		w.must = func(ok bool, what string) {
 			t.Helper()
 			if !ok {
-				t.Fatalf("seed %d: want %s\nbrokers %v\nbefore %v\nafter %v", seed, what, w.brokers, w.partitions, p.partitions)
+				t.Fatalf("seed %d: want %s\nbrokers %v\nbefore %v\nafter %v", seed, what, w.brokers, w.partitions, planned(p))
 			}
 		}
 		check(w, p)
-		for _, part := range p.partitions {
+		for _, part := range planned(p) {
 			w.must(len(slices.Compact(slices.Sorted(slices.Values(part.Replicas)))) == len(part.Replicas), "distinct replicas")
 		}
 	}
+}
+
+// plan gives each broker a disk with ample room.
+func (w world) plan(partitions []Partition, closed ...int32) *Plan {
+	c := Cluster{Brokers: w.brokers, Partitions: partitions}
+	for _, b := range w.brokers {
+		c.Disks = append(c.Disks, Disk{Broker: b.ID, Open: !slices.Contains(closed, b.ID), Room: 1 << 50})
+	}
+	return New(c)
+}
+
+func planned(p *Plan) (partitions []Partition) {
+	for i, part := range p.partitions {
+		partitions = append(partitions, Partition{Topic: part.Topic, Replicas: p.Replicas(i), Bytes: part.Bytes})
+	}
+	return partitions
+}
+
+func without(list []int32, id int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(list), func(other int32) bool { return other == id })
 }
 
 func added(before, after []int32) int {
@@ -67,7 +87,7 @@ func (w world) counts(partitions []Partition, first int) []int {
 func TestBalanceIsEvenWithTheFewestCopies(t *testing.T) {
 	worlds(t, false, func(w world, p *Plan) {
 		p.Balance()
-		for _, counts := range [][]int{w.counts(p.partitions, w.factor), w.counts(p.partitions, 1)} {
+		for _, counts := range [][]int{w.counts(planned(p), w.factor), w.counts(planned(p), 1)} {
 			w.must(slices.Max(counts)-slices.Min(counts) <= 1, "even replicas and leaders")
 		}
 		total, n := w.factor*len(w.partitions), len(w.brokers)
@@ -92,23 +112,22 @@ func TestBalanceUsesAllRacksAndSettles(t *testing.T) {
 			}
 			return len(set)
 		}
-		for _, part := range p.partitions {
-			w.must(len(part.Replicas) == w.factor && racks(part.Replicas) == min(w.factor, racks(p.open)), "as many racks as possible")
+		for _, part := range planned(p) {
+			w.must(len(part.Replicas) == w.factor && racks(part.Replicas) == min(w.factor, len(NewRacks(w.brokers, nil).open)), "as many racks as possible")
 		}
-		again := New(w.brokers, p.partitions)
+		again := w.plan(planned(p))
 		again.Balance()
-		w.must(reflect.DeepEqual(again.partitions, p.partitions), "an empty second plan")
+		w.must(reflect.DeepEqual(planned(again), planned(p)), "an empty second plan")
 	})
 }
 
 func TestClosedBrokersGetNothing(t *testing.T) {
 	worlds(t, true, func(w world, _ *Plan) {
 		closed := w.Int32N(int32(len(w.brokers)))
-		w.brokers[closed].Open = false
-		p := New(w.brokers, w.partitions)
+		p := w.plan(w.partitions, closed)
 		p.Balance()
+		p.Resize(func(int) int { return w.factor + 1 })
 		for i, part := range w.partitions {
-			p.Resize(i, w.factor+1)
 			w.must(slices.Contains(part.Replicas, closed) == slices.Contains(p.Replicas(i), closed), "no change on a closed broker")
 		}
 	})
@@ -128,26 +147,31 @@ func TestEvacuateMovesOnlyThatBroker(t *testing.T) {
 func TestResizeKeepsReplicasInSync(t *testing.T) {
 	worlds(t, true, func(w world, p *Plan) {
 		factor := 1 + w.IntN(len(w.brokers))
+		p.Resize(func(int) int { return factor })
 		for i, part := range w.partitions {
-			w.must(p.Resize(i, factor) && len(p.Replicas(i)) == factor, "the factor")
+			w.must(len(p.Replicas(i)) == factor, "the factor")
 			w.must(added(part.Replicas, p.Replicas(i)) == max(0, factor-w.factor), "no needless copy")
 			w.must(factor-added(part.ISR, p.Replicas(i)) == min(factor, len(part.ISR)), "in-sync replicas kept")
 			w.must(p.Replicas(i)[0] == part.Replicas[0] || part.ISR[0] != part.Replicas[0], "the leader kept")
-			w.must(!p.Resize(i, len(w.brokers)+1), "too many replicas refused")
+		}
+
+		p.Resize(func(int) int { return len(w.brokers) + 1 })
+		for i := range w.partitions {
+			w.must(len(p.Replicas(i)) == len(w.brokers), "no more replicas than brokers")
 		}
 	})
 }
 
-func BenchmarkBalance(b *testing.B) {
-	var brokers []Broker
-	var partitions []Partition
-	for id := range int32(12) {
-		brokers = append(brokers, Broker{id, fmt.Sprint(id % 3), true})
-	}
-	for i := range int32(100_000) {
-		partitions = append(partitions, Partition{Topic: fmt.Sprint(i / 50), Replicas: []int32{i % 9, (i + 1) % 9, (i + 2) % 9}})
-	}
-	for b.Loop() {
-		New(brokers, partitions).Balance()
-	}
+func TestTooFewRacksIsWhatBalanceRepairs(t *testing.T) {
+	worlds(t, true, func(w world, _ *Plan) {
+		closed := w.Int32N(int32(len(w.brokers)) + 1)
+		racks, p := NewRacks(w.brokers, []int32{closed}), w.plan(w.partitions, closed)
+		before := w.plan(w.partitions)
+		p.Balance()
+		for i, part := range w.partitions {
+			gained := p.rackCount(&p.partitions[i]) > before.rackCount(&before.partitions[i])
+			w.must(racks.TooFew(part.Replicas) == gained, "a report of exactly the partitions that gain a rack")
+			w.must(!racks.TooFew(p.Replicas(i)), "no report afterwards")
+		}
+	})
 }

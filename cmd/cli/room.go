@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/meta/placement"
+)
+
+// keepFreeDefault is the level of the alert MillraceDiskFilling.
+const keepFreeDefault percentFlag = 10
+
+// ampleBytes is the room of a disk whose size is unknown or does not matter.
+const ampleBytes = 1 << 56
+
+// percentFlag is a whole number of percent, from 1 to 99.
+type percentFlag int
+
+func (p *percentFlag) Type() string     { return "percent" }
+func (p *percentFlag) String() string   { return fmt.Sprint(int(*p)) }
+func (p percentFlag) fraction() float64 { return float64(p) / 100 }
+func (p *percentFlag) Set(text string) error {
+	n, err := strconv.Atoi(strings.TrimSuffix(text, "%"))
+	if err != nil || n < 1 || n > 99 {
+		return fmt.Errorf("%q is not a whole percentage from 1 to 99", text)
+	}
+	*p = percentFlag(n)
+	return nil
+}
+
+// addKeepFree adds --keep-free.
+func addKeepFree(cmd *cobra.Command, p *percentFlag) {
+	*p = keepFreeDefault
+	cmd.Flags().Var(p, "keep-free", "the part of each target disk that must stay free, besides the broker's own floor")
+}
+
+// room returns the bytes that moves may add to a directory.
+func (d *dataDir) room(keepFree percentFlag) int64 {
+	return d.SpareBytes - int64(float64(d.totalBytes)*keepFree.fraction())
+}
+
+// roomFlags are the flags of the commands that must find a place for every replica.
+type roomFlags struct {
+	keepFree   percentFlag // 0 if it is not given
+	fewerRacks bool
+}
+
+func (f *roomFlags) add(cmd *cobra.Command) {
+	cmd.Flags().Var(&f.keepFree, "keep-free",
+		"the part of each target disk that must stay free, besides the broker's own floor (default 10)")
+	cmd.Flags().BoolVar(&f.fewerRacks, "allow-fewer-racks", false, "use a rack twice where the other racks have no room")
+}
+
+// roomOf returns the bytes that moves may add to a directory. neighbours are all directories on its file system.
+func (pl *planner) roomOf(dir *dataDir, neighbours []*dataDir) int64 {
+	if pl.byLoad {
+		return dir.room(pl.keepFree)
+	}
+	if dir.totalBytes < 0 {
+		return ampleBytes
+	}
+
+	var held, reclaimable, evictable int64
+	for _, d := range neighbours {
+		held += d.heldBytes
+		reclaimable += d.ReclaimableBytes
+		evictable += d.evictableBytes
+	}
+	margin := float64(dir.totalBytes) * pl.keepFree.fraction()
+	if pl.keepFree == 0 { // A tenth of a large disk that others have nearly filled would stop even the smallest move.
+		margin = float64(max(held+reclaimable+dir.SpareBytes, 0)) * keepFreeDefault.fraction()
+	}
+	// Deleted files go only after a delay, so they count for the margin alone.
+	return dir.SpareBytes + evictable - max(int64(margin)-reclaimable, 0)
+}
+
+// discountTiered leaves the uploaded records of tiered partitions out of the sizes, since a filling disk evicts those.
+func (s *session) discountTiered(ctx context.Context, view *dirView) error {
+	var topics []string
+	for tp := range view.unuploaded {
+		topics = append(topics, tp.Topic)
+	}
+	slices.Sort(topics)
+	evicts := map[string]bool{}
+	err := s.eachConfig(ctx, kmsg.ConfigResourceTypeTopic, slices.Compact(topics), []string{"cleanup.policy"},
+		func(topic string, c kmsg.DescribeConfigsResponseResourceConfig) {
+			evicts[topic] = !strings.Contains(deref(c.Value), "compact")
+		})
+
+	for name, r := range view.replicas {
+		if kept, tiered := view.unuploaded[name.topicPartition]; tiered && evicts[name.Topic] && r.dir != nil {
+			r.evictableBytes = max(r.bytes-kept, 0)
+			r.dir.evictableBytes += r.evictableBytes
+			view.replicas[name] = r
+		}
+	}
+	return err
+}
+
+// missing returns a sentence for each thing that a plan lacks.
+func (pl *planner) missing(short placement.Shortage) (lines []string) {
+	for _, space := range short.Space {
+		var places []string
+		for _, disk := range space.Disks {
+			d := pl.dirsOf[disk][0]
+			place := fmt.Sprintf("%s of node %d", d.path, d.broker)
+			if rack := pl.rack(d.broker); rack != "" {
+				place += " in rack " + rack
+			}
+			places = append(places, place)
+		}
+		lines = append(lines, fmt.Sprintf("the disk with %s lacks %s to take %s",
+			strings.Join(places, " and "), size(space.MissingBytes), size(space.SentBytes)))
+	}
+	return append(lines, short.Budgets...)
+}
+
+// roomRemedy is the way out of a lack of disk space.
+const roomRemedy = "add a node or a disk, delete records, lower a replication factor, or lower --keep-free"
+
+// refusal returns an error that says what a plan lacks, or nil if it lacks nothing.
+func (pl *planner) refusal(short placement.Shortage) error {
+	if short.Empty() {
+		return nil
+	}
+	lines := pl.missing(short)
+	if len(short.Space) > 0 {
+		lines = append(lines, roomRemedy)
+	}
+	if short.Racks {
+		lines = append(lines, "other racks have room, which --allow-fewer-racks would use")
+	}
+	return errors.New("the replicas do not fit: " + strings.Join(lines, "; "))
+}
