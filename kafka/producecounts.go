@@ -57,29 +57,28 @@ func (m *produceTime) add(p *produceRequest, took time.Duration) {
 
 // acceptedBatches sums the batches of one request and topic, so that the shared counters of their node.Flow are written once.
 type acceptedBatches struct {
-	batches, records       int64
-	produced, stored       int64
-	decoded, decodedStored int64
+	records, stored, decodedStored int64
+	batches, produced, decoded     int32 // The size of a frame bounds these.
 }
 
 func (b *acceptedBatches) add(stored *model.AppendHeader, wireBytes int) {
 	b.batches++
 	b.records += int64(stored.RecordCount)
-	b.produced += int64(wireBytes)
+	b.produced += int32(wireBytes)
 	b.stored += int64(stored.Length)
 	if stored.Codec != model.CodecNone && !stored.Packed() {
-		b.decoded += int64(wireBytes)
+		b.decoded += int32(wireBytes)
 		b.decodedStored += int64(stored.Length)
 	}
 }
 
 func (b *acceptedBatches) count(flow *node.Flow) {
-	flow.Batches.Add(b.batches)
+	flow.Batches.Add(int64(b.batches))
 	flow.Records.Add(b.records)
-	flow.Produced.Add(b.produced)
+	flow.Produced.Add(int64(b.produced))
 	flow.Stored.Add(b.stored)
 	if b.decoded > 0 {
-		flow.Decoded.Add(b.decoded)
+		flow.Decoded.Add(int64(b.decoded))
 		flow.DecodedStored.Add(b.decodedStored)
 	}
 }

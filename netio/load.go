@@ -12,6 +12,12 @@ const (
 	eventCost = time.Microsecond
 	// frameWork is the fixed cost of a request, as the number of bytes that cost as much. It weighs connections against each other.
 	frameWork = 8 << 10
+
+	// Two readings of the clock are nearly 1 % of a small request. So after a period with manyEvents whose mean was below shortEvent, a
+	// loop times one event in eventStride, unless it balances by its load. The stride is a prime, since events come in short cycles.
+	manyEvents  = 200
+	shortEvent  = 100 * time.Microsecond
+	eventStride = 7
 )
 
 // balancer places and moves the connections of a server with Options.ByLoad.
@@ -37,7 +43,28 @@ func (b *balancer) place(now time.Duration) int {
 }
 
 // meter sums the time that a loop has worked in the current period.
-type meter struct{ since, worked time.Duration }
+type meter struct {
+	since, worked time.Duration
+	events        int
+	skips         int // How many events go untimed after each timed one, which stands for them.
+	untimed       int // Those of them that are yet to come.
+}
+
+// add counts a timed event.
+func (m *meter) add(took time.Duration) {
+	weight := 1 + m.skips
+	m.events += weight
+	m.worked += time.Duration(weight) * (took + eventCost)
+	m.untimed = m.skips
+}
+
+// next returns the meter of the period that begins now.
+func (m *meter) next(now time.Duration, maySample bool) meter {
+	if maySample && m.events >= manyEvents && m.worked < time.Duration(m.events)*shortEvent {
+		return meter{since: now, skips: eventStride - 1}
+	}
+	return meter{since: now}
+}
 
 // Named is a Conn.State that knows whose connection it is.
 type Named interface {
@@ -48,7 +75,7 @@ type Named interface {
 // account counts an event that began at a time. At the end of a period it publishes the load, and rebalances.
 func (l *Loop) account(began time.Duration) {
 	m, now := &l.meter, l.server.uptime()
-	m.worked += now - began + eventCost
+	m.add(now - began)
 	elapsed := now - m.since
 	if elapsed < balance.Period {
 		return
@@ -58,7 +85,7 @@ func (l *Loop) account(began time.Duration) {
 	if l.server.balancer != nil {
 		l.rebalance(now, elapsed, total)
 	}
-	*m = meter{since: now}
+	*m = m.next(now, l.server.balancer == nil)
 	l.settle()
 	l.runDeferred()
 }

@@ -185,6 +185,11 @@ func (l *Loop) run() {
 
 // onTimedEvent is onEvent that also measures the loop's load.
 func (l *Loop) onTimedEvent(fd int, event netpoll.IOEvent, flags netpoll.IOFlags) error {
+	if l.meter.untimed > 0 {
+		l.meter.untimed--
+		return l.onEvent(fd, event, flags)
+	}
+
 	began := l.server.uptime()
 	err := l.onEvent(fd, event, flags)
 	if err == nil {
