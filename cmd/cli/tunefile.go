@@ -169,6 +169,9 @@ func (f *tuneFileFlags) running(cmd *cobra.Command, environ []string) (o bench.O
 		return o, usagef("name a running cluster with --broker or --client-config, or a --data-dir in which to start one")
 	}
 
+	for i := range o.Nodes {
+		o.Nodes[i].Sample = nil // A diagnosis would add to the CPU time that a trial measures.
+	}
 	for i, pid := range f.pids {
 		if pid <= 0 || slices.Contains(f.pids[:i], pid) {
 			return o, usagef("--broker-pid %d is not a process id, or is named twice", pid)
