@@ -117,6 +117,7 @@ var formatPhrases = map[string]map[string]string{
 		"| %d | set mirror state |":        "kindSetMirrorState",
 		"| %d | note mirror |":             "kindNoteMirror",
 		"| %d | sync mirror access |":      "kindSyncMirrorAccess",
+		"| %d | throttled reassignment |":  "kindReassignThrottled",
 		"list of the %d topics":            "deletedTopicsMax",
 		"| %d | register broker |":         "kindRegisterBroker",
 		"| %d | create topics |":           "kindCreateTopics",
