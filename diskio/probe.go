@@ -23,6 +23,8 @@ type Report struct {
 	// hands each write to a kernel worker. NowaitReason says why they are not supported.
 	NowaitWrites bool
 	NowaitReason string
+	// StableWrites reports whether the device needs pages to stay unchanged while it writes them, as RAID 5 and checksumming transports do.
+	StableWrites bool
 	// RingWrites reports whether large writes go through io_uring unless the settings say otherwise.
 	RingWrites bool
 	// Cachestat and PopulateRead report whether the kernel has these calls (Linux 6.5 and 5.14). Without them, mincore and
@@ -50,7 +52,7 @@ func Probe(dir string) Report {
 
 // probe implements Probe. It also returns the ring that it opened, or nil.
 func probe(dir string, entries int) (Report, *ring) {
-	report := Report{Dir: dir, Mount: findMount(dir)}
+	report := Report{Dir: dir, Mount: findMount(dir), StableWrites: needsStableWrites(dir)}
 	pages := probePages()
 	report.Cachestat, report.PopulateRead = pages.cachestat, pages.populate
 	report.probeResidency()
@@ -87,8 +89,24 @@ func (r *Report) RingBytesMin(o Options) int64 {
 }
 
 // writesInline reports whether an event loop may carry out its ring's writes itself. No probe of an idle disk shows that: btrfs
-// accepts non-blocking writes too, but then waits for writeback.
-func (r *Report) writesInline() bool { return r.NowaitWrites && r.FileSystem == "xfs" }
+// accepts non-blocking writes too, but then waits for writeback. With stable writes, so does XFS.
+func (r *Report) writesInline() bool {
+	return r.NowaitWrites && r.FileSystem == "xfs" && !r.StableWrites
+}
+
+// needsStableWrites determines Report.StableWrites. It assumes the worst of a device that sysfs does not show.
+func needsStableWrites(dir string) bool {
+	place, err := tree{}.Place(dir)
+	if err != nil {
+		return true
+	}
+	device := fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(place.Device), unix.Minor(place.Device))
+	flag, err := os.ReadFile(device + "/queue/stable_writes")
+	if err != nil {
+		flag, _ = os.ReadFile(device + "/../queue/stable_writes") // A partition uses the queue of its disk.
+	}
+	return strings.TrimSpace(string(flag)) != "0"
+}
 
 func (r *Report) recommend() {
 	switch {
