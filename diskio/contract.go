@@ -134,7 +134,7 @@ type Mapping interface {
 	// Cached reports whether all of [pos, end) is in the page cache. It does not block. Bytes beyond the file's last page are
 	// not cached, though they may appear to be after another process has truncated the file.
 	Cached(pos, end int64) bool
-	// Resident is like Cached, but false for pages that a slow disk may keep locked.
+	// Resident is like Cached, but false for pages that a flush may keep locked. Call it only for bytes that are about to be touched.
 	Resident(pos, end int64) bool
 	// Load brings [pos, end) into the page cache and blocks until that is done. It returns ErrFault if the bytes cannot be
 	// read. If the file ends before end, it loads what exists and returns an error that wraps io.EOF. It never raises SIGBUS.

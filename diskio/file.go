@@ -33,6 +33,7 @@ type file struct {
 	host *pageHost
 	// loads counts the Load calls in flight on any mapping of this file: see mapping.query.
 	loads atomic.Int32
+	locks pageLocks
 
 	probe           sync.Once
 	uninterruptible bool // see syncOnce
@@ -99,8 +100,7 @@ func (f *file) ReadAt(b []byte, pos int64) (int, error) {
 
 // Sync implements File.
 func (f *file) Sync() error {
-	defer f.host.flushes.end(f.host.flushes.begin())
-	if err := f.syncOnce(func() error { return unix.Fdatasync(f.fd.get()) }); err != nil {
+	if err := f.flush(wholeFile(), func() error { return unix.Fdatasync(f.fd.get()) }); err != nil {
 		return f.fail("sync", err)
 	}
 	return nil
@@ -108,13 +108,12 @@ func (f *file) Sync() error {
 
 // WriteBack implements File. Unlike Sync, it does not commit the file system's journal.
 func (f *file) WriteBack(pos, size int64, wait bool) error {
-	defer f.host.flushes.end(f.host.flushes.begin())
 	flags := unix.SYNC_FILE_RANGE_WRITE
 	if wait {
 		flags |= unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WAIT_AFTER
 	}
 	fd := f.fd.get()
-	err := f.syncOnce(func() error { return unix.SyncFileRange(fd, pos, size, flags) })
+	err := f.flush(fileRange{pos, pos + size}.folios(), func() error { return unix.SyncFileRange(fd, pos, size, flags) })
 	if (err == unix.ENOSYS || err == unix.EPERM) && unix.SyncFileRange(fd, 0, 0, 0) == err {
 		return nil // A sandbox refuses even the call that does nothing, so this was no error of the disk.
 	}
@@ -126,12 +125,11 @@ func (f *file) WriteBack(pos, size int64, wait bool) error {
 
 // Preallocate implements File.
 func (f *file) Preallocate(pos, size int64) error {
-	defer f.host.flushes.end(f.host.flushes.begin())
 	if size <= 0 {
 		return nil
 	}
 	fd := f.fd.get()
-	err := retry(func() error { return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, pos, size) })
+	err := f.changeBlocks(func() error { return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, pos, size) })
 	if err != nil {
 		return f.fail("preallocate", err)
 	}
@@ -153,8 +151,7 @@ func (f *file) ReleasePreallocated() error {
 		return nil
 	}
 
-	defer f.host.flushes.end(f.host.flushes.begin())
-	if err := retry(func() error { return unix.Ftruncate(fd, stat.Size) }); err != nil {
+	if err := f.changeBlocks(func() error { return unix.Ftruncate(fd, stat.Size) }); err != nil {
 		return f.fail("release preallocated", err)
 	}
 	return nil

@@ -80,6 +80,8 @@ func (m *mapping) Len() int64 { return int64(len(m.b)) }
 
 // Unmap implements Mapping.
 func (m *mapping) Unmap() error {
+	m.f.locks.populating.Lock()
+	defer m.f.locks.populating.Unlock()
 	if m.b == nil {
 		return nil
 	}
@@ -94,7 +96,16 @@ func (m *mapping) Unmap() error {
 // Resident implements Mapping. pagelocks.go explains why a cached page may not count.
 func (m *mapping) Resident(pos, end int64) bool {
 	cached, clean := m.query(pos, end)
-	return cached && (clean || !m.host.flushes.slow() || m.loaded.covers(pos, end))
+	if !cached || clean {
+		return cached
+	}
+
+	var pages fileRange
+	pages.pos, pages.end = m.pages(pos, end)
+	if m.loaded.covers(pages) {
+		return true
+	}
+	return !m.host.flushes.slow() && m.f.locks.tryPromise(m, pages)
 }
 
 // Cached implements Mapping.
@@ -170,7 +181,6 @@ func (m *mapping) Load(pos, end int64) error {
 		if err := m.loadPages(m.pages(pos, end)); err != nil {
 			return m.f.fail("load", err)
 		}
-		m.loaded.add(m.pages(pos, end))
 	}
 	if short {
 		return m.f.fail("load", io.EOF)
@@ -188,35 +198,37 @@ func (m *mapping) loadPages(pos, end int64) error {
 			_ = unix.Madvise(step, unix.MADV_WILLNEED) // failure costs speed only
 		}
 	}
-	if !m.host.populate {
-		return m.readThrough(pos, end)
-	}
-	for {
-		switch err := unix.Madvise(span, unix.MADV_POPULATE_READ); err {
-		case nil:
-			return nil
-		case unix.EINTR, unix.EAGAIN:
-		case unix.EFAULT, unix.EHWPOISON:
-			return fmt.Errorf("%w (%w)", ErrFault, err)
-		default:
-			return m.readThrough(pos, end)
-		}
-	}
+
+	m.f.locks.populating.RLock()
+	defer m.f.locks.populating.RUnlock()
+	return m.populate(pos, end)
 }
 
-// readThrough waits for the pages by reading them into a scratch buffer.
-func (m *mapping) readThrough(pos, end int64) error {
-	scratch := make([]byte, min(end-pos, 256<<10))
-	for pos < end {
-		n, err := unix.Pread(m.f.fd.get(), scratch[:min(end-pos, int64(len(scratch)))], pos)
-		switch {
-		case err == unix.EINTR:
-		case err != nil:
-			return fmt.Errorf("%w (%w)", ErrFault, err)
-		case n == 0:
-			return nil // the end of the file
-		default:
-			pos += int64(n)
+// populate puts whole pages into the page table. The caller shares pageLocks.populating.
+func (m *mapping) populate(pos, end int64) error {
+	if err := m.host.faultIn(m.b[pos:min(end, int64(len(m.b)))]); err != nil {
+		return fmt.Errorf("%w (%w)", ErrFault, err)
+	}
+	m.loaded.add(pos, end)
+	return nil
+}
+
+// faultIn has the kernel take the page faults of a span, which begins with a page, inside system calls.
+func (h *pageHost) faultIn(span []byte) error {
+	if h.populate {
+		err := retry(func() error { return unix.Madvise(span, unix.MADV_POPULATE_READ) })
+		if err == nil || err == unix.EFAULT || err == unix.EHWPOISON {
+			return err
+		}
+	}
+
+	// A requeue of no waiters does nothing but read one word. Unlike a write to a pipe, it needs no descriptor.
+	const futexCmpRequeuePrivate = 4 | 128
+	for page := range slices.Chunk(span, int(h.pageBytes)) {
+		word := unsafe.Pointer(unsafe.SliceData(page))
+		_, _, errno := unix.Syscall6(unix.SYS_FUTEX, uintptr(word), futexCmpRequeuePrivate, 0, 0, uintptr(word), 0)
+		if errno == unix.EFAULT {
+			return errno
 		}
 	}
 	return nil

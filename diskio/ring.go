@@ -74,9 +74,20 @@ func (r *ringFS) Sync(ops []SyncOp) {
 		r.posixFS.Sync(ops)
 		return
 	}
+
 	defer r.host.flushes.end(r.host.flushes.begin())
+	eachFile(ops, func(f *file) { f.locks.begin(wholeFile()) })
 	l.sync(ops)
+	eachFile(ops, func(f *file) { f.locks.end(wholeFile()) })
 	r.syncers.giveBack(l)
+}
+
+func eachFile(ops []SyncOp, visit func(*file)) {
+	for _, op := range ops {
+		if f, ok := op.File.(*file); ok {
+			visit(f)
+		}
+	}
 }
 
 // Close implements FS. It waits for batches in flight.

@@ -21,14 +21,16 @@ func (s *Stored) Next() int64 { return s.tail.next }
 
 // Load brings cold bytes into the page cache, when it is their turn at the disk. Accessing the bytes reports any failure.
 func (s *Stored) Load() {
-	if !s.span.Resident() {
-		_ = s.span.Load()
+	if sp := &s.span; sp.handle != nil && !sp.mapping.Cached(sp.start, sp.end) {
+		_ = sp.Load()
 	}
 }
 
 // Bytes returns the mapped bytes, and blocks to load cold ones. Pass them to a system call or touch them under Guard.
 func (s *Stored) Bytes() []byte {
-	s.Load()
+	if !s.span.Resident() {
+		_ = s.span.Load()
+	}
 	return s.span.Bytes()
 }
 
