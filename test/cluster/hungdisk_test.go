@@ -36,7 +36,7 @@ func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
 		produce(healthy)
 		produce(frozen)
 
-		defer frozen.Hang()()
+		defer frozen.Freeze()()
 		req := bt.ProduceRequest(12, 1, topic, partitions[frozen.DataDir]...)
 		req.TimeoutMillis = 4000
 		stuck := bt.Dial(t, n.Addr)

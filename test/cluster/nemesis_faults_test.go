@@ -99,7 +99,7 @@ func (m *nemesis) flipBit(dir string) {
 func (m *nemesis) addDisks() map[*brokertest.Node]*lab.Disk {
 	disks := map[*brokertest.Node]*lab.Disk{}
 	for _, n := range m.Nodes {
-		disks[n] = m.NewDisk()
+		disks[n] = m.NewDiskOnDevice(lab.JournaledExt4)
 		if disks[n] == nil {
 			return nil
 		}

@@ -29,7 +29,7 @@ func TestSickNemesis(t *testing.T) {
 		first, second := m.addDisks(), map[*brokertest.Node]*lab.Disk{}
 		m.Need(first != nil && m.AddFirewalls())
 		for _, n := range m.Nodes {
-			second[n] = m.NewDiskOf(lab.Xfs)
+			second[n] = m.NewDiskOnDevice(lab.Xfs)
 			m.Need(second[n] != nil)
 			n.Settings["log.dirs"] += "," + second[n].DataDir
 		}

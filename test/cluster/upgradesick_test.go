@@ -36,7 +36,7 @@ func inMixedCluster(t *testing.T, body func(*mixedCluster)) {
 		l.Set("auto.leader.rebalance.enable", "false")
 		l.Set("group.initial.rebalance.delay.ms", "0")
 		for _, n := range l.Nodes {
-			m.disks[n] = l.NewDisk()
+			m.disks[n] = l.NewDiskOnDevice(lab.JournaledExt4)
 			l.Need(m.disks[n] != nil)
 			n.Binary, n.Settings["log.dirs"] = released, n.DataDir+","+m.disks[n].DataDir
 		}
@@ -143,7 +143,7 @@ func TestN98MixedVersionsWithAHungDiskOnAnUpgradedNode(t *testing.T) {
 func TestN98MixedVersionsWithAHungDiskOnTheOldNode(t *testing.T) {
 	inMixedCluster(t, func(m *mixedCluster) {
 		func() {
-			defer m.disks[m.old].Hang()()
+			defer m.disks[m.old].Freeze()() // A hung device could stop the whole process of that release.
 			m.awaitProgressWithout(m.old, m.upgraded, m.other)
 			m.awaitFinding(m.upgraded, fmt.Sprintf("follower %d had stalled", m.old.ID))
 		}()

@@ -21,9 +21,10 @@ type FileSystem struct {
 }
 
 var (
-	Ext4          = FileSystem{"mkfs.ext4 -q -b 4096 -m 0", 256 << 20}
-	JournaledExt4 = FileSystem{"mkfs.ext4 -q -b 4096 -O has_journal -J size=8", 512 << 20}
-	Xfs           = FileSystem{"mkfs.xfs -q", 512 << 20}
+	Ext4 = FileSystem{"mkfs.ext4 -q -b 4096 -m 0", 256 << 20}
+	Xfs  = FileSystem{"mkfs.xfs -q", 512 << 20}
+	// JournaledExt4 has a journal whatever the host's mke2fs.conf says.
+	JournaledExt4 = FileSystem{Ext4.Mkfs + " -O has_journal", Ext4.Bytes}
 )
 
 // Disk is a file system on a loop device in memory. Only ext4 can be filled or failed.
@@ -32,6 +33,8 @@ type Disk struct {
 	Image, Mount string
 	DataDir      string
 	SnapshotTime time.Time // zero if there is no snapshot
+
+	device *Disk // holds the image of a disk from NewDiskOnDevice
 }
 
 // NewDisk returns nil where loop devices are not available.
@@ -47,16 +50,17 @@ func (l *Lab) NewDiskOf(fs FileSystem) *Disk {
 	return l.newDiskIn(dir, fs)
 }
 
-// NewDiskOnDevice also returns a disk that holds the image. If that one hangs, the file system above keeps its locks, as on a device
-// that hangs. Both are nil if they cannot be made.
-func (l *Lab) NewDiskOnDevice(fs FileSystem) (disk, device *Disk) {
-	if device = l.NewDiskOf(FileSystem{Ext4.Mkfs, 2 * fs.Bytes}); device != nil {
-		disk = l.newDiskIn(device.Mount, fs)
+// NewDiskOnDevice returns a disk that can Hang, or nil.
+func (l *Lab) NewDiskOnDevice(fs FileSystem) *Disk {
+	device := l.NewDiskOf(FileSystem{Ext4.Mkfs, 4 * fs.Bytes}) // It also holds a snapshot, and the image that this replaces.
+	if device == nil {
+		return nil
 	}
-	if disk == nil {
-		return nil, nil
+	disk := l.newDiskIn(device.Mount, fs)
+	if disk != nil {
+		disk.device = device
 	}
-	return disk, device
+	return disk
 }
 
 func (l *Lab) newDiskIn(dir string, fs FileSystem) *Disk {
@@ -101,9 +105,13 @@ func (d *Disk) unmount() {
 	d.Lab.Await("the disk is unmounted", func() bool { return unix.Unmount(d.Mount, 0) == nil })
 }
 
-// Hang makes every write wait until the returned function is called. No signal ends that wait, so the disk is thawed by a
-// process of its own, which also does so when the test dies or takes too long.
-func (d *Disk) Hang() (thaw func()) {
+// Hang stops the device of a disk from NewDiskOnDevice until the returned function is called. The file system goes on until it needs
+// the device, and then waits with its locks held.
+func (d *Disk) Hang() (thaw func()) { return d.device.Freeze() }
+
+// Freeze makes every write wait, before it holds any lock, until the returned function is called. No signal ends that wait, so the disk
+// is thawed by a process of its own, which also does so when the test dies or takes too long.
+func (d *Disk) Freeze() (thaw func()) {
 	cmd := exec.Command("sh", "-c", `trap '' PIPE; fsfreeze -f "$0" || exit; echo; timeout "$1" cat; fsfreeze -u "$0"`,
 		d.Mount, fmt.Sprint(brokertest.Patience.Seconds()))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -121,7 +129,7 @@ func (d *Disk) Hang() (thaw func()) {
 
 // TakeSnapshot copies the device, as a volume manager would. Files keep their inodes, so nothing marks them as copies.
 func (d *Disk) TakeSnapshot() {
-	defer d.Hang()()
+	defer d.Freeze()()
 	d.Lab.Exec("cp", d.Image, d.Image+".snapshot")
 	d.SnapshotTime = time.Now()
 }
