@@ -33,12 +33,25 @@ func (t *dirtyThrottle) sample() {
 	now := iosched.WriteSample{At: io.now(), Appended: m.AppendBytes.Load(), WrittenBack: m.WritebackBytes.Load(),
 		Paused: time.Duration(m.PausedWriteNanos.Load()), Lagging: io.lags()}
 	t.limited.Store(t.rule.Update(now, float64(m.DiskSpeed.Load())))
+
+	if t.burstSpent() {
+		t.since = time.Now() // Writeback does not hang, so the held shards go on waiting for it.
+	}
+}
+
+// burstSpent reports whether the dirty pages exceed Options.BurstBytesMax.
+func (t *dirtyThrottle) burstSpent() bool {
+	most := t.store.opts.BurstBytesMax
+	return most > 0 && t.store.metrics.DirtyBytes.Estimate() > most
 }
 
 // backlog is the amount of dirty pages up to which nobody waits. It keeps the disk busy, and is too little to wake the kernel's flusher.
 func (t *dirtyThrottle) backlog() int64 { return t.store.writeback.dirtyMax() / 2 }
 
 func (t *dirtyThrottle) overLimitLocked() bool {
+	if t.burstSpent() {
+		return true
+	}
 	s := t.store
 	return s.metrics.DirtyBytes.Estimate() > t.backlog() && t.rule.Exceeded(s.io.now(), s.metrics.AppendBytes.Load())
 }
@@ -51,7 +64,8 @@ func (t *dirtyThrottle) busy(sh *Shard) bool {
 
 // holdLocked takes over a shard that is to wait, and reports whether it has. Each write waits once at most.
 func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
-	if sh.throttled || !t.limited.Load() || !t.busy(sh) {
+	limited := t.limited.Load() || t.burstSpent()
+	if sh.throttled || !limited || !t.busy(sh) {
 		sh.throttled = false
 		return false
 	}

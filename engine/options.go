@@ -88,6 +88,10 @@ type Options struct {
 	// DirtyBytesMax is the amount of dirty page cache that writeback keeps the store below, or less on a slow disk. Default 512 MiB, or
 	// a sixteenth of the memory limit if that is less: the kernel begins its own writeback at about a tenth.
 	DirtyBytesMax int64
+	// BurstBytesMax is the amount of dirty page cache above which busy shards wait for writeback, or 0 if a burst may go on until the
+	// kernel pauses it. The default is a twelfth of a cgroup's memory limit. Under io.max the kernel's flusher queues all dirty pages at
+	// once, and every writer of the cgroup then waits behind them, so it must not wake.
+	BurstBytesMax int64
 	// ReserveBytes is the free space left for the index store and other users of the file system. Below it, appends are
 	// refused; see Store.Shortfall for what happens before. Default 16 MiB.
 	ReserveBytes int64
@@ -168,6 +172,9 @@ func (o *Options) EnsureDefaults() {
 	fill(&o.GatherBytesMax, gatherBytesDefault)
 	if o.DirtyBytesMax == 0 {
 		o.DirtyBytesMax = min(dirtyBytesDefault, perf.MemoryBytes()/16)
+	}
+	if o.BurstBytesMax == 0 && perf.MemoryConfined() {
+		o.BurstBytesMax = perf.MemoryBytes() / 12
 	}
 	fill(&o.ReserveBytes, reserveBytesDefault)
 	fill(&o.ProducersMax, producersMaxDefault)

@@ -147,6 +147,38 @@ func TestSaturatedDiskHoldsBackOnlyBusyShards(t *testing.T) {
 	})
 }
 
+func TestBurstEndsAtItsLimitWithoutAPauseOfTheKernel(t *testing.T) {
+	const burstBytes, batchBytes = 4 << 20, 2_000_000
+	confine := func(o *Options) {
+		o.Thresholds = smallPieces()
+		o.DirtyBytesMax = 3 << 20
+		o.BurstBytesMax = burstBytes
+	}
+	onVirtualTime(t, confine, func(t *testing.T, s *testStore, disk *disktest.Disk) {
+		disk.Before(func(k disktest.Kind, _ string) {
+			if k == disktest.KindWriteBack {
+				time.Sleep(300 * time.Millisecond) // On virtual time, a batch takes longer than iosched.Patience.
+			}
+		})
+		defer disk.Before(nil)
+
+		busy, light := s.shard(1, ShardConfig{}), s.shard(2, ShardConfig{})
+		for range 10 {
+			s.append(busy, batchOf(20, batchBytes/20, 1))
+			synctest.Wait()
+			if dirty := s.metrics.DirtyBytes.Load(); dirty > burstBytes+batchBytes*3/2 {
+				t.Fatalf("%d bytes are dirty", dirty)
+			}
+
+			began := time.Now()
+			s.append(light, batchOf(1, 100, 1))
+			if waited := time.Since(began); waited > 0 {
+				t.Fatalf("a light shard has waited for %v", waited)
+			}
+		}
+	})
+}
+
 func TestDeletionDoesNotWaitForTheWritebackOfEveryShard(t *testing.T) {
 	onVirtualTime(t, func(o *Options) { o.Thresholds = smallPieces() }, func(t *testing.T, s *testStore, disk *disktest.Disk) {
 		disk.Before(func(k disktest.Kind, _ string) {

@@ -29,6 +29,15 @@ func MemoryBytes() int64 {
 	return int64(least)
 }
 
+// MemoryConfined reports whether MemoryBytes is a cgroup's limit.
+func MemoryConfined() bool {
+	if sys.Simulated {
+		return false
+	}
+	host, err := memlimit.FromSystem()
+	return err == nil && uint64(MemoryBytes()) < host
+}
+
 // cgroupLimit returns the lower of the cgroup's hard limit and its memory.high, above which the kernel stalls the process.
 func cgroupLimit() (uint64, error) {
 	hard, err := memlimit.FromCgroup()

@@ -1,6 +1,7 @@
 package iosched
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -78,7 +79,8 @@ func (t *Throttle) Exempts(bytes int64, appends int) bool {
 	if bytes > int64(appends)*smallAppendBytes {
 		return false
 	}
-	if float64(t.exempted+bytes) > smallShare*t.rate*throttleInterval.Seconds() {
+	rate := cmp.Or(t.rate, t.wroteBack[0]) // Writers that wait without a limit go at the pace of writeback.
+	if float64(t.exempted+bytes) > smallShare*rate*throttleInterval.Seconds() {
 		return false
 	}
 	t.exempted += bytes

@@ -70,4 +70,9 @@ func TestThrottleExemptsSmallAppendsUpToTheirShare(t *testing.T) {
 
 	d.second("the limit holds", 90e6, 100e6, 0, 90e6)
 	f("the next interval", 100e3, 100, true)
+
+	d = throttled{T: t}
+	d.second("writeback sets the pace", 100e6, 100e6, 0, 0)
+	f("a share of that pace", 10e6, 10e3, true)
+	f("more than that share", 1e3, 1, false)
 }

@@ -157,6 +157,7 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 		o.MappingsMax = o.OpenSegmentsMax
 		o.GatherBytesMax = max(o.GatherBytesMax/int64(n), 16<<20)
 		o.DirtyBytesMax /= int64(n)
+		o.BurstBytesMax /= int64(n)
 	}
 	return o
 }
