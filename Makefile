@@ -94,6 +94,7 @@ Faults, for hours
   crash-mqtt             kills under MQTT clients
   crash-transactions     kills under transactions
   crash-shares           kills under share groups
+  test-guest             a hung device, a power cut and a cgroup on Debian's kernel, under qemu
   sim-large              60 simulated nodes: growth, a lost rack, a rolling restart
   test-models            many histories of the pure rules of replication and MQTT
   fuzz                   every fuzz target
@@ -238,6 +239,12 @@ torture-sick:
 	bench/clients/setup/setup.sh java python
 	MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestSickNemesis$$' $(CLUSTERTEST)
+
+# The data path on the kernel of a Debian package, in an emulated guest. RUN selects tests.
+KERNEL ?= linux-image-cloud-amd64
+.PHONY: test-guest
+test-guest:
+	MILLRACE_TEST_KERNEL=$(KERNEL) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 1h -run '$(value RUN)' ./test/guest
 
 # The models of replication and elections, and of MQTT sessions, whose histories take longer.
 test-models:

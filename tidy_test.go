@@ -389,7 +389,7 @@ func refuses(r room, s source, imported string) string {
 	switch {
 	case imported == "C":
 		return "cgo is not used here"
-	case imported == "unsafe" && !anyInside([]string{"diskio", "perf", "internal/sys", "sim/kernel"}, s.dir):
+	case imported == "unsafe" && !anyInside([]string{"diskio", "perf", "internal/sys", "sim/kernel", "test/guest"}, s.dir):
 		return "unsafe belongs to diskio, perf and the doors to the kernel"
 	case r.pure && !s.test && anyPrefix(impure, imported):
 		return r.dir + " only decides: no file, socket or clock of its own"
