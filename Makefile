@@ -240,11 +240,11 @@ torture-sick:
 	MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestSickNemesis$$' $(CLUSTERTEST)
 
-# The data path on the kernel of a Debian package, in an emulated guest. RUN selects tests.
+# The data path on the kernel of a Debian package, in an emulated guest. ARGS are flags of go test.
 KERNEL ?= linux-image-cloud-amd64
 .PHONY: test-guest
 test-guest:
-	MILLRACE_TEST_KERNEL=$(KERNEL) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 1h -run '$(value RUN)' ./test/guest
+	MILLRACE_TEST_KERNEL=$(KERNEL) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 1h ./test/guest $(ARGS)
 
 # The models of replication and elections, and of MQTT sessions, whose histories take longer.
 test-models:
