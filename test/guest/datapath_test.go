@@ -21,7 +21,7 @@ const (
 
 // TestDataPath runs appends, cold reads, a hung device and a power cut on ext4 and XFS. The first disk has the cluster state.
 func TestDataPath(t *testing.T) {
-	fileSystems := []string{"ext4", "ext4", "xfs"}
+	fileSystems := []string{"ext4", "xfs", "ext4"}
 	step := os.Getenv(stepVariable)
 	if step == "" {
 		m := newMachine(t, 768, fileSystems...)
@@ -43,9 +43,12 @@ func TestDataPath(t *testing.T) {
 		return
 	}
 
+	// The appends come first, because the broker avoids io_uring for a moment after a hang.
+	for _, d := range tested {
+		appendAndReadCold(t, b, d)
+	}
 	for _, d := range tested {
 		t.Run(d.fileSystem, func(t *testing.T) {
-			appendAndReadCold(t, b, d)
 			lab.HungDevice{T: t, Broker: b, Healthy: healthy.dataDir, Sick: d.dataDir, Hang: d.hang}.Check()
 		})
 	}
