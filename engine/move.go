@@ -103,6 +103,9 @@ func (m *shardMove) run() error {
 // checkRoom fails if copying bytes would fill the target. It precedes every write, because the target's own shards grow too.
 func (m *shardMove) checkRoom(bytes int64) error {
 	spare, err := m.to.Spare()
+	if m.to.NearlyFull() {
+		spare = 0
+	}
 	if err == nil && spare < bytes {
 		err = fmt.Errorf("%w: there is room for %d bytes, and %d are to be copied", ErrStorage, max(spare, 0), bytes)
 	}

@@ -22,7 +22,9 @@ type spaceMonitor struct {
 	ample   atomic.Bool  // there is room for the journal
 	size    atomic.Int64 // of the file system, or 0 if unknown
 	// shortfall is how many more bytes must be free for space not to be scarce.
-	shortfall atomic.Int64
+	shortfall  atomic.Int64
+	held       atomic.Int64 // the size of all logs; it is measured only while space is scarce
+	nearlyFull atomic.Bool
 	// gatherMax limits the bytes that wait to be written, so that appends which are already accepted cannot use up the reserve.
 	gatherMax atomic.Int64
 	wake      chan struct{}
@@ -40,6 +42,13 @@ const (
 
 // scarceShare is the divisor of the file system's size that gives the margin above the reserve in which space is scarce.
 const scarceShare = 20
+
+// NearlyFullShare is the divisor of the space that a directory can use, below which it is nearly full. It exceeds scarceShare, since
+// eviction keeps a directory of tiered topics right at that bound.
+const NearlyFullShare = 25
+
+// NearlyFull reports whether what is left of the disk must be kept for the logs that it has. It does not block.
+func (s *Store) NearlyFull() bool { return !s.offline && s.space.nearlyFull.Load() }
 
 func newSpaceMonitor(s *Store) *spaceMonitor {
 	p := &spaceMonitor{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
@@ -116,7 +125,9 @@ func (p *spaceMonitor) check() {
 		p.store.fileReaper.hurry()
 		signal(p.wake)
 	}
-	ample := free-p.store.opts.ReserveBytes > 2*p.store.journal.bytesMax
+	spare := free - p.store.opts.ReserveBytes
+	p.nearlyFull.Store(p.scarce() && spare < (p.held.Load()+spare)/NearlyFullShare)
+	ample := spare > 2*p.store.journal.bytesMax
 	if p.ample.Swap(ample) && !ample {
 		signal(p.store.journal.wake)
 	}
@@ -140,6 +151,21 @@ func (p *spaceMonitor) measure() {
 	}
 }
 
+// weigh adds up the logs where that decides whether the directory is nearly full.
+func (p *spaceMonitor) weigh() {
+	if !p.scarce() || p.store.Full() {
+		return
+	}
+
+	p.store.mu.RLock()
+	defer p.store.mu.RUnlock()
+	var held int64
+	for _, sh := range p.store.shards {
+		held += sh.list.Load().size()
+	}
+	p.held.Store(held)
+}
+
 func (p *spaceMonitor) run() {
 	p.measure()
 	timer := time.NewTimer(spaceLookIdle)
@@ -158,6 +184,7 @@ func (p *spaceMonitor) run() {
 				signal(p.store.expirer.spaceScarce)
 			}
 		}
+		p.weigh()
 		p.check()
 		switch {
 		case p.store.metrics.SpaceLow.Load() != 0:

@@ -15,14 +15,15 @@ const reportedMax = 100
 
 // Report describes the condition of one data directory: whether it is full, its scrubber and its damage.
 type Report struct {
-	Dir      string             `json:"dir"`
-	Full     bool               `json:"full"`
-	Held     bool               `json:"retention_hold,omitempty"` // The caller of Reports sets it.
-	Scrub    engine.ScrubStatus `json:"scrub"`
-	Found    int64              `json:"found"` // since the start of the broker, like Repaired
-	Repaired int64              `json:"mended"`
-	Counts   map[string]int     `json:"counts"` // of the damage that remains, by state
-	Damage   []Finding          `json:"damage,omitempty"`
+	Dir        string             `json:"dir"`
+	Full       bool               `json:"full"`
+	NearlyFull bool               `json:"nearly_full"`
+	Held       bool               `json:"retention_hold,omitempty"` // The caller of Reports sets it.
+	Scrub      engine.ScrubStatus `json:"scrub"`
+	Found      int64              `json:"found"` // since the start of the broker, like Repaired
+	Repaired   int64              `json:"mended"`
+	Counts     map[string]int     `json:"counts"` // of the damage that remains, by state
+	Damage     []Finding          `json:"damage,omitempty"`
 	// AtStart is what the broker's start has found among the newest records and in the index store.
 	AtStart []string `json:"found_at_start,omitempty"`
 	// Moved counts the logs that were moved away, and stay until other replicas have verified their records.
@@ -67,7 +68,8 @@ func (m *Service) Reports() (all []Report) {
 	retiring := m.o.Retiring() // First, so that no log is missed on its way to being set aside.
 	for _, s := range m.sweepers {
 		store := s.store
-		r := Report{Dir: store.Dir(), Full: store.Full(), Scrub: store.ScrubStatus(), Found: store.Metrics().DamageFound.Load(),
+		r := Report{Dir: store.Dir(), Full: store.Full(), NearlyFull: store.NearlyFull(),
+			Scrub: store.ScrubStatus(), Found: store.Metrics().DamageFound.Load(),
 			Repaired: store.Metrics().DamageRepaired.Load(), Counts: map[string]int{}, AtStart: store.RecoveryFindings()}
 		for state := range engine.DamageLost + 1 {
 			r.Counts[state.String()] = 0

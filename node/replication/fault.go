@@ -14,6 +14,9 @@ import (
 // flap.
 const faultPause = 3 * time.Second
 
+// errNoRoom stops the copy of a reassignment before it takes the space that the directory's other partitions need.
+var errNoRoom = errors.New("the disk is nearly full: add space, or cancel the reassignment")
+
 // fault records why a replica has stopped replicating. A faulty replica first stops pulling, then resigns from the ISR and ELR,
 // and finally, if it is damaged, is emptied and copied from the leader. The last eligible replica cannot resign and keeps
 // serving what it can.
@@ -32,17 +35,27 @@ func (p *partition) checkFault(image *cluster.Image) {
 	if err == nil && errors.Is(p.failure, engine.ErrDiverged) {
 		err = p.failure
 	}
+	eligible := p.state.Eligible(self)
+	if err == nil && !eligible && p.state.Incoming(self) && p.shard().Store().NearlyFull() {
+		err = errNoRoom
+	}
 	if err == nil {
+		if p.fault.err == errNoRoom && eligible { // It joined the ISR with its last pull, and producers now wait for it.
+			p.fault = fault{}
+		}
 		if p.fault.err != nil && !r.Resigning(p.id) && r.now()-p.fault.seen > faultPause {
 			p.fault = fault{}
 		}
 		return
 	}
 	if p.fault.err == nil {
-		p.report(slog.LevelWarn, "replica is faulty and leaves the ISR if another can lead", "err", err)
+		if err == errNoRoom {
+			p.report(slog.LevelWarn, "new replica stops copying", "err", err)
+		} else {
+			p.report(slog.LevelWarn, "replica is faulty and leaves the ISR if another can lead", "err", err)
+		}
 		p.stopFollowing()
 	}
-	eligible := p.state.Eligible(self)
 	p.fault = fault{err, r.now(), p.fault.resigned && !eligible}
 	switch damaged := errors.Is(err, engine.ErrCorrupt) || errors.Is(err, engine.ErrDiverged); {
 	case p.fault.resigned && damaged && p.state.Leader != cluster.NoLeader:

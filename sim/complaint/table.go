@@ -92,6 +92,7 @@ var kinds = []kind{
 	{details: saysDenied, here: denied},
 	{message: "disk is full: appends are refused", here: refusal},
 	{message: "replica is faulty", details: saysRefused, here: refusal},
+	{message: "new replica stops copying", here: refusal},
 	{message: "append failed", details: saysRefused, here: refusal},
 	{details: saysRefused, anywhere: refusal},
 	{message: "fsync is delayed: no file can be opened", here: refusal},
