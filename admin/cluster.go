@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"millrace/engine"
 	"millrace/internal/escape"
 	"millrace/meta/cluster"
+	"millrace/meta/controller"
 	"millrace/node"
 )
 
@@ -20,6 +22,8 @@ type clusterState struct {
 	Partitions   conditionCounts `json:"partitions"`
 	Topics       []troubledTopic `json:"troubled_topics"`
 	Nodes        []*nodeRow      `json:"nodes"`
+
+	Healing *controller.HealingStatus `json:"self_healing,omitempty"`
 }
 
 type nodeRow struct {
@@ -36,6 +40,14 @@ type nodeRow struct {
 	Findings []string `json:"findings,omitempty"`
 	// Down marks a fenced node that answers neither this node nor any other.
 	Down bool `json:"down,omitempty"`
+
+	Maintenance *maintenanceRow `json:"maintenance,omitempty"`
+}
+
+// maintenanceRow leaves out the obstacle to a stop, which may name a topic that the caller must not see.
+type maintenanceRow struct {
+	ReadyToStop bool `json:"ready_to_stop"`
+	Dependents  int  `json:"dependents"`
 }
 
 // nodeReport holds the facts that only the node itself knows.
@@ -100,6 +112,7 @@ func (v *view) cluster(p *parameters) (any, error) {
 				}
 			}
 		}
+		out.Healing = v.Healing.Status(context.Background(), out.RaftLeader)
 		if err := v.Disconnected(); err != nil {
 			out.Disconnected = err.Error()
 		}
@@ -120,8 +133,12 @@ func (v *view) nodeRows(image *cluster.Image, c *census, reports map[int32]*node
 	for _, m := range v.Raft.Members() {
 		nodes[m.NodeID] = nodeRow{State: "unregistered", Voter: m.Voter, PeerAddress: m.Address}
 	}
+	maintenance := v.AllMaintenance(context.Background())
 	for _, b := range image.Brokers() {
 		row := nodes[b.NodeID]
+		if m, on := maintenance[b.NodeID]; on {
+			row.Maintenance = &maintenanceRow{ReadyToStop: m.Obstacle == "", Dependents: m.Dependents}
+		}
 		row.Rack = b.Rack
 		switch {
 		case b.Stopped:

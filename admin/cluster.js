@@ -8,10 +8,12 @@
  *   damaged_ranges: number,
  *   filling?: string[]}} NodeReport
  * @typedef {Lag & {state: string, voter: boolean, peer_address: string, rack: string, leaders: number, replicas: number,
- *   in_sync: number, report: ?NodeReport, findings?: string[], down?: boolean}} ClusterNode
+ *   in_sync: number, report: ?NodeReport, findings?: string[], down?: boolean,
+ *   maintenance?: {ready_to_stop: boolean, dependents: number}}} ClusterNode
  * @typedef {Counts & {name: string}} TroubledTopic
  * @typedef {{disconnected: string, raft_leader: number, raft_term: number, partitions: Counts,
- *   troubled_topics: TroubledTopic[], nodes: ClusterNode[]}} Cluster
+ *   troubled_topics: TroubledTopic[], nodes: ClusterNode[],
+ *   self_healing?: {running_moves: number, queued_moves: number, notes: string[]}}} Cluster
  * @typedef {{partition: number, leader: number, leader_epoch: number, replicas: number[], isr: number[], elr?: number[],
  *   adding?: number[], removing?: number[], condition: string, source: number, damaged: boolean, followers?: Lag[],
  *   log_start_offset: number, high_watermark: number, last_stable_offset: number, bytes: number}} Partition
@@ -66,6 +68,22 @@ const complaints = ({ report, findings }) => !report ? findings ?? [] : [
 
 /** @type {(n: ClusterNode) => string} */
 const nodeState = (n) => n.down ? "down" : n.state;
+
+/** @type {(n: ClusterNode) => string[]} */
+const maintenanceLines = ({ node_id, state, maintenance }) => {
+  if (!maintenance) return [];
+  const begin = `Node ${node_id} is in maintenance`;
+  if (state !== "up") return [`${begin}.`];
+  if (!maintenance.ready_to_stop) return [`${begin}, but must keep running: "millrace cluster status" says why.`];
+  if (maintenance.dependents) return [`${begin}. Partitions that refuse acks=all once it stops: ${maintenance.dependents}`];
+  return [`${begin}, and it is safe to stop it.`];
+};
+
+/** @type {(cluster: Cluster) => string[]} what the cluster does by itself or was told to do */
+const activities = ({ nodes, self_healing: healing }) => [
+  ...nodes.flatMap(maintenanceLines),
+  ...healing ? [`Self-healing: moves running: ${healing.running_moves}, queued: ${healing.queued_moves}. ${healing.notes.join(" ")}`] : [],
+];
 
 /** @type {Record<string, string>} */
 const stateMeanings = {
@@ -124,7 +142,7 @@ export function partitionColumns(kit, topic) {
 /** @type {(kit: Kit) => Column<ClusterNode>[]} */
 const nodeColumns = (kit) => [
   { title: "Node", text: (n) => String(n.node_id) },
-  { title: "State", text: nodeState, alarm: (n) => n.state !== "up" },
+  { title: "State", text: (n) => nodeState(n) + (n.maintenance ? ", maintenance" : ""), alarm: (n) => n.state !== "up" },
   { title: "Raft", text: (n) => n.voter ? "voter" : "learner" },
   { title: "Peer address", text: (n) => n.peer_address || unknown },
   { title: "Rack", text: (n) => n.rack || unknown },
@@ -146,16 +164,18 @@ export function clusterView(kit) {
   const nodes = kit.table("Nodes", nodeColumns(kit), (n) => n.node_id);
   const topics = kit.table("Affected topics", topicColumns, (t) => t.name);
   const raft = h("p", { class: "soft" }), faults = h("div"), counts = conditions.map(() => h("dd"));
+  const work = h("div");
   const tiles = h("dl", { class: "tiles" }, ...conditions.map(([, title], i) => h("div", {}, h("dt", {}, title), counts[i])));
   return {
     title: "Cluster",
-    elements: [raft, faults, h("h2", {}, "Nodes"), nodes.element, h("h2", {}, "Partitions"), tiles,
+    elements: [raft, faults, work, h("h2", {}, "Nodes"), nodes.element, h("h2", {}, "Partitions"), tiles,
       h("h2", {}, "Affected topics"), topics.element],
     async update() {
       const c = await kit.ask("cluster");
       kit.setText(raft, `Raft leader: ${c.raft_leader < 0 ? "none" : "node " + c.raft_leader}, term ${c.raft_term}.` +
         (c.disconnected ? " Leaders and in-sync replicas are as this node last knew them." : ""));
       faults.replaceChildren(...clusterFaults(c).map((line) => h("p", { class: "bad" }, kit.visible(line))));
+      work.replaceChildren(...activities(c).map((line) => h("p", {}, kit.visible(line))));
       conditions.forEach(([key], i) => kit.setText(counts[i], kit.whole(c.partitions[key])));
       nodes.update(c.nodes);
       topics.update(c.troubled_topics);

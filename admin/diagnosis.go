@@ -149,6 +149,7 @@ func countRoles(image *cluster.Image, nodes []diagnosis.Node) {
 	byID := map[int32]*diagnosis.Node{}
 	for i := range nodes {
 		byID[nodes[i].ID] = &nodes[i]
+		nodes[i].Maintenance = image.InMaintenance(nodes[i].ID)
 	}
 	for t := range image.Topics {
 		for i := range t.Partitions {

@@ -112,7 +112,7 @@ type troubledTopic struct {
 
 func takeCensus(image *cluster.Image, corruption corruption) *census {
 	c := &census{troubled: []troubledTopic{}, leaders: map[int32]int{}, replicas: map[int32]int{}, inSync: map[int32]int{}}
-	racks := racksOf(image)
+	racks := placement.RacksOf(image)
 	var misplaced []troubledTopic // Topics that only lack racks come last, so that they hide no outage.
 	for t := range image.Topics {
 		var counts conditionCounts
@@ -145,19 +145,6 @@ func takeCensus(image *cluster.Image, corruption corruption) *census {
 	}
 	c.troubled = append(c.troubled, misplaced[:min(len(misplaced), listMax-len(c.troubled))]...)
 	return c
-}
-
-// racksOf includes fenced brokers, so that a restart changes no count.
-func racksOf(image *cluster.Image) *placement.Racks {
-	var brokers []placement.Broker
-	var cordoned []int32
-	for _, b := range image.Brokers() {
-		brokers = append(brokers, placement.Broker{ID: b.NodeID, Rack: b.Rack})
-		if b.Cordoned {
-			cordoned = append(cordoned, b.NodeID)
-		}
-	}
-	return placement.NewRacks(brokers, cordoned)
 }
 
 // lagTotals holds, by follower, the total number of records that it lacks and its longest lag in time.

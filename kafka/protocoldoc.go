@@ -45,11 +45,14 @@ func privateTags() []privateTag {
 	const (
 		logDirs, streams, shares = "DescribeLogDirs", "StreamsGroupDescribe", "DescribeShareGroupOffsets"
 		partition                = "response, each partition"
+		likewise                 = "request (empty), response"
 	)
 	return []privateTag{
+		{"AlterReplicaLogDirs", "request", adminapi.MoveRateTag, "INT64", "the throttle of its moves, in bytes per second"},
 		{logDirs, "request", adminapi.LoadTag, "empty", "asks for the figures by which moves are planned"},
 		{logDirs, "response, each directory", adminapi.LoadTag, "three INT64",
 			"the device of its file system, the bytes that can be written until it is full, and the bytes that await removal"},
+		{logDirs, "response, each directory", adminapi.FileSystemTag, "32 bytes", "equal for directories that share a file system"},
 		{logDirs, partition, adminapi.LoadTag, "two INT64", "running totals of the bytes written, and of those fetched by consumers"},
 		{logDirs, "request", adminapi.FootprintTag, "empty", "asks for size estimates"},
 		{logDirs, partition, adminapi.FootprintTag, "three INT64",
@@ -64,12 +67,20 @@ func privateTags() []privateTag {
 			fmt.Sprintf("runs one step of an on-demand backup: `%s`, `%s` or `%s`; needs ALTER on the cluster",
 				adminapi.UploadRecords, adminapi.UploadCheckpoint, adminapi.UploadState)},
 		{logDirs, "response", adminapi.UploadTag, "text", "why the step failed; empty on success"},
+		{"ElectLeaders", "request", adminapi.MaintenanceTag, "JSON", "begins or ends the maintenance of a node, in place of an election"},
+		{"ElectLeaders", "response", adminapi.MaintenanceTag, "text", "why that failed; empty on success"},
+		{"AlterPartitionReassignments", "request", adminapi.MoveRateTag, "INT64", "the throttle of its moves, in bytes per second"},
+		{"ListPartitionReassignments", partition, adminapi.MoveRateTag, "INT64", "the throttle of the move, if it has one"},
 		{"DescribeCluster", "response", adminapi.TagUnprotected, "JSON",
 			"by node id, the security measures that a broker lacks although another enforces them; " +
 				"sent only if there are any and the client may describe the cluster"},
 		{"DescribeCluster", "request", adminapi.TagFindings, "empty", "asks what ails the nodes; needs DESCRIBE on the cluster"},
 		{"DescribeCluster", "response", adminapi.TagFindings, "JSON",
 			"by node id, the stalled disks, followers and links and the clock skew that it reports"},
+		{"DescribeCluster", likewise, adminapi.TagUnserved, "JSON", "by node id, the partitions that it leads and cannot open"},
+		{"DescribeCluster", likewise, adminapi.TagRooms, "JSON", "by node id, its partition budget"},
+		{"DescribeCluster", likewise, adminapi.TagMaintenance, "JSON", "the nodes in maintenance, and whether they may stop"},
+		{"DescribeCluster", likewise, adminapi.TagHealing, "JSON", "the state of self-healing, under the controller's id"},
 		{streams, "request", groupapi.StreamsStatusTag, "empty", "asks for the status of each group"},
 		{streams, "response, each group", groupapi.StreamsStatusTag, "text", "why the group is NotReady; empty in other states"},
 		{shares, "request, each group", QueueStatusTag, "empty", "asks for the delivery status"},

@@ -84,8 +84,8 @@ type ClusterOptions struct {
 	MayBeRestored bool
 	// ReplaceSlowLeader starts an election if the leader's answers are late, although its heartbeats arrive.
 	ReplaceSlowLeader bool
-	// Stopped, if set, reports whether a node has begun a clean stop and has not returned since. Such a node votes only if no
-	// other can. It must not block.
+	// Stopped, if set, reports whether a node has begun a clean stop and has not returned since, or is in maintenance. Such a
+	// node votes only if no other can. It must not block.
 	Stopped func(nodeID int32) bool
 }
 

@@ -67,7 +67,7 @@ func (n *Node) ElectPreferred(ctx context.Context, ids []model.ShardID) ([]clust
 			if outcomes[i].Failed() || p != nil && p.Leader == p.Replicas[0] {
 				return true
 			}
-			if p == nil || p.Successor(image.MinISR(topic)) == cluster.NoLeader {
+			if p == nil || p.Successor(image, image.MinISR(topic)) == cluster.NoLeader {
 				outcomes[i] = cluster.Outcome{Code: cluster.ErrPreferredUnavailable, Message: "the preferred replica left the ISR"}
 			}
 			return outcomes[i].Failed()

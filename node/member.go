@@ -44,7 +44,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	n.Control = control.New(control.Options{
 		Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, RPC: n.RPC, Client: n.Controller,
 		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger, Pasts: pasts,
-		Diskless: n.Dirs.OnlyStateLeft,
+		Diskless: n.Dirs.OnlyStateLeft, Heal: n.Healing.Run,
 	})
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,

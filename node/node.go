@@ -19,6 +19,7 @@ import (
 	"millrace/node/backup"
 	"millrace/node/control"
 	"millrace/node/datadir"
+	"millrace/node/healing"
 	"millrace/node/health"
 	"millrace/node/quota"
 	"millrace/node/repair"
@@ -28,7 +29,7 @@ import (
 	"millrace/node/work"
 )
 
-// Options holds the dependencies of a Node. All but Peers, Bucket and Audit are required.
+// Options holds the dependencies of a Node. All but Peers, Bucket, Audit and Release are required.
 type Options struct {
 	Config     *config.Broker     // As read at startup. Node.Settings has the dynamic settings.
 	Advertised []cluster.Endpoint // one per listener
@@ -41,6 +42,7 @@ type Options struct {
 	Logger     *slog.Logger
 	Audit      *slog.Logger       // default: Logger
 	Thresholds hotpath.Thresholds // for replication and the protocols
+	Release    string             // the version of the program
 }
 
 // Node is the runtime state of one broker. It is safe for concurrent use.
@@ -56,6 +58,7 @@ type Node struct {
 	Tier        *tier.Service
 	Health      *health.Monitor
 	Repair      *repair.Service
+	Healing     *healing.Service
 
 	PartitionBudget PartitionBudget
 
@@ -106,6 +109,8 @@ func New(o Options) *Node {
 	n.Repair = repair.New(repair.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,
 		Retiring: n.reconciler.retiring,
 		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, WithEvicted: n.Tier.WithEvicted, Logger: o.Logger})
+	n.Healing = healing.New(healing.Options{NodeID: n.ID, Version: o.Release, Dirs: o.Dirs, RPC: n.RPC, Image: n.Image,
+		Settings: n.Settings, PartitionLimit: n.PartitionLimit, Audit: cmp.Or(o.Audit, o.Logger)})
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	reserveQuery.Answer(n.RPC, n.answerReservation)
 	limitQuery.Answer(n.RPC, n.answerLimit)

@@ -84,15 +84,28 @@ func (n *Node) askIntents(ctx context.Context) (staying []int32, anyRunning bool
 
 // checkStop reads the cluster state after the peers have answered, so that a peer that has just restarted is seen outside its ISRs.
 func (n *Node) checkStop(ctx context.Context, staying []int32) error {
+	if err := n.confirmState(ctx); err != nil {
+		return err
+	}
+	return n.checkSpared(n.ID, staying)
+}
+
+// confirmState returns once this node's cluster state is current.
+func (n *Node) confirmState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveWait)
 	defer cancel()
 	if n.Raft.Barrier(ctx) != nil {
 		return errors.New("no majority of the voters answers")
 	}
+	return nil
+}
+
+// checkSpared returns an error unless the quorum and the partitions can do without a node, given the nodes that are staying.
+func (n *Node) checkSpared(id int32, staying []int32) error {
 	voters, left, votes := 0, 0, false
 	for _, m := range n.Raft.Members() {
 		if m.Voter {
-			voters, votes = voters+1, votes || m.NodeID == n.ID
+			voters, votes = voters+1, votes || m.NodeID == id
 			if slices.Contains(staying, m.NodeID) {
 				left++
 			}
@@ -101,5 +114,5 @@ func (n *Node) checkStop(ctx context.Context, staying []int32) error {
 	if votes && voters > 2 && left <= voters/2 {
 		return fmt.Errorf("only %d of the %d voters would be left", left, voters)
 	}
-	return n.Image().CheckStop(n.ID, staying)
+	return n.Image().CheckStop(id, staying)
 }

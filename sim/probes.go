@@ -23,6 +23,12 @@ type rule struct {
 // aim is the workload that notices when a rule is off, and the faults that lead there soonest.
 type aim struct{ workload, faults string }
 
+// scriptOnly stands for the workload of a rule that no seed is sure to reach.
+const scriptOnly = "script"
+
+// script aims at a scripted test.
+func script(test string) aim { return aim{scriptOnly, test} }
+
 // The ways to switch code off.
 const (
 	asFalse = "((%[1]s) && %[2]s)"

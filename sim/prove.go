@@ -18,6 +18,9 @@ func (r runner) proveRules(ctx context.Context, template job, pattern string, fi
 	for _, rule := range chosen {
 		j := template
 		j.off, j.workload, j.faults = rule.name, cmp.Or(j.workload, rule.aim.workload), cmp.Or(j.faults, rule.aim.faults)
+		if rule.aim.workload == scriptOnly {
+			j = job{test: rule.aim.faults, off: rule.name}
+		}
 		found, reached := r.search(ctx, seeded(j, first, seeds))
 		if ctx.Err() != nil {
 			return ctx.Err()

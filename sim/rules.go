@@ -1,8 +1,9 @@
 package main
 
 const (
-	leader = "node/replica/leader.go"
-	draft  = "meta/cluster/draft.go"
+	leader     = "node/replica/leader.go"
+	healerTask = "meta/controller/healertask.go"
+	draft      = "meta/cluster/draft.go"
 )
 
 var (
@@ -78,6 +79,13 @@ var rules = append([]rule{
 	{"a full follower follows the log start", logFilled, "node/replication/probe.go", "start < end && !damaged", asFalse},
 	{"reassignment waits for new replicas", logMoves, "meta/cluster/reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
 
+	// Moves.
+	{"a move stops before its disk is full", script("TestN144CopyStopsBeforeItsDiskIsFull"),
+		"node/replication/fault.go", "p.shard().Store().NearlyFull()", asFalse},
+	{"self-healing moves only what fits", script("TestN146HealingWithoutRoomSaysSo"), "meta/controller/healerplan.go", "!short.Empty()", asFalse},
+	{"self-healing waits while several nodes are down", script("TestN146HealingWaitsWhileItCannotTell"), healerTask, "len(away) > 1", asFalse},
+	{"self-healing waits for a node's return", script("TestN147HealingComesToRest"), healerTask, "r.patience(b) > 0", asFalse},
+
 	// Damage that passes for a torn write.
 	{"logs are compared after a power cut", logTornRot, "node/member.go", "evidence == datadir.Intact",
 		"(%[1]s || evidence == datadir.Synced && image.AlwaysFsynced(topic, previous) && !%[2]s)"},
@@ -151,7 +159,8 @@ var rules = append([]rule{
 	{"damage is repaired", logRot, "engine/collector.go", "verdict == patch.Usable", asFalse},
 	{"a patch is as compacted as its log", compactionRot, "engine/patch/patch.go", "from < l.Level() && o.Cleaned < l.Level()", asFalse},
 	{"no placeholder is stored above the high watermark", logFreshRot, "engine/collector.go", "c.found && c.uncommitted", asFalse},
-	{"a streamed record is verified before its end", logRot, "kafka/oversizeread.go", "r.sum != r.payloads[r.index].sum", asFalse},
+	{"a streamed record is verified before its end", script("TestE35StreamedRecordSurvivesColdPagesButNoWrongBit"),
+		"kafka/oversizeread.go", "r.sum != r.payloads[r.index].sum", asFalse},
 	{"damage that is not committed is not copied", logFreshRot, "node/replication/damage.go", "s.awaitsSuccessor(job.id, job.shard, d)", asFalse},
 	{"the only copy stays set aside", logUnclean, "engine/discard.go", "len(parts) == 0:", "len(parts) == 0 || failure == nil && !pending && d.moved == nil && parts[0].Epoch >= 0 && !%[2]s:"},
 	{"a moved log waits to be verified", aim{"log", "change of replicas"}, "node/reconciler.go", "r.moved[id] = true", skipped},
@@ -202,7 +211,7 @@ var rules = append([]rule{
 // rare lists the rules that a batch of 100 seeds does not reliably reach.
 var rare = []string{
 	"an old state volume holds retention", "a member outlives its state volume", "a node without a disk for records is fenced",
-	"the only copy stays set aside", "a streamed record is verified before its end",
+	"the only copy stays set aside",
 	"the longest log is completed from cut tails", "a damaged Raft log elects no shorter one",
 	"a later marker makes a verification ask the quorum",
 	"markers void tickets", "an old copy that missed tombstones is copied again", "only the holder of a record may acknowledge it",

@@ -44,7 +44,7 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 		RequireTLS:  func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
 		Stopped: func(nodeID int32) bool {
 			registered := b.machine.Image().Broker(nodeID)
-			return registered != nil && registered.Stopped
+			return registered != nil && (registered.Stopped || registered.Maintenance)
 		},
 		OnRecord: func() { b.dirs.UpdateCopies(datadir.MemberName) },
 		OnWait:   b.waitFor,

@@ -22,6 +22,6 @@ func (a *App) clusterCommand() *cobra.Command {
 	cmd.AddCommand(a.clusterSecretCommand())
 	cmd.AddCommand(a.clusterRecoverCommand(), a.clusterRestoreCommand(), a.clusterUploadCommand())
 	cmd.AddCommand(a.clusterStatusCommand(), a.clusterBalanceCommand(), a.clusterRemoveCommand(), a.clusterShrinkCommand())
-	cmd.AddCommand(a.clusterDrainCommand(), a.clusterUpgradeCommand())
+	cmd.AddCommand(a.clusterDrainCommand(), a.clusterMaintenanceCommand(), a.clusterUpgradeCommand())
 	return cmd
 }

@@ -194,7 +194,7 @@ func describeBalance(pl *planner) (r balanceResult, err error) {
 		}
 		preferred := pl.Replicas(i)[0]
 		loads[preferred].LeadersAfter++
-		if preferred != p.Leader {
+		if preferred != p.Leader && !pl.inMaintenance(preferred) {
 			r.Elections = append(r.Elections, p.topicPartition)
 		}
 	}

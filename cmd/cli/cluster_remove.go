@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -147,6 +148,8 @@ func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
 		case !r.holds(p):
 		case !slices.ContainsFunc(to, pl.up):
 			return nil, fmt.Errorf("no running broker can take %s from node %d: start or add one first", p.label(), r.Node)
+		case len(to) < len(p.target()) && len(except(slices.Collect(maps.Keys(pl.maintenance)), p.target()...)) > 0:
+			return nil, fmt.Errorf("only a node in maintenance could take %s: run `millrace cluster maintenance end` first", p.label())
 		case len(to) < len(p.target()) && r.closed != nil:
 			return nil, fmt.Errorf("%s has %d replicas, for which too few nodes would stay: keep more nodes, "+
 				"or run `millrace topic alter %s --replication-factor N` first", p.label(), len(p.target()), p.Topic)

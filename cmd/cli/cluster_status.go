@@ -18,6 +18,7 @@ import (
 
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
+	"millrace/meta/controller"
 	"millrace/node"
 	"millrace/node/repair"
 )
@@ -41,6 +42,8 @@ type clusterStatus struct {
 	Store           *storeStatus      `json:"store,omitempty"`
 	Advice          []string          `json:"advice"`
 
+	Healing *controller.HealingStatus `json:"self_healing,omitempty"`
+
 	partitions []partitionView
 	unserved   int // The part of Offline whose leaders cannot open their logs.
 }
@@ -59,6 +62,8 @@ type nodeStatus struct {
 
 	Lacks    string   `json:"lacks,omitempty"`    // The logins or ACLs that other nodes enforce and this one does not.
 	Findings []string `json:"findings,omitempty"` // The stalls and the clock skew that the node reports.
+
+	Maintenance *node.Maintenance `json:"maintenance,omitempty"`
 
 	Directories []repair.Report `json:"directories,omitempty"` // The scrubber and the damage of each data directory.
 
@@ -197,7 +202,9 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
 	})
 	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
+	c.Healing = s.healingStatus(ctx)
 	c.advise()
+	c.adviseOnMaintenance()
 	c.adviseOnDamage()
 	c.adviseOnPlacement(v)
 	s.adviseOnThrottles(ctx, c, v)
@@ -274,6 +281,9 @@ func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (lis
 			}
 		}
 	}
+	for id, m := range v.maintenance {
+		get(id).Maintenance = &m
+	}
 	for id, lacks := range v.unprotected {
 		get(id).Lacks = lacks
 	}
@@ -337,6 +347,10 @@ func (c *clusterStatus) advise() {
 			if n.Findings != nil {
 				break
 			}
+			if n.Maintenance != nil {
+				say("Node %d is down for maintenance. Start it, then run `millrace cluster maintenance end %d`.", n.ID, n.ID)
+				break
+			}
 			say("Node %d is %s: start or reconnect it, or run `millrace cluster remove %d` if it is gone for good.", n.ID, n.State, n.ID)
 		}
 		upgradable = upgradable && n.LevelMax != nil && *n.LevelMax > int32(c.Level)
@@ -362,6 +376,9 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 		c.ClusterID, known(int64(c.Controller)), c.Term, c.Voters, c.Level)
 	fmt.Fprintln(w, "NODE\tADDRESS\tPEER\tRACK\tSTATE\tROLE\tRAFT LAG\tMAX LEVEL\tLEADERS\tREPLICAS")
 	for _, n := range c.Nodes {
+		if n.Maintenance != nil {
+			n.State += ",maintenance"
+		}
 		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\n",
 			n.ID, dash(n.Address), dash(n.Peer), dash(n.Rack), n.State, dash(n.Role),
 			number(n.RaftLag), number(n.LevelMax), n.Leaders, n.Replicas)
@@ -374,6 +391,7 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 	if c.Store != nil {
 		escape.Fprintf(w, "object store %s: %s\n", c.Store.place(), c.Store.summary())
 	}
+	writeHealing(w, c.Healing)
 	if len(c.Affected) > 0 {
 		fmt.Fprintln(w, "\nTOPIC\tPARTITION\tLEADER\tREPLICAS\tISR\tELR\tSTATE")
 	}

@@ -23,6 +23,7 @@ type clusterView struct {
 	controller  int32
 	brokers     []kmsg.DescribeClusterResponseBroker // Includes fenced brokers.
 	unprotected map[int32]string                     // By node: the security that others enforce and it does not.
+	maintenance map[int32]node.Maintenance
 	topics      []string
 	partitions  []partitionView
 }
@@ -70,7 +71,9 @@ func (v *clusterView) rack(id int32) string {
 }
 
 func (s *session) view(ctx context.Context) (*clusterView, error) {
-	cluster, err := (&kmsg.DescribeClusterRequest{EndpointType: 1, IncludeFencedBrokers: true}).RequestWith(ctx, s)
+	describe := &kmsg.DescribeClusterRequest{EndpointType: 1, IncludeFencedBrokers: true}
+	describe.UnknownTags.Set(adminapi.TagMaintenance, nil)
+	cluster, err := describe.RequestWith(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -88,8 +91,11 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 	}
 	v := &clusterView{id: cluster.ClusterID, controller: cluster.ControllerID, brokers: cluster.Brokers}
 	cluster.UnknownTags.Each(func(tag uint32, text []byte) {
-		if tag == adminapi.TagUnprotected {
-			_ = json.Unmarshal(text, &v.unprotected) // another implementation may use this tag for something else
+		switch tag { // Another implementation may use these tags for something else.
+		case adminapi.TagUnprotected:
+			_ = json.Unmarshal(text, &v.unprotected)
+		case adminapi.TagMaintenance:
+			_ = json.Unmarshal(text, &v.maintenance)
 		}
 	})
 	for req := kmsg.NewPtrDescribeTopicPartitionsRequest(); ; {

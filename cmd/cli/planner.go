@@ -86,7 +86,12 @@ func (v *clusterView) placementBrokers() (brokers []placement.Broker) {
 
 // findDisks makes a disk of each directory, or of the open directories of a broker that share a file system.
 func (pl *planner) findDisks() {
-	open := func(d *dataDir) bool { return d.open() && d != pl.drained }
+	open := func(d *dataDir) bool {
+		if pl.drained != nil && pl.drained.broker == d.broker { // A node in maintenance can still move replicas between its own disks.
+			return d.open() && d != pl.drained
+		}
+		return d.open() && !pl.inMaintenance(d.broker)
+	}
 	pl.diskOf = map[*dataDir]int{}
 	for _, d := range pl.dirs.dirs {
 		i := slices.IndexFunc(pl.dirsOf, func(group []*dataDir) bool {

@@ -93,7 +93,7 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 		if err != nil {
 			return "", false, err
 		}
-		dirs := s.describeDirs(ctx, v.liveBrokers())
+		dirs := s.dirView(ctx, v.liveBrokers()...)
 		left, bytes, obstacle := 0, int64(0), ""
 		for _, p := range v.partitions {
 			switch to := targets[p.topicPartition]; {
@@ -108,6 +108,11 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 					obstacle = fmt.Sprintf("; broker %d is down", down[0])
 				} else if p.Leader < 0 {
 					obstacle = fmt.Sprintf("; %s is offline", p.label())
+				}
+				for _, id := range except(p.Adding, p.ISR...) {
+					if d := dirs.replicas[replicaName{p.topicPartition, id}].dir; d != nil && d.room(0) < 0 {
+						obstacle = fmt.Sprintf("; on node %d, %s", id, nearlyFullAdvice(d.path))
+					}
 				}
 			}
 		}

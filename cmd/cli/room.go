@@ -11,11 +11,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/engine"
 	"millrace/meta/placement"
 )
 
 // keepFreeDefault is the level of the alert MillraceDiskFilling.
-const keepFreeDefault percentFlag = 10
+const keepFreeDefault percentFlag = 100 * placement.KeepFree
 
 // ampleBytes is the room of a disk whose size is unknown or does not matter.
 const ampleBytes = 1 << 56
@@ -43,7 +44,12 @@ func addKeepFree(cmd *cobra.Command, p *percentFlag) {
 
 // room returns the bytes that moves may add to a directory.
 func (d *dataDir) room(keepFree percentFlag) int64 {
-	return d.SpareBytes - int64(float64(d.totalBytes)*keepFree.fraction())
+	return d.SpareBytes - d.margin(keepFree)
+}
+
+// margin returns the bytes that must stay spare. With less than the broker's own bound, a copy would never finish.
+func (d *dataDir) margin(keepFree percentFlag) int64 {
+	return max(int64(float64(d.totalBytes)*keepFree.fraction()), (d.heldBytes+d.SpareBytes)/engine.NearlyFullShare)
 }
 
 // roomFlags are the flags of the commands that must find a place for every replica.
@@ -67,18 +73,16 @@ func (pl *planner) roomOf(dir *dataDir, neighbours []*dataDir) int64 {
 		return ampleBytes
 	}
 
-	var held, reclaimable, evictable int64
+	usage := placement.Usage{Spare: dir.SpareBytes}
 	for _, d := range neighbours {
-		held += d.heldBytes
-		reclaimable += d.ReclaimableBytes
-		evictable += d.evictableBytes
+		usage.Held += d.heldBytes
+		usage.Reclaimable += d.ReclaimableBytes
+		usage.Evictable += d.evictableBytes
 	}
-	margin := float64(dir.totalBytes) * pl.keepFree.fraction()
-	if pl.keepFree == 0 { // A tenth of a large disk that others have nearly filled would stop even the smallest move.
-		margin = float64(max(held+reclaimable+dir.SpareBytes, 0)) * keepFreeDefault.fraction()
+	if pl.keepFree == 0 {
+		return usage.Room(usage.Share(placement.KeepFree))
 	}
-	// Deleted files go only after a delay, so they count for the margin alone.
-	return dir.SpareBytes + evictable - max(int64(margin)-reclaimable, 0)
+	return usage.Room(dir.margin(pl.keepFree))
 }
 
 // discountTiered leaves the uploaded records of tiered partitions out of the sizes, since a filling disk evicts those.

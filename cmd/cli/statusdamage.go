@@ -64,6 +64,8 @@ func (c *clusterStatus) adviseOnDamage() {
 			}
 			if r.Full { // The cluster stays healthy, since adding a disk takes a rolling restart.
 				say("Node %d: %s is full. Add space, lower retention.ms or run `millrace topic delete-records`.", n.ID, escape.Text(r.Dir))
+			} else if r.NearlyFull && c.Reassigning > 0 {
+				say("Node %d: %s.", n.ID, nearlyFullAdvice(r.Dir))
 			}
 			for i, d := range r.Damage {
 				c.Healthy = c.Healthy && (d.Lost() || upgrading)
@@ -145,4 +147,8 @@ func (c *clusterStatus) scrubSummary() string {
 		text += fmt.Sprintf(", %d at work and %.0f%% done", running, 100*progress/float64(running))
 	}
 	return fmt.Sprintf("%s; damage since the nodes started: %d found, %d repaired", text, found, repaired)
+}
+
+func nearlyFullAdvice(dir string) string {
+	return escape.Text(dir) + " is nearly full, so copies to it wait: add space, or run `millrace cluster balance --cancel`"
 }

@@ -127,6 +127,9 @@ func (s *session) dueElections(ctx context.Context, names []string, f electFlags
 	}
 	due = slices.DeleteFunc(due, func(p partitionView) bool {
 		selected := len(f.partitions) == 0 || slices.Contains(f.partitions, p.Partition)
+		if !f.unclean && v.inMaintenance(p.Replicas[0]) {
+			return true
+		}
 		return !selected || p.Leader == p.Replicas[0] || f.unclean && p.Leader >= 0
 	})
 	var replicas []replicaName

@@ -39,7 +39,7 @@ func (a *App) setReplicationFactor(ctx context.Context, s *session, names []stri
 		}
 		if len(pl.Replicas(i)) < int(f.factor) {
 			return nil, fmt.Errorf("topic %s: there are brokers for only %s, not %d; "+
-				"start or add nodes (`millrace cluster status`), and check cordoned.log.dirs",
+				"start or add nodes (`millrace cluster status`), end any maintenance, and check cordoned.log.dirs",
 				p.Topic, count(int64(len(pl.Replicas(i))), "replica"), f.factor)
 		}
 		if p.Partition == 0 {

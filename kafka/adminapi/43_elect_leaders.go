@@ -21,7 +21,16 @@ const (
 func (s *Service) ElectLeaders(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.ElectLeadersRequest)
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
-	elect, needed := s.node.ElectPreferred, func(p *cluster.Partition) bool { return p.Leader != p.Replicas[0] }
+	if field, ok := call.Tagged(&req.UnknownTags, MaintenanceTag); ok {
+		s.changeMaintenance(r, field, resp)
+		return resp
+	}
+
+	image := s.node.Image()
+	elect := s.node.ElectPreferred
+	needed := func(p *cluster.Partition) bool {
+		return p.Leader != p.Replicas[0] && !image.InMaintenance(p.Replicas[0])
+	}
 	switch req.ElectionType {
 	case electionPreferred:
 	case electionUnclean:
@@ -30,7 +39,6 @@ func (s *Service) ElectLeaders(r *call.Request) kmsg.Response {
 		resp.ErrorCode = errcode.InvalidRequest
 		return resp
 	}
-	image := s.node.Image()
 	if req.Topics == nil {
 		for topic, partitions := range partitionsWhere(image, needed) {
 			req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: partitions})

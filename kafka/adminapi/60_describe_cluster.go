@@ -29,9 +29,11 @@ const TagUnprotected = 10_000
 
 // These private tags of a request ask for a report by node id, which the response then holds as JSON under the same tag.
 const (
-	TagFindings = 10_001 // health.Monitor.AllFindings
-	TagUnserved = 10_002 // node.Node.AllUnserved
-	TagRooms    = 10_003 // node.Node.Rooms
+	TagFindings    = 10_001 // health.Monitor.AllFindings
+	TagUnserved    = 10_002 // node.Node.AllUnserved
+	TagRooms       = 10_003 // node.Node.Rooms
+	TagMaintenance = 10_004 // node.Node.AllMaintenance
+	TagHealing     = 10_005 // healing.Service.Status, under the id of the controller
 )
 
 // DescribeCluster lists the brokers with their addresses for the listener that the client connected to.
@@ -85,6 +87,11 @@ func (s *Service) clusterReport(tag uint32) func() any {
 		return func() any { return s.node.AllUnserved(context.Background()) }
 	case TagRooms:
 		return func() any { return s.node.Rooms(context.Background()) }
+	case TagMaintenance:
+		return func() any { return s.node.AllMaintenance(context.Background()) }
+	case TagHealing:
+		id := s.node.ControllerID()
+		return func() any { return map[int32]any{id: s.node.Healing.Status(context.Background(), id)} }
 	}
 	return nil
 }

@@ -14,12 +14,12 @@ import (
 // the response it holds the big-endian integers of a DirectoryLoad in each directory, and of a ReplicaLoad in each partition.
 const LoadTag = 0x4D4C
 
-// fileSystemTag accompanies LoadTag in a directory. It holds a hash of engine.Store.FileSystem.
-const fileSystemTag = 0x4D46
+// FileSystemTag accompanies LoadTag in a directory. It holds a hash of engine.Store.FileSystem.
+const FileSystemTag = 0x4D46
 
 // FileSystem returns a name that is equal for directories that share their space, even on different brokers, or "" if unknown.
 func FileSystem(tags *kmsg.Tags) string {
-	field, _ := call.Tagged(tags, fileSystemTag)
+	field, _ := call.Tagged(tags, FileSystemTag)
 	return string(field)
 }
 
@@ -39,7 +39,7 @@ func setDirectoryLoad(tags *kmsg.Tags, store *engine.Store) {
 	}
 	if name := store.FileSystem(); name != "" {
 		hash := sha256.Sum256([]byte(name))
-		tags.Set(fileSystemTag, hash[:])
+		tags.Set(FileSystemTag, hash[:])
 	}
 }
 

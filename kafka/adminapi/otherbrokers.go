@@ -40,6 +40,14 @@ func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) 
 	if err := s.node.Config.CheckAuditLevel(current, next); err != nil {
 		return err
 	}
+	if name := config.OfHealing(next); name != "" {
+		if id != cluster.AllBrokers {
+			return fmt.Errorf("%s applies to the whole cluster: set it with `millrace config set brokers`", name)
+		}
+		if err := s.node.Image().Require(cluster.LevelHealing, name); err != nil {
+			return err
+		}
+	}
 	if id == s.node.ID || id == cluster.AllBrokers {
 		now := s.node.Settings()
 		static, changed := s.node.Config, now.With(id == cluster.AllBrokers, next)

@@ -36,7 +36,7 @@ func (d *draft) disqualify(id int32) {
 }
 
 // elect picks the first in-sync replica, or else the first live eligible one. If there is neither, the controller must compare
-// logs (see ElectLeaders), unless the partition has only one replica.
+// logs (see ElectLeaders), unless the partition has only one replica. A broker in maintenance is the last choice.
 func (d *draft) elect() {
 	candidates := within(d.Replicas, d.ISR)
 	if len(candidates) == 0 {
@@ -45,8 +45,8 @@ func (d *draft) elect() {
 	}
 	d.Leader = NoLeader
 	if len(candidates) > 0 {
-		d.Leader = candidates[0]
-		d.setISR(union(d.ISR, candidates[:1]))
+		d.Leader = d.image.leaderAmong(candidates)
+		d.setISR(union(d.ISR, []int32{d.Leader}))
 	}
 }
 
@@ -59,7 +59,7 @@ func (d *draft) settle() {
 	if !d.UnderMinISR(d.minISR) {
 		d.transition.elr = nil
 	}
-	if preferred := d.Replicas[0]; preferred == d.Leader || !slices.Contains(d.ISR, preferred) {
+	if preferred := d.Replicas[0]; preferred == d.Leader || !slices.Contains(d.ISR, preferred) || d.image.InMaintenance(preferred) {
 		d.transition.prefer = false
 	}
 	d.ISR = within(d.Replicas, d.ISR)
@@ -67,6 +67,9 @@ func (d *draft) settle() {
 
 func (d *draft) equal(p *Partition) bool {
 	a, b := d.transition, p.pending()
+	if d.Pinned != p.Pinned || a.automatic != b.automatic {
+		return false
+	}
 	return equalPartitions(&d.Partition, p) && a.prefer == b.prefer && a.rate == b.rate && slices.Equal(a.elr, b.elr) &&
 		slices.Equal(a.lastKnown, b.lastKnown) && slices.Equal(a.from, b.from) && slices.Equal(a.to, b.to)
 }

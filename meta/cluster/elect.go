@@ -32,6 +32,8 @@ func prefer(d *draft) Outcome {
 		return Outcome{ErrElectionNotNeeded, fmt.Sprintf("the preferred replica, broker %d, already leads", preferred)}
 	case !slices.Contains(d.ISR, preferred):
 		return Outcome{ErrPreferredUnavailable, fmt.Sprintf("the preferred replica, broker %d, is not in the ISR", preferred)}
+	case d.image.InMaintenance(preferred):
+		return Outcome{ErrPreferredUnavailable, fmt.Sprintf("the preferred replica, broker %d, is in maintenance", preferred)}
 	}
 	d.transition.prefer = true
 	return Outcome{}

@@ -51,6 +51,9 @@ const (
 	kindForgetTier byte = 24
 	// From LevelMoveRate on.
 	kindReassignThrottled byte = 35
+	// From LevelHealing on.
+	kindSetMaintenance byte = 36
+	kindHeal           byte = 37
 )
 
 // commandVersion is the version of every command so far.
@@ -97,6 +100,8 @@ var commandKinds = map[byte]commandKind{
 	kindNoteMirror:          parsedBy(parseNoteMirror),
 	kindSyncMirrorAccess:    parsedBy(parseSyncMirrorAccess),
 	kindReassignThrottled:   parsedBy(parseReassignThrottled),
+	kindSetMaintenance:      parsedBy(parseSetMaintenance),
+	kindHeal:                parsedBy(parseHeal),
 }
 
 // AppendCommand implements Command.

@@ -213,7 +213,7 @@ func TestN44ElectLeaders(t *testing.T) {
 	m.unfence(1)
 	m.do(m.alterISR(2, 1), OK)
 	m.do(prefer, OK)
-	m.do(m.alterISR(m.partition().Successor(1)), OK)
+	m.do(m.alterISR(m.partition().Successor(m.Image(), 1)), OK)
 	m.expect("leader 1 epoch 2 of [1 2] ISR [1 2] ELR []")
 	m.fence(1, 2)
 	m.do(m.election(2), ErrNoEligibleLeader)

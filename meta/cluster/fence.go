@@ -93,7 +93,12 @@ func (c UnfenceBrokers) AppendCommand(dst []byte) []byte {
 func parseUnfenceBrokers(r *reader) UnfenceBrokers { return UnfenceBrokers{readList(r, 2, r.session)} }
 
 func (c UnfenceBrokers) apply(t *transaction) []byte {
-	result := each(c.Brokers, func(s Session) Outcome { return t.editBroker(s, func(b *Broker) { b.Fenced = b.Stopped }) })
+	result := each(c.Brokers, func(s Session) Outcome {
+		return t.editBroker(s, func(b *Broker) {
+			b.Fenced = b.Stopped
+			b.Lost = b.Lost && b.Fenced
+		})
+	})
 	t.settleAll()
 	return result
 }

@@ -33,6 +33,11 @@ type Broker struct {
 	Fenced   bool // Down or unreachable: it leads nothing, is in no ISR, and is hidden from clients.
 	Stopped  bool // It fenced itself for a clean shutdown.
 
+	// Set from LevelHealing on.
+	Maintenance bool // See SetMaintenance.
+	Lost        bool // Self-healing has stopped waiting for it. Its return clears this.
+	Unfilled    bool // It has joined late or was lost, and has not got its share of replicas yet.
+
 	// Set by DeclareProtection.
 	Declared         bool
 	Enforces, Waived config.Protection

@@ -33,6 +33,7 @@ const (
 	LevelKafka3Configs Level = 13                 // the topic configs that Kafka 4 has removed
 	LevelMoveRate            = LevelKafka3Configs // a reassignment carries its throttle
 	LevelRacksFirst          = LevelKafka3Configs // the state machine places replicas in racks that are down
+	LevelHealing             = LevelKafka3Configs // maintenance and self-healing
 
 	LevelMax = LevelKafka3Configs
 )

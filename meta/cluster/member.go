@@ -106,6 +106,12 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	if previous != nil { // Keep these until the new run has opened its listeners.
 		b.Declared, b.Enforces, b.Waived = previous.Declared, previous.Enforces, previous.Waived
 	}
+	if previous != nil {
+		b.Maintenance = previous.Maintenance
+		b.Unfilled = previous.Unfilled
+	} else {
+		b.Unfilled = t.next.Level >= LevelHealing && t.next.partitionCount > 0
+	}
 	// An intact broker that returns before it was fenced stays in its ISRs, because after a restart of the whole cluster the
 	// other brokers may not return.
 	b.Fenced = previous == nil || previous.Fenced

@@ -14,6 +14,7 @@ type Partition struct {
 	Leader         int32
 	LeaderEpoch    int32
 	PartitionEpoch int32 // rises with every change
+	Pinned         bool  // An operator has chosen the replicas, so self-healing moves them only off a lost broker.
 	Replicas       []int32
 	ISR            []int32 // Never contains a fenced broker.
 
@@ -25,6 +26,7 @@ type transition struct {
 	elr, lastKnown []int32
 	from, to       []int32 // the replicas before and after a reassignment
 	rate           int64   // see MoveRate
+	automatic      bool    // see Automatic
 	prefer         bool    // leadership is to move to the first replica
 }
 
@@ -68,6 +70,9 @@ func (p *Partition) Target() []int32 {
 // MoveRate returns the bytes per second to which the reassignment limits its Incoming replicas, or 0 if it sets no limit.
 func (p *Partition) MoveRate() int64 { return p.pending().rate }
 
+// Automatic reports whether self-healing has begun the reassignment in progress.
+func (p *Partition) Automatic() bool { return p.pending().automatic }
+
 // Adding returns the replicas that a reassignment adds.
 func (p *Partition) Adding() []int32 { return without(p.pending().to, p.pending().from...) }
 
@@ -100,12 +105,17 @@ func (p *Partition) UnderMinISR(minISR int) bool {
 
 // Successor returns the in-sync replica to which the leader should hand over with AlterISR, or NoLeader. Planned leader changes
 // go through the leader, since only it can ensure that no acks=1 record is lost.
-func (p *Partition) Successor(minISR int) int32 {
+func (p *Partition) Successor(image *Image, minISR int) int32 {
 	if p.pending().prefer {
 		return p.Replicas[0]
 	}
 	if p.Leader != NoLeader && p.targetReady(minISR) { // Only the leader's own removal is left to do.
-		return within(p.Target(), p.ISR)[0]
+		return image.leaderAmong(within(p.Target(), p.ISR))
+	}
+	if image.InMaintenance(p.Leader) {
+		if heir := image.leaderAmong(p.ISR); !image.InMaintenance(heir) {
+			return heir
+		}
 	}
 	return NoLeader
 }

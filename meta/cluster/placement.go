@@ -203,10 +203,10 @@ func spread(chosen, candidates []*Broker, factor int) []*Broker {
 	return chosen
 }
 
-// newPartition returns a partition led by its first live replica. At least one replica must be live.
+// newPartition returns a partition led by its first live replica that is not in maintenance. At least one replica must be live.
 func (t *transaction) newPartition(replicas []int32) Partition {
 	isr := filter(replicas, t.next.Live)
-	return Partition{Leader: isr[0], Replicas: replicas, ISR: isr}
+	return Partition{Leader: t.next.leaderAmong(isr), Replicas: replicas, ISR: isr}
 }
 
 // checkReplicas validates a manual assignment of one partition. current lists the brokers that hold it now.
@@ -256,6 +256,7 @@ func (t *transaction) assigned(assignments [][]int32, factor int) ([]Partition, 
 				fmt.Sprintf("the manual partition assignment includes a partition whose brokers %v are all down", replicas)}
 		}
 		partitions[i] = t.newPartition(slices.Clone(replicas))
+		partitions[i].Pinned = t.next.Level >= LevelHealing
 	}
 	return partitions, Outcome{}
 }

@@ -181,7 +181,7 @@ func TestN140NewPartitionsUseARackThatIsDown(t *testing.T) {
 				c = c.Avoiding(image, nil)
 			}
 			for _, p := range image.CheckCreateTopics(c)[0].Topic.Partitions {
-				if image.rackCount(p.Replicas) != wantRacks || len(p.ISR) != wantLive || p.Leader != p.Replicas[0] {
+				if image.RackCount(p.Replicas) != wantRacks || len(p.ISR) != wantLive || p.Leader != p.Replicas[0] {
 					t.Fatalf("%s without %v at level %d: %+v", layout, down, image.Level, p)
 				}
 			}

@@ -56,7 +56,13 @@ func parseReassignThrottled(r *reader) ReassignPartitions {
 
 func (c ReassignPartitions) apply(t *transaction) []byte {
 	return each(c.Reassignments, func(r Reassignment) Outcome {
-		return t.edit(r.ID, func(d *draft) Outcome { return d.reassign(r.Replicas, c.KeepFactor, c.Rate) })
+		return t.edit(r.ID, func(d *draft) Outcome {
+			outcome := d.reassign(r.Replicas, c.KeepFactor, c.Rate)
+			if !outcome.Failed() {
+				t.pin(d)
+			}
+			return outcome
+		})
 	})
 }
 
@@ -104,5 +110,6 @@ func (d *draft) finishReassignment() {
 	t.elr, t.lastKnown = within(t.elr, t.to), within(t.lastKnown, t.to)
 	t.from, t.to = nil, nil
 	t.rate = 0
+	t.automatic = false
 	d.newEpoch = d.newEpoch || len(removing) > 0
 }

@@ -31,7 +31,7 @@ func TestN47RemovedReplicaEndsTheEpoch(t *testing.T) {
 
 	m.do(reassignment(3), OK) // The leader is removed only by a handover.
 	m.expect("leader 1 epoch 1 of [3 1] ISR [3 1] ELR []")
-	m.do(m.alterISR(m.partition().Successor(1)), OK)
+	m.do(m.alterISR(m.partition().Successor(m.Image(), 1)), OK)
 	m.expect("leader 3 epoch 2 of [3] ISR [3] ELR []")
 }
 

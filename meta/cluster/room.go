@@ -105,7 +105,7 @@ func (i *Image) placedAvoiding(topic *Topic, first int, full []int32) (assignmen
 	}
 
 	for at, p := range partitions {
-		if len(p.ISR) < len(usual[at].ISR) || i.rackCount(p.Replicas) < i.rackCount(usual[at].Replicas) {
+		if len(p.ISR) < len(usual[at].ISR) || i.RackCount(p.Replicas) < i.RackCount(usual[at].Replicas) {
 			return nil
 		}
 		assignments = append(assignments, p.Replicas)
@@ -113,10 +113,14 @@ func (i *Image) placedAvoiding(topic *Topic, first int, full []int32) (assignmen
 	return assignments
 }
 
-func (i *Image) rackCount(replicas []int32) int {
+// RackCount counts the racks of some brokers. One that has no rack or is not registered counts as a rack of its own.
+func (i *Image) RackCount(replicas []int32) int {
 	brokers := make([]*Broker, len(replicas))
 	for at, id := range replicas {
 		brokers[at] = i.Broker(id)
+		if brokers[at] == nil {
+			brokers[at] = new(Broker)
+		}
 	}
 	return countRacks(brokers)
 }

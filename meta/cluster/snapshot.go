@@ -38,6 +38,9 @@ func appendImage(dst []byte, i *Image) []byte {
 	if i.Level >= LevelMirror {
 		dst = appendMirror(dst, i)
 	}
+	if i.Level >= LevelHealing {
+		dst = appendHealing(dst, i)
+	}
 	return dst
 }
 
@@ -135,10 +138,14 @@ func parseImage(src []byte) (*Image, error) {
 	if t.next.Level >= LevelMirror {
 		r.mirror(&t.next)
 	}
+	image := t.commit().Image // Only a committed image lists its topics.
+	if image.Level >= LevelHealing {
+		r.healing(image)
+	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)
 	}
-	return t.commit().Image, nil
+	return image, nil
 }
 
 func (r *reader) groupConfigs(i *Image) {
@@ -175,6 +182,7 @@ func appendReplication(dst []byte, i *Image) []byte {
 		dst = fields.AppendBool(appendInts(appendInts(dst, t.from), t.to), t.prefer)
 		if i.Level >= LevelMoveRate && p.Reassigning() {
 			dst = binary.AppendVarint(dst, t.rate)
+			dst = fields.AppendBool(dst, t.automatic)
 		}
 		return dst
 	})
@@ -198,6 +206,7 @@ func (r *reader) replication(i *Image) {
 		p.transition = &transition{elr: r.ints(), lastKnown: r.ints(), from: r.ints(), to: r.ints(), prefer: r.Bool()}
 		if i.Level >= LevelMoveRate && p.Reassigning() {
 			p.transition.rate = r.Varint()
+			p.transition.automatic = r.Bool()
 		}
 	}
 }

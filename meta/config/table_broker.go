@@ -12,6 +12,7 @@ func brokerTable() []*Definition {
 	var list []*Definition
 	list = append(list, brokerIdentity()...)
 	list = append(list, brokerCluster()...)
+	list = append(list, brokerHealing()...)
 	list = append(list, brokerMQTT()...)
 	list = append(list, brokerTopics()...)
 	list = append(list, brokerNetwork()...)

@@ -58,7 +58,7 @@ func (r *Rebalancer) Due(image *cluster.Image, now time.Duration) (ids []model.S
 func (r *Rebalancer) misplaced(image *cluster.Image, now time.Duration) (ids []model.ShardID) {
 	for topic := range image.Topics {
 		for i, p := range topic.Partitions {
-			if first := p.Replicas[0]; first != p.Leader && slices.Contains(p.ISR, first) && !p.Reassigning() &&
+			if first := p.Replicas[0]; first != p.Leader && slices.Contains(p.ISR, first) && !p.Reassigning() && !image.InMaintenance(first) &&
 				now-r.liveSince[image.Broker(first).Session()] >= min(stableFor, r.interval) {
 				ids = append(ids, model.ShardID{Topic: topic.ID, Partition: int32(i)})
 			}

@@ -12,8 +12,8 @@ import (
 func (p *Plan) Balance() (rest Shortage) {
 	if len(p.open) > 0 {
 		order := p.smallFirst()
-		p.balanceReplicas(order)
-		rest = p.shortageOf(func() { p.balanceReplicas(order) })
+		p.balanceReplicas(order, p.open)
+		rest = p.shortageOf(func() { p.balanceReplicas(order, p.open) })
 	}
 	p.balanceLeaders()
 	return rest
@@ -38,20 +38,24 @@ func (p *Plan) shortageOf(step func()) Shortage {
 	return short
 }
 
-// smallFirst orders the partitions by size. Only the order of magnitude above 64 MiB counts, so that the plan is stable while
+// smallFirst orders the movable partitions by size. Only the order of magnitude above 64 MiB counts, so that the plan is stable while
 // partitions grow.
 func (p *Plan) smallFirst() []*partition {
 	var byMagnitude [64][]*partition
 	for i := range p.partitions {
+		if p.partitions[i].Fixed {
+			continue
+		}
 		magnitude := bits.Len64(uint64(p.partitions[i].Bytes) >> 26)
 		byMagnitude[magnitude] = append(byMagnitude[magnitude], &p.partitions[i])
 	}
 	return slices.Concat(byMagnitude[:]...)
 }
 
-func (p *Plan) balanceReplicas(order []*partition) {
+// balanceReplicas spreads partitions over the racks, and then evens out the counts by moves to the receivers.
+func (p *Plan) balanceReplicas(order []*partition, receivers []*broker) {
 	sharesRack := func(r *replica) bool { return r.rackMates(r.disk.broker) > 0 }
-	targets := p.targets(math.MaxInt)
+	targets := p.targets(p.open, math.MaxInt)
 	for _, part := range order {
 		for p.improve(part, targets, sharesRack, func(_, _ *broker) bool { return false }) != nil {
 		}
@@ -66,7 +70,7 @@ func (p *Plan) balanceReplicas(order []*partition) {
 	// load cannot be reached.
 	for _, bound := range []struct{ above, below int }{{ceiling, floor}, {floor, ceiling}, {0, total}} {
 		for _, topicGap := range []int32{2, 1, math.MinInt32} {
-			for p.evenOut(order, bound.above, bound.below, topicGap) {
+			for p.evenOut(order, receivers, bound.above, bound.below, topicGap) {
 			}
 		}
 	}
@@ -74,13 +78,13 @@ func (p *Plan) balanceReplicas(order []*partition) {
 
 // evenOut visits each partition once, and moves replicas from brokers with more than above to those with fewer than below, if
 // these have at least topicGap fewer of the topic. It reports whether it moved any.
-func (p *Plan) evenOut(order []*partition, above, below int, topicGap int32) (moved bool) {
+func (p *Plan) evenOut(order []*partition, receivers []*broker, above, below int, topicGap int32) (moved bool) {
 	byCount := func(a, b *broker) int { return a.replicas - b.replicas }
 	above = max(above, slices.MinFunc(p.open, byCount).replicas+1)
 	below = min(below, slices.MaxFunc(p.open, byCount).replicas-1)
 	surplus := func(r *replica) bool { return r.disk.broker.replicas > above }
 
-	targets := p.targets(below)
+	targets := p.targets(receivers, below)
 	for _, part := range order {
 		if len(targets) == 0 {
 			break
@@ -92,7 +96,7 @@ func (p *Plan) evenOut(order []*partition, above, below int, topicGap int32) (mo
 		if to := p.improve(part, targets, surplus, wanted); to != nil {
 			moved = true
 			if to.replicas >= below {
-				targets = p.targets(below)
+				targets = p.targets(receivers, below)
 			}
 		}
 	}
@@ -105,9 +109,9 @@ type target struct {
 	roomMax int64 // of any of their disks, when they were listed
 }
 
-// targets lists the open brokers that have fewer replicas than below, and memory for another.
-func (p *Plan) targets(below int) (targets []target) {
-	for _, b := range p.open {
+// targets lists the brokers that have fewer replicas than below, and memory for another.
+func (p *Plan) targets(brokers []*broker, below int) (targets []target) {
+	for _, b := range brokers {
 		if b.replicas >= below || (!p.unlimited && !b.affords(new(replica))) {
 			continue
 		}

@@ -27,6 +27,9 @@ func (p *Plan) Evacuate(ids ...int32) Shortage {
 	var vacancies []vacancy
 	for i := range p.partitions {
 		part := &p.partitions[i]
+		if part.Fixed {
+			continue
+		}
 		racks := p.rackCount(part)
 		spare := p.spareBrokers(part)
 		for _, r := range slices.Clone(part.replicas) {

@@ -43,6 +43,7 @@ type Partition struct {
 	ISR, ELR []int32
 	Bytes    int64 // what a new replica needs on its disk
 	Traffic  Traffic
+	Fixed    bool // Evacuate, Balance and Fill move none of its replicas.
 }
 
 // Traffic is the bytes per second that a partition gets from producers and sends to consumers.

@@ -1,6 +1,10 @@
 package placement
 
-import "slices"
+import (
+	"slices"
+
+	"millrace/meta/cluster"
+)
 
 // Racks judges how partitions are spread, without the cost of a Plan.
 type Racks struct {
@@ -28,6 +32,19 @@ func NewRacks(brokers []Broker, closed []int32) *Racks {
 		}
 	}
 	return racks
+}
+
+// RacksOf includes fenced brokers unless they are lost, so that a restart changes no verdict.
+func RacksOf(image *cluster.Image) *Racks {
+	var brokers []Broker
+	var closed []int32
+	for _, b := range image.Brokers() {
+		brokers = append(brokers, Broker{ID: b.NodeID, Rack: b.Rack})
+		if b.Cordoned || b.Lost {
+			closed = append(closed, b.NodeID)
+		}
+	}
+	return NewRacks(brokers, closed)
 }
 
 // TooFew reports whether Plan.Balance, given room, would spread these replicas over more racks.

@@ -35,6 +35,8 @@ type Options struct {
 	Pasts    map[model.ShardID]controller.Past // of the replicas that did not register as intact; may be empty
 	// Diskless, if set, reports whether the broker has lost all storage for records while its Raft log works.
 	Diskless func() bool
+	// Heal, if set, runs during each term as the controller. The commands of its client have no effect in another term.
+	Heal func(context.Context, *cluster.Client)
 }
 
 // Agent is one broker's part in the control plane. It is safe for concurrent use.

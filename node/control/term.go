@@ -61,6 +61,10 @@ func (t *term) run() {
 		a.workers.Go(func() { t.probe(b.Session()) })
 	}
 	a.workers.Go(t.runElections)
+	a.workers.Go(t.yieldInMaintenance)
+	if a.o.Heal != nil {
+		a.workers.Go(func() { a.o.Heal(t.ctx, t.client) })
+	}
 	began, tick := a.now(), time.NewTicker(reviewEvery)
 	defer tick.Stop()
 	for {

@@ -43,7 +43,7 @@ func (l *Leader) ReadLimit() int64 {
 
 // reviewHandover starts or ends a handover as needed, and returns the broker that should lead now.
 func (l *Leader) reviewHandover(now time.Duration) int32 {
-	h, successor := &l.handover, l.state.Successor(l.minISR)
+	h, successor := &l.handover, l.successor
 	if heir := l.heir(); heir != cluster.NoLeader {
 		successor = heir
 	}

@@ -42,6 +42,7 @@ type Leader struct {
 
 	state     cluster.Partition
 	minISR    int
+	successor int32 // see cluster.Partition.Successor
 	followers []*Progress
 	proposed  *cluster.ISRChange // may take effect until the partition epoch rises
 	handover  handover
@@ -61,6 +62,7 @@ func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 		l.proposed = nil
 	}
 	l.state, l.minISR = *state, image.MinISR(topic)
+	l.successor = state.Successor(image, l.minISR)
 	for _, id := range state.Replicas { // a removal would have ended the epoch
 		if id != state.Leader && l.Follower(id) == nil {
 			l.followers = append(l.followers, &Progress{

@@ -219,7 +219,7 @@ func (w *world) handoverCheck(n *node) func(*cluster.Image) {
 // inSync reports whether the partition has a leader, a full ISR and no move under way.
 func (w *world) inSync() bool {
 	p := w.partition()
-	return len(p.ISR) == len(p.Replicas) && !p.Reassigning() && len(p.ELR()) == 0 && p.Successor(1) == cluster.NoLeader
+	return len(p.ISR) == len(p.Replicas) && !p.Reassigning() && len(p.ELR()) == 0 && p.Successor(new(cluster.Image), 1) == cluster.NoLeader
 }
 
 func (w *world) converged() bool {

@@ -28,6 +28,7 @@ type Node struct {
 	State         State   `json:"state"`
 	Version       string  `json:"version"`
 	UptimeSeconds float64 `json:"uptime_seconds"` // At the end of the window.
+	Maintenance   bool    `json:"maintenance,omitempty"`
 
 	// These count partitions in the cluster state at the end of the window.
 	Leaders          int `json:"leaders"`

@@ -93,6 +93,9 @@ func (a *analysis) unevenLeaders() []Finding {
 	if len(a.measured) < max(len(a.sample.Nodes), 2) || len(a.restarting()) > 0 {
 		return nil
 	}
+	if slices.ContainsFunc(a.measured, func(n *Node) bool { return n.Maintenance }) {
+		return nil
+	}
 	byRate := func(x, y *Node) int { return cmp.Compare(x.producedRate(), y.producedRate()) }
 	most, least := slices.MaxFunc(a.measured, byRate), slices.MinFunc(a.measured, byRate)
 	rate, mean := most.producedRate(), a.meanProducedRate()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/adminapi"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 	"millrace/test/lab"
@@ -22,6 +23,11 @@ func (s *simulation) operatorFaults() []fault {
 		{"preferred leaders", 0, func(n *bt.Node) func() {
 			s.ask(n, kmsg.NewPtrElectLeadersRequest())
 			return func() {}
+		}},
+		{"maintenance", needsPeers, func(n *bt.Node) func() {
+			s.setMaintenance(n, true)
+			s.repairs = append(s.repairs, func() { s.Await("the maintenance ends", func() bool { return s.setMaintenance(n, false) }) })
+			return func() { s.setMaintenance(n, false) }
 		}},
 		{"hasty rolling restart", needsAllNodes, func(*bt.Node) func() {
 			for _, i := range rand.Perm(len(s.Nodes)) {
@@ -41,6 +47,14 @@ func (s *simulation) operatorFaults() []fault {
 }
 
 const removal = "removal"
+
+// setMaintenance reports whether the change is confirmed.
+func (s *simulation) setMaintenance(n *bt.Node, on bool) bool {
+	req := &kmsg.ElectLeadersRequest{Topics: []kmsg.ElectLeadersRequestTopic{}, TimeoutMillis: 2000}
+	req.UnknownTags.Set(adminapi.MaintenanceTag, fmt.Appendf(nil, `{"node_id": %d, "on": %t}`, n.ID, on))
+	resp, _ := s.ask(bt.Pick(s.Nodes...), req).(*kmsg.ElectLeadersResponse)
+	return resp != nil && resp.ErrorCode == bt.ErrNone
+}
 
 // ownTopics leaves out those of a mirror's source, and those that the brokers have created.
 func (s *simulation) ownTopics() []*checker.Workload {

@@ -27,6 +27,7 @@ func (s *simulation) drawSettings() {
 	for _, n := range s.Nodes {
 		n.Settings["millrace.cache.bytes"] = bt.Pick("0", "1048576", "1048576", "65536", "67108864")
 	}
+	s.drawHealing()
 	s.drawTuning()
 }
 

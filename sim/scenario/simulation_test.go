@@ -121,7 +121,11 @@ func TestRandomFaults(t *testing.T) {
 		stopRetentionAudits()
 		s.phase("recovery")
 		s.recover()
-		if lasting := s.chosen(s.lastingFaults()); len(lasting) > 0 && (rand.IntN(3) == 0 || len(s.run.Faults) == 0) {
+		if healing := s.healingFaults(); len(healing) > 0 {
+			s.phase("self-healing")
+			s.outlast(healing[0])
+			s.recover()
+		} else if lasting := s.chosen(s.lastingFaults()); len(lasting) > 0 && (rand.IntN(3) == 0 || len(s.run.Faults) == 0) {
 			s.phase("a lasting fault")
 			s.outlast(bt.Pick(lasting...))
 			s.recover()

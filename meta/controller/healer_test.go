@@ -1,0 +1,278 @@
+package controller
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+const replicaBytes = 1e6
+
+// ward is a cluster under a healer. Its copies take one step.
+type ward struct {
+	testing.TB
+	*cluster.Machine
+	healer   Healer
+	settings config.Healing
+	now      time.Duration
+	adjust   func(id int32, r *Report)
+	frozen   bool // No copy finishes.
+
+	moves []Move
+	notes string
+}
+
+// newWard has a broker for each letter of racks, and a topic of three replicas.
+func newWard(t testing.TB, racks string, partitions int32) *ward {
+	w := &ward{TB: t, Machine: cluster.NewMachine(), settings: config.Healing{Enabled: true, Delay: 5 * time.Minute}}
+	for i, rack := range racks {
+		w.start(int32(i+1), strings.TrimSpace(string(rack)))
+	}
+	w.apply(cluster.CreateTopics{Topics: []cluster.NewTopic{{Name: "t", ID: topicID, Partitions: partitions, ReplicationFactor: 3}}})
+	return w
+}
+
+func (w *ward) apply(c cluster.Command) {
+	if _, err := w.Apply(c.AppendCommand(nil)); err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *ward) session(id int32) []cluster.Session {
+	return []cluster.Session{w.Image().Broker(id).Session()}
+}
+func (w *ward) fence(id int32)                  { w.apply(cluster.FenceBrokers{Brokers: w.session(id)}) }
+func (w *ward) partitions() []cluster.Partition { return w.Image().TopicByID(topicID).Partitions }
+
+func shard(i int) model.ShardID { return model.ShardID{Topic: topicID, Partition: int32(i)} }
+
+func (w *ward) start(id int32, rack string) {
+	c := cluster.RegisterMember{RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id, Rack: rack}, LevelMax: cluster.LevelMax, Intact: true}
+	if b := w.Image().Broker(id); b != nil {
+		c.PreviousEpoch, c.Incarnation[0] = b.Epoch, b.Incarnation[0]+1
+	}
+	w.apply(c)
+	w.apply(cluster.UnfenceBrokers{Brokers: w.session(id)})
+}
+
+func (w *ward) assign(i int, replicas ...int32) {
+	w.apply(cluster.ReassignPartitions{Reassignments: []cluster.Reassignment{{ID: shard(i), Replicas: replicas}}})
+}
+
+func (w *ward) survey() Survey {
+	survey := Survey{}
+	for _, b := range w.Image().Brokers() {
+		dir := Directory{Path: "/data", FileSystem: fmt.Sprint(b.NodeID), SpareBytes: 1e12, Replicas: map[string][]Replica{}}
+		for i, p := range w.partitions() {
+			if slices.Contains(p.ISR, b.NodeID) {
+				dir.Replicas["t"] = append(dir.Replicas["t"], Replica{Partition: int32(i), Bytes: replicaBytes})
+			} else if slices.Contains(p.Replicas, b.NodeID) {
+				dir.Replicas["t"] = append(dir.Replicas["t"], Replica{Partition: int32(i)})
+			}
+		}
+		report := Report{Dirs: []Directory{dir}}
+		if w.adjust != nil {
+			w.adjust(b.NodeID, &report)
+		}
+		if !b.Fenced {
+			survey[b.NodeID] = report
+		}
+	}
+	return survey
+}
+
+// run lets some time pass, and keeps the moves of that time and the last notes.
+func (w *ward) run(span time.Duration) {
+	w.moves = nil
+	for end := w.now + span; w.now < end; w.now += 5 * time.Second {
+		d := w.healer.Review(w.Image(), w.settings, w.now, w.survey)
+		command := cluster.Heal{Lost: d.Lost, Filled: d.Filled}
+		for _, m := range d.Moves {
+			command.Moves = append(command.Moves, m.HealingMove)
+			if m.Replicas != nil && (len(m.Replicas) != len(m.From) || w.Image().RackCount(m.Replicas) < w.Image().RackCount(m.From)) {
+				w.Fatalf("a move makes things worse: %+v", m)
+			}
+		}
+		w.apply(command)
+		w.moves = append(w.moves, d.Moves...)
+		w.notes = strings.Join(d.Status.Notes, " ")
+		if !w.frozen {
+			w.catchUp()
+		}
+	}
+}
+
+func (w *ward) catchUp() {
+	for i, p := range w.partitions() {
+		change := cluster.ISRChange{ID: shard(i), PartitionEpoch: p.PartitionEpoch, Leader: p.Leader}
+		for _, id := range except(p.Replicas, p.ISR) {
+			if w.Image().Live(id) {
+				change.Add = append(change.Add, w.session(id)...)
+			}
+		}
+		if successor := p.Successor(w.Image(), 1); successor != cluster.NoLeader {
+			change.Leader = successor
+		}
+		if change.Add != nil || change.Leader != p.Leader {
+			w.apply(cluster.AlterISR{Changes: []cluster.ISRChange{change}})
+		}
+	}
+}
+
+// failOver replaces the healer, and passes the state through a snapshot.
+func (w *ward) failOver() {
+	var snapshot bytes.Buffer
+	w.View().WriteTo(&snapshot)
+	install, err := w.Load(snapshot.Bytes())
+	if err != nil {
+		w.Fatal(err)
+	}
+	install()
+	w.healer = Healer{}
+}
+
+func (w *ward) want(span time.Duration, moves int, note string) {
+	w.Helper()
+	w.run(span)
+	if len(w.moves) != moves || !strings.Contains(w.notes, note) {
+		w.Fatalf("got %d moves and %q, want %d and %q", len(w.moves), w.notes, moves, note)
+	}
+}
+
+func TestHealerReplacesAfterTheDelayAndRefillsAfterAReturn(t *testing.T) {
+	w := newWard(t, "abcab", 12)
+	w.fence(4)
+	w.want(4*time.Minute, 0, "replace the replicas of node 4 in 1m5s")
+	w.want(2*time.Minute, 6, "node 4 have been replaced")
+	w.start(4, "a")
+	w.want(time.Minute, 0, "It will plan moves in 5s")
+	w.want(time.Hour, 6, "")
+}
+
+func TestHealerWaits(t *testing.T) {
+	f := func(note string, adjust func(id int32, r *Report)) {
+		t.Helper()
+		w := newWard(t, "abcab", 12)
+		w.adjust = adjust
+		w.fence(4)
+		w.want(time.Hour, 0, note)
+	}
+	f("nodes 1 and 2 run different releases", func(id int32, r *Report) { r.Version = fmt.Sprint(id) })
+	f("/data of node 1 lacks 2 MB", func(_ int32, r *Report) { r.Dirs[0].SpareBytes = 6 * replicaBytes })
+	f("node 1 has memory for", func(_ int32, r *Report) { r.PartitionLimit = 1 })
+	f("only in fewer racks: 6", func(id int32, r *Report) { r.Dirs[0].Cordoned = id == 1 })
+	f("damaged or being reassigned: 6", func(_ int32, r *Report) {
+		for i := range r.Dirs[0].Replicas["t"] {
+			r.Dirs[0].Replicas["t"][i].Damaged = true
+		}
+	})
+}
+
+func TestHealerTakesTheLeastRedundantFirstAndLeavesTheOffline(t *testing.T) {
+	w := newWard(t, "abcab", 12)
+	w.assign(10, 4)
+	w.assign(11, 4, 3)
+	w.run(time.Minute)
+	w.fence(4)
+	w.run(time.Hour)
+	if w.moves[0].ID != shard(11) || !slices.Equal(w.partitions()[10].Replicas, []int32{4}) {
+		t.Errorf("the first move is %+v, and the offline partition %+v", w.moves[0], w.partitions()[10])
+	}
+}
+
+func TestHealerCancels(t *testing.T) {
+	f := func(reason string, change func(*ward)) {
+		t.Helper()
+		w := newWard(t, "abcab", 12)
+		w.frozen = true
+		w.start(6, "c")
+		w.want(time.Hour, MovesPerBrokerMax, "filling node 6")
+		w.failOver()
+		change(w)
+		w.want(time.Hour, MovesPerBrokerMax, "")
+		if m := w.moves[0]; m.Replicas != nil || !strings.Contains(m.Reason, reason) || takeCensus(w.Image()).replicas[6] > 0 {
+			t.Errorf("got %+v, want a cancellation because of %q", m, reason)
+		}
+	}
+	f("is off", func(w *ward) { w.settings.Enabled = false })
+	f("node 6 is gone", func(w *ward) { w.fence(6) })
+	f("filling up", func(w *ward) { w.adjust = func(_ int32, r *Report) { r.Dirs[0].SpareBytes = replicaBytes } })
+}
+
+func TestHealerKeepsWhatAnOperatorHasAssigned(t *testing.T) {
+	w := newWard(t, "aab", 12)
+	w.assign(0, 1, 2, 3)
+	w.failOver()
+	w.start(4, "c")
+	w.want(time.Hour, 11, "an operator has assigned them: 1")
+
+	// A balance by load may give a new broker a single large partition.
+	w.start(5, "c")
+	w.assign(0, 1, 5, 3)
+	w.want(time.Hour, 0, "")
+}
+
+func TestHealerComesToRestAfterAnyHistory(t *testing.T) {
+	for seed := range uint64(100) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		racks := []string{"abcab", "aab", "    ", "aabbccd"}[seed%4]
+		w := newWard(t, racks, 1+random.Int32N(30))
+		for range 20 {
+			brokers := w.Image().Brokers()
+			b := brokers[random.IntN(len(brokers))]
+			switch random.IntN(8) {
+			case 0:
+				w.start(int32(len(brokers)+1), b.Rack)
+			case 1:
+				w.fence(b.NodeID)
+			case 2:
+				w.failOver()
+			case 3:
+				w.apply(cluster.SetMaintenance{NodeID: b.NodeID, On: random.IntN(3) == 0})
+			default:
+				w.start(b.NodeID, b.Rack)
+			}
+			w.frozen = random.IntN(3) == 0
+			w.run(time.Duration(random.IntN(400)) * time.Second)
+		}
+
+		w.frozen = false
+		w.run(30 * time.Minute)
+		w.failOver()
+		if w.run(10 * time.Minute); len(w.moves) > 0 {
+			t.Fatalf("seed %d still moves: %+v", seed, w.moves)
+		}
+	}
+}
+
+// BenchmarkHealerPlan plans for 100,000 partitions on 30 brokers.
+func BenchmarkHealerPlan(b *testing.B) {
+	for _, name := range []string{"replace", "fill"} {
+		b.Run(name, func(b *testing.B) {
+			w := newWard(b, strings.Repeat("abc", 10), 100_000)
+			if name == "fill" {
+				w.start(31, "a")
+			} else {
+				w.fence(4)
+				w.apply(cluster.Heal{Lost: w.session(4)})
+			}
+			survey := w.survey()
+
+			for b.Loop() {
+				var h Healer
+				h.observe(w.Image(), 0)
+				if d := h.Review(w.Image(), w.settings, time.Hour, func() Survey { return survey }); d.Status.Queued < 9000 {
+					b.Fatalf("the plan is incomplete: %+v", d.Status)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,27 @@
+package placement
+
+import "slices"
+
+// Fill spreads each partition over the racks, and gives some brokers their share of the replicas, as far as those fit. Unlike
+// Balance, it leaves the other brokers as uneven as they are, and changes the preferred leaders only of partitions that move.
+func (p *Plan) Fill(ids []int32) {
+	if len(p.open) == 0 {
+		return
+	}
+	isNew := func(b *broker) bool { return slices.Contains(ids, b.id) }
+	p.balanceReplicas(p.smallFirst(), slices.DeleteFunc(slices.Clone(p.open), func(b *broker) bool { return !isNew(b) }))
+
+	leads := make([]int, len(p.brokers))
+	for _, part := range p.partitions {
+		leads[part.leader.brokerIndex()]++
+	}
+	for _, r := range p.all() {
+		from, to := r.partition.leader.brokerIndex(), r.brokerIndex()
+		arrives := r.disk.broker != r.home.broker
+		if arrives && isNew(r.disk.broker) && leads[from]-leads[to] >= 2 {
+			leads[from]--
+			leads[to]++
+			r.lead()
+		}
+	}
+}

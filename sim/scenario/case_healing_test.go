@@ -1,0 +1,247 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/meta/config"
+	bt "millrace/test/brokertest"
+	"millrace/test/checker"
+	"millrace/test/lab"
+)
+
+const healingDelay = 15 * time.Second
+
+// startHealing starts the nodes in racks a, b, c, a, b and so on, with a topic under load.
+func (s *simulation) startHealing(recordBytes int) *checker.Moving {
+	s.runFor(10 * time.Minute)
+	s.Slowdown = 20
+	inRacks(s.Nodes...)
+	s.StartAll()
+	s.operate("config set brokers %s=true %s=%d", config.SelfHealing, config.SelfHealingDelay, healingDelay.Milliseconds())
+	m := checker.StartMoving(s.Lab, 12, recordBytes)
+	m.AwaitWrites(48)
+	return m
+}
+
+func (s *simulation) try(format string, args ...any) (string, error) {
+	return s.command(append(strings.Fields(fmt.Sprintf(format, args...)), "--broker", bt.Pick(s.running()...).Addr)...)
+}
+
+// operate runs a command that must succeed.
+func (s *simulation) operate(format string, args ...any) string {
+	s.T.Helper()
+	out, err := s.try(format, args...)
+	s.Check(err)
+	return out
+}
+
+func (s *simulation) awaitInStatus(format string, args ...any) {
+	s.T.Helper()
+	text := fmt.Sprintf(format, args...)
+	s.Await("cluster status says "+text, func() bool {
+		time.Sleep(time.Second)
+		out, _ := s.try("cluster status")
+		return strings.Contains(out, text)
+	})
+}
+
+func (s *simulation) addNodeIn(rack string) *bt.Node {
+	n := s.NewNode()
+	n.Settings["broker.rack"] = rack
+	n.Restart(s.T)
+	return n
+}
+
+// wantRest runs a step, and expects no move during it or for a while after.
+func (s *simulation) wantRest(m *checker.Moving, step func()) {
+	s.T.Helper()
+	time.Sleep(time.Second) // All nodes have the latest change.
+	before := m.Placement()
+	step()
+	time.Sleep(2*healingDelay + 5*time.Second)
+	lab.Sees(s.T, "the replicas", before, m.Placement())
+}
+
+func (s *simulation) audited(text string) bool {
+	return slices.ContainsFunc(s.Nodes, func(n *bt.Node) bool { return strings.Contains(n.Log(), text) })
+}
+
+func isMoving(p bt.Partition) bool { return len(p.Replicas) > 3 }
+
+func TestN143MaintenanceLastsThroughRestarts(t *testing.T) {
+	simulate(t, func() int { return bt.Pick(3, 5) }, func(s *simulation) {
+		s.Set("leader.imbalance.check.interval.seconds", "1")
+		m := s.startHealing(100)
+		n := s.Controller(s.T, s.Nodes[0])
+		leads := func() int { return m.Count(func(p bt.Partition) bool { return p.Leader == n.ID }) }
+
+		lab.Sees(s.T, "that it is safe", "true", strings.Contains(s.operate("cluster maintenance begin %d", n.ID), "it is safe to stop it"))
+		s.wantRest(m, func() { s.kill(n) })
+		s.awaitInStatus("It waits, because node %d is down for maintenance.", n.ID)
+		for _, other := range s.running() {
+			other.Stop(s.T)
+		}
+		s.StartAll()
+		m.AwaitRedundancy()
+		s.awaitInStatus("Node %d is in maintenance, and it is safe to stop it.", n.ID)
+		s.operate("topic elect --all")
+		time.Sleep(15 * time.Second)
+		lab.Sees(s.T, "its leaders, and whether it is the controller", "0 false", leads(), s.Controller(s.T, n) == n)
+
+		s.operate("cluster maintenance end %d", n.ID)
+		s.Await("it leads again", func() bool { return leads() > 0 })
+		m.Verify()
+	})
+}
+
+func TestN143NodeInMaintenanceLeadsWhereNoOtherCan(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		n, other := s.Nodes[0], s.Nodes[1]
+		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(1), []int32{n.ID, other.ID})}
+		p.Write(n, "first")
+		s.operate("cluster maintenance begin %d", n.ID)
+		p.Write(other, "second")
+
+		other.Stop(s.T)
+		p.Write(n, "third")
+		out, err := s.try("cluster maintenance begin %d --wait 2s", n.ID)
+		lab.Sees(s.T, "the refusal", "true true", err != nil, strings.Contains(fmt.Sprint(out, err), "must keep running"))
+
+		other.Restart(s.T)
+		p.Write(other, "fourth")
+		lab.Sees(s.T, "the records", "first second third fourth", p.Values(other))
+	})
+}
+
+func TestN144CopyStopsBeforeItsDiskIsFull(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(5 * time.Minute)
+		s.StartAll()
+		target := s.Nodes[2]
+		resident := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(1), []int32{target.ID})}
+		moved := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(1), []int32{1, 2})}
+		for i := range 60 {
+			s.Check(resident.Offer(-1, 900_000))
+			if i < 50 {
+				s.Check(moved.Offer(-1, fillerBytes))
+			}
+		}
+
+		go s.try("topic alter -r 3 --throttle 200kB %s", moved.Topic.Name)
+		s.awaitInStatus("1 reassigning")
+		leaveRoom(3<<20, target)
+		time.Sleep(time.Minute)
+		s.awaitInStatus("is nearly full, so copies to it wait")
+		s.Check(resident.Offer(-1, fillerBytes))
+		lab.Sees(s.T, "MillraceSpaceLow", "false", s.SpaceLow(target))
+
+		target.Disk().SetCapacity(0)
+		moved.AwaitISR(3)
+	})
+}
+
+func TestN145HealingOutlastsItsController(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(5000)
+		s.operate("config set brokers %s=1", config.SelfHealingRate)
+		lost := bt.Pick(s.Nodes...)
+		lost.Stop(s.T) // It passes its vote on, so the quorum can spare the controller too.
+		time.Sleep(rand.N(2 * healingDelay))
+		added := s.addNodeIn(rackOf(lost))
+		s.awaitInStatus("It is replacing the replicas of node %d.", lost.ID)
+
+		// The next controller must not wait for the delay again.
+		s.operate("config set brokers %s=86400000", config.SelfHealingDelay)
+		controller := s.Controller(s.T, added)
+		lab.Sees(s.T, "the audit log", "true", s.audited(fmt.Sprintf("node %d is lost", lost.ID)))
+		s.kill(controller)
+		time.Sleep(rand.N(5 * time.Second))
+		controller.Restart(s.T)
+		s.operate("config delete brokers %s", config.SelfHealingRate)
+		time.Sleep(time.Minute)
+
+		m.AwaitRedundancy(lost)
+		s.Await("the new node is filled", func() bool { time.Sleep(time.Second); return s.audited("node filled") })
+		m.AwaitRedundancy(lost)
+		lab.Sees(s.T, "that the new node has its share", "true", m.On(added) >= 6)
+		s.wantRest(m, func() {})
+		m.Verify()
+	})
+}
+
+func TestN146HealingWaitsWhileItCannotTell(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(100)
+		s.wantRest(m, func() { s.Node(3).Stop(s.T) })
+		s.awaitInStatus("all of rack c is down")
+		s.StartAll()
+		m.AwaitRedundancy()
+
+		s.wantRest(m, func() {
+			s.Node(4).Stop(s.T)
+			s.Node(5).Stop(s.T)
+		})
+		s.awaitInStatus("several nodes are down: [4 5]")
+		s.Node(5).Restart(s.T)
+		m.AwaitRedundancy(s.Node(4))
+		m.Verify()
+	})
+}
+
+func TestN146HealingWithoutRoomSaysSo(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(100_000)
+		m.StopWriting()
+		resident := s.NewPartition(s.Node(1))
+		leaveRoom(2<<20, s.Node(1))
+		s.wantRest(m, func() { s.kill(s.Node(4)) })
+		s.awaitInStatus("The replicas of node 4 do not fit")
+		s.Check(resident.Offer(-1, 1000))
+
+		s.addNodeIn("a")
+		m.AwaitRedundancy(s.Node(4))
+		m.Verify()
+	})
+}
+
+func TestN147HealingComesToRest(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(100)
+		s.NewTopic(s.T, nil, []int32{1, 4})
+		s.wantRest(m, func() {
+			flapping := slices.Repeat([]*bt.Node{s.Node(4)}, 4)
+			for _, n := range append(s.Others(), flapping...) {
+				n.Stop(s.T)
+				time.Sleep(healingDelay / 2)
+				n.Restart(s.T)
+				time.Sleep(time.Second)
+			}
+		})
+		s.awaitInStatus("because an operator has assigned them: 1.")
+		m.Verify()
+	})
+}
+
+func TestN147SwitchingHealingOffCancelsItsMoves(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(20_000)
+		s.operate("config set brokers %s=1", config.SelfHealingRate)
+		before := m.Placement()
+		added := s.addNodeIn("c")
+		s.Await("a move runs", func() bool { time.Sleep(time.Second); return m.Count(isMoving) > 0 })
+		s.awaitInStatus("It is filling node %d.", added.ID)
+
+		s.operate("config set brokers %s=false", config.SelfHealing)
+		s.Await("the moves are taken back", func() bool { return m.Placement() == before })
+		s.Await("the audit log says why", func() bool { return s.audited("self-healing is off") })
+		m.Verify()
+	})
+}

@@ -1,0 +1,61 @@
+//go:build sim
+
+package scenario
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/meta/config"
+	bt "millrace/test/brokertest"
+)
+
+// drawHealing turns self-healing on in half of the seeds. No ordinary fault outlasts its default delay, so the workloads still
+// expect their replicas where they have put them.
+func (s *simulation) drawHealing() {
+	if rand.IntN(2) == 0 {
+		s.Set(config.SelfHealing, "true")
+		s.run.Counts["seeds with self-healing"]++
+	}
+}
+
+// healingFaults are lasting faults, for the clusters that have a node to spare.
+func (s *simulation) healingFaults() []fault {
+	if s.Nodes[0].Settings[config.SelfHealing] == "" || len(s.Nodes) < 4 || s.Unreplicated || s.latent {
+		return nil
+	}
+	return s.chosen([]fault{{"loss until all its replicas are replaced", needsNode, s.loseUntilReplaced}})
+}
+
+func (s *simulation) loseUntilReplaced(n *bt.Node) (end func()) {
+	s.repairs, s.latent = append(s.repairs, s.restoreAssignments), true
+	s.setHealing(config.SelfHealingDelay, "5000")
+	s.kill(n)
+
+	rack := n.Settings["broker.rack"]
+	replaceable := slices.ContainsFunc(s.Others(n), func(other *bt.Node) bool { return other.Settings["broker.rack"] == rack })
+	for _, w := range s.ownTopics() {
+		s.Await("the lost node's replicas are replaced", func() bool {
+			time.Sleep(time.Second)
+			return !replaceable || !slices.ContainsFunc(s.describe(w.Topic.Name).Partitions, func(p bt.Partition) bool {
+				return slices.Contains(p.Replicas, n.ID) || len(p.ISR) < len(w.Replicas[p.Partition])
+			})
+		})
+	}
+	return func() {
+		s.setHealing(config.SelfHealing, "false") // Later phases expect replicas to stay where they are.
+		n.Spawn(s.T)
+	}
+}
+
+func (s *simulation) setHealing(name, value string) {
+	req := bt.AlterTopicRequest("", bt.Change(name, int8(kmsg.IncrementalAlterConfigOpSet), &value))
+	req.Resources[0].ResourceType = kmsg.ConfigResourceTypeBroker
+	s.Await(name+" is set", func() bool {
+		resp, _ := s.ask(bt.Pick(s.running()...), req).(*kmsg.IncrementalAlterConfigsResponse)
+		return resp != nil && resp.Resources[0].ErrorCode == bt.ErrNone
+	})
+}
