@@ -26,6 +26,7 @@ type cluster struct {
 
 	dir                 string
 	nodes               []*peer.Process // nil while stopped
+	lateNodes           int             // see rig
 	volumes             []*volume.Volume
 	delay               *delayLine
 	topics              int
@@ -33,6 +34,8 @@ type cluster struct {
 }
 
 func (c *cluster) node(id int32) *peer.Process { return c.nodes[id-1] }
+
+func (c *cluster) founders() []*peer.Process { return c.nodes[:len(c.nodes)-c.lateNodes] }
 
 // next returns the node after id in a ring of three.
 func next(id int32) int32 { return id%3 + 1 }
@@ -98,7 +101,10 @@ func (c *cluster) prepare(ctx context.Context, r rig) (err error) {
 	}
 	if c.system == single || r.oneNode {
 		count = 1
+	} else if r.racks != "" {
+		count = len(r.racks)
 	}
+	c.lateNodes = r.lateNodes
 	if c.dir, err = os.MkdirTemp(parent, "millrace-bench-cluster-"); err != nil {
 		return err
 	}
@@ -113,6 +119,8 @@ func (c *cluster) prepare(ctx context.Context, r rig) (err error) {
 	if err != nil {
 		return err
 	}
+	spec.Racks = r.racks
+	spec.LateNodes = r.lateNodes
 	if r.delayed {
 		spec.Detour = &peer.Detour{Listen: nearIP, Dial: farIP}
 		if c.delay, err = openDelayLine(ctx, r.roundTrip); err != nil {
@@ -136,7 +144,7 @@ func (c *cluster) prepare(ctx context.Context, r rig) (err error) {
 
 // launch starts the nodes that are down and waits until each node lists all brokers.
 func (c *cluster) launch(ctx context.Context) error {
-	for _, n := range c.nodes {
+	for _, n := range c.founders() {
 		if !n.Alive() {
 			if err := n.Launch(ctx); err != nil {
 				return err
@@ -144,12 +152,12 @@ func (c *cluster) launch(ctx context.Context) error {
 		}
 	}
 	return c.await(ctx, func() error {
-		for i := range c.nodes {
+		for i := range c.founders() {
 			m, err := c.metadata(ctx, int32(i+1))
 			if err != nil {
 				return err
 			}
-			if len(m.Brokers) != len(c.nodes) {
+			if len(m.Brokers) != len(c.founders()) {
 				return fmt.Errorf("node %d lists %d brokers", i+1, len(m.Brokers))
 			}
 		}
@@ -173,7 +181,7 @@ func (c *cluster) stop() {
 }
 
 func (c *cluster) cpuTime() (sum time.Duration, err error) {
-	for _, n := range c.nodes {
+	for _, n := range c.founders() {
 		used, failed := proc.CPUTime(n.PID)
 		sum, err = sum+used, errors.Join(err, failed)
 	}

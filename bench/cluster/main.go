@@ -48,6 +48,9 @@ type rig struct {
 	confined bool // Each node has a volume and a memory limit, whatever the directory is.
 	settings []string
 
+	racks     string // If set, there is a node for each letter.
+	lateNodes int    // The last nodes do not found the cluster, and the row launches them.
+
 	delayed   bool // The nodes reach each other over a delayLine.
 	roundTrip time.Duration
 }
@@ -60,6 +63,8 @@ func (r row) rig() rig {
 		return rig{confined: true}
 	case "saturated":
 		return rig{oneNode: true, confined: true, settings: []string{"log.retention.check.interval.ms=1000", "log.initial.task.delay.ms=1000"}}
+	case "self-healing":
+		return healingRig()
 	case "distant":
 		return rig{delayed: true, roundTrip: distantRoundTrip}
 	case "near":
@@ -94,6 +99,7 @@ func rows() []row {
 		{"fsync", []string{millrace, other}, (*cluster).fsyncs},
 		{"cold-consumer", clusters, (*cluster).coldConsumer},
 		{"cold-replica", []string{millrace, other}, (*cluster).coldReplica},
+		{"self-healing", []string{millrace}, (*cluster).selfHealing},
 		{"saturated", clusters, (*cluster).saturated},
 		{"saturated-wide", clusters, (*cluster).saturatedWide},
 	}
@@ -129,7 +135,7 @@ func parse(args []string) (*options, error) {
 			return nil
 		})
 	}
-	list(&o.rows, "rows", "what to measure; the cold and the saturated rows need root, as do the further rows distant and near", known)
+	list(&o.rows, "rows", "what to measure; self-healing, the cold and the saturated rows need root, as do the further rows distant and near", known)
 	list(&o.systems, "systems", "one millrace node; three, also with default storage and with peer TLS; three of Apache Kafka", o.systems)
 	list(&o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
 	flags.Func("set", "`KEY=VALUE` for the millrace nodes; may be repeated", func(text string) error {
@@ -148,7 +154,7 @@ func parse(args []string) (*options, error) {
 	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
 	flags.IntVar(&o.repeats, "repeats", 1, "repetitions of production and throughput on the same nodes, which saves warming Kafka again")
-	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu, throughput, catchup, distant and near")
+	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu, throughput, catchup, self-healing, distant and near")
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
 	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints, fsync and saturated measure")
 	switch err := flags.Parse(args); {

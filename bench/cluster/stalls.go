@@ -65,7 +65,7 @@ func (t *timeline) report(c *cluster, name string, from, to time.Duration) {
 		share float64
 	}{{"p99", 0.99}, {"p99.9", 0.999}, {"maximum", 1}} {
 		if len(latencies) > 0 {
-			c.report(fmt.Sprintf("1,000 partitions, %s: %s, ms", name, p.name), latencies[int(float64(len(latencies)-1)*p.share)].Seconds()*1000)
+			c.report(fmt.Sprintf("%s: %s, ms", name, p.name), latencies[int(float64(len(latencies)-1)*p.share)].Seconds()*1000)
 		}
 	}
 }
@@ -96,9 +96,9 @@ func (c *cluster) checkpoints(ctx context.Context) error {
 		return c.expireSegments(ctx)
 	})
 	if err == nil {
-		t.report(c, "calm", 0, calmTime)
-		t.report(c, "through checkpoints", 0, c.long)
-		t.report(c, "through retention", c.long, c.long+retentionTime)
+		t.report(c, "1,000 partitions, calm", 0, calmTime)
+		t.report(c, "1,000 partitions, through checkpoints", 0, c.long)
+		t.report(c, "1,000 partitions, through retention", c.long, c.long+retentionTime)
 	}
 	return err
 }
@@ -130,7 +130,7 @@ func (c *cluster) expireSegments(ctx context.Context) error {
 func (c *cluster) fsyncs(ctx context.Context) error {
 	t, err := c.runTimeline(ctx, wideFsyncedPart, c.long, func(context.Context) error { return nil })
 	if err == nil {
-		t.report(c, "fsync on every replica", 0, c.long)
+		t.report(c, "1,000 partitions, fsync on every replica", 0, c.long)
 	}
 	return err
 }

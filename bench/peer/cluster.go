@@ -40,7 +40,7 @@ func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, 
 		peerIP = s.Detour.Dial
 	}
 	if count > 1 {
-		for _, port := range ports[count : 2*count] {
+		for _, port := range ports[count : 2*count-s.LateNodes] {
 			at.peers, at.directoryIDs = append(at.peers, address(peerIP, port)), append(at.directoryIDs, clusterID())
 		}
 	}
@@ -54,6 +54,9 @@ func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, 
 		p.argv, err = s.prepare(ctx, p.dir, at)
 		if err != nil {
 			return nil, fmt.Errorf("prepare node %d of %s: %w", at.id, s.Name, err)
+		}
+		if s.Racks != "" {
+			p.argv = append(p.argv, "--set", "broker.rack="+s.Racks[i:i+1])
 		}
 		nodes = append(nodes, p)
 	}

@@ -40,6 +40,10 @@ type Spec struct {
 	// Detour, if set, is the way by which the nodes of a cluster reach each other. Clients do not take it.
 	Detour *Detour
 
+	// These shape a Cluster of millrace.
+	Racks     string `json:"-"` // a letter for each node, or empty
+	LateNodes int    `json:"-"` // The last nodes join the cluster that the others have founded.
+
 	lacks    []wire.Protocol
 	hasAdmin bool
 	fixed    *fixed // Set for an external broker.
