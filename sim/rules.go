@@ -115,6 +115,8 @@ var rules = append([]rule{
 
 	// Sick nodes.
 	{"a stalled follower leaves early", logSickLinks, "node/replica/isr.go", "l.oddOneOut(f, now)", asFalse},
+	{"a stalled directory frees the budget of requests", script("TestN148HungDirectoryDoesNotKeepTheBudgetOfRequests"),
+		"node/health/disk.go", "m.starved()", asFalse},
 	{"a stalled directory is evacuated", logSickDisks, "node/health/verdict/verdict.go", "d.Evacuated = true",
 		"if !%[2]s { return nil }; %[1]s"},
 	{"a directory that refuses writes gives way", logRefusals, "node/health/writable.go", "d.store.SetUnwritable(d.refusal)", skipped},

@@ -326,6 +326,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	if err != nil {
 		return listenHint(err)
 	}
+	b.node.Health.WatchRequests(func() bool { return server.Metrics().ConnectionsWaiting.Load() > 0 })
 	b.net = server
 	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)

@@ -25,6 +25,7 @@ type disk struct {
 	stalledAt    time.Duration
 	alternatives []int32 // the healthy peers, until shortly after a stall
 	traffic      diskio.Traffic
+	sheds        bool // It refuses appends until its stall ends; see starvesOthersLocked.
 	hasDevice    bool // traffic is that of the block device, not of the store
 
 	writes   verdict.Writes
@@ -109,7 +110,8 @@ func (d *disk) sample(now time.Duration) verdict.Sample {
 // answerWaitingLocked ends the waits of clients for a disk. Responses leave a connection in order, so one request that waits would
 // also hold up those for other directories.
 func (m *Monitor) answerWaitingLocked(d *disk) {
-	refuses := d.Evacuated && d.Stalled
+	d.sheds = d.Stalled && (d.sheds || m.starvesOthersLocked(d))
+	refuses := d.sheds || (d.Evacuated && d.Stalled)
 	d.store.RefuseAppends(refuses)
 	d.store.SetReadsStalled(d.Stalled && d.delay.Read > time.Duration(m.stall))
 	switch {
@@ -119,6 +121,13 @@ func (m *Monitor) answerWaitingLocked(d *disk) {
 		now := time.Now()
 		d.store.AbandonUnwritten(errTimedOut, func(a *engine.Append) bool { return !a.Deadline.IsZero() && now.After(a.Deadline) })
 	}
+}
+
+// starvesOthersLocked reports whether the requests that wait for a disk keep those for other disks from being read. All share one
+// budget. While that has room they may wait, since an error can make a producer send records twice.
+func (m *Monitor) starvesOthersLocked(d *disk) bool {
+	hasSiblings := len(forRecords(m.disks, m.o.StateApart)) > 1
+	return hasSiblings && d.delay.Write > m.stall.Slow() && m.starved != nil && m.starved()
 }
 
 // separateRingsLocked keeps writes that hang in io_uring from holding up those to other disks; see engine.Store.AvoidRings.

@@ -47,6 +47,7 @@ type Monitor struct {
 	mu          sync.Mutex
 	disks       []*disk
 	replication *replication.Replicator // nil until Join, and on a single broker
+	starved     func() bool             // see WatchRequests; nil until then
 	asking      bool                    // a survey of the peers is in progress
 	linksUntil  time.Duration           // when the verdict in links expires
 	links       []int32                 // see replication.Evacuation
@@ -95,6 +96,13 @@ func (m *Monitor) Join(r *replication.Replicator, session cluster.Session, lease
 	controllerQuery.Answer(m.o.RPC, m.answerController)
 	m.workers.Go(m.compareClocks)
 	m.workers.Go(func() { m.watchController(session) })
+}
+
+// WatchRequests tells the monitor how to find out whether clients wait for the memory budget of requests.
+func (m *Monitor) WatchRequests(starved func() bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.starved = starved
 }
 
 // Close stops the monitor. It waits for probes, so call it before the stores are closed.

@@ -176,3 +176,34 @@ func TestWideProduceIsChargedForItsPartitions(t *testing.T) {
 		release()
 	})
 }
+
+func TestN148HungDirectoryDoesNotKeepTheBudgetOfRequests(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		n := s.Nodes[0]
+		sickDir := n.DataDir + "-b"
+		s.Set("log.dirs", n.DataDir+","+sickDir)
+		for _, setting := range smallBudget {
+			name, value, _ := strings.Cut(setting, "=")
+			s.Set(name, value)
+		}
+		s.StartAlone()
+		healthy := lab.WireClient{T: s.T, Node: n, Topic: lab.CreateTopicIn(s.T, n.Broker, n.DataDir, "healthy", nil)}
+		sick := lab.WireClient{T: s.T, Node: n, Topic: lab.CreateTopicIn(s.T, n.Broker, sickDir, "sick", nil)}
+		healthy.Commit()
+		sick.Commit()
+
+		thaw := hang(n, sickDir)
+		for range 100 {
+			req := sick.ProduceRequest(1, bt.BatchOf(strings.Repeat("v", 30_000)))
+			req.TimeoutMillis = 60_000
+			sick.Begin(req)
+		}
+		time.Sleep(time.Second)
+		began := time.Now()
+		healthy.Commit()
+		lab.Sees(s.T, "that the healthy directory waits only for the verdict", "true", time.Since(began) < lab.PauseMax)
+
+		thaw()
+		s.Await("the directory takes writes again", func() bool { return sick.Produce(1, lab.OneRecord()).ErrorCode == bt.ErrNone })
+	})
+}
