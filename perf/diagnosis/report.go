@@ -189,7 +189,16 @@ func (a *analysis) summary() string {
 	headroom := fmt.Sprintf("The busiest resource is %s, which leaves %s of headroom.", a.Busiest, percent(1-a.Busiest.Utilization))
 	limited := len(a.Findings) > 0 && a.Findings[0].Bottleneck
 	idle := !slices.ContainsFunc(a.measured, func(n *Node) bool { return len(n.Topics) > 0 })
+	var unreachable []int32
+	for _, n := range a.sample.Nodes {
+		if n.State == Down || n.State == Silent || n.State == Stopped {
+			unreachable = append(unreachable, n.ID)
+		}
+	}
+
 	switch restarting := a.restarting(); {
+	case len(a.sample.Nodes) > 1 && 2*len(unreachable) > len(a.sample.Nodes):
+		return "There is no answer from " + a.name(unreachable...) + ", so the cluster may have no quorum: see `millrace cluster status`."
 	case limited && idle:
 		return "No records were written or read, but a load would be limited by " + a.Findings[0].Subject + "."
 	case limited:

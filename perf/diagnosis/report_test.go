@@ -58,6 +58,7 @@ func TestOrdinaryDays(t *testing.T) {
 		}
 	})
 	check(t, "", "Only 2 of 3", func(n []Node) { n[2] = Node{ID: 3, State: OlderRelease} })
+	check(t, "", "no quorum", func(n []Node) { n[1], n[2] = Node{ID: 2, State: Silent}, Node{ID: 3, State: Down} })
 	check(t, "", "A restart of node 2", func(n []Node) {
 		n[1] = Node{ID: 2, State: Stopped}
 		n[0].Followers[0].LagSeconds = 3
