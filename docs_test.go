@@ -118,6 +118,8 @@ var formatPhrases = map[string]map[string]string{
 		"| %d | note mirror |":             "kindNoteMirror",
 		"| %d | sync mirror access |":      "kindSyncMirrorAccess",
 		"| %d | throttled reassignment |":  "kindReassignThrottled",
+		"| %d | set maintenance |":         "kindSetMaintenance",
+		"| %d | heal |":                    "kindHeal",
 		"list of the %d topics":            "deletedTopicsMax",
 		"| %d | register broker |":         "kindRegisterBroker",
 		"| %d | create topics |":           "kindCreateTopics",
