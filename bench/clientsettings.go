@@ -47,7 +47,7 @@ func (s *Settings) clientSetters() map[string]func(value string) error {
 		return func(value string) error {
 			n, err := strconv.Atoi(value)
 			if err != nil || n < low || n > high {
-				return fmt.Errorf("must be a number between %d and %d", low, high)
+				return fmt.Errorf("must be a whole number between %d and %d", low, high)
 			}
 			set(n)
 			return nil

@@ -34,6 +34,9 @@ func (w *Workload) UseSample(path string) error {
 	if len(values) == 0 {
 		return fmt.Errorf("%s has no records: write one record's value on each line", path)
 	}
+	if first := string(bytes.TrimSpace(values[0])); first == "{" || first == "[" {
+		return fmt.Errorf("%s is indented JSON, whose lines are no records: put each record on one line, as `jq -c` does", path)
+	}
 	if largest > omb.SizeBytesMax {
 		return fmt.Errorf("%s has a line of %d bytes, but a record has at most %d", path, largest, omb.SizeBytesMax)
 	}

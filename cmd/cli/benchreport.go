@@ -34,8 +34,13 @@ func isJSON(file string) bool { return strings.EqualFold(filepath.Ext(file), ".j
 func (f *reportFlags) keepsJSON() bool { return f.asJSON || slices.ContainsFunc(f.files, isJSON) }
 
 // check makes sure that a long run does not fail at its end.
-func (f *reportFlags) check() error {
+func (f *reportFlags) check(inputs ...string) error {
 	for _, file := range f.files {
+		for _, input := range inputs {
+			if isSameFile(file, input) {
+				return usagef("--out %q would overwrite an input: name another file", file)
+			}
+		}
 		known := isJSON(file) || strings.EqualFold(filepath.Ext(file), ".html")
 		if info, err := os.Stat(file); !known || err == nil && !info.Mode().IsRegular() {
 			return usagef("--out %q must be a file that ends in .html or .json", file)
@@ -45,6 +50,12 @@ func (f *reportFlags) check() error {
 		}
 	}
 	return nil
+}
+
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
 func (a *App) benchReportCommand() *cobra.Command {

@@ -171,7 +171,7 @@ func (f *runFlags) options(cmd *cobra.Command, environ []string, workload string
 	if err := o.Validate(); err != nil {
 		return o, usagef("%w", err)
 	}
-	return o, f.output.check()
+	return o, f.output.check(cmd.Flags().Arg(0), f.load.sample, f.load.driver)
 }
 
 // share parses --process and --start.

@@ -69,7 +69,7 @@ func (a *App) tuneFile(cmd *cobra.Command, path string, f *tuneFlags) error {
 		return err
 	}
 	if f.out != "" {
-		if err := (&reportFlags{files: []string{f.out}}).check(); err != nil {
+		if err := (&reportFlags{files: []string{f.out}}).check(path, f.file.load.sample, f.file.load.driver); err != nil {
 			return err
 		}
 	}

@@ -50,6 +50,8 @@ const (
 	// boundMsMax caps the bound from which waits are derived, so that a trial holds many of them.
 	boundMsMax = 400
 
+	batchBytesRoomy = 128 << 10
+
 	fetchWaitMsMin     = 10 // franz-go allows no less.
 	fetchWaitMsDefault = 500
 )
@@ -75,11 +77,11 @@ func (s *search) moves(d Dimension) []move {
 	case Linger:
 		return movesTo(s.setLinger, s.lingers()...)
 	case Partitions:
-		return movesTo(func(c *Candidate, n int) { c.Partitions = n }, s.partitionCounts()...)
+		return movesTo(s.setPartitions, s.partitionCounts()...)
 	case KeepCompressed:
 		return []move{s.keepCompressed}
 	case Batch:
-		return movesTo(s.setBatch, 128<<10, 1_000_000, 16<<10)
+		return movesTo(s.setBatch, batchBytesRoomy, 1_000_000, 16<<10)
 	case Codec:
 		return movesTo(s.setCodec, "lz4", "zstd", "snappy", "none") // gzip takes more CPU than zstd, for no fewer bytes.
 	}
@@ -152,6 +154,16 @@ func (p *Problem) partitionCounts() []int {
 		return []int{4 * fewest, fewest, 16 * fewest}
 	}
 	return []int{4 * fewest, fewest}
+}
+
+// setPartitions also makes room for the larger batches of fewer partitions. If the limit bound, neither change would gain alone.
+func (s *search) setPartitions(c *Candidate, count int) {
+	trials := s.trialsOf(*c)
+	expected := trials[len(trials)-1].MeanBatchBytes * float64(c.Partitions) / float64(count)
+	if count < c.Partitions && s.searches(Batch) && 2*expected >= float64(c.BatchBytes) {
+		c.BatchBytes = max(c.BatchBytes, batchBytesRoomy)
+	}
+	c.Partitions = count
 }
 
 func (p *Problem) keepCompressed(c *Candidate) {

@@ -106,6 +106,20 @@ func TestFindsTheGainInFewTrials(t *testing.T) {
 	f(50, 5)
 }
 
+func TestFewerPartitionsGetLargerBatches(t *testing.T) {
+	// A batch that fills before its linger is over sends the others along.
+	truth := func(c Candidate, rate float64) Figures {
+		f := cluster(c, rate)
+		if f.MeanBatchBytes >= float64(c.BatchBytes) {
+			f.CPUMicros *= 5
+		}
+		return f
+	}
+	p := problem(Cost)
+	p.Start.LingerMs, p.Start.BatchBytes = 70, 1500
+	expect(t, 95, p, 50, truth, func(r Result) bool { return r.Best.Partitions < p.Start.Partitions })
+}
+
 func TestItsOwnResultGetsNoRecommendation(t *testing.T) {
 	seed := uint64(1000)
 	expect(t, 95, problem(Cost), 50, cluster, func(r Result) bool {

@@ -3,6 +3,7 @@ package workload
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"millrace/bench"
@@ -124,9 +125,12 @@ func (r *Report) held(trials []search.Trial) (n int) {
 }
 
 func (r *Report) warnings() []string {
-	var all, limits []string
+	var all, limits, distortions []string
 	batchBytes := 0.0
 	for _, t := range r.Trials {
+		if t.GeneratorLimit != "" {
+			distortions = append(distortions, t.GeneratorLimit)
+		}
 		if t.GeneratorLimit != "" && !t.Holds(r.BoundMs) {
 			limits = append(limits, t.GeneratorLimit)
 		}
@@ -140,6 +144,9 @@ func (r *Report) warnings() []string {
 		all = append(all, fmt.Sprintf("The load generator was the limit in %d of the %d trials that missed the rate or the bound: %s. "+
 			"The cluster may do better: give tune a host without brokers or other work, or more CPUs.",
 			len(limits), len(r.Trials)-r.held(r.Trials), limits[len(limits)-1]))
+	} else if 2*len(distortions) > len(r.Trials) {
+		all = append(all, fmt.Sprintf("This host distorted %d of the %d trials: %s. Repeat the search on one without other work.",
+			len(distortions), len(r.Trials), distortions[len(distortions)-1]))
 	}
 	// With ten times a batch's records to draw from, one in twenty is a repetition.
 	if needed := 10 * int(batchBytes) / r.Settings.Size; r.SampleRecords > 0 && r.SampleRecords < needed {
@@ -164,6 +171,7 @@ func (r *Report) notes() []string {
 	if i := slices.IndexFunc(r.Trials, func(t search.Trial) bool { return t.Refusal != "" }); i >= 0 {
 		all = append(all, fmt.Sprintf("The cluster refused %s: %s", r.name(r.Trials[i].Candidate), r.Trials[i].Refusal))
 	}
+	all = append(all, "Your settings were taken to be "+strings.Join(lines(clientSettings(r.Start)), " ")+": --client-set gives others.")
 	if r.OwnBrokers {
 		all = append(all, "The brokers shared this host with the load, so no network was measured.")
 	} else if r.Goal == search.Cost {

@@ -32,7 +32,7 @@ func (r *Report) rows() []row {
 
 // Table returns the headings and then the medians of each candidate. CPU times and bytes are per record.
 func (r *Report) Table() [][]string {
-	table := [][]string{{"#", "Records/s", "p99 ms", "Held", "Broker us", "Client us", "Stored B", "Fetched B", "Settings"}}
+	table := [][]string{{"#", "Records/s", "p99 ms", "Held", "Broker CPU (us)", "Client CPU (us)", "Stored B", "Fetched B", "Settings"}}
 	for i, row := range r.rows() {
 		table = append(table, []string{strconv.Itoa(i + 1), figure(row.Rate), figure(row.P99Ms), fmt.Sprintf("%d/%d", row.held, row.trials),
 			figure(row.CPUMicros), figure(row.ClientCPUMicros), figure(row.StoredBytes), figure(row.FetchedBytes), r.name(row.Candidate)})
