@@ -11,12 +11,9 @@ import (
 func TestCommandsPageHasEveryCommand(t *testing.T) {
 	page := readPage(t, "reference/commands.md")
 	listed := map[string]bool{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z-]+)( [a-z-]+)?[^|]*").FindAllStringSubmatch(page, -1) {
-		parent := ""
-		listed[row[1]+row[2]] = true
-		if row[2] != "" {
-			parent = row[1] + " "
-		}
+	for _, row := range regexp.MustCompile("(?m)^\\| `((?:[a-z][a-z-]* )*)([a-z][a-z-]*)[^|]*").FindAllStringSubmatch(page, -1) {
+		parent := row[1]
+		listed[parent+row[2]] = true
 		for _, name := range regexp.MustCompile(", `([a-z-]+)`").FindAllStringSubmatch(row[0], -1) {
 			listed[parent+name[1]] = true
 		}
