@@ -72,6 +72,7 @@ func (s *segment) preallocate(h *handle) {
 		return
 	}
 	s.allocated.Store(to)
+	s.shard.store.space.nearlyFullAt.Add(from - to)
 	// If the segment was sealed in the meantime, the fileReaper may already have released its tail.
 	s.shard.store.fileReaper.sealed(s)
 }

@@ -22,9 +22,12 @@ type spaceMonitor struct {
 	ample   atomic.Bool  // there is room for the journal
 	size    atomic.Int64 // of the file system, or 0 if unknown
 	// shortfall is how many more bytes must be free for space not to be scarce.
-	shortfall  atomic.Int64
-	held       atomic.Int64 // the size of all logs; it is measured only while space is scarce
-	nearlyFull atomic.Bool
+	shortfall atomic.Int64
+	spare     atomic.Int64 // the free bytes above the reserve, at the last check
+	// usable is what the logs hold plus what they can still take.
+	usable atomic.Int64
+	// nearlyFullAt is the value of written from which the directory is nearly full.
+	nearlyFullAt atomic.Int64
 	// gatherMax limits the bytes that wait to be written, so that appends which are already accepted cannot use up the reserve.
 	gatherMax atomic.Int64
 	wake      chan struct{}
@@ -47,12 +50,19 @@ const scarceShare = 20
 // eviction keeps a directory of tiered topics right at that bound.
 const NearlyFullShare = 25
 
-// NearlyFull reports whether what is left of the disk must be kept for the logs that it has. It does not block.
-func (s *Store) NearlyFull() bool { return !s.offline && s.space.nearlyFull.Load() }
+// nearlyFullBytesMin leaves a tiny disk room for one more answer of replication.
+const nearlyFullBytesMin = 2 << 20
+
+// NearlyFull reports whether what is left of the disk must be kept for the logs that it has. It counts all appends that were
+// accepted since the free space was measured, because many copies at once can bring more than that rest. It does not block.
+func (s *Store) NearlyFull() bool {
+	return !s.offline && s.space.written.Load()+s.metrics.GatheredBytes.Load() > s.space.nearlyFullAt.Load()
+}
 
 func newSpaceMonitor(s *Store) *spaceMonitor {
 	p := &spaceMonitor{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 	p.gatherMax.Store(math.MaxInt64)
+	p.nearlyFullAt.Store(math.MaxInt64)
 	return p
 }
 
@@ -126,7 +136,8 @@ func (p *spaceMonitor) check() {
 		signal(p.wake)
 	}
 	spare := free - p.store.opts.ReserveBytes
-	p.nearlyFull.Store(p.scarce() && spare < (p.held.Load()+spare)/NearlyFullShare)
+	p.spare.Store(spare)
+	p.setNearlyFull()
 	ample := spare > 2*p.store.journal.bytesMax
 	if p.ample.Swap(ample) && !ample {
 		signal(p.store.journal.wake)
@@ -151,9 +162,14 @@ func (p *spaceMonitor) measure() {
 	}
 }
 
-// weigh adds up the logs where that decides whether the directory is nearly full.
+func (p *spaceMonitor) setNearlyFull() {
+	margin := max(p.usable.Load()/NearlyFullShare, nearlyFullBytesMin)
+	p.nearlyFullAt.Store(p.written.Load() + p.spare.Load() - margin)
+}
+
+// weigh measures the usable space. It must follow a check.
 func (p *spaceMonitor) weigh() {
-	if !p.scarce() || p.store.Full() {
+	if p.spare.Load() <= 0 {
 		return
 	}
 
@@ -163,7 +179,8 @@ func (p *spaceMonitor) weigh() {
 	for _, sh := range p.store.shards {
 		held += sh.list.Load().size()
 	}
-	p.held.Store(held)
+	p.usable.Store(held + p.spare.Load())
+	p.setNearlyFull()
 }
 
 func (p *spaceMonitor) run() {
@@ -184,8 +201,8 @@ func (p *spaceMonitor) run() {
 				signal(p.store.expirer.spaceScarce)
 			}
 		}
-		p.weigh()
 		p.check()
+		p.weigh()
 		switch {
 		case p.store.metrics.SpaceLow.Load() != 0:
 			timer.Reset(spaceLookFull)

@@ -36,7 +36,7 @@ func (p *partition) checkFault(image *cluster.Image) {
 		err = p.failure
 	}
 	eligible := p.state.Eligible(self)
-	if err == nil && !eligible && p.state.Incoming(self) && p.shard().Store().NearlyFull() {
+	if err == nil && p.lacksRoom() {
 		err = errNoRoom
 	}
 	if err == nil {
@@ -67,6 +67,12 @@ func (p *partition) checkFault(image *cluster.Image) {
 		})
 		r.propose.raise()
 	}
+}
+
+// lacksRoom reports whether this is the copy of a reassignment, and must wait for space.
+func (p *partition) lacksRoom() bool {
+	self := p.r.o.Session.NodeID
+	return p.state.Incoming(self) && !p.state.Eligible(self) && p.shard().Store().NearlyFull()
 }
 
 // Resigning reports whether this broker has asked to give up a replica and has no answer yet. Another broker may lead

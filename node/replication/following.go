@@ -97,6 +97,8 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	case a.bytes == 0:
 		p.adopt(a.Marks)
 		p.finish(nil)
+	case p.lacksRoom(): // Other copies have taken the space since this one pulled.
+		p.pause(retryPause)
 	default:
 		p.frame, p.marks = in.hold(), a.Marks
 		return true
