@@ -15,6 +15,7 @@ import (
 
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
+	"millrace/meta/cluster"
 	"millrace/node"
 )
 
@@ -173,6 +174,26 @@ func (a *App) awaitBackInService(ctx context.Context, s *session, id int32, dead
 		_, err = fmt.Fprintf(a.Out, "node %d is back in service\n", id)
 	}
 	return err
+}
+
+// closeToHealing keeps self-healing from using the running nodes that are being emptied.
+func (a *App) closeToHealing(ctx context.Context, s *session, v *clusterView, ids []int32) error {
+	ids = slices.DeleteFunc(ids, func(id int32) bool { return !v.up(id) || v.inMaintenance(id) })
+	if len(ids) == 0 || s.healingStatus(ctx) == nil {
+		return nil
+	}
+	if level, _ := s.levels(ctx, v); level < int16(cluster.LevelHealing) {
+		return nil
+	}
+
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		if err := s.changeMaintenance(ctx, adminapi.MaintenanceChange{NodeID: id, On: true}); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.Err, "node %d is now in maintenance, so that self-healing gives it no replicas\n", id)
+	}
+	return nil
 }
 
 func (v *clusterView) inMaintenance(id int32) bool {

@@ -91,6 +91,9 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 		if len(moves) > 0 && !r.asJSON {
 			err = a.table(func(w *tabwriter.Writer) { writeMoves(w, moves) })
 		}
+		if first && err == nil && !r.dryRun {
+			err = a.closeToHealing(ctx, s, pl.clusterView, append([]int32{r.Node}, r.closed...))
+		}
 		switch {
 		case err != nil || r.dryRun:
 			return err

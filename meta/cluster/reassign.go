@@ -59,7 +59,7 @@ func (c ReassignPartitions) apply(t *transaction) []byte {
 		return t.edit(r.ID, func(d *draft) Outcome {
 			outcome := d.reassign(r.Replicas, c.KeepFactor, c.Rate)
 			if !outcome.Failed() {
-				t.pin(d)
+				t.pin(d, c.Rate)
 			}
 			return outcome
 		})

@@ -142,7 +142,13 @@ func (r *review) probation(b *cluster.Broker) time.Duration {
 
 // hopeless returns why a running move should be cancelled, or "".
 func (r *review) hopeless(p *cluster.Partition) string {
-	for _, id := range copying(p) {
+	// A move that takes a live replica away must not complete beside a lost one, which it would keep instead.
+	needed := copying(p)
+	if slices.ContainsFunc(p.Removing(), r.image.Live) {
+		needed = p.Target()
+	}
+
+	for _, id := range needed {
 		b := r.image.Broker(id)
 		if b == nil || (b.Fenced && r.patience(b) == 0) {
 			return fmt.Sprintf("node %d is gone", id)

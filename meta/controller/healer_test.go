@@ -186,6 +186,9 @@ func TestHealerTakesTheLeastRedundantFirstAndLeavesTheOffline(t *testing.T) {
 	if w.moves[0].ID != shard(11) || !slices.Equal(w.partitions()[10].Replicas, []int32{4}) {
 		t.Errorf("the first move is %+v, and the offline partition %+v", w.moves[0], w.partitions()[10])
 	}
+
+	w.start(6, "c")
+	w.want(time.Hour, 5, "while they are offline: 1")
 }
 
 func TestHealerCancels(t *testing.T) {
@@ -205,6 +208,21 @@ func TestHealerCancels(t *testing.T) {
 	f("is off", func(w *ward) { w.settings.Enabled = false })
 	f("node 6 is gone", func(w *ward) { w.fence(6) })
 	f("filling up", func(w *ward) { w.adjust = func(_ int32, r *Report) { r.Dirs[0].SpareBytes = replicaBytes } })
+}
+
+func TestHealerGivesUpNoLiveReplicaBesideALostOne(t *testing.T) {
+	w := newWard(t, "   ", 12)
+	w.frozen = true
+	w.start(4, "")
+	w.run(time.Hour)
+	lost := except(w.moves[0].Replicas, []int32{4})[0]
+	w.fence(lost)
+	w.run(time.Hour)
+	for _, p := range w.partitions() {
+		if p.Reassigning() && slices.Contains(p.Target(), lost) {
+			t.Errorf("a move from %v to %v keeps node %d", p.Replicas, p.Target(), lost)
+		}
+	}
 }
 
 func TestHealerKeepsWhatAnOperatorHasAssigned(t *testing.T) {

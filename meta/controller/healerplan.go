@@ -29,6 +29,7 @@ type plan struct {
 	queue   []queued                 // the least redundant first
 	cramped map[model.ShardID]string // why running moves no longer fit
 	notes   []string
+	busy    bool // Moves were queued or running when it was made.
 }
 
 type queued struct {
@@ -40,6 +41,9 @@ type queued struct {
 
 // holds reports whether the plan can still be used.
 func (p *plan) holds(r *review, t task) bool {
+	if p.busy && len(p.queue)+len(r.census.running) == 0 {
+		return false
+	}
 	return t == p.task && r.now-p.made < planLife && slices.Equal(p.brokers, r.image.Brokers()) && slices.Equal(p.closed, r.closed())
 }
 
@@ -83,6 +87,7 @@ func (r *review) makePlan(t task, survey Survey) *plan {
 	default:
 		p.improve(r, l)
 	}
+	p.busy = len(p.queue)+len(r.census.running) > 0
 	return p
 }
 

@@ -13,23 +13,27 @@ import (
 type census struct {
 	image     *cluster.Image
 	replicas  map[int32]int   // by broker
+	offline   map[int32]int   // those of the replicas whose partitions are offline
 	running   []model.ShardID // the automatic moves that are still copying
 	manual    int             // the reassignments of operators
-	degraded  int             // the partitions that lack an in-sync replica
+	degraded  int             // the online partitions that lack an in-sync replica
 	misplaced int             // the partitions that could be in more racks, and are not pinned
 	kept      int             // those that are pinned
 }
 
 func takeCensus(image *cluster.Image) *census {
-	c := &census{image: image, replicas: map[int32]int{}}
+	c := &census{image: image, replicas: map[int32]int{}, offline: map[int32]int{}}
 	racks := placement.RacksOf(image)
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
 			for _, id := range p.Replicas {
 				c.replicas[id]++
+				if p.Leader == cluster.NoLeader {
+					c.offline[id]++
+				}
 			}
-			if len(p.ISR) < p.ReplicationFactor() {
+			if p.Leader != cluster.NoLeader && len(p.ISR) < p.ReplicationFactor() {
 				c.degraded++
 			}
 
@@ -76,10 +80,13 @@ func (r *review) chooseTask() task {
 	// A broker that has been replaced stays registered until an operator removes it, and must not hold up the next task.
 	var away []int32
 	for _, b := range r.image.Brokers() {
-		if b.Fenced && r.census.replicas[b.NodeID] > 0 {
-			away = append(away, b.NodeID)
-		} else if b.Lost {
+		switch held := r.census.replicas[b.NodeID]; {
+		case b.Lost && held == 0:
 			r.say("The replicas of node %d have been replaced.", b.NodeID)
+		case b.Lost && held == r.census.offline[b.NodeID]:
+			r.say("Partitions that stay on node %d while they are offline: %d.", b.NodeID, held)
+		case b.Fenced && held > 0:
+			away = append(away, b.NodeID)
 		}
 	}
 

@@ -117,7 +117,8 @@ func (s *Service) carryOut(ctx context.Context, client *cluster.Client, image *c
 		events = append(events, audit.Event{Operation: "node lost", Name: fmt.Sprint(b.NodeID)})
 	}
 	for _, b := range d.Filled {
-		events = append(events, audit.Event{Operation: "node filled", Name: fmt.Sprint(b.NodeID)})
+		events = append(events, audit.Event{Operation: "node filled", Name: fmt.Sprint(b.NodeID),
+			Detail: "as far as its room and the operator's assignments allow"})
 	}
 	for _, m := range d.Moves {
 		command.Moves = append(command.Moves, m.HealingMove)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/meta/config"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -243,5 +245,38 @@ func TestN147SwitchingHealingOffCancelsItsMoves(t *testing.T) {
 		s.Await("the moves are taken back", func() bool { return m.Placement() == before })
 		s.Await("the audit log says why", func() bool { return s.audited("self-healing is off") })
 		m.Verify()
+	})
+}
+
+func TestN144ManyCopiesAtOnceStopToo(t *testing.T) {
+	const partitions = 16
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		source, target := s.Nodes[0], s.Nodes[2]
+		topic := s.NewTopic(s.T, lab.WithMinISR(1), slices.Repeat([][]int32{{source.ID}}, partitions)...)
+		moved := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: topic.Name}
+		conn := bt.Dial(s.T, source.Addr)
+		for p := range int32(partitions) {
+			conn.MustProduce(topic, p, bt.BatchOf(strings.Repeat("v", 500_000)))
+			moved.Partitions = append(moved.Partitions,
+				kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p, Replicas: []int32{source.ID, target.ID}})
+		}
+
+		leaveRoom(4<<20, target)
+		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		req.Topics = append(req.Topics, moved)
+		conn.Request(req, 0)
+		time.Sleep(20 * time.Second)
+		lab.Sees(s.T, "MillraceSpaceLow", "false", s.SpaceLow(target))
+		s.awaitInStatus("is nearly full, so copies to it wait")
+	})
+}
+
+func TestN147HealingSparesANodeThatIsBeingRemoved(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(100)
+		added := s.addNodeIn("c")
+		s.wantRest(m, func() { go s.try("cluster remove %d", added.ID) })
+		lab.Sees(s.T, "that a move was begun", "false", s.audited("is new"))
 	})
 }
