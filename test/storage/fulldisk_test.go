@@ -44,7 +44,9 @@ func smallDisk(t *testing.T) (b *bt.Broker, dir string) {
 func TestK09FullDisk(t *testing.T) {
 	b, _ := smallDisk(t)
 	c := bt.Dial(t, b.Addr)
-	victim, topic := b.NewTopic(t, 1, nil), b.NewTopic(t, 1, nil)
+	// Four records fill a segment. A preallocated rest would be released after its fsync, and so make room at any moment.
+	configs := map[string]string{"segment.bytes": "3602000"}
+	victim, topic := b.NewTopic(t, 1, configs), b.NewTopic(t, 1, configs)
 	value := strings.Repeat("v", 900_000)
 	for range 20 {
 		c.MustProduce(victim, 0, bt.BatchOf(value))
