@@ -26,7 +26,7 @@ func newPair(t *testing.T, settings ShardConfig) (leader, follower *testReplica)
 func (r *testReplica) submit() *Append {
 	b := batchOf(1, 16, 1)
 	a := appendOf(b)
-	r.must(r.Submit(a, b))
+	r.must(submitPastBackpressure(r.Shard, a, b))
 	return a
 }
 

@@ -25,9 +25,23 @@ type storedWaiter chan error
 
 func (w storedWaiter) Stored(err error) { w <- err }
 
+// pastBackpressure retries as replication and producers do. Damage starts a replay in the background, whose end refuses appends
+// for a moment.
+func pastBackpressure(try func() error) error {
+	err := try()
+	for began := time.Now(); err == ErrBackpressure && time.Since(began) < 10*time.Second; err = try() {
+		time.Sleep(time.Millisecond)
+	}
+	return err
+}
+
+func submitPastBackpressure(sh *Shard, a *Append, e Encoder) error {
+	return pastBackpressure(func() error { return sh.Submit(a, e) })
+}
+
 func appendStored(sh *Shard, b []byte) error {
 	done := make(storedWaiter, 1)
-	if err := sh.AppendStored(b, done); err != nil {
+	if err := pastBackpressure(func() error { return sh.AppendStored(b, done) }); err != nil {
 		return err
 	}
 	return <-done
