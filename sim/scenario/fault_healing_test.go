@@ -41,7 +41,7 @@ func (s *simulation) loseUntilReplaced(n *bt.Node) (end func()) {
 		s.Await("the lost node's replicas are replaced", func() bool {
 			time.Sleep(time.Second)
 			return !replaceable || !slices.ContainsFunc(s.describe(w.Topic.Name).Partitions, func(p bt.Partition) bool {
-				return slices.Contains(p.Replicas, n.ID) || len(p.ISR) < len(w.Replicas[p.Partition])
+				return slices.Contains(p.Replicas, n.ID) || len(p.ISR) < len(w.Replicas[0])
 			})
 		})
 	}
