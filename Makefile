@@ -202,7 +202,7 @@ lint:
 	$(UNOPTIMIZED) $(GO) vet -tags invariants,sim $(TAGGED)
 	GOGC=200 $(GO) run $(STATICCHECK) ./...
 	$(UNOPTIMIZED) GOGC=200 $(GO) run $(STATICCHECK) -tags invariants,sim $(TAGGED)
-	$(GO) test -run '^TestTidy' .
+	$(GO) test -run '^TestTidy' ./test/tidy
 	.ci/lint-scripts
 
 # Every fuzz target of every package, for FUZZTIME each.

@@ -6,7 +6,7 @@
 //
 // This package only starts the server (server.go), wires the parts of each loop together (loop.go) and carries the calls
 // between loops and nodes (calls.go, wire.go, legacy.go). The parts are packages below it. Each imports only packages that
-// come later in this list, which tidy_test.go enforces:
+// come later in this list, which test/tidy enforces:
 //
 //	client       connections: login, publishing, delivery, saving the session
 //	coordinator  sessions, wills, offline queues and shared groups; it and client do not import each other

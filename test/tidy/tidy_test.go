@@ -1,4 +1,5 @@
-package millrace_test
+// Package tidy checks the source tree: which package may import which, and that the docs and the Makefile agree with the code.
+package tidy
 
 import (
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -250,6 +250,9 @@ func mqttParts(dirs ...string) []string {
 		"mqtt/stored")
 }
 
+// repository is the root of the source tree. All paths in these tests are relative to it.
+var repository = os.DirFS("../..")
+
 // source is one parsed Go file.
 type source struct {
 	name string // slash-separated path from the root
@@ -276,7 +279,7 @@ var (
 // parseSources opens the files itself so that go test invalidates its cached result when a file or a directory changes, which it
 // would not do for the output of `go list`.
 func parseSources() (all []source, err error) {
-	err = filepath.WalkDir(".", func(name string, entry fs.DirEntry, err error) error {
+	err = fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -284,33 +287,36 @@ func parseSources() (all []source, err error) {
 		if entry.IsDir() {
 			if name != "." && (strings.HasPrefix(base, ".") || base == "testdata" ||
 				base == "node_modules" || base == "bin" || base == "data" || base == "tmp") {
-				return filepath.SkipDir
+				return fs.SkipDir
 			}
-			if name != "." && exists(filepath.Join(name, "go.mod")) {
-				return filepath.SkipDir // a module of its own, with its own dependencies
+			if name != "." && exists(path.Join(name, "go.mod")) {
+				return fs.SkipDir // a module of its own, with its own dependencies
 			}
 			return nil
 		}
 		if !strings.HasSuffix(base, ".go") {
 			return nil
 		}
-		parsed, err := parser.ParseFile(positions, name, nil, parser.ParseComments|parser.SkipObjectResolution)
+		text, err := fs.ReadFile(repository, name)
 		if err != nil {
 			return err
 		}
-		slash := filepath.ToSlash(name)
-		dir := path.Dir(slash)
+		parsed, err := parser.ParseFile(positions, name, text, parser.ParseComments|parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		dir := path.Dir(name)
 		if dir == "." {
 			dir = ""
 		}
-		all = append(all, source{name: slash, dir: dir, test: strings.HasSuffix(base, "_test.go"), file: parsed})
+		all = append(all, source{name: name, dir: dir, test: strings.HasSuffix(base, "_test.go"), file: parsed})
 		return nil
 	})
 	return all, err
 }
 
 func exists(name string) bool {
-	_, err := os.Stat(name)
+	_, err := fs.Stat(repository, path.Clean(name))
 	return err == nil
 }
 

@@ -1,7 +1,7 @@
-package millrace_test
+package tidy
 
 import (
-	"os"
+	"io/fs"
 	"path"
 	"regexp"
 	"strings"
@@ -10,7 +10,7 @@ import (
 
 func architecture(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("ARCHITECTURE.md")
+	page, err := fs.ReadFile(repository, "ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,14 +1,14 @@
-package millrace_test
+package tidy
 
 import (
-	"os"
+	"io/fs"
 	"regexp"
 	"testing"
 )
 
 func TestChartAndChangelogHaveTheReleaseNumber(t *testing.T) {
 	first := func(file, pattern string) string {
-		text, err := os.ReadFile(file)
+		text, err := fs.ReadFile(repository, file)
 		found := regexp.MustCompile("(?m)" + pattern).FindSubmatch(text)
 		if found == nil {
 			t.Fatalf("%s has no line like %s: %v", file, pattern, err)

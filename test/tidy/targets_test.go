@@ -1,8 +1,8 @@
-package millrace_test
+package tidy
 
 import (
 	"go/ast"
-	"os"
+	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
@@ -46,7 +46,7 @@ func TestTidyTargets(t *testing.T) {
 }
 
 func TestTidyHelp(t *testing.T) {
-	source, err := os.ReadFile("Makefile")
+	source, err := fs.ReadFile(repository, "Makefile")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestTidyHelp(t *testing.T) {
 
 // goTestCommands returns the Makefile's lines that run go test, with plain variables expanded.
 func goTestCommands(t *testing.T) (commands []string) {
-	source, err := os.ReadFile("Makefile")
+	source, err := fs.ReadFile(repository, "Makefile")
 	if err != nil {
 		t.Fatal(err)
 	}

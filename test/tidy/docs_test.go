@@ -1,12 +1,11 @@
-package millrace_test
+package tidy
 
 import (
 	"fmt"
 	"go/ast"
 	"go/constant"
 	"go/types"
-	"os"
-	"path/filepath"
+	"io/fs"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,7 +13,7 @@ import (
 
 func readPage(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("docs/" + name)
+	text, err := fs.ReadFile(repository, "docs/"+name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,12 +230,12 @@ func TestTidyFormatPage(t *testing.T) {
 func TestTidyFormatPageShowsGoldenBytes(t *testing.T) {
 	page := readPage(t, "reference/format.md")
 	for _, dir := range []string{"engine", "engine/model", "packed"} {
-		paths, _ := filepath.Glob(dir + "/testdata/*.hex")
+		paths, _ := fs.Glob(repository, dir+"/testdata/*.hex")
 		if len(paths) == 0 {
 			t.Errorf("%s/testdata has no golden bytes", dir)
 		}
 		for _, path := range paths {
-			if golden, err := os.ReadFile(path); err != nil || !strings.Contains(page, string(golden)) {
+			if golden, err := fs.ReadFile(repository, path); err != nil || !strings.Contains(page, string(golden)) {
 				t.Errorf("docs/reference/format.md does not show the bytes of %s (%v)", path, err)
 			}
 		}

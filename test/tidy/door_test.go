@@ -1,4 +1,4 @@
-package millrace_test
+package tidy
 
 import (
 	"go/ast"

@@ -1,8 +1,8 @@
-package millrace_test
+package tidy
 
 import (
-	"os"
-	"path/filepath"
+	"io/fs"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,21 +11,21 @@ import (
 
 // TestTidyLinks checks that every relative link of the documentation names a file, and a heading in it, that exists.
 func TestTidyLinks(t *testing.T) {
-	top, _ := filepath.Glob("*.md")
-	guides, _ := filepath.Glob("docs/*.md")
-	others, _ := filepath.Glob("docs/*/*.md")
+	top, _ := fs.Glob(repository, "*.md")
+	guides, _ := fs.Glob(repository, "docs/*.md")
+	others, _ := fs.Glob(repository, "docs/*/*.md")
 	link := regexp.MustCompile(`\]\(([^):#]*)(?:#([^)]+))?\)`)
 	for _, page := range slices.Concat(top, guides, others) {
-		text, err := os.ReadFile(page)
+		text, err := fs.ReadFile(repository, page)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, match := range link.FindAllStringSubmatch(string(text), -1) {
 			target := page
 			if match[1] != "" {
-				target = filepath.Join(filepath.Dir(page), match[1])
+				target = path.Join(path.Dir(page), match[1])
 			}
-			if linked, err := os.ReadFile(target); err != nil {
+			if linked, err := fs.ReadFile(repository, target); err != nil {
 				t.Errorf("%s: %v", page, err)
 			} else if match[2] != "" && !anchors(string(linked))[match[2]] {
 				t.Errorf("%s: %s has no heading #%s", page, target, match[2])
