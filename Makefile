@@ -1,5 +1,6 @@
 # Go and make are all that build, run and test need. `make help` lists the other targets, and docs/contributing/testing.md
-# what they need; clients and Apache Kafka are installed under ~/.cache.
+# what they need; clients and Apache Kafka are installed under ~/.cache. The long suites are in test/suites.mk, and the
+# benchmarks in bench/bench.mk.
 
 GO         ?= go
 NUMBER     := $(shell sed -n 's/^var version = "\(.*\)"$$/\1/p' cmd/millrace/main.go)
@@ -12,11 +13,8 @@ DESTDIR    ?=
 ARCHS      ?= amd64 arm64
 MAINTAINER ?= millrace maintainers
 NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3
-FUZZTIME   ?= 10s
-BENCHTIME  ?= 1s
 # Pinned so that two machines report the same findings.
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.1
-HOT        := ./perf/... ./diskio/... ./netio/... ./engine/... ./kafka/...
 CLUSTERTEST := ./test/cluster
 # $(call packages,A,B) lists the packages whose source matches A, and whose name does not match B.
 packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' ./... | \
@@ -26,24 +24,8 @@ packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' ./... | \
 export GOFLAGS += '-toolexec=env GOGC=400' -gcflags=all=-dwarf=false
 # For code that is compiled only to be checked: the optimizer is nearly half of the compiler's work.
 UNOPTIMIZED := GOFLAGS="$$GOFLAGS '-gcflags=millrace/...=-N -l -dwarf=false'"
-# What bench-check compares with (HEAD where the tree has changes, else the commit before), and in which packages;
-# recovering and opening 10,000 shards take long and are S3's affair.
-BASE       ?=
-CHECKED    := diskio netio engine kafka/recordbatch
-UNCHECKED  := Recovery|Open
-# bench-full goes on where it ended; another OUT begins anew.
-OUT        ?= bench-results/full
 
-CUTS            ?= 100000
-SOAK_SECONDS    ?= 3600
-TORTURE_SECONDS ?= 3600
-HISTORIES       ?= 1000000
-SWEEP           ?= 64
-CRASH_ROUNDS    ?= 1000
-CRASH_SECONDS   ?= 3600
-HOSTILE_SECONDS ?= 10
-
-.PHONY: build run test test-long test-cluster test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-mqtt bench-cluster bench-full bench-micro bench-check docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models bench-state test-model-rules install clean
+.PHONY: build run test test-long test-cluster test-upgrade test-e2e test-paho test-backends race lint docs test-model-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -205,113 +187,20 @@ lint:
 	$(GO) test -run '^TestTidy' ./test/tidy
 	.ci/lint-scripts
 
-# Every fuzz target of every package, for FUZZTIME each.
-fuzz:
-	@set -e; for dir in $$(git ls-files '*_test.go' | grep -v '^bench/clients/' | xargs grep -l '^func Fuzz' | xargs -n1 dirname | sort -u); do \
-		for target in $$(grep -h '^func Fuzz' $$dir/*_test.go | sed 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/'); do \
-			echo "fuzz $$dir $$target"; \
-			$(GO) test ./$$dir -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME); \
-		done; \
-	done
-
-# Power cuts, kills and flipped bits on a simulated disk: CUTS in all, or as many as TORTURE_SECONDS allow, a third
-# each under the engine alone, under a whole broker's stores and under transactions, in processes of 300.
-# Then every file of a small directory is damaged, at every SWEEP-th byte.
-# With CLUSTER=3 or more: that many real nodes under random faults for TORTURE_SECONDS. A failure leaves logs in tmp/torture.
-torture:
-ifdef CLUSTER
-	-bench/clients/setup/setup.sh java python
-	MILLRACE_TEST_NODES=$(CLUSTER) MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestNemesis$$' $(CLUSTERTEST)
-else
-	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; end=$$(($$(date +%s) + $(TORTURE_SECONDS))); \
-	$(GO) test -c -o "$$dir/broker" ./cmd/broker; $(GO) test -c -o "$$dir/engine" ./engine; \
-	run() { (cd $$1; MILLRACE_TEST_CUTS=300 "$$dir/$$2" -test.run "^$$3\$$" -test.v >"$$dir/log" 2>&1) || { cat "$$dir/log"; exit 1; }; grep 'power cuts' "$$dir/log"; }; \
-	left=$$(($(CUTS) / 900)); while [ $$left -gt 0 ] && [ $$(date +%s) -lt $$end ]; do left=$$((left - 1)); \
-		run engine engine TestHistory; run cmd/broker broker TestPowerCuts; run cmd/broker broker 'TestT11.*'; \
-	done; cd cmd/broker; MILLRACE_TEST_SWEEP=$(SWEEP) "$$dir/broker" -test.run '^TestOfflineDamage$$' -test.v -test.timeout 4h
-	$(MAKE) test-models
-endif
-
-# One node at a time has a sick disk, CPU or link, for TORTURE_SECONDS. No client of Java or librdkafka may wait over 10 s. Needs root.
-.PHONY: torture-sick
-torture-sick:
-	bench/clients/setup/setup.sh java python
-	MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestSickNemesis$$' $(CLUSTERTEST)
-
-# The data path on the kernel of a Debian package, in an emulated guest. ARGS are flags of go test.
-KERNEL ?= linux-image-cloud-amd64
-.PHONY: test-guest
-test-guest:
-	MILLRACE_TEST_KERNEL=$(KERNEL) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 1h ./test/guest $(ARGS)
-
-# The models of replication and elections, and of MQTT sessions, whose histories take longer.
-test-models:
-	MILLRACE_TEST_HISTORIES=$(HISTORIES) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./node/replica
-	MILLRACE_TEST_HISTORIES=$$(($(HISTORIES) / 20)) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./mqtt/session
-
 # Whole clusters on virtual time: fixed seeds, replays and the scripted tests. ARGS=-help lists the options.
 .PHONY: sim
 sim:
 	CGO_ENABLED=0 $(GO) run ./sim $(ARGS)
 
-# A cluster that grows from 6 nodes to NODES in three racks. `make sim` runs the same with 15.
-NODES ?= 60
-.PHONY: sim-large
-sim-large:
-	CGO_ENABLED=0 $(GO) run ./sim -test N115 -seeds 1 -nodes $(NODES) $(ARGS)
-
 # The model of replication must fail with any one rule switched off.
 test-model-rules:
 	MILLRACE_TEST_RULES=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestRulesAreNeeded$$' ./node/replica
 
-# A real broker of each backend under producers, groups and changes of topics, ended CRASH_ROUNDS times by SIGKILL, after
-# SIGSTOP, while it starts, and cleanly; and power cuts on ext4 and XFS on a loop device, which needs root. Each of the
-# five ends after a quarter of CRASH_SECONDS, if not before.
-crash: crash-mqtt crash-transactions crash-shares
-	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./test/storage
-
-# MQTT and Kafka clients on the same names under kills, stops, freezes and network cuts, on one node and on three.
-.PHONY: crash-mqtt
-crash-mqtt:
-	MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestMQTTFaults' $(CLUSTERTEST)
-
-# The checkers of transactions under KILLS times SIGKILL of one broker, and as many among three nodes, or as many as a
-# quarter of CRASH_SECONDS allows.
-KILLS ?= 500
-.PHONY: crash-transactions
-crash-transactions:
-	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestT10' $(CLUSTERTEST)
-
-.PHONY: crash-shares
-crash-shares:
-	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
-
 # Rolling upgrades under load from RELEASED, the last release, which is built from git.
 RELEASED ?= dad71c6
-# The earlier releases that tests need.
-COMMIT_0.2.0 := dde39af
-COMMIT_0.3.0 := c50f4b9
-COMMIT_0.4.0 := 1fb137a
-COMMIT_0.5.0 := 489ef90
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
 		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|V14)' $(CLUSTERTEST)
-
-# The same from 0.2.0; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back. Then sick nodes
-# beside 0.3.0, which does not hand over, and last the upgrades from 0.4.0, whose voters do not pass on their votes, and 0.5.0.
-PREVIOUS ?= 75b1d9e
-.PHONY: test-upgrade-older
-test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
-	MILLRACE_TEST_RELEASED=$(CURDIR)/$< MILLRACE_TEST_PREVIOUS=$(CURDIR)/$(lastword $^) MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -timeout 30m -run '^Test(N62|HalfSecuredClusterWarnsBelowItsLevel)' $(CLUSTERTEST)
-	MILLRACE_TEST_RELEASED=$(CURDIR)/$(word 2,$^) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestN98MixedVersions' $(CLUSTERTEST)
-	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.4.0)
-	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.5.0)
 
 # The program of an earlier commit.
 bin/at-%/bin/millrace:
@@ -333,11 +222,6 @@ test-kafka: build
 test-templates:
 	CGO_ENABLED=0 .ci/with-helm $(GO) test -count=1 -vet=off ./test/chart
 
-# The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.
-.PHONY: test-chart
-test-chart: build
-	GO='$(GO)' RELEASED=$(COMMIT_0.4.0) test/chart/run.sh $(ARGS)
-
 # The program must compile without the assembly for amd64. ARGS=short does not optimize it.
 .PHONY: build-arm64
 build-arm64:
@@ -350,88 +234,6 @@ test-arm64:
 	GOARCH=arm64 CGO_ENABLED=0 $(GO) test -short -vet=off -exec qemu-aarch64-static -skip 'FileThatWasCut|RelaxTimers' \
 		./perf ./packed ./engine/model ./kafka/recordbatch
 
-# Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
-# core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.
-hostile:
-	MILLRACE_TEST_HOSTILE_SECONDS=$(HOSTILE_SECONDS) MILLRACE_TEST_FUZZ_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 2h \
-		-run '^Test(Hostile|Bomb|L0)' -p 1 ./test/limits ./test/operations
-
-# Everything that goes on at a broker at once, for as long; what it takes must not grow.
-soak:
-	MILLRACE_TEST_SOAK_SECONDS=$(SOAK_SECONDS) CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^TestSoak$$' ./test/storage
-
-# The admin page and what is behind it, of a broker with 10,000 partitions and 1,000 groups; the page needs chromium.
-test-large:
-	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./test/operations
-
-# Needs root and an idle host. RUN selects stages, and RUN=KeptSamples applies the rules to what earlier runs left in tmp/diagnose.
-.PHONY: test-diagnose
-test-diagnose:
-	MILLRACE_TEST_SAMPLES=$(CURDIR)/tmp/diagnose CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 30m -parallel 1 \
-		$(if $(value RUN),-run='$(value RUN)',-skip=KeptSamples) ./test/bottlenecks
-
-# Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
-# for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
-WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,F7,F8,T1,T3,X1,Q1,Q2,Q3,Q4,P9
-bench: build bench-scrub
-	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
-
-# The p99 of a producer while the scrubber is at work, against none.
-.PHONY: bench-scrub
-bench-scrub:
-	CGO_ENABLED=0 $(GO) test -vet=off ./test/storage -run '^$$' -bench '^BenchmarkProduceBesideScrubber$$' -benchtime 1x
-
-# Throughput and p99 on 1, 2, 4 ... cores, beside Apache Kafka where it can run. ARGS=--help lists the options.
-.PHONY: bench-scale
-bench-scale: build
-	./bin/millrace bench scale $(ARGS)
-
-bench-mqtt: build
-	./bin/millrace bench compare --against mosquitto --rounds 4 --bytes 500MB
-
-bench-full: build
-	./bin/millrace bench compare --rounds 7 --placement both --out $(OUT) --resume
-
-# Three nodes beside one, and beside three of Apache Kafka. ARGS=-help lists how to select rows, systems and directories.
-bench-cluster: build
-	CGO_ENABLED=0 $(GO) run ./bench/cluster $(ARGS)
-
-# The busiest goroutines and locks with GOMAXPROCS=16, whatever this host has. ARGS=-help lists the options.
-.PHONY: bench-contention
-bench-contention:
-	CGO_ENABLED=0 $(GO) run ./bench/contention $(ARGS)
-
-# Each fork of the hot path against the same broker without it. ARGS=-help lists the options.
-.PHONY: bench-forks
-bench-forks:
-	CGO_ENABLED=0 $(GO) run ./bench/forks $(ARGS)
-
-# The CPU of three replicas against one node's, with and without peer TLS.
-.PHONY: bench-replication
-bench-replication: build
-	CGO_ENABLED=0 $(GO) run ./bench/cluster -rows cpu -systems single,millrace,tls -dirs /var/tmp -rounds 3 $(ARGS)
-
-# Fails if a load that tune estimates is off by more than a quarter on a modelled volume. It needs root; ARGS=-help lists the options.
-.PHONY: bench-estimate
-bench-estimate: build
-	CGO_ENABLED=0 $(GO) run ./bench/estimate $(ARGS)
-
-bench-micro:
-	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)
-
-# Three nodes in cgroups, filled with producers, groups and retained messages. It needs root; ROWS=256MiB/all selects some.
-.PHONY: bench-ageing
-bench-ageing:
-	CGO_ENABLED=0 $(GO) test ./test/ageing -run '^$$' -bench '^BenchmarkAgeing$$/$(ROWS)' -benchtime 1x -timeout 2h
-
-# The cluster state with 100 brokers and up to 1,000,000 partitions.
-bench-state:
-	CGO_ENABLED=0 $(GO) test -vet=off ./meta/cluster -run '^$$' -bench '^BenchmarkState$$' -benchtime 5x
-
-# Fails where the hot path is slower than in BASE by more than 15 %.
-bench-check:
-	$(GO) run ./bench/check -base '$(BASE)' -skip '$(UNCHECKED)' $(CHECKED)
-
 # These pages are written from the tables that the broker itself runs on. The Helm chart can read no file outside itself.
 docs: build
 	./bin/millrace docs configuration > docs/reference/configuration.md
@@ -440,32 +242,7 @@ docs: build
 	cp docs/alerts.yml docs/grafana.json docs/jmx-rules.yml packaging/helm/millrace/files
 	sed -i -E 's/^(version|appVersion): .*/\1: $(NUMBER)/' packaging/helm/millrace/Chart.yaml
 
-# The longer matrix of clients; its result table is docs/reference/clients.md.
-test-clients: build
-	MILLRACE=$(CURDIR)/bin/millrace bench/clients/run.sh
-
-# The clients' own suites on three and five nodes; the results are the last section of docs/reference/clients.md.
-test-clients-cluster: build
-	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
-
-# The cases of the mirror from an Apache Kafka of each size in KAFKA_NODES, with Java, librdkafka and Kafka Streams too.
-# MirrorMaker 2 takes the way back, and one case begins on 0.4.0, whose mirror topics inherit no defaults.
-KAFKA_NODES ?= 1 3
-MIRROR_KILLS ?= 100
-MIRROR_OUTAGE_SECONDS ?= 300
-.PHONY: test-mirror
-test-mirror: bin/at-$(COMMIT_0.4.0)/bin/millrace
-	bench/clients/setup/setup.sh java python
-	for nodes in $(KAFKA_NODES); do \
-		MILLRACE_TEST_KAFKA_NODES=$$nodes MILLRACE_TEST_KILLS=$(MIRROR_KILLS) MILLRACE_TEST_OUTAGE_SECONDS=$(MIRROR_OUTAGE_SECONDS) CGO_ENABLED=0 \
-			MILLRACE_TEST_RELEASED=$(CURDIR)/$< $(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -v ./test/mirror $(ARGS) || exit; \
-	done
-
-# Six clients by TLS, mutual TLS and each SASL mechanism, on one node and on three, and Apache Kafka's tools for users and ACLs.
-test-clients-secure: build
-	cd bench/clients && MILLRACE=$(CURDIR)/bin/millrace $(GO) test -count=1 -vet=off -timeout 30m -parallel 5 -v ./secure
-
-.PHONY: uninstall dist dist-shell test-dist test-containers
+.PHONY: uninstall dist dist-shell test-dist
 
 # Installs what `make` built, since root may have no Go. See docs/install.md.
 install: $(filter build,$(MAKECMDGOALS)) bin/millrace
@@ -488,14 +265,11 @@ dist:
 dist-shell:
 	IMAGES='millrace millrace-shell' $(MAKE) dist
 
-# The Kafka modules of Testcontainers for Java, Go and Python on that image. Needs root, podman, runc, Java, Maven and Python.
-test-containers:
-	$(MAKE) dist-shell ARCHS=$$($(GO) env GOHOSTARCH) TRIMPATH=false
-	packaging/test/testcontainers/run.sh dist/millrace-shell-*-oci.tar
-
 # Builds HEAD from a clone, then installs, uses and removes each form in a throwaway root. Needs root, systemd, dpkg and rpm.
 test-dist:
 	packaging/test/run.sh
 
 clean:
 	rm -rf bin dist
+
+include test/suites.mk bench/bench.mk

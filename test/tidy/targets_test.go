@@ -46,12 +46,9 @@ func TestTidyTargets(t *testing.T) {
 }
 
 func TestTidyHelp(t *testing.T) {
-	source, err := fs.ReadFile(repository, "Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
+	source := makefiles(t)
 	names := func(pattern string) (found []string) {
-		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(source), -1) {
+		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(source, -1) {
 			found = append(found, match[1])
 		}
 		return slices.Compact(slices.Sorted(slices.Values(found)))
@@ -61,13 +58,29 @@ func TestTidyHelp(t *testing.T) {
 	}
 }
 
+// makefiles returns the text of the Makefile and of the files that it includes.
+func makefiles(t *testing.T) string {
+	read := func(name string) string {
+		text, err := fs.ReadFile(repository, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+
+	all := read("Makefile")
+	for _, include := range regexp.MustCompile(`(?m)^include (.*)`).FindAllStringSubmatch(all, -1) {
+		for name := range strings.FieldsSeq(include[1]) {
+			all += read(name)
+		}
+	}
+	return all
+}
+
 // goTestCommands returns the Makefile's lines that run go test, with plain variables expanded.
 func goTestCommands(t *testing.T) (commands []string) {
-	source, err := fs.ReadFile(repository, "Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := strings.ReplaceAll(string(source), "\\\n", " ")
+	source := makefiles(t)
+	text := strings.ReplaceAll(source, "\\\n", " ")
 	for _, variable := range regexp.MustCompile(`(?m)^(\w+) *:= (.*)`).FindAllStringSubmatch(text, -1) {
 		text = strings.ReplaceAll(text, "$("+variable[1]+")", variable[2])
 	}

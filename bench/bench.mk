@@ -1,0 +1,75 @@
+# The benchmarks. The Makefile includes this file, so paths start at the root.
+
+BENCHTIME  ?= 1s
+HOT        := ./perf/... ./diskio/... ./netio/... ./engine/... ./kafka/...
+# What bench-check compares with (HEAD where the tree has changes, else the commit before), and in which packages;
+# recovering and opening 10,000 shards take long and are S3's affair.
+BASE       ?=
+CHECKED    := diskio netio engine kafka/recordbatch
+UNCHECKED  := Recovery|Open
+# bench-full goes on where it ended; another OUT begins anew.
+OUT        ?= bench-results/full
+
+.PHONY: bench bench-mqtt bench-cluster bench-full bench-micro bench-check bench-state
+
+# Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
+# for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
+WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,F7,F8,T1,T3,X1,Q1,Q2,Q3,Q4,P9
+bench: build bench-scrub
+	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
+
+# The p99 of a producer while the scrubber is at work, against none.
+.PHONY: bench-scrub
+bench-scrub:
+	CGO_ENABLED=0 $(GO) test -vet=off ./test/storage -run '^$$' -bench '^BenchmarkProduceBesideScrubber$$' -benchtime 1x
+
+# Throughput and p99 on 1, 2, 4 ... cores, beside Apache Kafka where it can run. ARGS=--help lists the options.
+.PHONY: bench-scale
+bench-scale: build
+	./bin/millrace bench scale $(ARGS)
+
+bench-mqtt: build
+	./bin/millrace bench compare --against mosquitto --rounds 4 --bytes 500MB
+
+bench-full: build
+	./bin/millrace bench compare --rounds 7 --placement both --out $(OUT) --resume
+
+# Three nodes beside one, and beside three of Apache Kafka. ARGS=-help lists how to select rows, systems and directories.
+bench-cluster: build
+	CGO_ENABLED=0 $(GO) run ./bench/cluster $(ARGS)
+
+# The busiest goroutines and locks with GOMAXPROCS=16, whatever this host has. ARGS=-help lists the options.
+.PHONY: bench-contention
+bench-contention:
+	CGO_ENABLED=0 $(GO) run ./bench/contention $(ARGS)
+
+# Each fork of the hot path against the same broker without it. ARGS=-help lists the options.
+.PHONY: bench-forks
+bench-forks:
+	CGO_ENABLED=0 $(GO) run ./bench/forks $(ARGS)
+
+# The CPU of three replicas against one node's, with and without peer TLS.
+.PHONY: bench-replication
+bench-replication: build
+	CGO_ENABLED=0 $(GO) run ./bench/cluster -rows cpu -systems single,millrace,tls -dirs /var/tmp -rounds 3 $(ARGS)
+
+# Fails if a load that tune estimates is off by more than a quarter on a modelled volume. It needs root; ARGS=-help lists the options.
+.PHONY: bench-estimate
+bench-estimate: build
+	CGO_ENABLED=0 $(GO) run ./bench/estimate $(ARGS)
+
+bench-micro:
+	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)
+
+# Three nodes in cgroups, filled with producers, groups and retained messages. It needs root; ROWS=256MiB/all selects some.
+.PHONY: bench-ageing
+bench-ageing:
+	CGO_ENABLED=0 $(GO) test ./test/ageing -run '^$$' -bench '^BenchmarkAgeing$$/$(ROWS)' -benchtime 1x -timeout 2h
+
+# The cluster state with 100 brokers and up to 1,000,000 partitions.
+bench-state:
+	CGO_ENABLED=0 $(GO) test -vet=off ./meta/cluster -run '^$$' -bench '^BenchmarkState$$' -benchtime 5x
+
+# Fails where the hot path is slower than in BASE by more than 15 %.
+bench-check:
+	$(GO) run ./bench/check -base '$(BASE)' -skip '$(UNCHECKED)' $(CHECKED)

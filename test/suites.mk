@@ -1,0 +1,162 @@
+# The suites that run for hours or need other software. The Makefile includes this file, so paths start at the root.
+
+FUZZTIME        ?= 10s
+CUTS            ?= 100000
+SOAK_SECONDS    ?= 3600
+TORTURE_SECONDS ?= 3600
+HISTORIES       ?= 1000000
+SWEEP           ?= 64
+CRASH_ROUNDS    ?= 1000
+CRASH_SECONDS   ?= 3600
+HOSTILE_SECONDS ?= 10
+
+# The earlier releases that tests need.
+COMMIT_0.2.0 := dde39af
+COMMIT_0.3.0 := c50f4b9
+COMMIT_0.4.0 := 1fb137a
+COMMIT_0.5.0 := 489ef90
+
+.PHONY: fuzz test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models test-containers
+
+# Every fuzz target of every package, for FUZZTIME each.
+fuzz:
+	@set -e; for dir in $$(git ls-files '*_test.go' | grep -v '^bench/clients/' | xargs grep -l '^func Fuzz' | xargs -n1 dirname | sort -u); do \
+		for target in $$(grep -h '^func Fuzz' $$dir/*_test.go | sed 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/'); do \
+			echo "fuzz $$dir $$target"; \
+			$(GO) test ./$$dir -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME); \
+		done; \
+	done
+
+# Power cuts, kills and flipped bits on a simulated disk: CUTS in all, or as many as TORTURE_SECONDS allow, a third
+# each under the engine alone, under a whole broker's stores and under transactions, in processes of 300.
+# Then every file of a small directory is damaged, at every SWEEP-th byte.
+# With CLUSTER=3 or more: that many real nodes under random faults for TORTURE_SECONDS. A failure leaves logs in tmp/torture.
+torture:
+ifdef CLUSTER
+	-bench/clients/setup/setup.sh java python
+	MILLRACE_TEST_NODES=$(CLUSTER) MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestNemesis$$' $(CLUSTERTEST)
+else
+	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; end=$$(($$(date +%s) + $(TORTURE_SECONDS))); \
+	$(GO) test -c -o "$$dir/broker" ./cmd/broker; $(GO) test -c -o "$$dir/engine" ./engine; \
+	run() { (cd $$1; MILLRACE_TEST_CUTS=300 "$$dir/$$2" -test.run "^$$3\$$" -test.v >"$$dir/log" 2>&1) || { cat "$$dir/log"; exit 1; }; grep 'power cuts' "$$dir/log"; }; \
+	left=$$(($(CUTS) / 900)); while [ $$left -gt 0 ] && [ $$(date +%s) -lt $$end ]; do left=$$((left - 1)); \
+		run engine engine TestHistory; run cmd/broker broker TestPowerCuts; run cmd/broker broker 'TestT11.*'; \
+	done; cd cmd/broker; MILLRACE_TEST_SWEEP=$(SWEEP) "$$dir/broker" -test.run '^TestOfflineDamage$$' -test.v -test.timeout 4h
+	$(MAKE) test-models
+endif
+
+# One node at a time has a sick disk, CPU or link, for TORTURE_SECONDS. No client of Java or librdkafka may wait over 10 s. Needs root.
+.PHONY: torture-sick
+torture-sick:
+	bench/clients/setup/setup.sh java python
+	MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestSickNemesis$$' $(CLUSTERTEST)
+
+# The data path on the kernel of a Debian package, in an emulated guest. ARGS are flags of go test.
+KERNEL ?= linux-image-cloud-amd64
+.PHONY: test-guest
+test-guest:
+	MILLRACE_TEST_KERNEL=$(KERNEL) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 1h ./test/guest $(ARGS)
+
+# The models of replication and elections, and of MQTT sessions, whose histories take longer.
+test-models:
+	MILLRACE_TEST_HISTORIES=$(HISTORIES) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./node/replica
+	MILLRACE_TEST_HISTORIES=$$(($(HISTORIES) / 20)) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./mqtt/session
+
+# A cluster that grows from 6 nodes to NODES in three racks. `make sim` runs the same with 15.
+NODES ?= 60
+.PHONY: sim-large
+sim-large:
+	CGO_ENABLED=0 $(GO) run ./sim -test N115 -seeds 1 -nodes $(NODES) $(ARGS)
+
+# A real broker of each backend under producers, groups and changes of topics, ended CRASH_ROUNDS times by SIGKILL, after
+# SIGSTOP, while it starts, and cleanly; and power cuts on ext4 and XFS on a loop device, which needs root. Each of the
+# five ends after a quarter of CRASH_SECONDS, if not before.
+crash: crash-mqtt crash-transactions crash-shares
+	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./test/storage
+
+# MQTT and Kafka clients on the same names under kills, stops, freezes and network cuts, on one node and on three.
+.PHONY: crash-mqtt
+crash-mqtt:
+	MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestMQTTFaults' $(CLUSTERTEST)
+
+# The checkers of transactions under KILLS times SIGKILL of one broker, and as many among three nodes, or as many as a
+# quarter of CRASH_SECONDS allows.
+KILLS ?= 500
+.PHONY: crash-transactions
+crash-transactions:
+	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestT10' $(CLUSTERTEST)
+
+.PHONY: crash-shares
+crash-shares:
+	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
+
+# The same from 0.2.0; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back. Then sick nodes
+# beside 0.3.0, which does not hand over, and last the upgrades from 0.4.0, whose voters do not pass on their votes, and 0.5.0.
+PREVIOUS ?= 75b1d9e
+.PHONY: test-upgrade-older
+test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
+	MILLRACE_TEST_RELEASED=$(CURDIR)/$< MILLRACE_TEST_PREVIOUS=$(CURDIR)/$(lastword $^) MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -timeout 30m -run '^Test(N62|HalfSecuredClusterWarnsBelowItsLevel)' $(CLUSTERTEST)
+	MILLRACE_TEST_RELEASED=$(CURDIR)/$(word 2,$^) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestN98MixedVersions' $(CLUSTERTEST)
+	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.4.0)
+	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.5.0)
+
+# The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.
+.PHONY: test-chart
+test-chart: build
+	GO='$(GO)' RELEASED=$(COMMIT_0.4.0) test/chart/run.sh $(ARGS)
+
+# Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
+# core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.
+hostile:
+	MILLRACE_TEST_HOSTILE_SECONDS=$(HOSTILE_SECONDS) MILLRACE_TEST_FUZZ_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 2h \
+		-run '^Test(Hostile|Bomb|L0)' -p 1 ./test/limits ./test/operations
+
+# Everything that goes on at a broker at once, for as long; what it takes must not grow.
+soak:
+	MILLRACE_TEST_SOAK_SECONDS=$(SOAK_SECONDS) CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^TestSoak$$' ./test/storage
+
+# The admin page and what is behind it, of a broker with 10,000 partitions and 1,000 groups; the page needs chromium.
+test-large:
+	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./test/operations
+
+# Needs root and an idle host. RUN selects stages, and RUN=KeptSamples applies the rules to what earlier runs left in tmp/diagnose.
+.PHONY: test-diagnose
+test-diagnose:
+	MILLRACE_TEST_SAMPLES=$(CURDIR)/tmp/diagnose CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 30m -parallel 1 \
+		$(if $(value RUN),-run='$(value RUN)',-skip=KeptSamples) ./test/bottlenecks
+
+# The longer matrix of clients; its result table is docs/reference/clients.md.
+test-clients: build
+	MILLRACE=$(CURDIR)/bin/millrace bench/clients/run.sh
+
+# The clients' own suites on three and five nodes; the results are the last section of docs/reference/clients.md.
+test-clients-cluster: build
+	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
+
+# The cases of the mirror from an Apache Kafka of each size in KAFKA_NODES, with Java, librdkafka and Kafka Streams too.
+# MirrorMaker 2 takes the way back, and one case begins on 0.4.0, whose mirror topics inherit no defaults.
+KAFKA_NODES ?= 1 3
+MIRROR_KILLS ?= 100
+MIRROR_OUTAGE_SECONDS ?= 300
+.PHONY: test-mirror
+test-mirror: bin/at-$(COMMIT_0.4.0)/bin/millrace
+	bench/clients/setup/setup.sh java python
+	for nodes in $(KAFKA_NODES); do \
+		MILLRACE_TEST_KAFKA_NODES=$$nodes MILLRACE_TEST_KILLS=$(MIRROR_KILLS) MILLRACE_TEST_OUTAGE_SECONDS=$(MIRROR_OUTAGE_SECONDS) CGO_ENABLED=0 \
+			MILLRACE_TEST_RELEASED=$(CURDIR)/$< $(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -v ./test/mirror $(ARGS) || exit; \
+	done
+
+# Six clients by TLS, mutual TLS and each SASL mechanism, on one node and on three, and Apache Kafka's tools for users and ACLs.
+test-clients-secure: build
+	cd bench/clients && MILLRACE=$(CURDIR)/bin/millrace $(GO) test -count=1 -vet=off -timeout 30m -parallel 5 -v ./secure
+
+# The Kafka modules of Testcontainers for Java, Go and Python on that image. Needs root, podman, runc, Java, Maven and Python.
+test-containers:
+	$(MAKE) dist-shell ARCHS=$$($(GO) env GOHOSTARCH) TRIMPATH=false
+	packaging/test/testcontainers/run.sh dist/millrace-shell-*-oci.tar
