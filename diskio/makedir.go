@@ -24,7 +24,7 @@ func MakeDir(fsys Maker, dir string) error {
 	parent := filepath.Dir(dir)
 	if _, err := fsys.Size(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
 		// An operator may have just made it, or a process that was killed before its fsync. The parent may be closed to this user.
-		if err := fsys.SyncDir(parent); errors.Is(err, syscall.EIO) {
+		if err := fsys.SyncDir(parent); errors.Is(err, syscall.EIO) { //rule: a directory that exists is made durable
 			return err
 		}
 		return fsys.MkdirAll(dir)

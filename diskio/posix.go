@@ -121,7 +121,7 @@ func (p *posixFS) Sync(ops []SyncOp) {
 		break
 	}
 	work()
-	wait.Wait()
+	wait.Wait() //path: fsync: a batch on threads
 }
 
 func syncOne(f File) error {

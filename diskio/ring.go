@@ -77,7 +77,7 @@ func (r *ringFS) Sync(ops []SyncOp) {
 
 	defer r.host.flushes.end(r.host.flushes.begin())
 	eachFile(ops, func(f *file) { f.locks.begin(wholeFile()) })
-	l.sync(ops)
+	l.sync(ops) //path: fsync: a batch in io_uring
 	eachFile(ops, func(f *file) { f.locks.end(wholeFile()) })
 	r.syncers.giveBack(l)
 }

@@ -40,7 +40,7 @@ func (w *writeRing) Start(slot int, op *WriteOp) {
 		panic("diskio: slot of a write in flight used again")
 	}
 	s.op = op
-	s.vec.begin(op)
+	s.vec.begin(op) //path: write: io_uring
 	f, ok := op.File.(*file)
 	if !ok || s.vec.left == 0 {
 		w.refused = append(w.refused, slot)

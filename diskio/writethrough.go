@@ -47,7 +47,7 @@ func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
 	entry := l.ring.push()
 	entry.opcode, entry.opFlags, entry.fd, entry.off = opWritev, unix.RWF_DSYNC, int32(f.fd.get()), uint64(pos)
 	entry.addr, entry.len = uint64(uintptr(unsafe.Pointer(&l.iovec))), 1
-	result := l.runOne()
+	result := l.runOne() //path: fsync: O_DIRECT in io_uring
 	l.iovec.Base = nil
 
 	// Unlike an fsync, this write may be repeated after an error, since the repetition brings all its bytes again.

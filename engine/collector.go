@@ -52,7 +52,7 @@ func (c *collector) collect() (appends []byte, err error) {
 
 func (c *collector) failure() error {
 	switch {
-	case c.found && c.uncommitted:
+	case c.found && c.uncommitted: //rule: no placeholder is stored above the high watermark; off: false
 		return ErrUncommittedDamage
 	case c.found:
 		return nil
@@ -60,7 +60,7 @@ func (c *collector) failure() error {
 		return ErrStaleCopy
 	case c.best == patch.Unfit:
 		return ErrUnfitCopy
-	case c.unreadable || c.damage.Unreadable:
+	case c.unreadable || c.damage.Unreadable: //rule: unreadable is not lost; off: false
 		return ErrUnreadableCopy
 	}
 	return ErrNoCopy
@@ -107,7 +107,7 @@ func (c *collector) piece() ([]byte, error) {
 			verdict == patch.Stale && log.Cleaned <= from && o.Next == d.End && sh.keepsAllOf(donor, d.End, log.Level()) {
 			verdict = patch.Usable
 		}
-		if verdict == patch.Usable {
+		if verdict == patch.Usable { //rule: damage is repaired; off: false
 			c.supplied.Add(copies.Range{From: from, End: o.Next, Epoch: copies.AnyEpoch})
 			c.next, c.found, c.cleaned = o.Next, true, max(c.cleaned, o.Cleaned)
 			return o.Appends, nil

@@ -49,7 +49,7 @@ func (d *Damage) Restorable() bool {
 // mayBeIntact reports whether the bytes must stay until another copy of them is verified.
 func (d Damage) mayBeIntact() bool {
 	ok, _ := copies.MayGo(partOf(&d.Extent), copies.Verified{LogStart: d.segment.shard.logStart.Load()})
-	return !ok
+	return !ok //rule: unreadable is not lost; off: false
 }
 
 // Same reports whether both describe the same bytes.

@@ -81,7 +81,7 @@ func (d *deliverer) flush() {
 	for _, i := range d.touched {
 		b := &d.loops[i]
 		if i < len(loops) && loops[i].sink != nil {
-			loops[i].sink.Complete(b.head, b.advanced)
+			loops[i].sink.Complete(b.head, b.advanced) //path: wake: a loop is told
 		}
 		clear(b.advanced)
 		*b = loopBatch{advanced: b.advanced[:0]}

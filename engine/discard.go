@@ -135,6 +135,7 @@ func (d *discard) check(path string, parts ...copies.Part) error {
 		pending = pending || v.Repairing || v.HighWatermark <= missing && missing < v.LogEnd
 	}
 	switch {
+	//rule: the only copy stays set aside; off: len(parts) == 0 || (failure == nil && !pending && d.moved == nil && parts[0].Epoch >= 0)
 	case len(parts) == 0:
 		return nil
 	case failure != nil:

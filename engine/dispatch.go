@@ -89,7 +89,7 @@ func (sh *Shard) takeReady(now int64) *chunk {
 			request = c.entries[0].append.Owner
 		}
 		sh.mu.Unlock()
-		s.opener.enqueue(request, sh)
+		s.opener.enqueue(request, sh) //path: write: opener
 		return nil
 	}
 	sh.takeLocked()

@@ -78,7 +78,8 @@ func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) e
 // and has not written since this leadership began. The log may have lost a marker then, and p may be in a later transaction.
 func (sh *Shard) inheritedLocked(x *transaction, p *producerState) bool {
 	start := sh.epochStart.Load()
-	return x.started != 0 && x.first < start && !p.wroteFrom(start)
+	return x.started != 0 && x.first < start &&
+		!p.wroteFrom(start) //rule: a new leader verifies open transactions; off: false
 }
 
 // wroteFrom reports whether the producer has a batch that ends at or above an offset. p may be nil.
@@ -104,7 +105,7 @@ func (sh *Shard) unreadAfter(offset int64) bool {
 // ticketValidLocked reports whether ticket was issued by this shard in its current leader epoch, after p's last marker.
 func (sh *Shard) ticketValidLocked(ticket *Ticket, p *producerState) bool {
 	return ticket != nil && ticket.shard == sh && ticket.leaderEpoch == sh.leaderEpoch.Load() &&
-		ticket.markers >= sh.producers.lastMarker(p)
+		ticket.markers >= sh.producers.lastMarker(p) //rule: markers void tickets; off: true
 }
 
 // Marker ends a producer's transaction in a shard.
@@ -197,7 +198,9 @@ func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 	if m.ProducerEpoch < p.newestEpoch() || open && m.Raises && m.ProducerEpoch <= sh.transactions.open[i].epoch {
 		return nil, fencedProducer(m.ProducerID, m.ProducerEpoch, p.newestEpoch())
 	}
-	if open && sh.isOtherLocked(&sh.transactions.open[i], m.transactionEpoch(), m.Started) {
+	if open &&
+		//rule: a marker ends only its own transaction; off: false
+		sh.isOtherLocked(&sh.transactions.open[i], m.transactionEpoch(), m.Started) {
 		return nil, fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, m.ProducerID, sh.transactions.open[i].first)
 	}
 	return nil, nil

@@ -79,7 +79,7 @@ func (s *Store) SyncRecovered() error {
 	var recovered syncGroup
 	for _, sh := range s.all() {
 		if sh.damaged() == nil && sh.config.Load().FlushMessages == 1 {
-			recovered.add(sh)
+			recovered.add(sh) //rule: a recovered tail is fsynced
 		}
 	}
 	return recovered.sync(s)

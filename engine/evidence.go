@@ -122,7 +122,9 @@ func (w *evidenceKeeper) load(blind bool, dirs map[model.ShardID]string) error {
 		*f, w.changed = evidenceFile{Version: evidenceVersion}, true
 	}
 	level, sameCache := f.Level, f.BootID != "" && f.BootID == s.opts.BootID && f.Device == s.place.Device
-	copied, clean := f.Inode != s.place.Inode || s.opts.MayBeRestored, s.cleanMark.Load()
+	clean := s.cleanMark.Load()
+	copied := f.Inode != s.place.Inode ||
+		s.opts.MayBeRestored //rule: a restored node is not trusted; off: false
 	switch {
 	case blind, copied && (!clean || f.Crashed): // It may be a copy of a running broker's directory.
 		level = Lost
@@ -130,7 +132,7 @@ func (w *evidenceKeeper) load(blind bool, dirs map[model.ShardID]string) error {
 	case sameCache:
 		w.killed = true
 	default:
-		level = min(level, Synced)
+		level = min(level, Synced) //rule: a reboot lowers the evidence
 	}
 	w.changed = w.changed || level != f.Level || !sameCache || f.Inode != s.place.Inode
 	f.Level, f.BootID, f.Device, f.Inode = level, s.opts.BootID, s.place.Device, s.place.Inode

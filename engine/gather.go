@@ -77,7 +77,7 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 		if err != nil {
 			return err
 		}
-		if repeated != nil {
+		if repeated != nil { //rule: a repeated batch is not stored; off: false
 			sh.gatherDuplicateLocked(a, repeated)
 			return nil
 		}

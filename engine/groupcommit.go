@@ -78,7 +78,8 @@ func (y *groupCommitter) commit(chunks []*chunk) error {
 		if !c.flushes { // Its fsync would make the next chunk wait too, so that a busy shard would never stop fsyncing.
 			continue
 		}
-		if c.bytes < min(room, t.JournaledChunkMax) && c.journalable() && c.followsDurable() {
+		if c.bytes < min(room, t.JournaledChunkMax) && c.journalable() &&
+			c.followsDurable() { //rule: the journal continues a durable log; off: true
 			y.small, room = append(y.small, c), room-c.bytes
 			c.parts[0].segment.committed = c.parts[0].end // This round makes it so, or fails the store.
 		} else {
@@ -91,10 +92,10 @@ func (y *groupCommitter) commit(chunks []*chunk) error {
 				y.group.add(c.shard)
 			}
 		}
-		clear(y.small)
+		clear(y.small) //path: fsync: journal and segments in one round; if len(y.group.shards) > 0
 		y.small = y.small[:0]
 	}
-	return y.group.sync(y.store)
+	return y.group.sync(y.store) //path: fsync: segments; if len(y.group.shards) > 0 && len(chunks) > 0
 }
 
 // journals reports whether a round should use the journal: it has enough shards, or a recent one had.

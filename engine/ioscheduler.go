@@ -105,8 +105,8 @@ func (q *ioScheduler) begin(class iosched.Class, bytes int64) iosched.Ticket {
 	if class == iosched.Background {
 		defer func(since time.Time) { q.metrics.DiskWaitNanos.Add(int64(time.Since(since))) }(time.Now())
 	}
-	patience := time.NewTicker(iosched.Patience)
-	defer patience.Stop()
+	patience := time.NewTicker(iosched.Patience) //path: write: writeback waits for its turn; if class == iosched.Writeback
+	defer patience.Stop()                        //path: write: background work gives way; if class == iosched.Background
 	for {
 		select {
 		case t := <-ready:

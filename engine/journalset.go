@@ -119,7 +119,7 @@ func (j *journalSet) syncSegments(f *journalFile) (err error) {
 	var group syncGroup
 	for seg, end := range f.reach {
 		if seg.synced.Load() < end {
-			group.add(seg.shard)
+			group.add(seg.shard) //rule: the journal outlives unsynced segments
 		}
 		if !j.hurried() && len(group.shards) >= s.io.batch() {
 			pause := s.io.step(len(group.shards), func() { err = group.sync(s) })

@@ -103,18 +103,18 @@ func (j *journalStream) writeDurablyLocked(b []byte, position int64) error {
 	defer s.metrics.SyncDuration.observeSince(time.Now())
 	path, err := &s.metrics.JournalRingBytes, s.fs.WriteThrough(f, b, position)
 	if errors.Is(err, diskio.ErrUnfinished) {
-		path = &s.metrics.JournalPlainBytes
+		path = &s.metrics.JournalPlainBytes //path: fsync: journal, written and fsynced
 		if _, err = f.WriteAt(b, position); err != nil {
 			s.metrics.WriteErrors.Add(1)
 			s.writeFailed(err)
 			return err
 		}
-		err = f.Sync()
+		err = f.Sync() //rule: the journal is fsynced
 	}
 	if err != nil {
 		return s.failSync(fmt.Errorf("sync %s: %w", f.Name(), err))
 	}
-	path.Add(int64(len(b)))
+	path.Add(int64(len(b))) //path: fsync: journal, written through; if path == &s.metrics.JournalRingBytes
 	s.metrics.Syncs.Add(1)
 	s.metrics.JournalSyncs.Add(1)
 	return nil

@@ -33,5 +33,5 @@ func (p *part) padding() int64 {
 	case aligned > p.segment.allocated.Load(): // padding must not fail an append on a full disk, or pass segment.bytes
 		return 0
 	}
-	return aligned - p.end
+	return aligned - p.end //path: write: padding
 }

@@ -148,7 +148,7 @@ func (p *producerState) check(h *model.AppendHeader) (*producerBatch, error) {
 		}
 	}
 	last := p.batches[len(p.batches)-1].lastSequence
-	if h.BaseSequence != nextSequence(last, 1) {
+	if h.BaseSequence != nextSequence(last, 1) { //rule: sequences have no gaps; off: false
 		return nil, fmt.Errorf("%w: producer %d epoch %d sends sequence %d after %d", ErrOutOfOrderSequence,
 			h.ProducerID, h.ProducerEpoch, h.BaseSequence, last)
 	}

@@ -157,7 +157,7 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 		w.from = sp.resume.entry
 	} else {
 		w.from, hinted = r.cursors.find(s, sp.Offset)
-		if !hinted {
+		if !hinted { //path: read: from a cursor; if hinted
 			if err := r.indexFloor(w, blocking); err != nil {
 				return err
 			}
@@ -186,7 +186,7 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 // indexFloor finds the index entry at which the walk begins, loading the index if it is not in memory.
 func (r *Reader) indexFloor(w *walk, blocking bool) error {
 	var ok bool
-	w.from, ok = w.segment.index.floor(w.segment.base, w.offset)
+	w.from, ok = w.segment.index.floor(w.segment.base, w.offset) //path: read: from the index
 	if ok {
 		return nil
 	}

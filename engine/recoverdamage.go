@@ -77,6 +77,7 @@ func (r *shardRecovery) scanBehindDamage(s *segment, scan *appendScan) error {
 			if err = cmp.Or(err, r.ctx.Err()); err != nil {
 				return err
 			}
+			//rule: the log is replayed behind damage; off: { scan.position, scan.next = e.To, e.End; continue }
 			if stored = replayable(&e, stored); stored != nil {
 				scan.take(e.Header, stored)
 			} else {

@@ -72,6 +72,7 @@ func (r *shardRecovery) cutAtLeadingGap() error {
 	sh, start := r.shard, max(r.known.LogStart, r.fileStart, 0)
 	w := &sh.store.evidence
 	if !w.active.Load() && !w.revoked || len(r.segments) == 0 ||
+		//rule: a lost first segment is damage; off: true
 		slices.ContainsFunc(r.segments, func(s *segment) bool { return s.base <= start }) {
 		return nil
 	}

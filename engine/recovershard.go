@@ -525,7 +525,7 @@ func (r *shardRecovery) scan() error {
 			return err
 		}
 		if scan.position > position || (!last && scan.next < limit) {
-			s.lastWritten.Store(max(s.lastWritten.Load(), r.writtenBy(i)))
+			s.lastWritten.Store(max(s.lastWritten.Load(), r.writtenBy(i))) //rule: recovery dates a segment late
 		}
 		if last {
 			return r.endAt(s, scan)

@@ -35,7 +35,8 @@ func (s *Store) AdoptRegistration(brokerEpoch int64, incarnation [16]byte) {
 	w := &s.evidence
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.file.BrokerEpoch != brokerEpoch && slices.Contains(w.file.Attempts, hex.EncodeToString(incarnation[:])) {
+	if w.file.BrokerEpoch != brokerEpoch &&
+		slices.Contains(w.file.Attempts, hex.EncodeToString(incarnation[:])) { //rule: only an own registration is adopted; off: true
 		w.file.BrokerEpoch, w.file.Attempts, w.changed = brokerEpoch, nil, true
 	}
 }

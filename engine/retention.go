@@ -162,7 +162,8 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	// First make the log durable up to its new start, with the state of producers and transactions that only the deleted records
 	// could rebuild. This is needed even if no segment is deleted: a power cut could otherwise lose markers and sequences.
 	// Mostly an earlier checkpoint has done so, and a new one would wait for the newest records to reach a busy disk.
-	if n >= len(list.segments) || !sh.checkpointedUpTo(list.segments[n], start) {
+	if n >= len(list.segments) ||
+		!sh.checkpointedUpTo(list.segments[n], start) { //rule: the log is durable up to its start; off: n > 0
 		if err := store.deletionCheckpoints.do(sh, store.checkpointer.checkpointForDeletion); err != nil {
 			return err
 		}

@@ -140,7 +140,7 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 		} else if c != nil {
 			slot := r.free[len(r.free)-1]
 			r.free, r.writes[slot] = r.free[:len(r.free)-1], ringWrite{c, at}
-			ring.Start(slot, &c.ops[0])
+			ring.Start(slot, &c.ops[0]) //path: write: ring
 		}
 	}
 	clear(r.taken)

@@ -130,7 +130,7 @@ func (sh *Shard) withdraw(s, previous *segment) {
 		sh.store.log.Warn("segment remove failed", "segment", s.path, "err", err)
 	}
 	if previous != nil {
-		previous.mustRoll = true
+		previous.mustRoll = true //rule: a withdrawn segment is superseded
 	}
 }
 

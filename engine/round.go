@@ -10,7 +10,7 @@ type Round struct {
 // AppendStored is Shard.AppendStored.
 func (r *Round) AppendStored(sh *Shard, stored []byte, done Completion) error {
 	r.use(sh.store)
-	return sh.appendStored(stored, done, r)
+	return sh.appendStored(stored, done, r) //path: write: a follower's, with its frame
 }
 
 // SetReplicatedEnd is Shard.SetReplicatedEnd.

@@ -101,7 +101,8 @@ func (s *segment) noteTimestamp(ts, base int64) {
 // counts as stamped at the segment's last append.
 func (s *segment) retentionTime() int64 {
 	newest := s.maxTimestamp.Load()
-	if newest < 0 || s.shard.undated.overlaps(s.base, s.next.Load()) {
+	if newest < 0 ||
+		s.shard.undated.overlaps(s.base, s.next.Load()) { //rule: a record without a timestamp ages from its append; off: false
 		newest = max(newest, s.lastWritten.Load())
 	}
 	return max(newest, s.shard.unreadUntil(s))

@@ -462,6 +462,6 @@ func (s *Store) closeClean() error {
 	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		return err
 	}
-	s.evidence.closing()
+	s.evidence.closing() //rule: a refused start is no clean stop
 	return s.index.SetClean(true)
 }

@@ -141,7 +141,7 @@ func (t *transactionTable) rewind(end int64) (removed []transaction) {
 	ended, ending := fromMarker(t.ended, end), fromMarker(t.ending, end)
 	removed = slices.Clone(t.ended[ended:])
 	for _, x := range slices.Concat(removed, t.ending[ending:]) {
-		if x.first < end {
+		if x.first < end { //rule: truncation reopens transactions; off: false
 			t.reopen(x)
 		}
 	}

@@ -69,7 +69,9 @@ func (sh *Shard) holdLocked(c *chunk) {
 	}
 	for i := range c.entries[:c.good] {
 		e := &c.entries[i]
-		if e.append == nil || e.last < high || !e.append.RequireHighWatermark && !sh.holdAcks {
+		if e.append == nil ||
+			e.last < high || //rule: a repeated batch waits for the watermark; off: e.last < high || e.append.Duplicate
+			!e.append.RequireHighWatermark && !sh.holdAcks {
 			continue
 		}
 		e.append.Timing = c.timing

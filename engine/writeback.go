@@ -139,7 +139,7 @@ func (w *writeback) begin(s *segment, end int64) (p writebackPiece, ok bool) {
 		return p, false
 	}
 	p.to = min(end, (p.from+io.nextPiece(end-p.from)+folio-1)/folio*folio)
-	s.writtenBack.Store(p.to)
+	s.writtenBack.Store(p.to) //path: write: writeback
 	p.ticket = io.begin(iosched.Writeback, p.to-p.from)
 	s.cleanUpTo(max(s.writtenBack.Load(), s.synced.Load()))
 	if !w.beginWait(s) {
@@ -172,7 +172,7 @@ func (w *writeback) beginWait(s *segment) bool {
 }
 
 func (w *writeback) endWait(s *segment, err error) {
-	if err != nil {
+	if err != nil { //rule: a failed writeback counts as a failed fsync; off: false
 		w.store.failSync(err)
 	}
 	w.store.syncEnded.L.Lock()

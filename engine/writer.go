@@ -99,6 +99,7 @@ func (w *writer) run(shift int64) {
 			w.mu.Unlock()
 			own.end()
 			if more {
+				//path: write: a round is cut short
 				runtime.Gosched() // the loop may need this P to send the acknowledgements
 			}
 			w.mu.Lock()
@@ -123,7 +124,7 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 	w.mu.Unlock()
 	now := w.store.nowMillis()
 	if c := sh.takeReady(now); c != nil {
-		c.write()
+		c.write() //path: write: writer
 		own.settle(c, now)
 	}
 	w.mu.Lock()
@@ -164,7 +165,7 @@ func (w *writer) shareLocked() {
 			keep := w.head + backlog/2
 			other.queue, _ = moveAll(other.queue, w.queue[keep:])
 			w.queue = w.queue[:keep]
-			other.rouseLocked()
+			other.rouseLocked() //path: write: shared backlog
 			other.mu.Unlock()
 			return
 		}
@@ -188,7 +189,7 @@ func (w *writer) relieve() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.watched == w.turn && w.blocksOthersLocked() && w.store.stalled.Load() < stalledMax {
-		w.store.stalled.Add(1)
+		w.store.stalled.Add(1) //path: write: a stalled writer is relieved
 		w.store.metrics.StalledWrites.Add(1)
 		w.startLocked()
 	}

@@ -109,7 +109,7 @@ func (l *loop) produce(e *exchange) {
 	if n > l.server.thresholds.WideRequest && !l.afford(e, int64(n)*producedPartitionBytes) {
 		return
 	}
-	p := l.newProduce(e)
+	p := l.newProduce(e) //path: decode: a wide request; if e.charged > 0
 	// Growing by append would leave several times as much garbage.
 	p.slots, p.names = slices.Grow(p.slots, size.partitions), slices.Grow(p.names, size.nameBytes)
 	p.topics = slices.Grow(p.topics, size.topics)

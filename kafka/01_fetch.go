@@ -167,19 +167,19 @@ func (l *loop) attempt(f *fetchRequest) {
 	total, outOfReach := f.plan(false)
 	switch {
 	case outOfReach:
-		l.fetchOnWorker(f, work.Ordinary)
+		l.fetchOnWorker(f, work.Ordinary) //path: encode: on a worker, for the disk
 	case hurried || f.due(failed):
 		if of := f.encoders(); of != work.Ordinary {
 			l.fetchOnWorker(f, of)
 			return
 		}
 		l.chargeReply(f, total, f.e.conn.credit())
-		f.encode(&l.encoder)
+		f.encode(&l.encoder) //path: encode: on the loop; if total > 0
 		l.sendFetch(f, f.reply)
 	default:
 		f.uncached = f.uncached || len(f.cached) > f.thresholds().PollBatchesMax
 		f.releaseSpans()
-		l.poll(f)
+		l.poll(f) //path: wake: a poll gives up the cache; if f.uncached
 	}
 }
 
@@ -242,7 +242,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	s.cache.Form = cacheForm(s.found.Config, s.state.LeaderEpoch)
 	s.upTo = s.state.HighWatermark
 	if f.readCommitted {
-		s.upTo = s.state.LastStable
+		s.upTo = s.state.LastStable //rule: read_committed ends at the stable offset; off: s.upTo
 	}
 	s.code = errcode.Of(err)
 	switch {

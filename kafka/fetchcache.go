@@ -35,7 +35,7 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 		return
 	}
 	b := c.server.o.Pool.Get(size)
-	b.B = c.decoder.AppendRelayed(b.B, records, h)
+	b.B = c.decoder.AppendRelayed(b.B, records, h) //path: reply: Produce fills the cache
 	view.Put(tailcache.Batch{
 		Piece: perf.Piece{Buffer: b, To: size}, Offset: h.BaseOffset, Next: h.LastOffset + 1, Records: int(h.RecordCount),
 	})
@@ -54,7 +54,7 @@ func (f *fetchRequest) cacheEncoded(s *fetchSlot, b *perf.Buffer, from, to int64
 			break
 		}
 		s.cache.Put(tailcache.Batch{Piece: perf.Piece{Buffer: b, From: at, To: at + size}, Offset: from, Next: next, Records: records})
-		at, from = at+size, next
+		at, from = at+size, next //path: reply: Fetch fills the cache
 	}
 	s.found.Shard.ConsumerCache().Want(to)
 }
@@ -83,7 +83,7 @@ func (f *fetchRequest) takeCached(c *fetchEncoder, s *fetchSlot) (bytes int, all
 		if f.bytes > 0 && f.bytes+b.Len() > f.maxBytes {
 			return bytes, false
 		}
-		c.add(b.Piece)
+		c.add(b.Piece) //path: reply: from the cache
 		bytes += b.Len()
 		f.bytes += b.Len()
 		f.records += b.Records

@@ -53,7 +53,7 @@ type parking struct {
 
 // parkedPartition is the watch of one partition.
 type parkedPartition struct {
-	parking   *parking
+	parking   *parking //timer: parked shard
 	partition *fetchsession.Partition
 	index     int // in parking.watches
 	wait      purgatory.Wait[*engine.Shard]
@@ -134,8 +134,8 @@ func (p *parking) watch(s *fetchSlot) {
 	l, w := p.conn.loop, p.watches[p.live]
 	p.live++
 	l.parkedSlots++
-	w.partition, w.wait.Owner = s.known, w
-	s.found.Shard.Watch(l.inbox.Index)
+	w.partition, w.wait.Owner = s.known, w //timer: parking begins
+	s.found.Shard.Watch(l.inbox.Index)     //rule: wake-up: records wake a parked partition
 	l.polls.Add(&w.wait, purgatory.Never, []*engine.Shard{s.found.Shard})
 }
 
@@ -176,7 +176,7 @@ func (p *parking) end() {
 	}
 	for f := c.polls; f != nil; f = f.connNext {
 		if f.partial {
-			l.polls.Expire(&f.wait)
+			l.polls.Expire(&f.wait) //path: wake: parking ends
 		}
 	}
 	l.armTimer()

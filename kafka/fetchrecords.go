@@ -121,7 +121,7 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 			f.leaveHole(c, s, at, s.recordBytes-before)
 			return at, nil
 		}
-		in.AtBlock, in.From = c.result.AtBlock, c.result.NextOffset
+		in.AtBlock, in.From = c.result.AtBlock, c.result.NextOffset //path: encode: in several pieces
 	}
 }
 

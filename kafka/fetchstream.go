@@ -143,7 +143,7 @@ func (h *hole) pad(b []byte) []byte {
 	if !h.padded {
 		recordbatch.PutCutBatch(padding, h.offset, h.bytes-len(b))
 	}
-	h.padded = true
+	h.padded = true //path: encode: a hole is padded
 	return b[:len(b)+len(padding)]
 }
 
@@ -184,7 +184,7 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	if len(b.B) <= h.bytes {
 		l.server.metrics.FetchedRecords.Add(int64(c.result.Records))
 	}
-	h.offset, h.loaded = c.result.NextOffset, h.loaded-c.result.Consumed
+	h.offset, h.loaded = c.result.NextOffset, h.loaded-c.result.Consumed //path: encode: while it is sent
 	return b
 }
 

@@ -47,13 +47,13 @@ func (l *loop) poll(f *fetchRequest) {
 	l.keys = l.keys[:0]
 	watched, until := f.slots, f.deadline
 	if len(watched) > f.thresholds().WatchedSlotsMax {
-		watched, until = nil, min(until, l.now()+int64(unwatchedRetry))
+		watched, until = nil, min(until, l.now()+int64(unwatchedRetry)) //path: wake: too wide to watch
 	} else if l.server.node.Clustered() {
 		until = min(until, l.now()+int64(roleRetry))
 	}
 	for i := range watched {
 		if sh := watched[i].found.Shard; sh != nil {
-			sh.Watch(l.inbox.Index)
+			sh.Watch(l.inbox.Index) //rule: wake-up: records wake a long poll
 			l.keys = append(l.keys, sh)
 		}
 	}
@@ -69,7 +69,7 @@ func (l *loop) poll(f *fetchRequest) {
 	for i := range watched {
 		s := &watched[i]
 		if s.found.Shard != nil && s.changed() {
-			l.unpoll(f)
+			l.unpoll(f) //path: wake: a change before the watch
 			l.attempt(f)
 			return
 		}
@@ -182,6 +182,7 @@ func (f *fetchRequest) askedBytes() int {
 }
 
 func (f *fetchRequest) runOnWorker(of work.Class) {
+	//path: encode: on a worker, for its size; if of == work.Replies
 	if of == work.Replies { // the loop has planned it and found all bytes resident
 		f.encodeOnWorker()
 		return
@@ -245,7 +246,7 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 		return
 	}
 	f.loop.chargeReply(f, f.askedBytes(), credit)
-	f.runOnWorker(work.Large)
+	f.runOnWorker(work.Large) //path: encode: on a worker, for its width
 }
 
 // RunOnLoop sends the response that a worker built, or makes f wait.

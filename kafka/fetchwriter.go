@@ -71,10 +71,10 @@ func (w *replyWriter) appendRecords(pool *perf.Pool, pieces []perf.Piece, bytes 
 		switch size := p.Len(); {
 		case p.Buffer == nil || size >= w.thresholds.SpliceBytesMin && size*pinnedRatioMax >= cap(p.Buffer.B):
 			w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: p})
-			continue
+			continue //path: reply: spliced; if p.Buffer != nil
 		case size <= w.spare:
 			w.b = append(w.b, p.Bytes()...)
-			w.spare -= size
+			w.spare -= size //path: reply: copied
 		default:
 			w.spliceCopy(pool, p.Bytes())
 		}
@@ -96,5 +96,5 @@ func (w *replyWriter) spliceCopy(pool *perf.Pool, records []byte) {
 	}
 	w.copies.B = append(w.copies.B, records...)
 	w.splices[len(w.splices)-1].To = len(w.copies.B)
-	w.copied += len(records)
+	w.copied += len(records) //path: reply: copied and spliced
 }

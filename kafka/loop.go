@@ -76,10 +76,10 @@ func (l *loop) wake(shards []*engine.Shard) {
 		for _, w := range l.polls.Watching(sh) {
 			switch owner := w.Owner.(type) {
 			case *fetchRequest:
-				l.markWoken(owner)
+				l.markWoken(owner) //path: wake: by a shard
 			case *parkedPartition:
 				for f := owner.parking.conn.polls; f != nil; f = f.connNext {
-					l.markWoken(f)
+					l.markWoken(f) //path: wake: by a parked partition
 				}
 				owner.wake()
 			}
@@ -103,10 +103,15 @@ func (l *loop) markWoken(f *fetchRequest) {
 func (l *loop) onTimer() {
 	l.timerAt = 0
 	now := l.now()
-	for w := l.polls.Due(now); w != nil; w = l.polls.Due(now) {
+	for {
+		w := l.polls.Due(now) //timer: polls
+		if w == nil {
+			break
+		}
+
 		switch request := w.Owner.(type) {
 		case *fetchRequest:
-			l.retryPoll(request)
+			l.retryPoll(request) //path: wake: by the timer
 		case *parking:
 			request.end()
 		case *workerWait:

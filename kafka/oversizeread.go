@@ -90,7 +90,7 @@ func (r *payloadReader) take() error {
 		return nil
 	}
 
-	if r.sum != r.payloads[r.index].sum {
+	if r.sum != r.payloads[r.index].sum { //rule: a streamed record is verified before its end; off: false
 		return errPayloadChanged
 	}
 	r.index++

@@ -233,10 +233,10 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		c.decoder.Header(&a.Header)
 		view := shard.ConsumerCache().View()
 		if c.loop != nil {
-			err = shard.Submit(a, c.decoder)
+			err = shard.Submit(a, c.decoder) //path: decode: on the loop
 			c.loop.net.Yield()
 		} else {
-			err = shard.SubmitLong(a, c.decoder)
+			err = shard.SubmitLong(a, c.decoder) //path: decode: on a worker
 		}
 		if err != nil {
 			err = c.listBadRecords(p, s, err)
@@ -353,7 +353,7 @@ func (l *loop) leave(p *produceRequest) {
 		l.server.node.Work.Run(work.Expanding, p.runOnWorker)
 		return
 	}
-	l.server.metrics.ProducesLeft.Add(1)
+	l.server.metrics.ProducesLeft.Add(1) //path: decode: begun on the loop, ended on a worker; if p.pending > 0
 	l.server.node.Work.Run(work.Busy, p.runOnWorker)
 }
 

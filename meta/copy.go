@@ -219,7 +219,7 @@ func (c *stateCopy) writeAndClose(ctx context.Context, f vfs.File, state encodin
 		_, err = f.WriteAt(header, 0)
 	}
 	if err == nil {
-		err = f.Sync()
+		err = f.Sync() //rule: a snapshot file is fsynced
 	}
 	return d, errors.Join(err, f.Close())
 }

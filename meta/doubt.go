@@ -52,7 +52,8 @@ func (l *loop) beginDoubt(invalid error) (keepLogs bool) {
 		return false
 	}
 	wait := doubtTimeouts * l.electionTimeout()
-	if invalid != nil || o.Cluster.MayBeRestored {
+	if invalid != nil ||
+		o.Cluster.MayBeRestored { //rule: the first election waits for a newer snapshot; off: false
 		wait = doubtMax
 	}
 	l.doubt = &doubt{until: time.Now().Add(wait), ends: map[uint64]logEnd{}, torn: invalid != nil}

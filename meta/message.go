@@ -96,7 +96,8 @@ func parseMessage(from uint64, message []byte) (func(*loop), error) {
 // step passes a message to Raft, unless it is one that must be dropped.
 func (l *loop) step(from uint64, m *raftpb.Message) {
 	drop := false
-	if m.GetTo() != l.self() || l.withholds(from, m) {
+	if m.GetTo() != l.self() ||
+		l.withholds(from, m) { //rule: a damaged Raft log elects no shorter one; off: false
 		return
 	}
 	switch m.GetType() {
@@ -112,9 +113,10 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 			_ = l.raft.ForgetLeader() // Raft ignores a pre-vote while it hears from a leader.
 		}
 	case raftpb.MsgPreVoteResp:
-		drop = l.skipsTerms(m)
+		drop = l.skipsTerms(m) //rule: an election without a member skips terms; off: false
 	case raftpb.MsgApp, raftpb.MsgSnap:
-		if drop = l.lacksApplied(m); drop {
+		drop = l.lacksApplied(m) //rule: a node notices that the others went back; off: false
+		if drop {
 			l.node.fence.Freeze(l.errOthersWentBack())
 		}
 	case raftpb.MsgHeartbeat:

@@ -69,9 +69,13 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 	err = markFormat(fence, o.Dir)
 	if err == nil {
 		s.db, err = lsm.Open(o.Dir, lsm.Options{
-			Name:          "meta store",
-			Fence:         fence,
-			FS:            storeFS{Fence: fence, syncLogs: o.Sync, held: s.held},
+			Name:  "meta store",
+			Fence: fence,
+			FS: storeFS{
+				Fence:    fence,
+				syncLogs: o.Sync, //rule: the Raft log is fsynced; off: false
+				held:     s.held,
+			},
 			Lock:          lock,
 			CacheBytes:    cacheBytes,
 			MemTableBytes: memTableBytes,

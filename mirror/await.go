@@ -68,7 +68,7 @@ func (p *promotion) await(
 				at, why := topicPartition{t.Name, int32(i)}, "has no leader that answers"
 				r, answered := leaders.of(t, i)
 				if answered {
-					why = lacks(t, r)
+					why = lacks(t, r) //rule: a promotion waits for the copy; off: ""
 				}
 				if r.Halt != "" && !p.Force {
 					return leaders, fmt.Errorf("%s cannot be copied: %s", at, r.Halt)

@@ -192,7 +192,8 @@ func (p *promotion) promote(ctx context.Context) error {
 	}
 	last, err := p.snapshot(ctx)
 	if err == nil {
-		err = cmp.Or(last.differs(still), last.matches(p.topics, leaders), p.checkNoNewTopics(last.metadata))
+		mismatch := last.matches(p.topics, leaders) //rule: a promotion waits for the copy; off: nil
+		err = cmp.Or(last.differs(still), mismatch, p.checkNoNewTopics(last.metadata))
 	}
 	if err == nil {
 		err = p.copyOffsets(ctx, last.groups, leaders)

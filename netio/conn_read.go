@@ -166,7 +166,7 @@ func (c *Conn) widen() bool {
 
 // readDirect reads into the buffer of the frame being gathered, and nothing beyond it.
 func (c *Conn) readDirect(t *turn) bool {
-	tail := c.asm.tail()
+	tail := c.asm.tail() //path: socket: read into the frame
 	n, ok := c.read(tail[:min(len(tail), max(t.bytes, chunkBytes))])
 	if !ok {
 		return false
@@ -199,9 +199,9 @@ func (c *Conn) readChunk(t *turn) bool {
 	if c.readCharge == 0 {
 		chunk = chunk[:min(l.server.options.SmallFrameBytes, smallReadBytes)]
 	} else if !c.asm.gathering() && int(c.asm.last) > l.server.options.Thresholds.HeadReadFrom {
-		chunk = chunk[:headReadBytes]
+		chunk = chunk[:headReadBytes] //path: socket: short first read
 	}
-	n, ok := c.read(chunk)
+	n, ok := c.read(chunk) //path: socket: read into the loop's chunk
 	if ok {
 		t.bytes -= n
 		l.stamp()

@@ -59,7 +59,7 @@ func (c *Conn) writeNext() (int, error) {
 	if c.socket.layer != nil {
 		return c.socket.write(c.loop.join(v.Slices))
 	}
-	return c.socket.writeVector(v)
+	return c.socket.writeVector(v) //path: socket: writev
 }
 
 // join returns a contiguous prefix of slices, so that a layer can write full records with one system call.
@@ -80,14 +80,14 @@ func (c *Conn) gather() []byte {
 	x, short := c.sending.first, c.loop.server.options.Thresholds.GatheredReplyMax
 	head := x.reply.B[c.sentBytes:]
 	if x.next == nil || len(head) >= short {
-		return head[:min(len(head), writeBytesMax)]
+		return head[:min(len(head), writeBytesMax)] //path: socket: one reply
 	}
 	out := append(c.loop.outChunk[:0], head...)
 	for x = x.next; x != nil; x = x.next {
 		if len(x.reply.Splices) > 0 || len(x.reply.B) >= short || len(out)+len(x.reply.B) > cap(out) {
 			break
 		}
-		out = append(out, x.reply.B...)
+		out = append(out, x.reply.B...) //path: socket: gathered replies
 	}
 	return out
 }

@@ -32,7 +32,7 @@ func (c *Conn) sendTo(to *Loop, drains bool) bool {
 			l.timer.drained = l.now().Add(drainMax)
 			l.timer.arm()
 		}
-		c.draining, l.leaving = true, append(l.leaving, c)
+		c.draining, l.leaving = true, append(l.leaving, c) //path: loops: a connection is drained to move
 	}
 	l.markDirty(c)
 	return true
@@ -80,7 +80,7 @@ func (d *departure) RunOnLoop(l *Loop) {
 	l.idle.remove(&c.idle)
 	l.load.Add(-1)
 	l.server.metrics.ConnectionsMoved.Add(1)
-	to.Post((*arrival)(c))
+	to.Post((*arrival)(c)) //path: loops: a connection moves
 }
 
 func removeConn(list []*Conn, c *Conn) []*Conn {

@@ -63,7 +63,8 @@ func (n *Node) register(ctx context.Context, client *cluster.Client, broker clus
 	if err := n.fencePreviousRun(ctx, client); err != nil {
 		return registered, nil, fmt.Errorf("fence its previous run: %w", err)
 	}
-	rolledBack := n.Dirs.Killed() && check.RolledBack(ctx, n.Image(), n.ID)
+	rolledBack := n.Dirs.Killed() &&
+		check.RolledBack(ctx, n.Image(), n.ID) //rule: a rollback without a reboot is found; off: false
 	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
 	pasts = map[model.ShardID]controller.Past{}
 	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image, rolledBack) })
@@ -94,6 +95,7 @@ func (n *Node) registeredAt(endpoints []cluster.Endpoint) bool {
 // broker does not answer, this one may have the only logs that return, and keeps its place.
 func (n *Node) fencePreviousRun(ctx context.Context, client *cluster.Client) error {
 	previous := n.Image().Broker(n.ID)
+	//rule: a node that returns unfenced leaves its ISRs; off: true
 	if previous == nil || previous.Fenced || !n.Health.PeersServe(ctx) {
 		return nil
 	}
@@ -129,7 +131,9 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]co
 			if rolledBack {
 				evidence = datadir.Lost
 			}
-			if shard != nil && evidence == datadir.Intact {
+			// rule: logs are compared after a power cut; off: evidence == datadir.Intact || (evidence == datadir.Synced && image.AlwaysFsynced(topic, previous))
+			whole := evidence == datadir.Intact
+			if whole && shard != nil {
 				intact = append(intact, id)
 				continue
 			}

@@ -119,7 +119,7 @@ func (r *reconciler) leadAlone(sh *engine.Shard, epoch int32) {
 func (r *reconciler) drop(id model.ShardID, moved bool) {
 	r.later(func() {
 		if r.dropping[id] = false; moved {
-			r.moved[id] = true
+			r.moved[id] = true //rule: a moved log waits to be verified
 		}
 	})
 }
@@ -218,7 +218,7 @@ func (n *Node) RemoveOrphans() error {
 		if deleted[id.Topic] {
 			return engine.FateDeleted
 		} else if _, p := image.Partition(id); p != nil && current {
-			return engine.FateMoved
+			return engine.FateMoved //rule: a moved log waits to be verified; off: engine.FateDeleted
 		}
 		return engine.FateUnknown
 	}

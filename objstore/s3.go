@@ -131,7 +131,8 @@ func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64)
 		return err
 	}
 	s.versioned.Store(receipt.VersionID != "" && receipt.VersionID != "null")
-	if etagIs(receipt.ETag, sum) || checksumMatches(receipt, content()) {
+	if etagIs(receipt.ETag, sum) || //rule: an upload needs the store's receipt; off: true
+		checksumMatches(receipt, content()) {
 		return nil
 	}
 	// Read the object back. Under SSE-KMS the ETag is not an MD5, a proxy may have removed it, or the reply may not be from the

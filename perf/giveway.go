@@ -54,7 +54,7 @@ func (y *Yielder) ration(yield func() time.Duration) {
 // GiveWayAt calls GiveWay once every 512 iterations of a loop, given the loop index.
 func GiveWayAt(element int) {
 	if element%512 == 511 {
-		GiveWay()
+		GiveWay() //path: loops: a long loop yields
 	}
 }
 

@@ -136,9 +136,9 @@ func checkReached(counts map[string]int) error {
 // seedsByPath counts seeds, not passes, since that shows which paths a batch reaches only by luck.
 func seedsByPath(all []outcome) map[string]int {
 	seeds := map[string]int{}
-	for _, p := range paths {
-		if _, elsewhere := testedElsewhere[p.name]; !elsewhere {
-			seeds[p.name] = 0
+	for _, name := range paths {
+		if _, elsewhere := testedElsewhere[name]; !elsewhere {
+			seeds[name] = 0
 		}
 	}
 	for _, o := range all {

@@ -35,9 +35,6 @@ func build(ctx context.Context, opts options) (*runner, error) {
 	if err := insertProbes(o, root); err != nil {
 		return nil, err
 	}
-	if err := insertTimerProbes(o, root); err != nil {
-		return nil, err
-	}
 	r := &runner{root: root, jobs: opts.jobs}
 	if opts.cover {
 		r.coverage, err = insertCounters(o, root)

@@ -10,19 +10,36 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/sim/anchor"
 	"millrace/sim/overlay"
 )
 
-// This tells the author of a change at once that it has moved a rule, without the minutes of a build.
+// This tells the author of a change at once that it has lost an anchor, without the minutes of a build.
 func TestEveryRuleIsInTheSource(t *testing.T) {
 	if err := insertProbes(overlay.Overlay{}, ".."); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestEveryTimerIsInTheSource(t *testing.T) {
-	if err := insertTimerProbes(overlay.Overlay{}, ".."); err != nil {
-		t.Error(err)
+// An anchor without a row would look tested, and never be switched off.
+func TestEveryAnchorHasARow(t *testing.T) {
+	var tables []byte
+	for _, name := range []string{"rules.go", "wakeups.go", "paths.go", "timers.go", "../node/replica/rules_test.go"} {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tables = append(tables, text...)
+	}
+
+	anchors, err := anchor.Find("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range anchors {
+		if !bytes.Contains(tables, []byte(`"`+a.Name+`"`)) {
+			t.Errorf("%v is in no table", a)
+		}
 	}
 }
 

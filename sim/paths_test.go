@@ -14,8 +14,8 @@ func TestAPathThatNoSeedTakesFailsTheBatch(t *testing.T) {
 	f := func(untaken string, kernels, fails bool) {
 		t.Helper()
 		taken := map[string]int{}
-		for _, p := range paths {
-			taken[p.name] = 1
+		for _, name := range paths {
+			taken[name] = 1
 		}
 		if taken[untaken] == 0 {
 			t.Fatalf("there is no path %q", untaken)

@@ -64,7 +64,7 @@ func rulesMatching(pattern string) (chosen []rule, err error) {
 		return nil, fmt.Errorf("-rules: %w", err)
 	}
 	for _, r := range rules {
-		if names.MatchString(r.name) && r.aim != sameRule {
+		if names.MatchString(r.name) {
 			chosen = append(chosen, r)
 		}
 	}

@@ -38,7 +38,7 @@ func checkManifest(dir string, options *pebble.Options) error {
 		if err != nil {
 			return err
 		}
-		if first > next {
+		if first > next { //rule: a corrupt manifest leaves no gap; off: false
 			return fmt.Errorf("%w: %s ends before sequence number %d, and WAL %s begins at %d",
 				pebble.ErrCorruption, desc.ManifestFilename, next, log.Num, first)
 		}

@@ -36,7 +36,9 @@ func (t *transactions) isAborted(h *model.AppendHeader) bool {
 // aborted range skips the producer's records until it sees the marker. After that the marker is treated like a tombstone, so
 // that a reader or replica that already has the records still learns the outcome.
 func (p *cleanPass) judgeMarker(h *model.AppendHeader) verdict {
-	needed := p.transactions.retained[h.ProducerID] || p.transactions.isAborted(h) || h.LastOffset >= p.end
+	//rule: compaction keeps the markers of kept records; off: false
+	needed := p.transactions.retained[h.ProducerID] || p.transactions.isAborted(h) ||
+		h.LastOffset >= p.end
 	delete(p.transactions.retained, h.ProducerID)
 	if !needed && p.job.expired(h) {
 		return verdict{}

@@ -72,7 +72,7 @@ func (c *Contents) replaySegment(s Segment) error {
 	}
 	defer f.Close()
 	// Bytes that seem to be there are written too, since after a failed fsync they may be in the page cache alone.
-	if err := c.copyExtents(f, c.extents[s]); err != nil {
+	if err := c.copyExtents(f, c.extents[s]); err != nil { //rule: the journal is replayed
 		return err
 	}
 	return f.Sync()

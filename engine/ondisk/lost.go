@@ -46,7 +46,7 @@ func (l *Loss) place() map[int64]Outcome {
 		if o.Offset < 0 {
 			unplaced = append(unplaced, o)
 		} else {
-			markers[o.Offset] = o
+			markers[o.Offset] = o //rule: a gap has the markers of its transactions
 		}
 	}
 	for offset := l.Base; offset < l.End && len(unplaced) > 0; offset++ {

@@ -104,7 +104,7 @@ func Judge(l Log, h Target, from int64, o Offer) Verdict {
 		return Usable
 	case o.Archived && (thinned || from < l.Level()):
 		return Useless
-	case from < l.Level() && o.Cleaned < l.Level():
+	case from < l.Level() && o.Cleaned < l.Level(): //rule: a patch is as compacted as its log; off: false
 		return Stale // It may have records whose tombstone or abort marker this log has forgotten.
 	case thinned && min(o.Purged, o.Next) > max(l.Cleaned, from):
 		return Unfit // It may lack a tombstone that this log has yet to apply.

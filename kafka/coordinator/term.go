@@ -90,7 +90,7 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 			// The Go scheduler runs a woken goroutine first. Yielding lets other requests queue up, so that they share a
 			// command.
 			runtime.Gosched()
-		case <-timer.C:
+		case <-timer.C: //timer: coordinator
 		case <-raft.stall.C:
 			raft.stalled(s.now())
 		case outcome := <-raft.result:
@@ -114,5 +114,5 @@ func (s *Service) Confirmed() bool {
 	}
 	ctx, cancel := context.WithTimeout(tenure, s.node.Config.Cluster.SessionTimeout)
 	defer cancel()
-	return s.node.Raft.Barrier(ctx) == nil
+	return s.node.Raft.Barrier(ctx) == nil //rule: OffsetFetch asks a quorum; off: true
 }

@@ -43,7 +43,7 @@ func (p *Partition) writeLetters() {
 		var err error
 		if c != nil {
 			s.letters <- struct{}{}
-			due, err = p.sendLetters(due, c)
+			due, err = p.sendLetters(due, c) //rule: a record waits for its dead letter; off: { p.sendLetters(due, c) }
 			<-s.letters
 		}
 		p.lettersSent(due, err)

@@ -194,5 +194,6 @@ func (p *Partition) Durable(t Ticket) (bool, error) {
 	if p.dropped && p.durable < int64(t) {
 		return false, node.ErrNotLeader
 	}
-	return p.durable >= int64(t), nil
+	stored := p.durable >= int64(t) //rule: an acknowledgement waits until it is stored; off: true
+	return stored, nil
 }

@@ -82,7 +82,9 @@ func (p *Partition) lookedLocked(at *Place) {
 // wakeFirstLocked wakes the first waiter if records are available. It skips a waiter that has already declined these records,
 // since two such waiters would wake each other forever.
 func (p *Partition) wakeFirstLocked() {
-	if p.first != nil && p.first.seen != p.events && p.availableLocked() {
+	if p.first != nil &&
+		p.first.seen != p.events && //rule: wake-up: records wake a share consumer; off: false
+		p.availableLocked() {
 		p.wakeLocked(p.first)
 	}
 }

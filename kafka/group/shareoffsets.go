@@ -33,7 +33,10 @@ func (g *shareGroup) putEntry(c *Coordinator, topic model.TopicID, partition int
 // startFunc returns the SharePartition.Start of a partition that is new to a group.
 type startFunc func(t consumer.Topic, partition int32) int64
 
-func fromFirstRecord(consumer.Topic, int32) int64 { return 0 }
+func fromFirstRecord(consumer.Topic, int32) int64 {
+	return 0 //rule: an added partition begins at its first record; off: int64(-1)
+}
+
 func fromResetConfig(consumer.Topic, int32) int64 { return -1 }
 
 // completeTopic creates the missing entries of a topic. A group gets entries for all partitions of a topic at once, so a

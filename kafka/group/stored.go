@@ -236,7 +236,8 @@ func (s *Store) indexLocked(id string, g *stored, exists bool) {
 		s.unused.Delete(g.unused)
 		g.unused = 0
 	}
-	if exists && !g.live && !g.hasData() {
+	if exists && !g.live &&
+		!g.hasData() { //rule: groups with offsets are never evicted; off: true
 		s.lastUnused = max(s.lastUnused+1, 1)
 		g.unused = s.lastUnused
 		s.unused.ReplaceOrInsert(g.unused, id)

@@ -58,7 +58,7 @@ func (c *Coordinator) CommitInTransaction(now Now, q txn.Enrolment, req *Commit,
 // transactionalCommitter validates the sender of staged offsets in a classic group. Such commits are accepted during a
 // rebalance, and the sender need not name a member (KIP-447).
 func (g *classic) transactionalCommitter(req *Commit) error {
-	if req.MemberID != "" || req.InstanceID != nil {
+	if req.MemberID != "" || req.InstanceID != nil { //rule: a zombie cannot commit offsets; off: { return nil }
 		if _, err := g.validate(req.MemberID, req.InstanceID); err != nil {
 			return err
 		}

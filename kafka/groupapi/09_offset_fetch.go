@@ -141,7 +141,8 @@ func (s *Service) allOffsetsOf(r *call.Request, image *cluster.Image, id string)
 // offsetOf checks for a pending transactional offset before it reads the committed one. In the opposite order, a transaction
 // could commit between the two reads unnoticed.
 func (s *Service) offsetOf(r *call.Request, id string, p group.Place) kmsg.OffsetFetchResponseGroupTopicPartition {
-	if r.Body.(*kmsg.OffsetFetchRequest).RequireStable && s.store.Unstable(id, p) {
+	if r.Body.(*kmsg.OffsetFetchRequest).RequireStable &&
+		s.store.Unstable(id, p) { //rule: OffsetFetch is stable; off: false
 		unstable := fetchedOffset(p.Partition, group.Offset{}, false)
 		unstable.ErrorCode = errcode.UnstableOffsetCommit
 		return unstable

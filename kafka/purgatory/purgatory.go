@@ -13,6 +13,7 @@ const Never = math.MaxInt64
 // Wait is one waiting request. The zero value is ready; a Wait may be used again after it was removed, and
 // then allocates nothing as long as it watches no more keys than before.
 type Wait[K comparable] struct {
+	//timer: grace
 	Owner any // The waiting request; the Set does not use it.
 
 	deadline int64 // in the caller's unit, as given to Add

@@ -133,9 +133,9 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 	case e.compressor == nil && e.in.NeedsCompressor(h):
 		return dst, false, errNeedsCompressor
 	case h.Packed() && e.in.NeedsCompressor(h):
-		return e.unpacked(dst, rest, res)
+		return e.unpacked(dst, rest, res) //path: encode: a packed append unpacked
 	case h.Packed():
-		return e.verbatim(dst, rest, res)
+		return e.verbatim(dst, rest, res) //path: encode: a packed append as it is
 	case h.BlockCount == 0:
 		dst, ok := e.emptyBatch(dst, max(h.BaseOffset, res.NextOffset))
 		if !ok {
@@ -156,7 +156,7 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	var b model.BlockHeader
 	e.fused = nil
 	if e.fuses(&b, rest) {
-		e.fused = rest[:b.Size()]
+		e.fused = rest[:b.Size()] //path: encode: verified while copied
 	} else if err := b.Verify(rest, e.in.Identity); err != nil {
 		return dst, false, err
 	}
@@ -167,7 +167,7 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 		foreign := fmt.Errorf("block at %d: %w: it belongs to another append", res.Consumed, model.ErrMalformed)
 		err = cmp.Or(b.Verify(rest, e.in.Identity), foreign)
 	case e.compresses:
-		dst, err = e.compressor.block(e, dst, records, b.Last, res.NextOffset)
+		dst, err = e.compressor.block(e, dst, records, b.Last, res.NextOffset) //path: encode: compressed
 	default:
 		dst, err = e.plain(dst, &b, records, res.NextOffset)
 	}
@@ -288,7 +288,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 				out = reserve(out[:at], max(size, min(most-at, len(records))))
 				end = max(min(len(out), most), at+size)
 			}
-			e.record(out[:at+size], at, body, &r, len(records)-n)
+			e.record(out[:at+size], at, body, &r, len(records)-n) //path: encode: general
 			at += size
 		}
 		records = records[n:]

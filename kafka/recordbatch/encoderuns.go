@@ -36,7 +36,7 @@ func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []b
 		w |= t << (bits & 63)
 		bits += timeBits
 		w |= o << (bits & 63)
-		le.PutUint64(d, w)
+		le.PutUint64(d, w)                                    //path: encode: value runs
 		le.PutUint32(d[(bits+offsetBits)/8:], uint32(v<<8|1)) // null key, length of the value
 		if e.fused == nil {
 			copy(d[size-1-len(value):], value)
@@ -82,7 +82,7 @@ func (e *encoding) keyed(out []byte, at int, records []byte) (end int, rest []by
 		bits += offsetBits
 		binary.LittleEndian.PutUint64(d, w|uint64(len(key))<<1<<(bits&63))
 		i := int(bits/8) + 1
-		i += copy(d[i:], key)
+		i += copy(d[i:], key) //path: encode: keyed runs
 		binary.LittleEndian.PutUint16(d[i:], uint16(v))
 		e.copyValue(out, at+size-1-len(value), value, len(records)-n)
 		d[size-1] = 0 // headers

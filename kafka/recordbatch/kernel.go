@@ -47,7 +47,7 @@ func (e *encoding) kernel(out []byte, at int, records []byte) (end int, rest []b
 		r.maxDelta = max(r.maxDelta, 0)
 	}
 	e.records, e.lastDelta, e.maxDelta = r.records, r.lastDelta, r.maxDelta
-	return at + written, records[read:]
+	return at + written, records[read:] //path: encode: kernel; if read > 0
 }
 
 // decodeRun is the state of decodeVector.
@@ -86,7 +86,7 @@ func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
 	if read == 0 {
 		return false
 	}
-	b.Added(written, r.index-w.index, w.baseOffset+int64(r.index-1))
+	b.Added(written, r.index-w.index, w.baseOffset+int64(r.index-1)) //path: decode: kernel
 	w.src, w.index, w.maxTimestamp = w.src[read:], r.index, max(w.maxTimestamp, w.base+r.maxDelta)
 	return true
 }

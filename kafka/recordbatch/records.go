@@ -111,7 +111,7 @@ func (w *walk) values(b *model.Builder, count int) {
 		if b != nil {
 			b.AddValue(w.baseOffset+int64(i), delta&w.keepTime, src[at:end-1])
 		}
-		src = src[end:]
+		src = src[end:] //path: decode: value runs
 	}
 	w.src, w.index, w.maxTimestamp = src, i, maxTimestamp
 }
@@ -144,7 +144,7 @@ func (d *Decoder) next(w *walk, b *model.Builder) recordFault {
 	if b != nil {
 		b.Add(r)
 	}
-	w.src = w.src[end:]
+	w.src = w.src[end:] //path: decode: general
 	w.index++
 	return faultNone
 }

@@ -89,7 +89,7 @@ func (c *Coordinator) force(e *entry, heir Producer, reason string) {
 // decide records a decision, and writes the markers once it is applied.
 func (c *Coordinator) decide(next Record, applied, lost func()) {
 	e := c.emit(&Change{Record: next})
-	c.log.Settle(func() {
+	c.log.Settle(func() { //rule: markers follow the decision; off: { applied(); c.writeMarkers(e) }
 		applied()
 		c.writeMarkers(e)
 	}, lost)

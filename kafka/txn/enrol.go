@@ -62,7 +62,8 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 	if r.Code == 0 && accepted != nil {
 		accepted()
 	}
-	r.Verified = r.Code == 0 && q.VerifyOnly && q.MemoryFrom > 0 && c.o.Term() >= q.MemoryFrom
+	r.Verified = r.Code == 0 && q.VerifyOnly && q.MemoryFrom > 0 &&
+		c.o.Term() >= q.MemoryFrom //rule: a later marker makes a verification ask the quorum; off: true
 	if r.Verified && accepted == nil && c.log.Applied(e.changed) {
 		done(r)
 		return

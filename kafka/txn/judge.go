@@ -40,7 +40,8 @@ func (e *entry) judge(s Suspect) *Markers {
 	case ongoing && (!decided || s.Started != 0):
 		return nil // It hangs for now, but the producer may still enrol the partition, and aborting it would tear the transaction.
 	case decided:
-		return &Markers{Producer: e.Marker, Commit: e.Committed && e.covers(s), Raises: e.Raises}
+		return &Markers{Producer: e.Marker, Commit: e.Committed &&
+			e.covers(s), Raises: e.Raises} //rule: a verdict commits only what the decision covers; off: true
 	}
 	return fence
 }

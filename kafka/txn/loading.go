@@ -31,7 +31,7 @@ func (c *Coordinator) beginLoading(stored Table) {
 	for _, s := range states {
 		if timeout := int64(s.Timeout); s.Phase == Ongoing {
 			c.load(s).deadline = c.now.Monotonic + time.Duration(min(s.Started+timeout-c.now.Earliest(), timeout))*time.Millisecond
-		} else if s.Phase.Decided() {
+		} else if s.Phase.Decided() { //rule: a new coordinator resumes markers; off: false
 			c.writeMarkers(c.load(s))
 		}
 	}

@@ -21,7 +21,7 @@ func (c AlterConfigs) apply(t *transaction) []byte {
 			outcomes[i] = Outcome{ErrInvalidRequest, fmt.Sprintf("resource kind %d is unknown", r.Kind)}
 		}
 	}
-	t.settleAll()
+	t.settleAll() //rule: ELR follows min.insync
 	return appendOutcomes(nil, outcomes)
 }
 

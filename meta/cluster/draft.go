@@ -22,7 +22,7 @@ type draft struct {
 // setISR replaces the ISR. Replicas that leave it move to the ELR, and stay there until settle finds that the high watermark
 // can advance without them.
 func (d *draft) setISR(isr []int32) {
-	d.transition.elr = without(union(d.transition.elr, d.ISR), isr...)
+	d.transition.elr = without(union(d.transition.elr, d.ISR), isr...) //rule: the ELR keeps complete replicas
 	d.transition.lastKnown = without(d.transition.lastKnown, isr...)
 	d.ISR = isr
 }
@@ -30,7 +30,7 @@ func (d *draft) setISR(isr []int32) {
 // disqualify removes a replica that may have lost committed records from the ISR and the ELR.
 func (d *draft) disqualify(id int32) {
 	if d.Eligible(id) {
-		d.transition.lastKnown = union(d.transition.lastKnown, []int32{id})
+		d.transition.lastKnown = union(d.transition.lastKnown, []int32{id}) //rule: last known ELR
 	}
 	d.ISR, d.transition.elr = without(d.ISR, id), without(d.transition.elr, id)
 }
@@ -40,8 +40,11 @@ func (d *draft) disqualify(id int32) {
 func (d *draft) elect() {
 	candidates := within(d.Replicas, d.ISR)
 	if len(candidates) == 0 {
-		only := len(d.Replicas) == 1 && len(d.transition.lastKnown) == 1
-		candidates = filter(d.Replicas, func(id int32) bool { return d.image.Live(id) && (d.Eligible(id) || only) })
+		only := len(d.Replicas) == 1 && len(d.transition.lastKnown) == 1 //rule: only eligible leaders; off: true
+		candidates = filter(d.Replicas, func(id int32) bool {
+			return d.image.Live(id) && //rule: only live leaders; off: true
+				(d.Eligible(id) || only)
+		})
 	}
 	d.Leader = NoLeader
 	if len(candidates) > 0 {
@@ -57,7 +60,7 @@ func (d *draft) settle() {
 		d.finishReassignment()
 	}
 	if !d.UnderMinISR(d.minISR) {
-		d.transition.elr = nil
+		d.transition.elr = nil //rule: ELR ends at min.insync
 	}
 	if preferred := d.Replicas[0]; preferred == d.Leader || !slices.Contains(d.ISR, preferred) || d.image.InMaintenance(preferred) {
 		d.transition.prefer = false

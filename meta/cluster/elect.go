@@ -72,10 +72,10 @@ func (e Election) apply(d *draft) Outcome {
 		return Outcome{ErrElectionNotNeeded, fmt.Sprintf("broker %d leads", d.Leader)}
 	case !d.image.Current(e.Leader) || !d.image.Live(id) || !slices.Contains(d.Replicas, id):
 		return Outcome{ErrNoEligibleLeader, "no replica with a readable log is running"}
-	case e.PartitionEpoch != d.PartitionEpoch:
+	case e.PartitionEpoch != d.PartitionEpoch: //rule: partition epoch in elections; off: false
 		return Outcome{ErrNoEligibleLeader, "the partition changed while its logs were compared: try again"}
 	}
 	d.Leader, d.ISR = e.Leader.NodeID, []int32{e.Leader.NodeID}
-	d.transition.elr, d.transition.lastKnown = nil, nil
+	d.transition.elr, d.transition.lastKnown = nil, nil //rule: unclean election ends the ELR
 	return Outcome{}
 }

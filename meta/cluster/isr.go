@@ -42,16 +42,18 @@ func (c AlterISR) apply(t *transaction) []byte {
 }
 
 func (c ISRChange) apply(d *draft) Outcome {
-	if c.PartitionEpoch != d.PartitionEpoch || d.Leader == NoLeader {
+	if c.PartitionEpoch != d.PartitionEpoch || //rule: partition epoch in ISR changes; off: false
+		d.Leader == NoLeader {
 		return Outcome{ErrConflict, "the partition changed meanwhile"}
 	}
-	d.touched = true
+	d.touched = true //rule: refusal raises the partition epoch
 	isr := without(d.ISR, c.Remove...)
 	for _, s := range c.Add {
-		if !d.image.Current(s) {
+		if !d.image.Current(s) { //rule: broker epoch in ISR changes; off: false
 			return staleSession(s)
 		}
-		if !d.image.Live(s.NodeID) || !slices.Contains(d.Replicas, s.NodeID) {
+		if !d.image.Live(s.NodeID) || //rule: no fenced ISR members; off: false
+			!slices.Contains(d.Replicas, s.NodeID) {
 			return Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d is fenced or not a replica", s.NodeID)}
 		}
 		isr = union(isr, []int32{s.NodeID})
@@ -96,10 +98,10 @@ func (c ResignReplicas) resign(d *draft) Outcome {
 	if !d.image.Current(c.Broker) {
 		return staleSession(c.Broker)
 	}
-	if !d.image.CanResign(&d.Partition, c.Broker.NodeID) {
+	if !d.image.CanResign(&d.Partition, c.Broker.NodeID) { //rule: last replica cannot resign; off: false
 		return Outcome{ErrNoEligibleLeader, "no other replica can lead"}
 	}
 	d.disqualify(c.Broker.NodeID)
-	d.newEpoch = true
+	d.newEpoch = true //rule: new epoch after a resignation
 	return Outcome{}
 }

@@ -86,7 +86,8 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	switch {
 	case previous != nil && previous.Incarnation == c.Incarnation: // a retry
 		return RegisterBrokerResult{Epoch: previous.Epoch}
-	case previous != nil && previous.Epoch != c.PreviousEpoch:
+	case previous != nil &&
+		previous.Epoch != c.PreviousEpoch: //rule: late registration; off: false
 		message := fmt.Sprintf("another process registered as broker %d meanwhile", c.NodeID)
 		return RegisterBrokerResult{Outcome: Outcome{ErrStaleBroker, message}}
 	case c.LevelMax < max(t.next.Level, LevelCluster):
@@ -120,9 +121,9 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 		except[id] = true
 	}
 	t.editAll(func(p *Partition) bool { return p.Eligible(c.NodeID) || slices.Contains(p.LastKnownELR(), c.NodeID) }, func(d *draft) {
-		d.newEpoch = d.Leader == c.NodeID
+		d.newEpoch = d.Leader == c.NodeID //rule: a restart begins a new leader epoch; off: false
 		if c.Intact == except[d.id] {
-			d.disqualify(c.NodeID)
+			d.disqualify(c.NodeID) //rule: a replica that lost data is not eligible
 		}
 		if c.Blank {
 			d.transition.lastKnown = without(d.transition.lastKnown, c.NodeID)

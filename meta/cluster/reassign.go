@@ -90,19 +90,24 @@ func (d *draft) reassign(to []int32, keepFactor bool, rate int64) Outcome {
 
 // targetReady reports whether the added replicas are in sync and enough in-sync replicas remain without the removed ones.
 func (p *Partition) targetReady(minISR int) bool {
-	if !p.Reassigning() || len(without(p.Adding(), p.ISR...)) > 0 {
+	if !p.Reassigning() ||
+		len(without(p.Adding(), p.ISR...)) > 0 { //rule: reassignment waits for new replicas; off: false
 		return false
 	}
 	// An offline partition keeps its original replicas. If none is eligible it keeps all, since any log may be the longest.
 	needed := func(id int32) bool {
-		return p.Eligible(id) || len(p.ISR) == 0 && (len(p.ELR()) == 0 || !p.Incoming(id))
+		return p.Eligible(id) || //rule: reassignment keeps eligible replicas; off: false
+			len(p.ISR) == 0 &&
+				(len(p.ELR()) == 0 || //rule: reassignment keeps logs to compare; off: false
+					!p.Incoming(id))
 	}
 	return !slices.ContainsFunc(p.Removing(), needed) || len(within(p.ISR, p.Target())) >= min(minISR, len(p.Target()))
 }
 
 func (d *draft) finishReassignment() {
 	removing := d.Removing()
-	if !d.targetReady(d.minISR) || slices.Contains(removing, d.Leader) {
+	if !d.targetReady(d.minISR) ||
+		slices.Contains(removing, d.Leader) { //rule: reassignment waits for the handover; off: false
 		return
 	}
 	t := d.transition
@@ -111,5 +116,6 @@ func (d *draft) finishReassignment() {
 	t.from, t.to = nil, nil
 	t.rate = 0
 	t.automatic = false
-	d.newEpoch = d.newEpoch || len(removing) > 0
+	d.newEpoch = d.newEpoch ||
+		len(removing) > 0 //rule: new epoch after a removal; off: false
 }

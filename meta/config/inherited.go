@@ -56,7 +56,7 @@ func Replace(scope Scope, current, configs map[string]string) (map[string]string
 	next := map[string]string{}
 	for name, value := range current {
 		if IsInherited(name) {
-			next[name] = value
+			next[name] = value //rule: inherited defaults outlast a replacement of the configs
 		}
 	}
 	maps.Copy(next, configs)

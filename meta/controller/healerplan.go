@@ -95,7 +95,7 @@ func (r *review) makePlan(t task, survey Survey) *plan {
 func (p *plan) replace(r *review, l *layout) {
 	lost := p.task.lost
 	planned := placement.New(l.Cluster)
-	if short := planned.Evacuate(lost); !short.Empty() {
+	if short := planned.Evacuate(lost); !short.Empty() { //rule: self-healing moves only what fits; off: false
 		for _, space := range short.Space {
 			disk := space.Disks[0]
 			p.say("The replicas of node %d do not fit: %s of node %d lacks %d MB. Add a node or a disk, or delete records.",

@@ -91,7 +91,7 @@ func (r *review) chooseTask() task {
 	}
 
 	switch {
-	case len(away) > 1:
+	case len(away) > 1: //rule: self-healing waits while several nodes are down; off: false
 		r.say("It waits, because several nodes are down: %v.", away)
 		return task{}
 	case len(away) == 0:
@@ -107,7 +107,7 @@ func (r *review) chooseReplacement(b *cluster.Broker) task {
 		r.say("It waits, because node %d is down for maintenance.", b.NodeID)
 	case b.Rack != "" && !slices.ContainsFunc(r.image.Brokers(), runsInRack):
 		r.say("It waits, because all of rack %s is down. Start or add a node there.", b.Rack)
-	case r.patience(b) > 0:
+	case r.patience(b) > 0: //rule: self-healing waits for a node's return; off: false
 		r.say("It will replace the replicas of node %d in %v, unless the node returns.", b.NodeID, roundUp(r.patience(b)))
 	case !b.Lost:
 		r.say("Node %d counts as lost.", b.NodeID)

@@ -41,14 +41,20 @@ func Comparable(image *cluster.Image, p *cluster.Partition, unclean bool) bool {
 	if p.Leader != cluster.NoLeader || !slices.ContainsFunc(p.Replicas, image.Live) {
 		return false
 	}
-	return unclean || len(p.ELR()) == 0 && len(p.LastKnownELR()) > 0 &&
-		!slices.ContainsFunc(p.LastKnownELR(), func(id int32) bool { return !image.Live(id) })
+	return unclean ||
+		len(p.ELR()) == 0 && //rule: comparison waits for the ELR; off: true
+			len(p.LastKnownELR()) > 0 &&
+			!slices.ContainsFunc(p.LastKnownELR(), func(id int32) bool {
+				return !image.Live(id) //rule: comparison waits for the last known ELR; off: false
+			})
 }
 
 // Longest picks the leader of a Comparable partition from the tails of all its live replicas.
 func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean bool) (leader cluster.Session, ok bool) {
 	for _, id := range p.Replicas {
-		if image.Live(id) && !slices.ContainsFunc(tails, func(t Tail) bool { return t.Session == image.Broker(id).Session() }) {
+		if image.Live(id) && !slices.ContainsFunc(tails, func(t Tail) bool {
+			return t.Session == image.Broker(id).Session() //rule: comparison waits for every tail; off: true
+		}) {
 			return leader, false
 		}
 	}
@@ -67,7 +73,8 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 		}
 	}
 	for _, t := range tails {
-		if t.LastEpoch < 0 && t.LogEnd > best.LogEnd { // retention has emptied the longest log
+		if t.LastEpoch < 0 && //rule: comparison by epoch; off: true
+			t.LogEnd > best.LogEnd { // retention has emptied the longest log
 			best = t
 		}
 	}

@@ -96,7 +96,8 @@ func (c *Conn) publishUnlessStored(p *packet.Publish) {
 	if receipt.Partition != 0 { // A claim or added partitions may have moved the name since the first attempt.
 		f = catalog.Tagged(receipt.Partition)
 	}
-	if recognition != session.InDoubt || f == nil {
+	if recognition != session.InDoubt || //rule: a QoS 2 message in doubt is looked up; off: true
+		f == nil {
 		finish()
 		return
 	}

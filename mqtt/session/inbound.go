@@ -165,6 +165,7 @@ func (c *Client[D]) CanRefuse(ticket Ticket) bool {
 func (c *Client[D]) Pubrel(id uint16) {
 	if _, known := c.received[id]; known {
 		delete(c.received, id)
+		//rule: PUBCOMP waits until the session is stored
 		c.Gate() // Otherwise, after a crash, the next message with this identifier could be taken for a retransmission.
 	}
 	c.expect(Answer{ID: id, Kind: packet.TypePubcomp, ready: true})

@@ -52,7 +52,7 @@ func (t *term) electOffline(image *cluster.Image) bool {
 			}
 			switch {
 			case p.Leader != cluster.NoLeader || !controller.Comparable(image, p, unclean[topic.ID]):
-			case slices.ContainsFunc(p.Replicas, starting):
+			case slices.ContainsFunc(p.Replicas, starting): //rule: logs are compared once starting brokers are back; off: false
 				waits = true
 			default:
 				ids = append(ids, model.ShardID{Topic: topic.ID, Partition: int32(i)})

@@ -78,7 +78,8 @@ func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn, barrier func(con
 	if err := barrier(ctx); err != nil {
 		return err
 	}
-	if a.o.Diskless != nil && a.o.Diskless() {
+	if a.o.Diskless != nil &&
+		a.o.Diskless() { //rule: a node without a disk for records is fenced; off: false
 		return a.standAside(ctx)
 	}
 	a.ReportTraits(ctx)

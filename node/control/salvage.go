@@ -45,7 +45,7 @@ func (a *Agent) salvage(
 	longest := tails[slices.IndexFunc(tails, func(t controller.Tail) bool { return t.Session == leader })]
 	at := logEnd{id, longest.LogEnd, longest.LastEpoch}
 	run, err := a.nextRun(ctx, at, tails)
-	for err == nil && len(run.Stored) > 0 {
+	for err == nil && len(run.Stored) > 0 { //rule: the longest log is completed from cut tails; off: false
 		if _, err = extendQuery.Ask(ctx, a.o.RPC, leader.NodeID, extension{at, run.Stored}); err == nil {
 			a.o.Logger.Warn("the longest log is completed from beyond the damage of other replicas", "topic", image.TopicByID(id.Topic).Name,
 				"partition", id.Partition, "replica", leader.NodeID, "offset", at.End, "end_offset", run.End)

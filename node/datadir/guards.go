@@ -96,7 +96,7 @@ func (d *Set) restoreMember() error {
 	}
 	copies := d.Copies(MemberName)
 	i := slices.IndexFunc(copies, json.Valid)
-	if i < 0 {
+	if i < 0 { //rule: a member outlives its state volume; off: true
 		return nil
 	}
 

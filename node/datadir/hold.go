@@ -78,6 +78,7 @@ func (d *Set) HoldIfConfigsWereLost(stateVersion uint64) error {
 	}
 	lost := noted > stateVersion
 	for _, content := range d.Copies(configsName) {
+		//rule: an old state volume holds retention; off: false
 		wentBack := notedVersion(content) > noted // A copy is written after its original.
 		lost = lost || wentBack
 	}

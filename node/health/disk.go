@@ -127,7 +127,8 @@ func (m *Monitor) answerWaitingLocked(d *disk) {
 // budget. While that has room they may wait, since an error can make a producer send records twice.
 func (m *Monitor) starvesOthersLocked(d *disk) bool {
 	hasSiblings := len(forRecords(m.disks, m.o.StateApart)) > 1
-	return hasSiblings && d.delay.Write > m.stall.Slow() && m.starved != nil && m.starved()
+	return hasSiblings && d.delay.Write > m.stall.Slow() && m.starved != nil &&
+		m.starved() //rule: a stalled directory frees the budget of requests; off: false
 }
 
 // separateRingsLocked keeps writes that hang in io_uring from holding up those to other disks; see engine.Store.AvoidRings.

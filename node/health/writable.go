@@ -46,7 +46,7 @@ func (d *disk) applyWrites() {
 		d.store.SetUnwritable(nil)
 		return
 	}
-	d.store.SetUnwritable(d.refusal)
+	d.store.SetUnwritable(d.refusal) //rule: a directory that refuses writes gives way
 }
 
 // describeRefusalsLocked adds the finding of a directory that takes no writes, and reports whether there is one.

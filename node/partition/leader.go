@@ -131,7 +131,8 @@ func (l *leader) skipUnreadable(log tier.Log, q ReadRequest, p Page, cause error
 		if !log.Remote(p.Next) {
 			log.Shard.Reader().Verify(p.Next)
 		}
-		if _, damaged := log.Shard.DamageAt(p.Next); damaged && l.client.node.AwaitsRepair(log.Shard, p.Next) ||
+		if _, damaged := log.Shard.DamageAt(p.Next); damaged &&
+			l.client.node.AwaitsRepair(log.Shard, p.Next) || //rule: subscribers wait for a whole replica; off: false
 			l.client.replaceable(log.Shard) {
 			return p.Next, rpc.ErrRetry
 		}

@@ -72,7 +72,8 @@ func (w *Window) check(owner string, acks []Ack) error {
 		}
 		runs := w.runs[w.indexOf(a.First):]
 		for i := 0; i < len(runs) && runs[i].First < a.Next; i++ {
-			if r := &runs[i]; (r.state != acquired || r.owner != owner) && (r.state != finished || a.Verdict != Gap) {
+			if r := &runs[i]; (r.state != acquired || r.owner != owner) && //rule: only the holder of a record may acknowledge it; off: false
+				(r.state != finished || a.Verdict != Gap) {
 				return ErrNotHeld
 			}
 		}

@@ -19,10 +19,10 @@ func (f *Follower) Cancel() { f.number = 0 }
 
 // Accept reports whether a is the answer to the outstanding pull. Any other answer may describe a log that has changed since.
 func (f *Follower) Accept(a Answer) bool {
-	if a.Number != f.number {
+	if a.Number != f.number { //rule: numbered answers; off: f.number == 0
 		return false
 	}
-	if a.Kind != Watermarks {
+	if a.Kind != Watermarks { //rule: one answer per pull; off: false
 		f.Cancel()
 	}
 	return true
@@ -33,6 +33,7 @@ func (f *Follower) Accept(a Answer) bool {
 func (f *Follower) Adopt(log Log, m Marks) {
 	_, _, end := log.Offsets()
 	log.SetReplicatedEnd(min(m.HighWatermark, end))
+	//rule: a copy inherits what was purged
 	log.RaisePurged(m.Purged) // a copy lacks whatever was purged from the leader's log
 	f.tombstones = m.TombstoneBound
 }
@@ -41,9 +42,10 @@ func (f *Follower) Adopt(log Log, m Marks) {
 // next pull may find an earlier divergence.
 func Cut(log Log, a Answer) (offset int64, reset bool) {
 	_, ownEnd := log.EndOffsetForEpoch(a.Epoch)
-	offset = min(a.EpochEnd, ownEnd)
+	offset = min(a.EpochEnd, ownEnd) //rule: cut to the own end of the epoch; off: a.EpochEnd
 	// After an unclean election, truncation may remove records that compaction has kept in place of older ones.
-	if a.Kind == Restart || offset < log.Cleaned() {
+	if a.Kind == Restart ||
+		offset < log.Cleaned() { //rule: no cut into what was cleaned; off: false
 		return a.LogStart, true
 	}
 	return offset, false

@@ -29,7 +29,8 @@ func (l *Leader) Stop(now time.Duration) {
 // Drained reports whether the in-sync followers have every acknowledged record, or the wait for them has timed out.
 func (l *Leader) Drained() bool {
 	h := &l.handover
-	return h.holding && (h.barrier == unbounded || l.confirmed() >= h.barrier)
+	return h.holding && (h.barrier == unbounded ||
+		l.confirmed() >= h.barrier) //rule: handover drains; off: true
 }
 
 // ReadLimit returns the offset below which records go to followers.
@@ -48,9 +49,12 @@ func (l *Leader) reviewHandover(now time.Duration) int32 {
 		successor = heir
 	}
 	// A higher min.insync.replicas can withdraw the successor without invalidating the proposal that names it.
-	proposed := l.proposed != nil && l.proposed.Leader != l.state.Leader
+	proposed := l.proposed != nil && //rule: handover holds while proposed; off: false
+		l.proposed.Leader != l.state.Leader
 	if wanted := h.stopping || proposed || successor != cluster.NoLeader; wanted != h.holding {
-		h.holding, h.began, h.barrier = wanted, now, l.log.HoldAcks(wanted)
+		h.holding = wanted
+		h.began = now
+		h.barrier = l.log.HoldAcks(wanted) //rule: handover holds acks; off: { h.barrier = l.log.HoldAcks(false) }
 	}
 	if now-h.began > HandoverWait { // resume replication, in case Raft has no quorum
 		h.barrier = unbounded

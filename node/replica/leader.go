@@ -58,7 +58,7 @@ func NewLeader(id model.ShardID, log Log, epochStart int64, lagMax time.Duration
 // Update reads the partition's state from an image in which the leader epoch is still current.
 func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 	topic, state := image.Partition(l.id)
-	if state.PartitionEpoch != l.state.PartitionEpoch {
+	if state.PartitionEpoch != l.state.PartitionEpoch { //rule: proposal stands until the epoch rises; off: true
 		l.proposed = nil
 	}
 	l.state, l.minISR = *state, image.MinISR(topic)
@@ -96,8 +96,10 @@ func (l *Leader) UnderMinISR() bool { return l.state.UnderMinISR(l.minISR) }
 // Awaits reports whether the high watermark waits for a follower. A proposed member counts: it may be in the ISR, and be
 // elected, before this leader hears of it.
 func (l *Leader) Awaits(f *Progress) bool {
-	proposed := l.proposed != nil && slices.ContainsFunc(l.proposed.Add, func(s cluster.Session) bool { return s.NodeID == f.NodeID })
-	return slices.Contains(l.state.ISR, f.NodeID) || f.joining || proposed
+	proposed := l.proposed != nil && //rule: watermark waits for proposed members; off: false
+		slices.ContainsFunc(l.proposed.Add, func(s cluster.Session) bool { return s.NodeID == f.NodeID })
+	return slices.Contains(l.state.ISR, f.NodeID) || //rule: acks wait for the ISR; off: false
+		f.joining || proposed
 }
 
 // CatchesUp reports whether a follower is copying a backlog that no acknowledgement waits for.
@@ -115,6 +117,7 @@ func (l *Leader) confirmed() int64 {
 }
 
 func (l *Leader) bound() {
+	//rule: the watermark stands below min.insync; off: false
 	if l.UnderMinISR() { // the ELR stays eligible only because nothing is committed in this state
 		l.log.SetReplicatedEnd(0)
 	} else {
@@ -126,11 +129,16 @@ func (l *Leader) bound() {
 // of kind Records is to be sent once the log has records between the pull's Next and ReadLimit; any other kind immediately.
 func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now time.Duration) (a Answer, ok bool) {
 	f := l.Follower(from.NodeID)
-	if f == nil || p.Epoch != l.state.LeaderEpoch || !image.Current(from) || f.Session == from && p.Number <= f.number {
+	if f == nil ||
+		p.Epoch != l.state.LeaderEpoch || //rule: leader epoch in pulls; off: false
+		!image.Current(from) || //rule: broker epoch in pulls; off: false
+		f.Session == from &&
+			p.Number <= f.number { //rule: numbered pulls; off: false
 		return Answer{}, false
 	}
 	if f.Session != from { // it may be back with another disk
-		f.Session, f.LogEnd = from, -1
+		f.Session = from
+		f.LogEnd = -1 //rule: new session is unproven
 	}
 	l.noteDelay(f, now)
 	f.number, f.Connected = p.Number, true
@@ -149,20 +157,30 @@ func (l *Leader) match(f *Progress, p Pull) Answer {
 	// Logs that do not overlap cannot be compared, so a replica that is neither eligible nor confirmed in this epoch must
 	// restart at the leader's log start.
 	disjoint := p.LastEpoch < 0 || p.Next == start
-	unproven := f.LogEnd < 0 && !l.state.Eligible(f.NodeID)
-	if p.Next < start || p.LastEpoch < 0 && p.Next > end || disjoint && unproven && p.LogStart != start {
+	unproven := f.LogEnd < 0 &&
+		!l.state.Eligible(f.NodeID) //rule: no restart of eligible replicas; off: true
+	if p.Next < start || //rule: a follower below the log start begins again; off: false
+		p.LastEpoch < 0 && p.Next > end || //rule: restart above the log end; off: false
+		disjoint && unproven &&
+			p.LogStart != start { //rule: restart without overlap; off: false
 		return Answer{Kind: Restart}
 	}
 	// A broker that missed its removal and was assigned again has a log for which no tombstones were kept.
-	if unproven && p.LastEpoch >= 0 && l.state.Incoming(f.NodeID) && l.log.Compacted() {
+	if unproven && p.LastEpoch >= 0 && l.state.Incoming(f.NodeID) &&
+		l.log.Compacted() { //rule: restart after a missed removal; off: false
 		return Answer{Kind: Restart}
 	}
 	// A log that went back in time, such as a restored backup, may end before tombstones and markers that have since been
 	// purged. It would keep deleted keys, and mistake a later commit marker for the end of an aborted transaction.
-	if unproven && p.LastEpoch >= 0 && p.Next < l.log.Purged() {
+	if unproven && p.LastEpoch >= 0 &&
+		p.Next < l.log.Purged() { //rule: an old copy that missed tombstones is copied again; off: false
 		return Answer{Kind: Restart}
 	}
-	if epoch, epochEnd := l.log.EndOffsetForEpoch(p.LastEpoch); !disjoint && (epoch != p.LastEpoch || epochEnd < p.Next) {
+	if epoch, epochEnd := l.log.EndOffsetForEpoch(p.LastEpoch); !disjoint &&
+		//rule: divergence by epoch; off: false
+		(epoch != p.LastEpoch || //rule: followers truncate; off: false
+			//rule: divergence by offset; off: false
+			epochEnd < p.Next) { //rule: followers truncate; off: false
 		return Answer{Kind: Diverged, Epoch: epoch, EpochEnd: epochEnd}
 	}
 	return Answer{Kind: Records}
@@ -201,7 +219,7 @@ func (l *Leader) Marks() Marks {
 		m.TombstoneBound = l.log.Cleaned()
 	}
 	for _, f := range l.followers {
-		m.TombstoneBound = min(m.TombstoneBound, f.cleaned)
+		m.TombstoneBound = min(m.TombstoneBound, f.cleaned) //rule: tombstone bound
 	}
 	return m
 }

@@ -42,21 +42,24 @@ func (l *Leader) stalled(f *Progress, now time.Duration) bool {
 
 // oddOneOut reports whether an in-sync follower has stalled while enough others keep up.
 func (l *Leader) oddOneOut(f *Progress, now time.Duration) bool {
-	if !l.stalled(f, now) || l.slowDisk {
+	if !l.stalled(f, now) ||
+		l.slowDisk { //rule: a slow leader ejects nobody; off: false
 		return false
 	}
 	healthy := 1 // The leader itself.
 	for _, other := range l.followers {
-		if now >= other.healthyFrom && slices.Contains(l.state.ISR, other.NodeID) {
+		if now >= other.healthyFrom && //rule: others must have kept up; off: other != f
+			slices.Contains(l.state.ISR, other.NodeID) {
 			healthy++
 		}
 	}
-	return healthy >= max(spareMin, l.minISR)
+	return healthy >= max(spareMin, l.minISR) //rule: an ejection leaves enough replicas; off: true
 }
 
 // onProbation reports whether a follower that had stalled must first show that it keeps up. That is waived if it is needed.
 func (l *Leader) onProbation(f *Progress, now time.Duration) bool {
-	return f.Ejected && now < f.healthyFrom && len(l.state.ISR) >= max(spareMin, l.minISR)
+	return f.Ejected && now < f.healthyFrom &&
+		len(l.state.ISR) >= max(spareMin, l.minISR) //rule: no probation for a needed follower; off: true
 }
 
 // reviewEjection forgets an ejection that was refused or is over. A broker that was fenced has failed in another way, and may
@@ -80,6 +83,7 @@ func (l *Leader) Stranded(now time.Duration) bool {
 // HeldUp reports whether an in-sync follower is slow, and may soon count as stalled.
 func (l *Leader) HeldUp(now time.Duration) bool {
 	return l.stall > 0 && slices.ContainsFunc(l.followers, func(f *Progress) bool {
+		//rule: a slow follower holds up its leader; off: false
 		return f.delay(now) > l.stall.Slow() && slices.Contains(l.state.ISR, f.NodeID)
 	})
 }
@@ -108,12 +112,14 @@ func Withdrawal(image *cluster.Image, id model.ShardID, self int32, healthy []in
 func heir(state *cluster.Partition, minISR int, sick int32, healthy []int32) int32 {
 	var others []int32
 	for _, id := range healthy {
-		if id != sick && slices.Contains(state.ISR, id) {
+		if id != sick &&
+			slices.Contains(state.ISR, id) { //rule: heirs are in sync; off: true
 			others = append(others, id)
 		}
 	}
 	switch {
-	case len(others) < max(spareMin, minISR) || !slices.Contains(state.ISR, sick):
+	case len(others) < max(spareMin, minISR) || //rule: a withdrawal leaves enough replicas; off: len(others) == 0
+		!slices.Contains(state.ISR, sick):
 		return cluster.NoLeader
 	case state.Leader != sick:
 		return state.Leader

@@ -25,13 +25,16 @@ type Succession struct {
 // SuccessionOf returns the answer to a broker that has heard of the cluster state up to a version. It says nothing unless the
 // peer has a lease, and a newer state in which that broker is fenced.
 func SuccessionOf(image *cluster.Image, leased bool, asker int32, heard uint64) (s Succession) {
-	if !leased || image.Version <= heard || image.Live(asker) {
+	if !leased || //rule: successors need a lease; off: false
+		image.Version <= heard || //rule: successors need a newer state; off: false
+		image.Live(asker) { //rule: successors only for a fenced broker; off: false
 		return s
 	}
 	s.Version = image.Version
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
-			if p := &topic.Partitions[i]; p.Leader >= 0 && p.LeaderEpoch > 0 && slices.Contains(p.Replicas, asker) {
+			if p := &topic.Partitions[i]; p.Leader >= 0 && //rule: successors lead; off: true
+				p.LeaderEpoch > 0 && slices.Contains(p.Replicas, asker) {
 				id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
 				s.Successors = append(s.Successors, Successor{id, p.Leader, p.LeaderEpoch})
 			}
@@ -51,7 +54,7 @@ func (h *Hearsay) Heard(image *cluster.Image) uint64 { return max(h.version, ima
 
 // With returns what is known after an answer. One from a peer that is behind changes nothing.
 func (h *Hearsay) With(image *cluster.Image, s Succession) *Hearsay {
-	if s.Version <= h.Heard(image) {
+	if s.Version <= h.Heard(image) { //rule: hearsay never goes back; off: false
 		return h
 	}
 	next := &Hearsay{s.Version, make(map[model.ShardID]Successor, len(s.Successors))}
@@ -65,5 +68,7 @@ func (h *Hearsay) With(image *cluster.Image, s Succession) *Hearsay {
 // Metadata has the addresses of no others.
 func (h *Hearsay) Successor(image *cluster.Image, id model.ShardID, p *cluster.Partition) (s Successor, ok bool) {
 	s, ok = h.successors[id]
-	return s, ok && s.Epoch > p.LeaderEpoch && image.Live(s.Leader)
+	return s, ok &&
+		s.Epoch > p.LeaderEpoch && //rule: a successor has a newer epoch; off: true
+		image.Live(s.Leader) //rule: a successor has an address; off: true
 }

@@ -8,7 +8,8 @@ import (
 // addPlaceholders answers a pull that has reached damage. Once that cannot be repaired, the follower gets placeholders and goes on,
 // so that a few lost records cannot keep a partition below min.insync.replicas.
 func (s *sender) addPlaceholders(at *pendingPull, job *read, d engine.Damage) {
-	if d.State == engine.DamageRepairing || s.awaitsSuccessor(job.id, job.shard, d) {
+	if d.State == engine.DamageRepairing ||
+		s.awaitsSuccessor(job.id, job.shard, d) { //rule: damage that is not committed is not copied; off: false
 		at.postpone()
 		return
 	}

@@ -72,7 +72,8 @@ func (p *partition) checkFault(image *cluster.Image) {
 // lacksRoom reports whether this is the copy of a reassignment, and must wait for space.
 func (p *partition) lacksRoom() bool {
 	self := p.r.o.Session.NodeID
-	return p.state.Incoming(self) && !p.state.Eligible(self) && p.shard().Store().NearlyFull()
+	return p.state.Incoming(self) && !p.state.Eligible(self) &&
+		p.shard().Store().NearlyFull() //rule: a move stops before its disk is full; off: false
 }
 
 // Resigning reports whether this broker has asked to give up a replica and has no answer yet. Another broker may lead

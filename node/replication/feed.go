@@ -192,7 +192,7 @@ func (f *feed) queueUpdate(s *pendingPull) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s.updateQueued, f.updates = true, append(f.updates, s)
-	if len(f.updates) == 1 {
+	if len(f.updates) == 1 { //rule: wake-up: the high watermark is sent on; off: false
 		f.timer.Reset(watermarkDelay)
 	}
 }
@@ -210,7 +210,7 @@ func (f *feed) delay(s *pendingPull, d time.Duration) {
 func (f *feed) onTimer() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.due, f.delayed, f.updatesDue = append(f.due, f.delayed...), nil, true
+	f.due, f.delayed, f.updatesDue = append(f.due, f.delayed...), nil, true //path: replicate: the timer sends
 	f.wakeLocked()
 }
 
@@ -226,7 +226,7 @@ func (f *feed) runKeepalives(ctx context.Context) {
 			return
 		}
 		f.mu.Lock()
-		f.keepalive = true
+		f.keepalive = true //timer: leader's keepalive
 		f.wakeLocked()
 		f.mu.Unlock()
 	}
@@ -239,7 +239,7 @@ func (f *feed) runSender(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for f.sendFrame() {
+		for f.sendFrame() { //path: replicate: the link's sender sends; if len(f.due) > 0
 		}
 	}
 }
@@ -272,7 +272,7 @@ func (f *feed) sendFrame() (more bool) {
 
 	s.addUpdates()
 	s.addAnswers()
-	if s.flush() != nil {
+	if s.flush() != nil { //path: replicate: a full frame; if s.answered < len(s.batch)
 		f.conn.Close()
 		return false // The link is dead, so the sender is not woken again.
 	}

@@ -80,7 +80,7 @@ func (f *frame) release() {
 	} else if cap(f.bytes) <= frameKeptMax {
 		from.r.frames.Put(f)
 	}
-	from.sendNow()
+	from.sendNow() //rule: wake-up: a follower confirms at once
 }
 
 // assign gives a partition the fetcher for its leader and lane, or none if leader is NoLeader. The caller must hold the
@@ -328,7 +328,7 @@ func (f *fetcher) sendPulls(ctx context.Context, conn *peer.Conn) {
 	for err := error(nil); err == nil; {
 		select {
 		case <-f.timer.C:
-		case <-keepalive.C:
+		case <-keepalive.C: //timer: follower's keepalive
 			if f.used() {
 				usedAt = f.r.now()
 			} else if f.r.now()-usedAt > unusedTimeout {

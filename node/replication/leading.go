@@ -50,7 +50,7 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 		p.report(slog.LevelInfo, "ISR changed", "from", previous.ISR, "to", p.state.ISR)
 	}
 	if len(p.state.Replicas) > 1 && (begins || len(previous.Replicas) == 1) {
-		p.shard().SetObserver(p)
+		p.shard().SetObserver(p) //rule: wake-up: appends wake the followers
 	}
 	p.leader.Update(image, r.now())
 	if stopping {

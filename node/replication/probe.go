@@ -15,7 +15,8 @@ const probeEvery = time.Second
 func (p *partition) canFreeSpace() bool {
 	start, _, end := p.log.Offsets()
 	damaged := errors.Is(p.fault.err, engine.ErrCorrupt) || errors.Is(p.fault.err, engine.ErrDiverged)
-	return start < end && !damaged && p.shard().Store().Failed() == nil
+	return start < end && !damaged && //rule: a full follower follows the log start; off: false
+		p.shard().Store().Failed() == nil
 }
 
 // probeDue reports whether a faulty replica is to ask its leader now. While it has a fetcher, it is waiting for an answer, and

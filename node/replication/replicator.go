@@ -181,7 +181,7 @@ func (r *Replicator) runSweeps() {
 		case <-r.ctx.Done():
 			return
 		}
-		stalls := new(Stalls)
+		stalls := new(Stalls) //timer: sweep
 		r.eachPartition(func(p *partition) {
 			p.sweep()
 			p.countStalls(stalls)

@@ -192,9 +192,9 @@ func (s *sender) addCached(job *read) bool {
 	s.announce(job, run.Bytes)
 	for _, b := range s.cached[first:] {
 		if b.Len() < s.r.o.Thresholds.CopiedAppendMax && len(s.buf) < copiedBytesMax {
-			s.buf = append(s.buf, b.Bytes()...)
+			s.buf = append(s.buf, b.Bytes()...) //path: replicate: cached and copied
 		} else {
-			s.addPart(peer.Part{Bytes: b.Bytes()})
+			s.addPart(peer.Part{Bytes: b.Bytes()}) //path: replicate: cached, by writev
 		}
 	}
 	return true
@@ -228,7 +228,7 @@ func (s *sender) addRecords(at *pendingPull, job *read) {
 		cache.Want(l.Next())
 	}
 	s.announce(job, l.Len())
-	s.addLease(l)
+	s.addLease(l) //path: replicate: bulk lane; if s.lane == bulkLane
 }
 
 // announce adds the answer that precedes the given number of record bytes, and charges them to the throttles.
@@ -255,8 +255,8 @@ func (s *sender) addLease(l *lease) {
 	if !isFile {
 		records = peer.Part{Bytes: l.Bytes()}
 	}
-	s.addPart(records)
-	s.leased++
+	s.addPart(records) //path: replicate: from the segment
+	s.leased++         //path: replicate: sendfile; if isFile
 }
 
 func (s *sender) addPart(records peer.Part) {
@@ -270,7 +270,7 @@ func (s *sender) copyRange(fd int, position int64, size int) bool {
 	grown := slices.Grow(s.buf, size)[:len(s.buf)+size]
 	n, _ := sys.Pread(fd, grown[len(s.buf):], position) // on failure, sendfile reports the error
 	if n == size {
-		s.buf = grown
+		s.buf = grown //path: replicate: a range copied
 	}
 	return n == size
 }

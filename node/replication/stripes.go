@@ -53,7 +53,7 @@ func (r *Replicator) restripe() {
 		if elapsed := now - s.observedAt; elapsed >= sweepEvery/2 {
 			s.rule.Observe(now, float64(s.work.Swap(0))/elapsed.Seconds()/r.o.Thresholds.LinkBusy, r.stripesMax)
 			s.count.Store(int32(s.rule.Count()))
-			s.observedAt = now
+			s.observedAt = now //path: replicate: several live links; if s.rule.Count() > 1
 		}
 	}
 }

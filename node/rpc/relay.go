@@ -48,7 +48,7 @@ func (e *Endpoint) dial(ctx context.Context, nodeID int32) (first dialed) {
 		case <-ctx.Done():
 		}
 		c, err := e.dialRelay(ctx, nodeID)
-		results <- dialed{c, true, err}
+		results <- dialed{c, true, err} //rule: calls go around a lost link; off: dialed{nil, true, context.Canceled}
 	}()
 	defer cancel()
 	for range cap(results) {

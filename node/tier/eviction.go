@@ -101,7 +101,7 @@ func (s *Service) evictStep(p *partition, l lead, target int64) error {
 		end = stepEnd(l, from, target, objectBytesMax)
 	}
 
-	if !s.storeHas(p, l, &p.receipts, from, end) {
+	if !s.storeHas(p, l, &p.receipts, from, end) { //rule: only verified records are evicted; off: false
 		return errOvertaken
 	}
 	if end <= l.tier.Start { // these records are deleted altogether

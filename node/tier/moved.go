@@ -32,7 +32,7 @@ func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica eng
 		for _, r := range v.Intact {
 			stored.Add(r)
 		}
-		v.Verified = stored
+		v.Verified = stored //rule: a moved log outlasts the eviction of its records
 		return v, nil
 	}
 }

@@ -110,7 +110,7 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 	})
 	if shard.Config().CleanupCompact && t.Holds() {
 		// The backup does not say which tombstones were purged, so a follower with a shorter log has to start over.
-		defer shard.RaisePurged(t.End)
+		defer shard.RaisePurged(t.End) //rule: a downloaded log may lack tombstones
 		return s.download(ctx, p, shard, epoch, t)
 	}
 	limited, cancel := context.WithTimeout(ctx, catchUpTimeout)

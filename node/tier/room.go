@@ -80,7 +80,7 @@ func (s *Service) evictOldest(spares []spare, bytes int64, down bool) {
 	for i, at := range spares {
 		uploaded := min(at.tier.End, at.state.HighWatermark)
 		if down {
-			uploaded = at.verifiedEnd(uploaded)
+			uploaded = at.verifiedEnd(uploaded) //rule: only verified records are evicted; off: uploaded
 		}
 		pieces = appendPieces(pieces, i, at.segments, at.state.LogStart, uploaded)
 	}

@@ -137,7 +137,8 @@ func (v *verification) unchanged(e tierformat.Entry) (_ copies.Receipts, ok bool
 	}
 	from := max(e.Base, v.from)
 	run := v.receipts.load().Run(from, e.End)
-	return run, run.Match(from, e.End, listed)
+	ok = run.Match(from, e.End, listed) //rule: only verified records are evicted; off: true
+	return run, ok
 }
 
 // footer uses the cache only for an unchanged object, since it may hold what the store has lost.

@@ -21,7 +21,18 @@ var (
 // Rule is called where the named rule makes a difference, and reports whether it is switched on.
 func Rule(name string) bool {
 	counts[name]++
-	return !slices.Contains(off, name)
+	return On(name)
+}
+
+// On reports whether the named rule is switched on.
+func On(name string) bool { return !slices.Contains(off, name) }
+
+// Either returns an expression's value with the named rule, or that without it. It calls on only if the two differ.
+func Either[T comparable](with, without T, on func(name string) bool, name string) T {
+	if with == without || on(name) {
+		return with
+	}
+	return without
 }
 
 // Counts returns how often each rule has made a difference.

@@ -111,7 +111,8 @@ var rooms = []room{
 	{dir: "node/replication", may: []string{
 		"engine/.", "engine/model", "engine/tailcache", "meta/cluster", "meta/config", "netio/peer", "node/replica",
 	}},
-	{dir: "node/replica", may: []string{"engine/model", "meta/cluster", "meta/controller"}, pure: true},
+	{dir: "node/replica", may: []string{"engine/model", "meta/cluster", "meta/controller"}, tests: []string{"sim/anchor", "sim/overlay"},
+		pure: true},
 	{dir: "kafka", may: []string{"access", "packed", "node", "netio", "engine", "meta", "perf"}, packages: kmsg},
 	{dir: "kafka/errcode", may: []string{"node/.", "node/replication", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"},
 		packages: kmsg},

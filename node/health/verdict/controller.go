@@ -15,10 +15,12 @@ type ControllerLink struct {
 // A node that has a lease itself passes none. Heartbeats also wait for the Raft log, so the link is not blamed unless logHealthy.
 func (l *ControllerLink) Observe(self int32, named []int32, logHealthy bool) {
 	for _, id := range named {
-		if id == cluster.NoLeader || id == self {
+		if id == cluster.NoLeader ||
+			id == self { //rule: no lost link to oneself; off: false
 			continue
 		}
-		if id != l.controller || !logHealthy {
+		if id != l.controller || //rule: an election restarts the rounds; off: l.rounds == 0
+			!logHealthy { //rule: no lost link while the Raft log waits; off: false
 			l.controller, l.rounds = id, 0
 		}
 		l.rounds++
@@ -29,7 +31,7 @@ func (l *ControllerLink) Observe(self int32, named []int32, logHealthy bool) {
 
 // Lost returns the controller that the peers reach and this node does not, or cluster.NoLeader.
 func (l *ControllerLink) Lost() int32 {
-	if l.rounds < lostRoundsMin {
+	if l.rounds < lostRoundsMin { //rule: a lost link takes several rounds; off: l.rounds == 0
 		return cluster.NoLeader
 	}
 	return l.controller

@@ -46,17 +46,18 @@ type direction struct {
 
 // observe returns for how long an operation has been pending without the excuse that the disk was busy.
 func (p *progress) observe(now time.Duration, s Sample, stall replica.Stall) time.Duration {
-	if bytes := s.Read.Bytes + s.Write.Bytes; bytes-p.stepBytes >= stepBytes || bytes < p.stepBytes {
+	if bytes := s.Read.Bytes + s.Write.Bytes; bytes-p.stepBytes >= stepBytes || //rule: a trickle is no progress; off: true
+		bytes < p.stepBytes {
 		if now-p.steppedAt > stall.Slow()+SampleEvery/2 {
-			p.runSince = now
+			p.runSince = now //rule: bursts are no progress
 		}
 		p.stepBytes, p.steppedAt = bytes, now
 		if now-p.runSince > stall.Slow()-SampleEvery/2 {
-			p.busyAt = now
+			p.busyAt = now //rule: a busy disk is not stalled
 		}
 	}
 	waited := max(p.read.waited(now, s.Read, p.busyAt, stall), p.write.waited(now, s.Write, p.busyAt, stall))
-	if s.Read.Delay > readStallsMax*time.Duration(stall) {
+	if s.Read.Delay > readStallsMax*time.Duration(stall) { //rule: an overtaken read hangs; off: false
 		return s.Read.Delay
 	}
 	return waited
@@ -64,7 +65,8 @@ func (p *progress) observe(now time.Duration, s Sample, stall replica.Stall) tim
 
 // waited lets the traffic of the other direction excuse this one for one Stall only: a frozen file system still reads.
 func (d *direction) waited(now time.Duration, w Work, busyAt time.Duration, stall replica.Stall) time.Duration {
-	if w.Bytes != d.bytes && !w.Cached {
+	if w.Bytes != d.bytes && //rule: reads excuse no write for long; off: true
+		!w.Cached { //rule: the page cache is no progress; off: true
 		d.movedAt = now
 	}
 	d.bytes = w.Bytes

@@ -48,7 +48,8 @@ func (d *Disk) Observe(now time.Duration, s Sample) {
 		d.slowAt = now
 	}
 	d.Stalled = slow && now-d.slowSince > time.Duration(d.Stall)
-	d.Sick = d.Stalled || d.Sick && now-d.slowAt < time.Duration(d.Stall)
+	d.Sick = d.Stalled ||
+		d.Sick && now-d.slowAt < time.Duration(d.Stall) //rule: a disk stays sick between slow operations; off: false
 	d.hangs = d.Stalled && waited > 2*time.Duration(d.Stall)
 	d.Evacuated = d.Evacuated && now-d.slowAt < d.Stall.Probation()
 }
@@ -64,29 +65,32 @@ func (d *Disk) Healthy(now time.Duration) bool { return now >= d.healthyFrom }
 // Suspect reports whether the leaders on the disk may share a follower's stall, and so must not blame it. probing is the age of
 // the probe that is pending, or 0.
 func (d *Disk) Suspect(now, probing time.Duration) bool {
-	return now < d.suspectUntil || probing > SampleEvery/2
+	return now < d.suspectUntil || //rule: a disk is suspect between slow operations; off: false
+		probing > SampleEvery/2 //rule: a pending probe makes a disk suspect; off: false
 }
 
 // NeedsProbe reports whether only a probe can show the state of the disk. An evacuated disk gets no appends, and neither does a
 // leader's while its producers wait for a follower, which heldUp means. Call it once a sample, with the count of all bytes appended.
 func (d *Disk) NeedsProbe(appendedBytes int64, heldUp bool) bool {
-	idle := appendedBytes == d.appendedBytes
+	idle := appendedBytes == d.appendedBytes //rule: a busy leader's disk is not probed; off: true
 	d.appendedBytes = appendedBytes
-	return d.Evacuated || idle && heldUp
+	return d.Evacuated || //rule: an evacuated disk is probed; off: false
+		idle && heldUp //rule: an idle leader's disk is probed; off: false
 }
 
 // Compare evacuates a stalled disk if enough peers are healthy, and then returns those. Peers that are slow but busy are
 // better only than a disk that hangs.
 func (d *Disk) Compare(peers []Peer) (healthy []int32) {
 	for _, p := range peers {
-		if p.DisksHealthy || d.hangs && p.DisksWork {
+		if p.DisksHealthy || //rule: a stall that all share moves nothing; off: true
+			d.hangs && p.DisksWork { //rule: busy peers replace only a disk that hangs; off: p.DisksWork
 			healthy = append(healthy, p.NodeID)
 		}
 	}
 	if !d.Stalled || len(healthy) < peersMin {
 		return nil
 	}
-	d.Evacuated = true
+	d.Evacuated = true //rule: a stalled directory is evacuated; off: { return nil }
 	return healthy
 }
 

@@ -30,7 +30,7 @@ type Writes struct {
 // all files need. Any other may lie in one file, so only a check can hold it against the directory.
 func (w *Writes) Refused(now time.Duration, shortage bool) {
 	w.unchecked = true
-	if !shortage {
+	if !shortage { //rule: one bad file fails no directory; off: false
 		return
 	}
 	if now-w.refusedAt > strikeWindow {
@@ -38,7 +38,7 @@ func (w *Writes) Refused(now time.Duration, shortage bool) {
 	}
 	w.strikes++
 	w.refusedAt = now
-	if w.strikes >= strikesMax {
+	if w.strikes >= strikesMax { //rule: lasting shortages outweigh a check; off: false
 		w.fail(now)
 	}
 }
@@ -51,7 +51,8 @@ func (w *Writes) Checked(now time.Duration, passed bool) {
 	w.unchecked = false
 	if !passed {
 		w.fail(now)
-	} else if w.Unwritable && now-w.refusedAt >= w.hold {
+	} else if w.Unwritable &&
+		now-w.refusedAt >= w.hold { //rule: a directory proves itself writable; off: true
 		w.Unwritable, w.strikes, w.relapseUntil = false, 0, now+relapseWindow
 	}
 }
@@ -62,7 +63,7 @@ func (w *Writes) fail(now time.Duration) {
 		return
 	}
 	w.Unwritable = true
-	if now < w.relapseUntil {
+	if now < w.relapseUntil { //rule: a relapse delays the return; off: false
 		w.hold = min(2*w.hold, holdMax)
 	} else {
 		w.hold = holdMin
