@@ -131,7 +131,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]co
 			if rolledBack {
 				evidence = datadir.Lost
 			}
-			// rule: logs are compared after a power cut; off: evidence == datadir.Intact || (evidence == datadir.Synced && image.AlwaysFsynced(topic, previous))
+			//rule: logs are compared after a power cut; off: evidence == datadir.Intact || (evidence == datadir.Synced && image.AlwaysFsynced(topic, previous))
 			whole := evidence == datadir.Intact
 			if whole && shard != nil {
 				intact = append(intact, id)
