@@ -214,3 +214,10 @@ func listed[T any](p *parameters, rows []T, name func(*T) string, compare func(a
 	}
 	return l
 }
+
+func oneIf(condition bool) int {
+	if condition {
+		return 1
+	}
+	return 0
+}

@@ -7,27 +7,27 @@ import (
 	"time"
 
 	"millrace/access/acl"
+	"millrace/admin/census"
 	"millrace/engine"
 	"millrace/internal/escape"
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
-	"millrace/node"
 )
 
 // clusterState is the response of /api/cluster.
 type clusterState struct {
-	Disconnected string          `json:"disconnected"` // why this node's view may be out of date
-	RaftLeader   int32           `json:"raft_leader"`
-	RaftTerm     int64           `json:"raft_term"`
-	Partitions   conditionCounts `json:"partitions"`
-	Topics       []troubledTopic `json:"troubled_topics"`
-	Nodes        []*nodeRow      `json:"nodes"`
+	Disconnected string                 `json:"disconnected"` // why this node's view may be out of date
+	RaftLeader   int32                  `json:"raft_leader"`
+	RaftTerm     int64                  `json:"raft_term"`
+	Partitions   census.ConditionCounts `json:"partitions"`
+	Topics       []census.TroubledTopic `json:"troubled_topics"`
+	Nodes        []*nodeRow             `json:"nodes"`
 
 	Healing *controller.HealingStatus `json:"self_healing,omitempty"`
 }
 
 type nodeRow struct {
-	followerLag
+	census.FollowerLag
 	State       string      `json:"state"`
 	Voter       bool        `json:"voter"`
 	PeerAddress string      `json:"peer_address"`
@@ -52,12 +52,12 @@ type maintenanceRow struct {
 
 // nodeReport holds the facts that only the node itself knows.
 type nodeReport struct {
-	Version     string    `json:"version"`
-	Started     time.Time `json:"started"`
-	Health      string    `json:"health"`
-	Connections int64     `json:"connections"`
-	FreeBytes   int64     `json:"free_bytes"` // On its fullest data directory; -1 if unknown.
-	Followers   lagTotals `json:"followers"`
+	Version     string           `json:"version"`
+	Started     time.Time        `json:"started"`
+	Health      string           `json:"health"`
+	Connections int64            `json:"connections"`
+	FreeBytes   int64            `json:"free_bytes"` // On its fullest data directory; -1 if unknown.
+	Followers   census.LagTotals `json:"followers"`
 
 	Damaged    int64    `json:"damaged_shards"`
 	Unrepaired int      `json:"damaged_ranges"`
@@ -66,7 +66,7 @@ type nodeReport struct {
 
 func (v *view) ownReport(struct{}) *nodeReport {
 	r := &nodeReport{
-		Version: v.Version, Started: v.Started, Connections: v.Net.ConnectionsOpen.Load(), FreeBytes: -1, Followers: ledLags(v.Node),
+		Version: v.Version, Started: v.Started, Connections: v.Net.ConnectionsOpen.Load(), FreeBytes: -1, Followers: census.LedLags(v.Node),
 	}
 	if err := v.Healthy(); err != nil {
 		r.Health = err.Error()
@@ -88,21 +88,14 @@ func (v *view) ownReport(struct{}) *nodeReport {
 	return r
 }
 
-func raftLeader(n *node.Node) int32 {
-	if id := n.ControllerID(); id != n.ID || n.Raft.IsLeader() {
-		return id
-	}
-	return cluster.NoLeader
-}
-
 func (v *view) cluster(p *parameters) (any, error) {
 	corruption := v.corruption()
 	state := v.clusterBoard.look(func([]clusterState, float64) []clusterState {
 		reports := survey(v, queryNode, v.ownReport, struct{}{})
 		image := v.Image()
-		c := takeCensus(image, corruption)
-		out := clusterState{RaftLeader: raftLeader(v.Node), RaftTerm: v.Raft.Metrics().Term.Load(), Partitions: c.all, Topics: c.troubled,
-			Nodes: v.nodeRows(image, c, reports)}
+		c := census.Take(image, corruption)
+		out := clusterState{RaftLeader: census.RaftLeader(v.Node), RaftTerm: v.Raft.Metrics().Term.Load(), Partitions: c.All,
+			Topics: c.Troubled, Nodes: v.nodeRows(image, c, reports)}
 		// A node is fenced when the disk of its cluster state hangs, and only that node can say so.
 		if slices.ContainsFunc(out.Nodes, func(n *nodeRow) bool { return n.State == "fenced" }) {
 			findings := v.Health.AllFindings()
@@ -118,16 +111,16 @@ func (v *view) cluster(p *parameters) (any, error) {
 		}
 		return []clusterState{out}
 	})[0]
-	state.Topics = visible(p.caller, acl.Topic, state.Topics, func(t *troubledTopic) string { return t.Name })
+	state.Topics = visible(p.caller, acl.Topic, state.Topics, func(t *census.TroubledTopic) string { return t.Name })
 	return state, nil
 }
 
 // nodeRows lists Raft members and brokers: a node that is joining or being removed is only one of the two.
-func (v *view) nodeRows(image *cluster.Image, c *census, reports map[int32]*nodeReport) (rows []*nodeRow) {
-	lags, nodes := lagTotals{}, map[int32]nodeRow{}
+func (v *view) nodeRows(image *cluster.Image, c *census.Partitions, reports map[int32]*nodeReport) (rows []*nodeRow) {
+	lags, nodes := census.LagTotals{}, map[int32]nodeRow{}
 	for _, r := range reports {
 		for _, l := range r.Followers {
-			lags.add(l)
+			lags.Add(l)
 		}
 	}
 	for _, m := range v.Raft.Members() {
@@ -154,8 +147,8 @@ func (v *view) nodeRows(image *cluster.Image, c *census, reports map[int32]*node
 	}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		row := nodes[id]
-		row.followerLag = followerLag{id, lags[id].Records, lags[id].Seconds}
-		row.Leaders, row.Replicas, row.InSync, row.Report = c.leaders[id], c.replicas[id], c.inSync[id], reports[id]
+		row.FollowerLag = census.FollowerLag{id, lags[id].Records, lags[id].Seconds}
+		row.Leaders, row.Replicas, row.InSync, row.Report = c.Leaders[id], c.Replicas[id], c.InSync[id], reports[id]
 		rows = append(rows, &row)
 	}
 	return rows

@@ -1,13 +1,10 @@
 package admin
 
 import (
+	"millrace/admin/census"
 	"millrace/engine"
 	"millrace/engine/model"
 )
-
-// corruption holds the condition of each partition that has corrupt records on some replica: corrupt, lostRecords, or offline
-// if its leader cannot open the log.
-type corruption map[model.ShardID]string
 
 // corruptReplica is a replica in a node's answer to queryCorruption.
 type corruptReplica struct {
@@ -19,11 +16,11 @@ type corruptReplica struct {
 func (r corruptReplica) condition() string {
 	switch {
 	case r.Unserved:
-		return offline
+		return census.Offline
 	case r.Lost:
-		return lostRecords
+		return census.LostRecords
 	}
-	return corrupt
+	return census.Corrupt
 }
 
 // ownCorruption lists all of this node's corrupt replicas. The reports of package repair would name only the first ones.
@@ -55,18 +52,14 @@ func (v *view) ownCorruption(struct{}) (all []corruptReplica) {
 
 // corruption asks all nodes, since the cluster state does not show it: a replica stays in its ISR while it is repaired. The result
 // is shared, and must not be changed.
-func (v *view) corruption() corruption {
-	return v.corruptionBoard.look(func([]corruption, float64) []corruption {
-		c := corruption{}
+func (v *view) corruption() census.Corruption {
+	return v.corruptionBoard.look(func([]census.Corruption, float64) []census.Corruption {
+		c := census.Corruption{}
 		for _, replicas := range survey(v, queryCorruption, v.ownCorruption, struct{}{}) {
 			for _, r := range replicas {
-				c[r.ID] = worse(c[r.ID], r.condition())
+				c[r.ID] = census.Worse(c[r.ID], r.condition())
 			}
 		}
-		return []corruption{c}
+		return []census.Corruption{c}
 	})[0]
-}
-
-func (c corruption) of(topic model.TopicID, partition int) string {
-	return c[model.ShardID{Topic: topic, Partition: int32(partition)}]
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/admin/census"
 	"millrace/engine"
 	"millrace/kafka"
 	"millrace/perf/diagnosis"
@@ -56,7 +57,7 @@ func (v *view) totals(self *proc.Process) totals {
 		recordsIn:   v.engine(func(m *engine.Metrics) int64 { return m.RecordsIn.Load() }),
 		syncs:       v.engine(func(m *engine.Metrics) int64 { return m.SyncDuration.Count() }),
 		syncMicros:  v.engine(func(m *engine.Metrics) int64 { return m.SyncDuration.Sum.Load() }),
-		connections: v.Net.ConnectionsOpen.Load(), host: readIdle(), loops: loopTotals(v.Net, v.MQTT)}
+		connections: v.Net.ConnectionsOpen.Load(), host: readIdle(), loops: census.LoopTotals(v.Net, v.MQTT)}
 	for i := range m.Requests {
 		t.requests += m.Requests[i].Count.Load()
 	}

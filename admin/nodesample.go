@@ -5,12 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"millrace/admin/census"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/internal/escape"
 	"millrace/internal/sys"
-	"millrace/mqtt"
-	"millrace/netio"
 	"millrace/node"
 	"millrace/perf/diagnosis"
 	"millrace/perf/proc"
@@ -34,7 +33,7 @@ func (v *view) readBaseline() *baseline {
 	return &baseline{
 		at:          time.Now(),
 		cpu:         readCPU(),
-		loops:       loopTotals(v.Net, v.MQTT),
+		loops:       census.LoopTotals(v.Net, v.MQTT),
 		disks:       v.diskTotals(),
 		produce:     v.produceSince(diagnosis.ProduceTime{}),
 		connections: v.Net.ConnectionsTotal.Load(),
@@ -51,7 +50,7 @@ func (v *view) sampleSince(before *baseline) diagnosis.Node {
 		Seconds:     time.Since(before.at).Seconds(),
 		Host:        hostName(),
 		CPU:         readCPU().since(before.cpu),
-		Loops:       loopTotals(v.Net, v.MQTT),
+		Loops:       census.LoopTotals(v.Net, v.MQTT),
 		FixedLoops:  v.Config.NetLoops != 0,
 		Disks:       v.diskTotals(),
 		Produce:     v.produceSince(before.produce),
@@ -70,23 +69,6 @@ func (v *view) sampleSince(before *baseline) diagnosis.Node {
 		n.Disks[i].ColdReadBytes = cold.byStore[store]
 	}
 	return n
-}
-
-func loopTotals(kafka *netio.Metrics, devices *mqtt.Server) (loops []diagnosis.Loop) {
-	add := func(protocol string, m *netio.Metrics) {
-		for i := range m.Loops {
-			load := m.Loops[i].Load()
-			loops = append(loops, diagnosis.Loop{
-				Protocol: protocol, Index: i, BusySeconds: load.Busy.Seconds(), Connections: load.Connections,
-				BusiestShare: load.BusiestShare, BusiestUser: escape.ID(load.BusiestUser), BusiestClient: escape.ID(load.BusiestClient),
-			})
-		}
-	}
-	add("kafka", kafka)
-	if m := devices.Metrics().Net; m != nil {
-		add("mqtt", m)
-	}
-	return loops
 }
 
 func (v *view) diskTotals() (disks []diagnosis.Disk) {
@@ -182,3 +164,6 @@ func (v *view) followersSince(before map[int32]*diagnosis.Follower) (followers [
 	}
 	return followers
 }
+
+// microsecond is a microsecond in seconds.
+const microsecond = 1e-6

@@ -3,8 +3,8 @@ package admin
 import (
 	"context"
 
+	"millrace/admin/census"
 	"millrace/internal/escape"
-	"millrace/kafka"
 	"millrace/kafka/coordinator"
 	"millrace/kafka/group"
 )
@@ -23,9 +23,6 @@ type queueRow struct {
 	Problem     string `json:"problem"`
 }
 
-// measured reports whether a queue's start offset and lag are known.
-func measured(q *kafka.Queue) bool { return !q.Unknown && q.Lag >= 0 }
-
 // queuesOf returns the partitions of share groups, by group. It does not wait for a node that is frozen.
 func (v *view) queuesOf(groups []group.Summary) map[string][]queueRow {
 	var ids []string
@@ -36,12 +33,12 @@ func (v *view) queuesOf(groups []group.Summary) map[string][]queueRow {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
 	defer cancel()
-	queues, _ := v.Kafka.Queues(ctx, ids, lagsMax)
+	queues, _ := v.Kafka.Queues(ctx, ids, census.LagsMax)
 	rows := map[string][]queueRow{}
 	for _, q := range queues {
 		row := queueRow{Topic: q.Topic, Partition: q.Partition, Locked: q.Locked, Retrying: q.Retrying, DeadLetters: q.DeadLetters,
 			Holder: escape.ID(q.Holder), Deliveries: q.Deliveries, Problem: q.Problem}
-		if measured(&q) {
+		if census.Measured(&q) {
 			row.Start, row.Lag = &q.Start, &q.Lag
 		}
 		rows[q.Group] = append(rows[q.Group], row)

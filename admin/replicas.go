@@ -3,6 +3,7 @@ package admin
 import (
 	"slices"
 
+	"millrace/admin/census"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/node"
@@ -13,47 +14,15 @@ const noSource = -1
 
 // replicaFigures describes one node's replica of a partition.
 type replicaFigures struct {
-	LogStart      int64         `json:"log_start_offset"`
-	HighWatermark int64         `json:"high_watermark"`
-	LastStable    int64         `json:"last_stable_offset"`
-	LogEnd        int64         `json:"log_end_offset"`
-	Bytes         int64         `json:"bytes"`
-	Damaged       bool          `json:"damaged"`
-	Followers     []followerLag `json:"followers,omitempty"` // known to the leader only
+	LogStart      int64                `json:"log_start_offset"`
+	HighWatermark int64                `json:"high_watermark"`
+	LastStable    int64                `json:"last_stable_offset"`
+	LogEnd        int64                `json:"log_end_offset"`
+	Bytes         int64                `json:"bytes"`
+	Damaged       bool                 `json:"damaged"`
+	Followers     []census.FollowerLag `json:"followers,omitempty"` // known to the leader only
 
 	Tier *node.TierReport `json:"tier,omitempty"` // Known to the leader only.
-}
-
-type followerLag struct {
-	NodeID  int32   `json:"node_id"`
-	Records int64   `json:"lag"`
-	Seconds float64 `json:"lag_seconds"`
-}
-
-// followerLags returns the lag of each follower, or nothing unless this node leads the partition. A follower that has not
-// reported to this leader counts as being at the high watermark if it is in sync, and as empty otherwise.
-func followerLags(n *node.Node, id model.ShardID) (lags []followerLag) {
-	if !n.Clustered() {
-		return nil
-	}
-	followers, _ := n.Replication.Followers(id)
-	shard := n.Dirs.Shard(id)
-	if shard == nil {
-		return nil
-	}
-	state := shard.State()
-	for _, f := range followers {
-		end := max(f.LogEnd, state.LogStart)
-		if f.InSync {
-			end = max(end, state.HighWatermark)
-		}
-		lag := followerLag{NodeID: f.NodeID}
-		if end < state.LogEnd {
-			lag.Records, lag.Seconds = state.LogEnd-end, f.Lag.Seconds()
-		}
-		lags = append(lags, lag)
-	}
-	return lags
 }
 
 type partitionRange struct {
@@ -69,7 +38,7 @@ func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
 			s := v.Log(shard).State()
 			own[id.Partition] = replicaFigures{
 				LogStart: s.LogStart, HighWatermark: s.HighWatermark, LastStable: s.LastStable, LogEnd: s.LogEnd,
-				Bytes: shard.Reader().Size(), Damaged: s.Quarantined, Followers: followerLags(v.Node, id), Tier: v.TierReport(id),
+				Bytes: shard.Reader().Size(), Damaged: s.Quarantined, Followers: census.FollowerLags(v.Node, id), Tier: v.TierReport(id),
 			}
 		}
 	}
@@ -102,7 +71,7 @@ func (v *view) partitionRows(t *cluster.Topic, from, to int64) []partitionRow {
 		row := partitionRow{
 			Partition: i, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...),
 			ELR: p.ELR(), Adding: p.Adding(), Removing: p.Removing(), Source: noSource,
-			Condition: worse(conditionOf(p, minISR), corruption.of(t.ID, int(i))),
+			Condition: census.Worse(census.ConditionOf(p, minISR), corruption.Of(t.ID, int(i))),
 		}
 		_, row.Here = answers[v.ID][i]
 		for _, id := range slices.Concat(p.Replicas, []int32{p.Leader}) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/access/acl"
+	"millrace/admin/census"
 	"millrace/engine/model"
 	"millrace/internal/escape"
 	"millrace/kafka/group/reset"
@@ -82,9 +83,9 @@ func (v *view) previewReset(p *parameters) (any, error) {
 	})
 	ctx, cancel := context.WithTimeout(p.ctx, previewTimeout)
 	defer cancel()
-	queues, _ := v.Kafka.Queues(ctx, []string{id}, lagsMax)
+	queues, _ := v.Kafka.Queues(ctx, []string{id}, census.LagsMax)
 	for _, q := range queues {
-		if q.Topic == t.Name && measured(&q) {
+		if q.Topic == t.Name && census.Measured(&q) {
 			committed[q.Partition] = &q.Start
 		}
 	}

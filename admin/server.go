@@ -13,11 +13,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"millrace/access/certs"
+	"millrace/admin/metrics"
 	"millrace/internal/escape"
-	"millrace/internal/sys"
 )
 
 // Options configure a Server.
@@ -78,15 +77,11 @@ func Start(o Options) (*Server, error) {
 		options: o, address: listener.Addr().String(), registry: prometheus.NewRegistry(),
 		asks: make(chan struct{}, asksMax), stop: make(chan struct{}),
 	}
-	own := []prometheus.Collector{build(o.Version), logDrops(o.Logger)}
-	if !sys.Simulated { // The real process's figures would differ in each replay.
-		own = append(own, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector(), processIO())
-	}
-	err = s.Export(own...)
+	err = s.Export(metrics.Process(o.Version, o.Logger)...)
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	s.metrics = serveMetrics(s.registry, o.Logger)
+	s.metrics = metrics.Handler(s.registry, o.Logger)
 	s.http = &http.Server{
 		Handler:           gate(&o, s.mux()),
 		ReadHeaderTimeout: 10 * time.Second,
@@ -114,12 +109,7 @@ func Start(o Options) (*Server, error) {
 
 // Export adds collectors to /metrics. It may be called while the server runs.
 func (s *Server) Export(all ...prometheus.Collector) error {
-	for _, c := range all {
-		if err := s.registry.Register(withTimeout(c)); err != nil {
-			return fmt.Errorf("metrics: %w", err)
-		}
-	}
-	return nil
+	return metrics.Register(s.registry, all...)
 }
 
 // Show connects the page and the API to a running broker. It must be called at most once.

@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"millrace/admin/metrics"
 	"millrace/engine"
 	"millrace/netio"
 )
@@ -52,7 +53,8 @@ func TestServer(t *testing.T) {
 		},
 	})
 	if err == nil {
-		err = s.Export(Net(network), Engine(store, func() engine.Limits { return engine.Limits{} }, func() error { return nil }, ""))
+		err = s.Export(metrics.Net(network),
+			metrics.Engine(store, func() engine.Limits { return engine.Limits{} }, func() error { return nil }, ""))
 	}
 	if err != nil {
 		t.Fatal(err)

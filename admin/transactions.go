@@ -8,12 +8,10 @@ import (
 	"time"
 
 	"millrace/access/acl"
-	"millrace/engine"
-	"millrace/engine/model"
+	"millrace/admin/census"
 	"millrace/internal/escape"
 	"millrace/kafka/txn"
 	"millrace/meta/cluster"
-	"millrace/node"
 )
 
 const (
@@ -23,23 +21,7 @@ const (
 	stateHanging = "Hanging"
 )
 
-// heldShard is a partition with open transactions.
-type heldShard struct {
-	ID                        model.ShardID
-	LastStable, HighWatermark int64
-	Open                      []engine.OpenTransaction
-}
-
-// ledHeldShards returns the partitions that this node leads and that have open transactions.
-func ledHeldShards(n *node.Node) (list []heldShard) {
-	for shard, open := range n.OpenTransactions {
-		s := shard.State()
-		list = append(list, heldShard{shard.ID(), s.LastStable, s.HighWatermark, open})
-	}
-	return list
-}
-
-func (v *view) ownHeldShards(struct{}) []heldShard { return ledHeldShards(v.Node) }
+func (v *view) ownHeldShards(struct{}) []census.HeldShard { return census.LedHeldShards(v.Node) }
 
 // transactionRow is a transaction in /api/transactions.
 type transactionRow struct {

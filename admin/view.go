@@ -13,6 +13,7 @@ import (
 
 	"millrace/access/acl"
 	"millrace/access/certs"
+	"millrace/admin/census"
 	"millrace/admin/schemas"
 	"millrace/engine"
 	"millrace/internal/escape"
@@ -57,7 +58,7 @@ type view struct {
 
 	trafficBoards    [len(trafficDivisions)]board[nodeTraffic]
 	transactionBoard board[transactionState]
-	corruptionBoard  board[corruption]
+	corruptionBoard  board[census.Corruption]
 }
 
 // engine sums a metric over the stores of all data directories.
@@ -229,7 +230,7 @@ func (v *view) topicRows() []TopicRow {
 			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions),
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
 			row.ReplicationFactor, row.CleanupPolicy = replicationFactor(t), cleanupPolicy(v.Settings().Topic(t.Configs))
-			row.Condition, row.InCondition = worstCondition(t, image.MinISR(t), corruption)
+			row.Condition, row.InCondition = census.WorstCondition(t, image.MinISR(t), corruption)
 			// Give no rate if the set of missing partitions changed, since one that comes back would look like a burst.
 			if o := old[row.ID]; o != nil && o.sum.missing(o.Partitions) == sum.missing(row.Partitions) {
 				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
@@ -272,7 +273,7 @@ func (v *view) topics(p *parameters) (any, error) {
 		case "offsets":
 			return cmp.Compare(b.Offsets, a.Offsets)
 		case "condition":
-			return cmp.Compare(severity(b.Condition), severity(a.Condition))
+			return cmp.Compare(census.Severity(b.Condition), census.Severity(a.Condition))
 		}
 		return strings.Compare(a.Name, b.Name)
 	})

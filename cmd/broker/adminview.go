@@ -11,6 +11,7 @@ import (
 
 	"millrace/access/certs"
 	"millrace/admin"
+	"millrace/admin/metrics"
 	"millrace/admin/schemas"
 	"millrace/cmd/doctor"
 	"millrace/internal/logs"
@@ -71,26 +72,26 @@ func (b *Broker) showAdmin() error {
 	}
 	b.admin.Show(source)
 	return b.admin.Export(
-		admin.Kafka(b.kafka, b.node),
-		admin.Groups(b.kafka),
-		admin.Shares(b.kafka.Delivery()),
-		admin.Transactions(b.kafka.Groups(), b.node),
-		admin.Tier(b.node.Tier),
-		admin.Mirror(b.mirror),
-		admin.Net(b.net.Metrics()),
-		admin.Load(source),
-		admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
-		admin.Limits(b.config, b.dirs.Disks),
-		admin.Budgets(b.budgets()),
-		admin.Producers(&b.dirs.Producers.Metrics),
-		admin.Cluster(b.node),
-		admin.Topics(b.node),
-		admin.Health(b.node),
-		admin.Host(b.dirs.Disks),
-		admin.Damage(b.node),
-		admin.Store(b.node),
-		admin.Access(&b.node.Access.Metrics, b.access.auditDropped),
-		admin.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers),
+		metrics.Kafka(b.kafka, b.node),
+		metrics.Groups(b.kafka),
+		metrics.Shares(b.kafka.Delivery()),
+		metrics.Transactions(b.kafka.Groups(), b.node),
+		metrics.Tier(b.node.Tier),
+		metrics.Mirror(b.mirror),
+		metrics.Net(b.net.Metrics()),
+		metrics.Load(source.Kafka, source.Net, source.MQTT),
+		metrics.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
+		metrics.Limits(b.config, b.dirs.Disks),
+		metrics.Budgets(b.budgets()),
+		metrics.Producers(&b.dirs.Producers.Metrics),
+		metrics.Cluster(b.node),
+		metrics.Topics(b.node),
+		metrics.Health(b.node),
+		metrics.Host(b.dirs.Disks),
+		metrics.Damage(b.node),
+		metrics.Store(b.node),
+		metrics.Access(&b.node.Access.Metrics, b.access.auditDropped),
+		metrics.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers),
 	)
 }
 
@@ -102,7 +103,7 @@ func (b *Broker) storeCollectors() (list []prometheus.Collector) {
 		if len(stores) > 1 {
 			name = s.Dir()
 		}
-		list = append(list, admin.Engine(s.Metrics(), s.Limits, s.Failed, name))
+		list = append(list, metrics.Engine(s.Metrics(), s.Limits, s.Failed, name))
 	}
 	return list
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/admin/metrics"
 	"millrace/cmd/offline"
 	"millrace/engine"
 	"millrace/engine/tailcache"
@@ -217,7 +218,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 		return err
 	}
 	if b.admin != nil {
-		return b.admin.Export(append(b.storeCollectors(), admin.Meta(b.meta, b.machine), admin.Pool(b.pool), admin.Cache(b.cache))...)
+		return b.admin.Export(append(b.storeCollectors(), metrics.Meta(b.meta, b.machine), metrics.Pool(b.pool), metrics.Cache(b.cache))...)
 	}
 	return nil
 }

@@ -1,12 +1,12 @@
 package broker
 
-import "millrace/admin"
+import "millrace/admin/metrics"
 
 // budgets lists the memory budgets of the features in use. meta/config/memory.go sizes them.
-func (b *Broker) budgets() []admin.Budget {
+func (b *Broker) budgets() []metrics.Budget {
 	producers, transactions := &b.dirs.Producers.Metrics, &b.kafka.Groups().TransactionBudget
 	groups := b.kafka.Groups().GroupBudget()
-	return append([]admin.Budget{
+	return append([]metrics.Budget{
 		{Name: "requests", Limit: fixed(b.config.QueuedRequestBytesMax), Used: b.net.Metrics().InflightBytes.Load},
 		{Name: "producers", Limit: fixed(b.config.Memory.Producers), Used: producers.Bytes.Load, Evictions: producers.Evicted.Load,
 			Refusals: producers.Refused.Load},

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strconv"
 
-	"millrace/admin"
+	"millrace/admin/metrics"
 	"millrace/internal/logs"
 	"millrace/meta/config"
 	"millrace/mqtt"
-	"millrace/mqtt/metrics"
+	mqttmetrics "millrace/mqtt/metrics"
 )
 
 // serveMQTT opens the MQTT listeners. A cluster member without any may still coordinate the sessions.
@@ -48,15 +48,15 @@ func (b *Broker) serveMQTT() (err error) {
 	return nil
 }
 
-func (b *Broker) mqttBudgets() []admin.Budget {
+func (b *Broker) mqttBudgets() []metrics.Budget {
 	if len(b.config.MQTT.Listeners) == 0 && !b.node.Clustered() {
 		return nil
 	}
-	row := func(name string, limit int64, figures *metrics.Budget) admin.Budget {
-		return admin.Budget{Name: name, Limit: fixed(limit), Used: figures.Used.Load, Refusals: figures.Refusals.Load}
+	row := func(name string, limit int64, figures *mqttmetrics.Budget) metrics.Budget {
+		return metrics.Budget{Name: name, Limit: fixed(limit), Used: figures.Used.Load, Refusals: figures.Refusals.Load}
 	}
 	limits, figures := b.config.MQTT, b.mqtt.Budgets()
-	return []admin.Budget{
+	return []metrics.Budget{
 		row("mqtt_retained", limits.RetainedBytesMax, &figures.Retained),
 		row("mqtt_keys", limits.RetainedBytesMax, &figures.Keys),
 		row("mqtt_sessions", limits.SessionsBytesMax, &figures.Sessions),

@@ -201,8 +201,10 @@ var rooms = []room{
 		"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt",
 		"mirror", "admin", "cmd",
 	}, packages: append([]string{"github.com/prometheus", "golang.org/x/sys"}, clients...), tests: []string{"test/brokertest"}},
-	{dir: "admin", may: []string{"objstore/.", "packed", "access", "perf", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror/."},
-		packages: append([]string{"github.com/prometheus", "golang.org/x/sys", "golang.org/x/text"}, clients...)},
+	{dir: "admin", may: []string{
+		"objstore/.", "packed", "access", "perf", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror/.", "admin/census",
+	}, packages: append([]string{"github.com/prometheus", "golang.org/x/sys", "golang.org/x/text"}, clients...)},
+	{dir: "admin/census", may: []string{"engine", "kafka/.", "meta", "mqtt/.", "netio/.", "node/.", "perf/diagnosis"}},
 	{dir: "admin/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
 	{dir: "admin/serdes", pure: true},
 	{dir: "mirror/verify", packages: clients}, // shares no code with the mirror that it checks

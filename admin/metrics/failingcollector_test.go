@@ -1,4 +1,4 @@
-package admin
+package metrics
 
 import (
 	"bytes"
@@ -18,12 +18,12 @@ func TestFailingCollectorCostsOnlyItsSeries(t *testing.T) {
 		panics.gauge("panics", "", function(func() int64 { panic("out of order") }))
 		panics.gauge("healthy", "", function(func() int64 { return 1 }))
 		hangs.gauge("hangs", "", function(func() int64 { <-wake; return 2 }))
-		s := &Server{registry: prometheus.NewRegistry()}
-		if err := s.Export(panics, hangs); err != nil {
+		registry := prometheus.NewRegistry()
+		if err := Register(registry, panics, hangs); err != nil {
 			t.Fatal(err)
 		}
 		var log bytes.Buffer
-		handler := serveMetrics(s.registry, slog.New(slog.NewTextHandler(&log, nil)))
+		handler := Handler(registry, slog.New(slog.NewTextHandler(&log, nil)))
 		scrape := func(want string) {
 			t.Helper()
 			w := httptest.NewRecorder()

@@ -1,10 +1,11 @@
-package admin
+package metrics
 
 import (
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"millrace/admin/census"
 	"millrace/node"
 	"millrace/node/replication"
 )
@@ -38,28 +39,30 @@ func Cluster(n *node.Node) prometheus.Collector {
 }
 
 func (c *collector) partitions(n *node.Node) {
-	gauges := map[*prometheus.Desc]func(*census) int{}
-	gauge := func(name, help string, read func(*census) int) { gauges[c.describe(name, help)] = read }
+	gauges := map[*prometheus.Desc]func(*census.Partitions) int{}
+	gauge := func(name, help string, read func(*census.Partitions) int) { gauges[c.describe(name, help)] = read }
 	gauge("cluster_partitions_offline", "Partitions without a leader, and those that this node leads but cannot open.",
-		func(s *census) int { return s.all.Offline })
+		func(s *census.Partitions) int { return s.All.Offline })
 	gauge("cluster_partitions_under_replicated", "Partitions with a leader and a replica missing from the ISR.",
-		func(s *census) int { return s.all.UnderReplicated })
+		func(s *census.Partitions) int { return s.All.UnderReplicated })
 	gauge("cluster_partitions_at_min_isr", "Under-replicated partitions with exactly min.insync.replicas in sync.",
-		func(s *census) int { return s.all.AtMinISR })
+		func(s *census.Partitions) int { return s.All.AtMinISR })
 	gauge("cluster_partitions_under_min_isr", "Under-replicated partitions that refuse acks=all.",
-		func(s *census) int { return s.all.UnderMinISR })
-	gauge("cluster_partitions_reassigning", "Partitions that are being reassigned.", func(s *census) int { return s.all.Reassigning })
+		func(s *census.Partitions) int { return s.All.UnderMinISR })
+	gauge("cluster_partitions_reassigning", "Partitions that are being reassigned.",
+		func(s *census.Partitions) int { return s.All.Reassigning })
 	gauge("cluster_partitions_too_few_racks", "Partitions whose replicas could be in more racks.",
-		func(s *census) int { return s.all.TooFewRacks })
-	gauge("replication_leaders", "Partitions that this node leads.", func(s *census) int { return s.leaders[n.ID] })
-	gauge("replication_replicas", "Replicas on this node.", func(s *census) int { return s.replicas[n.ID] })
-	gauge("replication_replicas_in_sync", "Replicas on this node that are in their ISR.", func(s *census) int { return s.inSync[n.ID] })
+		func(s *census.Partitions) int { return s.All.TooFewRacks })
+	gauge("replication_leaders", "Partitions that this node leads.", func(s *census.Partitions) int { return s.Leaders[n.ID] })
+	gauge("replication_replicas", "Replicas on this node.", func(s *census.Partitions) int { return s.Replicas[n.ID] })
+	gauge("replication_replicas_in_sync", "Replicas on this node that are in their ISR.",
+		func(s *census.Partitions) int { return s.InSync[n.ID] })
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
-		unserved := corruption{}
+		unserved := census.Corruption{}
 		for _, p := range n.Unserved() {
-			unserved[p.ID] = offline
+			unserved[p.ID] = census.Offline
 		}
-		s := takeCensus(n.Image(), unserved)
+		s := census.Take(n.Image(), unserved)
 		for d, read := range gauges {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(s)))
 		}
@@ -83,7 +86,7 @@ func (c *collector) replication(n *node.Node) {
 	seconds := c.describe("replication_lag_seconds",
 		"Longest time since a follower was caught up in a partition that this node leads.", "replica")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
-		for id, lag := range ledLags(n) {
+		for id, lag := range census.LedLags(n) {
 			out <- prometheus.MustNewConstMetric(records, prometheus.GaugeValue, float64(lag.Records), strconv.Itoa(int(id)))
 			out <- prometheus.MustNewConstMetric(seconds, prometheus.GaugeValue, lag.Seconds, strconv.Itoa(int(id)))
 		}
@@ -114,7 +117,8 @@ func (c *collector) raft(n *node.Node) {
 	}
 	m := n.Raft.Metrics()
 	c.gauge("meta_term", "The Raft term.", &m.Term)
-	c.gauge("meta_leader_id", "Node id of the Raft leader; -1 if none is known.", function(func() int64 { return int64(raftLeader(n)) }))
+	c.gauge("meta_leader_id", "Node id of the Raft leader; -1 if none is known.",
+		function(func() int64 { return int64(census.RaftLeader(n)) }))
 	c.gauge("meta_voters", "Raft members that vote.", members(true))
 	c.gauge("meta_learners", "Raft members that do not vote.", members(false))
 	c.gauge("meta_commit_index", "Index of the last Raft entry known to be committed.", &m.Commit)

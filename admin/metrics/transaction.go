@@ -1,10 +1,11 @@
-package admin
+package metrics
 
 import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"millrace/admin/census"
 	"millrace/kafka/coordinator"
 	"millrace/node"
 )
@@ -16,10 +17,6 @@ func Transactions(s *coordinator.Service, n *node.Node) prometheus.Collector {
 	c.transactionCoordinator(s)
 	c.heldPartitions(n)
 	return c
-}
-
-func gaugeOf[N int | int64 | float64](d *prometheus.Desc, n N) prometheus.Metric {
-	return prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n))
 }
 
 func (c *collector) transactionCoordinator(s *coordinator.Service) {
@@ -59,7 +56,7 @@ func (c *collector) heldPartitions(n *node.Node) {
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		var age time.Duration
 		var records int64
-		list, late := ledHeldShards(n), 0
+		list, late := census.LedHeldShards(n), 0
 		for _, h := range list {
 			var own time.Duration
 			for _, o := range h.Open {

@@ -1,4 +1,4 @@
-package admin
+package metrics
 
 import (
 	"cmp"
@@ -37,7 +37,7 @@ type replicaSample struct {
 // isrFigures describes one partition, or is the sum over several.
 type isrFigures struct{ replicas, inSync, underReplicated, atMinISR, underMinISR int }
 
-// isrFiguresOf follows Kafka, where a full ISR can be at its minimum. conditionOf does not.
+// isrFiguresOf follows Kafka, where a full ISR can be at its minimum. ConditionOf does not.
 func isrFiguresOf(p *cluster.Partition, minISR int) isrFigures {
 	return isrFigures{
 		replicas: len(p.Replicas), inSync: len(p.ISR), underReplicated: oneIf(len(p.ISR) < p.ReplicationFactor()),

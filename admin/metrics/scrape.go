@@ -1,4 +1,4 @@
-package admin
+package metrics
 
 import (
 	"fmt"
@@ -15,9 +15,19 @@ import (
 // collectTimeout is half of Prometheus's default scrape timeout, so that the other series still arrive.
 const collectTimeout = 5 * time.Second
 
-// serveMetrics answers with every series that can be collected. Failures are logged, and counted in
+// Register adds collectors to a registry. One that hangs or panics costs a scrape only its own series.
+func Register(registry *prometheus.Registry, all ...prometheus.Collector) error {
+	for _, c := range all {
+		if err := registry.Register(&timedCollector{c, make(chan struct{}, 1)}); err != nil {
+			return fmt.Errorf("metrics: %w", err)
+		}
+	}
+	return nil
+}
+
+// Handler answers with every series that can be collected. Failures are logged, and counted in
 // promhttp_metric_handler_errors_total.
-func serveMetrics(registry *prometheus.Registry, log *slog.Logger) http.Handler {
+func Handler(registry *prometheus.Registry, log *slog.Logger) http.Handler {
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{
 		MaxRequestsInFlight: 4, ErrorHandling: promhttp.ContinueOnError, ErrorLog: scrapeLog{log}, Registry: registry,
 	})
@@ -37,10 +47,6 @@ func (l scrapeLog) Println(v ...any) {
 type timedCollector struct {
 	prometheus.Collector
 	turn chan struct{} // held while collecting: goroutines must not pile up behind a hang
-}
-
-func withTimeout(c prometheus.Collector) prometheus.Collector {
-	return &timedCollector{c, make(chan struct{}, 1)}
 }
 
 // Collect implements prometheus.Collector.

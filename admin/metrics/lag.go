@@ -1,4 +1,4 @@
-package admin
+package metrics
 
 import (
 	"cmp"
@@ -10,17 +10,19 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"millrace/admin/census"
 	"millrace/internal/escape"
 	"millrace/kafka"
 	"millrace/kafka/coordinator"
 	"millrace/kafka/group"
 )
 
-// lagsMax limits the lag series, of which there is one per group and partition. group_lag_unshown counts the rest.
-const lagsMax = 20_000
+// queuesTimeout is how long a scrape waits for the leaders of share-partitions.
+const queuesTimeout = time.Second
 
 // labelBytesMax limits a group's label, which each of its lag series repeats. A group id can be 32 KiB long.
 const labelBytesMax = 1024
@@ -91,7 +93,7 @@ func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Me
 }
 
 func exportUncommitted(d *prometheus.Desc, byGroup map[string][]group.Assigned, out chan<- prometheus.Metric) {
-	for _, id := range slices.Sorted(maps.Keys(byGroup))[:min(len(byGroup), lagsMax)] {
+	for _, id := range slices.Sorted(maps.Keys(byGroup))[:min(len(byGroup), census.LagsMax)] {
 		partitions := 0
 		for _, a := range byGroup[id] {
 			partitions += len(a.Partitions)
@@ -103,7 +105,7 @@ func exportUncommitted(d *prometheus.Desc, byGroup map[string][]group.Assigned, 
 // lagging splits groups into the first that have lag, for up to a quarter of the series, and the rest. It looks at a bounded number
 // of offsets.
 func (s *lagScrape) lagging(ids []string) (lagging, rest []string) {
-	room, work := lagsMax/4, 25*lagsMax
+	room, work := census.LagsMax/4, 25*census.LagsMax
 	for i, id := range ids {
 		if room <= 0 || work <= 0 {
 			return lagging, append(rest, ids[i:]...)
@@ -118,7 +120,7 @@ func (s *lagScrape) lagging(ids []string) (lagging, rest []string) {
 	return lagging, rest
 }
 
-func (s *lagScrape) room() int { return lagsMax - s.offsets - s.queues }
+func (s *lagScrape) room() int { return census.LagsMax - s.offsets - s.queues }
 
 // export sends the series of some groups, as far as there is room.
 func (s *lagScrape) export(ids []string) {
@@ -136,12 +138,12 @@ func (s *lagScrape) export(ids []string) {
 			s.offsets++
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*surveyTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), queuesTimeout)
 	defer cancel()
 	queues, left := s.server.Queues(ctx, ids, s.room())
 	s.queues, s.queuesLeft = s.queues+len(queues), s.queuesLeft+left
 	for _, q := range queues {
-		if measured(&q) {
+		if census.Measured(&q) {
 			send(s.lag, q.Lag, q.Group, q.Topic, q.Partition)
 			send(s.start, q.Start, q.Group, q.Topic, q.Partition)
 			send(s.unavailable, 0, q.Group, q.Topic, q.Partition)
