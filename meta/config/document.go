@@ -61,11 +61,12 @@ startup. So does an unknown name on the command line; in the file or the environ
 ([details](../migration.md#settings)). ` + "`millrace serve --print-config`" + ` shows every setting with its value and its source.
 
 A topic's value is the first one found in: the topic's configs, the broker's dynamic configs, the cluster-wide dynamic
-configs, the broker's static settings, the default below. *Dynamic* settings can be altered while the broker runs.
+configs, the broker's static settings, the default below. *Dynamic* settings, and all topic and group configs, can be
+altered while the broker runs. *Static* settings need a restart.
 
 Every setting on this page takes effect. Kafka's other settings are listed in [inactive-settings.md](inactive-settings.md).
 `)
-	writeSections(&b, true)
+	writeSections(&b, true, writeTable)
 	_, err := w.Write(b.Bytes())
 	return err
 }
@@ -78,23 +79,20 @@ func WriteInactiveSettings(w io.Writer) error {
 <!-- Generated from the table in meta/config; do not edit. -->
 
 millrace recognizes these settings so that properties files and tools written for Apache Kafka keep working. The settings
-that take effect are in [configuration.md](configuration.md).
-
-- *no meaning*: any valid value is accepted and changes nothing.
-- *default only*: another value asks for a feature that millrace lacks, and is refused with the reason.
+that take effect are in [configuration.md](configuration.md). Each paragraph applies to the settings listed below it.
 `)
-	writeSections(&b, false)
+	writeSections(&b, false, writeByReason)
 	_, err := w.Write(b.Bytes())
 	return err
 }
 
-// writeSections writes one table per scope, listing either the settings that take effect or all the others.
-func writeSections(b *bytes.Buffer, effective bool) {
+// writeSections writes one section per scope, listing either the settings that take effect or all the others.
+func writeSections(b *bytes.Buffer, effective bool, write func(*bytes.Buffer, []*Definition)) {
 	section := func(heading string, all []*Definition) {
 		shown := slices.DeleteFunc(slices.Clone(all), func(d *Definition) bool { return (d.Standing == Effective) != effective })
 		if len(shown) > 0 {
-			fmt.Fprintf(b, "\n## %s\n\n", heading)
-			writeTable(b, shown)
+			fmt.Fprintf(b, "\n## %s\n", heading)
+			write(b, shown)
 		}
 	}
 	section("Broker settings", BrokerDefinitions())
@@ -103,19 +101,59 @@ func writeSections(b *bytes.Buffer, effective bool) {
 		"it applies to.", GroupDefinitions())
 }
 
+// writeTable writes a row for each setting of one scope. Topic and group configs are all dynamic, so they need no column for that.
 func writeTable(b *bytes.Buffer, definitions []*Definition) {
-	b.WriteString("| name | type | default | values | kind | meaning |\n|---|---|---|---|---|---|\n")
-	for _, d := range definitions {
-		doc := d.Doc
-		if d.Scope != ScopeBroker && len(d.Synonyms) > 0 {
-			var names []string
-			for _, s := range d.Synonyms {
-				names = append(names, "`"+s.Name+"`")
-			}
-			doc += " Broker-wide default: " + strings.Join(names, ", ") + "."
-		}
-		fmt.Fprintf(b, "| `%s` | %s | %s | %s | %s | %s |\n", d.Name, d.Type, d.shownDefault(), escape(d.Valid), d.kind(), escape(doc))
+	broker := definitions[0].Scope == ScopeBroker
+	if broker {
+		b.WriteString("\n| name | type | default | values | kind | meaning |\n|---|---|---|---|---|---|\n")
+	} else {
+		b.WriteString("\n| name | type | default | values | meaning |\n|---|---|---|---|---|\n")
 	}
+
+	for _, d := range definitions {
+		fmt.Fprintf(b, "| `%s` | %s | %s | %s |", d.Name, d.Type, d.shownDefault(), escape(d.Valid))
+		if broker {
+			fmt.Fprintf(b, " %s |", d.kind())
+		}
+		fmt.Fprintf(b, " %s |\n", escape(d.meaning()))
+	}
+}
+
+// writeByReason writes each description once, followed by the settings that share it.
+func writeByReason(b *bytes.Buffer, definitions []*Definition) {
+	sharing := map[string][]*Definition{}
+	for _, d := range definitions {
+		reason := d.meaning()
+		sharing[reason] = append(sharing[reason], d)
+	}
+
+	for _, reason := range slices.Sorted(maps.Keys(sharing)) {
+		fmt.Fprintf(b, "\n%s\n\n", reason)
+		for _, d := range sharing[reason] {
+			fmt.Fprintf(b, "- `%s`: %s, default %s", d.Name, d.Type, d.shownDefault())
+			if d.Valid != "" {
+				fmt.Fprintf(b, ", values %s", d.Valid)
+			}
+			b.WriteString("\n")
+		}
+	}
+}
+
+// meaning describes a setting in the manual. The broker's default of a topic or group config only names that config, which the same
+// page describes.
+func (d *Definition) meaning() string {
+	if strings.HasPrefix(d.Doc, "Default of ") {
+		return firstSentence(d.Doc)
+	}
+	if d.Scope == ScopeBroker || len(d.Synonyms) == 0 {
+		return d.Doc
+	}
+
+	var names []string
+	for _, s := range d.Synonyms {
+		names = append(names, "`"+s.Name+"`")
+	}
+	return d.Doc + " Broker-wide default: " + strings.Join(names, ", ") + "."
 }
 
 func (d *Definition) shownDefault() string {
@@ -131,17 +169,10 @@ func (d *Definition) shownDefault() string {
 }
 
 func (d *Definition) kind() string {
-	switch {
-	case d.Standing == NoMeaning:
-		return "no meaning"
-	case d.Standing == Refused:
-		return "default only"
-	case d.Scope == ScopeBroker && d.Dynamic:
+	if d.Dynamic {
 		return "dynamic"
-	case d.Scope == ScopeBroker:
-		return "at start"
 	}
-	return "takes effect"
+	return "static"
 }
 
 func escape(s string) string { return strings.ReplaceAll(s, "|", "\\|") }

@@ -182,8 +182,9 @@ func TestEachSettingIsOnOnePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, d := range slices.Concat(TopicDefinitions(), BrokerDefinitions(), GroupDefinitions()) {
-		row, effective := "\n| `"+d.Name+"` | ", d.Standing == Effective
-		if strings.Contains(active.String(), row) != effective || strings.Contains(inactive.String(), row) == effective {
+		row, item := "\n| `"+d.Name+"` | ", "\n- `"+d.Name+"`: "
+		effective := d.Standing == Effective
+		if strings.Contains(active.String(), row) != effective || strings.Contains(inactive.String(), item) == effective {
 			t.Errorf("%s (%s) is missing or on the wrong page", d.Name, d.Standing)
 		}
 	}
