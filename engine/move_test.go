@@ -400,6 +400,24 @@ func TestMoveStopsBeforeItFillsItsTarget(t *testing.T) {
 	wantMoved(t, s, sh, want)
 }
 
+func TestMoveCountsItsOwnBytesTowardsANearlyFullTarget(t *testing.T) {
+	disk := disktest.New(1)
+	p, err := openPair(t, disk)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.close()
+	sh := p.filled(t)
+	disk.SetCapacity(disk.Used() + p.b.opts.ReserveBytes + nearlyFullBytesMin + sh.Reader().Size()/4)
+	p.b.space.check()
+
+	err = sh.Move(t.Context(), p.b.Store, nil, new(MoveProgress))
+	disk.SetCapacity(1 << 30)
+	if !errors.Is(err, ErrStorage) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
 func TestMoveCopiesAgainWhatIsRepairedMeanwhile(t *testing.T) {
 	disk := disktest.New(1)
 	p, err := openPair(t, disk)

@@ -1,6 +1,6 @@
 package engine
 
-// Preallocation doubles a segment's size, in steps of at most allocateMax. Segments below allocateMin get none.
+// Preallocation doubles what producers have written to a segment, in steps of at most allocateMax. Segments below allocateMin get none.
 const (
 	allocateMin = 256 << 10
 	allocateMax = 32 << 20
@@ -47,16 +47,24 @@ func (p *preallocator) serve(s *segment) {
 	s.allocating.Store(false)
 }
 
+// ExpectBacklog says that the records below an offset are the backlog of a new replica. They cause no preallocation, which would
+// take up to twice the space that was planned for the replica. It does not block.
+func (sh *Shard) ExpectBacklog(end int64) { sh.backlogEnd.Store(end) }
+
 // preallocationDue reports whether a segment that is written up to end has used half of its last preallocation step.
 func (s *segment) preallocationDue(end int64) bool {
 	allocated := s.allocated.Load()
-	return end >= max(allocateMin, s.allocateAt.Load()) && allocated-end <= min(end, allocateMax)/2 &&
+	return end >= max(allocateMin, s.allocateAt.Load()) && allocated-end <= s.allocationStep(end)/2 &&
 		s.nextAllocation(end)-max(allocated, end) >= allocateMin/4
+}
+
+func (s *segment) allocationStep(end int64) int64 {
+	return min(max(end-s.backlog.Load(), 0), allocateMax)
 }
 
 // nextAllocation returns the end position of the next preallocation step, capped at segment.bytes.
 func (s *segment) nextAllocation(end int64) int64 {
-	return min(end+min(end, allocateMax), s.shard.config.Load().SegmentBytes)
+	return min(end+s.allocationStep(end), s.shard.config.Load().SegmentBytes)
 }
 
 // preallocate calls fallocate for the next step. A failure never fails an append. On a disk that is filling up it does
@@ -72,7 +80,7 @@ func (s *segment) preallocate(h *handle) {
 		return
 	}
 	s.allocated.Store(to)
-	s.shard.store.space.nearlyFullAt.Add(from - to)
+	s.shard.store.space.took(to - from)
 	// If the segment was sealed in the meantime, the fileReaper may already have released its tail.
 	s.shard.store.fileReaper.sealed(s)
 }

@@ -41,3 +41,19 @@ func TestSealedSegmentReturnsItsPreallocationAfterItsFsync(t *testing.T) {
 		r.Lead(1, Unreplicated)
 	})
 }
+
+func TestBacklogOfANewReplicaCausesNoPreallocation(t *testing.T) {
+	const backlog, live = 4 << 20, 512 << 10
+	leader, r := newPair(t, ShardConfig{SegmentBytes: 1 << 30})
+	leader.put(valueOfSize(backlog))
+	r.ExpectBacklog(leader.State().LogEnd)
+	r.catchUp(leader)
+
+	leader.put(valueOfSize(live))
+	r.catchUp(leader)
+	s := r.list.Load().active()
+	r.s.preallocator.serve(s)
+	if tail := s.allocated.Load() - s.written.Load(); tail < live || tail > 2*live {
+		t.Errorf("%d bytes are preallocated, want about %d", tail, live)
+	}
+}

@@ -182,7 +182,9 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 		s.staleEnd = 0
 	}
 	sh.noteUnsynced(s)
-	if s.preallocationDue(end) {
+	if next <= sh.backlogEnd.Load() {
+		s.backlog.Store(end)
+	} else if s.preallocationDue(end) {
 		sh.store.preallocator.request(s)
 	}
 	s.noteDirty(grown)

@@ -40,6 +40,7 @@ type segment struct {
 	recorded    atomic.Bool  // the index store lists the segment as sealed
 	allocated   atomic.Int64 // end of the preallocated space
 	allocateAt  atomic.Int64 // after a step that was not taken, the position from which the next is tried
+	backlog     atomic.Int64 // the bytes at its start that a new replica has copied
 	allocating  atomic.Bool  // queued at the preallocator
 	dirtyBytes  atomic.Int64 // its part of Metrics.DirtyBytes
 	writtenBack atomic.Int64 // writeback was started up to here

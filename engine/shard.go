@@ -45,6 +45,7 @@ type Shard struct {
 	unrepairable  atomic.Pointer[unrepairable]
 	damage        damageList
 	suspicions    []suspicion  // guarded by the verifier's mu
+	backlogEnd    atomic.Int64 // see ExpectBacklog
 	gapsEnd       atomic.Int64 // end offset of the last gap segment
 	watchers      watchers
 	list          segmentSet

@@ -106,6 +106,9 @@ func (p *spaceMonitor) wroteOnLoop(bytes int64) {
 	}
 }
 
+// took lets NearlyFull count space that something other than an append has taken since the last check.
+func (p *spaceMonitor) took(bytes int64) { p.nearlyFullAt.Add(-bytes) }
+
 // count adds to the bytes written. When a check is due, it returns true to exactly one caller.
 func (p *spaceMonitor) count(bytes int64) bool {
 	p.written.Add(bytes)

@@ -69,10 +69,15 @@ func (p *partition) checkFault(image *cluster.Image) {
 	}
 }
 
-// lacksRoom reports whether this is the copy of a reassignment, and must wait for space.
-func (p *partition) lacksRoom() bool {
+// isNewCopy reports whether a reassignment adds this replica, and it has not caught up yet.
+func (p *partition) isNewCopy() bool {
 	self := p.r.o.Session.NodeID
-	return p.state.Incoming(self) && !p.state.Eligible(self) &&
+	return p.state.Incoming(self) && !p.state.Eligible(self)
+}
+
+// lacksRoom reports whether this is a new copy that must wait for space.
+func (p *partition) lacksRoom() bool {
+	return p.isNewCopy() &&
 		p.shard().Store().NearlyFull() //rule: a move stops before its disk is full; off: false
 }
 

@@ -100,6 +100,9 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	case p.lacksRoom(): // Other copies have taken the space since this one pulled.
 		p.pause(retryPause)
 	default:
+		if p.isNewCopy() {
+			p.shard().ExpectBacklog(a.Marks.HighWatermark)
+		}
 		p.frame, p.marks = in.hold(), a.Marks
 		return true
 	}
