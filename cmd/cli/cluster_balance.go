@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -192,14 +193,23 @@ func describeBalance(pl *planner) (r balanceResult, err error) {
 		if leader := loads[p.Leader]; leader != nil {
 			leader.Leaders++
 		}
+		loads[pl.leaderAfter(p, pl.Replicas(i))].LeadersAfter++
 		preferred := pl.Replicas(i)[0]
-		loads[preferred].LeadersAfter++
 		if preferred != p.Leader && !pl.inMaintenance(preferred) {
 			r.Elections = append(r.Elections, p.topicPartition)
 		}
 	}
 	r.Moves, err = pl.moves(func(partitionView) bool { return true })
 	return r, err
+}
+
+// leaderAfter returns who leads a partition once it has the given replicas. A preferred leader in maintenance is not elected.
+func (v *clusterView) leaderAfter(p partitionView, replicas []int32) int32 {
+	if v.inMaintenance(replicas[0]) && slices.Contains(replicas, p.Leader) {
+		return p.Leader
+	}
+	at := slices.IndexFunc(replicas, func(id int32) bool { return !v.inMaintenance(id) })
+	return replicas[max(at, 0)]
 }
 
 func (r balanceResult) write(w *tabwriter.Writer) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/node"
 	bt "millrace/test/brokertest"
 )
 
@@ -25,7 +26,7 @@ func TestRoomOfADisk(t *testing.T) {
 }
 
 func TestStatusKnowsTheShareOfALargeRack(t *testing.T) {
-	f := func(used int32, want string) {
+	f := func(used int32, last *node.Maintenance, want string) {
 		t.Helper()
 		c, v := clusterStatus{Healthy: true}, new(clusterView)
 		for id, rack := range strings.Split("b,c,a,a,a,a,a,a", ",") {
@@ -38,10 +39,24 @@ func TestStatusKnowsTheShareOfALargeRack(t *testing.T) {
 				c.Nodes[id].Replicas++
 			}
 		}
+		c.Nodes[7].Maintenance = last
 		c.adviseOnPlacement(v)
 		got, _, _ := strings.Cut(strings.Join(c.Advice, ""), ":")
 		bt.Want(t, "advice", got, want)
 	}
-	f(6, "")
-	f(5, "Node 7 holds 0 replicas, and its share by count is 10")
+	f(6, nil, "")
+	f(5, new(node.Maintenance), "")
+	f(5, nil, "Node 7 holds 0 replicas, and its share by count is 10")
+}
+
+func TestBalanceCountsNoLeadersForANodeInMaintenance(t *testing.T) {
+	v := clusterView{maintenance: map[int32]node.Maintenance{1: {}}}
+	f := func(what string, replicas []int32, want int32) {
+		t.Helper()
+		bt.Want(t, what, v.leaderAfter(partitionView{Leader: 3}, replicas), want)
+	}
+	f("another is preferred", []int32{2, 1, 3}, 2)
+	f("the leader stays", []int32{1, 2, 3}, 3)
+	f("the leader moves away", []int32{1, 2, 4}, 2)
+	f("no other can lead", []int32{1}, 1)
 }

@@ -29,7 +29,7 @@ func (c *clusterStatus) adviseOnPlacement(v *clusterView) {
 	}
 
 	farBelow := func(n nodeStatus, share int) bool {
-		return !n.cordoned && 2*n.Replicas < share && share-n.Replicas >= shareGapMin
+		return n.takesReplicas() && 2*n.Replicas < share && share-n.Replicas >= shareGapMin
 	}
 	most := 0
 	for _, n := range c.Nodes {
@@ -48,11 +48,13 @@ func (c *clusterStatus) adviseOnPlacement(v *clusterView) {
 	}
 }
 
+func (n nodeStatus) takesReplicas() bool { return !n.cordoned && n.Maintenance == nil }
+
 // shares returns the replicas that each node would hold after a balance. With racks of unequal size that is not the mean.
 func (c *clusterStatus) shares(v *clusterView) map[int32]int {
 	given := placement.Cluster{Brokers: v.placementBrokers()}
 	for _, n := range c.Nodes {
-		given.Disks = append(given.Disks, placement.Disk{Broker: n.ID, Open: !n.cordoned, Room: ampleBytes})
+		given.Disks = append(given.Disks, placement.Disk{Broker: n.ID, Open: n.takesReplicas(), Room: ampleBytes})
 	}
 	for _, p := range v.partitions {
 		given.Partitions = append(given.Partitions, placement.Partition{Replicas: p.target()})
