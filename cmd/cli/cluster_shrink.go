@@ -22,6 +22,7 @@ type shrinkFlags struct {
 	throttle   rateFlag
 	room       roomFlags
 	moveOnly   bool
+	dryRun     bool
 	ifResolves string
 	optional   string
 }
@@ -68,6 +69,7 @@ stay, and no replication factor is lowered.`,
 	f.room.add(cmd)
 	cmd.Flags().StringSliceVar(&f.keep, "keep", nil, "the peer addresses of the nodes that stay, as `HOST:PORT,...`")
 	cmd.Flags().BoolVar(&f.moveOnly, "move-only", false, "move the replicas away, and leave the nodes running")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show the moves")
 	cmd.Flags().StringVar(&f.ifResolves, "if-resolves", "", "do nothing, not even connect, if DNS says that `HOST` does not exist")
 	cmd.Flags().StringVar(&f.optional, "optional-unless", "",
 		"unless `FILE` exists, do nothing if the cluster does not answer or none of its surplus nodes is running")
@@ -121,7 +123,12 @@ func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
 		return err
 	}
 	for _, id := range leaving {
-		if err := a.remove(ctx, s, &removal{Node: id, throttle: f.throttle, room: f.room, closed: leaving, moveOnly: true}); err != nil {
+		r := removal{Node: id, throttle: f.throttle, room: f.room, closed: leaving, moveOnly: true, dryRun: f.dryRun}
+		if err := a.remove(ctx, s, &r); err != nil {
+			return err
+		}
+		if f.dryRun { // The first plan empties all the nodes.
+			_, err = fmt.Fprintf(a.Out, "would empty the nodes %v\n", leaving)
 			return err
 		}
 	}

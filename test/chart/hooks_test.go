@@ -23,6 +23,12 @@ func TestScaleDownDependsOnNoPodsName(t *testing.T) {
 	}
 }
 
+func TestScaleDownKeepsFreeWhatIsAsked(t *testing.T) {
+	t.Parallel()
+	bt.Want(t, "by default", strings.Contains(render(t, "").args("move"), "--keep-free"), false)
+	bt.Want(t, "if set", strings.Contains(render(t, everything).args("move"), "--keep-free=5 "), true)
+}
+
 func TestFilesCannotReplaceTheLogin(t *testing.T) {
 	t.Parallel()
 	for values, exact := range map[string]bool{"apply: {configMap: topics}": false, everything: true} {

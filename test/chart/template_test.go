@@ -184,6 +184,7 @@ replicas: 4
 image: {pullSecrets: [registry]}
 storage: {className: fast}
 shrinkThrottle: 50MB
+shrinkKeepFree: 5
 tls: {certManager: {issuerRef: {name: ca, kind: ClusterIssuer}, extraNames: [kafka.example.org]}}
 auth: {enabled: true, superUsers: [anna], clientCASecret: clients}
 apply:

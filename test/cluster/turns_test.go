@@ -78,7 +78,11 @@ func TestShrinkFromFiveNodesToThree(t *testing.T) {
 	o.cli(1, two, "only 2 nodes would stay")
 	o.cli(1, three+",misspelled:9093", `no node has the peer address "misspelled:9093"`)
 	o.cli(1, three, "wide-0 has 4 replicas")
+	o.cli(1, three+" --dry-run", "wide-0 has 4 replicas")
 	o.cli(0, "topic delete wide")
+	for range 2 { // The first run leaves everything to do.
+		o.cli(0, three+" --dry-run", "partitions to reassign", "would empty the nodes [1 2]")
+	}
 	o.cli(0, three+" --move-only --optional-unless "+t.TempDir()+"/absent", "only the listed nodes have replicas")
 	o.cli(0, "cluster status --check")
 

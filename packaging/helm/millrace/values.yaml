@@ -31,6 +31,9 @@ shutdownWaitSeconds: 1800
 # The rate at which replicas move off the nodes that a scale-down removes, such as 50MB. Empty for no limit.
 shrinkThrottle: ""
 
+# The percentage of each remaining disk that a scale-down must leave free. 0 for the default, a tenth of its usable space.
+shrinkKeepFree: 0
+
 # The numbers of the Pods that start without their broker, for repair, recovery and restore. Delete a running Pod to stop its broker.
 maintenance: []
 

@@ -5,6 +5,7 @@ the ConfigMap, which is still the old one and has a file for each Pod, whether t
 The second unregisters those nodes. It retries, since the others may be restarting meanwhile.
 */}}
 {{- $args := list "cluster" "shrink" (print "--keep=" (include "millrace.addresses" (list . .Values.replicas 9093))) }}
+{{- with .Values.shrinkKeepFree }}{{ $args = append $args (print "--keep-free=" .) }}{{ end }}
 {{- with .Values.shrinkThrottle }}{{ $args = append $args (print "--throttle=" .) }}{{ end }}
 {{- $surplus := printf "/etc/millrace/config/%s-%d.properties" (include "millrace.name" .) (int .Values.replicas) -}}
 {{ include "millrace.hookJob" (list . "move" "pre-upgrade,pre-rollback" 1 0) }}
