@@ -148,7 +148,7 @@ func (pl *planner) moves(chosen func(partitionView) bool) ([]move, error) {
 			return nil, fmt.Errorf("%s is offline, and its last clean replica would be lost or cannot be copied: start its brokers %v, "+
 				"accept a loss with `millrace topic elect %s --unclean`, or delete the topic", p.label(), p.Replicas, p.Topic)
 		default:
-			moves = append(moves, move{p.topicPartition, p.origin(), to, pl.dirs.toCopy(p, to)})
+			moves = append(moves, move{topicPartition: p.topicPartition, From: p.origin(), To: to, Bytes: pl.dirs.toCopy(p, to)})
 		}
 	}
 	return moves, nil

@@ -22,6 +22,8 @@ type move struct {
 	From  []int32 `json:"from"`
 	To    []int32 `json:"to"`
 	Bytes int64   `json:"bytes"` // to be copied
+
+	planned bool // Self-healing may move the replicas again. The moves of one command agree on it.
 }
 
 func writeMoves(w *tabwriter.Writer, moves []move) {
@@ -57,6 +59,9 @@ func (s *session) startMoves(ctx context.Context, moves []move, rate rateFlag) e
 	for chunk := range slices.Chunk(moves, resourcesMax) {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		adminapi.SetMoveRate(&req.UnknownTags, int64(rate))
+		if chunk[0].planned {
+			req.UnknownTags.Set(adminapi.PlannedTag, nil)
+		}
 		for _, m := range chunk {
 			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
 				req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: m.Topic})

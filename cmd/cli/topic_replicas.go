@@ -47,6 +47,9 @@ func (a *App) setReplicationFactor(ctx context.Context, s *session, names []stri
 		}
 	}
 	moves, err := pl.moves(chosen)
+	for i := range moves {
+		moves[i].planned = true
+	}
 	switch err = cmp.Or(err, pl.refusal(short)); {
 	case err != nil:
 		return nil, err

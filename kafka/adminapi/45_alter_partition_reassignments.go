@@ -11,6 +11,9 @@ import (
 // AlterPartitionReassignments (45), versions 0 to 1 (KIP-455; v1 whether the number of replicas may change, KIP-860).
 // Null replicas cancel a partition's reassignment.
 
+// PlannedTag is a private, empty tagged field of the request that sets cluster.ReassignPartitions.Planned.
+const PlannedTag = 0x4D50
+
 // AlterPartitionReassignments answers when the reassignments have begun.
 func (s *Service) AlterPartitionReassignments(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AlterPartitionAssignmentsRequest)
@@ -18,6 +21,8 @@ func (s *Service) AlterPartitionReassignments(r *call.Request) kmsg.Response {
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	image := s.node.Image()
 	command := cluster.ReassignPartitions{KeepFactor: r.Version >= 1 && !req.AllowReplicationFactorChange}
+	_, planned := call.Tagged(&req.UnknownTags, PlannedTag)
+	command.Planned = planned && image.Level >= cluster.LevelHealing
 	command.Rate = MoveRate(&req.UnknownTags)
 	if err := image.Require(cluster.LevelMoveRate, "a throttle within a reassignment"); err != nil && command.Rate > 0 {
 		resp.ErrorCode, resp.ErrorMessage = errcode.InvalidRequest, call.TextOrNull(err.Error())

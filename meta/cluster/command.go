@@ -30,6 +30,7 @@ type NewTopic struct {
 	Partitions        int32
 	ReplicationFactor int16
 	Assignments       [][]int32 // Replicas of partition 0, 1, ...; nil for automatic placement.
+	Planned           bool      // The proposer chose Assignments, so they are not pinned. It needs LevelHealing.
 	Configs           map[string]string
 }
 
@@ -56,6 +57,7 @@ type NewPartitions struct {
 	Topic       string
 	Count       int32     // The new total number of partitions.
 	Assignments [][]int32 // Replicas of the added partitions; nil for automatic placement.
+	Planned     bool      // The proposer chose Assignments, so they are not pinned. It needs LevelHealing.
 }
 
 // CreatePartitions adds partitions; each topic has a result of its own, in the same order.

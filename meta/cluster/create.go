@@ -93,7 +93,7 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 		case n.Partitions != -1:
 			return nil, Outcome{ErrInvalidRequest, "a manual partition assignment was given, but the number of partitions is not -1"}
 		}
-		return t.assigned(n.Assignments, 0)
+		return t.assigned(n.Assignments, 0, n.Planned)
 	}
 	switch {
 	case n.Partitions <= 0:

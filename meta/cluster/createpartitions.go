@@ -52,7 +52,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	var more []Partition
 	var o Outcome
 	if n.Assignments != nil {
-		more, o = t.assigned(n.Assignments, factor)
+		more, o = t.assigned(n.Assignments, factor, n.Planned)
 	} else {
 		more, o = t.placed(topic, int(count), factor)
 	}

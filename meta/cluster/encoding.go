@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"millrace/engine/model"
 	"millrace/internal/fields"
@@ -136,6 +137,16 @@ func appendAssignments(dst []byte, assignments [][]int32) []byte {
 	return dst
 }
 
+// appendPlanned ends a command with a flag for each topic. If none is set it writes nothing, as the levels below LevelHealing require.
+func appendPlanned[T any](dst []byte, topics []T, planned func(T) bool) []byte {
+	if slices.ContainsFunc(topics, planned) {
+		for _, t := range topics {
+			dst = fields.AppendBool(dst, planned(t))
+		}
+	}
+	return dst
+}
+
 func (r *reader) assignments() [][]int32 {
 	n := r.Uvarint()
 	if n == 0 {
@@ -167,7 +178,7 @@ func (c CreateTopics) AppendCommand(dst []byte) []byte {
 		dst = appendAssignments(dst, t.Assignments)
 		dst = appendMap(dst, t.Configs)
 	}
-	return dst
+	return appendPlanned(dst, c.Topics, func(t NewTopic) bool { return t.Planned })
 }
 
 func parseCreateTopics(r *reader) CreateTopics {
@@ -181,6 +192,11 @@ func parseCreateTopics(r *reader) CreateTopics {
 		t.ReplicationFactor = int16(r.Int32())
 		t.Assignments = r.assignments()
 		t.Configs = r.strings()
+	}
+	if len(r.Rest()) > 0 {
+		for i := range c.Topics {
+			c.Topics[i].Planned = r.Bool()
+		}
 	}
 	return c
 }
@@ -213,13 +229,18 @@ func (c CreatePartitions) AppendCommand(dst []byte) []byte {
 		dst = binary.AppendVarint(dst, int64(t.Count))
 		dst = appendAssignments(dst, t.Assignments)
 	}
-	return dst
+	return appendPlanned(dst, c.Topics, func(t NewPartitions) bool { return t.Planned })
 }
 
 func parseCreatePartitions(r *reader) CreatePartitions {
 	c := CreatePartitions{Topics: make([]NewPartitions, r.Count(3))}
 	for i := range c.Topics {
 		c.Topics[i] = NewPartitions{Topic: r.Text(), Count: r.Int32(), Assignments: r.assignments()}
+	}
+	if len(r.Rest()) > 0 {
+		for i := range c.Topics {
+			c.Topics[i].Planned = r.Bool()
+		}
 	}
 	return c
 }

@@ -25,7 +25,7 @@ func memberCommands() []Command {
 		ResignReplicas{s, ids},
 		PreferLeaders{ids},
 		ElectLeaders{[]Election{{testShard, 4, s}}},
-		ReassignPartitions{[]Reassignment{{testShard, []int32{2, 1}}}, true, 0},
+		ReassignPartitions{Reassignments: []Reassignment{{testShard, []int32{2, 1}}}, KeepFactor: true},
 		RaiseLevel{3},
 	}
 }

@@ -89,16 +89,12 @@ func (m HealingMove) apply(d *draft, rate int64) Outcome {
 
 // pin records that an operator has chosen a partition's replicas. It also ends the filling of the brokers that gain or lose a
 // replica, since filling would undo a balance by load, or refill a broker that is being removed.
-func (t *transaction) pin(d *draft, rate int64) {
+func (t *transaction) pin(d *draft) {
 	if t.next.Level < LevelHealing {
 		return
 	}
 
 	d.Pinned = true
-	if d.Automatic() { // The operator's move does not inherit the throttle of self-healing.
-		d.transition.automatic = false
-		d.transition.rate = rate
-	}
 	for _, id := range slices.Concat(d.Adding(), d.Removing()) {
 		if b := t.next.Broker(id); b != nil && b.Unfilled {
 			t.editBroker(b.Session(), func(b *Broker) { b.Unfilled = false })

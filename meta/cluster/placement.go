@@ -229,7 +229,7 @@ func (i *Image) checkReplicas(replicas, current []int32) Outcome {
 
 // assigned creates partitions from a manual assignment. factor is the replication factor of the existing partitions, or 0 for a
 // new topic.
-func (t *transaction) assigned(assignments [][]int32, factor int) ([]Partition, Outcome) {
+func (t *transaction) assigned(assignments [][]int32, factor int, planned bool) ([]Partition, Outcome) {
 	if len(assignments) == 0 {
 		return nil, Outcome{ErrInvalidPartitions, "a manual partition assignment names no partition"}
 	}
@@ -256,7 +256,7 @@ func (t *transaction) assigned(assignments [][]int32, factor int) ([]Partition, 
 				fmt.Sprintf("the manual partition assignment includes a partition whose brokers %v are all down", replicas)}
 		}
 		partitions[i] = t.newPartition(slices.Clone(replicas))
-		partitions[i].Pinned = t.next.Level >= LevelHealing
+		partitions[i].Pinned = !planned && t.next.Level >= LevelHealing
 	}
 	return partitions, Outcome{}
 }

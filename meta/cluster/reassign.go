@@ -24,6 +24,8 @@ type ReassignPartitions struct {
 	// Rate limits the copies to the new replicas, in bytes per second. With 0, a reassignment in progress keeps its rate. Other values
 	// need LevelMoveRate.
 	Rate int64
+	// Planned says that the operator chose only the number of replicas, so they are not pinned. It needs LevelHealing.
+	Planned bool
 }
 
 // AppendCommand implements Command.
@@ -36,12 +38,20 @@ func (c ReassignPartitions) AppendCommand(dst []byte) []byte {
 	dst = appendList(dst, c.Reassignments, func(dst []byte, r Reassignment) []byte {
 		return appendInts(appendShard(dst, r.ID), r.Replicas)
 	})
-	return fields.AppendBool(dst, c.KeepFactor)
+	dst = fields.AppendBool(dst, c.KeepFactor)
+	if c.Planned {
+		dst = fields.AppendBool(dst, true)
+	}
+	return dst
 }
 
 func parseReassignPartitions(r *reader) ReassignPartitions {
 	list := readList(r, shardBytesMin, func() Reassignment { return Reassignment{r.shard(), r.ints()} })
-	return ReassignPartitions{Reassignments: list, KeepFactor: r.Bool()}
+	c := ReassignPartitions{Reassignments: list, KeepFactor: r.Bool()}
+	if len(r.Rest()) > 0 {
+		c.Planned = r.Bool()
+	}
+	return c
 }
 
 func parseReassignThrottled(r *reader) ReassignPartitions {
@@ -58,8 +68,16 @@ func (c ReassignPartitions) apply(t *transaction) []byte {
 	return each(c.Reassignments, func(r Reassignment) Outcome {
 		return t.edit(r.ID, func(d *draft) Outcome {
 			outcome := d.reassign(r.Replicas, c.KeepFactor, c.Rate)
-			if !outcome.Failed() {
-				t.pin(d, c.Rate)
+			if outcome.Failed() {
+				return outcome
+			}
+
+			if d.Automatic() { // The operator's move does not inherit the throttle of self-healing.
+				d.transition.automatic = false
+				d.transition.rate = c.Rate
+			}
+			if !c.Planned {
+				t.pin(d)
 			}
 			return outcome
 		})

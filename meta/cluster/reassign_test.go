@@ -18,7 +18,7 @@ func TestN45InvalidReassignments(t *testing.T) {
 	m.do(reassignment(), ErrNoReassignment)
 	unknown := model.ShardID{Topic: testShard.Topic, Partition: 1}
 	m.do(ReassignPartitions{Reassignments: []Reassignment{{unknown, []int32{1}}}}, ErrUnknownTopic)
-	m.do(ReassignPartitions{reassignment(1, 2, 3).Reassignments, true, 0}, ErrInvalidReplicationFactor)
+	m.do(ReassignPartitions{Reassignments: reassignment(1, 2, 3).Reassignments, KeepFactor: true}, ErrInvalidReplicationFactor)
 	m.expect("leader 1 epoch 0 of [1 2] ISR [1 2] ELR []")
 }
 

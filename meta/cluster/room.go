@@ -71,6 +71,7 @@ func (c CreateTopics) Avoiding(i *Image, full []int32) CreateTopics {
 		if topic.Assignments != nil {
 			topic.Partitions = -1
 			topic.ReplicationFactor = -1
+			topic.Planned = i.Level >= LevelHealing
 		}
 	}
 	return c
@@ -84,6 +85,7 @@ func (c CreatePartitions) Avoiding(i *Image, full []int32) CreatePartitions {
 		if more := &c.Topics[at]; !outcome.Failed() && more.Assignments == nil {
 			existing := len(before.topicByName(more.Topic).Partitions)
 			more.Assignments = i.placedAvoiding(after.topicByName(more.Topic), existing, full)
+			more.Planned = i.Level >= LevelHealing
 		}
 	}
 	return c

@@ -238,6 +238,21 @@ func TestHealerKeepsWhatAnOperatorHasAssigned(t *testing.T) {
 	w.want(time.Hour, 0, "")
 }
 
+func TestHealerSpreadsWhatAPlannerHasAssigned(t *testing.T) {
+	w := newWard(t, "aab", 1)
+	w.apply(cluster.DeleteTopics{IDs: []model.TopicID{topicID}})
+	topic := cluster.NewTopic{Name: "t", ID: topicID, Partitions: 2, ReplicationFactor: 3}
+	w.apply(cluster.CreateTopics{Topics: []cluster.NewTopic{topic}}.Avoiding(w.Image(), nil))
+	w.apply(cluster.CreatePartitions{Topics: []cluster.NewPartitions{{Topic: "t", Count: 5}}}.Avoiding(w.Image(), nil))
+
+	w.assign(0, 1, 2, 3)
+	for i := range 2 {
+		w.apply(cluster.ReassignPartitions{Reassignments: []cluster.Reassignment{{ID: shard(i), Replicas: []int32{3, 2, 1}}}, Planned: true})
+	}
+	w.start(4, "c")
+	w.want(time.Hour, 4, "an operator has assigned them: 1")
+}
+
 func TestHealerComesToRestAfterAnyHistory(t *testing.T) {
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 0))

@@ -155,3 +155,21 @@ func TestN62LastReleaseBesideRacksAndThrottles(t *testing.T) {
 	o.is("create", upgraded.Request(t, create, 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)
 	o.partition(bt.Topic{Name: "orders"}, func(p bt.Partition) bool { return slices.Contains(p.Replicas, 3) })
 }
+
+func TestChangeOfTheReplicationFactorPinsNothing(t *testing.T) {
+	t.Parallel()
+	o := operated{t, bt.NewCluster(t, 3, "min.insync.replicas=1")}
+	for i, rack := range strings.Split("a,a,b", ",") {
+		o.Nodes[i].Settings["broker.rack"] = rack
+	}
+	o.Start(t)
+	o.Node(3).Stop(t)
+	o.awaitOutput("cluster status", "Node 3 is fenced")
+	o.cli(0, "topic create orders -p 2 -r 1")
+	o.cli(0, "topic alter orders -r 2 --allow-fewer-racks")
+	o.NewTopic(t, nil, []int32{1, 2})
+
+	o.cli(0, "config set brokers millrace.self.healing.enable=true")
+	o.awaitOutput("cluster status", "3 partitions could be in more racks")
+	o.awaitOutput("cluster status", "an operator has assigned them: 1.")
+}
