@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 	"strings"
 	"sync"
 
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
@@ -100,8 +102,8 @@ func (s *Store) RecoveryFindings() []string {
 // HasCutTails reports whether Salvage or DiscardCutTails may find anything. It does not block.
 func (sh *Shard) HasCutTails() bool { return sh.cutTails() != nil }
 
-// needsCutTailOf reports whether a segment of the log must not be compacted, because the bytes beyond its end may be the only intact copy
-// of records that this replica has yet to fetch or repair.
+// needsCutTailOf reports whether the bytes beyond a segment's end may be the only intact copy of records that this replica has yet to
+// fetch or repair.
 func (sh *Shard) needsCutTailOf(s *segment) bool {
 	m := sh.cutTails()
 	if m == nil || sh.Leads() && !sh.awaitsRepair() {
@@ -110,6 +112,66 @@ func (sh *Shard) needsCutTailOf(s *segment) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.ContainsFunc(m.files, func(f cutTail) bool { return f.path == s.path })
+}
+
+// spareCutTail is asked before the file of a segment that has left the log is deleted. If its cut tail may not go, it sets the file
+// aside for DiscardCutTails and returns true. So the tail holds up neither retention nor eviction nor a repair. It blocks.
+func (sh *Shard) spareCutTail(s *segment) bool {
+	if !sh.needsCutTailOf(s) {
+		return false
+	}
+	m := sh.cutTails()
+	if m == nil {
+		return false
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	i := slices.IndexFunc(m.files, func(f cutTail) bool { return f.path == s.path })
+	if i < 0 || sh.cutTailMayGo(&m.files[i]) {
+		return false
+	}
+
+	store, aside := sh.store, s.path+cutSuffix
+	if err := store.fs.Rename(s.path, aside); err != nil {
+		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
+		return true // The tail stays readable under its old name, until the next start removes the file.
+	}
+	m.files[i].path = aside
+	store.noteCutFiles(aside)
+	store.log.Info("segment is kept for the records beyond its end", "segment", aside)
+
+	if err := store.syncDir(sh.dir); err != nil {
+		store.fail(err)
+	}
+	return true
+}
+
+// cutTailMayGo reports whether a tail was read, and has no record from the log start on.
+func (sh *Shard) cutTailMayGo(f *cutTail) bool {
+	deleted := copies.Verified{LogStart: sh.logStart.Load()}
+	err := sh.scanCutTail(f, func(scan *ondisk.Scanner) error {
+		for scan.More() {
+			e, _, err := scan.Step()
+			if err != nil {
+				return err
+			}
+			if ok, _ := copies.MayGo(partOf(&e), deleted); !ok {
+				return ErrOnlyCopy
+			}
+		}
+		return nil
+	})
+	return err == nil || errors.Is(err, fs.ErrNotExist)
+}
+
+// forgetCutTail gives up the tail in a file, if it has one.
+func (sh *Shard) forgetCutTail(path string) {
+	if m := sh.cutTails(); m != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.files = slices.DeleteFunc(m.files, func(f cutTail) bool { return f.path == path })
+	}
 }
 
 func (sh *Shard) awaitsRepair() bool {
@@ -241,11 +303,12 @@ func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
 		} else if err != nil {
 			return err
 		}
-		m.mu.Lock()
-		m.files = slices.DeleteFunc(m.files, func(other cutTail) bool { return other.path == f.path })
-		m.mu.Unlock()
+		sh.forgetCutTail(f.path)
 	}
-	if kept == nil {
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.files) == 0 { // spareCutTail may have renamed a file meanwhile.
 		sh.store.evidence.cutTails.Delete(sh.id)
 	}
 	return kept

@@ -108,6 +108,54 @@ func TestV37CompactionSparesACutTailThatMayBeTheOnlyCopy(t *testing.T) {
 	wantLog(t, r.Shard, strings.TrimPrefix(log, "0:a=1 "))
 }
 
+func TestV37CutTailOutlivesItsSegment(t *testing.T) {
+	f := func(name string, wantKept bool, remove func(leader, r *testReplica)) {
+		t.Run(name, func(t *testing.T) {
+			leader, r := newPair(t, ShardConfig{FlushMessages: 1})
+			r.must(r.s.Registered(5))
+			for _, record := range []string{"a=1", "b=1", "c=1", "d=1", "e=1"} {
+				leader.put(record)
+			}
+			r.catchUp(leader)
+			r.flip(2, inRecords)
+			r.restart(disktest.CrashDrop)
+			r.Follow(0)
+			leader.flip(3, inRecords)
+			leader.wantDamage("3-3")
+			r.copyDamaged(leader)
+			r.wantDamage("3-3")
+
+			first := r.list.Load().segments[0]
+			remove(leader, r)
+			if kept := r.s.SetAsideBytes() > 0; kept != wantKept || !first.removed.Load() {
+				t.Fatalf("the segment is removed: %t, and its file is kept: %t", first.removed.Load(), kept)
+			}
+			if !wantKept {
+				return
+			}
+
+			r.restart(disktest.CrashDrop)
+			r.SetReplicatedEnd(5)
+			r.wantDamage("3-3")
+			tails := func(q patch.Request) (patch.Offer, error) { return r.OfferCutTails(q), nil }
+			r.must(r.Repair(r.Damage()[0], []Donor{tails}))
+			r.wantDamage("")
+			r.must(r.DiscardCutTails(t.Context()))
+			if r.s.SetAsideBytes() > 0 || r.HasCutTails() {
+				t.Error("the file stays although the log has its records")
+			}
+		})
+	}
+	f("eviction", true, func(_, r *testReplica) { r.must(r.FollowLogStart(2)) })
+	f("rewrite", true, func(leader, r *testReplica) {
+		r.flip(0, inRecords)
+		r.wantDamage("0-0 3-3")
+		r.must(r.rewriteDamaged(r.Damage()[0], donors(leader)))
+	})
+	f("deletion of the tail's records", false, func(_, r *testReplica) { r.must(r.FollowLogStart(5)) })
+	f("truncation", false, func(_, r *testReplica) { r.must(r.Truncate(0)) })
+}
+
 func TestV39NewSegmentAfterAPowerCutIsNoDamage(t *testing.T) {
 	f := func(content []byte, wantDamage bool) {
 		t.Helper()

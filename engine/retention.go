@@ -238,6 +238,10 @@ func (sh *Shard) retireSegment(s *segment) {
 	sh.dropUnsynced(s)
 	sh.reader.cursors.forget(s)
 	store.handles.forget(s)
+	if sh.spareCutTail(s) {
+		return
+	}
+
 	aside := s.path + deletedSuffix
 	if err := store.fs.Rename(s.path, aside); errors.Is(err, fs.ErrNotExist) {
 		return // It was missing, which has been reported as damage.

@@ -167,6 +167,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	sh.store.checkpointer.checkpoints.Unlock()
 	for _, g := range gone {
 		if err == nil {
+			sh.forgetCutTail(g.path) // It continues records that have diverged.
 			sh.discard(g)
 		}
 	}
