@@ -7,6 +7,16 @@ import (
 	"millrace/engine/model"
 )
 
+// The invariants of a partition's leadership:
+//
+//   - The leader is in the ISR, and a fenced broker is in no ISR.
+//   - The replicas in the ISR and in the ELR (eligible leader replicas, KIP-966) have every committed record, so any of them may
+//     lead. The ELR is empty unless the ISR is below min.insync.replicas, because only then does the high watermark stand still.
+//   - A replica that may have lost records is in neither. If it was eligible, it joins the last known ELR: the replicas that the
+//     controller waits for before it compares logs.
+//   - The leader epoch rises with each change of leader, which fences the previous leader.
+//   - The partition epoch rises with each change, so that a proposal that was based on an older state is refused.
+
 // draft is a mutable copy of a partition while a command changes it. The command edits the ISR, ELR or replicas, and settle
 // then derives the consequences, including a leader election. Every node computes the same leaders, so fencing a broker needs
 // only a few bytes of log.
@@ -32,7 +42,8 @@ func (d *draft) disqualify(id int32) {
 	if d.Eligible(id) {
 		d.transition.lastKnown = union(d.transition.lastKnown, []int32{id}) //rule: last known ELR
 	}
-	d.ISR, d.transition.elr = without(d.ISR, id), without(d.transition.elr, id)
+	d.ISR = without(d.ISR, id)
+	d.transition.elr = without(d.transition.elr, id)
 }
 
 // elect picks the first in-sync replica, or else the first live eligible one. If there is neither, the controller must compare
@@ -40,12 +51,13 @@ func (d *draft) disqualify(id int32) {
 func (d *draft) elect() {
 	candidates := within(d.Replicas, d.ISR)
 	if len(candidates) == 0 {
-		only := len(d.Replicas) == 1 && len(d.transition.lastKnown) == 1 //rule: only eligible leaders; off: true
+		nothingToCompare := len(d.Replicas) == 1 && len(d.transition.lastKnown) == 1 //rule: only eligible leaders; off: true
 		candidates = filter(d.Replicas, func(id int32) bool {
-			return d.image.Live(id) && //rule: only live leaders; off: true
-				(d.Eligible(id) || only)
+			live := d.image.Live(id) //rule: only live leaders; off: true
+			return live && (d.Eligible(id) || nothingToCompare)
 		})
 	}
+
 	d.Leader = NoLeader
 	if len(candidates) > 0 {
 		d.Leader = d.image.leaderAmong(candidates)
@@ -53,28 +65,40 @@ func (d *draft) elect() {
 	}
 }
 
+// settle restores the invariants after an edit. It also ends a reassignment that is complete, and a preferred leader election that
+// is complete or has become impossible.
 func (d *draft) settle() {
 	d.finishReassignment()
 	if !slices.Contains(d.ISR, d.Leader) {
 		d.elect()
-		d.finishReassignment()
+		d.finishReassignment() // The election may have added a replica to the ISR.
 	}
+
 	if !d.UnderMinISR(d.minISR) {
+		// The high watermark can advance again, so the replicas outside the ISR will miss committed records.
 		d.transition.elr = nil //rule: ELR ends at min.insync
 	}
-	if preferred := d.Replicas[0]; preferred == d.Leader || !slices.Contains(d.ISR, preferred) || d.image.InMaintenance(preferred) {
+
+	preferred := d.Replicas[0]
+	if preferred == d.Leader || !slices.Contains(d.ISR, preferred) || d.image.InMaintenance(preferred) {
 		d.transition.prefer = false
 	}
+
+	// The ISR is kept in the order of the replicas, which is their order of preference.
 	d.ISR = within(d.Replicas, d.ISR)
 }
 
 func (d *draft) equal(p *Partition) bool {
-	a, b := d.transition, p.pending()
-	if d.Pinned != p.Pinned || a.automatic != b.automatic {
-		return false
-	}
-	return equalPartitions(&d.Partition, p) && a.prefer == b.prefer && a.rate == b.rate && slices.Equal(a.elr, b.elr) &&
-		slices.Equal(a.lastKnown, b.lastKnown) && slices.Equal(a.from, b.from) && slices.Equal(a.to, b.to)
+	next, old := d.transition, p.pending()
+	return equalPartitions(&d.Partition, p) &&
+		d.Pinned == p.Pinned &&
+		next.automatic == old.automatic &&
+		next.prefer == old.prefer &&
+		next.rate == old.rate &&
+		slices.Equal(next.elr, old.elr) &&
+		slices.Equal(next.lastKnown, old.lastKnown) &&
+		slices.Equal(next.from, old.from) &&
+		slices.Equal(next.to, old.to)
 }
 
 // edit applies change to a draft of one partition and stores the result. change must leave the draft unmodified if it refuses.
@@ -83,9 +107,11 @@ func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcom
 	if old == nil {
 		return Outcome{ErrUnknownTopic, fmt.Sprintf("there is no partition %d of the topic with id %s", id.Partition, id.Topic)}
 	}
+
 	pending := old.pending()
 	d := &draft{Partition: *old, id: id, image: &t.next, minISR: t.next.MinISR(topic)}
 	d.transition = &pending
+
 	outcome := change(d)
 	d.settle()
 	if d.newEpoch || d.Leader != old.Leader {
@@ -94,6 +120,7 @@ func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcom
 	if !d.touched && d.equal(old) {
 		return outcome
 	}
+
 	d.PartitionEpoch++
 	if pending.empty() {
 		d.transition = nil
@@ -133,6 +160,7 @@ func (t *transaction) own(topic *Topic) *Topic {
 	if t.owned == nil {
 		t.owned = map[*Topic]bool{}
 	}
+
 	copied := *topic
 	copied.Partitions = slices.Clone(topic.Partitions)
 	t.owned[&copied] = true

@@ -15,17 +15,19 @@ type PreferLeaders struct {
 
 // AppendCommand implements Command.
 func (c PreferLeaders) AppendCommand(dst []byte) []byte {
-	return appendList(append(dst, kindPreferLeaders, commandVersion), c.IDs, appendShard)
+	dst = append(dst, kindPreferLeaders, commandVersion)
+	return appendList(dst, c.IDs, appendShard)
 }
 
 func parsePreferLeaders(r *reader) PreferLeaders {
-	return PreferLeaders{readList(r, shardBytesMin, r.shard)}
+	return PreferLeaders{IDs: readList(r, shardBytesMin, r.shard)}
 }
 
 func (c PreferLeaders) apply(t *transaction) []byte {
 	return each(c.IDs, func(id model.ShardID) Outcome { return t.edit(id, prefer) })
 }
 
+// prefer only records the request for a preferred leader election. The current leader sees it in the image and hands over.
 func prefer(d *draft) Outcome {
 	switch preferred := d.Replicas[0]; {
 	case d.Leader == preferred:
@@ -35,6 +37,7 @@ func prefer(d *draft) Outcome {
 	case d.image.InMaintenance(preferred):
 		return Outcome{ErrPreferredUnavailable, fmt.Sprintf("the preferred replica, broker %d, is in maintenance", preferred)}
 	}
+
 	d.transition.prefer = true
 	return Outcome{}
 }
@@ -53,13 +56,23 @@ type ElectLeaders struct {
 
 // AppendCommand implements Command.
 func (c ElectLeaders) AppendCommand(dst []byte) []byte {
-	return appendList(append(dst, kindElectLeaders, commandVersion), c.Elections, func(dst []byte, e Election) []byte {
-		return appendSession(binary.AppendVarint(appendShard(dst, e.ID), int64(e.PartitionEpoch)), e.Leader)
+	dst = append(dst, kindElectLeaders, commandVersion)
+	return appendList(dst, c.Elections, func(dst []byte, e Election) []byte {
+		dst = appendShard(dst, e.ID)
+		dst = binary.AppendVarint(dst, int64(e.PartitionEpoch))
+		return appendSession(dst, e.Leader)
 	})
 }
 
 func parseElectLeaders(r *reader) ElectLeaders {
-	return ElectLeaders{readList(r, shardBytesMin, func() Election { return Election{r.shard(), r.Int32(), r.session()} })}
+	elections := readList(r, shardBytesMin, func() Election {
+		return Election{
+			ID:             r.shard(),
+			PartitionEpoch: r.Int32(),
+			Leader:         r.session(),
+		}
+	})
+	return ElectLeaders{Elections: elections}
 }
 
 func (c ElectLeaders) apply(t *transaction) []byte {
@@ -75,7 +88,12 @@ func (e Election) apply(d *draft) Outcome {
 	case e.PartitionEpoch != d.PartitionEpoch: //rule: partition epoch in elections; off: false
 		return Outcome{ErrNoEligibleLeader, "the partition changed while its logs were compared: try again"}
 	}
-	d.Leader, d.ISR = e.Leader.NodeID, []int32{e.Leader.NodeID}
-	d.transition.elr, d.transition.lastKnown = nil, nil //rule: unclean election ends the ELR
+
+	d.Leader = e.Leader.NodeID
+	d.ISR = []int32{e.Leader.NodeID}
+
+	// The new leader's log now defines what is committed, and the logs that were eligible may diverge from it.
+	d.transition.elr = nil       //rule: unclean election ends the ELR
+	d.transition.lastKnown = nil //rule: unclean election ends the ELR
 	return Outcome{}
 }

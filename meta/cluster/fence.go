@@ -16,13 +16,19 @@ type Session struct {
 }
 
 func appendSession(dst []byte, s Session) []byte {
-	return binary.AppendVarint(binary.AppendVarint(dst, int64(s.NodeID)), s.Epoch)
+	dst = binary.AppendVarint(dst, int64(s.NodeID))
+	return binary.AppendVarint(dst, s.Epoch)
 }
 
-func (r *reader) session() Session { return Session{r.Int32(), r.Varint()} }
+func (r *reader) session() Session {
+	return Session{
+		NodeID: r.Int32(),
+		Epoch:  r.Varint(),
+	}
+}
 
 // Session returns the broker's current run.
-func (b *Broker) Session() Session { return Session{b.NodeID, b.Epoch} }
+func (b *Broker) Session() Session { return Session{NodeID: b.NodeID, Epoch: b.Epoch} }
 
 // Current reports whether a session is its broker's latest.
 func (i *Image) Current(s Session) bool {
@@ -40,10 +46,12 @@ func staleSession(s Session) Outcome {
 	return Outcome{ErrStaleBroker, fmt.Sprintf("broker %d is not registered with epoch %d", s.NodeID, s.Epoch)}
 }
 
+// editBroker applies change to a copy of a broker and stores the copy. It refuses a session that is not the broker's latest.
 func (t *transaction) editBroker(s Session, change func(*Broker)) Outcome {
 	if !t.next.Current(s) {
 		return staleSession(s)
 	}
+
 	b := *t.next.Broker(s.NodeID)
 	change(&b)
 	t.putBroker(&b)
@@ -59,24 +67,32 @@ type FenceBrokers struct {
 
 // AppendCommand implements Command.
 func (c FenceBrokers) AppendCommand(dst []byte) []byte {
-	return fields.AppendBool(appendList(append(dst, kindFenceBrokers, commandVersion), c.Brokers, appendSession), c.Stopped)
+	dst = append(dst, kindFenceBrokers, commandVersion)
+	dst = appendList(dst, c.Brokers, appendSession)
+	return fields.AppendBool(dst, c.Stopped)
 }
 
 func parseFenceBrokers(r *reader) FenceBrokers {
-	return FenceBrokers{readList(r, 2, r.session), r.Bool()}
+	return FenceBrokers{
+		Brokers: readList(r, 2, r.session),
+		Stopped: r.Bool(),
+	}
 }
 
 func (c FenceBrokers) apply(t *transaction) []byte {
 	var fenced []int32
 	result := each(c.Brokers, func(s Session) Outcome {
 		return t.editBroker(s, func(b *Broker) {
-			b.Fenced, b.Stopped = true, b.Stopped || c.Stopped
+			b.Fenced = true
+			b.Stopped = b.Stopped || c.Stopped
 			fenced = append(fenced, b.NodeID)
 		})
 	})
-	t.editAll(func(p *Partition) bool {
+
+	hasFencedInISR := func(p *Partition) bool {
 		return slices.ContainsFunc(fenced, func(id int32) bool { return slices.Contains(p.ISR, id) })
-	}, func(d *draft) { d.setISR(without(d.ISR, fenced...)) })
+	}
+	t.editAll(hasFencedInISR, func(d *draft) { d.setISR(without(d.ISR, fenced...)) })
 	return result
 }
 
@@ -87,18 +103,24 @@ type UnfenceBrokers struct {
 
 // AppendCommand implements Command.
 func (c UnfenceBrokers) AppendCommand(dst []byte) []byte {
-	return appendList(append(dst, kindUnfenceBrokers, commandVersion), c.Brokers, appendSession)
+	dst = append(dst, kindUnfenceBrokers, commandVersion)
+	return appendList(dst, c.Brokers, appendSession)
 }
 
-func parseUnfenceBrokers(r *reader) UnfenceBrokers { return UnfenceBrokers{readList(r, 2, r.session)} }
+func parseUnfenceBrokers(r *reader) UnfenceBrokers {
+	return UnfenceBrokers{Brokers: readList(r, 2, r.session)}
+}
 
 func (c UnfenceBrokers) apply(t *transaction) []byte {
 	result := each(c.Brokers, func(s Session) Outcome {
 		return t.editBroker(s, func(b *Broker) {
-			b.Fenced = b.Stopped
-			b.Lost = b.Lost && b.Fenced
+			b.Fenced = b.Stopped // After a clean stop, a broker stays fenced until it has registered again.
+			if !b.Fenced {
+				b.Lost = false
+			}
 		})
 	})
+
 	t.settleAll()
 	return result
 }

@@ -37,7 +37,12 @@ func (c Heal) AppendCommand(dst []byte) []byte {
 }
 
 func parseHeal(r *reader) Heal {
-	move := func() HealingMove { return HealingMove{Reassignment{ID: r.shard(), Replicas: r.ints()}, r.Int32()} }
+	move := func() HealingMove {
+		return HealingMove{
+			Reassignment:   r.reassignment(),
+			PartitionEpoch: r.Int32(),
+		}
+	}
 	c := Heal{
 		Lost:   readList(r, 2, r.session),
 		Filled: readList(r, 2, r.session),

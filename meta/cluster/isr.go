@@ -25,16 +25,27 @@ type AlterISR struct {
 
 // AppendCommand implements Command.
 func (c AlterISR) AppendCommand(dst []byte) []byte {
-	return appendList(append(dst, kindAlterISR, commandVersion), c.Changes, func(dst []byte, c ISRChange) []byte {
-		dst = binary.AppendVarint(appendShard(dst, c.ID), int64(c.PartitionEpoch))
-		return binary.AppendVarint(appendInts(appendList(dst, c.Add, appendSession), c.Remove), int64(c.Leader))
+	dst = append(dst, kindAlterISR, commandVersion)
+	return appendList(dst, c.Changes, func(dst []byte, change ISRChange) []byte {
+		dst = appendShard(dst, change.ID)
+		dst = binary.AppendVarint(dst, int64(change.PartitionEpoch))
+		dst = appendList(dst, change.Add, appendSession)
+		dst = appendInts(dst, change.Remove)
+		return binary.AppendVarint(dst, int64(change.Leader))
 	})
 }
 
 func parseAlterISR(r *reader) AlterISR {
-	return AlterISR{readList(r, shardBytesMin, func() ISRChange {
-		return ISRChange{r.shard(), r.Int32(), readList(r, 2, r.session), r.ints(), r.Int32()}
-	})}
+	changes := readList(r, shardBytesMin, func() ISRChange {
+		return ISRChange{
+			ID:             r.shard(),
+			PartitionEpoch: r.Int32(),
+			Add:            readList(r, 2, r.session),
+			Remove:         r.ints(),
+			Leader:         r.Int32(),
+		}
+	})
+	return AlterISR{Changes: changes}
 }
 
 func (c AlterISR) apply(t *transaction) []byte {
@@ -42,18 +53,20 @@ func (c AlterISR) apply(t *transaction) []byte {
 }
 
 func (c ISRChange) apply(d *draft) Outcome {
-	if c.PartitionEpoch != d.PartitionEpoch || //rule: partition epoch in ISR changes; off: false
-		d.Leader == NoLeader {
+	stale := c.PartitionEpoch != d.PartitionEpoch //rule: partition epoch in ISR changes; off: false
+	if stale || d.Leader == NoLeader {
 		return Outcome{ErrConflict, "the partition changed meanwhile"}
 	}
 	d.touched = true //rule: refusal raises the partition epoch
+
 	isr := without(d.ISR, c.Remove...)
 	for _, s := range c.Add {
+		// A follower that has restarted since it caught up may have lost records.
 		if !d.image.Current(s) { //rule: broker epoch in ISR changes; off: false
 			return staleSession(s)
 		}
-		if !d.image.Live(s.NodeID) || //rule: no fenced ISR members; off: false
-			!slices.Contains(d.Replicas, s.NodeID) {
+		fenced := !d.image.Live(s.NodeID) //rule: no fenced ISR members; off: false
+		if fenced || !slices.Contains(d.Replicas, s.NodeID) {
 			return Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d is fenced or not a replica", s.NodeID)}
 		}
 		isr = union(isr, []int32{s.NodeID})
@@ -61,6 +74,7 @@ func (c ISRChange) apply(d *draft) Outcome {
 	if !slices.Contains(isr, c.Leader) {
 		return Outcome{ErrInvalidRequest, fmt.Sprintf("leader %d is not in the ISR", c.Leader)}
 	}
+
 	d.setISR(isr)
 	d.Leader = c.Leader
 	if !d.UnderMinISR(d.minISR) {
@@ -78,11 +92,16 @@ type ResignReplicas struct {
 
 // AppendCommand implements Command.
 func (c ResignReplicas) AppendCommand(dst []byte) []byte {
-	return appendList(appendSession(append(dst, kindResignReplicas, commandVersion), c.Broker), c.IDs, appendShard)
+	dst = append(dst, kindResignReplicas, commandVersion)
+	dst = appendSession(dst, c.Broker)
+	return appendList(dst, c.IDs, appendShard)
 }
 
 func parseResignReplicas(r *reader) ResignReplicas {
-	return ResignReplicas{r.session(), readList(r, shardBytesMin, r.shard)}
+	return ResignReplicas{
+		Broker: r.session(),
+		IDs:    readList(r, shardBytesMin, r.shard),
+	}
 }
 
 // CanResign reports whether a replica other than a broker's own could lead now.
@@ -101,6 +120,7 @@ func (c ResignReplicas) resign(d *draft) Outcome {
 	if !d.image.CanResign(&d.Partition, c.Broker.NodeID) { //rule: last replica cannot resign; off: false
 		return Outcome{ErrNoEligibleLeader, "no other replica can lead"}
 	}
+
 	d.disqualify(c.Broker.NodeID)
 	d.newEpoch = true //rule: new epoch after a resignation
 	return Outcome{}

@@ -22,7 +22,10 @@ func (c SetMaintenance) AppendCommand(dst []byte) []byte {
 }
 
 func parseSetMaintenance(r *reader) SetMaintenance {
-	return SetMaintenance{NodeID: r.Int32(), On: r.Bool()}
+	return SetMaintenance{
+		NodeID: r.Int32(),
+		On:     r.Bool(),
+	}
 }
 
 func (c SetMaintenance) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }

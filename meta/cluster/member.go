@@ -19,11 +19,17 @@ type Traits struct {
 }
 
 func appendTraits(dst []byte, t Traits) []byte {
-	return fields.AppendBool(fields.AppendBool(binary.AppendVarint(dst, int64(t.MinISR)), t.Cordoned), t.Fsyncs)
+	dst = binary.AppendVarint(dst, int64(t.MinISR))
+	dst = fields.AppendBool(dst, t.Cordoned)
+	return fields.AppendBool(dst, t.Fsyncs)
 }
 
 func (r *reader) traits() Traits {
-	return Traits{MinISR: r.Int32(), Cordoned: r.Bool(), Fsyncs: r.Bool()}
+	return Traits{
+		MinISR:   r.Int32(),
+		Cordoned: r.Bool(),
+		Fsyncs:   r.Bool(),
+	}
 }
 
 // MinISR returns a topic's min.insync.replicas. Leaders and elections must agree on it, so if the brokers' own defaults differ,
@@ -35,6 +41,7 @@ func (i *Image) MinISR(t *Topic) int {
 			return max(n, 1)
 		}
 	}
+
 	n := int32(1)
 	for _, b := range i.brokers {
 		n = max(n, b.MinISR)
@@ -45,10 +52,17 @@ func (i *Image) MinISR(t *Topic) int {
 // AlwaysFsynced reports whether a topic is known to have had flush.messages=1 throughout a broker's session. The current value
 // alone proves nothing, since it may have been set after a power failure.
 func (i *Image) AlwaysFsynced(t *Topic, b *Broker) bool {
+	// In a cluster, broker epochs and config versions are both versions of the image, so they tell which came first.
+	registered := uint64(b.Epoch)
 	if text, ok := t.Configs["flush.messages"]; ok {
-		return strings.TrimSpace(text) == "1" && t.ConfigVersion < uint64(b.Epoch)
+		return strings.TrimSpace(text) == "1" && t.ConfigVersion < registered
 	}
-	return b.Fsyncs && max(t.ConfigVersion, i.BrokerConfigs(AllBrokers).Version, i.BrokerConfigs(b.NodeID).Version) < uint64(b.Epoch)
+
+	if !b.Fsyncs {
+		return false
+	}
+	lastConfigChange := max(t.ConfigVersion, i.BrokerConfigs(AllBrokers).Version, i.BrokerConfigs(b.NodeID).Version)
+	return lastConfigChange < registered
 }
 
 // RegisterMember is RegisterBroker for a cluster member. It also decides which partitions the restarted broker may still lead.
@@ -69,68 +83,111 @@ type RegisterMember struct {
 
 // AppendCommand implements Command.
 func (c RegisterMember) AppendCommand(dst []byte) []byte {
-	dst = appendTraits(c.appendFields(append(dst, kindRegisterMember, commandVersion)), c.Traits)
-	dst = binary.AppendVarint(append(dst, byte(c.LevelMax)), c.PreviousEpoch)
-	return fields.AppendBool(appendList(fields.AppendBool(dst, c.Intact), c.Except, appendShard), c.Blank)
+	dst = append(dst, kindRegisterMember, commandVersion)
+	dst = c.appendFields(dst)
+	dst = appendTraits(dst, c.Traits)
+	dst = append(dst, byte(c.LevelMax))
+	dst = binary.AppendVarint(dst, c.PreviousEpoch)
+	dst = fields.AppendBool(dst, c.Intact)
+	dst = appendList(dst, c.Except, appendShard)
+	return fields.AppendBool(dst, c.Blank)
 }
 
 func parseRegisterMember(r *reader) RegisterMember {
-	return RegisterMember{RegisterBroker: parseRegisterBroker(r), Traits: r.traits(), LevelMax: Level(r.Byte()),
-		PreviousEpoch: r.Varint(), Intact: r.Bool(), Except: readList(r, shardBytesMin, r.shard), Blank: r.Bool()}
+	return RegisterMember{
+		RegisterBroker: parseRegisterBroker(r),
+		Traits:         r.traits(),
+		LevelMax:       Level(r.Byte()),
+		PreviousEpoch:  r.Varint(),
+		Intact:         r.Bool(),
+		Except:         readList(r, shardBytesMin, r.shard),
+		Blank:          r.Bool(),
+	}
 }
 
 func (c RegisterMember) apply(t *transaction) []byte { return c.run(t).append(nil) }
 
 func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	previous := t.next.Broker(c.NodeID)
-	switch {
-	case previous != nil && previous.Incarnation == c.Incarnation: // a retry
-		return RegisterBrokerResult{Epoch: previous.Epoch}
-	case previous != nil &&
-		previous.Epoch != c.PreviousEpoch: //rule: late registration; off: false
-		message := fmt.Sprintf("another process registered as broker %d meanwhile", c.NodeID)
-		return RegisterBrokerResult{Outcome: Outcome{ErrStaleBroker, message}}
-	case c.LevelMax < max(t.next.Level, LevelCluster):
+	if previous != nil {
+		if previous.Incarnation == c.Incarnation { // The process retries a registration that has succeeded.
+			return RegisterBrokerResult{Epoch: previous.Epoch}
+		}
+		if previous.Epoch != c.PreviousEpoch { //rule: late registration; off: false
+			message := fmt.Sprintf("another process registered as broker %d meanwhile", c.NodeID)
+			return RegisterBrokerResult{Outcome: Outcome{ErrStaleBroker, message}}
+		}
+	}
+	if c.LevelMax < max(t.next.Level, LevelCluster) {
 		return RegisterBrokerResult{Outcome: Outcome{ErrUnsupportedLevel, fmt.Sprintf(
 			"the cluster is at feature level %d and this program supports up to %d: install the release that the other nodes run",
 			t.next.Level, c.LevelMax)}}
 	}
+
 	b, outcome := c.register(t)
 	if outcome.Failed() {
 		return RegisterBrokerResult{Outcome: outcome}
 	}
-	t.next.Level, t.next.clustered = max(t.next.Level, LevelCluster), true
-	if t.before.ClusterID == "" {
+
+	t.next.clustered = true
+	t.next.Level = max(t.next.Level, LevelCluster)
+	if t.before.ClusterID == "" { // A new cluster has no earlier release to go back to.
 		t.next.Level = c.LevelMax
 	}
-	b.Traits, b.LevelMax = c.Traits, c.LevelMax
-	if previous != nil { // Keep these until the new run has opened its listeners.
-		b.Declared, b.Enforces, b.Waived = previous.Declared, previous.Enforces, previous.Waived
-	}
-	if previous != nil {
-		b.Maintenance = previous.Maintenance
-		b.Unfilled = previous.Unfilled
-	} else {
+
+	b.Traits = c.Traits
+	b.LevelMax = c.LevelMax
+	if previous == nil {
+		b.Fenced = true
 		b.Unfilled = t.next.Level >= LevelHealing && t.next.partitionCount > 0
+	} else {
+		b.inherit(previous)
 	}
+
+	c.reviewEligibility(t)
+	t.settleAll()
+	return RegisterBrokerResult{Epoch: b.Epoch}
+}
+
+// inherit copies the state that survives a restart from a broker's previous registration.
+func (b *Broker) inherit(previous *Broker) {
 	// An intact broker that returns before it was fenced stays in its ISRs, because after a restart of the whole cluster the
 	// other brokers may not return.
-	b.Fenced = previous == nil || previous.Fenced
+	b.Fenced = previous.Fenced
+	b.Maintenance = previous.Maintenance
+	b.Unfilled = previous.Unfilled
+
+	// The declared protections stand until the new run has opened its listeners and declares its own.
+	b.Declared = previous.Declared
+	b.Enforces = previous.Enforces
+	b.Waived = previous.Waived
+}
+
+// reviewEligibility disqualifies the restarted broker's replicas that are not intact, and begins a new leader epoch wherever it led.
+func (c RegisterMember) reviewEligibility(t *transaction) {
 	except := make(map[model.ShardID]bool, len(c.Except))
 	for _, id := range c.Except {
 		except[id] = true
 	}
-	t.editAll(func(p *Partition) bool { return p.Eligible(c.NodeID) || slices.Contains(p.LastKnownELR(), c.NodeID) }, func(d *draft) {
+
+	isOrWasEligible := func(p *Partition) bool { return p.Eligible(c.NodeID) || slices.Contains(p.LastKnownELR(), c.NodeID) }
+	t.editAll(isOrWasEligible, func(d *draft) {
 		d.newEpoch = d.Leader == c.NodeID //rule: a restart begins a new leader epoch; off: false
-		if c.Intact == except[d.id] {
+
+		intact := c.Intact
+		if except[d.id] {
+			intact = !intact
+		}
+		if !intact {
+			// A replica that may have lost acknowledged records must not lead.
 			d.disqualify(c.NodeID) //rule: a replica that lost data is not eligible
 		}
+
 		if c.Blank {
+			// Without its log, the replica's return must not allow a clean election.
 			d.transition.lastKnown = without(d.transition.lastKnown, c.NodeID)
 		}
 	})
-	t.settleAll()
-	return RegisterBrokerResult{Epoch: b.Epoch}
 }
 
 // UpdateBroker replaces a broker's traits.
@@ -141,10 +198,17 @@ type UpdateBroker struct {
 
 // AppendCommand implements Command.
 func (c UpdateBroker) AppendCommand(dst []byte) []byte {
-	return appendTraits(appendSession(append(dst, kindUpdateBroker, commandVersion), c.Broker), c.Traits)
+	dst = append(dst, kindUpdateBroker, commandVersion)
+	dst = appendSession(dst, c.Broker)
+	return appendTraits(dst, c.Traits)
 }
 
-func parseUpdateBroker(r *reader) UpdateBroker { return UpdateBroker{r.session(), r.traits()} }
+func parseUpdateBroker(r *reader) UpdateBroker {
+	return UpdateBroker{
+		Broker: r.session(),
+		Traits: r.traits(),
+	}
+}
 
 func (c UpdateBroker) apply(t *transaction) []byte {
 	outcome := t.editBroker(c.Broker, func(b *Broker) { b.Traits = c.Traits })
@@ -159,10 +223,11 @@ type UnregisterBroker struct {
 
 // AppendCommand implements Command.
 func (c UnregisterBroker) AppendCommand(dst []byte) []byte {
-	return binary.AppendVarint(append(dst, kindUnregisterBroker, commandVersion), int64(c.NodeID))
+	dst = append(dst, kindUnregisterBroker, commandVersion)
+	return binary.AppendVarint(dst, int64(c.NodeID))
 }
 
-func parseUnregisterBroker(r *reader) UnregisterBroker { return UnregisterBroker{r.Int32()} }
+func parseUnregisterBroker(r *reader) UnregisterBroker { return UnregisterBroker{NodeID: r.Int32()} }
 
 func (c UnregisterBroker) apply(t *transaction) []byte {
 	return appendOutcomes(nil, []Outcome{c.run(t)})
@@ -175,6 +240,8 @@ func (c UnregisterBroker) run(t *transaction) Outcome {
 	case !b.Fenced:
 		return Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d is running: stop it first", c.NodeID)}
 	}
+
+	// The broker may have the only complete log of an offline partition.
 	for topic := range t.before.Topics {
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
@@ -184,11 +251,14 @@ func (c UnregisterBroker) run(t *transaction) Outcome {
 			}
 		}
 	}
+
 	t.next.brokers = slices.DeleteFunc(slices.Clone(t.next.brokers), func(b *Broker) bool { return b.NodeID == c.NodeID })
 	t.delta.Brokers = true
 	t.settleProtection()
+
 	t.editAll(func(p *Partition) bool { return p.transition != nil }, func(d *draft) {
-		d.transition.elr, d.transition.lastKnown = without(d.ELR(), c.NodeID), without(d.LastKnownELR(), c.NodeID)
+		d.transition.elr = without(d.ELR(), c.NodeID)
+		d.transition.lastKnown = without(d.LastKnownELR(), c.NodeID)
 	})
 	return Outcome{}
 }

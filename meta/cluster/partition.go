@@ -23,15 +23,19 @@ type Partition struct {
 
 // transition is the state that a partition has only during a failure, a reassignment or a preferred leader election.
 type transition struct {
-	elr, lastKnown []int32
-	from, to       []int32 // the replicas before and after a reassignment
-	rate           int64   // see MoveRate
-	automatic      bool    // see Automatic
-	prefer         bool    // leadership is to move to the first replica
+	elr       []int32 // see ELR
+	lastKnown []int32 // see LastKnownELR
+	from, to  []int32 // the replicas before and after a reassignment
+	rate      int64   // see MoveRate
+	automatic bool    // see Automatic
+	prefer    bool    // leadership is to move to the first replica
 }
 
-func (t *transition) empty() bool { return len(t.elr)+len(t.lastKnown)+len(t.to) == 0 && !t.prefer }
+func (t *transition) empty() bool {
+	return len(t.elr) == 0 && len(t.lastKnown) == 0 && len(t.to) == 0 && !t.prefer
+}
 
+// pending returns a copy of the partition's transition, which is the zero value in the steady state.
 func (p *Partition) pending() transition {
 	if p.transition == nil {
 		return transition{}
@@ -138,6 +142,7 @@ func within(list, ids []int32) []int32 {
 	return filter(list, func(id int32) bool { return slices.Contains(ids, id) })
 }
 
+// union returns a, followed by the members of b that a lacks. It never writes to the array of a, which images may share.
 func union(a, b []int32) []int32 { return append(slices.Clip(a), without(b, a...)...) }
 
 // filter returns the elements for which keep is true. If that is all of them, it returns list itself.
@@ -145,6 +150,7 @@ func filter(list []int32, keep func(int32) bool) (kept []int32) {
 	if !slices.ContainsFunc(list, func(id int32) bool { return !keep(id) }) {
 		return list
 	}
+
 	for _, id := range list {
 		if keep(id) {
 			kept = append(kept, id)

@@ -22,7 +22,8 @@ func (i *Image) CheckCaughtUp(id int32) error {
 // that all its other replicas are in sync.
 func (i *Image) CheckStop(id int32, staying []int32) error {
 	count, first := i.partitionsWhere(func(p *Partition, minISR int) bool {
-		return slices.Contains(p.ISR, id) && len(within(p.ISR, staying)) < min(minISR, p.ReplicationFactor()-1)
+		needed := min(minISR, p.ReplicationFactor()-1)
+		return slices.Contains(p.ISR, id) && len(within(p.ISR, staying)) < needed
 	})
 	if count > 0 {
 		return fmt.Errorf("%d of its partitions would have too few replicas in sync, such as %s", count, first)
@@ -38,7 +39,8 @@ func (i *Image) partitionsWhere(match func(p *Partition, minISR int) bool) (coun
 			if !match(&t.Partitions[index], minISR) {
 				continue
 			}
-			if count++; count == 1 {
+			count++
+			if count == 1 {
 				first = fmt.Sprintf("%s-%d", t.Name, index)
 			}
 		}

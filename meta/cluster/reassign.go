@@ -10,6 +10,13 @@ import (
 	"millrace/internal/fields"
 )
 
+// The invariants of a reassignment:
+//
+//   - While it runs, Replicas only grows: it lists the target first, and then every replica that is to be removed.
+//   - No replica is removed before all added ones are in sync, so a move never lowers the redundancy on its way.
+//   - The leader is not removed before it has handed over, because only it can ensure that no acks=1 record is lost.
+//   - A cancellation is a reassignment back to the original replicas, and obeys these rules too.
+
 // Reassignment gives a partition new replicas. If Replicas is empty, it cancels the reassignment in progress.
 type Reassignment struct {
 	ID       model.ShardID
@@ -33,25 +40,36 @@ func (c ReassignPartitions) AppendCommand(dst []byte) []byte {
 	if c.Rate == 0 {
 		dst = append(dst, kindReassignPartitions, commandVersion)
 	} else {
-		dst = binary.AppendVarint(append(dst, kindReassignThrottled, commandVersion), c.Rate)
+		dst = append(dst, kindReassignThrottled, commandVersion)
+		dst = binary.AppendVarint(dst, c.Rate)
 	}
 	dst = appendList(dst, c.Reassignments, func(dst []byte, r Reassignment) []byte {
-		return appendInts(appendShard(dst, r.ID), r.Replicas)
+		dst = appendShard(dst, r.ID)
+		return appendInts(dst, r.Replicas)
 	})
 	dst = fields.AppendBool(dst, c.KeepFactor)
-	if c.Planned {
+	if c.Planned { // Below LevelHealing, the command must end without this byte.
 		dst = fields.AppendBool(dst, true)
 	}
 	return dst
 }
 
 func parseReassignPartitions(r *reader) ReassignPartitions {
-	list := readList(r, shardBytesMin, func() Reassignment { return Reassignment{r.shard(), r.ints()} })
-	c := ReassignPartitions{Reassignments: list, KeepFactor: r.Bool()}
+	c := ReassignPartitions{
+		Reassignments: readList(r, shardBytesMin, r.reassignment),
+		KeepFactor:    r.Bool(),
+	}
 	if len(r.Rest()) > 0 {
 		c.Planned = r.Bool()
 	}
 	return c
+}
+
+func (r *reader) reassignment() Reassignment {
+	return Reassignment{
+		ID:       r.shard(),
+		Replicas: r.ints(),
+	}
 }
 
 func parseReassignThrottled(r *reader) ReassignPartitions {
@@ -84,10 +102,12 @@ func (c ReassignPartitions) apply(t *transaction) []byte {
 	})
 }
 
+// reassign starts a reassignment to the given replicas, or redirects the one in progress. An empty list cancels it.
 func (d *draft) reassign(to []int32, keepFactor bool, rate int64) Outcome {
 	if o := d.image.checkReplicas(to, d.Replicas); o.Failed() {
 		return o
 	}
+
 	switch {
 	case len(to) == 0 && !d.Reassigning():
 		return Outcome{ErrNoReassignment, "no reassignment of the partition is in progress"}
@@ -99,7 +119,9 @@ func (d *draft) reassign(to []int32, keepFactor bool, rate int64) Outcome {
 	case !d.Reassigning():
 		d.transition.from = d.Replicas
 	}
-	d.transition.to, d.Replicas = to, union(to, d.Replicas)
+
+	d.transition.to = to
+	d.Replicas = union(to, d.Replicas)
 	if d.image.Level >= LevelMoveRate { // A snapshot below that level would lose the rate.
 		d.transition.rate = cmp.Or(rate, d.transition.rate)
 	}
@@ -108,32 +130,57 @@ func (d *draft) reassign(to []int32, keepFactor bool, rate int64) Outcome {
 
 // targetReady reports whether the added replicas are in sync and enough in-sync replicas remain without the removed ones.
 func (p *Partition) targetReady(minISR int) bool {
-	if !p.Reassigning() ||
-		len(without(p.Adding(), p.ISR...)) > 0 { //rule: reassignment waits for new replicas; off: false
+	if !p.Reassigning() {
 		return false
 	}
-	// An offline partition keeps its original replicas. If none is eligible it keeps all, since any log may be the longest.
-	needed := func(id int32) bool {
-		return p.Eligible(id) || //rule: reassignment keeps eligible replicas; off: false
-			len(p.ISR) == 0 &&
-				(len(p.ELR()) == 0 || //rule: reassignment keeps logs to compare; off: false
-					!p.Incoming(id))
+	copying := without(p.Adding(), p.ISR...)
+	if len(copying) > 0 { //rule: reassignment waits for new replicas; off: false
+		return false
 	}
-	return !slices.ContainsFunc(p.Removing(), needed) || len(within(p.ISR, p.Target())) >= min(minISR, len(p.Target()))
+
+	if !slices.ContainsFunc(p.Removing(), p.reliesOn) {
+		return true
+	}
+	inSyncAfterwards := len(within(p.ISR, p.Target()))
+	return inSyncAfterwards >= min(minISR, len(p.Target()))
 }
 
+// reliesOn reports whether removing a replica could cost the partition a copy of its committed records.
+func (p *Partition) reliesOn(id int32) bool {
+	if p.Eligible(id) { //rule: reassignment keeps eligible replicas; off: false
+		return true
+	}
+	if len(p.ISR) > 0 {
+		return false
+	}
+
+	// An offline partition keeps its original replicas. If none is eligible it keeps all, since any log may be the longest.
+	noneEligible := len(p.ELR()) == 0 //rule: reassignment keeps logs to compare; off: false
+	return noneEligible || !p.Incoming(id)
+}
+
+// finishReassignment drops the replicas outside the target, if the target is ready and the leader is not among them.
 func (d *draft) finishReassignment() {
-	removing := d.Removing()
-	if !d.targetReady(d.minISR) ||
-		slices.Contains(removing, d.Leader) { //rule: reassignment waits for the handover; off: false
+	if !d.targetReady(d.minISR) {
 		return
 	}
+	removing := d.Removing()
+	if slices.Contains(removing, d.Leader) { //rule: reassignment waits for the handover; off: false
+		return
+	}
+
 	t := d.transition
-	d.Replicas, d.ISR = t.to, within(d.ISR, t.to)
-	t.elr, t.lastKnown = within(t.elr, t.to), within(t.lastKnown, t.to)
+	d.Replicas = t.to
+	d.ISR = within(d.ISR, t.to)
+	t.elr = within(t.elr, t.to)
+	t.lastKnown = within(t.lastKnown, t.to)
+
 	t.from, t.to = nil, nil
 	t.rate = 0
 	t.automatic = false
-	d.newEpoch = d.newEpoch ||
-		len(removing) > 0 //rule: new epoch after a removal; off: false
+
+	// A removed replica deletes its log. If it is added again, what it acknowledged before must not count.
+	if len(removing) > 0 { //rule: new epoch after a removal; off: false
+		d.newEpoch = true
+	}
 }

@@ -13,19 +13,24 @@ func (m *Machine) Recover(survivor int32) {
 	t := newTransaction(m.Image())
 	t.next.Version += recoveryIDs
 	t.next.nextProducerID += recoveryIDs
+
 	for _, b := range t.before.brokers {
 		t.editBroker(b.Session(), func(b *Broker) {
-			b.Incarnation = [16]byte{}
+			b.Incarnation = [16]byte{} // See KnowsReplicasOf.
 			if b.NodeID != survivor {
-				b.Epoch, b.Fenced, b.Stopped = int64(t.next.Version), true, true
+				b.Epoch = int64(t.next.Version)
+				b.Fenced = true
+				b.Stopped = true
 			}
 		})
 	}
+
 	t.editAll(func(*Partition) bool { return true }, func(d *draft) {
 		d.LeaderEpoch += recoveryEpochs
 		d.PartitionEpoch += recoveryEpochs
 		d.setISR(within(d.ISR, []int32{survivor}))
 	})
+
 	t.markTiersBehind()
 	m.publish(t.commit())
 }
@@ -41,16 +46,25 @@ func (i *Image) KnowsReplicasOf(nodeID int32) bool {
 // replica of all partitions and has yet to register.
 func (m *Machine) Rehome(nodeID int32, claim StoreClaim) {
 	t := newTransaction(m.Image())
-	t.next.brokers, t.next.clustered, t.next.Enforced, t.next.Store = nil, false, 0, claim
+	t.next.brokers = nil
+	t.next.clustered = false
+	t.next.Enforced = 0
+	t.next.Store = claim
+
 	only := []int32{nodeID}
 	for topic := range t.before.Topics {
 		partitions := t.own(topic).Partitions
 		for i, p := range partitions {
 			partitions[i] = Partition{
-				Leader: nodeID, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Replicas: only, ISR: only,
+				Leader:         nodeID,
+				LeaderEpoch:    p.LeaderEpoch,
+				PartitionEpoch: p.PartitionEpoch,
+				Replicas:       only,
+				ISR:            only,
 			}
 		}
 	}
+
 	if claim.Drill && t.next.Mirror.Active() {
 		t.haltMirror()
 	}
