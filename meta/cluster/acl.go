@@ -33,15 +33,18 @@ func (c *Client) AlterACLs(ctx context.Context, command AlterACLs) ([]Outcome, e
 }
 
 func (c AlterACLs) apply(t *transaction) []byte {
-	rest, changed := t.next.acls, map[acl.Rule]bool{}
+	changed := map[acl.Rule]bool{}
 	result := each(c.Rules, func(rule acl.Rule) Outcome {
 		if err := errors.Join(t.next.Require(LevelSecurity, "managing ACLs"), rule.Check()); err != nil {
 			return Outcome{ErrInvalidRequest, err.Error()}
 		}
-		if _, found := slices.BinarySearchFunc(rest, rule, acl.Compare); found != c.Remove || changed[rule] {
+
+		exists := hasRule(t.next.acls, rule)
+		wanted := !c.Remove
+		if exists == wanted || changed[rule] {
 			return Outcome{}
 		}
-		if !c.Remove && len(rest)+len(changed) >= ACLsMax {
+		if wanted && len(t.next.acls)+len(changed) >= ACLsMax {
 			return Outcome{ErrInvalidRequest,
 				fmt.Sprintf("there are %d ACLs, which is the limit: replace some with prefixed ones", ACLsMax)}
 		}
@@ -51,46 +54,75 @@ func (c AlterACLs) apply(t *transaction) []byte {
 	if len(changed) == 0 {
 		return result
 	}
+
+	// Earlier images share the sorted rules, so the changes are merged into a new slice.
+	rest := t.next.acls
 	merged := make([]acl.Rule, 0, len(rest)+len(changed))
 	for _, rule := range slices.SortedFunc(maps.Keys(changed), acl.Compare) {
 		at, _ := slices.BinarySearchFunc(rest, rule, acl.Compare)
-		merged, rest = append(merged, rest[:at]...), rest[at:]
+		merged = append(merged, rest[:at]...)
+		rest = rest[at:]
 		if c.Remove {
 			rest = rest[1:]
 		} else {
 			merged = append(merged, rule)
 		}
 	}
-	t.next.acls, t.delta.ACLs = append(merged, rest...), true
+
+	t.next.acls = append(merged, rest...)
+	t.delta.ACLs = true
 	return result
+}
+
+func hasRule(sorted []acl.Rule, rule acl.Rule) bool {
+	_, found := slices.BinarySearchFunc(sorted, rule, acl.Compare)
+	return found
 }
 
 // AppendCommand implements Command.
 func (c AlterACLs) AppendCommand(dst []byte) []byte {
-	return appendList(fields.AppendBool(append(dst, kindAlterACLs, commandVersion), c.Remove), c.Rules, appendRule)
+	dst = append(dst, kindAlterACLs, commandVersion)
+	dst = fields.AppendBool(dst, c.Remove)
+	return appendList(dst, c.Rules, appendRule)
 }
 
-func parseAlterACLs(r *reader) AlterACLs { return AlterACLs{r.Bool(), r.rules()} }
+func parseAlterACLs(r *reader) AlterACLs {
+	return AlterACLs{
+		Remove: r.Bool(),
+		Rules:  r.rules(),
+	}
+}
 
 func appendRule(dst []byte, r acl.Rule) []byte {
-	dst = fields.AppendText(fields.AppendText(fields.AppendText(dst, r.Principal), r.Host), r.Name)
-	return append(dst, byte(r.Resource), byte(r.Pattern), byte(r.Operation), byte(r.Permission))
+	dst = fields.AppendText(dst, r.Principal)
+	dst = fields.AppendText(dst, r.Host)
+	dst = fields.AppendText(dst, r.Name)
+	dst = append(dst, byte(r.Resource))
+	dst = append(dst, byte(r.Pattern))
+	dst = append(dst, byte(r.Operation))
+	return append(dst, byte(r.Permission))
 }
 
 func (r *reader) rules() []acl.Rule {
 	return readList(r, 7, func() acl.Rule {
 		return acl.Rule{
-			Principal: r.Text(), Host: r.Text(), Name: r.Text(),
-			Resource: acl.Resource(r.Byte()), Pattern: acl.Pattern(r.Byte()),
-			Operation: acl.Operation(r.Byte()), Permission: acl.Permission(r.Byte()),
+			Principal:  r.Text(),
+			Host:       r.Text(),
+			Name:       r.Text(),
+			Resource:   acl.Resource(r.Byte()),
+			Pattern:    acl.Pattern(r.Byte()),
+			Operation:  acl.Operation(r.Byte()),
+			Permission: acl.Permission(r.Byte()),
 		}
 	})
 }
 
+// acls reads the rules of a snapshot. It checks their order, because look-ups are binary searches.
 func (r *reader) acls(i *Image) {
 	i.acls = r.rules()
 	for n, rule := range i.acls {
-		if rule.Check() != nil || n > 0 && acl.Compare(i.acls[n-1], rule) >= 0 {
+		outOfOrder := n > 0 && acl.Compare(i.acls[n-1], rule) >= 0
+		if rule.Check() != nil || outOfOrder {
 			r.Fail(fmt.Errorf("ACL %d is invalid or out of order", n))
 			return
 		}

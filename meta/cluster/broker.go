@@ -23,7 +23,11 @@ func appendEndpoints(dst []byte, list []Endpoint) []byte {
 func (r *reader) endpoints() []Endpoint {
 	var list []Endpoint
 	for range r.Count(3) {
-		list = append(list, Endpoint{Listener: r.Text(), Host: r.Text(), Port: r.Int32()})
+		list = append(list, Endpoint{
+			Listener: r.Text(),
+			Host:     r.Text(),
+			Port:     r.Int32(),
+		})
 	}
 	return list
 }
@@ -56,6 +60,8 @@ func (c RegisterBroker) apply(t *transaction) []byte {
 	return RegisterBrokerResult{Epoch: b.Epoch}.append(nil)
 }
 
+// register replaces a broker's registration; the first one also sets the cluster ID. The caller may still modify the returned
+// broker, which is not published before the transaction commits.
 func (c RegisterBroker) register(t *transaction) (*Broker, Outcome) {
 	if t.next.ClusterID != "" && t.next.ClusterID != c.ClusterID {
 		return nil, Outcome{ErrClusterMismatch,
@@ -64,10 +70,15 @@ func (c RegisterBroker) register(t *transaction) (*Broker, Outcome) {
 	if c.NodeID < 0 || c.ClusterID == "" {
 		return nil, Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d of cluster %q: both must be set", c.NodeID, c.ClusterID)}
 	}
+
 	t.next.ClusterID = c.ClusterID
 	b := &Broker{
-		NodeID: c.NodeID, Rack: c.Rack, Incarnation: c.Incarnation,
-		Epoch: int64(t.next.Version), Endpoints: c.Endpoints, Registered: c.Time,
+		NodeID:      c.NodeID,
+		Rack:        c.Rack,
+		Incarnation: c.Incarnation,
+		Epoch:       int64(t.next.Version),
+		Endpoints:   c.Endpoints,
+		Registered:  c.Time,
 	}
 	t.putBroker(b)
 	return b, Outcome{}
@@ -90,6 +101,7 @@ func (c RaiseLeaderEpochs) apply(t *transaction) []byte {
 		if !slices.ContainsFunc(topic.Partitions, leads) {
 			return true
 		}
+
 		changed := *topic
 		changed.Partitions = slices.Clone(topic.Partitions)
 		for i := range changed.Partitions {

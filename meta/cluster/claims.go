@@ -11,10 +11,13 @@ func (t *transaction) checkClaims(topic string, configs map[string]string) Outco
 	if _, set := configs[config.MQTTTopics]; !set {
 		return Outcome{}
 	}
+
 	claimed := map[string]bool{}
 	for filter := range config.MQTTClaims(configs) {
 		claimed[filter] = true
 	}
+
+	// Unlike Image.Topics, the transaction's tree includes what earlier items of this command have changed.
 	topics := txnOf(t.ordered).Root().Iterator()
 	for _, other, ok := topics.Next(); ok; _, other, ok = topics.Next() {
 		for filter := range config.MQTTClaims(other.Configs) {

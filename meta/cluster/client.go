@@ -115,6 +115,7 @@ func (i *Image) Check(command Command) ([]Outcome, error) {
 	return parseOutcomes(command.apply(newTransaction(i)))
 }
 
+// outcomes proposes a command whose result is a list of outcomes.
 func (c *Client) outcomes(ctx context.Context, command Command) ([]Outcome, error) {
 	b, err := c.propose(ctx, command)
 	if err != nil {
@@ -123,6 +124,7 @@ func (c *Client) outcomes(ctx context.Context, command Command) ([]Outcome, erro
 	return parseOutcomes(b)
 }
 
+// number proposes a command whose result is one outcome and a number.
 func (c *Client) number(ctx context.Context, command Command) (Outcome, int64, error) {
 	b, err := c.propose(ctx, command)
 	if err != nil {

@@ -41,7 +41,8 @@ func appendOutcome(dst []byte, o Outcome) []byte {
 	return fields.AppendText(dst, o.Message)
 }
 
-// reader reads what the append functions wrote.
+// reader reads what the append functions wrote. Go evaluates the calls in a struct literal from top to bottom, so a literal that
+// is filled from a reader must list its fields in the order of the format.
 type reader struct{ fields.Reader }
 
 func (r *reader) ints() []int32 {
@@ -58,13 +59,15 @@ func (r *reader) ints() []int32 {
 
 // intsLike reads a list. If it equals likely, it returns likely itself, so that the two share memory.
 func (r *reader) intsLike(likely []int32) []int32 {
-	if encoded := appendInts(make([]byte, 0, 32), likely); bytes.HasPrefix(r.Rest(), encoded) {
+	encoded := appendInts(make([]byte, 0, 32), likely)
+	if bytes.HasPrefix(r.Rest(), encoded) {
 		r.Take(len(encoded))
 		return likely
 	}
 	return r.ints()
 }
 
+// strings reads what appendMap wrote. An empty map is read as nil.
 func (r *reader) strings() map[string]string {
 	n := r.Count(2)
 	if n == 0 {
@@ -96,6 +99,7 @@ func appendList[T any](dst []byte, list []T, appendOne func([]byte, T) []byte) [
 	return dst
 }
 
+// readList reads what appendList wrote. elementBytes is a lower bound of an element's encoded size, by which a corrupt count is refused.
 func readList[T any](r *reader, elementBytes int, readOne func() T) (list []T) {
 	for range r.Count(elementBytes) {
 		list = append(list, readOne())
@@ -106,7 +110,13 @@ func readList[T any](r *reader, elementBytes int, readOne func() T) (list []T) {
 const shardBytesMin = len(model.TopicID{}) + 1
 
 func appendShard(dst []byte, id model.ShardID) []byte {
-	return binary.AppendVarint(append(dst, id.Topic[:]...), int64(id.Partition))
+	dst = append(dst, id.Topic[:]...)
+	return binary.AppendVarint(dst, int64(id.Partition))
 }
 
-func (r *reader) shard() model.ShardID { return model.ShardID{Topic: r.ID(), Partition: r.Int32()} }
+func (r *reader) shard() model.ShardID {
+	return model.ShardID{
+		Topic:     r.ID(),
+		Partition: r.Int32(),
+	}
+}

@@ -21,6 +21,8 @@ func (c AlterConfigs) apply(t *transaction) []byte {
 			outcomes[i] = Outcome{ErrInvalidRequest, fmt.Sprintf("resource kind %d is unknown", r.Kind)}
 		}
 	}
+
+	// A lower min.insync.replicas may let a high watermark advance, which ends the partition's ELR.
 	t.settleAll() //rule: ELR follows min.insync
 	return appendOutcomes(nil, outcomes)
 }
@@ -43,12 +45,14 @@ func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	case maps.Equal(topic.Configs, r.Configs):
 		return Outcome{}
 	}
+
 	if o := cmp.Or(topic.CheckMirrorConfigs(r.Configs), t.checkClaims(r.Name, r.Configs)); o.Failed() {
 		return o
 	}
 	if o := t.alterTiering(topic, r.Configs); o.Failed() {
 		return o
 	}
+
 	changed := *topic
 	changed.Configs = r.Configs
 	changed.ConfigVersion = t.versionAfter(topic.ConfigVersion)
@@ -67,6 +71,7 @@ func (t *transaction) alterBroker(r *ResourceConfigs) Outcome {
 	case maps.Equal(current.Configs, r.Configs):
 		return Outcome{}
 	}
+
 	// Keep the resource even if it is now empty, since its version must not start over.
 	all := maps.Clone(t.next.brokerConfigs)
 	if all == nil {
@@ -93,6 +98,7 @@ func (t *transaction) alterGroup(r *ResourceConfigs) Outcome {
 	case current.Version == 0 && len(t.next.groupConfigs) >= groupConfigsMax:
 		return Outcome{ErrInvalidRequest, fmt.Sprintf("%d groups have configs, which is the limit", groupConfigsMax)}
 	}
+
 	all := maps.Clone(t.next.groupConfigs)
 	if all == nil {
 		all = map[string]*ConfigResource{}

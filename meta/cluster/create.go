@@ -26,6 +26,7 @@ func (c CreateTopics) run(t *transaction) []CreateTopicResult {
 		total += max(int64(c.Topics[i].Partitions), int64(len(c.Topics[i].Assignments)), 0)
 		names[c.Topics[i].Name]++
 	}
+
 	for i := range c.Topics {
 		topic := &c.Topics[i]
 		switch {
@@ -46,12 +47,13 @@ func (t *transaction) createTopic(n *NewTopic, c CreateTopics) CreateTopicResult
 		return CreateTopicResult{Outcome: o}
 	}
 	partitions, o := t.newPartitions(n)
-	if !o.Failed() {
-		o = t.checkClaims(n.Name, n.Configs)
-	}
 	if o.Failed() {
 		return CreateTopicResult{Outcome: o}
 	}
+	if o := t.checkClaims(n.Name, n.Configs); o.Failed() {
+		return CreateTopicResult{Outcome: o}
+	}
+
 	topic := &Topic{ID: n.ID, Name: n.Name, Created: c.Time, Partitions: partitions, Configs: n.Configs}
 	if t.dry {
 		t.next.partitionCount += len(partitions)
@@ -76,6 +78,7 @@ func (t *transaction) checkNewName(n *NewTopic) Outcome {
 				n.Name, strings.Join(names, ", "))}
 		}
 	}
+
 	if n.ID.IsZero() {
 		return Outcome{ErrInvalidRequest, fmt.Sprintf("topic %q has no id", n.Name)}
 	}
@@ -85,6 +88,7 @@ func (t *transaction) checkNewName(n *NewTopic) Outcome {
 	return Outcome{}
 }
 
+// newPartitions returns the partitions of a new topic, as assigned in the request or else placed automatically.
 func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 	if n.Assignments != nil {
 		switch {
@@ -95,6 +99,7 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 		}
 		return t.assigned(n.Assignments, 0, n.Planned)
 	}
+
 	switch {
 	case n.Partitions <= 0:
 		return nil, Outcome{ErrInvalidPartitions, fmt.Sprintf("number of partitions must be larger than 0, not %d", n.Partitions)}
@@ -105,7 +110,8 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 	return t.placed(&Topic{ID: n.ID, Configs: n.Configs}, int(n.Partitions), int(n.ReplicationFactor))
 }
 
-func (t *transaction) checkRoom(count int) Outcome {
+// checkPartitionLimit refuses count more partitions if the cluster would then exceed PartitionsMax.
+func (t *transaction) checkPartitionLimit(count int) Outcome {
 	if t.next.partitionCount+count > PartitionsMax {
 		return Outcome{ErrTooManyPartitions, fmt.Sprintf("the cluster has %d partitions; %d more would exceed its limit of %d",
 			t.next.partitionCount, count, PartitionsMax)}
@@ -114,16 +120,21 @@ func (t *transaction) checkRoom(count int) Outcome {
 }
 
 func (c DeleteTopics) apply(t *transaction) []byte {
-	outcomes, mirrored := make([]Outcome, len(c.IDs)), false
+	outcomes := make([]Outcome, len(c.IDs))
+	deletedMirrorTopic := false
 	for i, id := range c.IDs {
-		if topic := t.topicByID(id); topic != nil {
-			t.remove(topic)
-			mirrored = mirrored || topic.Mirroring()
-		} else {
+		topic := t.topicByID(id)
+		if topic == nil {
 			outcomes[i] = Outcome{ErrUnknownTopicID, fmt.Sprintf("there is no topic with id %s", id)}
+			continue
+		}
+		t.remove(topic)
+		if topic.Mirroring() {
+			deletedMirrorTopic = true
 		}
 	}
-	if mirrored {
+
+	if deletedMirrorTopic {
 		t.endEmptyMirror()
 	}
 	return appendOutcomes(nil, outcomes)

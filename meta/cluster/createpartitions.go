@@ -34,6 +34,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	if topic == nil {
 		return Outcome{ErrUnknownTopic, fmt.Sprintf("there is no topic %q", n.Topic)}
 	}
+
 	have := len(topic.Partitions)
 	count := int64(n.Count) - int64(have)
 	switch {
@@ -48,6 +49,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 		return Outcome{ErrTooManyPartitions,
 			fmt.Sprintf("%d more partitions in one request are more than %d", *added+count, PartitionsPerRequestMax)}
 	}
+
 	factor := len(topic.Partitions[0].Target())
 	var more []Partition
 	var o Outcome
@@ -59,6 +61,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	if o.Failed() {
 		return o
 	}
+
 	*added += count
 	topic.Mirror.beginEpochs(more)
 	changed := *topic

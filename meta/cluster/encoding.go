@@ -17,7 +17,7 @@ type Command interface {
 	apply(t *transaction) []byte
 }
 
-// The command kinds as stored in the log. They must never be renumbered.
+// The command kinds as stored in the log. They must never be renumbered. Kind 29 is in storeclaim.go, and 30 to 34 are in mirrorcodec.go.
 const (
 	kindRegisterBroker byte = iota + 1
 	kindCreateTopics
@@ -65,8 +65,12 @@ type commandKind struct {
 	parse func(*reader) Command
 }
 
+// parsedBy returns the entry of commandKinds for a parser. Errors call the command by the name of its Go type.
 func parsedBy[C Command](parse func(*reader) C) commandKind {
-	return commandKind{reflect.TypeFor[C]().Name(), func(r *reader) Command { return parse(r) }}
+	return commandKind{
+		name:  reflect.TypeFor[C]().Name(),
+		parse: func(r *reader) Command { return parse(r) },
+	}
 }
 
 var commandKinds = map[byte]commandKind{
@@ -107,13 +111,18 @@ var commandKinds = map[byte]commandKind{
 
 // AppendCommand implements Command.
 func (c RegisterBroker) AppendCommand(dst []byte) []byte {
-	return c.appendFields(append(dst, kindRegisterBroker, commandVersion))
+	dst = append(dst, kindRegisterBroker, commandVersion)
+	return c.appendFields(dst)
 }
 
 func (c RegisterBroker) appendFields(dst []byte) []byte {
 	dst = fields.AppendText(dst, c.ClusterID)
 	return appendBroker(dst, &Broker{
-		NodeID: c.NodeID, Rack: c.Rack, Incarnation: c.Incarnation, Endpoints: c.Endpoints, Registered: c.Time,
+		NodeID:      c.NodeID,
+		Rack:        c.Rack,
+		Incarnation: c.Incarnation,
+		Endpoints:   c.Endpoints,
+		Registered:  c.Time,
 	})
 }
 
@@ -121,11 +130,16 @@ func parseRegisterBroker(r *reader) RegisterBroker {
 	clusterID := r.Text()
 	b := r.broker()
 	return RegisterBroker{
-		ClusterID: clusterID, NodeID: b.NodeID, Rack: b.Rack,
-		Incarnation: b.Incarnation, Endpoints: b.Endpoints, Time: b.Registered,
+		ClusterID:   clusterID,
+		NodeID:      b.NodeID,
+		Rack:        b.Rack,
+		Incarnation: b.Incarnation,
+		Endpoints:   b.Endpoints,
+		Time:        b.Registered,
 	}
 }
 
+// appendAssignments writes the count plus one, or 0 for nil: nil asks for automatic placement, whereas an empty list is refused.
 func appendAssignments(dst []byte, assignments [][]int32) []byte {
 	if assignments == nil {
 		return append(dst, 0)
@@ -157,6 +171,7 @@ func (r *reader) assignments() [][]int32 {
 		r.Fail(fields.ErrTruncated)
 		return nil
 	}
+
 	list := make([][]int32, n)
 	for i := range list {
 		list[i] = r.ints()
@@ -193,7 +208,8 @@ func parseCreateTopics(r *reader) CreateTopics {
 		t.Assignments = r.assignments()
 		t.Configs = r.strings()
 	}
-	if len(r.Rest()) > 0 {
+
+	if len(r.Rest()) > 0 { // See appendPlanned.
 		for i := range c.Topics {
 			c.Topics[i].Planned = r.Bool()
 		}
@@ -235,9 +251,14 @@ func (c CreatePartitions) AppendCommand(dst []byte) []byte {
 func parseCreatePartitions(r *reader) CreatePartitions {
 	c := CreatePartitions{Topics: make([]NewPartitions, r.Count(3))}
 	for i := range c.Topics {
-		c.Topics[i] = NewPartitions{Topic: r.Text(), Count: r.Int32(), Assignments: r.assignments()}
+		c.Topics[i] = NewPartitions{
+			Topic:       r.Text(),
+			Count:       r.Int32(),
+			Assignments: r.assignments(),
+		}
 	}
-	if len(r.Rest()) > 0 {
+
+	if len(r.Rest()) > 0 { // See appendPlanned.
 		for i := range c.Topics {
 			c.Topics[i].Planned = r.Bool()
 		}
@@ -263,31 +284,44 @@ func (c AlterConfigs) AppendCommand(dst []byte) []byte {
 func parseAlterConfigs(r *reader) AlterConfigs {
 	c := AlterConfigs{Resources: make([]ResourceConfigs, r.Count(5))}
 	for i := range c.Resources {
-		c.Resources[i] = ResourceConfigs{Kind: ResourceKind(r.Byte()), Name: r.Text(), Broker: r.Int32(),
-			Version: r.Uvarint(), Configs: r.strings()}
+		c.Resources[i] = ResourceConfigs{
+			Kind:    ResourceKind(r.Byte()),
+			Name:    r.Text(),
+			Broker:  r.Int32(),
+			Version: r.Uvarint(),
+			Configs: r.strings(),
+		}
 	}
 	return c
 }
 
 // AppendCommand implements Command.
 func (c AllocateProducerIDs) AppendCommand(dst []byte) []byte {
-	return binary.AppendVarint(append(dst, kindAllocateProducerIDs, commandVersion), int64(c.Count))
+	dst = append(dst, kindAllocateProducerIDs, commandVersion)
+	return binary.AppendVarint(dst, int64(c.Count))
 }
 
-func parseAllocateProducerIDs(r *reader) AllocateProducerIDs { return AllocateProducerIDs{r.Int32()} }
+func parseAllocateProducerIDs(r *reader) AllocateProducerIDs {
+	return AllocateProducerIDs{Count: r.Int32()}
+}
 
 // AppendCommand implements Command.
 func (c RaiseLeaderEpochs) AppendCommand(dst []byte) []byte {
-	return binary.AppendVarint(append(dst, kindRaiseLeaderEpochs, commandVersion), int64(c.NodeID))
+	dst = append(dst, kindRaiseLeaderEpochs, commandVersion)
+	return binary.AppendVarint(dst, int64(c.NodeID))
 }
 
-func parseRaiseLeaderEpochs(r *reader) RaiseLeaderEpochs { return RaiseLeaderEpochs{r.Int32()} }
+func parseRaiseLeaderEpochs(r *reader) RaiseLeaderEpochs {
+	return RaiseLeaderEpochs{NodeID: r.Int32()}
+}
 
 // ParseCommand decodes one command and does not retain src. It accepts arbitrary input, and returns a descriptive error for a
 // malformed command or an unknown kind or version.
 func ParseCommand(src []byte) (Command, error) {
 	r := &reader{fields.New(src)}
-	kind, version := r.Byte(), r.Byte()
+	kind := r.Byte()
+	version := r.Byte()
+
 	name := commandKinds[kind].name
 	switch {
 	case r.Err() != nil:
@@ -298,6 +332,7 @@ func ParseCommand(src []byte) (Command, error) {
 		return nil, fmt.Errorf("parse command: version %d of %s is unknown (this program knows %d): it was written by a newer one",
 			version, name, commandVersion)
 	}
+
 	c := commandKinds[kind].parse(r)
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("parse %s: %w", name, err)

@@ -2,7 +2,7 @@ package cluster
 
 import "millrace/engine/model"
 
-// The approximate memory, in bytes, of a topic and a partition on every node, and of a replica without records on its own.
+// The approximate memory in bytes. A topic and a partition take theirs on every node, and an empty replica on the node that hosts it.
 const (
 	topicBytes     = 1000
 	partitionBytes = 100
@@ -11,8 +11,8 @@ const (
 
 // Footprint is the memory that topics take on the nodes, or by how much a command changes that.
 type Footprint struct {
-	shared   int64
-	replicas map[int32]int64
+	shared   int64           // The bytes of metadata, which every node holds.
+	replicas map[int32]int64 // The number of replicas, by node.
 	restored map[int32]int64 // The part of replicas that replaces replicas outside their ISR.
 }
 
@@ -38,15 +38,17 @@ func (f *Footprint) AddMove(replicas, isr, to []int32) {
 		f.restored = map[int32]int64{}
 	}
 
-	replaced := len(without(without(replicas, to...), isr...))
+	leaving := without(replicas, to...)
+	outOfSync := len(without(leaving, isr...))
 	for at, id := range without(to, replicas...) {
 		f.replicas[id]++
-		if at < replaced {
+		if at < outOfSync {
 			f.restored[id]++
 		}
 	}
 }
 
+// add counts a topic if sign is 1, and subtracts it if sign is -1. t may be nil.
 func (f *Footprint) add(t *Topic, sign int64) {
 	if t == nil {
 		return
@@ -54,6 +56,7 @@ func (f *Footprint) add(t *Topic, sign int64) {
 	if f.replicas == nil {
 		f.replicas = map[int32]int64{}
 	}
+
 	f.shared += sign * (topicBytes + int64(len(t.Partitions))*partitionBytes)
 	for i := range t.Partitions {
 		for _, id := range t.Partitions[i].Replicas {
@@ -62,7 +65,7 @@ func (f *Footprint) add(t *Topic, sign int64) {
 	}
 }
 
-// Footprint visits all partitions.
+// Footprint returns the memory that all topics take. It visits every partition.
 func (i *Image) Footprint() *Footprint {
 	f := new(Footprint)
 	for t := range i.Topics {
@@ -78,7 +81,8 @@ func (i *Image) FootprintMax() int64 {
 
 // Growth returns by how much a command would change the Footprint.
 func (i *Image) Growth(command Command) *Footprint {
-	t, f := newTransaction(i), new(Footprint)
+	t := newTransaction(i)
+	f := new(Footprint)
 	if c, creates := command.(CreateTopics); creates {
 		t.dry = true
 		for _, result := range c.run(t) {
@@ -101,6 +105,7 @@ func (i *Image) Growth(command Command) *Footprint {
 		return f
 	}
 
+	// A topic may change several times, so its state before the first change is compared with its final state.
 	seen := map[string]bool{}
 	for _, change := range t.delta.Topics {
 		if change.New != nil && !seen[change.New.Name] {

@@ -15,9 +15,14 @@ import (
 // Pinned returns the sorted names of the topic's own configs that may be defaults of a mirror's source, and without which
 // it could lose records.
 func (t *Topic) Pinned(settings *config.Resolver) (names []string) {
-	if t.Mirror == nil || t.Mirroring() || len(t.Mirror.Copied) == 0 || slices.ContainsFunc(t.Mirror.Copied, config.IsInherited) {
+	promoted := t.Mirror != nil && !t.Mirroring()
+	if !promoted || len(t.Mirror.Copied) == 0 {
 		return nil
 	}
+	if slices.ContainsFunc(t.Mirror.Copied, config.IsInherited) { // The mirror has stored the source's defaults as such.
+		return nil
+	}
+
 	for _, name := range append(config.SourceDefaults(), config.KeepCompressed) {
 		if value, set := t.Configs[name]; set && settings.KeepsMore(name, value) {
 			names = append(names, name)
@@ -32,32 +37,39 @@ func (t *Topic) Pinned(settings *config.Resolver) (names []string) {
 func (i *Image) Reconfigure(
 	t *Topic, settings *config.Resolver, change func(current map[string]string) (map[string]string, error),
 ) (map[string]string, error) {
-	current, pinned := maps.Clone(t.Configs), t.Pinned(settings)
-	tooLow := i.Require(LevelInherited, "keeping it as a default")
-	if tooLow == nil {
+	current := maps.Clone(t.Configs)
+	pinned := t.Pinned(settings)
+	levelErr := i.Require(LevelInherited, "keeping it as a default")
+	if levelErr == nil {
 		for _, name := range pinned {
 			current[config.Inherited(name)] = current[name]
 		}
 	}
+
 	next, err := change(current)
 	if err != nil {
 		return nil, err
 	}
+
+	// Below LevelInherited, no inherited value takes the place of a pinned config that the change removes.
 	for _, name := range pinned {
 		// KeepCompressed affects only new records, and refuses none.
-		if _, kept := next[name]; !kept && tooLow != nil && name != config.KeepCompressed {
+		if _, kept := next[name]; !kept && levelErr != nil && name != config.KeepCompressed {
 			return nil, &config.Error{Kind: config.KindConflict, Name: name, Reason: fmt.Sprintf(
 				"%s may be a default of the mirror's source, and the default here would delete or refuse records; %v, "+
-					"or set the value that you want", current[name], tooLow)}
+					"or set the value that you want", current[name], levelErr)}
 		}
 	}
+
+	// A client that lowers retention.bytes also gives up the higher limit that a promotion has set.
 	if settings.RetentionBytes(next) < settings.RetentionBytes(current) {
 		delete(next, config.RetentionBytesMin)
 	}
 	return next, nil
 }
 
-// forgetCopied ends what Pinned says of a topic whose configs change. changed must be a private copy.
+// forgetCopied clears the list of copied configs of a promoted topic whose configs change, so that Pinned returns none from then
+// on. changed must be a private copy.
 func (t *transaction) forgetCopied(changed *Topic) {
 	if t.next.Level >= LevelInherited && changed.Mirror != nil && !changed.Mirroring() {
 		changed.Mirror = new(*changed.Mirror)
@@ -70,7 +82,8 @@ func (t *Topic) shadowsCopied(configs map[string]string) string {
 	for _, stored := range t.Mirror.Copied {
 		name, _ := config.CutInherited(stored)
 		_, before := t.Configs[name]
-		if _, after := configs[name]; after && !before {
+		_, after := configs[name]
+		if after && !before {
 			return name
 		}
 	}

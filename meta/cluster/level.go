@@ -56,10 +56,11 @@ type RaiseLevel struct {
 
 // AppendCommand implements Command.
 func (c RaiseLevel) AppendCommand(dst []byte) []byte {
-	return append(dst, kindRaiseLevel, commandVersion, byte(c.Level))
+	dst = append(dst, kindRaiseLevel, commandVersion)
+	return append(dst, byte(c.Level))
 }
 
-func parseRaiseLevel(r *reader) RaiseLevel { return RaiseLevel{Level(r.Byte())} }
+func parseRaiseLevel(r *reader) RaiseLevel { return RaiseLevel{Level: Level(r.Byte())} }
 
 func (c RaiseLevel) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
 
@@ -70,6 +71,7 @@ func (c RaiseLevel) run(t *transaction) Outcome {
 	case c.Level < t.next.Level:
 		return Outcome{ErrUnsupportedLevel, fmt.Sprintf("the feature level is %d and cannot be lowered to %d", t.next.Level, c.Level)}
 	}
+
 	for _, b := range t.next.brokers {
 		if t.next.clustered && b.LevelMax < c.Level {
 			return Outcome{ErrUnsupportedLevel,
@@ -77,6 +79,7 @@ func (c RaiseLevel) run(t *transaction) Outcome {
 					b.NodeID, b.LevelMax, c.Level)}
 		}
 	}
+
 	t.next.Level = c.Level
 	t.delta.Brokers = true
 	return Outcome{}

@@ -47,7 +47,12 @@ func NewMachine() *Machine {
 }
 
 func emptyImage() *Image {
-	return &Image{Level: LevelAlone, seed: maphash.MakeSeed(), ordered: wrapTree(iradix.New[*Topic]()), tiers: wrapTree(iradix.New[Tier]())}
+	return &Image{
+		Level:   LevelAlone,
+		seed:    maphash.MakeSeed(),
+		ordered: wrapTree(iradix.New[*Topic]()),
+		tiers:   wrapTree(iradix.New[Tier]()),
+	}
 }
 
 // Image returns the newest image. It is never nil and costs one atomic load.
@@ -88,6 +93,7 @@ func (m *Machine) Apply(command []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t := newTransaction(m.Image())
 	result := c.apply(t)
 	m.publish(t.commit())
@@ -106,6 +112,8 @@ func (m *Machine) Load(snapshot []byte) (install func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("restore cluster state: %w", err)
 	}
+
+	// The images are compared here, so that install is quick unless a command was applied meanwhile.
 	before := m.Image()
 	d := difference(before, i)
 	return func() {
@@ -116,7 +124,7 @@ func (m *Machine) Load(snapshot []byte) (install func(), err error) {
 	}, nil
 }
 
-// difference compares whole images; only a restore needs it.
+// difference compares whole images, for a restore or a new listener. It may report a change where the contents are equal.
 func difference(from, to *Image) Delta {
 	d := Delta{
 		Image:         to,
@@ -127,6 +135,7 @@ func difference(from, to *Image) Delta {
 		Users:         len(from.users)+len(to.users) > 0,
 		ACLs:          len(from.acls)+len(to.acls) > 0,
 	}
+
 	from.Topics(func(old *Topic) bool {
 		if now := to.TopicByID(old.ID); now != old {
 			d.Topics = append(d.Topics, TopicChange{Old: old, New: now})

@@ -14,6 +14,14 @@ import (
 	"millrace/meta/config"
 )
 
+// The invariants of the mirror's state:
+//
+//   - A cluster mirrors one source at a time. A command that copies from it names it, and is refused once that mirror has ended.
+//   - Copied records keep the source's leader epochs and producer IDs. This cluster's own therefore begin above them, at
+//     TopicMirror.EpochFloor and Image.ProducerIDFloor.
+//   - A topic that stops following begins a new leader epoch, which fences any copying in progress.
+//   - A promotion is final, because clients may write to the topic from then on.
+
 // MirrorSource describes the cluster that a mirror copies from. It contains no secrets.
 type MirrorSource struct {
 	ClusterID       string
@@ -157,10 +165,12 @@ func (c StartMirror) run(t *transaction) Outcome {
 	case c.ProducerIDGap <= 0 || t.next.nextProducerID > math.MaxInt64/2-c.ProducerIDGap:
 		return Outcome{ErrInvalidRequest, "producer ids are used up"}
 	}
+
 	t.next.Mirror = &Mirror{MirrorSource: c.MirrorSource, Started: c.Time}
 	if old != nil && old.ClusterID == c.ClusterID {
 		t.next.Mirror.Fences = old.Fences // They may still be in force on the source, and must not be copied.
 	}
+
 	t.next.nextProducerID += c.ProducerIDGap
 	t.next.producerIDFloor = t.next.nextProducerID
 	return Outcome{}
@@ -215,6 +225,7 @@ func (t *transaction) createMirrorTopic(s SourceTopic, now time.Time) Outcome {
 	if t.topicByID(s.SourceID) == nil && !slices.Contains(t.next.deleted, s.SourceID) {
 		s.ID = s.SourceID
 	}
+
 	if o := t.checkNewName(&s.NewTopic); o.Failed() {
 		return o
 	}
@@ -222,8 +233,16 @@ func (t *transaction) createMirrorTopic(s SourceTopic, now time.Time) Outcome {
 	if o.Failed() {
 		return o
 	}
-	m := &TopicMirror{SourceID: s.SourceID, State: MirrorFollowing, Version: t.next.Version, Changed: now, Current: now,
-		EpochFloor: s.EpochFloor, Copied: sortedKeys(s.Configs)}
+
+	m := &TopicMirror{
+		SourceID:   s.SourceID,
+		State:      MirrorFollowing,
+		Version:    t.next.Version,
+		Changed:    now,
+		Current:    now,
+		EpochFloor: s.EpochFloor,
+		Copied:     sortedKeys(s.Configs),
+	}
 	m.beginEpochs(partitions)
 	t.put(&Topic{ID: s.ID, Name: s.Name, Created: now, Partitions: partitions, Configs: s.Configs, Mirror: m})
 	return Outcome{}
@@ -231,21 +250,30 @@ func (t *transaction) createMirrorTopic(s SourceTopic, now time.Time) Outcome {
 
 // beginEpochs gives new partitions leader epochs that cannot be mistaken for the source's. m may be nil.
 func (m *TopicMirror) beginEpochs(partitions []Partition) {
-	for i := 0; m != nil && i < len(partitions); i++ {
+	if m == nil {
+		return
+	}
+	for i := range partitions {
 		partitions[i].LeaderEpoch = max(m.EpochFloor, m.EndEpoch)
 	}
 }
 
+// updateMirrorTopic replaces the configs that were copied from the source, keeps the topic's other configs, and adds the
+// partitions that the source has gained.
 func (t *transaction) updateMirrorTopic(topic *Topic, s SourceTopic) Outcome {
 	if !topic.HasCopied(s.Configs) {
 		configs := map[string]string{}
 		maps.Copy(configs, topic.Configs)
 		maps.DeleteFunc(configs, func(name, _ string) bool { return slices.Contains(topic.Mirror.Copied, name) })
 		maps.Copy(configs, s.Configs)
+
 		changed, m := t.editMirrorTopic(topic)
-		changed.Configs, changed.ConfigVersion, m.Copied = configs, t.versionAfter(topic.ConfigVersion), sortedKeys(s.Configs)
+		changed.Configs = configs
+		changed.ConfigVersion = t.versionAfter(topic.ConfigVersion)
+		m.Copied = sortedKeys(s.Configs)
 		t.put(changed)
 	}
+
 	if int(s.Partitions) <= len(topic.Partitions) {
 		return Outcome{}
 	}
@@ -254,11 +282,11 @@ func (t *transaction) updateMirrorTopic(topic *Topic, s SourceTopic) Outcome {
 
 // HasCopied reports whether configs equals the set of configs that the mirror topic has copied from the source.
 func (t *Topic) HasCopied(configs map[string]string) bool {
-	return len(configs) == len(t.Mirror.Copied) && t.keepsCopied(configs) == ""
+	return len(configs) == len(t.Mirror.Copied) && t.altersCopied(configs) == ""
 }
 
-// keepsCopied returns the name of a copied config that configs changes or removes, or "" if there is none.
-func (t *Topic) keepsCopied(configs map[string]string) string {
+// altersCopied returns the name of a copied config that configs changes or removes, or "" if there is none.
+func (t *Topic) altersCopied(configs map[string]string) string {
 	for _, name := range t.Mirror.Copied {
 		if value, set := configs[name]; !set || value != t.Configs[name] {
 			return name
@@ -279,7 +307,7 @@ func (t *Topic) CheckMirrorConfigs(configs map[string]string) Outcome {
 	if !t.Mirroring() {
 		return Outcome{}
 	}
-	if name := cmp.Or(t.keepsCopied(configs), t.shadowsCopied(configs)); name != "" {
+	if name := cmp.Or(t.altersCopied(configs), t.shadowsCopied(configs)); name != "" {
 		return mirrorRefusal("%s of mirror topic %q is the source's: change it there, or first run `millrace mirror promote %[2]s`",
 			name, t.Name)
 	}
@@ -308,6 +336,7 @@ type SetMirrorState struct {
 func (c SetMirrorState) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
 
 func (c SetMirrorState) run(t *transaction) Outcome {
+	promotes := c.State == MirrorPromoted
 	named := map[model.TopicID]bool{}
 	for _, ref := range c.Topics {
 		topic := t.topicByID(ref.ID)
@@ -316,19 +345,22 @@ func (c SetMirrorState) run(t *transaction) Outcome {
 			return Outcome{ErrUnknownTopicID, fmt.Sprintf("the topic with id %s was deleted meanwhile", ref.ID)}
 		case !topic.Mirroring() || topic.Mirror.Version != ref.Version || named[ref.ID]:
 			return Outcome{ErrConflict, fmt.Sprintf("the state of topic %q changed meanwhile", topic.Name)}
-		case !topic.Mirror.State.leadsTo(c.State) || c.State == MirrorPromoted && len(ref.Ends) != len(topic.Partitions):
+		case !topic.Mirror.State.leadsTo(c.State) || (promotes && len(ref.Ends) != len(topic.Partitions)):
 			return mirrorRefusal("topic %q is %s and cannot become %s", topic.Name, topic.Mirror.State, c.State)
 		}
 		named[ref.ID] = true
 	}
+
 	if c.End && t.next.Mirror != nil {
 		for topic := range t.before.Topics {
-			if topic.Mirroring() && !(named[topic.ID] && c.State == MirrorPromoted) {
+			beingPromoted := promotes && named[topic.ID]
+			if topic.Mirroring() && !beingPromoted {
 				return Outcome{ErrConflict, fmt.Sprintf("topic %q became a mirror topic meanwhile", topic.Name)}
 			}
 		}
 		t.editMirror().Ended = true
 	}
+
 	for _, ref := range c.Topics {
 		changed, m := t.editMirrorTopic(t.topicByID(ref.ID))
 		if m.State == MirrorFollowing {
@@ -336,20 +368,28 @@ func (c SetMirrorState) run(t *transaction) Outcome {
 		} else if c.State == MirrorFollowing {
 			m.EndEpoch = 0
 		}
-		m.State, m.Reason, m.Version, m.Changed, m.Ends = c.State, c.Reason, t.next.Version, c.Time, ref.Ends
+
+		m.State = c.State
+		m.Reason = c.Reason
+		m.Version = t.next.Version
+		m.Changed = c.Time
+		m.Ends = ref.Ends
 		t.put(changed)
 	}
 	return Outcome{}
 }
 
+// leadsTo reports whether a topic may go from state s straight to next.
 func (s MirrorState) leadsTo(next MirrorState) bool {
 	switch s {
 	case MirrorFollowing:
 		return next == MirrorStopped || next == MirrorSealed
 	case MirrorSealed:
 		return next != MirrorSealed
+	case MirrorStopped:
+		return next == MirrorPromoted
 	}
-	return s == MirrorStopped && next == MirrorPromoted
+	return false
 }
 
 // raiseEpochs moves all partitions to one new leader epoch, which fences any copying in progress. t must be a private copy.
@@ -357,6 +397,7 @@ func (t *Topic) raiseEpochs() (epoch int32) {
 	for _, p := range t.Partitions {
 		epoch = max(epoch, p.LeaderEpoch+1)
 	}
+
 	t.Partitions = slices.Clone(t.Partitions)
 	for i := range t.Partitions {
 		t.Partitions[i].LeaderEpoch = epoch
@@ -373,6 +414,7 @@ func (t *transaction) haltMirror() {
 			stop.Topics = append(stop.Topics, MirrorTopicRef{ID: topic.ID, Version: topic.Mirror.Version})
 		}
 	}
+
 	stop.run(t)
 	t.editMirror().Ended = true
 }
@@ -408,10 +450,11 @@ func (c NoteMirror) apply(t *transaction) []byte {
 	for _, note := range c.Topics {
 		if topic := t.topicByID(note.ID); topic != nil && topic.Mirror != nil {
 			changed, m := t.editMirrorTopic(topic)
-			m.take(note)
+			m.merge(note)
 			t.put(changed)
 		}
 	}
+
 	if t.next.Mirror != nil && len(c.Fenced)+len(c.Unfenced) > 0 {
 		fences := map[string]Fence{}
 		maps.Copy(fences, t.next.Mirror.Fences)
@@ -424,13 +467,15 @@ func (c NoteMirror) apply(t *transaction) []byte {
 	return appendOutcomes(nil, nil)
 }
 
-func (m *TopicMirror) take(note MirrorNote) {
+// merge applies a note to m, which must be a private copy. Its slices are still shared with earlier images, so they are replaced.
+func (m *TopicMirror) merge(note MirrorNote) {
 	if note.Current.After(m.Current) {
 		m.Current = note.Current
 	}
 	if len(note.Strays) > 0 {
 		m.Strays = note.Strays
 	}
+
 	if len(note.Acknowledged) > 0 {
 		raised := make([]int64, max(len(m.Acknowledged), len(note.Acknowledged)))
 		copy(raised, m.Acknowledged)
@@ -439,15 +484,20 @@ func (m *TopicMirror) take(note MirrorNote) {
 		}
 		m.Acknowledged = raised
 	}
+
 	for _, r := range note.Missed {
 		// A leader that failed before it had skipped a range reports it again, perhaps longer.
-		m.Missed = slices.DeleteFunc(slices.Clone(m.Missed), func(old OffsetRange) bool {
-			joins := old.Partition == r.Partition && old.From <= r.To && r.From <= old.To
-			if joins {
+		others := make([]OffsetRange, 0, len(m.Missed)+1)
+		for _, old := range m.Missed {
+			touches := old.Partition == r.Partition && old.From <= r.To && r.From <= old.To
+			if touches {
 				r.From, r.To = min(r.From, old.From), max(r.To, old.To)
+			} else {
+				others = append(others, old)
 			}
-			return joins
-		})
-		m.Missed = append(m.Missed[max(len(m.Missed)+1-missedRangesMax, 0):], r)
+		}
+
+		excess := max(len(others)+1-missedRangesMax, 0)
+		m.Missed = append(others[excess:], r)
 	}
 }

@@ -21,7 +21,8 @@ type SyncMirrorAccess struct {
 func (i *Image) ChangedBy(c SyncMirrorAccess) (bool, Outcome) {
 	t := newTransaction(i)
 	o := c.run(t)
-	return t.delta.ACLs || t.delta.Quotas || t.next.Mirror != i.Mirror, o
+	changed := t.delta.ACLs || t.delta.Quotas || t.next.Mirror != i.Mirror
+	return changed, o
 }
 
 func (c SyncMirrorAccess) apply(t *transaction) []byte {
@@ -32,6 +33,7 @@ func (c SyncMirrorAccess) run(t *transaction) Outcome {
 	if o := t.checkSource(c.ClusterID); o.Failed() {
 		return o
 	}
+
 	var outcomes []Outcome
 	if !c.KeepACLs {
 		outcomes = t.syncACLs(slices.SortedFunc(slices.Values(c.ACLs), acl.Compare))
@@ -39,59 +41,68 @@ func (c SyncMirrorAccess) run(t *transaction) Outcome {
 	if !c.KeepQuotas {
 		outcomes = append(outcomes, t.syncQuotas(c.Quotas)...)
 	}
+
 	if i := slices.IndexFunc(outcomes, Outcome.Failed); i >= 0 {
 		return outcomes[i]
 	}
 	return Outcome{}
 }
 
-func hasRule(sorted []acl.Rule, rule acl.Rule) bool {
-	_, found := slices.BinarySearchFunc(sorted, rule, acl.Compare)
-	return found
-}
-
+// syncACLs adds the source's rules, which must be sorted, and removes the copied rules that the source no longer has.
 func (t *transaction) syncACLs(source []acl.Rule) []Outcome {
-	copied, before := t.next.Mirror.acls, t.next.acls
+	copied := t.next.Mirror.acls
+	before := t.next.acls
+
 	gone := slices.DeleteFunc(slices.Clone(copied), func(rule acl.Rule) bool { return hasRule(source, rule) })
 	AlterACLs{Remove: true, Rules: gone}.apply(t)
 	outcomes, _ := parseOutcomes(AlterACLs{Rules: source}.apply(t)) // they were just encoded
-	own := slices.DeleteFunc(slices.Compact(source), func(rule acl.Rule) bool {
-		return !hasRule(t.next.acls, rule) || hasRule(before, rule) && !hasRule(copied, rule)
+
+	// A rule that this cluster had of its own does not count as copied, so the mirror never removes it.
+	nowCopied := slices.DeleteFunc(slices.Compact(source), func(rule acl.Rule) bool {
+		refused := !hasRule(t.next.acls, rule)
+		local := hasRule(before, rule) && !hasRule(copied, rule)
+		return refused || local
 	})
-	if !slices.Equal(own, copied) {
-		t.editMirror().acls = own
+	if !slices.Equal(nowCopied, copied) {
+		t.editMirror().acls = nowCopied
 	}
 	return outcomes
 }
 
+// syncQuotas gives the source's value to each quota that is unset here or still has the value that was last copied.
 func (t *transaction) syncQuotas(source map[QuotaEntity]Quotas) (outcomes []Outcome) {
-	copied, own := t.next.Mirror.quotas, map[QuotaEntity]Quotas{}
+	copied := t.next.Mirror.quotas
+	nowCopied := map[QuotaEntity]Quotas{}
 	entities := slices.AppendSeq(slices.Collect(maps.Keys(source)), maps.Keys(copied))
 	slices.SortFunc(entities, compareQuotaEntities)
+
 	for _, e := range slices.Compact(entities) {
-		change, taken := QuotaChange{Entity: e}, Quotas{}
+		change := QuotaChange{Entity: e}
+		var taken Quotas
 		for key, here := range t.next.quotas[e] {
 			if here == 0 || here == copied[e][key] {
 				taken[key] = source[e][key]
-				change.Set = append(change.Set, QuotaSetting{QuotaKey(key), taken[key]})
+				change.Set = append(change.Set, QuotaSetting{Key: QuotaKey(key), Value: taken[key]})
 			}
 		}
-		o := AlterQuotas{[]QuotaChange{change}}.run(t)[0]
+
+		o := AlterQuotas{Changes: []QuotaChange{change}}.run(t)[0]
 		outcomes = append(outcomes, o)
 		if o.Failed() {
 			taken = copied[e]
 		}
 		if taken != (Quotas{}) {
-			own[e] = taken
+			nowCopied[e] = taken
 		}
 	}
-	if !maps.Equal(own, copied) {
-		t.editMirror().quotas = own
+
+	if !maps.Equal(nowCopied, copied) {
+		t.editMirror().quotas = nowCopied
 	}
 	return outcomes
 }
 
-// Access is some ACLs and quotas, of which only the keys count.
+// Access names some ACLs and quotas, without the quotas' values.
 type Access struct {
 	Rules  []acl.Rule
 	Quotas []QuotaOf
@@ -120,9 +131,12 @@ func (m *Mirror) CopiedAccess() *SyncMirrorAccess {
 func (i *Image) AccessChanges(c SyncMirrorAccess) (added, removed []acl.Rule, entities []QuotaEntity) {
 	t := newTransaction(i)
 	c.run(t)
+
 	added = slices.DeleteFunc(slices.Clone(t.next.acls), func(rule acl.Rule) bool { return hasRule(i.acls, rule) })
 	removed = slices.DeleteFunc(slices.Clone(i.acls), func(rule acl.Rule) bool { return hasRule(t.next.acls, rule) })
+
 	entities = slices.AppendSeq(slices.Collect(maps.Keys(i.quotas)), maps.Keys(t.next.quotas))
 	slices.SortFunc(entities, compareQuotaEntities)
-	return added, removed, slices.DeleteFunc(slices.Compact(entities), func(e QuotaEntity) bool { return i.quotas[e] == t.next.quotas[e] })
+	entities = slices.DeleteFunc(slices.Compact(entities), func(e QuotaEntity) bool { return i.quotas[e] == t.next.quotas[e] })
+	return added, removed, entities
 }

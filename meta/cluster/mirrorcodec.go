@@ -22,13 +22,23 @@ const topicIDBytes = len(model.TopicID{})
 func (r *reader) texts() []string { return readList(r, 1, r.Text) }
 
 func appendMirrorSource(dst []byte, s MirrorSource) []byte {
-	dst = appendList(fields.AppendText(dst, s.ClusterID), s.Addresses, fields.AppendText)
-	dst = fields.AppendText(fields.AppendText(fields.AppendText(dst, s.ConfigFile), s.Topics), s.Exclude)
+	dst = fields.AppendText(dst, s.ClusterID)
+	dst = appendList(dst, s.Addresses, fields.AppendText)
+	dst = fields.AppendText(dst, s.ConfigFile)
+	dst = fields.AppendText(dst, s.Topics)
+	dst = fields.AppendText(dst, s.Exclude)
 	return binary.AppendVarint(dst, s.BytesPerSecond)
 }
 
 func (r *reader) mirrorSource() MirrorSource {
-	return MirrorSource{r.Text(), r.texts(), r.Text(), r.Text(), r.Text(), r.Varint()}
+	return MirrorSource{
+		ClusterID:      r.Text(),
+		Addresses:      r.texts(),
+		ConfigFile:     r.Text(),
+		Topics:         r.Text(),
+		Exclude:        r.Text(),
+		BytesPerSecond: r.Varint(),
+	}
 }
 
 func (r *reader) mirrorState() MirrorState {
@@ -46,16 +56,26 @@ func appendOffsets(dst []byte, offsets []int64) []byte {
 func (r *reader) offsets() []int64 { return readList(r, 1, r.Varint) }
 
 func appendRange(dst []byte, r OffsetRange) []byte {
-	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(dst, int64(r.Partition)), r.From), r.To)
+	dst = binary.AppendVarint(dst, int64(r.Partition))
+	dst = binary.AppendVarint(dst, r.From)
+	return binary.AppendVarint(dst, r.To)
 }
 
 func (r *reader) ranges() []OffsetRange {
-	return readList(r, 3, func() OffsetRange { return OffsetRange{r.Int32(), r.Varint(), r.Varint()} })
+	return readList(r, 3, func() OffsetRange {
+		return OffsetRange{
+			Partition: r.Int32(),
+			From:      r.Varint(),
+			To:        r.Varint(),
+		}
+	})
 }
 
 func appendFences(dst []byte, fences map[string]Fence) []byte {
 	return appendList(dst, sortedKeys(fences), func(dst []byte, name string) []byte {
-		return fields.AppendText(fields.AppendBool(fields.AppendText(dst, name), fences[name].ACL), fences[name].Previous)
+		dst = fields.AppendText(dst, name)
+		dst = fields.AppendBool(dst, fences[name].ACL)
+		return fields.AppendText(dst, fences[name].Previous)
 	})
 }
 
@@ -63,7 +83,10 @@ func (r *reader) fences() map[string]Fence {
 	fences := map[string]Fence{}
 	for range r.Count(3) {
 		name := r.Text()
-		fences[name] = Fence{r.Bool(), r.Text()}
+		fences[name] = Fence{
+			ACL:      r.Bool(),
+			Previous: r.Text(),
+		}
 	}
 	return fences
 }
@@ -71,7 +94,8 @@ func (r *reader) fences() map[string]Fence {
 func (r *reader) quotaTable() map[QuotaEntity]Quotas {
 	table := map[QuotaEntity]Quotas{}
 	for range r.Count(int(quotaParts) + 1) {
-		e, quotas := r.quotaEntity(), Quotas{}
+		e := r.quotaEntity()
+		var quotas Quotas
 		for _, s := range r.quotaSettings() {
 			if s.Key >= quotaKeys {
 				r.Fail(fmt.Errorf("quota %d is unknown", s.Key))
@@ -86,68 +110,146 @@ func (r *reader) quotaTable() map[QuotaEntity]Quotas {
 
 // AppendCommand implements Command.
 func (c StartMirror) AppendCommand(dst []byte) []byte {
-	dst = appendMirrorSource(append(dst, kindStartMirror, commandVersion), c.MirrorSource)
-	return binary.AppendVarint(appendTime(dst, c.Time), c.ProducerIDGap)
+	dst = append(dst, kindStartMirror, commandVersion)
+	dst = appendMirrorSource(dst, c.MirrorSource)
+	dst = appendTime(dst, c.Time)
+	return binary.AppendVarint(dst, c.ProducerIDGap)
 }
 
 func parseStartMirror(r *reader) StartMirror {
-	return StartMirror{r.mirrorSource(), r.time(), r.Varint()}
+	return StartMirror{
+		MirrorSource:  r.mirrorSource(),
+		Time:          r.time(),
+		ProducerIDGap: r.Varint(),
+	}
 }
 
 // AppendCommand implements Command.
 func (c SyncMirrorTopics) AppendCommand(dst []byte) []byte {
-	dst = appendTime(fields.AppendText(append(dst, kindSyncMirrorTopics, commandVersion), c.ClusterID), c.Time)
-	return appendList(dst, c.Topics, func(dst []byte, s SourceTopic) []byte {
-		dst = append(fields.AppendText(dst, s.Name), s.ID[:]...)
-		dst = binary.AppendVarint(binary.AppendVarint(dst, int64(s.Partitions)), int64(s.ReplicationFactor))
-		return binary.AppendVarint(append(appendMap(dst, s.Configs), s.SourceID[:]...), int64(s.EpochFloor))
-	})
+	dst = append(dst, kindSyncMirrorTopics, commandVersion)
+	dst = fields.AppendText(dst, c.ClusterID)
+	dst = appendTime(dst, c.Time)
+	return appendList(dst, c.Topics, appendSourceTopic)
 }
 
 func parseSyncMirrorTopics(r *reader) SyncMirrorTopics {
-	return SyncMirrorTopics{r.Text(), r.time(), readList(r, 2*topicIDBytes, func() SourceTopic {
-		topic := NewTopic{Name: r.Text(), ID: r.ID(), Partitions: r.Int32(), ReplicationFactor: int16(r.Int32()), Configs: r.strings()}
-		return SourceTopic{topic, r.ID(), r.Int32()}
-	})}
+	return SyncMirrorTopics{
+		ClusterID: r.Text(),
+		Time:      r.time(),
+		Topics:    readList(r, 2*topicIDBytes, r.sourceTopic),
+	}
+}
+
+func appendSourceTopic(dst []byte, s SourceTopic) []byte {
+	dst = fields.AppendText(dst, s.Name)
+	dst = append(dst, s.ID[:]...)
+	dst = binary.AppendVarint(dst, int64(s.Partitions))
+	dst = binary.AppendVarint(dst, int64(s.ReplicationFactor))
+	dst = appendMap(dst, s.Configs)
+	dst = append(dst, s.SourceID[:]...)
+	return binary.AppendVarint(dst, int64(s.EpochFloor))
+}
+
+func (r *reader) sourceTopic() SourceTopic {
+	return SourceTopic{
+		NewTopic: NewTopic{
+			Name:              r.Text(),
+			ID:                r.ID(),
+			Partitions:        r.Int32(),
+			ReplicationFactor: int16(r.Int32()),
+			Configs:           r.strings(),
+		},
+		SourceID:   r.ID(),
+		EpochFloor: r.Int32(),
+	}
 }
 
 // AppendCommand implements Command.
 func (c SetMirrorState) AppendCommand(dst []byte) []byte {
-	dst = appendTime(fields.AppendText(append(dst, kindSetMirrorState, commandVersion, byte(c.State)), c.Reason), c.Time)
-	return fields.AppendBool(appendList(dst, c.Topics, func(dst []byte, ref MirrorTopicRef) []byte {
-		return appendOffsets(binary.AppendUvarint(append(dst, ref.ID[:]...), ref.Version), ref.Ends)
-	}), c.End)
+	dst = append(dst, kindSetMirrorState, commandVersion)
+	dst = append(dst, byte(c.State))
+	dst = fields.AppendText(dst, c.Reason)
+	dst = appendTime(dst, c.Time)
+	dst = appendList(dst, c.Topics, appendMirrorTopicRef)
+	return fields.AppendBool(dst, c.End)
 }
 
 func parseSetMirrorState(r *reader) SetMirrorState {
-	return SetMirrorState{r.mirrorState(), r.Text(), r.time(), readList(r, topicIDBytes, func() MirrorTopicRef {
-		return MirrorTopicRef{r.ID(), r.Uvarint(), r.offsets()}
-	}), r.Bool()}
+	return SetMirrorState{
+		State:  r.mirrorState(),
+		Reason: r.Text(),
+		Time:   r.time(),
+		Topics: readList(r, topicIDBytes, r.mirrorTopicRef),
+		End:    r.Bool(),
+	}
+}
+
+func appendMirrorTopicRef(dst []byte, ref MirrorTopicRef) []byte {
+	dst = append(dst, ref.ID[:]...)
+	dst = binary.AppendUvarint(dst, ref.Version)
+	return appendOffsets(dst, ref.Ends)
+}
+
+func (r *reader) mirrorTopicRef() MirrorTopicRef {
+	return MirrorTopicRef{
+		ID:      r.ID(),
+		Version: r.Uvarint(),
+		Ends:    r.offsets(),
+	}
 }
 
 // AppendCommand implements Command.
 func (c NoteMirror) AppendCommand(dst []byte) []byte {
-	dst = appendList(append(dst, kindNoteMirror, commandVersion), c.Topics, func(dst []byte, n MirrorNote) []byte {
-		dst = appendList(appendTime(append(dst, n.ID[:]...), n.Current), n.Missed, appendRange)
-		return appendOffsets(appendList(dst, n.Strays, appendRange), n.Acknowledged)
-	})
-	return appendList(appendFences(dst, c.Fenced), c.Unfenced, fields.AppendText)
+	dst = append(dst, kindNoteMirror, commandVersion)
+	dst = appendList(dst, c.Topics, appendMirrorNote)
+	dst = appendFences(dst, c.Fenced)
+	return appendList(dst, c.Unfenced, fields.AppendText)
 }
 
 func parseNoteMirror(r *reader) NoteMirror {
-	return NoteMirror{readList(r, topicIDBytes, func() MirrorNote {
-		return MirrorNote{r.ID(), r.time(), r.ranges(), r.ranges(), r.offsets()}
-	}), r.fences(), r.texts()}
+	return NoteMirror{
+		Topics:   readList(r, topicIDBytes, r.mirrorNote),
+		Fenced:   r.fences(),
+		Unfenced: r.texts(),
+	}
+}
+
+func appendMirrorNote(dst []byte, n MirrorNote) []byte {
+	dst = append(dst, n.ID[:]...)
+	dst = appendTime(dst, n.Current)
+	dst = appendList(dst, n.Missed, appendRange)
+	dst = appendList(dst, n.Strays, appendRange)
+	return appendOffsets(dst, n.Acknowledged)
+}
+
+func (r *reader) mirrorNote() MirrorNote {
+	return MirrorNote{
+		ID:           r.ID(),
+		Current:      r.time(),
+		Missed:       r.ranges(),
+		Strays:       r.ranges(),
+		Acknowledged: r.offsets(),
+	}
 }
 
 // AppendCommand implements Command.
 func (c SyncMirrorAccess) AppendCommand(dst []byte) []byte {
-	dst = appendList(fields.AppendText(append(dst, kindSyncMirrorAccess, commandVersion), c.ClusterID), c.ACLs, appendRule)
-	return fields.AppendBool(fields.AppendBool(appendQuotaTable(dst, c.Quotas), c.KeepACLs), c.KeepQuotas)
+	dst = append(dst, kindSyncMirrorAccess, commandVersion)
+	dst = fields.AppendText(dst, c.ClusterID)
+	dst = appendList(dst, c.ACLs, appendRule)
+	dst = appendQuotaTable(dst, c.Quotas)
+	dst = fields.AppendBool(dst, c.KeepACLs)
+	return fields.AppendBool(dst, c.KeepQuotas)
 }
 
 func parseSyncMirrorAccess(r *reader) SyncMirrorAccess {
-	return SyncMirrorAccess{r.Text(), r.rules(), r.quotaTable(), r.Bool(), r.Bool()}
+	return SyncMirrorAccess{
+		ClusterID:  r.Text(),
+		ACLs:       r.rules(),
+		Quotas:     r.quotaTable(),
+		KeepACLs:   r.Bool(),
+		KeepQuotas: r.Bool(),
+	}
 }
 
 // appendMirror writes the mirror's part of a snapshot.
@@ -157,9 +259,15 @@ func appendMirror(dst []byte, i *Image) []byte {
 	if m == nil {
 		return dst
 	}
-	dst = appendMirrorSource(binary.AppendVarint(dst, i.producerIDFloor), m.MirrorSource)
-	dst = appendFences(fields.AppendBool(appendTime(dst, m.Started), m.Ended), m.Fences)
-	dst = appendQuotaTable(appendList(dst, m.acls, appendRule), m.quotas)
+
+	dst = binary.AppendVarint(dst, i.producerIDFloor)
+	dst = appendMirrorSource(dst, m.MirrorSource)
+	dst = appendTime(dst, m.Started)
+	dst = fields.AppendBool(dst, m.Ended)
+	dst = appendFences(dst, m.Fences)
+	dst = appendList(dst, m.acls, appendRule)
+	dst = appendQuotaTable(dst, m.quotas)
+
 	var topics []*Topic
 	for t := range i.Topics {
 		if t.Mirror != nil {
@@ -167,22 +275,27 @@ func appendMirror(dst []byte, i *Image) []byte {
 		}
 	}
 	return appendList(dst, topics, func(dst []byte, t *Topic) []byte {
-		m := t.Mirror
-		dst = append(append(append(dst, t.ID[:]...), m.SourceID[:]...), byte(m.State))
-		dst = appendTime(binary.AppendUvarint(fields.AppendText(dst, m.Reason), m.Version), m.Changed)
-		dst = binary.AppendVarint(binary.AppendVarint(dst, int64(m.EpochFloor)), int64(m.EndEpoch))
-		dst = appendTime(appendList(dst, m.Copied, fields.AppendText), m.Current)
-		dst = appendOffsets(appendList(dst, m.Missed, appendRange), m.Ends)
-		return appendOffsets(appendList(dst, m.Strays, appendRange), m.Acknowledged)
+		dst = append(dst, t.ID[:]...)
+		return appendTopicMirror(dst, t.Mirror)
 	})
 }
 
+// mirror reads what appendMirror wrote into an image that has its topics and is not yet published.
 func (r *reader) mirror(i *Image) {
 	if !r.Bool() {
 		return
 	}
+
 	i.producerIDFloor = r.Varint()
-	i.Mirror = &Mirror{r.mirrorSource(), r.time(), r.Bool(), r.fences(), r.rules(), r.quotaTable()}
+	i.Mirror = &Mirror{
+		MirrorSource: r.mirrorSource(),
+		Started:      r.time(),
+		Ended:        r.Bool(),
+		Fences:       r.fences(),
+		acls:         r.rules(),
+		quotas:       r.quotaTable(),
+	}
+
 	for range r.Count(2 * topicIDBytes) {
 		id := model.TopicID(r.ID())
 		topic := i.TopicByID(id)
@@ -190,7 +303,40 @@ func (r *reader) mirror(i *Image) {
 			r.Fail(fmt.Errorf("mirror state of unknown topic %s", id))
 			return
 		}
-		topic.Mirror = &TopicMirror{r.ID(), r.mirrorState(), r.Text(), r.Uvarint(), r.time(), r.Int32(), r.Int32(), r.texts(), r.time(),
-			r.ranges(), r.offsets(), r.ranges(), r.offsets()}
+		topic.Mirror = r.topicMirror()
+	}
+}
+
+func appendTopicMirror(dst []byte, m *TopicMirror) []byte {
+	dst = append(dst, m.SourceID[:]...)
+	dst = append(dst, byte(m.State))
+	dst = fields.AppendText(dst, m.Reason)
+	dst = binary.AppendUvarint(dst, m.Version)
+	dst = appendTime(dst, m.Changed)
+	dst = binary.AppendVarint(dst, int64(m.EpochFloor))
+	dst = binary.AppendVarint(dst, int64(m.EndEpoch))
+	dst = appendList(dst, m.Copied, fields.AppendText)
+	dst = appendTime(dst, m.Current)
+	dst = appendList(dst, m.Missed, appendRange)
+	dst = appendOffsets(dst, m.Ends)
+	dst = appendList(dst, m.Strays, appendRange)
+	return appendOffsets(dst, m.Acknowledged)
+}
+
+func (r *reader) topicMirror() *TopicMirror {
+	return &TopicMirror{
+		SourceID:     r.ID(),
+		State:        r.mirrorState(),
+		Reason:       r.Text(),
+		Version:      r.Uvarint(),
+		Changed:      r.time(),
+		EpochFloor:   r.Int32(),
+		EndEpoch:     r.Int32(),
+		Copied:       r.texts(),
+		Current:      r.time(),
+		Missed:       r.ranges(),
+		Ends:         r.offsets(),
+		Strays:       r.ranges(),
+		Acknowledged: r.offsets(),
 	}
 }

@@ -18,9 +18,11 @@ func (i *Image) Neighbours(nodeID int32) (ids []int32) {
 			ids = append(ids, b.NodeID)
 		}
 	}
+
 	// Fibonacci hashing scatters consecutive ids, which often share a rack.
 	distance := func(id int32) uint32 { return uint32(id-nodeID) * 0x9e3779b9 }
 	slices.SortFunc(ids, func(a, b int32) int { return cmp.Compare(distance(a), distance(b)) })
+
 	ids = ids[:min(len(ids), neighboursMax)]
 	slices.Sort(ids)
 	return ids

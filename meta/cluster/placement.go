@@ -24,6 +24,7 @@ func (t *transaction) placed(topic *Topic, count, factor int) ([]Partition, Outc
 			live = append(live, b)
 		}
 	}
+
 	switch {
 	case factor > len(t.next.brokers):
 		return nil, Outcome{ErrInvalidReplicationFactor,
@@ -33,21 +34,25 @@ func (t *transaction) placed(topic *Topic, count, factor int) ([]Partition, Outc
 			fmt.Sprintf("replication factor %d cannot be met: of %d brokers %d are down and %d have all directories in cordoned.log.dirs",
 				factor, len(t.next.brokers), len(fenced), len(t.next.brokers)-len(live)-len(fenced))}
 	}
-	if o := t.checkRoom(count); o.Failed() {
+	if o := t.checkPartitionLimit(count); o.Failed() {
 		return nil, o
 	}
 
 	awaited := t.awaitedRacks(topic, live, fenced, factor)
 	liveFactor := factor - awaited
 	alternateRacks(live)
-	// Each round of leaders gets different followers, so that a failed broker's load is spread over all the others.
+
+	// In a round, each live broker leads one partition. Each round gets different followers, so that a failed broker's load is spread
+	// over all the others. After n-1 rounds, the lists of replicas repeat.
 	n := uint64(len(live))
 	period := n * max(n-1, 1)
-	first, evens := binary.BigEndian.Uint32(topic.ID[:]), t.next.Level >= LevelEvenPlacement
+	first := binary.BigEndian.Uint32(topic.ID[:]) // The ID is random, so topics begin at different brokers.
+	evens := t.next.Level >= LevelEvenPlacement
 	var roundStart uint64
 	if evens { // Only a whole round is even, so the first one begins with the topic's first partition.
 		roundStart = uint64(first) % n
 	}
+
 	lists := make([][]*Broker, count)
 	var others []*Broker
 	for i := range uint64(count) {
@@ -55,15 +60,22 @@ func (t *transaction) placed(topic *Topic, count, factor int) ([]Partition, Outc
 			lists[i] = lists[i-period]
 			continue
 		}
+
 		turn := uint64(first+uint32(len(existing))) + i
-		leader, round := turn%n, (turn+period-roundStart)%period/n
-		others = append(append(others[:0], live[leader+1:]...), live[:leader]...)
+		leader := turn % n
+		round := ((turn + period - roundStart) % period) / n
+
+		// The candidates for followers are the brokers that follow the leader in a ring, rotated by one with each round.
+		others = append(others[:0], live[leader+1:]...)
+		others = append(others, live[:leader]...)
 		others = append(others, others[:round]...)
 		lists[i] = spread([]*Broker{live[leader]}, others[round:], liveFactor)
 	}
 	if evens && liveFactor < len(live) {
 		evenOut(lists, live, existing)
 	}
+
+	// Fenced brokers take the replicas that are still missing. All lists are equally long at this point.
 	for i := 0; i < count && len(lists[i]) < factor; i++ {
 		turn := 0
 		if awaited > 0 {
@@ -75,7 +87,7 @@ func (t *transaction) placed(topic *Topic, count, factor int) ([]Partition, Outc
 	partitions := make([]Partition, count)
 	for i, list := range lists {
 		if same := i - int(period); same >= 0 && slices.Equal(list, lists[same]) {
-			partitions[i] = partitions[same]
+			partitions[i] = partitions[same] // Equal partitions share the memory of their lists.
 			continue
 		}
 		replicas := make([]int32, factor)
@@ -93,11 +105,15 @@ func (t *transaction) awaitedRacks(topic *Topic, live, fenced []*Broker, factor 
 	if !t.racksFirst && t.next.Level < LevelRacksFirst {
 		return 0
 	}
+
 	down := slices.DeleteFunc(slices.Clone(fenced), func(b *Broker) bool { return b.Rack == "" || inRack(live, b.Rack) > 0 })
 	if len(down) == 0 {
 		return 0
 	}
-	return max(min(countRacks(down), factor-countRacks(live), factor-t.next.MinISR(topic)), 0)
+
+	beyondLiveRacks := factor - countRacks(live)
+	beyondMinISR := factor - t.next.MinISR(topic)
+	return max(min(countRacks(down), beyondLiveRacks, beyondMinISR), 0)
 }
 
 // NeedsAssignments reports whether a proposer must place new partitions itself, with Avoiding, to have them in all racks.
@@ -120,7 +136,8 @@ func countRacks(brokers []*Broker) (count int) {
 // partition's racks as diverse. Rounds alone leave it uneven if the last is incomplete, racks differ in size, or brokers are new.
 // The lists may share memory, and hold only the given brokers.
 func evenOut(lists [][]*Broker, brokers []*Broker, existing []Partition) {
-	loads, index := make([]int, len(brokers)), make(map[int32]int, len(brokers))
+	loads := make([]int, len(brokers)) // the topic's replicas on each broker
+	index := make(map[int32]int, len(brokers))
 	for at, b := range brokers {
 		index[b.NodeID] = at
 	}
@@ -136,17 +153,23 @@ func evenOut(lists [][]*Broker, brokers []*Broker, existing []Partition) {
 			loads[index[b.NodeID]]++
 		}
 	}
+
 	for moved := true; moved && slices.Max(loads)-slices.Min(loads) > 1; {
 		moved = false
 		for i, list := range lists {
 			for r := len(list) - 1; r > 0; r-- {
 				from := index[list[r].NodeID]
-				if to := lighter(list, r, brokers, loads, loads[from]-1); to >= 0 {
-					list = slices.Clone(list)
-					list[r], lists[i], moved = brokers[to], list, true
-					loads[from]--
-					loads[to]++
+				to := lighter(list, r, brokers, loads, loads[from]-1)
+				if to < 0 {
+					continue
 				}
+
+				list = slices.Clone(list)
+				list[r] = brokers[to]
+				lists[i] = list
+				loads[from]--
+				loads[to]++
+				moved = true
 			}
 		}
 	}
@@ -154,16 +177,24 @@ func evenOut(lists [][]*Broker, brokers []*Broker, existing []Partition) {
 
 // lighter returns the index of the least loaded broker that could replace list[r], or -1 if no such load is below the bound.
 func lighter(list []*Broker, r int, brokers []*Broker, loads []int, bound int) int {
-	best, neighbours := -1, inRack(list, list[r].Rack)
+	rack := list[r].Rack
+	inOldRack := max(inRack(list, rack), 1) // This includes list[r], even if it has no rack.
+
+	best := -1
 	for at, b := range brokers {
-		if loads[at] < bound && (b.Rack == list[r].Rack || inRack(list, b.Rack) < max(neighbours, 1)) && !slices.Contains(list, b) {
-			best, bound = at, loads[at]
+		if loads[at] >= bound {
+			continue
+		}
+		keepsDiversity := b.Rack == rack || inRack(list, b.Rack) < inOldRack
+		if keepsDiversity && !slices.Contains(list, b) {
+			best = at
+			bound = loads[at]
 		}
 	}
 	return best
 }
 
-// inRack counts the brokers in a rack. Those without one are all apart.
+// inRack counts the brokers in a rack. It returns 0 for the empty name, because brokers without a rack share none.
 func inRack(brokers []*Broker, rack string) (count int) {
 	for _, b := range brokers {
 		if rack != "" && b.Rack == rack {
@@ -178,11 +209,15 @@ func alternateRacks(brokers []*Broker) {
 	if !slices.ContainsFunc(brokers, func(b *Broker) bool { return b.Rack != "" }) {
 		return
 	}
-	size, rank := map[string]int{}, make(map[*Broker]int, len(brokers))
+
+	size := map[string]int{}
+	rank := make(map[*Broker]int, len(brokers)) // a broker's index within its rack
 	for _, b := range brokers {
 		rank[b] = size[b.Rack]
 		size[b.Rack]++
 	}
+
+	// The order is by the fraction rank/size, cross-multiplied to stay in integers.
 	slices.SortFunc(brokers, func(a, b *Broker) int {
 		return cmp.Or(rank[a]*size[b.Rack]-rank[b]*size[a.Rack], cmp.Compare(a.Rack, b.Rack))
 	})
@@ -228,14 +263,15 @@ func (i *Image) checkReplicas(replicas, current []int32) Outcome {
 }
 
 // assigned creates partitions from a manual assignment. factor is the replication factor of the existing partitions, or 0 for a
-// new topic.
+// new topic. The partitions are pinned, unless planned says that the proposer chose the replicas, and not an operator.
 func (t *transaction) assigned(assignments [][]int32, factor int, planned bool) ([]Partition, Outcome) {
 	if len(assignments) == 0 {
 		return nil, Outcome{ErrInvalidPartitions, "a manual partition assignment names no partition"}
 	}
-	if o := t.checkRoom(len(assignments)); o.Failed() {
+	if o := t.checkPartitionLimit(len(assignments)); o.Failed() {
 		return nil, o
 	}
+
 	partitions := make([]Partition, len(assignments))
 	for i, replicas := range assignments {
 		if len(replicas) == 0 {
@@ -255,6 +291,7 @@ func (t *transaction) assigned(assignments [][]int32, factor int, planned bool) 
 			return nil, Outcome{ErrInvalidAssignment,
 				fmt.Sprintf("the manual partition assignment includes a partition whose brokers %v are all down", replicas)}
 		}
+
 		partitions[i] = t.newPartition(slices.Clone(replicas))
 		partitions[i].Pinned = !planned && t.next.Level >= LevelHealing
 	}

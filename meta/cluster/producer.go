@@ -21,6 +21,7 @@ func (c AllocateProducerIDs) apply(t *transaction) []byte {
 	case t.next.nextProducerID > math.MaxInt64-int64(c.Count):
 		return AllocateProducerIDsResult{Outcome: Outcome{ErrInvalidRequest, "producer ids are used up"}}.append(nil)
 	}
+
 	first := t.next.nextProducerID
 	t.next.nextProducerID += int64(c.Count)
 	return AllocateProducerIDsResult{First: first}.append(nil)
@@ -36,9 +37,9 @@ type ProducerIDs struct {
 	refill chan struct{} // Holds one token, whose holder fetches the next block.
 
 	mu        sync.Mutex
-	next, end int64
+	next, end int64 // The IDs [next, end) are left of the current block.
 
-	skip int64 // guarded by the token of refill
+	skip int64 // How many IDs to leave unused before the next block. The token of refill guards it.
 }
 
 // NewProducerIDs returns an allocator that reserves its blocks through client.
@@ -61,6 +62,7 @@ func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	if id, ok := p.take(); ok {
 		return id, nil
 	}
+
 	select {
 	case <-p.refill:
 	case <-ctx.Done():
@@ -71,14 +73,18 @@ func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	return id, err
 }
 
+// take returns the next ID of the current block. It fails if the block is used up, or was reserved before a mirror started, whose
+// source may have used the same IDs.
 func (p *ProducerIDs) take() (int64, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.next == p.end || p.next < p.client.Image().producerIDFloor {
 		return 0, false
 	}
+	id := p.next
 	p.next++
-	return p.next - 1, true
+	return id, true
 }
 
 // takeFromNewBlock must be called with the refill token held. Another goroutine may have refilled while the caller waited for
@@ -87,6 +93,8 @@ func (p *ProducerIDs) takeFromNewBlock(ctx context.Context) (int64, error) {
 	if id, ok := p.take(); ok {
 		return id, nil
 	}
+
+	// One command reserves at most producerIDsMax IDs, so a long skip takes several.
 	for {
 		skipped := min(p.skip, producerIDsMax-ProducerIDBlock)
 		result, err := p.client.AllocateProducerIDs(ctx, AllocateProducerIDs{Count: int32(skipped) + ProducerIDBlock})
@@ -96,6 +104,7 @@ func (p *ProducerIDs) takeFromNewBlock(ctx context.Context) (int64, error) {
 		if err := result.Err(); err != nil {
 			return 0, err
 		}
+
 		p.skip -= skipped
 		if p.skip == 0 {
 			return p.beginBlock(result.First + skipped), nil

@@ -15,11 +15,18 @@ type DeclareProtection struct {
 
 // AppendCommand implements Command.
 func (c DeclareProtection) AppendCommand(dst []byte) []byte {
-	return append(appendSession(append(dst, kindDeclareProtection, commandVersion), c.Broker), byte(c.Enforces), byte(c.Waived))
+	dst = append(dst, kindDeclareProtection, commandVersion)
+	dst = appendSession(dst, c.Broker)
+	dst = append(dst, byte(c.Enforces))
+	return append(dst, byte(c.Waived))
 }
 
 func parseDeclareProtection(r *reader) DeclareProtection {
-	return DeclareProtection{r.session(), r.protection(), r.protection()}
+	return DeclareProtection{
+		Broker:   r.session(),
+		Enforces: r.protection(),
+		Waived:   r.protection(),
+	}
 }
 
 func (r *reader) protection() config.Protection { return config.Protection(r.Byte()) }
@@ -28,13 +35,19 @@ func (c DeclareProtection) apply(t *transaction) []byte {
 	if err := t.next.Require(LevelEnforced, "recording what a broker enforces"); err != nil {
 		return appendOutcomes(nil, []Outcome{{ErrUnsupportedLevel, err.Error()}})
 	}
-	outcome := t.editBroker(c.Broker, func(b *Broker) { b.Declared, b.Enforces, b.Waived = true, c.Enforces, b.Waived|c.Waived })
+
+	outcome := t.editBroker(c.Broker, func(b *Broker) {
+		b.Declared = true
+		b.Enforces = c.Enforces
+		b.Waived |= c.Waived
+	})
 	t.settleProtection()
 	return appendOutcomes(nil, []Outcome{outcome})
 }
 
 // settleProtection recomputes Image.Enforced and drops the waivers that are no longer needed.
 func (t *transaction) settleProtection() {
+	// Each bit below config.BeingClosed is one protection.
 	for p := config.Protection(1); p < config.BeingClosed; p <<= 1 {
 		enforcing := 0
 		for _, b := range t.next.brokers {
@@ -48,8 +61,10 @@ func (t *transaction) settleProtection() {
 			t.next.Enforced |= p
 		}
 	}
+
 	for _, b := range t.next.brokers {
-		if needed := b.Waived & t.next.Enforced &^ b.Enforces; needed != b.Waived {
+		lacking := t.next.Enforced &^ b.Enforces
+		if needed := b.Waived & lacking; needed != b.Waived {
 			t.editBroker(b.Session(), func(b *Broker) { b.Waived = needed })
 		}
 	}
@@ -72,8 +87,10 @@ func Gaps(nodes map[int32]config.Protection) map[int32]config.Protection {
 		wanted |= p
 	}
 	if wanted&config.BeingClosed != 0 {
-		wanted = wanted&^config.BeingClosed | config.ProtectEveryListener
+		wanted &^= config.BeingClosed
+		wanted |= config.ProtectEveryListener
 	}
+
 	gaps := map[int32]config.Protection{}
 	for id, p := range nodes {
 		if wanted&^p != 0 {
@@ -86,7 +103,9 @@ func Gaps(nodes map[int32]config.Protection) map[int32]config.Protection {
 func appendProtection(dst []byte, i *Image) []byte {
 	dst = append(dst, byte(i.Enforced))
 	for _, b := range i.brokers {
-		dst = append(fields.AppendBool(dst, b.Declared), byte(b.Enforces), byte(b.Waived))
+		dst = fields.AppendBool(dst, b.Declared)
+		dst = append(dst, byte(b.Enforces))
+		dst = append(dst, byte(b.Waived))
 	}
 	return dst
 }
@@ -94,6 +113,8 @@ func appendProtection(dst []byte, i *Image) []byte {
 func (r *reader) protections(i *Image) {
 	i.Enforced = r.protection()
 	for _, b := range i.brokers {
-		b.Declared, b.Enforces, b.Waived = r.Bool(), r.protection(), r.protection()
+		b.Declared = r.Bool()
+		b.Enforces = r.protection()
+		b.Waived = r.protection()
 	}
 }

@@ -135,12 +135,15 @@ func (t *transaction) alterQuotas(c *QuotaChange) Outcome {
 	for _, s := range c.Set {
 		after[s.Key] = s.Value
 	}
+
 	switch {
 	case after == before:
 		return Outcome{}
 	case !known && len(t.next.quotas) >= QuotaEntitiesMax:
 		return Outcome{ErrInvalidRequest, fmt.Sprintf("%d entities have quotas, which is the limit", QuotaEntitiesMax)}
 	}
+
+	// Earlier images share the map, so the transaction's first change copies it.
 	if !t.delta.Quotas {
 		t.delta.Quotas = true
 		t.next.quotas = maps.Clone(t.next.quotas)
@@ -148,6 +151,7 @@ func (t *transaction) alterQuotas(c *QuotaChange) Outcome {
 			t.next.quotas = make(map[QuotaEntity]Quotas)
 		}
 	}
+
 	if after == (Quotas{}) {
 		delete(t.next.quotas, c.Entity)
 	} else {
@@ -162,11 +166,16 @@ func (c *QuotaChange) fault() string {
 		return "a quota must be for a user, a client id, both, or an address"
 	}
 	for kind, part := range c.Entity {
-		if part.Match > QuotaNamed || (part.Match == QuotaNamed) != (part.Name != "") || len(part.Name) > QuotaNameBytesMax {
+		needsName := part.Match == QuotaNamed
+		hasName := part.Name != ""
+		if part.Match > QuotaNamed || needsName != hasName || len(part.Name) > QuotaNameBytesMax {
 			return fmt.Sprintf("the name of a quota's %s must have 1 to %d bytes", QuotaPartName(kind), QuotaNameBytesMax)
 		}
 	}
-	if ip := c.Entity[QuotaIP]; ip.Match != QuotaAny {
+
+	ip := c.Entity[QuotaIP]
+	ofAddress := ip.Match != QuotaAny
+	if ofAddress {
 		if c.Entity[QuotaUser].Match != QuotaAny || c.Entity[QuotaClientID].Match != QuotaAny {
 			return "a quota for an address cannot also name a user or client id"
 		}
@@ -174,30 +183,38 @@ func (c *QuotaChange) fault() string {
 			return fmt.Sprintf("%q is not an address (host names are not resolved)", ip.Name)
 		}
 	}
+
 	for _, s := range c.Set {
-		if fault := s.fault(c.Entity[QuotaIP].Match != QuotaAny); fault != "" {
+		if fault := s.fault(ofAddress); fault != "" {
 			return fault
 		}
 	}
 	return ""
 }
 
+// fault returns what is wrong with a setting, or "". ofAddress says whether its entity is an IP address.
 func (s QuotaSetting) fault(ofAddress bool) string {
-	most, whole := math.MaxFloat64, false
+	most := math.MaxFloat64
+	whole := false
 	switch s.Key {
 	case ProducerByteRate, ConsumerByteRate:
-		most, whole = math.MaxInt64, true
+		most = math.MaxInt64
+		whole = true
 	case ConnectionCreationRate:
-		most, whole = math.MaxInt32, true
+		most = math.MaxInt32
+		whole = true
 	}
+	needsAddress := s.Key == ConnectionCreationRate
+	inRange := s.Value > 0 && s.Value <= most // This is false for NaN.
+
 	switch {
 	case s.Key >= quotaKeys:
 		return fmt.Sprintf("quota %d is unknown", s.Key)
 	case s.Value == 0: // Removal is allowed even if the key does not apply to the entity.
 		return ""
-	case ofAddress != (s.Key == ConnectionCreationRate):
+	case ofAddress != needsAddress:
 		return fmt.Sprintf("%s does not apply to this kind of entity", s.Key)
-	case !(s.Value > 0 && s.Value <= most):
+	case !inRange:
 		return fmt.Sprintf("%s must be greater than 0 and at most %g", s.Key, most)
 	case whole && s.Value != math.Trunc(s.Value):
 		return fmt.Sprintf("%s must be a whole number", s.Key)
@@ -237,7 +254,10 @@ func appendQuotaSettings(dst []byte, list []QuotaSetting) []byte {
 func (r *reader) quotaSettings() []QuotaSetting {
 	list := make([]QuotaSetting, r.Count(9))
 	for i := range list {
-		list[i] = QuotaSetting{QuotaKey(r.Byte()), math.Float64frombits(r.Uint64())}
+		list[i] = QuotaSetting{
+			Key:   QuotaKey(r.Byte()),
+			Value: math.Float64frombits(r.Uint64()),
+		}
 	}
 	return list
 }
@@ -256,14 +276,23 @@ func (c AlterQuotas) AppendCommand(dst []byte) []byte {
 func parseAlterQuotas(r *reader) AlterQuotas {
 	c := AlterQuotas{Changes: make([]QuotaChange, r.Count(int(quotaParts)+1))}
 	for i := range c.Changes {
-		c.Changes[i] = QuotaChange{r.quotaEntity(), r.quotaSettings()}
+		c.Changes[i] = r.quotaChange()
 	}
 	return c
 }
 
+func (r *reader) quotaChange() QuotaChange {
+	return QuotaChange{
+		Entity: r.quotaEntity(),
+		Set:    r.quotaSettings(),
+	}
+}
+
 func appendQuotaTable(dst []byte, quotas map[QuotaEntity]Quotas) []byte {
-	return appendList(dst, slices.SortedFunc(maps.Keys(quotas), compareQuotaEntities), func(dst []byte, e QuotaEntity) []byte {
-		return appendQuotaSettings(appendQuotaEntity(dst, e), quotas[e].settings())
+	entities := slices.SortedFunc(maps.Keys(quotas), compareQuotaEntities)
+	return appendList(dst, entities, func(dst []byte, e QuotaEntity) []byte {
+		dst = appendQuotaEntity(dst, e)
+		return appendQuotaSettings(dst, quotas[e].settings())
 	})
 }
 
@@ -271,7 +300,7 @@ func appendQuotaTable(dst []byte, quotas map[QuotaEntity]Quotas) []byte {
 func (q Quotas) settings() (list []QuotaSetting) {
 	for key, value := range q {
 		if value != 0 {
-			list = append(list, QuotaSetting{QuotaKey(key), value})
+			list = append(list, QuotaSetting{Key: QuotaKey(key), Value: value})
 		}
 	}
 	return list
@@ -280,10 +309,11 @@ func (q Quotas) settings() (list []QuotaSetting) {
 // quotas reads what appendQuotaTable wrote.
 func (r *reader) quotas(t *transaction) {
 	for range r.Count(int(quotaParts) + 1) {
-		c := QuotaChange{r.quotaEntity(), r.quotaSettings()}
+		c := r.quotaChange()
 		if r.Err() != nil {
 			return
 		}
+
 		fault := c.fault()
 		if fault == "" {
 			fault = t.alterQuotas(&c).Message

@@ -53,20 +53,24 @@ func parseCreateTopicResults(src []byte) ([]CreateTopicResult, error) {
 }
 
 func (o RegisterBrokerResult) append(dst []byte) []byte {
-	return binary.AppendVarint(appendOutcome(dst, o.Outcome), o.Epoch)
+	dst = appendOutcome(dst, o.Outcome)
+	return binary.AppendVarint(dst, o.Epoch)
 }
 
 func (o AllocateProducerIDsResult) append(dst []byte) []byte {
-	return binary.AppendVarint(appendOutcome(dst, o.Outcome), o.First)
+	dst = appendOutcome(dst, o.Outcome)
+	return binary.AppendVarint(dst, o.First)
 }
 
 func (o RaiseLeaderEpochsResult) append(dst []byte) []byte {
-	return binary.AppendVarint(appendOutcome(dst, o.Outcome), o.Partitions)
+	dst = appendOutcome(dst, o.Outcome)
+	return binary.AppendVarint(dst, o.Partitions)
 }
 
 // parseNumber reads a result that is an outcome and a number.
 func parseNumber(src []byte) (Outcome, int64, error) {
 	r := &reader{fields.New(src)}
-	o, number := r.outcome(), r.Varint()
+	o := r.outcome()
+	number := r.Varint()
 	return o, number, r.End()
 }

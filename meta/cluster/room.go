@@ -19,7 +19,7 @@ type Room struct {
 // Demand is the memory that a change needs on one node.
 type Demand struct {
 	Bytes         int64 // These must fit into the budget.
-	HeadroomBytes int64 // These may exceed it.
+	HeadroomBytes int64 // These may exceed the budget, up to headroomFactor times its size.
 }
 
 // Total returns all bytes of the demand.
@@ -31,14 +31,17 @@ func (r Room) Fits(d Demand) bool {
 	return limitNeeded <= r.Limit
 }
 
-// needs returns the budget that a demand needs, and the free and wanted bytes under the rule that decides this.
+// needs returns the smallest budget into which a demand fits. free and wanted are the bytes to report in a refusal: they refer to
+// the budget, or to the budget with its headroom, whichever is the tighter bound.
 func (r Room) needs(d Demand) (limitNeeded, free, wanted int64) {
 	if d.Bytes > 0 {
 		limitNeeded = r.Used + d.Bytes
 		free = r.Limit - r.Used
 		wanted = d.Bytes
 	}
-	if withHeadroom := (r.Used + d.Total() + headroomFactor - 1) / headroomFactor; d.HeadroomBytes > 0 && withHeadroom > limitNeeded {
+
+	withHeadroom := (r.Used + d.Total() + headroomFactor - 1) / headroomFactor
+	if d.HeadroomBytes > 0 && withHeadroom > limitNeeded {
 		limitNeeded = withHeadroom
 		free = r.Limit*headroomFactor - r.Used
 		wanted = d.Total()
@@ -77,7 +80,7 @@ func (c CreateTopics) Avoiding(i *Image, full []int32) CreateTopics {
 	return c
 }
 
-// Avoiding is like CreateTopics.Avoiding.
+// Avoiding returns the command with its added partitions placed on other nodes than the full ones, where that is possible.
 func (c CreatePartitions) Avoiding(i *Image, full []int32) CreatePartitions {
 	before, after := newTransaction(i), newTransaction(i)
 	c.Topics = slices.Clone(c.Topics)
@@ -97,7 +100,8 @@ func (i *Image) placedAvoiding(topic *Topic, first int, full []int32) (assignmen
 	t := newTransaction(i)
 	t.racksFirst = true
 	before := &Topic{ID: topic.ID, Partitions: topic.Partitions[:first], Configs: topic.Configs}
-	count, factor := len(topic.Partitions)-first, len(topic.Partitions[first].Replicas)
+	count := len(topic.Partitions) - first
+	factor := len(topic.Partitions[first].Replicas)
 	usual, _ := t.placed(before, count, factor) // If this fails, so does the placement on fewer nodes.
 
 	t.avoided = full

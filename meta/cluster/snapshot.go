@@ -9,6 +9,12 @@ import (
 	"millrace/internal/fields"
 )
 
+// The invariants of snapshots:
+//
+//   - Equal states have equal snapshots on all nodes, so maps are written in key order.
+//   - A snapshot has only the sections of its feature level, so that every release that supports the level can read it.
+//   - Every format that was ever written can still be read.
+
 // snapshotVersion is the format of appendImage. Version 1 had no configs of groups, version 2 no deleted topics, version 3 no
 // quotas. Version 4, which LevelAlone writes, ends before appendReplication; version 5, of a cluster at LevelCluster, after it.
 const (
@@ -19,21 +25,32 @@ const (
 
 func appendImage(dst []byte, i *Image) []byte {
 	if i.Level == LevelAlone {
-		return appendState(append(dst, aloneSnapshotVersion), i)
+		dst = append(dst, aloneSnapshotVersion)
+		return appendState(dst, i)
 	}
+
 	dst = slices.Grow(dst, 16*i.partitionCount+64*i.TopicCount()) // typical of three replicas
 	if i.Level == LevelCluster && i.clustered {
-		return appendReplication(appendState(append(dst, clusterSnapshotVersion), i), i)
+		dst = append(dst, clusterSnapshotVersion)
+		dst = appendState(dst, i)
+		return appendReplication(dst, i)
 	}
-	dst = fields.AppendBool(appendReplication(appendState(append(dst, snapshotVersion), i), i), i.clustered)
+
+	dst = append(dst, snapshotVersion)
+	dst = appendState(dst, i)
+	dst = appendReplication(dst, i)
+	dst = fields.AppendBool(dst, i.clustered)
+
 	if i.Level >= LevelSecurity {
-		dst = appendList(appendUsers(dst, i), i.acls, appendRule)
+		dst = appendUsers(dst, i)
+		dst = appendList(dst, i.acls, appendRule)
 	}
 	if i.Level >= LevelEnforced {
 		dst = appendProtection(dst, i)
 	}
 	if i.Level >= LevelTiering {
-		dst = appendStoreClaim(appendTiers(dst, i), i.Store)
+		dst = appendTiers(dst, i)
+		dst = appendStoreClaim(dst, i.Store)
 	}
 	if i.Level >= LevelMirror {
 		dst = appendMirror(dst, i)
@@ -44,14 +61,17 @@ func appendImage(dst []byte, i *Image) []byte {
 	return dst
 }
 
+// appendState writes the sections that snapshots have at every feature level.
 func appendState(dst []byte, i *Image) []byte {
 	dst = fields.AppendText(dst, i.ClusterID)
 	dst = binary.AppendUvarint(dst, i.Version)
 	dst = binary.AppendVarint(dst, i.nextProducerID)
+
 	dst = binary.AppendUvarint(dst, uint64(len(i.brokers)))
 	for _, b := range i.brokers {
 		dst = appendBroker(dst, b)
 	}
+
 	dst = binary.AppendUvarint(dst, uint64(len(i.brokerConfigs)))
 	for _, scope := range i.BrokerConfigScopes() {
 		c := i.brokerConfigs[scope]
@@ -59,6 +79,7 @@ func appendState(dst []byte, i *Image) []byte {
 		dst = binary.AppendUvarint(dst, c.Version)
 		dst = appendMap(dst, c.Configs)
 	}
+
 	dst = binary.AppendUvarint(dst, uint64(len(i.groupConfigs)))
 	for _, group := range i.GroupsWithConfigs() {
 		c := i.groupConfigs[group]
@@ -66,15 +87,18 @@ func appendState(dst []byte, i *Image) []byte {
 		dst = binary.AppendUvarint(dst, c.Version)
 		dst = appendMap(dst, c.Configs)
 	}
+
 	dst = binary.AppendUvarint(dst, uint64(i.TopicCount()))
 	i.Topics(func(t *Topic) bool {
 		dst = appendTopic(dst, t)
 		return true
 	})
+
 	dst = binary.AppendUvarint(dst, uint64(len(i.deleted)))
 	for _, id := range i.deleted {
 		dst = append(dst, id[:]...)
 	}
+
 	return appendQuotaTable(dst, i.quotas)
 }
 
@@ -84,6 +108,7 @@ func parseImage(src []byte) (*Image, error) {
 	if r.Err() == nil && (version < 1 || version > snapshotVersion) {
 		return nil, fmt.Errorf("snapshot version %d is unknown (this program knows 1 to %d)", version, snapshotVersion)
 	}
+
 	t := newTransaction(emptyImage())
 	t.next.ClusterID = r.Text()
 	t.next.Version = r.Uvarint()
@@ -91,16 +116,11 @@ func parseImage(src []byte) (*Image, error) {
 	for range r.Count(minBrokerBytes) {
 		t.next.brokers = append(t.next.brokers, r.broker())
 	}
-	if n := r.Count(3); n > 0 {
-		t.next.brokerConfigs = make(map[int32]*ConfigResource, n)
-		for range n {
-			scope := r.Int32()
-			t.next.brokerConfigs[scope] = &ConfigResource{Version: r.Uvarint(), Configs: r.strings()}
-		}
-	}
+	r.brokerConfigs(&t.next)
 	if version >= 2 {
 		r.groupConfigs(&t.next)
 	}
+
 	for range r.Count(len(model.TopicID{}) + 5) {
 		topic := r.topic(PartitionsMax - t.next.partitionCount)
 		if r.Err() != nil {
@@ -111,6 +131,7 @@ func parseImage(src []byte) (*Image, error) {
 		}
 		t.put(topic)
 	}
+
 	if version >= 3 {
 		t.next.deleted = make([]model.TopicID, r.Count(len(model.TopicID{})))
 		for n := range t.next.deleted {
@@ -122,8 +143,14 @@ func parseImage(src []byte) (*Image, error) {
 	}
 	if version >= 5 {
 		r.replication(&t.next)
-		t.next.clustered = version == clusterSnapshotVersion || r.Bool()
+		if version == clusterSnapshotVersion {
+			t.next.clustered = true
+		} else {
+			t.next.clustered = r.Bool()
+		}
 	}
+
+	// The feature level, which r.replication has read, decides which sections follow.
 	if t.next.Level >= LevelSecurity {
 		r.users(t)
 		r.acls(&t.next)
@@ -138,6 +165,7 @@ func parseImage(src []byte) (*Image, error) {
 	if t.next.Level >= LevelMirror {
 		r.mirror(&t.next)
 	}
+
 	image := t.commit().Image // Only a committed image lists its topics.
 	if image.Level >= LevelHealing {
 		r.healing(image)
@@ -148,15 +176,36 @@ func parseImage(src []byte) (*Image, error) {
 	return image, nil
 }
 
+func (r *reader) brokerConfigs(i *Image) {
+	n := r.Count(3)
+	if n == 0 {
+		return
+	}
+
+	i.brokerConfigs = make(map[int32]*ConfigResource, n)
+	for range n {
+		scope := r.Int32()
+		i.brokerConfigs[scope] = r.configResource()
+	}
+}
+
 func (r *reader) groupConfigs(i *Image) {
 	n := r.Count(3)
 	if n == 0 {
 		return
 	}
+
 	i.groupConfigs = make(map[string]*ConfigResource, n)
 	for range n {
 		group := r.Text()
-		i.groupConfigs[group] = &ConfigResource{Version: r.Uvarint(), Configs: r.strings()}
+		i.groupConfigs[group] = r.configResource()
+	}
+}
+
+func (r *reader) configResource() *ConfigResource {
+	return &ConfigResource{
+		Version: r.Uvarint(),
+		Configs: r.strings(),
 	}
 }
 
@@ -164,9 +213,12 @@ func (r *reader) groupConfigs(i *Image) {
 func appendReplication(dst []byte, i *Image) []byte {
 	dst = append(dst, byte(i.Level))
 	for _, b := range i.brokers {
-		dst = append(appendTraits(dst, b.Traits), byte(b.LevelMax))
-		dst = fields.AppendBool(fields.AppendBool(dst, b.Fenced), b.Stopped)
+		dst = appendTraits(dst, b.Traits)
+		dst = append(dst, byte(b.LevelMax))
+		dst = fields.AppendBool(dst, b.Fenced)
+		dst = fields.AppendBool(dst, b.Stopped)
 	}
+
 	var ids []model.ShardID
 	for topic := range i.Topics {
 		for n := range topic.Partitions {
@@ -175,11 +227,16 @@ func appendReplication(dst []byte, i *Image) []byte {
 			}
 		}
 	}
+
 	return appendList(dst, ids, func(dst []byte, id model.ShardID) []byte {
 		_, p := i.Partition(id)
 		t := p.transition
-		dst = appendInts(appendInts(appendShard(dst, id), t.elr), t.lastKnown)
-		dst = fields.AppendBool(appendInts(appendInts(dst, t.from), t.to), t.prefer)
+		dst = appendShard(dst, id)
+		dst = appendInts(dst, t.elr)
+		dst = appendInts(dst, t.lastKnown)
+		dst = appendInts(dst, t.from)
+		dst = appendInts(dst, t.to)
+		dst = fields.AppendBool(dst, t.prefer)
 		if i.Level >= LevelMoveRate && p.Reassigning() {
 			dst = binary.AppendVarint(dst, t.rate)
 			dst = fields.AppendBool(dst, t.automatic)
@@ -193,9 +250,14 @@ func (r *reader) replication(i *Image) {
 	if i.Level < LevelCluster {
 		r.Fail(fmt.Errorf("feature level %d", i.Level))
 	}
+
 	for _, b := range i.brokers {
-		b.Traits, b.LevelMax, b.Fenced, b.Stopped = r.traits(), Level(r.Byte()), r.Bool(), r.Bool()
+		b.Traits = r.traits()
+		b.LevelMax = Level(r.Byte())
+		b.Fenced = r.Bool()
+		b.Stopped = r.Bool()
 	}
+
 	for range r.Count(shardBytesMin) {
 		id := r.shard()
 		_, p := i.Partition(id)
@@ -203,7 +265,14 @@ func (r *reader) replication(i *Image) {
 			r.Fail(fmt.Errorf("state of unknown partition %s", id))
 			return
 		}
-		p.transition = &transition{elr: r.ints(), lastKnown: r.ints(), from: r.ints(), to: r.ints(), prefer: r.Bool()}
+
+		p.transition = &transition{
+			elr:       r.ints(),
+			lastKnown: r.ints(),
+			from:      r.ints(),
+			to:        r.ints(),
+			prefer:    r.Bool(),
+		}
 		if i.Level >= LevelMoveRate && p.Reassigning() {
 			p.transition.rate = r.Varint()
 			p.transition.automatic = r.Bool()

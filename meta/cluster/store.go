@@ -23,21 +23,24 @@ type ClaimStore struct {
 
 // AppendCommand implements Command.
 func (c ClaimStore) AppendCommand(dst []byte) []byte {
-	return binary.AppendUvarint(append(dst, kindClaimStore, commandVersion), c.Epoch)
+	dst = append(dst, kindClaimStore, commandVersion)
+	return binary.AppendUvarint(dst, c.Epoch)
 }
 
-func parseClaimStore(r *reader) ClaimStore { return ClaimStore{r.Uvarint()} }
+func parseClaimStore(r *reader) ClaimStore { return ClaimStore{Epoch: r.Uvarint()} }
 
-func (c ClaimStore) apply(t *transaction) []byte {
-	var outcome Outcome
+func (c ClaimStore) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
+
+func (c ClaimStore) run(t *transaction) Outcome {
 	if err := t.next.Require(LevelTiering, "tiered storage"); err != nil {
-		outcome = Outcome{ErrUnsupportedLevel, err.Error()}
-	} else if c.Epoch <= t.next.Store.Epoch {
-		outcome = Outcome{ErrInvalidRequest, fmt.Sprintf("the object store was claimed under epoch %d meanwhile", t.next.Store.Epoch)}
-	} else {
-		t.next.Store.Epoch = c.Epoch
+		return Outcome{ErrUnsupportedLevel, err.Error()}
 	}
-	return appendOutcomes(nil, []Outcome{outcome})
+	if c.Epoch <= t.next.Store.Epoch {
+		return Outcome{ErrInvalidRequest, fmt.Sprintf("the object store was claimed under epoch %d meanwhile", t.next.Store.Epoch)}
+	}
+
+	t.next.Store.Epoch = c.Epoch
+	return Outcome{}
 }
 
 // ClaimStore proposes the command, and returns a refusal as an error.
@@ -50,7 +53,13 @@ func (c *Client) ClaimStore(ctx context.Context, command ClaimStore) error {
 }
 
 func appendStoreClaim(dst []byte, c StoreClaim) []byte {
-	return fields.AppendBool(binary.AppendUvarint(dst, c.Epoch), c.Drill)
+	dst = binary.AppendUvarint(dst, c.Epoch)
+	return fields.AppendBool(dst, c.Drill)
 }
 
-func (r *reader) storeClaim() StoreClaim { return StoreClaim{r.Uvarint(), r.Bool()} }
+func (r *reader) storeClaim() StoreClaim {
+	return StoreClaim{
+		Epoch: r.Uvarint(),
+		Drill: r.Bool(),
+	}
+}

@@ -11,6 +11,12 @@ import (
 	"millrace/meta/config"
 )
 
+// The invariants of a partition's Tier:
+//
+//   - A commit needs the current leader epoch and revision, so neither a deposed leader nor a late retry overwrites a newer state.
+//   - No commit lowers Start, End or Sequence. Switching tiering off clears the offsets, but raises the sequence.
+//   - A deleted topic keeps a tombstone until its objects are gone, so that their removal survives a restart.
+
 // sequenceLeap advances a partition's sequence past any upload that may be in progress.
 const sequenceLeap = 1 << 20
 
@@ -59,8 +65,10 @@ func (t Tier) LogStart(local int64) int64 {
 	return max(t.Start, local)
 }
 
+// tierKey returns a partition's key in Image.tiers. The topic ID comes first, so that a topic's tiers can be deleted by prefix.
 func tierKey(id model.ShardID) (key [len(model.TopicID{}) + 4]byte) {
-	binary.BigEndian.PutUint32(key[copy(key[:], id.Topic[:]):], uint32(id.Partition))
+	n := copy(key[:], id.Topic[:])
+	binary.BigEndian.PutUint32(key[n:], uint32(id.Partition))
 	return key
 }
 
@@ -104,13 +112,17 @@ func (t *transaction) editTiers(topic *Topic, edit func(*Tier)) {
 
 // alterTiering refuses config changes that would lose records in the store, and resets the tiers if tiering is turned off.
 func (t *transaction) alterTiering(topic *Topic, configs map[string]string) Outcome {
+	if t.next.Level < LevelTiering || !config.Tiered(topic.Configs) {
+		return Outcome{}
+	}
+
 	switch {
-	case t.next.Level < LevelTiering || !config.Tiered(topic.Configs):
 	case !config.Tiered(configs) && !config.DeletesOnDisable(configs):
 		return Outcome{ErrInvalidConfig, fmt.Sprintf(
 			"switching %s off deletes the records in the object store: set %s=true to confirm that, "+
 				"or keep them readable and stop uploads with %s=true",
 			config.RemoteStorage, config.RemoteDeleteOnDisable, config.RemoteCopyDisable)}
+
 	case !config.Tiered(configs):
 		for p := range topic.Partitions {
 			// Check the old configs, so that a download that is unblocked by accepting the loss can finish first.
@@ -123,6 +135,7 @@ func (t *transaction) alterTiering(topic *Topic, configs map[string]string) Outc
 			}
 		}
 		t.editTiers(topic, func(tier *Tier) { *tier = Tier{Revision: tier.Revision, Sequence: tier.Sequence + sequenceLeap} })
+
 	case config.Compacts(configs) && !config.Compacts(topic.Configs):
 		for p := range topic.Partitions {
 			if tier := t.next.Tier(model.ShardID{Topic: topic.ID, Partition: int32(p)}); tier.HasEvicted() {
@@ -163,11 +176,19 @@ type CommitTier struct {
 
 // AppendCommand implements Command.
 func (c CommitTier) AppendCommand(dst []byte) []byte {
-	dst = appendShard(append(dst, kindCommitTier, commandVersion), c.ID)
-	return appendTier(binary.AppendVarint(dst, int64(c.LeaderEpoch)), c.Tier)
+	dst = append(dst, kindCommitTier, commandVersion)
+	dst = appendShard(dst, c.ID)
+	dst = binary.AppendVarint(dst, int64(c.LeaderEpoch))
+	return appendTier(dst, c.Tier)
 }
 
-func parseCommitTier(r *reader) CommitTier { return CommitTier{r.shard(), r.Int32(), r.tier()} }
+func parseCommitTier(r *reader) CommitTier {
+	return CommitTier{
+		ID:          r.shard(),
+		LeaderEpoch: r.Int32(),
+		Tier:        r.tier(),
+	}
+}
 
 func (c CommitTier) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
 
@@ -189,6 +210,7 @@ func (c CommitTier) run(t *transaction) Outcome {
 		return Outcome{ErrInvalidRequest, fmt.Sprintf("offsets %d to %d with sequence %d cannot follow %d to %d with %d",
 			next.Start, next.End, next.Sequence, old.Start, old.End, old.Sequence)}
 	}
+
 	next.Revision++
 	t.putTier(c.ID, next)
 	return Outcome{}
@@ -208,10 +230,11 @@ type ForgetTier struct{ Topic model.TopicID }
 
 // AppendCommand implements Command.
 func (c ForgetTier) AppendCommand(dst []byte) []byte {
-	return append(append(dst, kindForgetTier, commandVersion), c.Topic[:]...)
+	dst = append(dst, kindForgetTier, commandVersion)
+	return append(dst, c.Topic[:]...)
 }
 
-func parseForgetTier(r *reader) ForgetTier { return ForgetTier{r.ID()} }
+func parseForgetTier(r *reader) ForgetTier { return ForgetTier{Topic: r.ID()} }
 
 func (c ForgetTier) apply(t *transaction) []byte {
 	t.next.deletedTiers = slices.DeleteFunc(slices.Clone(t.next.deletedTiers), func(id model.TopicID) bool { return id == c.Topic })
@@ -225,14 +248,29 @@ func (c *Client) ForgetTier(ctx context.Context, command ForgetTier) error {
 }
 
 func appendTier(dst []byte, t Tier) []byte {
-	h := t.Head
 	for _, v := range [...]int64{
-		t.Revision, t.Start, t.End, t.Sequence,
-		h.Sequence, int64(h.LeaderEpoch), h.Base, int64(h.Random), h.Size, h.FooterSize,
-		int64(t.LastEpoch), t.Bytes, t.ObjectBytes, t.OldestTime, t.NewestTime, t.MaxTimestamp, t.Evicted, t.EvictedTimestamp,
+		t.Revision,
+		t.Start,
+		t.End,
+		t.Sequence,
+		t.Head.Sequence,
+		int64(t.Head.LeaderEpoch),
+		t.Head.Base,
+		int64(t.Head.Random),
+		t.Head.Size,
+		t.Head.FooterSize,
+		int64(t.LastEpoch),
+		t.Bytes,
+		t.ObjectBytes,
+		t.OldestTime,
+		t.NewestTime,
+		t.MaxTimestamp,
+		t.Evicted,
+		t.EvictedTimestamp,
 	} {
 		dst = binary.AppendVarint(dst, v)
 	}
+
 	var flags byte
 	if t.Behind {
 		flags |= tierBehind
@@ -244,32 +282,53 @@ func appendTier(dst []byte, t Tier) []byte {
 }
 
 func (r *reader) tier() Tier {
-	n := r.Varint
-	t := Tier{Revision: n(), Start: n(), End: n(), Sequence: n(),
+	t := Tier{
+		Revision: r.Varint(),
+		Start:    r.Varint(),
+		End:      r.Varint(),
+		Sequence: r.Varint(),
 		Head: tierformat.Ref{
-			ID:   tierformat.ID{Sequence: n(), LeaderEpoch: r.Int32(), Base: n(), Random: uint64(n())},
-			Size: n(), FooterSize: n(),
+			ID: tierformat.ID{
+				Sequence:    r.Varint(),
+				LeaderEpoch: r.Int32(),
+				Base:        r.Varint(),
+				Random:      uint64(r.Varint()),
+			},
+			Size:       r.Varint(),
+			FooterSize: r.Varint(),
 		},
-		LastEpoch: r.Int32(), Bytes: n(), ObjectBytes: n(), OldestTime: n(), NewestTime: n(), MaxTimestamp: n(),
-		Evicted: n(), EvictedTimestamp: n()}
+		LastEpoch:        r.Int32(),
+		Bytes:            r.Varint(),
+		ObjectBytes:      r.Varint(),
+		OldestTime:       r.Varint(),
+		NewestTime:       r.Varint(),
+		MaxTimestamp:     r.Varint(),
+		Evicted:          r.Varint(),
+		EvictedTimestamp: r.Varint(),
+	}
+
 	flags := r.Byte()
-	t.Behind, t.CatchingUp = flags&tierBehind != 0, flags&tierCatchingUp != 0
+	t.Behind = flags&tierBehind != 0
+	t.CatchingUp = flags&tierCatchingUp != 0
 	return t
 }
 
 func appendTiers(dst []byte, i *Image) []byte {
 	dst = binary.AppendUvarint(dst, uint64(treeOf(i.tiers).Len()))
 	treeOf(i.tiers).Root().Walk(func(key []byte, t Tier) (stop bool) {
-		id := model.ShardID{Topic: model.TopicID(key), Partition: int32(binary.BigEndian.Uint32(key[len(model.TopicID{}):]))}
-		dst = appendTier(appendShard(dst, id), t)
+		partition := binary.BigEndian.Uint32(key[topicIDBytes:])
+		dst = appendShard(dst, model.ShardID{Topic: model.TopicID(key), Partition: int32(partition)})
+		dst = appendTier(dst, t)
 		return false
 	})
+
 	return appendList(dst, i.deletedTiers, func(dst []byte, id model.TopicID) []byte { return append(dst, id[:]...) })
 }
 
 func (r *reader) tiers(t *transaction) {
 	for range r.Count(shardBytesMin) {
-		t.putTier(r.shard(), r.tier())
+		id := r.shard()
+		t.putTier(id, r.tier())
 	}
 	t.next.deletedTiers = readList(r, len(model.TopicID{}), func() model.TopicID { return r.ID() })
 }

@@ -45,9 +45,14 @@ func LegalTopicName[T string | []byte](name T) bool {
 	if len(name) == 0 || len(name) > TopicNameBytesMax || string(name) == "." || string(name) == ".." {
 		return false
 	}
+
 	for i := range len(name) {
-		c := name[i]
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-') {
+		switch c := name[i]; {
+		case 'a' <= c && c <= 'z':
+		case 'A' <= c && c <= 'Z':
+		case '0' <= c && c <= '9':
+		case c == '.' || c == '_' || c == '-':
+		default:
 			return false
 		}
 	}
@@ -63,6 +68,7 @@ func collisionKey(name string) (key string, ok bool) {
 	return strings.ReplaceAll(name, ".", "_"), true
 }
 
+// equalPartitions compares the fields that appendPartitions writes. It ignores Pinned and the transition.
 func equalPartitions(a, b *Partition) bool {
 	return a.Leader == b.Leader && a.LeaderEpoch == b.LeaderEpoch && a.PartitionEpoch == b.PartitionEpoch &&
 		slices.Equal(a.Replicas, b.Replicas) && slices.Equal(a.ISR, b.ISR)
@@ -77,6 +83,7 @@ func appendPartitions(dst []byte, partitions []Partition) []byte {
 		for to < len(partitions) && equalPartitions(p, &partitions[to]) {
 			to++
 		}
+
 		dst = binary.AppendUvarint(dst, uint64(to-from))
 		dst = binary.AppendVarint(dst, int64(p.Leader))
 		dst = binary.AppendVarint(dst, int64(p.LeaderEpoch))
@@ -88,17 +95,25 @@ func appendPartitions(dst []byte, partitions []Partition) []byte {
 	return dst
 }
 
-func (r *reader) partitions(max int) []Partition {
+// partitions reads what appendPartitions wrote. A few bytes can encode any count, so the caller must limit it.
+func (r *reader) partitions(countMax int) []Partition {
 	n := r.Uvarint()
-	if n == 0 || n > uint64(max) {
-		r.Fail(fmt.Errorf("topic has %d partitions, expected 1 to %d", n, max))
+	if n == 0 || n > uint64(countMax) {
+		r.Fail(fmt.Errorf("topic has %d partitions, expected 1 to %d", n, countMax))
 		return nil
 	}
+
 	var list []Partition
 	for uint64(len(list)) < n && r.Err() == nil {
 		run := r.Uvarint()
-		p := Partition{Leader: r.Int32(), LeaderEpoch: r.Int32(), PartitionEpoch: r.Int32(), Replicas: r.ints()}
+		p := Partition{
+			Leader:         r.Int32(),
+			LeaderEpoch:    r.Int32(),
+			PartitionEpoch: r.Int32(),
+			Replicas:       r.ints(),
+		}
 		p.ISR = r.intsLike(p.Replicas)
+
 		if len(p.Replicas) == 0 {
 			r.Fail(fmt.Errorf("partition %d of %d has no replica", len(list), n))
 			return nil
@@ -107,6 +122,7 @@ func (r *reader) partitions(max int) []Partition {
 			r.Fail(fmt.Errorf("run of %d partitions at %d of %d", run, len(list), n))
 			return nil
 		}
+
 		if list == nil {
 			list = make([]Partition, 0, n)
 		}

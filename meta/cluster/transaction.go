@@ -7,7 +7,11 @@ import (
 	"millrace/engine/model"
 )
 
-// transaction builds the next image from one command. Its look-ups see its own changes.
+// transaction builds the next image from one command. It has nothing to do with Kafka's transactions.
+//
+// next begins as a shallow copy of before, which other goroutines still read, so a map, slice or topic must be copied before it is
+// modified. There is no rollback: an item of a command must be checked before it changes anything. Look-ups in next see the
+// transaction's changes, but next.Topics does not.
 type transaction struct {
 	before  *Image
 	next    Image
@@ -42,25 +46,30 @@ func (t *transaction) put(topic *Topic) {
 	n.byName = n.byName.with(maphash.String(n.seed, topic.Name), topic.Name, topic)
 	n.byID = n.byID.with(maphash.Bytes(n.seed, topic.ID[:]), string(topic.ID[:]), topic)
 	txnOf(t.ordered).Insert([]byte(topic.Name), topic)
+
 	n.partitionCount += len(topic.Partitions)
 	if old != nil {
 		n.partitionCount -= len(old.Partitions)
 	} else if key, ok := collisionKey(topic.Name); ok {
 		t.setCollisions(key, append(slices.Clone(n.collisions(key)), topic.Name))
 	}
+
 	t.delta.Topics = append(t.delta.Topics, TopicChange{Old: old, New: topic})
 }
 
+// remove deletes a topic, and remembers its ID among the last deletedTopicsMax; see Image.Deleted.
 func (t *transaction) remove(topic *Topic) {
 	n := &t.next
 	n.byName = n.byName.without(maphash.String(n.seed, topic.Name), topic.Name)
 	n.byID = n.byID.without(maphash.Bytes(n.seed, topic.ID[:]), string(topic.ID[:]))
 	txnOf(t.ordered).Delete([]byte(topic.Name))
+
 	n.partitionCount -= len(topic.Partitions)
 	if key, ok := collisionKey(topic.Name); ok {
 		own := func(name string) bool { return name == topic.Name }
 		t.setCollisions(key, slices.DeleteFunc(slices.Clone(n.collisions(key)), own))
 	}
+
 	t.removeTiers(topic)
 	n.deleted = append(n.deleted, topic.ID)
 	n.deleted = n.deleted[max(len(n.deleted)-deletedTopicsMax, 0):]
@@ -68,7 +77,8 @@ func (t *transaction) remove(topic *Topic) {
 }
 
 func (t *transaction) setCollisions(key string, names []string) {
-	n, hash := &t.next, maphash.String(t.next.seed, key)
+	n := &t.next
+	hash := maphash.String(n.seed, key)
 	if len(names) == 0 {
 		n.byCollision = n.byCollision.without(hash, key)
 	} else {

@@ -37,8 +37,9 @@ const trieBits = 5
 
 // find returns the bitmap bit for hash at this depth, the index of its slot, and whether the slot is occupied.
 func (n *trieNode[V]) find(hash uint64, shift uint) (bit uint32, at int, taken bool) {
-	bit = 1 << (hash >> shift & (1<<trieBits - 1))
-	return bit, bits.OnesCount32(n.bitmap & (bit - 1)), n.bitmap&bit != 0
+	bit = 1 << ((hash >> shift) & (1<<trieBits - 1))
+	at = bits.OnesCount32(n.bitmap & (bit - 1)) // Each lower bit that is set has a slot before this one.
+	return bit, at, n.bitmap&bit != 0
 }
 
 func (t trie[V]) get(hash uint64, key []byte) (value V, ok bool) {
@@ -68,16 +69,21 @@ func (t trie[V]) with(hash uint64, key string, value V) trie[V] {
 	return t
 }
 
+// with returns a copy of the subtree that has leaf. n may be nil. shift is the number of hash bits that the levels above have used.
 func (n *trieNode[V]) with(leaf *trieLeaf[V], shift uint) *trieNode[V] {
 	if n == nil {
 		n = &trieNode[V]{}
 	}
+
 	bit, at, taken := n.find(leaf.hash, shift)
 	if !taken {
 		slots := make([]trieSlot[V], 0, len(n.slots)+1)
-		slots = append(append(append(slots, n.slots[:at]...), trieSlot[V]{leaf: leaf}), n.slots[at:]...)
+		slots = append(slots, n.slots[:at]...)
+		slots = append(slots, trieSlot[V]{leaf: leaf})
+		slots = append(slots, n.slots[at:]...)
 		return &trieNode[V]{bitmap: n.bitmap | bit, slots: slots}
 	}
+
 	changed := &trieNode[V]{bitmap: n.bitmap, slots: slices.Clone(n.slots)}
 	switch s := &changed.slots[at]; {
 	case s.leaf == nil:
@@ -86,9 +92,10 @@ func (n *trieNode[V]) with(leaf *trieLeaf[V], shift uint) *trieNode[V] {
 		leaf.next = s.leaf.without(leaf.key)
 		s.leaf = leaf
 	default: // The hashes agree so far, so both move down a level.
-		old := s.leaf
-		s.leaf = nil
-		s.node = (*trieNode[V])(nil).with(old, shift+trieBits).with(leaf, shift+trieBits)
+		var child *trieNode[V]
+		child = child.with(s.leaf, shift+trieBits)
+		child = child.with(leaf, shift+trieBits)
+		*s = trieSlot[V]{node: child}
 	}
 	return changed
 }
@@ -112,11 +119,13 @@ func (n *trieNode[V]) without(hash uint64, key string, shift uint) *trieNode[V] 
 	} else {
 		s.leaf = s.leaf.without(key)
 	}
+
 	if s.node != nil || s.leaf != nil {
 		changed := &trieNode[V]{bitmap: n.bitmap, slots: slices.Clone(n.slots)}
 		changed.slots[at] = s
 		return changed
 	}
+
 	if len(n.slots) == 1 {
 		return nil
 	}

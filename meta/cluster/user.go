@@ -78,22 +78,27 @@ func (c AlterUsers) apply(t *transaction) []byte {
 		if c.Bootstrap && len(t.before.users) > 0 {
 			return Outcome{}
 		}
-		t.next.decoySecret, t.delta.Users = cmp.Or(t.next.decoySecret, c.Secret), true
+
+		t.next.decoySecret = cmp.Or(t.next.decoySecret, c.Secret)
+		t.delta.Users = true
 		return t.alterUser(change, t.next.Version)
 	})
 }
 
-// alterUser edits t.next.users in place.
+// alterUser edits t.next.users in place, so the slice must be the transaction's own. created becomes User.Created of a new user.
 func (t *transaction) alterUser(c UserChange, created uint64) Outcome {
 	if err := scram.CheckName(c.Name); err != nil {
 		return Outcome{ErrInvalidCredential, err.Error()}
 	}
+
 	user := &User{Name: c.Name, Created: created}
 	var kept []scram.Credential
 	at, found := t.next.findUser(c.Name)
 	if found {
-		user.Created, kept = t.next.users[at].Created, slices.Clone(t.next.users[at].Credentials)
+		user.Created = t.next.users[at].Created
+		kept = slices.Clone(t.next.users[at].Credentials)
 	}
+
 	for _, m := range c.Delete {
 		i := indexOfMechanism(kept, m)
 		if i < 0 {
@@ -106,6 +111,8 @@ func (t *transaction) alterUser(c UserChange, created uint64) Outcome {
 			return Outcome{ErrInvalidCredential, err.Error()}
 		}
 	}
+
+	// The first credential of each mechanism wins, so a new one replaces a kept one.
 	for _, credential := range slices.Concat(c.Set, kept) {
 		if indexOfMechanism(user.Credentials, credential.Mechanism) < 0 {
 			user.Credentials = append(user.Credentials, credential)
@@ -114,6 +121,7 @@ func (t *transaction) alterUser(c UserChange, created uint64) Outcome {
 	if t.next.Level < LevelEnforced { // Older releases sort them, and snapshots must be identical on all nodes.
 		user.Credentials = user.ByMechanism()
 	}
+
 	switch {
 	case found && len(user.Credentials) == 0:
 		t.next.users = slices.Delete(t.next.users, at, at+1)
@@ -134,7 +142,9 @@ func indexOfMechanism(list []scram.Credential, m scram.Mechanism) int {
 
 // AppendCommand implements Command.
 func (c AlterUsers) AppendCommand(dst []byte) []byte {
-	dst = fields.AppendBool(fields.AppendText(append(dst, kindAlterUsers, commandVersion), c.Secret), c.Bootstrap)
+	dst = append(dst, kindAlterUsers, commandVersion)
+	dst = fields.AppendText(dst, c.Secret)
+	dst = fields.AppendBool(dst, c.Bootstrap)
 	return appendList(dst, c.Changes, func(dst []byte, change UserChange) []byte {
 		dst = fields.AppendText(dst, change.Name)
 		dst = appendList(dst, change.Delete, func(dst []byte, m scram.Mechanism) []byte { return append(dst, byte(m)) })
@@ -143,36 +153,59 @@ func (c AlterUsers) AppendCommand(dst []byte) []byte {
 }
 
 func parseAlterUsers(r *reader) AlterUsers {
-	return AlterUsers{r.Text(), r.Bool(), readList(r, 3, func() UserChange {
-		return UserChange{r.Text(), readList(r, 1, func() scram.Mechanism { return scram.Mechanism(r.Byte()) }), r.credentials()}
-	})}
+	return AlterUsers{
+		Secret:    r.Text(),
+		Bootstrap: r.Bool(),
+		Changes:   readList(r, 3, r.userChange),
+	}
+}
+
+func (r *reader) userChange() UserChange {
+	return UserChange{
+		Name:   r.Text(),
+		Delete: readList(r, 1, func() scram.Mechanism { return scram.Mechanism(r.Byte()) }),
+		Set:    r.credentials(),
+	}
 }
 
 func appendCredential(dst []byte, c scram.Credential) []byte {
-	dst = binary.AppendVarint(append(dst, byte(c.Mechanism)), int64(c.Iterations))
-	return fields.AppendText(fields.AppendText(fields.AppendText(dst, c.Salt), c.StoredKey), c.ServerKey)
+	dst = append(dst, byte(c.Mechanism))
+	dst = binary.AppendVarint(dst, int64(c.Iterations))
+	dst = fields.AppendText(dst, c.Salt)
+	dst = fields.AppendText(dst, c.StoredKey)
+	return fields.AppendText(dst, c.ServerKey)
 }
 
 func (r *reader) credentials() []scram.Credential {
 	return readList(r, 5, func() scram.Credential {
 		return scram.Credential{
-			Mechanism: scram.Mechanism(r.Byte()), Iterations: int(r.Int32()),
-			Salt: r.Text(), StoredKey: r.Text(), ServerKey: r.Text(),
+			Mechanism:  scram.Mechanism(r.Byte()),
+			Iterations: int(r.Int32()),
+			Salt:       r.Text(),
+			StoredKey:  r.Text(),
+			ServerKey:  r.Text(),
 		}
 	})
 }
 
 func appendUsers(dst []byte, i *Image) []byte {
-	return appendList(fields.AppendText(dst, i.decoySecret), i.users, func(dst []byte, u *User) []byte {
-		return appendList(binary.AppendUvarint(fields.AppendText(dst, u.Name), u.Created), u.Credentials, appendCredential)
+	dst = fields.AppendText(dst, i.decoySecret)
+	return appendList(dst, i.users, func(dst []byte, u *User) []byte {
+		dst = fields.AppendText(dst, u.Name)
+		dst = binary.AppendUvarint(dst, u.Created)
+		return appendList(dst, u.Credentials, appendCredential)
 	})
 }
 
 func (r *reader) users(t *transaction) {
 	t.next.decoySecret = r.Text()
 	for range r.Count(3) {
-		name, created := r.Text(), r.Uvarint()
-		if err := t.alterUser(UserChange{Name: name, Set: r.credentials()}, created).Err(); err != nil {
+		name := r.Text()
+		created := r.Uvarint()
+		credentials := r.credentials()
+
+		outcome := t.alterUser(UserChange{Name: name, Set: credentials}, created)
+		if err := outcome.Err(); err != nil {
 			r.Fail(fmt.Errorf("users: %w", err))
 			return
 		}
