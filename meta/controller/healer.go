@@ -110,6 +110,7 @@ func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.
 	return r.Decision
 }
 
+// observe updates the sightings. A broker's time starts anew whenever its epoch, fencing or maintenance changes.
 func (h *Healer) observe(image *cluster.Image, now time.Duration) {
 	sightings := map[int32]sighting{}
 	for _, b := range image.Brokers() {
@@ -123,6 +124,7 @@ func (h *Healer) observe(image *cluster.Image, now time.Duration) {
 	h.sightings = sightings
 }
 
+// say adds a sentence to the status that operators see. "It" in these sentences is self-healing.
 func (r *review) say(format string, args ...any) {
 	r.Status.Notes = append(r.Status.Notes, fmt.Sprintf(format, args...))
 }
@@ -132,12 +134,14 @@ func (r *review) patience(b *cluster.Broker) time.Duration {
 	if b.Lost {
 		return 0
 	}
-	return max(r.settings.Delay-(r.now-r.sightings[b.NodeID].since), 0)
+	downFor := r.now - r.sightings[b.NodeID].since
+	return max(r.settings.Delay-downFor, 0)
 }
 
 // probation returns how much longer a live broker must stay up before it gets replicas.
 func (r *review) probation(b *cluster.Broker) time.Duration {
-	return max(min(stableFor, r.settings.Delay)-(r.now-r.sightings[b.NodeID].since), 0)
+	upFor := r.now - r.sightings[b.NodeID].since
+	return max(min(stableFor, r.settings.Delay)-upFor, 0)
 }
 
 // hopeless returns why a running move should be cancelled, or "".
@@ -164,6 +168,7 @@ func (r *review) revise(reasonAgainst func(*cluster.Partition) string) {
 		m := Move{From: p.Replicas, Reason: reasonAgainst(p)}
 		m.ID = id
 		m.PartitionEpoch = p.PartitionEpoch
+
 		if m.Reason == "" {
 			m.Reason = r.plan.cramped[id]
 		}
@@ -179,7 +184,8 @@ func (r *review) revise(reasonAgainst func(*cluster.Partition) string) {
 
 // startMoves takes moves from the plan while there are free slots.
 func (r *review) startMoves() {
-	total, incoming := 0, map[int32]int{}
+	total := 0
+	incoming := map[int32]int{} // the moves that copy to each broker
 	occupy := func(brokers []int32) {
 		total++
 		for _, id := range brokers {

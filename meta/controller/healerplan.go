@@ -41,10 +41,14 @@ type queued struct {
 
 // holds reports whether the plan can still be used.
 func (p *plan) holds(r *review, t task) bool {
-	if p.busy && len(p.queue)+len(r.census.running) == 0 {
+	finished := p.busy && len(p.queue)+len(r.census.running) == 0
+	if finished {
 		return false
 	}
-	return t == p.task && r.now-p.made < planLife && slices.Equal(p.brokers, r.image.Brokers()) && slices.Equal(p.closed, r.closed())
+	return t == p.task &&
+		r.now-p.made < planLife &&
+		slices.Equal(p.brokers, r.image.Brokers()) &&
+		slices.Equal(p.closed, r.closed())
 }
 
 func (p *plan) say(format string, args ...any) {
@@ -61,6 +65,7 @@ func (r *review) closed() (ids []int32) {
 	return ids
 }
 
+// makePlan finds the running moves that no longer fit on their disks, and queues the task's moves unless the survey is in doubt.
 func (r *review) makePlan(t task, survey Survey) *plan {
 	p := &plan{task: t, made: r.now, brokers: r.image.Brokers(), closed: r.closed(), cramped: map[model.ShardID]string{}}
 	keepFree := keepFreeToImprove
@@ -95,7 +100,8 @@ func (r *review) makePlan(t task, survey Survey) *plan {
 func (p *plan) replace(r *review, l *layout) {
 	lost := p.task.lost
 	planned := placement.New(l.Cluster)
-	if short := planned.Evacuate(lost); !short.Empty() { //rule: self-healing moves only what fits; off: false
+	short := planned.Evacuate(lost)
+	if !short.Empty() { //rule: self-healing moves only what fits; off: false
 		for _, space := range short.Space {
 			disk := space.Disks[0]
 			p.say("The replicas of node %d do not fit: %s of node %d lacks %d MB. Add a node or a disk, or delete records.",

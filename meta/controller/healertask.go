@@ -18,7 +18,7 @@ type census struct {
 	manual    int             // the reassignments of operators
 	degraded  int             // the online partitions that lack an in-sync replica
 	misplaced int             // the partitions that could be in more racks, and are not pinned
-	kept      int             // those that are pinned
+	kept      int             // the partitions that could be in more racks, but are pinned
 }
 
 func takeCensus(image *cluster.Image) *census {
@@ -57,9 +57,9 @@ func takeCensus(image *cluster.Image) *census {
 
 // task is what new moves are for. The zero task allows none.
 type task struct {
-	replaces bool // The replicas of the broker lost are replaced.
-	lost     int32
-	improves bool // Racks are repaired, and new brokers are filled.
+	replaces bool  // The replicas of a lost broker are replaced.
+	lost     int32 // The broker to replace.
+	improves bool  // Racks are repaired, and new brokers are filled.
 }
 
 func (t task) idle() bool { return t == task{} }
@@ -100,6 +100,8 @@ func (r *review) chooseTask() task {
 	return r.chooseReplacement(r.image.Broker(away[0]))
 }
 
+// chooseReplacement decides whether to replace b, the one fenced broker whose replicas are missed. The broker is first marked as
+// lost in the cluster state, so that a new controller does not wait for it again; a later review returns the task.
 func (r *review) chooseReplacement(b *cluster.Broker) task {
 	runsInRack := func(other *cluster.Broker) bool { return other.Rack == b.Rack && !other.Fenced }
 	switch {
@@ -118,6 +120,7 @@ func (r *review) chooseReplacement(b *cluster.Broker) task {
 	return task{}
 }
 
+// chooseImprovement decides whether to repair racks and fill new brokers. Neither is urgent, so both wait for a quiet cluster.
 func (r *review) chooseImprovement() task {
 	if r.census.kept > 0 {
 		r.say("Partitions that stay in too few racks, because an operator has assigned them: %d.", r.census.kept)

@@ -7,6 +7,13 @@ import (
 	"millrace/meta/cluster"
 )
 
+// When no replica of a partition is known to have every committed record, the controller elects the one with the longest log. The
+// others then truncate to that log, so a wrong choice destroys records, whereas waiting only keeps the partition offline. Hence:
+//
+//   - Every live replica must have reported its tail in its current session, because a restart can shorten a log.
+//   - Logs are ordered by their last leader epoch first, because a deposed leader may have a long tail that was never committed.
+//   - Unless the election is unclean, it waits for the replicas that were eligible last.
+
 // Tail is the end of one replica's log.
 type Tail struct {
 	cluster.Session
@@ -41,45 +48,60 @@ func Comparable(image *cluster.Image, p *cluster.Partition, unclean bool) bool {
 	if p.Leader != cluster.NoLeader || !slices.ContainsFunc(p.Replicas, image.Live) {
 		return false
 	}
-	return unclean ||
-		len(p.ELR()) == 0 && //rule: comparison waits for the ELR; off: true
-			len(p.LastKnownELR()) > 0 &&
-			!slices.ContainsFunc(p.LastKnownELR(), func(id int32) bool {
-				return !image.Live(id) //rule: comparison waits for the last known ELR; off: false
-			})
+	if unclean {
+		return true
+	}
+
+	noneEligible := len(p.ELR()) == 0 //rule: comparison waits for the ELR; off: true
+	down := func(id int32) bool {
+		return !image.Live(id) //rule: comparison waits for the last known ELR; off: false
+	}
+	return noneEligible && len(p.LastKnownELR()) > 0 && !slices.ContainsFunc(p.LastKnownELR(), down)
 }
 
-// Longest picks the leader of a Comparable partition from the tails of all its live replicas.
+// Longest picks the leader of a Comparable partition from the tails of all its live replicas. ok is false if the election must wait.
 func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean bool) (leader cluster.Session, ok bool) {
 	for _, id := range p.Replicas {
-		if image.Live(id) && !slices.ContainsFunc(tails, func(t Tail) bool {
+		ofCurrentSession := func(t Tail) bool {
 			return t.Session == image.Broker(id).Session() //rule: comparison waits for every tail; off: true
-		}) {
+		}
+		if image.Live(id) && !slices.ContainsFunc(tails, ofCurrentSession) {
 			return leader, false
 		}
 	}
-	absent := len(tails) < len(p.Replicas) && !unclean
-	if absent && allSuspect(p, tails) { // The replica that is down may have what the others have lost.
+
+	canAwaitAbsent := len(tails) < len(p.Replicas) && !unclean
+	if canAwaitAbsent && allSuspect(p, tails) { // The replica that is down may have what the others have lost.
 		return leader, false
 	}
 	readable := func(t Tail) bool { return t.LogEnd >= 0 && slices.Contains(p.LastKnownELR(), t.NodeID) }
 	if !unclean && len(p.LastKnownELR()) > 0 && !slices.ContainsFunc(tails, readable) {
 		return leader, false // Files that cannot be opened still hold records, which the stale logs lack.
 	}
-	best, reference := Tail{LastEpoch: -1, LogEnd: -1}, lastEligible(p, tails)
+
+	reference := lastEligible(p, tails)
+	best := Tail{LastEpoch: -1, LogEnd: -1}
 	for _, t := range tails {
 		if compareTails(t, best) > 0 && !contradicts(t, reference) {
 			best = t
 		}
 	}
+
+	// A log that retention has emptied has no last epoch, but may still be the longest.
 	for _, t := range tails {
-		if t.LastEpoch < 0 && //rule: comparison by epoch; off: true
-			t.LogEnd > best.LogEnd { // retention has emptied the longest log
+		empty := t.LastEpoch < 0 //rule: comparison by epoch; off: true
+		if empty && t.LogEnd > best.LogEnd {
 			best = t
 		}
 	}
+	if best.LogEnd < 0 {
+		return leader, false
+	}
+
 	// Do not elect a wiped replica, which would make one that is merely down truncate its log.
-	if best.LogEnd < 0 || best.LogEnd == 0 && absent && (!reference.Confirmed || reference.Suspect) {
+	trusted := reference.Confirmed && !reference.Suspect
+	maybeWiped := best.LogEnd == 0 && !trusted
+	if maybeWiped && canAwaitAbsent {
 		return leader, false
 	}
 	return best.Session, true
@@ -91,6 +113,7 @@ func compareTails(a, b Tail) int {
 	if order := cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.LogEnd, b.LogEnd)); order != 0 {
 		return order
 	}
+
 	switch {
 	case a.Suspect == b.Suspect:
 		return cmp.Compare(a.LogStart, b.LogStart)

@@ -40,17 +40,21 @@ func (s *Sessions) Forgive() { clear(s.sessions) }
 // Review returns the commands that make the image agree with the heartbeats.
 func (s *Sessions) Review(image *cluster.Image, now time.Duration) (commands []cluster.Command) {
 	maps.DeleteFunc(s.sessions, func(id cluster.Session, _ session) bool { return !image.Current(id) })
+
 	var fence, unfence []cluster.Session
 	for _, b := range image.Brokers() {
-		switch at, known := s.sessions[b.Session()]; {
+		tracked, known := s.sessions[b.Session()]
+		expired := now >= tracked.expires
+		switch {
 		case !known:
 			s.ExpireAt(b.Session(), now+s.timeout)
-		case now >= at.expires && !b.Fenced:
+		case expired && !b.Fenced:
 			fence = append(fence, b.Session())
-		case now < at.expires && at.heard && b.Fenced && !b.Stopped:
+		case !expired && tracked.heard && b.Fenced && !b.Stopped:
 			unfence = append(unfence, b.Session())
 		}
 	}
+
 	if fence != nil {
 		commands = append(commands, cluster.FenceBrokers{Brokers: fence})
 	}

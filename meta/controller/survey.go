@@ -59,9 +59,9 @@ func (s Survey) doubt(image *cluster.Image) string {
 type layout struct {
 	placement.Cluster
 	survey Survey
-	ids    []model.ShardID // by partition
-	dirs   []*Directory    // by disk
-	usage  map[string]placement.Usage
+	ids    []model.ShardID            // by partition
+	dirs   []*Directory               // by disk
+	usage  map[string]placement.Usage // by file system
 	logs   map[replicaID]storedLog
 }
 
@@ -72,12 +72,15 @@ type replicaID struct {
 
 type storedLog struct {
 	*Replica
-	disk int
+	disk int // an index into layout.Disks
 }
 
+// newLayout describes the cluster to the planner. The closed brokers accept no replicas, each disk keeps the fraction keepFree of
+// its space free, and only the partitions that movable accepts may move.
 func newLayout(image *cluster.Image, survey Survey, closed []int32, keepFree float64, movable func(*cluster.Partition) bool) *layout {
 	l := &layout{survey: survey, usage: map[string]placement.Usage{}, logs: make(map[replicaID]storedLog, 3*image.PartitionCount())}
 	l.Budgets = placement.Budgets{}
+
 	footprint := image.Footprint()
 	for _, b := range image.Brokers() {
 		l.Brokers = append(l.Brokers, placement.Broker{ID: b.NodeID, Rack: b.Rack})
@@ -89,6 +92,8 @@ func newLayout(image *cluster.Image, survey Survey, closed []int32, keepFree flo
 			l.addDisk(image, b.NodeID, &report.Dirs[i], slices.Contains(closed, b.NodeID))
 		}
 	}
+
+	// Disks may share a file system, so their room is known only once all have been added.
 	for i := range l.Disks {
 		l.Disks[i].Room = l.room(i, keepFree)
 	}
@@ -110,7 +115,7 @@ func (l *layout) addDisk(image *cluster.Image, broker int32, dir *Directory, clo
 		}
 		for i, r := range replicas {
 			id := model.ShardID{Topic: topic.ID, Partition: r.Partition}
-			l.logs[replicaID{id, broker}] = storedLog{&replicas[i], len(l.Disks)}
+			l.logs[replicaID{ShardID: id, broker: broker}] = storedLog{Replica: &replicas[i], disk: len(l.Disks)}
 			usage.Held += r.Bytes
 			usage.Evictable += r.EvictableBytes
 		}
@@ -122,18 +127,20 @@ func (l *layout) addDisk(image *cluster.Image, broker int32, dir *Directory, clo
 	l.Disks = append(l.Disks, placement.Disk{Broker: broker, Open: open, Failed: dir.Failed, FileSystem: dir.FileSystem})
 }
 
+// addPartition adds a partition with the size that its leader reports. What its out-of-sync replicas have yet to copy counts as
+// pending on their disks.
 func (l *layout) addPartition(topic *cluster.Topic, index int32, movable bool) {
 	id := model.ShardID{Topic: topic.ID, Partition: index}
 	p := topic.Partition(index)
 	part := placement.Partition{Topic: topic.Name, Replicas: p.Target(), Removing: p.Removing(), ISR: p.ISR, ELR: p.ELR()}
-	leader, sized := l.logs[replicaID{id, p.Leader}]
+	leader, sized := l.logs[replicaID{ShardID: id, broker: p.Leader}]
 	if sized {
 		part.Bytes = leader.Bytes - leader.EvictableBytes
 	}
 	part.Fixed = !movable || !sized
 
 	for _, broker := range part.Replicas {
-		log, found := l.logs[replicaID{id, broker}]
+		log, found := l.logs[replicaID{ShardID: id, broker: broker}]
 		if !found {
 			part.Disks = append(part.Disks, placement.UnknownDisk)
 			continue
@@ -151,6 +158,7 @@ func (l *layout) addPartition(topic *cluster.Topic, index int32, movable bool) {
 	l.Partitions = append(l.Partitions, part)
 }
 
+// room returns the bytes that may be added to a disk if the fraction keepFree of its file system's usable space must stay free.
 func (l *layout) room(disk int, keepFree float64) int64 {
 	usage := l.usage[l.dirs[disk].FileSystem]
 	usage.Spare = l.dirs[disk].SpareBytes
@@ -159,8 +167,12 @@ func (l *layout) room(disk int, keepFree float64) int64 {
 
 // cramped reports whether the disk of a new replica has failed, or lacks room for the copies in progress.
 func (l *layout) cramped(id model.ShardID, broker int32) bool {
-	log, found := l.logs[replicaID{id, broker}]
-	return found && (l.Disks[log.disk].Failed || l.room(log.disk, keepFreeToGoOn) < l.Disks[log.disk].Pending)
+	log, found := l.logs[replicaID{ShardID: id, broker: broker}]
+	if !found {
+		return false
+	}
+	disk := &l.Disks[log.disk]
+	return disk.Failed || l.room(log.disk, keepFreeToGoOn) < disk.Pending
 }
 
 // dirsFor returns the planned directories on those brokers that have several.
