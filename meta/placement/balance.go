@@ -55,9 +55,11 @@ func (p *Plan) smallFirst() []*partition {
 // balanceReplicas spreads partitions over the racks, and then evens out the counts by moves to the receivers.
 func (p *Plan) balanceReplicas(order []*partition, receivers []*broker) {
 	sharesRack := func(r *replica) bool { return r.rackMates(r.disk.broker) > 0 }
+	onlyForRacks := func(_, _ *broker) bool { return false }
 	targets := p.targets(p.open, math.MaxInt)
 	for _, part := range order {
-		for p.improve(part, targets, sharesRack, func(_, _ *broker) bool { return false }) != nil {
+		for moved := true; moved; {
+			moved = p.improve(part, targets, sharesRack, onlyForRacks) != nil
 		}
 	}
 
@@ -65,12 +67,21 @@ func (p *Plan) balanceReplicas(order []*partition, receivers []*broker) {
 	for _, b := range p.open {
 		total += b.replicas
 	}
-	floor, ceiling := total/len(p.open), (total+len(p.open)-1)/len(p.open)
+	floor := total / len(p.open)
+	ceiling := (total + len(p.open) - 1) / len(p.open)
+
 	// The first two bounds allow only moves that no later move undoes. The last handles racks of unequal size, where the mean
 	// load cannot be reached.
-	for _, bound := range []struct{ above, below int }{{ceiling, floor}, {floor, ceiling}, {0, total}} {
+	bounds := []struct{ above, below int }{
+		{above: ceiling, below: floor},
+		{above: floor, below: ceiling},
+		{above: 0, below: total},
+	}
+	for _, bound := range bounds {
+		// First come the moves that also even out their topic, then those that leave it as even, then any.
 		for _, topicGap := range []int32{2, 1, math.MinInt32} {
-			for p.evenOut(order, receivers, bound.above, bound.below, topicGap) {
+			for moved := true; moved; {
+				moved = p.evenOut(order, receivers, bound.above, bound.below, topicGap)
 			}
 		}
 	}
@@ -89,11 +100,13 @@ func (p *Plan) evenOut(order []*partition, receivers []*broker, above, below int
 		if len(targets) == 0 {
 			break
 		}
+
 		ofTopic := part.topic.replicas
 		wanted := func(from, to *broker) bool {
 			return from.replicas > to.replicas+1 && ofTopic[from.index]-ofTopic[to.index] >= topicGap
 		}
-		if to := p.improve(part, targets, surplus, wanted); to != nil {
+		to := p.improve(part, targets, surplus, wanted)
+		if to != nil {
 			moved = true
 			if to.replicas >= below {
 				targets = p.targets(receivers, below)

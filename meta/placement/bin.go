@@ -43,15 +43,19 @@ func (g *gauge) add(load int64) {
 func setShares(peers []*bin, goal Goal) {
 	var capacity, bytes, traffic float64
 	for _, b := range peers {
-		capacity, bytes, traffic = capacity+float64(b.capacity), bytes+float64(b.bytes.load), traffic+float64(b.traffic.load)
+		capacity += float64(b.capacity)
+		bytes += float64(b.bytes.load)
+		traffic += float64(b.traffic.load)
 	}
+
 	n := float64(len(peers))
 	set := func(g *gauge, wanted bool, share, mean, slackMin float64) {
-		g.share, g.slack = share, max(share*goal.Tolerance, slackMin)
+		g.share = share
+		g.slack = max(share*goal.Tolerance, slackMin)
 		if wanted {
 			g.weight = 1 / (g.slack * max(mean*goal.Tolerance, slackMin))
 		}
-		g.add(0)
+		g.add(0) // This computes level and penaltyNow for the new share.
 	}
 	for _, b := range peers {
 		set(&b.bytes, goal.Bytes, bytes*float64(b.capacity)/capacity, bytes/n, bytesSlackMin)
@@ -85,8 +89,10 @@ func (b *bin) above(other *bin) bool {
 
 // gain returns by how much the penalties fall if a load passes from b to other.
 func (b *bin) gain(other *bin, load Load) float64 {
-	return b.relief(Load{-load.Bytes, -load.Traffic}) + other.relief(load)
+	return b.relief(load.negated()) + other.relief(load)
 }
+
+func (l Load) negated() Load { return Load{Bytes: -l.Bytes, Traffic: -l.Traffic} }
 
 // relief returns by how much the penalty of b falls if a load is added.
 func (b *bin) relief(more Load) float64 {

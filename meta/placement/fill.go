@@ -8,9 +8,12 @@ func (p *Plan) Fill(ids []int32) {
 	if len(p.open) == 0 {
 		return
 	}
-	isNew := func(b *broker) bool { return slices.Contains(ids, b.id) }
-	p.balanceReplicas(p.smallFirst(), slices.DeleteFunc(slices.Clone(p.open), func(b *broker) bool { return !isNew(b) }))
 
+	isNew := func(b *broker) bool { return slices.Contains(ids, b.id) }
+	receivers := slices.DeleteFunc(slices.Clone(p.open), func(b *broker) bool { return !isNew(b) })
+	p.balanceReplicas(p.smallFirst(), receivers)
+
+	// A replica that arrives on a new broker becomes the preferred leader where that evens out the leaders.
 	leads := make([]int, len(p.brokers))
 	for _, part := range p.partitions {
 		leads[part.leader.brokerIndex()]++

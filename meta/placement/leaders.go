@@ -21,11 +21,13 @@ func (p *Plan) balanceLeaders() {
 		leads.add(part.leader, 1)
 	}
 
+	// First come the changes that also even out their topic's leaders, then those that leave them as even, then any.
 	for _, topicGap := range []int32{2, 1, math.MinInt32} {
 		for _, part := range p.partitions {
 			heir := slices.MinFunc(part.replicas, func(a, b *replica) int { return leads[a.brokerIndex()] - leads[b.brokerIndex()] })
 			from, to := part.leader.brokerIndex(), heir.brokerIndex()
-			if ofTopic := part.topic.leaders; leads[from]-leads[to] >= 2 && ofTopic[from]-ofTopic[to] >= topicGap {
+			ofTopic := part.topic.leaders
+			if leads[from]-leads[to] >= 2 && ofTopic[from]-ofTopic[to] >= topicGap {
 				leads.prefer(heir)
 			}
 		}
@@ -46,7 +48,7 @@ func (c leaderCounts) prefer(r *replica) {
 	c.add(r, 1)
 }
 
-// handOverInChains also evens out brokers that share no partition.
+// handOverInChains evens out the leaders of brokers that share no partition: A hands one partition to B, and B another to C.
 func (p *Plan) handOverInChains(leads leaderCounts) {
 	h := make(heirs, len(p.brokers))
 	for i := range h {
@@ -82,16 +84,19 @@ func (h heirs) add(part *partition) {
 
 // first returns a follower through which a leadership can pass between two brokers, or nil. It drops outdated entries.
 func (h heirs) first(from, to int) *replica {
-	for list := &h[from][to]; len(*list) > 0; *list = (*list)[1:] {
-		if r := (*list)[0]; r.partition.leader.brokerIndex() == from {
+	for len(h[from][to]) > 0 {
+		r := h[from][to][0]
+		if r.partition.leader.brokerIndex() == from {
 			return r
 		}
+		h[from][to] = h[from][to][1:]
 	}
 	return nil
 }
 
 // chain finds new leaders whose net effect moves one leadership from source to a broker that leads at least two partitions fewer.
 func (h heirs) chain(source int, leads leaderCounts) (chain []*replica) {
+	// This is a breadth-first search over the brokers. via holds the follower through which each was reached.
 	via := make([]*replica, len(h))
 	best := source
 	for queue := []int{source}; len(queue) > 0; queue = queue[1:] {

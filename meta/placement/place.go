@@ -30,6 +30,7 @@ func (p *Plan) Evacuate(ids ...int32) Shortage {
 		if part.Fixed {
 			continue
 		}
+
 		racks := p.rackCount(part)
 		spare := p.spareBrokers(part)
 		for _, r := range slices.Clone(part.replicas) {
@@ -117,13 +118,15 @@ func (p *Plan) fill(vacancies []vacancy) Shortage {
 	return p.placeEach(vacancies, true)
 }
 
+// placeEach puts each vacancy on its best disk, even if it does not fit there, and returns what is then missing.
 func (p *Plan) placeEach(vacancies []vacancy, byRoom bool) Shortage {
 	racksInTheWay := false
 	for _, v := range vacancies {
 		needsRack := !p.FewerRacks && p.rackCount(v.partition) < v.racksWanted
 		to := p.destination(v.replica, p.open, needsRack, byRoom)
 		if needsRack && !racksInTheWay && !p.fits(v.replica, to) {
-			racksInTheWay = p.fits(v.replica, p.destination(v.replica, p.open, false, byRoom))
+			inAnyRack := p.destination(v.replica, p.open, false, byRoom)
+			racksInTheWay = p.fits(v.replica, inAnyRack)
 		}
 		v.put(to)
 	}
@@ -135,6 +138,7 @@ func (p *Plan) placeEach(vacancies []vacancy, byRoom bool) Shortage {
 
 // destination returns the best disk for a replica on those of the brokers that lack its partition, or nil if none does. The
 // replica fits there if it fits anywhere, except that with needsRack an unused rack counts for more.
+// With byRoom it prefers the disk with the most room, and otherwise the broker with the fewest replicas.
 func (p *Plan) destination(r *replica, brokers []*broker, needsRack, byRoom bool) (best *disk) {
 	var bestRank rank
 	for _, b := range brokers {
@@ -149,9 +153,9 @@ func (p *Plan) destination(r *replica, brokers []*broker, needsRack, byRoom bool
 			fullness = -d.room()
 		}
 		ofTopic := int64(r.partition.topic.replicas[b.index])
-		now := rank{oneIf(needsRack && mates > 0), oneIf(!p.fits(r, d)), int64(mates), fullness, ofTopic}
-		if best == nil || now.compare(bestRank) < 0 {
-			best, bestRank = d, now
+		candidate := rank{oneIf(needsRack && mates > 0), oneIf(!p.fits(r, d)), int64(mates), fullness, ofTopic}
+		if best == nil || candidate.compare(bestRank) < 0 {
+			best, bestRank = d, candidate
 		}
 	}
 	return best
@@ -176,20 +180,27 @@ func (p *Plan) Drain(index int) (stuck []int, _ Shortage) {
 	return stuck, p.shortage()
 }
 
-// refuge returns the best disk for a replica whose own is drained, or that one if no other has room.
+// refuge returns the best disk for a replica whose disk is being drained. If no other has room, it returns the replica's own.
 func (p *Plan) refuge(r *replica) *disk {
 	best := r.disk
 	var bestRank rank
 	for _, d := range p.disks {
-		local := d.broker == r.disk.broker
-		if !d.Open || !r.hasRoom(d) || (local && r.disk.Failed) || (!local && r.partition.on(d.broker)) {
+		if !d.Open || !r.hasRoom(d) {
 			continue
 		}
+		local := d.broker == r.disk.broker
+		if local && r.disk.Failed { // A move within the broker would have to read the failed disk.
+			continue
+		}
+		if !local && r.partition.on(d.broker) {
+			continue
+		}
+
 		// Dividing by the arrivals spreads small and empty partitions too, which may yet grow.
 		room := (d.room() - r.bytes()) / (d.arrivals + 1)
-		now := rank{oneIf(!local), int64(r.rackMates(d.broker)), oneIf(!r.hasMemory(d.broker)), -room}
-		if best == r.disk || now.compare(bestRank) < 0 {
-			best, bestRank = d, now
+		candidate := rank{oneIf(!local), int64(r.rackMates(d.broker)), oneIf(!r.hasMemory(d.broker)), -room}
+		if best == r.disk || candidate.compare(bestRank) < 0 {
+			best, bestRank = d, candidate
 		}
 	}
 	return best

@@ -84,7 +84,7 @@ type disk struct {
 	broker   *broker
 	space    *space
 	load     Load
-	arrivals int64
+	arrivals int64 // the number of replicas that the plan brings here
 }
 
 type partition struct {
@@ -94,7 +94,7 @@ type partition struct {
 	topic    *topic
 }
 
-// topic counts a topic's replicas and preferred leaders by the index of their broker. Only balanceLeaders keeps leaders.
+// topic counts a topic's replicas and preferred leaders by the index of their broker. leaders is valid only within balanceLeaders.
 type topic struct{ replicas, leaders []int32 }
 
 // replica is one copy of a partition, with the disk that it is on and the one that it is planned for.
@@ -159,6 +159,7 @@ func (p *Plan) addBrokers(c Cluster) map[int32]*broker {
 	return byID
 }
 
+// addDisks adds the disks and lists the open brokers. Disks on one file system share a space.
 func (p *Plan) addDisks(disks []Disk, brokers map[int32]*broker) {
 	spaces := map[string]*space{}
 	for i, given := range disks {
@@ -243,6 +244,8 @@ func (part *partition) drop(r *replica) {
 	part.count(1)
 }
 
+// count calls replica.count for all replicas. Their loads depend on their number and on who leads, so a change of either is
+// enclosed in count(-1) and count(1).
 func (part *partition) count(sign int64) {
 	for _, r := range part.replicas {
 		r.count(sign)
@@ -259,7 +262,7 @@ func (r *replica) bytes() int64 { return r.partition.Bytes }
 func (r *replica) leads() bool { return r.partition.leader == r }
 
 func (r *replica) load() Load {
-	load := Load{r.bytes(), r.partition.Traffic.Written}
+	load := Load{Bytes: r.bytes(), Traffic: r.partition.Traffic.Written}
 	if r.leads() {
 		load.Traffic += r.partition.leaderTraffic()
 	}
@@ -282,7 +285,8 @@ func (r *replica) lead() {
 
 // count adds the replica to the totals of its disk, broker and topic, or with a sign of -1 subtracts it.
 func (r *replica) count(sign int64) {
-	d, load := r.disk, r.load()
+	d := r.disk
+	load := r.load()
 	d.load.Bytes += sign * load.Bytes
 	d.load.Traffic += sign * load.Traffic
 	d.broker.replicas += int(sign)

@@ -34,7 +34,7 @@ func NewRacks(brokers []Broker, closed []int32) *Racks {
 	return racks
 }
 
-// RacksOf includes fenced brokers unless they are lost, so that a restart changes no verdict.
+// RacksOf returns the racks of a cluster. A fenced broker counts as open unless it is lost, so that a restart changes no verdict.
 func RacksOf(image *cluster.Image) *Racks {
 	var brokers []Broker
 	var closed []int32
@@ -52,6 +52,7 @@ func (r *Racks) TooFew(replicas []int32) bool {
 	if len(r.open) == len(r.brokers) { // No two brokers share a rack.
 		return false
 	}
+
 	inRack := func(rack int) (n int) {
 		for _, id := range replicas {
 			if s, known := r.brokers[id]; known && s.rack == rack {

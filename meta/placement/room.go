@@ -70,7 +70,8 @@ func (p *Plan) fits(r *replica, d *disk) bool {
 	return p.unlimited || (r.hasRoom(d) && r.hasMemory(d.broker))
 }
 
-// diskAmong returns the disk that suits the replica best, whether or not it fits. disks must not be empty.
+// diskAmong returns the disk that the replica is already on, or else the one with the most room, whether or not the replica fits
+// there. disks must not be empty.
 func (r *replica) diskAmong(disks []*disk) *disk {
 	best := disks[0]
 	for _, d := range disks {
@@ -86,12 +87,13 @@ func (r *replica) diskAmong(disks []*disk) *disk {
 
 // shortage returns what is missing for the plan so far. Copies in progress alone cause none.
 func (p *Plan) shortage() (s Shortage) {
-	listed := map[*space]int{}
+	listed := map[*space]int{} // the index of each file system in s.Space
 	for _, d := range p.disks {
 		harmless := d.space.planned == 0 && !p.unlimited // Empty replicas are no reason to refuse a plan.
 		if d.arrivals == 0 || harmless || d.room() >= 0 {
 			continue
 		}
+
 		if _, ok := listed[d.space]; !ok {
 			listed[d.space] = len(s.Space)
 			s.Space = append(s.Space, SpaceShortage{SentBytes: d.space.pending + d.space.planned})

@@ -45,7 +45,8 @@ func (p *Plan) BalanceLoad(goal Goal) (even bool) {
 			s.bins[d.index] = newBin(d)
 			s.peers = append(s.peers, s.bins[d.index])
 		}
-		even = s.run(goal) && even
+		disksEven := s.run(goal)
+		even = even && disksEven
 	}
 
 	if !goal.Traffic {
@@ -81,14 +82,27 @@ func (s *search) run(goal Goal) (even bool) {
 	for _, r := range s.candidates {
 		s.overhead += float64(r.bytes()) / float64(len(s.candidates))
 	}
-	for s.changeLeaders() || s.moveReplicas() || s.takeBack() {
+
+	// After any progress, the search begins again with changes of leader, which copy nothing.
+	for progress := true; progress; {
+		progress = s.changeLeaders()
+		if !progress {
+			progress = s.moveReplicas()
+		}
+		if !progress {
+			progress = s.takeBack()
+		}
 	}
+
 	return !slices.ContainsFunc(s.peers, func(b *bin) bool { return b.penalty(Load{}) > gainMin })
 }
 
 // changeLeaders passes leaderships to less busy brokers, and reports whether it passed any.
 func (s *search) changeLeaders() bool {
-	return s.amongBrokers && greedily(s.candidates, func(r *replica) (float64, func()) {
+	if !s.amongBrokers {
+		return false
+	}
+	return greedily(s.candidates, func(r *replica) (float64, func()) {
 		from, to, load := s.handover(r)
 		if from == nil || !from.traffic.above(&to.traffic) || from.gain(to, load) < gainMin {
 			return 0, nil
@@ -115,24 +129,29 @@ func (s *search) moveReplicas() bool {
 		if !r.disk.Open {
 			return 0, nil
 		}
-		from, load := s.binOf(r.disk), r.load()
-		relief := from.relief(Load{-load.Bytes, -load.Traffic})
+
+		from := s.binOf(r.disk)
+		load := r.load()
+		relief := from.relief(load.negated())
+
 		var best *disk
-		most := gainMin
+		bestGain := gainMin
 		for _, to := range s.peers {
 			if !from.above(to) {
 				continue
 			}
-			if gain := relief + to.relief(load); gain > most {
-				if d := r.diskAmong(to.disks); s.fits(r, d) && s.allowed(r, d) {
-					best, most = d, gain
+			if gain := relief + to.relief(load); gain > bestGain {
+				d := r.diskAmong(to.disks)
+				if s.fits(r, d) && s.allowed(r, d) {
+					best, bestGain = d, gain
 				}
 			}
 		}
+
 		if best == nil {
 			return 0, nil
 		}
-		return most / s.cost(r), func() { s.move(r, best) }
+		return bestGain / s.cost(r), func() { s.move(r, best) }
 	})
 }
 
@@ -141,8 +160,11 @@ func (s *search) cost(r *replica) float64 {
 	if r.disk != r.home { // It is copied anyway.
 		return s.overhead
 	}
-	cost, b := s.overhead+float64(r.bytes()), s.binOf(r.disk)
-	if len(b.disks) > 1 && float64(r.disk.load.Bytes)*float64(b.capacity) < float64(b.bytes.load)*float64(r.disk.Capacity) {
+
+	cost := s.overhead + float64(r.bytes())
+	b := s.binOf(r.disk)
+	emptierThanBin := float64(r.disk.load.Bytes)*float64(b.capacity) < float64(b.bytes.load)*float64(r.disk.Capacity)
+	if len(b.disks) > 1 && emptierThanBin {
 		return 2 * cost // It leaves one of its broker's emptier disks, which another move may have to make up for.
 	}
 	return cost
@@ -178,16 +200,21 @@ func (s *search) binOf(d *disk) *bin {
 
 // takeBack undoes the moves and changes of leader without which the balance is no worse, and reports whether there were any.
 func (s *search) takeBack() bool {
-	moves := greedily(s.candidates, func(r *replica) (float64, func()) {
+	undidMoves := greedily(s.candidates, func(r *replica) (float64, func()) {
 		from, home := s.binOf(r.disk), s.binOf(r.home)
 		if home == nil || home == from || from.gain(home, r.load()) < 0 || !s.allowed(r, r.home) {
 			return 0, nil
 		}
 		return float64(r.bytes()), func() { s.move(r, r.home) }
 	})
-	return moves || s.amongBrokers && greedily(s.candidates, func(r *replica) (float64, func()) {
+	if undidMoves || !s.amongBrokers {
+		return undidMoves
+	}
+
+	return greedily(s.candidates, func(r *replica) (float64, func()) {
 		from, to, load := s.handover(r)
-		if r != r.partition.replicas[0] || from == nil || from.gain(to, load) < 0 {
+		originalLeader := r.partition.replicas[0]
+		if r != originalLeader || from == nil || from.gain(to, load) < 0 {
 			return 0, nil
 		}
 		return 0, func() {
@@ -204,15 +231,16 @@ func greedily(replicas []*replica, offer func(*replica) (worth float64, step fun
 	var queue offers
 	for _, r := range replicas {
 		if worth, step := offer(r); step != nil {
-			queue = append(queue, offered{r, worth})
+			queue = append(queue, offered{replica: r, worth: worth})
 		}
 	}
 	heap.Init(&queue)
 
-	kept := 0.8
+	kept := 0.8 // An offer keeps its turn while it has this fraction of its former worth.
 	if len(queue) > exactOffersMax {
 		kept = 0.01
 	}
+
 	for len(queue) > 0 {
 		worth, step := offer(queue[0].replica)
 		if step != nil && worth < kept*queue[0].worth {
@@ -220,6 +248,7 @@ func greedily(replicas []*replica, offer func(*replica) (worth float64, step fun
 			heap.Fix(&queue, 0)
 			continue
 		}
+
 		heap.Pop(&queue)
 		if step != nil {
 			step()
