@@ -2,7 +2,10 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
+	"maps"
+	"slices"
 	"time"
 
 	"millrace/engine/model"
@@ -119,4 +122,12 @@ func (r *reader) shard() model.ShardID {
 		Topic:     r.ID(),
 		Partition: r.Int32(),
 	}
+}
+
+const topicIDBytes = len(model.TopicID{})
+
+func (r *reader) texts() []string { return readList(r, 1, r.Text) }
+
+func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
+	return slices.Sorted(maps.Keys(m))
 }

@@ -17,10 +17,6 @@ const (
 	kindSyncMirrorAccess byte = 34
 )
 
-const topicIDBytes = len(model.TopicID{})
-
-func (r *reader) texts() []string { return readList(r, 1, r.Text) }
-
 func appendMirrorSource(dst []byte, s MirrorSource) []byte {
 	dst = fields.AppendText(dst, s.ClusterID)
 	dst = appendList(dst, s.Addresses, fields.AppendText)
@@ -89,23 +85,6 @@ func (r *reader) fences() map[string]Fence {
 		}
 	}
 	return fences
-}
-
-func (r *reader) quotaTable() map[QuotaEntity]Quotas {
-	table := map[QuotaEntity]Quotas{}
-	for range r.Count(int(quotaParts) + 1) {
-		e := r.quotaEntity()
-		var quotas Quotas
-		for _, s := range r.quotaSettings() {
-			if s.Key >= quotaKeys {
-				r.Fail(fmt.Errorf("quota %d is unknown", s.Key))
-				return nil
-			}
-			quotas[s.Key] = s.Value
-		}
-		table[e] = quotas
-	}
-	return table
 }
 
 // AppendCommand implements Command.
