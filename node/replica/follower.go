@@ -3,7 +3,7 @@ package replica
 // Follower is the follower's side of one partition. The zero value has no outstanding pull.
 type Follower struct {
 	number     uint64 // the number of the outstanding pull, or 0
-	tombstones int64
+	tombstones int64  // the TombstoneBound that it last adopted
 }
 
 // Pull returns a new pull, which supersedes the outstanding one. No write to the log may be pending.
@@ -41,11 +41,15 @@ func (f *Follower) Adopt(log Log, m Marks) {
 // Cut returns where to truncate after Diverged or Restart. With reset, the log is to be emptied and begin there. The
 // next pull may find an earlier divergence.
 func Cut(log Log, a Answer) (offset int64, reset bool) {
+	// The logs agree at most up to where the answer's epoch ends in either of them.
 	_, ownEnd := log.EndOffsetForEpoch(a.Epoch)
 	offset = min(a.EpochEnd, ownEnd) //rule: cut to the own end of the epoch; off: a.EpochEnd
+
+	if a.Kind == Restart {
+		return a.LogStart, true
+	}
 	// After an unclean election, truncation may remove records that compaction has kept in place of older ones.
-	if a.Kind == Restart ||
-		offset < log.Cleaned() { //rule: no cut into what was cleaned; off: false
+	if offset < log.Cleaned() { //rule: no cut into what was cleaned; off: false
 		return a.LogStart, true
 	}
 	return offset, false

@@ -13,11 +13,11 @@ const HandoverWait = time.Second
 // the barrier. They fail once the new leader is known, so clients get its address with the error, and no record is lost or
 // duplicated, whatever its acks setting.
 type handover struct {
-	stopping bool
-	healthy  []int32 // see Yield
-	holding  bool
-	began    time.Duration
-	barrier  int64
+	stopping bool          // the broker is shutting down
+	healthy  []int32       // the brokers to which a sick leader may hand over; see Yield
+	holding  bool          // acknowledgements are held back
+	began    time.Duration // when holding last changed
+	barrier  int64         // the log end at began, or unbounded after HandoverWait
 }
 
 // Stop prepares the leader for being fenced; see Drained.
@@ -29,8 +29,11 @@ func (l *Leader) Stop(now time.Duration) {
 // Drained reports whether the in-sync followers have every acknowledged record, or the wait for them has timed out.
 func (l *Leader) Drained() bool {
 	h := &l.handover
-	return h.holding && (h.barrier == unbounded ||
-		l.confirmed() >= h.barrier) //rule: handover drains; off: true
+	if !h.holding {
+		return false
+	}
+	timedOut := h.barrier == unbounded
+	return timedOut || l.confirmed() >= h.barrier //rule: handover drains; off: true
 }
 
 // ReadLimit returns the offset below which records go to followers.
@@ -44,21 +47,26 @@ func (l *Leader) ReadLimit() int64 {
 
 // reviewHandover starts or ends a handover as needed, and returns the broker that should lead now.
 func (l *Leader) reviewHandover(now time.Duration) int32 {
-	h, successor := &l.handover, l.successor
+	h := &l.handover
+	successor := l.successor
 	if heir := l.heir(); heir != cluster.NoLeader {
 		successor = heir
 	}
+
 	// A higher min.insync.replicas can withdraw the successor without invalidating the proposal that names it.
 	proposed := l.proposed != nil && //rule: handover holds while proposed; off: false
 		l.proposed.Leader != l.state.Leader
-	if wanted := h.stopping || proposed || successor != cluster.NoLeader; wanted != h.holding {
+	wanted := h.stopping || proposed || successor != cluster.NoLeader
+	if wanted != h.holding {
 		h.holding = wanted
 		h.began = now
 		h.barrier = l.log.HoldAcks(wanted) //rule: handover holds acks; off: { h.barrier = l.log.HoldAcks(false) }
 	}
-	if now-h.began > HandoverWait { // resume replication, in case Raft has no quorum
+	if now-h.began > HandoverWait {
+		// Raft may have no quorum to change the leader, so replication resumes.
 		h.barrier = unbounded
 	}
+
 	if successor != cluster.NoLeader && l.Drained() {
 		return successor
 	}

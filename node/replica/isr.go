@@ -22,7 +22,7 @@ func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRCha
 	if l.proposed != nil { //rule: one proposal at a time; off: false
 		return l.proposed
 	}
-	change := cluster.ISRChange{ID: l.id, PartitionEpoch: l.state.PartitionEpoch, Leader: successor}
+
 	_, _, end := l.log.Offsets()
 	for _, f := range l.followers {
 		if f.LogEnd >= end {
@@ -30,53 +30,72 @@ func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRCha
 		}
 		l.noteDelay(f, now)
 	}
+
+	// A change that removes a follower keeps the leader. A handover then follows in a later change.
+	change := cluster.ISRChange{ID: l.id, PartitionEpoch: l.state.PartitionEpoch, Leader: successor}
 	for _, f := range l.followers {
-		if l.mayJoin(image, f) &&
-			!l.onProbation(f, now) && //rule: probation; off: true
-			l.join(f, now) {
+		candidate := l.mayJoin(image, f) &&
+			!l.onProbation(f, now) //rule: probation; off: true
+		joins := false
+		if candidate {
+			joins = l.join(f, now)
+		}
+
+		switch {
+		case joins:
 			change.Add = append(change.Add, f.Session)
-		} else if now-f.CaughtUp > l.lagMax && slices.Contains(l.state.ISR, f.NodeID) {
-			change.Remove, change.Leader = append(change.Remove, f.NodeID), l.state.Leader
-		} else if l.heir() == cluster.NoLeader &&
-			l.oddOneOut(f, now) { //rule: a stalled follower leaves early; off: false
-			change.Remove, change.Leader, f.Ejected = append(change.Remove, f.NodeID), l.state.Leader, true
+		case now-f.CaughtUp > l.lagMax && slices.Contains(l.state.ISR, f.NodeID):
+			change.Remove = append(change.Remove, f.NodeID)
+			change.Leader = l.state.Leader
+		case l.heir() == cluster.NoLeader &&
+			l.oddOneOut(f, now): //rule: a stalled follower leaves early; off: false
+			change.Remove = append(change.Remove, f.NodeID)
+			change.Leader = l.state.Leader
+			f.Ejected = true
 		}
 	}
 	if change.Leader == l.heir() { //rule: a sick leader leaves the ISR; off: false
 		change.Remove = append(change.Remove, l.state.Leader)
 	}
+
 	if len(change.Add)+len(change.Remove) > 0 || change.Leader != l.state.Leader {
 		l.proposed = new(change)
 	}
 	return l.proposed
 }
 
+// mayJoin reports whether a follower meets the conditions for joining the ISR, other than having reached the high watermark.
 func (l *Leader) mayJoin(image *cluster.Image, f *Progress) bool {
+	if slices.Contains(l.state.ISR, f.NodeID) || !f.Connected {
+		return false
+	}
+
 	// Records of earlier epochs may be committed although this leader's high watermark has not reached them.
-	return !slices.Contains(l.state.ISR, f.NodeID) && f.Connected &&
-		f.LogEnd >= l.epochStart && //rule: join at the epoch start; off: true
-		image.Current(f.Session) && image.Live(f.NodeID)
+	hasEarlierEpochs := f.LogEnd >= l.epochStart //rule: join at the epoch start; off: true
+	return hasEarlierEpochs && image.Current(f.Session) && image.Live(f.NodeID)
 }
 
 // join reports whether a follower has every committed record. If so, it makes the high watermark wait for the follower, so that
-// this stays true.
+// this stays true. It also makes the watermark wait briefly for a follower that is nearly there.
 func (l *Leader) join(f *Progress, now time.Duration) bool {
 	_, high, _ := l.log.Offsets()
-	behind := now - f.CaughtUp // Nearness is as of the last pull, so this is what shows that a follower has stalled since.
-	if !f.joining && (f.LogEnd >= high && behind < l.lagMax ||
-		f.near && //rule: join under load; off: false
-			behind < joinLag && now-f.joinBegan >= joinPause) {
-		f.joining, f.joinBegan = true, now
-		l.bound()
-		//rule: join reads the watermark again
-		_, high, _ = l.log.Offsets() // it may have advanced before bound took effect
+	behind := now - f.CaughtUp // f.near is as of the last pull, so only this shows that a follower has stalled since.
+	atWatermark := f.LogEnd >= high && behind < l.lagMax
+	worthWaiting := behind < joinLag && now-f.joinBegan >= joinPause && f.near //rule: join under load; off: false
+	if !f.joining && (atWatermark || worthWaiting) {
+		f.joining = true
+		f.joinBegan = now
+		l.limitWatermark()
+		// The watermark may have advanced before the limit took effect.
+		_, high, _ = l.log.Offsets() //rule: join reads the watermark again
 	}
+
 	if f.joining && f.LogEnd >= high { //rule: join at the watermark; off: f.joining
 		return true
 	}
 	if f.joining && now-f.joinBegan > joinWait {
 		f.joining = false
-		l.bound()
+		l.limitWatermark()
 	}
 	return false
 }

@@ -21,23 +21,23 @@ type Progress struct {
 	CaughtUp  time.Duration // it has every record that the leader had at this time
 	Ejected   bool          // it was removed from the ISR for stalling, and is not back
 
-	connectedAt time.Duration
-	healthyFrom time.Duration // see Stall.Probation
+	connectedAt time.Duration // when it was last seen connected
+	healthyFrom time.Duration // the end of its probation; see Stall.Probation
 	number      uint64        // the number of its last pull
-	cleaned     int64
-	target      int64 // the leader's log end at targetAt
-	targetAt    time.Duration
-	near        bool // it reached the last target within joinLag
-	joining     bool // outside the ISR, but the high watermark waits for it
-	joinBegan   time.Duration
+	cleaned     int64         // how far it has compacted
+	target      int64         // the leader's log end at targetAt
+	targetAt    time.Duration // what CaughtUp becomes once it reaches target
+	near        bool          // it reached the last target within joinLag
+	joining     bool          // outside the ISR, but the high watermark waits for it
+	joinBegan   time.Duration // when joining was last set
 }
 
 // Leader is the leader's side of one partition in one leader epoch.
 type Leader struct {
 	id         model.ShardID
 	log        Log
-	epochStart int64
-	lagMax     time.Duration
+	epochStart int64         // the first offset of this leader epoch
+	lagMax     time.Duration // replica.lag.time.max.ms
 	stall      Stall
 
 	state     cluster.Partition
@@ -61,20 +61,28 @@ func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 	if state.PartitionEpoch != l.state.PartitionEpoch { //rule: proposal stands until the epoch rises; off: true
 		l.proposed = nil
 	}
-	l.state, l.minISR = *state, image.MinISR(topic)
+	l.state = *state
+	l.minISR = image.MinISR(topic)
 	l.successor = state.Successor(image, l.minISR)
-	for _, id := range state.Replicas { // a removal would have ended the epoch
+
+	// No follower has to be dropped, because removing a replica ends the leader epoch.
+	for _, id := range state.Replicas {
 		if id != state.Leader && l.Follower(id) == nil {
 			l.followers = append(l.followers, &Progress{
-				Session: cluster.Session{NodeID: id}, LogEnd: -1, CaughtUp: now, connectedAt: now, joinBegan: now - joinPause,
+				Session:     cluster.Session{NodeID: id},
+				LogEnd:      -1,
+				CaughtUp:    now,
+				connectedAt: now,
+				joinBegan:   now - joinPause,
 			})
 		}
 	}
+
 	for _, f := range l.followers {
 		f.joining = f.joining && l.mayJoin(image, f)
 		l.reviewEjection(image, f)
 	}
-	l.bound()
+	l.limitWatermark()
 }
 
 // Followers returns the progress of every follower. The caller must not change it.
@@ -98,8 +106,8 @@ func (l *Leader) UnderMinISR() bool { return l.state.UnderMinISR(l.minISR) }
 func (l *Leader) Awaits(f *Progress) bool {
 	proposed := l.proposed != nil && //rule: watermark waits for proposed members; off: false
 		slices.ContainsFunc(l.proposed.Add, func(s cluster.Session) bool { return s.NodeID == f.NodeID })
-	return slices.Contains(l.state.ISR, f.NodeID) || //rule: acks wait for the ISR; off: false
-		f.joining || proposed
+	inSync := slices.Contains(l.state.ISR, f.NodeID) //rule: acks wait for the ISR; off: false
+	return inSync || f.joining || proposed
 }
 
 // CatchesUp reports whether a follower is copying a backlog that no acknowledgement waits for.
@@ -116,9 +124,10 @@ func (l *Leader) confirmed() int64 {
 	return end
 }
 
-func (l *Leader) bound() {
-	//rule: the watermark stands below min.insync; off: false
-	if l.UnderMinISR() { // the ELR stays eligible only because nothing is committed in this state
+// limitWatermark tells the log how far its high watermark may advance.
+func (l *Leader) limitWatermark() {
+	if l.UnderMinISR() { //rule: the watermark stands below min.insync; off: false
+		// The ELR stays eligible only because nothing is committed in this state.
 		l.log.SetReplicatedEnd(0)
 	} else {
 		l.log.SetReplicatedEnd(l.confirmed())
@@ -131,82 +140,107 @@ func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now ti
 	f := l.Follower(from.NodeID)
 	if f == nil ||
 		p.Epoch != l.state.LeaderEpoch || //rule: leader epoch in pulls; off: false
-		!image.Current(from) || //rule: broker epoch in pulls; off: false
-		f.Session == from &&
-			p.Number <= f.number { //rule: numbered pulls; off: false
+		!image.Current(from) { //rule: broker epoch in pulls; off: false
 		return Answer{}, false
 	}
-	if f.Session != from { // it may be back with another disk
+	superseded := f.Session == from && p.Number <= f.number //rule: numbered pulls; off: false
+	if superseded {
+		return Answer{}, false
+	}
+
+	if f.Session != from {
+		// The broker may be back with another disk.
 		f.Session = from
 		f.LogEnd = -1 //rule: new session is unproven
 	}
 	l.noteDelay(f, now)
-	f.number, f.Connected = p.Number, true
+	f.number = p.Number
+	f.Connected = true
+
 	a = l.match(f, p)
 	if a.Kind == Records {
 		l.confirm(f, p, now)
 	}
-	l.bound()
-	a.Number, a.Marks = p.Number, l.Marks()
+	l.limitWatermark()
+
+	a.Number = p.Number
+	a.Marks = l.Marks()
 	return a, true
 }
 
-// match compares the follower's log with the leader's.
+// match compares the follower's log with the leader's, and decides whether it is continued, truncated or begun again.
 func (l *Leader) match(f *Progress, p Pull) Answer {
 	start, _, end := l.log.Offsets()
+	empty := p.LastEpoch < 0
+	if p.Next < start { //rule: a follower below the log start begins again; off: false
+		return Answer{Kind: Restart}
+	}
+	if empty && p.Next > end { //rule: restart above the log end; off: false
+		return Answer{Kind: Restart}
+	}
+
 	// Logs that do not overlap cannot be compared, so a replica that is neither eligible nor confirmed in this epoch must
 	// restart at the leader's log start.
-	disjoint := p.LastEpoch < 0 || p.Next == start
+	disjoint := empty || p.Next == start
 	unproven := f.LogEnd < 0 &&
 		!l.state.Eligible(f.NodeID) //rule: no restart of eligible replicas; off: true
-	if p.Next < start || //rule: a follower below the log start begins again; off: false
-		p.LastEpoch < 0 && p.Next > end || //rule: restart above the log end; off: false
-		disjoint && unproven &&
-			p.LogStart != start { //rule: restart without overlap; off: false
+	if disjoint && unproven && p.LogStart != start { //rule: restart without overlap; off: false
 		return Answer{Kind: Restart}
 	}
+
 	// A broker that missed its removal and was assigned again has a log for which no tombstones were kept.
-	if unproven && p.LastEpoch >= 0 && l.state.Incoming(f.NodeID) &&
-		l.log.Compacted() { //rule: restart after a missed removal; off: false
+	if unproven && !empty && l.state.Incoming(f.NodeID) && l.log.Compacted() { //rule: restart after a missed removal; off: false
 		return Answer{Kind: Restart}
 	}
+
 	// A log that went back in time, such as a restored backup, may end before tombstones and markers that have since been
 	// purged. It would keep deleted keys, and mistake a later commit marker for the end of an aborted transaction.
-	if unproven && p.LastEpoch >= 0 &&
-		p.Next < l.log.Purged() { //rule: an old copy that missed tombstones is copied again; off: false
+	if unproven && !empty && p.Next < l.log.Purged() { //rule: an old copy that missed tombstones is copied again; off: false
 		return Answer{Kind: Restart}
 	}
-	if epoch, epochEnd := l.log.EndOffsetForEpoch(p.LastEpoch); !disjoint &&
-		//rule: divergence by epoch; off: false
-		(epoch != p.LastEpoch || //rule: followers truncate; off: false
-			//rule: divergence by offset; off: false
-			epochEnd < p.Next) { //rule: followers truncate; off: false
+
+	// The follower's log is a prefix of the leader's if the leader has its last epoch, and at least as much of it (KIP-279).
+	epoch, epochEnd := l.log.EndOffsetForEpoch(p.LastEpoch)
+	unknownEpoch := !disjoint && epoch != p.LastEpoch //rule: divergence by epoch; off: false
+	beyondEpoch := !disjoint && epochEnd < p.Next     //rule: divergence by offset; off: false
+	if unknownEpoch || beyondEpoch {                  //rule: followers truncate; off: false
 		return Answer{Kind: Diverged, Epoch: epoch, EpochEnd: epochEnd}
 	}
 	return Answer{Kind: Records}
 }
 
+// confirm records the progress of a follower whose log matches. Under load it never reaches the moving log end, so it is measured
+// against a target: once it has what the log held at some time, it counts as caught up as of that time.
 func (l *Leader) confirm(f *Progress, p Pull, now time.Duration) {
 	_, _, end := l.log.Offsets()
 	first := f.LogEnd < 0
-	f.LogEnd, f.LogStart, f.cleaned, f.near = p.Next, p.LogStart, p.Cleaned, false
+	f.LogEnd = p.Next
+	f.LogStart = p.LogStart
+	f.cleaned = p.Cleaned
+	f.near = false
+
 	switch {
 	case p.Next >= end:
-		f.CaughtUp, f.near = now, true
-	case first:
+		f.CaughtUp = now
+		f.near = true
+	case first: // It has no target yet.
 	case p.Next >= f.target:
-		f.CaughtUp, f.near = max(f.CaughtUp, f.targetAt), now-f.targetAt < joinLag
-	default:
+		f.CaughtUp = max(f.CaughtUp, f.targetAt)
+		f.near = now-f.targetAt < joinLag
+	default: // The target stands until it is reached.
 		return
 	}
-	f.target, f.targetAt = end, now
+
+	f.target = end
+	f.targetAt = now
 }
 
 // Disconnect notes that a follower has stopped pulling.
 func (l *Leader) Disconnect(nodeID int32) {
 	if f := l.Follower(nodeID); f != nil {
-		f.Connected, f.joining = false, false
-		l.bound()
+		f.Connected = false
+		f.joining = false
+		l.limitWatermark()
 	}
 }
 

@@ -6,7 +6,8 @@ package replica
 // Probe returns the pull changed so that it confirms nothing. It lies below every log start, so a leader of any release answers
 // it at once with Restart. Only the answer's LogStart may be used.
 func (p Pull) Probe() Pull {
-	p.Next, p.LastEpoch = -1, -1
+	p.Next = -1
+	p.LastEpoch = -1
 	return p
 }
 

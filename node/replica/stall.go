@@ -11,6 +11,7 @@ import (
 // The rules in this file take a sick replica out of the ISR long before replica.lag.time.max.ms. They act only on a contrast
 // between replicas, so that nothing moves when all are slow, and they always leave spareMin replicas and min.insync.replicas.
 
+// spareMin is the fewest in-sync replicas that must remain when a sick one leaves.
 const spareMin = 2
 
 // Stall is the delay from which a disk, a link or a follower counts as stalled. Zero switches the rules off.
@@ -27,6 +28,7 @@ func (f *Progress) delay(now time.Duration) time.Duration {
 	return now - min(f.CaughtUp, f.connectedAt)
 }
 
+// noteDelay starts a follower's probation anew for as long as it is slow.
 func (l *Leader) noteDelay(f *Progress, now time.Duration) {
 	if f.Connected {
 		f.connectedAt = now
@@ -36,20 +38,24 @@ func (l *Leader) noteDelay(f *Progress, now time.Duration) {
 	}
 }
 
+// stalled reports whether an in-sync follower has held up the high watermark for longer than Stall.
 func (l *Leader) stalled(f *Progress, now time.Duration) bool {
 	return l.stall > 0 && f.delay(now) > time.Duration(l.stall) && slices.Contains(l.state.ISR, f.NodeID)
 }
 
 // oddOneOut reports whether an in-sync follower has stalled while enough others keep up.
 func (l *Leader) oddOneOut(f *Progress, now time.Duration) bool {
-	if !l.stalled(f, now) ||
-		l.slowDisk { //rule: a slow leader ejects nobody; off: false
+	if !l.stalled(f, now) {
 		return false
 	}
+	if l.slowDisk { //rule: a slow leader ejects nobody; off: false
+		return false
+	}
+
 	healthy := 1 // The leader itself.
 	for _, other := range l.followers {
-		if now >= other.healthyFrom && //rule: others must have kept up; off: other != f
-			slices.Contains(l.state.ISR, other.NodeID) {
+		keptUp := now >= other.healthyFrom //rule: others must have kept up; off: other != f
+		if keptUp && slices.Contains(l.state.ISR, other.NodeID) {
 			healthy++
 		}
 	}
@@ -112,23 +118,26 @@ func Withdrawal(image *cluster.Image, id model.ShardID, self int32, healthy []in
 func heir(state *cluster.Partition, minISR int, sick int32, healthy []int32) int32 {
 	var others []int32
 	for _, id := range healthy {
-		if id != sick &&
-			slices.Contains(state.ISR, id) { //rule: heirs are in sync; off: true
+		inSync := slices.Contains(state.ISR, id) //rule: heirs are in sync; off: true
+		if id != sick && inSync {
 			others = append(others, id)
 		}
 	}
-	switch {
-	case len(others) < max(spareMin, minISR) || //rule: a withdrawal leaves enough replicas; off: len(others) == 0
-		!slices.Contains(state.ISR, sick):
+
+	tooFew := len(others) < max(spareMin, minISR) //rule: a withdrawal leaves enough replicas; off: len(others) == 0
+	if tooFew || !slices.Contains(state.ISR, sick) {
 		return cluster.NoLeader
-	case state.Leader != sick:
+	}
+	if state.Leader != sick {
 		return state.Leader
 	}
+
 	// The order of the replicas spreads the partitions over the remaining brokers.
-	return state.ISR[slices.IndexFunc(state.ISR, func(id int32) bool { return slices.Contains(others, id) })]
+	first := slices.IndexFunc(state.ISR, func(id int32) bool { return slices.Contains(others, id) })
+	return state.ISR[first]
 }
 
-// Spared reports whether a partition has enough in-sync replicas without one that is not among them.
+// Spared reports whether self is outside a partition's ISR, and the ISR is large enough without it.
 func Spared(image *cluster.Image, id model.ShardID, self int32) bool {
 	topic, state := image.Partition(id)
 	return state != nil && !slices.Contains(state.ISR, self) && len(state.ISR) >= max(spareMin, image.MinISR(topic))

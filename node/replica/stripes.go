@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// gatherAfter is how long the load must have fitted half of fewer links before they are given up.
+// gatherAfter is how long fewer links must have sufficed for twice the load before the others are given up.
 const gatherAfter = 10 * time.Second
 
 // Stripes decides over how many links a follower spreads its pulls to one leader. One link needs the fewest frames and wake-ups, but
 // it is served by one CPU on each side. The zero value has one link.
 type Stripes struct {
-	extra     int
-	crowdedAt time.Duration // when the load last needed all of them
+	extra     int           // the links beyond the first
+	crowdedAt time.Duration // when the load last needed all links
 }
 
 // Count returns the number of links.
@@ -21,9 +21,13 @@ func (s *Stripes) Count() int { return 1 + s.extra }
 // Observe takes the recent load, in units of what one link should carry, and adds links at once, up to most. It removes them late.
 func (s *Stripes) Observe(now time.Duration, load float64, most int) {
 	links := func(load float64) int { return max(int(min(math.Ceil(load), float64(most))), 1) }
-	if links(2*load) >= s.Count() {
-		s.extra, s.crowdedAt = max(s.extra, links(load)-1), now
+	withHeadroom := links(2 * load)
+
+	if withHeadroom >= s.Count() {
+		s.extra = max(s.extra, links(load)-1)
+		s.crowdedAt = now
 	} else if now-s.crowdedAt >= gatherAfter {
-		s.extra, s.crowdedAt = links(2*load)-1, now
+		s.extra = withHeadroom - 1
+		s.crowdedAt = now
 	}
 }

@@ -30,13 +30,15 @@ func SuccessionOf(image *cluster.Image, leased bool, asker int32, heard uint64) 
 		image.Live(asker) { //rule: successors only for a fenced broker; off: false
 		return s
 	}
+
 	s.Version = image.Version
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
-			if p := &topic.Partitions[i]; p.Leader >= 0 && //rule: successors lead; off: true
-				p.LeaderEpoch > 0 && slices.Contains(p.Replicas, asker) {
+			p := &topic.Partitions[i]
+			hasLeader := p.Leader >= 0 //rule: successors lead; off: true
+			if hasLeader && p.LeaderEpoch > 0 && slices.Contains(p.Replicas, asker) {
 				id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
-				s.Successors = append(s.Successors, Successor{id, p.Leader, p.LeaderEpoch})
+				s.Successors = append(s.Successors, Successor{ID: id, Leader: p.Leader, Epoch: p.LeaderEpoch})
 			}
 		}
 	}
@@ -57,7 +59,8 @@ func (h *Hearsay) With(image *cluster.Image, s Succession) *Hearsay {
 	if s.Version <= h.Heard(image) { //rule: hearsay never goes back; off: false
 		return h
 	}
-	next := &Hearsay{s.Version, make(map[model.ShardID]Successor, len(s.Successors))}
+
+	next := &Hearsay{version: s.Version, successors: make(map[model.ShardID]Successor, len(s.Successors))}
 	for _, successor := range s.Successors {
 		next.successors[successor.ID] = successor
 	}
