@@ -8,14 +8,18 @@ import (
 // addPlaceholders answers a pull that has reached damage. Once that cannot be repaired, the follower gets placeholders and goes on,
 // so that a few lost records cannot keep a partition below min.insync.replicas.
 func (s *sender) addPlaceholders(at *pendingPull, job *read, d engine.Damage) {
-	if d.State == engine.DamageRepairing ||
-		s.awaitsSuccessor(job.id, job.shard, d) { //rule: damage that is not committed is not copied; off: false
+	if d.State == engine.DamageRepairing {
 		at.postpone()
 		return
 	}
+	if s.awaitsSuccessor(job.id, job.shard, d) { //rule: damage that is not committed is not copied; off: false
+		at.postpone()
+		return
+	}
+
 	placeholders, err := job.shard.Placeholders(d, max(d.Base, job.from), d.End)
 	switch {
-	case job.shard.State().LeaderEpoch != job.epoch:
+	case job.shard.State().LeaderEpoch != job.epoch: // The pull has ended with its leader epoch.
 	case err != nil:
 		at.postpone()
 	default:

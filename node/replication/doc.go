@@ -13,8 +13,13 @@
 // Records and pulls acquire only the locks of their partition and their link. The order is feed.intake, partition.mu, and then
 // one of Replicator.mu, feed.mu, fetcher.mu and the shard's. None is held while waiting for I/O.
 //
-// # Rules
+// # Invariants
 //
+//   - While a follower's log is being written or truncated, its role does not change and it sends no pull (following.busy). A pull
+//     therefore confirms only what is stored, and a new leader epoch begins on a log that is at rest.
+//   - The leader reads records without the partition's lock, so it checks the leader epoch again before it sends them. The log may
+//     have been truncated and refilled meanwhile.
+//   - A pull that is ahead of the leader's cluster state is kept and retried, because its follower does not repeat it.
 //   - A replica whose disk is full must not pull, or it would rejoin the ISR. It probes for the log start instead
 //     (node/replica/probe.go).
 //   - A replica leaves the ISR and ELR before its log is emptied, and a restart never makes its log count as more complete than before

@@ -16,16 +16,22 @@ func (r *Replicator) Extend(ctx context.Context, id model.ShardID, end int64, la
 	if p == nil {
 		return fmt.Errorf("this broker has no replica of %s", id)
 	}
-	e, ready := &extension{p, make(chan error, 1)}, false
+
+	e := &extension{p: p, done: make(chan error, 1)}
+	ready := false
 	p.locked(func() {
-		p.currentImage()
+		p.currentImage() // This brings p.state up to date.
 		ownEnd, ownEpoch, settled := p.shard().Tail()
-		ready = !p.gone && !p.busy && p.state.Leader == cluster.NoLeader && settled && ownEnd == end && ownEpoch == lastEpoch
-		p.busy = p.busy || ready
+		unchanged := settled && ownEnd == end && ownEpoch == lastEpoch
+		ready = unchanged && !p.gone && !p.busy && p.state.Leader == cluster.NoLeader
+		if ready {
+			p.busy = true
+		}
 	})
 	if !ready {
 		return errors.New("the partition changed while its logs were compared")
 	}
+
 	if err := p.shard().AppendStored(stored, e); err != nil {
 		e.Stored(err)
 	}

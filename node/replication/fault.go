@@ -21,16 +21,24 @@ var errNoRoom = errors.New("the disk is nearly full: add space, or cancel the re
 // and finally, if it is damaged, is emptied and copied from the leader. The last eligible replica cannot resign and keeps
 // serving what it can.
 type fault struct {
-	err      error
-	seen     time.Duration
-	resigned bool
+	err      error         // nil if there is no fault
+	seen     time.Duration // when err was last observed
+	resigned bool          // the replica's resignation is committed
 }
 
+// isDamage reports whether a fault lies in the log's content, so that only a new copy ends it.
+func isDamage(err error) bool {
+	return errors.Is(err, engine.ErrCorrupt) || errors.Is(err, engine.ErrDiverged)
+}
+
+// checkFault looks for a fault, and takes a faulty replica's next step. It clears a fault that has passed.
 func (p *partition) checkFault(image *cluster.Image) {
-	r, self := p.r, p.r.o.Session.NodeID
+	r := p.r
+	self := r.o.Session.NodeID
 	if p.busy || len(p.state.Replicas) == 1 {
 		return
 	}
+
 	err := p.shard().Fault()
 	if err == nil && errors.Is(p.failure, engine.ErrDiverged) {
 		err = p.failure
@@ -39,6 +47,7 @@ func (p *partition) checkFault(image *cluster.Image) {
 	if err == nil && p.lacksRoom() {
 		err = errNoRoom
 	}
+
 	if err == nil {
 		if p.fault.err == errNoRoom && eligible { // It joined the ISR with its last pull, and producers now wait for it.
 			p.fault = fault{}
@@ -48,6 +57,7 @@ func (p *partition) checkFault(image *cluster.Image) {
 		}
 		return
 	}
+
 	if p.fault.err == nil {
 		if err == errNoRoom {
 			p.report(slog.LevelWarn, "new replica stops copying", "err", err)
@@ -56,8 +66,10 @@ func (p *partition) checkFault(image *cluster.Image) {
 		}
 		p.stopFollowing()
 	}
-	p.fault = fault{err, r.now(), p.fault.resigned && !eligible}
-	switch damaged := errors.Is(err, engine.ErrCorrupt) || errors.Is(err, engine.ErrDiverged); {
+	p.fault = fault{err: err, seen: r.now(), resigned: p.fault.resigned && !eligible}
+
+	damaged := isDamage(err)
+	switch {
 	case p.fault.resigned && damaged && p.state.Leader != cluster.NoLeader:
 		p.heal()
 	case !p.fault.resigned && (damaged || eligible) && image.CanResign(&p.state, self):
@@ -87,12 +99,14 @@ func (r *Replicator) Resigning(id model.ShardID) bool {
 	if !r.anyResigning.Load() && r.evacuation.Load() == nil {
 		return false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.partition(id)
 	return r.resigning[p] || r.yieldingLocked(p)
 }
 
+// heal empties a damaged replica that has resigned, so that it copies its leader from the start.
 func (p *partition) heal() {
 	shard := p.shard()
 	p.busy = true

@@ -40,26 +40,30 @@ type feed struct {
 	early     map[model.ShardID]versionedPull // pulls made under a cluster state that this broker has not reached
 
 	mu         sync.Mutex
-	sending    bool // The sender is awake, and checks for more work before it sleeps.
-	due        []*pendingPull
-	updates    []*pendingPull
+	sending    bool           // The sender is awake, and checks for more work before it sleeps.
+	due        []*pendingPull // to be answered
+	updates    []*pendingPull // to be sent new watermarks
 	delayed    []*pendingPull // held back by a throttle
-	updatesDue bool
-	keepalive  bool // a frame is due, even an empty one
+	updatesDue bool           // the timer has fired, so updates no longer wait for records
+	keepalive  bool           // a frame is due, even an empty one
 }
 
+// versionedPull is a pull with the version of its follower's image.
 type versionedPull struct {
 	pull
 	version uint64
 }
 
+// serve runs a feed on a link that a follower has dialed, until the link ends.
 func (r *Replicator) serve(conn *peer.Conn) {
 	f := &feed{r: r, conn: conn, wake: newSignal(), early: map[model.ShardID]versionedPull{}}
 	f.sender.feed = f
 	f.timer = time.AfterFunc(watermarkDelay, f.onTimer)
+
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { conn.Close() })
+
 	r.spawn(func() { f.runSender(ctx) })
 	r.spawn(func() { // Close has to wait for it, since it reads shards
 		defer cancel()
@@ -68,16 +72,21 @@ func (r *Replicator) serve(conn *peer.Conn) {
 	f.runKeepalives(ctx)
 }
 
+// runPulls receives frames until the link fails, and then disconnects the follower from the link's partitions.
 func (f *feed) runPulls() {
-	r, conn := f.r, f.conn
+	r := f.r
+	conn := f.conn
 	r.locked(func() { r.feeds[f] = true })
-	var buf []byte
-	for first, err := true, error(nil); err == nil; first = false {
-		buf, err = conn.Receive(buf)
+
+	var frame []byte
+	var err error
+	for first := true; err == nil; first = false {
+		frame, err = conn.Receive(frame)
 		if err == nil {
-			err = f.takeFrame(buf, first)
+			err = f.takeFrame(frame, first)
 		}
 	}
+
 	r.locked(func() { delete(r.feeds, f) })
 	f.intake.Lock()
 	clear(f.early)
@@ -85,29 +94,35 @@ func (f *feed) runPulls() {
 	r.eachPartition(func(p *partition) { p.disconnect(f) })
 }
 
+// takeFrame handles the pulls of one frame as one round, so that their acknowledgements wake each event loop once.
 func (f *feed) takeFrame(frame []byte, first bool) error {
 	in := fields.New(frame)
 	h := readPullHeader(&in)
 	if first {
-		f.from, f.lane = cluster.Session{NodeID: f.conn.Remote().NodeID, Epoch: h.brokerEpoch}, h.lane
+		f.from = cluster.Session{NodeID: f.conn.Remote().NodeID, Epoch: h.brokerEpoch}
+		f.lane = h.lane
 	}
 	f.heard.Store(int64(h.echo))
 	f.limit.rate.Store(h.rate)
+
 	f.intake.Lock()
 	for in.Err() == nil && len(in.Rest()) > 0 {
-		if p := readPull(&in); in.Err() == nil {
-			f.takePull(versionedPull{p, h.version})
+		pulled := readPull(&in)
+		if in.Err() == nil {
+			f.takePull(versionedPull{pull: pulled, version: h.version})
 		}
 	}
 	f.round.End()
 	f.countConfirmations()
 	f.intake.Unlock()
+
 	if in.Err() != nil {
 		f.r.o.Logger.Warn("malformed pull, link closed", "follower", f.from.NodeID, "err", in.Err())
 	}
 	return in.Err()
 }
 
+// retryEarly offers the pulls again that were ahead of this broker's cluster state.
 func (f *feed) retryEarly() {
 	f.intake.Lock()
 	defer f.intake.Unlock()
@@ -124,7 +139,9 @@ func (f *feed) takePull(pulled versionedPull) {
 		f.granted.Store(pulled.Next)
 		return
 	}
-	if f.place(&pulled) {
+
+	early := f.place(&pulled)
+	if early {
 		f.early[pulled.id] = pulled
 	} else if len(f.early) > 0 {
 		delete(f.early, pulled.id)
@@ -137,40 +154,57 @@ func (f *feed) place(pulled *versionedPull) (early bool) {
 	if p == nil {
 		image := f.r.image.Load()
 		_, state := image.Partition(pulled.id)
-		return !pulled.withdrawn && (pulled.version > image.Version || state != nil && state.Leader == f.r.o.Session.NodeID)
+		// Apply publishes an image before it adds the image's new partitions.
+		aboutToLead := state != nil && state.Leader == f.r.o.Session.NodeID
+		return !pulled.withdrawn && (pulled.version > image.Version || aboutToLead)
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	image := p.currentImage()
-	switch {
-	case pulled.withdrawn:
+	if pulled.withdrawn {
 		if p.state.LeaderEpoch == pulled.Epoch {
 			p.disconnect(f)
 		}
 		return false
-	case p.leader != nil && f.accept(p, image, pulled.pull):
-		return false
 	}
-	return pulled.version > image.Version || p.busy || p.gone // a new replica of the partition may be about to lead
+
+	if p.leader != nil {
+		accepted := f.accept(p, image, pulled.pull)
+		if accepted {
+			return false
+		}
+	}
+	// A busy replica has yet to take its role, and one that is gone may be replaced by a new one that leads.
+	return pulled.version > image.Version || p.busy || p.gone
 }
 
 // accept offers a pull to the partition's leader, and reports whether it was accepted.
 func (f *feed) accept(p *partition, image *cluster.Image, pulled pull) bool {
-	r, shard := f.r, p.shard()
+	shard := p.shard()
 	if shard.State().Quarantined { // its offsets mean nothing, and would make followers truncate
 		return false
 	}
+
 	p.log.round = &f.round
 	defer func() { p.log.round = nil }()
-	a, ok := p.leader.Pull(image, f.from, pulled.Pull, r.now())
-	if ok {
-		p.holdPull(f, pulled, a)
-		p.review(image)
+	a, ok := p.leader.Pull(image, f.from, pulled.Pull, f.r.now())
+	if !ok {
+		return false
 	}
-	if next := pulled.Next; ok && pulled.corrupt {
-		p.diskJob(func() error { shard.Reader().Verify(next); return nil }, func(error) { p.sweep() })
+	p.holdPull(f, pulled, a)
+	p.review(image)
+
+	if pulled.corrupt {
+		// The records that the follower could not verify may be damaged on this broker's disk.
+		next := pulled.Next
+		verify := func() error {
+			shard.Reader().Verify(next)
+			return nil
+		}
+		p.diskJob(verify, func(error) { p.sweep() })
 	}
-	return ok
+	return true
 }
 
 // queue schedules an answer to a pull. Like queueUpdate and delay, it requires the lock of the pull's partition.
@@ -180,7 +214,8 @@ func (f *feed) queue(s *pendingPull) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s.due, f.due = true, append(f.due, s)
+	s.due = true
+	f.due = append(f.due, s)
 	f.wakeLocked()
 }
 
@@ -191,7 +226,8 @@ func (f *feed) queueUpdate(s *pendingPull) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s.updateQueued, f.updates = true, append(f.updates, s)
+	s.updateQueued = true
+	f.updates = append(f.updates, s)
 	if len(f.updates) == 1 { //rule: wake-up: the high watermark is sent on; off: false
 		f.timer.Reset(watermarkDelay)
 	}
@@ -201,16 +237,20 @@ func (f *feed) queueUpdate(s *pendingPull) {
 func (f *feed) delay(s *pendingPull, d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s.due, f.delayed = true, append(f.delayed, s)
+	s.due = true
+	f.delayed = append(f.delayed, s)
 	if len(f.delayed) == 1 {
 		f.timer.Reset(d)
 	}
 }
 
+// onTimer makes the delayed pulls and the waiting watermarks due.
 func (f *feed) onTimer() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.due, f.delayed, f.updatesDue = append(f.due, f.delayed...), nil, true //path: replicate: the timer sends
+	f.due = append(f.due, f.delayed...) //path: replicate: the timer sends
+	f.delayed = nil
+	f.updatesDue = true
 	f.wakeLocked()
 }
 
@@ -225,6 +265,7 @@ func (f *feed) runKeepalives(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		f.mu.Lock()
 		f.keepalive = true //timer: leader's keepalive
 		f.wakeLocked()
@@ -239,7 +280,9 @@ func (f *feed) runSender(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for f.sendFrame() { //path: replicate: the link's sender sends; if len(f.due) > 0
+
+		for more := true; more; { //path: replicate: the link's sender sends; if len(f.due) > 0
+			more = f.sendFrame()
 		}
 	}
 }
@@ -251,12 +294,16 @@ func (f *feed) wakeLocked() {
 	}
 }
 
-// sendFrame builds and sends one frame.
+// sendFrame builds and sends one frame, and reports whether another is due. The sender and the feed swap their slices, so that
+// neither allocates.
 func (f *feed) sendFrame() (more bool) {
 	s := &f.sender
 	f.mu.Lock()
 	if s.answered == len(s.batch) {
-		s.batch, s.answered, f.due = f.due, 0, slices.Delete(s.batch, 0, len(s.batch))
+		emptied := slices.Delete(s.batch, 0, len(s.batch))
+		s.batch = f.due
+		s.answered = 0
+		f.due = emptied
 	}
 	if len(f.updates) > 0 && (f.updatesDue || len(s.batch) > 0) {
 		s.updating, f.updates = f.updates, s.updating
@@ -267,12 +314,13 @@ func (f *feed) sendFrame() (more bool) {
 	if f.keepalive {
 		s.begin()
 	}
-	f.updatesDue, f.keepalive = false, false
+	f.updatesDue = false
+	f.keepalive = false
 	f.mu.Unlock()
 
 	s.addUpdates()
 	s.addAnswers()
-	if s.flush() != nil { //path: replicate: a full frame; if s.answered < len(s.batch)
+	if err := s.flush(); err != nil { //path: replicate: a full frame; if s.answered < len(s.batch)
 		f.conn.Close()
 		return false // The link is dead, so the sender is not woken again.
 	}

@@ -25,11 +25,12 @@ const (
 	unusedTimeout = 30 * time.Second
 )
 
+// route identifies a link. Partitions with the same route share a fetcher.
 type route struct {
 	leader int32
 	lane   lane
 	stripe int
-	store  *engine.Store // Writes that hang hold their frames, and so the link.
+	store  *engine.Store // Each data directory has its own links, since writes that hang hold their frames and block the link.
 }
 
 // fetcher is the follower's end of a link, which it redials for as long as a partition needs it. One goroutine receives the
@@ -39,13 +40,13 @@ type fetcher struct {
 	r          *Replicator
 	striping   *striping
 	room       chan struct{} // a token for each frame in use, and two for a wide one
-	echo       atomic.Int64
-	partitions int // guarded by the replicator's lock
+	echo       atomic.Int64  // the leader's last clock reading, which the next frame returns to it
+	partitions int           // how many it carries; guarded by the replicator's lock
 
 	round engine.Round // of the receiving goroutine
 
 	sending sync.Mutex // keeps pulls in order; only sendPulls waits for it
-	out     []byte
+	out     []byte     // the frame being sent
 
 	mu     sync.Mutex
 	conn   *peer.Conn // nil between links
@@ -58,8 +59,8 @@ type fetcher struct {
 type frame struct {
 	fetcher *fetcher
 	bytes   []byte
-	users   atomic.Int32
-	wide    bool // see linkWindow.isWide
+	users   atomic.Int32 // the reference count: the receiver, and each partition that is writing from it
+	wide    bool         // see linkWindow.isWide
 }
 
 func (f *frame) hold() *frame {
@@ -67,12 +68,15 @@ func (f *frame) hold() *frame {
 	return f
 }
 
+// release drops a reference. The last one recycles the frame, and sends the pulls that confirm its records.
 func (f *frame) release() {
 	from := f.fetcher
-	if f.users.Add(-1) > 0 {
+	users := f.users.Add(-1)
+	if users > 0 {
 		from.sendSoon()
 		return
 	}
+
 	<-from.room
 	if f.wide {
 		<-from.room
@@ -88,6 +92,7 @@ func (f *frame) release() {
 func (r *Replicator) assign(p *partition, leader int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	previous := p.fetcher
 	p.fetcher = nil
 	if previous != nil {
@@ -96,11 +101,14 @@ func (r *Replicator) assign(p *partition, leader int32) {
 	if leader == cluster.NoLeader {
 		return
 	}
+
 	s := r.stripingLocked(leader)
 	if previous == nil {
-		p.ordinal, s.next = s.next, s.next+1
+		p.ordinal = s.next
+		s.next++
 	}
-	to := route{leader, p.lane, r.stripeOf(p, s), p.shard().Store()}
+
+	to := route{leader: leader, lane: p.lane, stripe: r.stripeOf(p, s), store: p.shard().Store()}
 	f := r.fetchers[to]
 	if f == nil {
 		f = &fetcher{route: to, r: r, striping: s, room: make(chan struct{}, framesMax), timer: time.NewTimer(0)}
@@ -116,21 +124,34 @@ func (f *fetcher) carries(p *partition) bool {
 	return f.lane == p.lane && f.stripe == f.r.stripeOf(p, f.striping) && f.store == p.shard().Store()
 }
 
+// run dials the leader and serves the link, again and again with backoff, until the fetcher has no partitions.
 func (f *fetcher) run() {
 	r := f.r
-	for failures := 0; f.needed(); failures++ {
+	for failures := 0; ; failures++ {
+		if retired := f.retireIfUnused(); retired {
+			return
+		}
+
 		// A short timeout detects a healed network sooner than TCP's backoff does. Every eighth attempt uses a longer one, for
 		// a distant leader.
-		ctx, cancel := context.WithTimeout(r.ctx, dialTimeout*time.Duration(1+failures%8/7*4))
+		timeout := dialTimeout
+		if failures%8 == 7 {
+			timeout *= 5
+		}
+		ctx, cancel := context.WithTimeout(r.ctx, timeout)
 		conn, err := r.o.Peers.DialNode(ctx, f.leader, r.o.Address(f.leader), peer.Replication)
 		cancel()
 		if err == nil {
-			failures, err = 0, f.serve(conn)
+			failures = 0
+			err = f.serve(conn)
 		}
-		if !f.used() { // A partition that came during the backoff would have to wait for its end.
+
+		if !f.used() {
+			// The fetcher retires without a backoff, which would delay any partition that was assigned to it meanwhile.
 			continue
 		}
-		if !sleep.For(r.ctx, min(time.Duration(failures+1)*10*time.Millisecond, retryPause)) {
+		backoff := min(time.Duration(failures+1)*10*time.Millisecond, retryPause)
+		if !sleep.For(r.ctx, backoff) {
 			return
 		}
 		if failures == 20 {
@@ -139,14 +160,14 @@ func (f *fetcher) run() {
 	}
 }
 
-// needed reports whether the fetcher still has partitions, and unregisters it if not.
-func (f *fetcher) needed() bool {
+// retireIfUnused unregisters the fetcher if it has no partitions, and reports whether it did.
+func (f *fetcher) retireIfUnused() bool {
 	f.r.mu.Lock()
 	defer f.r.mu.Unlock()
 	if f.partitions == 0 {
 		delete(f.r.fetchers, f.route)
 	}
-	return f.partitions > 0
+	return f.partitions == 0
 }
 
 func (f *fetcher) used() bool {
@@ -155,6 +176,7 @@ func (f *fetcher) used() bool {
 	return f.partitions > 0
 }
 
+// serve pulls the fetcher's partitions over a new link, and stores the answers until the link fails.
 func (f *fetcher) serve(conn *peer.Conn) error {
 	r := f.r
 	ctx, cancel := context.WithCancel(r.ctx)
@@ -162,6 +184,8 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	defer cancel()
+
+	// Until the leader has sent a clock reading, the echo is too old to count as a sign of life.
 	f.echo.Store(-int64(r.o.Config.SessionTimeout))
 	f.use(conn)
 	defer f.use(nil)
@@ -171,6 +195,7 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 		}
 	})
 	sending.Go(func() { f.sendPulls(ctx, conn) })
+
 	silence := r.o.Config.SessionTimeout
 	if f.lane != liveLane { // a frame may come from a cold disk
 		silence = max(silence, r.o.Config.ReplicaLagMax)
@@ -178,6 +203,7 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 	conn.SetSilenceTimeout(silence)
 	window := &linkWindow{fetcher: f, conn: conn, granted: r.o.Thresholds.AnswerBytes}
 	defer window.count(false)
+
 	for {
 		next, err := f.awaitFrame(ctx, window)
 		if err != nil {
@@ -199,7 +225,9 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 func (f *fetcher) use(conn *peer.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.conn, f.queued, f.timed = conn, nil, false
+	f.conn = conn
+	f.queued = nil
+	f.timed = false
 }
 
 // awaitFrame waits until a frame begins to arrive and there is room for it, and returns the frame to receive it in.
@@ -209,6 +237,7 @@ func (f *fetcher) awaitFrame(ctx context.Context, w *linkWindow) (*frame, error)
 		return nil, err
 	}
 	size := int(announced)
+
 	if !f.takeRoom(ctx) {
 		return nil, ctx.Err()
 	}
@@ -216,6 +245,7 @@ func (f *fetcher) awaitFrame(ctx context.Context, w *linkWindow) (*frame, error)
 		return f.r.frames.Get().(*frame), nil
 	}
 
+	// A wide frame takes a second token.
 	if !f.takeRoom(ctx) {
 		<-f.room
 		return nil, ctx.Err()
@@ -227,6 +257,7 @@ func (f *fetcher) awaitFrame(ctx context.Context, w *linkWindow) (*frame, error)
 	return next, nil
 }
 
+// takeRoom waits for one token of f.room. It returns false if ctx ends first.
 func (f *fetcher) takeRoom(ctx context.Context) bool {
 	select {
 	case f.room <- struct{}{}:
@@ -252,7 +283,8 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 
 	in := fields.New(received.bytes)
 	f.echo.Store(in.Varint())
-	bytes, stored, awaited := int64(0), int64(0), f.lane == liveLane
+	var bytes, stored int64
+	awaited := f.lane == liveLane // Producers may be waiting for this frame.
 	for len(in.Rest()) > 0 {
 		a, records := readAnswer(&in)
 		if in.Err() != nil {
@@ -263,6 +295,7 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 		if p == nil {
 			continue
 		}
+
 		p.mu.Lock()
 		store := p.takeAnswer(a, records, received)
 		awaited = awaited || slices.Contains(p.state.ISR, r.o.Session.NodeID)
@@ -276,6 +309,7 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 		}
 	}
 	f.round.End()
+
 	r.Metrics.ReceivedBytes.Add(bytes)
 	if f.lane == liveLane {
 		f.striping.work.Add(bytes + stored*answerWork)
@@ -312,7 +346,13 @@ func (f *fetcher) sendNow() {
 		return
 	}
 	defer f.sending.Unlock()
-	if conn, pulls := f.fillFrame(); pulls && !conn.TrySend(f.out) {
+
+	conn, pulls := f.fillFrame()
+	if !pulls {
+		return
+	}
+	sent := conn.TrySend(f.out)
+	if !sent {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.timed = true
@@ -325,7 +365,7 @@ func (f *fetcher) sendPulls(ctx context.Context, conn *peer.Conn) {
 	keepalive := time.NewTicker(f.r.o.Config.HeartbeatInterval)
 	defer keepalive.Stop()
 	usedAt := f.r.now()
-	for err := error(nil); err == nil; {
+	for {
 		select {
 		case <-f.timer.C:
 		case <-keepalive.C: //timer: follower's keepalive
@@ -338,22 +378,36 @@ func (f *fetcher) sendPulls(ctx context.Context, conn *peer.Conn) {
 		case <-ctx.Done():
 			return
 		}
+
 		f.sending.Lock()
 		f.fillFrame()
-		err = conn.Send(f.out)
+		err := conn.Send(f.out)
 		f.sending.Unlock()
+		if err != nil {
+			return
+		}
 	}
 }
 
 // fillFrame moves the queued pulls to f.out, and reports whether there were any.
 func (f *fetcher) fillFrame() (conn *peer.Conn, pulls bool) {
-	r, rate := f.r, f.rate()
+	r := f.r
+	rate := f.rate() // It may take the replicator's lock, so it comes before f.mu.
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// The version is read after the pulls were queued, so it is no older than any of them.
-	f.out = pullHeader{f.lane, r.o.Session.Epoch, r.image.Load().Version, time.Duration(f.echo.Load()), rate}.append(f.out[:0])
+
+	header := pullHeader{
+		lane:        f.lane,
+		brokerEpoch: r.o.Session.Epoch,
+		version:     r.image.Load().Version, // It is read after the pulls were queued, so it is no older than any of them.
+		echo:        time.Duration(f.echo.Load()),
+		rate:        rate,
+	}
 	pulls = len(f.queued) > 0
-	f.out, f.queued = append(f.out, f.queued...), f.queued[:0]
+	f.out = header.append(f.out[:0])
+	f.out = append(f.out, f.queued...)
+	f.queued = f.queued[:0]
+
 	if f.timed && pulls {
 		f.timer.Stop()
 	}
@@ -364,10 +418,12 @@ func (f *fetcher) fillFrame() (conn *peer.Conn, pulls bool) {
 // rate returns this link's share of the follower's throttle, which is divided among the leaders of its throttled replicas. On
 // the other lanes the value only tells the leader that a throttle is set.
 func (f *fetcher) rate() int64 {
-	r, rate := f.r, f.r.followerRate.Load()
+	r := f.r
+	rate := r.followerRate.Load()
 	if rate == 0 || f.lane != throttledLane {
 		return rate
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	leaders := int64(0)

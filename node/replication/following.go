@@ -27,7 +27,7 @@ type following struct {
 	failure error         // the error from applying the last answer
 
 	logStart int64 // the leader's log start offset
-	trimming bool
+	trimming bool  // a disk job is advancing the log start
 
 	probing  bool          // the outstanding pull is a probe
 	probedAt time.Duration // when the last probe was sent
@@ -42,6 +42,7 @@ func (p *partition) pull() {
 		p.stopFollowing()
 		return
 	}
+
 	if p.fetcher == nil || !p.fetcher.carries(p) {
 		p.r.assign(p, p.state.Leader)
 	}
@@ -50,6 +51,7 @@ func (p *partition) pull() {
 		p.pause(time.Millisecond)
 		return
 	}
+
 	out := pull{
 		id:      p.id,
 		Pull:    p.follower.Pull(p.log, p.r.pulls.Add(1), p.state.LeaderEpoch, lastEpoch),
@@ -58,14 +60,17 @@ func (p *partition) pull() {
 	p.cleaned = out.Cleaned
 	p.probing = p.fault.err != nil && !replica.MustMatch(p.log, p.logStart)
 	if p.probing {
-		out.Pull, p.probedAt = out.Probe(), p.r.now()
+		out.Pull = out.Probe()
+		p.probedAt = p.r.now()
 	}
+
 	p.fetcher.queue(&out)
 	if p.frame == nil || p.frame.fetcher != p.fetcher { // otherwise releasing the frame sends it
 		p.fetcher.sendSoon()
 	}
 }
 
+// stopFollowing withdraws the outstanding pull, and gives up the partition's fetcher.
 func (p *partition) stopFollowing() {
 	if f := p.fetcher; f != nil {
 		f.queue(&pull{id: p.id, Pull: replica.Pull{Epoch: p.state.LeaderEpoch}, withdrawn: true})
@@ -73,22 +78,29 @@ func (p *partition) stopFollowing() {
 		p.r.assign(p, cluster.NoLeader)
 	}
 	p.follower.Cancel()
-	p.lane, p.logStart = liveLane, 0
+	p.lane = liveLane
+	p.logStart = 0
 }
 
 // takeAnswer handles an answer. If it returns true, the caller must append the records in payload, which completes with Stored.
 func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
-	if !p.follower.Accept(a.Answer) {
+	current := p.follower.Accept(a.Answer)
+	if !current {
 		return false
 	}
-	if (p.probing || p.fault.err != nil) && p.takeLogStart(a.Answer) {
-		return false
+	if p.probing || p.fault.err != nil {
+		handled := p.takeLogStart(a.Answer)
+		if handled {
+			return false
+		}
 	}
 	if a.Kind == replica.Watermarks {
 		p.adopt(a.Marks)
 		return false
 	}
-	p.busy, p.lane = true, a.lane
+
+	p.busy = true
+	p.lane = a.lane
 	switch {
 	case a.Kind != replica.Records && p.trimming: // the old log start must not be applied to the new records
 		p.pause(retryPause)
@@ -103,7 +115,8 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 		if p.isNewCopy() {
 			p.shard().ExpectBacklog(a.Marks.HighWatermark)
 		}
-		p.frame, p.marks = in.hold(), a.Marks
+		p.frame = in.hold()
+		p.marks = a.Marks
 		return true
 	}
 	return false
@@ -119,9 +132,11 @@ func (p *partition) Stored(err error) {
 	stored := p.frame
 	p.frame = nil
 	p.mu.Unlock()
+
 	stored.release()
 }
 
+// adopt applies the leader's high watermark, tombstone bound and log start to the log.
 func (p *partition) adopt(m replica.Marks) {
 	p.follower.Adopt(p.log, m)
 	p.shard().SetTombstoneBound(m.TombstoneBound)
@@ -132,13 +147,16 @@ func (p *partition) adopt(m replica.Marks) {
 // trim advances the log start offset to the leader's, concurrently with appends.
 func (p *partition) trim() {
 	start, high, _ := p.log.Offsets()
-	shard, target := p.shard(), min(p.logStart, high)
+	shard := p.shard()
+	target := min(p.logStart, high)
 	if !p.trimming && target > start && p.r.o.Tier != nil {
+		// Records stay until their copy in the object store is verified.
 		target = p.r.o.Tier.Follow(shard, target, func() { p.trimAgain(start) })
 	}
 	if p.trimming || target <= start {
 		return
 	}
+
 	p.trimming = true
 	p.diskJob(func() error { return shard.FollowLogStart(target) }, func(err error) {
 		p.trimming = false
@@ -150,13 +168,15 @@ func (p *partition) trim() {
 	})
 }
 
-// trimAgain goes on after package tier has held the log start back at an offset, which it may have raised since.
+// trimAgain resumes a trim that tiered storage has held back. held is the log start of that time, which tiered storage itself
+// may have raised since.
 func (p *partition) trimAgain(held int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.gone || p.busy || p.leader != nil {
 		return
 	}
+
 	p.trim()
 	if start, _, _ := p.log.Offsets(); start > held {
 		p.pull() // DeleteRecords waits for it
@@ -167,25 +187,33 @@ func (p *partition) trimAgain(held int64) {
 func (p *partition) cut(a replica.Answer, producers []byte) {
 	offset, reset := replica.Cut(p.log, a)
 	_, high, end := p.log.Offsets()
-	level, job, message, count := slog.LevelInfo, p.shard().Truncate, "replica truncates to match the leader", &p.r.Metrics.Truncations
+
+	job := p.shard().Truncate
+	message := "replica truncates to match the leader"
+	count := &p.r.Metrics.Truncations
 	if reset {
 		job = func(start int64) error { return p.shard().Restart(start, producers) }
-		message, count = "replica starts over at the leader's log start", &p.r.Metrics.Resets
+		message = "replica starts over at the leader's log start"
+		count = &p.r.Metrics.Resets
 	}
-	if offset < high { // after an unclean election
+	level := slog.LevelInfo
+	if offset < high { // Committed records are removed, as after an unclean election.
 		level = slog.LevelWarn
 	}
+
 	count.Add(1)
 	p.report(level, message, "offset", offset, "high_watermark", high, "log_end", end, "leader", p.state.Leader)
 	p.diskJob(func() error { return job(offset) }, p.finish)
 }
 
-// finish completes the handling of an answer.
+// finish completes the handling of an answer, and pulls again: at once, or after a pause if it failed.
 func (p *partition) finish(err error) {
-	passing := errors.Is(err, engine.ErrBackpressure) || errors.Is(err, engine.ErrShardDeleted) || errors.Is(err, engine.ErrClosed)
-	if err != nil && p.failure == nil && !passing && p.r.ctx.Err() == nil {
+	transient := errors.Is(err, engine.ErrBackpressure) || errors.Is(err, engine.ErrShardDeleted) || errors.Is(err, engine.ErrClosed)
+	firstFailure := err != nil && p.failure == nil
+	if firstFailure && !transient && p.r.ctx.Err() == nil {
 		p.report(slog.LevelWarn, "replica cannot follow its leader, retrying", "leader", p.state.Leader, "err", err)
 	}
+
 	p.failure = err
 	if err == nil {
 		p.resume()
@@ -194,6 +222,7 @@ func (p *partition) finish(err error) {
 	}
 }
 
+// pause cancels the outstanding pull, and keeps the partition busy for d. It does not block.
 func (p *partition) pause(d time.Duration) {
 	p.busy = true
 	p.follower.Cancel()
@@ -204,6 +233,7 @@ func (p *partition) pause(d time.Duration) {
 	})
 }
 
+// resume ends a busy period. The partition takes the role that it has been given meanwhile, and pulls if it follows.
 func (p *partition) resume() {
 	epoch := p.state.LeaderEpoch
 	p.busy = false

@@ -37,7 +37,8 @@ func (p *partition) CheckAtRest() error {
 	return nil
 }
 
-// awaitsAnswer relies on pulls being numbered from 1. Accepting watermarks changes nothing.
+// awaitsAnswer reports whether a pull is outstanding. Pulls are numbered from 1, so only a follower without one accepts an answer
+// with number 0. Accepting watermarks changes nothing.
 func (p *partition) awaitsAnswer() bool {
 	return !p.follower.Accept(replica.Answer{Kind: replica.Watermarks})
 }
@@ -46,6 +47,7 @@ func (p *partition) checkLeading() error {
 	if p.fetcher != nil || p.lane != liveLane || p.logStart != 0 || p.awaitsAnswer() {
 		return errors.New("it acts as a follower")
 	}
+
 	connected := 0
 	for _, f := range p.leader.Followers() {
 		if f.Connected {
@@ -66,7 +68,8 @@ func (p *partition) checkLeading() error {
 
 // CheckAtRest reports a link that has work left, or is dead.
 func (f *feed) CheckAtRest() error {
-	switch r := f.r; {
+	r := f.r
+	switch {
 	case !r.feeds[f] || r.now().Nanoseconds()-f.heard.Load() > r.o.Config.SessionTimeout.Nanoseconds():
 		return fmt.Errorf("a link from node %d is dead, and stays in memory", f.from.NodeID)
 	case len(f.early) > 0:

@@ -13,8 +13,8 @@ import (
 
 // leading is the state of a partition while this broker leads it.
 type leading struct {
-	leader   *replica.Leader // nil while this broker does not lead
-	pending  []*pendingPull
+	leader   *replica.Leader    // nil while this broker does not lead
+	pending  []*pendingPull     // one for each connected follower
 	proposal *cluster.ISRChange // the pending change, also in Replicator.proposals
 }
 
@@ -26,23 +26,27 @@ type pendingPull struct {
 	answer replica.Answer
 	sentAt time.Duration // when it was answered with records that the high watermark waits for, or 0
 
-	unanswered   bool // not answered yet
+	unanswered   bool // the follower still waits for more than watermarks
 	due          bool // queued in the feed
 	updateQueued bool // in feed.updates
 }
 
+// lead begins a leader epoch, or brings the current one up to date with image. previous is the partition's state before image.
 func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	r := p.r
-	begins, stopping := p.leader == nil, r.stopping.Load()
+	begins := p.leader == nil
+	stopping := r.stopping.Load()
 	if begins && r.o.Tier != nil && !r.o.Tier.Ready(p.shard()) {
 		p.prepare()
 		return
 	}
+
 	if begins {
 		if stopping { // Lead would acknowledge the appends that Drain holds
 			p.shard().Follow(p.state.LeaderEpoch)
 		}
-		p.leader = replica.NewLeader(p.id, p.log, p.shard().Lead(p.state.LeaderEpoch, 0), r.o.Config.ReplicaLagMax, r.stall())
+		epochStart := p.shard().Lead(p.state.LeaderEpoch, 0)
+		p.leader = replica.NewLeader(p.id, p.log, epochStart, r.o.Config.ReplicaLagMax, r.stall())
 	} else if grown := int64(len(p.state.ISR) - len(previous.ISR)); grown != 0 {
 		r.Metrics.ISRExpands.Add(max(grown, 0))
 		r.Metrics.ISRShrinks.Add(max(-grown, 0))
@@ -52,32 +56,40 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	if len(p.state.Replicas) > 1 && (begins || len(previous.Replicas) == 1) {
 		p.shard().SetObserver(p) //rule: wake-up: appends wake the followers
 	}
+
 	p.leader.Update(image, r.now())
 	if stopping {
 		p.leader.Stop(r.now())
 	}
 	p.review(image)
 	if begins {
-		r.retry.raise()
+		r.retry.raise() // Followers may have pulled before this broker knew that it leads.
 	}
 }
 
 // prepare catches the log up with the object store in the background, and then retries becoming the leader.
 func (p *partition) prepare() {
-	r, shard, epoch := p.r, p.shard(), p.state.LeaderEpoch
+	r := p.r
+	shard := p.shard()
+	epoch := p.state.LeaderEpoch
 	shard.Follow(epoch)
 	if p.trimming { // the old log start must not be applied to a new log
 		p.pause(retryPause)
 		return
 	}
+
 	p.busy = true
 	r.spawn(func() {
-		if r.o.Tier.Prepare(r.ctx, shard, epoch) == nil || sleep.For(r.ctx, prepareRetry) {
-			p.locked(p.resume)
+		if err := r.o.Tier.Prepare(r.ctx, shard, epoch); err != nil {
+			if !sleep.For(r.ctx, prepareRetry) {
+				return
+			}
 		}
+		p.locked(p.resume)
 	})
 }
 
+// stopLeading drops the leader's state. The feeds skip the pulls that are still in their queues.
 func (p *partition) stopLeading() {
 	for _, s := range p.pending {
 		s.unanswered = false
@@ -92,6 +104,7 @@ func (p *partition) propose(change *cluster.ISRChange) {
 	if change == p.proposal {
 		return
 	}
+
 	r := p.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -126,11 +139,18 @@ func (p *partition) LogMoved() {
 
 // offer queues the outstanding pulls for which there are records or newer marks.
 func (p *partition) offer() {
-	limit, marks := p.leader.ReadLimit(), p.leader.Marks()
+	limit := p.leader.ReadLimit()
+	marks := p.leader.Marks()
 	for _, s := range p.pending {
-		switch sent := s.pull.Marks; {
-		case !s.unanswered:
-		case s.answer.Kind != replica.Records || s.pull.Next < limit || s.feed.lane != liveLane:
+		if !s.unanswered {
+			continue
+		}
+
+		sent := s.pull.Marks
+		switch {
+		case s.answer.Kind != replica.Records || s.pull.Next < limit:
+			s.feed.queue(s)
+		case s.feed.lane != liveLane: // The follower has caught up, and an empty answer sends it back to the live lane.
 			s.feed.queue(s)
 		case marks.HighWatermark > sent.HighWatermark || marks.LogStart > sent.LogStart || marks.TombstoneBound != sent.TombstoneBound:
 			s.feed.queueUpdate(s)
@@ -148,6 +168,7 @@ func (p *partition) pendingOf(nodeID int32) *pendingPull {
 	return nil
 }
 
+// holdPull keeps an accepted pull until it is answered. It replaces the follower's previous pull, also one on another link.
 func (p *partition) holdPull(f *feed, pulled pull, a replica.Answer) {
 	s := p.pendingOf(f.from.NodeID)
 	if s == nil || s.feed != f {
@@ -155,13 +176,18 @@ func (p *partition) holdPull(f *feed, pulled pull, a replica.Answer) {
 		s = &pendingPull{p: p, feed: f}
 		p.pending = append(p.pending, s)
 	}
+
 	f.confirmed.note(s)
-	s.pull, s.answer, s.unanswered = pulled, a, true
+	s.pull = pulled
+	s.answer = a
+	s.unanswered = true
 }
 
+// dropPull forgets a pull without answering it. s may be nil.
 func (p *partition) dropPull(s *pendingPull) {
 	if at := slices.Index(p.pending, s); at >= 0 {
-		s.unanswered, p.pending = false, slices.Delete(p.pending, at, at+1)
+		s.unanswered = false
+		p.pending = slices.Delete(p.pending, at, at+1)
 	}
 }
 

@@ -26,7 +26,7 @@ type copying struct {
 // of returns the throttles for a follower of a partition that this broker leads, and whether a reassignment sets any.
 func (m *moveThrottles) of(p *cluster.Partition, follower int32) (throttles [2]*throttle, ok bool) {
 	if led := m.led.Load(); led != nil && p.Incoming(follower) {
-		throttles, ok = (*led)[copying{p.Leader, follower, p.MoveRate()}]
+		throttles, ok = (*led)[copying{leader: p.Leader, follower: follower, rate: p.MoveRate()}]
 	}
 	return throttles, ok
 }
@@ -36,6 +36,7 @@ func (m *moveThrottles) apply(d cluster.Delta, self int32) {
 	if m.byTopic == nil {
 		m.byTopic = map[model.TopicID]map[copying]bool{}
 	}
+
 	changed := false
 	for _, change := range d.Topics {
 		id := cmp.Or(change.New, change.Old).ID
@@ -47,16 +48,18 @@ func (m *moveThrottles) apply(d cluster.Delta, self int32) {
 			m.byTopic[id] = copies
 		}
 	}
+
 	if changed {
 		m.divide(self)
 	}
 }
 
-// throttledCopies returns nil if the topic is nil or has none.
+// throttledCopies returns the unfinished copies of a topic's reassignments that have a rate. topic may be nil.
 func throttledCopies(topic *cluster.Topic) (copies map[copying]bool) {
 	if topic == nil {
 		return nil
 	}
+
 	for i := range topic.Partitions {
 		p := &topic.Partitions[i]
 		if p.MoveRate() == 0 || p.Leader == cluster.NoLeader {
@@ -67,7 +70,7 @@ func throttledCopies(topic *cluster.Topic) (copies map[copying]bool) {
 		}
 		for _, id := range p.Replicas {
 			if p.Incoming(id) && !slices.Contains(p.ISR, id) {
-				copies[copying{p.Leader, id, p.MoveRate()}] = true
+				copies[copying{leader: p.Leader, follower: id, rate: p.MoveRate()}] = true
 			}
 		}
 	}
@@ -80,15 +83,17 @@ func (m *moveThrottles) divide(self int32) {
 	for _, copies := range m.byTopic {
 		maps.Copy(all, copies)
 	}
-	leaders := map[copying]int64{}
+	leaders := map[copying]int64{} // how many leaders send to a follower at a rate, under the key of this broker's copy
 	for c := range all {
-		leaders[copying{self, c.follower, c.rate}]++
+		leaders[copying{leader: self, follower: c.follower, rate: c.rate}]++
 	}
 
-	sending, receiving := map[int64]*throttle{}, map[copying]*throttle{}
+	sending := map[int64]*throttle{} // by rate
+	receiving := map[copying]*throttle{}
 	if before := m.led.Load(); before != nil {
 		for c, throttles := range *before {
-			sending[c.rate], receiving[c] = throttles[0], throttles[1]
+			sending[c.rate] = throttles[0]
+			receiving[c] = throttles[1]
 		}
 	}
 

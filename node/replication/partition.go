@@ -20,7 +20,7 @@ type partition struct {
 	mu      sync.Mutex
 	state   cluster.Partition // the state that its current role is based on
 	version uint64            // the version of the image that state came from
-	gone    bool
+	gone    bool              // the replica is no longer this broker's, and has left Replicator.partitions
 
 	leading
 	following
@@ -60,13 +60,20 @@ func (l *shardLog) Cleaned() int64 { return l.Current().Cleaned() }
 // Compacted implements replica.Log.
 func (l *shardLog) Compacted() bool { return l.Current().Config().CleanupCompact }
 
+// addPartition registers a replica, which has no role yet. It returns nil if the shard does not exist.
 func (r *Replicator) addPartition(id model.ShardID, topic string) *partition {
 	shard := r.o.Shard(id)
 	if shard == nil {
 		return nil
 	}
-	p := &partition{r: r, id: id, topic: topic, log: &shardLog{Shard: shard},
-		state: cluster.Partition{Leader: cluster.NoLeader, LeaderEpoch: -1}}
+
+	p := &partition{
+		r:     r,
+		id:    id,
+		topic: topic,
+		log:   &shardLog{Shard: shard},
+		state: cluster.Partition{Leader: cluster.NoLeader, LeaderEpoch: -1},
+	}
 	r.partitions.Store(id, p)
 	return p
 }
@@ -79,11 +86,12 @@ func (p *partition) locked(f func()) {
 	f()
 }
 
-// diskJob runs job without the lock, and then done with it.
+// diskJob runs job in the background without the partition's lock, and then done with it. A closing replicator may run neither.
 func (p *partition) diskJob(job func() error, done func(error)) {
 	r := p.r
 	found, _ := r.diskJobs.LoadOrStore(p.shard().Store(), make(chan struct{}, diskJobsMax))
 	slots := found.(chan struct{})
+
 	r.spawn(func() {
 		select {
 		case slots <- struct{}{}:
@@ -113,9 +121,11 @@ func (p *partition) takeRole(image *cluster.Image) {
 	if p.gone {
 		return
 	}
+
 	r := p.r
 	_, state := image.Partition(p.id)
-	if state == nil || !slices.Contains(state.Replicas, r.o.Session.NodeID) || !image.Current(r.o.Session) {
+	assigned := state != nil && slices.Contains(state.Replicas, r.o.Session.NodeID)
+	if !assigned || !image.Current(r.o.Session) {
 		p.endEpoch()
 		if state != nil { // waiting clients learn of a deleted topic when its shards are dropped
 			p.shard().Follow(state.LeaderEpoch)
@@ -127,12 +137,15 @@ func (p *partition) takeRole(image *cluster.Image) {
 	if p.busy {
 		return
 	}
+
 	previous := p.state
 	if state.LeaderEpoch != previous.LeaderEpoch {
 		p.endEpoch()
 	}
-	p.state, p.version = *state, image.Version
+	p.state = *state
+	p.version = image.Version
 	p.checkFault(image)
+
 	switch {
 	case state.Leader == r.o.Session.NodeID:
 		p.lead(image, previous)
@@ -147,6 +160,7 @@ func (p *partition) endEpoch() {
 	p.stopFollowing()
 }
 
+// sweep is a replica's periodic check for what raises no event: faults, stalls, lagging followers and progress of compaction.
 func (p *partition) sweep() {
 	if len(p.state.Replicas) == 1 {
 		return
@@ -155,6 +169,7 @@ func (p *partition) sweep() {
 	if p.gone {
 		return
 	}
+
 	p.checkFault(image)
 	p.evacuate(image)
 	if p.leader != nil {

@@ -1,10 +1,8 @@
 package replication
 
 import (
-	"errors"
 	"time"
 
-	"millrace/engine"
 	"millrace/node/replica"
 )
 
@@ -14,9 +12,8 @@ const probeEvery = time.Second
 // canFreeSpace reports whether a faulty replica has records, and can be trusted to delete them.
 func (p *partition) canFreeSpace() bool {
 	start, _, end := p.log.Offsets()
-	damaged := errors.Is(p.fault.err, engine.ErrCorrupt) || errors.Is(p.fault.err, engine.ErrDiverged)
-	return start < end && !damaged && //rule: a full follower follows the log start; off: false
-		p.shard().Store().Failed() == nil
+	hasSoundRecords := start < end && !isDamage(p.fault.err) //rule: a full follower follows the log start; off: false
+	return hasSoundRecords && p.shard().Store().Failed() == nil
 }
 
 // probeDue reports whether a faulty replica is to ask its leader now. While it has a fetcher, it is waiting for an answer, and
@@ -32,13 +29,15 @@ func (p *partition) takeLogStart(a replica.Answer) bool {
 	case p.busy || p.fault.err == nil || !p.canFreeSpace(): // the fault has changed meanwhile
 		p.stopFollowing()
 		return true
-	case p.probing:
+	case p.probing: // Only the log start of a probe's answer means anything.
 	case a.Kind == replica.Records || a.Kind == replica.Watermarks:
+		// The logs match, so the high watermark, which limits trim, may rise to the leader's log start.
 		_, _, end := p.log.Offsets()
 		p.log.SetReplicatedEnd(min(a.LogStart, end))
 	default:
 		return false
 	}
+
 	p.logStart = a.LogStart
 	p.trim()
 	if p.probing && replica.MustMatch(p.log, p.logStart) {

@@ -15,14 +15,18 @@ const proposalPause = 10 * time.Millisecond
 
 // runProposals proposes the partitions' changes to Raft, one command at a time.
 func (r *Replicator) runProposals() {
-	for pause := time.Duration(0); sleep.For(r.ctx, pause); {
+	var pause time.Duration
+	for sleep.For(r.ctx, pause) {
 		select {
 		case <-r.propose:
 		case <-r.ctx.Done():
 			return
 		}
+
 		pause = proposalPause
-		if err := errors.Join(r.proposeResignations(), r.proposeISRChanges()); err != nil {
+		resignErr := r.proposeResignations()
+		changeErr := r.proposeISRChanges()
+		if err := errors.Join(resignErr, changeErr); err != nil {
 			r.o.Logger.Debug("ISR changes are not applied yet", "err", err)
 			pause = retryPause
 			r.propose.raise()
@@ -41,21 +45,25 @@ func (r *Replicator) proposeISRChanges() error {
 	if command.Changes == nil {
 		return nil
 	}
+
 	_, err := r.o.Controller.Operate(r.ctx, command)
 	return err
 }
 
+// proposeResignations asks to take the faulty replicas out of their ISRs and ELRs, and notes each outcome in the replica's fault.
 func (r *Replicator) proposeResignations() error {
 	var partitions []*partition
 	r.locked(func() { partitions = slices.Collect(maps.Keys(r.resigning)) })
 	if partitions == nil {
 		return nil
 	}
+
 	command := cluster.ResignReplicas{Broker: r.o.Session}
 	for _, p := range partitions {
 		command.IDs = append(command.IDs, p.id)
 	}
 	outcomes, err := r.o.Controller.Operate(r.ctx, command)
+
 	for i, outcome := range outcomes {
 		p := partitions[i]
 		p.locked(func() {

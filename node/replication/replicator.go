@@ -78,7 +78,7 @@ type Replicator struct {
 	workers  sync.WaitGroup
 	diskJobs sync.Map // *engine.Store to its semaphore, so that a stalled directory delays no other
 	sweepNow signal
-	propose  signal
+	propose  signal    // proposals or resigning has new entries
 	retry    signal    // early pulls may be due
 	frames   sync.Pool // of *frame
 
@@ -90,13 +90,13 @@ type Replicator struct {
 	image        atomic.Pointer[cluster.Image]
 	partitions   sync.Map      // model.ShardID to *partition
 	pulls        atomic.Uint64 // the number of the last pull
-	stopping     atomic.Bool
+	stopping     atomic.Bool   // Drain was called
 	evacuation   atomic.Pointer[Evacuation]
 	stalls       atomic.Pointer[Stalls]
 	anyResigning atomic.Bool // resigning is not empty; written under mu
-	sendLimit    throttle
+	sendLimit    throttle    // leader.replication.throttled.rate
 	moveLimits   moveThrottles
-	followerRate atomic.Int64
+	followerRate atomic.Int64 // follower.replication.throttled.rate
 
 	mu        sync.Mutex
 	feeds     map[*feed]bool
@@ -109,14 +109,24 @@ type Replicator struct {
 // New returns a replicator for a registered broker. The first Apply must name every topic.
 func New(o Options) *Replicator {
 	o.Thresholds.EnsureDefaults()
-	r := &Replicator{o: o, began: time.Now(), sweepNow: newSignal(), propose: newSignal(),
-		retry: newSignal(), stripesMax: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
-		feeds: map[*feed]bool{}, fetchers: map[route]*fetcher{}, stripings: map[int32]*striping{},
-		proposals: map[*partition]*cluster.ISRChange{}, resigning: map[*partition]bool{}}
+	r := &Replicator{
+		o:          o,
+		began:      time.Now(),
+		sweepNow:   newSignal(),
+		propose:    newSignal(),
+		retry:      newSignal(),
+		stripesMax: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
+		feeds:      map[*feed]bool{},
+		fetchers:   map[route]*fetcher{},
+		stripings:  map[int32]*striping{},
+		proposals:  map[*partition]*cluster.ISRChange{},
+		resigning:  map[*partition]bool{},
+	}
 	r.image.Store(o.Controller.Image())
 	r.stalls.Store(new(Stalls))
 	r.frames.New = func() any { return new(frame) }
 	r.wideFrames.New = func() any { return &frame{wide: true} }
+
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.workers.Go(r.runProposals)
 	r.workers.Go(r.runSweeps)
@@ -137,6 +147,7 @@ func (r *Replicator) Apply(d cluster.Delta, settings *config.Resolver) {
 	r.sendLimit.rate.Store(leaderRate)
 	r.followerRate.Store(followerRate)
 	r.moveLimits.apply(d, r.o.Session.NodeID)
+
 	r.image.Store(d.Image)
 	for _, change := range d.Topics {
 		topic := cmp.Or(change.New, change.Old)
@@ -151,6 +162,7 @@ func (r *Replicator) Apply(d cluster.Delta, settings *config.Resolver) {
 			}
 		}
 	}
+
 	if d.Brokers || d.BrokerConfigs {
 		r.eachPartition((*partition).update)
 	}
@@ -174,13 +186,15 @@ func (r *Replicator) eachPartition(f func(*partition)) {
 
 // runSweeps polls for conditions that raise no event: lagging followers, disk faults and progress of compaction.
 func (r *Replicator) runSweeps() {
-	for timer := time.NewTimer(sweepEvery); ; timer.Reset(sweepEvery) {
+	timer := time.NewTimer(sweepEvery)
+	for {
 		select {
 		case <-timer.C:
 		case <-r.sweepNow:
 		case <-r.ctx.Done():
 			return
 		}
+
 		stalls := new(Stalls) //timer: sweep
 		r.eachPartition(func(p *partition) {
 			p.sweep()
@@ -188,6 +202,7 @@ func (r *Replicator) runSweeps() {
 		})
 		r.stalls.Store(stalls)
 		r.restripe()
+		timer.Reset(sweepEvery)
 	}
 }
 
@@ -199,6 +214,7 @@ func (r *Replicator) runRetries() {
 		case <-r.ctx.Done():
 			return
 		}
+
 		var feeds []*feed
 		r.locked(func() { feeds = slices.Collect(maps.Keys(r.feeds)) })
 		for _, f := range feeds {

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"encoding/binary"
 	"errors"
 	"io"
 	"slices"
@@ -17,25 +18,27 @@ import (
 // copiedBytesMax bounds the cached appends that are copied into one frame, since the sender keeps its buffer.
 const copiedBytesMax = 2 << 20
 
-// sender builds the frames of one feed.
+// sender builds the frames of one feed. Headers and small records are copied into buf. Larger records stay in the cache or their
+// file, and are sent as parts between the pieces of buf.
 type sender struct {
 	*feed
-	batch    []*pendingPull
+	batch    []*pendingPull // the pulls taken from feed.due, which may need several frames
 	answered int            // how many pulls of batch are answered
 	updating []*pendingPull // pulls that are to be sent new watermarks
 	began    time.Duration  // when the frame was begun
 	buf      []byte
 	parts    []peer.Part
-	cut      int // buf up to here is in parts
-	size     int // total bytes of the records in the frame
-	leases   []*lease
-	leased   int
+	cut      int               // buf up to here is in parts
+	size     int               // total bytes of the records in the frame
+	leases   []*lease          // reused from frame to frame
+	leased   int               // how many of leases the frame holds
 	cached   []tailcache.Batch // leased until the frame is sent
 
 	answerBytes int            // the limit of each answer to batch
 	readable    replica.Window // how much of its logs the sender can read in good time
 }
 
+// lease holds records of a segment until they are sent. shard and offset say where to look for damage if that fails.
 type lease struct {
 	engine.Stored
 	shard  *engine.Shard
@@ -46,16 +49,17 @@ type lease struct {
 type read struct {
 	answer
 	shard      *engine.Shard // nil: no records
-	epoch      int32
+	epoch      int32         // the leader epoch in which the pull was matched
 	from, upTo int64
-	most       int
-	throttles  [2]*throttle
+	most       int          // the limit in bytes
+	throttles  [2]*throttle // the leader's and the follower's; either may be nil
 }
 
+// begin starts a frame with the leader's clock reading, unless one is begun already.
 func (s *sender) begin() {
 	if len(s.buf) == 0 {
 		s.began = s.r.now()
-		s.buf = appendInts(s.buf, int64(s.began))
+		s.buf = binary.AppendVarint(s.buf, int64(s.began))
 	}
 }
 
@@ -64,6 +68,7 @@ func (s *sender) add(a answer) {
 	s.buf = a.append(s.buf)
 }
 
+// addUpdates adds new watermarks for the pulls in updating, except those that get them with a full answer.
 func (s *sender) addUpdates() {
 	for _, at := range s.updating {
 		at.p.mu.Lock()
@@ -86,9 +91,17 @@ func (s *sender) addAnswers() {
 
 	for ; s.answered < len(s.batch) && s.size < s.r.o.Thresholds.AnswerBytes; s.answered++ {
 		at := s.batch[s.answered]
-		if job, ok := s.plan(at); ok && job.shard == nil {
+		job, ok := s.plan(at)
+		if !ok {
+			continue
+		}
+		if job.shard == nil {
 			s.addBare(at, &job)
-		} else if ok && !s.addCached(&job) {
+			continue
+		}
+
+		cached := s.addCached(&job)
+		if !cached {
 			s.addRecords(at, &job)
 		}
 	}
@@ -98,7 +111,8 @@ func (s *sender) addAnswers() {
 // state below the leader's local log start is sent with it.
 func (s *sender) addBare(at *pendingPull, job *read) {
 	var producers []byte
-	if shard := at.p.shard(); job.Kind != replica.Records && shard.Config().RemoteStorage {
+	shard := at.p.shard()
+	if job.Kind != replica.Records && shard.Config().RemoteStorage {
 		producers = shard.ProducersBelow(job.LogStart)
 	}
 	s.announce(job, len(producers))
@@ -114,6 +128,7 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 	if !at.unanswered {
 		return job, false
 	}
+
 	job = read{
 		answer: answer{id: p.id, Answer: at.answer},
 		epoch:  p.state.LeaderEpoch,
@@ -122,6 +137,7 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 		most:   s.answerBytes,
 	}
 	job.Marks = p.leader.Marks()
+
 	if job.Kind == replica.Records && job.from < job.upTo {
 		job.throttles = s.throttlesOf(p)
 		if job.throttles != [2]*throttle{} {
@@ -133,6 +149,7 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 			job.shard = p.shard()
 		}
 	}
+
 	for _, t := range job.throttles {
 		if t == nil || job.shard == nil {
 			continue
@@ -143,6 +160,7 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 		}
 		job.most = t.step(job.most)
 	}
+
 	if job.shard != nil && slices.Contains(p.state.ISR, s.from.NodeID) {
 		s.begin()
 		at.sentAt = s.began
@@ -178,16 +196,19 @@ func (s *sender) throttlesOf(p *partition) (throttles [2]*throttle) {
 
 // addCached answers from memory, and reports whether it could.
 func (s *sender) addCached(job *read) bool {
-	cache, first := job.shard.FollowerCache(), len(s.cached)
+	cache := job.shard.FollowerCache()
 	view := cache.View()
 	if job.shard.State().LeaderEpoch != job.epoch { // a later truncation invalidates the view
 		return false
 	}
+
+	first := len(s.cached)
 	var run tailcache.Run
 	s.cached, run = view.Read(s.cached, job.from, job.upTo, job.most)
 	if run.Bytes == 0 {
 		return false
 	}
+
 	cache.Cache().Followers.HitBytes.Add(int64(run.Bytes))
 	s.announce(job, run.Bytes)
 	for _, b := range s.cached[first:] {
@@ -200,28 +221,35 @@ func (s *sender) addCached(job *read) bool {
 	return true
 }
 
+// addRecords answers from the log's segments. The answer ends before any known damage.
 func (s *sender) addRecords(at *pendingPull, job *read) {
-	if d, found := job.shard.DamageFrom(job.from); found && d.After <= job.from {
-		s.addPlaceholders(at, job, d)
-		return
-	} else if found {
+	if d, found := job.shard.DamageFrom(job.from); found {
+		if d.After <= job.from {
+			s.addPlaceholders(at, job, d)
+			return
+		}
 		job.upTo = min(job.upTo, d.After)
 	}
+
 	if s.leased == len(s.leases) {
 		s.leases = append(s.leases, new(lease))
 	}
 	l := s.leases[s.leased]
-	l.shard, l.offset = job.shard, job.from
+	l.shard = job.shard
+	l.offset = job.from
+
 	err := job.shard.Reader().ReadStored(&l.Stored, job.from, job.upTo, job.most)
 	switch {
 	case job.shard.State().LeaderEpoch != job.epoch: // the log may have been truncated and refilled since the pull was matched
 		l.Release()
 		return
-	case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted): // the follower asks again
+	case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted):
+		// An empty answer makes the follower ask again.
 	case err != nil: // the next sweep retries, or finds the fault
 		at.postpone()
 		return
 	}
+
 	cache := job.shard.FollowerCache()
 	cache.Cache().Followers.MissBytes.Add(int64(l.Len()))
 	if job.lane == liveLane {
@@ -243,14 +271,23 @@ func (s *sender) announce(job *read, bytes int) {
 	}
 }
 
+// addLease adds leased records to the frame. A small range of a file is copied and released; endFrame releases any other.
 func (s *sender) addLease(l *lease) {
 	l.Load() // sendfile would read cold bytes without waiting for its turn at the disk.
 	fd, position, isFile := l.File()
 	size := l.Len()
-	if size == 0 || isFile && size < s.r.o.Thresholds.CopiedRangeMax && s.copyRange(fd, position, size) {
+	if size == 0 {
 		l.Release()
 		return
 	}
+	if isFile && size < s.r.o.Thresholds.CopiedRangeMax {
+		copied := s.copyRange(fd, position, size)
+		if copied {
+			l.Release()
+			return
+		}
+	}
+
 	records := peer.Part{FD: fd, Position: position, Length: int64(size)}
 	if !isFile {
 		records = peer.Part{Bytes: l.Bytes()}
@@ -259,13 +296,16 @@ func (s *sender) addLease(l *lease) {
 	s.leased++         //path: replicate: sendfile; if isFile
 }
 
+// addPart adds records to the frame without copying them, behind what buf holds so far.
 func (s *sender) addPart(records peer.Part) {
 	if s.cut < len(s.buf) {
 		s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]})
 	}
-	s.parts, s.cut = append(s.parts, records), len(s.buf)
+	s.parts = append(s.parts, records)
+	s.cut = len(s.buf)
 }
 
+// copyRange appends a range of a file to buf, and reports whether it could read all of it. If not, buf is unchanged.
 func (s *sender) copyRange(fd int, position int64, size int) bool {
 	grown := slices.Grow(s.buf, size)[:len(s.buf)+size]
 	n, _ := sys.Pread(fd, grown[len(s.buf):], position) // on failure, sendfile reports the error
@@ -275,6 +315,7 @@ func (s *sender) copyRange(fd int, position int64, size int) bool {
 	return n == size
 }
 
+// flush sends the frame, if one is begun. It blocks while the link is full.
 func (s *sender) flush() error {
 	if len(s.buf) == 0 {
 		return nil
@@ -297,8 +338,13 @@ func (s *sender) endFrame(err error) {
 			l.shard.Reader().Verify(l.offset)
 		}
 	}
+
 	s.r.Metrics.SentBytes.Add(int64(s.size))
-	s.buf, s.parts, s.cut, s.size, s.leased = s.buf[:0], s.parts[:0], 0, 0, 0
+	s.buf = s.buf[:0]
+	s.parts = s.parts[:0]
+	s.cut = 0
+	s.size = 0
+	s.leased = 0
 }
 
 // postpone leaves a pull for the next sweep to answer.

@@ -19,7 +19,8 @@ type Evacuation struct {
 
 // Evacuate replaces the evacuation; nil ends it. e must not change afterwards.
 func (r *Replicator) Evacuate(e *Evacuation) {
-	if before := r.evacuation.Swap(e); before == nil && e != nil {
+	before := r.evacuation.Swap(e)
+	if before == nil && e != nil {
 		r.sweepNow.raise()
 	}
 }
@@ -44,14 +45,17 @@ func (r *Replicator) stall() replica.Stall {
 	return replica.Stall(r.o.Config.StallMax())
 }
 
+// countStalls adds the partition to the result of a sweep, if this broker leads it.
 func (p *partition) countStalls(s *Stalls) {
 	if p.leader == nil {
 		return
 	}
+
 	s.HeldUp = s.HeldUp || p.leader.HeldUp(p.r.now())
 	if p.leader.Stranded(p.r.now()) {
 		s.Stranded++
 	}
+
 	for _, f := range p.leader.Followers() {
 		if !f.Ejected {
 			continue
@@ -71,24 +75,28 @@ func (p *partition) countStalls(s *Stalls) {
 // evacuate takes a sick replica out of its ISR, and keeps it from pulling for as long as it can be spared. It needs no disk.
 func (p *partition) evacuate(image *cluster.Image) {
 	var healthy []int32
-	sick, self := false, p.r.o.Session.NodeID
+	sick := false
 	e := p.r.evacuation.Load()
 	if e != nil {
 		healthy, sick = e.Dirs[p.shard().Store()]
 	}
+
 	if p.leader != nil {
 		if e != nil && healthy == nil && p.leader.Stranded(p.r.now()) {
+			// All followers have stalled, so this broker's links may be at fault.
 			healthy = e.Links
 		}
 		p.leader.Yield(healthy)
 		p.leader.SetSlowDisk(p.shard().Store().Slow())
 		return
 	}
+
+	self := p.r.o.Session.NodeID
 	var change *cluster.ISRChange
 	if sick {
 		change = replica.Withdrawal(image, p.id, self, healthy)
 	}
-	p.evacuated = change != nil || sick && replica.Spared(image, p.id, self)
+	p.evacuated = change != nil || (sick && replica.Spared(image, p.id, self))
 	if p.evacuated {
 		p.stopFollowing()
 	}

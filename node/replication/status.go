@@ -30,11 +30,15 @@ func (r *Replicator) Followers(id model.ShardID) (followers []Follower, leads bo
 	if p.leader == nil {
 		return nil, false
 	}
+
 	_, _, end := p.log.Offsets()
 	for _, f := range p.leader.Followers() {
 		out := Follower{
-			NodeID: f.NodeID, InSync: slices.Contains(p.state.ISR, f.NodeID), Connected: f.Connected,
-			LogStart: f.LogStart, LogEnd: f.LogEnd,
+			NodeID:    f.NodeID,
+			InSync:    slices.Contains(p.state.ISR, f.NodeID),
+			Connected: f.Connected,
+			LogStart:  f.LogStart,
+			LogEnd:    f.LogEnd,
 		}
 		if f.LogEnd < end {
 			out.Lag = r.now() - f.CaughtUp
@@ -56,6 +60,7 @@ func (r *Replicator) Undisputed(id model.ShardID) bool {
 	if p.leader == nil {
 		return false
 	}
+
 	// The controller counts the session from the last heartbeat, which may be an interval older than the last pull.
 	recent := r.o.Config.SessionTimeout - r.o.Config.HeartbeatInterval*3/2
 	for _, f := range p.leader.Followers() {
@@ -79,7 +84,11 @@ func (r *Replicator) Drain(ctx context.Context) {
 				drained = drained && p.leader.Drained()
 			}
 		})
-		if drained || ctx.Err() != nil || !sleep.For(r.ctx, time.Millisecond) {
+
+		if drained || ctx.Err() != nil {
+			return
+		}
+		if !sleep.For(r.ctx, time.Millisecond) {
 			return
 		}
 	}

@@ -13,7 +13,7 @@ const answerWork = 4 << 10
 // striping is how this follower spreads its partitions over the live links to one leader. A partition has one pull outstanding, and
 // changes links only when it sends the next, so its records cannot be reordered.
 type striping struct {
-	count atomic.Int32 // rule.Count
+	count atomic.Int32 // a copy of rule.Count, for readers without the lock
 	work  atomic.Int64 // the bytes received since the last sweep, plus answerWork for each answer
 
 	// The replicator's lock guards these fields.
@@ -50,10 +50,14 @@ func (r *Replicator) restripe() {
 	defer r.mu.Unlock()
 	now := r.now()
 	for _, s := range r.stripings {
-		if elapsed := now - s.observedAt; elapsed >= sweepEvery/2 {
-			s.rule.Observe(now, float64(s.work.Swap(0))/elapsed.Seconds()/r.o.Thresholds.LinkBusy, r.stripesMax)
-			s.count.Store(int32(s.rule.Count()))
-			s.observedAt = now //path: replicate: several live links; if s.rule.Count() > 1
+		elapsed := now - s.observedAt
+		if elapsed < sweepEvery/2 { // A sweep that came early has too short a sample.
+			continue
 		}
+
+		workPerSecond := float64(s.work.Swap(0)) / elapsed.Seconds()
+		s.rule.Observe(now, workPerSecond/r.o.Thresholds.LinkBusy, r.stripesMax)
+		s.count.Store(int32(s.rule.Count()))
+		s.observedAt = now //path: replicate: several live links; if s.rule.Count() > 1
 	}
 }

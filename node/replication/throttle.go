@@ -15,8 +15,8 @@ type throttle struct {
 	rate atomic.Int64 // bytes per second; 0: unlimited
 
 	mu   sync.Mutex
-	debt float64 // bytes
-	at   time.Duration
+	debt float64       // bytes
+	at   time.Duration // when debt was last brought up to date
 }
 
 // step returns the bytes of one answer under the throttle, up to most.
@@ -30,10 +30,13 @@ func (t *throttle) charge(bytes int, now time.Duration) time.Duration {
 	if rate == 0 {
 		return 0
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now = max(now, t.at) // another link may have read the clock later and come first
-	t.debt = max(t.debt-rate*(now-t.at).Seconds(), -rate*throttleStep.Seconds()) + float64(bytes)
+	paid := rate * (now - t.at).Seconds()
+	creditMax := rate * throttleStep.Seconds()
+	t.debt = max(t.debt-paid, -creditMax) + float64(bytes)
 	t.at = now
 	return time.Duration(t.debt / rate * float64(time.Second))
 }

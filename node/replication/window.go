@@ -40,7 +40,8 @@ type linkWindow struct {
 // observe notes a frame whose first bytes came at began and whose last have just come, and queues a new grant if that is due.
 func (w *linkWindow) observe(bytes int, began time.Duration) {
 	r := w.fetcher.r
-	now, usual := r.now(), r.o.Thresholds.AnswerBytes
+	now := r.now()
+	usual := r.o.Thresholds.AnswerBytes
 	if bytes >= usual/2 { // A smaller frame says little about the link's rate.
 		w.measured.Observe(now, bytes, now-began+w.gaveWay, w.aim(now))
 		w.gaveWay = 0
@@ -52,7 +53,8 @@ func (w *linkWindow) observe(bytes int, began time.Duration) {
 	}
 	w.count(wanted > usual)
 
-	grant := max(min(wanted, r.windowMax()/int(max(r.wideLinks.Load(), 1))), usual)
+	share := r.windowMax() / int(max(r.wideLinks.Load(), 1))
+	grant := max(min(wanted, share), usual)
 	if grant != w.granted {
 		w.granted = grant
 		w.fetcher.queue(new(grantOf(grant)))
@@ -73,7 +75,8 @@ func (w *linkWindow) aim(now time.Duration) time.Duration {
 
 // count sets whether the link shares Options.WindowBytes.
 func (w *linkWindow) count(wide bool) {
-	switch links := &w.fetcher.r.wideLinks; {
+	links := &w.fetcher.r.wideLinks
+	switch {
 	case wide && !w.counted:
 		links.Add(1)
 	case !wide && w.counted:
@@ -109,6 +112,7 @@ func (s *sender) shareWindow() {
 		}
 		at.p.mu.Unlock()
 	}
+
 	window = min(window, s.readable.Bytes(s.r.now()))
 	s.answerBytes = max(window/max(backlogs, 1), usual)
 }

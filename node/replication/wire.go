@@ -50,52 +50,84 @@ type answer struct {
 	id model.ShardID
 	replica.Answer
 	lane  lane // the lane on which to send the next pull
-	bytes int
-}
-
-func appendInts(dst []byte, values ...int64) []byte {
-	for _, v := range values {
-		dst = binary.AppendVarint(dst, v)
-	}
-	return dst
+	bytes int  // the size of the records or producers that follow
 }
 
 func (h pullHeader) append(dst []byte) []byte {
-	return appendInts(append(dst, byte(h.lane)), h.brokerEpoch, int64(h.version), int64(h.echo), h.rate)
+	dst = append(dst, byte(h.lane))
+	dst = binary.AppendVarint(dst, h.brokerEpoch)
+	dst = binary.AppendVarint(dst, int64(h.version))
+	dst = binary.AppendVarint(dst, int64(h.echo))
+	return binary.AppendVarint(dst, h.rate)
 }
 
-func readPullHeader(r *fields.Reader) pullHeader {
-	return pullHeader{readLane(r), r.Varint(), uint64(r.Varint()), time.Duration(r.Varint()), r.Varint()}
+func readPullHeader(r *fields.Reader) (h pullHeader) {
+	h.lane = readLane(r)
+	h.brokerEpoch = r.Varint()
+	h.version = uint64(r.Varint())
+	h.echo = time.Duration(r.Varint())
+	h.rate = r.Varint()
+	return h
 }
 
 func (p *pull) append(dst []byte) []byte {
-	dst = appendInts(append(dst, p.id.Topic[:]...), int64(p.id.Partition), int64(p.Number), int64(p.Epoch), p.Next,
-		int64(p.LastEpoch), p.Cleaned, p.HighWatermark, p.LogStart, p.TombstoneBound)
-	return fields.AppendBool(fields.AppendBool(dst, p.withdrawn), p.corrupt)
+	dst = appendID(dst, p.id)
+	dst = binary.AppendVarint(dst, int64(p.Number))
+	dst = binary.AppendVarint(dst, int64(p.Epoch))
+	dst = binary.AppendVarint(dst, p.Next)
+	dst = binary.AppendVarint(dst, int64(p.LastEpoch))
+	dst = binary.AppendVarint(dst, p.Cleaned)
+	dst = appendMarks(dst, p.Marks)
+	dst = fields.AppendBool(dst, p.withdrawn)
+	return fields.AppendBool(dst, p.corrupt)
 }
 
-func readPull(r *fields.Reader) pull {
-	return pull{readID(r), replica.Pull{Number: uint64(r.Varint()), Epoch: r.Int32(), Next: r.Varint(), LastEpoch: r.Int32(),
-		Cleaned: r.Varint(), Marks: readMarks(r)}, r.Bool(), r.Bool()}
+func readPull(r *fields.Reader) (p pull) {
+	p.id = readID(r)
+	p.Number = uint64(r.Varint())
+	p.Epoch = r.Int32()
+	p.Next = r.Varint()
+	p.LastEpoch = r.Int32()
+	p.Cleaned = r.Varint()
+	p.Marks = readMarks(r)
+	p.withdrawn = r.Bool()
+	p.corrupt = r.Bool()
+	return p
 }
 
 // append encodes the answer. Purged shares a field with EpochEnd, which only Diverged needs. For the other kinds, older
 // releases send 0 in that field and ignore it.
 func (a *answer) append(dst []byte) []byte {
-	last := a.Purged
+	shared := a.Purged
 	if a.Kind == replica.Diverged {
-		last = a.EpochEnd
+		shared = a.EpochEnd
 	}
-	dst = appendInts(append(dst, a.id.Topic[:]...), int64(a.id.Partition), int64(a.Number), a.HighWatermark, a.LogStart,
-		a.TombstoneBound, int64(a.Epoch), last)
-	return binary.AppendUvarint(append(dst, byte(a.Kind), byte(a.lane)), uint64(a.bytes))
+
+	dst = appendID(dst, a.id)
+	dst = binary.AppendVarint(dst, int64(a.Number))
+	dst = appendMarks(dst, a.Marks)
+	dst = binary.AppendVarint(dst, int64(a.Epoch))
+	dst = binary.AppendVarint(dst, shared)
+	dst = append(dst, byte(a.Kind))
+	dst = append(dst, byte(a.lane))
+	return binary.AppendUvarint(dst, uint64(a.bytes))
 }
 
+// readAnswer decodes an answer and the bytes that follow it, which stay in the frame.
 func readAnswer(r *fields.Reader) (a answer, records []byte) {
-	a = answer{readID(r), replica.Answer{Number: uint64(r.Varint()), Marks: readMarks(r), Epoch: r.Int32(), EpochEnd: r.Varint(),
-		Kind: replica.Kind(r.Byte())}, readLane(r), r.Count(1)}
-	if a.Kind != replica.Diverged {
-		a.Purged, a.EpochEnd = a.EpochEnd, 0
+	a.id = readID(r)
+	a.Number = uint64(r.Varint())
+	a.Marks = readMarks(r)
+	a.Epoch = r.Int32()
+	shared := r.Varint()
+	a.Kind = replica.Kind(r.Byte())
+	a.lane = readLane(r)
+	a.bytes = r.Count(1)
+
+	if a.Kind == replica.Diverged {
+		a.EpochEnd = shared
+	} else {
+		a.Purged = shared
 	}
 	if a.Kind > replica.Restart {
 		r.Fail(fmt.Errorf("answer of unknown kind %d", a.Kind))
@@ -103,12 +135,29 @@ func readAnswer(r *fields.Reader) (a answer, records []byte) {
 	return a, r.Take(a.bytes)
 }
 
-func readID(r *fields.Reader) model.ShardID {
-	return model.ShardID{Topic: r.ID(), Partition: r.Int32()}
+func appendID(dst []byte, id model.ShardID) []byte {
+	dst = append(dst, id.Topic[:]...)
+	return binary.AppendVarint(dst, int64(id.Partition))
 }
 
-func readMarks(r *fields.Reader) replica.Marks {
-	return replica.Marks{HighWatermark: r.Varint(), LogStart: r.Varint(), TombstoneBound: r.Varint()}
+func readID(r *fields.Reader) (id model.ShardID) {
+	id.Topic = r.ID()
+	id.Partition = r.Int32()
+	return id
+}
+
+// appendMarks encodes all marks but Purged, which only answers carry.
+func appendMarks(dst []byte, m replica.Marks) []byte {
+	dst = binary.AppendVarint(dst, m.HighWatermark)
+	dst = binary.AppendVarint(dst, m.LogStart)
+	return binary.AppendVarint(dst, m.TombstoneBound)
+}
+
+func readMarks(r *fields.Reader) (m replica.Marks) {
+	m.HighWatermark = r.Varint()
+	m.LogStart = r.Varint()
+	m.TombstoneBound = r.Varint()
+	return m
 }
 
 func readLane(r *fields.Reader) lane {
