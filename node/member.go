@@ -16,6 +16,13 @@ import (
 	"millrace/node/replication"
 )
 
+// A broker goes through Join, Announce and Leave, which keep these invariants:
+//
+//   - A replica stays eligible across a restart only if it provably has all that it acknowledged. As a leader, it would otherwise
+//     make its followers truncate committed records.
+//   - Heartbeats begin only once the listeners are open, so that no client is sent to a broker that cannot answer.
+//   - A clean stop drains replication before it fences the broker, so that the next leaders have the records of acks=1 too.
+
 const (
 	foundersWait = 2 * time.Second         // How long to wait for the other founding nodes to register.
 	leaveWait    = 1500 * time.Millisecond // Timeout of each step of a clean stop that needs other nodes.
@@ -33,23 +40,46 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	for registered.Code == cluster.ErrStaleBroker && n.registeredAt(broker.Endpoints) {
 		registered, pasts, err = n.register(ctx, client, broker, check)
 	}
-	if err = errors.Join(err, registered.Err()); err != nil {
+	if err := errors.Join(err, registered.Err()); err != nil {
 		return fmt.Errorf("register broker: %w", err)
 	}
 	if err := n.Dirs.Registered(registered.Epoch); err != nil {
 		n.Logger.Warn("registration not recorded: after the next start these replicas have to catch up before they lead", "err", err)
 	}
+
 	n.session = cluster.Session{NodeID: n.ID, Epoch: registered.Epoch}
 	n.RPC.Join(registered.Epoch)
 	n.Control = control.New(control.Options{
-		Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, RPC: n.RPC, Client: n.Controller,
-		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger, Pasts: pasts,
-		Diskless: n.Dirs.OnlyStateLeft, Heal: n.Healing.Run,
+		Session:  n.session,
+		Config:   n.Config.Cluster,
+		Raft:     n.Raft,
+		Peers:    n.Peers,
+		RPC:      n.RPC,
+		Client:   n.Controller,
+		Address:  n.peerAddress,
+		Shard:    n.reconciler.shard,
+		Settings: n.Settings,
+		Traits:   n.traits,
+		Logger:   n.Logger,
+		Pasts:    pasts,
+		Diskless: n.Dirs.OnlyStateLeft,
+		Heal:     n.Healing.Run,
 	})
+
+	// Replication starts between two changes of the cluster state, so that it misses none.
 	n.Cluster.Between(func(image *cluster.Image) {
-		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,
-			Address: n.peerAddress, Shard: n.reconciler.shard, Tier: n.Tier, Controller: n.Controller, Logger: n.Logger,
-			Thresholds: n.Thresholds, WindowBytes: int(n.Config.Memory.Fit(replication.WindowBytesMax, 16))})
+		n.Replication = replication.New(replication.Options{
+			Session:     n.session,
+			Config:      n.Config.Cluster,
+			Peers:       n.Peers,
+			Address:     n.peerAddress,
+			Shard:       n.reconciler.shard,
+			Tier:        n.Tier,
+			Controller:  n.Controller,
+			Logger:      n.Logger,
+			Thresholds:  n.Thresholds,
+			WindowBytes: int(n.Config.Memory.Fit(replication.WindowBytesMax, 16)),
+		})
 		n.Replication.Apply(everyTopic(image), n.Settings())
 	})
 	n.Control.ExtendLogsWith(n.Replication.Extend)
@@ -63,11 +93,15 @@ func (n *Node) register(ctx context.Context, client *cluster.Client, broker clus
 	if err := n.fencePreviousRun(ctx, client); err != nil {
 		return registered, nil, fmt.Errorf("fence its previous run: %w", err)
 	}
-	rolledBack := n.Dirs.Killed() &&
-		check.RolledBack(ctx, n.Image(), n.ID) //rule: a rollback without a reboot is found; off: false
+
+	rolledBack := false
+	if n.Dirs.Killed() {
+		rolledBack = check.RolledBack(ctx, n.Image(), n.ID) //rule: a rollback without a reboot is found; off: false
+	}
 	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
 	pasts = map[model.ShardID]controller.Past{}
 	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, pasts, image, rolledBack) })
+
 	if err := n.Dirs.Registering(registration.PreviousEpoch, broker.Incarnation); err != nil {
 		n.Logger.Warn("registration not recorded: if this start is interrupted, these replicas have to catch up before they lead", "err", err)
 	}
@@ -85,6 +119,7 @@ func (n *Node) newRollbackCheck() *control.RollbackCheck {
 	})
 }
 
+// registeredAt reports whether the registration under this broker's id has the given endpoints.
 func (n *Node) registeredAt(endpoints []cluster.Endpoint) bool {
 	b := n.Image().Broker(n.ID)
 	return b != nil && slices.Equal(b.Endpoints, endpoints)
@@ -95,10 +130,11 @@ func (n *Node) registeredAt(endpoints []cluster.Endpoint) bool {
 // broker does not answer, this one may have the only logs that return, and keeps its place.
 func (n *Node) fencePreviousRun(ctx context.Context, client *cluster.Client) error {
 	previous := n.Image().Broker(n.ID)
-	//rule: a node that returns unfenced leaves its ISRs; off: true
-	if previous == nil || previous.Fenced || !n.Health.PeersServe(ctx) {
+	unfenced := previous != nil && !previous.Fenced
+	if !unfenced || !n.Health.PeersServe(ctx) { //rule: a node that returns unfenced leaves its ISRs; off: true
 		return nil
 	}
+
 	fence := cluster.FenceBrokers{Brokers: []cluster.Session{previous.Session()}, Stopped: true}
 	_, err := client.Operate(ctx, fence)
 	for errors.Is(err, meta.ErrUnknownOutcome) { // the command is idempotent
@@ -110,7 +146,7 @@ func (n *Node) fencePreviousRun(ctx context.Context, client *cluster.Client) err
 // addEvidence records in r which logs still hold every record that this broker acknowledged in its previous run. No log
 // counts after a power cut, even if all of it was fsynced: a wrong bit near its end looks like a torn write, and a leader that was
 // short by it would make the others truncate. The logs are compared instead, for which pasts gets what else is known of them.
-// The same goes for all logs if the cluster was rolled back.
+// No log counts either if the cluster was rolled back.
 func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]controller.Past, image *cluster.Image, rolledBack bool) {
 	previous := image.Broker(n.ID)
 	n.newcomer = previous == nil || previous.LevelMax < cluster.LevelCluster
@@ -118,6 +154,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]co
 		return
 	}
 	n.Dirs.AdoptRegistration(previous.Epoch, previous.Incarnation)
+
 	r.Blank = !n.newcomer
 	var intact, lost []model.ShardID
 	for topic := range image.Topics {
@@ -126,17 +163,21 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]co
 			if !slices.Contains(topic.Partitions[i].Replicas, n.ID) {
 				continue
 			}
-			shard, evidence := n.Dirs.Shard(id), n.Dirs.Evidence(id, previous.Epoch)
+
+			shard := n.Dirs.Shard(id)
+			evidence := n.Dirs.Evidence(id, previous.Epoch)
 			r.Blank = r.Blank && evidence == datadir.Lost && (shard == nil || !shard.HasLog())
 			if rolledBack {
 				evidence = datadir.Lost
 			}
-			//rule: logs are compared after a power cut; off: evidence == datadir.Intact || (evidence == datadir.Synced && image.AlwaysFsynced(topic, previous))
+
 			whole := evidence == datadir.Intact
-			if whole && shard != nil {
+			if shard != nil &&
+				whole { //rule: logs are compared after a power cut; off: whole || (evidence == datadir.Synced && image.AlwaysFsynced(topic, previous))
 				intact = append(intact, id)
 				continue
 			}
+
 			lost = append(lost, id)
 			if shard != nil && image.AlwaysFsynced(topic, previous) {
 				pasts[id] = controller.Past{
@@ -146,10 +187,17 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, pasts map[model.ShardID]co
 			}
 		}
 	}
-	r.PreviousEpoch, r.Intact, r.Except = previous.Epoch, true, lost
+
+	// The command lists whichever partitions are fewer, as exceptions.
+	r.PreviousEpoch = previous.Epoch
 	if len(intact) < len(lost) {
-		r.Intact, r.Except = false, intact
+		r.Intact = false
+		r.Except = intact
+	} else {
+		r.Intact = true
+		r.Except = lost
 	}
+
 	if len(lost) > 0 && r.Blank {
 		n.Logger.Warn("the data directory has none of this broker's partitions: they are copied from their leaders, and those without "+
 			"another eligible replica stay offline; start on the right --data-dir, or give them up with `millrace topic elect --unclean`",
@@ -166,6 +214,7 @@ func (n *Node) Announce(ctx context.Context) error {
 	if err := poll(ctx, func() bool { return n.Disconnected() == nil }); err != nil {
 		return err
 	}
+
 	// Wait for the other founders, or the first topics would get fewer replicas than the cluster has nodes.
 	if n.newcomer {
 		ctx, cancel := context.WithTimeout(ctx, foundersWait)
@@ -179,8 +228,10 @@ func (n *Node) Announce(ctx context.Context) error {
 
 // Disconnected returns the reason why a broker that has joined is not a fully working member of its cluster, or nil.
 func (n *Node) Disconnected() error {
-	switch image := n.Image(); {
+	image := n.Image()
+	switch {
 	case !n.Clustered():
+		return nil
 	case !image.Current(n.session):
 		return fmt.Errorf("broker %d was unregistered, or another process registered under its id: stop this one", n.ID)
 	case !n.Control.Leased():
@@ -201,6 +252,7 @@ func (n *Node) Leave(ctx context.Context) bool {
 	if n.Replication == nil || !n.Config.Cluster.ControlledShutdown || n.Disconnected() != nil {
 		return false
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 3*leaveWait)
 	defer cancel()
 	transfer, cancel := context.WithTimeout(ctx, leaveWait)
@@ -215,11 +267,13 @@ func (n *Node) Leave(ctx context.Context) bool {
 		n.Logger.Warn("stopping without a handover: no majority of the voters answers", "err", err)
 		return false
 	}
+
 	passing, cancel := context.WithTimeout(ctx, leaveWait)
 	defer cancel()
 	if err := n.Raft.PassVote(passing); err != nil {
 		n.Logger.Info("stopping before a learner has taken this node's vote", "err", err)
 	}
+
 	offline := 0
 	for topic := range n.Image().Topics {
 		for _, p := range topic.Partitions {

@@ -64,6 +64,7 @@ func New(o Options) *Agent {
 	a.ctx, a.stop = context.WithCancel(context.Background())
 	a.lease.Store(&lease{grantor: cluster.NoLeader})
 	a.hearsay.Store(new(replica.Hearsay))
+
 	tailsQuery.Answer(o.RPC, a.localTails)
 	salvageQuery.Answer(o.RPC, a.localSalvage)
 	successorsQuery.Answer(o.RPC, a.listSuccessors)

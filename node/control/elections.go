@@ -13,6 +13,7 @@ import (
 	"millrace/node/rpc"
 )
 
+// tailsQuery asks a broker how its logs end. The answer has one tail for each partition, in order.
 const tailsQuery rpc.Query[[]model.ShardID, []controller.Tail] = "tails"
 
 // tailEpochsMax limits the leader epochs that a tail lists.
@@ -26,9 +27,13 @@ func (t *term) runElections() {
 	var settled *cluster.Image // the last image in which no partition needed an election
 	for sleep.For(t.ctx, 2*reviewEvery) {
 		image := t.client.Image()
-		if image != settled && !t.electOffline(image) {
-			settled = image
+		if image != settled {
+			pending := t.electOffline(image)
+			if !pending {
+				settled = image
+			}
 		}
+
 		if !a.o.Config.AutoLeaderRebalance {
 			continue
 		}
@@ -43,18 +48,24 @@ func (t *term) runElections() {
 func (t *term) electOffline(image *cluster.Image) bool {
 	var ids []model.ShardID
 	unclean := map[model.TopicID]bool{}
-	starting, waits := t.startingBrokers(image), false
+	starting := t.startingBrokers(image)
+	waits := false
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
-			if _, known := unclean[topic.ID]; p.Leader == cluster.NoLeader && !known {
+			if p.Leader != cluster.NoLeader {
+				continue
+			}
+			if _, known := unclean[topic.ID]; !known {
 				unclean[topic.ID] = t.a.o.Settings().Topic(topic.Configs).UncleanLeaderElection
 			}
-			switch {
-			case p.Leader != cluster.NoLeader || !controller.Comparable(image, p, unclean[topic.ID]):
-			case slices.ContainsFunc(p.Replicas, starting): //rule: logs are compared once starting brokers are back; off: false
+			if !controller.Comparable(image, p, unclean[topic.ID]) {
+				continue
+			}
+
+			if slices.ContainsFunc(p.Replicas, starting) { //rule: logs are compared once starting brokers are back; off: false
 				waits = true
-			default:
+			} else {
 				ids = append(ids, model.ShardID{Topic: topic.ID, Partition: int32(i)})
 			}
 		}
@@ -62,6 +73,7 @@ func (t *term) electOffline(image *cluster.Image) bool {
 	if ids == nil {
 		return waits
 	}
+
 	elections := t.a.compareLogs(t.ctx, image, ids, func(id model.TopicID) bool { return unclean[id] })
 	elections = slices.DeleteFunc(elections, func(e cluster.Election) bool { return e.Leader.NodeID == cluster.NoLeader })
 	if len(elections) > 0 {
@@ -73,15 +85,15 @@ func (t *term) electOffline(image *cluster.Image) bool {
 // startingBrokers returns a test for brokers that may be about to register, after a start of the whole cluster. If that was restored
 // from snapshots, a replica that was outside the ISR can have the longest log.
 func (t *term) startingBrokers(image *cluster.Image) func(nodeID int32) bool {
-	known := map[int32]bool{}
+	listening := map[int32]bool{} // Each broker is dialed only once.
 	return func(nodeID int32) bool {
 		if t.a.now() > 2*t.a.o.Config.SessionTimeout || image.Live(nodeID) {
 			return false
 		}
-		if _, ok := known[nodeID]; !ok {
-			known[nodeID] = !t.a.refuses(t.ctx, nodeID)
+		if _, known := listening[nodeID]; !known {
+			listening[nodeID] = !t.a.refuses(t.ctx, nodeID)
 		}
-		return known[nodeID]
+		return listening[nodeID]
 	}
 }
 
@@ -90,16 +102,20 @@ func (a *Agent) ElectUnclean(ctx context.Context, ids []model.ShardID) ([]cluste
 	if err := a.o.Raft.Barrier(ctx); err != nil {
 		return nil, err
 	}
+
 	image := a.o.Client.Image()
-	return a.elect(ctx, a.o.Client, image, a.compareLogs(ctx, image, ids, func(model.TopicID) bool { return true }))
+	elections := a.compareLogs(ctx, image, ids, func(model.TopicID) bool { return true })
+	return a.elect(ctx, a.o.Client, image, elections)
 }
 
+// elect commits elections by longest log, and counts and logs those that succeed.
 func (a *Agent) elect(
 	ctx context.Context, client *cluster.Client, image *cluster.Image, elections []cluster.Election,
 ) ([]cluster.Outcome, error) {
 	outcomes, err := client.Operate(ctx, cluster.ElectLeaders{Elections: elections})
 	for i, outcome := range outcomes {
-		if e := elections[i]; !outcome.Failed() {
+		if !outcome.Failed() {
+			e := elections[i]
 			a.UncleanElections.Add(1)
 			a.o.Logger.Warn("no eligible replica: the longest log leads, records may be lost",
 				"topic", image.TopicByID(e.ID.Topic).Name, "partition", e.ID.Partition, "leader", e.Leader.NodeID)
@@ -116,29 +132,44 @@ func (a *Agent) compareLogs(
 	elections := make([]cluster.Election, len(ids))
 	for i, id := range ids {
 		elections[i] = cluster.Election{ID: id, Leader: cluster.Session{NodeID: cluster.NoLeader}}
-		if _, p := image.Partition(id); p != nil {
-			slices.SortFunc(tails[i], func(a, b controller.Tail) int {
-				return slices.Index(p.Replicas, a.NodeID) - slices.Index(p.Replicas, b.NodeID)
-			})
-			if leader, ok := controller.Longest(image, p, tails[i], unclean(id.Topic)); ok &&
-				(a.salvage(ctx, image, id, leader, tails[i]) || unclean(id.Topic)) {
-				elections[i].Leader, elections[i].PartitionEpoch = leader, p.PartitionEpoch
-			}
+		_, p := image.Partition(id)
+		if p == nil {
+			continue
+		}
+
+		// The tails are in the order of their arrival, which must not decide between equal logs.
+		slices.SortFunc(tails[i], func(a, b controller.Tail) int {
+			return slices.Index(p.Replicas, a.NodeID) - slices.Index(p.Replicas, b.NodeID)
+		})
+		leader, ok := controller.Longest(image, p, tails[i], unclean(id.Topic))
+		if !ok {
+			continue
+		}
+
+		// Only an unclean election gives up records that might still be salvaged.
+		complete := a.salvage(ctx, image, id, leader, tails[i])
+		if complete || unclean(id.Topic) {
+			elections[i].Leader = leader
+			elections[i].PartitionEpoch = p.PartitionEpoch
 		}
 	}
 	return elections
 }
 
-// collectTails asks the live replicas of offline partitions where their logs end.
+// collectTails asks the live replicas of offline partitions where their logs end. The result is indexed like ids, and lacks the
+// replicas that did not answer.
 func (a *Agent) collectTails(ctx context.Context, image *cluster.Image, ids []model.ShardID) [][]controller.Tail {
-	asked, places := map[int32][]model.ShardID{}, map[int32][]int{}
+	asked := map[int32][]model.ShardID{} // by node id
+	places := map[int32][]int{}          // where each partition of asked is in ids
 	for i, id := range ids {
 		if _, p := image.Partition(id); p != nil && p.Leader == cluster.NoLeader {
 			for _, nodeID := range p.Replicas {
-				asked[nodeID], places[nodeID] = append(asked[nodeID], id), append(places[nodeID], i)
+				asked[nodeID] = append(asked[nodeID], id)
+				places[nodeID] = append(places[nodeID], i)
 			}
 		}
 	}
+
 	tails := make([][]controller.Tail, len(ids))
 	var mu sync.Mutex
 	var queries sync.WaitGroup
@@ -151,6 +182,7 @@ func (a *Agent) collectTails(ctx context.Context, image *cluster.Image, ids []mo
 			if err != nil || len(got) != len(ids) {
 				return
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			for i, place := range places[nodeID] {
@@ -162,16 +194,20 @@ func (a *Agent) collectTails(ctx context.Context, image *cluster.Image, ids []mo
 	return tails
 }
 
+// localTails answers tailsQuery. A log that is missing or quarantined ends at -1.
 func (a *Agent) localTails(ctx context.Context, ids []model.ShardID) ([]controller.Tail, error) {
-	if err := a.o.Raft.Barrier(ctx); err != nil { // the logs stop moving once this broker knows that they have no leader
+	// The logs stop moving once this broker knows that they have no leader.
+	if err := a.o.Raft.Barrier(ctx); err != nil {
 		return nil, err
 	}
+
 	tails := make([]controller.Tail, len(ids))
 	for i, id := range ids {
 		tails[i] = controller.Tail{Session: a.o.Session, LastEpoch: -1, LogEnd: -1, Past: a.o.Pasts[id]}
 		if shard := a.o.Shard(id); shard != nil && !shard.State().Quarantined {
 			tails[i].LogEnd, tails[i].LastEpoch, _ = shard.Tail()
-			tails[i].LogStart, tails[i].CutTails = shard.State().LogStart, shard.HasCutTails()
+			tails[i].LogStart = shard.State().LogStart
+			tails[i].CutTails = shard.HasCutTails()
 			tails[i].Epochs = lastEpochs(shard, tails[i].LastEpoch)
 		}
 	}
@@ -181,15 +217,18 @@ func (a *Agent) localTails(ctx context.Context, ids []model.ShardID) ([]controll
 // lastEpochs returns where the newest leader epochs of a log begin, from epoch down. An epoch that retention has cut is given
 // as beginning at the log start.
 func lastEpochs(shard *engine.Shard, epoch int32) (starts []controller.EpochStart) {
-	for logStart := shard.State().LogStart; epoch > 0 && len(starts) < tailEpochsMax; {
+	logStart := shard.State().LogStart
+	for epoch > 0 && len(starts) < tailEpochsMax {
+		// An epoch begins where the one before it ends.
 		previous, start := shard.EndOffsetForEpoch(epoch - 1)
 		if start < 0 {
 			break
 		}
-		starts, epoch = append(starts, controller.EpochStart{Epoch: epoch, Offset: start}), previous
+		starts = append(starts, controller.EpochStart{Epoch: epoch, Offset: start})
 		if start <= logStart {
 			break
 		}
+		epoch = previous
 	}
 	return starts
 }

@@ -13,12 +13,13 @@ import (
 
 // A heartbeat is a frame with the broker epoch. The controller echoes it, or closes the link.
 
+// heartbeatRetry is the first pause after a failed heartbeat, and the step of the backoff.
 const heartbeatRetry = 20 * time.Millisecond
 
 // lease is the period during which the controller will not fence this broker for missed heartbeats.
 type lease struct {
 	until   time.Duration
-	grantor int32
+	grantor int32 // the controller that granted it, or NoLeader before the first heartbeat
 }
 
 // Leased reports whether the broker may trust its image about which partitions it leads. It reads the clock, so a process that
@@ -28,14 +29,19 @@ type lease struct {
 // own connections are refused too, so it gives up its lease early.
 func (a *Agent) Leased() bool { return a.now() < a.lease.Load().until && !a.o.Raft.MajorityDown() }
 
+// runHeartbeats sends heartbeats to whichever node leads Raft, and backs off while they fail.
 func (a *Agent) runHeartbeats() {
-	for pause := heartbeatRetry; a.ctx.Err() == nil; {
+	pause := heartbeatRetry
+	for a.ctx.Err() == nil {
 		ctx, cancel := a.untilLeadershipChanges()
 		before := a.lease.Load()
 		if leader, ok := a.o.Raft.Leader(); ok {
-			a.o.Logger.Debug("heartbeats interrupted", "controller", leader, "err", a.heartbeatTo(ctx, leader))
+			err := a.heartbeatTo(ctx, leader)
+			a.o.Logger.Debug("heartbeats interrupted", "controller", leader, "err", err)
 		}
-		if !sleep.For(ctx, pause) || a.lease.Load() != before {
+
+		leaderChanged := !sleep.For(ctx, pause)
+		if leaderChanged || a.lease.Load() != before {
 			pause = heartbeatRetry
 		} else {
 			pause = min(pause+heartbeatRetry, a.o.Config.HeartbeatInterval)
@@ -44,6 +50,7 @@ func (a *Agent) runHeartbeats() {
 	}
 }
 
+// heartbeatTo renews the lease with one controller until a heartbeat fails or ctx ends.
 func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
 	var conn *peer.Conn // nil if this node is the controller
 	if controller != a.o.Session.NodeID {
@@ -56,13 +63,17 @@ func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })
 	}
-	// Only the first heartbeat is urgent, since a lease may depend on it that has run for a while.
-	for barrier := a.o.Raft.Barrier; ; barrier = a.o.Raft.SharedBarrier {
+
+	// Only the first heartbeat is urgent, since the lease may be about to expire. Later ones can share a barrier.
+	barrier := a.o.Raft.Barrier
+	for {
 		began := a.now()
 		if err := a.heartbeat(ctx, conn, barrier); err != nil {
 			return err
 		}
-		a.lease.Store(&lease{began + a.o.Config.SessionTimeout, controller})
+		a.lease.Store(&lease{until: began + a.o.Config.SessionTimeout, grantor: controller})
+
+		barrier = a.o.Raft.SharedBarrier
 		if !sleep.For(ctx, began+a.o.Config.HeartbeatInterval-a.now()) {
 			return ctx.Err()
 		}
@@ -78,15 +89,17 @@ func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn, barrier func(con
 	if err := barrier(ctx); err != nil {
 		return err
 	}
-	if a.o.Diskless != nil &&
-		a.o.Diskless() { //rule: a node without a disk for records is fenced; off: false
+
+	if a.o.Diskless != nil && a.o.Diskless() { //rule: a node without a disk for records is fenced; off: false
 		return a.standAside(ctx)
 	}
 	a.ReportTraits(ctx)
+
 	if conn == nil {
 		return a.takeHeartbeat(a.o.Session)
 	}
-	if err := errors.Join(conn.SetReadDeadline(deadline), conn.Send(binary.AppendVarint(nil, a.o.Session.Epoch))); err != nil {
+	frame := binary.AppendVarint(nil, a.o.Session.Epoch)
+	if err := errors.Join(conn.SetReadDeadline(deadline), conn.Send(frame)); err != nil {
 		return err
 	}
 	_, err := conn.Receive(nil)
@@ -96,7 +109,8 @@ func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn, barrier func(con
 // standAside takes the place of a heartbeat on a broker that can store no records. The broker is then fenced, and so leads no new
 // partitions, but keeps its vote. It must not stay the controller, since clients could not reach its coordinators.
 func (a *Agent) standAside(ctx context.Context) error {
-	if !sleep.For(ctx, a.o.Config.HeartbeatInterval) { // The next controller may be in the same state.
+	// The next controller may be diskless too, and the pause keeps the leadership from spinning between them.
+	if !sleep.For(ctx, a.o.Config.HeartbeatInterval) {
 		return ctx.Err()
 	}
 	return errors.Join(errors.New("all data directories have failed"), a.o.Raft.TransferLeadership(ctx))
@@ -104,11 +118,14 @@ func (a *Agent) standAside(ctx context.Context) error {
 
 // ReportTraits brings this broker's traits in the cluster state up to date. If that fails, the next heartbeat tries again.
 func (a *Agent) ReportTraits(ctx context.Context) {
-	if b, traits := a.o.Client.Image().Broker(a.o.Session.NodeID), a.o.Traits(); b != nil && b.Traits != traits {
+	registered := a.o.Client.Image().Broker(a.o.Session.NodeID)
+	traits := a.o.Traits()
+	if registered != nil && registered.Traits != traits {
 		_, _ = a.o.Client.Operate(ctx, cluster.UpdateBroker{Broker: a.o.Session, Traits: traits})
 	}
 }
 
+// serveHeartbeats is the controller's end of one broker's link.
 func (a *Agent) serveHeartbeats(conn *peer.Conn) {
 	session := cluster.Session{NodeID: conn.Remote().NodeID}
 	for {
@@ -117,13 +134,15 @@ func (a *Agent) serveHeartbeats(conn *peer.Conn) {
 			break
 		}
 		session.Epoch, _ = binary.Varint(frame)
-		if a.takeHeartbeat(session) != nil {
+		if err := a.takeHeartbeat(session); err != nil {
 			return
 		}
-		if conn.Send(frame) != nil {
+		if err := conn.Send(frame); err != nil {
 			break
 		}
 	}
+
+	// The link broke, perhaps because the broker's process has died.
 	if t := a.term.Load(); t != nil {
 		t.probe(session)
 	}
@@ -134,7 +153,8 @@ func (a *Agent) serveHeartbeats(conn *peer.Conn) {
 func (a *Agent) timeController() {
 	config := a.o.Config
 	for sleep.For(a.ctx, config.HeartbeatInterval/2) {
-		if renewed := a.lease.Load().until - config.SessionTimeout; a.now()-renewed > 2*config.HeartbeatInterval {
+		renewed := a.lease.Load().until - config.SessionTimeout
+		if a.now()-renewed > 2*config.HeartbeatInterval {
 			ctx, cancel := context.WithTimeout(a.ctx, config.SessionTimeout)
 			_ = a.o.Raft.Barrier(ctx)
 			cancel()
@@ -144,10 +164,12 @@ func (a *Agent) timeController() {
 
 // reportLease logs the loss of the lease and its return.
 func (a *Agent) reportLease() {
-	for leased := true; sleep.For(a.ctx, a.o.Config.HeartbeatInterval); {
+	leased := true
+	for sleep.For(a.ctx, a.o.Config.HeartbeatInterval) {
 		if a.lease.Load().grantor == cluster.NoLeader {
 			continue
 		}
+
 		was := leased
 		leased = a.Leased()
 		if was && !leased {

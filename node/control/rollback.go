@@ -42,7 +42,7 @@ type RollbackCheck struct {
 	rpc    *rpc.Endpoint
 	shard  func(model.ShardID) *engine.Shard
 	intact func(model.ShardID) bool
-	found  atomic.Pointer[time.Time]
+	found  atomic.Pointer[time.Time] // when this broker found a rollback, or nil
 }
 
 // NewRollbackCheck begins to answer the checks of other brokers. intact must be false once the broker has registered, since the log
@@ -67,7 +67,9 @@ func (c *RollbackCheck) RolledBack(ctx context.Context, image *cluster.Image, se
 		}
 	}
 	answers := c.collect(ctx, asked, self)
-	leaderEnds, rolledBack := map[model.ShardID]int64{}, false
+
+	rolledBack := false
+	leaderEnds := map[model.ShardID]int64{} // of the leaders that take their logs for complete
 	for nodeID, answer := range answers {
 		rolledBack = rolledBack || answer.RolledBack
 		for _, e := range answer.Ends {
@@ -76,23 +78,28 @@ func (c *RollbackCheck) RolledBack(ctx context.Context, image *cluster.Image, se
 			}
 		}
 	}
-	for _, answer := range answers {
-		rolledBack = rolledBack || slices.ContainsFunc(answer.Ends, func(e claimedEnd) bool {
-			_, p := image.Partition(e.ID)
-			leaderEnd, known := leaderEnds[e.ID]
-			return known && e.LastEpoch == p.LeaderEpoch && e.End > leaderEnd
-		})
+
+	aheadOfLeader := func(e claimedEnd) bool {
+		_, p := image.Partition(e.ID)
+		leaderEnd, known := leaderEnds[e.ID]
+		return known && e.LastEpoch == p.LeaderEpoch && e.End > leaderEnd
 	}
+	for _, answer := range answers {
+		rolledBack = rolledBack || slices.ContainsFunc(answer.Ends, aheadOfLeader)
+	}
+
 	if rolledBack {
 		c.found.Store(new(time.Now()))
 	}
 	return rolledBack
 }
 
-// collect returns the answers by node id.
+// collect asks each broker for its log ends, and returns the answers by node id. It retries for rollbackWait, unless the broker's
+// port refuses connections.
 func (c *RollbackCheck) collect(ctx context.Context, asked map[int32][]model.ShardID, self int32) map[int32]logEnds {
 	ctx, cancel := context.WithTimeout(ctx, rollbackWait)
 	defer cancel()
+
 	answers := map[int32]logEnds{}
 	var mu sync.Mutex
 	var queries sync.WaitGroup
@@ -108,6 +115,7 @@ func (c *RollbackCheck) collect(ctx context.Context, asked map[int32][]model.Sha
 			for err != nil && !errors.Is(err, peer.ErrRefused) && sleep.For(ctx, 50*time.Millisecond) {
 				answer, err = ask()
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			answers[nodeID] = answer
@@ -117,13 +125,18 @@ func (c *RollbackCheck) collect(ctx context.Context, asked map[int32][]model.Sha
 	return answers
 }
 
+// localEnds answers endsQuery.
 func (c *RollbackCheck) localEnds(_ context.Context, ids []model.ShardID) (answer logEnds, _ error) {
 	for _, id := range ids {
 		if shard := c.shard(id); shard != nil && !shard.State().Quarantined {
 			end, lastEpoch, _ := shard.Tail()
-			answer.Ends = append(answer.Ends, claimedEnd{logEnd{id, end, lastEpoch}, c.intact(id)})
+			answer.Ends = append(answer.Ends, claimedEnd{
+				logEnd: logEnd{ID: id, End: end, LastEpoch: lastEpoch},
+				Intact: c.intact(id),
+			})
 		}
 	}
+
 	found := c.found.Load()
 	answer.RolledBack = found != nil && time.Since(*found) < rollbackMemory
 	return answer, nil

@@ -18,13 +18,14 @@ const (
 	extendQuery  rpc.Query[extension, struct{}]     = "control.extend"
 )
 
-// logEnd is the end of the log that is about to be elected.
+// logEnd is where one replica's log ends.
 type logEnd struct {
 	ID        model.ShardID
 	End       int64
 	LastEpoch int32
 }
 
+// extension asks a replica to append Stored, provided that its log still ends at logEnd.
 type extension struct {
 	logEnd
 	Stored []byte
@@ -43,16 +44,22 @@ func (a *Agent) salvage(
 	ctx context.Context, image *cluster.Image, id model.ShardID, leader cluster.Session, tails []controller.Tail,
 ) bool {
 	longest := tails[slices.IndexFunc(tails, func(t controller.Tail) bool { return t.Session == leader })]
-	at := logEnd{id, longest.LogEnd, longest.LastEpoch}
+	at := logEnd{ID: id, End: longest.LogEnd, LastEpoch: longest.LastEpoch}
+
 	run, err := a.nextRun(ctx, at, tails)
 	for err == nil && len(run.Stored) > 0 { //rule: the longest log is completed from cut tails; off: false
-		if _, err = extendQuery.Ask(ctx, a.o.RPC, leader.NodeID, extension{at, run.Stored}); err == nil {
-			a.o.Logger.Warn("the longest log is completed from beyond the damage of other replicas", "topic", image.TopicByID(id.Topic).Name,
-				"partition", id.Partition, "replica", leader.NodeID, "offset", at.End, "end_offset", run.End)
-			at.End, at.LastEpoch = run.End, run.LastEpoch
-			run, err = a.nextRun(ctx, at, tails)
+		_, err = extendQuery.Ask(ctx, a.o.RPC, leader.NodeID, extension{logEnd: at, Stored: run.Stored})
+		if err != nil {
+			break
 		}
+		a.o.Logger.Warn("the longest log is completed from beyond the damage of other replicas", "topic", image.TopicByID(id.Topic).Name,
+			"partition", id.Partition, "replica", leader.NodeID, "offset", at.End, "end_offset", run.End)
+
+		at.End = run.End
+		at.LastEpoch = run.LastEpoch
+		run, err = a.nextRun(ctx, at, tails)
 	}
+
 	if err != nil {
 		if suppressed, ok := a.salvageWarnings.Allow(time.Now(), 10*time.Second); ok {
 			a.o.Logger.Warn("the longest log cannot be completed yet; `millrace topic elect --unclean` elects it as it is",
@@ -62,7 +69,8 @@ func (a *Agent) salvage(
 	return err == nil
 }
 
-// nextRun returns the best of the appends with which the replicas' cut tails continue a log.
+// nextRun returns the appends with which one of the replicas' cut tails continues a log. The newest leader epoch wins, and then
+// the highest end offset.
 func (a *Agent) nextRun(ctx context.Context, at logEnd, tails []controller.Tail) (best engine.Salvaged, err error) {
 	for _, t := range tails {
 		if !t.CutTails {
@@ -72,13 +80,16 @@ func (a *Agent) nextRun(ctx context.Context, at logEnd, tails []controller.Tail)
 		if err != nil {
 			return best, err
 		}
-		if len(run.Stored) > 0 && cmp.Or(cmp.Compare(run.LastEpoch, best.LastEpoch), cmp.Compare(run.End, best.End)) > 0 {
+
+		order := cmp.Or(cmp.Compare(run.LastEpoch, best.LastEpoch), cmp.Compare(run.End, best.End))
+		if len(run.Stored) > 0 && order > 0 {
 			best = run
 		}
 	}
 	return best, nil
 }
 
+// localSalvage answers salvageQuery.
 func (a *Agent) localSalvage(_ context.Context, at logEnd) (run engine.Salvaged, _ error) {
 	if shard := a.o.Shard(at.ID); shard != nil {
 		run = shard.Salvage(at.End, at.LastEpoch)

@@ -21,6 +21,7 @@ type successorsRequest struct {
 // Hearsay returns what the peers have said since this broker lost its lease. It does not block.
 func (a *Agent) Hearsay() *replica.Hearsay { return a.hearsay.Load() }
 
+// followSuccessors keeps Hearsay up to date while the broker has no lease, and empty while it has one.
 func (a *Agent) followSuccessors() {
 	nothing := a.Hearsay()
 	for sleep.For(a.ctx, a.o.Config.HeartbeatInterval/2) {
@@ -28,10 +29,13 @@ func (a *Agent) followSuccessors() {
 			a.hearsay.Store(nothing)
 			continue
 		}
-		image, self := a.o.Client.Image(), a.o.Session.NodeID
+
+		image := a.o.Client.Image()
+		self := a.o.Session.NodeID
 		for _, id := range image.Neighbours(self) {
 			known := a.Hearsay()
-			if answer, err := successorsQuery.Ask(a.ctx, a.o.RPC, id, successorsRequest{self, known.Heard(image)}); err == nil {
+			request := successorsRequest{NodeID: self, Version: known.Heard(image)}
+			if answer, err := successorsQuery.Ask(a.ctx, a.o.RPC, id, request); err == nil {
 				a.hearsay.Store(known.With(image, answer))
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"millrace/meta/controller"
 )
 
+// reviewEvery is how often the controller looks for expired sessions.
 const reviewEvery = 100 * time.Millisecond
 
 // term is the controller during one Raft term. Its commands have no effect in another.
@@ -24,15 +25,22 @@ type term struct {
 
 	mu       sync.Mutex
 	sessions *controller.Sessions
-	refused  map[cluster.Session]bool
+	refused  map[cluster.Session]bool // the brokers whose peer ports have refused connections since the last review
 }
 
+// runTerms runs the controller whenever this node leads Raft.
 func (a *Agent) runTerms() {
 	for a.ctx.Err() == nil {
 		ctx, cancel := a.untilLeadershipChanges()
 		if number, ok := a.o.Raft.Leading(); ok {
-			t := &term{a: a, number: number, ctx: ctx, wake: make(chan struct{}, 1),
-				sessions: controller.NewSessions(a.o.Config.SessionTimeout), refused: map[cluster.Session]bool{}}
+			t := &term{
+				a:        a,
+				number:   number,
+				ctx:      ctx,
+				wake:     make(chan struct{}, 1),
+				sessions: controller.NewSessions(a.o.Config.SessionTimeout),
+				refused:  map[cluster.Session]bool{},
+			}
 			t.client = a.o.Client.Through(t)
 			t.run()
 		}
@@ -46,8 +54,11 @@ func (t *term) Propose(ctx context.Context, machine uint8, command []byte) ([]by
 	return t.a.o.Raft.ProposeIn(ctx, t.number, machine, command)
 }
 
+// run starts the controller's workers, and reviews the brokers' sessions until the term ends.
 func (t *term) run() {
-	a, config := t.a, t.a.o.Config
+	a := t.a
+	config := a.o.Config
+
 	// The previous controller could renew its own lease only with a quorum, so its session can be expired early. Its lease ends
 	// at about the same time as this broker's, unless a lossy link has left this broker's much older.
 	last := a.lease.Load()
@@ -55,6 +66,7 @@ func (t *term) run() {
 		atMost := max(config.SessionTimeout-a.o.Raft.SilenceBeforeElection(t.number), 2*config.HeartbeatInterval)
 		t.sessions.ExpireAt(b.Session(), max(last.until+config.HeartbeatInterval, a.now()+atMost))
 	}
+
 	a.term.Store(t)
 	defer a.term.Store(nil)
 	for _, b := range t.client.Image().Brokers() {
@@ -65,7 +77,9 @@ func (t *term) run() {
 	if a.o.Heal != nil {
 		a.workers.Go(func() { a.o.Heal(t.ctx, t.client) })
 	}
-	began, tick := a.now(), time.NewTicker(reviewEvery)
+
+	began := a.now()
+	tick := time.NewTicker(reviewEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -74,12 +88,17 @@ func (t *term) run() {
 		case <-t.ctx.Done():
 			return
 		}
+
 		// If the controller's own heartbeats are late, it or Raft has stalled, and the silence of others proves nothing.
 		renewed := max(a.lease.Load().until-config.SessionTimeout, began)
-		t.review(t.client.Image().Current(a.o.Session) && a.now()-renewed > (config.SessionTimeout+config.HeartbeatInterval)/2)
+		lateAfter := (config.SessionTimeout + config.HeartbeatInterval) / 2
+		stalled := t.client.Image().Current(a.o.Session) && a.now()-renewed > lateAfter
+		t.review(stalled)
 	}
 }
 
+// review fences the brokers whose sessions have expired, and unfences those that are back. If the controller itself has stalled,
+// all session timeouts start anew.
 func (t *term) review(stalled bool) {
 	t.mu.Lock()
 	if stalled {
@@ -92,10 +111,12 @@ func (t *term) review(stalled bool) {
 	}
 	commands := t.sessions.Review(t.client.Image(), t.a.now())
 	t.mu.Unlock()
+
 	for _, command := range commands {
 		if _, err := t.client.Operate(t.ctx, command); err != nil {
 			return // the next review retries
 		}
+
 		fenced, _ := command.(cluster.FenceBrokers)
 		for _, s := range fenced.Brokers {
 			reason := "no heartbeat within broker.session.timeout.ms"
@@ -122,6 +143,7 @@ func (t *term) note(change func()) {
 	}
 }
 
+// takeHeartbeat renews a broker's session. It fails unless this node is the controller.
 func (a *Agent) takeHeartbeat(s cluster.Session) error {
 	t := a.term.Load()
 	if t == nil {
@@ -137,7 +159,11 @@ func (a *Agent) takeHeartbeat(s cluster.Session) error {
 // probe expires a broker's session immediately if its process is gone. It tries for half a second, because a dying process may
 // close its links before its listener.
 func (t *term) probe(s cluster.Session) {
-	for pause := time.Millisecond; pause < time.Second && s != t.a.o.Session && t.client.Image().Live(s.NodeID); pause *= 2 {
+	if s == t.a.o.Session {
+		return
+	}
+
+	for pause := time.Millisecond; pause < time.Second && t.client.Image().Live(s.NodeID); pause *= 2 {
 		if t.a.refuses(t.ctx, s.NodeID) {
 			t.note(func() { t.refused[s] = true })
 			return
