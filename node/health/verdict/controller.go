@@ -21,7 +21,8 @@ func (l *ControllerLink) Observe(self int32, named []int32, logHealthy bool) {
 		}
 		if id != l.controller || //rule: an election restarts the rounds; off: l.rounds == 0
 			!logHealthy { //rule: no lost link while the Raft log waits; off: false
-			l.controller, l.rounds = id, 0
+			l.controller = id
+			l.rounds = 0
 		}
 		l.rounds++
 		return

@@ -46,16 +46,20 @@ type direction struct {
 
 // observe returns for how long an operation has been pending without the excuse that the disk was busy.
 func (p *progress) observe(now time.Duration, s Sample, stall replica.Stall) time.Duration {
-	if bytes := s.Read.Bytes + s.Write.Bytes; bytes-p.stepBytes >= stepBytes || //rule: a trickle is no progress; off: true
-		bytes < p.stepBytes {
+	bytes := s.Read.Bytes + s.Write.Bytes
+	stepped := bytes-p.stepBytes >= stepBytes //rule: a trickle is no progress; off: true
+	countersReset := bytes < p.stepBytes
+	if stepped || countersReset {
 		if now-p.steppedAt > stall.Slow()+SampleEvery/2 {
 			p.runSince = now //rule: bursts are no progress
 		}
-		p.stepBytes, p.steppedAt = bytes, now
+		p.stepBytes = bytes
+		p.steppedAt = now
 		if now-p.runSince > stall.Slow()-SampleEvery/2 {
 			p.busyAt = now //rule: a busy disk is not stalled
 		}
 	}
+
 	waited := max(p.read.waited(now, s.Read, p.busyAt, stall), p.write.waited(now, s.Write, p.busyAt, stall))
 	if s.Read.Delay > readStallsMax*time.Duration(stall) { //rule: an overtaken read hangs; off: false
 		return s.Read.Delay
@@ -65,11 +69,13 @@ func (p *progress) observe(now time.Duration, s Sample, stall replica.Stall) tim
 
 // waited lets the traffic of the other direction excuse this one for one Stall only: a frozen file system still reads.
 func (d *direction) waited(now time.Duration, w Work, busyAt time.Duration, stall replica.Stall) time.Duration {
-	if w.Bytes != d.bytes && //rule: reads excuse no write for long; off: true
-		!w.Cached { //rule: the page cache is no progress; off: true
+	moved := w.Bytes != d.bytes //rule: reads excuse no write for long; off: true
+	reachedDisk := !w.Cached    //rule: the page cache is no progress; off: true
+	if moved && reachedDisk {
 		d.movedAt = now
 	}
 	d.bytes = w.Bytes
+
 	began := now - w.Delay
 	excusedUntil := min(busyAt, max(began, d.movedAt)+time.Duration(stall))
 	return now - max(began, excusedUntil)

@@ -39,17 +39,20 @@ func (d *Disk) Observe(now time.Duration, s Sample) {
 		d.healthyFrom = now + d.Stall.Probation()
 		d.suspectUntil = now + d.Stall.Slow() + 2*SampleEvery // The next operation needs that long to be seen as slow.
 	}
+
 	waited := d.progress.observe(now, s, d.Stall)
 	slow := waited > d.Stall.Slow() && !s.Fast
-	if began := now - waited; slow && began-d.slowAt > d.Stall.Slow() {
-		d.slowSince = began
-	}
 	if slow {
+		began := now - waited
+		if began-d.slowAt > d.Stall.Slow() { // A new run of slow operations begins.
+			d.slowSince = began
+		}
 		d.slowAt = now
 	}
+
 	d.Stalled = slow && now-d.slowSince > time.Duration(d.Stall)
-	d.Sick = d.Stalled ||
-		d.Sick && now-d.slowAt < time.Duration(d.Stall) //rule: a disk stays sick between slow operations; off: false
+	stillSick := d.Sick && now-d.slowAt < time.Duration(d.Stall) //rule: a disk stays sick between slow operations; off: false
+	d.Sick = d.Stalled || stillSick
 	d.hangs = d.Stalled && waited > 2*time.Duration(d.Stall)
 	d.Evacuated = d.Evacuated && now-d.slowAt < d.Stall.Probation()
 }
@@ -65,8 +68,9 @@ func (d *Disk) Healthy(now time.Duration) bool { return now >= d.healthyFrom }
 // Suspect reports whether the leaders on the disk may share a follower's stall, and so must not blame it. probing is the age of
 // the probe that is pending, or 0.
 func (d *Disk) Suspect(now, probing time.Duration) bool {
-	return now < d.suspectUntil || //rule: a disk is suspect between slow operations; off: false
-		probing > SampleEvery/2 //rule: a pending probe makes a disk suspect; off: false
+	slowLately := now < d.suspectUntil     //rule: a disk is suspect between slow operations; off: false
+	probeIsLate := probing > SampleEvery/2 //rule: a pending probe makes a disk suspect; off: false
+	return slowLately || probeIsLate
 }
 
 // NeedsProbe reports whether only a probe can show the state of the disk. An evacuated disk gets no appends, and neither does a
@@ -74,8 +78,11 @@ func (d *Disk) Suspect(now, probing time.Duration) bool {
 func (d *Disk) NeedsProbe(appendedBytes int64, heldUp bool) bool {
 	idle := appendedBytes == d.appendedBytes //rule: a busy leader's disk is not probed; off: true
 	d.appendedBytes = appendedBytes
-	return d.Evacuated || //rule: an evacuated disk is probed; off: false
-		idle && heldUp //rule: an idle leader's disk is probed; off: false
+
+	if d.Evacuated { //rule: an evacuated disk is probed; off: false
+		return true
+	}
+	return idle && heldUp //rule: an idle leader's disk is probed; off: false
 }
 
 // Compare evacuates a stalled disk if enough peers are healthy, and then returns those. Peers that are slow but busy are
@@ -83,10 +90,11 @@ func (d *Disk) NeedsProbe(appendedBytes int64, heldUp bool) bool {
 func (d *Disk) Compare(peers []Peer) (healthy []int32) {
 	for _, p := range peers {
 		if p.DisksHealthy || //rule: a stall that all share moves nothing; off: true
-			d.hangs && p.DisksWork { //rule: busy peers replace only a disk that hangs; off: p.DisksWork
+			(d.hangs && p.DisksWork) { //rule: busy peers replace only a disk that hangs; off: p.DisksWork
 			healthy = append(healthy, p.NodeID)
 		}
 	}
+
 	if !d.Stalled || len(healthy) < peersMin {
 		return nil
 	}

@@ -33,6 +33,7 @@ func (w *Writes) Refused(now time.Duration, shortage bool) {
 	if !shortage { //rule: one bad file fails no directory; off: false
 		return
 	}
+
 	if now-w.refusedAt > strikeWindow {
 		w.strikes = 0
 	}
@@ -51,9 +52,16 @@ func (w *Writes) Checked(now time.Duration, passed bool) {
 	w.unchecked = false
 	if !passed {
 		w.fail(now)
-	} else if w.Unwritable &&
-		now-w.refusedAt >= w.hold { //rule: a directory proves itself writable; off: true
-		w.Unwritable, w.strikes, w.relapseUntil = false, 0, now+relapseWindow
+		return
+	}
+	if !w.Unwritable {
+		return
+	}
+
+	if now-w.refusedAt >= w.hold { //rule: a directory proves itself writable; off: true
+		w.Unwritable = false
+		w.strikes = 0
+		w.relapseUntil = now + relapseWindow
 	}
 }
 
