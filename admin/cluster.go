@@ -147,7 +147,7 @@ func (v *view) nodeRows(image *cluster.Image, c *census.Partitions, reports map[
 	}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		row := nodes[id]
-		row.FollowerLag = census.FollowerLag{id, lags[id].Records, lags[id].Seconds}
+		row.FollowerLag = census.FollowerLag{NodeID: id, Records: lags[id].Records, Seconds: lags[id].Seconds}
 		row.Leaders, row.Replicas, row.InSync, row.Report = c.Leaders[id], c.Replicas[id], c.InSync[id], reports[id]
 		rows = append(rows, &row)
 	}
